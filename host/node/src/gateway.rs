@@ -42,6 +42,8 @@ struct SharedState {
     state: Mutex<GatewayState>,
     /// Number of times that the manifest was set.
     manifest_version: AtomicU64,
+    /// The node is loading until it has applied this index.
+    loads_until: AtomicU64,
     started: Instant,
     metrics: Arc<Metrics>,
     backlog: Arc<ReplyBacklog>,
@@ -117,6 +119,14 @@ impl Gateway {
         let time_us = summary.time_us.saturating_add(u64::try_from(age.as_micros()).unwrap_or(u64::MAX));
         let listeners = if age <= LISTENERS_AGE_MAX { summary.listeners.clone() } else { Arc::default() };
         NodeSummary { uptime_ms, time_us, applied, listeners, ..(*summary).clone() }
+    }
+
+    /// Whether the node is loading its engine, or applying the log that it had when it started. A
+    /// node that only waits for its peers is not. Afterwards, this takes no lock.
+    pub fn is_loading(&self) -> bool {
+        let until = self.shared.loads_until.load(Ordering::Acquire);
+        // Replies to writes may leave before the event loop learns that they are applied.
+        until > 0 && self.shared.state().changes.clone().is_none_or(|changes| changes.newest() < until)
     }
 
     /// What engines have counted on this node. `None` if the active one is too old to count.
@@ -213,6 +223,7 @@ pub(crate) fn open() -> (Gateway, GatewayReceiver) {
         queued: AtomicUsize::new(0),
         state: Mutex::default(),
         manifest_version: AtomicU64::new(0),
+        loads_until: AtomicU64::new(u64::MAX),
         started: Instant::now(),
         metrics: Arc::default(),
         backlog: Arc::default(),
@@ -310,6 +321,13 @@ impl GatewayReceiver {
         let mut state = self.shared.state();
         state.summary = Arc::new(summary);
         state.summary_at = Some(Instant::now());
+    }
+
+    pub(crate) fn set_loads_until(&self, index: Option<u64>) {
+        // The listener's threads read the neighbouring fields all the time.
+        if self.shared.loads_until.load(Ordering::Relaxed) != index.unwrap_or(0) {
+            self.shared.loads_until.store(index.unwrap_or(0), Ordering::Release);
+        }
     }
 
     /// Sets what [`Gateway::stored_bytes`] returns in place of the node's own size.

@@ -174,6 +174,7 @@ impl EventLoop<'_> {
                 }
             }
             self.core.flush(self.clock.now(), &mut actions);
+            self.gateway.set_loads_until(self.core.loads_until());
             self.pacer.configure(self.id, self.core.raft().term(), self.core.raft().membership());
             let ending = actions.drain(..).find_map(|action| self.execute(action));
             let due_us = if ending.is_some() { u64::MAX } else { self.clock.mono_us() };

@@ -30,6 +30,15 @@ pub trait Backend: Clone + 'static {
     }
     /// Returns the data about the node and its cluster that INFO, SENTINEL and CLUSTER show.
     fn summary(&self) -> NodeSummary;
+    /// Returns whether the node takes no commands yet. All but PING, INFO and handshakes then wait.
+    /// The end of this time is final, and changes [`Backend::manifest_version`].
+    fn is_starting(&self) -> bool {
+        false
+    }
+    /// Returns whether the node is loading its own engine or log. PING then fails.
+    fn is_loading(&self) -> bool {
+        false
+    }
     /// Returns what the engine has counted on this node, if it counts.
     fn key_stats(&self) -> Option<KeyStats> {
         None
@@ -61,6 +70,8 @@ pub(crate) trait DynBackend {
     fn manifest(&self) -> Option<Arc<Manifest>>;
     fn manifest_version(&self) -> Option<u64>;
     fn summary(&self) -> NodeSummary;
+    fn is_starting(&self) -> bool;
+    fn is_loading(&self) -> bool;
     fn key_stats(&self) -> Option<KeyStats>;
     fn rdb_file(&self) -> Option<Receiver<RdbPart>>;
     fn stored_bytes(&self) -> u64;
@@ -88,6 +99,14 @@ impl<B: Backend> DynBackend for Erased<B> {
 
     fn summary(&self) -> NodeSummary {
         self.0.summary()
+    }
+
+    fn is_starting(&self) -> bool {
+        self.0.is_starting()
+    }
+
+    fn is_loading(&self) -> bool {
+        self.0.is_loading()
     }
 
     fn key_stats(&self) -> Option<KeyStats> {

@@ -28,6 +28,10 @@ pub struct Options {
     pub is_cluster: bool,
     /// The names that SENTINEL MASTERS lists. The other commands of Sentinel accept any name.
     pub master_names: Vec<String>,
+    /// Whether the Sentinel ports tell clients the master although they have not logged in.
+    pub is_sentinel_public: bool,
+    /// Whether the nodes other than the master appear as its replicas.
+    pub has_replicas: bool,
     /// Maximum number of connections at the same time.
     pub connections_max: usize,
     /// Memory budget of all connections for requests that are incomplete or in progress, in bytes.
@@ -71,6 +75,8 @@ impl Options {
             reloads: Reloads::default(),
             is_cluster: false,
             master_names: vec!["mymaster".to_owned(), "outboard".to_owned()],
+            is_sentinel_public: false,
+            has_replicas: false,
             connections_max: CONNECTIONS_MAX,
             request_bytes_max: half(memory.requests()),
             reply_bytes_max: half(memory.replies()),
@@ -103,6 +109,8 @@ impl fmt::Debug for Options {
             .field("users", &self.users)
             .field("is_cluster", &self.is_cluster)
             .field("master_names", &self.master_names)
+            .field("is_sentinel_public", &self.is_sentinel_public)
+            .field("has_replicas", &self.has_replicas)
             .field("connections_max", &self.connections_max)
             .field("request_bytes_max", &self.request_bytes_max)
             .field("reply_bytes_max", &self.reply_bytes_max)

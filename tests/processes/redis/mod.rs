@@ -22,6 +22,8 @@
 //! - `hooks.rs`: the optional interfaces, beside the commands that they replace.
 //! - `finding.rs`: Sentinel and cluster mode while members fail, move and leave.
 //! - `sentinels.rs`: what libraries, also those for Java and .NET, send to their Sentinels.
+//! - `sentinel_options.rs`: libraries that ask without a login, or for a replica.
+//! - `loading.rs`: PING while a node starts.
 //! - `foreign_protocols.rs`: clients that violate the protocol.
 //! - `many_connections.rs`: thousands of connections.
 //! - `libraries.rs`: three client libraries while the leader fails.
@@ -54,6 +56,7 @@ pub(crate) mod installation;
 mod libraries;
 mod limits;
 mod listeners;
+mod loading;
 mod long_commands;
 mod long_values;
 mod many_connections;
@@ -62,6 +65,7 @@ mod pops;
 mod programs;
 mod rolling;
 mod scripts_of_releases;
+mod sentinel_options;
 mod sentinels;
 pub(crate) mod settings;
 mod subscriber_counts;

@@ -225,6 +225,9 @@ pub(crate) fn run(args: StartArgs, token: Option<Token>, global: &Global) -> Res
     let listener = Listener::prepare(&args.redis, memory)?;
     let http = HttpListener::prepare(&args.http, memory)?;
     let engine = file::named(args.engine.as_deref().unwrap_or(DEFAULT_ENGINE))?;
+    let credential_files = listener.as_ref().map(Listener::credential_files).unwrap_or_default();
+    let redis_addresses = listener.as_ref().map(Listener::addresses).unwrap_or_default();
+    let listener = listener.map(Listener::open);
     let _owner = KeepOwner::of(&data_dir);
     let cluster_file = match args.cluster_file.as_deref().map(|path| ClusterFile::open(path, &data_dir)).transpose() {
         Err(error) if error.code == Code::ReadFile => do_without(error, &data_dir).map(|()| None)?,
@@ -247,7 +250,9 @@ pub(crate) fn run(args: StartArgs, token: Option<Token>, global: &Global) -> Res
             let token = if token.is_none() && args.join.is_some() { args.token()? } else { token };
             let advertise = args.advertise.clone();
             let new = NewNode { dir: &data_dir, listen: args.listen, advertise, name: args.name };
+            listener.iter().for_each(|listener| listener.set_joining(args.join.is_some()));
             runtime.block_on(new.make(args.join.as_deref(), token, global.timeout))?;
+            listener.iter().for_each(|listener| listener.set_joining(false));
         }
     }
     if let Some(file) = cluster_file {
@@ -279,6 +284,7 @@ pub(crate) fn run(args: StartArgs, token: Option<Token>, global: &Global) -> Res
             started = start_node(settings, global.timeout) => started?,
             () = signals.next() => return Ok(()),
         };
+        listener.iter().for_each(|listener| listener.attach(&node));
         let version = env!("CARGO_PKG_VERSION");
         let name = node.name();
         let cluster = node.cluster();
@@ -288,13 +294,12 @@ pub(crate) fn run(args: StartArgs, token: Option<Token>, global: &Global) -> Res
             hint!("the address of this node changes from {before} to {after}; the cluster is told");
             new_node::update_contexts(&data_dir, &before, &after);
         }
-        hangups.serve(listener.as_ref().map(Listener::credential_files).unwrap_or_default(), node.gateway());
+        hangups.serve(credential_files, node.gateway());
         if may_be_second {
             tokio::time::sleep(CALL_WAIT).await;
         }
         if let Some(listener) = listener.filter(|_| !node.has_ended()) {
-            hint!("Redis clients: {}", listener.address());
-            listener.further_addresses().for_each(|(clients, address)| hint!("{clients}: {address}"));
+            redis_addresses.iter().for_each(|(clients, address)| hint!("{clients}: {address}"));
             listener.serve(&node);
         }
         if let Some(http) = http {

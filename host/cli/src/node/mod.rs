@@ -9,5 +9,6 @@ pub(crate) mod memory;
 pub(crate) mod new_node;
 pub(crate) mod owner;
 pub(crate) mod redis;
+pub(crate) mod redis_serving;
 pub(crate) mod reload;
 pub(crate) mod supervisor;

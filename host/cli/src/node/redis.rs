@@ -1,24 +1,19 @@
-//! Connects the Redis listener to a node, because the crates of the listener and of the node do not
-//! depend on each other. Also contains the flags of the listener. The listener binds its address
-//! before the node starts.
+//! The flags of the Redis listener, and its ports. The listener binds them before the node starts,
+//! and `redis_serving` runs it.
 
 use std::net::{IpAddr, SocketAddr, TcpListener};
 use std::path::PathBuf;
-use std::sync::Arc;
 
 use crate::error::{CliError, Code};
 use crate::input::address;
 use crate::node::config::Config;
+use crate::node::redis_serving::Serving;
 use crate::node::reload::CredentialFiles;
 use crate::units::{self, parse_size};
 use clap::Args;
-use outboard_node::{Gateway, Node};
+use outboard_node::Node;
 use outboard_redis::limits::{MASTER_NAME_BYTES_MAX, MASTER_NAMES_MAX, THREADS_MAX};
-use outboard_redis::{Backend, Options, UpgradeHint};
-use outboard_sandbox::Manifest;
-use outboard_wire::entry_limits::Limit;
-use outboard_wire::gateway::{GatewayRequest, NodeSummary, Submission};
-use outboard_wire::key_stats::KeyStats;
+use outboard_redis::{Options, UpgradeHint};
 use outboard_wire::limits::MemoryBudget;
 use outboard_wire::listeners::{Advertised, Endpoint, Port};
 
@@ -39,6 +34,12 @@ pub(crate) struct RedisArgs {
     /// --redis-advertise]
     #[arg(long, env = "OUTBOARD_REDIS_SENTINEL_ADVERTISE", value_name = "HOST:PORT", value_parser = advertised)]
     pub(crate) redis_sentinel_advertise: Option<Endpoint>,
+    /// Let clients of the Sentinel port find the nodes without a login
+    #[arg(long, env = "OUTBOARD_REDIS_SENTINEL_PUBLIC")]
+    pub(crate) redis_sentinel_public: bool,
+    /// Show Sentinel clients the nodes beside the master as its replicas; set it on every node
+    #[arg(long, env = "OUTBOARD_REDIS_SENTINEL_REPLICAS")]
+    pub(crate) redis_sentinel_replicas: bool,
     /// Open this extra Redis port for clients that connect through HOST, such as the host of a
     /// container
     #[arg(long, env = "OUTBOARD_REDIS_FORWARDED", value_name = "HOST:PORT", value_parser = advertised)]
@@ -87,6 +88,8 @@ impl RedisArgs {
             redis_advertise: endpoint(self.redis_advertise, "redis-advertise")?,
             redis_sentinel: file.or(self.redis_sentinel, "redis-sentinel", address::listener)?,
             redis_sentinel_advertise: endpoint(self.redis_sentinel_advertise, "redis-sentinel-advertise")?,
+            redis_sentinel_public: file.is_on("redis-sentinel-public")? || self.redis_sentinel_public,
+            redis_sentinel_replicas: file.is_on("redis-sentinel-replicas")? || self.redis_sentinel_replicas,
             redis_forwarded: endpoint(self.redis_forwarded, "redis-forwarded")?,
             redis_sentinel_forwarded: endpoint(self.redis_sentinel_forwarded, "redis-sentinel-forwarded")?,
             redis_cluster: file.is_on("redis-cluster")? || self.redis_cluster,
@@ -208,7 +211,9 @@ impl Listener {
     /// `None` without `--redis`.
     pub(crate) fn prepare(args: &RedisArgs, memory: MemoryBudget) -> Result<Option<Listener>, CliError> {
         if args.redis_sentinel.is_none()
-            && (args.redis_sentinel_advertise.is_some() || args.redis_sentinel_forwarded.is_some())
+            && (args.redis_sentinel_advertise.is_some()
+                || args.redis_sentinel_forwarded.is_some()
+                || args.redis_sentinel_public)
         {
             let text = "the settings of the Sentinel port need its address";
             return Err(CliError::new(Code::Usage, text).help("use --redis-sentinel IP:PORT"));
@@ -219,7 +224,7 @@ impl Listener {
         }
         let Some(address) = args.redis else {
             let stray = [&args.redis_users, &args.redis_cert, &args.redis_key].into_iter().any(Option::is_some);
-            let stray = stray || args.redis_advertise.is_some() || args.redis_cluster;
+            let stray = stray || args.redis_advertise.is_some() || args.redis_cluster || args.redis_sentinel_replicas;
             let stray = stray || args.redis_master_names.is_some() || args.redis_threads.is_some();
             let stray = stray || args.redis_sentinel.is_some() || args.redis_forwarded.is_some();
             let stray = stray || args.redis_maxmemory.is_some() || args.redis_min_replicas_to_write.is_some();
@@ -236,6 +241,8 @@ impl Listener {
             keeps_going: args.redis_keep_going,
             is_cluster: args.redis_cluster,
             master_names,
+            is_sentinel_public: args.redis_sentinel_public,
+            has_replicas: args.redis_sentinel_replicas,
             stored_bytes_max: args.redis_maxmemory.unwrap_or(0),
             replicas_min: args.redis_min_replicas_to_write.unwrap_or(0),
             ..usual
@@ -259,15 +266,15 @@ impl Listener {
         self.redis.address
     }
 
-    /// Returns the addresses of the further ports, each with the clients that it is for.
-    pub(crate) fn further_addresses(&self) -> impl Iterator<Item = (&'static str, SocketAddr)> {
+    /// Returns the address of each port, with the clients that it is for.
+    pub(crate) fn addresses(&self) -> Vec<(&'static str, SocketAddr)> {
         let clients = |port| match port {
             Port::Redis => "Redis clients",
             Port::Sentinel => "Sentinel clients",
             Port::ForwardedRedis => "forwarded Redis clients",
             Port::ForwardedSentinel => "forwarded Sentinel clients",
         };
-        self.further.iter().map(move |socket| (clients(socket.port), socket.address))
+        [&self.redis].into_iter().chain(&self.further).map(|socket| (clients(socket.port), socket.address)).collect()
     }
 
     /// Returns the files that SIGHUP reloads.
@@ -275,29 +282,23 @@ impl Listener {
         self.files.clone()
     }
 
-    /// Serves clients on separate threads until the node stops.
-    pub(crate) fn serve(self, node: &Node) {
-        let backend = NodeBackend(node.gateway());
+    /// Begins to accept clients on separate threads, for a node that has yet to start.
+    pub(crate) fn open(self) -> Serving {
         let Listener { redis, further, options, threads, .. } = self;
         let cores = || std::thread::available_parallelism().map_or(1, usize::from);
         let threads = threads.unwrap_or_else(|| outboard_redis::default_threads(cores()));
-        let address = redis.address;
-        let not_served = move |error| tracing::error!(%address, %error, "cannot start the Redis listener");
-        let serve = move || async move {
-            let (advertised, ports) =
-                (redis.advertised(), further.iter().map(|it| (it.port, it.advertised())).collect());
+        let ports = further.iter().map(|it| (it.port, it.advertised())).collect();
+        Serving::start(redis.advertised(), ports, async move |backend| {
             let listener = tokio::net::TcpListener::from_std(redis.socket)?;
             let further = further.into_iter().map(|it| Ok((it.port, tokio::net::TcpListener::from_std(it.socket)?)));
             let further = further.collect::<std::io::Result<_>>()?;
-            backend.0.advertise_ports(ports);
-            backend.0.advertise(advertised);
             outboard_redis::serve_on_ports(listener, further, options, backend, threads).await
-        };
-        let started = node.spawn("redis", move || async move {
-            let Err(error) = serve().await;
-            not_served(error);
-        });
-        started.unwrap_or_else(not_served);
+        })
+    }
+
+    /// Serves clients on separate threads until the node stops.
+    pub(crate) fn serve(self, node: &Node) {
+        self.open().serve(node);
     }
 }
 
@@ -307,64 +308,6 @@ fn usual_options(memory: MemoryBudget) -> Options {
     let text = "(the engine `redis` has this; see: outboard engine upgrade redis --dry-run)";
     let upgrade_hint = Some(UpgradeHint { commands: outboard_embedded::redis_only_commands(), text });
     Options { upgrade_hint, ..Options::within(memory) }
-}
-
-/// Implements the backend of the Redis listener with a node.
-#[derive(Clone)]
-struct NodeBackend(Gateway);
-
-impl Backend for NodeBackend {
-    fn submit(&self, requests: Vec<GatewayRequest>) {
-        self.0.submit(requests);
-    }
-
-    fn submit_all(&self, requests: Vec<Submission>) {
-        self.0.submit_all(requests);
-    }
-
-    fn manifest_version(&self) -> Option<u64> {
-        Some(self.0.manifest_version())
-    }
-
-    fn manifest(&self) -> Option<Arc<Manifest>> {
-        self.0.manifest()
-    }
-
-    fn summary(&self) -> NodeSummary {
-        self.0.summary()
-    }
-
-    fn key_stats(&self) -> Option<KeyStats> {
-        self.0.key_stats()
-    }
-
-    fn rdb_file(&self) -> Option<tokio::sync::mpsc::Receiver<outboard_wire::gateway::RdbPart>> {
-        Some(self.0.rdb_file())
-    }
-
-    fn stored_bytes(&self) -> u64 {
-        self.0.stored_bytes()
-    }
-
-    fn bound_stored_bytes(&self, bound: u64) {
-        self.0.bound_stored_bytes(bound);
-    }
-
-    fn on_lookup(&self) {
-        self.0.on_lookup();
-    }
-
-    fn on_refusal(&self, limit: Limit) {
-        self.0.metrics().count_refusal(limit, "a command of a Redis client".to_owned());
-    }
-
-    fn report(&self, report: outboard_wire::metrics::RedisReport) {
-        self.0.metrics().set_redis(report);
-    }
-
-    fn watch_unread_replies(&self, excess: Box<dyn Fn() -> usize + Send + Sync>) {
-        self.0.watch_unread_replies(excess);
-    }
 }
 
 #[cfg(test)]
@@ -415,6 +358,11 @@ mod tests {
             (RedisArgs { redis: None, ..usual.clone() }, "--redis IP:PORT"),
             (RedisArgs { redis_forwarded: at.clone(), ..RedisArgs::default() }, "--redis IP:PORT"),
             (RedisArgs { redis_sentinel_advertise: at.clone(), ..RedisArgs::default() }, "--redis-sentinel IP:PORT"),
+            (
+                RedisArgs { redis_sentinel_public: true, redis_sentinel: None, ..usual.clone() },
+                "--redis-sentinel IP:PORT",
+            ),
+            (RedisArgs { redis_sentinel_replicas: true, ..RedisArgs::default() }, "--redis IP:PORT"),
             (RedisArgs { redis_sentinel_forwarded: at, ..usual }, "--redis-forwarded"),
         ] {
             let error = options_error(args);

@@ -1,6 +1,7 @@
 //! What a client has sent and the connection has not started yet.
 
 use crate::commands::context::session::Session;
+use crate::commands::dispatch::early::is_answered_early;
 use crate::commands::dispatch::parse::{ParsedCommand, parse_command, parse_for_sentinel};
 use crate::commands::engine::catalog::Commands;
 use crate::protocol::input::{InputBuffer, Request};
@@ -57,7 +58,9 @@ impl Intake {
             Request::Command(arguments) => {
                 self.received = self.input.last_command();
                 if session.discovery.port.is_sentinel() {
-                    parse_for_sentinel(arguments, listener)
+                    parse_for_sentinel(commands, arguments, listener)
+                } else if commands.is_starting && !is_answered_early(&arguments, listener) {
+                    ParsedCommand::Postponed { arguments }
                 } else {
                     parse_command(commands, arguments)
                 }

@@ -8,7 +8,7 @@ use super::{Connection, Turn};
 use crate::commands::context::call::Call;
 use crate::commands::context::expected::{Expected, ReplyKind};
 use crate::commands::dispatch::execute::{Refused, Then, execute, refuse};
-use crate::commands::dispatch::parse::ParsedCommand;
+use crate::commands::dispatch::parse::{ParsedCommand, parse_command};
 use crate::commands::dispatch::prepare::{Delay, prepare};
 use crate::commands::dispatch::respond::{respond, retryable_error};
 use crate::commands::engine::catalog::Commands;
@@ -86,7 +86,7 @@ impl Connection {
             if !is_refusing && !self.replies.admission.admits(Concurrency::Any) {
                 return Stall::Blocked;
             }
-            let command = match self.intake.waiting.take() {
+            let mut command = match self.intake.waiting.take() {
                 Some(command) => command,
                 None => match self.intake.next(&self.session, &commands, listener) {
                     Ok(Some(command)) => {
@@ -101,11 +101,16 @@ impl Connection {
                     }
                 },
             };
-            // Only commands that the listener implements can take long themselves.
-            let is_own = matches!(command, ParsedCommand::Builtin { .. });
             if let Some(error) = self.refusal.take_half() {
                 self.refuse_pipeline(error);
             }
+            if let ParsedCommand::Postponed { arguments } = &mut command
+                && (!commands.is_starting || self.refusal.is_open())
+            {
+                command = parse_command(&commands, std::mem::take(arguments));
+            }
+            // Only commands that the listener implements can take long themselves.
+            let is_own = matches!(command, ParsedCommand::Builtin { .. });
             if self.refusal.is_open() {
                 let refused = refuse(&mut self.call(turn, &commands), &command);
                 self.refusal.count(refused);

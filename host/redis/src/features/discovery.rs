@@ -3,9 +3,10 @@
 
 use super::sentinel_events::EventSubscriptions;
 use crate::lock::Lock;
+use crate::options::Options;
 use outboard_wire::gateway::NodeSummary;
 use outboard_wire::limits::redis::{LEADERLESS_TIMEOUT, MASTER_NAME_BYTES_MAX, MASTER_NAMES_MAX};
-use outboard_wire::listeners::{Endpoint, Listeners, Port};
+use outboard_wire::listeners::{Endpoint, Listener, Listeners, Port};
 use std::cell::RefCell;
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
@@ -36,6 +37,12 @@ pub(crate) fn seen_from(port: Port, mut summary: NodeSummary) -> NodeSummary {
         }
     }
     summary
+}
+
+/// Returns the members that appear as replicas of the master.
+pub(crate) fn replicas_of<'a>(listeners: &'a Listeners, options: &Options) -> Vec<&'a Listener> {
+    let Some(master) = listeners.master().filter(|_| options.has_replicas) else { return Vec::new() };
+    listeners.live.iter().filter(|other| other.node != master.node).collect()
 }
 
 /// Returns whether the node names no master although others may. A summary without voters says

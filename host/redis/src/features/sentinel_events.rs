@@ -9,7 +9,7 @@ use bytes::Bytes;
 use outboard_wire::limits::redis::{SENTINEL_SUBSCRIPTION_BYTES_MAX, SENTINEL_SUBSCRIPTIONS_MAX};
 use outboard_wire::listeners::Endpoint;
 
-/// Something that has happened to the master.
+/// Something that has happened to the master or to a replica.
 #[derive(Clone, Eq, PartialEq, Debug)]
 pub(crate) enum Event {
     /// This node no longer names it.
@@ -22,6 +22,14 @@ pub(crate) enum Event {
         old: Endpoint,
         new: Endpoint,
     },
+    ReplicaListed {
+        replica: Endpoint,
+        master: Endpoint,
+    },
+    ReplicaDown {
+        replica: Endpoint,
+        master: Endpoint,
+    },
 }
 
 impl Event {
@@ -30,7 +38,8 @@ impl Event {
 
     pub(crate) fn channel(&self) -> &'static [u8] {
         match self {
-            Event::Down(_) => b"+sdown",
+            Event::Down(_) | Event::ReplicaDown { .. } => b"+sdown",
+            Event::ReplicaListed { .. } => b"+slave",
             Event::Up(_) => b"-sdown",
             Event::Deposed(..) => b"+odown",
             Event::Switch { .. } => Event::SWITCH_MASTER,
@@ -47,6 +56,9 @@ impl Event {
                 format!("master {name} {host} {port} #quorum {quorum}/{quorum}")
             }
             Event::Switch { old, new } => format!("{name} {} {} {} {}", old.host, old.port, new.host, new.port),
+            Event::ReplicaListed { replica, master } | Event::ReplicaDown { replica, master } => {
+                format!("slave {replica} {} {} @ {name} {} {}", replica.host, replica.port, master.host, master.port)
+            }
         }
     }
 }
@@ -60,6 +72,8 @@ pub(crate) struct MasterHistory {
     is_down: bool,
     /// Whether this node has named another one since.
     has_strayed: bool,
+    /// The replicas that were last reported.
+    replicas: Vec<Endpoint>,
 }
 
 impl MasterHistory {
@@ -77,7 +91,7 @@ impl MasterHistory {
                     }
                     None => events.extend((self.is_down || self.has_strayed).then(|| Event::Up(new.clone()))),
                 }
-                *self = MasterHistory { master: Some(new.clone()), ..MasterHistory::default() };
+                (self.master, self.is_down, self.has_strayed) = (Some(new.clone()), false, false);
             }
             None if self.is_down => {}
             None => {
@@ -86,6 +100,15 @@ impl MasterHistory {
             }
         }
         events
+    }
+
+    /// Returns the events, given the replicas that this node lists while it has a leader.
+    pub(crate) fn on_replicas(&mut self, master: &Endpoint, replicas: Vec<Endpoint>) -> Vec<Event> {
+        let before = std::mem::replace(&mut self.replicas, replicas);
+        let gone = before.iter().filter(|old| *old != master && !self.replicas.contains(old));
+        let gone = gone.map(|old| Event::ReplicaDown { replica: old.clone(), master: master.clone() });
+        let new = self.replicas.iter().filter(|new| !before.contains(new));
+        gone.chain(new.map(|new| Event::ReplicaListed { replica: new.clone(), master: master.clone() })).collect()
     }
 }
 

@@ -9,7 +9,7 @@ pub(crate) mod shared;
 use crate::backend::{Backend, DynBackend, Erased};
 use crate::features::blocking::BlockingCommand;
 use crate::features::counters::Counters;
-use crate::features::discovery::Answers;
+use crate::features::discovery::{Answers, seen_from};
 use crate::features::guards::{LastCount, Refusal};
 use crate::features::monitor::Monitors;
 use crate::features::pause::PausedClients;
@@ -26,16 +26,20 @@ use log_throttle::LogTopic;
 use outboard_wire::client::{RequestBody, Response, UpdateRequest};
 use outboard_wire::gateway::{ReplyTo, Submission};
 use outboard_wire::limits::redis::READ_BYTES;
+use outboard_wire::listeners::{Endpoint, Port};
 use shared::SharedState;
 use std::cell::RefCell;
 use std::fmt;
 use std::net::SocketAddr;
 use std::sync::{Arc, Weak};
-use std::time::Instant;
+use std::time::{Duration, Instant};
 use tokio::sync::{Notify, oneshot};
 
 /// Maximum number of requests for which a new batch has room from the start.
 const BATCH_CAPACITY_MAX: usize = 1_024;
+
+/// Interval at which a thread looks whether the node has started.
+const START_CHECK_EVERY: Duration = Duration::from_millis(10);
 
 /// The state of one thread.
 pub(crate) struct ListenerState {
@@ -143,6 +147,19 @@ impl ListenerState {
             // The next batch is probably as large.
             let next = Vec::with_capacity(count.min(BATCH_CAPACITY_MAX).next_power_of_two());
             self.backend.submit(self.submitted.replace(next));
+        }
+    }
+
+    /// Returns the master, as the clients of this port reach it, if this node appears as its replica.
+    pub(crate) fn followed_master(&self, port: Port) -> Option<Endpoint> {
+        let summary = self.options.has_replicas.then(|| seen_from(port, self.backend.summary()))?;
+        summary.listeners.master().filter(|master| master.node != summary.node).map(|master| master.endpoint.clone())
+    }
+
+    /// Waits until the node takes commands.
+    pub(crate) async fn until_started(&self) {
+        while self.backend.is_starting() {
+            tokio::time::sleep(START_CHECK_EVERY).await;
         }
     }
 

@@ -54,7 +54,8 @@ pub(crate) struct SharedState {
     pub(crate) blocked: BlockedClients,
     pub(crate) subscribers: Headcount,
     pub(crate) watches: Arc<Watches>,
-    pub(crate) asked_names: AskedNames,
+    asked_names: AskedNames,
+    names_of_guests: AskedNames,
     pub(crate) long_counts: LongCounts,
     /// The node's counts at the last CONFIG RESETSTAT.
     pub(crate) key_stats_at_reset: Lock<KeyStats>,
@@ -108,6 +109,7 @@ impl SharedState {
             subscribers: Headcount::default(),
             watches: Arc::default(),
             asked_names: AskedNames::default(),
+            names_of_guests: AskedNames::default(),
             long_counts: LongCounts::default(),
             key_stats_at_reset: Lock::default(),
             slow_log: SlowLog::default(),
@@ -118,6 +120,12 @@ impl SharedState {
             log_throttle: Lock::default(),
             options,
         }
+    }
+
+    /// Returns the master names of guests, or of the other clients. Guests neither learn nor
+    /// displace the names of the others.
+    pub(crate) fn asked_names(&self, of_guests: bool) -> &AskedNames {
+        if of_guests { &self.names_of_guests } else { &self.asked_names }
     }
 
     /// Adds up a number of all threads.

@@ -47,11 +47,12 @@ pub(crate) async fn kill_clients(worker: Rc<Worker>) -> Infallible {
     }
 }
 
-/// Lets the connections of this thread continue when their pause is over.
+/// Lets the connections of this thread continue when the node has started and their pause is over.
 pub(crate) async fn end_pauses(worker: Rc<Worker>) -> Infallible {
     let listener = &worker.listener;
     loop {
         listener.paused.until_added().await;
+        listener.until_started().await;
         // A pause of writes may follow one of all commands. Those who still wait come back.
         let paused = listener.shared.pause.current().unwrap_or(Paused::All);
         listener.shared.pause.until_free(paused).await;

@@ -12,7 +12,7 @@
 //! clients that stay. It has no messages or invalidations, so it keeps no client that expects any.
 
 use super::sender::Sender;
-use crate::features::discovery::{Answer, Outage, seen_from};
+use crate::features::discovery::{Answer, Outage, replicas_of, seen_from};
 use crate::features::sentinel_events::{Event, MasterHistory};
 use crate::features::subscriptions::{Audience, Topic};
 use crate::state::log_throttle::LogTopic;
@@ -38,6 +38,7 @@ pub(crate) async fn follow_master(worker: Rc<Worker>) -> Infallible {
     let mut outage = Outage::None;
     let (mut was_withdrawn, mut was_stuck) = (false, false);
     let mut leaving = VecDeque::new();
+    worker.listener.until_started().await;
     loop {
         for (port, history) in &mut histories {
             report(&worker, *port, history).await;
@@ -64,7 +65,11 @@ pub(crate) async fn follow_master(worker: Rc<Worker>) -> Infallible {
 async fn report(worker: &Worker, port: Port, history: &mut MasterHistory) {
     let summary = seen_from(port, worker.listener.backend.summary());
     let (master, has_leader) = (summary.listeners.master().map(|it| &it.endpoint), summary.listeners.has_leader);
-    let events = history.on_master(master, has_leader, summary.voters / 2 + 1);
+    let mut events = history.on_master(master, has_leader, summary.voters / 2 + 1);
+    if let Some(master) = master.filter(|_| has_leader) {
+        let replicas = replicas_of(&summary.listeners, &worker.listener.options).into_iter();
+        events.extend(history.on_replicas(master, replicas.map(|replica| replica.endpoint.clone()).collect()));
+    }
     let mut corrections = master.filter(|_| has_leader).map_or_else(Vec::new, |it| take_corrections(worker, port, it));
     let mut sender = Sender::new(worker);
     for event in &events {
@@ -89,12 +94,13 @@ fn take_corrections(worker: &Worker, port: Port, master: &Endpoint) -> Vec<(u64,
 
 async fn broadcast(worker: &Worker, sender: &mut Sender<'_>, port: Port, event: &Event) {
     let (listener, channel) = (&worker.listener, event.channel());
-    let asked = listener.shared.asked_names.all();
-    let names: BTreeSet<&String> = listener.options.master_names.iter().chain(&asked).collect();
+    let [names, names_of_guests]: [BTreeSet<String>; 2] = [false, true].map(|of_guests| {
+        listener.options.master_names.iter().cloned().chain(listener.shared.asked_names(of_guests).all()).collect()
+    });
     let port_of = |id| worker.connection(id).map(|connection| connection.lock().session().discovery.port);
     // Without Sentinel clients on a Redis port, its subscribers of `*` are applications that don't
     // expect this.
-    if listener.shared.asked_names.has_any_of_redis_port()
+    if listener.shared.asked_names(false).has_any_of_redis_port()
         || listener.subscriptions.subscribers(Topic::Channel, channel) > 0
     {
         for name in &names {
@@ -103,12 +109,13 @@ async fn broadcast(worker: &Worker, sender: &mut Sender<'_>, port: Port, event: 
         }
     }
     for connection in worker.connections() {
-        let (id, own) = {
+        let (id, own, is_guest) = {
             let connection = connection.lock();
-            (connection.connection_info().id, connection.session().discovery.port)
+            let session = connection.session();
+            (connection.connection_info().id, session.discovery.port, session.is_guest(&listener.options))
         };
         if own.is_sentinel() && own.for_data() == port {
-            for name in &names {
+            for name in if is_guest { &names_of_guests } else { &names } {
                 send(sender, id, &subscriptions(worker, id, channel), event, name).await;
             }
         }

@@ -59,6 +59,8 @@ pub(crate) struct State {
     /// The size of the node's data, and the bound that the listener has reported.
     pub(crate) stored_bytes: AtomicU64,
     pub(crate) stored_bytes_max: AtomicU64,
+    pub(crate) is_starting: AtomicBool,
+    pub(crate) is_loading: AtomicBool,
     /// Number of requests in each call of `submit`.
     pub(crate) batches: Mutex<Vec<usize>>,
     /// All requests, in order.
@@ -161,6 +163,14 @@ impl Backend for Fake {
 
     fn manifest(&self) -> Option<Arc<Manifest>> {
         self.state.manifest.lock().expect("no panics").clone()
+    }
+
+    fn is_starting(&self) -> bool {
+        self.state.is_starting.load(Ordering::SeqCst)
+    }
+
+    fn is_loading(&self) -> bool {
+        self.state.is_loading.load(Ordering::SeqCst)
     }
 
     fn stored_bytes(&self) -> u64 {

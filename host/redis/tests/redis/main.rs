@@ -20,6 +20,8 @@ mod patterns;
 mod pipelines;
 mod security;
 mod sentinel;
+mod sentinel_options;
+mod starting;
 mod subscribers;
 mod threads;
 mod tools;

@@ -7,7 +7,7 @@ use outboard_wire::listeners::{Endpoint, Listener, Listeners, Port};
 use std::net::TcpStream;
 
 const FURTHER: [Port; 3] = [Port::Sentinel, Port::ForwardedRedis, Port::ForwardedSentinel];
-const LOOKUP: &str = "SENTINEL GET-MASTER-ADDR-BY-NAME shop";
+pub(crate) const LOOKUP: &str = "SENTINEL GET-MASTER-ADDR-BY-NAME shop";
 
 /// Returns the listeners `db0` to `db2`. The fake node is number 0.
 pub(crate) fn with_master(master: Option<u64>) -> Listeners {
@@ -16,7 +16,7 @@ pub(crate) fn with_master(master: Option<u64>) -> Listeners {
 }
 
 /// Starts a listener with all ports, whose master is `db1`.
-fn server(options: Options) -> Server {
+pub(crate) fn server(options: Options) -> Server {
     let fake = Fake::start(Order::AsTheyCome);
     fake.set_listeners(with_master(Some(1)));
     let ports = |node: u64| {
@@ -28,12 +28,12 @@ fn server(options: Options) -> Server {
     Server::on_ports(fake, Options { master_names: vec!["shop".to_owned()], ..options }, 3, &FURTHER)
 }
 
-fn client(server: &Server, port: Port) -> Client<TcpStream> {
+pub(crate) fn client(server: &Server, port: Port) -> Client<TcpStream> {
     Client::new(server.stream_to(port))
 }
 
 /// Returns the values of a reply, with spaces between them.
-fn words(reply: String) -> String {
+pub(crate) fn words(reply: String) -> String {
     let is_header = |line: &str| line.len() > 1 && line.starts_with(['*', '$']);
     reply.lines().filter(|line| !is_header(line)).collect::<Vec<_>>().join(" ")
 }

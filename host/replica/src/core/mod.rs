@@ -516,6 +516,12 @@ impl Core {
         self.server.node.component.as_ref()
     }
 
+    /// The index up to which this node is loading its engine or its own log. A node that has
+    /// withdrawn applies nothing, and forwards its requests.
+    pub fn loads_until(&self) -> Option<u64> {
+        self.server.node.loads_until().filter(|_| !self.duties.health.own().is_withdrawn)
+    }
+
     /// The reads that the query worker is running.
     pub fn running_reads(&self) -> RunningReads {
         self.server.pending.reads.running.clone()

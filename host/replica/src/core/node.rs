@@ -7,7 +7,7 @@ use crate::event::Now;
 use crate::lifecycle::Lifecycle;
 use crate::reply::ReplyHandle;
 use crate::settings::CoreSettings;
-use outboard_raft::{NodeId, Position, Raft, RoleKind};
+use outboard_raft::{Index, NodeId, Position, Raft, RoleKind};
 use outboard_sandbox::Component;
 use outboard_state::component_store::ComponentStore;
 use outboard_state::control::Control;
@@ -42,6 +42,8 @@ pub(crate) struct NodeState {
     pub(super) name: String,
     pub(super) own_address: Arc<NodeAddress>,
     started: Now,
+    /// The end of the log when the node started.
+    stored_end: Position,
     proposed: BTreeMap<Tracked, Position>,
 }
 
@@ -74,6 +76,7 @@ impl NodeState {
         let (id, now, applied) = (raft.id(), settings.now, machine.applied_state());
         let mut node = NodeState {
             clock: LogClock::new(id, raft.membership().voters.clone(), (applied.time_ms, applied.behind_ms), now),
+            stored_end: raft.last(),
             raft,
             now,
             control: machine.control(),
@@ -95,6 +98,25 @@ impl NodeState {
 
     pub(super) fn uptime_us(&self) -> u64 {
         self.now.mono_us - self.started.mono_us
+    }
+
+    /// The index up to which this node is loading: it lacks its engine, or applies the log that it
+    /// had when it started. `None` also if it cannot go on before it hears from its peers.
+    pub(super) fn loads_until(&self) -> Option<u64> {
+        let raft = &self.raft;
+        if self.component.is_some() && raft.applied() >= self.stored_end.index {
+            return None;
+        }
+        let membership = raft.membership();
+        let mut voters = membership.voters.iter().chain(&membership.outgoing).peekable();
+        let is_alone = voters.peek().is_some() && voters.all(|voter| *voter == raft.id()) && !raft.is_suspended();
+        if self.component.is_none() {
+            return (is_alone || raft.leader().is_some()).then_some(u64::MAX);
+        }
+        let end = if is_alone { self.stored_end.index } else { self.stored_end.index.min(raft.commit()) };
+        // A later leader may have replaced the rest of that log.
+        let is_stored = raft.term_at(Index(raft.applied().0 + 1)).is_some_and(|term| term <= self.stored_end.term);
+        (is_stored && raft.applied() < end).then_some(end.0)
     }
 
     /// Remembers the position of an entry that this node has proposed, if its kind is tracked.

@@ -6,7 +6,7 @@ use outboard_wire::failure::Failure;
 
 pub(crate) const NOT_AN_INTEGER: &str = "ERR value is not an integer or out of range";
 pub(crate) const SYNTAX: &str = "ERR syntax error";
-/// The error while the node has no engine.
+/// The error while the node has no engine, and of PING while it is loading.
 pub(crate) const LOADING: &str = "LOADING the node is starting or does not have its engine yet";
 pub(crate) const LOGINS_BUSY: &str = "TRYAGAIN too many clients are logging in";
 

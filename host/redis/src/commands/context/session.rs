@@ -11,6 +11,7 @@ use crate::features::guards::Refusal;
 use crate::features::subscriptions::{ReceiverCount, Subscribed};
 use crate::features::tracking::TrackingOptions;
 use crate::features::transaction::{Queue, Watch};
+use crate::options::Options;
 use bytes::Bytes;
 use outboard_resp::Protocol;
 use outboard_wire::client::Consistency;
@@ -124,6 +125,12 @@ impl Session {
 
     pub(crate) fn is_logged_in(&self) -> bool {
         self.user.is_some()
+    }
+
+    /// Returns whether the client uses a public Sentinel port without a login. It keeps the small
+    /// limits of a client that has not logged in, and gives way to others.
+    pub(crate) fn is_guest(&self, options: &Options) -> bool {
+        options.is_sentinel_public && self.discovery.port.is_sentinel() && !self.is_logged_in()
     }
 
     /// Returns the only user whose connections this one may see and control, if it is limited so.

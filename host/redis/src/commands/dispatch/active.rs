@@ -19,7 +19,7 @@ pub(crate) struct ActiveCommands {
 
 impl ActiveCommands {
     pub(crate) fn new(listener: &ListenerState) -> ActiveCommands {
-        let catalog = RefCell::new(build(listener.backend.manifest(), listener));
+        let catalog = RefCell::new(build(listener.backend.is_starting(), listener.backend.manifest(), listener));
         ActiveCommands { catalog, manifest_version: Cell::new(None) }
     }
 
@@ -28,9 +28,10 @@ impl ActiveCommands {
         let version = listener.backend.manifest_version();
         let mut catalog = self.catalog.borrow_mut();
         if version.is_none() || self.manifest_version.replace(version) != version {
-            let manifest = listener.backend.manifest();
-            if !catalog.stats.is_for(manifest.as_ref()) {
-                *catalog = build(manifest, listener);
+            // In this order, a node that has started has the engine with which it did.
+            let (is_starting, manifest) = (listener.backend.is_starting(), listener.backend.manifest());
+            if catalog.is_starting != is_starting || !catalog.stats.is_for(manifest.as_ref()) {
+                *catalog = build(is_starting, manifest, listener);
             }
         }
         catalog.clone()
@@ -43,11 +44,12 @@ impl ActiveCommands {
 }
 
 /// Builds a catalog with the cluster's limits, and lets the other threads see its counts.
-fn build(manifest: Option<Arc<Manifest>>, listener: &ListenerState) -> Rc<Commands> {
+fn build(is_starting: bool, manifest: Option<Arc<Manifest>>, listener: &ListenerState) -> Rc<Commands> {
     let long_arguments = manifest.as_ref().is_some_and(|manifest| manifest.long_arguments);
     let mut commands = catalog(manifest, listener.options.upgrade_hint);
     let summary = listener.backend.summary();
     commands.limits = RequestLimits { entry: summary.limits, long_arguments };
+    commands.is_starting = is_starting;
     commands.has_callers = summary.format_level >= SENDER_LEVEL;
     commands.has_limited_callers = summary.format_level >= HOOKS_LEVEL;
     *listener.shared.threads[listener.thread].command_stats.lock() = commands.stats.clone();

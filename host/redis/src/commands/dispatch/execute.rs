@@ -12,6 +12,7 @@ use crate::commands::engine::guards;
 use crate::commands::handlers::{login, monitor, pubsub, sentinel, tracking, transaction};
 use crate::commands::permission;
 use crate::commands::spec::{Handler, IfRefused, Spec, flag};
+use crate::commands::table::sentinel_port::PUBLIC;
 use crate::features::blocking::BlockingCommand;
 use crate::features::command_stats::CommandName;
 use crate::features::transaction::{QueuedBuiltin, QueuedCommand};
@@ -49,6 +50,7 @@ pub(crate) fn execute(call: &mut Call<'_>, command: ParsedCommand, concurrency: 
         ParsedCommand::Rejected { error, exec } => reject(call, &error, exec),
         ParsedCommand::NoEngineYet if !call.session.is_logged_in() => call.reply_error(login::NO_LOGIN.as_bytes()),
         ParsedCommand::NoEngineYet => then = fail_for_now(call, LOADING),
+        ParsedCommand::Postponed { .. } => unreachable!("`prepare` does not admit it"),
         ParsedCommand::NoMemory => then = fail_for_now(call, NO_MEMORY),
         ParsedCommand::HttpRequest => {
             let what = format_args!("disconnected: HTTP content on the Redis port");
@@ -148,7 +150,8 @@ fn execute_builtin(call: &mut Call<'_>, spec: &'static Spec, arguments: Vec<Byte
         return Then::Continue;
     }
     count(call, CommandName::Builtin(spec.name));
-    if !call.session.is_logged_in() && !spec.has(flag::NO_AUTH) {
+    let is_public = call.session.is_guest(&call.listener.options) && PUBLIC.contains(&spec.name);
+    if !call.session.is_logged_in() && !spec.has(flag::NO_AUTH) && !is_public {
         reject(call, login::NO_LOGIN.as_bytes(), spec.has(flag::EXEC));
         return Then::Continue;
     }

@@ -9,10 +9,12 @@
 //! | `respond` | turns a response into the reply |
 //! | `exec` | runs the commands of a transaction |
 //! | `answer` | calls a handler for its reply, if necessary after a command of the engine |
+//! | `early` | decides which commands need not wait for the start of the node |
 //! | `parse` | finds a command, and checks its number of arguments |
 
 pub(crate) mod active;
 mod answer;
+pub(crate) mod early;
 mod exec;
 pub(crate) mod execute;
 pub(crate) mod parse;

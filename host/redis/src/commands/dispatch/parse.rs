@@ -24,6 +24,8 @@ pub(crate) enum ParsedCommand {
     Rejected { error: Vec<u8>, exec: bool },
     /// The command is unknown, but there is no engine yet that could define it.
     NoEngineYet,
+    /// The command is parsed when the node has started.
+    Postponed { arguments: Vec<Bytes> },
     /// The command was skipped, because other connections needed its memory.
     NoMemory,
     /// A header or the body of an HTTP request. A web page may be making a browser send commands.
@@ -34,9 +36,9 @@ impl ParsedCommand {
     /// Returns the memory that the command uses, in bytes.
     pub(crate) fn held_bytes(&self) -> usize {
         match self {
-            ParsedCommand::Builtin { arguments, .. } | ParsedCommand::Engine { arguments, .. } => {
-                argument_bytes(arguments)
-            }
+            ParsedCommand::Builtin { arguments, .. }
+            | ParsedCommand::Engine { arguments, .. }
+            | ParsedCommand::Postponed { arguments } => argument_bytes(arguments),
             ParsedCommand::Rejected { error, .. } => error.len(),
             ParsedCommand::NoEngineYet | ParsedCommand::NoMemory | ParsedCommand::HttpRequest => 0,
         }
@@ -97,8 +99,12 @@ fn engine_call(commands: &Commands, place: usize, arguments: Vec<Bytes>) -> Pars
 }
 
 /// Finds a command of the Sentinel port, and checks its number of arguments.
-pub(crate) fn parse_for_sentinel(arguments: Vec<Bytes>, listener: &ListenerState) -> ParsedCommand {
-    if is_cut_off(&listener.backend.summary()) {
+pub(crate) fn parse_for_sentinel(
+    commands: &Commands,
+    arguments: Vec<Bytes>,
+    listener: &ListenerState,
+) -> ParsedCommand {
+    if commands.is_starting || is_cut_off(&listener.backend.summary()) {
         return ParsedCommand::Builtin { spec: &HANG_UP, arguments };
     }
     let is = |word: &Bytes, name: &str| word.eq_ignore_ascii_case(name.as_bytes());
@@ -183,7 +189,9 @@ mod tests {
             ParsedCommand::Rejected { error, exec } => {
                 format!("{}{}", String::from_utf8_lossy(&error), if exec { " (exec)" } else { "" })
             }
-            ParsedCommand::NoEngineYet | ParsedCommand::NoMemory => "unready".to_owned(),
+            ParsedCommand::NoEngineYet | ParsedCommand::Postponed { .. } | ParsedCommand::NoMemory => {
+                "unready".to_owned()
+            }
             ParsedCommand::HttpRequest => "attack".to_owned(),
         }
     }

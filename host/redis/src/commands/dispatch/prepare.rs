@@ -14,7 +14,7 @@ pub(crate) enum Delay {
     EarlierCommands,
     /// Its preparation needs another turn.
     NextTurn,
-    /// It waits for the end of CLIENT PAUSE.
+    /// It waits for the end of CLIENT PAUSE, or for the start of the node.
     Pause,
 }
 
@@ -24,7 +24,7 @@ pub(crate) fn prepare(call: &mut Call<'_>, command: &ParsedCommand) -> Result<Co
     if !call.replies.admission.admits(concurrency) {
         return Err(Delay::EarlierCommands);
     }
-    if is_paused(call, command) {
+    if is_paused(call, command) || matches!(command, ParsedCommand::Postponed { .. }) {
         call.listener.paused.add(call.info.id);
         return Err(Delay::Pause);
     }
@@ -85,6 +85,7 @@ fn is_paused(call: &Call<'_>, command: &ParsedCommand) -> bool {
         ParsedCommand::Builtin { spec, .. } => spec.has(flag::WRITE),
         ParsedCommand::Rejected { .. }
         | ParsedCommand::NoEngineYet
+        | ParsedCommand::Postponed { .. }
         | ParsedCommand::NoMemory
         | ParsedCommand::HttpRequest => return false,
     };

@@ -48,7 +48,7 @@ fn write_completion(call: &mut Call<'_>, kind: ReplyKind, completion: Completion
             (_, Need::Glance) => write_deferred(call, &command, None),
         },
         (ReplyKind::Info(sections), Completion::KeyCounts(counts)) => {
-            let text = info::text(&sections, call.listener, call.commands, &counts);
+            let text = info::text(&sections, call, &counts);
             call.write(|writer| writer.text(&text));
         }
         (ReplyKind::MemoryStats, Completion::KeyCounts(counts)) => {

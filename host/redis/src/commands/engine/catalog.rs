@@ -29,6 +29,8 @@ pub(crate) struct Commands {
     /// Replies that describe all commands, by kind and protocol version. They are long and stay the
     /// same until the engine changes, so they are cached.
     listings: [[OnceCell<Vec<u8>>; 2]; 2],
+    /// Whether the node takes no commands yet.
+    pub(crate) is_starting: bool,
     /// Whether the engine keeps a command within the key patterns of its user.
     pub(crate) checks_patterns: bool,
     /// Whether the engine keeps a script within the commands that its user may run.
@@ -114,6 +116,7 @@ impl Commands {
         Commands {
             checks_patterns: Hook::PATTERNS.iter().all(|hook| by_name.contains_key(hook.command().as_bytes())),
             checks_rules: Hook::RULES.iter().all(|hook| by_name.contains_key(hook.command().as_bytes())),
+            is_starting: false,
             has_callers: false,
             has_limited_callers: false,
             movable_keys: OnceCell::new(),

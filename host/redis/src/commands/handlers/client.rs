@@ -3,7 +3,7 @@
 use super::{monitor, tracking, transaction};
 use crate::access::users::{DEFAULT, Revision};
 use crate::commands::context::call::Call;
-use crate::commands::context::errors::{NOT_AN_INTEGER, SYNTAX, wrong_arguments};
+use crate::commands::context::errors::{LOADING, NOT_AN_INTEGER, SYNTAX, wrong_arguments};
 use crate::commands::context::expected::ReplyKind;
 use crate::commands::context::session::{ConnectionInfo, ReplyMode, Session};
 use crate::commands::engine::catalog::Commands;
@@ -38,6 +38,9 @@ pub(crate) fn selected(index: &[u8], commands: &Commands) -> Result<u8, Vec<u8>>
     let index = integer(index).ok_or(NOT_AN_INTEGER)?;
     let index =
         i32::try_from(index).or(Err("ERR value is out of range, value must between -2147483648 and 2147483647"))?;
+    if index > 0 && commands.manifest().is_none() {
+        return Err(LOADING.into());
+    }
     let database = u8::try_from(index).ok().filter(|database| usize::from(*database) < commands.databases());
     database.ok_or_else(|| commands.with_hint(b"ERR DB index is out of range".to_vec(), |_| (1..16).contains(&index)))
 }

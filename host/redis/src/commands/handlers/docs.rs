@@ -184,6 +184,7 @@ impl<'a> Listed<'a> {
     fn flags(&self) -> &'static [&'static str] {
         match self {
             Listed::Builtin(spec) if spec.has(flag::NO_AUTH) => &["noscript", "loading", "stale", "fast", "no_auth"],
+            Listed::Builtin(spec) if spec.name == "ping" => &["stale", "fast"],
             Listed::Builtin(spec) if spec.group == "pubsub" => &["pubsub", "noscript", "loading", "stale", "fast"],
             Listed::Builtin(_) => &["noscript", "loading", "stale", "fast"],
             Listed::Engine(spec) => match (spec.writes, spec.waits) {

@@ -1,9 +1,9 @@
 //! INFO: data about the node under the names that Redis clients and `redis-cli --stat` expect, and
 //! data about the cluster in a separate section.
 //!
-//! Every node accepts every command, so Redis clients see each node as a master without replicas.
-//! The section `outboard` names the actual leader. A number that the node does not know is left
-//! out.
+//! Every node accepts every command, so by default Redis clients see each node as a master without
+//! replicas. The section `outboard` names the actual leader. A number that the node does not know
+//! is left out.
 
 use crate::commands::context::call::Call;
 use crate::commands::context::expected::ReplyKind;
@@ -17,6 +17,7 @@ use crate::state::ListenerState;
 use bytes::Bytes;
 use outboard_resp::Writer;
 use outboard_wire::hooks::Hook;
+use outboard_wire::listeners::Port;
 use std::fmt::Write;
 
 /// All sections, in order. The default includes all but `commandstats`.
@@ -50,18 +51,19 @@ pub(crate) fn start(call: &mut Call<'_>, arguments: Vec<Bytes>) {
     if sections.contains(&"keyspace") || wants_scripts {
         call.listener.key_counts.push(call.expect(ReplyKind::Info(sections), Concurrency::Alone, 0));
     } else {
-        let text = text(&sections, call.listener, call.commands, &Counts::default());
+        let text = text(&sections, call, &Counts::default());
         call.reply(|writer| writer.text(&text));
     }
 }
 
 /// Answers INFO in a transaction, where it cannot wait for the engine.
 pub(crate) fn without_keys(call: &mut Call<'_>, arguments: &[Bytes], writer: &mut Writer<'_>) {
-    writer.text(&text(&sections(&arguments[1..]), call.listener, call.commands, &Counts::default()));
+    writer.text(&text(&sections(&arguments[1..]), call, &Counts::default()));
 }
 
 /// Returns the text of the sections.
-pub(crate) fn text(sections: &[&str], listener: &ListenerState, commands: &Commands, counts: &Counts) -> String {
+pub(crate) fn text(sections: &[&str], call: &Call<'_>, counts: &Counts) -> String {
+    let (listener, commands) = (call.listener, call.commands);
     let mut text = String::with_capacity(2_048);
     for section in sections {
         if !text.is_empty() {
@@ -88,7 +90,7 @@ pub(crate) fn text(sections: &[&str], listener: &ListenerState, commands: &Comma
             }
             "memory" => memory(listener, counts.scripts, &mut line),
             "persistence" => {
-                line("loading", &u8::from(commands.manifest().is_none()));
+                line("loading", &u8::from(commands.manifest().is_none() || listener.backend.is_loading()));
                 line("async_loading", &0);
                 line("rdb_bgsave_in_progress", &0);
                 line("aof_enabled", &1);
@@ -96,14 +98,7 @@ pub(crate) fn text(sections: &[&str], listener: &ListenerState, commands: &Comma
                 line("aof_last_write_status", &"ok");
             }
             "stats" => stats(listener, &mut line),
-            "replication" => {
-                line("role", &"master");
-                line("connected_slaves", &0);
-                if listener.shared.guards.replicas_min() > 0 {
-                    line("min_slaves_good_slaves", &replicas(&*listener.backend));
-                }
-                line("master_repl_offset", &listener.backend.summary().applied);
-            }
+            "replication" => replication(listener, call.session.discovery.port, &mut line),
             "cpu" => {
                 let (user, system) = processor_seconds();
                 line("used_cpu_sys", &format_args!("{system:.6}"));
@@ -207,6 +202,26 @@ fn stats(listener: &ListenerState, line: &mut Line<'_>) {
     line("client_query_buffer_limit_disconnections", &shared.sum(|counters| counters.cut_off_for_requests.get()));
     line("client_output_buffer_limit_disconnections", &shared.sum(|counters| counters.cut_off_for_replies.get()));
     line("cut_off_connections", &shared.sum(|counters| counters.cut_off.get()));
+}
+
+fn replication(listener: &ListenerState, port: Port, line: &mut Line<'_>) {
+    let applied = listener.backend.summary().applied;
+    if let Some(master) = listener.followed_master(port) {
+        line("role", &"slave");
+        line("master_host", &master.host);
+        line("master_port", &master.port);
+        line("master_link_status", &"up");
+        line("master_sync_in_progress", &0);
+        line("slave_repl_offset", &applied);
+        line("slave_read_only", &0);
+    } else {
+        line("role", &"master");
+    }
+    line("connected_slaves", &0);
+    if listener.shared.guards.replicas_min() > 0 {
+        line("min_slaves_good_slaves", &replicas(&*listener.backend));
+    }
+    line("master_repl_offset", &applied);
 }
 
 fn outboard(listener: &ListenerState, commands: &Commands, line: &mut Line<'_>) {

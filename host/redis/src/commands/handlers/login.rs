@@ -137,7 +137,7 @@ fn parse_hello(arguments: &[Bytes]) -> Result<(Hello, Option<Login>), Vec<u8>> {
 /// Applies the options and writes the reply, or an error if the client is not logged in.
 fn settle(hello: Hello, call: &mut Call<'_>, out: &mut Vec<u8>) {
     let (session, commands) = (&mut *call.session, call.commands);
-    if !session.is_logged_in() {
+    if !session.is_logged_in() && !session.is_guest(&call.listener.options) {
         return Writer::new(out, session.protocol).error(NO_LOGIN_IN_HELLO);
     }
     session.name = hello.name.unwrap_or_else(|| std::mem::take(&mut session.name));
@@ -147,7 +147,8 @@ fn settle(hello: Hello, call: &mut Call<'_>, out: &mut Vec<u8>) {
     fields::texts(&mut writer, &[("server", "redis"), ("version", commands.redis_version())]);
     fields::numbers(&mut writer, &[("proto", session.protocol.number()), ("id", call.info.id.cast_signed())]);
     let is_sentinel = session.discovery.port.is_sentinel();
-    let (mode, role) = if is_sentinel { ("sentinel", "sentinel") } else { (call.listener.options.mode(), "master") };
+    let role = if call.listener.followed_master(session.discovery.port).is_some() { "replica" } else { "master" };
+    let (mode, role) = if is_sentinel { ("sentinel", "sentinel") } else { (call.listener.options.mode(), role) };
     fields::texts(&mut writer, &[("mode", mode), ("role", role)]);
     writer.bulk("modules");
     writer.array(0);

@@ -6,7 +6,7 @@
 use super::{client, server, transaction};
 use crate::access::patterns::Patterns;
 use crate::commands::context::call::Call;
-use crate::commands::context::errors::wrong_number;
+use crate::commands::context::errors::{LOADING, wrong_number};
 use crate::commands::context::expected::ReplyKind;
 use crate::features::subscriptions::list::ChannelList;
 use crate::features::subscriptions::{SHARD_PREFIX, Subscribed, Subscriptions, Terms, Topic};
@@ -147,6 +147,9 @@ pub(crate) fn not_while_subscribed(command: &str) -> String {
 
 /// Answers PING. A subscriber with RESP2 expects only arrays.
 pub(crate) fn ping(call: &mut Call<'_>, arguments: Vec<Bytes>) {
+    if call.listener.backend.is_loading() && !call.session.discovery.port.is_sentinel() {
+        return call.reply_error(LOADING.as_bytes());
+    }
     if arguments.len() > 2 || !call.session.expects_only_messages() {
         return call.reply_with(|call, writer| server::ping(call, &arguments, writer));
     }

@@ -1,7 +1,8 @@
 //! SENTINEL and ROLE: every listener is also a Sentinel, with the same master under any name.
 //!
-//! The other members are the other Sentinels. There are no replicas, because a client would send
-//! them only reads, and every node serves all commands.
+//! The other members are the other Sentinels. By default there are no replicas, because a client
+//! would send them only reads, and every node serves all commands. With `Options::has_replicas`,
+//! the members beside the master are listed and call themselves replicas, which clients check.
 //!
 //! A node that is cut off has to make its clients ask their next Sentinel. No one reply does that:
 //!
@@ -16,7 +17,7 @@
 
 use super::fields;
 use crate::commands::context::call::Call;
-use crate::features::discovery::{Answer, is_cut_off, member_id, seen_from};
+use crate::features::discovery::{Answer, is_cut_off, member_id, replicas_of, seen_from};
 use crate::state::log_throttle::LogTopic;
 use bytes::Bytes;
 use outboard_resp::Writer;
@@ -48,9 +49,18 @@ pub(crate) fn log_refusal(call: &Call<'_>) {
 
 /// Answers ROLE.
 pub(crate) fn role(call: &mut Call<'_>, _: &[Bytes], writer: &mut Writer<'_>) {
+    let applied = call.listener.backend.summary().applied.cast_signed();
+    if let Some(master) = call.listener.followed_master(call.session.discovery.port) {
+        writer.array(5);
+        writer.bulk("slave");
+        writer.bulk(&master.host);
+        writer.integer(master.port.into());
+        writer.bulk("connected");
+        return writer.integer(applied);
+    }
     writer.array(3);
     writer.bulk("master");
-    writer.integer(call.listener.backend.summary().applied.cast_signed());
+    writer.integer(applied);
     writer.array(0);
 }
 
@@ -71,7 +81,7 @@ pub(crate) fn master(call: &mut Call<'_>, arguments: &[Bytes], writer: &mut Writ
     let name = String::from_utf8_lossy(&arguments[2]);
     let summary = look_up(call, Some(&name));
     match summary.listeners.master() {
-        Some(master) => describe_master(&name, master, call.session.discovery.port, &summary, writer),
+        Some(master) => describe_master(call, &name, master, &summary, writer),
         None => writer.error(format!("CLUSTERDOWN {CUT_OFF}")),
     }
 }
@@ -97,11 +107,26 @@ pub(crate) fn masters(call: &mut Call<'_>, _: &[Bytes], writer: &mut Writer<'_>)
     let Some(master) = summary.listeners.master() else { return writer.array(0) };
     let names = &call.listener.options.master_names;
     writer.array(names.len());
-    names.iter().for_each(|name| describe_master(name, master, call.session.discovery.port, &summary, writer));
+    names.iter().for_each(|name| describe_master(call, name, master, &summary, writer));
 }
 
-pub(crate) fn replicas(_: &mut Call<'_>, _: &[Bytes], writer: &mut Writer<'_>) {
-    writer.array(0);
+pub(crate) fn replicas(call: &mut Call<'_>, arguments: &[Bytes], writer: &mut Writer<'_>) {
+    if !call.listener.options.has_replicas {
+        return writer.array(0);
+    }
+    let summary = look_up(call, Some(&String::from_utf8_lossy(&arguments[2])));
+    let Some(master) = summary.listeners.master() else { return writer.array(0) };
+    let more = [
+        ("role-reported", "slave".to_owned()),
+        ("master-link-status", "ok".to_owned()),
+        ("master-host", master.endpoint.host.clone()),
+        ("master-port", master.endpoint.port.to_string()),
+    ];
+    let replicas = replicas_of(&summary.listeners, &call.listener.options);
+    writer.array(replicas.len());
+    for replica in replicas {
+        describe(&replica.endpoint.to_string(), "slave", replica, &summary, &more, writer);
+    }
 }
 
 pub(crate) fn sentinels(call: &mut Call<'_>, _: &[Bytes], writer: &mut Writer<'_>) {
@@ -117,7 +142,8 @@ pub(crate) fn sentinels(call: &mut Call<'_>, _: &[Bytes], writer: &mut Writer<'_
 /// knows.
 fn look_up(call: &Call<'_>, name: Option<&str>) -> NodeSummary {
     call.listener.backend.on_lookup();
-    name.into_iter().for_each(|name| call.listener.shared.asked_names.add(name, call.session.discovery.port));
+    let asked = call.listener.shared.asked_names(call.session.is_guest(&call.listener.options));
+    name.into_iter().for_each(|name| asked.add(name, call.session.discovery.port));
     seen_from(call.session.discovery.port, call.listener.backend.summary())
 }
 
@@ -130,12 +156,12 @@ pub(crate) fn others(port: Port, summary: &NodeSummary) -> Vec<Listener> {
     summary.listeners.live.iter().filter(|other| other.node != summary.node).filter_map(with_port).collect()
 }
 
-fn describe_master(name: &str, master: &Listener, port: Port, summary: &NodeSummary, writer: &mut Writer<'_>) {
+fn describe_master(call: &Call<'_>, name: &str, master: &Listener, summary: &NodeSummary, writer: &mut Writer<'_>) {
     let more = [
         ("role-reported", "master".to_owned()),
         ("config-epoch", summary.term.to_string()),
-        ("num-slaves", "0".to_owned()),
-        ("num-other-sentinels", others(port, summary).len().to_string()),
+        ("num-slaves", replicas_of(&summary.listeners, &call.listener.options).len().to_string()),
+        ("num-other-sentinels", others(call.session.discovery.port, summary).len().to_string()),
         ("quorum", (summary.voters / 2 + 1).to_string()),
     ];
     describe(name, "master", master, summary, &more, writer);

@@ -3,7 +3,7 @@
 use super::pubsub::{parse_subscriptions, write_confirmation};
 use super::sentinel;
 use crate::commands::context::call::Call;
-use crate::features::discovery::{member_id, seen_from};
+use crate::features::discovery::{member_id, replicas_of, seen_from};
 use crate::features::subscriptions::Topic;
 use crate::protocol::glob::check_pattern;
 use bytes::Bytes;
@@ -26,31 +26,37 @@ pub(crate) fn role(call: &mut Call<'_>, _: &[Bytes], writer: &mut Writer<'_>) {
 pub(crate) fn info(call: &mut Call<'_>, arguments: &[Bytes], writer: &mut Writer<'_>) {
     let (listener, port) = (call.listener, call.session.discovery.port);
     let summary = seen_from(port, listener.backend.summary());
-    let server = vec![
+    let mut server = vec![
         format!("redis_version:{}", call.commands.redis_version()),
         "redis_mode:sentinel".to_owned(),
-        format!("outboard_version:{}", summary.version),
-        format!("process_id:{}", std::process::id()),
         format!("run_id:{}", member_id(&summary, summary.node)),
         format!("tcp_port:{}", call.info.local.port()),
-        format!("uptime_in_seconds:{}", summary.uptime_ms / 1_000),
     ];
-    let clients = vec![
-        format!("connected_clients:{}", listener.shared.clients.count()),
-        format!("maxclients:{}", listener.options.connections_max),
-    ];
+    let mut clients = Vec::new();
+    if !call.session.is_guest(&listener.options) {
+        server.extend([
+            format!("outboard_version:{}", summary.version),
+            format!("process_id:{}", std::process::id()),
+            format!("uptime_in_seconds:{}", summary.uptime_ms / 1_000),
+        ]);
+        clients.extend([
+            format!("connected_clients:{}", listener.shared.clients.count()),
+            format!("maxclients:{}", listener.options.connections_max),
+        ]);
+    }
+    let replicas = replicas_of(&summary.listeners, &listener.options).len();
     let sentinels = sentinel::others(port, &summary).len() + 1;
     let mut masters = Vec::new();
     if let Some(Endpoint { host, port }) = summary.listeners.master().map(|master| &master.endpoint) {
         masters.extend(listener.options.master_names.iter().enumerate().map(|(index, name)| {
-            format!("master{index}:name={name},status=ok,address={host}:{port},slaves=0,sentinels={sentinels}")
+            format!("master{index}:name={name},status=ok,address={host}:{port},slaves={replicas},sentinels={sentinels}")
         }));
     }
     masters.splice(..0, [format!("sentinel_masters:{}", masters.len()), "sentinel_tilt:0".to_owned()]);
     let has = |word: &str| arguments[1..].iter().any(|name| name.eq_ignore_ascii_case(word.as_bytes()));
     let wants_all = arguments.len() == 1 || ["all", "default", "everything"].into_iter().any(has);
     let sections = [("Server", server), ("Clients", clients), ("Sentinel", masters)].into_iter();
-    let wanted = sections.filter(|(title, _)| wants_all || has(title));
+    let wanted = sections.filter(|(title, lines)| !lines.is_empty() && (wants_all || has(title)));
     let texts: Vec<String> = wanted.map(|(title, lines)| format!("# {title}\r\n{}\r\n", lines.join("\r\n"))).collect();
     writer.text(&texts.join("\r\n"));
 }

@@ -205,7 +205,7 @@ pub(crate) static BUILTINS: &[Spec] = &[
         .refused(EndsConnection)
         .doc("", "Resets the state of the connection."),
     command("role", 1, SERVER, READER | SHORT | REPLACEABLE, Answer(sentinel::role))
-        .doc("", "Returns master, because every node accepts writes, and the index that this node has applied."),
+        .doc("", "Returns the role that Sentinel gives this node, and the index that the node has applied."),
     command("select", 2, CONNECTION, READER | SHORT | SELECTS, Answer(client::select)).refused(EndsConnection)
         .doc("index", "Selects one of the engine's databases."),
     container("sentinel", SENTINEL, REPLACEABLE)
@@ -225,7 +225,7 @@ pub(crate) static BUILTINS: &[Spec] = &[
         command("sentinel|myid", 2, SENTINEL, READER, Answer(cluster::my_id))
             .doc("", "Returns the ID of this node."),
         command("sentinel|replicas", 3, SENTINEL, READER | MASTER, Answer(sentinel::replicas))
-            .doc("master-name", "Returns an empty list: every node is a master."),
+            .doc("master-name", "Describes the nodes beside the master, with --redis-sentinel-replicas."),
         command("sentinel|sentinels", 3, SENTINEL, READER | MASTER, Answer(sentinel::sentinels))
             .doc("master-name", "Describes the other nodes that are running."),
         command("sentinel|slaves", 3, SENTINEL, READER | MASTER, Answer(sentinel::replicas))
