@@ -178,6 +178,11 @@ impl Collector {
         self.push([field, value].into_iter().chain(expiry));
     }
 
+    /// Skips a field of a hash that has expired.
+    pub(super) fn skip_field(&self, field: &[u8], expires_ms: u64) {
+        self.sink.expired((self.piece.database, self.piece.key.clone()), Some(field), expires_ms);
+    }
+
     /// Turns the key into a string of more than 1 MiB, which is written in ranges, or refuses it.
     pub(super) fn begin_long_string(&mut self, length: u64, types: Types) {
         self.piece.kind = BITMAP;

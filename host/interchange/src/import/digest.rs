@@ -1,13 +1,13 @@
 //! Condenses a value into a number that is the same for a Redis server and for a cluster, however
 //! they divide the value into pieces.
 //!
-//! A digest leaves out what also differs between a Redis and its replicas: the times and counters of
-//! a stream's groups, consumers without pending entries, and the cached result of a HyperLogLog.
+//! A digest leaves out the times at which a stream's consumers were seen and got their entries,
+//! which a server tells only as durations, and the cached result of a HyperLogLog.
 
 use std::collections::HashMap;
 
 use crate::piece::{
-    BITMAP, EXPIRING_HASH, HASH, LIST, Piece, SORTED_SET, STREAM, STREAM_GROUP, STREAM_PENDING, STRING,
+    BITMAP, EXPIRING_HASH, HASH, Kind, LIST, Piece, SORTED_SET, STREAM, STREAM_GROUP, STREAM_PENDING, STRING,
 };
 use bytes::Bytes;
 use redis_rdb::FIELD_EXPIRES_MS_MAX;
@@ -25,6 +25,10 @@ pub(super) struct Digest {
     pub(super) expires_ms: Option<u64>,
     /// The size of the value, in bytes.
     pub(super) bytes: usize,
+    /// The number of its elements; in a long string, of its bytes.
+    pub(super) length: u64,
+    /// The kind of its last piece.
+    pub(super) kind: &'static Kind,
 }
 
 /// Computes the digests of keys whose pieces may be interleaved.
@@ -61,8 +65,8 @@ struct Open {
     position: u64,
     bytes: usize,
     long_string: Option<Box<Xxh3>>,
-    /// The last id of a stream, or the length of a long string.
-    end: Bytes,
+    /// The counters of a stream, or the length of a long string.
+    header: Vec<Bytes>,
     /// The group of the latest piece.
     group: Option<Bytes>,
 }
@@ -77,11 +81,11 @@ impl Open {
         } else if *kind == STRING {
             self.put(kind.name, [&first[..]]);
         } else if *kind == STREAM || *kind == BITMAP {
-            self.end = first.clone();
+            self.header.clone_from(header);
         } else if *kind == STREAM_GROUP && self.group.replace(first.clone()).as_ref() != Some(&first) {
-            self.put(kind.name, header.iter().take(2).map(AsRef::as_ref));
+            self.put(kind.name, header.iter().map(AsRef::as_ref));
         }
-        for element in elements.iter().filter(|_| *kind != STREAM_GROUP) {
+        for element in elements {
             let words = element.iter().map(AsRef::as_ref);
             match &element[..] {
                 [offset, bytes] if *kind == BITMAP => self.put_range(parse(offset).unwrap_or(0), bytes),
@@ -99,7 +103,12 @@ impl Open {
                     }
                     Some(_) => {}
                 },
-                [id, consumer, ..] if *kind == STREAM_PENDING => self.put(kind.name, [&first[..], id, consumer]),
+                // The entries that XNACK has released are pending under the empty name.
+                [consumer, ..] if *kind == STREAM_GROUP && consumer.is_empty() => {}
+                [consumer, ..] if *kind == STREAM_GROUP => self.put("consumer", [&first[..], consumer]),
+                [id, consumer, _, deliveries] if *kind == STREAM_PENDING => {
+                    self.put(kind.name, [&first[..], id, consumer, deliveries]);
+                }
                 [element] if *kind == LIST => self.put(kind.name, [&self.position.to_le_bytes()[..], element]),
                 _ => self.put(kind.name, words),
             }
@@ -126,12 +135,13 @@ impl Open {
 
     fn finish(mut self, last: &Piece) -> Option<Digest> {
         if last.kind == BITMAP {
-            self.put_range(parse(&self.end).unwrap_or(0), &[]);
+            self.put_range(self.header.first().and_then(|length| parse(length)).unwrap_or(0), &[]);
             self.sum = self.long_string.take().map_or(0, |hasher| hasher.digest());
         }
-        let hash = xxh3_64_with_seed(&last.key, xxh3_64_with_seed(&self.end, self.sum));
-        let has_content = self.position > 0 || !self.end.is_empty();
-        has_content.then_some(Digest { hash, expires_ms: last.expires_ms, bytes: self.bytes })
+        let hash = self.header.iter().chain([&last.key]).fold(self.sum, |hash, word| xxh3_64_with_seed(word, hash));
+        let (length, bytes) = (self.position, self.bytes);
+        let has_content = length > 0 || !self.header.is_empty();
+        has_content.then_some(Digest { hash, expires_ms: last.expires_ms, bytes, length, kind: last.kind })
     }
 }
 
@@ -142,7 +152,7 @@ pub(super) fn parse<T: std::str::FromStr>(word: &[u8]) -> Option<T> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::piece::{Kind, SET};
+    use crate::piece::SET;
 
     /// Pieces are separated by `|`, elements by `,`, and words by spaces.
     fn hash(kind: &'static Kind, header: &'static str, pieces: &'static str) -> Option<u64> {
@@ -173,6 +183,16 @@ mod tests {
         assert_eq!(hash(BITMAP, "9000", "0 a\0,2 \0b"), hash(BITMAP, "9000", "0 a|3 b\0"));
         assert_ne!(hash(BITMAP, "9000", "0 a"), hash(BITMAP, "9000", "1 a"));
         assert_ne!(hash(STREAM, "2-0", "1-0 2 a b"), hash(STREAM, "3-0", "1-0 2 a b"));
+    }
+
+    #[test]
+    fn the_counters_and_consumers_of_a_stream_count_and_their_times_do_not() {
+        assert_ne!(hash(STREAM, "2-0 0-0 2", "1-0 2 a b"), hash(STREAM, "2-0 0-0 3", "1-0 2 a b"));
+        assert_ne!(hash(STREAM_GROUP, "g 1-0 1", "c 5 5"), hash(STREAM_GROUP, "g 1-0 2", "c 5 5"));
+        assert_ne!(hash(STREAM_GROUP, "g 1-0 1", "c 5 5"), hash(STREAM_GROUP, "g 1-0 1", "d 5 5"));
+        assert_eq!(hash(STREAM_GROUP, "g 1-0 1", "c 5 5"), hash(STREAM_GROUP, "g 1-0 1", "c 6 7"));
+        assert_ne!(hash(STREAM_PENDING, "g 1-0 1", "1-0 c 5 1"), hash(STREAM_PENDING, "g 1-0 1", "1-0 c 5 2"));
+        assert_eq!(hash(STREAM_PENDING, "g 1-0 1", "1-0 c 5 1"), hash(STREAM_PENDING, "g 1-0 1", "1-0 c 6 1"));
     }
 
     #[test]

@@ -21,9 +21,9 @@ pub(super) fn offer(sink: &Sink, at: u64, code: Word) {
     }
 }
 
-/// The name in a first line such as `#!lua name=shop`. It is only for messages: the engine reads
-/// the line itself.
-fn name(code: &[u8]) -> Bytes {
+/// The name in a first line such as `#!lua name=shop`. The engine reads the line itself, and
+/// refuses an invalid one.
+pub(super) fn name(code: &[u8]) -> Bytes {
     let line = code[..code.len().min(FIRST_LINE_BYTES_MAX)].split(|byte| *byte == b'\n').next().unwrap_or_default();
     let line: Vec<u8> = line.iter().copied().filter(|byte| !matches!(byte, b'"' | b'\'')).collect();
     let mut options = line.split(u8::is_ascii_whitespace).filter_map(|word| word.split_at_checked("name=".len()));

@@ -60,7 +60,12 @@ fn begin(sink: &Sink, scope: Scope, at: u64, number: u64, key: Word, kind: Kind,
     let ignored = Collector::new(&Sink::discarding(), at, Piece::new(Bytes::new(), kind, None));
     sink.send(match (check_key(key), scope.database(number)) {
         _ if scope.ignores(number) => return ignored,
-        _ if expires_ms.is_some_and(|expires_ms| expires_ms < now_ms()) => Event::Expired,
+        (key, database) if expires_ms.is_some_and(|expires_ms| expires_ms < now_ms()) => {
+            if let (Ok(key), Some(database), Some(expires_ms)) = (key, database, expires_ms) {
+                sink.expired((database, key), None, expires_ms);
+            }
+            Event::Expired
+        }
         (_, None) => Event::LeftOut(Omission::Database { number, keys: 1 }),
         (Err(what), _) => Event::Refused { at, what, abandoned: None },
         (Ok(key), _) if kind != STRING && scope.types == Types::Strings => {
@@ -106,7 +111,9 @@ impl Value {
             Item::LongString(length) => key.begin_long_string(length, self.types),
             Item::Range(offset, bytes) => key.push_range(offset, bytes.into()),
             Item::Element(element) => key.push([shared(element)]),
-            Item::Field(_, _, Some(expires_ms)) if expires_ms < now_ms() => {}
+            Item::Field(field, _, Some(expires_ms)) if expires_ms < now_ms() => {
+                key.skip_field(&field.unwrap_or_default(), expires_ms);
+            }
             Item::Field(field, value, expires_ms) => key.push_field(shared(field), shared(value), expires_ms),
             // This has the fewest digits that give the same number.
             Item::Scored(member, score) => key.push([Ok(format!("{score:?}").into()), shared(member)]),

@@ -99,6 +99,14 @@ pub(super) enum Omission {
 /// Sees each piece on the thread of its source.
 pub(super) trait Observer: Send {
     fn on_piece(&mut self, piece: &Piece);
+
+    /// Whether a piece is passed on.
+    fn admits(&mut self, _piece: &Piece) -> bool {
+        true
+    }
+
+    /// Sees a key, or one of its fields, that is skipped because it has expired.
+    fn on_expired(&mut self, _name: Name, _field: Option<&[u8]>, _expires_ms: u64) {}
 }
 
 /// Locks a mutex. A panic of another thread is reported where that thread is joined.
@@ -145,13 +153,23 @@ impl Sink {
 
     /// Passes a piece on whose lengths are checked.
     pub(super) fn piece(&self, at: u64, piece: Piece) {
-        if let Some(observer) = &self.observer {
-            lock(observer).on_piece(&piece);
+        if let Some(mut observer) = self.observer.as_deref().map(lock) {
+            if !observer.admits(&piece) {
+                return;
+            }
+            observer.on_piece(&piece);
         }
         if self.events.is_some() {
             let share = self.budget.take(weight(piece.words().chain([&piece.key])));
             self.send(Event::Piece { at, piece, share });
             self.budget.wait_while_exceeded();
+        }
+    }
+
+    /// Tells the observer of a key, or of one of its fields, that has expired.
+    pub(super) fn expired(&self, name: Name, field: Option<&[u8]>, expires_ms: u64) {
+        if let Some(observer) = &self.observer {
+            lock(observer).on_expired(name, field, expires_ms);
         }
     }
 

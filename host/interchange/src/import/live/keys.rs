@@ -140,7 +140,7 @@ impl<'a> Keys<'a> {
     }
 
     /// Returns the replies of PEXPIRETIME, or the same computed from those of PTTL.
-    pub(super) fn expiries(&mut self, keys: &[Bytes]) -> io::Result<Vec<Value>> {
+    fn expiries(&mut self, keys: &[Bytes]) -> io::Result<Vec<Value>> {
         if self.has_expiry_times {
             let times = self.server.call_each("PEXPIRETIME", keys)?;
             self.has_expiry_times = times.iter().any(|time| matches!(time, Value::Integer(_)));

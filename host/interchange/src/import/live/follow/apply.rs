@@ -8,11 +8,14 @@ use std::collections::HashSet;
 
 use super::changes::{Change, Changes, Fault};
 use super::effect::{NoDatabase, Reach, Write};
+use super::libraries::Libraries;
 use super::source::on_thread;
 use super::state::Following;
+use crate::import::collector::now_ms;
 use crate::import::error::{ImportError, Obstacle};
+use crate::import::sink::lock;
 use crate::import::tally::NAMED_MAX;
-use outboard_client::{ClientError, Reply};
+use outboard_client::ClientError;
 
 /// What has to follow a change.
 #[derive(Copy, Clone, Eq, PartialEq, Debug)]
@@ -36,22 +39,49 @@ impl Applier<'_> {
         let commands =
             commands.iter().filter_map(|command| command.name.split('|').next()).map(str::to_owned).collect();
         let mut applier = Applier { state, commands, named: HashSet::new() };
+        let mut limits = state.limit.subscribe();
         loop {
             let batch;
             (batch, changes) = on_thread(move || (changes.batch(), changes)).await;
-            let batch = batch.map_err(|fault| match fault {
+            let mut batch = batch.map_err(|fault| match fault {
                 Fault::Read(error) => state.source.access.failure(&error),
                 Fault::Database(NoDatabase(number)) => state.source.access.obstacle(Obstacle::Database(number)),
             })?;
-            state.writes.set(state.writes.get() + batch.changes.iter().map(Vec::len).sum::<usize>() as u64);
-            if applier.apply(batch.changes).await? == Next::Snapshot {
-                return Ok(());
+            let writes: usize = batch.changes.iter().map(|(_, change)| change.len()).sum();
+            state.writes.set(state.writes.get() + writes as u64);
+            while state.backlog.applied() < batch.offset {
+                let limit = limits.wait_for(|limit| limit.is_none_or(|offset| offset > state.backlog.applied())).await;
+                let end = limit.expect("the state has the sender").unwrap_or(u64::MAX).min(batch.offset);
+                let count = batch.changes.partition_point(|(offset, _)| *offset <= end);
+                let changes = batch.changes.drain(..count).map(|(_, change)| change).collect();
+                if applier.apply(changes).await? == Next::Snapshot {
+                    return Ok(());
+                }
+                state.backlog.set_applied(end);
             }
-            state.backlog.set_applied(batch.offset);
         }
     }
 
-    async fn apply(&mut self, changes: Vec<Change>) -> Result<Next, ImportError> {
+    /// A change of the libraries goes alone, because its commands depend on those in the cluster.
+    async fn apply(&mut self, mut changes: Vec<Change>) -> Result<Next, ImportError> {
+        let Following { client, target, libraries, .. } = self.state;
+        let has_libraries = |change: &Change| change.iter().any(|write| write.reach == Reach::Libraries);
+        while let Some(at) = changes.iter().position(has_libraries) {
+            if self.apply_together(changes.drain(..at).collect()).await? == Next::Snapshot {
+                return Ok(Next::Snapshot);
+            }
+            Libraries::refresh(libraries, client, target.timeout).await?;
+            let change = lock(libraries).translate(changes.remove(0));
+            lock(libraries).conflicts.drain(..).for_each(|what| self.leave_out(&what));
+            if self.apply_together(vec![change]).await? == Next::Snapshot {
+                return Ok(Next::Snapshot);
+            }
+            Libraries::refresh(libraries, client, target.timeout).await?;
+        }
+        self.apply_together(changes).await
+    }
+
+    async fn apply_together(&mut self, changes: Vec<Change>) -> Result<Next, ImportError> {
         let mut sendable = Vec::with_capacity(changes.len());
         for change in changes {
             match change.iter().find_map(|write| Some((write, self.hindrance(write)?))) {
@@ -120,20 +150,17 @@ impl Applier<'_> {
             transaction = transaction.select(write.database).command_bytes(write.words.clone().unwrap_or_default());
         }
         let replies = transaction.await?;
-        let mut marks = self.state.marks.borrow_mut();
+        let (mut marks, mut deadlines) = (self.state.marks.borrow_mut(), lock(&self.state.deadlines));
+        let now_ms = now_ms();
         for (write, reply) in changes.iter().flatten().zip(replies) {
-            if has_found_nothing(write, reply) {
-                marks.spoil(write);
-            } else {
-                marks.touch(write);
-            }
+            marks.on_applied(write, &reply, deadlines.on_write(write, &reply, now_ms), now_ms);
         }
         Ok(())
     }
 
     /// Drops a change, and arranges for its effect to be copied. `name` is its command.
     fn give_up(&mut self, change: &Change, name: &str, why: &str) -> Next {
-        let Following { marks, progress, left_out, .. } = self.state;
+        let Following { marks, progress, .. } = self.state;
         if change.iter().any(|write| write.reach == Reach::Everything) {
             progress.on_note(&format!("the copy begins again, because {name} cannot be applied: {why}"));
             return Next::Snapshot;
@@ -142,21 +169,15 @@ impl Applier<'_> {
             marks.borrow_mut().spoil(write);
         }
         if change.iter().any(|write| write.reach == Reach::Libraries) {
-            left_out.set(left_out.get() + 1);
-            progress.on_missing(&format!("left out: a change of the function libraries: {why}"));
+            self.leave_out(&format!("a change of the function libraries: {why}"));
         } else if self.named.len() < NAMED_MAX as usize && self.named.insert(name.to_owned()) {
             progress.on_note(&format!("the keys of {name} are copied again, because it cannot be applied: {why}"));
         }
         Next::Change
     }
-}
 
-/// Whether a command has kept a key or a field alive at the source, but has come too late for the
-/// cluster. A source sends these commands only if they have found what they name.
-fn has_found_nothing(write: &Write, reply: Reply) -> bool {
-    match write.name.as_str() {
-        "PEXPIREAT" | "PEXPIRE" | "EXPIRE" | "EXPIREAT" | "PERSIST" => reply.as_integer() == Some(0),
-        "HPEXPIREAT" | "HPERSIST" => reply.into_array().iter().flatten().any(|code| code.as_integer() == Some(-2)),
-        _ => false,
+    fn leave_out(&self, what: &str) {
+        self.state.left_out.set(self.state.left_out.get() + 1);
+        self.state.progress.on_missing(&format!("left out: {what}"));
     }
 }

@@ -25,7 +25,8 @@ pub(super) type Change = Vec<Write>;
 
 /// Consecutive changes.
 pub(super) struct Batch {
-    pub(super) changes: Vec<Change>,
+    /// Each with the offset after it.
+    pub(super) changes: Vec<(u64, Change)>,
     /// The offset after the last.
     pub(super) offset: u64,
 }
@@ -54,9 +55,9 @@ impl Changes {
         loop {
             let (change, change_bytes) = self.change()?;
             (writes, bytes) = (writes + change.len().max(1), bytes + change_bytes);
-            changes.extend((!change.is_empty()).then_some(change));
             let (reader, buffered) = (self.input.get_ref(), self.input.buffer().len() as u64);
             let offset = reader.offset - buffered;
+            changes.extend((!change.is_empty()).then_some((offset, change)));
             if writes >= BATCH_WRITES
                 || bytes >= BATCH_BYTES
                 || (buffered == 0 && reader.backlog.end().offset == offset)
@@ -118,6 +119,7 @@ fn shrink(change: &mut Change) -> usize {
     let bytes = weight(keys.iter().map(|(_, key)| key));
     let is_known = bytes <= KEYS_BYTES_MAX && change.iter().all(|write| matches!(write.reach, Reach::Keys(_)));
     change.truncate(1);
+    change[0].inputs = Vec::new();
     (change[0].words, change[0].reach) = (None, if is_known { Reach::Keys(keys) } else { Reach::Everything });
     if is_known { bytes } else { 0 }
 }
@@ -147,8 +149,8 @@ mod tests {
         let first = stream(&format!("PING; INCR a; MULTI; {}SELECT 2; INCR c; EXEC", "INCR b; ".repeat(BATCH_WRITES)));
         let mut changes = changes((first.clone() + &stream("MULTI; INCR d")).as_bytes());
         let batch = changes.batch().unwrap();
-        assert_eq!(batch.changes.iter().map(Vec::len).collect::<Vec<_>>(), [1, BATCH_WRITES + 1]);
-        assert_eq!((batch.offset, batch.changes[1][BATCH_WRITES].database), (first.len() as u64, 2));
+        assert_eq!(batch.changes.iter().map(|(_, change)| change.len()).collect::<Vec<_>>(), [1, BATCH_WRITES + 1]);
+        assert_eq!((batch.offset, batch.changes[1].1[BATCH_WRITES].database), (first.len() as u64, 2));
         assert!(changes.batch().is_err());
     }
 
@@ -156,7 +158,9 @@ mod tests {
     fn only_the_keys_of_a_transaction_that_is_too_large_are_kept() {
         let value = "v".repeat(CHANGE_BYTES_MAX / 2);
         let stream = stream(&format!("MULTI; SET a {value}; SET b {value}; EXEC"));
-        let [write] = &changes(stream.as_bytes()).batch().unwrap().changes[0][..] else { panic!("there is one write") };
+        let [write] = &changes(stream.as_bytes()).batch().unwrap().changes[0].1[..] else {
+            panic!("there is one write")
+        };
         assert_eq!((write.words.is_none(), write.keys()), (true, &[(0, "a".into()), (0, "b".into())][..]));
     }
 

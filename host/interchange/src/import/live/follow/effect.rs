@@ -3,6 +3,8 @@
 //! A source sends effects: a script arrives as its writes, SPOP as SREM, BLPOP as LPOP, and an
 //! expiry as a time or as DEL. So a command gives the same result when it runs later.
 
+use super::plain::simplify;
+use crate::import::digest;
 use crate::import::pipeline::Place;
 use bytes::Bytes;
 
@@ -63,6 +65,8 @@ pub(super) struct Write {
     /// `None` if the command cannot be passed on, so that its reach has to be copied.
     pub(super) words: Option<Vec<Bytes>>,
     pub(super) reach: Reach,
+    /// The keys from whose values it computes those of others.
+    pub(super) inputs: Vec<Place>,
 }
 
 impl Write {
@@ -74,9 +78,9 @@ impl Write {
         number: u64,
         databases: Databases,
     ) -> Result<Option<Write>, NoDatabase> {
-        let name = crate::encoding::show(&words.first().map(|name| name.to_ascii_uppercase()).unwrap_or_default());
-        if name == "XADD" || name == "XTRIM" {
-            drop_idle_options(&mut words);
+        let mut name = crate::encoding::show(&words.first().map(|name| name.to_ascii_uppercase()).unwrap_or_default());
+        if !simplify(&mut name, &mut words) {
+            return Ok(None);
         }
         let parse = |word: Option<&Bytes>| str::from_utf8(word?).ok()?.parse::<u64>().ok();
         let after = |option: &str, from: usize| {
@@ -90,14 +94,7 @@ impl Write {
         let reach = match (name.as_str(), databases) {
             // Messages are no data, and a client loads its scripts again.
             ("PING" | "REPLCONF" | "PUBLISH" | "SPUBLISH" | "SCRIPT", _) => return Ok(None),
-            ("FUNCTION", _) => {
-                // The cluster may have a library of this name from before the copy.
-                let is = |at: usize, word: &[u8]| words.get(at).is_some_and(|given| given.eq_ignore_ascii_case(word));
-                if is(1, b"LOAD") && !is(2, b"REPLACE") {
-                    words.insert(2, "REPLACE".into());
-                }
-                Reach::Libraries
-            }
+            ("FUNCTION", _) => Reach::Libraries,
             ("FLUSHALL" | "SWAPDB", Databases::All) => Reach::Everything,
             ("FLUSHALL", Databases::One { target: database, .. }) => {
                 (words, target) = (vec!["FLUSHDB".into()], Some(database));
@@ -145,27 +142,43 @@ impl Write {
                 keys.filter(|keys| !keys.is_empty()).map_or(Reach::Everything, places)
             }
         };
-        Ok(target.map(|database| Write { name, database, words: can_pass.then_some(words), reach }))
+        Ok(target.map(|database| {
+            let inputs = inputs(&name, &words).iter().map(|key| (database, key.clone())).collect();
+            Write { name, database, words: can_pass.then_some(words), reach, inputs }
+        }))
     }
 
     pub(super) fn keys(&self) -> &[Place] {
         if let Reach::Keys(keys) = &self.reach { keys } else { &[] }
     }
+
+    /// The databases of a SWAPDB that is passed on.
+    pub(super) fn swapped(&self) -> Option<[u8; 2]> {
+        let [_, one, other] = self.words.as_deref().filter(|_| self.name == "SWAPDB")? else { return None };
+        let [one, other] = [one, other].map(|number| digest::parse(number).filter(|number| *number < DATABASES));
+        Some([one?, other?])
+    }
+
+    /// A command in database 0.
+    #[cfg(test)]
+    pub(super) fn parse(line: &'static str) -> Write {
+        Write::of(line.split(' ').map(Bytes::from).collect(), true, 0, Databases::All).unwrap().unwrap()
+    }
 }
 
-/// Removes the options of XADD and XTRIM that have no effect here, and that the engine refuses. The
-/// source has made the threshold exact but has kept `LIMIT`, and `KEEPREF` is the default.
-fn drop_idle_options(words: &mut Vec<Bytes>) {
-    let mut at = 2;
-    while at + 1 < words.len() || words.get(at).is_some_and(|word| word.eq_ignore_ascii_case(b"KEEPREF")) {
-        match &words[at].to_ascii_uppercase()[..] {
-            b"NOMKSTREAM" => at += 1,
-            b"MAXLEN" | b"MINID" => at += if words[at + 1] == "=" || words[at + 1] == "~" { 3 } else { 2 },
-            b"LIMIT" => drop(words.drain(at..at + 2)),
-            b"KEEPREF" => drop(words.remove(at)),
-            _ => break,
+fn inputs<'a>(name: &str, words: &'a [Bytes]) -> &'a [Bytes] {
+    let range = match name {
+        "RENAME" | "RENAMENX" | "COPY" | "MOVE" | "SMOVE" | "LMOVE" | "RPOPLPUSH" => 1..2,
+        "SORT" | "GEORADIUS" | "GEORADIUSBYMEMBER" => 1..2,
+        "ZRANGESTORE" | "GEOSEARCHSTORE" => 2..3,
+        "SUNIONSTORE" | "SINTERSTORE" | "SDIFFSTORE" | "PFMERGE" => 2..words.len(),
+        "BITOP" => 3..words.len(),
+        "ZUNIONSTORE" | "ZINTERSTORE" | "ZDIFFSTORE" => {
+            3..3 + words.get(2).and_then(|count| digest::parse::<u32>(count)).unwrap_or(0) as usize
         }
-    }
+        _ => 0..0,
+    };
+    words.get(range).unwrap_or_default()
 }
 
 #[cfg(test)]
@@ -199,17 +212,6 @@ mod tests {
             assert_eq!(effect(line, 2, Databases::All), expected);
         }
         assert_eq!(Write::of(vec!["DEL".into(), "a".into()], true, 16, Databases::All), Err(NoDatabase(16)));
-    }
-
-    #[test]
-    fn a_trim_loses_its_limit_and_an_entry_keeps_its_fields() {
-        let words = |line: &'static str| line.split(' ').map(Bytes::from).collect::<Vec<_>>();
-        for (line, expected) in [
-            ("XADD s MAXLEN = 5 LIMIT 9 1-1 LIMIT 3", "XADD s MAXLEN = 5 1-1 LIMIT 3"),
-            ("XTRIM s limit 9 MINID = 1-1 KEEPREF", "XTRIM s MINID = 1-1"),
-        ] {
-            assert_eq!(Write::of(words(line), true, 0, Databases::All).unwrap().unwrap().words, Some(words(expected)));
-        }
     }
 
     #[test]

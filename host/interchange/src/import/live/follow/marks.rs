@@ -2,14 +2,19 @@
 
 use std::collections::{HashMap, HashSet};
 
+use super::deadlines::Harm;
 use super::effect::{Reach, Write};
+use super::parts::{Due, Large, Part, Shape};
 use crate::import::pipeline::Place;
 use crate::import::sink::weight;
+use outboard_client::Reply;
 
 /// Maximum memory for the stale keys, in bytes. The comparison finds further ones.
 const STALE_BYTES_MAX: usize = 8 << 20;
 /// Maximum memory for the written keys, in bytes.
 const WRITTEN_BYTES_MAX: usize = 16 << 20;
+/// Maximum memory for the names of the large keys, in bytes. Further ones are compared whole.
+const LARGE_BYTES_MAX: usize = 8 << 20;
 
 /// The keys whose value in the cluster is wrong. Their commands are dropped until they are copied
 /// again, because a copy may already include them.
@@ -45,10 +50,16 @@ impl Stale {
     /// Call this when the cluster has caught up with the copy. Returns whether the copy is current.
     pub(super) fn end_copy(&mut self, place: &Place) -> bool {
         let is_current = self.keys.get(place) != Some(&true);
-        if is_current && self.keys.remove(place).is_some() {
-            self.bytes -= weight([&place.1]);
+        if is_current {
+            self.remove(place);
         }
         is_current
+    }
+
+    pub(super) fn remove(&mut self, place: &Place) {
+        if self.keys.remove(place).is_some() {
+            self.bytes -= weight([&place.1]);
+        }
     }
 
     fn set_written(&mut self, place: &Place, is_written: bool) {
@@ -58,17 +69,24 @@ impl Stale {
     }
 }
 
-/// The keys that were written since they were last compared.
+/// What was written since it was last compared.
 #[derive(Default)]
 pub(super) struct Written {
+    /// The keys that are compared whole.
     keys: HashSet<Place>,
     bytes: usize,
+    /// The keys whose written parts become due instead.
+    large: HashMap<Place, Large>,
+    large_bytes: usize,
     /// Whether further keys were written, which are not known.
     pub(super) is_incomplete: bool,
 }
 
 impl Written {
-    pub(super) fn insert(&mut self, place: &Place) {
+    fn insert(&mut self, place: &Place) {
+        if self.large.remove(place).is_some() {
+            self.large_bytes -= weight([&place.1]);
+        }
         if self.bytes >= WRITTEN_BYTES_MAX {
             self.is_incomplete = true;
         } else if self.keys.insert(place.clone()) {
@@ -76,12 +94,10 @@ impl Written {
         }
     }
 
-    pub(super) fn contains(&self, place: &Place) -> bool {
-        self.keys.contains(place)
-    }
-
-    pub(super) fn is_crowded(&self) -> bool {
-        self.bytes >= WRITTEN_BYTES_MAX / 4
+    fn remove(&mut self, place: &Place) {
+        if self.keys.remove(place) {
+            self.bytes -= weight([&place.1]);
+        }
     }
 
     pub(super) fn take(&mut self) -> Vec<Place> {
@@ -93,36 +109,124 @@ impl Written {
 #[derive(Default)]
 pub(super) struct Marks {
     pub(super) stale: Stale,
+    /// The parts that may be wrong. During a switch, also the written parts of large keys.
+    pub(super) due: Due,
     /// Only a switch needs these.
     pub(super) written: Option<Written>,
 }
 
 impl Marks {
-    /// Records a write, after it was applied or when it is dropped.
-    pub(super) fn touch(&mut self, write: &Write) {
+    /// Records a write that the cluster has applied until `now_ms`.
+    pub(super) fn on_applied(&mut self, write: &Write, reply: &Reply, harm: Harm, now_ms: u64) {
+        let is_doubtful = |input| self.stale.contains(input) || (self.written.is_none() && self.due.contains(input));
+        if harm == Harm::Keys || write.inputs.iter().any(is_doubtful) {
+            self.spoil(write);
+            return;
+        }
+        self.touch_databases(write);
         for place in write.keys() {
             self.stale.set_written(place, true);
-            if let Some(written) = &mut self.written {
-                written.insert(place);
+            let large = self.written.as_mut().and_then(|written| written.large.get_mut(place));
+            if large.and_then(|large| large.on_write(place, write, reply, now_ms, &mut self.due)).is_none() {
+                self.compare_whole(place);
             }
         }
-        if write.reach == Reach::Everything {
-            self.stale.keys.values_mut().for_each(|is_written| *is_written = true);
-            if let Some(written) = &mut self.written {
-                written.is_incomplete = true;
+        match (write.keys(), harm) {
+            // The switch finds what has no room.
+            _ if self.due.is_crowded() => {}
+            ([place], Harm::Fields(fields)) => {
+                self.due.insert(place, Part::Outline(Shape::Hash));
+                fields.into_iter().for_each(|field| self.due.insert(place, Part::Elements(Shape::Hash, vec![field])));
+            }
+            // Redis 7.0 and 7.2 send only this when a group reads, and so leave out its counter.
+            ([place], _) if write.name == "XCLAIM" => self.due.insert(place, Part::Groups),
+            _ => {}
+        }
+    }
+
+    /// Records that a write is dropped or wrong. Returns whether all of its keys are now stale.
+    pub(super) fn spoil(&mut self, write: &Write) -> bool {
+        self.touch_databases(write);
+        write.keys().iter().for_each(|place| self.condemn(place));
+        write.keys().iter().all(|place| self.stale.contains(place))
+    }
+
+    fn touch_databases(&mut self, write: &Write) {
+        if write.reach != Reach::Everything {
+            return;
+        }
+        self.stale.keys.values_mut().for_each(|is_written| *is_written = true);
+        if let Some(written) = &mut self.written {
+            written.is_incomplete = true;
+        }
+        if let Some([one, other]) = write.swapped() {
+            let wrong = self.stale.keys.keys().chain(self.due.places()).filter(|place| [one, other].contains(&place.0));
+            for (database, key) in wrong.cloned().collect::<Vec<_>>() {
+                self.stale.insert(&(if database == one { other } else { one }, key));
             }
         }
     }
 
-    /// Records that a write is dropped. Returns whether all of its keys are now stale.
-    pub(super) fn spoil(&mut self, write: &Write) -> bool {
-        self.touch(write);
-        write.keys().iter().filter(|place| !self.stale.insert(place)).count() == 0
+    /// Arranges for a key to be copied again.
+    pub(super) fn condemn(&mut self, place: &Place) {
+        self.stale.insert(place);
+        self.compare_whole(place);
+    }
+
+    /// During a switch, arranges for all of a key to be compared.
+    pub(super) fn compare_whole(&mut self, place: &Place) {
+        if let Some(written) = &mut self.written {
+            written.insert(place);
+        }
+    }
+
+    /// Returns whether a key is to be compared whole now.
+    pub(super) fn begin_comparison(&mut self, place: &Place) -> bool {
+        let is_wanted = !self.stale.contains(place) && self.large(place).is_none();
+        if let Some(written) = self.written.as_mut().filter(|_| is_wanted) {
+            written.remove(place);
+        }
+        is_wanted
+    }
+
+    /// Lets the writes of a large key make only their parts due. Returns whether there is room.
+    pub(super) fn follow_parts(&mut self, place: &Place, large: Large) -> bool {
+        let has_room = |written: &&mut Written| written.large_bytes < LARGE_BYTES_MAX && !self.stale.contains(place);
+        let Some(written) = self.written.as_mut().filter(has_room) else { return false };
+        written.remove(place);
+        if written.large.insert(place.clone(), large).is_none() {
+            written.large_bytes += weight([&place.1]);
+        }
+        true
+    }
+
+    /// Like [`Marks::follow_parts`], and makes all parts due.
+    pub(super) fn sweep(&mut self, place: &Place, mut large: Large) -> bool {
+        let parts = large.begin_sweep();
+        let has_room = !self.due.is_full() && self.follow_parts(place, large);
+        parts.into_iter().filter(|_| has_room).for_each(|part| self.due.insert(place, part));
+        has_room
+    }
+
+    pub(super) fn large(&mut self, place: &Place) -> Option<&mut Large> {
+        self.written.as_mut()?.large.get_mut(place)
     }
 
     /// Whether a comparison of this key would have to be repeated.
     pub(super) fn is_unsettled(&self, place: &Place) -> bool {
-        self.stale.contains(place) || self.written.as_ref().is_some_and(|written| written.contains(place))
+        self.stale.contains(place) || self.written.as_ref().is_some_and(|written| written.keys.contains(place))
+    }
+
+    /// Whether nothing is left to copy or to compare.
+    pub(super) fn is_settled(&self) -> bool {
+        let is_compared = |written: &Written| written.keys.is_empty() && !written.is_incomplete;
+        self.stale.keys.is_empty() && self.due.is_empty() && self.written.as_ref().is_some_and(is_compared)
+    }
+
+    /// Whether a round must not wait.
+    pub(super) fn is_crowded(&self) -> bool {
+        let is_crowded = |written: &Written| written.bytes >= WRITTEN_BYTES_MAX / 4 || written.is_incomplete;
+        self.due.is_crowded() || self.written.as_ref().is_some_and(is_crowded)
     }
 }
 
@@ -133,15 +237,23 @@ mod tests {
     #[test]
     fn a_key_that_is_written_during_its_copy_stays_stale() {
         let (mut marks, place) = (Marks::default(), (0, "a".into()));
-        let write =
-            Write { name: "INCR".into(), database: 0, words: None, reach: Reach::Keys(vec![Place::clone(&place)]) };
-        assert!(marks.spoil(&write));
-        for during in [write.clone(), Write { reach: Reach::Everything, ..write }] {
+        assert!(marks.spoil(&Write::parse("INCR a")));
+        for during in ["INCR a", "FLUSHDB"] {
             marks.stale.begin_copy(&place);
-            marks.touch(&during);
+            marks.on_applied(&Write::parse(during), &Reply::Nil, Harm::None, 0);
             assert!(!marks.stale.end_copy(&place) && marks.is_unsettled(&place));
         }
         marks.stale.begin_copy(&place);
         assert!(marks.stale.end_copy(&place) && !marks.is_unsettled(&place));
+    }
+
+    #[test]
+    fn a_wrong_value_spreads_to_the_keys_that_get_it() {
+        let mut marks = Marks::default();
+        marks.spoil(&Write::parse("SADD a 1"));
+        for line in ["SUNIONSTORE b a", "SUNIONSTORE c d", "SWAPDB 0 2"] {
+            marks.on_applied(&Write::parse(line), &Reply::Nil, Harm::None, 0);
+        }
+        assert!(marks.stale.contains(&(2, "b".into())) && !marks.stale.contains(&(2, "c".into())));
     }
 }

@@ -8,25 +8,36 @@
 //! ```
 //!
 //! The cluster is not quite a replica: its keys expire by its own clock, also those that the source
-//! has just renewed, and it refuses some commands. Such keys are *stale*, and are copied again. The
-//! switch relies on none of this, because it compares every key.
+//! has just renewed, and it refuses some commands. `deadlines` notices the former. Such keys are
+//! *stale* and are copied again, or `check` sets their `parts` right. The switch relies on none of
+//! this, because its `rounds` compare every key.
 //!
 //! Equal keys are not enough. `watch` keeps track of the source's role, its `sentinels` and the
 //! `usage` of commands, and `guard` refuses a switch that they make unsafe.
 
+mod action;
 mod apply;
 mod backlog;
 mod changes;
+mod check;
 mod compare;
+mod deadlines;
 mod effect;
 mod guard;
+mod initial;
+mod libraries;
 mod marks;
+mod parts;
 mod pause;
+mod plain;
+mod probe;
 mod receiver;
 mod repair;
 mod report;
 mod rights;
+mod rounds;
 mod sentinels;
+mod sides;
 mod source;
 mod state;
 mod switch;
@@ -36,25 +47,23 @@ mod watch;
 
 use std::cell::Cell;
 use std::io;
-use std::sync::Arc;
+use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
 use super::Redis;
 use super::access::Access;
 use super::info::Info;
-use super::replication::Snapshot;
 use super::server::Value;
-use crate::import::collector::Scope;
 use crate::import::error::{ImportError, Obstacle};
-use crate::import::pipeline::{Pipeline, Target};
+use crate::import::pipeline::Target;
 use crate::import::progress::Progress;
-use crate::import::sink::Events;
 use crate::import::tally::Tally;
 use crate::types::Types;
 use apply::Applier;
 use changes::Changes;
 use effect::{Databases, NoDatabase};
 use guard::Guard;
+use libraries::Libraries;
 use outboard_client::Client;
 use receiver::Receiver;
 use repair::Repairs;
@@ -78,7 +87,8 @@ const ATTEMPTS_MAX: usize = 5;
 /// How to move.
 #[derive(Copy, Clone, Debug)]
 pub struct FollowOptions<'a> {
-    /// Whether keys that the cluster already has in the followed databases may be deleted.
+    /// Whether keys that the cluster already has in the followed databases may be deleted, and
+    /// libraries replaced by those of the source with the same names.
     pub may_replace: bool,
     /// The time for which the source's writers stay paused after the switch.
     pub hold: Duration,
@@ -124,7 +134,9 @@ pub async fn follow(
     }
     operator.on_step(Step::Receiving);
     let receiver = Receiver::start(source.access.clone(), watch.seen.clone(), target.timeout, progress.clone());
-    let moving = Move { source, receiver, target, databases, hold: options.hold, progress: &progress, operator };
+    let libraries = Arc::new(Mutex::new(Libraries::new(options.may_replace || databases == Databases::All)));
+    let moving =
+        Move { source, receiver, libraries, target, databases, hold: options.hold, progress: &progress, operator };
     tokio::select! {
         moved = moving.run(&guard) => moved,
         error = watch.run() => Err(error),
@@ -135,6 +147,7 @@ pub async fn follow(
 struct Move<'a> {
     source: Arc<Source>,
     receiver: Receiver,
+    libraries: Arc<Mutex<Libraries>>,
     target: &'a Target,
     databases: Databases,
     hold: Duration,
@@ -144,11 +157,11 @@ struct Move<'a> {
 
 impl Move<'_> {
     async fn run(&self, guard: &Guard<'_>) -> Result<Moved, ImportError> {
-        let Move { ref source, ref receiver, target, databases, hold, progress, operator } = *self;
+        let Move { ref source, ref receiver, ref libraries, target, databases, hold, progress, operator } = *self;
         let mut start = receiver.next().await?;
         loop {
             let (snapshot, reader) = start;
-            let tally = copy(snapshot, source, target, databases, progress, operator).await?;
+            let (tally, deadlines) = self.copy(snapshot).await?;
             let Some(client) = &target.client else {
                 return Ok(Moved::Checked { tally: Box::new(tally), refusal: self.rehearse(guard).await? });
             };
@@ -162,6 +175,9 @@ impl Move<'_> {
                 databases,
                 progress,
                 marks: Default::default(),
+                deadlines: Arc::new(Mutex::new(deadlines)),
+                libraries,
+                limit: Default::default(),
                 writes: Cell::new(0),
                 left_out: Cell::new(tally.other_count),
             };
@@ -261,33 +277,6 @@ async fn check_cluster(
     Ok(Ok(()))
 }
 
-/// Replaces the followed databases by a snapshot.
-async fn copy(
-    mut snapshot: Snapshot,
-    source: &Source,
-    target: &Target,
-    databases: Databases,
-    progress: &Arc<dyn Progress>,
-    operator: &dyn Operator,
-) -> Result<Tally, ImportError> {
-    let began = Instant::now();
-    operator.on_step(Step::Copying);
-    if let Some(client) = &target.client {
-        let empty = client.transaction().timeout(target.timeout);
-        databases.targets().fold(empty, |flush, database| flush.select(database).command(["FLUSHDB"])).await?;
-    }
-    let only = source.access.url.database.map(u64::from);
-    let (scope, access) = (Scope { types: Types::All, has_one_database: false, only }, source.access.clone());
-    let events = Events::start(move |sink| snapshot.read(scope, sink).map_err(|error| access.failure(&error)));
-    let mut tally = Tally::new(progress.clone(), "key", Some(Types::All));
-    Pipeline::new(target, &mut tally).run(events).await?;
-    if tally.refused + tally.skipped > 0 {
-        progress.on_missing("the switch will fail unless the keys named above are deleted at the source");
-    }
-    operator.on_step(Step::Copied { keys: tally.written, elapsed: began.elapsed() });
-    Ok(tally)
-}
-
 async fn report_lag(state: &Following<'_>, operator: &dyn Operator) {
     loop {
         let (began, before) = (Instant::now(), state.writes.get());
@@ -314,7 +303,7 @@ async fn attend<'a>(
         while !operator.wants_switch() {
             if Instant::now() >= due {
                 let began = Instant::now();
-                if let Err(Setback::Final(error)) = repairs.copy_stale().await {
+                if let Err(Setback::Final(error)) = repairs.keep_up().await {
                     return Err(error);
                 }
                 due = Instant::now() + REST.max(REST_FACTOR * began.elapsed());

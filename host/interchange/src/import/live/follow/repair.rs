@@ -1,15 +1,18 @@
-//! Copies single keys again, when the cluster has a wrong value.
+//! Copies single keys or their parts again, when the cluster has a wrong value.
 
 use std::collections::HashSet;
 use std::sync::{Arc, Mutex};
+use std::time::Duration;
 
+use super::check::{Checked, check};
+use super::deadlines::Deadlines;
 use super::state::{Following, Setback};
 use crate::import::error::ImportError;
 use crate::import::live::keys::{Keys, batches};
 use crate::import::pipeline::{Pipeline, Place};
 use crate::import::sink::{Events, Observer, lock, weight};
 use crate::import::tally::Tally;
-use crate::piece::Piece;
+use crate::piece::{EXPIRING_HASH, HASH, Piece, SET, SORTED_SET};
 use crate::types::Types;
 use bytes::Bytes;
 
@@ -27,13 +30,22 @@ pub(super) fn by_database(mut places: Vec<Place>) -> Vec<(u8, Vec<Bytes>)> {
     chunks.flat_map(split).collect()
 }
 
-/// The keys of which no whole value was read.
-struct Absent(HashSet<Bytes>);
+/// What a copy has read.
+struct Read {
+    /// The keys of which no whole value was read.
+    absent: HashSet<Bytes>,
+    /// The keys that have several pieces, and whose elements can be set right one by one.
+    mendable: HashSet<Bytes>,
+    deadlines: Arc<Mutex<Deadlines>>,
+}
 
-impl Observer for Absent {
+impl Observer for Read {
     fn on_piece(&mut self, piece: &Piece) {
+        lock(&self.deadlines).on_piece(piece.database.unwrap_or(0), piece);
         if !piece.more {
-            self.0.remove(&piece.key);
+            self.absent.remove(&piece.key);
+        } else if [HASH, EXPIRING_HASH, SET, SORTED_SET].contains(&piece.kind) {
+            self.mendable.insert(piece.key.clone());
         }
     }
 }
@@ -52,17 +64,20 @@ impl<'a> Repairs<'a> {
     }
 
     /// Copies keys of one database, and returns those that the source has not written meanwhile.
-    /// The others stay stale.
+    /// The others stay stale, unless a switch can sweep them.
     pub(super) async fn copy(&mut self, database: u8, mut keys: Vec<Bytes>) -> Result<Vec<Bytes>, Setback> {
-        let Following { source, client, target, databases, marks, .. } = self.state;
+        let Following { source, client, target, databases, marks, deadlines, .. } = self.state;
         for place in keys.iter().map(|key| (database, key.clone())) {
             let stale = &mut marks.borrow_mut().stale;
             stale.insert(&place);
             stale.begin_copy(&place);
+            lock(deadlines).forget(&place);
         }
-        let absent = Arc::new(Mutex::new(Absent(keys.iter().cloned().collect())));
+        let read =
+            Read { absent: keys.iter().cloned().collect(), mendable: HashSet::new(), deadlines: deadlines.clone() };
+        let read = Arc::new(Mutex::new(read));
         let (source, number) = (Arc::clone(source), databases.source(database));
-        let (wanted, observer) = (keys.clone(), absent.clone());
+        let (wanted, observer) = (keys.clone(), read.clone());
         let events = Events::start(move |sink| {
             let sink = sink.observed_by(observer);
             let read = source.run(Some(number), |server| {
@@ -75,23 +90,45 @@ impl<'a> Repairs<'a> {
             Err(ImportError::Redis { reason, .. }) => return Err(Setback::Passing(reason)),
             Err(error) => return Err(Setback::Final(error)),
         }
-        let delete: Vec<Bytes> = ["DEL".into()].into_iter().chain(lock(&absent).0.drain()).collect();
+        let delete: Vec<Bytes> = ["DEL".into()].into_iter().chain(lock(&read).absent.drain()).collect();
         if delete.len() > 1 {
             client.select(database).command_bytes(delete).timeout(target.timeout).await?;
         }
         self.state.catch_up().await?;
-        keys.retain(|key| marks.borrow_mut().stale.end_copy(&(database, key.clone())));
+        let mut marks = marks.borrow_mut();
+        keys.retain(|key| marks.stale.end_copy(&(database, key.clone())));
         self.count += keys.len() as u64;
+        for place in lock(&read).mendable.drain().map(|key| (database, key)) {
+            if marks.written.is_some() && marks.stale.contains(&place) {
+                marks.stale.remove(&place);
+                marks.compare_whole(&place);
+            }
+        }
         Ok(keys)
+    }
+
+    /// Compares the parts that are due, and sets them right.
+    pub(super) async fn check(&mut self, patience: Duration) -> Result<Checked, Setback> {
+        let checked = check(self.state, patience).await?;
+        self.count += checked.mended;
+        Ok(checked)
+    }
+
+    /// Sets right what is known or likely to be wrong, before any switch.
+    pub(super) async fn keep_up(&mut self) -> Result<(), Setback> {
+        if !lock(&self.state.deadlines).is_empty() {
+            self.state.catch_up().await?;
+        }
+        self.check(Duration::ZERO).await?;
+        self.copy_stale().await
     }
 
     /// Copies all stale keys. During a switch, they are then due for a comparison.
     pub(super) async fn copy_stale(&mut self) -> Result<(), Setback> {
         let stale = self.state.marks.borrow().stale.all();
         for (database, keys) in by_database(stale) {
-            let copied = self.copy(database, keys).await?;
-            if let Some(written) = &mut self.state.marks.borrow_mut().written {
-                copied.into_iter().for_each(|key| written.insert(&(database, key)));
+            for key in self.copy(database, keys).await? {
+                self.state.marks.borrow_mut().compare_whole(&(database, key));
             }
         }
         Ok(())

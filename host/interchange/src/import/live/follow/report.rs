@@ -102,8 +102,7 @@ pub struct Lag {
 pub struct Switched {
     /// The number of keys.
     pub keys: u64,
-    /// The number of large keys that were written during the comparison, and of which only the
-    /// type, the length and the expiry were compared after that.
+    /// The number of keys of which only the length was compared. It is always 0.
     pub outlined: u64,
     /// How often a key was copied again.
     pub copied_again: u64,

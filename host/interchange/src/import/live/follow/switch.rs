@@ -4,23 +4,20 @@
 //! while the writers run, then in rounds those that were written meanwhile, and only the last round
 //! needs the pause. A key that differs is copied again.
 
-use std::collections::HashSet;
 use std::time::{Duration, Instant};
 
-use super::compare::{Depth, compare};
 use super::effect::NoDatabase;
 use super::guard::Guard;
 use super::marks::Written;
 use super::pause::Pause;
-use super::repair::{Repairs, by_database};
+use super::repair::Repairs;
 use super::report::{Operator, Step, Switched};
+use super::rounds::{Round, Rounds};
 use super::state::{Following, Setback};
-use crate::encoding::show;
 use crate::import::error::Obstacle;
 use crate::import::live::info::Info;
 use crate::import::live::keys::Keys;
 use crate::import::live::server::Value;
-use crate::import::pipeline::Place;
 use crate::import::sink::Sink;
 use crate::types::Types;
 use bytes::Bytes;
@@ -30,21 +27,13 @@ use outboard_client::{ClientError, Reply};
 const SHORT_ROUND: Duration = Duration::from_millis(250);
 /// The pause does not begin while the cluster needs longer to catch up.
 const LAG_MAX: Duration = Duration::from_secs(1);
-/// How often a key that differs is copied before the switch fails.
-const COPIES_MAX: usize = 2;
-/// A key that was just copied may be missing if it expires within this time, as clocks differ.
-const CLOCK_SLACK: Duration = Duration::from_secs(5);
-/// Number of different keys that an error names.
-const NAMED_KEYS: usize = 5;
 
 /// One attempt to switch.
 pub(super) struct Switch<'a, 's> {
     state: &'a Following<'a>,
-    repairs: &'s mut Repairs<'a>,
+    rounds: Rounds<'a, 's>,
     guard: &'s Guard<'s>,
     operator: &'s dyn Operator,
-    /// The large keys of which only the outline was compared after their last write.
-    outlined: HashSet<Place>,
 }
 
 impl<'a, 's> Switch<'a, 's> {
@@ -54,7 +43,7 @@ impl<'a, 's> Switch<'a, 's> {
         guard: &'s Guard<'s>,
         operator: &'s dyn Operator,
     ) -> Self {
-        Switch { state, repairs, guard, operator, outlined: HashSet::new() }
+        Switch { state, rounds: Rounds::new(state, repairs), guard, operator }
     }
 
     /// After a success, the writers stay paused for `hold`.
@@ -77,8 +66,8 @@ impl<'a, 's> Switch<'a, 's> {
         pause.keep();
         Ok(Switched {
             keys,
-            outlined: self.outlined.len() as u64,
-            copied_again: self.repairs.count,
+            outlined: 0,
+            copied_again: self.rounds.repairs.count,
             left_out: state.left_out.get(),
             pause: began.elapsed(),
         })
@@ -89,13 +78,13 @@ impl<'a, 's> Switch<'a, 's> {
         let state = self.state;
         state.catch_up().await?;
         let writes = state.writes.get();
-        self.round().await?;
+        self.rounds.finish().await?;
         let keys = self.source_databases().await?.iter().map(|(_, keys)| keys).sum();
         self.guard.check(began).await?;
         pause.extend(hold).map_err(|error| Setback::Passing(state.source.access.describe(&error)))?;
         // A pause can end early, and the stream shows that.
         state.catch_up().await?;
-        if state.writes.get() != writes || !state.marks.borrow().stale.all().is_empty() {
+        if state.writes.get() != writes || !state.marks.borrow().is_settled() {
             return Err(Setback::Passing("the source has taken writes during the pause".to_owned()));
         }
         Ok(keys)
@@ -128,7 +117,7 @@ impl<'a, 's> Switch<'a, 's> {
                 let keys;
                 (keys, cursor) = page.await.map_err(Setback::Passing)?;
                 done += keys.len() as u64;
-                self.compare_page(database, keys).await?;
+                self.rounds.add(database, keys).await?;
             }
         }
         for database in state.databases.targets() {
@@ -147,7 +136,7 @@ impl<'a, 's> Switch<'a, 's> {
                         .filter(|(_, count)| *count != Value::Integer(1))
                         .map(|(key, _)| key))
                 });
-                self.compare_page(database, extra.await.map_err(Setback::Passing)?.collect()).await?;
+                self.rounds.add(database, extra.await.map_err(Setback::Passing)?.collect()).await?;
             }
         }
         Ok(())
@@ -167,74 +156,18 @@ impl<'a, 's> Switch<'a, 's> {
         parse().ok_or_else(|| ClientError::Protocol("the reply to SCAN has an unexpected form".to_owned()))
     }
 
-    async fn compare_page(&mut self, database: u8, keys: Vec<Bytes>) -> Result<(), Setback> {
-        self.settle(database, keys, Depth::Whole).await?;
-        let is_due = |written: &Written| written.is_crowded() || written.is_incomplete;
-        if self.state.marks.borrow().written.as_ref().is_some_and(is_due) {
-            self.round().await?;
-        }
-        Ok(())
-    }
-
     /// Repeats rounds until the next one will be as short as it can get.
     async fn converge(&mut self) -> Result<(), Setback> {
         let mut previous = usize::MAX;
         loop {
             let began = Instant::now();
             self.state.catch_up().await?;
-            let (lag, keys) = (began.elapsed(), self.round().await?);
-            if lag <= LAG_MAX && (began.elapsed() <= SHORT_ROUND || keys >= previous - previous / 10) {
+            let (lag, Round { count, is_sweeping }) = (began.elapsed(), self.rounds.round().await?);
+            let is_short = began.elapsed() <= SHORT_ROUND || count >= previous - previous / 10;
+            if lag <= LAG_MAX && is_short && !is_sweeping {
                 return Ok(());
             }
-            previous = keys;
+            previous = if is_sweeping { usize::MAX } else { count };
         }
-    }
-
-    /// Copies the stale keys, and compares those that were written. Returns their number.
-    async fn round(&mut self) -> Result<usize, Setback> {
-        self.repairs.copy_stale().await?;
-        let written = self.state.marks.borrow_mut().written.as_mut().filter(|it| !it.is_incomplete).map(Written::take);
-        let why = "the source has changed whole databases, or more keys than could be compared";
-        let written = written.ok_or_else(|| Setback::Passing(why.to_owned()))?;
-        let count = written.len();
-        for (database, keys) in by_database(written) {
-            self.settle(database, keys, Depth::Outline).await?;
-        }
-        Ok(count)
-    }
-
-    /// Makes keys equal, unless they are due for a later round.
-    async fn settle(&mut self, database: u8, mut keys: Vec<Bytes>, depth: Depth) -> Result<(), Setback> {
-        let state = self.state;
-        let is_settled = |key: &Bytes| !state.marks.borrow().is_unsettled(&(database, key.clone()));
-        for copies in 0.. {
-            keys.retain(is_settled);
-            if keys.is_empty() {
-                break;
-            }
-            keys.iter().for_each(|key| _ = self.outlined.remove(&(database, key.clone())));
-            let slack = if copies == 0 { Duration::ZERO } else { CLOCK_SLACK };
-            let compared = compare(state, database, keys, depth, slack).await?;
-            self.outlined.extend(compared.outlined.into_iter().map(|key| (database, key)));
-            keys = compared.different;
-            if keys.iter().any(is_settled) {
-                // The difference may be a write that is on its way.
-                state.catch_up().await?;
-            }
-            if state.marks.borrow().written.as_ref().is_some_and(|written| written.is_incomplete) {
-                // The next round ends the attempt.
-                break;
-            }
-            keys.retain(is_settled);
-            if !keys.is_empty() && copies == COPIES_MAX {
-                let names = keys.iter().take(NAMED_KEYS).map(|key| show(key)).collect::<Vec<_>>().join(", ");
-                let more = if keys.len() > NAMED_KEYS { " and others" } else { "" };
-                let obstacle = Obstacle::Unequal(format!("{names}{more} in database {database}"));
-                return Err(Setback::Final(state.source.access.obstacle(obstacle)));
-            } else if !keys.is_empty() {
-                keys = self.repairs.copy(database, keys).await?;
-            }
-        }
-        Ok(())
     }
 }

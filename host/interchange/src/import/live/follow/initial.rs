@@ -1,0 +1,72 @@
+//! Replaces the followed databases, and the source's libraries, by a snapshot.
+
+use std::sync::{Arc, Mutex};
+use std::time::Instant;
+
+use super::Move;
+use super::deadlines::Deadlines;
+use super::libraries::Libraries;
+use super::report::Step;
+use crate::import::collector::Scope;
+use crate::import::error::ImportError;
+use crate::import::live::replication::Snapshot;
+use crate::import::pipeline::Pipeline;
+use crate::import::sink::{Events, Name, Observer, Omission, lock};
+use crate::import::tally::Tally;
+use crate::piece::{LIBRARY, Piece};
+use crate::types::Types;
+
+/// Takes from a snapshot what the changes after it depend on.
+struct Reading {
+    /// The database for the keys that name none.
+    database: u8,
+    deadlines: Deadlines,
+    libraries: Arc<Mutex<Libraries>>,
+}
+
+impl Observer for Reading {
+    fn admits(&mut self, piece: &Piece) -> bool {
+        piece.kind != LIBRARY || lock(&self.libraries).admit(&piece.header[0])
+    }
+
+    fn on_piece(&mut self, piece: &Piece) {
+        self.deadlines.on_piece(piece.database.unwrap_or(self.database), piece);
+    }
+
+    fn on_expired(&mut self, (database, key): Name, field: Option<&[u8]>, expires_ms: u64) {
+        self.deadlines.add(&(database.unwrap_or(self.database), key), field, expires_ms);
+    }
+}
+
+impl Move<'_> {
+    pub(super) async fn copy(&self, mut snapshot: Snapshot) -> Result<(Tally, Deadlines), ImportError> {
+        let Move { ref source, ref libraries, target, databases, progress, operator, .. } = *self;
+        let began = Instant::now();
+        operator.on_step(Step::Copying);
+        if let Some(client) = &target.client {
+            Libraries::refresh(libraries, client, target.timeout).await?;
+            let (empty, deletions) = (client.transaction().timeout(target.timeout), lock(libraries).flush());
+            let flush = deletions.into_iter().fold(empty, |flush, command| flush.command_bytes(command));
+            databases.targets().fold(flush, |flush, database| flush.select(database).command(["FLUSHDB"])).await?;
+        }
+        let only = source.access.url.database.map(u64::from);
+        let (scope, access) = (Scope { types: Types::All, has_one_database: false, only }, source.access.clone());
+        let (database, deadlines) = (target.database.unwrap_or(0), Deadlines::default());
+        let reading = Arc::new(Mutex::new(Reading { database, deadlines, libraries: libraries.clone() }));
+        let observer = reading.clone();
+        let events = Events::start(move |sink| {
+            snapshot.read(scope, &sink.observed_by(observer)).map_err(|error| access.failure(&error))
+        });
+        let mut tally = Tally::new(progress.clone(), "key", Some(Types::All));
+        Pipeline::new(target, &mut tally).run(events).await?;
+        lock(libraries).conflicts.drain(..).for_each(|what| tally.leave_out(Omission::Other(what)));
+        if let Some(client) = &target.client {
+            Libraries::refresh(libraries, client, target.timeout).await?;
+        }
+        if tally.refused + tally.skipped > 0 {
+            progress.on_missing("the switch will fail unless the keys named above are deleted at the source");
+        }
+        operator.on_step(Step::Copied { keys: tally.written, elapsed: began.elapsed() });
+        Ok((tally, std::mem::take(&mut lock(&reading).deadlines)))
+    }
+}
