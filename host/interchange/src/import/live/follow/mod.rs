@@ -208,7 +208,8 @@ impl Move<'_> {
             return match verdict {
                 Ok(()) => Ok(None),
                 Err(Setback::Passing(why)) => Err(self.source.access.failure(&io::Error::other(why))),
-                Err(Setback::Final(error)) => Ok(Some(error)),
+                Err(Setback::Final(error @ ImportError::Follow { obstacle: Obstacle::Demoted(_), .. })) => Err(error),
+                Err(Setback::Final(refusal)) => Ok(Some(refusal)),
             };
         }
     }
