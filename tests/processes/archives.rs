@@ -253,3 +253,35 @@ fn bases_are_renewed_and_old_ones_dropped_but_every_moment_within_the_age_stays(
     let restored = archive.run(&cluster, "restore", &flags).ok().document();
     assert!(restored["time_ms"] == entry["time_ms"] && number(&restored["index"]) >= number(&entry["index"]));
 }
+
+#[test]
+fn a_time_is_read_in_the_zone_of_tz_or_refused_and_may_be_seconds_since_1970() {
+    let cluster = Cluster::start_with(OUTBOARD, 1, "kv-basic");
+    let archive = Archive::new(&cluster);
+    let _follower = archive.follow(&cluster, &[], "base");
+    let seconds = wait_for("a whole second in the archive", || {
+        cluster.run(["put", "k", "v"]).ok();
+        let verified = archive.wait_for(&cluster, present(&cluster).0);
+        let [first, last] = ["first", "last"].map(|end| number(&verified["spans"][0][end]["time_ms"]) / 1_000);
+        (first < last).then_some(last)
+    });
+    let run = |zone: &str, line: &[&str]| {
+        let mut command = cluster.program().command();
+        let output = command.env("TZ", zone).args(["backup", line[0], &archive.dir]).args(&line[1..]).output();
+        let output = output.expect("the program runs");
+        (output.status.code(), String::from_utf8_lossy(&output.stderr).into_owned())
+    };
+    let unused = path_in(&cluster, "unused");
+    let restore = |zone, until: &str| run(zone, &["restore", "--until", until, "--dry-run", "--data-dir", &unused]);
+    let clock =
+        |hours: u64| format!("{:02}:{:02}:{:02}", (seconds / 3_600 + hours) % 24, seconds / 60 % 60, seconds % 60);
+    for until in [seconds.to_string(), format!("@{seconds}"), clock(1), clock(1) + " CET", clock(0) + " UTC"] {
+        let (code, stderr) = restore("CET-1", &until);
+        assert!(code == Some(0) && stderr.contains(&format!(" {}.000+01:00", clock(1))), "{until}: {stderr}");
+    }
+    for (code, stderr) in [restore("Europe/Berln", &clock(0)), run("Europe/Berln", &["log", "--around", &clock(0)])] {
+        assert!(code == Some(2) && stderr.contains("TZ=Europe/Berln is unknown"), "{stderr}");
+    }
+    let (code, stderr) = restore("Europe/Berln", &(clock(0) + "Z"));
+    assert!(code == Some(0) && stderr.matches("times are shown in UTC").count() == 1, "{stderr}");
+}

@@ -7,14 +7,17 @@
 //! | `save`, `follow`, `log`, `restore` | the subcommands |
 //! | `file`, `archive` | open, verify and describe a backup file and an archive |
 //! | `moment` | parses and prints times |
+//! | `date_words`, `zone` | read the output of `date`, and the local time zone |
 
 mod archive;
+mod date_words;
 pub(super) mod file;
 mod follow;
 pub(super) mod log;
 pub(super) mod moment;
 mod restore;
 mod save;
+mod zone;
 
 use crate::error::CliError;
 use crate::input::global::Global;

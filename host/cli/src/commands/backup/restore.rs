@@ -33,7 +33,7 @@ pub(crate) struct RestoreArgs {
     /// File with the backup, also compressed with gzip; - for stdin; or a directory of `backup follow`
     file: PathBuf,
     /// Last moment to restore from a directory: an index, or a time such as 14:02,
-    /// '2026-03-04 14:02:11.204+01:00' or '10m ago' [default: the newest]
+    /// '2026-03-04 14:02:11.204+01:00', '10m ago' or the output of date [default: the newest]
     #[arg(long, value_name = "TIME|INDEX", value_parser = moment::parse_until)]
     until: Option<Until>,
     /// New or empty data directory for the first node of the new cluster
@@ -53,6 +53,17 @@ pub(crate) struct RestoreArgs {
     dry_run: bool,
 }
 
+/// Takes a number for the output of `date +%s` if the archive has no such index.
+fn with_meaning(until: Until, archive: &Archive) -> Until {
+    let Until::Number(number) = until else { return until };
+    let Some(time_ms) = moment::as_time(number) else { return until };
+    if archive.last_until(u64::MAX).is_none_or(|last| !(archive.first_index()..=last.index).contains(&number)) {
+        return Until::Time(time_ms);
+    }
+    crate::hint::warn(&[format!("{number} is an index of this archive; for seconds since 1970, use @{number}")]);
+    until
+}
+
 /// What is restored.
 enum Origin {
     File(Source),
@@ -70,9 +81,9 @@ impl Origin {
         }
         bar.finish_and_clear();
         let archive = archive::open(path)?;
-        let until = match until {
+        let until = match until.map(|until| with_meaning(until, &archive)) {
             None => None,
-            Some(Until::Index(index)) => Some(index),
+            Some(Until::Number(index)) => Some(index),
             Some(Until::Time(time_ms)) => {
                 hint!("restoring the state as of {}", moment::show(time_ms));
                 Some(archive.index_at(time_ms).map_err(|error| not_restored(path, error.into()))?)
