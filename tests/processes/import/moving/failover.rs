@@ -37,7 +37,7 @@ fn outside_failover_and_wait_choose_the_replica_although_the_import_is_ahead_of_
 fn outside_failover_and_shutdown_do_not_wait_for_an_import_that_is_the_only_replica() {
     let cluster = cluster(1);
     for program in programs() {
-        // This source has sent no byte yet, so its offset is the one with which every replica begins.
+        // This source has sent no byte yet, so its offset is that of every new replica.
         let mut server = Source::start(&program, &["--repl-ping-replica-period", "1000", "--shutdown-timeout", "1000"]);
         let mut import = follow(&cluster, &server.url(), &[]);
         server.run("FAILOVER; INCR a");
@@ -78,7 +78,8 @@ fn outside_sentinel_promotes_the_replica_and_the_import_says_so() {
     let (cluster, program) = (cluster(1), RedisServer::valkey_program());
     let pair = Pair::start(&program);
     let mut import = follow(&cluster, &pair.primary.url(), &[]);
-    let mut sentinel = Sentinel::start(&program, &pair, 1, 100_000);
+    // Until it takes the import for dead, this Sentinel does not tell the source of the failover.
+    let mut sentinel = Sentinel::start(&program, &pair, 1, 1_000_000);
     sentinel.wait_for_event("+slave slave 127.0.0.1:0 ");
     wait_for_text(&mut import, "Sentinels watch", 1);
     let mut client = Redis::connect(sentinel.address).expect("it listens");

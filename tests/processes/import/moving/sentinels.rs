@@ -118,7 +118,7 @@ fn outside_a_dry_run_and_a_terminal_learn_of_a_refusal_and_a_replica_that_has_le
     assert_eq!(cluster.run(["get", "a"]).ok().text(), "2");
 }
 
-/// Forwards connections to a server. Just before it passes on a pause, it subscribes as a Sentinel does.
+/// Forwards connections to a server, and subscribes as a Sentinel does just before a pause.
 fn subscribe_at_pause(server: SocketAddr) -> SocketAddr {
     let listener = TcpListener::bind("127.0.0.1:0").expect("a port is free");
     let (address, subscribers) = (listener.local_addr().expect("it is bound"), Arc::new(Mutex::new(Vec::new())));

@@ -134,12 +134,13 @@ impl Console<'_> {
     }
 
     fn finish(&self, switched: Switched, hold: Duration) -> Result<(), CliError> {
-        let Switched { keys, outlined, copied_again, left_out, pause } = switched;
+        let Switched { keys, copied_again, left_out, pause } = switched;
         let (address, time) = (&self.address, units::short(pause));
         let document = json!({
             "$type": "import_switched",
             "keys": keys,
-            "compared_by_length": outlined,
+            // Every key is compared by its content. The field stays for existing scripts.
+            "compared_by_length": 0,
             "copied_again": copied_again,
             "left_out": left_out,
             "pause_ms": pause.as_millis() as u64,
@@ -154,9 +155,6 @@ impl Console<'_> {
         let text = format!("{} keys are equal after {time}; {advice}", thousands(keys));
         self.print("compared", &text, &self.with_findings(document));
         hint::warn(&findings::summary(address, &findings));
-        if outlined > 0 {
-            hint!("large keys that were still changing, and were compared by length: {}", thousands(outlined));
-        }
         let next = if findings.other_databases.is_empty() {
             "shut it down before then. To go on with it instead, send it CLIENT UNPAUSE"
         } else {

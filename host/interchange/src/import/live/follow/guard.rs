@@ -55,7 +55,7 @@ impl<'a> Guard<'a> {
         }
     }
 
-    /// Checks without waiting. A Sentinel counts if it was there at `time`, because a pause silences it.
+    /// Checks without waiting. A Sentinel counts if it was there at `time`, as a pause silences it.
     pub(super) async fn check(&self, time: Instant) -> Result<(), Setback> {
         let look = self.look().await?;
         let has_sentinels = lock(&self.watch.seen).sentinels.were_there(time);

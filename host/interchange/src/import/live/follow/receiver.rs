@@ -22,7 +22,7 @@ use crate::import::live::server::{Server, unexpected};
 use crate::import::progress::Progress;
 use crate::import::sink::lock;
 
-/// How often the source is told that the import is alive. It sends no commands before the first time.
+/// How often the source gets a sign of life. It sends no commands before the first time.
 const ACKNOWLEDGE_EVERY: Duration = Duration::from_millis(100);
 const RECONNECT_EVERY: Duration = Duration::from_millis(200);
 const POLL_EVERY: Duration = Duration::from_millis(20);

@@ -102,8 +102,6 @@ pub struct Lag {
 pub struct Switched {
     /// The number of keys.
     pub keys: u64,
-    /// The number of keys of which only the length was compared. It is always 0.
-    pub outlined: u64,
     /// How often a key was copied again.
     pub copied_again: u64,
     /// The number of things other than keys that were named as left out.

@@ -14,7 +14,7 @@ pub const RIGHTS: &str = "~* +@read +select +info +psync +replconf +client|pause
 /// A key that does not exist, and that no pattern for an application's keys matches.
 const KEY: &str = "\u{1}outboard import checks its rights\u{1}";
 /// The commands with which keys are compared and copied again. `?` stands for the key.
-const READS: [&str; 24] = [
+const READS: [&str; 26] = [
     "SCAN 0 COUNT 1",
     "TYPE ?",
     "EXISTS ?",
@@ -27,12 +27,14 @@ const READS: [&str; 24] = [
     "LRANGE ? 0 0",
     "SCARD ?",
     "SSCAN ? 0",
+    "SMISMEMBER ? member",
     "HLEN ?",
     "HSCAN ? 0",
     "HMGET ? field",
     "HPEXPIRETIME ? FIELDS 1 field",
     "ZCARD ?",
     "ZSCAN ? 0",
+    "ZMSCORE ? member",
     "XLEN ?",
     "XRANGE ? - +",
     "XPENDING ? group",

@@ -25,8 +25,6 @@ const CHANNEL: &str = "__sentinel__:hello";
 const REPLICA_MEMORY: Duration = Duration::from_secs(300);
 /// The time in which a replica must answer. The writers may be paused meanwhile.
 const REPLICA_TIMEOUT: Duration = Duration::from_secs(5);
-/// Maximum number of Sentinels whose greetings are kept.
-const SENTINELS_MAX: usize = 100;
 
 /// What is known about the Sentinels and the replicas of the source.
 #[derive(Default)]
@@ -36,8 +34,8 @@ pub(super) struct Sentinels {
     pub(super) master_name: Option<String>,
     /// The replica that they have made the primary.
     pub(super) promoted: Option<String>,
-    /// For the id of each Sentinel, the number of the latest failover that it knows.
-    epochs: BTreeMap<String, u64>,
+    /// The replicas that are connected.
+    connected: Vec<Address>,
     /// When each replica was last connected.
     replicas: BTreeMap<Address, Instant>,
 }
@@ -51,16 +49,13 @@ impl Sentinels {
         }
         self.last_sign = Some(Instant::now());
         let message = String::from_utf8_lossy(message);
-        let [_, _, id, _, name, host, port, epoch] = message.split(',').collect::<Vec<_>>()[..] else { return };
-        let (Ok(port), Ok(epoch)) = (port.parse(), epoch.parse()) else { return };
+        let [_, _, _, _, name, host, port, _] = message.split(',').collect::<Vec<_>>()[..] else { return };
+        let Ok(port) = port.parse() else { return };
         self.master_name = Some(name.to_owned());
-        if self.epochs.len() == SENTINELS_MAX && !self.epochs.contains_key(id) {
-            self.epochs.clear();
-        }
-        // Just after a failover to the source, a Sentinel may still name the former primary.
-        let is_news = self.epochs.insert(id.to_owned(), epoch).is_some_and(|before| before < epoch);
+        // Just after a failover to the source, a Sentinel may still name the former primary, which
+        // is now a replica that is connected.
         let primary = Address { host: host.to_owned(), port };
-        if is_news && self.replicas.contains_key(&primary) {
+        if self.replicas.contains_key(&primary) && !self.connected.contains(&primary) {
             self.promoted = Some(primary.to_string());
         }
     }
@@ -69,6 +64,7 @@ impl Sentinels {
     pub(super) fn on_replicas(&mut self, connected: &[Address]) {
         self.replicas.retain(|_, time| time.elapsed() < REPLICA_MEMORY);
         self.replicas.extend(connected.iter().map(|address| (address.clone(), Instant::now())));
+        self.connected = connected.to_vec();
     }
 
     /// The replicas that are connected or were so lately.
@@ -87,8 +83,8 @@ pub(super) fn subscriptions(server: &mut Server) -> io::Result<Option<u64>> {
     Ok(server.ask(["PUBSUB", "NUMSUB", CHANNEL])?.field(CHANNEL).and_then(|count| count.to_number()))
 }
 
-/// Asks the replicas whether a Sentinel could promote one. `history` is the source's replication id.
-/// This blocks.
+/// Asks the replicas whether a Sentinel could promote one. `history` is the source's replication
+/// id. This blocks.
 pub(super) fn promotion(access: &Access, replicas: &[Address], history: &str) -> Option<Promotion> {
     if replicas.is_empty() {
         return Some(Promotion::OfAbsent);
@@ -113,16 +109,16 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_a_new_failover_to_a_replica_of_the_source_is_a_promotion() {
-        let mut sentinels = Sentinels::default();
-        sentinels.on_replicas(&[Address { host: "10.0.0.2".to_owned(), port: 6379 }]);
-        let mut greet = |host: &str, epoch: u64| {
-            let message = format!("10.0.0.9,26379,a1,9,shop,{host},6379,{epoch}");
+    fn only_a_greeting_that_names_a_replica_that_has_left_is_a_promotion() {
+        let (mut sentinels, replica) = (Sentinels::default(), [Address { host: "10.0.0.2".to_owned(), port: 6379 }]);
+        let mut greet = |connected: &[Address], host: &str| {
+            sentinels.on_replicas(connected);
+            let message = format!("10.0.0.9,26379,a1,9,shop,{host},6379,4");
             sentinels.on_command(&["publish", CHANNEL, &message].map(Vec::from));
             sentinels.promoted.clone()
         };
-        assert_eq!([greet("10.0.0.2", 3), greet("10.0.0.1", 4), greet("10.0.0.1", 4)], [None, None, None]);
-        assert_eq!(greet("10.0.0.2", 5).as_deref(), Some("10.0.0.2:6379"));
+        assert_eq!([greet(&[], "10.0.0.2"), greet(&replica, "10.0.0.2"), greet(&[], "10.0.0.1")], [None, None, None]);
+        assert_eq!(greet(&[], "10.0.0.2").as_deref(), Some("10.0.0.2:6379"));
         assert_eq!(sentinels.master_name.as_deref(), Some("shop"));
         assert!(sentinels.were_there(Instant::now()) && !sentinels.were_there(Instant::now() + QUIET));
     }

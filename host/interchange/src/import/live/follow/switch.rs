@@ -66,7 +66,6 @@ impl<'a, 's> Switch<'a, 's> {
         pause.keep();
         Ok(Switched {
             keys,
-            outlined: 0,
             copied_again: self.rounds.repairs.count,
             left_out: state.left_out.get(),
             pause: began.elapsed(),

@@ -7,7 +7,7 @@ const WORD_BYTES_MAX: usize = 1 << 10;
 /// The length of the end of a line, in bytes.
 const END_BYTES: u64 = 2;
 
-/// A parser that can stop at any byte. It reports no errors, because `changes` reads the same bytes.
+/// A parser that can stop at any byte. It leaves errors to `changes`, which reads the same bytes.
 #[derive(Default)]
 pub(super) struct Tap {
     /// The part of a line with a length that has arrived.
