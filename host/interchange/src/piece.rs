@@ -120,6 +120,11 @@ impl Kind {
         KINDS.iter().copied().find(|kind| kind.name.as_bytes() == name)
     }
 
+    /// The names of the fields of an element.
+    pub(crate) fn element_fields(&self) -> impl Iterator<Item = &'static str> {
+        self.element.iter().map(|(name, _)| *name)
+    }
+
     /// Reads the words of an element from a line of an export.
     pub(crate) fn element_from_json(&self, mut element: Value) -> Result<Vec<Bytes>, String> {
         match self.element {
@@ -262,29 +267,22 @@ impl Piece {
 
     /// Whether [`Piece::from_json`] reads this field.
     pub(crate) fn has_field(kind: Option<&Kind>, name: &str) -> bool {
-        let Some(kind) = kind else { return ["key", "database", "value"].contains(&name) };
-        ["key", "database"].contains(&name)
+        let Some(kind) = kind else { return ["key", "value"].contains(&name) };
+        name == "key"
             || kind.header.iter().any(|(field, _)| *field == name)
             || (kind != STRING && ["part", "more"].contains(&name))
     }
 
-    /// Reads a line of an export, without its expiry and its elements. A line without a kind is a
-    /// string with the field `value`.
+    /// Reads a line of an export, without its database, its expiry and its elements. A line without
+    /// a kind is a string with the field `value`.
     pub(crate) fn from_json(kind: Option<&'static Kind>, mut line: Value) -> Result<Piece, String> {
         let key = decode(&[("key", Codec::Bytes)], &mut line)?.swap_remove(0);
         let header = decode(kind.map_or(&[("value", Codec::Bytes)], |kind| kind.header), &mut line)?;
         let part = line.get("part").map_or(Some(0), Value::as_u64).ok_or("the field \"part\" is not a number")?;
         let more =
             line.get("more").map_or(Some(false), Value::as_bool).ok_or("the field \"more\" is not true or false")?;
-        Ok(Piece { database: database(&line)?, part, more, header, ..Piece::new(key, kind.unwrap_or(STRING), None) })
+        Ok(Piece { part, more, header, ..Piece::new(key, kind.unwrap_or(STRING), None) })
     }
-}
-
-fn database(line: &Value) -> Result<Option<u8>, String> {
-    let parse = |value: &Value| u8::try_from(value.as_u64()?).ok();
-    let database =
-        line.get("database").map(|value| parse(value).ok_or("the field \"database\" is not a number below 256"));
-    Ok(database.transpose()?)
 }
 
 fn number(word: &[u8]) -> Option<u64> {
@@ -397,6 +395,9 @@ mod tests {
         assert_eq!(string.to_json().to_string(), line);
         let other = Piece { database: Some(3), ..string };
         assert!(other.to_json().get("value").is_none());
-        assert_eq!(Piece::from_json(Some(STRING), other.to_json()), Ok(Piece { expires_ms: None, ..other }));
+        assert_eq!(
+            Piece::from_json(Some(STRING), other.to_json()),
+            Ok(Piece { database: None, expires_ms: None, ..other })
+        );
     }
 }

@@ -232,6 +232,48 @@ fn expiries_in_seconds_and_unknown_fields_are_named() {
 }
 
 #[test]
+fn a_known_field_of_another_type_is_understood_or_refused() {
+    let cluster = crate::redis::engine::cluster(1);
+    let mut importer = Importer { client: cluster.redis_client(1), cluster };
+    let record = |database: &str| format!(r#"{{"key":"a","value":"1","database":{database}}}"#);
+    let etcd = r#"{"key":"YQ==","value":"MQ==","create_revision":2,"mod_revision":2,"database":"1"}"#;
+    let typed = r#"{"$type":"string","key":"a","content":"1","Database":"1"}"#;
+    for content in
+        ["1", "\"1\"", "\" 1 \"", "1.0", "\"01\""].map(record).into_iter().chain([etcd, typed].map(From::from))
+    {
+        assert_eq!(importer.expect("-", &content, 0, &[]).stderr, "", "{content}");
+        assert_eq!(importer.cluster.run(["get", "a", "--database", "1"]).ok().text(), "1", "{content}");
+    }
+    for database in ["null", "\"\""] {
+        assert_eq!(importer.expect("-", record(database), 0, &[("a", "1")]).stderr, "");
+    }
+    for database in ["true", "[1]", "{\"utf8\":\"1\"}", "\"db1\"", "\"1.5\"", "-1", "\"256\""] {
+        importer.expect("-", record(database), 1, &[]).assert_stderr(["\"database\" is", "a number below 256"]);
+    }
+    let hash = |kind: &str, rest: &str| {
+        format!(r#"{{"$type":"{kind}","key":"h","elements":[{{"field":"f","value":"1",{rest}}}]}}"#)
+    };
+    for (name, content, what) in [
+        ("-", hash("hash", r#""expires_ms":4102444800000"#), "\"expiring_hash\""),
+        ("-", hash("expiring_hash", r#""expires_ms":4102444800"#), "looks like seconds"),
+        ("-", hash("expiring_hash", r#""ttl":60"#), "\"ttl\""),
+        ("-", r#"{"header":{},"kvs":{"key":"YQ=="}}"#.to_owned(), "\"kvs\" is not an array"),
+        ("-", r#"{"header":{},"kvs":[],"count":"many"}"#.to_owned(), "\"count\" is many"),
+        ("-", r#"{"header":{},"value":"1"}"#.to_owned(), "\"key\" is missing"),
+        ("a.csv", "key,value,database\na,1,one\n".to_owned(), "\"database\" is one"),
+        ("a.csv", "key,value,database,database\na,1,1,0\n".to_owned(), "\"database\" differ"),
+    ] {
+        importer.expect(name, content, 1, &[]).assert_stderr([what]);
+    }
+    importer
+        .cluster
+        .run_with_input(["import", "-"], hash("expiring_hash", r#""Expires_ms":"4102444800000""#).as_bytes())
+        .ok();
+    let expiry = importer.client.call(["HPEXPIRETIME", "h", "FIELDS", "1", "f"]);
+    assert_eq!(expiry, Reply::Array(vec![Reply::Integer(4_102_444_800_000)]));
+}
+
+#[test]
 fn what_a_response_of_etcd_lacks_is_named() {
     let mut importer = Importer::start();
     let item = r#"{"key":"YQ==","create_revision":2,"mod_revision":2,"version":1"#;

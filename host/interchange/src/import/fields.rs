@@ -26,6 +26,19 @@ pub(super) fn whole_number(text: &str) -> Option<u64> {
     format!("{whole}{shifted}").parse().ok().filter(|_| is_whole)
 }
 
+/// Reads the field `database`.
+pub(super) fn database(text: &str) -> Result<Option<u8>, String> {
+    let number = whole_number(text).and_then(|number| u8::try_from(number).ok());
+    if number.is_none() && !is_absent(text) {
+        return Err(format!("\"database\" is {}; expected a number below 256", show(text.as_bytes())));
+    }
+    Ok(number)
+}
+
+fn is_absent(text: &str) -> bool {
+    ["", "null"].iter().any(|absent| text.trim().eq_ignore_ascii_case(absent))
+}
+
 /// Reads the field `expires_ms`.
 pub(super) fn expiry(text: &str) -> Result<Option<u64>, String> {
     time("expires_ms", text)
@@ -33,7 +46,7 @@ pub(super) fn expiry(text: &str) -> Result<Option<u64>, String> {
 
 /// Reads a field with milliseconds since 1970.
 pub(super) fn time(name: &str, text: &str) -> Result<Option<u64>, String> {
-    if ["", "null"].contains(&text.trim()) {
+    if is_absent(text) {
         return Ok(None);
     }
     let shown = || show(text.as_bytes());

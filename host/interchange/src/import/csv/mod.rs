@@ -5,7 +5,7 @@ mod rows;
 
 use std::io::{self, BufRead};
 
-use super::fields::{Doubts, Ignored, expiry, normalize, whole_number};
+use super::fields::{Doubts, Ignored, database, expiry, normalize};
 use super::sink::Sink;
 use crate::encoding::show;
 use crate::piece::Piece;
@@ -86,13 +86,19 @@ fn named(
     for (name, cell) in header.names.iter().zip(&cells).filter(|(_, cell)| !is_blank(cell)) {
         let text = String::from_utf8_lossy(cell);
         match name.as_str() {
-            "expires_ms" => piece.expires_ms = expiry(&text)?,
-            "database" => {
-                let number = whole_number(&text).and_then(|number| u8::try_from(number).ok());
-                piece.database = Some(number.ok_or("\"database\" is not a number below 256")?);
-            }
+            "expires_ms" => set_once(&mut piece.expires_ms, expiry(&text)?, name)?,
+            "database" => set_once(&mut piece.database, database(&text)?, name)?,
             _ => ignore(name, cell)?,
         }
     }
     Ok(piece)
+}
+
+/// A header can have a name twice.
+fn set_once<T: PartialEq>(field: &mut Option<T>, value: Option<T>, name: &str) -> Result<(), String> {
+    if field.is_some() && *field != value {
+        return Err(format!("the columns named {name:?} differ; remove one of them"));
+    }
+    *field = value;
+    Ok(())
 }

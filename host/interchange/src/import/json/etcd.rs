@@ -8,15 +8,23 @@ use bytes::Bytes;
 
 /// Whether an object is a response, which lacks `kvs` if it lists no keys.
 pub(super) fn is_response(members: &Members) -> bool {
-    members.get("header").is_some() && members.get("key").is_none()
+    members.get("header").is_some() && ["key", "value", "row", "$type"].iter().all(|name| members.get(name).is_none())
 }
 
 /// Names the keys that etcd has counted, and not listed.
-pub(super) fn check_response(members: &Members, listed: u64, sink: &Sink) {
-    let count = members.text("count").and_then(|count| count.parse::<u64>().ok()).unwrap_or(0);
-    if count > listed || members.text("more").is_some_and(|more| more == "true") {
+pub(super) fn check_response(members: &Members, listed: u64, sink: &Sink) -> Result<(), String> {
+    if members.text("kvs").is_some_and(|list| list != "null") {
+        return Err("the field \"kvs\" is not an array".to_owned());
+    }
+    let has_more = match members.text("more").map(|more| more.to_lowercase()).as_deref() {
+        Some("true") => true,
+        Some("false" | "null") | None => false,
+        Some(_) => return Err("the field \"more\" is not true or false".to_owned()),
+    };
+    if has_more || members.number("count")?.is_some_and(|count| u64::from(count) > listed) {
         sink.leave_out(format!("the keys of etcd after the first {listed}; run etcdctl get without a limit"));
     }
+    Ok(())
 }
 
 /// Whether an object is an item of `kvs`, also if a tool such as jq has taken it out of there.

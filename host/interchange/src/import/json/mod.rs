@@ -109,8 +109,7 @@ impl Reader<'_> {
         })?;
         let added = members.and_then(|members| {
             if listed.is_some() || etcd::is_response(&members) {
-                etcd::check_response(&members, listed.unwrap_or(0), self.sink);
-                return Ok(());
+                return etcd::check_response(&members, listed.unwrap_or(0), self.sink);
             }
             self.records.add(line, &members)
         });

@@ -8,10 +8,10 @@ use super::scanner::{Fault, Raw, Scanner};
 use super::{row, timer};
 use crate::encoding::show;
 use crate::import::collector::{ELEMENT_BYTES_MAX, is_full};
-use crate::import::fields::{Ignored, expiry, whole_number};
+use crate::import::fields::{Ignored, database, expiry, normalize, whole_number};
 use crate::import::library;
 use crate::import::sink::{Sink, check_lengths, long_value, weight};
-use crate::piece::{self, Kind, LIBRARY, Piece, STRING};
+use crate::piece::{self, HASH, Kind, LIBRARY, Piece, STRING};
 use bytes::Bytes;
 use outboard_wire::limits::LONG_VALUE_BYTES_MAX;
 use serde_json::{Map, Value};
@@ -50,6 +50,13 @@ impl Members {
         number
             .map(Some)
             .ok_or_else(|| format!("the field {name:?} is {}; expected a whole number", show(text.as_bytes())))
+    }
+
+    /// Whether a field has a name without any digit. Files of other programs have such a `database`,
+    /// which means something else.
+    fn has_word(&self, name: &str) -> bool {
+        let is_word = |text: &str| text.contains(char::is_alphabetic) && !text.contains(char::is_numeric);
+        self.get(name).is_some_and(|raw| raw.parse().is_ok_and(|value| value.as_str().is_some_and(is_word)))
     }
 
     /// A short value as it is written, without quotes.
@@ -96,25 +103,33 @@ impl<'a> Records<'a> {
         }
         let mut piece =
             if etcd::is_record(members) { etcd::record(members, self.sink)? } else { self.head(line, members)? };
+        piece.expires_ms = expiry(&members.text("expires_ms").unwrap_or_default())?;
+        if members.get("value").is_some() && members.has_word("database") {
+            self.ignored.add(self.sink, line, "database", b"")?;
+        } else {
+            piece.database = database(&members.text("database").unwrap_or_default())?;
+        }
         check_lengths(&piece)?;
         let mut long = None;
         if piece.kind != STRING {
             let elements = members.get("elements").filter(|raw| raw.text.starts_with(b"["));
             let elements = elements.ok_or("the field \"elements\" is missing, or is not an array")?;
             long = Some(elements).filter(|elements| elements.length > HELD_BYTES_MAX);
-            each_element(piece.kind, elements, |element| piece.elements.extend(long.is_none().then_some(element)))?;
+            self.each_element(line, piece.kind, elements, |element| {
+                piece.elements.extend(long.is_none().then_some(element));
+            })?;
         }
         if !self.open.admit(line, &piece, self.sink) {
             return Ok(());
         }
         if let Some(elements) = long {
-            let mut bytes = 0;
-            each_element(piece.kind, elements, |element| {
+            let (mut bytes, sink) = (0, self.sink);
+            self.each_element(line, piece.kind, elements, |element| {
                 bytes += weight(&element);
                 piece.elements.push(element);
                 if is_full(piece.elements.len(), bytes) {
                     let elements = std::mem::take(&mut piece.elements);
-                    self.sink.piece(line, Piece { elements, more: true, ..piece.clone() });
+                    sink.piece(line, Piece { elements, more: true, ..piece.clone() });
                     (piece.part, bytes) = (piece.part + 1, 0);
                 }
             })?;
@@ -135,7 +150,7 @@ impl<'a> Records<'a> {
         Ok(())
     }
 
-    /// Reads everything but the elements.
+    /// Reads everything but the database, the expiry and the elements.
     fn head(&mut self, line: u64, members: &Members) -> Result<Piece, String> {
         // A record with the field `value` is a string, whatever its `$type` is.
         let kind = members.text("$type").and_then(|name| Kind::named(name.as_bytes()));
@@ -146,11 +161,9 @@ impl<'a> Records<'a> {
         let (mut known, mut unknown) = (Map::new(), Vec::new());
         for (name, raw) in &members.0 {
             match name.as_str() {
-                "$type" | "expires_ms" => {}
+                "$type" | "expires_ms" | "database" => {}
                 "elements" if kind.is_some_and(|kind| kind != STRING) => {}
-                // Files of other programs may have a field with this name that means something
-                // else.
-                "database" if kind.is_none() && !matches!(raw.text[0], b'-' | b'0'..=b'9') => unknown.push((name, raw)),
+                "part" | "more" if raw.text == b"null" => {}
                 "value" if raw.has_long_string => {
                     let key = known.remove("key").and_then(|key| piece::bytes(key).ok()).unwrap_or_default();
                     return Err(long_value(&key));
@@ -162,17 +175,74 @@ impl<'a> Records<'a> {
                 _ => unknown.push((name, raw)),
             }
         }
-        let mut piece = Piece::from_json(kind, Value::Object(known))?;
-        piece.expires_ms = expiry(&members.text("expires_ms").unwrap_or_default())?;
+        let piece = Piece::from_json(kind, Value::Object(known))?;
         unknown.into_iter().try_for_each(|(name, raw)| self.ignored.add(self.sink, line, name, unquoted(raw)))?;
         Ok(piece)
+    }
+
+    /// Parses the elements one by one, up to the first that is invalid.
+    fn each_element(
+        &mut self,
+        line: u64,
+        kind: &Kind,
+        elements: &Raw,
+        mut add: impl FnMut(Vec<Bytes>),
+    ) -> Result<(), String> {
+        let (mut scanner, mut count, mut problem) = (Scanner::new(&elements.text[1..]), 0u64, None);
+        let read = scanner.items(b']', |scanner| {
+            count += 1;
+            let element = scanner.parsed_value()?.and_then(|element| self.element(line, kind, element));
+            match element {
+                Ok(words) if words.iter().map(Bytes::len).sum::<usize>() > ELEMENT_BYTES_MAX => {
+                    problem = Some(format!("it is longer than {ELEMENT_BYTES_MAX} bytes"));
+                }
+                Ok(words) if words.iter().all(|word| word.len() <= LONG_VALUE_BYTES_MAX) => add(words),
+                Ok(_) => problem = Some(format!("a value is longer than {LONG_VALUE_BYTES_MAX} bytes")),
+                Err(what) => problem = Some(what),
+            }
+            if problem.is_none() { Ok(()) } else { Err(Fault::Syntax("an element is invalid")) }
+        });
+        read.map_err(|fault| match (problem, fault) {
+            (Some(what), _) => format!("element {count}: {what}"),
+            (None, Fault::Syntax(what)) => format!("element {count}: invalid JSON: {what}"),
+            (None, Fault::Io(error)) => error.to_string(),
+        })
+    }
+
+    /// Reads an element. Its fields follow the same rules as those of a record.
+    fn element(&mut self, line: u64, kind: &Kind, element: Value) -> Result<Vec<Bytes>, String> {
+        let fields = match element {
+            Value::Object(fields) if kind.element_fields().count() > 1 => fields,
+            Value::Object(_) | Value::Null | Value::Bool(_) | Value::Number(_) | Value::String(_) | Value::Array(_) => {
+                return kind.element_from_json(element);
+            }
+        };
+        let (mut known, text) =
+            (Map::new(), |value: &Value| value.as_str().map_or_else(|| value.to_string(), str::to_owned));
+        for (name, mut value) in fields {
+            let name = if kind.element_fields().any(|own| own == name) { name } else { normalize(name.as_bytes()) };
+            if name == "expires_ms" {
+                value = expiry(&text(&value))?.into();
+                if kind == HASH && !value.is_null() {
+                    return Err("a field with \"expires_ms\" needs the \"$type\" \"expiring_hash\"".to_owned());
+                }
+            }
+            if !kind.element_fields().any(|own| own == name) {
+                self.ignored.add(self.sink, line, &name, text(&value).as_bytes())?;
+            } else if known.contains_key(&name) {
+                return Err(format!("the field {name:?} occurs twice"));
+            } else {
+                known.insert(name, value);
+            }
+        }
+        kind.element_from_json(known.into())
     }
 }
 
 /// Parses a field, which is at most an object with one string.
 fn parse_field(name: &str, raw: &Raw) -> Result<Value, String> {
     let value = raw.parse()?;
-    if ["database", "part"].contains(&name) {
+    if name == "part" {
         return Ok(whole_number(&String::from_utf8_lossy(unquoted(raw))).into());
     }
     Ok(match value {
@@ -184,28 +254,5 @@ fn parse_field(name: &str, raw: &Raw) -> Result<Value, String> {
         // No field takes these, and keeping them would take memory.
         Value::Object(_) | Value::Array(_) => Value::Array(Vec::new()),
         Value::Null | Value::Bool(_) | Value::Number(_) | Value::String(_) => value,
-    })
-}
-
-/// Parses the elements one by one, up to the first that is invalid.
-fn each_element(kind: &Kind, elements: &Raw, mut add: impl FnMut(Vec<Bytes>)) -> Result<(), String> {
-    let (mut scanner, mut count, mut problem) = (Scanner::new(&elements.text[1..]), 0u64, None);
-    let read = scanner.items(b']', |scanner| {
-        count += 1;
-        let element = scanner.parsed_value()?.and_then(|element| kind.element_from_json(element));
-        match element {
-            Ok(words) if words.iter().map(Bytes::len).sum::<usize>() > ELEMENT_BYTES_MAX => {
-                problem = Some(format!("it is longer than {ELEMENT_BYTES_MAX} bytes"));
-            }
-            Ok(words) if words.iter().all(|word| word.len() <= LONG_VALUE_BYTES_MAX) => add(words),
-            Ok(_) => problem = Some(format!("a value is longer than {LONG_VALUE_BYTES_MAX} bytes")),
-            Err(what) => problem = Some(what),
-        }
-        if problem.is_none() { Ok(()) } else { Err(Fault::Syntax("an element is invalid")) }
-    });
-    read.map_err(|fault| match (problem, fault) {
-        (Some(what), _) => format!("element {count}: {what}"),
-        (None, Fault::Syntax(what)) => format!("element {count}: invalid JSON: {what}"),
-        (None, Fault::Io(error)) => error.to_string(),
     })
 }
