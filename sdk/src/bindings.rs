@@ -1617,6 +1617,46 @@ pub mod outboard {
                 }
             }
             #[derive(Clone)]
+            pub struct Message {
+                pub producer: Bytes,
+                pub name: Bytes,
+                pub id: EntryId,
+            }
+            impl ::core::fmt::Debug for Message {
+                fn fmt(
+                    &self,
+                    f: &mut ::core::fmt::Formatter<'_>,
+                ) -> ::core::fmt::Result {
+                    f.debug_struct("Message")
+                        .field("producer", &self.producer)
+                        .field("name", &self.name)
+                        .field("id", &self.id)
+                        .finish()
+                }
+            }
+            #[derive(Clone)]
+            pub struct StreamProducers {
+                pub duration_s: u64,
+                pub size_max: u64,
+                pub added: u64,
+                pub duplicates: u64,
+                pub messages: _rt::Vec<Message>,
+            }
+            impl ::core::fmt::Debug for StreamProducers {
+                fn fmt(
+                    &self,
+                    f: &mut ::core::fmt::Formatter<'_>,
+                ) -> ::core::fmt::Result {
+                    f.debug_struct("StreamProducers")
+                        .field("duration-s", &self.duration_s)
+                        .field("size-max", &self.size_max)
+                        .field("added", &self.added)
+                        .field("duplicates", &self.duplicates)
+                        .field("messages", &self.messages)
+                        .finish()
+                }
+            }
+            #[derive(Clone)]
             pub enum Content {
                 String(Bytes),
                 Bitmap(Bitmap),
@@ -1629,6 +1669,7 @@ pub mod outboard {
                 StreamGroup(StreamGroup),
                 StreamPending(StreamPending),
                 Library(Bytes),
+                StreamProducers(StreamProducers),
             }
             impl ::core::fmt::Debug for Content {
                 fn fmt(
@@ -1668,6 +1709,9 @@ pub mod outboard {
                         }
                         Content::Library(e) => {
                             f.debug_tuple("Content::Library").field(e).finish()
+                        }
+                        Content::StreamProducers(e) => {
+                            f.debug_tuple("Content::StreamProducers").field(e).finish()
                         }
                     }
                 }
@@ -3964,22 +4008,22 @@ pub mod exports {
                             Ok(e) => {
                                 *ptr3.add(0).cast::<u8>() = (0i32) as u8;
                                 let Page { pieces: pieces4, next: next4 } = e;
-                                let vec55 = pieces4;
-                                let len55 = vec55.len();
-                                let layout55 = _rt::alloc::Layout::from_size_align(
-                                        vec55.len()
+                                let vec61 = pieces4;
+                                let len61 = vec61.len();
+                                let layout61 = _rt::alloc::Layout::from_size_align(
+                                        vec61.len()
                                             * (88 + 6 * ::core::mem::size_of::<*const u8>()),
                                         8,
                                     )
                                     .unwrap();
-                                let (result55, _cleanup55) = wit_bindgen::rt::Cleanup::new(
-                                    layout55,
+                                let (result61, _cleanup61) = wit_bindgen::rt::Cleanup::new(
+                                    layout61,
                                 );
-                                if let Some(cleanup) = _cleanup55 {
+                                if let Some(cleanup) = _cleanup61 {
                                     cleanup.forget();
                                 }
-                                for (i, e) in vec55.into_iter().enumerate() {
-                                    let base = result55
+                                for (i, e) in vec61.into_iter().enumerate() {
+                                    let base = result61
                                         .add(i * (88 + 6 * ::core::mem::size_of::<*const u8>()));
                                     {
                                         let Piece {
@@ -4030,9 +4074,9 @@ pub mod exports {
                                             true => 1,
                                             false => 0,
                                         }) as u8;
-                                        use super::super::super::super::outboard::engine::values::Content as V54;
+                                        use super::super::super::super::outboard::engine::values::Content as V60;
                                         match content5 {
-                                            V54::String(e) => {
+                                            V60::String(e) => {
                                                 *base
                                                     .add(48 + 2 * ::core::mem::size_of::<*const u8>())
                                                     .cast::<u8>() = (0i32) as u8;
@@ -4048,7 +4092,7 @@ pub mod exports {
                                                     .add(56 + 2 * ::core::mem::size_of::<*const u8>())
                                                     .cast::<*mut u8>() = ptr7.cast_mut();
                                             }
-                                            V54::Bitmap(e) => {
+                                            V60::Bitmap(e) => {
                                                 *base
                                                     .add(48 + 2 * ::core::mem::size_of::<*const u8>())
                                                     .cast::<u8>() = (1i32) as u8;
@@ -4099,7 +4143,7 @@ pub mod exports {
                                                     .add(64 + 2 * ::core::mem::size_of::<*const u8>())
                                                     .cast::<*mut u8>() = result11;
                                             }
-                                            V54::List(e) => {
+                                            V60::List(e) => {
                                                 *base
                                                     .add(48 + 2 * ::core::mem::size_of::<*const u8>())
                                                     .cast::<u8>() = (2i32) as u8;
@@ -4138,7 +4182,7 @@ pub mod exports {
                                                     .add(56 + 2 * ::core::mem::size_of::<*const u8>())
                                                     .cast::<*mut u8>() = result13;
                                             }
-                                            V54::Set(e) => {
+                                            V60::Set(e) => {
                                                 *base
                                                     .add(48 + 2 * ::core::mem::size_of::<*const u8>())
                                                     .cast::<u8>() = (3i32) as u8;
@@ -4177,7 +4221,7 @@ pub mod exports {
                                                     .add(56 + 2 * ::core::mem::size_of::<*const u8>())
                                                     .cast::<*mut u8>() = result15;
                                             }
-                                            V54::Hash(e) => {
+                                            V60::Hash(e) => {
                                                 *base
                                                     .add(48 + 2 * ::core::mem::size_of::<*const u8>())
                                                     .cast::<u8>() = (4i32) as u8;
@@ -4231,7 +4275,7 @@ pub mod exports {
                                                     .add(56 + 2 * ::core::mem::size_of::<*const u8>())
                                                     .cast::<*mut u8>() = result19;
                                             }
-                                            V54::ExpiringHash(e) => {
+                                            V60::ExpiringHash(e) => {
                                                 *base
                                                     .add(48 + 2 * ::core::mem::size_of::<*const u8>())
                                                     .cast::<u8>() = (5i32) as u8;
@@ -4302,7 +4346,7 @@ pub mod exports {
                                                     .add(56 + 2 * ::core::mem::size_of::<*const u8>())
                                                     .cast::<*mut u8>() = result23;
                                             }
-                                            V54::SortedSet(e) => {
+                                            V60::SortedSet(e) => {
                                                 *base
                                                     .add(48 + 2 * ::core::mem::size_of::<*const u8>())
                                                     .cast::<u8>() = (6i32) as u8;
@@ -4355,7 +4399,7 @@ pub mod exports {
                                                     .add(56 + 2 * ::core::mem::size_of::<*const u8>())
                                                     .cast::<*mut u8>() = result27;
                                             }
-                                            V54::Stream(e) => {
+                                            V60::Stream(e) => {
                                                 *base
                                                     .add(48 + 2 * ::core::mem::size_of::<*const u8>())
                                                     .cast::<u8>() = (7i32) as u8;
@@ -4472,7 +4516,7 @@ pub mod exports {
                                                     .add(96 + 2 * ::core::mem::size_of::<*const u8>())
                                                     .cast::<*mut u8>() = result37;
                                             }
-                                            V54::StreamGroup(e) => {
+                                            V60::StreamGroup(e) => {
                                                 *base
                                                     .add(48 + 2 * ::core::mem::size_of::<*const u8>())
                                                     .cast::<u8>() = (8i32) as u8;
@@ -4580,7 +4624,7 @@ pub mod exports {
                                                     .add(88 + 4 * ::core::mem::size_of::<*const u8>())
                                                     .cast::<*mut u8>() = result44;
                                             }
-                                            V54::StreamPending(e) => {
+                                            V60::StreamPending(e) => {
                                                 *base
                                                     .add(48 + 2 * ::core::mem::size_of::<*const u8>())
                                                     .cast::<u8>() = (9i32) as u8;
@@ -4683,7 +4727,7 @@ pub mod exports {
                                                     .add(88 + 4 * ::core::mem::size_of::<*const u8>())
                                                     .cast::<*mut u8>() = result52;
                                             }
-                                            V54::Library(e) => {
+                                            V60::Library(e) => {
                                                 *base
                                                     .add(48 + 2 * ::core::mem::size_of::<*const u8>())
                                                     .cast::<u8>() = (10i32) as u8;
@@ -4699,31 +4743,116 @@ pub mod exports {
                                                     .add(56 + 2 * ::core::mem::size_of::<*const u8>())
                                                     .cast::<*mut u8>() = ptr53.cast_mut();
                                             }
+                                            V60::StreamProducers(e) => {
+                                                *base
+                                                    .add(48 + 2 * ::core::mem::size_of::<*const u8>())
+                                                    .cast::<u8>() = (11i32) as u8;
+                                                let super::super::super::super::outboard::engine::values::StreamProducers {
+                                                    duration_s: duration_s54,
+                                                    size_max: size_max54,
+                                                    added: added54,
+                                                    duplicates: duplicates54,
+                                                    messages: messages54,
+                                                } = e;
+                                                *base
+                                                    .add(56 + 2 * ::core::mem::size_of::<*const u8>())
+                                                    .cast::<i64>() = _rt::as_i64(duration_s54);
+                                                *base
+                                                    .add(64 + 2 * ::core::mem::size_of::<*const u8>())
+                                                    .cast::<i64>() = _rt::as_i64(size_max54);
+                                                *base
+                                                    .add(72 + 2 * ::core::mem::size_of::<*const u8>())
+                                                    .cast::<i64>() = _rt::as_i64(added54);
+                                                *base
+                                                    .add(80 + 2 * ::core::mem::size_of::<*const u8>())
+                                                    .cast::<i64>() = _rt::as_i64(duplicates54);
+                                                let vec59 = messages54;
+                                                let len59 = vec59.len();
+                                                let layout59 = _rt::alloc::Layout::from_size_align(
+                                                        vec59.len()
+                                                            * (16 + 4 * ::core::mem::size_of::<*const u8>()),
+                                                        8,
+                                                    )
+                                                    .unwrap();
+                                                let (result59, _cleanup59) = wit_bindgen::rt::Cleanup::new(
+                                                    layout59,
+                                                );
+                                                if let Some(cleanup) = _cleanup59 {
+                                                    cleanup.forget();
+                                                }
+                                                for (i, e) in vec59.into_iter().enumerate() {
+                                                    let base = result59
+                                                        .add(i * (16 + 4 * ::core::mem::size_of::<*const u8>()));
+                                                    {
+                                                        let super::super::super::super::outboard::engine::values::Message {
+                                                            producer: producer55,
+                                                            name: name55,
+                                                            id: id55,
+                                                        } = e;
+                                                        let vec56 = <_ as Into<_rt::Vec<_>>>::into(producer55)
+                                                            .into_boxed_slice();
+                                                        let ptr56 = vec56.as_ptr().cast::<u8>();
+                                                        let len56 = vec56.len();
+                                                        ::core::mem::forget(vec56);
+                                                        *base
+                                                            .add(::core::mem::size_of::<*const u8>())
+                                                            .cast::<usize>() = len56;
+                                                        *base.add(0).cast::<*mut u8>() = ptr56.cast_mut();
+                                                        let vec57 = <_ as Into<_rt::Vec<_>>>::into(name55)
+                                                            .into_boxed_slice();
+                                                        let ptr57 = vec57.as_ptr().cast::<u8>();
+                                                        let len57 = vec57.len();
+                                                        ::core::mem::forget(vec57);
+                                                        *base
+                                                            .add(3 * ::core::mem::size_of::<*const u8>())
+                                                            .cast::<usize>() = len57;
+                                                        *base
+                                                            .add(2 * ::core::mem::size_of::<*const u8>())
+                                                            .cast::<*mut u8>() = ptr57.cast_mut();
+                                                        let super::super::super::super::outboard::engine::values::EntryId {
+                                                            ms: ms58,
+                                                            sequence: sequence58,
+                                                        } = id55;
+                                                        *base
+                                                            .add(4 * ::core::mem::size_of::<*const u8>())
+                                                            .cast::<i64>() = _rt::as_i64(ms58);
+                                                        *base
+                                                            .add(8 + 4 * ::core::mem::size_of::<*const u8>())
+                                                            .cast::<i64>() = _rt::as_i64(sequence58);
+                                                    }
+                                                }
+                                                *base
+                                                    .add(88 + 3 * ::core::mem::size_of::<*const u8>())
+                                                    .cast::<usize>() = len59;
+                                                *base
+                                                    .add(88 + 2 * ::core::mem::size_of::<*const u8>())
+                                                    .cast::<*mut u8>() = result59;
+                                            }
                                         }
                                     }
                                 }
                                 *ptr3
                                     .add(2 * ::core::mem::size_of::<*const u8>())
-                                    .cast::<usize>() = len55;
+                                    .cast::<usize>() = len61;
                                 *ptr3
                                     .add(::core::mem::size_of::<*const u8>())
-                                    .cast::<*mut u8>() = result55;
+                                    .cast::<*mut u8>() = result61;
                                 match next4 {
                                     Some(e) => {
                                         *ptr3
                                             .add(3 * ::core::mem::size_of::<*const u8>())
                                             .cast::<u8>() = (1i32) as u8;
-                                        let vec56 = <_ as Into<_rt::Vec<_>>>::into(e)
+                                        let vec62 = <_ as Into<_rt::Vec<_>>>::into(e)
                                             .into_boxed_slice();
-                                        let ptr56 = vec56.as_ptr().cast::<u8>();
-                                        let len56 = vec56.len();
-                                        ::core::mem::forget(vec56);
+                                        let ptr62 = vec62.as_ptr().cast::<u8>();
+                                        let len62 = vec62.len();
+                                        ::core::mem::forget(vec62);
                                         *ptr3
                                             .add(5 * ::core::mem::size_of::<*const u8>())
-                                            .cast::<usize>() = len56;
+                                            .cast::<usize>() = len62;
                                         *ptr3
                                             .add(4 * ::core::mem::size_of::<*const u8>())
-                                            .cast::<*mut u8>() = ptr56.cast_mut();
+                                            .cast::<*mut u8>() = ptr62.cast_mut();
                                     }
                                     None => {
                                         *ptr3
@@ -4734,16 +4863,16 @@ pub mod exports {
                             }
                             Err(e) => {
                                 *ptr3.add(0).cast::<u8>() = (1i32) as u8;
-                                let vec57 = (e.into_bytes()).into_boxed_slice();
-                                let ptr57 = vec57.as_ptr().cast::<u8>();
-                                let len57 = vec57.len();
-                                ::core::mem::forget(vec57);
+                                let vec63 = (e.into_bytes()).into_boxed_slice();
+                                let ptr63 = vec63.as_ptr().cast::<u8>();
+                                let len63 = vec63.len();
+                                ::core::mem::forget(vec63);
                                 *ptr3
                                     .add(2 * ::core::mem::size_of::<*const u8>())
-                                    .cast::<usize>() = len57;
+                                    .cast::<usize>() = len63;
                                 *ptr3
                                     .add(::core::mem::size_of::<*const u8>())
-                                    .cast::<*mut u8>() = ptr57.cast_mut();
+                                    .cast::<*mut u8>() = ptr63.cast_mut();
                             }
                         };
                         ptr3
@@ -4762,10 +4891,10 @@ pub mod exports {
                                 let l2 = *arg0
                                     .add(2 * ::core::mem::size_of::<*const u8>())
                                     .cast::<usize>();
-                                let base87 = l1;
-                                let len87 = l2;
-                                for i in 0..len87 {
-                                    let base = base87
+                                let base96 = l1;
+                                let len96 = l2;
+                                for i in 0..len96 {
+                                    let base = base96
                                         .add(i * (88 + 6 * ::core::mem::size_of::<*const u8>()));
                                     {
                                         let l3 = *base
@@ -5115,7 +5244,7 @@ pub mod exports {
                                                     8,
                                                 );
                                             }
-                                            _ => {
+                                            10 => {
                                                 let l84 = *base
                                                     .add(56 + 2 * ::core::mem::size_of::<*const u8>())
                                                     .cast::<*mut u8>();
@@ -5126,42 +5255,79 @@ pub mod exports {
                                                 let len86 = l85;
                                                 _rt::cabi_dealloc(base86, len86 * 1, 1);
                                             }
+                                            _ => {
+                                                let l87 = *base
+                                                    .add(88 + 2 * ::core::mem::size_of::<*const u8>())
+                                                    .cast::<*mut u8>();
+                                                let l88 = *base
+                                                    .add(88 + 3 * ::core::mem::size_of::<*const u8>())
+                                                    .cast::<usize>();
+                                                let base95 = l87;
+                                                let len95 = l88;
+                                                for i in 0..len95 {
+                                                    let base = base95
+                                                        .add(i * (16 + 4 * ::core::mem::size_of::<*const u8>()));
+                                                    {
+                                                        let l89 = *base.add(0).cast::<*mut u8>();
+                                                        let l90 = *base
+                                                            .add(::core::mem::size_of::<*const u8>())
+                                                            .cast::<usize>();
+                                                        let base91 = l89;
+                                                        let len91 = l90;
+                                                        _rt::cabi_dealloc(base91, len91 * 1, 1);
+                                                        let l92 = *base
+                                                            .add(2 * ::core::mem::size_of::<*const u8>())
+                                                            .cast::<*mut u8>();
+                                                        let l93 = *base
+                                                            .add(3 * ::core::mem::size_of::<*const u8>())
+                                                            .cast::<usize>();
+                                                        let base94 = l92;
+                                                        let len94 = l93;
+                                                        _rt::cabi_dealloc(base94, len94 * 1, 1);
+                                                    }
+                                                }
+                                                _rt::cabi_dealloc(
+                                                    base95,
+                                                    len95 * (16 + 4 * ::core::mem::size_of::<*const u8>()),
+                                                    8,
+                                                );
+                                            }
                                         }
                                     }
                                 }
                                 _rt::cabi_dealloc(
-                                    base87,
-                                    len87 * (88 + 6 * ::core::mem::size_of::<*const u8>()),
+                                    base96,
+                                    len96 * (88 + 6 * ::core::mem::size_of::<*const u8>()),
                                     8,
                                 );
-                                let l88 = i32::from(
+                                let l97 = i32::from(
                                     *arg0
                                         .add(3 * ::core::mem::size_of::<*const u8>())
                                         .cast::<u8>(),
                                 );
-                                match l88 {
+                                match l97 {
                                     0 => {}
                                     _ => {
-                                        let l89 = *arg0
+                                        let l98 = *arg0
                                             .add(4 * ::core::mem::size_of::<*const u8>())
                                             .cast::<*mut u8>();
-                                        let l90 = *arg0
+                                        let l99 = *arg0
                                             .add(5 * ::core::mem::size_of::<*const u8>())
                                             .cast::<usize>();
-                                        let base91 = l89;
-                                        let len91 = l90;
-                                        _rt::cabi_dealloc(base91, len91 * 1, 1);
+                                        let base100 = l98;
+                                        let len100 = l99;
+                                        _rt::cabi_dealloc(base100, len100 * 1, 1);
                                     }
                                 }
                             }
                             _ => {
-                                let l92 = *arg0
+                                let l101 = *arg0
                                     .add(::core::mem::size_of::<*const u8>())
                                     .cast::<*mut u8>();
-                                let l93 = *arg0
+                                let l102 = *arg0
                                     .add(2 * ::core::mem::size_of::<*const u8>())
                                     .cast::<usize>();
-                                _rt::cabi_dealloc(l92, l93, 1);
+                                _rt::cabi_dealloc(l101, l102, 1);
                             }
                         }
                     }
@@ -5229,19 +5395,19 @@ pub mod exports {
                     arg8: ::core::mem::MaybeUninit<u64>,
                     arg9: i64,
                     arg10: i64,
-                    arg11: i64,
+                    arg11: ::core::mem::MaybeUninit<u64>,
                     arg12: ::core::mem::MaybeUninit<u64>,
                     arg13: *mut u8,
                     arg14: usize,
                 ) -> *mut u8 {
                     unsafe {
                         #[cfg(target_arch = "wasm32")] _rt::run_ctors_once();
-                        let result69 = {
+                        let result78 = {
                             let len0 = arg5;
-                            use super::super::super::super::outboard::engine::values::Content as V68;
-                            let v68 = match arg6 {
+                            use super::super::super::super::outboard::engine::values::Content as V77;
+                            let v77 = match arg6 {
                                 0 => {
-                                    let e68 = {
+                                    let e77 = {
                                         let len1 = arg8.assume_init() as i64 as usize;
                                         <_ as From<
                                             _rt::Vec<_>,
@@ -5253,10 +5419,10 @@ pub mod exports {
                                             ),
                                         )
                                     };
-                                    V68::String(e68)
+                                    V77::String(e77)
                                 }
                                 1 => {
-                                    let e68 = {
+                                    let e77 = {
                                         let base6 = arg8.as_ptr().cast::<*mut u8>().read();
                                         let len6 = arg9 as usize;
                                         let mut result6 = _rt::Vec::with_capacity(len6);
@@ -5289,10 +5455,10 @@ pub mod exports {
                                             ranges: result6,
                                         }
                                     };
-                                    V68::Bitmap(e68)
+                                    V77::Bitmap(e77)
                                 }
                                 2 => {
-                                    let e68 = {
+                                    let e77 = {
                                         let base10 = arg7.as_ptr().cast::<*mut u8>().read();
                                         let len10 = arg8.assume_init() as i64 as usize;
                                         let mut result10 = _rt::Vec::with_capacity(len10);
@@ -5318,10 +5484,10 @@ pub mod exports {
                                         );
                                         result10
                                     };
-                                    V68::List(e68)
+                                    V77::List(e77)
                                 }
                                 3 => {
-                                    let e68 = {
+                                    let e77 = {
                                         let base14 = arg7.as_ptr().cast::<*mut u8>().read();
                                         let len14 = arg8.assume_init() as i64 as usize;
                                         let mut result14 = _rt::Vec::with_capacity(len14);
@@ -5347,10 +5513,10 @@ pub mod exports {
                                         );
                                         result14
                                     };
-                                    V68::Set(e68)
+                                    V77::Set(e77)
                                 }
                                 4 => {
-                                    let e68 = {
+                                    let e77 = {
                                         let base21 = arg7.as_ptr().cast::<*mut u8>().read();
                                         let len21 = arg8.assume_init() as i64 as usize;
                                         let mut result21 = _rt::Vec::with_capacity(len21);
@@ -5390,10 +5556,10 @@ pub mod exports {
                                         );
                                         result21
                                     };
-                                    V68::Hash(e68)
+                                    V77::Hash(e77)
                                 }
                                 5 => {
-                                    let e68 = {
+                                    let e77 = {
                                         let base30 = arg7.as_ptr().cast::<*mut u8>().read();
                                         let len30 = arg8.assume_init() as i64 as usize;
                                         let mut result30 = _rt::Vec::with_capacity(len30);
@@ -5453,10 +5619,10 @@ pub mod exports {
                                         );
                                         result30
                                     };
-                                    V68::ExpiringHash(e68)
+                                    V77::ExpiringHash(e77)
                                 }
                                 6 => {
-                                    let e68 = {
+                                    let e77 = {
                                         let base37 = arg7.as_ptr().cast::<*mut u8>().read();
                                         let len37 = arg8.assume_init() as i64 as usize;
                                         let mut result37 = _rt::Vec::with_capacity(len37);
@@ -5497,10 +5663,10 @@ pub mod exports {
                                         );
                                         result37
                                     };
-                                    V68::SortedSet(e68)
+                                    V77::SortedSet(e77)
                                 }
                                 7 => {
-                                    let e68 = {
+                                    let e77 = {
                                         let base49 = arg12.as_ptr().cast::<*mut u8>().read();
                                         let len49 = arg13 as usize;
                                         let mut result49 = _rt::Vec::with_capacity(len49);
@@ -5575,14 +5741,14 @@ pub mod exports {
                                                 ms: arg9 as u64,
                                                 sequence: arg10 as u64,
                                             },
-                                            added: arg11 as u64,
+                                            added: arg11.assume_init() as i64 as u64,
                                             entries: result49,
                                         }
                                     };
-                                    V68::Stream(e68)
+                                    V77::Stream(e77)
                                 }
                                 8 => {
-                                    let e68 = {
+                                    let e77 = {
                                         let len50 = arg8.assume_init() as i64 as usize;
                                         let base57 = arg13;
                                         let len57 = arg14;
@@ -5648,7 +5814,7 @@ pub mod exports {
                                                     ms: arg9 as u64,
                                                     sequence: arg10 as u64,
                                                 },
-                                                entries_read: match arg11 as i32 {
+                                                entries_read: match arg11.assume_init() as i64 as i32 {
                                                     0 => None,
                                                     1 => {
                                                         let e = arg12.assume_init() as i64 as u64;
@@ -5660,10 +5826,10 @@ pub mod exports {
                                             consumers: result57,
                                         }
                                     };
-                                    V68::StreamGroup(e68)
+                                    V77::StreamGroup(e77)
                                 }
                                 9 => {
-                                    let e68 = {
+                                    let e77 = {
                                         let len58 = arg8.assume_init() as i64 as usize;
                                         let base66 = arg13;
                                         let len66 = arg14;
@@ -5721,7 +5887,7 @@ pub mod exports {
                                                     ms: arg9 as u64,
                                                     sequence: arg10 as u64,
                                                 },
-                                                entries_read: match arg11 as i32 {
+                                                entries_read: match arg11.assume_init() as i64 as i32 {
                                                     0 => None,
                                                     1 => {
                                                         let e = arg12.assume_init() as i64 as u64;
@@ -5733,11 +5899,10 @@ pub mod exports {
                                             entries: result66,
                                         }
                                     };
-                                    V68::StreamPending(e68)
+                                    V77::StreamPending(e77)
                                 }
-                                n => {
-                                    debug_assert_eq!(n, 10, "invalid enum discriminant");
-                                    let e68 = {
+                                10 => {
+                                    let e77 = {
                                         let len67 = arg8.assume_init() as i64 as usize;
                                         <_ as From<
                                             _rt::Vec<_>,
@@ -5749,7 +5914,69 @@ pub mod exports {
                                             ),
                                         )
                                     };
-                                    V68::Library(e68)
+                                    V77::Library(e77)
+                                }
+                                n => {
+                                    debug_assert_eq!(n, 11, "invalid enum discriminant");
+                                    let e77 = {
+                                        let base76 = arg11.as_ptr().cast::<*mut u8>().read();
+                                        let len76 = arg12.assume_init() as i64 as usize;
+                                        let mut result76 = _rt::Vec::with_capacity(len76);
+                                        for i in 0..len76 {
+                                            let base = base76
+                                                .add(i * (16 + 4 * ::core::mem::size_of::<*const u8>()));
+                                            let e76 = {
+                                                let l68 = *base.add(0).cast::<*mut u8>();
+                                                let l69 = *base
+                                                    .add(::core::mem::size_of::<*const u8>())
+                                                    .cast::<usize>();
+                                                let len70 = l69;
+                                                let l71 = *base
+                                                    .add(2 * ::core::mem::size_of::<*const u8>())
+                                                    .cast::<*mut u8>();
+                                                let l72 = *base
+                                                    .add(3 * ::core::mem::size_of::<*const u8>())
+                                                    .cast::<usize>();
+                                                let len73 = l72;
+                                                let l74 = *base
+                                                    .add(4 * ::core::mem::size_of::<*const u8>())
+                                                    .cast::<i64>();
+                                                let l75 = *base
+                                                    .add(8 + 4 * ::core::mem::size_of::<*const u8>())
+                                                    .cast::<i64>();
+                                                super::super::super::super::outboard::engine::values::Message {
+                                                    producer: <_ as From<
+                                                        _rt::Vec<_>,
+                                                    >>::from(
+                                                        _rt::Vec::from_raw_parts(l68.cast(), len70, len70),
+                                                    ),
+                                                    name: <_ as From<
+                                                        _rt::Vec<_>,
+                                                    >>::from(
+                                                        _rt::Vec::from_raw_parts(l71.cast(), len73, len73),
+                                                    ),
+                                                    id: super::super::super::super::outboard::engine::values::EntryId {
+                                                        ms: l74 as u64,
+                                                        sequence: l75 as u64,
+                                                    },
+                                                }
+                                            };
+                                            result76.push(e76);
+                                        }
+                                        _rt::cabi_dealloc(
+                                            base76,
+                                            len76 * (16 + 4 * ::core::mem::size_of::<*const u8>()),
+                                            8,
+                                        );
+                                        super::super::super::super::outboard::engine::values::StreamProducers {
+                                            duration_s: arg7.assume_init() as i64 as u64,
+                                            size_max: arg8.assume_init() as i64 as u64,
+                                            added: arg9 as u64,
+                                            duplicates: arg10 as u64,
+                                            messages: result76,
+                                        }
+                                    };
+                                    V77::StreamProducers(e77)
                                 }
                             };
                             T_::add(
@@ -5762,29 +5989,29 @@ pub mod exports {
                                 <_ as From<
                                     _rt::Vec<_>,
                                 >>::from(_rt::Vec::from_raw_parts(arg4.cast(), len0, len0)),
-                                v68,
+                                v77,
                             )
                         };
-                        let ptr70 = (&raw mut _RET_AREA.0).cast::<u8>();
-                        match result69 {
+                        let ptr79 = (&raw mut _RET_AREA.0).cast::<u8>();
+                        match result78 {
                             Ok(_) => {
-                                *ptr70.add(0).cast::<u8>() = (0i32) as u8;
+                                *ptr79.add(0).cast::<u8>() = (0i32) as u8;
                             }
                             Err(e) => {
-                                *ptr70.add(0).cast::<u8>() = (1i32) as u8;
-                                let vec71 = (e.into_bytes()).into_boxed_slice();
-                                let ptr71 = vec71.as_ptr().cast::<u8>();
-                                let len71 = vec71.len();
-                                ::core::mem::forget(vec71);
-                                *ptr70
+                                *ptr79.add(0).cast::<u8>() = (1i32) as u8;
+                                let vec80 = (e.into_bytes()).into_boxed_slice();
+                                let ptr80 = vec80.as_ptr().cast::<u8>();
+                                let len80 = vec80.len();
+                                ::core::mem::forget(vec80);
+                                *ptr79
                                     .add(2 * ::core::mem::size_of::<*const u8>())
-                                    .cast::<usize>() = len71;
-                                *ptr70
+                                    .cast::<usize>() = len80;
+                                *ptr79
                                     .add(::core::mem::size_of::<*const u8>())
-                                    .cast::<*mut u8>() = ptr71.cast_mut();
+                                    .cast::<*mut u8>() = ptr80.cast_mut();
                             }
                         };
-                        ptr70
+                        ptr79
                     }
                 }
                 #[doc(hidden)]
@@ -5825,8 +6052,9 @@ pub mod exports {
                         * mut u8, arg5 : usize, arg6 : i32, arg7 :
                         ::core::mem::MaybeUninit::< u64 >, arg8 :
                         ::core::mem::MaybeUninit::< u64 >, arg9 : i64, arg10 : i64, arg11
-                        : i64, arg12 : ::core::mem::MaybeUninit::< u64 >, arg13 : * mut
-                        u8, arg14 : usize,) -> * mut u8 { unsafe { $($path_to_types)*::
+                        : ::core::mem::MaybeUninit::< u64 >, arg12 :
+                        ::core::mem::MaybeUninit::< u64 >, arg13 : * mut u8, arg14 :
+                        usize,) -> * mut u8 { unsafe { $($path_to_types)*::
                         _export_add_cabi::<$ty > (arg0, arg1, arg2, arg3, arg4, arg5,
                         arg6, arg7, arg8, arg9, arg10, arg11, arg12, arg13, arg14) } }
                         #[unsafe (export_name =
@@ -7596,9 +7824,9 @@ macro_rules! __export_complete_engine_impl {
         (link_section =
         "component-type:wit-bindgen:0.60.0:outboard:engine@0.5.0:complete-engine:imports and exports")]
         #[doc(hidden)] #[allow(clippy::octal_escapes)] pub static
-        __WIT_BINDGEN_COMPONENT_TYPE : [u8; 5251] = *
+        __WIT_BINDGEN_COMPONENT_TYPE : [u8; 5386] = *
         b"\
-\0asm\x0d\0\x01\0\0\x19\x16wit-component-encoding\x04\0\x07\xfd'\x01A\x02\x01A-\x01\
+\0asm\x0d\0\x01\0\0\x19\x16wit-component-encoding\x04\0\x07\x84)\x01A\x02\x01A-\x01\
 B&\x01p}\x04\0\x05bytes\x03\0\0\x01p}\x04\0\x06packed\x03\0\x02\x01r\x03\x05inde\
 xw\x07time-msw\x04seedw\x04\0\x06moment\x03\0\x04\x01r\x05\x08databasey\x08proto\
 col}\x0bkeeps-going\x7f\x08may-wait\x7f\x0ahas-waited\x7f\x04\0\x07context\x03\0\
@@ -7644,7 +7872,7 @@ k\x03\x01@\0\0\x04\x04\0\x07current\x01\x05\x01@\0\0\x01\x04\0\x06limits\x01\x06
 \x03\0\x1doutboard:engine/callers@0.5.0\x05\x09\x01B\x04\x01m\x05\x05trace\x05de\
 bug\x04info\x04warn\x05error\x04\0\x05level\x03\0\0\x01@\x02\x05level\x01\x07mes\
 sages\x01\0\x04\0\x05write\x01\x02\x03\0\x19outboard:engine/log@0.5.0\x05\x0a\x01\
-B'\x02\x03\x02\x01\x01\x04\0\x05bytes\x03\0\0\x01r\x02\x04name\x01\x05value\x01\x04\
+B,\x02\x03\x02\x01\x01\x04\0\x05bytes\x03\0\0\x01r\x02\x04name\x01\x05value\x01\x04\
 \0\x05field\x03\0\x02\x01kw\x01r\x03\x04name\x01\x05value\x01\x0aexpires-ms\x04\x04\
 \0\x0eexpiring-field\x03\0\x05\x01r\x02\x05scores\x06member\x01\x04\0\x0dscored-\
 member\x03\0\x07\x01r\x02\x06offsetw\x04data\x01\x04\0\x0abyte-range\x03\0\x09\x01\
@@ -7657,75 +7885,78 @@ e\x01\x07seen-msw\x09active-ms\x04\x04\0\x08consumer\x03\0\x18\x01r\x04\x02id\x0
 \x08consumer\x01\x0cdelivered-msw\x0adeliveriesw\x04\0\x0dpending-entry\x03\0\x1a\
 \x01p\x19\x01r\x02\x05group\x17\x09consumers\x1c\x04\0\x0cstream-group\x03\0\x1d\
 \x01p\x1b\x01r\x02\x05group\x17\x07entries\x1f\x04\0\x0estream-pending\x03\0\x20\
-\x01p\x01\x01p\x06\x01p\x08\x01q\x0b\x06string\x01\x01\0\x06bitmap\x01\x0d\0\x04\
-list\x01\"\0\x03set\x01\"\0\x04hash\x01\x10\0\x0dexpiring-hash\x01#\0\x0asorted-\
-set\x01$\0\x06stream\x01\x15\0\x0cstream-group\x01\x1e\0\x0estream-pending\x01!\0\
-\x07library\x01\x01\0\x04\0\x07content\x03\0%\x03\0\x1coutboard:engine/values@0.\
-5.0\x05\x0b\x02\x03\0\0\x06moment\x01B\x0b\x02\x03\x02\x01\x0c\x04\0\x06moment\x03\
-\0\0\x01py\x01@\0\0\x02\x04\0\x05parts\x01\x03\x01ky\x01kw\x01j\x01\x05\x01s\x01\
-@\x02\x02at\x01\x04part\x04\0\x06\x04\0\x03due\x01\x07\x04\0\x03run\x01\x07\x04\0\
-\"outboard:engine/housekeeping@0.5.0\x05\x0d\x01B\x14\x02\x03\x02\x01\x01\x04\0\x05\
-bytes\x03\0\0\x02\x03\x02\x01\x0c\x04\0\x06moment\x03\0\x02\x01m\x02\x07pending\x06\
-failed\x04\0\x05queue\x03\0\x04\x01r\x03\x02id\x01\x07commands\x06reasons\x04\0\x0b\
-first-timer\x03\0\x06\x01kw\x01k\x07\x01r\x03\x06due-ms\x08\x05countw\x05first\x09\
-\x04\0\x0bqueue-state\x03\0\x0a\x01j\x01\x0b\x01s\x01@\x02\x02at\x03\x05queue\x05\
-\0\x0c\x04\0\x03due\x01\x0d\x01k\x01\x01@\x05\x02at\x03\x05queue\x05\x05county\x0b\
-report-keys\x7f\x04only\x0e\0\x0c\x04\0\x03run\x01\x0f\x01@\x04\x02at\x03\x05que\
-ue\x05\x02id\x01\x06reasons\0\x0c\x04\0\x08postpone\x01\x10\x04\0\x1coutboard:en\
-gine/timers@0.5.0\x05\x0e\x01B\x09\x02\x03\x02\x01\x01\x04\0\x05bytes\x03\0\0\x02\
-\x03\x02\x01\x0c\x04\0\x06moment\x03\0\x02\x01p\x01\x01kw\x01j\x01\x05\x01s\x01@\
-\x03\x02at\x03\x08databasey\x04keys\x04\0\x06\x04\0\x0cbefore-watch\x01\x07\x04\0\
-\x1coutboard:engine/expiry@0.5.0\x05\x0f\x02\x03\0\0\x07context\x01B\x17\x02\x03\
-\x02\x01\x01\x04\0\x05bytes\x03\0\0\x02\x03\x02\x01\x02\x04\0\x06packed\x03\0\x02\
-\x02\x03\x02\x01\x0c\x04\0\x06moment\x03\0\x04\x02\x03\x02\x01\x10\x04\0\x07cont\
-ext\x03\0\x06\x02\x03\x02\x01\x08\x04\0\x0buser-limits\x03\0\x08\x01r\x02\x08pat\
-terns\x7f\x05rules\x7f\x04\0\x08enforced\x03\0\x0a\x01ps\x01q\x02\x0bno-replicas\
-\0\0\x0dout-of-memory\x01\x0c\0\x04\0\x07refusal\x03\0\x0d\x01@\0\0\x0b\x04\0\x08\
-enforces\x01\x0f\x01k\x0e\x01j\x01\x01\x01s\x01@\x05\x02at\x05\x07context\x07\x06\
-limits\x09\x07refusal\x10\x07command\x03\0\x11\x04\0\x05apply\x01\x12\x01@\x04\x02\
-at\x05\x07context\x07\x06limits\x09\x07command\x03\0\x11\x04\0\x05query\x01\x13\x04\
-\0\x1coutboard:engine/access@0.5.0\x05\x11\x01B\x0b\x02\x03\x02\x01\x0c\x04\0\x06\
-moment\x03\0\0\x01r\x02\x04names\x05valuex\x04\0\x07setting\x03\0\x02\x01p\x03\x01\
-j\x01\x04\x01s\x01@\x01\x02at\x01\0\x05\x04\0\x03get\x01\x06\x01j\0\x01s\x01@\x02\
-\x02at\x01\x08settings\x04\0\x07\x04\0\x03set\x01\x08\x04\0\x1eoutboard:engine/s\
-ettings@0.5.0\x05\x12\x01B\x0f\x02\x03\x02\x01\x01\x04\0\x05bytes\x03\0\0\x02\x03\
-\x02\x01\x0c\x04\0\x06moment\x03\0\x02\x01m\x02\x08expiries\x07scripts\x04\0\x07\
-counted\x03\0\x04\x01k\x01\x01r\x02\x05countw\x04next\x06\x04\0\x05tally\x03\0\x07\
-\x01p\x05\x01@\0\0\x09\x04\0\x07offered\x01\x0a\x01j\x01\x08\x01s\x01@\x04\x02at\
-\x03\x08databasey\x04what\x05\x06cursor\x06\0\x0b\x04\0\x05count\x01\x0c\x04\0\x1c\
-outboard:engine/counts@0.5.0\x05\x13\x02\x03\0\x06\x07content\x01B\x12\x02\x03\x02\
-\x01\x01\x04\0\x05bytes\x03\0\0\x02\x03\x02\x01\x0c\x04\0\x06moment\x03\0\x02\x02\
-\x03\x02\x01\x14\x04\0\x07content\x03\0\x04\x01m\x03\x03all\x08database\x03key\x04\
-\0\x05scope\x03\0\x06\x01kw\x01r\x07\x08databasey\x03key\x01\x0aexpires-ms\x08\x06\
-lengthw\x06numberw\x08has-more\x7f\x07content\x05\x04\0\x05piece\x03\0\x09\x01p\x0a\
-\x01k\x01\x01r\x02\x06pieces\x0b\x04next\x0c\x04\0\x04page\x03\0\x0d\x01j\x01\x0e\
-\x01s\x01@\x05\x02at\x03\x08databasey\x05scope\x07\x06prefix\x01\x06cursor\x0c\0\
-\x0f\x04\0\x04read\x01\x10\x04\0\x20outboard:engine/key-export@0.5.0\x05\x15\x01\
+\x01r\x03\x08producer\x01\x04name\x01\x02id\x0f\x04\0\x07message\x03\0\"\x01p#\x01\
+r\x05\x0aduration-sw\x08size-maxw\x05addedw\x0aduplicatesw\x08messages$\x04\0\x10\
+stream-producers\x03\0%\x01p\x01\x01p\x06\x01p\x08\x01q\x0c\x06string\x01\x01\0\x06\
+bitmap\x01\x0d\0\x04list\x01'\0\x03set\x01'\0\x04hash\x01\x10\0\x0dexpiring-hash\
+\x01(\0\x0asorted-set\x01)\0\x06stream\x01\x15\0\x0cstream-group\x01\x1e\0\x0est\
+ream-pending\x01!\0\x07library\x01\x01\0\x10stream-producers\x01&\0\x04\0\x07con\
+tent\x03\0*\x03\0\x1coutboard:engine/values@0.5.0\x05\x0b\x02\x03\0\0\x06moment\x01\
+B\x0b\x02\x03\x02\x01\x0c\x04\0\x06moment\x03\0\0\x01py\x01@\0\0\x02\x04\0\x05pa\
+rts\x01\x03\x01ky\x01kw\x01j\x01\x05\x01s\x01@\x02\x02at\x01\x04part\x04\0\x06\x04\
+\0\x03due\x01\x07\x04\0\x03run\x01\x07\x04\0\"outboard:engine/housekeeping@0.5.0\
+\x05\x0d\x01B\x14\x02\x03\x02\x01\x01\x04\0\x05bytes\x03\0\0\x02\x03\x02\x01\x0c\
+\x04\0\x06moment\x03\0\x02\x01m\x02\x07pending\x06failed\x04\0\x05queue\x03\0\x04\
+\x01r\x03\x02id\x01\x07commands\x06reasons\x04\0\x0bfirst-timer\x03\0\x06\x01kw\x01\
+k\x07\x01r\x03\x06due-ms\x08\x05countw\x05first\x09\x04\0\x0bqueue-state\x03\0\x0a\
+\x01j\x01\x0b\x01s\x01@\x02\x02at\x03\x05queue\x05\0\x0c\x04\0\x03due\x01\x0d\x01\
+k\x01\x01@\x05\x02at\x03\x05queue\x05\x05county\x0breport-keys\x7f\x04only\x0e\0\
+\x0c\x04\0\x03run\x01\x0f\x01@\x04\x02at\x03\x05queue\x05\x02id\x01\x06reasons\0\
+\x0c\x04\0\x08postpone\x01\x10\x04\0\x1coutboard:engine/timers@0.5.0\x05\x0e\x01\
 B\x09\x02\x03\x02\x01\x01\x04\0\x05bytes\x03\0\0\x02\x03\x02\x01\x0c\x04\0\x06mo\
-ment\x03\0\x02\x02\x03\x02\x01\x14\x04\0\x07content\x03\0\x04\x01j\0\x01s\x01@\x04\
-\x02at\x03\x08databasey\x03key\x01\x07content\x05\0\x06\x04\0\x03add\x01\x07\x04\
-\0\x20outboard:engine/key-import@0.5.0\x05\x16\x01B\x0d\x02\x03\x02\x01\x01\x04\0\
-\x05bytes\x03\0\0\x02\x03\x02\x01\x0c\x04\0\x06moment\x03\0\x02\x01r\x03\x05tabl\
-es\x03key\x01\x05value\x01\x04\0\x03row\x03\0\x04\x01r\x02\x08positiony\x06reaso\
-ns\x04\0\x0brefused-row\x03\0\x06\x01p\x05\x01p\x07\x01j\x01\x09\x01s\x01@\x03\x02\
-at\x03\x05firsty\x04rows\x08\0\x0a\x04\0\x05write\x01\x0b\x04\0\x20outboard:engi\
-ne/row-import@0.5.0\x05\x17\x02\x03\0\0\x08manifest\x01B\x14\x02\x03\x02\x01\x01\
-\x04\0\x05bytes\x03\0\0\x02\x03\x02\x01\x02\x04\0\x06packed\x03\0\x02\x02\x03\x02\
-\x01\x0c\x04\0\x06moment\x03\0\x04\x02\x03\x02\x01\x10\x04\0\x07context\x03\0\x06\
-\x02\x03\x02\x01\x18\x04\0\x08manifest\x03\0\x08\x01@\0\0\x09\x04\0\x08describe\x01\
-\x0a\x01@\0\0s\x04\0\x0fdescribe-tables\x01\x0b\x01@\0\x01\0\x04\0\x04open\x01\x0c\
-\x01j\x01\x01\x01s\x01@\x03\x02at\x05\x07context\x07\x07command\x03\0\x0d\x04\0\x05\
-apply\x01\x0e\x04\0\x05query\x01\x0e\x04\0\x1eoutboard:engine/commands@0.5.0\x05\
-\x19\x01B\x15\x02\x03\x02\x01\x01\x04\0\x05bytes\x03\0\0\x02\x03\x02\x01\x05\x04\
-\0\x06layout\x03\0\x02\x02\x03\x02\x01\x04\x04\0\x06change\x03\0\x04\x01m\x03\x07\
-rebuilt\x07altered\x07dropped\x04\0\x04fate\x03\0\x06\x01r\x02\x05tabley\x04fate\
-\x07\x04\0\x09exception\x03\0\x08\x01p\x05\x01j\0\x01s\x01@\x03\x06source\x03\x06\
-target\x03\x07changes\x0a\0\x0b\x04\0\x07convert\x01\x0c\x01o\x02y\x01\x01k\x0d\x01\
-@\x02\x05after\x0e\x05limity\0\x0a\x04\0\x07records\x01\x0f\x01p\x09\x01@\x02\x06\
-source\x03\x06target\x03\0\x10\x04\0\x0aexceptions\x01\x11\x04\0\x20outboard:eng\
-ine/conversion@0.5.0\x05\x1a\x04\0%outboard:engine/complete-engine@0.5.0\x04\0\x0b\
-\x15\x01\0\x0fcomplete-engine\x03\0\0\0G\x09producers\x01\x0cprocessed-by\x02\x0d\
-wit-component\x070.254.2\x10wit-bindgen-rust\x060.60.0";
+ment\x03\0\x02\x01p\x01\x01kw\x01j\x01\x05\x01s\x01@\x03\x02at\x03\x08databasey\x04\
+keys\x04\0\x06\x04\0\x0cbefore-watch\x01\x07\x04\0\x1coutboard:engine/expiry@0.5\
+.0\x05\x0f\x02\x03\0\0\x07context\x01B\x17\x02\x03\x02\x01\x01\x04\0\x05bytes\x03\
+\0\0\x02\x03\x02\x01\x02\x04\0\x06packed\x03\0\x02\x02\x03\x02\x01\x0c\x04\0\x06\
+moment\x03\0\x04\x02\x03\x02\x01\x10\x04\0\x07context\x03\0\x06\x02\x03\x02\x01\x08\
+\x04\0\x0buser-limits\x03\0\x08\x01r\x02\x08patterns\x7f\x05rules\x7f\x04\0\x08e\
+nforced\x03\0\x0a\x01ps\x01q\x02\x0bno-replicas\0\0\x0dout-of-memory\x01\x0c\0\x04\
+\0\x07refusal\x03\0\x0d\x01@\0\0\x0b\x04\0\x08enforces\x01\x0f\x01k\x0e\x01j\x01\
+\x01\x01s\x01@\x05\x02at\x05\x07context\x07\x06limits\x09\x07refusal\x10\x07comm\
+and\x03\0\x11\x04\0\x05apply\x01\x12\x01@\x04\x02at\x05\x07context\x07\x06limits\
+\x09\x07command\x03\0\x11\x04\0\x05query\x01\x13\x04\0\x1coutboard:engine/access\
+@0.5.0\x05\x11\x01B\x0b\x02\x03\x02\x01\x0c\x04\0\x06moment\x03\0\0\x01r\x02\x04\
+names\x05valuex\x04\0\x07setting\x03\0\x02\x01p\x03\x01j\x01\x04\x01s\x01@\x01\x02\
+at\x01\0\x05\x04\0\x03get\x01\x06\x01j\0\x01s\x01@\x02\x02at\x01\x08settings\x04\
+\0\x07\x04\0\x03set\x01\x08\x04\0\x1eoutboard:engine/settings@0.5.0\x05\x12\x01B\
+\x0f\x02\x03\x02\x01\x01\x04\0\x05bytes\x03\0\0\x02\x03\x02\x01\x0c\x04\0\x06mom\
+ent\x03\0\x02\x01m\x02\x08expiries\x07scripts\x04\0\x07counted\x03\0\x04\x01k\x01\
+\x01r\x02\x05countw\x04next\x06\x04\0\x05tally\x03\0\x07\x01p\x05\x01@\0\0\x09\x04\
+\0\x07offered\x01\x0a\x01j\x01\x08\x01s\x01@\x04\x02at\x03\x08databasey\x04what\x05\
+\x06cursor\x06\0\x0b\x04\0\x05count\x01\x0c\x04\0\x1coutboard:engine/counts@0.5.\
+0\x05\x13\x02\x03\0\x06\x07content\x01B\x12\x02\x03\x02\x01\x01\x04\0\x05bytes\x03\
+\0\0\x02\x03\x02\x01\x0c\x04\0\x06moment\x03\0\x02\x02\x03\x02\x01\x14\x04\0\x07\
+content\x03\0\x04\x01m\x03\x03all\x08database\x03key\x04\0\x05scope\x03\0\x06\x01\
+kw\x01r\x07\x08databasey\x03key\x01\x0aexpires-ms\x08\x06lengthw\x06numberw\x08h\
+as-more\x7f\x07content\x05\x04\0\x05piece\x03\0\x09\x01p\x0a\x01k\x01\x01r\x02\x06\
+pieces\x0b\x04next\x0c\x04\0\x04page\x03\0\x0d\x01j\x01\x0e\x01s\x01@\x05\x02at\x03\
+\x08databasey\x05scope\x07\x06prefix\x01\x06cursor\x0c\0\x0f\x04\0\x04read\x01\x10\
+\x04\0\x20outboard:engine/key-export@0.5.0\x05\x15\x01B\x09\x02\x03\x02\x01\x01\x04\
+\0\x05bytes\x03\0\0\x02\x03\x02\x01\x0c\x04\0\x06moment\x03\0\x02\x02\x03\x02\x01\
+\x14\x04\0\x07content\x03\0\x04\x01j\0\x01s\x01@\x04\x02at\x03\x08databasey\x03k\
+ey\x01\x07content\x05\0\x06\x04\0\x03add\x01\x07\x04\0\x20outboard:engine/key-im\
+port@0.5.0\x05\x16\x01B\x0d\x02\x03\x02\x01\x01\x04\0\x05bytes\x03\0\0\x02\x03\x02\
+\x01\x0c\x04\0\x06moment\x03\0\x02\x01r\x03\x05tables\x03key\x01\x05value\x01\x04\
+\0\x03row\x03\0\x04\x01r\x02\x08positiony\x06reasons\x04\0\x0brefused-row\x03\0\x06\
+\x01p\x05\x01p\x07\x01j\x01\x09\x01s\x01@\x03\x02at\x03\x05firsty\x04rows\x08\0\x0a\
+\x04\0\x05write\x01\x0b\x04\0\x20outboard:engine/row-import@0.5.0\x05\x17\x02\x03\
+\0\0\x08manifest\x01B\x14\x02\x03\x02\x01\x01\x04\0\x05bytes\x03\0\0\x02\x03\x02\
+\x01\x02\x04\0\x06packed\x03\0\x02\x02\x03\x02\x01\x0c\x04\0\x06moment\x03\0\x04\
+\x02\x03\x02\x01\x10\x04\0\x07context\x03\0\x06\x02\x03\x02\x01\x18\x04\0\x08man\
+ifest\x03\0\x08\x01@\0\0\x09\x04\0\x08describe\x01\x0a\x01@\0\0s\x04\0\x0fdescri\
+be-tables\x01\x0b\x01@\0\x01\0\x04\0\x04open\x01\x0c\x01j\x01\x01\x01s\x01@\x03\x02\
+at\x05\x07context\x07\x07command\x03\0\x0d\x04\0\x05apply\x01\x0e\x04\0\x05query\
+\x01\x0e\x04\0\x1eoutboard:engine/commands@0.5.0\x05\x19\x01B\x15\x02\x03\x02\x01\
+\x01\x04\0\x05bytes\x03\0\0\x02\x03\x02\x01\x05\x04\0\x06layout\x03\0\x02\x02\x03\
+\x02\x01\x04\x04\0\x06change\x03\0\x04\x01m\x03\x07rebuilt\x07altered\x07dropped\
+\x04\0\x04fate\x03\0\x06\x01r\x02\x05tabley\x04fate\x07\x04\0\x09exception\x03\0\
+\x08\x01p\x05\x01j\0\x01s\x01@\x03\x06source\x03\x06target\x03\x07changes\x0a\0\x0b\
+\x04\0\x07convert\x01\x0c\x01o\x02y\x01\x01k\x0d\x01@\x02\x05after\x0e\x05limity\
+\0\x0a\x04\0\x07records\x01\x0f\x01p\x09\x01@\x02\x06source\x03\x06target\x03\0\x10\
+\x04\0\x0aexceptions\x01\x11\x04\0\x20outboard:engine/conversion@0.5.0\x05\x1a\x04\
+\0%outboard:engine/complete-engine@0.5.0\x04\0\x0b\x15\x01\0\x0fcomplete-engine\x03\
+\0\0\0G\x09producers\x01\x0cprocessed-by\x02\x0dwit-component\x070.254.2\x10wit-\
+bindgen-rust\x060.60.0";
         };
     };
 }
@@ -7738,8 +7969,8 @@ pub use __export_complete_engine_impl as export_component;
 )]
 #[doc(hidden)]
 #[allow(clippy::octal_escapes)]
-pub static __WIT_BINDGEN_COMPONENT_TYPE: [u8; 2899] = *b"\
-\0asm\x0d\0\x01\0\0\x19\x16wit-component-encoding\x04\0\x07\xad\x15\x01A\x02\x01\
+pub static __WIT_BINDGEN_COMPONENT_TYPE: [u8; 3034] = *b"\
+\0asm\x0d\0\x01\0\0\x19\x16wit-component-encoding\x04\0\x07\xb4\x16\x01A\x02\x01\
 A\x13\x01B&\x01p}\x04\0\x05bytes\x03\0\0\x01p}\x04\0\x06packed\x03\0\x02\x01r\x03\
 \x05indexw\x07time-msw\x04seedw\x04\0\x06moment\x03\0\x04\x01r\x05\x08databasey\x08\
 protocol}\x0bkeeps-going\x7f\x08may-wait\x7f\x0ahas-waited\x7f\x04\0\x07context\x03\
@@ -7785,7 +8016,7 @@ k\x03\x01@\0\0\x04\x04\0\x07current\x01\x05\x01@\0\0\x01\x04\0\x06limits\x01\x06
 \x03\0\x1doutboard:engine/callers@0.5.0\x05\x09\x01B\x04\x01m\x05\x05trace\x05de\
 bug\x04info\x04warn\x05error\x04\0\x05level\x03\0\0\x01@\x02\x05level\x01\x07mes\
 sages\x01\0\x04\0\x05write\x01\x02\x03\0\x19outboard:engine/log@0.5.0\x05\x0a\x01\
-B'\x02\x03\x02\x01\x01\x04\0\x05bytes\x03\0\0\x01r\x02\x04name\x01\x05value\x01\x04\
+B,\x02\x03\x02\x01\x01\x04\0\x05bytes\x03\0\0\x01r\x02\x04name\x01\x05value\x01\x04\
 \0\x05field\x03\0\x02\x01kw\x01r\x03\x04name\x01\x05value\x01\x0aexpires-ms\x04\x04\
 \0\x0eexpiring-field\x03\0\x05\x01r\x02\x05scores\x06member\x01\x04\0\x0dscored-\
 member\x03\0\x07\x01r\x02\x06offsetw\x04data\x01\x04\0\x0abyte-range\x03\0\x09\x01\
@@ -7798,14 +8029,16 @@ e\x01\x07seen-msw\x09active-ms\x04\x04\0\x08consumer\x03\0\x18\x01r\x04\x02id\x0
 \x08consumer\x01\x0cdelivered-msw\x0adeliveriesw\x04\0\x0dpending-entry\x03\0\x1a\
 \x01p\x19\x01r\x02\x05group\x17\x09consumers\x1c\x04\0\x0cstream-group\x03\0\x1d\
 \x01p\x1b\x01r\x02\x05group\x17\x07entries\x1f\x04\0\x0estream-pending\x03\0\x20\
-\x01p\x01\x01p\x06\x01p\x08\x01q\x0b\x06string\x01\x01\0\x06bitmap\x01\x0d\0\x04\
-list\x01\"\0\x03set\x01\"\0\x04hash\x01\x10\0\x0dexpiring-hash\x01#\0\x0asorted-\
-set\x01$\0\x06stream\x01\x15\0\x0cstream-group\x01\x1e\0\x0estream-pending\x01!\0\
-\x07library\x01\x01\0\x04\0\x07content\x03\0%\x03\0\x1coutboard:engine/values@0.\
-5.0\x05\x0b\x04\0Eoutboard:engine/complete-engine-with-all-of-its-exports-remove\
-d@0.5.0\x04\0\x0b5\x01\0/complete-engine-with-all-of-its-exports-removed\x03\0\0\
-\0G\x09producers\x01\x0cprocessed-by\x02\x0dwit-component\x070.254.2\x10wit-bind\
-gen-rust\x060.60.0";
+\x01r\x03\x08producer\x01\x04name\x01\x02id\x0f\x04\0\x07message\x03\0\"\x01p#\x01\
+r\x05\x0aduration-sw\x08size-maxw\x05addedw\x0aduplicatesw\x08messages$\x04\0\x10\
+stream-producers\x03\0%\x01p\x01\x01p\x06\x01p\x08\x01q\x0c\x06string\x01\x01\0\x06\
+bitmap\x01\x0d\0\x04list\x01'\0\x03set\x01'\0\x04hash\x01\x10\0\x0dexpiring-hash\
+\x01(\0\x0asorted-set\x01)\0\x06stream\x01\x15\0\x0cstream-group\x01\x1e\0\x0est\
+ream-pending\x01!\0\x07library\x01\x01\0\x10stream-producers\x01&\0\x04\0\x07con\
+tent\x03\0*\x03\0\x1coutboard:engine/values@0.5.0\x05\x0b\x04\0Eoutboard:engine/\
+complete-engine-with-all-of-its-exports-removed@0.5.0\x04\0\x0b5\x01\0/complete-\
+engine-with-all-of-its-exports-removed\x03\0\0\0G\x09producers\x01\x0cprocessed-\
+by\x02\x0dwit-component\x070.254.2\x10wit-bindgen-rust\x060.60.0";
 #[inline(never)]
 #[doc(hidden)]
 pub fn __link_custom_section_describing_imports() {
@@ -8067,7 +8300,7 @@ ounts@0.5.0\x04\x00\x0b\x11\x01\x00\x0bwith-counts\x03\x00\x00\x00/\tprodu\
 cers\x01\x0cprocessed-by\x01\rwit-component\x070.254.\
 2";
     pub const KEY_EXPORT: &[u8] = b"\
-\x00asm\r\x00\x01\x00\x00\x19\x16wit-component-encoding\x04\x00\x07\xcc\x0e\x01A\
+\x00asm\r\x00\x01\x00\x00\x19\x16wit-component-encoding\x04\x00\x07\xd3\x0f\x01A\
 \x02\x01A\t\x01B&\x01p}\x04\x00\x05bytes\x03\x00\x00\x01p}\x04\x00\x06packed\x03\x00\x02\x01r\x03\x05\
 indexw\x07time-msw\x04seedw\x04\x00\x06moment\x03\x00\x04\x01r\x05\x08dat\
 abasey\x08protocol}\x0bkeeps-going\x7f\x08may-wait\x7f\n\
@@ -8087,7 +8320,7 @@ ys\x7f\x0elong-arguments\x7f\x08commands\x17\x04\x00\x08manifest\
 \x00\x1c\x01r\x02\x06allows\x7f\x07subject\x1d\x04\x00\x04rule\x03\x00\x1e\x01p\x01\x01k\x20\x01p\
 \x1f\x01k\"\x01r\x02\x08patterns!\x05rules#\x04\x00\x0buser-limits\x03\x00\
 $\x03\x00\x1boutboard:engine/types@0.5.0\x05\x00\x02\x03\x00\x00\x05by\
-tes\x01B\'\x02\x03\x02\x01\x01\x04\x00\x05bytes\x03\x00\x00\x01r\x02\x04name\x01\x05value\x01\x04\x00\
+tes\x01B,\x02\x03\x02\x01\x01\x04\x00\x05bytes\x03\x00\x00\x01r\x02\x04name\x01\x05value\x01\x04\x00\
 \x05field\x03\x00\x02\x01kw\x01r\x03\x04name\x01\x05value\x01\nexpires-ms\x04\
 \x04\x00\x0eexpiring-field\x03\x00\x05\x01r\x02\x05scores\x06member\x01\x04\x00\
 \rscored-member\x03\x00\x07\x01r\x02\x06offsetw\x04data\x01\x04\x00\nbyt\
@@ -8101,24 +8334,27 @@ ms\x04\x04\x00\x08consumer\x03\x00\x18\x01r\x04\x02id\x0f\x08consumer\x01\x0cdel
 ered-msw\ndeliveriesw\x04\x00\rpending-entry\x03\x00\x1a\x01\
 p\x19\x01r\x02\x05group\x17\tconsumers\x1c\x04\x00\x0cstream-group\x03\x00\
 \x1d\x01p\x1b\x01r\x02\x05group\x17\x07entries\x1f\x04\x00\x0estream-pending\
-\x03\x00\x20\x01p\x01\x01p\x06\x01p\x08\x01q\x0b\x06string\x01\x01\x00\x06bitmap\x01\r\x00\x04list\
-\x01\"\x00\x03set\x01\"\x00\x04hash\x01\x10\x00\rexpiring-hash\x01#\x00\nsort\
-ed-set\x01$\x00\x06stream\x01\x15\x00\x0cstream-group\x01\x1e\x00\x0estre\
-am-pending\x01!\x00\x07library\x01\x01\x00\x04\x00\x07content\x03\x00%\x03\x00\x1c\
-outboard:engine/values@0.5.0\x05\x02\x02\x03\x00\x00\x06momen\
-t\x02\x03\x00\x01\x07content\x01B\x12\x02\x03\x02\x01\x01\x04\x00\x05bytes\x03\x00\x00\x02\x03\x02\x01\x03\x04\x00\x06\
-moment\x03\x00\x02\x02\x03\x02\x01\x04\x04\x00\x07content\x03\x00\x04\x01m\x03\x03all\x08datab\
-ase\x03key\x04\x00\x05scope\x03\x00\x06\x01kw\x01r\x07\x08databasey\x03key\x01\n\
-expires-ms\x08\x06lengthw\x06numberw\x08has-more\x7f\x07co\
-ntent\x05\x04\x00\x05piece\x03\x00\t\x01p\n\x01k\x01\x01r\x02\x06pieces\x0b\x04next\x0c\
-\x04\x00\x04page\x03\x00\r\x01j\x01\x0e\x01s\x01@\x05\x02at\x03\x08databasey\x05scope\x07\
-\x06prefix\x01\x06cursor\x0c\x00\x0f\x04\x00\x04read\x01\x10\x04\x00\x20outboard:e\
-ngine/key-export@0.5.0\x05\x05\x04\x00%outboard:engi\
-ne/with-key-export@0.5.0\x04\x00\x0b\x15\x01\x00\x0fwith-key-\
-export\x03\x00\x00\x00/\tproducers\x01\x0cprocessed-by\x01\rwit\
--component\x070.254.2";
+\x03\x00\x20\x01r\x03\x08producer\x01\x04name\x01\x02id\x0f\x04\x00\x07message\x03\x00\"\x01\
+p#\x01r\x05\nduration-sw\x08size-maxw\x05addedw\ndupli\
+catesw\x08messages$\x04\x00\x10stream-producers\x03\x00%\x01p\
+\x01\x01p\x06\x01p\x08\x01q\x0c\x06string\x01\x01\x00\x06bitmap\x01\r\x00\x04list\x01\'\x00\x03s\
+et\x01\'\x00\x04hash\x01\x10\x00\rexpiring-hash\x01(\x00\nsorted-se\
+t\x01)\x00\x06stream\x01\x15\x00\x0cstream-group\x01\x1e\x00\x0estream-pe\
+nding\x01!\x00\x07library\x01\x01\x00\x10stream-producers\x01&\x00\x04\
+\x00\x07content\x03\x00*\x03\x00\x1coutboard:engine/values@0.\
+5.0\x05\x02\x02\x03\x00\x00\x06moment\x02\x03\x00\x01\x07content\x01B\x12\x02\x03\x02\x01\x01\x04\x00\x05b\
+ytes\x03\x00\x00\x02\x03\x02\x01\x03\x04\x00\x06moment\x03\x00\x02\x02\x03\x02\x01\x04\x04\x00\x07content\x03\
+\x00\x04\x01m\x03\x03all\x08database\x03key\x04\x00\x05scope\x03\x00\x06\x01kw\x01r\x07\x08\
+databasey\x03key\x01\nexpires-ms\x08\x06lengthw\x06numbe\
+rw\x08has-more\x7f\x07content\x05\x04\x00\x05piece\x03\x00\t\x01p\n\x01k\x01\x01r\
+\x02\x06pieces\x0b\x04next\x0c\x04\x00\x04page\x03\x00\r\x01j\x01\x0e\x01s\x01@\x05\x02at\x03\x08d\
+atabasey\x05scope\x07\x06prefix\x01\x06cursor\x0c\x00\x0f\x04\x00\x04read\
+\x01\x10\x04\x00\x20outboard:engine/key-export@0.5.0\x05\x05\x04\
+\x00%outboard:engine/with-key-export@0.5.0\x04\
+\x00\x0b\x15\x01\x00\x0fwith-key-export\x03\x00\x00\x00/\tproducers\x01\x0cpr\
+ocessed-by\x01\rwit-component\x070.254.2";
     pub const KEY_IMPORT: &[u8] = b"\
-\x00asm\r\x00\x01\x00\x00\x19\x16wit-component-encoding\x04\x00\x07\xb2\r\x01A\
+\x00asm\r\x00\x01\x00\x00\x19\x16wit-component-encoding\x04\x00\x07\xb9\x0e\x01A\
 \x02\x01A\t\x01B&\x01p}\x04\x00\x05bytes\x03\x00\x00\x01p}\x04\x00\x06packed\x03\x00\x02\x01r\x03\x05\
 indexw\x07time-msw\x04seedw\x04\x00\x06moment\x03\x00\x04\x01r\x05\x08dat\
 abasey\x08protocol}\x0bkeeps-going\x7f\x08may-wait\x7f\n\
@@ -8138,7 +8374,7 @@ ys\x7f\x0elong-arguments\x7f\x08commands\x17\x04\x00\x08manifest\
 \x00\x1c\x01r\x02\x06allows\x7f\x07subject\x1d\x04\x00\x04rule\x03\x00\x1e\x01p\x01\x01k\x20\x01p\
 \x1f\x01k\"\x01r\x02\x08patterns!\x05rules#\x04\x00\x0buser-limits\x03\x00\
 $\x03\x00\x1boutboard:engine/types@0.5.0\x05\x00\x02\x03\x00\x00\x05by\
-tes\x01B\'\x02\x03\x02\x01\x01\x04\x00\x05bytes\x03\x00\x00\x01r\x02\x04name\x01\x05value\x01\x04\x00\
+tes\x01B,\x02\x03\x02\x01\x01\x04\x00\x05bytes\x03\x00\x00\x01r\x02\x04name\x01\x05value\x01\x04\x00\
 \x05field\x03\x00\x02\x01kw\x01r\x03\x04name\x01\x05value\x01\nexpires-ms\x04\
 \x04\x00\x0eexpiring-field\x03\x00\x05\x01r\x02\x05scores\x06member\x01\x04\x00\
 \rscored-member\x03\x00\x07\x01r\x02\x06offsetw\x04data\x01\x04\x00\nbyt\
@@ -8152,18 +8388,21 @@ ms\x04\x04\x00\x08consumer\x03\x00\x18\x01r\x04\x02id\x0f\x08consumer\x01\x0cdel
 ered-msw\ndeliveriesw\x04\x00\rpending-entry\x03\x00\x1a\x01\
 p\x19\x01r\x02\x05group\x17\tconsumers\x1c\x04\x00\x0cstream-group\x03\x00\
 \x1d\x01p\x1b\x01r\x02\x05group\x17\x07entries\x1f\x04\x00\x0estream-pending\
-\x03\x00\x20\x01p\x01\x01p\x06\x01p\x08\x01q\x0b\x06string\x01\x01\x00\x06bitmap\x01\r\x00\x04list\
-\x01\"\x00\x03set\x01\"\x00\x04hash\x01\x10\x00\rexpiring-hash\x01#\x00\nsort\
-ed-set\x01$\x00\x06stream\x01\x15\x00\x0cstream-group\x01\x1e\x00\x0estre\
-am-pending\x01!\x00\x07library\x01\x01\x00\x04\x00\x07content\x03\x00%\x03\x00\x1c\
-outboard:engine/values@0.5.0\x05\x02\x02\x03\x00\x00\x06momen\
-t\x02\x03\x00\x01\x07content\x01B\t\x02\x03\x02\x01\x01\x04\x00\x05bytes\x03\x00\x00\x02\x03\x02\x01\x03\x04\x00\x06\
-moment\x03\x00\x02\x02\x03\x02\x01\x04\x04\x00\x07content\x03\x00\x04\x01j\x00\x01s\x01@\x04\x02at\x03\x08\
-databasey\x03key\x01\x07content\x05\x00\x06\x04\x00\x03add\x01\x07\x04\x00\x20outb\
-oard:engine/key-import@0.5.0\x05\x05\x04\x00%outboar\
-d:engine/with-key-import@0.5.0\x04\x00\x0b\x15\x01\x00\x0fwit\
-h-key-import\x03\x00\x00\x00/\tproducers\x01\x0cprocessed-b\
-y\x01\rwit-component\x070.254.2";
+\x03\x00\x20\x01r\x03\x08producer\x01\x04name\x01\x02id\x0f\x04\x00\x07message\x03\x00\"\x01\
+p#\x01r\x05\nduration-sw\x08size-maxw\x05addedw\ndupli\
+catesw\x08messages$\x04\x00\x10stream-producers\x03\x00%\x01p\
+\x01\x01p\x06\x01p\x08\x01q\x0c\x06string\x01\x01\x00\x06bitmap\x01\r\x00\x04list\x01\'\x00\x03s\
+et\x01\'\x00\x04hash\x01\x10\x00\rexpiring-hash\x01(\x00\nsorted-se\
+t\x01)\x00\x06stream\x01\x15\x00\x0cstream-group\x01\x1e\x00\x0estream-pe\
+nding\x01!\x00\x07library\x01\x01\x00\x10stream-producers\x01&\x00\x04\
+\x00\x07content\x03\x00*\x03\x00\x1coutboard:engine/values@0.\
+5.0\x05\x02\x02\x03\x00\x00\x06moment\x02\x03\x00\x01\x07content\x01B\t\x02\x03\x02\x01\x01\x04\x00\x05b\
+ytes\x03\x00\x00\x02\x03\x02\x01\x03\x04\x00\x06moment\x03\x00\x02\x02\x03\x02\x01\x04\x04\x00\x07content\x03\
+\x00\x04\x01j\x00\x01s\x01@\x04\x02at\x03\x08databasey\x03key\x01\x07content\x05\x00\x06\
+\x04\x00\x03add\x01\x07\x04\x00\x20outboard:engine/key-import@0.\
+5.0\x05\x05\x04\x00%outboard:engine/with-key-import@\
+0.5.0\x04\x00\x0b\x15\x01\x00\x0fwith-key-import\x03\x00\x00\x00/\tproduce\
+rs\x01\x0cprocessed-by\x01\rwit-component\x070.254.2";
     pub const ROW_IMPORT: &[u8] = b"\
 \x00asm\r\x00\x01\x00\x00\x19\x16wit-component-encoding\x04\x00\x07\xec\x07\x01A\
 \x02\x01A\x06\x01B&\x01p}\x04\x00\x05bytes\x03\x00\x00\x01p}\x04\x00\x06packed\x03\x00\x02\x01r\x03\x05\

@@ -53,6 +53,11 @@ pub struct Wait {
 }
 
 impl Wait {
+    /// If this is the first argument of [`Wait::retry`], the next one is a number of milliseconds.
+    /// The client then runs the command after that time, even if no key is woken. The command gets
+    /// both arguments, and must skip them.
+    pub const AFTER: &str = "!AFTER";
+
     /// Waits until one of these keys is woken, for at most `timeout_ms`, or forever if that is 0.
     pub fn on<K: AsRef<[u8]>>(keys: impl IntoIterator<Item = K>, timeout_ms: u64) -> Wait {
         let keys = keys.into_iter().map(|key| key.as_ref().to_vec()).collect();

@@ -1,6 +1,7 @@
 //! The commands of the engine `redis`: the data commands of Redis 7.4, and many of Redis 8 and
 //! Valkey 9. Their tables have the layout `redis/1`, or `redis/2` once they hold a field's
-//! expiry, a library of functions, or an element of more than 1 MiB (`keyspace/layout.rs`).
+//! expiry, a library of functions, or an element of more than 1 MiB, and `redis/3` once a stream
+//! uses XNACK or XADD IDMP (`keyspace/layout.rs`).
 //!
 //! Your engine can [extend](outboard_sdk::extension) [`ENGINE`](static@ENGINE). The functions of this
 //! crate run the common commands, and [`Engine::call`](outboard_sdk::Engine::call) runs any:
@@ -76,7 +77,7 @@ outboard_sdk::engine! {
     name: "redis",
     version: "0.3.0",
     layout: "redis/1",
-    reads: ["redis/2"],
+    reads: ["redis/2", "redis/3"],
     converts: [
         "kv/1" => {
             forward: { _ => from_kv },

@@ -13,6 +13,8 @@ pub(crate) const MODULE_VALUE: u8 = 7;
 pub(crate) const STREAM: u8 = 21;
 pub(crate) const VALKEY_EXPIRING_HASH: u8 = 22;
 pub(crate) const REDIS_EXPIRING_HASH: u8 = 24;
+/// A stream as Redis 8.8 writes it.
+pub(crate) const REDIS_STREAM_WITH_PRODUCERS: u8 = 27;
 pub(crate) const REDIS_ARRAY: u8 = 28;
 
 /// What modules have attached to the next key.

@@ -67,6 +67,11 @@ impl Version {
     /// The first version of Valkey's own. It has expiries of hash fields.
     pub const VALKEY_9: Version = Version { dialect: Dialect::Valkey, number: 80 };
 
+    /// Whether its streams can have producers and released entries.
+    pub fn has_producers(self) -> bool {
+        self.dialect == Dialect::Redis && self.number >= Version::REDIS_8_8.number
+    }
+
     /// Whether this crate knows every code of the version.
     fn is_known(self) -> bool {
         let latest = if self.dialect == Dialect::Redis { Version::REDIS_8_8 } else { Version::VALKEY_9 };
@@ -95,6 +100,31 @@ impl std::fmt::Display for StreamId {
         let [ms, sequence] = self.halves();
         write!(f, "{ms}-{sequence}")
     }
+}
+
+/// The settings and counters of a stream for `XADD IDMP`.
+#[derive(Copy, Clone, Eq, PartialEq, Debug)]
+pub struct Producers {
+    /// How long a message is remembered, in seconds.
+    pub duration_s: u64,
+    /// How many messages of each producer are remembered.
+    pub size_max: u64,
+    /// The number of messages that were ever remembered.
+    pub added: u64,
+    /// The number of repetitions that were ignored.
+    pub duplicates: u64,
+}
+
+impl Producers {
+    /// Those of a stream that does not use `XADD IDMP`.
+    pub const DEFAULT: Producers = Producers { duration_s: 100, size_max: 100, added: 0, duplicates: 0 };
+}
+
+/// Whether a pending entry in a piece is one that XNACK has released. Such an entry has the empty
+/// consumer, as in XPENDING. In place of its time, it has a number below any time since 2001, which
+/// orders it among the released entries.
+pub fn is_released(consumer: &[u8], delivered_ms: u64) -> bool {
+    consumer.is_empty() && delivered_ms < 1_000_000_000_000
 }
 
 fn damaged(what: impl Into<String>) -> io::Error {

@@ -3,8 +3,8 @@
 
 use crate::bindings::exports::outboard::engine::key_export::{Page, Piece};
 use crate::bindings::outboard::engine::values::{
-    Bitmap, ByteRange, Consumer, Content, Entry, EntryId, ExpiringField, Field, Group, PendingEntry, ScoredMember,
-    StreamEntries, StreamGroup, StreamPending,
+    Bitmap, ByteRange, Consumer, Content, Entry, EntryId, ExpiringField, Field, Group, Message, PendingEntry,
+    ScoredMember, StreamEntries, StreamGroup, StreamPending, StreamProducers,
 };
 
 /// Reads a reply in place. A tree of its values would make an export much slower.
@@ -151,6 +151,8 @@ records! {
     PendingEntry { id, consumer, delivered_ms, deliveries }
     StreamGroup { group, consumers }
     StreamPending { group, entries }
+    Message { producer, name, id }
+    StreamProducers { duration_s, size_max, added, duplicates, messages }
 }
 
 macro_rules! kinds {
@@ -176,5 +178,6 @@ macro_rules! kinds {
 
 kinds! {
     String "string", Bitmap "bitmap", List "list", Set "set", Hash "hash", ExpiringHash "expiring_hash",
-    SortedSet "zset", Stream "stream", StreamGroup "stream_group", StreamPending "stream_pending", Library "library"
+    SortedSet "zset", Stream "stream", StreamGroup "stream_group", StreamPending "stream_pending", Library "library",
+    StreamProducers "stream_producers"
 }

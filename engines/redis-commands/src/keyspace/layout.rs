@@ -1,4 +1,4 @@
-//! The layouts `redis/1` and `redis/2`.
+//! The layouts `redis/1`, `redis/2` and `redis/3`.
 //!
 //! Database `d` has four tables from number `4 * d` on. The first is [`indexed`], which adds 2^31
 //! to its number.
@@ -25,6 +25,14 @@
 //! does so calls [`report_second_layout`]. A long string needs none of them (`long_string.rs`).
 //!
 //! The first library of functions ends the layout `redis/1` too (`scripts/libraries/stored.rs`).
+//!
+//! `redis/3` adds two forms to streams. The command that writes one calls [`report_third_layout`]:
+//!
+//! - a pending entry can be released, and then has no consumer (`stream/pending.rs`);
+//! - a stream can have settings and messages for XADD IDMP (`stream/producers.rs`).
+//!
+//! The order of pending entries needs no layout, because earlier engines can drop it
+//! (`stream/order.rs`).
 
 use outboard_sdk::{Error, Layout, Result, Store, indexed};
 
@@ -52,6 +60,11 @@ pub(crate) const VALUE_BYTES_MAX: usize = 17 << 20;
 /// engine that reads only `redis/1`.
 pub(crate) fn report_second_layout(store: &mut Store<'_>) {
     store.report_layout(Layout { name: "redis", number: 2 });
+}
+
+/// The same for the layout `redis/3`.
+pub(super) fn report_third_layout(store: &mut Store<'_>) {
+    store.report_layout(Layout { name: "redis", number: 3 });
 }
 
 /// The tables of a database.

@@ -16,7 +16,7 @@ use std::ops::{Range, RangeInclusive};
 use outboard_sdk::store::Records;
 use outboard_sdk::{Pair, ReadAccess, Store, View};
 
-use super::layout::{DatabaseTables, RECORD_BYTES_MAX, report_second_layout};
+use super::layout::{DatabaseTables, RECORD_BYTES_MAX, report_second_layout, report_third_layout};
 use super::sweep;
 use crate::codec::{Reader, put_number};
 use crate::compare::compare;
@@ -214,6 +214,11 @@ impl<'a, 's> PartsMut<'a, 's> {
     /// Reports that the value gets a form which only the layout `redis/2` has.
     pub(crate) fn report_second_layout(&mut self) {
         report_second_layout(self.store);
+    }
+
+    /// The same for the layout `redis/3`.
+    pub(crate) fn report_third_layout(&mut self) {
+        report_third_layout(self.store);
     }
 
     /// Stores a new numbered part in the form that only the layout `redis/2` has.

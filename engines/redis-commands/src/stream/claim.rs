@@ -2,8 +2,10 @@
 
 use outboard_sdk::{Args, Command, Error, Key, OneOrMore, ReadAccess, Result, Store, Value, View, command, commands};
 
-use super::group::{Changes, Consumer, Group, Names, Pending};
+use super::group::{Consumer, Group};
 use super::id::Id;
+use super::order::Order;
+use super::pending::{Changes, DELIVERIES_MAX, Names, Pending};
 use super::{Stream, no_key_or_group, reply_entry};
 use crate::keyspace::{self, Database, Open, Parts};
 use crate::numbers::integer;
@@ -25,17 +27,8 @@ fn xack(store: &mut Store, key: Key, group: Value, ids: OneOrMore<Value>) -> Res
     let mut open = database.collection::<Stream>(&key)?;
     let (stream, mut parts) = open.edit(&mut database);
     let Some(group) = stream.group(parts.read(), &group) else { return Ok(0) };
-    let (mut changes, mut count) = (Changes::default(), 0);
-    let mut stored = group.pending_finder(parts.read());
-    for id in ids {
-        let id = Id::parse(&id)?;
-        if let Some(old) = changes.get(&mut stored, id) {
-            changes.set(id, Some(old), None);
-            count += 1;
-        }
-    }
+    let count = group.acknowledge(&mut parts, &Id::parse_all(&ids)?).into_iter().map(u64::from).sum();
     if count > 0 {
-        group.save(&mut parts, None, changes);
         database.save_silently(&mut open);
     }
     Ok(count)
@@ -67,8 +60,9 @@ fn xpending(store: &View, key: Key, group: Value, options: Vec<Vec<u8>>) -> Resu
     let (mut rows, mut listed, mut names) = (Output::new(store), 0, Names::default());
     let all = group.pending_in(parts, consumer.as_ref(), ids);
     let count = usize::try_from(count.max(0)).unwrap_or(usize::MAX);
-    for (id, pending) in all.filter(|(_, pending)| pending.idle_ms(store.now_ms()) >= idle_ms).take(count) {
-        rows.value((id, names.of(parts, pending), pending.idle_ms(store.now_ms()), pending.deliveries as i64));
+    for (id, pending) in all.filter(|(_, pending)| pending.is_idle(store.now_ms(), idle_ms)).take(count) {
+        let idle_ms = if pending.is_released() { -1 } else { pending.idle_ms(store.now_ms()) as i64 };
+        rows.value((id, names.of(parts, pending), idle_ms, pending.deliveries as i64));
         listed += 1;
     }
     Ok(out.array(listed).append(rows).done())
@@ -152,11 +146,15 @@ impl Claim {
             }
             return;
         };
-        if !old.map_or(self.is_forced, |old| old.idle_ms(self.now_ms) >= self.idle_ms_min) {
+        if !old.map_or(self.is_forced, |old| old.is_idle(self.now_ms, self.idle_ms_min)) {
             return;
         }
         let deliveries = self.deliveries.unwrap_or(old.map_or(1, |old| old.deliveries) + u64::from(!self.only_ids));
-        self.changes.set(id, old, Some(Pending { consumer, delivered_ms: self.delivered_ms, deliveries }));
+        self.changes.set(
+            id,
+            old,
+            Some(Pending::delivered(consumer, self.delivered_ms, deliveries.min(DELIVERIES_MAX))),
+        );
         self.claimed += 1;
         if self.only_ids {
             self.entries.value(id);
@@ -174,8 +172,18 @@ impl Claim {
         if self.claimed > 0 {
             consumer.active_ms = Some(self.now_ms);
         }
+        // XREADGROUP CLAIM must not miss entries that IDLE or TIME have made older than the first one.
+        let is_backdated = self.claimed > 0 && self.delivered_ms < self.now_ms;
+        let first = || group.pending_in(parts.read(), None, Id::MIN..=Id::MAX).next();
+        if is_backdated && first().is_some_and(|(_, first)| self.delivered_ms < first.delivered_ms()) {
+            Order::require(&mut parts, &mut group);
+        }
+        let may_end_waiting = group.has_order && (is_backdated || self.is_forced);
         group.save(&mut parts, Some(consumer), std::mem::take(&mut self.changes));
         database.save_silently(&mut open);
+        if may_end_waiting {
+            database.store.wake(open.slot.key, u64::MAX);
+        }
         if is_new {
             database.notify("xgroup-createconsumer", open.slot.key);
         }

@@ -1,16 +1,20 @@
-//! The commands that add, remove and list the entries of a stream.
+//! The commands that add and list the entries of a stream.
 
-use outboard_sdk::{Args, Command, Error, Key, OneOrMore, Result, Store, Value, View, command, commands};
+use outboard_sdk::{Args, Command, Error, Key, Result, Store, Value, View, command, commands};
 
 use super::id::{Id, NewId};
-use super::{NO_SUCH_KEY, RUN_ENTRIES, Stream};
+use super::idempotence::Sender;
+use super::order::Order;
+use super::producers::Producers;
+use super::trim::Trim;
+use super::{Stream, existing};
 use crate::codec::{put_bytes, put_number};
-use crate::keyspace::{self, Database, Parts, PartsMut, VALUE_BYTES_MAX};
+use crate::keyspace::{self, Database, VALUE_BYTES_MAX};
 use crate::output::Output;
 use crate::rest::Rest;
-use crate::tree::{CopyBudget, DequeFinder, End};
+use crate::tree::End;
 
-pub(super) const COMMANDS: &[Command] = commands![xadd, xtrim, xlen, xrange, xrevrange, xdel, xsetid];
+pub(super) const COMMANDS: &[Command] = commands![xadd, xlen, xrange, xrevrange, xsetid];
 
 /// Maximum size of the encoded fields of an entry, in bytes: the longest value, and room for
 /// some short fields beside it.
@@ -19,100 +23,6 @@ const FIELDS_BYTES_MAX: usize = VALUE_BYTES_MAX + (64 << 10);
 const WORDS_MAX: usize = 1 << 16;
 /// After a longer value than this, the buffer for the fields has only this much room, in bytes.
 const SPARE_BYTES: usize = 256 << 10;
-/// The number of entries that approximate trimming removes at most, unless LIMIT says otherwise.
-const DEFAULT_LIMIT: u64 = 100 * RUN_ENTRIES;
-
-#[derive(Copy, Clone)]
-enum Threshold {
-    Length(u64),
-    Id(Id),
-}
-
-/// `[MAXLEN|MINID [=|~] threshold] [LIMIT count]`
-#[derive(Default)]
-struct Trim {
-    threshold: Option<Threshold>,
-    is_approximate: bool,
-    limit: Option<u64>,
-}
-
-impl Trim {
-    /// Takes the values of an option. Returns false if the word is no such option.
-    fn parse_option(&mut self, word: &[u8], args: &mut Args) -> Result<bool> {
-        let is = |name: &str| word.eq_ignore_ascii_case(name.as_bytes());
-        let count = |args: &mut Args, error| u64::try_from(args.option::<i64>()?).map_err(|_| Error::constant(error));
-        if args.is_empty() || !(is("MAXLEN") || is("MINID") || is("LIMIT")) {
-            return Ok(false);
-        }
-        if is("LIMIT") {
-            self.limit = Some(count(args, "ERR The LIMIT argument must be >= 0.")?);
-            return Ok(true);
-        }
-        if self.threshold.is_some() {
-            return Err("ERR syntax error, MAXLEN and MINID options at the same time are not compatible".into());
-        }
-        if args.len() > 1 && matches!(args.peek(), Some(b"~" | b"=")) {
-            self.is_approximate = args.take()? == b"~";
-        }
-        self.threshold = Some(match is("MINID") {
-            true => Threshold::Id(args.option()?),
-            false => Threshold::Length(count(args, "ERR The MAXLEN argument must be >= 0.")?),
-        });
-        Ok(true)
-    }
-
-    fn check(&self) -> Result<()> {
-        match self.limit {
-            Some(1..) if self.threshold.is_none() => {
-                Err("ERR syntax error, LIMIT cannot be used without specifying a trimming strategy".into())
-            }
-            Some(_) if !self.is_approximate => {
-                Err("ERR syntax error, LIMIT cannot be used without the special ~ option".into())
-            }
-            _ => Ok(()),
-        }
-    }
-
-    /// The number of entries to remove.
-    fn count(&self, stream: &Stream, parts: Parts<'_>) -> u64 {
-        let excess = match self.threshold {
-            None => 0,
-            Some(Threshold::Length(length)) => stream.len().saturating_sub(length),
-            Some(Threshold::Id(id)) => stream.rank(parts, id),
-        };
-        if !self.is_approximate {
-            return excess;
-        }
-        let allowed = match self.limit.unwrap_or(DEFAULT_LIMIT) {
-            0 => excess,
-            limit => excess.min(limit),
-        };
-        // The last run may be short.
-        if allowed == stream.len() {
-            allowed
-        } else {
-            allowed.saturating_sub((allowed + stream.run_gone) % RUN_ENTRIES)
-        }
-    }
-}
-
-impl Stream {
-    fn remove_first(&mut self, parts: &mut PartsMut<'_, '_>, count: u64) {
-        let kept = count..self.len();
-        let group_parts = CopyBudget::new(self.len() - count, count).and_then(|mut budget| {
-            let fits = self.entries.fits(parts.read(), kept.clone(), &mut budget);
-            fits.then(|| self.group_parts(parts.read(), &mut budget))?
-        });
-        if let Some(group_parts) = group_parts {
-            let old = parts.abandon();
-            self.adopt_groups(parts, old, &group_parts);
-            self.entries.keep_copy(parts, old, kept);
-        } else {
-            self.entries.pop(parts, End::Front, count, None);
-        }
-        self.on_first_removed(parts.read(), count);
-    }
-}
 
 /// Encodes the next `count` arguments as the fields and values of an entry.
 pub(super) fn encode_fields(args: &mut Args, count: usize) -> Result<Vec<u8>> {
@@ -137,104 +47,86 @@ pub(super) fn encode_fields(args: &mut Args, count: usize) -> Result<Vec<u8>> {
     Ok(fields)
 }
 
-/// XADD key [NOMKSTREAM] [MAXLEN|MINID [=|~] threshold [LIMIT count]] *|id field value [field value
-/// ...] -- appends an entry to a stream, trims it like XTRIM, and returns the entry's id.
+/// The options of XADD, and its id.
+#[derive(Default)]
+struct Addition {
+    must_exist: bool,
+    trim: Trim,
+    sender: Option<Sender>,
+    /// `outboard import --follow` puts REPLICATED before IDMP, which then allows an id. The source
+    /// has found that the message is new.
+    is_replicated: bool,
+    id: Option<NewId>,
+}
+
+impl Addition {
+    fn parse(args: &mut Args) -> Result<Addition> {
+        let mut new = Addition::default();
+        while new.id.is_none() && !args.is_empty() {
+            let word = args.take()?;
+            if word == b"*" {
+                new.id = Some(NewId::Now);
+            } else if word.eq_ignore_ascii_case(b"NOMKSTREAM") {
+                new.must_exist = true;
+            } else if word == b"REPLICATED" {
+                new.is_replicated = true;
+            } else if !new.trim.parse_option(&word, args)? && !Sender::parse_option(&mut new.sender, &word, args)? {
+                new.id = Some(NewId::parse(&word)?);
+                if new.sender.is_some() && !new.is_replicated {
+                    return Err("ERR syntax error, IDMP/IDMPAUTO can be used only with auto-generated IDs".into());
+                }
+            }
+        }
+        new.trim.check().map(|()| new)
+    }
+}
+
+/// XADD key [NOMKSTREAM] [KEEPREF|DELREF|ACKED] [IDMP producer name|IDMPAUTO producer] [MAXLEN|MINID
+/// [=|~] threshold [LIMIT count]] *|id field value [field value ...] -- appends an entry to a stream,
+/// trims it like XTRIM, and returns the entry's id. If the producer has recently sent a message with
+/// this name, or with these fields, it only returns the id of that entry.
 #[command(write)]
 fn xadd(store: &mut Store, key: Key, rest: Rest<3>) -> Result<Option<Id>> {
-    let (mut args, mut trim, mut may_create, mut wanted) = (rest.0, Trim::default(), true, None);
-    while wanted.is_none() && !args.is_empty() {
-        let word = args.take()?;
-        if word.eq_ignore_ascii_case(b"NOMKSTREAM") {
-            may_create = false;
-        } else if !trim.parse_option(&word, &mut args)? {
-            wanted = Some(NewId::parse(&word)?);
-        }
-    }
-    trim.check()?;
+    let mut args = rest.0;
+    let Addition { must_exist, trim, mut sender, id, .. } = Addition::parse(&mut args)?;
     let count = args.len();
     let fields = encode_fields(&mut args, count)?;
-    let wanted = wanted.filter(|wanted| *wanted != NewId::Given(Id::MIN));
+    let wanted = id.filter(|wanted| *wanted != NewId::Given(Id::MIN));
     let wanted = wanted.ok_or(Error::constant("ERR The ID specified in XADD must be greater than 0-0"))?;
+    let message = sender.as_mut().map(|sender| sender.message(&fields)).transpose()?;
 
     let mut database = Database::open(store);
     let mut open = database.collection::<Stream>(&key)?;
-    if !open.exists() && !may_create {
+    if !open.exists() && must_exist {
         return Ok(None);
     }
-    let id = wanted.resolve(open.value.last_id, database.store.now_ms())?;
     let (stream, mut parts) = open.edit(&mut database);
+    let mut sent = message.map(|message| (message, Producers::load(parts.read()).unwrap_or_default()));
+    if let Some((message, producers)) = sent.as_mut().filter(|_| wanted == NewId::Now)
+        && let known @ Some(_) = producers.find(parts.read(), *message)
+    {
+        producers.duplicates = producers.duplicates.wrapping_add(1);
+        producers.save(&mut parts);
+        return Ok(known);
+    }
+    let id = wanted.resolve(stream.last_id, parts.read().now_ms())?;
     if stream.len() == 0 {
         stream.first_id = id;
     }
     stream.entries.push(&mut parts, End::Back, &[(&id.key(), &fields)]);
     stream.last_id = id;
     stream.added += 1;
-    let trimmed = trim.count(stream, parts.read());
-    if trimmed > 0 {
-        stream.remove_first(&mut parts, trimmed);
+    if let Some((message, mut producers)) = sent {
+        producers.remember(&mut parts, message, id);
+        producers.save(&mut parts);
     }
+    let trimmed = trim.apply(stream, &mut parts);
     database.save(&mut open, "xadd");
     if trimmed > 0 {
         database.notify("xtrim", &key);
     }
     database.store.wake(&key, u64::MAX);
     Ok(Some(id))
-}
-
-/// XTRIM key MAXLEN|MINID [=|~] threshold [LIMIT count] -- removes the oldest entries, down to a
-/// length or up to an id, and returns their number. With ~, it removes only whole runs of 100
-/// entries, and at most 10,000 or count.
-#[command(write)]
-fn xtrim(store: &mut Store, key: Key, rest: Rest<2>) -> Result<u64> {
-    let (mut args, mut trim) = (rest.0, Trim::default());
-    while let Some(word) = args.keyword() {
-        if !trim.parse_option(&word, &mut args)? {
-            return Err(Error::SYNTAX);
-        }
-    }
-    if trim.threshold.is_none() && trim.limit.unwrap_or(0) == 0 {
-        return Err("ERR syntax error, XTRIM must be called with a trimming strategy".into());
-    }
-    trim.check()?;
-    let mut database = Database::open(store);
-    let mut open = database.collection::<Stream>(&key)?;
-    let (stream, mut parts) = open.edit(&mut database);
-    let count = trim.count(stream, parts.read());
-    if count > 0 {
-        stream.remove_first(&mut parts, count);
-        database.save(&mut open, "xtrim");
-    }
-    Ok(count)
-}
-
-/// XDEL key id [id ...] -- removes entries, and returns how many of them existed.
-#[command(write)]
-fn xdel(store: &mut Store, key: Key, ids: OneOrMore<Value>) -> Result<u64> {
-    let mut database = Database::open(store);
-    let mut open = database.collection::<Stream>(&key)?;
-    if !open.exists() {
-        return Ok(0);
-    }
-    let ids = ids.iter().map(|id| Id::parse(id)).collect::<Result<Vec<Id>>>()?;
-    let (stream, mut parts) = open.edit(&mut database);
-    let (mut ranks, mut finder) = (Vec::new(), DequeFinder::new(&stream.entries, parts.read()));
-    for id in ids {
-        if let Some(rank) = finder.rank(&id.key()) {
-            ranks.push(rank);
-            stream.max_deleted_id = stream.max_deleted_id.max(id);
-        }
-    }
-    ranks.sort_unstable();
-    ranks.dedup();
-    if !ranks.is_empty() {
-        stream.entries.remove_ranks(&mut parts, &ranks);
-        let leading = ranks.iter().zip(0..).take_while(|(rank, place)| *rank == place).count();
-        if leading > 0 {
-            stream.on_first_removed(parts.read(), leading as u64);
-        }
-        database.save(&mut open, "xdel");
-    }
-    Ok(ranks.len() as u64)
 }
 
 /// XLEN key -- the number of entries of a stream.
@@ -295,11 +187,8 @@ fn xsetid(store: &mut Store, key: Key, id: Id, rest: Rest<0>) -> Result<()> {
         }
     }
     let mut database = Database::open(store);
-    let mut open = database.collection::<Stream>(&key)?;
-    if !open.exists() {
-        return Err(NO_SUCH_KEY);
-    }
-    let (stream, parts) = open.edit(&mut database);
+    let mut open = existing(&mut database, &key)?;
+    let (stream, mut parts) = open.edit(&mut database);
     if id < stream.max_deleted_id {
         return smaller("current max_deleted_entry_id");
     }
@@ -308,6 +197,10 @@ fn xsetid(store: &mut Store, key: Key, id: Id, rest: Rest<0>) -> Result<()> {
     }
     if added.is_some_and(|added| added < stream.len()) {
         return Err("ERR The entries_added specified in XSETID is smaller than the target stream length".into());
+    }
+    if id < stream.last_id {
+        // A pending id that has lost its entry can get a new one now.
+        stream.groups(parts.read()).iter().for_each(|group| Order::discard(&mut parts, group));
     }
     stream.last_id = id;
     stream.added = added.unwrap_or(stream.added);

@@ -6,10 +6,11 @@
 //! | a number for each group    | the fields of a [`Group`], except `part`                      |
 //! | a number for each consumer | the fields of a [`Consumer`], except `part`                   |
 //!
-//! A number that may be absent is stored as 0 or as itself plus 1.
+//! A number that may be absent is stored as 0 or as itself plus 1. Engines before 0.4 ignore the
+//! last three fields of a group, and do not store them.
 //!
 //! Invariant: an id is pending in a group exactly if it is pending at the consumer that its
-//! [`Pending`] names.
+//! [`Pending`] names, or is released.
 
 use std::borrow::Cow;
 use std::ops::RangeInclusive;
@@ -18,9 +19,11 @@ use outboard_sdk::{Map, Result};
 
 use super::Stream;
 use super::id::Id;
+use super::order::Order;
+use super::pending::{Change, Changes, Pending, PendingFinder};
 use crate::codec::{Reader, put_bytes, put_number};
 use crate::keyspace::{Owner, Parts, PartsMut};
-use crate::tree::{CopyBudget, Finder, Tree};
+use crate::tree::{Finder, Tree};
 
 const GROUPS: &[u8] = b"g";
 
@@ -30,11 +33,9 @@ const CONSUMER_NAME_BYTES_MAX: usize = 64 << 10;
 /// Up to this many changes of pending entries are encoded at a time, which bounds their memory.
 const SAVED_AT_ONCE_MAX: usize = 4096;
 
-/// Copying a part costs as much as this many of its bytes.
-const PART_COST_BYTES: usize = 1 << 10;
-
+#[derive(Default)]
 pub(super) struct Group {
-    part: u64,
+    pub(super) part: u64,
     /// The last id that was delivered.
     pub(super) last_id: Id,
     /// The number of entries that were ever added up to `last_id`, if it is known.
@@ -43,6 +44,12 @@ pub(super) struct Group {
     pub(super) pending: Tree,
     /// From the name of each consumer to the number of its part.
     pub(super) consumers: Tree,
+    /// The last turn of a pending entry.
+    pub(super) turns: u64,
+    /// Whether it keeps an [`Order`].
+    pub(super) has_order: bool,
+    /// The number of released entries, once it has had one.
+    pub(super) released: Option<u64>,
 }
 
 pub(super) struct Consumer {
@@ -54,40 +61,6 @@ pub(super) struct Consumer {
     /// Ids without values.
     pub(super) pending: Tree,
     pub(super) name: Vec<u8>,
-}
-
-/// An entry that was delivered and not acknowledged.
-#[derive(Copy, Clone)]
-pub(super) struct Pending {
-    /// The part of its consumer.
-    pub(super) consumer: u64,
-    pub(super) delivered_ms: u64,
-    pub(super) deliveries: u64,
-}
-
-/// Changes of pending entries, which [`Group::save`] writes together. Each id has the consumer that
-/// it had before, and its new state.
-#[derive(Default)]
-pub(super) struct Changes(Map<Id, (Option<u64>, Option<Pending>)>);
-
-impl Changes {
-    pub(super) fn set(&mut self, id: Id, old: Option<Pending>, new: Option<Pending>) {
-        self.0.entry(id).or_insert((old.map(|old| old.consumer), None)).1 = new;
-    }
-
-    /// The state of an id after the changes.
-    pub(super) fn get(&self, stored: &mut PendingFinder<'_>, id: Id) -> Option<Pending> {
-        self.0.get(&id).map_or_else(|| stored.get(id), |(_, new)| *new)
-    }
-}
-
-/// Looks up the pending entries of a group.
-pub(super) struct PendingFinder<'a>(Finder<'a>);
-
-impl PendingFinder<'_> {
-    fn get(&mut self, id: Id) -> Option<Pending> {
-        self.0.get(&id.key()).map(|bytes| Pending::decode(&bytes))
-    }
 }
 
 fn encoded(numbers: &[u64]) -> Vec<u8> {
@@ -137,14 +110,17 @@ impl Stream {
         }
     }
 
-    /// Returns the numbers of all parts that belong to groups, if the budget pays for them.
-    pub(super) fn group_parts(&self, parts: Parts<'_>, budget: &mut CopyBudget) -> Option<Vec<u64>> {
-        let (names, mut numbers) = (self.group_names(parts), Vec::new());
-        let add: &mut dyn FnMut(u64, usize) -> bool = &mut |number, bytes| {
-            numbers.push(number);
-            budget.spend(bytes + PART_COST_BYTES)
-        };
-        let fits = names.visit_parts(&parts, add)
+    pub(super) fn groups(&self, parts: Parts<'_>) -> Vec<Group> {
+        let mut groups = Vec::new();
+        self.visit_groups(parts, &mut |_, group| groups.push(group));
+        groups
+    }
+
+    /// Passes the number and the length of each numbered part of the groups to a function, like a
+    /// tree. That leaves out their [`Order`]s, which a copy does not need.
+    pub(super) fn visit_group_parts(&self, parts: Parts<'_>, add: &mut dyn FnMut(u64, usize) -> bool) -> bool {
+        let names = self.group_names(parts);
+        names.visit_parts(&parts, add)
             && names.range(parts, 0..u64::MAX, false).all(|(_, part)| {
                 let group = Group::load(parts, Reader(&part).number());
                 add(group.part, group.encode().len())
@@ -153,22 +129,19 @@ impl Stream {
                     && group.all_consumers(parts).all(|consumer| {
                         add(consumer.part, consumer.encode().len()) && consumer.pending.visit_parts(&parts, add)
                     })
-            });
-        fits.then_some(numbers)
+            })
     }
 
-    /// Copies the groups from an abandoned owner. `numbers` are its [`Stream::group_parts`].
-    pub(super) fn adopt_groups(&mut self, parts: &mut PartsMut<'_, '_>, old: Owner, numbers: &[u64]) {
+    /// Copies the names of the groups from an abandoned owner, whose numbered parts were adopted.
+    pub(super) fn adopt_groups(&mut self, parts: &mut PartsMut<'_, '_>, old: Owner) {
         if self.group_count > 0 {
-            parts.adopt(old, numbers);
             self.set_group_names(parts, &self.group_names(parts.read_other(old)));
         }
     }
 
     /// Adds a group that does not exist.
     pub(super) fn add_group(&mut self, parts: &mut PartsMut<'_, '_>, name: &[u8], last_id: Id, read: Option<u64>) {
-        let (pending, consumers) = Default::default();
-        let part = parts.add_numbered(&Group { part: 0, last_id, entries_read: read, pending, consumers }.encode());
+        let part = parts.add_numbered(&Group { last_id, entries_read: read, ..Group::default() }.encode());
         let mut names = self.group_names(parts.read());
         names.insert(parts, name, &encoded(&[part]));
         self.set_group_names(parts, &names);
@@ -180,6 +153,7 @@ impl Stream {
             Consumer::load(parts.read(), Reader(&part).number()).discard(parts);
         }
         group.consumers.remove_range(parts, 0..u64::MAX);
+        Order::discard(parts, &group);
         group.pending.discard_short(parts);
         parts.remove_numbered(group.part);
         let mut names = self.group_names(parts.read());
@@ -189,11 +163,14 @@ impl Stream {
 }
 
 impl Group {
-    fn load(parts: Parts<'_>, part: u64) -> Group {
+    pub(super) fn load(parts: Parts<'_>, part: u64) -> Group {
         let bytes = parts.numbered(part);
         let reader = &mut Reader(&bytes);
         let (last_id, entries_read) = (Id::decode(reader), reader.number().checked_sub(1));
-        Group { part, last_id, entries_read, pending: Tree::decode(reader), consumers: Tree::decode(reader) }
+        let (pending, consumers) = (Tree::decode(reader), Tree::decode(reader));
+        let [turns, has_order, released] = std::array::from_fn(|_| if reader.is_empty() { 0 } else { reader.number() });
+        let (has_order, released) = (has_order == 1, released.checked_sub(1));
+        Group { part, last_id, entries_read, pending, consumers, turns, has_order, released }
     }
 
     fn encode(&self) -> Vec<u8> {
@@ -202,6 +179,9 @@ impl Group {
         put_number(&mut bytes, self.entries_read.map_or(0, |read| read + 1));
         self.pending.encode(&mut bytes);
         self.consumers.encode(&mut bytes);
+        for number in [self.turns, self.has_order.into(), self.released.map_or(0, |released| released + 1)] {
+            put_number(&mut bytes, number);
+        }
         bytes
     }
 
@@ -247,6 +227,7 @@ impl Group {
     pub(super) fn remove_consumer(&mut self, parts: &mut PartsMut<'_, '_>, consumer: Consumer) {
         if consumer.pending.len() == self.pending.len() {
             std::mem::take(&mut self.pending).discard_short(parts);
+            Order::discard(parts, self);
         } else {
             let ids = between(&consumer.pending, parts.read(), Id::MIN..=Id::MAX);
             let keys: Vec<[u8; 16]> = ids.map(|(id, _)| id.key()).collect();
@@ -256,6 +237,19 @@ impl Group {
         consumer.discard(parts);
     }
 
+    fn count_releases(&mut self, parts: &mut PartsMut<'_, '_>, old: Option<Pending>, new: Option<Pending>) {
+        if let Some(new) = new.filter(|new| new.is_released()) {
+            parts.report_third_layout();
+            self.released = Some(self.released.unwrap_or(0) + 1);
+            self.turns = self.turns.max(new.stamp);
+            // XREADGROUP CLAIM then finds it at once, however many entries are pending.
+            Order::require(parts, self);
+        }
+        if old.is_some_and(Pending::is_released) {
+            self.released = Some(self.released.expect("every released entry is counted") - 1);
+        }
+    }
+
     /// Writes the group, the consumer that the command acts for, and changes of pending entries.
     pub(super) fn save(mut self, parts: &mut PartsMut<'_, '_>, mut acting: Option<Consumer>, changes: Changes) {
         // For each consumer, the ids that it gets or loses.
@@ -263,21 +257,26 @@ impl Group {
         if let Some(acting) = &acting {
             moves.insert(acting.part, Vec::new());
         }
-        let mut changes = changes.0.into_iter();
+        let (mut changes, mut order) = (changes.take_turns(&mut self.turns), None);
         while changes.len() > 0 {
-            let mut rows = Vec::with_capacity(changes.len().min(SAVED_AT_ONCE_MAX));
-            for (id, (old, new)) in changes.by_ref().take(SAVED_AT_ONCE_MAX) {
-                rows.push((id.key(), new.map(Pending::encode)));
-                let new = new.map(|new| new.consumer);
+            let batch: Vec<Change> = changes.by_ref().take(SAVED_AT_ONCE_MAX).collect();
+            for (id, old, new) in &batch {
+                self.count_releases(parts, *old, *new);
+                let [old, new] = [old, new].map(|state| state.and_then(Pending::consumer));
                 for (consumer, value) in [(old, None), (new, Some(&b""[..]))] {
                     if let Some(consumer) = consumer.filter(|_| old != new) {
                         moves.entry(consumer).or_default().push((id.key(), value));
                     }
                 }
             }
+            let rows: Vec<_> = batch.iter().map(|(id, _, new)| (id.key(), new.map(Pending::encode))).collect();
             self.pending
                 .apply(parts, &rows.iter().map(|(key, value)| (&key[..], value.as_deref())).collect::<Vec<_>>());
+            if self.has_order {
+                order.get_or_insert_with(|| Order::open(parts, &mut self)).apply(parts, &batch);
+            }
         }
+        order.into_iter().for_each(|order| order.save(parts, &self));
         parts.put_numbered(self.part, &self.encode());
 
         for (part, changes) in moves {
@@ -314,30 +313,5 @@ impl Consumer {
     fn discard(self, parts: &mut PartsMut<'_, '_>) {
         self.pending.discard_short(parts);
         parts.remove_numbered(self.part);
-    }
-}
-
-impl Pending {
-    pub(super) fn decode(bytes: &[u8]) -> Pending {
-        let mut reader = Reader(bytes);
-        Pending { consumer: reader.number(), delivered_ms: reader.number(), deliveries: reader.number() }
-    }
-
-    fn encode(self) -> Vec<u8> {
-        encoded(&[self.consumer, self.delivered_ms, self.deliveries])
-    }
-
-    pub(super) fn idle_ms(self, now_ms: u64) -> u64 {
-        now_ms.saturating_sub(self.delivered_ms)
-    }
-}
-
-/// The names of consumers by their parts, each of which is read once.
-#[derive(Default)]
-pub(super) struct Names(Map<u64, Vec<u8>>);
-
-impl Names {
-    pub(super) fn of(&mut self, parts: Parts<'_>, pending: Pending) -> &[u8] {
-        self.0.entry(pending.consumer).or_insert_with(|| Consumer::load(parts, pending.consumer).name)
     }
 }

@@ -53,6 +53,10 @@ impl Id {
         Id::parse_with(text, 0)
     }
 
+    pub(super) fn parse_all(texts: &[impl AsRef<[u8]>]) -> Result<Vec<Id>> {
+        texts.iter().map(|text| Id::parse(text.as_ref())).collect()
+    }
+
     /// Like [`Id::parse`], but also accepts `-` and `+`.
     pub(super) fn parse_bound(text: &[u8], default_sequence: u64) -> Result<Id> {
         match text {

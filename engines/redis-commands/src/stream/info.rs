@@ -2,8 +2,10 @@
 
 use outboard_sdk::{Command, Key, Result, Value, View, command, commands};
 
-use super::group::{Group, Names};
+use super::group::Group;
 use super::id::Id;
+use super::pending::Names;
+use super::producers::Producers;
 use super::{NO_SUCH_KEY, RUN_ENTRIES, Stream, help, limit_of, no_group, reply_entry, subcommand_syntax};
 use crate::keyspace::{self, Parts};
 use crate::numbers::integer;
@@ -50,15 +52,26 @@ fn stream_info(store: &View, key: Key, options: Vec<Vec<u8>>) -> Result<Output> 
     };
     let runs = (stream.len() + stream.run_gone).div_ceil(RUN_ENTRIES);
     let mut out = Output::new(store);
-    out.map(if listed.is_some() { 9 } else { 10 }).bulk("length").value(stream.len());
+    // Clients that are older than XADD IDMP and XNACK refuse their fields, so a stream has them only
+    // once it uses those commands.
+    let producers = Producers::load(parts);
+    out.map(if listed.is_some() { 9 } else { 10 } + if producers.is_some() { 6 } else { 0 })
+        .bulk("length")
+        .value(stream.len());
     out.bulk("radix-tree-keys").value(runs).bulk("radix-tree-nodes").value(runs + 1);
     out.bulk("last-generated-id").value(stream.last_id).bulk("max-deleted-entry-id").value(stream.max_deleted_id);
     out.bulk("entries-added").value(stream.added as i64).bulk("recorded-first-entry-id").value(stream.first_id);
+    if let Some(producers) = producers {
+        let (settings, (names, messages)) = (producers.settings(), producers.count(parts));
+        out.bulk("idmp-duration").value(settings.duration_s).bulk("idmp-maxsize").value(settings.size_max);
+        out.bulk("pids-tracked").value(names).bulk("iids-tracked").value(messages);
+        out.bulk("iids-added").value(producers.added as i64).bulk("iids-duplicates").value(producers.duplicates as i64);
+    }
     if let Some(count) = listed {
         stream.reply(out.bulk("entries"), parts, 0..count.min(stream.len()), End::Front);
         out.bulk("groups").array(stream.group_count as usize);
         stream.visit_groups(parts, &mut |name, group| {
-            progress(out.map(7).bulk("name").bulk(name), &stream, &group);
+            progress(out.map(7 + usize::from(group.released.is_some())).bulk("name").bulk(name), &stream, &group);
             pending_and_consumers(&mut out, parts, &group, count);
         });
         return Ok(out);
@@ -75,9 +88,13 @@ fn stream_info(store: &View, key: Key, options: Vec<Vec<u8>>) -> Result<Output> 
 
 fn pending_and_consumers(out: &mut Output, parts: Parts<'_>, group: &Group, count: u64) {
     let (mut names, listed) = (Names::default(), count.min(group.pending.len()) as usize);
-    out.bulk("pel-count").value(group.pending.len()).bulk("pending").array(listed);
+    out.bulk("pel-count").value(group.pending.len());
+    if let Some(released) = group.released {
+        out.bulk("nacked-count").value(released);
+    }
+    out.bulk("pending").array(listed);
     for (id, pending) in group.pending_in(parts, None, Id::MIN..=Id::MAX).take(listed) {
-        out.value((id, names.of(parts, pending), pending.delivered_ms, pending.deliveries as i64));
+        out.value((id, names.of(parts, pending), pending.delivered_ms(), pending.deliveries as i64));
     }
     out.bulk("consumers").array(group.consumers.len() as usize);
     for consumer in group.all_consumers(parts) {
@@ -86,7 +103,7 @@ fn pending_and_consumers(out: &mut Output, parts: Parts<'_>, group: &Group, coun
         out.bulk("active-time").value(consumer.active_ms.map_or(-1, |active_ms| active_ms as i64));
         out.bulk("pel-count").value(consumer.pending.len()).bulk("pending").array(listed);
         for (id, pending) in group.pending_in(parts, Some(&consumer), Id::MIN..=Id::MAX).take(listed) {
-            out.value((id, pending.delivered_ms, pending.deliveries as i64));
+            out.value((id, pending.delivered_ms(), pending.deliveries as i64));
         }
     }
 }

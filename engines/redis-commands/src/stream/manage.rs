@@ -2,8 +2,9 @@
 
 use outboard_sdk::{Args, Command, Error, Key, Result, Store, Value, View, command, commands};
 
-use super::group::{Changes, Consumer, Group};
+use super::group::{Consumer, Group};
 use super::id::Id;
+use super::pending::Changes;
 use super::{Stream, help, no_group, subcommand_syntax};
 use crate::keyspace::{Database, Open};
 use crate::output::Output;

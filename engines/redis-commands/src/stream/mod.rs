@@ -3,33 +3,51 @@
 //! The body of a stream's record has the fields of [`Stream`] in their order. There, an id is two
 //! numbers: milliseconds and sequence. The entries are a [`Deque`]. The key of an entry is its id
 //! in 16 bytes, big-endian. Its value is the number of its fields and values, and then each of them
-//! after its length. `group.rs` describes the parts that hold groups, so the record does not grow
-//! with them.
+//! after its length. `group.rs` and `producers.rs` describe the parts that hold groups and the
+//! messages of XADD IDMP, so the record does not grow with them.
 
 mod claim;
+mod delete;
 mod entries;
 mod group;
 mod id;
+mod idempotence;
 mod info;
 mod manage;
+mod order;
+mod pending;
+mod producers;
 mod read;
+mod release;
 mod restore;
 mod transfer;
+mod trim;
 
 use std::ops::{Range, RangeInclusive};
 
-use outboard_sdk::{Command, Error, concat_commands};
+use outboard_sdk::{Command, Error, Result, concat_commands};
 
 use crate::codec::{Reader, put_number};
-use crate::keyspace::{Collection, Kind, Parts};
+use crate::keyspace::{Collection, Database, Kind, Open, Parts};
 use crate::output::Output;
 use crate::tree::{Deque, End};
 use id::Id;
 pub(crate) use restore::RestoredStream;
-pub(crate) use transfer::{export, import_consumers, import_entries, import_pending};
+pub(crate) use transfer::{
+    export, import_consumers, import_entries, import_pending, import_producers, needs_redis_8_8,
+};
 
-pub(crate) const COMMANDS: &[Command] =
-    concat_commands![entries::COMMANDS, read::COMMANDS, claim::COMMANDS, manage::COMMANDS, info::COMMANDS];
+pub(crate) const COMMANDS: &[Command] = concat_commands![
+    entries::COMMANDS,
+    trim::COMMANDS,
+    delete::COMMANDS,
+    idempotence::COMMANDS,
+    read::COMMANDS,
+    claim::COMMANDS,
+    release::COMMANDS,
+    manage::COMMANDS,
+    info::COMMANDS
+];
 
 const NO_SUCH_KEY: Error = Error::constant("ERR no such key");
 
@@ -136,11 +154,21 @@ impl Stream {
 }
 
 fn reply_entry(out: &mut Output, id: Id, fields: &[u8]) {
+    reply_fields(out.array(2).value(id), fields);
+}
+
+fn reply_fields<'o>(out: &'o mut Output, fields: &[u8]) -> &'o mut Output {
     let mut reader = Reader(fields);
-    out.array(2).value(id).array(reader.number() as usize);
+    out.array(reader.number() as usize);
     while !reader.is_empty() {
         out.bulk(reader.bytes());
     }
+    out
+}
+
+/// Opens a stream that must exist.
+fn existing<'k>(database: &mut Database<'_, '_>, key: &'k [u8]) -> Result<Open<'k, Stream>> {
+    Some(database.collection(key)?).filter(Open::exists).ok_or(NO_SUCH_KEY)
 }
 
 /// The limit that a COUNT means, which is none unless it is positive.

@@ -1,14 +1,14 @@
 //! Gathers and checks the items of a stream in the payload of RESTORE.
 
 use outboard_sdk::{Args, Result};
-use redis_rdb::StreamId;
 use redis_rdb::read::{Item, TooLong};
+use redis_rdb::{Producers, StreamId};
 
 use super::Stream;
 use super::entries::encode_fields;
 use super::group::Consumer;
 use super::id::Id;
-use super::transfer::{ConsumerRow, Entries, GroupHeader, PendingRow};
+use super::transfer::{ConsumerRow, Entries, GroupHeader, MessageRow, PendingRow, add_producers, check_producers};
 use crate::keyspace::PartsMut;
 use crate::transfer::{BAD_DATA, Budget, differ};
 
@@ -19,6 +19,8 @@ pub(crate) struct RestoredStream {
     groups: Vec<(GroupHeader, Vec<ConsumerRow>, Vec<PendingRow>)>,
     /// The consumer of the next pending entries.
     consumer: Vec<u8>,
+    producers: Option<Producers>,
+    messages: Vec<MessageRow>,
 }
 
 fn id_of(id: StreamId) -> Id {
@@ -56,19 +58,22 @@ impl RestoredStream {
                 Consumer::check_name(&self.consumer)?;
                 consumers.push((self.consumer.clone(), seen_ms, active_ms));
             }
-            // Redis shows an empty name for these too.
             (Item::Released, _) => self.consumer.clear(),
             (Item::Pending { id, delivered_ms, deliveries }, Some((_, _, pending))) => {
                 pending.push((id_of(id), budget.take(Ok(self.consumer.clone()))?, delivered_ms, deliveries));
             }
-            (Item::Producers, _) => {}
+            (Item::Producers(producers), _) => self.producers = Some(producers),
+            (Item::Message { producer, name, id }, _) => {
+                self.messages.push((budget.take(producer)?, budget.take(name)?, id_of(id)))
+            }
             _ => return Err(BAD_DATA),
         }
         Ok(())
     }
 
     pub(crate) fn is_valid(&self) -> bool {
-        differ(self.groups.iter().map(|(header, ..)| &header.name[..]).collect())
+        self.producers.is_none_or(|producers| check_producers(producers, &self.messages).is_ok())
+            && differ(self.groups.iter().map(|(header, ..)| &header.name[..]).collect())
             && self.groups.iter().all(|(_, consumers, _)| differ(consumers.iter().map(|row| &row.0[..]).collect()))
     }
 
@@ -80,6 +85,7 @@ impl RestoredStream {
             header.add_consumers(&mut stream, parts, consumers);
             header.add_pending(&mut stream, parts, pending);
         }
+        self.producers.into_iter().for_each(|producers| add_producers(parts, producers, &self.messages));
         stream
     }
 }

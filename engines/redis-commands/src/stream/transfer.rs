@@ -1,15 +1,19 @@
 //! The pieces of a stream in an export (`transfer/mod.rs`).
 //!
 //! Section 0 has the entries. Each group then has two sections: its consumers and its pending
-//! entries. A position is a rank in its section. An import creates whatever a piece refers to, so
-//! it does not fail if the key has expired since the piece before.
+//! entries. The last section has the producers, if there are any. A position is a rank in its
+//! section. An import creates whatever a piece refers to, so it does not fail if the key has expired
+//! since the piece before.
 
 use outboard_sdk::{Args, Error, Map, Result};
+use redis_rdb::is_released;
 
 use super::Stream;
 use super::entries::encode_fields;
-use super::group::{Changes, Consumer, Group, Names, Pending};
+use super::group::{Consumer, Group};
 use super::id::Id;
+use super::pending::{Changes, Names, Pending};
+use super::producers::{DURATIONS_S, Message, Producers, SIZES, Settings};
 use crate::codec::Reader;
 use crate::keyspace::{Collection, Database, Parts, PartsMut};
 use crate::transfer::{Piece, Place, number, optional_number};
@@ -19,9 +23,13 @@ use crate::tree::End;
 pub(crate) fn export(piece: &mut Piece, body: &mut Reader<'_>, parts: Parts<'_>, place: Place) -> Option<Place> {
     let stream = Stream::decode(body);
     piece.length = stream.len();
-    let (len, skipped) = match place.section.checked_sub(1) {
-        None => (export_entries(piece, &stream, parts, place.position), 0),
-        Some(section) => {
+    let (producers, sections) = (Producers::load(parts), 1 + 2 * stream.group_count);
+    let (len, skipped) = match (place.section.checked_sub(1), &producers) {
+        (None, _) => (export_entries(piece, &stream, parts, place.position), 0),
+        (_, Some(producers)) if place.section == sections => {
+            (export_producers(piece, producers, parts, place.position), 0)
+        }
+        (Some(section), _) => {
             let Some((name, group)) = stream.group_at(parts, section / 2) else {
                 // The group was removed after the piece before.
                 export_entries(piece, &stream, parts, u64::MAX);
@@ -35,10 +43,16 @@ pub(crate) fn export(piece: &mut Piece, body: &mut Reader<'_>, parts: Parts<'_>,
         }
     };
     let section = place.section + 1 + skipped;
-    piece.next_rank(place, len).or((section <= 2 * stream.group_count).then_some(Place { section, position: 0 }))
+    let exists = section < sections + u64::from(producers.is_some());
+    piece.next_rank(place, len).or(exists.then_some(Place { section, position: 0 }))
 }
 
-/// Writes entries from a rank on, and returns the number of all. So do the next two functions.
+/// Whether a stream has producers or released entries, which earlier versions of RDB cannot hold.
+pub(crate) fn needs_redis_8_8(body: &mut Reader<'_>, parts: Parts<'_>) -> bool {
+    Producers::load(parts).is_some() || Stream::decode(body).groups(parts).iter().any(|group| group.released > Some(0))
+}
+
+/// Writes entries from a rank on, and returns the number of all. So do the next three functions.
 fn export_entries(piece: &mut Piece, stream: &Stream, parts: Parts<'_>, rank: u64) -> u64 {
     piece.text(&stream.last_id).text(&stream.max_deleted_id).text(&stream.added);
     stream.entries.visit(parts, rank.min(stream.len())..stream.len(), End::Front, &mut |key, fields| {
@@ -77,9 +91,23 @@ fn export_pending(piece: &mut Piece, group: &Group, parts: Parts<'_>, rank: u64)
         }
         let pending = Pending::decode(&value);
         piece.text(&Id::from_key(&key)).word(names.of(parts, pending));
-        piece.text(&pending.delivered_ms).text(&pending.deliveries);
+        piece.text(&pending.stamp).text(&pending.deliveries);
     }
     len
+}
+
+fn export_producers(piece: &mut Piece, producers: &Producers, parts: Parts<'_>, rank: u64) -> u64 {
+    piece.kind = "stream_producers";
+    let Settings { duration_s, size_max } = producers.settings();
+    piece.text(&duration_s).text(&size_max).text(&producers.added).text(&producers.duplicates);
+    producers.visit(parts, rank, &mut |row| {
+        let has_room = piece.admits();
+        if let Some((message, id)) = row.filter(|_| has_room) {
+            piece.word(message.producer).word(message.name).text(&id);
+        }
+        has_room
+    });
+    producers.rows()
 }
 
 fn id(words: &mut Args) -> Result<Id> {
@@ -174,6 +202,11 @@ impl GroupHeader {
         let mut group = self.group(stream, parts);
         let (mut changes, mut consumers) = (Changes::default(), Map::new());
         for (id, name, delivered_ms, deliveries) in rows {
+            let old = changes.get(&mut group.pending_finder(parts.read()), id);
+            if is_released(&name, delivered_ms) {
+                changes.set(id, old, Some(Pending::released(delivered_ms, deliveries)));
+                continue;
+            }
             let consumer = match consumers.get(&name) {
                 Some(part) => *part,
                 None => {
@@ -187,8 +220,7 @@ impl GroupHeader {
                     part
                 }
             };
-            let old = changes.get(&mut group.pending_finder(parts.read()), id);
-            changes.set(id, old, Some(Pending { consumer, delivered_ms, deliveries }));
+            changes.set(id, old, Some(Pending::delivered(consumer, delivered_ms, deliveries)));
         }
         group.save(parts, None, changes);
     }
@@ -221,6 +253,41 @@ pub(crate) fn import_pending(database: &mut Database<'_, '_>, key: &[u8], mut wo
     let mut open = database.collection::<Stream>(key)?;
     let (stream, mut parts) = open.edit(database);
     header.add_pending(stream, &mut parts, rows);
+    database.save_silently(&mut open);
+    Ok(())
+}
+
+/// The producer and the name of a message, and the id of its entry.
+pub(super) type MessageRow = (Vec<u8>, Vec<u8>, Id);
+
+pub(super) fn check_producers(header: redis_rdb::Producers, rows: &[MessageRow]) -> Result<()> {
+    if !DURATIONS_S.contains(&header.duration_s) || !SIZES.contains(&header.size_max) {
+        return Err("ERR the settings for XADD IDMP are out of range".into());
+    }
+    rows.iter().try_for_each(|(producer, name, _)| Message { producer, name }.check())
+}
+
+pub(super) fn add_producers(parts: &mut PartsMut<'_, '_>, header: redis_rdb::Producers, rows: &[MessageRow]) {
+    let redis_rdb::Producers { duration_s, size_max, added, duplicates } = header;
+    let mut producers = Producers::load(parts.read()).unwrap_or_default();
+    producers.configure(parts, Settings { duration_s, size_max });
+    rows.iter().for_each(|(producer, name, id)| producers.remember(parts, Message { producer, name }, *id));
+    (producers.added, producers.duplicates) = (added, duplicates);
+    producers.save(parts);
+}
+
+/// Sets the settings and counters of XADD IDMP, and adds messages.
+pub(crate) fn import_producers(database: &mut Database<'_, '_>, key: &[u8], mut words: Args) -> Result<()> {
+    let (duration_s, size_max) = (number(&mut words)?, number(&mut words)?);
+    let header =
+        redis_rdb::Producers { duration_s, size_max, added: number(&mut words)?, duplicates: number(&mut words)? };
+    let mut rows = Vec::new();
+    while !words.is_empty() {
+        rows.push((words.take()?, words.take()?, id(&mut words)?));
+    }
+    check_producers(header, &rows)?;
+    let mut open = database.collection::<Stream>(key)?;
+    add_producers(&mut open.edit(database).1, header, &rows);
     database.save_silently(&mut open);
     Ok(())
 }

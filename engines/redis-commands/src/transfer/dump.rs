@@ -6,7 +6,9 @@ use redis_rdb::{Version, payload, spool_in_memory};
 
 use super::export::fill;
 use super::{Piece, Place};
-use crate::keyspace;
+use crate::codec::Reader;
+use crate::keyspace::{self, Kind, Parts};
+use crate::stream;
 
 pub(super) const COMMANDS: &[Command] = commands![dump];
 
@@ -17,6 +19,11 @@ const IS_KNOWN: &str = "the encoder knows every piece of this engine";
 fn dump(store: &View, key: Key) -> Result<Option<Vec<u8>>> {
     let Some(record) = keyspace::live(store, &key) else { return Ok(None) };
     let (mut body, mut version) = (Vec::new(), Version::REDIS_7_2);
+    if record.kind == Kind::Stream
+        && stream::needs_redis_8_8(&mut Reader(record.body()), Parts::new(*store, record.owner))
+    {
+        version = Version::REDIS_8_8;
+    }
     let (mut next, mut begun) = (Some(Place::default()), None);
     while let Some(place) = next {
         let mut piece = Piece { kept: Some(Vec::new()), ..Piece::new(*store, record.kind.name()) };

@@ -22,8 +22,9 @@ pub(crate) fn optional_number(words: &mut Args) -> Result<Option<u64>> {
     if number.is_some() || word.is_empty() { Ok(number) } else { Err("ERR value is out of range".into()) }
 }
 
-/// HOUSEKEEPING-IMPORT key bitmap|expiring_hash|stream|stream_group|stream_pending [word ...] --
-/// adds a piece that HOUSEKEEPING-EXPORT has returned to a key. `outboard import` runs it.
+/// HOUSEKEEPING-IMPORT key bitmap|expiring_hash|stream|stream_group|stream_pending|stream_producers
+/// [word ...] -- adds a piece that HOUSEKEEPING-EXPORT has returned to a key. `outboard import` runs
+/// it.
 #[command(write, name = "HOUSEKEEPING-IMPORT")]
 fn import(store: &mut Store, key: Key, kind: Value, words: Rest<0>) -> Result<()> {
     let add = match &kind[..] {
@@ -32,6 +33,7 @@ fn import(store: &mut Store, key: Key, kind: Value, words: Rest<0>) -> Result<()
         b"stream" => stream::import_entries,
         b"stream_group" => stream::import_consumers,
         b"stream_pending" => stream::import_pending,
+        b"stream_producers" => stream::import_producers,
         _ => return Err(Error::SYNTAX),
     };
     let mut database = Database::open(store);

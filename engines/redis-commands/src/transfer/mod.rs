@@ -3,19 +3,21 @@
 //! A value travels in *pieces* of bounded size. A piece has a kind and a list of words: first those
 //! of its header, then those of each element. A number is decimal, and empty if it is absent.
 //!
-//! | Kind             | Header                               | Element                          |
-//! |------------------|--------------------------------------|----------------------------------|
-//! | `string`         | the value                            |                                  |
-//! | `bitmap`         | length                               | offset, bytes                    |
-//! | `list`, `set`    |                                      | element                          |
-//! | `hash`           |                                      | field, value                     |
-//! | `expiring_hash`  |                                      | field, value, expiry             |
-//! | `zset`           |                                      | score, member                    |
-//! | `stream`         | last id, max deleted id, count added | id, word count, those words      |
-//! | `stream_group`   | group, last delivered id, count read | consumer, time seen, time active |
-//! | `stream_pending` | the same                             | id, consumer, time, deliveries   |
+//! | Kind               | Header                               | Element                          |
+//! |--------------------|--------------------------------------|----------------------------------|
+//! | `string`           | the value                            |                                  |
+//! | `bitmap`           | length                               | offset, bytes                    |
+//! | `list`, `set`      |                                      | element                          |
+//! | `hash`             |                                      | field, value                     |
+//! | `expiring_hash`    |                                      | field, value, expiry             |
+//! | `zset`             |                                      | score, member                    |
+//! | `stream`           | last id, max deleted id, count added | id, word count, those words      |
+//! | `stream_group`     | group, last delivered id, count read | consumer, time seen, time active |
+//! | `stream_pending`   | the same                             | id, consumer, time, deliveries   |
+//! | `stream_producers` | duration, size, added, duplicates    | producer, message, id            |
 //!
-//! A `bitmap` is a string of more than 1 MiB. It has zeros between its elements.
+//! A `bitmap` is a string of more than 1 MiB. It has zeros between its elements. A pending entry
+//! that XNACK has released has the form of [`redis_rdb::is_released`].
 //!
 //! A piece of the kind `library` is a library of functions: its name in the place of the key, and
 //! its code as the only word. The scope `ALL` without a prefix has them before the keys. A hash has the

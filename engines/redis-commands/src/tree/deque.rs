@@ -126,6 +126,19 @@ impl Deque {
         Some(tree.descend(&parts, Target::Rank(rank - span.start)).entry().key.load(&parts).into_owned())
     }
 
+    /// Returns the keys of the elements with these ranks, without reading their values.
+    pub(crate) fn keys(&self, parts: Parts<'_>, ranks: Range<u64>) -> Vec<Vec<u8>> {
+        let mut keys = Vec::new();
+        self.each_tree(parts, ranks, End::Front, &mut |tree, ranks, _| {
+            let mut elements = tree.range(parts, ranks, false);
+            while let Some(start) = elements.next_start() {
+                keys.push(Cell::at(&elements.leaf, start).load(&parts).into_owned());
+            }
+            true
+        });
+        keys
+    }
+
     /// Returns the element with this rank.
     pub(crate) fn at(&self, parts: Parts<'_>, rank: u64) -> Option<Pair> {
         let mut found = None;

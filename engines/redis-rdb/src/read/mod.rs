@@ -10,7 +10,7 @@ mod value;
 
 use std::io;
 
-use crate::StreamId;
+use crate::{Producers, StreamId};
 pub use file::{File, Record, is_file};
 pub use input::{Fixed, Input, read_word};
 pub(crate) use stream::HAS_NAMES_OF_NODE;
@@ -76,6 +76,7 @@ pub enum Item {
         active_ms: Option<u64>,
     },
     /// The further pending entries of the last group have no consumer: XNACK has released them.
+    /// In place of their times, they are numbered from 1.
     Released,
     /// A pending entry. No id is pending twice in a group.
     Pending {
@@ -86,6 +87,16 @@ pub enum Item {
         /// How often it was delivered.
         deliveries: u64,
     },
-    /// The stream remembers messages of producers for `XADD IDMP`. They were skipped.
-    Producers,
+    /// The settings of a stream that uses `XADD IDMP`. They precede its messages, and come again
+    /// after them, only then with the counters.
+    Producers(Producers),
+    /// A message that a stream remembers. Those of a producer follow each other, the oldest first.
+    Message {
+        /// Who has sent it.
+        producer: Word,
+        /// What identifies it among the messages of the producer.
+        name: Word,
+        /// The id of its entry, which the stream may no longer have.
+        id: StreamId,
+    },
 }

@@ -1,4 +1,5 @@
-//! Reads a stream: its entries, its counters, and its groups with their pending entries.
+//! Reads a stream: its entries, its counters, its groups with their pending entries, and its
+//! producers.
 
 use std::cmp::Ordering;
 use std::io::{self, BufWriter, Seek, SeekFrom, Write};
@@ -6,7 +7,7 @@ use std::io::{self, BufWriter, Seek, SeekFrom, Write};
 use super::input::{Fixed, Input};
 use super::packed::{Packed, Packing, to_number};
 use super::{Item, TooLong, Visitor, WORD_BYTES_MAX, Word};
-use crate::{NewSpool, Spool, StreamId, damaged};
+use crate::{NewSpool, Producers, Spool, StreamId, damaged};
 
 /// Flags of an entry.
 const DELETED: i64 = 1;
@@ -52,7 +53,7 @@ pub(super) fn read(input: &mut Input, since: Since, spool: NewSpool, visit: Visi
         Some(first_id) => (id <= first_id).then_some((id == first_id).into()),
     };
     (0..input.length()?).try_for_each(|_| read_group(input, since, &read_until, spool, visit))?;
-    if since >= Since::Redis86 && skip_producers(input)? > 0 { visit(Item::Producers) } else { Ok(()) }
+    if since >= Since::Redis86 { read_producers(input, visit) } else { Ok(()) }
 }
 
 fn read_id(input: &mut Input) -> io::Result<StreamId> {
@@ -137,28 +138,32 @@ fn read_group(
         let (name, seen_ms) = (input.word()?, input.signed(8)?);
         let active_ms = if since >= Since::Redis72 { input.signed(8)? } else { seen_ms };
         visit(Item::Consumer { name, seen_ms: seen_ms.try_into().unwrap_or(0), active_ms: active_ms.try_into().ok() })?;
-        (0..input.length()?).try_for_each(|_| visit(pending.take(input.array()?)?))?;
+        (0..input.length()?).try_for_each(|_| visit(pending.take(input.array()?, None)?))?;
     }
     let released = if since >= Since::Redis88 { input.length()? } else { 0 };
     if released > 0 {
         visit(Item::Released)?;
-        (0..released).try_for_each(|_| visit(pending.take(input.array()?)?))?;
+        (1..=released).try_for_each(|number| visit(pending.take(input.array()?, Some(number))?))?;
     }
     if pending.taken == pending.count { Ok(()) } else { Err(damaged("a pending entry has no consumer")) }
 }
 
-/// Skips the settings, producers and counters of `XADD IDMP`. Returns the number of messages.
-fn skip_producers(input: &mut Input) -> io::Result<u64> {
-    input.skip_lengths(2)?;
-    let mut messages = 0;
+/// Reads the settings, messages and counters of `XADD IDMP`. A stream without any has no such items.
+fn read_producers(input: &mut Input, visit: Visitor) -> io::Result<()> {
+    let settings = Producers { duration_s: input.length()?, size_max: input.length()?, ..Producers::DEFAULT };
+    let mut has_messages = false;
     for _ in 0..input.length()? {
-        input.skip_string()?;
+        let producer = input.word()?;
         for _ in 0..input.length()? {
-            input.skip_string().and_then(|()| read_id(input))?;
-            messages += 1;
+            if !std::mem::replace(&mut has_messages, true) {
+                visit(Item::Producers(settings))?;
+            }
+            visit(Item::Message { producer: producer.clone(), name: input.word()?, id: read_id(input)? })?;
         }
     }
-    input.skip_lengths(2).map(|()| messages)
+    let [added, duplicates] = [input.length()?, input.length()?].map(|count| count.min(i64::MAX as u64));
+    let producers = Producers { added, duplicates, ..settings };
+    if has_messages || producers != Producers::DEFAULT { visit(Item::Producers(producers)) } else { Ok(()) }
 }
 
 /// The pending entries of a group, sorted by id. Their consumers are named only afterwards.
@@ -186,7 +191,8 @@ impl Pending {
         Ok(Pending { rows, count, taken: 0 })
     }
 
-    fn take(&mut self, id: [u8; 16]) -> io::Result<Item> {
+    /// A released entry gets its `number` in place of its time.
+    fn take(&mut self, id: [u8; 16], number: Option<u64>) -> io::Result<Item> {
         let mut range = 0..self.count;
         while !range.is_empty() {
             let middle = range.start.midpoint(range.end);
@@ -194,14 +200,14 @@ impl Pending {
             match self.rows.array::<16>()?.cmp(&id) {
                 Ordering::Less => range.start = middle + 1,
                 Ordering::Greater => range.end = middle,
-                Ordering::Equal => return self.take_found(StreamId(u128::from_be_bytes(id))),
+                Ordering::Equal => return self.take_found(StreamId(u128::from_be_bytes(id)), number),
             }
         }
         Err(damaged("a consumer has a pending entry that its group lacks"))
     }
 
     /// Reads the rest of a row, and marks it.
-    fn take_found(&mut self, id: StreamId) -> io::Result<Item> {
+    fn take_found(&mut self, id: StreamId, number: Option<u64>) -> io::Result<Item> {
         let (delivered_ms, deliveries) = (self.rows.signed(8)?, u64::from_le_bytes(self.rows.array()?));
         if self.rows.byte()? == 1 {
             return Err(damaged("an entry is pending twice"));
@@ -209,7 +215,7 @@ impl Pending {
         self.rows.seek(SeekFrom::Current(-1))?;
         self.rows.write_all(&[1])?;
         self.taken += 1;
-        let delivered_ms = delivered_ms.try_into().unwrap_or(0);
+        let delivered_ms = number.unwrap_or(delivered_ms.try_into().unwrap_or(0));
         Ok(Item::Pending { id, delivered_ms, deliveries: deliveries.min(i64::MAX as u64) })
     }
 }

@@ -94,7 +94,7 @@ impl Type {
             }
             (23 | 25, Dialect::Redis) => (Kind::Hash, Encoding::ExpiringPackedFields { has_earliest: code == 25 }),
             (26, Dialect::Redis) => (Kind::Stream, Encoding::Stream(Since::Redis86)),
-            (27, Dialect::Redis) => (Kind::Stream, Encoding::Stream(Since::Redis88)),
+            (code::REDIS_STREAM_WITH_PRODUCERS, Dialect::Redis) => (Kind::Stream, Encoding::Stream(Since::Redis88)),
             _ => return None,
         };
         Some(Type { kind, encoding })

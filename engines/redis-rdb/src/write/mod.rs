@@ -11,7 +11,7 @@ mod value;
 
 use std::io::{self, Write};
 
-use crate::{StreamId, damaged, parse};
+use crate::{StreamId, damaged, is_released, parse};
 pub use file::File;
 pub use value::{EXPIRING_HASH, Value};
 
@@ -26,6 +26,17 @@ pub struct Piece<'a> {
     pub words: &'a [&'a [u8]],
     /// Whether the value has further pieces.
     pub more: bool,
+}
+
+impl Piece<'_> {
+    /// Whether it has producers or released entries, which need [`crate::Version::has_producers`].
+    pub fn needs_producers(&self) -> bool {
+        let is_released = |[_, consumer, time, _]: &[&[u8]; 4]| number(time).is_ok_and(|ms| is_released(consumer, ms));
+        match (self.kind, self.words) {
+            (b"stream_pending", [_, _, _, pending @ ..]) => pending.as_chunks().0.iter().any(is_released),
+            (kind, _) => kind == b"stream_producers",
+        }
+    }
 }
 
 /// Writes a length, a count or another number in that encoding.

@@ -1,5 +1,8 @@
 //! Writes a stream. The format counts nodes, groups and pending entries before it lists them, and
 //! lists the pending entries again under their consumers, so these wait in spools.
+//!
+//! A version without producers loses them, and gets released entries as those of a consumer with
+//! the empty name.
 
 use std::collections::BTreeMap;
 use std::io::{self, BufReader, BufWriter, Read, Seek, SeekFrom, Write};
@@ -7,7 +10,7 @@ use std::io::{self, BufReader, BufWriter, Read, Seek, SeekFrom, Write};
 use super::listpack::{self, Items};
 use super::{Piece, elements, id, length, number, optional_number, string, unknown_form};
 use crate::read::{Fixed, HAS_NAMES_OF_NODE};
-use crate::{NewSpool, Spool, StreamId, Version};
+use crate::{NewSpool, Producers, Spool, StreamId, Version, is_released};
 
 /// A node ends after this many entries, as in Redis.
 const NODE_ENTRIES: i64 = 100;
@@ -57,6 +60,10 @@ pub(super) struct Stream {
     added: u64,
     groups: Counted,
     group: Option<Group>,
+    settings: Producers,
+    producers: Counted,
+    /// The name and the messages of the last producer.
+    producer: Option<(Vec<u8>, Counted)>,
 }
 
 impl Stream {
@@ -74,10 +81,16 @@ impl Stream {
             added: 0,
             groups,
             group: None,
+            settings: Producers::DEFAULT,
+            producers: Counted::new(spool),
+            producer: None,
         }
     }
 
     pub(super) fn add(&mut self, piece: Piece, spool: NewSpool) -> io::Result<()> {
+        if piece.kind == b"stream_producers" {
+            return self.add_messages(piece.words, spool);
+        }
         let ([first, second, third], words) = piece.words.split_first_chunk().ok_or_else(unknown_form)?;
         if piece.kind == b"stream" {
             (self.last_id, self.max_deleted_id, self.added) = (id(first)?, id(second)?, number(third)?);
@@ -89,7 +102,8 @@ impl Stream {
         let (last_id, entries_read) = (id(second)?, optional_number(third)?);
         let group = self.group.get_or_insert_with(|| {
             let (pending, consumers) = (Counted::new(spool), BTreeMap::new());
-            Group { name: first.to_vec(), last_id, entries_read, pending, consumers }
+            let released = self.version.has_producers().then(Vec::new);
+            Group { name: first.to_vec(), last_id, entries_read, pending, consumers, released }
         });
         match piece.kind {
             b"stream_group" => elements(words)?.iter().try_for_each(|consumer| group.add_consumer(*consumer)),
@@ -116,13 +130,43 @@ impl Stream {
         if words.is_empty() { Ok(()) } else { Err(unknown_form()) }
     }
 
+    fn add_messages(&mut self, words: &[&[u8]], spool: NewSpool) -> io::Result<()> {
+        let (header, words) = words.split_first_chunk().ok_or_else(unknown_form)?;
+        let [duration_s, size_max, added, duplicates] = header.map(number);
+        self.settings =
+            Producers { duration_s: duration_s?, size_max: size_max?, added: added?, duplicates: duplicates? };
+        for [producer, name, entry_id] in elements(words)? {
+            if self.producer.as_ref().is_some_and(|(last, _)| last != producer) {
+                self.end_producer()?;
+            }
+            let out = self.producer.get_or_insert_with(|| (producer.to_vec(), Counted::new(spool))).1.next();
+            string(out, name)?;
+            id(entry_id)?.halves().into_iter().try_for_each(|half| length(out, half))?;
+        }
+        Ok(())
+    }
+
+    fn end_producer(&mut self) -> io::Result<()> {
+        let Some((name, messages)) = self.producer.take() else { return Ok(()) };
+        let out = self.producers.next();
+        string(out, &name).and_then(|()| messages.copy_to(out))
+    }
+
     pub(super) fn finish(mut self, out: &mut dyn Write) -> io::Result<()> {
+        self.end_producer()?;
         self.node.map_or(Ok(()), |node| node.write(self.nodes.next()))?;
         self.group.map_or(Ok(()), |group| group.write(self.groups.next()))?;
         self.nodes.copy_to(out)?;
         let ids = [self.last_id, self.first_id, self.max_deleted_id].into_iter().flat_map(StreamId::halves);
         [self.entries].into_iter().chain(ids).chain([self.added]).try_for_each(|number| length(out, number))?;
-        self.groups.copy_to(out)
+        self.groups.copy_to(out)?;
+        if !self.version.has_producers() {
+            return Ok(());
+        }
+        let Producers { duration_s, size_max, added, duplicates } = self.settings;
+        [duration_s, size_max].into_iter().try_for_each(|number| length(out, number))?;
+        self.producers.copy_to(out)?;
+        [added, duplicates].into_iter().try_for_each(|number| length(out, number))
     }
 }
 
@@ -180,6 +224,8 @@ struct Group {
     entries_read: u64,
     pending: Counted,
     consumers: BTreeMap<Vec<u8>, Consumer>,
+    /// The number and the id of each released entry, if the version has them.
+    released: Option<Vec<(u64, [u8; 16])>>,
 }
 
 struct Consumer {
@@ -198,12 +244,22 @@ impl Group {
     }
 
     fn add_pending(&mut self, [entry_id, consumer, delivered_ms, deliveries]: [&[u8]; 4]) -> io::Result<()> {
-        let consumer = self.consumers.get_mut(consumer).ok_or_else(unknown_form)?;
-        let before = std::mem::replace(&mut consumer.last_row, self.pending.count);
-        consumer.pending += 1;
-        let numbers = [number(delivered_ms)?, number(deliveries)?, before].map(u64::to_le_bytes);
+        let (entry_id, mut delivered_ms, mut before) = (id(entry_id)?.0.to_be_bytes(), number(delivered_ms)?, 0);
+        match (is_released(consumer, delivered_ms), &mut self.released) {
+            (true, Some(released)) => released.push((std::mem::take(&mut delivered_ms), entry_id)),
+            (is_released, _) => {
+                if is_released {
+                    let nobody = Consumer { seen_ms: 0, active_ms: u64::MAX, pending: 0, last_row: 0 };
+                    self.consumers.entry(Vec::new()).or_insert(nobody);
+                }
+                let consumer = self.consumers.get_mut(consumer).ok_or_else(unknown_form)?;
+                before = std::mem::replace(&mut consumer.last_row, self.pending.count);
+                consumer.pending += 1;
+            }
+        }
+        let numbers = [delivered_ms, number(deliveries)?, before].map(u64::to_le_bytes);
         let row = self.pending.next();
-        row.write_all(&id(entry_id)?.0.to_be_bytes())?;
+        row.write_all(&entry_id)?;
         row.write_all(numbers.as_flattened())
     }
 
@@ -232,7 +288,10 @@ impl Group {
                 row = before;
             }
         }
-        Ok(())
+        let Some(mut released) = self.released else { return Ok(()) };
+        released.sort_unstable();
+        length(out, released.len() as u64)?;
+        released.iter().try_for_each(|(_, id)| out.write_all(id))
     }
 }
 

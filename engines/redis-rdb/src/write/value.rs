@@ -51,7 +51,10 @@ impl Value {
             EXPIRING_HASH if version.dialect == Dialect::Valkey => (code::VALKEY_EXPIRING_HASH, counted),
             EXPIRING_HASH if version.number >= Version::REDIS_7_4.number => (code::REDIS_EXPIRING_HASH, counted),
             EXPIRING_HASH => return Err(io::ErrorKind::Unsupported.into()),
-            b"stream" => (code::STREAM, State::Stream(Box::new(Stream::new(version, spool)))),
+            b"stream" => {
+                let code = if version.has_producers() { code::REDIS_STREAM_WITH_PRODUCERS } else { code::STREAM };
+                (code, State::Stream(Box::new(Stream::new(version, spool))))
+            }
             _ => return Err(unknown_form()),
         };
         out.write_all(&[code])?;

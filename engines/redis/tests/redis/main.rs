@@ -26,6 +26,7 @@ mod kv;
 mod list;
 mod long_values;
 mod patterns;
+mod queues;
 mod scripts;
 mod set;
 mod sort;

@@ -45,7 +45,7 @@ const PATTERNS: &[&str] = &[
 ];
 
 /// Replaces what depends on the clock or on Redis's memory with 0.
-fn steady(value: &Value) -> Value {
+pub(crate) fn steady(value: &Value) -> Value {
     const UNSTEADY: [&[u8]; 4] = [b"radix-tree-keys", b"radix-tree-nodes", b"idle", b"inactive"];
     let zero = Value::Line(':', "0".to_owned());
     match value {

@@ -7,7 +7,7 @@
 //!   so `expired` events are not compared.
 //! - A sequence may contain SELECT. Commands that can wait run as in a transaction.
 //! - A command that fails must have changed nothing, because a script may continue after it.
-//! - Without long values, libraries and expiries of fields, the layout `redis/2` is never reported.
+//! - Without long values, libraries, expiries of fields, XNACK and producers, no layout is reported.
 //! - At the end, all keys are deleted, and HOUSEKEEPING must leave nothing of them.
 
 mod dice;
@@ -107,7 +107,8 @@ fn compare_on(server: &mut Server, protocol: Protocol, steps: &[Step], title: &s
         let mut events = ours.iter().flat_map(|outcome| &outcome.events);
         let has_field_expiries = events.any(|(channel, _)| channel.bytes().ends_with(b":hexpire"));
         let layouts = engine.tables().reported_layouts();
-        if !steps.iter().any(|step| step.words[0] == b"FUNCTION") {
+        let may_report = |word: &Vec<u8>| [&b"FUNCTION"[..], b"XNACK", b"IDMPAUTO"].contains(&&word[..]);
+        if !steps.iter().flat_map(|step| &step.words).any(may_report) {
             assert_eq!(layouts.len(), usize::from(has_field_expiries), "{title}: the layouts {layouts:?} are reported");
         }
     }
