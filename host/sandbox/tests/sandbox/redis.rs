@@ -54,6 +54,7 @@ fn the_engine_uses_the_whole_contract() {
     redis_costs::expired::a_backlog_of_expired_fields_is_cheap(new_applier(), 3_000);
     redis_costs::expired::expired_fields_of_the_largest_small_hashes_are_cheap(new_applier());
     redis_costs::backlogs::a_trim_costs_the_same_however_much_goes(&sandbox, &redis);
+    redis_costs::backlogs::queues_cost_the_same_however_much_is_pending(&sandbox, &redis);
 
     let context = Context { database: 3, is_resp2: true, may_wait: true, ..Context::default() };
     let bench = &mut Bench { applier: new_applier(), txn: common::transaction(), context };

@@ -93,10 +93,28 @@ pub(crate) fn a_trim_costs_the_same_however_much_goes(sandbox: &Sandbox, engine:
     }
 }
 
+pub(crate) fn queues_cost_the_same_however_much_is_pending(sandbox: &Sandbox, engine: &Arc<Component>) {
+    let claim = Fill("XREADGROUP GROUP g c CLAIM 0 COUNT 1 STREAMS a >");
+    let fills = [Fill("XADD a IDMP p# x * f @"), GROUP[0], Fill("XREADGROUP GROUP g c STREAMS a >"), claim];
+    let mut backlogs = [1_000, 10_000].map(|len| Backlog::new(sandbox, engine, &fills, len, 36));
+    for line in [
+        claim.0,
+        "XREADGROUP GROUP g c CLAIM 60000 STREAMS a >",
+        "XADD a MAXLEN 100 ACKED * f v",
+        "XADD a IDMPAUTO p * f v",
+        "XCFGSET a IDMP-MAXSIZE 5",
+    ] {
+        let [few, many] = backlogs.each_mut().map(|backlog| backlog.cost(line).expect("it succeeds").0);
+        assert!(many < 2 * few, "{line}: {few}, then {many}");
+    }
+}
+
 /// How keys are filled, with how many elements of how many bytes, and the commands on them.
 type Row = (&'static [Fill], u64, usize, &'static [&'static str]);
 
 const MIB: usize = 1 << 20;
+
+const HALF_A_MILLION: Fill = Fill("XREADGROUP GROUP g c COUNT 500000 STREAMS a >");
 
 const ROWS: &[Row] = &[
     (
@@ -165,7 +183,16 @@ const ROWS: &[Row] = &[
             "XAUTOCLAIM a g d 0 - COUNT 200000",
             "XACK a g | 1-# in order",
             "XTRIM a MAXLEN 100",
+            "XREADGROUP GROUP g d CLAIM 0 STREAMS a >",
+            "XNACK a g FAIL IDS 200000 | 1-# in order",
+            "XACKDEL a g ACKED IDS 200000 | 1-# in order",
         ],
+    ),
+    (
+        &[STREAM, GROUP[0], HALF_A_MILLION, HALF_A_MILLION],
+        1_000_000,
+        36,
+        &["XREADGROUP GROUP g d CLAIM 0 COUNT 10 STREAMS a >", "XTRIM a MAXLEN 0 ACKED", "XTRIM a MAXLEN 9 DELREF"],
     ),
     (&[Fill("SET #@ v EX 1000")], 200_000, 36, &["DEL | #@"]),
     (&[Fill("ZADD #@ 1 @@@@@")], 200_000, 36, &["DEL | #@"]),
