@@ -174,6 +174,7 @@ pub(crate) fn unexpected_response(question: &str, response: &Response) -> Client
         Response::Blocked(_) | Response::Turn(_) => "the state of a blocked command",
         Response::HousekeepingFaults(_) => "the faults of housekeeping",
         Response::MemberFaults(_) => "the faults of members",
+        Response::RedisUsers(_) => "the Redis users",
         Response::LogTime(_) => "the log's time",
         Response::Limits(_) => "the limits",
         Response::Reports(_) => "reports of nodes",

@@ -84,6 +84,7 @@ mod limits;
 mod link;
 mod membership;
 mod push;
+mod redis_users;
 mod retry;
 mod retry_decision;
 mod route;

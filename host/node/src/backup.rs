@@ -10,11 +10,11 @@ pub use outboard_state::backup::{BackupError, BackupInfo, BackupReader, BackupSu
 pub use restore::{Restore, RestoreError};
 
 use outboard_identity::ClusterId;
-use outboard_state::control::{AccessState, ActiveEngine, AppliedState};
+use outboard_state::control::{ActiveEngine, AppliedState, Control};
 use outboard_wire::access::Role;
 use outboard_wire::bulk::LogPoint;
 
-/// Describes a complete backup of this state, without its clients. `None` if it has no engine yet.
+/// Describes a complete backup of this state, without its clients and users. `None` if it has no engine yet.
 pub(crate) fn describe(cluster: ClusterId, state: &AppliedState) -> Option<BackupInfo> {
     let ActiveEngine { engine, layouts, .. } = state.active.clone()?;
     Some(BackupInfo {
@@ -27,13 +27,17 @@ pub(crate) fn describe(cluster: ClusterId, state: &AppliedState) -> Option<Backu
         layouts,
         clients: Vec::new(),
         is_complete: true,
+        redis_users: Default::default(),
     })
 }
 
-/// The clients that a backup lists. Its format cannot name the role `backup`.
-pub(crate) fn listed_clients(access: &AccessState) -> Vec<(String, Role)> {
+/// Adds the clients and the Redis users to a description. Its format cannot name the role `backup`.
+pub(crate) fn add_access(info: &mut BackupInfo, control: &Control) {
+    let access = &control.access_state;
     let clients = access.lists(0).clients.into_iter().map(|client| (client.name, client.role));
-    clients.filter(|(name, role)| name != "admin" && access.role_of(name) == Some((*role).into())).collect()
+    let is_listed = |(name, role): &(String, Role)| name != "admin" && access.role_of(name) == Some((*role).into());
+    info.clients = clients.filter(is_listed).collect();
+    info.redis_users.clone_from(&control.redis_users.definitions);
 }
 
 /// The moment of this state.

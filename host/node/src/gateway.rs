@@ -18,14 +18,18 @@ use outboard_wire::key_stats::KeyStats;
 use outboard_wire::limits::{BACKUPS_MAX, GATEWAY_TURN_BYTES, GATEWAY_TURN_REQUESTS, PENDING_REQUESTS_MAX};
 use outboard_wire::listeners::{Advertised, FurtherPorts};
 use outboard_wire::metrics::{Metrics, NodeReport};
+use outboard_wire::redis_users::{AclRequest, NO_LISTENER, RedisUsers};
 use std::collections::VecDeque;
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
 use tokio::sync::mpsc::{Receiver, Sender, UnboundedReceiver, UnboundedSender, channel, unbounded_channel};
+use tokio::sync::watch;
 
 /// Age at which a summary no longer tells which listeners are running.
 const LISTENERS_AGE_MAX: Duration = Duration::from_secs(3);
+/// Maximum number of ACL commands of admins that wait for the listener.
+const ACL_REQUESTS_MAX: usize = 64;
 
 /// A handle to send requests to one node. Clones refer to the same node. When the node has ended,
 /// all requests are answered with [`Response::NotDone`].
@@ -48,6 +52,8 @@ struct SharedState {
     metrics: Arc<Metrics>,
     backlog: Arc<ReplyBacklog>,
     stored: Arc<StoredSize>,
+    /// `None` until the node has opened its tables.
+    users: watch::Sender<Option<Arc<RedisUsers>>>,
 }
 
 /// The state that the event loop and the gateways publish to each other.
@@ -71,6 +77,8 @@ struct GatewayState {
     has_lookups: bool,
     /// Takes the way back for each RDB file that is wanted.
     rdb_requests: Option<Sender<Sender<RdbPart>>>,
+    /// Takes the ACL commands of admins to the Redis listener.
+    acl_requests: Option<Sender<AclRequest>>,
 }
 
 impl Gateway {
@@ -166,6 +174,18 @@ impl Gateway {
         received
     }
 
+    /// The Redis users as this node has applied them. They are `None` until it has opened its tables.
+    pub fn users(&self) -> watch::Receiver<Option<Arc<RedisUsers>>> {
+        self.shared.users.subscribe()
+    }
+
+    /// The ACL commands that admins send to this node from now on.
+    pub fn acl_requests(&self) -> Receiver<AclRequest> {
+        let (requests, received) = channel(ACL_REQUESTS_MAX);
+        self.shared.state().acl_requests = Some(requests);
+        received
+    }
+
     /// The size of the node's tables with their write buffers, in bytes. It is measured twice a
     /// second. A node that has withdrawn returns the size of the leader's files.
     pub fn stored_bytes(&self) -> u64 {
@@ -228,6 +248,7 @@ pub(crate) fn open() -> (Gateway, GatewayReceiver) {
         metrics: Arc::default(),
         backlog: Arc::default(),
         stored: Arc::default(),
+        users: watch::Sender::new(None),
     });
     (
         Gateway { requests: sender, shared: shared.clone() },
@@ -285,6 +306,21 @@ impl GatewayReceiver {
         state.counts_lookups = component.is_some_and(|component| component.can_count_lookups());
         drop(state);
         self.shared.manifest_version.fetch_add(1, Ordering::Release);
+    }
+
+    /// Publishes the Redis users, if they have changed.
+    pub(crate) fn set_users(&self, users: &Arc<RedisUsers>) {
+        let is_new = |before: Option<Arc<RedisUsers>>| before.is_none_or(|before| before.revision != users.revision);
+        self.shared.users.send_if_modified(|published| is_new(published.replace(users.clone())));
+    }
+
+    /// Passes an admin's ACL command to the Redis listener.
+    pub(crate) fn pass_acl_request(&self, request: AclRequest) {
+        let listener = self.shared.state().acl_requests.clone();
+        let Some(listener) = listener else { return request.reply.send(Response::Invalid(NO_LISTENER.into())) };
+        if let Err(refused) = listener.try_send(request) {
+            refused.into_inner().reply.send(Response::Overloaded);
+        }
     }
 
     pub(crate) fn set_changes(&self, changes: Arc<ChangeHistory>) {

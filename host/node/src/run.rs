@@ -65,9 +65,10 @@ use outboard_replica::settings::TICK;
 use outboard_state::control::Control;
 use outboard_state::{Halt, HaltKind};
 use outboard_wire::client::{LocalRequest, Owner, Request, RequestBody, Response, UpdateRequest};
-use outboard_wire::gateway::Submission;
+use outboard_wire::gateway::{ReplyTo, Submission};
 use outboard_wire::health::FaultCause;
 use outboard_wire::peer::PeerMessage;
+use outboard_wire::redis_users::AclRequest;
 use outboard_wire::status::Divergence;
 use outboard_wire::waiting::WaitRequest;
 use std::pin::{Pin, pin};
@@ -346,6 +347,11 @@ impl EventLoop<'_> {
                     let check = async move { replies.send(client_handle(responder), opening::check(&context).await) };
                     return drop(tokio::spawn(check));
                 }
+                if let RequestBody::Local(LocalRequest::RedisAcl(command)) = request.body {
+                    let replies = self.jobs.replies.clone();
+                    let reply = ReplyTo::callback(Box::new(move |it| replies.send(client_handle(responder), it)));
+                    return self.gateway.pass_acl_request(AclRequest { command, reply });
+                }
                 if let RequestBody::Local(LocalRequest::CheckPermission { request }) = &request.body {
                     let response = match Request::decode(request) {
                         Ok(asked) => {
@@ -404,8 +410,9 @@ impl EventLoop<'_> {
         }
     }
 
-    /// Publishes the active engine's manifest and the limits to the listeners on this node.
+    /// Publishes the active engine's manifest, the limits and the users to the listeners on this node.
     fn publish_engine(&self) {
+        self.gateway.set_users(&self.core.control().redis_users);
         self.gateway.set_summary(self.core.node_summary());
         self.gateway.set_engine(self.core.component(), self.core.control().allowance.limits());
     }

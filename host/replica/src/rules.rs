@@ -135,6 +135,7 @@ fn update_rule(update: &UpdateRequest) -> Rule {
             Rule::new(ADMINISTER, "cancel or import timers", retry)
         }
         UpdateRequest::Subscribers { .. } => Rule::new(NODE, "report subscribers", RetryPolicy::Idempotent),
+        UpdateRequest::RedisUsers(_) => Rule::new(NODE, "store Redis users", RetryPolicy::Idempotent),
         UpdateRequest::EngineStage(_) => Rule::new(NODE, "register engines", RetryPolicy::Never),
     }
 }
@@ -163,6 +164,7 @@ fn admin_rule(request: &AdminRequest) -> Rule {
         AdminRequest::SetLimit { .. } => Rule::new(ADMINISTER, "change the limits", RetryPolicy::Idempotent),
         AdminRequest::StepTimeBack => Rule::new(ADMINISTER, "step the time back", RetryPolicy::IfNotDone),
         AdminRequest::EngineFailed { .. } => Rule::new(NODE, "report failures of the engine", RetryPolicy::Idempotent),
+        AdminRequest::RedisUsers { .. } => Rule::new(NODE, "read the hashes of Redis users", RetryPolicy::Idempotent),
         AdminRequest::EngineReadiness(_) => Rule::new(NODE, "report whether engines can run", RetryPolicy::Never),
     }
 }
@@ -189,6 +191,7 @@ fn local_rule(request: &LocalRequest) -> Rule {
         LocalRequest::Changes { .. } | LocalRequest::Events { .. } => {
             return Rule::new(READ, "follow changes of the data", RetryPolicy::Idempotent);
         }
+        LocalRequest::RedisAcl(_) => return Rule::new(ADMINISTER, "manage Redis users", RetryPolicy::Idempotent),
         LocalRequest::Renew { .. } => "renew a certificate",
         LocalRequest::CheckPermission { .. } => "check its permissions",
     };

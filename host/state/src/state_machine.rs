@@ -59,7 +59,7 @@ use crate::command_costs::CommandCosts;
 use crate::component_store::ComponentStore;
 use crate::control::content::{RecordPosition, Slice};
 use crate::control::level_zero::LevelZero;
-use crate::control::{AppliedState, Chain, Control, InitialMembers, Pipelines, Sessions, Watchers};
+use crate::control::{redis_users, AppliedState, Chain, Control, InitialMembers, Pipelines, Sessions, Watchers};
 use crate::halt::Halt;
 use crate::housekeeping::Steps;
 use crate::reuse::emptied;
@@ -458,6 +458,10 @@ impl StateMachine {
             Command::Access(command) => {
                 batch.control_changed = true;
                 Ok((outcome::CONTROL, self.access_command(command, &mut batch.txn)?))
+            }
+            Command::RedisUsers(change) => {
+                batch.control_changed = true;
+                Ok((outcome::CONTROL, redis_users::change(&mut self.control.redis_users, change, &mut batch.txn)?))
             }
             Command::Subscribers { node, update } => {
                 Ok((outcome::CONTROL, self.update_subscribers(*node, update, batch)?))

@@ -14,6 +14,7 @@ use crate::engine_log::{LogPage, LogRequest};
 use crate::entry_limits::{Limit, LimitsReport};
 use crate::health::MemberFault;
 use crate::housekeeping::HousekeepingFault;
+use crate::redis_users::{AclCommand, RedisUsers, UserChange};
 use crate::report::{NodeReport, ReportRequest};
 use crate::status::{ClusterStatus, LogTime, NodeStatus};
 use crate::subscribers::ListUpdate;
@@ -138,6 +139,8 @@ pub enum UpdateRequest {
         /// The change.
         edit: TimerEdit,
     },
+    /// Changes the users of the Redis listeners. Only listeners send this. Safe to retry.
+    RedisUsers(Box<UserChange>),
 }
 
 /// A request to manage the cluster.
@@ -229,6 +232,12 @@ pub enum AdminRequest {
     BackupLists,
     /// Returns to the old engine, unless that would lose more than the sender has seen.
     EngineReturn(Box<Return>),
+    /// Returns the users of the Redis listeners. Only listeners send this.
+    RedisUsers {
+        /// The revision that the sender has. The response is [`Response::Done`] unless there is a
+        /// later one.
+        known: u64,
+    },
 }
 
 /// A request that any node can process.
@@ -292,6 +301,8 @@ pub enum LocalRequest {
     EngineOpens,
     /// Returns the faults of all members, as the node that is asked knows them.
     MemberFaults,
+    /// Lets the Redis listener of the node that is asked run a subcommand of `ACL`.
+    RedisAcl(AclCommand),
 }
 
 impl LocalRequest {
@@ -454,6 +465,8 @@ pub enum Response {
     HousekeepingFaults(Vec<HousekeepingFault>),
     /// The faults of the members, ordered by node id.
     MemberFaults(Vec<MemberFault>),
+    /// The users of the Redis listeners.
+    RedisUsers(Box<RedisUsers>),
 }
 
 /// The first variant of [`Response`], borrowing its bytes. Decoding any other variant fails.

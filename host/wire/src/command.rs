@@ -11,6 +11,7 @@ use crate::codec::{self, Blob, CodecError};
 use crate::conversion_check::{CONVERSION_CHECK_LEVEL, Census, Losses, NAMED_LOSS_LEVEL, Return, TableName};
 use crate::entry_limits::{Limit, LimitChange};
 use crate::pipeline::{PIPELINE_LEVEL, WriteOrder};
+use crate::redis_users::{USERS_LEVEL, UserChange};
 use crate::subscribers::{ListUpdate, SUBSCRIBERS_LEVEL};
 use crate::timers::{self, TimerEdit};
 use crate::{level_zero, numbered};
@@ -40,7 +41,8 @@ pub struct Digest(pub [u8; 32]);
 ///   can have contract 0.4. Commands can have a [`crate::sender`].
 ///   Listeners report their [`crate::subscribers`]. Clients can have the role `backup`.
 /// - Level 6: the writes of a connection run only in their order ([`crate::pipeline`]). An admin can
-///   edit [`crate::timers`]. Engines can have contract 0.5, and a caller can have limits.
+///   edit [`crate::timers`]. Engines can have contract 0.5, and a caller can have limits. The
+///   cluster stores [`crate::redis_users`].
 pub const FORMAT_LEVEL: u8 = 6;
 
 /// The format level from which the limits of an entry can be set, and which engines of contract 0.4
@@ -255,6 +257,8 @@ pub enum Command<'a> {
     },
     /// Returns to the old engine, unless that would lose something else than what is accepted.
     EngineReturn(Box<Return>),
+    /// Changes the users of the Redis listeners.
+    RedisUsers(Box<UserChange>),
 }
 
 /// A command has exceeded a limit that an admin can raise.
@@ -299,6 +303,7 @@ numbered!(Command<'a> {
     27 => Subscribers { node, update },
     28 => EditTimers { id, owner, edit },
     29 => EngineReturn(request),
+    30 => RedisUsers(change),
 });
 
 /// Command numbers that are recognized in an entry without decoding it.
@@ -346,6 +351,7 @@ impl Command<'_> {
             | Command::Grant
             | Command::Resume
             | Command::Subscribers { .. }
+            | Command::RedisUsers(_)
             | Command::StepTimeBack { .. } => None,
         }
     }
@@ -366,6 +372,7 @@ impl Command<'_> {
             Command::EditTimers { .. } => timers::EDIT_LEVEL,
             Command::WatchIn { .. } => CONTEXT_LEVEL,
             Command::Subscribers { .. } => SUBSCRIBERS_LEVEL,
+            Command::RedisUsers(_) => USERS_LEVEL,
             Command::EngineReturn(_) => NAMED_LOSS_LEVEL,
             Command::EngineChecked { .. } | Command::EngineAllowLoss { .. } => CONVERSION_CHECK_LEVEL,
             Command::Engine(_)

@@ -77,6 +77,7 @@ impl Response {
             | Response::Turn(_)
             | Response::HousekeepingFaults(_)
             | Response::MemberFaults(_)
+            | Response::RedisUsers(_)
             | Response::Reports(_)
             | Response::Limits(_)
             | Response::ChangesGone { .. } => return None,

@@ -44,6 +44,7 @@ mod numbered;
 pub mod peer;
 pub mod pipeline;
 pub mod protocol_1;
+pub mod redis_users;
 pub mod report;
 pub mod sender;
 pub mod status;

@@ -486,11 +486,26 @@ pub mod redis {
     /// TRACKING`, in bytes. A longer one is refused.
     pub const PATTERN_BYTES_MAX: usize = 256;
     /// Maximum size of the key patterns of one user together, in bytes. They are part of each of
-    /// its commands. A users file with longer ones is refused.
+    /// its commands. Longer ones are refused.
     pub const USER_PATTERNS_BYTES_MAX: usize = 1_024;
     /// Maximum size of the rules for the commands of one user, in bytes. They are part of each of
-    /// its scripts. A users file with longer ones is refused.
+    /// its scripts. Longer ones are refused.
     pub const USER_RULES_BYTES_MAX: usize = 4_096;
+    /// Maximum number of users in a users file, and of those that the cluster stores. Further ones
+    /// are refused.
+    pub const USERS_MAX: usize = 10_000;
+    /// Maximum number of passwords of one user. Further ones are refused.
+    pub const USER_PASSWORDS_MAX: usize = 8;
+    /// Maximum size of the name and the definition of a user that the cluster stores, in bytes. A
+    /// larger one is refused.
+    pub const STORED_USER_BYTES_MAX: usize = 16 << 10;
+    /// Maximum size of all users that the cluster stores, in bytes. A change that exceeds it is
+    /// refused.
+    pub const STORED_USERS_BYTES_MAX: usize = 4 << 20;
+    /// Maximum number of names in one `ACL DELUSER`. A command with more is refused.
+    pub const USERS_DELETED_MAX: usize = 1_000;
+    /// Maximum number of entries that `ACL LOG` keeps on each node. The oldest ones are dropped.
+    pub const ACL_LOG_ENTRIES_MAX: usize = 128;
     /// Maximum length of an argument that `MONITOR` shows, in bytes. A longer one is cut.
     pub const MONITOR_ARGUMENT_BYTES_MAX: usize = 1_024;
     /// Length from which a line of `MONITOR` shows no further arguments, in bytes.

@@ -9,7 +9,7 @@ use super::answer;
 use super::export::Pages;
 use super::frames::Frames;
 use super::pace::{Pace, SLICE_BYTES};
-use crate::backup::{describe, listed_clients};
+use crate::backup::{describe, add_access};
 use crate::data_dir::last_backup;
 use crate::task_context::TaskContext;
 use crate::threads::lower_priority;
@@ -120,7 +120,7 @@ fn read(context: &TaskContext, published: Published, wanted: Wanted) -> Result<F
     let mut info = describe(context.cluster, state).ok_or("the cluster has no engine yet, and no data")?;
     info.is_complete = matches!(wanted, Wanted::All);
     let component: Box<dyn Read + Send> = if info.is_complete {
-        info.clients = listed_clients(&context.control.borrow().access_state);
+        add_access(&mut info, &context.control.borrow());
         Box::new(context.component_store.file(&info.engine.digest).ok_or("the node does not have the engine")?)
     } else {
         Box::new(io::empty())

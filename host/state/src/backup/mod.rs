@@ -3,10 +3,10 @@
 //! A node writes a backup from an immutable view of its tables, while writes continue.
 //! [`BackupReader`] reads and checks one.
 //!
-//! A backup contains the engine's tables, the component of the active engine, and the names and
-//! roles of the clients. It contains no private keys, certificates, tokens or sessions: the new
-//! cluster has its own certificate authority, so clients have to join again. Their roles are only
-//! information for the operator.
+//! A backup contains the engine's tables, the component of the active engine, the Redis users with
+//! the hashes of their passwords, and the names and roles of the clients. It contains no private
+//! keys, certificates, tokens or sessions: the new cluster has its own certificate authority, so
+//! clients have to join again. Their roles are only information for the operator.
 //!
 //! # Format
 //!
@@ -19,6 +19,8 @@
 //! kind 2   part of the engine component; all parts come before the records
 //! kind 3   records, sorted by table and key
 //! kind 4   number of records (8 bytes), content hash (32 bytes); always the last piece
+//! kind 5   the name and the definition of a Redis user, in the encoding of postcard; these pieces
+//!          follow the first, sorted by name
 //!
 //! record   table (4 bytes), length of the key (4 bytes), length of the value (4 bytes), key, value
 //! ```
@@ -30,7 +32,8 @@
 //! A complete backup has the tables under their stored numbers, without the generation. It includes
 //! their indexes, their description and the map of moved tables (`host/store/FORMAT.md`).
 //!
-//! The current version is 1. A program refuses later versions, and reads all earlier ones.
+//! A backup has version 2 if it has Redis users, and otherwise version 1. In version 2, the first
+//! piece ends with the number of users (4 bytes). A program refuses later versions than it knows.
 
 pub mod piece;
 mod read;
@@ -43,16 +46,18 @@ use outboard_wire::access::Role;
 use outboard_wire::command::{EngineRecord, Layout};
 use outboard_wire::limits::RECORD_BYTES_MAX;
 use serde::{Deserialize, Serialize};
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 
 const MAGIC: &[u8; 15] = b"OUTBOARD-BACKUP";
-const VERSION: u8 = 1;
+const VERSION: u8 = 2;
+const VERSION_WITHOUT_USERS: u8 = 1;
 
 const INFO: u8 = 1;
 const ENGINE: u8 = 2;
 const RECORDS: u8 = 3;
 const END: u8 = 4;
+const USER: u8 = 5;
 
 const RECORD_HEADER_BYTES: usize = 12;
 /// A piece ends when its content has reached this size, in bytes. Writing or checking a larger one
@@ -84,6 +89,9 @@ pub struct BackupInfo {
     pub clients: Vec<(String, Role)>,
     /// False if the backup has only some of the records, and no component. It cannot be restored.
     pub is_complete: bool,
+    /// The definitions of the Redis users, by name. They have pieces of their own.
+    #[serde(skip)]
+    pub redis_users: BTreeMap<String, String>,
 }
 
 /// Why a backup cannot be used.

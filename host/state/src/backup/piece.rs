@@ -2,6 +2,7 @@
 
 use super::BackupError;
 use bytes::{Buf, Bytes};
+use std::ops::RangeInclusive;
 use std::io::Read;
 
 /// Length of the kind and the length of a piece, in bytes.
@@ -65,11 +66,16 @@ impl<R: Read> Pieces<R> {
 
     /// Reads the magic and the version with which a file begins.
     pub fn after_magic(mut self, magic: &[u8], version: u8) -> Result<Pieces<R>, BackupError> {
+        self.read_magic(magic, version..=version).map(|_| self)
+    }
+
+    /// Like [`Pieces::after_magic`], for a format with several versions. Returns that of the source.
+    pub(super) fn read_magic(&mut self, magic: &[u8], versions: RangeInclusive<u8>) -> Result<u8, BackupError> {
         let mut begin = Vec::new();
         self.fill(&mut begin, magic.len() + 1)?;
         match begin.strip_prefix(magic) {
-            Some(&[found]) if found == version => Ok(self),
-            Some(&[found]) if found > version => Err(BackupError::Newer(found)),
+            Some(&[found]) if versions.contains(&found) => Ok(found),
+            Some(&[found]) if found > *versions.end() => Err(BackupError::Newer(found)),
             Some(&[]) => Err(self.cut()),
             Some(_) | None => Err(BackupError::Foreign),
         }

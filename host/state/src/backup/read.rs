@@ -1,10 +1,12 @@
 //! Reads and checks a backup.
 
 use super::piece::Pieces;
-use super::{BackupError, BackupInfo, END, ENGINE, INFO, MAGIC, PIECE_BYTES_MAX, RECORDS, VERSION};
+use super::{BackupError, BackupInfo, END, ENGINE, INFO, MAGIC, PIECE_BYTES_MAX, RECORDS, USER, VERSION, VERSION_WITHOUT_USERS};
 use bytes::{Buf, Bytes};
 use outboard_store::{KEY_BYTES_MAX, Table};
 use outboard_wire::limits::COMPONENT_BYTES_MAX;
+use outboard_wire::limits::redis::{STORED_USER_BYTES_MAX, STORED_USERS_BYTES_MAX, USERS_MAX};
+use std::collections::BTreeMap;
 use std::io::Read;
 
 /// Reads the records of a backup. It checks every piece before it returns a record from it, and the
@@ -46,12 +48,15 @@ pub struct BackupSummary {
 impl<R: Read> BackupReader<R> {
     /// Reads the beginning of a backup, up to the engine component.
     pub fn open(source: R) -> Result<BackupReader<R>, BackupError> {
-        let mut pieces = Pieces::new(source, PIECE_BYTES_MAX).after_magic(MAGIC, VERSION)?;
+        let mut pieces = Pieces::new(source, PIECE_BYTES_MAX);
+        let version = pieces.read_magic(MAGIC, VERSION_WITHOUT_USERS..=VERSION)?;
         let (kind, content) = pieces.require()?;
-        let info: BackupInfo = match postcard::take_from_bytes(&content) {
-            Ok((info, [])) if kind == INFO => info,
-            Ok(_) | Err(_) => return Err(pieces.damaged("the description cannot be decoded")),
+        let (mut info, users): (BackupInfo, u32) = match (postcard::take_from_bytes(&content), kind, version) {
+            (Ok((info, [])), INFO, VERSION_WITHOUT_USERS) => (info, 0),
+            (Ok((info, &[a, b, c, d])), INFO, VERSION) => (info, u32::from_le_bytes([a, b, c, d])),
+            _ => return Err(pieces.damaged("the description cannot be decoded")),
         };
+        info.redis_users = read_users(&mut pieces, users)?;
         let mut reader = BackupReader {
             pieces,
             info,
@@ -150,6 +155,26 @@ impl<R: Read> BackupReader<R> {
     fn damaged(&self, what: &'static str) -> BackupError {
         self.pieces.damaged(what)
     }
+}
+
+/// Reads this many Redis users, within the limits that a cluster has for them.
+fn read_users<R: Read>(pieces: &mut Pieces<R>, count: u32) -> Result<BTreeMap<String, String>, BackupError> {
+    let mut users = BTreeMap::<String, String>::new();
+    let mut total = 0;
+    for _ in 0..count {
+        let (kind, content) = pieces.require()?;
+        let (Ok(((name, definition), [])), USER) = (postcard::take_from_bytes::<(String, String)>(&content), kind) else {
+            return Err(pieces.damaged("a Redis user cannot be decoded"));
+        };
+        let bytes = name.len() + definition.len();
+        total += bytes;
+        let fits = bytes <= STORED_USER_BYTES_MAX && total <= STORED_USERS_BYTES_MAX && users.len() < USERS_MAX;
+        if !fits || name.as_str() <= users.last_key_value().map_or("", |(last, _)| last) {
+            return Err(pieces.damaged("the Redis users are too large, or not sorted"));
+        }
+        users.insert(name, definition);
+    }
+    Ok(users)
 }
 
 impl<R: Read> Iterator for BackupReader<R> {

@@ -1,7 +1,7 @@
 //! Writes a backup piece by piece.
 
 use super::piece::{Piece, length};
-use super::{BackupInfo, END, ENGINE, INFO, MAGIC, PIECE_BYTES, RECORD_HEADER_BYTES, RECORDS, VERSION};
+use super::{BackupInfo, END, ENGINE, INFO, MAGIC, PIECE_BYTES, RECORD_HEADER_BYTES, RECORDS, USER, VERSION, VERSION_WITHOUT_USERS};
 use bytes::Bytes;
 use outboard_store::RecordIter;
 use outboard_wire::limits::RECORD_BYTES_MAX;
@@ -16,11 +16,23 @@ pub fn write(
     mut take: impl FnMut(Bytes) -> bool,
 ) -> Result<(), String> {
     let mut begin = MAGIC.to_vec();
-    begin.push(VERSION);
+    let has_users = !info.redis_users.is_empty();
+    begin.push(if has_users { VERSION } else { VERSION_WITHOUT_USERS });
     let mut piece = Piece::new(INFO);
     piece.0 = postcard::to_extend(info, piece.0).map_err(|error| error.to_string())?;
+    if has_users {
+        let count = u32::try_from(info.redis_users.len()).map_err(|error| error.to_string())?;
+        piece.0.extend_from_slice(&count.to_le_bytes());
+    }
     if !take(begin.into()) || !take(piece.end()) {
         return Ok(());
+    }
+    for user in &info.redis_users {
+        let mut piece = Piece::new(USER);
+        piece.0 = postcard::to_extend(&user, piece.0).map_err(|error| error.to_string())?;
+        if !take(piece.end()) {
+            return Ok(());
+        }
     }
     loop {
         let mut piece = Piece::new(ENGINE);

@@ -21,6 +21,8 @@
 //! | 8 | `tables` | `ChangeTables` of the latest conversion |
 //! | 9 | node, channel or pattern | its subscribers on that node ([`SubscriberList`]) |
 //! | 10 | page (8 bytes, big-endian) | last use, and the last write of 64 [`Pipelines`] |
+//! | 11 | name of a Redis user | its definition ([`redis_users`]) |
+//! | 11 | empty | the revision of the Redis users |
 //! | 103, 104 | number (8 bytes, big-endian) | session or watcher of format level 0 ([`level_zero`]) |
 //!
 //! Every value begins with a byte for the version of the record, except `next`, `generation` and
@@ -52,6 +54,7 @@ mod leases;
 pub mod level_zero;
 pub(crate) mod origin;
 mod pipelines;
+pub mod redis_users;
 mod sessions;
 mod state_hashes;
 mod upgrade;
@@ -78,6 +81,7 @@ use outboard_wire::bulk::Readiness;
 use outboard_wire::client::EngineInfo;
 use outboard_wire::command::{Digest, EngineReadiness, EngineRecord, EngineRecordV1};
 use outboard_wire::limits::{ENGINE_REFUSAL_BYTES_MAX, ENGINES_MAX, RECORD_BYTES_MAX};
+use outboard_wire::redis_users::RedisUsers;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use std::collections::{BTreeMap, BTreeSet};
@@ -102,6 +106,8 @@ pub struct Control {
     pub directory: Arc<Directory>,
     /// Tokens and clients.
     pub access_state: Arc<AccessState>,
+    /// The users of the Redis listeners.
+    pub redis_users: Arc<RedisUsers>,
     /// As of the last entry that changed them. The bytes that commands have added since are counted
     /// in [`AppliedState`].
     pub full_disks: FullDisks,
@@ -130,6 +136,7 @@ impl Control {
             membership: applied_state.membership.clone(),
             directory: Arc::new(Directory::load(view, initial_members)?),
             access_state: Arc::new(AccessState::load(view)?),
+            redis_users: Arc::new(redis_users::load(view)?),
             full_disks: applied_state.full_disks.clone(),
             format_level: applied_state.format_level,
             allowance: applied_state.allowance.clone(),

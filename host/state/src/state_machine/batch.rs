@@ -215,6 +215,7 @@ pub(super) fn chained(response: &Response) -> Cow<'_, [u8]> {
         | Response::Turn(_)
         | Response::HousekeepingFaults(_)
         | Response::MemberFaults(_)
+        | Response::RedisUsers(_)
         | Response::Reports(_)
         | Response::Limits(_)
         | Response::ChangesGone { .. }

@@ -240,6 +240,7 @@ fn parts<'a>(command: &'a Command<'a>) -> (&'static str, &'a [Vec<Blob<'a>>], Op
         | Command::EngineChecked { .. }
         | Command::EngineAllowLoss { .. }
         | Command::EngineRemove(_) => ("engine", None),
+        Command::RedisUsers(_) => ("users", None),
         Command::Limits(_) => ("limits", None),
         Command::Grant => ("grant", None),
         Command::Resume => ("resume", None),

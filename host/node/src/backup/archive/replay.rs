@@ -3,7 +3,7 @@
 
 use super::reader::{Archive, damaged};
 use super::{ArchiveError, Flaw, at};
-use crate::backup::{BackupReader, BackupSummary, RestoreError, describe, listed_clients};
+use crate::backup::{BackupReader, BackupSummary, RestoreError, describe, add_access};
 use crate::data_dir::create::temporary_dir;
 use crate::error::StartError;
 use crate::recovery::{not_applied, salt};
@@ -155,7 +155,7 @@ impl Replay<'_> {
     ) -> Result<BackupSummary, RestoreError> {
         let published = machine.publish();
         let mut info = describe(cluster, &published.state).ok_or(ArchiveError::TooEarly)?;
-        info.clients = listed_clients(&machine.control().access_state);
+        add_access(&mut info, &machine.control());
         let component = machine.component_store().bytes(&info.engine.digest);
         let component = component.ok_or_else(|| ArchiveError::Engine(info.engine.title()))?;
         let records = published.engine_records().map_err(|error| StartError::store(error, self.scratch))?;

@@ -13,13 +13,14 @@ use outboard_wire::command::Command;
 pub(crate) fn process(server: &mut Server, duties: &mut Duties, mut request: AdminRequest, context: RequestContext) {
     let node = &mut server.node;
     let decision = match request {
-        // Entries of earlier leaders may have registered engines, reported on them or begun a
-        // change. This node knows that only when they are applied.
+        // Entries of earlier leaders may have registered engines, reported on them, begun a
+        // change or changed users. This node knows that only when they are applied.
         AdminRequest::EngineUpgrade { .. }
         | AdminRequest::EngineChangeEnd { .. }
         | AdminRequest::EngineReturn(_)
         | AdminRequest::EngineRemove { .. }
         | AdminRequest::EngineReadiness(_)
+        | AdminRequest::RedisUsers { .. }
             if !node.has_applied_earlier_terms() =>
         {
             return server.postpone(PendingRequest { body: RequestBody::Admin(request), context });
@@ -56,6 +57,8 @@ pub(crate) fn process(server: &mut Server, duties: &mut Duties, mut request: Adm
         }
         AdminRequest::SetLimit { limit, value, dry_run: false } => duties.limits.set(node, limit, value),
         AdminRequest::HousekeepingFaults { with_details } => Err(duties.housekeeping.report(with_details)),
+        AdminRequest::RedisUsers { known } if known >= node.control.redis_users.revision => Err(Response::Done),
+        AdminRequest::RedisUsers { .. } => Err(Response::RedisUsers(Box::new((*node.control.redis_users).clone()))),
         AdminRequest::LogTime => Err(time_step::report(node)),
         AdminRequest::StepTimeBack => time_step::step_back(node),
     };

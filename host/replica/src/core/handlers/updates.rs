@@ -1,5 +1,5 @@
 //! Requests that become one log entry each and change replicated state without running the engine:
-//! sessions, watchers, subscribers, tokens, clients, timers and staged engines.
+//! sessions, watchers, subscribers, tokens, clients, Redis users, timers and staged engines.
 
 use crate::core::node::NodeState;
 use crate::core::server::Server;
@@ -51,6 +51,7 @@ fn check_level(node: &NodeState, update: &UpdateRequest) -> Result<(), Response>
         }
         UpdateRequest::Subscribers { .. } => ("a count of subscribers", "report them"),
         UpdateRequest::EditTimers { .. } => ("a change of timers", "run the command"),
+        UpdateRequest::RedisUsers(_) => ("storing Redis users", "run the command"),
         UpdateRequest::WatchIn { .. } => ("another database", "watch the keys"),
         UpdateRequest::Access(_)
         | UpdateRequest::Watch { .. }
@@ -75,6 +76,7 @@ fn to_entry<'a>(update: &'a UpdateRequest, owner: &Owner) -> Command<'a> {
         UpdateRequest::Access(command) => Command::Access(command.clone()),
         UpdateRequest::Subscribers { node, update } => Command::Subscribers { node: *node, update: update.clone() },
         UpdateRequest::EditTimers { id, edit } => Command::EditTimers { id: *id, owner, edit: edit.clone() },
+        UpdateRequest::RedisUsers(change) => Command::RedisUsers(change.clone()),
         UpdateRequest::EngineStage(engine) => Command::EngineStage(engine.clone()),
     }
 }

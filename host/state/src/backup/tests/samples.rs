@@ -30,6 +30,7 @@ pub(super) fn info(cluster: &str) -> BackupInfo {
         layouts: [layout].into(),
         clients: vec![("ci".to_owned(), Role::Writer)],
         is_complete: true,
+        redis_users: Default::default(),
     }
 }
 
