@@ -17,9 +17,11 @@ impl Client {
         &self,
         words: impl IntoIterator<Item = W>,
     ) -> Result<Option<Reply>, ClientError> {
-        let words = words.into_iter().map(|word| Bytes::copy_from_slice(word.as_ref())).collect();
+        let words: Vec<Bytes> = words.into_iter().map(|word| Bytes::copy_from_slice(word.as_ref())).collect();
+        let changes = words.first().is_some_and(|it| matches!(&it.to_ascii_lowercase()[..], b"setuser" | b"deluser"));
+        let policy = if changes { RetryPolicy::Never } else { RetryPolicy::Idempotent };
         let request = RequestBody::Local(LocalRequest::RedisAcl(AclCommand(words)));
-        match self.call_admin(request, RetryPolicy::Idempotent).await {
+        match self.call_admin(request, policy).await {
             Ok(Response::Reply(bytes)) if let Ok(reply) = Reply::parse(&bytes) => Ok(Some(reply)),
             Ok(other) => Err(unexpected_response("an ACL command", &other)),
             Err(ClientError::Invalid(text)) if text == NO_LISTENER => Ok(None),

@@ -28,8 +28,6 @@ use tokio::sync::watch;
 
 /// Age at which a summary no longer tells which listeners are running.
 const LISTENERS_AGE_MAX: Duration = Duration::from_secs(3);
-/// Maximum number of ACL commands of admins that wait for the listener.
-const ACL_REQUESTS_MAX: usize = 64;
 
 /// A handle to send requests to one node. Clones refer to the same node. When the node has ended,
 /// all requests are answered with [`Response::NotDone`].
@@ -52,8 +50,6 @@ struct SharedState {
     metrics: Arc<Metrics>,
     backlog: Arc<ReplyBacklog>,
     stored: Arc<StoredSize>,
-    /// `None` until the node has opened its tables.
-    users: watch::Sender<Option<Arc<RedisUsers>>>,
 }
 
 /// The state that the event loop and the gateways publish to each other.
@@ -77,6 +73,8 @@ struct GatewayState {
     has_lookups: bool,
     /// Takes the way back for each RDB file that is wanted.
     rdb_requests: Option<Sender<Sender<RdbPart>>>,
+    /// The Redis users that the node has applied; `None` until it has opened its tables.
+    users: watch::Sender<Option<Arc<RedisUsers>>>,
     /// Takes the ACL commands of admins to the Redis listener.
     acl_requests: Option<Sender<AclRequest>>,
 }
@@ -174,16 +172,12 @@ impl Gateway {
         received
     }
 
-    /// The Redis users as this node has applied them. They are `None` until it has opened its tables.
-    pub fn users(&self) -> watch::Receiver<Option<Arc<RedisUsers>>> {
-        self.shared.users.subscribe()
-    }
-
-    /// The ACL commands that admins send to this node from now on.
-    pub fn acl_requests(&self) -> Receiver<AclRequest> {
-        let (requests, received) = channel(ACL_REQUESTS_MAX);
-        self.shared.state().acl_requests = Some(requests);
-        received
+    /// From now on, passes the Redis users that the node has applied and the ACL commands of admins
+    /// to a listener.
+    pub fn share_users(&self, users: watch::Sender<Option<Arc<RedisUsers>>>, acl_requests: Sender<AclRequest>) {
+        let mut state = self.shared.state();
+        users.send_replace(state.users.borrow().clone());
+        (state.users, state.acl_requests) = (users, Some(acl_requests));
     }
 
     /// The size of the node's tables with their write buffers, in bytes. It is measured twice a
@@ -248,7 +242,6 @@ pub(crate) fn open() -> (Gateway, GatewayReceiver) {
         metrics: Arc::default(),
         backlog: Arc::default(),
         stored: Arc::default(),
-        users: watch::Sender::new(None),
     });
     (
         Gateway { requests: sender, shared: shared.clone() },
@@ -311,7 +304,7 @@ impl GatewayReceiver {
     /// Publishes the Redis users, if they have changed.
     pub(crate) fn set_users(&self, users: &Arc<RedisUsers>) {
         let is_new = |before: Option<Arc<RedisUsers>>| before.is_none_or(|before| before.revision != users.revision);
-        self.shared.users.send_if_modified(|published| is_new(published.replace(users.clone())));
+        self.shared.state().users.send_if_modified(|published| is_new(published.replace(users.clone())));
     }
 
     /// Passes an admin's ACL command to the Redis listener.

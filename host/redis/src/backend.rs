@@ -5,8 +5,10 @@ use outboard_wire::gateway::{GatewayRequest, NodeSummary, RdbPart, Submission};
 use outboard_wire::key_stats::KeyStats;
 use outboard_wire::manifest::Manifest;
 use outboard_wire::metrics::RedisReport;
+use outboard_wire::redis_users::{AclRequest, RedisUsers};
 use std::sync::Arc;
 use tokio::sync::mpsc::Receiver;
+use tokio::sync::watch;
 
 /// The node, as the listener uses it. The methods are called on the listener's threads and must
 /// never block.
@@ -47,6 +49,15 @@ pub trait Backend: Clone + 'static {
     fn rdb_file(&self) -> Option<Receiver<RdbPart>> {
         None
     }
+    /// Returns the users as the node has applied them, if it can store any. They are `None` until it
+    /// has opened its tables.
+    fn users(&self) -> Option<watch::Receiver<Option<Arc<RedisUsers>>>> {
+        None
+    }
+    /// Returns the ACL commands that the cluster's admins send to this node. This is called once.
+    fn acl_requests(&self) -> Option<Receiver<AclRequest>> {
+        None
+    }
     /// Returns the size of the node's data, in bytes.
     fn stored_bytes(&self) -> u64 {
         0
@@ -74,6 +85,8 @@ pub(crate) trait DynBackend {
     fn is_loading(&self) -> bool;
     fn key_stats(&self) -> Option<KeyStats>;
     fn rdb_file(&self) -> Option<Receiver<RdbPart>>;
+    fn users(&self) -> Option<watch::Receiver<Option<Arc<RedisUsers>>>>;
+    fn acl_requests(&self) -> Option<Receiver<AclRequest>>;
     fn stored_bytes(&self) -> u64;
     fn bound_stored_bytes(&self, bound: u64);
     fn on_lookup(&self);
@@ -115,6 +128,14 @@ impl<B: Backend> DynBackend for Erased<B> {
 
     fn rdb_file(&self) -> Option<Receiver<RdbPart>> {
         self.0.rdb_file()
+    }
+
+    fn users(&self) -> Option<watch::Receiver<Option<Arc<RedisUsers>>>> {
+        self.0.users()
+    }
+
+    fn acl_requests(&self) -> Option<Receiver<AclRequest>> {
+        self.0.acl_requests()
     }
 
     fn stored_bytes(&self) -> u64 {

@@ -24,7 +24,7 @@
 //! | module | job |
 //! | --- | --- |
 //! | `server` | starts the threads and their tasks, and accepts connections |
-//! | `tasks` | work beside the connections: waiting clients, messages, long lists, reloading |
+//! | `tasks` | work beside the connections: waiting clients, messages, long lists, users |
 //! | `worker` | the connections of one thread, and the delivery of their responses |
 //! | `connection` | one client: reads, starts commands in order, writes, and ends |
 //! | `commands` | the command table, what a command does, and the listener's own commands |
@@ -72,7 +72,8 @@ mod worker;
 pub use access::credentials::Reloads;
 pub use access::patterns::{Patterns, PatternsError};
 pub use access::rules::{Rules, RulesError};
-pub use access::users::{Role, Users, UsersError, user_line};
+pub use access::user::Role;
+pub use access::users::{Users, UsersError, user_line};
 pub use backend::Backend;
 pub use commands::table::builtins::is_answered_by_listener;
 pub use commands::table::names::listener_commands;

@@ -20,8 +20,10 @@ pub type TlsConfig = Arc<ServerConfig>;
 pub struct Options {
     /// Server configuration for TLS, which then applies to all connections. See [`tls_from_pem`].
     pub tls: Option<Arc<ServerConfig>>,
-    /// Users that can log in. With [`Users::no_login`], clients need no login.
+    /// The users of the node's file, beside those of the cluster. With any, clients need a login.
     pub users: Users,
+    /// Whether clients need a login even without a users file.
+    pub requires_login: bool,
     /// Replaces `tls` and `users` while the listener runs.
     pub reloads: Reloads,
     /// Whether the members appear as a Redis Cluster with one shard.
@@ -72,6 +74,7 @@ impl Options {
         Options {
             tls: None,
             users: Users::no_login(),
+            requires_login: false,
             reloads: Reloads::default(),
             is_cluster: false,
             master_names: vec!["mymaster".to_owned(), "outboard".to_owned()],
@@ -88,6 +91,11 @@ impl Options {
             replicas_min: 0,
             upgrade_hint: None,
         }
+    }
+
+    /// Returns whether the cluster's users decide if clients need a login.
+    pub(crate) fn is_open(&self) -> bool {
+        self.users.is_empty() && !self.requires_login
     }
 
     /// Returns the mode that INFO and HELLO report.
@@ -107,6 +115,7 @@ impl fmt::Debug for Options {
         f.debug_struct("Options")
             .field("tls", &self.tls.is_some())
             .field("users", &self.users)
+            .field("requires_login", &self.requires_login)
             .field("is_cluster", &self.is_cluster)
             .field("master_names", &self.master_names)
             .field("is_sentinel_public", &self.is_sentinel_public)
@@ -129,7 +138,7 @@ impl fmt::Debug for Options {
 #[derive(Clone, Eq, PartialEq, Debug, thiserror::Error)]
 #[error(
     "the Redis listener on {address} would be reachable from other machines without TLS or logins: \
-     configure a certificate and key, or a users file, or listen on 127.0.0.1"
+     configure a certificate and key, or a users file, or require a login, or listen on 127.0.0.1"
 )]
 pub struct InsecureListener {
     /// The address of the listener.
@@ -142,11 +151,7 @@ pub fn check_exposure(address: SocketAddr, options: &Options) -> Result<(), Inse
         IpAddr::V4(ip) => ip.is_loopback(),
         IpAddr::V6(ip) => ip.is_loopback() || ip.to_ipv4_mapped().is_some_and(|ip| ip.is_loopback()),
     };
-    if loopback || options.tls.is_some() || !options.users.is_empty() {
-        Ok(())
-    } else {
-        Err(InsecureListener { address })
-    }
+    if loopback || options.tls.is_some() || !options.is_open() { Ok(()) } else { Err(InsecureListener { address }) }
 }
 
 /// Why a certificate and key cannot be used for TLS. The error never contains any part of the key.

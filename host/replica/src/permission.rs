@@ -12,7 +12,7 @@
 //! | operator | change the membership, transfer leadership |
 //! | deployer | push and upgrade engines |
 //! | backup | copy the whole state and the log, for an archive |
-//! | admin | all of the above; tokens, roles of other clients, revocations; backups, exports, row imports, timers |
+//! | admin | all of the above; tokens, roles of other clients, revocations; backups, exports, row imports, timers, Redis users |
 //!
 //! Sessions and watchers belong to the client that opened them. This is checked when the entry is
 //! applied (`state/src/control/leases.rs`).
@@ -97,6 +97,7 @@ mod tests {
         AdminRequest, CommandRequest, Consistency, LocalRequest, TransactionRequest, UpdateRequest,
     };
     use outboard_wire::command::{Digest, EngineReadiness};
+    use outboard_wire::redis_users::{AclCommand, UserChange};
     use outboard_wire::report::ReportRequest;
     use std::sync::Arc;
 
@@ -171,6 +172,9 @@ mod tests {
             (RequestBody::Admin(AdminRequest::MemberList), "RWODA"),
             (RequestBody::Admin(AdminRequest::HousekeepingFaults { with_details: false }), "RWODA"),
             (RequestBody::Admin(AdminRequest::HousekeepingFaults { with_details: true }), "RWDA"),
+            (RequestBody::Local(LocalRequest::RedisAcl(AclCommand(Vec::new()))), "A"),
+            (RequestBody::Admin(AdminRequest::RedisUsers { known: 0 }), ""),
+            (RequestBody::Update(UpdateRequest::RedisUsers(Box::new(UserChange::Delete { names: vec![] }))), ""),
             (RequestBody::Admin(AdminRequest::LogTime), "RWODA"),
             (RequestBody::Admin(AdminRequest::StepTimeBack), "A"),
             (

@@ -59,7 +59,7 @@ use crate::command_costs::CommandCosts;
 use crate::component_store::ComponentStore;
 use crate::control::content::{RecordPosition, Slice};
 use crate::control::level_zero::LevelZero;
-use crate::control::{redis_users, AppliedState, Chain, Control, InitialMembers, Pipelines, Sessions, Watchers};
+use crate::control::{AppliedState, Chain, Control, InitialMembers, Pipelines, Sessions, Watchers, redis_users};
 use crate::halt::Halt;
 use crate::housekeeping::Steps;
 use crate::reuse::emptied;

@@ -63,9 +63,8 @@ impl UserChange {
 
     /// Whether it is small enough for an entry, and its users for their records.
     pub fn is_well_formed(&self) -> bool {
-        let fits = |name: &str, definition: &str| {
-            !name.is_empty() && name.len() + definition.len() <= STORED_USER_BYTES_MAX
-        };
+        let fits =
+            |name: &str, definition: &str| !name.is_empty() && name.len() + definition.len() <= STORED_USER_BYTES_MAX;
         match self {
             UserChange::Set { name, before, after } => fits(name, after) && before.iter().all(|it| fits(name, it)),
             UserChange::Delete { names } => names.len() <= USERS_DELETED_MAX && names.iter().all(|it| fits(it, "")),

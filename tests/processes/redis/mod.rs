@@ -18,6 +18,7 @@
 //! - `users.rs`: users that only read, and the reloading of users and certificates.
 //! - `patterns.rs`: applications that share a cluster, each within its key patterns.
 //! - `callers.rs`, `command_rules.rs`: commands know their callers, and users are limited to some.
+//! - `acl/`: users that the cluster stores.
 //! - `timer_limits.rs`: a timer has the limits of the user who has caused it.
 //! - `hooks.rs`: the optional interfaces, beside the commands that they replace.
 //! - `finding.rs`: Sentinel and cluster mode while members fail, move and leave.
@@ -37,6 +38,7 @@
 //! - `scripts_of_releases.rs`: what scripts for earlier releases expect of the program.
 //! - `rolling.rs`: a queue during an upgrade from a released program.
 
+pub(crate) mod acl;
 mod any_node;
 mod backlogs;
 mod blocking;
@@ -76,7 +78,7 @@ mod tracking;
 mod transactions;
 mod transcripts;
 pub(crate) mod transfer;
-mod users;
+pub(crate) mod users;
 
 use outboard_tests::Cluster;
 

@@ -5,7 +5,7 @@ use crate::OUTBOARD;
 use outboard_tests::{Cluster, Redis, RedisTools, Reply, wait_for, write_file};
 use std::fs;
 
-fn user_line(cluster: &Cluster, name: &str, password: &str, role: &str) -> String {
+pub(crate) fn user_line(cluster: &Cluster, name: &str, password: &str, role: &str) -> String {
     let made = cluster.program().run_with_input(["redis", "user", name, "--role", role], password.as_bytes()).ok();
     format!("{}\n", made.text())
 }
@@ -14,7 +14,7 @@ pub(super) fn write_users(cluster: &Cluster, text: &str) {
     write_file(cluster.folder().join("users"), text);
 }
 
-pub(super) fn start_with_users(cluster: Cluster, text: &str) -> Cluster {
+pub(crate) fn start_with_users(cluster: Cluster, text: &str) -> Cluster {
     write_users(&cluster, text);
     let users = cluster.folder().join("users");
     cluster.with_redis().with_arguments(["--redis-users".as_ref(), users.as_os_str()]).started()

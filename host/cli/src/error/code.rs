@@ -136,6 +136,9 @@ codes! {
     TimerNotFound = "OB3003", "no timer has this id",
         "The timer has run, or was cancelled or replaced. A timer that has failed gets a new time and a new id. Any \
          other timers that you named were cancelled. `outboard timer list` shows the current ids.";
+    UserNotFound = "OB3004", "there is no such Redis user",
+        "Neither the cluster nor the users file of the node that was asked has a user with this name. `outboard redis \
+         acl list` lists the users.";
     ValueDiffers = "OB4001", "the value differs from the expected one",
         "The key does not exist, or its value is not the one that --if-value expects. Nothing was written. Read the \
          key again before you retry.";
@@ -201,6 +204,9 @@ codes! {
          list` no longer shows the node, join with a token from `outboard token create`. If the other cluster is the \
          wrong one, stop all its nodes permanently, or remove this address from it with `outboard member remove NODE`; \
          then delete the file that the message names.";
+    UserDenied = "OB6007", "the Redis user may not run the command",
+        "The message names the command, the key or the channel that the user lacks. `outboard redis acl getuser NAME` \
+         shows its rights, and `outboard redis acl setuser` changes them.";
     Rejected = "OB7001", "the engine rejected the command",
         "The command had the same result on every node and changed nothing. The message comes from the engine. \
          `outboard engine inspect running` lists the commands of the engine.";

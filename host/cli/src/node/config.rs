@@ -31,7 +31,7 @@ pub(crate) struct Key {
 }
 
 /// All settings.
-pub(crate) const KEYS: [Key; 33] = [
+pub(crate) const KEYS: [Key; 34] = [
     Key { name: "data-dir", environment: "OUTBOARD_DATA_DIR", default: "" },
     Key { name: "cluster-file", environment: "OUTBOARD_CLUSTER_FILE", default: "" },
     Key { name: "engine", environment: "OUTBOARD_ENGINE", default: DEFAULT_ENGINE },
@@ -59,6 +59,7 @@ pub(crate) const KEYS: [Key; 33] = [
     Key { name: "redis-cluster", environment: "OUTBOARD_REDIS_CLUSTER", default: "false" },
     Key { name: "redis-master-names", environment: "OUTBOARD_REDIS_MASTER_NAMES", default: "mymaster,outboard" },
     Key { name: "redis-users", environment: "OUTBOARD_REDIS_USERS_FILE", default: "" },
+    Key { name: "redis-require-login", environment: "OUTBOARD_REDIS_REQUIRE_LOGIN", default: "false" },
     Key { name: "redis-cert", environment: "OUTBOARD_REDIS_CERT_FILE", default: "" },
     Key { name: "redis-key", environment: "OUTBOARD_REDIS_KEY_FILE", default: "" },
     Key { name: "redis-keep-going", environment: "OUTBOARD_REDIS_KEEP_GOING", default: "false" },

@@ -20,7 +20,7 @@ use outboard_wire::listeners::{Advertised, Endpoint, Port};
 /// Flags of the Redis listener.
 #[derive(Args, Clone, Debug, Default)]
 pub(crate) struct RedisArgs {
-    /// Serve Redis clients at this address; requires TLS or users unless it is a loopback address
+    /// Serve Redis clients at this address; requires TLS or logins unless it is a loopback address
     #[arg(long, env = "OUTBOARD_REDIS", value_name = "IP:PORT", value_parser = address::listener)]
     pub(crate) redis: Option<SocketAddr>,
     /// Address to which clients of Sentinel and Redis Cluster are sent [default: that of --redis;
@@ -58,6 +58,10 @@ pub(crate) struct RedisArgs {
     /// and SIGHUP reloads it
     #[arg(long, env = "OUTBOARD_REDIS_USERS_FILE", value_name = "FILE")]
     pub(crate) redis_users: Option<PathBuf>,
+    /// Admit only Redis clients with a password, even without --redis-users; outboard redis acl
+    /// creates their users
+    #[arg(long, env = "OUTBOARD_REDIS_REQUIRE_LOGIN")]
+    pub(crate) redis_require_login: bool,
     /// TLS certificate chain of the Redis listener (PEM); SIGHUP reloads it and its key
     #[arg(long, env = "OUTBOARD_REDIS_CERT_FILE", value_name = "FILE")]
     pub(crate) redis_cert: Option<PathBuf>,
@@ -95,6 +99,7 @@ impl RedisArgs {
             redis_cluster: file.is_on("redis-cluster")? || self.redis_cluster,
             redis_master_names: file.or(self.redis_master_names, "redis-master-names", master_names)?,
             redis_users: self.redis_users.or_else(|| file.path_of("redis-users")),
+            redis_require_login: file.is_on("redis-require-login")? || self.redis_require_login,
             redis_cert: self.redis_cert.or_else(|| file.path_of("redis-cert")),
             redis_key: self.redis_key.or_else(|| file.path_of("redis-key")),
             redis_keep_going: file.is_on("redis-keep-going")? || self.redis_keep_going,
@@ -226,6 +231,7 @@ impl Listener {
             let stray = [&args.redis_users, &args.redis_cert, &args.redis_key].into_iter().any(Option::is_some);
             let stray = stray || args.redis_advertise.is_some() || args.redis_cluster || args.redis_sentinel_replicas;
             let stray = stray || args.redis_master_names.is_some() || args.redis_threads.is_some();
+            let stray = stray || args.redis_require_login;
             let stray = stray || args.redis_sentinel.is_some() || args.redis_forwarded.is_some();
             let stray = stray || args.redis_maxmemory.is_some() || args.redis_min_replicas_to_write.is_some();
             let without = || CliError::new(Code::Usage, "the settings of the Redis listener need its address");
@@ -238,6 +244,7 @@ impl Listener {
         let usual = files.read_into(usual_options(memory))?;
         let master_names = args.redis_master_names.clone().map_or_else(|| usual.master_names.clone(), |names| names.0);
         let options = Options {
+            requires_login: args.redis_require_login,
             keeps_going: args.redis_keep_going,
             is_cluster: args.redis_cluster,
             master_names,
@@ -302,7 +309,7 @@ impl Listener {
     }
 }
 
-const PROTECT: &str = "use --redis-cert FILE and --redis-key FILE, or --redis-users FILE";
+const PROTECT: &str = "use --redis-cert FILE and --redis-key FILE, or --redis-require-login, or --redis-users FILE";
 
 fn usual_options(memory: MemoryBudget) -> Options {
     let text = "(the engine `redis` has this; see: outboard engine upgrade redis --dry-run)";

@@ -12,16 +12,19 @@ use outboard_wire::gateway::{GatewayRequest, NodeSummary, RdbPart, Submission};
 use outboard_wire::key_stats::KeyStats;
 use outboard_wire::listeners::{Advertised, FurtherPorts};
 use outboard_wire::metrics::RedisReport;
+use outboard_wire::redis_users::{AclRequest, RedisUsers};
 use std::convert::Infallible;
 use std::io;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 use std::thread::JoinHandle;
 use std::time::Duration;
-use tokio::sync::{mpsc, oneshot};
+use tokio::sync::{mpsc, oneshot, watch};
 
 /// Interval at which the listener looks whether the node's event loop runs.
 const LOOP_CHECK_EVERY: Duration = Duration::from_millis(2);
+/// Maximum number of ACL commands of admins that wait for the listener.
+const ACL_REQUESTS_MAX: usize = 64;
 
 /// A listener that accepts clients until this is dropped.
 pub(crate) struct Serving {
@@ -41,7 +44,10 @@ impl Serving {
         ports: FurtherPorts,
         listen: impl AsyncFnOnce(NodeBackend) -> io::Result<Infallible> + Send + 'static,
     ) -> Serving {
-        let backend = NodeBackend::default();
+        let (acl_requests, received) = mpsc::channel(ACL_REQUESTS_MAX);
+        let backend = NodeBackend(Arc::new(Link { acl_requests: Some(received).into(), ..Link::default() }));
+        let users = backend.0.users.clone();
+        backend.tell(move |gateway| gateway.share_users(users, acl_requests));
         let (stop, stopped) = oneshot::channel();
         let (tell, failure) = oneshot::channel();
         let own = backend.clone();
@@ -109,7 +115,7 @@ impl Drop for Serving {
 }
 
 /// Implements the backend of the Redis listener with a node, which may not exist yet.
-#[derive(Clone, Default)]
+#[derive(Clone)]
 pub(super) struct NodeBackend(Arc<Link>);
 
 type GatewayCall = Box<dyn FnOnce(&Gateway) + Send>;
@@ -121,6 +127,9 @@ struct Link {
     early_calls: Mutex<Vec<GatewayCall>>,
     is_joining: AtomicBool,
     has_started: AtomicBool,
+    users: watch::Sender<Option<Arc<RedisUsers>>>,
+    /// Until the listener takes it.
+    acl_requests: Mutex<Option<mpsc::Receiver<AclRequest>>>,
 }
 
 impl NodeBackend {
@@ -182,6 +191,14 @@ impl Backend for NodeBackend {
 
     fn rdb_file(&self) -> Option<mpsc::Receiver<RdbPart>> {
         self.gateway().map(Gateway::rdb_file)
+    }
+
+    fn users(&self) -> Option<watch::Receiver<Option<Arc<RedisUsers>>>> {
+        Some(self.0.users.subscribe())
+    }
+
+    fn acl_requests(&self) -> Option<mpsc::Receiver<AclRequest>> {
+        self.0.acl_requests.lock().unwrap_or_else(PoisonError::into_inner).take()
     }
 
     fn stored_bytes(&self) -> u64 {

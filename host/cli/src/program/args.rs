@@ -97,7 +97,7 @@ pub(crate) enum Command {
     /// Show the settings of a node
     #[command(subcommand)]
     Config(config::ConfigCommand),
-    /// Create users for the Redis listener
+    /// Manage the users of the Redis listeners
     #[command(subcommand)]
     Redis(redis::RedisCommand),
     /// Rebuild the cluster after a majority is permanently lost

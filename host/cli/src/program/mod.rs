@@ -126,7 +126,7 @@ async fn dispatch(global: &Global, command: Command, out: &mut Output) -> Result
         Command::Limits(args) => commands::limits::run(global, args, out).await.map_err(shown_by("limits show")),
         Command::Cluster(command) => commands::cluster::run(command, out),
         Command::Config(command) => commands::config::run(command, &args::command(), out),
-        Command::Redis(command) => commands::redis::run(command, out),
+        Command::Redis(command) => commands::redis::run(global, command, out).await,
         Command::Recover(command) => commands::recover::run(global, command, out),
         Command::Explain(args) => commands::explain::run(&args, out),
         Command::Completions(args) => commands::manual::completions(&args, Cli::command(), out),

@@ -9,7 +9,7 @@ use super::answer;
 use super::export::Pages;
 use super::frames::Frames;
 use super::pace::{Pace, SLICE_BYTES};
-use crate::backup::{describe, add_access};
+use crate::backup::{add_access, describe};
 use crate::data_dir::last_backup;
 use crate::task_context::TaskContext;
 use crate::threads::lower_priority;

@@ -1,14 +1,13 @@
 //! The certificate and the users that the listener uses now, and their replacement while it runs.
 //!
-//! A new certificate applies to new connections. With new users, the connections of every user that
-//! was removed or has other rights or another hash are closed. A listener with TLS or users keeps
-//! having them, and one without never gets them.
+//! A new certificate applies to new connections. A listener with TLS or a users file keeps having
+//! them, and one without never gets them.
 
-use super::logins::LoginOutcome;
-use super::patterns::Patterns;
-use super::rules::Rules;
+use super::directory::Directory;
+use super::user::User;
 use super::users::Users;
 use crate::lock::Lock;
+use outboard_wire::redis_users::RedisUsers;
 use rustls::ServerConfig;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -37,7 +36,7 @@ impl Reloads {
         self.0.has_new.notify_one();
     }
 
-    /// Replaces the users of a listener that has some. The listener logs when it has done so.
+    /// Replaces the users file of a listener that has one. The listener logs when it has done so.
     pub fn replace_users(&self, users: Users) {
         assert!(!users.is_empty(), "a reload never opens the listener to everyone");
         self.lock().users = Some(users);
@@ -59,75 +58,63 @@ impl Reloads {
 /// The credentials in use.
 pub(crate) struct Credentials {
     tls: Lock<Option<Arc<ServerConfig>>>,
-    users: Lock<Users>,
-    /// Whether a user with key patterns has ever logged in.
+    users: Lock<Arc<Directory>>,
+    /// Whether a connection has ever had a user from which keys or channels are hidden.
     has_patterns: AtomicBool,
+    is_confirmed: AtomicBool,
 }
 
 impl Credentials {
-    pub(crate) fn new(tls: Option<Arc<ServerConfig>>, users: Users) -> Credentials {
-        Credentials { tls: Lock::new(tls), users: Lock::new(users), has_patterns: AtomicBool::new(false) }
+    pub(crate) fn new(tls: Option<Arc<ServerConfig>>, users: Directory) -> Credentials {
+        let (tls, users) = (Lock::new(tls), Lock::new(Arc::new(users)));
+        Credentials { tls, users, has_patterns: AtomicBool::new(false), is_confirmed: AtomicBool::new(false) }
     }
 
     pub(crate) fn tls(&self) -> Option<Arc<ServerConfig>> {
         self.tls.lock().clone()
     }
 
-    pub(crate) fn users(&self) -> Users {
+    pub(crate) fn users(&self) -> Arc<Directory> {
         self.users.lock().clone()
     }
 
-    /// Returns false if no connection of the calling thread can have key patterns.
+    /// Returns false if no connection of the calling thread can have patterns.
     pub(crate) fn has_patterns(&self) -> bool {
         self.has_patterns.load(Ordering::Relaxed)
+    }
+
+    /// Records that a connection gets this user.
+    pub(crate) fn on_use(&self, user: &User) {
+        self.has_patterns.fetch_or(user.rights.hide_names(), Ordering::Relaxed);
+    }
+
+    /// Returns whether the connections have once got their users from a leader. Until then, the node
+    /// may not have applied the entry that has taken a password or a right away.
+    #[inline]
+    pub(crate) fn is_confirmed(&self) -> bool {
+        self.is_confirmed.load(Ordering::Acquire)
+    }
+
+    pub(crate) fn confirm(&self) {
+        self.is_confirmed.store(true, Ordering::Release);
     }
 
     pub(crate) fn set_tls(&self, tls: Arc<ServerConfig>) {
         *self.tls.lock() = Some(tls);
     }
 
-    pub(crate) fn set_users(&self, users: Users) {
-        *self.users.lock() = users;
+    pub(crate) fn set_file(&self, file: Users) {
+        let mut users = self.users.lock();
+        *users = Arc::new(users.with_file(file));
     }
 
-    /// Returns the outcome of a login, which fails if its user has changed since the check began,
-    /// and the key patterns and rules of that same user.
-    pub(crate) fn confirm(
-        &self,
-        name: &[u8],
-        outcome: LoginOutcome,
-    ) -> (LoginOutcome, Option<Patterns>, Option<Rules>) {
-        let users = self.users();
-        match outcome {
-            LoginOutcome::Right(Some(checked)) if users.revision(name) != Some(checked) => {
-                (LoginOutcome::Wrong, None, None)
-            }
-            LoginOutcome::Right(_) => {
-                let patterns = users.patterns(name).cloned();
-                self.has_patterns.fetch_or(patterns.is_some(), Ordering::Relaxed);
-                (outcome, patterns, users.rules(name).cloned())
-            }
-            LoginOutcome::Wrong | LoginOutcome::Busy => (outcome, None, None),
+    /// Takes over the users of the cluster. Returns false if they are not later than those in use.
+    pub(crate) fn set_stored(&self, stored: &RedisUsers) -> bool {
+        let mut users = self.users.lock();
+        let is_later = users.revision < Some(stored.revision);
+        if is_later {
+            *users = Arc::new(users.with_stored(stored));
         }
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_login_fails_if_its_user_changes_while_the_password_is_checked() {
-        const HASH: &str = "$argon2id$v=19$m=8,t=1,p=1$c2FsdHNhbHQ$L1jZpHRYzBAEr16xHrUFRY0ZYxPbUMBKvHPHKXAIxjQ";
-        let users = |text: String| Users::parse(&text).expect("well-formed");
-        let before = users(format!("ana {HASH}\nbob {HASH}\neve {HASH}\nida {HASH}\nuli {HASH} ~a*"));
-        let after =
-            users(format!("ana {HASH} writer\nbob {HASH} reader\nuli {HASH} ~b*\nida {}", HASH.replace("L1j", "M1j")));
-        let credentials = Credentials::new(None, after);
-        let is_confirmed = |name: &str| {
-            let checked = LoginOutcome::Right(before.revision(name.as_bytes()));
-            credentials.confirm(name.as_bytes(), checked).0 == checked
-        };
-        assert_eq!(["ana", "bob", "eve", "ida", "uli"].map(is_confirmed), [true, false, false, false, false]);
+        is_later
     }
 }

@@ -10,11 +10,12 @@
 //! Correct passwords are remembered as keyed hashes (BLAKE3, with a key that never leaves this
 //! process). A client that reconnects is thus logged in at once, even during an attack.
 
+use super::directory::{Directory, Proof};
+use super::passwords::random;
 use super::source::Source;
-use super::users::{Revision, Users};
 use outboard_wire::limits::redis::{LOGIN_PAUSE_FACTOR_MAX, LOGINS_WAITING_MAX};
 use std::collections::BTreeMap;
-use std::sync::{Arc, Condvar, Mutex, MutexGuard};
+use std::sync::{Arc, Condvar, Mutex, MutexGuard, Once};
 use std::time::{Duration, Instant};
 
 /// Why a lock or a condition variable cannot be poisoned.
@@ -23,8 +24,8 @@ const NO_PANIC: &str = "no code panics while it holds the lock on the logins";
 /// The result of a login.
 #[derive(Copy, Clone, Eq, PartialEq, Debug)]
 pub(crate) enum LoginOutcome {
-    /// The password is correct for this revision of the user. `None` on a listener without users.
-    Right(Option<Revision>),
+    /// The password was correct when it was checked.
+    Right(Proof),
     /// The name or the password is wrong.
     Wrong,
     /// Too many other logins are waiting.
@@ -37,6 +38,7 @@ pub(crate) struct Check {
     pub(crate) connection: u64,
     pub(crate) name: Vec<u8>,
     pub(crate) password: Vec<u8>,
+    pub(crate) users: Arc<Directory>,
     /// Gets the result, on any thread.
     pub(crate) answer: Box<dyn FnOnce(LoginOutcome) + Send>,
 }
@@ -44,6 +46,8 @@ pub(crate) struct Check {
 /// Handle of the thread that checks passwords. The thread ends when this is dropped.
 pub(crate) struct Logins {
     checker: Arc<Checker>,
+    /// The thread starts with the first check.
+    start: Once,
 }
 
 struct Checker {
@@ -52,35 +56,30 @@ struct Checker {
 }
 
 struct State {
-    users: Users,
     queue: Queue,
     checked_passwords: CheckedPasswords,
     is_over: bool,
 }
 
 impl Logins {
-    /// Starts the thread, unless the listener has no users.
-    pub(crate) fn new(users: Users) -> Logins {
-        let has_users = !users.is_empty();
+    pub(crate) fn new() -> Logins {
         let checked_passwords = CheckedPasswords::default();
-        let state = Mutex::new(State { users, queue: Queue::default(), checked_passwords, is_over: false });
-        let checker = Arc::new(Checker { state, changed: Condvar::new() });
-        if has_users {
-            let worker = checker.clone();
-            let thread = std::thread::Builder::new().name("redis-logins".to_owned());
-            thread.spawn(move || worker.run()).expect("the system can start a thread");
-        }
-        Logins { checker }
+        let state = Mutex::new(State { queue: Queue::default(), checked_passwords, is_over: false });
+        Logins { checker: Arc::new(Checker { state, changed: Condvar::new() }), start: Once::new() }
     }
 
     /// Requests a password check.
     pub(crate) fn check(&self, source: Source, check: Check) {
         let mut state = self.checker.lock();
-        if state.checked_passwords.contains(&check.name, &check.password) {
-            let outcome = LoginOutcome::Right(state.users.revision(&check.name));
+        if let Some(proof) = state.checked_passwords.find(&check.users, &check.name, &check.password) {
             drop(state);
-            return (check.answer)(outcome);
+            return (check.answer)(LoginOutcome::Right(proof));
         }
+        self.start.call_once(|| {
+            let worker = self.checker.clone();
+            let thread = std::thread::Builder::new().name("redis-logins".to_owned());
+            thread.spawn(move || worker.run()).expect("the system can start a thread");
+        });
         let refused = state.queue.push(source, check);
         drop(state);
         self.checker.changed.notify_one();
@@ -89,12 +88,12 @@ impl Logins {
         }
     }
 
-    /// Uses other users for the checks that begin from now on, and forgets the passwords of those
-    /// that have changed.
-    pub(crate) fn replace_users(&self, users: Users) {
-        let mut state = self.checker.lock();
-        let before = std::mem::replace(&mut state.users, users.clone());
-        state.checked_passwords.by_name.retain(|name, _| before.revision(name) == users.revision(name));
+    /// Forgets the passwords that these users no longer have.
+    pub(crate) fn keep_to(&self, users: &Directory) {
+        self.checker.lock().checked_passwords.by_name.retain(|name, known| {
+            known.retain(|(_, proof)| users.admit(name, *proof).is_some());
+            !known.is_empty()
+        });
     }
 
     /// Removes the checks of a connection that has ended.
@@ -112,25 +111,19 @@ impl Drop for Logins {
 
 impl Checker {
     fn run(&self) {
-        while let Some((source, Check { name, password, answer, .. })) = self.next() {
+        while let Some((source, Check { name, password, users, answer, .. })) = self.next() {
             let began = Instant::now();
             // Another connection may have had the same password checked in the meantime.
-            let (is_known, users) = {
-                let state = self.lock();
-                (state.checked_passwords.contains(&name, &password), state.users.clone())
-            };
-            let is_right = is_known || users.verify(&name, &password);
-            let revision = users.revision(&name);
+            let known = self.lock().checked_passwords.find(&users, &name, &password);
+            let proof = known.or_else(|| users.verify(&name, &password));
             let now = Instant::now();
             let mut state = self.lock();
-            // The users may have been replaced during the check.
-            if is_right && state.users.revision(&name) == revision {
-                state.checked_passwords.add(&name, &password);
+            if let (None, Some(proof)) = (known, proof) {
+                state.checked_passwords.add(&name, &password, proof);
             }
-            state.queue.on_checked(source, is_right, now - began, now);
+            state.queue.on_checked(source, proof.is_some(), now - began, now);
             drop(state);
-            let outcome = if is_right { LoginOutcome::Right(revision) } else { LoginOutcome::Wrong };
-            answer(outcome);
+            answer(proof.map_or(LoginOutcome::Wrong, LoginOutcome::Right));
         }
     }
 
@@ -237,42 +230,45 @@ impl Queue {
     }
 }
 
-/// The last correct password of each user, as a keyed hash.
+/// The correct passwords of each user, as keyed hashes.
 struct CheckedPasswords {
     key: [u8; blake3::KEY_LEN],
-    by_name: BTreeMap<Vec<u8>, blake3::Hash>,
+    by_name: BTreeMap<Vec<u8>, Vec<(blake3::Hash, Proof)>>,
 }
 
 impl Default for CheckedPasswords {
     fn default() -> CheckedPasswords {
-        let mut key = [0; blake3::KEY_LEN];
-        let random = rustls::crypto::ring::default_provider().secure_random;
-        random.fill(&mut key).expect("the system provides random numbers");
-        CheckedPasswords { key, by_name: BTreeMap::new() }
+        CheckedPasswords { key: random(), by_name: BTreeMap::new() }
     }
 }
 
 impl CheckedPasswords {
-    fn contains(&self, name: &[u8], password: &[u8]) -> bool {
+    /// Returns the proof if the password is right without a check.
+    fn find(&self, users: &Directory, name: &[u8], password: &[u8]) -> Option<Proof> {
+        let hash = blake3::keyed_hash(&self.key, password);
         // `blake3::Hash` compares in constant time.
-        self.by_name.get(name).is_some_and(|known| *known == blake3::keyed_hash(&self.key, password))
+        let known = self.by_name.get(name).into_iter().flatten().filter(|(known, _)| *known == hash);
+        known.map(|(_, proof)| *proof).chain([Proof::None]).find(|proof| users.admit(name, *proof).is_some())
     }
 
-    fn add(&mut self, name: &[u8], password: &[u8]) {
-        self.by_name.insert(name.to_vec(), blake3::keyed_hash(&self.key, password));
+    fn add(&mut self, name: &[u8], password: &[u8], proof: Proof) {
+        self.by_name.entry(name.to_vec()).or_default().push((blake3::keyed_hash(&self.key, password), proof));
     }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::access::users::Users;
+    use crate::access::users::tests::line;
 
     const CROWD: Source = Source::V4([10, 0, 0, 1]);
     const OTHER: Source = Source::V4([10, 0, 0, 2]);
     const TOOK: Duration = Duration::from_millis(30);
 
     fn check(connection: u64) -> Check {
-        Check { connection, name: Vec::new(), password: Vec::new(), answer: Box::new(drop) }
+        let users = Arc::new(Directory::new(Users::no_login(), false));
+        Check { connection, name: Vec::new(), password: Vec::new(), users, answer: Box::new(drop) }
     }
 
     /// Returns the connection that is served next.
@@ -331,11 +327,15 @@ mod tests {
     }
 
     #[test]
-    fn a_right_password_is_remembered_and_no_other() {
+    fn a_right_password_is_remembered_while_its_user_has_it() {
+        let users = |text: String| Directory::new(Users::parse(&text).expect("well-formed"), false);
+        let before = users(format!("{}\n{}", line("ana", "secret"), line("bob", "secret")));
         let mut checked = CheckedPasswords::default();
-        assert!(!checked.contains(b"ana", b"secret"));
-        checked.add(b"ana", b"secret");
-        assert!(checked.contains(b"ana", b"secret"));
-        assert!(!checked.contains(b"ana", b"secret2") && !checked.contains(b"bob", b"secret"));
+        assert_eq!(checked.find(&before, b"ana", b"secret"), None);
+        let proof = before.verify(b"ana", b"secret").expect("it is right");
+        checked.add(b"ana", b"secret", proof);
+        assert_eq!(checked.find(&before, b"ana", b"secret"), Some(proof));
+        assert_eq!([checked.find(&before, b"ana", b"secret2"), checked.find(&before, b"bob", b"secret")], [None; 2]);
+        assert_eq!(checked.find(&users(line("ana", "other")), b"ana", b"secret"), None);
     }
 }

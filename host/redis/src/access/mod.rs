@@ -5,15 +5,26 @@
 //! | `credentials` | the certificate and the users in use, and their replacements |
 //! | `logins` | the thread that checks passwords |
 //! | `newcomers` | connections without a login, which give way to others |
+//! | `directory` | the users of the cluster and of the file together |
+//! | `modifiers` `definition` | how ACL SETUSER changes a user, and how the cluster stores it |
 //! | `users` | the users file |
+//! | `user` | one user and its rights |
+//! | `passwords` | the hashes of passwords |
 //! | `patterns` | the keys and channels of a user |
 //! | `rules` | the commands of a user |
+//! | `categories` | the categories of commands |
 //! | `source` | the address by which these limits are counted |
 
+pub(crate) mod categories;
 pub(crate) mod credentials;
+pub(crate) mod definition;
+pub(crate) mod directory;
 pub(crate) mod logins;
+pub(crate) mod modifiers;
 pub(crate) mod newcomers;
+pub(crate) mod passwords;
 pub(crate) mod patterns;
 pub(crate) mod rules;
 pub(crate) mod source;
+pub(crate) mod user;
 pub(crate) mod users;

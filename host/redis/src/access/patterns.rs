@@ -1,20 +1,11 @@
-//! The key patterns of a user: which keys it may use, and which channels.
-//!
-//! | channel | the user may subscribe | and receives |
-//! | --- | --- | --- |
-//! | `__keyspace@N__:KEY` | if the key matches | all events |
-//! | `__keyevent@N__:EVENT` | always | the keys that match |
-//! | those of Sentinel, and `__redis__:invalidate` | always | what the listener itself sends |
-//! | any other | if the channel matches | all messages |
-//!
-//! It may publish only on the last kind.
+//! The patterns of a user's keys, or of its channels.
 
 use crate::protocol::glob::{fits_exactly, literal_prefix};
 use outboard_wire::limits::redis::{PATTERN_BYTES_MAX, USER_PATTERNS_BYTES_MAX};
 use std::fmt;
 use std::sync::Arc;
 
-/// The globs of which one has to match each key and each channel of a user. Cheap to clone.
+/// The globs of which one has to match each key or channel of a user. Cheap to clone.
 #[derive(Clone, Eq, PartialEq, Debug)]
 pub struct Patterns(
     /// Separated by spaces, as in a context word.
@@ -30,32 +21,6 @@ pub enum PatternsError {
     /// All together are too long.
     #[error("the key patterns of a user have at most {USER_PATTERNS_BYTES_MAX} bytes together; use a common prefix")]
     TooLong,
-}
-
-/// What the name of a channel stands for.
-enum Channel<'a> {
-    /// The events of this key.
-    Keyspace(&'a [u8]),
-    /// The keys of an event.
-    Keyevent,
-    /// The listener's own messages.
-    Listener,
-    Application,
-}
-
-impl Channel<'_> {
-    fn of(name: &[u8]) -> Channel<'_> {
-        if let Some(rest) = name.strip_prefix(b"__keyspace@") {
-            let digits = rest.iter().take_while(|byte| byte.is_ascii_digit()).count();
-            rest[digits..].strip_prefix(b"__:").map_or(Channel::Listener, Channel::Keyspace)
-        } else if name.starts_with(b"__keyevent@") {
-            Channel::Keyevent
-        } else if matches!(name, [b'+' | b'-' | 0, ..] | b"__sentinel__:hello" | b"__redis__:invalidate") {
-            Channel::Listener
-        } else {
-            Channel::Application
-        }
-    }
 }
 
 impl Patterns {
@@ -76,13 +41,22 @@ impl Patterns {
         Ok((!joined.is_empty()).then(|| Patterns(joined.into())))
     }
 
-    /// Returns the patterns as a context word has them.
+    /// No patterns, so that no name matches.
+    pub(crate) fn none() -> Patterns {
+        Patterns("".into())
+    }
+
+    pub(crate) fn is_empty(&self) -> bool {
+        self.0.is_empty()
+    }
+
+    /// Returns the patterns as a context word has them. It needs one, so that of `none` matches nothing.
     pub(crate) fn as_bytes(&self) -> &[u8] {
-        self.0.as_bytes()
+        if self.is_empty() { b"~[]" } else { self.0.as_bytes() }
     }
 
     pub(crate) fn iter(&self) -> impl Iterator<Item = &str> {
-        self.0.split(' ')
+        self.0.split_terminator(' ')
     }
 
     /// Returns whether each of the other patterns is one of these.
@@ -101,30 +75,13 @@ impl Patterns {
         })
     }
 
+    /// Returns whether every name that fits one of the other patterns certainly fits one of these.
+    pub(crate) fn covers_all(&self, other: &Patterns) -> bool {
+        other.iter().all(|glob| self.cover(glob.as_bytes()))
+    }
+
     pub(crate) fn has_key(&self, key: &[u8]) -> bool {
         self.iter().any(|pattern| fits_exactly(pattern.as_bytes(), key))
-    }
-
-    /// Returns whether a channel belongs to the user, so that it may see its name in a list.
-    pub(crate) fn has_channel(&self, channel: &[u8]) -> bool {
-        match Channel::of(channel) {
-            Channel::Keyspace(key) => self.has_key(key),
-            Channel::Application => self.has_key(channel),
-            Channel::Keyevent | Channel::Listener => false,
-        }
-    }
-
-    pub(crate) fn may_publish(&self, channel: &[u8]) -> bool {
-        matches!(Channel::of(channel), Channel::Application) && self.has_key(channel)
-    }
-
-    pub(crate) fn may_subscribe(&self, channel: &[u8]) -> bool {
-        matches!(Channel::of(channel), Channel::Keyevent | Channel::Listener) || self.has_channel(channel)
-    }
-
-    /// Returns whether the user may receive a message from the log.
-    pub(crate) fn may_receive(&self, channel: &[u8], text: &[u8]) -> bool {
-        if matches!(Channel::of(channel), Channel::Keyevent) { self.has_key(text) } else { self.has_channel(channel) }
     }
 }
 
@@ -138,18 +95,6 @@ impl fmt::Display for Patterns {
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn no_pattern_opens_the_events_of_other_keys_or_the_channels_of_the_listener() {
-        let patterns = Patterns::new(&["_*", "*er", "*ed"]).expect("valid").expect("not empty");
-        for channel in ["__keyspace@0__:x", "__keyspace@x", "__keyevent@0__:expired", "+switch-master", "\0shard\0er"] {
-            let channel = channel.as_bytes();
-            assert!(!patterns.may_publish(channel) && !patterns.may_receive(channel, b"x"));
-        }
-        assert!(
-            patterns.may_receive(b"__keyspace@15__:_x", b"set") && patterns.may_receive(b"__keyevent@0__:set", b"_x")
-        );
-    }
 
     #[test]
     fn patterns_are_short_and_have_no_spaces() {

@@ -1,25 +1,61 @@
-//! The rules that limit a user to certain commands, such as `+order +get` or `-flushall`.
+//! The rules that limit a user to certain commands, such as `+order +get` or `-@dangerous`.
 //!
-//! As in Redis, the last rule that names a command, its first word or its category decides. A user
-//! whose first rule allows something begins with no commands, and any other with all. Unlike in
-//! Redis, `@all` does not concern the commands that libraries send by themselves.
+//! As in Redis, the last rule that names a command, its first word or one of its categories decides.
+//! Rules from `ACL SETUSER` have the categories of Redis. In a users file, seven of them have another
+//! meaning: each command is in one of these *classes*, and `@all` does not concern the two classes
+//! that libraries use by themselves.
 //!
-//! `engines/redis-commands/src/scripts/rules.rs` reads the rules in the same way for the commands
-//! that a script calls.
+//! `engines/redis-commands/src/scripts/rules.rs` knows only the classes. So a script gets further
+//! rules for the commands about which the engine would decide otherwise.
 
+use super::categories::Categories;
 use outboard_wire::adapter::is_reserved;
 use outboard_wire::limits::redis::USER_RULES_BYTES_MAX;
 use std::fmt;
-use std::sync::Arc;
 
-const ALL: &str = "@all";
+/// The commands that change users. Only a rule with that very name allows one.
+pub(crate) const MANAGING: [&str; 2] = ["acl|setuser", "acl|deluser"];
 
-/// The commands that a user may run. Cheap to clone.
+/// The commands that a user may run.
 #[derive(Clone, Eq, PartialEq, Debug)]
-pub struct Rules(
-    /// In lower case and separated by spaces, as in a context word. The first one is about `@all`.
-    Arc<str>,
-);
+pub struct Rules {
+    /// The first one is about `@all`.
+    list: Vec<Rule>,
+    pub(super) dialect: Dialect,
+}
+
+/// What the categories in rules mean.
+#[derive(Copy, Clone, Eq, PartialEq, Debug)]
+pub(super) enum Dialect {
+    File,
+    Redis,
+}
+
+/// One rule.
+#[derive(Clone, Eq, PartialEq, Debug)]
+pub(crate) struct Rule {
+    pub(super) allows: bool,
+    subject: Subject,
+}
+
+#[derive(Clone, Eq, PartialEq, Debug)]
+enum Subject {
+    All,
+    Category(Categories),
+    /// In lower case.
+    Command(String),
+}
+
+/// What rules can say about a command.
+#[derive(Copy, Clone, Debug)]
+pub(crate) struct Described<'a> {
+    /// The name of a subcommand has a `|`.
+    pub(crate) name: &'a str,
+    /// Its categories in Redis. Without any, only a rule with its name forbids it.
+    pub(crate) categories: Categories,
+    /// Its class. If it has two, both must be allowed.
+    pub(crate) classes: Categories,
+}
 
 /// Why rules are invalid. A word of a users file may be a misplaced password, so none is shown.
 #[derive(Copy, Clone, Eq, PartialEq, Debug, thiserror::Error)]
@@ -28,9 +64,7 @@ pub enum RulesError {
     #[error("a rule for commands is + or - and one name, such as +get, +order|place or -@write")]
     Invalid,
     /// A category does not exist.
-    #[error(
-        "the categories of commands are @all, @read, @write, @scripting, @pubsub, @admin, @connection and @transaction"
-    )]
+    #[error("the categories of commands are @all and those that ACL CAT lists, such as @read and @dangerous")]
     UnknownCategory,
     /// A rule allows a command that only nodes run.
     #[error("a user that is limited to certain commands cannot run the hooks of an engine; remove that rule")]
@@ -40,80 +74,143 @@ pub enum RulesError {
     TooLong,
 }
 
-/// A group of commands. Each command is in one.
-#[derive(Copy, Clone, Eq, PartialEq, Debug)]
-pub(crate) enum Category {
-    Read,
-    Write,
-    Scripting,
-    PubSub,
-    /// Commands of the listener that concern other clients.
-    Admin,
-    /// Commands that set up a connection or describe the server.
-    Connection,
-    Transaction,
-}
-
-const CATEGORIES: [(Category, &str); 7] = [
-    (Category::Read, "@read"),
-    (Category::Write, "@write"),
-    (Category::Scripting, "@scripting"),
-    (Category::PubSub, "@pubsub"),
-    (Category::Admin, "@admin"),
-    (Category::Connection, "@connection"),
-    (Category::Transaction, "@transaction"),
-];
-
 impl Rules {
-    /// Checks a list of rules. Returns `None` if they limit nothing.
+    /// Checks the rules of a users file. Returns `None` if they limit nothing. A user whose first
+    /// rule allows something begins with no commands, and any other with all.
     pub fn new<R: AsRef<str>>(rules: &[R]) -> Result<Option<Rules>, RulesError> {
-        let mut rules: Vec<String> = rules.iter().map(|rule| rule.as_ref().to_ascii_lowercase()).collect();
-        rules.iter().try_for_each(|rule| check(rule))?;
-        if let Some(first) = rules.first().filter(|first| &first[1..] != ALL) {
-            rules.insert(0, format!("{}{ALL}", if first.starts_with('+') { '-' } else { '+' }));
+        let mut list = rules.iter().map(|rule| Rule::parse(rule.as_ref())).collect::<Result<Vec<_>, _>>()?;
+        if let Some(first) = list.first().filter(|first| first.subject != Subject::All) {
+            list.insert(0, Rule { allows: !first.allows, subject: Subject::All });
         }
-        let joined = rules.join(" ");
-        if joined.len() > USER_RULES_BYTES_MAX {
-            return Err(RulesError::TooLong);
-        }
-        Ok((!matches!(&*joined, "" | "+@all")).then(|| Rules(joined.into())))
+        let rules = Rules { list, dialect: Dialect::File }.within_limit()?;
+        Ok((!rules.list.is_empty() && !rules.allow_all()).then_some(rules))
     }
 
-    /// Returns the rules as a context word has them.
-    pub(crate) fn as_bytes(&self) -> &[u8] {
-        self.0.as_bytes()
+    /// `+@all` or `-@all`.
+    pub(super) fn all(allows: bool, dialect: Dialect) -> Rules {
+        Rules { list: vec![Rule { allows, subject: Subject::All }], dialect }
     }
 
-    /// Returns whether the user may run a command. The name of a subcommand has a `|`.
-    pub(crate) fn allow(&self, name: &str, category: Category) -> bool {
-        let is_basic = matches!(category, Category::Connection | Category::Transaction);
-        let category = CATEGORIES.iter().find(|(known, _)| *known == category).map_or("", |(_, name)| name);
-        let subjects = [name, name.split('|').next().unwrap_or(name), category, if is_basic { category } else { ALL }];
-        let mut rules = self.0.rsplit(' ').map(|rule| rule.split_at(1));
-        let last = rules.find(|(_, subject)| subjects.iter().any(|known| known.eq_ignore_ascii_case(subject)));
-        last.map_or(is_basic, |(sign, _)| sign == "+")
+    /// Appends a rule as ACL SETUSER does, and drops those that it overrules.
+    pub(super) fn push(&mut self, rule: Rule) {
+        if rule.is_about_all() {
+            let kept = MANAGING.into_iter().filter(|name| rule.allows && self.grant(&Described::managing(name)));
+            let kept: Vec<Rule> =
+                kept.map(|name| Rule { allows: true, subject: Subject::Command(name.into()) }).collect();
+            *self = Rules { list: [rule].into_iter().chain(kept).collect(), dialect: Dialect::Redis };
+        } else {
+            self.list.retain(|earlier| earlier.subject != rule.subject);
+            self.list.push(rule);
+        }
+    }
+
+    pub(super) fn within_limit(self) -> Result<Rules, RulesError> {
+        if self.to_string().len() > USER_RULES_BYTES_MAX { Err(RulesError::TooLong) } else { Ok(self) }
+    }
+
+    /// Returns whether they are only `+@all`.
+    pub(crate) fn allow_all(&self) -> bool {
+        matches!(self.list[..], [Rule { allows: true, subject: Subject::All }])
+    }
+
+    pub(crate) fn are_of_file(&self) -> bool {
+        self.dialect == Dialect::File
+    }
+
+    /// Returns whether the user may run a command.
+    pub(crate) fn allow(&self, command: &Described<'_>) -> bool {
+        self.allow_in(self.dialect, command)
+    }
+
+    /// Returns whether an engine, which knows only classes, would let a script call the command.
+    pub(crate) fn allow_by_class(&self, command: &Described<'_>) -> bool {
+        self.allow_in(Dialect::File, &Described { categories: Categories::NONE, ..*command })
+    }
+
+    /// Returns whether a rule with exactly the command's name allows it, and no later one forbids it.
+    pub(crate) fn grant(&self, command: &Described<'_>) -> bool {
+        let is_express = |rule: &Rule| matches!(&rule.subject, Subject::Command(name) if name == command.name);
+        let mut matching = self.matching(command.name, command.categories, false);
+        matching.find(|rule| !rule.allows || is_express(rule)).is_some_and(|rule| rule.allows)
+    }
+
+    /// Returns whether ACL SETUSER has allowed the command by its name or its first word.
+    pub(crate) fn name(&self, command: &Described<'_>) -> bool {
+        let mut matching = self.matching(command.name, command.categories, false);
+        let last = matching.find(|rule| !rule.allows || rule.command().is_some());
+        self.dialect == Dialect::Redis && last.is_some_and(|rule| rule.allows)
+    }
+
+    fn allow_in(&self, dialect: Dialect, command: &Described<'_>) -> bool {
+        use Categories as C;
+        let decide = |categories, is_basic| {
+            self.matching(command.name, categories, is_basic).next().map_or(is_basic, |rule| rule.allows)
+        };
+        if dialect == Dialect::Redis {
+            return decide(command.categories, command.categories == C::NONE);
+        }
+        let basic = C::CONNECTION | C::TRANSACTION;
+        let others = command.categories.without(basic | C::READ | C::WRITE | C::SCRIPTING | C::PUBSUB | C::ADMIN);
+        command.classes.each().all(|class| decide(class | others, class.overlaps(basic)))
+    }
+
+    /// Returns the rules about a command, the last one first. `@all` does not concern a basic command.
+    fn matching(&self, name: &str, categories: Categories, is_basic: bool) -> impl Iterator<Item = &Rule> {
+        let first_word = name.split_once('|').map_or(name, |(first, _)| first);
+        self.list.iter().rev().filter(move |rule| match &rule.subject {
+            Subject::All => !is_basic,
+            Subject::Category(category) => category.overlaps(categories),
+            Subject::Command(named) => named.eq_ignore_ascii_case(name) || named.eq_ignore_ascii_case(first_word),
+        })
     }
 }
 
-fn check(rule: &str) -> Result<(), RulesError> {
-    let subject = rule.strip_prefix(['+', '-']).ok_or(RulesError::Invalid)?;
-    let is_letter = |byte: u8| byte.is_ascii_alphanumeric() || matches!(byte, b'.' | b'-' | b'_');
-    if subject.starts_with('@') {
-        let is_known = subject == ALL || CATEGORIES.iter().any(|(_, name)| *name == subject);
-        if is_known { Ok(()) } else { Err(RulesError::UnknownCategory) }
-    } else if rule.starts_with('+') && is_reserved(subject.as_bytes()) {
-        Err(RulesError::Housekeeping)
-    } else if subject.splitn(2, '|').all(|word| !word.is_empty() && word.bytes().all(is_letter)) {
-        Ok(())
-    } else {
-        Err(RulesError::Invalid)
+impl Described<'_> {
+    /// Describes one of [`MANAGING`].
+    pub(crate) fn managing(name: &str) -> Described<'_> {
+        Described { name, categories: Categories::of_command(name).expect("Redis has it"), classes: Categories::ADMIN }
     }
 }
 
-/// Shows the rules as a users file and ACL LIST have them: `-@all +get`.
+impl Rule {
+    pub(crate) fn parse(rule: &str) -> Result<Rule, RulesError> {
+        let name = rule.strip_prefix(['+', '-']).ok_or(RulesError::Invalid)?.to_ascii_lowercase();
+        let allows = rule.starts_with('+');
+        let is_letter = |byte: u8| byte.is_ascii_alphanumeric() || matches!(byte, b'.' | b'-' | b'_');
+        let subject = match name.strip_prefix('@') {
+            Some("all") => Subject::All,
+            Some(category) => Subject::Category(Categories::named(category).ok_or(RulesError::UnknownCategory)?),
+            None if allows && is_reserved(name.as_bytes()) => return Err(RulesError::Housekeeping),
+            None if name.splitn(2, '|').all(|word| !word.is_empty() && word.bytes().all(is_letter)) => {
+                Subject::Command(name)
+            }
+            None => return Err(RulesError::Invalid),
+        };
+        Ok(Rule { allows, subject })
+    }
+
+    /// Returns the command that it names, in lower case.
+    pub(crate) fn command(&self) -> Option<&str> {
+        if let Subject::Command(name) = &self.subject { Some(name) } else { None }
+    }
+
+    pub(super) fn is_about_all(&self) -> bool {
+        self.subject == Subject::All
+    }
+}
+
+/// Shows the rules as a users file, ACL LIST and a context word have them: `-@all +get`.
 impl fmt::Display for Rules {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&self.0)
+        for (place, Rule { allows, subject }) in self.list.iter().enumerate() {
+            write!(f, "{}{}", if place == 0 { "" } else { " " }, if *allows { '+' } else { '-' })?;
+            match subject {
+                Subject::All => f.write_str("@all")?,
+                Subject::Category(category) => category.names().try_for_each(|name| write!(f, "@{name}"))?,
+                Subject::Command(name) => f.write_str(name)?,
+            }
+        }
+        Ok(())
     }
 }
 
@@ -128,12 +225,17 @@ mod tests {
     #[test]
     fn the_last_rule_that_names_a_command_decides() {
         let commands = [
-            ("GET", Category::Read),
-            ("SET", Category::Write),
-            ("ORDER|PLACE", Category::Write),
-            ("ORDER|SHOW", Category::Read),
-            ("info", Category::Connection),
+            ("GET", Categories::READ),
+            ("SET", Categories::WRITE),
+            ("ORDER|PLACE", Categories::WRITE),
+            ("ORDER|SHOW", Categories::READ),
+            ("info", Categories::CONNECTION),
         ];
+        let commands = commands.map(|(name, classes)| Described {
+            name,
+            classes,
+            categories: Categories::of_command(&name.to_lowercase()).unwrap_or(classes),
+        });
         for (text, allowed) in [
             ("+GET", "GET info"),
             ("-set", "GET ORDER|PLACE ORDER|SHOW info"),
@@ -142,9 +244,11 @@ mod tests {
             ("+order|place -@write +@read", "GET ORDER|SHOW info"),
             ("+set -@all", "info"),
             ("+order|place -@connection", "ORDER|PLACE"),
+            ("+@string -@dangerous", "GET SET"),
+            ("+@all -@dangerous -@fast +info", "SET ORDER|PLACE ORDER|SHOW info"),
         ] {
             let rules = parse(text).expect("valid").expect("they limit");
-            let names = commands.iter().filter(|(name, category)| rules.allow(name, *category)).map(|(name, _)| *name);
+            let names = commands.iter().filter(|command| rules.allow(command)).map(|command| command.name);
             assert_eq!(names.collect::<Vec<_>>().join(" "), allowed, "{text}");
             assert_eq!(parse(&rules.to_string()), Ok(Some(rules)));
         }
@@ -152,11 +256,29 @@ mod tests {
     }
 
     #[test]
+    fn only_its_own_name_grants_a_command_that_changes_users() {
+        for (text, is_granted) in [
+            ("+@all +@admin +acl", false),
+            ("+acl|deluser", false),
+            ("+acl|setuser", true),
+            ("+acl|setuser +@all +acl", true),
+            ("+acl|setuser -@dangerous +@all", false),
+            ("+acl|setuser -acl", false),
+        ] {
+            let mut changed = Rules::all(false, Dialect::Redis);
+            text.split(' ').for_each(|rule| changed.push(Rule::parse(rule).expect("valid")));
+            for rules in [parse(text).expect("valid").expect("they limit"), changed] {
+                assert_eq!(rules.grant(&Described::managing("acl|setuser")), is_granted, "{text}");
+            }
+        }
+    }
+
+    #[test]
     fn malformed_rules_are_refused() {
         for text in ["get", "+", "+a|", "+a|b|c", "+get,set", "+g*", "+\u{e4}", "\u{e4}", "+a\0"] {
             assert_eq!(parse(text), Err(RulesError::Invalid), "{text}");
         }
-        assert_eq!(parse("-@dangerous"), Err(RulesError::UnknownCategory));
+        assert_eq!(parse("-@json"), Err(RulesError::UnknownCategory));
         let hook = outboard_wire::hooks::Hook::ApplyInPatterns.command();
         assert_eq!(parse(&format!("+{hook}")), Err(RulesError::Housekeeping));
         assert_eq!(parse(&"+command ".repeat(500)), Err(RulesError::TooLong));

@@ -1,86 +1,29 @@
-//! The users file: names, argon2id hashes, roles, key patterns and rules, one user per line.
+//! The users file: names, argon2id hashes, roles, key patterns and rules.
 //!
 //! ```text
-//! # name   hash in PHC format, as from `argon2`   role, or writer   patterns and rules
+//! # name   hashes in PHC format, as from `argon2`   role, or writer   patterns and rules
 //! default  $argon2id$v=19$m=19456,t=2,p=1$…$…
-//! ana      $argon2id$v=19$m=19456,t=2,p=1$…$…     reader
-//! app      $argon2id$v=19$m=19456,t=2,p=1$…$…                       ~app:* ~shared
-//! shop     $argon2id$v=19$m=19456,t=2,p=1$…$…                       +order +get
+//! ana      $argon2id$v=19$m=19456,t=2,p=1$…$…       reader
+//! app      $argon2id$v=19$m=19456,t=2,p=1$…$…                         ~app:* ~shared
+//! shop     $argon2id$v=19$m=19456,t=2,p=1$…$…                         +order +get
 //! ```
 //!
-//! `AUTH password` without a name logs in as `default`. A check costs as much CPU time and memory
-//! as the hash demands, so it must not run on the event loop of the node. An unknown name costs as
-//! much as the most expensive known one, so that the time does not reveal whether a name exists.
-//! Errors, `Debug` output and log lines never contain a hash or a password.
+//! A user with several passwords has several hashes in its line, or several lines with the same
+//! rights. Errors, `Debug` output and log lines never contain a hash or a password.
 
+use super::passwords::{Password, hash_text};
 use super::patterns::Patterns;
-use super::rules::Rules;
-use argon2::password_hash::PasswordVerifier;
-use argon2::password_hash::phc::PasswordHash;
-use argon2::{Algorithm, Argon2, Params, PasswordHasher, Version};
+use super::rules::{Dialect, Rules};
+use super::user::{Channels, Rights, Role, User, check_name};
+use outboard_wire::limits::redis::{USER_PASSWORDS_MAX, USERS_MAX};
 use std::collections::BTreeMap;
 use std::fmt;
 use std::sync::Arc;
 
-/// Maximum number of users in one file.
-const USERS_MAX: usize = 10_000;
-/// Maximum length of a name, in bytes.
-const NAME_BYTES_MAX: usize = 128;
-/// Maximum memory cost of a hash, in KiB.
-const MEMORY_KIB_MAX: u32 = 256 << 10;
-/// Maximum number of passes of a hash.
-const PASSES_MAX: u32 = 32;
-/// Maximum number of lanes of a hash.
-const LANES_MAX: u32 = 16;
-/// Name of the user for `AUTH password`.
-pub(crate) const DEFAULT: &str = "default";
-
-/// The users that can log in. Cheap to clone.
+/// The users of a file. Cheap to clone.
 #[derive(Clone)]
 pub struct Users {
-    known: Arc<BTreeMap<String, User>>,
-    /// The hash that is checked for an unknown name. It belongs to no user.
-    decoy: Option<Arc<PasswordHash>>,
-}
-
-/// What a user may do.
-#[derive(Copy, Clone, Eq, PartialEq, Debug)]
-pub enum Role {
-    /// Run commands that change nothing.
-    Reader,
-    /// Run all commands.
-    Writer,
-}
-
-impl Role {
-    /// Returns the role with this name.
-    pub fn named(name: &str) -> Option<Role> {
-        match name {
-            "reader" => Some(Role::Reader),
-            "writer" => Some(Role::Writer),
-            _ => None,
-        }
-    }
-}
-
-struct User {
-    hash: PasswordHash,
-    revision: Revision,
-    patterns: Option<Patterns>,
-    rules: Option<Rules>,
-}
-
-/// Identifies a user with its hash, role, patterns and rules, and so changes when one of them does.
-#[derive(Copy, Clone, Eq, PartialEq)]
-pub(crate) struct Revision {
-    digest: [u8; 16],
-    pub(crate) role: Role,
-}
-
-impl fmt::Debug for Revision {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("Revision")
-    }
+    pub(super) known: Arc<BTreeMap<String, Arc<User>>>,
 }
 
 /// Why a users file is invalid.
@@ -100,65 +43,48 @@ pub enum UsersError {
 }
 
 impl Users {
-    /// No users: clients need no login.
+    /// No users file.
     pub fn no_login() -> Users {
-        Users { known: Arc::default(), decoy: None }
+        Users { known: Arc::default() }
     }
 
     /// Parses the text of a users file.
     pub fn parse(text: &str) -> Result<Users, UsersError> {
-        let mut known = BTreeMap::new();
+        let mut known = BTreeMap::<String, Arc<User>>::new();
         for (place, line) in text.lines().enumerate() {
             let wrong = |what: String| UsersError::Line { line: place + 1, what };
             let line = line.trim();
             if line.is_empty() || line.starts_with('#') {
                 continue;
             }
-            let (name, user) = user(line).map_err(wrong)?;
-            if known.len() >= USERS_MAX {
+            let mut user = user(line).map_err(wrong)?;
+            let name = user.name.clone();
+            if let Some(earlier) = known.get(&name) {
+                if earlier.rights != user.rights || user.passwords.iter().any(|it| earlier.passwords.contains(it)) {
+                    return Err(wrong(format!(
+                        "{name} appears twice; a second line must have another password and the same rights"
+                    )));
+                }
+                user.passwords.extend_from_slice(&earlier.passwords);
+            }
+            if user.passwords.len() > USER_PASSWORDS_MAX {
+                return Err(wrong(format!("{name} has more than {USER_PASSWORDS_MAX} passwords")));
+            }
+            known.insert(name, Arc::new(user));
+            if known.len() > USERS_MAX {
                 return Err(wrong(format!("more than {USERS_MAX} users")));
             }
-            if known.insert(name.clone(), user).is_some() {
-                return Err(wrong(format!("{name} appears twice")));
-            }
         }
-        if known.is_empty() {
-            return Err(UsersError::Empty);
-        }
-        let decoy = known.values().map(|user| &user.hash).max_by_key(|hash| cost(hash)).cloned().map(Arc::new);
-        Ok(Users { known: Arc::new(known), decoy })
+        if known.is_empty() { Err(UsersError::Empty) } else { Ok(Users { known: Arc::new(known) }) }
     }
 
-    /// Returns whether there are no users, so that clients need no login.
+    /// Returns whether there is no users file.
     pub fn is_empty(&self) -> bool {
         self.known.is_empty()
     }
 
-    pub(crate) fn names(&self) -> impl Iterator<Item = &str> {
-        self.known.keys().map(String::as_str)
-    }
-
-    pub(crate) fn revision(&self, name: &[u8]) -> Option<Revision> {
-        self.find(name).map(|user| user.revision)
-    }
-
-    pub(crate) fn patterns(&self, name: &[u8]) -> Option<&Patterns> {
-        self.find(name)?.patterns.as_ref()
-    }
-
-    pub(crate) fn rules(&self, name: &[u8]) -> Option<&Rules> {
-        self.find(name)?.rules.as_ref()
-    }
-
-    fn find(&self, name: &[u8]) -> Option<&User> {
-        self.known.get(str::from_utf8(name).ok()?)
-    }
-
-    /// Returns whether this is the password of the user. Takes tens of milliseconds of CPU time.
-    pub fn verify(&self, name: &[u8], password: &[u8]) -> bool {
-        let known = self.find(name).map(|user| &user.hash);
-        let Some(hash) = known.or(self.decoy.as_deref()) else { return false };
-        Argon2::default().verify_password(password, hash).is_ok() && known.is_some()
+    pub(crate) fn len(&self) -> usize {
+        self.known.len()
     }
 }
 
@@ -172,93 +98,57 @@ impl fmt::Debug for Users {
 pub fn user_line(name: &str, password: &[u8], salt: &[u8]) -> Result<String, UsersError> {
     let wrong = |what: String| UsersError::Line { line: 1, what };
     check_name(name).map_err(wrong)?;
-    let hasher = Argon2::new(Algorithm::Argon2id, Version::V0x13, Params::default());
-    let hash = hasher.hash_password_with_salt(password, salt);
-    Ok(format!("{name} {}", hash.map_err(|error| wrong(format!("cannot hash the password: {error}")))?))
+    let hash = hash_text(password, salt).map_err(|error| wrong(format!("cannot hash the password: {error}")))?;
+    Ok(format!("{name} {hash}"))
 }
 
-/// Parses one line. The errors never contain any part of the hash.
-fn user(line: &str) -> Result<(String, User), String> {
+/// Parses one line. The errors never contain any part of a hash.
+fn user(line: &str) -> Result<User, String> {
     let mut words = line.split_whitespace().peekable();
-    let (name, hash) = (words.next(), words.next());
+    let (name, first) = (words.next(), words.next());
+    let further: Vec<&str> = std::iter::from_fn(|| words.next_if(|word| word.starts_with('$'))).collect();
     let role = words.next_if(|word| !word.starts_with(['~', '+', '-'])).map_or(Some(Role::Writer), Role::named);
     let (rules, patterns): (Vec<&str>, Vec<&str>) = words.partition(|word| word.starts_with(['+', '-']));
     let patterns: Option<Vec<&str>> = patterns.iter().map(|word| word.strip_prefix('~')).collect();
-    let (Some(name), Some(hash), Some(role), Some(patterns)) = (name, hash, role, patterns) else {
+    let (Some(name), Some(first), Some(role), Some(patterns)) = (name, first, role, patterns) else {
         return Err(
             "expected a name and an argon2id hash, then reader, writer or nothing, then any key patterns such \
                     as ~app:* and commands such as +get"
                 .to_owned(),
         );
     };
-    let mut revision = Revision { digest: [0; 16], role };
-    let identity = format!("{name} {hash} {role:?} {}\n{}", patterns.join(" "), rules.join(" "));
-    blake3::Hasher::new().update(identity.as_bytes()).finalize_xof().fill(&mut revision.digest);
-    let patterns = Patterns::new(&patterns).map_err(|error| error.to_string())?;
-    let rules = Rules::new(&rules).map_err(|error| error.to_string())?;
+    let keys = Patterns::new(&patterns).map_err(|error| error.to_string())?;
+    let rules =
+        Rules::new(&rules).map_err(|error| error.to_string())?.unwrap_or_else(|| Rules::all(true, Dialect::File));
     check_name(name)?;
-    let not_a_hash = || format!("the hash of {name} is not an argon2id hash like $argon2id$v=19$m=…,t=…,p=…$salt$hash");
-    let hash = PasswordHash::new(hash).map_err(|_| not_a_hash())?;
-    let whole = hash.salt.is_some() && hash.hash.is_some() && hash.version == Some(u32::from(Version::V0x13));
-    if hash.algorithm != argon2::ARGON2ID_IDENT || !whole {
-        return Err(not_a_hash());
-    }
-    let params = Params::try_from(&hash).map_err(|_| not_a_hash())?;
-    if params.m_cost() > MEMORY_KIB_MAX || params.t_cost() > PASSES_MAX || params.p_cost() > LANES_MAX {
-        return Err(format!(
-            "the hash of {name} is too expensive: the limits are m={MEMORY_KIB_MAX}, t={PASSES_MAX} and p={LANES_MAX}"
-        ));
-    }
-    Ok((name.to_owned(), User { hash, revision, patterns, rules }))
-}
-
-fn check_name(name: &str) -> Result<(), String> {
-    let printable = name.bytes().all(|byte| byte.is_ascii_graphic());
-    if name.is_empty() || name.len() > NAME_BYTES_MAX || !printable || name.starts_with(['#', '$']) {
-        return Err(format!(
-            "a name must have 1 to {NAME_BYTES_MAX} printable ASCII characters, no spaces, and not start with # or $"
-        ));
-    }
-    Ok(())
-}
-
-/// Returns the cost of a hash: the number of memory blocks that it fills.
-fn cost(hash: &PasswordHash) -> u64 {
-    Params::try_from(hash).map_or(0, |params| u64::from(params.m_cost()) * u64::from(params.t_cost()))
+    let password = |hash| Password::parse(hash, false).map_err(|why| format!("the hash of {name} {why}"));
+    let passwords = [first].into_iter().chain(further).map(password).collect::<Result<_, _>>()?;
+    let rights = Rights { role, keys, channels: Channels::OfKeys, rules };
+    Ok(User { is_on: true, passwords, rights, ..User::new(name) })
 }
 
 #[cfg(test)]
-mod tests {
+pub(super) mod tests {
     use super::*;
+    use argon2::password_hash::phc::PasswordHash;
+    use argon2::{Algorithm, Argon2, Params, PasswordHasher, Version};
 
     /// The cheapest possible parameters of a hash.
     const HASH: &str = "$argon2id$v=19$m=8,t=1,p=1$";
 
-    fn line(name: &str, password: &str) -> String {
+    pub(in crate::access) fn hash(password: &str) -> String {
         let params = Params::new(8, 1, 1, None).expect("within the bounds");
         let hasher = Argon2::new(Algorithm::Argon2id, Version::V0x13, params);
         let hash: PasswordHash = hasher.hash_password_with_salt(password.as_bytes(), b"saltsalt").expect("hashes");
-        format!("{name} {hash}")
+        hash.to_string()
+    }
+
+    pub(in crate::access) fn line(name: &str, password: &str) -> String {
+        format!("{name} {}", hash(password))
     }
 
     #[test]
-    fn a_user_logs_in_with_the_right_password_only() {
-        let text = format!("# comment\n\n{}\r\n\t{}\n", line("default", "secret"), line("ana", "p w"));
-        let users = Users::parse(&text).expect("well-formed");
-        assert!(users.verify(b"default", b"secret") && users.verify(b"ana", b"p w"));
-        for (name, password) in [("default", "p w"), ("ana", "secret"), ("bob", "secret"), ("ANA", "p w"), ("ana", "")]
-        {
-            assert!(!users.verify(name.as_bytes(), password.as_bytes()), "{name} {password}");
-        }
-        assert!(!users.verify(b"\xff", b"secret"));
-        assert!(!Users::no_login().verify(b"default", b""));
-    }
-
-    #[test]
-    fn a_generated_user_line_is_accepted() {
-        let line = user_line("ana", b"secret", &[7; 16]).expect("a salt of 16 bytes");
-        assert!(line.starts_with("ana $argon2id$v=19$m=19456,t=2,p=1$"), "{line}");
-        assert!(Users::parse(&line).expect("own line").verify(b"ana", b"secret"));
+    fn a_line_needs_a_valid_name_and_salt() {
         assert!(user_line("a b", b"secret", &[7; 16]).is_err());
         assert!(user_line("ana", b"secret", &[7; 2]).is_err());
     }
@@ -279,6 +169,9 @@ mod tests {
             (format!("{good} +get set"), 1, "such as +get"),
             (format!("{good} ~a* -@plaintext"), 1, "the categories of commands are"),
             (format!("{good}\n{good}"), 2, "ana appears twice"),
+            (format!("{good}\n{} reader", line("ana", "y")), 2, "the same rights"),
+            (format!("{good} $plaintext"), 1, "not an argon2id hash"),
+            ((0..9).map(|it| line("ana", &it.to_string()) + "\n").collect(), 9, "more than 8 passwords"),
             (format!("bob {}", salted.replace("argon2id", "argon2i")), 1, "not an argon2id hash"),
             (format!("bob {}", salted.replace("v=19", "v=16")), 1, "not an argon2id hash"),
             (format!("bob {}", salted.replace("m=8", "m=9999999")), 1, "too expensive"),
@@ -300,13 +193,5 @@ mod tests {
     fn nothing_of_a_hash_is_in_debug() {
         let users = Users::parse(&line("ana", "secret")).expect("well-formed");
         assert_eq!(format!("{users:?}"), "Users(1)");
-    }
-
-    #[test]
-    fn an_unknown_name_costs_as_much_as_the_dearest_known_one() {
-        let cheap = line("ana", "x");
-        let dear = user_line("bob", b"x", &[7; 16]).expect("a salt of 16 bytes");
-        let users = Users::parse(&format!("{cheap}\n{dear}")).expect("well-formed");
-        assert_eq!(users.decoy.as_deref().map(cost), Some(19_456 * 2));
     }
 }

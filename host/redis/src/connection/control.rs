@@ -4,6 +4,7 @@
 use super::Connection;
 use super::Stage;
 use super::memory::charged;
+use crate::access::directory::Proof;
 use crate::commands::context::expected::{Expected, ReplyKind};
 use crate::features::blocking::Stop;
 use crate::features::subscriptions::message::Message;
@@ -190,8 +191,8 @@ impl Connection {
     // ---- Giving way to others
 
     /// Returns whether the connection has to give way to new ones.
-    pub(crate) fn is_newcomer(&self, listener: &ListenerState) -> bool {
-        if listener.options.users.is_empty() { !self.standing.has_commanded } else { !self.session.is_logged_in() }
+    pub(crate) fn is_newcomer(&self) -> bool {
+        !self.session.is_logged_in() || self.session.proof == Proof::None && !self.standing.has_commanded
     }
 
     /// Returns the memory that the connection has to give up for others with this need, in bytes:

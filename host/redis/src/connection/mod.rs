@@ -3,8 +3,8 @@
 //!
 //! Two tasks of one thread drive a connection. Its own task reads and writes when the socket is
 //! ready (this file); the delivery task brings responses. Both execute as many commands as are
-//! allowed now (`pump`). What other tasks and threads do to a connection is in `control`. The other
-//! files hold its parts, which know nothing of it.
+//! allowed now (`pump`). What other tasks and threads do to a connection is in `control` and
+//! `account`. The other files hold its parts, which know nothing of it.
 //!
 //! ```text
 //! Open ──▶ Ending ──▶ Lingering ──▶ Over
@@ -24,6 +24,7 @@
 //! Invariant: nothing after a waiting command is parsed, because the waiting command may change how
 //! it has to be parsed, unless all of them are refused (`refusal`).
 
+mod account;
 pub(crate) mod control;
 mod intake;
 mod memory;
@@ -125,7 +126,7 @@ impl Connection {
         };
         Connection {
             info,
-            session: Session::new(listener.options.users.is_empty()),
+            session: Session::new(&listener.shared.credentials),
             stage: Stage::Open,
             socket: Socket::new(transport),
             intake: Intake::new(),
@@ -397,7 +398,7 @@ impl Connection {
     /// Reports to the listener how much memory the connection holds, and whether it is a newcomer.
     fn account(&mut self, listener: &ListenerState) {
         self.memory.account(&mut self.info, &self.intake, &self.session, &self.replies, listener);
-        if self.is_newcomer(listener) {
+        if self.is_newcomer() {
             self.standing.join(&listener.shared.newcomers, self.info.peer.into(), self.info.id);
         } else {
             self.standing.leave(&listener.shared.newcomers);

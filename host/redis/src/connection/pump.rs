@@ -7,12 +7,11 @@ use super::refusal::Errors;
 use super::{Connection, Turn};
 use crate::commands::context::call::Call;
 use crate::commands::context::expected::{Expected, ReplyKind};
-use crate::commands::dispatch::execute::{Refused, Then, execute, refuse};
+use crate::commands::dispatch::execute::{Then, execute, refuse};
 use crate::commands::dispatch::parse::{ParsedCommand, parse_command};
 use crate::commands::dispatch::prepare::{Delay, prepare};
 use crate::commands::dispatch::respond::{respond, retryable_error};
 use crate::commands::engine::catalog::Commands;
-use crate::commands::spec::IfRefused;
 use crate::protocol::http;
 use crate::replies::admission::Concurrency;
 use crate::replies::inbox::Completion;
@@ -142,9 +141,9 @@ impl Connection {
         match execute(&mut call, command, concurrency) {
             Then::Continue => {}
             Then::Watch => self.wake(),
-            Then::Refuse(error) => {
-                self.refuse_pipeline(error.to_owned());
-                self.refusal.count(Refused { has_reply: true, effect: IfRefused::Nothing });
+            Then::Refuse(error, refused) => {
+                self.refuse_pipeline(error);
+                self.refusal.count(refused);
             }
             Then::Close => self.close(),
         }

@@ -2,7 +2,7 @@
 //! their commands runs alone on its connection, in a task of its own.
 
 use super::request_ids::RequestIds;
-use crate::access::users::Revision;
+use crate::access::user::UserId;
 use crate::lock::Lock;
 use crate::memory::MemoryQuota;
 use crate::replies::inbox::Ticket;
@@ -66,7 +66,7 @@ pub(crate) struct BlockingCommand {
     /// The consistency of the first attempt.
     pub(crate) consistency: Consistency,
     pub(crate) client: Weak<()>,
-    pub(crate) user: Option<Revision>,
+    pub(crate) user: Option<UserId>,
     pub(crate) signal: Arc<StopSignal>,
 }
 
@@ -94,7 +94,7 @@ pub(crate) struct BlockedClients {
 /// A client that has asked for its turn.
 pub(crate) struct BlockedClient {
     pub(crate) signal: Arc<StopSignal>,
-    pub(crate) user: Option<Revision>,
+    pub(crate) user: Option<UserId>,
     /// The hashes of the keys at which it waits.
     pub(crate) keys: Vec<u64>,
     /// Whether it reads in a consumer group, so that its waiting ends if a key is removed.
@@ -158,7 +158,7 @@ impl BlockedClients {
     }
 
     /// Ends the waiting of a client. Returns false if it does not wait, or is not `only_user`'s.
-    pub(crate) fn unblock(&self, connection: u64, stop: Stop, only_user: Option<Revision>) -> bool {
+    pub(crate) fn unblock(&self, connection: u64, stop: Stop, only_user: Option<UserId>) -> bool {
         let mut by_id = self.by_id.lock();
         let is_meant = by_id.get(&connection).is_some_and(|client| only_user.is_none() || client.user == only_user);
         let client = is_meant.then(|| by_id.remove(&connection)).flatten();

@@ -9,10 +9,12 @@
 //! | `tracking` | the keys that clients with a cache have read |
 //! | `monitor` `pause` | the lines of MONITOR, and the state of CLIENT PAUSE |
 //! | `guards` | whether `maxmemory` or `min-replicas-to-write` refuses writes |
+//! | `acl_log` | the commands and logins that were denied |
 //! | `discovery` | what SENTINEL and CLUSTER have in common |
 //! | `sentinel_events` | what a Sentinel reports, and the subscriptions on a Sentinel port |
 //! | `counters` `client_counts` `command_stats` `long_counts` `slow_log` | the numbers of INFO and SLOWLOG |
 
+pub(crate) mod acl_log;
 pub(crate) mod blocking;
 pub(crate) mod client_counts;
 pub(crate) mod command_stats;

@@ -181,7 +181,7 @@ fn close_newcomer(worker: &Worker, choose: impl Fn(&Newcomers) -> Option<Source>
         // On its own thread, the connection may have ended or logged in since.
         let Some(connection) = worker.clients.with_id(id) else { return true };
         let mut connection = connection.lock();
-        if connection.is_newcomer(&worker.listener) {
+        if connection.is_newcomer() {
             let why = "it was idle and not logged in, and a new client needs its place";
             connection.disconnect(LogTopic::Full, why, &worker.listener);
             return true;

@@ -3,6 +3,7 @@
 
 use super::accept::{Arrivals, Entrance, Sockets, accept};
 use crate::replies::inbox::{Completion, Ticket};
+use crate::tasks::acl::{run_acl_of_admins, run_acl_of_clients};
 use crate::tasks::blocking::run_blocking;
 use crate::tasks::caches::keep_caches_right;
 use crate::tasks::control::{end_pauses, kill_clients};
@@ -10,12 +11,14 @@ use crate::tasks::discovery::follow_master;
 use crate::tasks::follow::{await_messages, follow};
 use crate::tasks::key_counts::{count_all_pages, count_keys};
 use crate::tasks::lists::{list_channels, list_clients};
+use crate::tasks::logins::check_logins;
 use crate::tasks::monitor::{show_changes, show_commands};
 use crate::tasks::rdb::send_rdb_files;
 use crate::tasks::reclaim::reclaim_memory;
 use crate::tasks::reload::reload;
 use crate::tasks::report::report;
 use crate::tasks::subscribers::report_subscribers;
+use crate::tasks::users::{confirm_users, follow_users};
 use crate::worker::Worker;
 use crate::worker::connections::ConnectionRef;
 use outboard_wire::limits::redis::SWEEP_EVERY;
@@ -37,6 +40,8 @@ pub(crate) async fn run(worker: Worker, arrivals: Arrivals, sockets: Option<(Soc
         running.spawn_local_on(accept(worker.clone(), sockets, entrances), &tasks);
         running.spawn_local_on(count_all_pages(worker.clone()), &tasks);
         running.spawn_local_on(reload(worker.clone()), &tasks);
+        running.spawn_local_on(follow_users(worker.clone()), &tasks);
+        running.spawn_local_on(run_acl_of_admins(worker.clone()), &tasks);
         running.spawn_local_on(report(worker.clone()), &tasks);
         running.spawn_local_on(reclaim_memory(worker.clone()), &tasks);
         running.spawn_local_on(report_subscribers(worker.clone()), &tasks);
@@ -44,6 +49,9 @@ pub(crate) async fn run(worker: Worker, arrivals: Arrivals, sockets: Option<(Soc
     running.spawn_local_on(adopt(worker.clone(), arrivals), &tasks);
     running.spawn_local_on(deliver(worker.clone()), &tasks);
     running.spawn_local_on(submit(worker.clone()), &tasks);
+    running.spawn_local_on(confirm_users(worker.clone()), &tasks);
+    running.spawn_local_on(check_logins(worker.clone()), &tasks);
+    running.spawn_local_on(run_acl_of_clients(worker.clone()), &tasks);
     running.spawn_local_on(follow(worker.clone()), &tasks);
     running.spawn_local_on(await_messages(worker.clone()), &tasks);
     running.spawn_local_on(keep_caches_right(worker.clone()), &tasks);

@@ -1,6 +1,6 @@
 //! What commands can learn about the connections of all threads.
 
-use crate::access::users::Revision;
+use crate::access::user::UserId;
 use std::collections::BTreeSet;
 use std::net::SocketAddr;
 use std::time::Duration;
@@ -27,7 +27,7 @@ pub(crate) enum ClientType {
 pub(crate) struct ClientFacts {
     pub(crate) id: u64,
     pub(crate) kind: ClientType,
-    pub(crate) user: Option<Revision>,
+    pub(crate) user: Option<UserId>,
     pub(crate) peer: SocketAddr,
     pub(crate) local: SocketAddr,
     pub(crate) age: Duration,
@@ -39,7 +39,7 @@ pub(crate) struct Wanted {
     pub(crate) ids: Option<BTreeSet<u64>>,
     pub(crate) except_id: Option<u64>,
     pub(crate) kind: Option<ClientType>,
-    pub(crate) user: Option<Revision>,
+    pub(crate) user: Option<UserId>,
     /// The addresses as text, which need not be valid.
     pub(crate) peer: Option<String>,
     pub(crate) local: Option<String>,

@@ -2,7 +2,7 @@
 //! thread sees it, and `shared` is what all threads have in common.
 
 pub(crate) mod clients;
-mod jobs;
+pub(crate) mod jobs;
 pub(crate) mod log_throttle;
 pub(crate) mod shared;
 
@@ -21,7 +21,7 @@ use crate::options::Options;
 use crate::replies::inbox::{Inbox, Ticket};
 use bytes::BytesMut;
 use clients::{KillReply, Wanted};
-use jobs::Jobs;
+use jobs::{AclJob, Jobs, LoginJob};
 use log_throttle::LogTopic;
 use outboard_wire::client::{RequestBody, Response, UpdateRequest};
 use outboard_wire::gateway::{ReplyTo, Submission};
@@ -54,6 +54,12 @@ pub(crate) struct ListenerState {
     pub(crate) scratch: RefCell<BytesMut>,
     /// Buffer for replies that the listener writes itself.
     pub(crate) reply_buffer: RefCell<Vec<u8>>,
+    /// Whether the node can store users.
+    pub(crate) has_stored_users: bool,
+    /// The commands that wait until a leader has confirmed the users, with their deadlines.
+    pub(crate) unconfirmed: Jobs<(Ticket, Instant)>,
+    pub(crate) logins: Jobs<LoginJob>,
+    pub(crate) acl_jobs: Jobs<AclJob>,
     pub(crate) client_lists: Jobs<(Ticket, Wanted)>,
     pub(crate) client_kills: Jobs<(Ticket, Wanted, KillReply)>,
     pub(crate) paused: PausedClients,
@@ -83,8 +89,16 @@ impl ListenerState {
     pub(crate) fn new(shared: Arc<SharedState>, thread: usize, backend: impl Backend) -> ListenerState {
         let handle = &shared.threads[thread];
         backend.bound_stored_bytes(shared.guards.stored_bytes_max());
+        let has_stored_users = backend.users().is_some();
+        if !has_stored_users {
+            shared.credentials.confirm();
+        }
         ListenerState {
             thread,
+            has_stored_users,
+            unconfirmed: Jobs::new(),
+            logins: Jobs::new(),
+            acl_jobs: Jobs::new(),
             backend: Box::new(Erased(backend)),
             options: shared.options.clone(),
             inbox: handle.inbox.clone(),

@@ -7,8 +7,10 @@
 use super::clients::Clients;
 use super::log_throttle::LogThrottle;
 use crate::access::credentials::Credentials;
+use crate::access::directory::Directory;
 use crate::access::logins::Logins;
 use crate::access::newcomers::Newcomers;
+use crate::features::acl_log::AclLog;
 use crate::features::blocking::BlockedClients;
 use crate::features::client_counts::{Headcount, Watches};
 use crate::features::command_stats::{CommandStats, Totals};
@@ -42,6 +44,7 @@ pub(crate) struct SharedState {
     pub(crate) newcomers: Lock<Newcomers>,
     pub(crate) logins: Logins,
     pub(crate) credentials: Credentials,
+    pub(crate) acl_log: AclLog,
     /// Memory budget for requests, from their first byte until they are answered.
     pub(crate) request_memory: MemoryQuota,
     /// Connections that wait for memory to read the rest of a request.
@@ -97,8 +100,12 @@ impl SharedState {
             threads: (0..threads).map(handle).collect(),
             clients,
             newcomers: Lock::default(),
-            logins: Logins::new(options.users.clone()),
-            credentials: Credentials::new(options.tls.clone(), options.users.clone()),
+            logins: Logins::new(),
+            credentials: Credentials::new(
+                options.tls.clone(),
+                Directory::new(options.users.clone(), options.is_open()),
+            ),
+            acl_log: AclLog::default(),
             request_memory: MemoryQuota::new(options.request_bytes_max),
             requests_waiting: WaitingList::default(),
             replies_waiting: WaitingList::default(),

@@ -12,9 +12,12 @@
 //! | `caches` | tells clients when they can no longer rely on their caches |
 //! | `discovery` | tells clients when they should use another node |
 //! | `reclaim` | takes memory from the connections that hold the most |
-//! | `reload` | takes over a new certificate and new users |
+//! | `acl` `logins` | changes users, and has passwords checked |
+//! | `reload` | takes over a new certificate and a new users file |
+//! | `users` | takes over the users of the cluster |
 //! | `report` | tells the node about the clients, for its metrics |
 
+pub(crate) mod acl;
 pub(crate) mod blocking;
 pub(crate) mod caches;
 pub(crate) mod control;
@@ -22,6 +25,7 @@ pub(crate) mod discovery;
 pub(crate) mod follow;
 pub(crate) mod key_counts;
 pub(crate) mod lists;
+pub(crate) mod logins;
 pub(crate) mod monitor;
 pub(crate) mod rdb;
 pub(crate) mod reclaim;
@@ -29,3 +33,4 @@ pub(crate) mod reload;
 pub(crate) mod report;
 mod sender;
 pub(crate) mod subscribers;
+pub(crate) mod users;

@@ -108,7 +108,7 @@ async fn show(
         let push = || {
             let Some(connection) = worker.connection(id) else { return Pushed::Done(None) };
             let mut connection = connection.lock();
-            let may_see = is_public || connection.session().patterns.as_ref().is_none_or(|own| line.is_within(own));
+            let may_see = is_public || connection.session().patterns().is_none_or(|own| line.is_within(own));
             if may_see { connection.push_line(&line.text, &worker.listener) } else { Pushed::Done(None) }
         };
         start = if sender.try_push(push).await { id + 1 } else { id };

@@ -2,7 +2,7 @@
 
 pub(crate) mod connections;
 
-use crate::access::patterns::Patterns;
+use crate::access::user::User;
 use crate::backend::Backend;
 use crate::commands::dispatch::active::ActiveCommands;
 use crate::commands::engine::catalog::Commands;
@@ -95,7 +95,17 @@ impl Worker {
 
     /// Begins to serve a connection that was accepted for this thread.
     pub(crate) fn adopt(&self, id: u64, connection: ConnectionRef) {
+        // The users may have changed before other threads could see the connection.
+        connection.lock().update_user(&self.listener);
         self.served.borrow_mut().insert(id, connection);
+    }
+
+    /// Applies the current users to the connections of all threads. Returns how many that has closed.
+    /// A login on another thread is confirmed either before its connection is visited, or with them.
+    pub(crate) fn update_connections(&self) -> usize {
+        let shared = &self.listener.shared;
+        shared.logins.keep_to(&shared.credentials.users());
+        self.clients.all().iter().filter(|connection| !connection.lock().update_user(&self.listener)).count()
     }
 
     /// Releases everything that a connection of this thread holds, and forgets it.
@@ -116,21 +126,24 @@ impl Worker {
         self.served.borrow().get(&id).cloned()
     }
 
-    /// Returns the key patterns of a connection of this thread.
-    fn patterns(&self, id: u64) -> Option<Patterns> {
+    /// Returns the user of a connection of this thread, if keys or channels are hidden from it.
+    fn limited_user(&self, id: u64) -> Option<Arc<User>> {
         let connection = self.listener.shared.credentials.has_patterns().then(|| self.connection(id))??;
-        connection.lock().session().patterns.clone()
+        connection.lock().session().user.as_ref().filter(|user| user.rights.hide_names()).cloned()
     }
 
-    /// Returns whether the key patterns of a subscriber on this thread allow it a message.
+    /// Returns whether the patterns of a subscriber on this thread allow it a message.
     pub(crate) fn may_receive(&self, id: u64, channel: &[u8], text: &[u8]) -> bool {
-        self.patterns(id).is_none_or(|patterns| patterns.may_receive(channel, text))
+        self.limited_user(id).is_none_or(|user| user.rights.may_receive(channel, text))
     }
 
     /// Tells a client of this thread about those changed keys that its patterns allow. The message
     /// has all of them.
     pub(crate) fn push_changed_keys(&self, id: u64, keys: &[&[u8]], message: &Message) -> Pushed {
-        let Some(patterns) = self.patterns(id) else { return self.push_invalidation(id, Some(message)) };
+        let user = self.limited_user(id);
+        let Some(patterns) = user.as_ref().and_then(|user| user.rights.keys.as_ref()) else {
+            return self.push_invalidation(id, Some(message));
+        };
         let own: Vec<&[u8]> = keys.iter().copied().filter(|key| patterns.has_key(key)).collect();
         if own.is_empty() {
             return Pushed::Done(None);
@@ -154,7 +167,7 @@ impl Worker {
         let Some(options) = connection.lock().session().tracking else { return Pushed::Done(None) };
         let is_allowed = |other: &ConnectionRef| {
             let only_user = connection.lock().session().only_user();
-            only_user.is_none() || other.lock().session().revision == only_user
+            only_user.is_none() || other.lock().session().user_id() == only_user
         };
         let pushed = match options.redirect.map(|other| (other, self.clients.with_id(other).filter(is_allowed))) {
             None => connection.lock().push_invalidation(keys, &self.listener),

@@ -2,8 +2,8 @@
 
 use super::BackupError;
 use bytes::{Buf, Bytes};
-use std::ops::RangeInclusive;
 use std::io::Read;
+use std::ops::RangeInclusive;
 
 /// Length of the kind and the length of a piece, in bytes.
 const HEADER_BYTES: usize = 5;

@@ -1,7 +1,9 @@
 //! Reads and checks a backup.
 
 use super::piece::Pieces;
-use super::{BackupError, BackupInfo, END, ENGINE, INFO, MAGIC, PIECE_BYTES_MAX, RECORDS, USER, VERSION, VERSION_WITHOUT_USERS};
+use super::{
+    BackupError, BackupInfo, END, ENGINE, INFO, MAGIC, PIECE_BYTES_MAX, RECORDS, USER, VERSION, VERSION_WITHOUT_USERS,
+};
 use bytes::{Buf, Bytes};
 use outboard_store::{KEY_BYTES_MAX, Table};
 use outboard_wire::limits::COMPONENT_BYTES_MAX;
@@ -163,7 +165,8 @@ fn read_users<R: Read>(pieces: &mut Pieces<R>, count: u32) -> Result<BTreeMap<St
     let mut total = 0;
     for _ in 0..count {
         let (kind, content) = pieces.require()?;
-        let (Ok(((name, definition), [])), USER) = (postcard::take_from_bytes::<(String, String)>(&content), kind) else {
+        let (Ok(((name, definition), [])), USER) = (postcard::take_from_bytes::<(String, String)>(&content), kind)
+        else {
             return Err(pieces.damaged("a Redis user cannot be decoded"));
         };
         let bytes = name.len() + definition.len();

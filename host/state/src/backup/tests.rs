@@ -24,6 +24,19 @@ fn a_backup_has_the_records_and_the_engine_that_were_written() {
     }
 }
 
+fn with_users() -> BackupInfo {
+    let redis_users = [("ana", "on ~* +@all"), ("bob", "-@all")].map(|(name, text)| (name.into(), text.into())).into();
+    BackupInfo { redis_users, ..info("c-1") }
+}
+
+#[test]
+fn only_a_backup_with_users_has_version_2() {
+    for (info, version) in [(info("c-1"), 1), (with_users(), 2)] {
+        let bytes = parts(&info, 10).concat();
+        assert_eq!((bytes[MAGIC.len()], verify(&bytes).expect("whole").info), (version, info));
+    }
+}
+
 #[test]
 fn the_content_hash_depends_on_the_records_only() {
     let hash = |info: &BackupInfo, records| verify(&parts(info, records).concat()).expect("whole").content_hash;
@@ -58,7 +71,7 @@ fn a_backup_that_is_cut_anywhere_is_refused() {
 
 #[test]
 fn a_backup_with_any_byte_changed_is_refused() {
-    let bytes = parts(&info("c-1"), 3_000).concat();
+    let bytes = parts(&with_users(), 3_000).concat();
     let ends = (0..400).chain(bytes.len() - 100..bytes.len());
     for at in ends.chain((0..bytes.len()).step_by(9_973)) {
         let mut damaged = bytes.clone();
@@ -69,7 +82,7 @@ fn a_backup_with_any_byte_changed_is_refused() {
 
 #[test]
 fn a_backup_without_one_of_its_pieces_or_with_others_in_its_place_is_refused() {
-    let parts = parts(&info("c-1"), 5_000);
+    let parts = parts(&with_users(), 5_000);
     for missing in 0..parts.len() {
         let mut rest = parts.clone();
         rest.remove(missing);

@@ -1,7 +1,10 @@
 //! Writes a backup piece by piece.
 
 use super::piece::{Piece, length};
-use super::{BackupInfo, END, ENGINE, INFO, MAGIC, PIECE_BYTES, RECORD_HEADER_BYTES, RECORDS, USER, VERSION, VERSION_WITHOUT_USERS};
+use super::{
+    BackupInfo, END, ENGINE, INFO, MAGIC, PIECE_BYTES, RECORD_HEADER_BYTES, RECORDS, USER, VERSION,
+    VERSION_WITHOUT_USERS,
+};
 use bytes::Bytes;
 use outboard_store::RecordIter;
 use outboard_wire::limits::RECORD_BYTES_MAX;

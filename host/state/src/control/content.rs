@@ -20,8 +20,15 @@ const RECORD_BYTES: usize = 128;
 
 /// The control tables that are compared. The others depend on how a node has batched the entries,
 /// or contain texts of errors, which another version may word differently.
-const CONTROL_TABLES: [Table; 7] =
-    [ENGINES, READINESS, directory::MEMBERS, access::TOKENS, access::CLIENTS, SubscriberList::TABLE, super::redis_users::USERS];
+const CONTROL_TABLES: [Table; 7] = [
+    ENGINES,
+    READINESS,
+    directory::MEMBERS,
+    access::TOKENS,
+    access::CLIENTS,
+    SubscriberList::TABLE,
+    super::redis_users::USERS,
+];
 
 /// The position of a record among all tables.
 #[derive(Clone, Eq, PartialEq, Debug)]

@@ -4,7 +4,9 @@
 //! | module | job |
 //! | --- | --- |
 //! | `status`, `engines`, `changes` | the health of the cluster, its engines, and their changes |
+//! | `acl` | the Redis users, through the listeners |
 
+pub(crate) mod acl;
 pub(crate) mod changes;
 pub(crate) mod engines;
 pub(crate) mod status;

@@ -4,9 +4,11 @@
 //! | module | job |
 //! | --- | --- |
 //! | `status`, `upgrade` | the output of `status`, and of `engine upgrade` |
+//! | `acl` | the Redis users, and what they were denied |
 //! | `changes` | a change of the engine, its history and its end |
 //! | `checks`, `engines`, `messages`, `limits` | parts that several commands show |
 
+pub(crate) mod acl;
 pub(crate) mod changes;
 pub(crate) mod checks;
 pub(crate) mod engines;

@@ -3,7 +3,7 @@
 
 use super::reader::{Archive, damaged};
 use super::{ArchiveError, Flaw, at};
-use crate::backup::{BackupReader, BackupSummary, RestoreError, describe, add_access};
+use crate::backup::{BackupReader, BackupSummary, RestoreError, add_access, describe};
 use crate::data_dir::create::temporary_dir;
 use crate::error::StartError;
 use crate::recovery::{not_applied, salt};

@@ -4,7 +4,6 @@ use super::errors::{failure, read_failure};
 use super::expected::{Expected, ReplyKind, Timed, with_word};
 use super::session::{ConnectionInfo, Session};
 use crate::access::patterns::Patterns;
-use crate::access::rules::Rules;
 use crate::commands::engine::catalog::Commands;
 use crate::commands::engine::guards;
 use crate::features::guards::Refusal;
@@ -131,14 +130,15 @@ impl Call<'_> {
 
     /// Returns the user as the caller of commands, if all nodes can take it.
     pub(crate) fn caller(&self) -> Option<Caller<'_>> {
-        self.session.user.as_ref().filter(|_| self.commands.has_callers).map(|name| Caller::User(name.as_bytes()))
+        self.session.user_name().filter(|_| self.commands.has_callers).map(|name| Caller::User(name.as_bytes()))
     }
 
     /// Encodes the caller with the limits of the user that a sender lacks, if there are any. The
     /// engine gives them to the timers that it schedules.
     pub(crate) fn limited_caller(&self, sender: Sender<'_>) -> Option<Vec<u8>> {
-        let patterns = self.session.patterns.as_ref().filter(|_| sender.patterns.is_none()).map(Patterns::as_bytes);
-        let rules = self.session.rules.as_ref().filter(|_| sender.rules.is_none()).map(Rules::as_bytes);
+        let patterns = self.session.patterns().filter(|_| sender.patterns.is_none()).map(Patterns::as_bytes);
+        let rules = self.session.script_rules(self.commands).filter(|_| sender.rules.is_none());
+        let rules = rules.as_deref();
         let is_needed = self.commands.has_limited_callers && patterns.or(rules).is_some();
         is_needed.then(|| Sender { patterns, rules, caller: self.caller() }.encode())
     }
@@ -150,22 +150,23 @@ impl Call<'_> {
     #[inline]
     pub(crate) fn word(&mut self, context: Context, arguments: &[Bytes]) -> Option<Bytes> {
         let sender = Sender {
-            patterns: self.session.patterns.as_ref().filter(|_| self.commands.checks_patterns).map(Patterns::as_bytes),
-            rules: self.session.rules.as_ref().filter(|_| runs_script(&arguments[0])).map(Rules::as_bytes),
+            patterns: self.session.patterns().filter(|_| self.commands.checks_patterns).map(Patterns::as_bytes),
+            rules: None,
             caller: self.caller(),
         };
+        let catalog = self.session.has_script_rules().then_some(self.commands.number);
+        let has_rules = catalog.is_some() && runs_script(&arguments[0]);
         let refusal = self.refusal_for(&arguments[0]);
         let has_limits = self.commands.has_limited_callers;
-        let key = (
-            context,
-            [sender.patterns.is_some(), sender.rules.is_some(), sender.caller.is_some(), has_limits],
-            refusal,
-        );
+        let key =
+            (context, [sender.patterns.is_some(), has_rules, sender.caller.is_some(), has_limits], refusal, catalog);
         match &self.session.last_word {
             Some((last, word)) if *last == key => Some(word.clone()),
             // No name of an engine's command looks like a context word.
-            _ if key == Default::default() => None,
+            _ if (key.0, key.1, key.2) == Default::default() => None,
             _ => {
+                let own_rules = self.session.script_rules(self.commands).filter(|_| has_rules);
+                let sender = Sender { rules: own_rules.as_deref(), ..sender };
                 let rules = refusal.map(|refusal| guards::rules(refusal, sender.rules));
                 let limited = self.limited_caller(sender);
                 let caller = limited.as_deref().map(Caller::Limited).or(sender.caller);

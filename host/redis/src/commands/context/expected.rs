@@ -50,8 +50,11 @@ pub(crate) enum ReplyKind {
     Info(Vec<&'static str>),
     /// The same for MEMORY STATS.
     MemoryStats,
-    /// The result of a login as this user, for AUTH, or for HELLO with its other options.
-    Login(Bytes, Option<Hello>),
+    /// The result of a login, for AUTH, or for HELLO with its other options. It has the name of the
+    /// user, if the client has given one.
+    Login(Option<Bytes>, Option<Hello>),
+    /// The end of the wait for a leader to confirm the users. It has no reply.
+    Confirmation,
     /// A text that the listener has created.
     Text,
     /// The end of SYNC: an empty text after its file, or else its error.

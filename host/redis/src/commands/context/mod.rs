@@ -8,6 +8,6 @@
 //! | `errors` | the errors that several commands share |
 
 pub(crate) mod call;
-pub(super) mod errors;
+pub(crate) mod errors;
 pub(crate) mod expected;
 pub(crate) mod session;

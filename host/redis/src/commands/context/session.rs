@@ -1,8 +1,11 @@
 //! What commands know about their connection: its description, and the session that they change.
 
+use crate::access::credentials::Credentials;
+use crate::access::directory::Proof;
 use crate::access::patterns::Patterns;
-use crate::access::rules::Rules;
-use crate::access::users::{DEFAULT, Revision};
+use crate::access::user::{User, UserId};
+use crate::commands::engine::catalog::Commands;
+use crate::commands::engine::script_rules;
 use crate::features::blocking::Wait;
 use crate::features::client_counts::{Member, WatchedKeys};
 use crate::features::command_stats::CommandName;
@@ -16,12 +19,14 @@ use bytes::Bytes;
 use outboard_resp::Protocol;
 use outboard_wire::client::Consistency;
 use outboard_wire::context::Context;
+use std::cell::RefCell;
 use std::net::SocketAddr;
+use std::sync::Arc;
 use std::time::Instant;
 
-/// A context; whether its word has the user's patterns, rules, name and other limits; and the
-/// refusal in it.
-type WordContent = (Context, [bool; 4], Option<Refusal>);
+/// A context; whether its word has the user's patterns, rules, name and other limits; the
+/// refusal in it; and the number of the catalog, if the user's rules depend on it.
+type WordContent = (Context, [bool; 4], Option<Refusal>, Option<u64>);
 
 /// Information about a connection for CLIENT LIST and other connections.
 #[derive(Clone, Debug)]
@@ -52,13 +57,14 @@ pub(crate) struct Session {
     pub(crate) library_name: String,
     pub(crate) library_version: String,
     /// The user that is logged in.
-    pub(crate) user: Option<String>,
-    /// The hash and the role with which it has logged in; `None` on a listener without users.
-    pub(crate) revision: Option<Revision>,
-    /// The keys and channels of the user; `None` if it may use all.
-    pub(crate) patterns: Option<Patterns>,
-    /// The commands of the user; `None` if it may run all.
-    pub(crate) rules: Option<Rules>,
+    pub(crate) user: Option<Arc<User>>,
+    pub(crate) proof: Proof,
+    /// Whether the user's rights have changed since MULTI.
+    pub(crate) has_new_rights: bool,
+    /// Why the next command could not wait for a leader to confirm the users.
+    pub(crate) unconfirmed: Option<String>,
+    /// The rules for its scripts, with the number of the catalog for which they were made.
+    script_rules: RefCell<Option<(u64, Bytes)>>,
     /// The last context word, with what it has. Most commands can share it.
     pub(crate) last_word: Option<(WordContent, Bytes)>,
     /// Set by MONITOR.
@@ -117,10 +123,43 @@ impl ReplyMode {
 }
 
 impl Session {
-    /// Creates the state of a new connection. If the listener has no users (`open`), the client
-    /// counts as logged in.
-    pub(crate) fn new(open: bool) -> Session {
-        Session { user: open.then(|| DEFAULT.to_owned()), ..Session::default() }
+    /// Creates the state of a new connection, which is logged in if `default` needs no password.
+    pub(crate) fn new(credentials: &Credentials) -> Session {
+        let mut session = Session::default();
+        session.set_user(credentials.users().anonymous().cloned(), credentials);
+        session
+    }
+
+    pub(crate) fn set_user(&mut self, user: Option<Arc<User>>, credentials: &Credentials) {
+        user.iter().for_each(|user| credentials.on_use(user));
+        (self.user, self.last_word, self.script_rules, self.has_new_rights) = (user, None, RefCell::default(), true);
+    }
+
+    pub(crate) fn user_name(&self) -> Option<&str> {
+        self.user.as_ref().map(|user| user.name.as_str())
+    }
+
+    pub(crate) fn user_id(&self) -> Option<UserId> {
+        self.user.as_ref().map(|user| user.id())
+    }
+
+    /// Returns the key patterns of the user; `None` if it may use all keys.
+    #[inline]
+    pub(crate) fn patterns(&self) -> Option<&Patterns> {
+        self.user.as_ref()?.rights.keys.as_ref()
+    }
+
+    #[inline]
+    pub(crate) fn has_script_rules(&self) -> bool {
+        self.user.as_ref().is_some_and(|user| script_rules::are_needed(&user.rights))
+    }
+
+    /// Returns the rules that the engine enforces in the user's scripts, if it has any.
+    pub(crate) fn script_rules(&self, commands: &Commands) -> Option<Bytes> {
+        let user = self.user.as_ref().filter(|_| self.has_script_rules())?;
+        let mut known = self.script_rules.borrow_mut();
+        known.take_if(|(catalog, _)| *catalog != commands.number);
+        Some(known.get_or_insert_with(|| (commands.number, script_rules::translate(&user.rights, commands))).1.clone())
     }
 
     pub(crate) fn is_logged_in(&self) -> bool {
@@ -134,8 +173,8 @@ impl Session {
     }
 
     /// Returns the only user whose connections this one may see and control, if it is limited so.
-    pub(crate) fn only_user(&self) -> Option<Revision> {
-        self.revision.filter(|_| self.patterns.is_some())
+    pub(crate) fn only_user(&self) -> Option<UserId> {
+        self.patterns().and(self.user_id())
     }
 
     /// Ends the watch in this session, and returns it.
@@ -184,7 +223,7 @@ mod tests {
 
     #[test]
     fn an_aborted_transaction_drops_its_commands() {
-        let mut session = Session::new(true);
+        let mut session = Session::default();
         session.transaction = Some(Queue::new());
         session
             .transaction

@@ -2,7 +2,7 @@
 //! asks whether the node is ready. The replies to all others depend on what the node has yet to
 //! open, so they wait.
 
-use crate::access::users::DEFAULT;
+use crate::access::user::DEFAULT;
 use crate::state::ListenerState;
 use bytes::Bytes;
 
@@ -10,7 +10,7 @@ use bytes::Bytes;
 pub(crate) fn is_answered_early(arguments: &[Bytes], listener: &ListenerState) -> bool {
     let is = |word: &Bytes, names: &[&str]| names.iter().any(|name| word.eq_ignore_ascii_case(name.as_bytes()));
     // Any other login is judged when the node has started.
-    let is_known = |user: &[u8]| listener.shared.credentials.users().revision(user).is_some();
+    let is_known = |user: &[u8]| listener.shared.credentials.users().get(user).is_some_and(|it| it.is_of_file());
     match arguments {
         [name, _] if is(name, &["auth"]) => is_known(DEFAULT.as_bytes()),
         [name, user, _] if is(name, &["auth"]) => is_known(user),

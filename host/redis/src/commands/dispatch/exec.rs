@@ -11,10 +11,11 @@ use crate::commands::context::errors::failure;
 use crate::commands::context::expected::{Deferred, ReplyKind, Step};
 use crate::commands::engine::guards;
 use crate::commands::handlers::transaction::{abort, clear_watch};
-use crate::commands::handlers::{client, pubsub, tracking};
+use crate::commands::handlers::{client, login, pubsub, tracking};
 use crate::commands::permission;
 use crate::commands::spec::Handler;
 use crate::commands::table::builtins::row;
+use crate::features::subscriptions::SHARD_PREFIX;
 use crate::features::transaction::{Queue, QueuedBuiltin, QueuedCommand, Watch};
 use bytes::Bytes;
 use outboard_wire::client::{RequestBody, Response, TransactionRequest};
@@ -94,10 +95,26 @@ pub(super) fn exec(call: &mut Call<'_>) {
 }
 
 /// Checks the queued commands again. Since they arrived, another engine may have replaced the one
-/// for which they were allowed, or a refusal of writes may have begun.
+/// for which they were allowed, the user's rights may have changed, or a refusal of writes may have
+/// begun.
 fn check_again(call: &Call<'_>, queue: &Queue) -> Result<(), String> {
-    if call.session.rules.is_some() || call.session.patterns.is_some() && !call.commands.checks_patterns {
-        queue.of_engine().try_for_each(|words| permission::check_engine(call.session, call.commands, false, words))?;
+    let (session, commands) = (&*call.session, call.commands);
+    let is_in_doubt = session.has_new_rights
+        || session.has_script_rules()
+        || session.patterns().is_some() && !commands.checks_patterns;
+    if let Some(user) = session.user.as_ref().filter(|_| is_in_doubt) {
+        let check = |command: &QueuedCommand| match command {
+            QueuedCommand::Builtin(builtin, words) => permission::check_builtin(user, row(builtin.name), words),
+            QueuedCommand::Publish(words, _) if words[1].starts_with(SHARD_PREFIX) => {
+                permission::check_builtin(user, row("spublish"), &[Bytes::new(), words[1].slice(SHARD_PREFIX.len()..)])
+            }
+            QueuedCommand::Publish(words, _) => permission::check_builtin(user, row("publish"), words),
+            QueuedCommand::Engine(words) => {
+                let writes = commands.spec_of(words).is_some_and(|(_, spec)| spec.writes);
+                permission::check_engine(user, commands, writes, words)
+            }
+        };
+        queue.commands.iter().try_for_each(check).map_err(|denial| login::deny(call, *denial))?;
     }
     let Some(refusal) = call.listener.refusal(call.now) else { return Ok(()) };
     Ok(queue.of_engine().try_for_each(|words| guards::check(refusal, call.commands, words))?)

@@ -4,6 +4,7 @@
 use super::answer::{answer, consult};
 use super::exec::exec;
 use super::parse::ParsedCommand;
+use super::prepare::needs_leader;
 use crate::commands::context::call::Call;
 use crate::commands::context::errors::LOADING;
 use crate::commands::context::expected::{Deferred, ReplyKind, with_word};
@@ -31,13 +32,18 @@ pub(crate) enum Then {
     /// Watch the socket, because the client may wait for any time.
     Watch,
     /// Answer this command and the rest of the pipeline with an error that invites a retry.
-    Refuse(&'static str),
+    Refuse(String, Refused),
     Close,
 }
 
 /// Executes a command that `prepare` has admitted.
 pub(crate) fn execute(call: &mut Call<'_>, command: ParsedCommand, concurrency: Concurrency) -> Then {
     call.listener.counters.commands.add(1);
+    if let Some(error) = call.session.unconfirmed.take()
+        && needs_leader(call, &command)
+    {
+        return Then::Refuse(error, refuse(call, &command));
+    }
     let uses_exception = call.session.tracking.is_some_and(|options| options.is_exception)
         && !matches!(command, ParsedCommand::Builtin { spec, .. } if spec.has(flag::CACHING));
     call.is_muted = call.session.reply_mode.mutes_next();
@@ -114,7 +120,9 @@ fn admit_engine(call: &mut Call<'_>, place: usize, writes: bool, arguments: &[By
     if call.session.is_monitor {
         return Err(monitor::NO_KEYSPACE.into());
     }
-    permission::check_engine(call.session, call.commands, writes, arguments)?;
+    if let Some(user) = &call.session.user {
+        permission::check_engine(user, call.commands, writes, arguments).map_err(|it| login::deny(call, *it))?;
+    }
     count(call, CommandName::Engine(place));
     if !call.session.is_logged_in() {
         return Err(login::NO_LOGIN.into());
@@ -135,7 +143,7 @@ fn start_blocking(call: &mut Call<'_>, arguments: Vec<Bytes>, writes: bool) -> T
     let ticket = call.expect(ReplyKind::Blocking { writes }, Concurrency::Blocking, bytes);
     let signal = call.session.wait.insert(wait).signal.clone();
     let (consistency, client) = (call.session.consistency(), call.replies.client());
-    let user = call.session.revision;
+    let user = call.session.user_id();
     call.listener.blocking.push(BlockingCommand { ticket, arguments, writes, consistency, client, user, signal });
     Then::Watch
 }
@@ -145,7 +153,11 @@ fn execute_builtin(call: &mut Call<'_>, spec: &'static Spec, arguments: Vec<Byte
         call.reply_error(pubsub::not_while_subscribed(spec.name).as_bytes());
         return Then::Continue;
     }
-    if let Err(error) = permission::check_builtin(call.session, spec, &arguments) {
+    // A Sentinel port has no data.
+    if let Some(user) = call.session.user.as_ref().filter(|_| !call.session.discovery.port.is_sentinel())
+        && let Err(denial) = permission::check_builtin(user, spec, &arguments)
+    {
+        let error = login::deny(call, *denial);
         call.reply_error(error.as_bytes());
         return Then::Continue;
     }
@@ -197,7 +209,7 @@ fn fail_for_now(call: &mut Call<'_>, error: &'static str) -> Then {
         return Then::Continue;
     }
     call.session.mark_aborted();
-    Then::Refuse(error)
+    Then::Refuse(error.to_owned(), Refused { has_reply: true, effect: IfRefused::Nothing })
 }
 
 /// A command that was refused with the rest of its pipeline.

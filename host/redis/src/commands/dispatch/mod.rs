@@ -3,15 +3,17 @@
 //!
 //! | module | job |
 //! | --- | --- |
+//! | `acl` | what a subcommand of ACL has to do, for a client or an admin |
 //! | `active` | keeps the catalog of one thread up to date |
-//! | `prepare` | decides whether a command may start now |
 //! | `execute` | checks a command, and runs it or sends it to the node |
+//! | `prepare` | decides whether a command may start now |
 //! | `respond` | turns a response into the reply |
 //! | `exec` | runs the commands of a transaction |
 //! | `answer` | calls a handler for its reply, if necessary after a command of the engine |
 //! | `early` | decides which commands need not wait for the start of the node |
 //! | `parse` | finds a command, and checks its number of arguments |
 
+pub(crate) mod acl;
 pub(crate) mod active;
 mod answer;
 pub(crate) mod early;

@@ -125,7 +125,7 @@ fn is_http(name: &[u8]) -> bool {
     name.eq_ignore_ascii_case(b"post") || name.eq_ignore_ascii_case(b"host:")
 }
 
-fn builtin_call(spec: &'static Spec, arguments: Vec<Bytes>) -> ParsedCommand {
+pub(super) fn builtin_call(spec: &'static Spec, arguments: Vec<Bytes>) -> ParsedCommand {
     let exec = spec.has(flag::EXEC);
     // As in Redis, an unknown subcommand takes precedence over a wrong number of arguments.
     if spec.takes(arguments.len())

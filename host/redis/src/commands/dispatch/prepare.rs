@@ -2,11 +2,17 @@
 
 use super::parse::ParsedCommand;
 use crate::commands::context::call::Call;
+use crate::commands::context::expected::ReplyKind;
 use crate::commands::handlers::{pubsub, tracking};
 use crate::commands::spec::flag;
 use crate::features::pause::Paused;
+use crate::features::transaction::QueuedCommand;
 use crate::replies::admission::Concurrency;
 use outboard_wire::client::Consistency;
+use std::time::Duration;
+
+/// How long a command that needs no leader waits for one to confirm the users.
+const STALE_READ_PATIENCE: Duration = Duration::from_millis(250);
 
 /// Why a command can't start yet.
 pub(crate) enum Delay {
@@ -27,6 +33,9 @@ pub(crate) fn prepare(call: &mut Call<'_>, command: &ParsedCommand) -> Result<Co
     if is_paused(call, command) || matches!(command, ParsedCommand::Postponed { .. }) {
         call.listener.paused.add(call.info.id);
         return Err(Delay::Pause);
+    }
+    if !call.listener.shared.credentials.is_confirmed() && awaits_confirmation(call, command) {
+        return Err(Delay::EarlierCommands);
     }
     if let ParsedCommand::Builtin { spec, arguments } = command
         && spec.has(flag::RECEIVERS)
@@ -50,6 +59,38 @@ pub(crate) fn prepare(call: &mut Call<'_>, command: &ParsedCommand) -> Result<Co
         return Err(Delay::EarlierCommands);
     }
     Ok(concurrency)
+}
+
+/// Lets a command that uses data wait until a leader has confirmed the users, and returns whether it
+/// does. Otherwise a node that has just started could pass it on with rights that its client has lost.
+#[cold]
+fn awaits_confirmation(call: &mut Call<'_>, command: &ParsedCommand) -> bool {
+    let listener = call.listener;
+    let can_be_told =
+        || listener.backend.summary().leader.is_some() || listener.shared.credentials.users().revision.is_none();
+    let timeout = match command {
+        _ if call.session.unconfirmed.is_some() || !call.session.is_logged_in() => return false,
+        _ if needs_leader(call, command) => Duration::from_millis(listener.options.timeout_ms.into()),
+        ParsedCommand::Engine { .. } if call.session.transaction.is_none() && can_be_told() => STALE_READ_PATIENCE,
+        ParsedCommand::Builtin { spec, .. } if spec.has(flag::ADMIN) && can_be_told() => STALE_READ_PATIENCE,
+        _ => return false,
+    };
+    if call.replies.admission.is_idle() {
+        listener.unconfirmed.push((call.expect(ReplyKind::Confirmation, Concurrency::Alone, 0), call.now + timeout));
+    }
+    true
+}
+
+/// Returns whether a command fails without a leader.
+pub(super) fn needs_leader(call: &Call<'_>, command: &ParsedCommand) -> bool {
+    match (command, &call.session.transaction) {
+        (ParsedCommand::Engine { writes, .. }, None) => *writes || call.session.consistency() != Consistency::Stale,
+        (ParsedCommand::Builtin { spec, .. }, None) => spec.has(flag::WRITE | flag::KEYS),
+        (ParsedCommand::Builtin { spec, .. }, Some(queue)) => {
+            spec.has(flag::EXEC) && queue.commands.iter().any(|it| !matches!(it, QueuedCommand::Builtin(..)))
+        }
+        _ => false,
+    }
 }
 
 fn concurrency_of(call: &Call<'_>, command: &ParsedCommand) -> Concurrency {

@@ -21,6 +21,9 @@ pub(crate) fn respond(call: &mut Call<'_>, Expected { kind, timed }: Expected, c
         call.commands.stats.add(name, 0, time);
         call.listener.shared.slow_log.add(command, time, call.info.peer, &call.session.name);
     }
+    if let Completion::Answer(Response::Rejected(error)) = &completion {
+        login::log_denial_of_engine(call, error);
+    }
     write_completion(call, kind, completion);
 }
 
@@ -33,6 +36,10 @@ fn write_completion(call: &mut Call<'_>, kind: ReplyKind, completion: Completion
             call.write_published(receivers, value);
         }
         (ReplyKind::Ignored, _) => {}
+        (ReplyKind::Confirmation, Completion::Answer(Response::Done)) => {}
+        (ReplyKind::Confirmation, Completion::Answer(response)) => {
+            call.session.unconfirmed = Some(read_failure(&response, call.listener));
+        }
         (ReplyKind::ReadInLog, Completion::Answer(response)) => match only_reply(response) {
             Ok(value) => call.write_value(value),
             Err(response) => call.write_read_failure(&response),
@@ -132,6 +139,7 @@ pub(crate) fn retryable_error(kind: &ReplyKind, completion: &Completion, listene
         | ReplyKind::Text
         | ReplyKind::RdbFile
         | ReplyKind::Muted(_)
+        | ReplyKind::Confirmation
         | ReplyKind::Ignored => return None,
     };
     let (Completion::Answer(response) | Completion::Read(response, _)) = completion else { return None };

@@ -1,6 +1,8 @@
 //! The catalog: which command each name refers to, and what the active engine can do.
 
 use super::keys::KeyRules;
+use crate::access::categories::Categories;
+use crate::access::rules::Described;
 use crate::features::command_stats::CommandStats;
 use crate::options::UpgradeHint;
 use crate::state::ListenerState;
@@ -9,9 +11,10 @@ use hashbrown::HashMap;
 use outboard_resp::{Protocol, Writer};
 use outboard_wire::entry_limits::{Oversize, RequestLimits};
 use outboard_wire::hooks::Hook;
-use outboard_wire::manifest::{CommandSpec, Manifest};
+use outboard_wire::manifest::{CommandSpec, Manifest, runs_script};
 use std::cell::OnceCell;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
 
 /// Maximum length of a command name, in bytes. The sandbox rejects longer names.
 const NAME_BYTES_MAX: usize = 64;
@@ -21,6 +24,8 @@ pub(crate) const REDIS_VERSION: &str = "7.0.15";
 
 /// The commands that clients can call. They are collected again when the engine changes.
 pub(crate) struct Commands {
+    /// No other catalog has this number.
+    pub(crate) number: u64,
     manifest: Option<Arc<Manifest>>,
     /// Commands by name in upper case.
     by_name: HashMap<Box<[u8]>, CommandRef>,
@@ -41,6 +46,8 @@ pub(crate) struct Commands {
     pub(crate) has_limited_callers: bool,
     /// For each command of the engine, whether the positions of its keys depend on its arguments.
     movable_keys: OnceCell<Vec<bool>>,
+    /// For each command of the engine, its categories and its classes.
+    categories: OnceCell<Vec<(Categories, Categories)>>,
     pub(crate) stats: Arc<CommandStats>,
     /// How large a command may be.
     pub(crate) limits: RequestLimits,
@@ -113,7 +120,10 @@ impl Commands {
             }
         }
         let stats = Arc::new(CommandStats::new(manifest.clone()));
+        static CATALOGS: AtomicU64 = AtomicU64::new(0);
         Commands {
+            number: CATALOGS.fetch_add(1, Ordering::Relaxed),
+            categories: OnceCell::new(),
             checks_patterns: Hook::PATTERNS.iter().all(|hook| by_name.contains_key(hook.command().as_bytes())),
             checks_rules: Hook::RULES.iter().all(|hook| by_name.contains_key(hook.command().as_bytes())),
             is_starting: false,
@@ -150,6 +160,31 @@ impl Commands {
     pub(crate) fn has_movable_keys(&self, place: usize) -> bool {
         let specs = self.manifest.iter().flat_map(|manifest| &manifest.commands);
         self.movable_keys.get_or_init(|| specs.map(|spec| KeyRules::of(spec).are_movable()).collect())[place]
+    }
+
+    /// Returns what rules can say about the command with this index in the manifest.
+    pub(crate) fn described(&self, place: usize) -> Described<'_> {
+        let specs = self.manifest.as_ref().map_or(&[][..], |manifest| &manifest.commands);
+        let all = self.categories.get_or_init(|| specs.iter().map(|it| (self.categories(it), classes(it))).collect());
+        Described { name: &specs[place].name, categories: all[place].0, classes: all[place].1 }
+    }
+
+    /// Describes all commands of the engine, except for its hooks.
+    pub(crate) fn all_described(&self) -> impl Iterator<Item = Described<'_>> {
+        let specs = self.manifest.iter().flat_map(|manifest| &manifest.commands).enumerate();
+        specs.filter(|(_, spec)| !spec.is_hook()).map(|(place, _)| self.described(place))
+    }
+
+    /// Returns the categories of a command. Another engine than `redis` may use the name of a Redis
+    /// command for something else, so its manifest says whether it writes.
+    pub(crate) fn categories(&self, spec: &CommandSpec) -> Categories {
+        let access = if spec.writes { Categories::WRITE } else { Categories::READ };
+        match Categories::of_command(&spec.name.to_ascii_lowercase()) {
+            Some(known) if self.is_redis() || known.overlaps(Categories::SCRIPTING) => known,
+            Some(known) => known.without(Categories::READ | Categories::WRITE) | access,
+            None if spec.waits => access | Categories::SLOW | Categories::BLOCKING,
+            None => access | Categories::SLOW,
+        }
     }
 
     /// Returns the version of Redis to report. Some clients choose their commands based on it,
@@ -228,5 +263,19 @@ impl Commands {
         capitals.copy_from_slice(name);
         capitals.make_ascii_uppercase();
         self.by_name.get(&*capitals).copied()
+    }
+}
+
+/// Returns the classes of an engine's command, for the rules of a users file.
+fn classes(spec: &CommandSpec) -> Categories {
+    let is_of_libraries = spec.name.starts_with("FUNCTION|");
+    match spec.writes {
+        // Other users run the code of a library.
+        true if is_of_libraries => Categories::SCRIPTING | Categories::WRITE,
+        _ if runs_script(spec.name.as_bytes()) || is_of_libraries || spec.name.starts_with("SCRIPT|") => {
+            Categories::SCRIPTING
+        }
+        true => Categories::WRITE,
+        false => Categories::READ,
     }
 }

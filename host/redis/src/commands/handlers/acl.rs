@@ -1,50 +1,180 @@
-//! ACL: shows the users. It never shows a hash, and a user with key patterns sees only itself.
+//! The subcommands of ACL that show something. None shows a hash, and a user with key patterns sees
+//! only itself. `tasks/acl.rs` changes users, and first asks the leader for the current ones.
 
-use crate::access::users::{DEFAULT, Role, Users};
+use super::{docs, fields};
+use crate::access::categories::Categories;
+use crate::access::directory::Directory;
+use crate::access::passwords::{hex, random};
+use crate::access::patterns::Patterns;
+use crate::access::user::{DEFAULT, Rights, Role, User};
 use crate::commands::context::call::Call;
+use crate::commands::context::errors::{NOT_AN_INTEGER, wrong_arguments};
+use crate::commands::context::expected::ReplyKind;
+use crate::commands::engine::catalog::Commands;
+use crate::commands::spec::Spec;
+use crate::features::acl_log::Entry;
+use crate::protocol::request::integer;
+use crate::replies::admission::Concurrency;
+use crate::state::ListenerState;
+use crate::state::jobs::AclJob;
 use bytes::Bytes;
-use outboard_resp::Writer;
+use outboard_resp::{Protocol, Writer};
+use std::time::SystemTime;
 
-pub(crate) fn users(call: &mut Call<'_>, _: &[Bytes], writer: &mut Writer<'_>) {
-    write_each(call, writer, |_, name| name.to_owned());
+/// Maximum size of a password from GENPASS, in bits.
+const PASSWORD_BITS_MAX: usize = 4_096;
+
+/// Who asks, and what it can ask about.
+pub(crate) struct Asker<'a> {
+    pub(crate) listener: &'a ListenerState,
+    pub(crate) commands: &'a Commands,
+    /// `None` for an admin of the cluster.
+    pub(crate) user: Option<&'a User>,
+    pub(crate) protocol: Protocol,
 }
 
-pub(crate) fn list(call: &mut Call<'_>, _: &[Bytes], writer: &mut Writer<'_>) {
-    write_each(call, writer, rules);
-}
-
-pub(crate) fn who_am_i(call: &mut Call<'_>, _: &[Bytes], writer: &mut Writer<'_>) {
-    writer.bulk(call.session.user.as_deref().unwrap_or(DEFAULT));
-}
-
-fn write_each(call: &Call<'_>, writer: &mut Writer<'_>, describe: impl Fn(&Users, &str) -> String) {
-    let users = call.listener.shared.credentials.users();
-    let mut names: Vec<&str> = if users.is_empty() { vec![DEFAULT] } else { users.names().collect() };
-    if let Some(only) = call.session.only_user() {
-        names.retain(|name| users.revision(name.as_bytes()) == Some(only));
+impl Asker<'_> {
+    /// Returns the user with this name, if the asker may see it.
+    pub(crate) fn find<'a>(&self, users: &'a Directory, name: &[u8]) -> Option<&'a User> {
+        users.get(name).map(AsRef::as_ref).filter(|user| self.sees(user))
     }
-    writer.array(names.len());
-    names.iter().for_each(|name| writer.bulk(describe(&users, name)));
+
+    fn sees(&self, other: &User) -> bool {
+        self.user.is_none_or(|user| user.name == other.name || user.sees_others())
+    }
 }
 
-/// Describes a user with the nearest rules of Redis.
-fn rules(users: &Users, name: &str) -> String {
-    let password = if users.is_empty() { " nopass" } else { "" };
-    let patterns = users.patterns(name.as_bytes());
-    let names = patterns.map_or_else(
-        || "~* &*".to_owned(),
-        |patterns| format!("{patterns} resetchannels &{}", patterns.iter().collect::<Vec<_>>().join(" &")),
-    );
-    let role = users.revision(name.as_bytes()).map_or(Role::Writer, |revision| revision.role);
-    let commands = match (role, patterns) {
-        (Role::Reader, _) => "-@all +@read",
-        (Role::Writer, Some(_)) => "+@all -@admin",
-        (Role::Writer, None) => "+@all",
-    };
-    let commands = users.rules(name.as_bytes()).map_or(commands.to_owned(), |rules| match (role, patterns) {
-        (Role::Reader, _) => format!("{rules} -@write -@admin"),
-        (Role::Writer, Some(_)) => format!("{rules} -@admin"),
-        (Role::Writer, None) => rules.to_string(),
-    });
-    format!("user {name} on{password} {names} {commands}")
+/// Hands a subcommand to the task.
+pub(crate) fn start(call: &mut Call<'_>, arguments: Vec<Bytes>) {
+    let ticket = call.expect(ReplyKind::Write, Concurrency::Alone, 0);
+    let user = call.session.user.clone().expect("ACL needs a login");
+    call.listener.acl_jobs.push(AclJob { ticket, user, protocol: call.session.protocol, arguments });
+}
+
+/// Answers with what this node knows.
+pub(crate) fn answer(call: &mut Call<'_>, arguments: &[Bytes], writer: &mut Writer<'_>) {
+    let (user, protocol) = (call.session.user.as_deref(), call.session.protocol);
+    show(&Asker { listener: call.listener, commands: call.commands, user, protocol }, arguments, writer);
+}
+
+pub(crate) fn cat(call: &Call<'_>, table: &'static [Spec], arguments: &[Bytes], writer: &mut Writer<'_>) {
+    categories(call.commands, table, arguments, writer);
+}
+
+/// Answers GENPASS, GETUSER, LIST, LOG, USERS or WHOAMI.
+pub(crate) fn show(asker: &Asker<'_>, arguments: &[Bytes], writer: &mut Writer<'_>) {
+    let users = asker.listener.shared.credentials.users();
+    let visible = || users.all().filter(|user| asker.sees(user));
+    match (&arguments[1].to_ascii_lowercase()[..], &arguments[2..]) {
+        (b"genpass", [] | [_]) => generate_password(arguments.get(2), writer),
+        (b"getuser", [name]) => match asker.find(&users, name) {
+            Some(user) => write_user(user, writer),
+            None => writer.nil(),
+        },
+        (b"list", []) => write_all(visible().map(|user| line(user)).collect(), writer),
+        (b"log", [] | [_]) => log(asker, arguments.get(2), writer),
+        (b"users", []) => write_all(visible().map(|user| &user.name).collect(), writer),
+        (b"whoami", []) => writer.bulk(asker.user.map_or(DEFAULT, |user| &user.name)),
+        _ => writer.error(wrong_arguments("ACL", &arguments[1])),
+    }
+}
+
+/// Answers CAT.
+pub(crate) fn categories(commands: &Commands, table: &'static [Spec], arguments: &[Bytes], writer: &mut Writer<'_>) {
+    match &arguments[2..] {
+        [] => write_all(Categories::ALL.names().collect(), writer),
+        [name] => match Categories::named(name) {
+            Some(category) => write_all(docs::names_in(category, commands, table), writer),
+            None => writer.error([b"ERR Unknown category '", &name[..name.len().min(128)], b"'"].concat()),
+        },
+        _ => writer.error(wrong_arguments("ACL", &arguments[1])),
+    }
+}
+
+fn write_all(texts: Vec<impl AsRef<[u8]>>, writer: &mut Writer<'_>) {
+    writer.array(texts.len());
+    texts.iter().for_each(|text| writer.bulk(text));
+}
+
+fn generate_password(bits: Option<&Bytes>, writer: &mut Writer<'_>) {
+    let Some(bits) = bits.map_or(Some(256), |bits| integer(bits)) else { return writer.error(NOT_AN_INTEGER) };
+    match usize::try_from(bits) {
+        Ok(bits @ 1..=PASSWORD_BITS_MAX) => {
+            writer.bulk(&hex(&random::<{ PASSWORD_BITS_MAX / 8 }>())[..bits.div_ceil(4)])
+        }
+        Ok(_) | Err(_) => writer.error(format!(
+            "ERR ACL GENPASS argument must be the number of bits for the output password, a positive number up to \
+             {PASSWORD_BITS_MAX}"
+        )),
+    }
+}
+
+fn flags(user: &User) -> Vec<&'static str> {
+    [if user.is_on { "on" } else { "off" }].into_iter().chain(user.needs_no_password.then_some("nopass")).collect()
+}
+
+/// Shows patterns as rules. `None` matches every name.
+fn patterns(sign: char, patterns: Option<&Patterns>) -> String {
+    let each = |patterns: &Patterns| patterns.iter().map(|it| format!("{sign}{it}")).collect::<Vec<_>>().join(" ");
+    patterns.map_or_else(|| format!("{sign}*"), each)
+}
+
+/// Describes the commands of a user. One from a users file gets the nearest rules of Redis.
+fn commands(Rights { role, keys, rules, .. }: &Rights) -> String {
+    match role {
+        Role::Reader if rules.allow_all() => "-@all +@read".to_owned(),
+        Role::Reader => format!("{rules} -@write -@admin"),
+        Role::Writer if keys.is_some() && rules.are_of_file() => format!("{rules} -@admin"),
+        Role::Writer => rules.to_string(),
+    }
+}
+
+fn line(user: &User) -> String {
+    let (rights, channels) = (&user.rights, user.rights.channel_patterns());
+    let reset = if channels.is_some() { "resetchannels" } else { "" };
+    let (flags, keys) = (flags(user).join(" "), patterns('~', rights.keys.as_ref()));
+    let words = ["user", &user.name, &flags, &keys, reset, &patterns('&', channels), &commands(rights)];
+    words.into_iter().filter(|word| !word.is_empty()).collect::<Vec<_>>().join(" ")
+}
+
+fn write_user(user: &User, writer: &mut Writer<'_>) {
+    let (rights, flags) = (&user.rights, flags(user));
+    writer.map(6);
+    writer.bulk("flags");
+    writer.set(flags.len());
+    flags.iter().for_each(|flag| writer.bulk(flag));
+    writer.bulk("passwords");
+    write_all(user.passwords.iter().map(|password| password.id().to_string()).collect(), writer);
+    let (keys, channels) = (patterns('~', rights.keys.as_ref()), patterns('&', rights.channel_patterns()));
+    fields::texts(writer, &[("commands", commands(rights)), ("keys", keys), ("channels", channels)]);
+    writer.bulk("selectors");
+    writer.array(0);
+}
+
+fn log(asker: &Asker<'_>, argument: Option<&Bytes>, writer: &mut Writer<'_>) {
+    let log = &asker.listener.shared.acl_log;
+    if argument.is_some_and(|word| word.eq_ignore_ascii_case(b"reset")) {
+        log.reset();
+        return writer.ok();
+    }
+    let Some(count) = argument.map_or(Some(10), |count| integer(count)) else { return writer.error(NOT_AN_INTEGER) };
+    let entries = log.latest(usize::try_from(count).unwrap_or(0));
+    writer.array(entries.len());
+    for Entry { denied, id, count, first, last, client } in entries {
+        let ms = |time: SystemTime| time.duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default().as_millis() as i64;
+        let age = format!("{:.3}", last.elapsed().unwrap_or_default().as_secs_f64());
+        writer.map(10);
+        fields::numbers(writer, &[("count", count.cast_signed())]);
+        fields::texts(writer, &[("reason", denied.reason.name()), ("context", denied.context)]);
+        fields::texts(writer, &[("object", &denied.object[..]), ("username", denied.user.as_bytes())]);
+        writer.bulk("age-seconds");
+        match asker.protocol {
+            Protocol::Resp2 => writer.bulk(age),
+            Protocol::Resp3 => writer.raw(format!(",{age}\r\n").as_bytes()),
+        }
+        fields::texts(writer, &[("client-info", client)]);
+        let times = [("timestamp-created", ms(first)), ("timestamp-last-updated", ms(last))];
+        fields::numbers(writer, &[("entry-id", id.cast_signed())]);
+        fields::numbers(writer, &times);
+    }
 }

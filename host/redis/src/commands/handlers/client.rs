@@ -1,7 +1,7 @@
 //! CLIENT, and the other commands that change the session: SELECT, READONLY, RESET and QUIT.
 
 use super::{monitor, tracking, transaction};
-use crate::access::users::{DEFAULT, Revision};
+use crate::access::user::UserId;
 use crate::commands::context::call::Call;
 use crate::commands::context::errors::{LOADING, NOT_AN_INTEGER, SYNTAX, wrong_arguments};
 use crate::commands::context::expected::ReplyKind;
@@ -59,7 +59,7 @@ pub(crate) fn read_write(call: &mut Call<'_>, _: &[Bytes], writer: &mut Writer<'
 pub(crate) fn reset(call: &mut Call<'_>, _: Vec<Bytes>) {
     end_session(call);
     let port = call.session.discovery.port;
-    *call.session = Session::new(call.listener.options.users.is_empty());
+    *call.session = Session::new(&call.listener.shared.credentials);
     call.session.discovery.port = port;
     call.push(|writer| writer.simple("RESET"));
 }
@@ -246,12 +246,10 @@ fn parse_kill(call: &Call<'_>, options: &[Bytes]) -> Result<(Wanted, KillReply),
     Ok((wanted, KillReply::Count))
 }
 
-/// Returns the user with this name, if the client can see it. Without users, all connections are
-/// those of the default user.
-fn parse_user(call: &Call<'_>, name: &[u8]) -> Result<Option<Revision>, Vec<u8>> {
-    let users = call.listener.shared.credentials.users();
-    let user = users.revision(name).filter(|user| call.session.only_user().is_none_or(|only| only == *user));
-    if user.is_some() || users.is_empty() && name == DEFAULT.as_bytes() {
+/// Returns the user with this name, if the client can see it.
+fn parse_user(call: &Call<'_>, name: &[u8]) -> Result<Option<UserId>, Vec<u8>> {
+    let user = call.listener.shared.credentials.users().get(name).map(|user| user.id());
+    if user.is_some() && call.session.only_user().is_none_or(|only| Some(only) == user) {
         return Ok(user);
     }
     Err([b"ERR No such user '", shortened(name), b"'"].concat())
@@ -272,7 +270,7 @@ pub(crate) fn facts(info: &ConnectionInfo, session: &Session) -> ClientFacts {
     ClientFacts {
         id: info.id,
         kind,
-        user: session.revision,
+        user: session.user_id(),
         peer: info.peer,
         local: info.local,
         age: info.opened.elapsed(),
@@ -318,7 +316,7 @@ pub(crate) fn line(info: &ConnectionInfo, session: &Session, commands: &Commands
         session.held_bytes(),
         info.output_bytes,
         info.request_bytes + info.output_bytes + session.subscribed.held_bytes(),
-        session.user.as_deref().unwrap_or("(none)"),
+        session.user_name().unwrap_or("(none)"),
         tracking::redirect(session),
         session.protocol.number(),
         session.library_name,

@@ -2,12 +2,14 @@
 //! descriptions of the engine's commands come from its manifest.
 
 use super::fields;
+use crate::access::categories::Categories;
 use crate::commands::context::call::Call;
 use crate::commands::context::errors::SYNTAX;
 use crate::commands::engine::catalog::{CommandRef, Commands, Container, Listing, REDIS_VERSION};
 use crate::commands::engine::keys::{KeyRule, KeyRules, STREAMS};
 use crate::commands::engine::usage;
 use crate::commands::engine::usage::{Argument, Kind};
+use crate::commands::permission::categories_of;
 use crate::commands::spec::{Spec, added_to, flag};
 use crate::protocol::glob::fits;
 use bytes::Bytes;
@@ -55,7 +57,7 @@ pub(crate) fn info(call: &Call<'_>, table: &'static [Spec], arguments: &[Bytes],
     if names.is_empty() {
         return writer.raw(commands.listing(Listing::Info, call.session.protocol, |writer| {
             writer.array(listed(commands, table).count());
-            listed(commands, table).for_each(|command| details(command, writer));
+            listed(commands, table).for_each(|command| details(command, commands, writer));
         }));
     }
     if names.len() > NAMES_MAX {
@@ -64,7 +66,7 @@ pub(crate) fn info(call: &Call<'_>, table: &'static [Spec], arguments: &[Bytes],
     writer.array(names.len());
     for name in names {
         match find(name, commands, table) {
-            Some(command) => details(command, writer),
+            Some(command) => details(command, commands, writer),
             None => writer.nil(),
         }
     }
@@ -127,18 +129,30 @@ pub(crate) fn list(call: &Call<'_>, table: &'static [Spec], arguments: &[Bytes],
         }
         _ => return writer.error(SYNTAX),
     };
-    let with_subcommands =
-        listed(commands, table).flat_map(|command| [command].into_iter().chain(command.subcommands()));
-    let fitting: Vec<Listed<'_>> = with_subcommands
+    let fitting: Vec<Listed<'_>> = with_subcommands(commands, table)
         .filter(|command| match filter {
             Filter::None => true,
             Filter::Module => false,
-            Filter::Category(category) => command.category().as_bytes().eq_ignore_ascii_case(category),
+            Filter::Category(category) => {
+                Categories::named(category).is_some_and(|it| command.categories(commands).overlaps(it))
+            }
             Filter::Pattern(pattern) => fits(pattern, command.name().as_bytes()),
         })
         .collect();
     writer.array(fitting.len());
     fitting.iter().for_each(|command| writer.bulk(command.name()));
+}
+
+/// Returns the names of the commands in a category, for ACL CAT.
+pub(super) fn names_in(category: Categories, commands: &Commands, table: &'static [Spec]) -> Vec<String> {
+    with_subcommands(commands, table)
+        .filter(|it| it.categories(commands).overlaps(category))
+        .map(|it| it.name())
+        .collect()
+}
+
+fn with_subcommands<'a>(commands: &'a Commands, table: &'static [Spec]) -> impl Iterator<Item = Listed<'a>> {
+    listed(commands, table).flat_map(|command| [command].into_iter().chain(command.subcommands()))
 }
 
 enum Filter<'a> {
@@ -197,12 +211,11 @@ impl<'a> Listed<'a> {
         }
     }
 
-    fn category(&self) -> &'static str {
+    fn categories(&self, commands: &Commands) -> Categories {
         match self {
-            Listed::Builtin(spec) => spec.group,
-            Listed::Engine(spec) if spec.writes => "write",
-            Listed::Engine(_) => "read",
-            Listed::Container(..) => "slow",
+            Listed::Builtin(spec) => categories_of(spec),
+            Listed::Engine(spec) => commands.categories(spec),
+            Listed::Container(..) => Categories::SLOW,
         }
     }
 
@@ -223,7 +236,7 @@ impl<'a> Listed<'a> {
 }
 
 /// Writes the ten elements of COMMAND INFO.
-fn details(command: Listed<'_>, writer: &mut Writer<'_>) {
+fn details(command: Listed<'_>, commands: &Commands, writer: &mut Writer<'_>) {
     let KeyPositions { first, last, step } = command.keys();
     writer.array(10);
     writer.bulk(command.name());
@@ -234,8 +247,9 @@ fn details(command: Listed<'_>, writer: &mut Writer<'_>) {
     writer.integer(first.into());
     writer.integer(last.into());
     writer.integer(step.into());
-    writer.set(1);
-    writer.simple(&format!("@{}", command.category()));
+    let categories = command.categories(commands);
+    writer.set(categories.names().count());
+    categories.names().for_each(|name| writer.simple(&format!("@{name}")));
     writer.set(0);
     key_specifications(command, writer);
     let subcommands = command.subcommands();
@@ -243,13 +257,14 @@ fn details(command: Listed<'_>, writer: &mut Writer<'_>) {
         return writer.set(0);
     }
     writer.array(subcommands.len());
-    subcommands.into_iter().for_each(|sub| details(sub, writer));
+    subcommands.into_iter().for_each(|sub| details(sub, commands, writer));
 }
 
 /// Writes the rules for the keys in the newer format: where the search begins, and how it goes on.
 fn key_specifications(command: Listed<'_>, writer: &mut Writer<'_>) {
     let KeyRules { rules, options_from, .. } = command.key_rules();
-    let flags: &[&str] = if command.category() == "write" { &["RW", "update"] } else { &["RO", "access"] };
+    let flags: &[&str] =
+        if matches!(command, Listed::Engine(spec) if spec.writes) { &["RW", "update"] } else { &["RO", "access"] };
     writer.set(rules.len());
     for rule in rules {
         writer.map(3);

@@ -1,15 +1,19 @@
-//! HELLO and AUTH. Another thread checks the password, and the reply follows its outcome.
+//! HELLO and AUTH, and the entries of ACL LOG. A task has the password checked, and the reply follows
+//! its outcome.
 
-use super::client::check_name;
+use super::client::{self, check_name};
 use super::fields;
-use crate::access::logins::{Check, LoginOutcome};
-use crate::access::users::DEFAULT;
+use crate::access::directory::Proof;
+use crate::access::logins::LoginOutcome;
+use crate::access::user::DEFAULT;
 use crate::commands::context::call::Call;
 use crate::commands::context::errors::{LOGINS_BUSY, SYNTAX};
 use crate::commands::context::expected::{Hello, ReplyKind};
+use crate::commands::permission::Denial;
+use crate::features::acl_log::{Denied, Reason};
 use crate::protocol::request::integer;
 use crate::replies::admission::Concurrency;
-use crate::replies::inbox::Completion;
+use crate::state::jobs::LoginJob;
 use crate::state::log_throttle::LogTopic;
 use bytes::Bytes;
 use outboard_resp::{Protocol, Writer};
@@ -24,12 +28,12 @@ const NO_PASSWORDS: &str = "ERR AUTH <password> called without any password conf
 
 /// A name and a password. It has no `Debug`, so that the password cannot reach a log.
 struct Login {
-    name: Bytes,
+    name: Option<Bytes>,
     password: Bytes,
 }
 
 pub(crate) fn auth(call: &mut Call<'_>, arguments: Vec<Bytes>) {
-    match parse_auth(&arguments, !call.listener.options.users.is_empty()) {
+    match parse_auth(&arguments) {
         Ok(login) => log_in(call, login, None),
         Err(error) => call.reply_error(error.as_bytes()),
     }
@@ -48,28 +52,20 @@ pub(crate) fn hello(call: &mut Call<'_>, arguments: Vec<Bytes>) {
 }
 
 fn log_in(call: &mut Call<'_>, Login { name, password }: Login, hello: Option<Hello>) {
-    if call.listener.options.users.is_empty() {
-        let outcome = if name == DEFAULT.as_bytes() { LoginOutcome::Right(None) } else { LoginOutcome::Wrong };
-        let write = |call: &mut Call<'_>| write_login(call, name, outcome, hello);
-        return if call.is_muted { call.without_output(write) } else { write(call) };
-    }
-    let ticket = call.expect(ReplyKind::Login(name.clone(), hello), Concurrency::Alone, 0);
-    let inbox = call.listener.inbox.clone();
-    let answer = Box::new(move |outcome| inbox.push(ticket, Completion::Login(outcome)));
-    let check = Check { connection: ticket.connection, name: name.to_vec(), password: password.to_vec(), answer };
-    call.listener.shared.logins.check(call.info.peer.into(), check);
+    let (user, source) = (name.as_deref().unwrap_or(DEFAULT.as_bytes()).to_vec(), call.info.peer.into());
+    let ticket = call.expect(ReplyKind::Login(name, hello), Concurrency::Alone, 0);
+    call.listener.logins.push(LoginJob { ticket, source, name: user, password: password.to_vec() });
 }
 
-/// Logs the client in if its password was right, and writes the reply.
-pub(crate) fn write_login(call: &mut Call<'_>, user: Bytes, outcome: LoginOutcome, hello: Option<Hello>) {
-    let (outcome, patterns, rules) = call.listener.shared.credentials.confirm(&user, outcome);
+/// Logs the client in if its password was right and its user still has it, and writes the reply.
+pub(crate) fn write_login(call: &mut Call<'_>, name: Option<Bytes>, outcome: LoginOutcome, hello: Option<Hello>) {
+    let credentials = &call.listener.shared.credentials;
+    let (users, has_name, name) = (credentials.users(), name.is_some(), name.as_deref().unwrap_or(DEFAULT.as_bytes()));
     match outcome {
-        LoginOutcome::Right(revision) => {
-            call.session.patterns = patterns;
-            call.session.rules = rules;
-            call.session.last_word = None;
-            call.session.revision = revision;
-            call.session.user = Some(String::from_utf8_lossy(&user).into_owned());
+        LoginOutcome::Right(Proof::None) if !has_name => call.write_error(NO_PASSWORDS),
+        LoginOutcome::Right(proof) if let Some(user) = users.admit(name, proof) => {
+            call.session.set_user(Some(user.clone()), credentials);
+            call.session.proof = proof;
             match hello {
                 None => call.write(|writer| writer.ok()),
                 Some(hello) => {
@@ -79,7 +75,10 @@ pub(crate) fn write_login(call: &mut Call<'_>, user: Bytes, outcome: LoginOutcom
                 }
             }
         }
-        LoginOutcome::Wrong => {
+        LoginOutcome::Right(_) | LoginOutcome::Wrong => {
+            // What is no name may be a password.
+            let user = users.get(name).map_or("(unknown)", |user| &user.name).to_owned();
+            log(call, Denied { reason: Reason::Auth, context: "toplevel", object: b"AUTH".into(), user });
             call.listener.log_event(
                 LogTopic::Login,
                 call.info.peer,
@@ -91,12 +90,39 @@ pub(crate) fn write_login(call: &mut Call<'_>, user: Bytes, outcome: LoginOutcom
     }
 }
 
+/// Adds a denied command to ACL LOG, and returns its error.
+#[cold]
+pub(in crate::commands) fn deny(call: &Call<'_>, Denial { reason, object, error }: Denial) -> String {
+    let context = if call.session.transaction.is_some() { "multi" } else { "toplevel" };
+    log(call, Denied { reason, context, object: object.into(), user: call.session.user_name().unwrap_or("").into() });
+    error
+}
+
+/// Adds an error of the engine to ACL LOG, if it says that the user lacks a right.
+pub(crate) fn log_denial_of_engine(call: &Call<'_>, error: &str) {
+    let context = match error {
+        _ if error.starts_with("NOPERM ") => "toplevel",
+        _ if error.starts_with("ERR ACL failure in script") => "lua",
+        _ => return,
+    };
+    let (reason, object) = match error.split_once("to run the '").and_then(|(_, rest)| rest.split_once('\'')) {
+        Some((command, _)) => (Reason::Command, command),
+        None if error.contains("a channel") => (Reason::Channel, ""),
+        None => (Reason::Key, ""),
+    };
+    log(call, Denied { reason, context, object: object.into(), user: call.session.user_name().unwrap_or("").into() });
+}
+
+fn log(call: &Call<'_>, denied: Denied) {
+    let client = client::line(call.info, call.session, call.commands, call.listener);
+    call.listener.shared.acl_log.add(denied, client.trim_end());
+}
+
 /// Parses the arguments of AUTH.
-fn parse_auth(arguments: &[Bytes], users_known: bool) -> Result<Login, &'static str> {
+fn parse_auth(arguments: &[Bytes]) -> Result<Login, &'static str> {
     match arguments {
-        [_, _] if !users_known => Err(NO_PASSWORDS),
-        [_, password] => Ok(Login { name: Bytes::from_static(DEFAULT.as_bytes()), password: password.clone() }),
-        [_, name, password] => Ok(Login { name: name.clone(), password: password.clone() }),
+        [_, password] => Ok(Login { name: None, password: password.clone() }),
+        [_, name, password] => Ok(Login { name: Some(name.clone()), password: password.clone() }),
         _ => Err(SYNTAX),
     }
 }
@@ -119,7 +145,7 @@ fn parse_hello(arguments: &[Bytes]) -> Result<(Hello, Option<Login>), Vec<u8>> {
         rest = match rest {
             [] => return Ok((hello, login)),
             [option, name, password, rest @ ..] if option.eq_ignore_ascii_case(b"auth") => {
-                login = Some(Login { name: name.clone(), password: password.clone() });
+                login = Some(Login { name: Some(name.clone()), password: password.clone() });
                 rest
             }
             [option, name, rest @ ..] if option.eq_ignore_ascii_case(b"setname") => {

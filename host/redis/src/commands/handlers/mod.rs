@@ -3,14 +3,15 @@
 //!
 //! | module | job |
 //! | --- | --- |
-//! | `acl`, `cluster`, `docs`, `help`, `pause`, `rdb`, `slowlog` | families that stand alone |
+//! | `acl` | the users and their rights |
+//! | `cluster`, `docs`, `help`, `pause`, `rdb`, `slowlog` | families that stand alone |
 //! | `config`, `login`, `memory`, `sentinel_port` | families that build on those below |
 //! | `client`, `pubsub` | the session and its subscriptions |
 //! | `monitor`, `tracking`, `transaction` | what a session may have begun |
 //! | `info`, `sentinel`, `server`, `tuning` | facts and settings of the node |
 //! | `fields` | writes the entries of a map |
 
-pub(super) mod acl;
+pub(crate) mod acl;
 pub(crate) mod client;
 pub(super) mod cluster;
 pub(super) mod config;

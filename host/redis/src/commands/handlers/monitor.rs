@@ -65,6 +65,6 @@ pub(crate) fn show_builtin(call: &Call<'_>, spec: &Spec, arguments: &[Bytes]) {
 fn show(call: &Call<'_>, words: &[Bytes], names: &[impl AsRef<[u8]>]) {
     let time_us = SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default().as_micros() as u64;
     let mut line = Line::new(time_us, call.session.database, call.info.peer, words).about(names);
-    line.patterns.clone_from(&call.session.patterns);
+    line.patterns = call.session.patterns().filter(|own| !own.is_empty()).cloned();
     call.listener.shared.monitored.add(line);
 }

@@ -4,7 +4,7 @@
 //! could not tell their replies from messages.
 
 use super::{client, server, transaction};
-use crate::access::patterns::Patterns;
+use crate::access::user::User;
 use crate::commands::context::call::Call;
 use crate::commands::context::errors::{LOADING, wrong_number};
 use crate::commands::context::expected::ReplyKind;
@@ -20,6 +20,7 @@ use outboard_wire::client::{CommandRequest, Consistency, RequestBody, Response};
 use outboard_wire::context::set_caller;
 use outboard_wire::gateway::NodeSummary;
 use outboard_wire::sender::{Caller, Sender};
+use std::sync::Arc;
 
 /// Maximum number of steps of a list inside a transaction, where it can't pause.
 const STEPS_AT_ONCE_MAX: usize = 16;
@@ -71,10 +72,11 @@ pub(crate) fn subscribe(call: &mut Call<'_>, arguments: Vec<Bytes>) {
     };
     let applied = call.listener.backend.summary().applied;
     let hold = hold_confirmations(call, |subscribed| names.iter().any(|name| !subscribed.has(topic, name)));
+    let channels = call.session.user.as_ref().and_then(|user| user.rights.channel_patterns().cloned());
     for name in names {
         let mut terms = Terms::after(applied.max(call.replies.route.last_entry()));
         terms.beginning = Some(subscriptions.arrival.subscribe(call.now));
-        terms.is_counted = topic != Topic::Pattern || call.session.patterns.as_ref().is_none_or(|own| own.cover(name));
+        terms.is_counted = topic != Topic::Pattern || channels.as_ref().is_none_or(|own| own.cover(name));
         claim.release(subscriptions.add(&mut call.session.subscribed, call.info.id, topic, name, terms));
         confirm(call, topic, &word, Some(name));
     }
@@ -223,7 +225,7 @@ pub(crate) fn shards(call: &mut Call<'_>, arguments: &[Bytes], writer: &mut Writ
 
 /// Answers PUBSUB CHANNELS and SHARDCHANNELS. Another task creates the list, which may be long.
 fn start_list(call: &mut Call<'_>, topic: Topic, options: &[Bytes]) {
-    match parse_list(topic, options, call.session.patterns.clone()) {
+    match parse_list(topic, options, call.session.user.clone()) {
         Ok(list) => call.listener.channel_lists.push((call.expect(ReplyKind::Channels, Concurrency::Alone, 0), list)),
         Err(error) => call.reply_error(&error),
     }
@@ -231,7 +233,7 @@ fn start_list(call: &mut Call<'_>, topic: Topic, options: &[Bytes]) {
 
 /// Answers PUBSUB CHANNELS and SHARDCHANNELS inside a transaction.
 fn list_at_once(call: &Call<'_>, topic: Topic, options: &[Bytes], writer: &mut Writer<'_>) {
-    let mut list = match parse_list(topic, options, call.session.patterns.clone()) {
+    let mut list = match parse_list(topic, options, call.session.user.clone()) {
         Ok(list) => list,
         Err(error) => return writer.error(error),
     };
@@ -242,7 +244,7 @@ fn list_at_once(call: &Call<'_>, topic: Topic, options: &[Bytes], writer: &mut W
     }
 }
 
-fn parse_list(topic: Topic, options: &[Bytes], within: Option<Patterns>) -> Result<ChannelList, Vec<u8>> {
+fn parse_list(topic: Topic, options: &[Bytes], within: Option<Arc<User>>) -> Result<ChannelList, Vec<u8>> {
     let pattern = match options {
         [] => &b"*"[..],
         [pattern] => pattern,

@@ -17,9 +17,10 @@ pub(crate) fn multi(call: &mut Call<'_>, _: Vec<Bytes>) {
     if call.session.transaction.is_some() {
         return call.reply_harmless_error(b"ERR MULTI calls can not be nested");
     }
-    let patterns_bytes = call.session.patterns.as_ref().map_or(0, |patterns| patterns.as_bytes().len());
+    let patterns_bytes = call.session.patterns().map_or(0, |patterns| patterns.as_bytes().len());
     // A short name fits into what the queue counts for keeping each word.
-    let name_bytes = call.session.user.as_ref().map_or(0, |name| name.len().saturating_sub(size_of::<Bytes>() / 2));
+    let name_bytes = call.session.user_name().map_or(0, |name| name.len().saturating_sub(size_of::<Bytes>() / 2));
+    call.session.has_new_rights = false;
     call.session.transaction.insert(Queue::new()).sender_bytes = patterns_bytes + name_bytes;
     call.reply(|writer| writer.ok());
 }
@@ -27,14 +28,14 @@ pub(crate) fn multi(call: &mut Call<'_>, _: Vec<Bytes>) {
 /// Adds a command between MULTI and EXEC.
 pub(crate) fn queue(call: &mut Call<'_>, command: QueuedCommand) {
     let refusal = if let QueuedCommand::Engine(arguments) = &command { call.refusal_for(&arguments[0]) } else { None };
+    let is_script = matches!(&command, QueuedCommand::Engine(arguments) if runs_script(&arguments[0]));
+    let rules = if is_script { call.session.script_rules(call.commands) } else { None };
     let queue = call.session.transaction.as_mut().expect("commands are queued only in a transaction");
     if let Some(refusal) = refusal {
         queue.add_bytes(guards::rules(refusal, None).len());
     }
-    if let (Some(rules), QueuedCommand::Engine(arguments)) = (&call.session.rules, &command)
-        && runs_script(&arguments[0])
-    {
-        queue.add_bytes(rules.as_bytes().len());
+    if let Some(rules) = rules {
+        queue.add_bytes(rules.len());
     }
     match queue.push(command, &call.commands.limits) {
         Ok(()) => call.reply(|writer| writer.simple("QUEUED")),

@@ -28,14 +28,28 @@ const TRANSACTIONS: &str = "transactions";
 #[rustfmt::skip]
 pub(crate) static BUILTINS: &[Spec] = &[
     container("acl", SERVER, REPLACEABLE)
-        .doc("", "A container for commands that show the users. Only the users file changes them.").with(&[
+        .doc("", "A container for commands about the users of the cluster and their rights.").with(&[
+        command("acl|cat", -2, SERVER, READER, Describe(acl::cat))
+            .doc("[category]", "Lists the categories of commands, or the commands in one."),
+        command("acl|deluser", -3, SERVER, NO_MULTI | ALONE, Start(acl::start))
+            .doc("username [username ...]", "Deletes users from the cluster, and closes their connections."),
+        command("acl|dryrun", -4, SERVER, NO_MULTI | ALONE | SECRET, Start(acl::start))
+            .doc("username command [arg ...]", "Checks whether a user may run a command, without running it."),
+        command("acl|genpass", -2, SERVER, READER, Answer(acl::answer))
+            .doc("[bits]", "Returns a random password."),
+        command("acl|getuser", 3, SERVER, ALONE, Either(acl::start, acl::answer))
+            .doc("username", "Returns the rights of a user, and an ID for each of its passwords."),
         command("acl|help", 2, SERVER, READER, Describe(help::help))
             .doc("", "Lists the subcommands of ACL."),
-        command("acl|list", 2, SERVER, 0, Answer(acl::list))
+        command("acl|list", 2, SERVER, ALONE, Either(acl::start, acl::answer))
             .doc("", "Describes the users with their key patterns and commands, without passwords."),
-        command("acl|users", 2, SERVER, 0, Answer(acl::users))
+        command("acl|log", -2, SERVER, ADMIN, Answer(acl::answer))
+            .doc("[count|RESET]", "Returns the latest commands and logins that this node has denied."),
+        command("acl|setuser", -3, SERVER, NO_MULTI | ALONE | SECRET, Start(acl::start))
+            .doc("username [rule ...]", "Creates or changes a user of the whole cluster."),
+        command("acl|users", 2, SERVER, ALONE, Either(acl::start, acl::answer))
             .doc("", "Lists the names of the users."),
-        command("acl|whoami", 2, SERVER, READER, Answer(acl::who_am_i))
+        command("acl|whoami", 2, SERVER, READER, Answer(acl::answer))
             .doc("", "Returns the user of this connection."),
     ]),
     command("asking", 1, CLUSTER, READER | CLUSTERED | REPLACEABLE, Answer(server::ok))

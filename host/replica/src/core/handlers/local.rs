@@ -110,7 +110,10 @@ impl LocalRequests {
                 return positions::request_changes(server, request, deadline_us, out);
             }
             // The event loop processes requests of connected clients.
-            LocalRequest::Renew { .. } | LocalRequest::CheckPermission { .. } | LocalRequest::EngineOpens | LocalRequest::RedisAcl(_) => {
+            LocalRequest::Renew { .. }
+            | LocalRequest::CheckPermission { .. }
+            | LocalRequest::EngineOpens
+            | LocalRequest::RedisAcl(_) => {
                 Response::Invalid("only a connected client can make this request for itself".into())
             }
         };

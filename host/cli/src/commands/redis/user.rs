@@ -1,24 +1,14 @@
 //! `redis user`: creates a line for the file with the users of the Redis listener.
 
-use std::io::{IsTerminal, Read};
-
+use super::input;
 use crate::error::{CliError, Code};
 use crate::output::Output;
-use clap::{Args, Subcommand};
-use outboard_interchange::text;
+use clap::Args;
 use outboard_redis::{Patterns, Role, Rules};
 use serde_json::json;
+use std::io::Read;
 
-/// Maximum length of a password, in bytes.
-const PASSWORD_BYTES_MAX: usize = 4_096;
 const SALT_BYTES: usize = 16;
-
-/// Subcommands of `redis`.
-#[derive(Subcommand, Debug)]
-pub(crate) enum RedisCommand {
-    /// Print a line for the file of --redis-users; reads the password from stdin
-    User(UserArgs),
-}
 
 /// Flags of `redis user`.
 #[derive(Args, Debug)]
@@ -51,17 +41,13 @@ fn rules(lists: &[String]) -> Result<Option<Rules>, CliError> {
     Rules::new(&rules).map_err(|error| CliError::new(Code::Input, error.to_string()))
 }
 
-pub(crate) fn run(command: RedisCommand, out: &mut Output) -> Result<(), CliError> {
-    let RedisCommand::User(args) = command;
+pub(super) fn run(args: &UserArgs, out: &mut Output) -> Result<(), CliError> {
     let patterns = Patterns::new(&args.keys).map_err(|error| CliError::new(Code::Input, error.to_string()))?;
     let rules = rules(&args.commands)?;
     if args.keys.iter().any(|pattern| pattern.contains(',') || pattern.starts_with('~')) {
         crate::hint::say("a comma or a leading ~ is part of the pattern; write --keys 'a:*' --keys 'b:*' for two");
     }
-    let password = password()?;
-    if password.trim_ascii().len() < password.len() {
-        crate::hint::say("the password begins or ends with a space, which clients have to send too");
-    }
+    let password = input::passwords(1)?.concat();
     let mut salt = [0; SALT_BYTES];
     let no_chance = |error| CliError::new(Code::Other, format!("cannot read random bytes: {error}"));
     std::fs::File::open("/dev/urandom").and_then(|mut random| random.read_exact(&mut salt)).map_err(no_chance)?;
@@ -74,18 +60,4 @@ pub(crate) fn run(command: RedisCommand, out: &mut Output) -> Result<(), CliErro
     let line = patterns.iter().fold(line, |line, patterns| format!("{line} {patterns}"));
     let line = rules.iter().fold(line, |line, rules| format!("{line} {rules}"));
     out.report([&line], json!({ "$type": "redis_user", "line": line }))
-}
-
-/// Reads the password from the first line of stdin. As an argument, it would be visible in the
-/// process list.
-fn password() -> Result<Vec<u8>, CliError> {
-    if std::io::stdin().is_terminal() {
-        eprintln!("Type the password and press Enter. It is visible; to avoid that, read it from a file with < FILE.");
-    }
-    let first = text::decode(std::io::stdin().lock().take(4 * PASSWORD_BYTES_MAX as u64))
-        .and_then(|input| text::Lines::new(input, PASSWORD_BYTES_MAX).next().transpose())
-        .map_err(|error| CliError::new(Code::Input, format!("cannot read stdin: {error}")))?;
-    first.and_then(|line| line.bytes).filter(|password| !password.is_empty()).ok_or_else(|| {
-        CliError::new(Code::Input, format!("expected a password of 1 to {PASSWORD_BYTES_MAX} bytes on stdin"))
-    })
 }

@@ -1,0 +1,187 @@
+//! The arguments of ACL SETUSER, which Redis calls modifiers.
+//!
+//! An error never repeats a word that may be a password.
+
+use super::passwords::{Password, Secret, fitting};
+use super::patterns::Patterns;
+use super::rules::{Rule, RulesError};
+use super::user::{Channels, Role, User};
+use bytes::Bytes;
+use outboard_wire::limits::redis::USER_PASSWORDS_MAX;
+
+const SELECTORS: &str = "selectors are not supported; create a user for each set of rights";
+const KEY_PERMISSIONS: &str =
+    "keys that may only be read or only be written are not supported; use ~pattern, and limit the commands";
+const NOT_A_DIGEST: &str =
+    "The password hash must be exactly 64 characters and contain only lowercase hexadecimal characters";
+const NO_SUCH_PASSWORD: &str = "The password you are trying to remove from the user does not exist";
+const READER: &str = "this user has the role reader from a users file; begin its new rules with -@all or +@all";
+
+/// One change of a user.
+#[derive(Clone)]
+enum Modifier {
+    Switch(bool),
+    NoPassword,
+    ResetPasswords,
+    /// Adds or removes a password, or the one with this digest.
+    Password {
+        adds: bool,
+        is_digest: bool,
+        text: Bytes,
+    },
+    /// `None` removes all patterns.
+    Keys(Option<String>),
+    Channels(Option<String>),
+    Command(Rule),
+    Reset,
+    Nothing,
+}
+
+/// The checked arguments of one command, each with the way in which an error names it.
+#[derive(Clone)]
+pub(crate) struct Modifiers(Vec<(String, Modifier)>);
+
+impl Modifiers {
+    /// `check_command` refuses the names in rules that could not be enforced.
+    pub(crate) fn parse(
+        words: &[Bytes],
+        check_command: impl Fn(&str) -> Result<(), &'static str>,
+    ) -> Result<Modifiers, String> {
+        let mut modifiers = Vec::new();
+        for (place, word) in words.iter().enumerate() {
+            let is_shown = matches!(word[..], [b'+' | b'-' | b'~' | b'&' | b'%', ..]) && word.len() <= 128;
+            let label =
+                if is_shown { format!("'{}'", String::from_utf8_lossy(word)) } else { format!("number {}", place + 1) };
+            let modifier = parse(word).map_err(|why| error(&label, &why))?;
+            if let Modifier::Command(rule) = &modifier {
+                rule.command().map_or(Ok(()), &check_command).map_err(|why| error(&label, why))?;
+            }
+            modifiers.push((label, modifier));
+        }
+        if modifiers.iter().filter(|it| matches!(it.1, Modifier::Password { .. })).count() > 2 * USER_PASSWORDS_MAX {
+            return Err(too_many_passwords());
+        }
+        Ok(Modifiers(modifiers))
+    }
+
+    /// Returns the changed user. Each password costs tens of milliseconds of CPU time.
+    pub(crate) fn apply(self, mut user: User) -> Result<User, String> {
+        for (label, modifier) in self.0 {
+            apply(modifier, &mut user).map_err(|why| error(&label, &why))?;
+        }
+        if user.passwords.len() > USER_PASSWORDS_MAX {
+            return Err(too_many_passwords());
+        }
+        Ok(user)
+    }
+}
+
+fn error(label: &str, why: &str) -> String {
+    format!("ERR Error in ACL SETUSER modifier {label}: {why}")
+}
+
+fn too_many_passwords() -> String {
+    format!("ERR a user has at most {USER_PASSWORDS_MAX} passwords; remove some with <password or resetpass")
+}
+
+fn parse(word: &Bytes) -> Result<Modifier, String> {
+    if let [sign @ (b'>' | b'<' | b'#' | b'!'), text @ ..] = &word[..] {
+        let (adds, is_digest) = (matches!(sign, b'>' | b'#'), matches!(sign, b'#' | b'!'));
+        if is_digest && (text.len() != 64 || !text.iter().all(|byte| matches!(byte, b'0'..=b'9' | b'a'..=b'f'))) {
+            return Err(NOT_A_DIGEST.into());
+        }
+        return Ok(Modifier::Password { adds, is_digest, text: word.slice(1..) });
+    }
+    let word = str::from_utf8(word).map_err(|_| "Syntax error")?;
+    let rule = |text| match Rule::parse(text) {
+        Err(RulesError::UnknownCategory) => Err("Unknown command or category name in ACL".to_owned()),
+        parsed => parsed.map(Modifier::Command).map_err(|error| error.to_string()),
+    };
+    Ok(match word.to_ascii_lowercase().as_str() {
+        "on" => Modifier::Switch(true),
+        "off" => Modifier::Switch(false),
+        "nopass" => Modifier::NoPassword,
+        "resetpass" => Modifier::ResetPasswords,
+        "allkeys" => Modifier::Keys(Some("*".into())),
+        "resetkeys" => Modifier::Keys(None),
+        "allchannels" => Modifier::Channels(Some("*".into())),
+        "resetchannels" => Modifier::Channels(None),
+        "allcommands" => rule("+@all")?,
+        "nocommands" => rule("-@all")?,
+        "reset" => Modifier::Reset,
+        // Every payload of RESTORE is checked, and every user has all databases.
+        "" | "sanitize-payload" | "skip-sanitize-payload" | "clearselectors" | "alldbs" => Modifier::Nothing,
+        other if other.starts_with("db=") || other == "resetdbs" => {
+            return Err("a user cannot be limited to databases; use key patterns".into());
+        }
+        other if other.starts_with("%rw~") || other.starts_with("%wr~") => Modifier::Keys(Some(word[4..].into())),
+        _ => match word.as_bytes()[0] {
+            b'~' => Modifier::Keys(Some(word[1..].into())),
+            b'&' => Modifier::Channels(Some(word[1..].into())),
+            b'+' | b'-' => rule(word)?,
+            b'%' => return Err(KEY_PERMISSIONS.into()),
+            b'(' => return Err(SELECTORS.into()),
+            _ => return Err("Syntax error".into()),
+        },
+    })
+}
+
+fn apply(modifier: Modifier, user: &mut User) -> Result<(), String> {
+    let rights = &mut user.rights;
+    match modifier {
+        Modifier::Switch(is_on) => user.is_on = is_on,
+        Modifier::NoPassword => (user.needs_no_password, user.passwords) = (true, Vec::new()),
+        Modifier::ResetPasswords => (user.needs_no_password, user.passwords) = (false, Vec::new()),
+        Modifier::Password { adds, is_digest, text } => change_password(user, adds, is_digest, &text)?,
+        Modifier::Keys(pattern) => rights.keys = changed(rights.keys.as_ref(), pattern, "keys")?,
+        Modifier::Channels(pattern) => {
+            rights.channels =
+                changed(rights.channel_patterns(), pattern, "channels")?.map_or(Channels::All, Channels::Only);
+        }
+        Modifier::Command(rule) => {
+            if rule.is_about_all() {
+                rights.role = Role::Writer;
+            } else if rule.allows && rights.role == Role::Reader {
+                return Err(READER.into());
+            }
+            rights.rules.push(rule);
+            rights.rules = rights.rules.clone().within_limit().map_err(|error| error.to_string())?;
+        }
+        Modifier::Reset => *user = User::new(&user.name),
+        Modifier::Nothing => {}
+    }
+    Ok(())
+}
+
+fn change_password(user: &mut User, adds: bool, is_digest: bool, text: &[u8]) -> Result<(), String> {
+    let secret = if is_digest { Secret::Digest(text) } else { Secret::Whole(text) };
+    let fitting = fitting(&user.passwords, secret);
+    if adds {
+        if fitting.is_empty() {
+            user.passwords.push(Password::beside(&user.passwords, secret));
+        }
+        user.needs_no_password = false;
+        return Ok(());
+    }
+    // ACL GETUSER shows the ids in the place of digests.
+    let is_meant =
+        |it: &mut Password| fitting.contains(&it.id()) || is_digest && it.id().to_string().as_bytes() == text;
+    if user.passwords.extract_if(.., is_meant).count() == 0 { Err(NO_SUCH_PASSWORD.into()) } else { Ok(()) }
+}
+
+/// Adds a pattern, or removes all. As patterns, `None` matches every name.
+fn changed(patterns: Option<&Patterns>, added: Option<String>, what: &str) -> Result<Option<Patterns>, String> {
+    match (patterns, added.as_deref()) {
+        (_, None) => Ok(Some(Patterns::none())),
+        (_, Some("*")) => Ok(None),
+        (None, Some(_)) => Err(format!(
+            "Adding a pattern after the * pattern (or the 'all{what}' flag) is not valid and does not have any effect. \
+             Try 'reset{what}' to start with an empty list of {}",
+            if what == "keys" { "patterns" } else { what }
+        )),
+        (Some(patterns), Some(added)) if patterns.iter().any(|own| own == added) => Ok(Some(patterns.clone())),
+        (Some(patterns), Some(added)) => {
+            Patterns::new(&patterns.iter().chain([added]).collect::<Vec<_>>()).map_err(|error| error.to_string())
+        }
+    }
+}

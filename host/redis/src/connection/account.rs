@@ -1,0 +1,67 @@
+//! What a change of users does to a connection.
+//!
+//! | change | effect |
+//! | --- | --- |
+//! | the user is deleted or turned off | the connection is closed |
+//! | in a users file: other rights, or its password is gone | the connection is closed |
+//! | its password is gone, and the node had not heard from a leader at the login | it is closed |
+//! | the client has no password, and now needs one | it is logged out |
+//! | other rights | they apply to the next command, and to those in a transaction |
+//!
+//! In the last two cases, a connection that receives what it may no longer see is closed too.
+
+use super::Connection;
+use crate::access::directory::{Directory, Proof};
+use crate::access::user::User;
+use crate::features::command_stats::CommandName;
+use crate::state::ListenerState;
+use crate::state::log_throttle::LogTopic;
+use std::sync::Arc;
+
+const WHY: &str = "its user was changed or removed";
+
+impl Connection {
+    /// Gives the session its user as it is now. Returns false if that ends the connection.
+    pub(crate) fn update_user(&mut self, listener: &ListenerState) -> bool {
+        // It is read while the connection is locked, so that no thread applies older users later.
+        let users = listener.shared.credentials.users();
+        let Some(before) = self.session.user.clone() else { return true };
+        let Some(after) = self.next_user(&users, &before, listener.shared.credentials.is_confirmed()) else {
+            // The client that has deleted its own user still gets the reply.
+            if matches!(self.session.last, CommandName::Builtin("acl|setuser" | "acl|deluser")) && self.is_busy() {
+                self.dismiss(WHY, listener);
+            } else {
+                self.disconnect(LogTopic::Login, WHY, listener);
+            }
+            return false;
+        };
+        if !after.is_some_and(|after| Arc::ptr_eq(after, &before)) {
+            self.session.set_user(after.cloned(), &listener.shared.credentials);
+        }
+        true
+    }
+
+    /// Returns the user with which the connection stays, which is `None` if it is logged out.
+    fn next_user<'a>(&self, users: &'a Directory, before: &User, is_confirmed: bool) -> Option<Option<&'a Arc<User>>> {
+        let (name, session) = (before.name.as_bytes(), &self.session);
+        let watches_all = session.is_monitor || matches!(session.last, CommandName::Builtin("sync")) && self.is_busy();
+        let receives =
+            watches_all || session.subscribed.count() > 0 || session.tracking.is_some() || session.wait.is_some();
+        let after = match session.proof {
+            Proof::None if users.admit(name, Proof::None).is_none() => return (!receives).then_some(None),
+            Proof::Password(_) if !is_confirmed => users.admit(name, session.proof)?,
+            Proof::None | Proof::Password(_) => users.get(name).filter(|user| user.is_on)?,
+        };
+        let (old, new) = (&before.rights, &after.rights);
+        let stays = if after.is_of_file() {
+            old == new && users.admit(name, session.proof).is_some()
+        } else {
+            !(watches_all && old != new || receives && !new.show_all_of(old))
+        };
+        stays.then_some(Some(after))
+    }
+
+    fn is_busy(&self) -> bool {
+        !self.replies.order.is_empty()
+    }
+}

@@ -1,0 +1,136 @@
+//! Runs the subcommands of ACL that need the cluster, one at a time.
+//!
+//! ACL SETUSER reads the user, changes it on another thread, and stores the result if the user is
+//! still the same. So the log gets only hashes, and concurrent changes do not undo each other.
+
+use super::users::{refresh, refresh_briefly};
+use crate::access::definition;
+use crate::access::modifiers::Modifiers;
+use crate::access::user::{DEFAULT, User};
+use crate::commands::context::errors::{failure, read_failure};
+use crate::commands::dispatch::acl::{self, AclWork};
+use crate::commands::handlers::acl::Asker;
+use crate::replies::inbox::Completion;
+use crate::state::jobs::AclJob;
+use crate::worker::Worker;
+use bytes::Bytes;
+use outboard_resp::{Protocol, Writer};
+use outboard_wire::client::{RequestBody, Response, UpdateRequest};
+use outboard_wire::redis_users::{AclRequest, UserChange};
+use std::collections::BTreeSet;
+use std::convert::Infallible;
+use std::rc::Rc;
+
+/// How often ACL SETUSER begins again because another node has changed the same user.
+const ATTEMPTS_MAX: usize = 100;
+
+/// Runs the commands of this thread's clients.
+pub(crate) async fn run_acl_of_clients(worker: Rc<Worker>) -> Infallible {
+    let listener = &worker.listener;
+    loop {
+        for AclJob { ticket, user, protocol, arguments } in listener.acl_jobs.take().await {
+            // The command has waited for others, which may have taken the right away.
+            let users = listener.shared.credentials.users();
+            let reply = if users.get(user.name.as_bytes()).is_some_and(|it| it.is_on && it.rights == user.rights) {
+                run(&worker, Some(&user), protocol, &arguments).await
+            } else {
+                Bytes::from_static(b"-TRYAGAIN the rights of this user have just changed; nothing was changed\r\n")
+            };
+            listener.inbox.push(ticket, Completion::Answer(Response::Reply(reply)));
+        }
+    }
+}
+
+/// Runs the commands of the cluster's admins. One thread does this for all.
+pub(crate) async fn run_acl_of_admins(worker: Rc<Worker>) -> Infallible {
+    if let Some(mut requests) = worker.listener.backend.acl_requests() {
+        while let Some(AclRequest { command, reply }) = requests.recv().await {
+            let arguments: Vec<Bytes> = [Bytes::from_static(b"acl")].into_iter().chain(command.0).collect();
+            reply.send(Response::Reply(run(&worker, None, Protocol::Resp3, &arguments).await));
+        }
+    }
+    std::future::pending().await
+}
+
+async fn run(worker: &Worker, user: Option<&User>, protocol: Protocol, arguments: &[Bytes]) -> Bytes {
+    let mut reply = Vec::new();
+    let mut writer = Writer::new(&mut reply, protocol);
+    let done = match acl::plan(&worker.commands(), arguments) {
+        Ok(AclWork::Set(name, modifiers)) => set(worker, name, modifiers).await.map(|()| writer.ok()),
+        Ok(AclWork::Delete(names)) => delete(worker, &names).await.map(|count| writer.integer(count as i64)),
+        Ok(AclWork::Show) => {
+            refresh_briefly(worker).await;
+            let asker = Asker { listener: &worker.listener, commands: &worker.commands(), user, protocol };
+            acl::show(&asker, arguments, &mut writer);
+            Ok(())
+        }
+        Err(error) => Err(String::from_utf8_lossy(&error).into_owned()),
+    };
+    done.unwrap_or_else(|error| writer.error(error));
+    reply.into()
+}
+
+/// Changes a user. One that only the users file has keeps its passwords and rights.
+async fn set(worker: &Worker, name: String, modifiers: Modifiers) -> Result<(), String> {
+    for _ in 0..ATTEMPTS_MAX {
+        read(worker).await?;
+        let users = worker.listener.shared.credentials.users();
+        let user = users.get(name.as_bytes()).map_or_else(|| User::new(&name), |user| User::clone(user));
+        let (before, modifiers) = (user.stored.clone(), modifiers.clone());
+        let changed = tokio::task::spawn_blocking(|| modifiers.apply(user)).await;
+        let changed = changed.map_err(|_| "TRYAGAIN the node is stopping; nothing was changed")??;
+        if store(worker, UserChange::Set { name: name.clone(), before, after: definition::write(&changed) }).await? {
+            return Ok(());
+        }
+    }
+    Err("TRYAGAIN other clients keep changing this user; nothing was changed".into())
+}
+
+async fn delete(worker: &Worker, names: &[Bytes]) -> Result<usize, String> {
+    if names.iter().any(|name| name == DEFAULT) {
+        return Err("ERR The 'default' user cannot be removed".into());
+    }
+    read(worker).await?;
+    let users = worker.listener.shared.credentials.users();
+    let names: BTreeSet<String> = names.iter().filter_map(|name| Some(users.get(name)?.name.clone())).collect();
+    // The line in the file would count again, with the passwords that it has.
+    if let Some(name) = names.iter().find(|name| users.is_in_file(name)) {
+        return Err(format!(
+            "ERR the users file of this node has the user '{name}'; remove it from the files of all nodes first, or \
+             use ACL SETUSER {name} off"
+        ));
+    }
+    let count = names.len();
+    if count > 0 {
+        store(worker, UserChange::Delete { names: names.into_iter().collect() }).await?;
+    }
+    Ok(count)
+}
+
+async fn read(worker: &Worker) -> Result<(), String> {
+    let listener = &worker.listener;
+    if !listener.has_stored_users {
+        return Err("ERR this node stores no users; change its users file".into());
+    }
+    refresh(worker, listener.options.timeout_ms).await.map_err(|response| read_failure(&response, listener))
+}
+
+/// Stores a change, and applies it to this node's connections. Returns false if the user has changed.
+async fn store(worker: &Worker, change: UserChange) -> Result<bool, String> {
+    let listener = &worker.listener;
+    let body = RequestBody::Update(UpdateRequest::RedisUsers(Box::new(change)));
+    let response = listener.ask(body, listener.options.timeout_ms).await;
+    if let Response::Done = response {
+        // Otherwise the change arrives when this node applies it.
+        read(worker).await.ok();
+        // Another thread may have taken it over, and not be through with the connections.
+        worker.update_connections();
+        Ok(true)
+    } else if let Response::WatchFailed = response {
+        Ok(false)
+    } else if let Response::Unknown(why) = response {
+        Err(format!("UNKNOWN the user may have been changed; check it with ACL GETUSER before you retry: {why}"))
+    } else {
+        Err(failure(&response, listener))
+    }
+}

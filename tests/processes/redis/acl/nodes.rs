@@ -1,0 +1,63 @@
+//! Nodes that start with older users, or with an older program.
+
+use super::{acl, boss, connect, create_boss, fails, log_in, ok};
+use crate::OUTBOARD;
+use crate::redis::engine::run;
+use crate::redis::on_threads;
+use outboard_tests::{Cluster, Reply, wait_for};
+
+#[test]
+fn a_node_that_has_missed_a_change_passes_on_no_command_with_the_old_rights() {
+    let mut cluster = on_threads(3);
+    create_boss(&cluster);
+    ok(&mut boss(&cluster, 1), "ACL SETUSER app on >old ~* +@all");
+    cluster.caught_up();
+    cluster.terminate(3);
+    let mut client = boss(&cluster, 1);
+    wait_for("a leader", || (run(&mut client, "ACL SETUSER default off") == Reply::ok()).then_some(()));
+    ok(&mut client, "ACL SETUSER app resetpass >new");
+    cluster.kill_all();
+
+    // Alone, the node has only the users that it has applied.
+    cluster.start_node(3);
+    let mut clients = [connect(&cluster, 3), log_in(&cluster, 3, "app", "old").expect("the node knows no better")];
+    for client in &mut clients {
+        ok(client, "READONLY");
+        assert_eq!(run(client, "GET k"), Reply::Nil);
+    }
+    cluster.start_all();
+    std::thread::scope(|scope| {
+        for mut client in clients {
+            scope.spawn(move || {
+                let refusal = wait_for("the end of the old rights", || match client.try_call(["SET", "k", "v"]) {
+                    Ok(reply) if reply.is_error_of("CLUSTERDOWN") || reply.is_error_of("TRYAGAIN") => None,
+                    reply => Some(reply),
+                });
+                assert!(refusal.as_ref().map_or(true, |reply| reply.is_error_of("NOAUTH")), "{refusal:?}");
+            });
+        }
+    });
+    cluster.settled();
+    assert_eq!(run(&mut log_in(&cluster, 3, "app", "new").expect("it is right"), "GET k"), Reply::Nil);
+}
+
+#[test]
+fn users_wait_until_all_nodes_can_store_them() {
+    let mut cluster = Cluster::create(OUTBOARD, 3).with_redis();
+    cluster.set_environment(3, vec![("TEST_FORMAT_LEVEL".into(), "5".into())]);
+    let mut cluster = cluster.started();
+    cluster.settled();
+    ok(&mut cluster.redis_client(1), "SET k v");
+    acl(&cluster, "setuser default off", "").assert_exit(2).assert_stderr(["upgrade all members"]);
+    cluster.terminate(3);
+    cluster.set_environment(3, Vec::new());
+    cluster.start_node(3);
+    create_boss(&cluster);
+    acl(&cluster, "setuser default off", "").ok();
+    cluster.crash_and_restart_all();
+    cluster.settled();
+    for node in cluster.all() {
+        fails(&mut connect(&cluster, node), "GET k", "NOAUTH");
+        assert_eq!(run(&mut boss(&cluster, node), "GET k"), Reply::bulk("v"));
+    }
+}
