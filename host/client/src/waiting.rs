@@ -37,11 +37,14 @@ impl Waiting {
         Waiting { inner, waiter, deadline }
     }
 
-    /// Waits for the next turn. Returns false at the command's timeout.
+    /// Waits until the next attempt is due. Returns false at the command's timeout.
     pub(crate) async fn next_turn(&self) -> Result<bool, ClientError> {
-        match self.deadline {
+        let retry_at = self.waiter.retry_after().and_then(|after| Instant::now().checked_add(after));
+        match retry_at.into_iter().chain(self.deadline).min() {
             None => self.turn().await.map(|()| true),
-            Some(deadline) => timeout_at(deadline, self.turn()).await.map_or(Ok(false), |turn| turn.map(|()| true)),
+            Some(end) => {
+                timeout_at(end, self.turn()).await.map_or(Ok(Some(end) != self.deadline), |turn| turn.map(|()| true))
+            }
         }
     }
 

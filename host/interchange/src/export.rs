@@ -55,6 +55,8 @@ pub struct Exported {
     pub time_ms: u64,
     /// The extensions that have, or have left, tables. These lines have nothing of them.
     pub extensions: BTreeSet<String>,
+    /// The number of streams with producers or released entries, if the RDB file cannot hold those.
+    pub incomplete_streams: u64,
 }
 
 /// Why an export has failed.
@@ -126,15 +128,21 @@ pub fn write(
         })?,
         Format::Rdb(version) => {
             let mut file = RdbFile::begin(&mut target, version, &spool).map_err(ExportError::Write)?;
-            let exported = read_pieces(reader, types, prefix, &mut |piece, length| add(&mut file, piece, length))?;
-            file.finish().map(|()| exported).map_err(ExportError::Write)?
+            let (mut incomplete_streams, mut is_incomplete) = (0, false);
+            let exported = read_pieces(reader, types, prefix, &mut |piece, length| {
+                let needs_producers = add(&mut file, piece, length)?;
+                is_incomplete |= needs_producers && !version.has_producers();
+                incomplete_streams += u64::from(!piece.more && std::mem::take(&mut is_incomplete));
+                Ok(())
+            })?;
+            file.finish().map(|()| Exported { incomplete_streams, ..exported }).map_err(ExportError::Write)?
         }
     };
     target.into_inner().map(|_| exported).map_err(|error| ExportError::Write(error.into_error()))
 }
 
-/// Adds a piece of a value with this length.
-fn add(file: &mut RdbFile<'_>, piece: &Piece, length: u64) -> Result<(), ExportError> {
+/// Adds a piece of a value with this length. Returns whether it has producers or released entries.
+fn add(file: &mut RdbFile<'_>, piece: &Piece, length: u64) -> Result<bool, ExportError> {
     let words: Vec<&[u8]> = piece.words().map(AsRef::as_ref).collect();
     let part = redis_rdb::write::Piece { kind: piece.kind.name.as_bytes(), length, words: &words, more: piece.more };
     file.add(piece.database.unwrap_or(0).into(), &piece.key, piece.expires_ms, part).map_err(|error| {
@@ -143,7 +151,8 @@ fn add(file: &mut RdbFile<'_>, piece: &Piece, length: u64) -> Result<(), ExportE
             (None, io::ErrorKind::InvalidData) => UnknownForm.into(),
             _ => ExportError::Write(error),
         }
-    })
+    })?;
+    Ok(part.needs_producers())
 }
 
 /// Passes each piece with the prefix to a function, with the length of its whole value.
@@ -176,7 +185,7 @@ fn read_pieces(
             }
         }
     }
-    Ok(Exported { records, libraries, index, time_ms, extensions })
+    Ok(Exported { records, libraries, index, time_ms, extensions, incomplete_streams: 0 })
 }
 
 fn check_layout(info: &BackupInfo) -> Result<(), ExportError> {

@@ -106,14 +106,38 @@ pub(crate) const STREAM_PENDING: &Kind = &Kind {
         ("deliveries", Codec::Number),
     ],
 };
+/// The settings and counters of `XADD IDMP`, and the messages that it remembers.
+pub(crate) const STREAM_PRODUCERS: &Kind = &Kind {
+    name: "stream_producers",
+    add: None,
+    header: &[
+        ("duration_s", Codec::Number),
+        ("size_max", Codec::Number),
+        ("added", Codec::Number),
+        ("duplicates", Codec::Number),
+    ],
+    element: &[("producer", Codec::Bytes), ("message", Codec::Bytes), ("id", Codec::Id)],
+};
 
 /// A library of functions, whole. It is no key, and has neither a database nor an expiry:
 /// [`Piece::key`] is its name, and the header is its code, as `FUNCTION LOAD` takes it. An export
 /// has the libraries before all keys, unless a prefix or a database selects keys.
 pub const LIBRARY: &Kind = &Kind { name: "library", add: None, header: &[("code", Codec::Bytes)], element: &[] };
 
-const KINDS: &[&Kind] =
-    &[STRING, LIST, SET, HASH, EXPIRING_HASH, SORTED_SET, BITMAP, STREAM, STREAM_GROUP, STREAM_PENDING, LIBRARY];
+const KINDS: &[&Kind] = &[
+    STRING,
+    LIST,
+    SET,
+    HASH,
+    EXPIRING_HASH,
+    SORTED_SET,
+    BITMAP,
+    STREAM,
+    STREAM_GROUP,
+    STREAM_PENDING,
+    STREAM_PRODUCERS,
+    LIBRARY,
+];
 
 impl Kind {
     pub(crate) fn named(name: &[u8]) -> Option<&'static Kind> {

@@ -7,7 +7,8 @@
 //! 2. It sends [`WaitRequest::Turn`], which the leader answers when an engine has woken one of its
 //!    keys, or is about to. The leader keeps its queues in memory, so this writes nothing to the log.
 //! 3. It sends the command again, with [`Context::has_waited`], and continues at 2 if it is blocked
-//!    again. Each attempt that writes needs its own request id.
+//!    again. Each attempt that writes needs its own request id. After [`Waiter::retry_after`], it
+//!    does so without a turn.
 //! 4. When it has a reply, gives up or disconnects, it sends [`WaitRequest::Leave`]. At its
 //!    timeout, the reply is [`Blocked::reply`], but only once its last attempt is decided.
 //!
@@ -17,6 +18,10 @@ use crate::client::RequestBody;
 use crate::context::{Context, sender, words};
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
+use std::time::Duration;
+
+/// The first argument of a [`Blocked::retry`] whose second one is a number of milliseconds.
+const AFTER: &[u8] = b"!AFTER";
 
 /// The outcome of a command that has found nothing yet. Sessions store it.
 #[derive(Clone, Eq, PartialEq, Debug, Serialize, Deserialize)]
@@ -102,6 +107,13 @@ impl Waiter {
     /// How long to wait from the first attempt on, in milliseconds; `None` is forever.
     pub fn timeout_ms(&self) -> Option<u64> {
         Some(self.last.timeout_ms).filter(|timeout_ms| *timeout_ms != 0)
+    }
+
+    /// How long after its last attempt the client tries again, even if it gets no turn.
+    pub fn retry_after(&self) -> Option<Duration> {
+        let [_, word, after_ms, ..] = &self.last.retry[..] else { return None };
+        let after_ms: u64 = str::from_utf8(after_ms).ok().filter(|_| word == AFTER)?.parse().ok()?;
+        Some(Duration::from_millis(after_ms.max(1)))
     }
 
     /// The reply at the timeout.

@@ -51,7 +51,7 @@ pub(crate) struct ExportArgs {
     /// Format of the file [default: jsonl]
     #[arg(long)]
     format: Option<Format>,
-    /// Server that loads the RDB file; needed only if fields of hashes expire [default: redis-7.2]
+    /// Server that loads the RDB file; needed for expiring hash fields, XADD IDMP and XNACK [default: redis-7.2]
     #[arg(long, value_name = "SERVER")]
     target: Option<Server>,
     #[command(flatten)]
@@ -216,11 +216,17 @@ async fn write(
     let write =
         move |mut source| export::write(&mut source, types, &prefix, format, &mut target).map(|done| (done, target));
     let exported = download(&mut stream, &bar, write).await.map_err(incomplete)?;
-    let (Exported { records, libraries, index, time_ms, extensions }, target) =
+    let (Exported { records, libraries, index, time_ms, extensions, incomplete_streams }, target) =
         exported.map_err(|error| not_exported(&file, error))?;
     target.finish()?;
     let unread = |name| format!("any tables of the extension {name}, because the node is of an earlier release");
     written.left_out.extend(extensions.into_iter().filter(|_| is_earlier_release).map(unread));
+    if incomplete_streams > 0 {
+        written.left_out.push(format!(
+            "what XADD IDMP and XNACK have stored in {} of the streams, because it needs --target redis-8.8",
+            units::thousands(incomplete_streams)
+        ));
+    }
     Ok(Written { keys: records, libraries, index, time_ms, ..written })
 }
 

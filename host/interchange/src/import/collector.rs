@@ -5,10 +5,11 @@ use std::time::{SystemTime, UNIX_EPOCH};
 
 use super::sink::{Event, Sink, weight};
 use crate::encoding::show;
-use crate::piece::{BITMAP, EXPIRING_HASH, Kind, Piece, STREAM_PENDING};
+use crate::piece::{BITMAP, EXPIRING_HASH, Kind, Piece, STREAM_PENDING, STREAM_PRODUCERS};
 use crate::types::Types;
 use bytes::Bytes;
 use outboard_wire::limits::{KEY_BYTES_MAX, LONG_VALUE_BYTES_MAX};
+use redis_rdb::Producers;
 pub(super) use redis_rdb::read::TooLong;
 
 const _: () = assert!(redis_rdb::read::WORD_BYTES_MAX == LONG_VALUE_BYTES_MAX);
@@ -148,6 +149,11 @@ impl Collector {
         }
         self.flush();
         (self.piece.kind, self.piece.header, self.has_news) = (kind, header.to_vec(), kind != STREAM_PENDING);
+    }
+
+    /// Continues with the messages that a stream remembers for `XADD IDMP`.
+    pub(super) fn begin_producers(&mut self, Producers { duration_s, size_max, added, duplicates }: Producers) {
+        self.section(STREAM_PRODUCERS, &[duration_s, size_max, added, duplicates].map(word));
     }
 
     /// Sends what was gathered so far.

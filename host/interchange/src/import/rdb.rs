@@ -6,7 +6,6 @@ use std::io::{self, Read};
 use super::collector::{Collector, Scope, Word, check_key, now_ms, word};
 use super::library;
 use super::sink::{Event, Omission, Sink};
-use crate::encoding::show;
 use crate::piece::{HASH, LIST, Piece, SET, SORTED_SET, STREAM, STREAM_GROUP, STREAM_PENDING, STRING};
 use crate::spool::spool;
 use crate::types::Types;
@@ -137,15 +136,13 @@ impl Value {
                 key.section(STREAM_GROUP, &self.group);
                 key.push([self.consumer.clone(), Ok(word(seen_ms)), Ok(optional(active_ms))]);
             }
-            // Redis shows an empty name for these too.
             Item::Released => self.consumer = Ok(Bytes::new()),
             Item::Pending { id, delivered_ms, deliveries } => {
                 key.section(STREAM_PENDING, &self.group);
                 key.push([Ok(word(id)), self.consumer.clone(), Ok(word(delivered_ms)), Ok(word(deliveries))]);
             }
-            Item::Producers => {
-                key.sink().leave_out(format!("the ids by which XADD IDMP finds repetitions in {}", show(key.key())));
-            }
+            Item::Producers(producers) => key.begin_producers(producers),
+            Item::Message { producer, name, id } => key.push([shared(producer), shared(name), Ok(word(id))]),
         }
     }
 }

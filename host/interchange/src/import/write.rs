@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use crate::piece::{EXPIRING_HASH, Piece, STRING};
+use crate::piece::{EXPIRING_HASH, Kind, Piece, STREAM_PRODUCERS, STRING};
 use bytes::Bytes;
 use outboard_client::{Client, ClientError};
 use outboard_wire::hooks::HookCall;
@@ -70,8 +70,8 @@ pub(super) async fn write(
             transaction = transaction.command_bytes(vec!["PEXPIREAT".into(), key.clone(), expiry.clone()]);
         }
         let written = transaction.await;
-        if kind == EXPIRING_HASH && matches!(written, Err(ClientError::Rejected(_))) {
-            check_field_expiries(client, timeout).await?;
+        if matches!(written, Err(ClientError::Rejected(_))) {
+            check_engine(client, kind, timeout).await?;
         }
         written?;
         *is_begun = true;
@@ -81,9 +81,12 @@ pub(super) async fn write(
     }
 }
 
-/// Fails with an unknown command if the engine has no expiries of fields. Such an engine calls their
-/// pieces a syntax error, which does not tell that it needs an upgrade.
-async fn check_field_expiries(client: &Client, timeout: Duration) -> Result<(), ClientError> {
-    let reply = client.command(["HPEXPIRETIME", "", "FIELDS", "1", ""]).idempotent(true).timeout(timeout).await;
+/// Fails with an unknown command if the engine is older than a kind of piece. Such an engine calls
+/// the piece a syntax error, which does not tell that it needs an upgrade.
+async fn check_engine(client: &Client, kind: &Kind, timeout: Duration) -> Result<(), ClientError> {
+    let probes: [(&Kind, &[&'static str]); 2] =
+        [(EXPIRING_HASH, &["HPEXPIRETIME", "", "FIELDS", "1", ""]), (STREAM_PRODUCERS, &["XCFGSET", ""])];
+    let Some((_, words)) = probes.into_iter().find(|(known, _)| *known == kind) else { return Ok(()) };
+    let reply = client.command(words.iter().copied()).idempotent(true).timeout(timeout).await;
     reply.err().filter(|error| error.unknown_command().is_some()).map_or(Ok(()), Err)
 }

@@ -72,6 +72,13 @@ async fn send(context: &TaskContext, parts: &Sender<RdbPart>) -> Result<(), Stri
     frames.end().await
 }
 
+/// What a pass has found.
+struct Needs {
+    version: Version,
+    /// Whether a stream has something that only Redis 8.8 can load.
+    is_incomplete: bool,
+}
+
 /// One pass over the keys.
 struct Source {
     pages: Pages,
@@ -90,39 +97,49 @@ impl Source {
     fn measure(self, is_wanted: impl Fn() -> bool) -> Result<(u64, Version), String> {
         let mut bytes = 0;
         // The version changes only the header, and not its length.
-        let version = self.write(Version::REDIS_7_4, &mut |part| {
+        let Needs { version, is_incomplete } = self.write(Version::REDIS_7_4, &mut |part| {
             bytes += part.len() as u64;
             is_wanted()
         })?;
+        if is_incomplete {
+            tracing::warn!(
+                "leaving out of an RDB file what XADD IDMP and XNACK have stored; use outboard export --format rdb \
+                 --target redis-8.8"
+            );
+        }
         Ok((bytes, version))
     }
 
-    /// Passes the file to a function until that returns false. Returns the version that it needs.
-    fn write(self, version: Version, take: &mut dyn FnMut(&[u8]) -> bool) -> Result<Version, String> {
+    /// Passes the file to a function until that returns false. Returns what it needs.
+    fn write(self, version: Version, take: &mut dyn FnMut(&[u8]) -> bool) -> Result<Needs, String> {
         let Source { mut pages, dir } = self;
         let spool = || Box::new(tempfile::spooled_tempfile_in(SPOOL_BYTES_MAX, &dir)) as Box<dyn Spool>;
         let (mut target, mut needed) = (Parts(take), Version::REDIS_7_2);
         let text = |error: io::Error| error.to_string();
         let mut file = File::begin(&mut target, version, &spool).map_err(text)?;
+        let mut is_incomplete = false;
         while let Some(pieces) = pages.next_pieces() {
             for piece in pieces.map_err(|error| error.to_string())? {
-                let kind = add(&mut file, piece).ok_or("the engine lists a value in an unknown form")?.map_err(text)?;
+                let kind = add(&mut file, piece, &mut is_incomplete)
+                    .ok_or("the engine lists a value in an unknown form")?
+                    .map_err(text)?;
                 if kind == EXPIRING_HASH {
                     needed = Version::REDIS_7_4;
                 }
             }
         }
-        file.finish().map(|()| needed).map_err(text)
+        file.finish().map(|()| Needs { version: needed, is_incomplete }).map_err(text)
     }
 }
 
 /// Adds a piece of a page, and returns its kind.
-fn add(file: &mut File<'_>, piece: Reply) -> Option<io::Result<Bytes>> {
+fn add(file: &mut File<'_>, piece: Reply, is_incomplete: &mut bool) -> Option<io::Result<Bytes>> {
     let [database, key, kind, expires_ms, length, _, more, words] = piece.into_array()?.try_into().ok()?;
     let number = |reply: Reply| u64::try_from(reply.as_integer()?).ok();
     let (kind, words) = (kind.into_bytes()?, words.into_array()?);
     let words: Vec<&[u8]> = words.iter().map(Reply::as_bytes).collect::<Option<_>>()?;
     let piece = Piece { kind: &kind, length: number(length)?, words: &words, more: number(more)? == 1 };
+    *is_incomplete |= piece.needs_producers();
     Some(file.add(number(database)?, key.as_bytes()?, number(expires_ms), piece).map(|()| kind))
 }
 

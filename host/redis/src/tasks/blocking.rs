@@ -99,7 +99,7 @@ impl Task {
             tokio::select! {
                 biased;
                 () = self.until_over(deadline) => break self.give_up(Response::Reply(waiter.reply().clone())),
-                () = self.until_turn(&waiter) => {}
+                () = self.until_next_attempt(&waiter) => {}
             }
             match self.attempt(Some(&waiter), deadline).await {
                 Outcome::Delivered => break,
@@ -112,6 +112,17 @@ impl Task {
         self.submit(waiter.leave(), self.worker.listener.options.timeout_ms, Weak::new(), drop);
     }
 
+    /// Returns when the client may make its next attempt.
+    async fn until_next_attempt(&self, waiter: &Waiter) {
+        match waiter.retry_after() {
+            // Either outcome leads to an attempt.
+            Some(after) => _ = tokio::time::timeout(after, self.until_turn(waiter)).await,
+            None => self.until_turn(waiter).await,
+        }
+        let kind = if self.command.writes { Paused::Writes } else { Paused::All };
+        self.worker.listener.shared.pause.until_free(kind).await;
+    }
+
     async fn until_turn(&self, waiter: &Waiter) {
         let mut pause = PAUSE_MIN;
         loop {
@@ -121,8 +132,7 @@ impl Task {
                 continue;
             };
             if is_turn {
-                let kind = if self.command.writes { Paused::Writes } else { Paused::All };
-                return self.worker.listener.shared.pause.until_free(kind).await;
+                return;
             }
             pause = PAUSE_MIN;
         }

@@ -3,7 +3,7 @@
 //! A result becomes the reply that an engine of contract 0.4 gives to the same call
 //! (`outboard_wire::adapter`), so nothing outside of the sandbox can tell the two apart.
 
-use super::pieces::{SYNTAX, WitContent, WitPage, write_cursor, write_number};
+use super::pieces::{Content, EarlyContent, SYNTAX, WitContent, WitPage, write_cursor, write_number};
 use super::user_limits::{WitRefusal, WitUserLimits};
 use super::{Called, CommandResults, Contract, WitContext, WitMoment};
 use crate::host::Host;
@@ -105,11 +105,16 @@ type Answer<T> = (Result<T, String>,);
 type Text<'a> = &'a [u8];
 
 /// Defines [`HookFunctions`] from the interface, the name, the parameters and the result of each.
+/// A function can also have the type that it had in the first engines of the contract.
 macro_rules! functions {
-    ($($field:ident = $interface:literal $name:literal: $params:ty => $result:ty;)*) => {
+    ($(
+        $field:ident = $interface:literal $name:literal: $params:ty => $result:ty
+        $(| $early:ident: $early_params:ty => $early_result:ty)?;
+    )*) => {
         /// The optional functions of an instance. The lifetime is that of their arguments.
         pub(crate) struct HookFunctions<'a> {
             $($field: Option<TypedFunc<$params, $result>>,)*
+            $($($early: Option<TypedFunc<$early_params, $early_result>>,)?)*
         }
 
         /// The optional exports of a component.
@@ -137,11 +142,14 @@ macro_rules! functions {
                 store: &mut Store<Host>,
                 instance: Instance,
             ) -> Result<HookFunctions<'static>, (&'static str, wasmtime::Error)> {
+                $($(let $early = self.$field.and_then(|export| instance.get_typed_func(&mut *store, export).ok());)?)*
                 Ok(HookFunctions {
                     $($field: match self.$field.map(|export| instance.get_typed_func(&mut *store, export)).transpose() {
                         Ok(function) => function,
+                        $(Err(_) if $early.is_some() => None,)?
                         Err(error) => return Err((concat!($interface, ".", $name), error)),
                     },)*
+                    $($($early,)?)*
                 })
             }
         }
@@ -163,8 +171,11 @@ functions! {
     set_settings = "settings" "set": (WitMoment, Vec<WitSetting>) => Answer<()>;
     counted = "counts" "offered": () => (Vec<WitCounted>,);
     count = "counts" "count": (WitMoment, u32, WitCounted, Option<Text<'a>>) => Answer<WitTally>;
-    export_keys = "key-export" "read": (WitMoment, u32, WitScope, Text<'a>, Option<Text<'a>>) => Answer<WitPage>;
-    import_key = "key-import" "add": (WitMoment, u32, Text<'a>, WitContent) => Answer<()>;
+    export_keys = "key-export" "read": (WitMoment, u32, WitScope, Text<'a>, Option<Text<'a>>)
+        => Answer<WitPage<WitContent>>
+        | export_early: (WitMoment, u32, WitScope, Text<'a>, Option<Text<'a>>) => Answer<WitPage<EarlyContent>>;
+    import_key = "key-import" "add": (WitMoment, u32, Text<'a>, WitContent) => Answer<()>
+        | import_early: (WitMoment, u32, Text<'a>, EarlyContent) => Answer<()>;
     import_rows = "row-import" "write": (WitMoment, u32, Vec<WitRow>) => Answer<Vec<WitRefusedRow>>;
 }
 
@@ -261,7 +272,17 @@ impl<'a> HookFunctions<'a> {
                     ExportScope::Key => WitScope::Key,
                 };
                 let cursor = Some(cursor).filter(|cursor| !cursor.is_empty());
-                reply(store, self.export_keys, (at, database, scope, prefix, cursor), WitPage::write)
+                let params = (at, database, scope, prefix, cursor);
+                match self.export_early {
+                    None => reply(store, self.export_keys, params, WitPage::write),
+                    early => reply(store, early, params, WitPage::write),
+                }
+            }
+            HookCall::ImportKey { key, kind, words } if self.import_early.is_some() => {
+                match EarlyContent::parse(kind, words) {
+                    Ok(content) => reply(store, self.import_early, (at, database, key, content), |(), out| out.ok()),
+                    Err(error) => rejected(error),
+                }
             }
             HookCall::ImportKey { key, kind, words } => match WitContent::parse(kind, words) {
                 Ok(content) => reply(store, self.import_key, (at, database, key, content), |(), out| out.ok()),

@@ -123,36 +123,54 @@ records! {
     PendingEntry { id: EntryId, consumer: Vec<u8>, delivered_ms "delivered-ms": u64, deliveries: u64 }
     StreamGroup { group: Group, consumers: Vec<Consumer> }
     StreamPending { group: Group, entries: Vec<PendingEntry> }
+    Message { producer: Vec<u8>, name: Vec<u8>, id: EntryId }
+    StreamProducers {
+        duration_s "duration-s": u64, size_max "size-max": u64, added: u64, duplicates: u64, messages: Vec<Message>
+    }
 }
 
-/// Defines the contents, each with its name in the contract and its kind in words.
-macro_rules! contents {
-    ($($variant:ident($type:ty) $name:literal $kind:literal)*) => {
+/// A variant `content`.
+pub(super) trait Content: Sized {
+    fn parse(kind: &str, words: Input<'_>) -> Read<Self>;
+    /// Writes the words, and returns the kind.
+    fn write(&self, out: &mut Output<'_>) -> &'static str;
+}
+
+/// Defines a variant from its cases, each with its name in the contract and its kind in words.
+macro_rules! content {
+    ($content:ident: $($variant:ident($type:ty) $name:literal $kind:literal)*) => {
         #[derive(ComponentType, Lift, Lower)]
         #[component(variant)]
-        pub(super) enum WitContent {
+        pub(super) enum $content {
             $(#[component(name = $name)] $variant($type)),*
         }
 
-        impl WitContent {
-            pub(super) fn parse(kind: &str, mut words: Input<'_>) -> Read<WitContent> {
+        impl Content for $content {
+            fn parse(kind: &str, mut words: Input<'_>) -> Read<$content> {
                 let content = match kind {
-                    $($kind => WitContent::$variant(Words::read(&mut words)?),)*
+                    $($kind => $content::$variant(Words::read(&mut words)?),)*
                     _ => return Err(SYNTAX),
                 };
                 if words.is_empty() { Ok(content) } else { Err(SYNTAX) }
             }
 
-            /// Writes the words, and returns the kind.
             fn write(&self, out: &mut Output<'_>) -> &'static str {
                 match self {
-                    $(WitContent::$variant(value) => {
+                    $($content::$variant(value) => {
                         value.write(out);
                         $kind
                     })*
                 }
             }
         }
+    };
+}
+
+/// Defines the variant of the contract, and that of its first engines, which lacks the last case.
+macro_rules! contents {
+    ($($case:tt)*) => {
+        content! { EarlyContent: $($case)* }
+        content! { WitContent: $($case)* StreamProducers(StreamProducers) "stream-producers" "stream_producers" }
     };
 }
 
@@ -172,7 +190,7 @@ contents! {
 
 #[derive(ComponentType, Lift)]
 #[component(record)]
-pub(super) struct Piece {
+pub(super) struct Piece<C> {
     database: u32,
     key: Vec<u8>,
     #[component(name = "expires-ms")]
@@ -181,17 +199,17 @@ pub(super) struct Piece {
     number: u64,
     #[component(name = "has-more")]
     has_more: bool,
-    content: WitContent,
+    content: C,
 }
 
 #[derive(ComponentType, Lift)]
 #[component(record)]
-pub(super) struct WitPage {
-    pieces: Vec<Piece>,
+pub(super) struct WitPage<C> {
+    pieces: Vec<Piece<C>>,
     next: Option<Vec<u8>>,
 }
 
-impl WitPage {
+impl<C: Content> WitPage<C> {
     pub(super) fn write(self, out: &mut Writer<'_>) {
         out.array(2);
         write_cursor(self.next, out);

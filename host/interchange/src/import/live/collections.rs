@@ -5,9 +5,11 @@ use std::io;
 
 use super::hash;
 use super::server::{Head, Server, Value, unexpected};
+use crate::encoding::show;
 use crate::import::collector::{Collector, Fields, RANGE_BYTES, now_ms, word};
 use crate::piece::{HASH, Kind, LIST, SET, STREAM, STREAM_GROUP, STREAM_PENDING, stream_id};
 use bytes::Bytes;
+use redis_rdb::Producers;
 
 /// Number of elements that one command asks for.
 pub(super) const COUNT: u64 = 256;
@@ -47,6 +49,8 @@ pub(super) struct Collection {
     step: Step,
     /// The headers of the groups that remain.
     groups: Vec<[Bytes; 3]>,
+    /// The settings and counters of a stream that uses `XADD IDMP`.
+    producers: Option<Producers>,
 }
 
 impl Collection {
@@ -58,17 +62,17 @@ impl Collection {
         } else {
             Step::Scan("0".into())
         };
-        Collection { key, step, groups: Vec::new() }
+        Collection { key, step, groups: Vec::new(), producers: None }
     }
 
     /// Begins to read a string of more than 1 MiB.
     pub(super) fn long_string(key: Collector, length: u64) -> Collection {
-        Collection { key, step: Step::Bytes { length, offset: 0 }, groups: Vec::new() }
+        Collection { key, step: Step::Bytes { length, offset: 0 }, groups: Vec::new(), producers: None }
     }
 
     /// Begins to read a hash with the expiries of its fields.
     pub(super) fn expiring_hash(key: Collector) -> Collection {
-        Collection { key, step: Step::Hash(hash::Pages::new()), groups: Vec::new() }
+        Collection { key, step: Step::Hash(hash::Pages::new()), groups: Vec::new(), producers: None }
     }
 
     /// Whether the rest can take much memory: the groups of a stream, or long fields of a hash.
@@ -104,7 +108,8 @@ impl Collection {
         })
     }
 
-    pub(super) fn finish(self) {
+    pub(super) fn finish(mut self) {
+        self.producers.into_iter().for_each(|producers| self.key.begin_producers(producers));
         self.key.finish();
     }
 
@@ -193,6 +198,19 @@ impl Collection {
         let max_deleted_id = info.field("max-deleted-entry-id").and_then(Value::to_word);
         let added = info.field("entries-added").or(info.field("length"))?.to_word()?;
         self.key.set_header(vec![last.clone(), max_deleted_id.unwrap_or("0-0".into()), added]);
+        let number = |name| info.field(name).and_then(Value::to_number);
+        if let [Some(duration_s), Some(size_max), Some(added), Some(duplicates)] =
+            ["idmp-duration", "idmp-maxsize", "iids-added", "iids-duplicates"].map(number)
+        {
+            let producers = Producers { duration_s, size_max, added, duplicates };
+            self.producers = Some(producers).filter(|producers| *producers != Producers::DEFAULT);
+        }
+        // No command lists the messages.
+        if number("iids-tracked") > Some(0) {
+            self.key
+                .sink()
+                .leave_out(format!("the ids by which XADD IDMP finds repetitions in {}", show(self.key.key())));
+        }
         let has_groups = info.field("groups").and_then(Value::to_number) != Some(0);
         Some(Step::Entries { start: "-".into(), last, has_groups })
     }

@@ -59,8 +59,8 @@ fn drop_conditions(words: &mut Vec<Bytes>, mut options: std::ops::Range<usize>) 
 }
 
 /// Removes the options of XADD and XTRIM that have no effect here, and returns the word after the
-/// options. The source has made the threshold exact but has kept `LIMIT`, `KEEPREF` is the default,
-/// and `IDMP` cannot be combined with the id that the source has chosen.
+/// options. The source has made the threshold exact but has kept `LIMIT`, and `KEEPREF` is the default.
+/// The engine combines `IDMP` with the id that the source has chosen only after `REPLICATED`.
 fn drop_idle_options(words: &mut Vec<Bytes>) -> Option<&Bytes> {
     let mut at = 2;
     while let Some(word) = words.get(at) {
@@ -69,8 +69,12 @@ fn drop_idle_options(words: &mut Vec<Bytes>) -> Option<&Bytes> {
             b"NOMKSTREAM" | b"ACKED" | b"DELREF" => (1, 0),
             b"MAXLEN" | b"MINID" => (2 + usize::from(has_sign), 0),
             b"KEEPREF" => (0, 1),
-            b"LIMIT" | b"IDMPAUTO" => (0, 2),
-            b"IDMP" => (0, 3),
+            b"LIMIT" => (0, 2),
+            b"REPLICATED" => (0, 1),
+            option @ (b"IDMP" | b"IDMPAUTO") => {
+                words.insert(at, "REPLICATED".into());
+                (if option == b"IDMP" { 4 } else { 3 }, 0)
+            }
             _ => break,
         };
         words.drain(at..words.len().min(at + dropped));
@@ -81,7 +85,7 @@ fn drop_idle_options(words: &mut Vec<Bytes>) -> Option<&Bytes> {
 
 /// The id of the entry that a simplified XADD adds.
 pub(super) fn added_id(words: &[Bytes]) -> Option<Bytes> {
-    drop_idle_options(&mut words[..words.len().min(10)].to_vec()).cloned()
+    drop_idle_options(&mut words[..words.len().min(14)].to_vec()).cloned()
 }
 
 #[cfg(test)]
@@ -99,7 +103,10 @@ mod tests {
             ("PEXPIREAT a 5 GT", Some("PEXPIREAT a 5")),
             ("DELEX a IFEQ 1", Some("DEL a")),
             ("XADD s MAXLEN = 5 LIMIT 9 1-1 LIMIT 3", Some("XADD s MAXLEN = 5 1-1 LIMIT 3")),
-            ("XADD s ACKED IDMP p i MAXLEN = 5 LIMIT 9 1-1 a *", Some("XADD s ACKED MAXLEN = 5 1-1 a *")),
+            (
+                "XADD s ACKED IDMP p i MAXLEN = 5 LIMIT 9 1-1 a *",
+                Some("XADD s ACKED REPLICATED IDMP p i MAXLEN = 5 1-1 a *"),
+            ),
             ("XADD s IDMPAUTO p * a b", None),
             ("XTRIM s limit 9 MINID = 1-1 KEEPREF", Some("XTRIM s MINID = 1-1")),
             ("XTRIM s DELREF MINID = 1-1 LIMIT 9", Some("XTRIM s DELREF MINID = 1-1")),
