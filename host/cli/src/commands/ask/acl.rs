@@ -3,8 +3,8 @@
 use crate::error::{CliError, Code, not_known};
 use crate::input::global::Global;
 use crate::remote::session;
+use outboard_client::Reply;
 use outboard_client::{Client, ClientError, Context, Options};
-use outboard_resp::Reply;
 
 /// The way to the listeners of a cluster.
 pub(crate) struct Listeners {

@@ -8,8 +8,8 @@ use crate::hint::hint;
 use crate::input::global::Global;
 use crate::output::Output;
 use clap::{Args, Subcommand};
+use outboard_client::Reply;
 use outboard_interchange::text;
-use outboard_resp::Reply;
 use serde_json::json;
 use std::path::{Path, PathBuf};
 

@@ -1,7 +1,7 @@
 //! The replies to subcommands of ACL, as text and as JSON.
 
 use crate::output::{json, table};
-use outboard_resp::Reply;
+use outboard_client::Reply;
 use serde_json::{Value, json};
 
 pub(crate) fn text(reply: &Reply) -> String {
