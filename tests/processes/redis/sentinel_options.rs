@@ -1,5 +1,5 @@
-//! Real libraries that give their Sentinels no password, and ask them for a replica. The programs are
-//! in `tests/clients/`, and the README.md there describes them.
+//! Real libraries that give their Sentinels no password, and ask them for a replica. The programs
+//! are in `tests/clients/`, and the README.md there describes them.
 
 use super::finding::without;
 use super::installation::{self, Client};

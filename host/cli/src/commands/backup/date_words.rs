@@ -12,8 +12,8 @@ pub(super) struct Rewritten {
     pub(super) weekday: Option<usize>,
 }
 
-/// Rewrites a time in upper case, such as `WED MAR 4 02:02:11 PM CET 2026`. Returns `None` if a part
-/// is missing or repeated.
+/// Rewrites a time in upper case, such as `WED MAR 4 02:02:11 PM CET 2026`. Returns `None` if a
+/// part is missing or repeated.
 pub(super) fn rewrite(text: &str) -> Option<Rewritten> {
     let [mut weekday, mut month, mut day, mut year, mut date, mut clock, mut half, mut zone] = [None; 8];
     for word in text.split_whitespace() {
