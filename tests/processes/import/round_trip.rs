@@ -246,8 +246,10 @@ fn outside_a_file_of_redis_8_8_keeps_released_entries_and_names_what_it_loses() 
 
     source.run("XADD once IDMP shop 7 * a 1; ARSET array 0 a 5 1.5 a-longer-element; ARINSERT ring x; SET last 1");
     let imported = cluster.run(["import", &save(&cluster, "all.rdb", &source.snapshot()), "-o", "json"]);
-    let imported = imported.assert_exit(1).assert_stderr(["XADD IDMP", "ring, which has the type array"]);
+    let imported = imported.assert_exit(1).assert_stderr(["ring, which has the type array"]);
     assert_eq!(imported.document()["records"], 3);
+    let repetition = "XADD once IDMP shop 7 * a 1".split(' ');
+    assert_eq!(cluster.redis_client(1).call(repetition.clone()), source.client.call(repetition));
 }
 
 /// Asks for a file as redis-cli does. The error is the first line of the reply.

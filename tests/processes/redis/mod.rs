@@ -13,6 +13,7 @@
 //! - `transfer.rs`: exports, imports and other commands of the program with all types.
 //! - `field_expiry.rs`: fields of hashes that expire.
 //! - `conditions.rs`: conditional writes such as `SET IFEQ`, with patterns, WATCH and a rollback.
+//! - `streams.rs`: the stream commands of Redis 8, with waiting, a rollback, exports and imports.
 //! - `settings.rs`: the settings that the engine stores, and the order of fields.
 //! - `listeners.rs`: passwords, TLS, and listeners that would be open to everyone.
 //! - `users.rs`: users that only read, and the reloading of users and certificates.
@@ -70,6 +71,7 @@ mod scripts_of_releases;
 mod sentinel_options;
 mod sentinels;
 pub(crate) mod settings;
+pub(crate) mod streams;
 mod subscriber_counts;
 mod subscriptions;
 pub(crate) mod timer_limits;
