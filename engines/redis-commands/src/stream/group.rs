@@ -13,7 +13,7 @@
 //! [`Pending`] names, or is released.
 
 use std::borrow::Cow;
-use std::ops::RangeInclusive;
+use std::ops::{Range, RangeInclusive};
 
 use outboard_sdk::{Map, Result};
 
@@ -32,6 +32,9 @@ const CONSUMER_NAME_BYTES_MAX: usize = 64 << 10;
 
 /// Up to this many changes of pending entries are encoded at a time, which bounds their memory.
 const SAVED_AT_ONCE_MAX: usize = 4096;
+
+/// Cutting a range out of a consumer's pending ids costs as much as acknowledging this many.
+const CUT_IDS_PER_CONSUMER_MIN: u64 = 32;
 
 #[derive(Default)]
 pub(super) struct Group {
@@ -73,6 +76,11 @@ fn encoded(numbers: &[u64]) -> Vec<u8> {
 fn between<'a>(tree: &'a Tree, parts: Parts<'a>, ids: RangeInclusive<Id>) -> impl Iterator<Item = (Id, Vec<u8>)> {
     let elements = tree.range(parts, tree.rank(&parts, &ids.start().key())..u64::MAX, false);
     elements.map(|(key, value)| (Id::from_key(&key), value)).take_while(move |(id, _)| id <= ids.end())
+}
+
+fn ranks_between(tree: &Tree, parts: Parts<'_>, ids: &RangeInclusive<Id>) -> Range<u64> {
+    let end = tree.search(&parts, &ids.end().key()).map_or_else(|rank| rank, |rank| rank + 1);
+    tree.rank(&parts, &ids.start().key())..end
 }
 
 impl Stream {
@@ -235,6 +243,27 @@ impl Group {
         }
         self.consumers.remove(parts, &consumer.name);
         consumer.discard(parts);
+    }
+
+    /// Whether [`Group::cut`] is possible, and costs less than acknowledging each id.
+    pub(super) fn is_cheap_to_cut(&self, parts: Parts<'_>, ids: &RangeInclusive<Id>) -> bool {
+        let Range { start, end } = ranks_between(&self.pending, parts, ids);
+        // The cut drops the order, and building it again must cost less than the cut saves.
+        let is_most = !self.has_order || 2 * (end - start) > self.pending.len();
+        self.released.unwrap_or(0) == 0 && is_most && end - start > CUT_IDS_PER_CONSUMER_MIN * self.consumers.len()
+    }
+
+    /// Removes all pending ids in a range without decoding them, and saves the group.
+    pub(super) fn cut(mut self, parts: &mut PartsMut<'_, '_>, ids: &RangeInclusive<Id>) {
+        let numbers: Vec<u64> = self.all_consumers(parts.read()).map(|consumer| consumer.part).collect();
+        for part in numbers {
+            let mut consumer = Consumer::load(parts.read(), part);
+            consumer.pending.remove_range(parts, ranks_between(&consumer.pending, parts.read(), ids));
+            parts.put_numbered(part, &consumer.encode());
+        }
+        self.pending.remove_range(parts, ranks_between(&self.pending, parts.read(), ids));
+        Order::discard(parts, &self);
+        self.save(parts, None, Changes::default());
     }
 
     fn count_releases(&mut self, parts: &mut PartsMut<'_, '_>, old: Option<Pending>, new: Option<Pending>) {

@@ -246,7 +246,7 @@ impl Producers {
         &self,
         parts: Parts<'_>,
         rank: u64,
-        visitor: &mut dyn FnMut(Option<(Message<'_>, Id)>) -> bool,
+        mut visitor: impl FnMut(Option<(Message<'_>, Id)>) -> bool,
     ) {
         let oldest = self.oldest(parts);
         for row in self.by_age.range(parts, rank.min(self.rows())..u64::MAX, false) {

@@ -100,7 +100,7 @@ fn export_producers(piece: &mut Piece, producers: &Producers, parts: Parts<'_>, 
     piece.kind = "stream_producers";
     let Settings { duration_s, size_max } = producers.settings();
     piece.text(&duration_s).text(&size_max).text(&producers.added).text(&producers.duplicates);
-    producers.visit(parts, rank, &mut |row| {
+    producers.visit(parts, rank, |row| {
         let has_room = piece.admits();
         if let Some((message, id)) = row.filter(|_| has_room) {
             piece.word(message.producer).word(message.name).text(&id);

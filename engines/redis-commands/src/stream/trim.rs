@@ -148,6 +148,11 @@ impl Stream {
     fn acknowledge_first(&self, parts: &mut PartsMut<'_, '_>, count: u64) {
         let last = self.id_at(parts.read(), count - 1).expect("the stream has these entries");
         for mut group in self.groups(parts.read()) {
+            // Without a gap, every pending id in this range has its entry.
+            if !self.has_gap_from(Id::MIN) && group.is_cheap_to_cut(parts.read(), &(self.first_id..=last)) {
+                group.cut(parts, &(self.first_id..=last));
+                continue;
+            }
             let mut start = Some(self.first_id);
             while let Some(first) = start {
                 let pending = group.pending_in(parts.read(), None, first..=last).take(BATCH_IDS as usize);

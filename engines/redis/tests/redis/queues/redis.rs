@@ -119,16 +119,17 @@ fn outside_claims_releases_and_deletions_in_long_streams_equal_redis() {
 #[test]
 #[ignore = "needs outside programs"]
 fn outside_approximate_trimming_of_pending_entries_equals_redis() {
-    harness::compare_with_newer(2, |dice| {
+    harness::compare_with_newer(6, |dice| {
         let step = |ms: u32| {
             let pattern = match dice.below(40) {
                 0 => "XTRIM a MAXLEN ~|~|= <0..500>|<300..500> DELREF|KEEPREF".to_owned(),
                 1 => format!("XTRIM a DELREF MINID ~ <0..{ms}> [LIMIT,<0..250>]"),
-                2 => "XREADGROUP GROUP g c STREAMS a >".to_owned(),
+                2 => "XREADGROUP GROUP g c<1..2> STREAMS a >".to_owned(),
                 3 => "XPENDING a g".to_owned(),
+                4 => "XREADGROUP GROUP g c1 CLAIM 0 COUNT 3 STREAMS a >".to_owned(),
                 _ => format!("XADD a [MAXLEN,~,450,DELREF] {ms} f v"),
             };
-            dice.step(&pattern, &[])
+            comparable(dice.step(&pattern, &[]))
         };
         [Step::line("XGROUP CREATE a g 0 MKSTREAM")].into_iter().chain((1..1_200).map(step)).collect()
     });
