@@ -73,10 +73,10 @@ fn try_unpause(mut server: Server) -> io::Result<Option<Value>> {
         server.send(["CLIENT", "UNPAUSE"]);
         server.receive().and_then(|_| server.receive()).map(Some)
     };
-    attempt().or_else(|error| match error.kind() {
-        ErrorKind::WouldBlock | ErrorKind::TimedOut => Ok(None),
-        _ => Err(error),
-    })
+    match attempt() {
+        Err(error) if [ErrorKind::WouldBlock, ErrorKind::TimedOut].contains(&error.kind()) => Ok(None),
+        result => result,
+    }
 }
 
 /// The rule without which the command in this line gets this reply. Servers give one code to all
