@@ -127,7 +127,7 @@ fn a_limited_user_can_set_up_its_connection_and_gets_new_rules_at_a_reload() {
     assert_refused(&mut app, &["DEED SIGN k"]);
     assert_eq!(run(&mut app, "DEED SIGNER k"), Reply::bulk("user:app"));
 
-    for rules in ["", "get*", "@dangerous", "housekeeping"] {
+    for rules in ["", "get*", "@json", "housekeeping"] {
         let made = cluster.program().run_with_input(["redis", "user", "app", "--commands", rules], b"secret");
         assert!(made.assert_exit(2).stdout.is_empty(), "{rules}");
     }

@@ -23,7 +23,7 @@ fn an_admin_manages_users_through_whichever_node_has_a_listener() {
     assert_eq!(acl(&cluster, "list", "").ok().text().lines().next(), Some(line));
     assert!(acl(&cluster, "cat @dangerous", "").ok().text().lines().any(|name| name == "flushall"));
     assert_eq!(acl(&cluster, "genpass 64", "").ok().text().len(), 16);
-    acl(&cluster, "dryrun app lrange app:1 0 -1", "").ok();
+    acl(&cluster, "dryrun app incrby app:1 -1", "").ok();
     acl(&cluster, "dryrun app get other", "").assert_exit(6).assert_stderr(["the 'other' key"]);
 
     fails(&mut log_in(&cluster, 3, "app", "second").expect("it is right"), "FLUSHALL", "NOPERM");

@@ -12,11 +12,18 @@ mod passwords;
 mod rights;
 mod versus;
 
+use super::THREADS;
 use super::engine::run;
+use crate::OUTBOARD;
 use outboard_tests::{Cluster, CommandResult, Redis, Reply, wait_for};
 
 /// The rules of a user that manages the others.
 const MANAGER: &str = "on allkeys allchannels +@all +acl|setuser +acl|deluser";
+
+/// Starts a cluster with the engine `redis`, whose listeners have several threads.
+fn start(nodes: usize) -> Cluster {
+    Cluster::create(OUTBOARD, nodes).with_engine("redis").with_redis().with_arguments(THREADS).started()
+}
 
 /// Runs `outboard redis acl` with these words.
 pub(crate) fn acl(cluster: &Cluster, words: &str, input: &str) -> CommandResult {

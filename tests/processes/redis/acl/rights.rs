@@ -1,9 +1,8 @@
 //! Who may manage users, and what a change does to connections.
 
-use super::{boss, connect, create_boss, fails, field, items, log_in, ok, text};
+use super::{boss, connect, create_boss, fails, field, items, log_in, ok, start, text};
 use crate::OUTBOARD;
 use crate::redis::engine::run;
-use crate::redis::on_threads;
 use crate::redis::users::{reload, start_with_users, user_line, write_users};
 use outboard_tests::{Cluster, Redis, Reply, wait_for};
 
@@ -73,7 +72,7 @@ fn a_user_from_the_file_gets_further_passwords_there_or_in_the_cluster() {
 
 #[test]
 fn new_rights_reach_open_connections_on_every_node() {
-    let cluster = on_threads(3);
+    let cluster = start(3);
     create_boss(&cluster);
     let mut boss = boss(&cluster, 1);
     let mut anonymous = cluster.redis_client(2);
@@ -114,7 +113,7 @@ fn new_rights_reach_open_connections_on_every_node() {
 
 #[test]
 fn a_transaction_is_checked_again_and_channels_are_apart_from_keys() {
-    let cluster = on_threads(1);
+    let cluster = start(1);
     create_boss(&cluster);
     let mut boss = boss(&cluster, 1);
     for queued in ["SET a:1 v", "PUBLISH news x", "SPUBLISH news x", "CONFIG GET databases"] {

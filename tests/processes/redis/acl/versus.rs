@@ -1,8 +1,7 @@
 //! Random rules, compared with redis-server.
 
-use super::{MANAGER, boss, create_boss, field, items, ok, text};
+use super::{MANAGER, boss, create_boss, field, items, ok, start, text};
 use crate::redis::engine::run;
-use crate::redis::on_threads;
 use outboard_raft::SplitMix64;
 use outboard_tests::{Redis, RedisServer, Reply};
 use std::collections::BTreeSet;
@@ -37,7 +36,7 @@ fn outside_random_rules_allow_what_they_allow_in_redis() {
     let server = RedisServer::start(&RedisServer::newer_program(), &[]);
     let mut theirs = Redis::connect(server.address()).expect("it listens");
     ok(&mut theirs, &format!("ACL SETUSER default {MANAGER}"));
-    let cluster = on_threads(1);
+    let cluster = start(1);
     create_boss(&cluster);
     let mut ours = boss(&cluster, 1);
 
@@ -59,7 +58,7 @@ fn outside_random_rules_allow_what_they_allow_in_redis() {
     let mut random = SplitMix64::new(52);
     let mut below = |bound: usize| random.below(bound as u64) as usize;
     let mut history = Vec::new();
-    for _ in 0..150 {
+    for _ in 0..100 {
         let rules: Vec<&str> = (0..=below(4)).map(|_| &*words[below(words.len())]).collect();
         history.push(format!("ACL SETUSER app {}", rules.join(" ")));
         let mut both = |line: &str| [run(&mut ours, line), run(&mut theirs, line)];

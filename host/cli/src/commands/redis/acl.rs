@@ -106,11 +106,14 @@ pub(super) async fn run(global: &Global, command: AclCommand, out: &mut Output) 
             let line = format!("deleted {count} of {} users", names.len());
             out.report([line], json!({ "$type": "redis_users_deleted", "deleted": count }))
         }
-        AclCommand::Getuser { name } => match listeners().await?.run(&["getuser", &name]).await? {
-            Reply::Nil => Err(CliError::new(Code::UserNotFound, format!("there is no Redis user {name}"))
-                .help("outboard redis acl list")),
-            user => out.report(show::acl::user_text(&user), show::acl::user_document(&name, &user)),
-        },
+        AclCommand::Getuser { name } => {
+            let user = listeners().await?.run(&["getuser", &name]).await?;
+            if user.is_nil() {
+                let error = CliError::new(Code::UserNotFound, format!("there is no Redis user {name}"));
+                return Err(error.help("outboard redis acl list"));
+            }
+            out.report(show::acl::user_text(&user), show::acl::user_document(&name, &user))
+        }
         AclCommand::List => report_list("redis_users", "users", &listeners().await?.run(&["list"]).await?, out),
         AclCommand::Load { file } => {
             let users = read_users(&file)?;

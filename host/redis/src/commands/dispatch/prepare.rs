@@ -68,12 +68,17 @@ fn awaits_confirmation(call: &mut Call<'_>, command: &ParsedCommand) -> bool {
     let listener = call.listener;
     let can_be_told =
         || listener.backend.summary().leader.is_some() || listener.shared.credentials.users().revision.is_none();
-    let timeout = match command {
-        _ if call.session.unconfirmed.is_some() || !call.session.is_logged_in() => return false,
-        _ if needs_leader(call, command) => Duration::from_millis(listener.options.timeout_ms.into()),
-        ParsedCommand::Engine { .. } if call.session.transaction.is_none() && can_be_told() => STALE_READ_PATIENCE,
-        ParsedCommand::Builtin { spec, .. } if spec.has(flag::ADMIN) && can_be_told() => STALE_READ_PATIENCE,
-        _ => return false,
+    if call.session.unconfirmed.is_some() || !call.session.is_logged_in() {
+        return false;
+    }
+    let is_local_use = matches!(command, ParsedCommand::Engine { .. } if call.session.transaction.is_none())
+        || matches!(command, ParsedCommand::Builtin { spec, .. } if spec.has(flag::ADMIN));
+    let timeout = if needs_leader(call, command) {
+        Duration::from_millis(listener.options.timeout_ms.into())
+    } else if is_local_use && can_be_told() {
+        STALE_READ_PATIENCE
+    } else {
+        return false;
     };
     if call.replies.admission.is_idle() {
         listener.unconfirmed.push((call.expect(ReplyKind::Confirmation, Concurrency::Alone, 0), call.now + timeout));

@@ -23,6 +23,10 @@ pub(crate) fn respond(call: &mut Call<'_>, Expected { kind, timed }: Expected, c
     }
     if let Completion::Answer(Response::Rejected(error)) = &completion {
         login::log_denial_of_engine(call, error);
+    } else if let Completion::Answer(Response::Reply(reply)) = &completion
+        && let [b'-', error @ ..] = &reply[..]
+    {
+        login::log_denial_of_engine(call, &String::from_utf8_lossy(error));
     }
     write_completion(call, kind, completion);
 }
