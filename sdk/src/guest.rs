@@ -40,6 +40,8 @@ pub trait ExportedEngine {
     const LONG_ARGUMENTS: bool = false;
     /// Whether the engine's crate leaves it to another one to export a component.
     const IS_LIBRARY: bool = false;
+    /// The commands that give way to an extension's commands of the same name.
+    const REPLACEABLE: &'static [&'static str] = &[];
     /// Where the engine is defined, and what it extends.
     const MARK: Option<&'static crate::marks::EngineMark> = None;
     /// Which engines have housekeeping: the lowest bit for the base, and one for each extension.

@@ -185,6 +185,8 @@ pub use outboard_sdk_macros::hook;
 /// - `timers: false` leaves out the code that runs [`timers`], and lets [`Store::schedule`] fail on
 ///   a node.
 /// - `library: true` only defines the engine, for crates that extend or [`export!`] it.
+/// - `replaceable: ["DIGEST"]` lets an extension have its own commands with these names. List the
+///   commands that you add to an engine which others already extend, so that their code still builds.
 ///
 /// `commands` can also be a list that several engines share, created with [`commands!`].
 ///

@@ -93,6 +93,10 @@ outboard_sdk::engine! {
     long_arguments: true,
     commands: COMMANDS,
     library: true,
+    // Extensions of version 0.2.0 may have their own commands with these names.
+    replaceable: [
+        "DELEX", "DELIFEQ", "DIGEST", "INCREX", "MSETEX", "XACKDEL", "XCFGSET", "XDELEX", "XIDMPRECORD", "XNACK",
+    ],
 }
 
 /// All commands.

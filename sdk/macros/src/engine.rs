@@ -29,6 +29,7 @@ pub(crate) struct Engine {
     pub(crate) commands: Option<Commands>,
     pub(crate) extends: Option<Path>,
     library: Option<LitBool>,
+    replaceable: Option<Expr>,
     timers: Option<LitBool>,
     tables: Option<Tables>,
     schemas: Schemas,
@@ -77,12 +78,13 @@ impl Parse for Engine {
                 "commands" => once(&field, &mut engine.commands, input.parse()?)?,
                 "extends" => once(&field, &mut engine.extends, input.parse()?)?,
                 "library" => once(&field, &mut engine.library, input.parse()?)?,
+                "replaceable" => once(&field, &mut engine.replaceable, input.parse()?)?,
                 "timers" => once(&field, &mut engine.timers, input.parse()?)?,
                 "schema" | "reads_schemas" | "migrate" => engine.schemas.parse_field(&field, input)?,
                 _ => {
                     let known = "unknown field: an engine has name, version, layout and commands, and optionally \
                                  extends, tables, reads, converts, databases, reports_keys, long_arguments, caches, \
-                                 open, storage, timers and library";
+                                 open, storage, timers, library and replaceable";
                     return Err(Error::new(field.span(), known));
                 }
             }
@@ -182,6 +184,10 @@ impl Engine {
             )
         });
         let has_timers = self.timers.is_none_or(|timers| timers.value);
+        let replaceable = self.replaceable.as_ref().map(|names| quote!(&#names)).or_else(|| {
+            self.extends.as_ref().map(|base| quote!(<#base as ::outboard_sdk::guest::ExportedEngine>::REPLACEABLE))
+        });
+        let replaceable = replaceable.map(|names| quote!(const REPLACEABLE: &'static [&'static str] = #names;));
         let is_library = self.library.is_some_and(|library| library.value);
         let export =
             (!is_library).then(|| quote!(#[cfg(not(feature = "outboard-library"))] ::outboard_sdk::export!(ENGINE);));
@@ -219,6 +225,7 @@ impl Engine {
                 const ENGINE: &'static ::outboard_sdk::Engine = &ENGINE;
                 #mark
                 #housekeepers
+                #replaceable
                 const HAS_TIMERS: bool = #has_timers;
                 const DATABASES: u32 = OUTBOARD_DATABASES;
                 const IMPORTS: ::core::option::Option<&'static ::outboard_sdk::rows::import::Part> = #imports;

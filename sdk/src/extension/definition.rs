@@ -106,9 +106,13 @@ pub fn open<E: Extension>(view: &View<'_>) {
 
 /// The number of [`commands`].
 pub const fn command_count<E: Extension>() -> usize {
-    let (mut count, mut own) = (E::Base::ENGINE.commands.len(), E::COMMANDS);
+    let (mut count, mut base, mut own) = (0, E::Base::ENGINE.commands, E::COMMANDS);
+    while let [command, rest @ ..] = base {
+        count += !is_replaced::<E>(command) as usize;
+        base = rest;
+    }
     while let [command, rest @ ..] = own {
-        count += shared_with(E::Base::ENGINE.commands, command).is_none() as usize;
+        count += shared_with::<E>(E::Base::ENGINE.commands, command).is_none() as usize;
         own = rest;
     }
     count
@@ -129,10 +133,17 @@ pub const fn commands<E: Extension, const N: usize>() -> [Command; N] {
         "an extension defines both HOUSEKEEPING and HOUSEKEEPING-DUE, or none of them"
     );
     let mut all = [base.commands[0]; N];
-    let (mut filled, mut own) = (base.commands.len(), E::COMMANDS);
-    all.split_at_mut(filled).0.copy_from_slice(base.commands);
+    let (mut filled, mut of_base, mut own) = (0, base.commands, E::COMMANDS);
+    while let [command, rest @ ..] = of_base {
+        if !is_replaced::<E>(command) {
+            all[filled] = *command;
+            filled += 1;
+        }
+        of_base = rest;
+    }
+    let kept = filled;
     while let [command, rest @ ..] = own {
-        if let Some(at) = shared_with(base.commands, command) {
+        if let Some(at) = shared_with::<E>(all.split_at(kept).0, command) {
             let both = [Handler::Read(run::read_both::<E>), Handler::Write(run::write_both::<E>)];
             all[at].run = both[command.writes() as usize];
         } else {
@@ -175,9 +186,9 @@ const fn has(mut commands: &[Command], name: &str) -> bool {
 
 /// Finds the housekeeping command of the base that runs together with this one. Refuses any other
 /// command that clients could not tell from one of the base.
-const fn shared_with(base: &[Command], command: &Command) -> Option<usize> {
+const fn shared_with<E: Extension>(base: &[Command], command: &Command) -> Option<usize> {
     let mut at = 0;
-    while at < base.len() && !hides(base[at].name, command.name) && !hides(command.name, base[at].name) {
+    while at < base.len() && (!clash(&base[at], command) || is_replaced::<E>(&base[at])) {
         at += 1;
     }
     if at == base.len() {
@@ -190,6 +201,29 @@ const fn shared_with(base: &[Command], command: &Command) -> Option<usize> {
     }
     let message = Text::EMPTY.then(b"the extended engine already has the command ").then(base[at].name.as_bytes());
     panic!("{}", message.then(b"; give ").then(command.name.as_bytes()).then(b" another name").as_str());
+}
+
+/// Whether a command of the base gives way to one of the extension.
+const fn is_replaced<E: Extension>(of_base: &Command) -> bool {
+    let (mut names, mut own) = (E::Base::REPLACEABLE, E::COMMANDS);
+    while let [name, rest @ ..] = names
+        && !hides(name, of_base.name)
+    {
+        names = rest;
+    }
+    while !names.is_empty()
+        && let [command, rest @ ..] = own
+    {
+        if clash(of_base, command) {
+            return true;
+        }
+        own = rest;
+    }
+    false
+}
+
+const fn clash(one: &Command, other: &Command) -> bool {
+    hides(one.name, other.name) || hides(other.name, one.name)
 }
 
 /// Whether `other` is the same name, or that of a subcommand of `name`.

@@ -1,6 +1,8 @@
 //! Engines that extend `redis`. `engines/kv/tests/kv/extending` tests their layouts.
 
 #[allow(unreachable_pub, missing_docs, reason = "an engine is a crate of its own")]
+mod mailer;
+#[allow(unreachable_pub, missing_docs, reason = "an engine is a crate of its own")]
 mod probe;
 #[allow(unreachable_pub, missing_docs, reason = "an engine is a crate of its own")]
 mod visits;
@@ -26,6 +28,20 @@ fn every_engine_has_a_table_0_that_no_command_of_redis_touches() {
         VISIT a          => (integer) 3
         KEYS *           => 1) "popular"
         MARKED a         => (true)
+    "#,
+    );
+}
+
+#[test]
+fn an_extension_keeps_its_commands_whose_names_redis_got_later() {
+    run_script(
+        &mailer::ENGINE,
+        r#"
+        DIGEST ana                                   => (integer) 1
+        EVAL "return redis.call('digest', 'bob')" 0  => (integer) 2
+        XNACK COUNT                                  => (integer) 2
+        SET lock a                                   => OK
+        DELIFEQ lock a                               => (integer) 1
     "#,
     );
 }

@@ -165,7 +165,7 @@ impl Commands {
     /// Returns what rules can say about the command with this index in the manifest.
     pub(crate) fn described(&self, place: usize) -> Described<'_> {
         let specs = self.manifest.as_ref().map_or(&[][..], |manifest| &manifest.commands);
-        let all = self.categories.get_or_init(|| specs.iter().map(|it| (self.categories(it), classes(it))).collect());
+        let all = self.categories.get_or_init(|| specs.iter().map(|it| (categories(it), classes(it))).collect());
         Described { name: &specs[place].name, categories: all[place].0, classes: all[place].1 }
     }
 
@@ -173,18 +173,6 @@ impl Commands {
     pub(crate) fn all_described(&self) -> impl Iterator<Item = Described<'_>> {
         let specs = self.manifest.iter().flat_map(|manifest| &manifest.commands).enumerate();
         specs.filter(|(_, spec)| !spec.is_hook()).map(|(place, _)| self.described(place))
-    }
-
-    /// Returns the categories of a command. Another engine than `redis` may use the name of a Redis
-    /// command for something else, so its manifest says whether it writes.
-    pub(crate) fn categories(&self, spec: &CommandSpec) -> Categories {
-        let access = if spec.writes { Categories::WRITE } else { Categories::READ };
-        match Categories::of_command(&spec.name.to_ascii_lowercase()) {
-            Some(known) if self.is_redis() || known.overlaps(Categories::SCRIPTING) => known,
-            Some(known) => known.without(Categories::READ | Categories::WRITE) | access,
-            None if spec.waits => access | Categories::SLOW | Categories::BLOCKING,
-            None => access | Categories::SLOW,
-        }
     }
 
     /// Returns the version of Redis to report. Some clients choose their commands based on it,
@@ -277,5 +265,19 @@ fn classes(spec: &CommandSpec) -> Categories {
         }
         true => Categories::WRITE,
         false => Categories::READ,
+    }
+}
+
+/// Returns the categories of a command. An engine may use the name of a Redis command for
+/// something else, so its manifest says whether it writes.
+pub(crate) fn categories(spec: &CommandSpec) -> Categories {
+    let access = if spec.writes { Categories::WRITE } else { Categories::READ };
+    match Categories::of_command(&spec.name.to_ascii_lowercase()) {
+        Some(known) if spec.writes && !known.overlaps(Categories::SCRIPTING) => {
+            known.without(Categories::READ) | access
+        }
+        Some(known) => known,
+        None if spec.waits => access | Categories::SLOW | Categories::BLOCKING,
+        None => access | Categories::SLOW,
     }
 }

@@ -5,7 +5,7 @@ use super::fields;
 use crate::access::categories::Categories;
 use crate::commands::context::call::Call;
 use crate::commands::context::errors::SYNTAX;
-use crate::commands::engine::catalog::{CommandRef, Commands, Container, Listing, REDIS_VERSION};
+use crate::commands::engine::catalog::{CommandRef, Commands, Container, Listing, REDIS_VERSION, categories};
 use crate::commands::engine::keys::{KeyRule, KeyRules, STREAMS};
 use crate::commands::engine::usage;
 use crate::commands::engine::usage::{Argument, Kind};
@@ -57,7 +57,7 @@ pub(crate) fn info(call: &Call<'_>, table: &'static [Spec], arguments: &[Bytes],
     if names.is_empty() {
         return writer.raw(commands.listing(Listing::Info, call.session.protocol, |writer| {
             writer.array(listed(commands, table).count());
-            listed(commands, table).for_each(|command| details(command, commands, writer));
+            listed(commands, table).for_each(|command| details(command, writer));
         }));
     }
     if names.len() > NAMES_MAX {
@@ -66,7 +66,7 @@ pub(crate) fn info(call: &Call<'_>, table: &'static [Spec], arguments: &[Bytes],
     writer.array(names.len());
     for name in names {
         match find(name, commands, table) {
-            Some(command) => details(command, commands, writer),
+            Some(command) => details(command, writer),
             None => writer.nil(),
         }
     }
@@ -134,7 +134,7 @@ pub(crate) fn list(call: &Call<'_>, table: &'static [Spec], arguments: &[Bytes],
             Filter::None => true,
             Filter::Module => false,
             Filter::Category(category) => {
-                Categories::named(category).is_some_and(|it| command.categories(commands).overlaps(it))
+                Categories::named(category).is_some_and(|it| command.categories().overlaps(it))
             }
             Filter::Pattern(pattern) => fits(pattern, command.name().as_bytes()),
         })
@@ -145,10 +145,7 @@ pub(crate) fn list(call: &Call<'_>, table: &'static [Spec], arguments: &[Bytes],
 
 /// Returns the names of the commands in a category, for ACL CAT.
 pub(super) fn names_in(category: Categories, commands: &Commands, table: &'static [Spec]) -> Vec<String> {
-    with_subcommands(commands, table)
-        .filter(|it| it.categories(commands).overlaps(category))
-        .map(|it| it.name())
-        .collect()
+    with_subcommands(commands, table).filter(|it| it.categories().overlaps(category)).map(|it| it.name()).collect()
 }
 
 fn with_subcommands<'a>(commands: &'a Commands, table: &'static [Spec]) -> impl Iterator<Item = Listed<'a>> {
@@ -211,10 +208,10 @@ impl<'a> Listed<'a> {
         }
     }
 
-    fn categories(&self, commands: &Commands) -> Categories {
+    fn categories(&self) -> Categories {
         match self {
             Listed::Builtin(spec) => categories_of(spec),
-            Listed::Engine(spec) => commands.categories(spec),
+            Listed::Engine(spec) => categories(spec),
             Listed::Container(..) => Categories::SLOW,
         }
     }
@@ -236,7 +233,7 @@ impl<'a> Listed<'a> {
 }
 
 /// Writes the ten elements of COMMAND INFO.
-fn details(command: Listed<'_>, commands: &Commands, writer: &mut Writer<'_>) {
+fn details(command: Listed<'_>, writer: &mut Writer<'_>) {
     let KeyPositions { first, last, step } = command.keys();
     writer.array(10);
     writer.bulk(command.name());
@@ -247,7 +244,7 @@ fn details(command: Listed<'_>, commands: &Commands, writer: &mut Writer<'_>) {
     writer.integer(first.into());
     writer.integer(last.into());
     writer.integer(step.into());
-    let categories = command.categories(commands);
+    let categories = command.categories();
     writer.set(categories.names().count());
     categories.names().for_each(|name| writer.simple(&format!("@{name}")));
     writer.set(0);
@@ -257,7 +254,7 @@ fn details(command: Listed<'_>, commands: &Commands, writer: &mut Writer<'_>) {
         return writer.set(0);
     }
     writer.array(subcommands.len());
-    subcommands.into_iter().for_each(|sub| details(sub, commands, writer));
+    subcommands.into_iter().for_each(|sub| details(sub, writer));
 }
 
 /// Writes the rules for the keys in the newer format: where the search begins, and how it goes on.
