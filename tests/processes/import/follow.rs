@@ -10,14 +10,14 @@ use serde_json::Value;
 use std::time::Duration;
 
 /// Starts a move, and waits until it has caught up.
-fn follow(cluster: &Cluster, url: &str, flags: &[&str]) -> Running {
+pub(super) fn follow(cluster: &Cluster, url: &str, flags: &[&str]) -> Running {
     let mut import = cluster.spawn(["import", "--follow", "-o", "json", "--from", url].iter().chain(flags));
     wait_for_step(&mut import, "import_following", 1);
     import
 }
 
 #[track_caller]
-fn wait_for_step(import: &mut Running, step: &str, count: usize) {
+pub(super) fn wait_for_step(import: &mut Running, step: &str, count: usize) {
     wait_for(step, || {
         assert!(import.is_running(), "{}", import.stderr_text());
         (import.stdout_text().matches(step).count() >= count).then_some(())
@@ -26,7 +26,7 @@ fn wait_for_step(import: &mut Running, step: &str, count: usize) {
 
 /// Switches, and returns the summary.
 #[track_caller]
-fn switch(import: Running) -> (Value, CommandResult) {
+pub(super) fn switch(import: Running) -> (Value, CommandResult) {
     import.signal("USR1");
     let result = import.finish().ok();
     let summary = result.documents().pop().expect("there is a summary");
@@ -130,8 +130,8 @@ fn outside_keys_that_expire_too_early_or_get_unknown_commands_or_differ_are_copi
     server.run("EVAL redis.call('SET','late',7,'PX',5)redis.call('INCR','late')redis.call('PERSIST','late') 0");
     std::thread::sleep(Duration::from_millis(10));
     import.signal("CONT");
-    server
-        .run("SELECT 15; XNACK jobs workers FAIL IDS 1 5-1; XADD jobs ACKED MAXLEN 590 601-1 a b; SELECT 0; INCR end");
+    server.run("SELECT 15; XNACK jobs workers FAIL IDS 1 5-1; XADD jobs ACKED MAXLEN 590 601-1 a b; SELECT 0");
+    server.run("PFDEBUG TODENSE visitors; INCR end");
     wait_for("the copy of the key", || {
         (call(&mut client, "MGET late end") == call(&mut server.client, "MGET late end")).then_some(())
     });
@@ -140,11 +140,9 @@ fn outside_keys_that_expire_too_early_or_get_unknown_commands_or_differ_are_copi
     }
     let (summary, result) = switch(import);
     assert!(summary["copied_again"].as_u64() >= Some(6), "{result}");
-    result.assert_stderr(["the keys of XNACK are copied again"]);
+    result.assert_stderr(["the keys of PFDEBUG are copied again"]);
     server.run("CLIENT UNPAUSE");
-    let (ours, theirs) = (observe(&mut client), observe(&mut server.client));
-    // Only the summary of the pending entries differs, in which Redis has no line for released ones.
-    assert_eq!(ours.iter().zip(&theirs).filter(|(ours, theirs)| ours != theirs).count(), 1);
+    assert!(observe(&mut client) == observe(&mut server.client));
     assert_eq!(call(&mut client, "FCALL one 0"), Reply::Integer(1));
     let field = "HPEXPIRETIME big:hash FIELDS 1 f7";
     assert_eq!(call(&mut client, field), call(&mut server.client, field));

@@ -5,9 +5,11 @@
 //! - `round_trip.rs`: the way back to Redis, by file and by DUMP.
 //! - `live.rs`: running servers, clusters and TLS.
 //! - `follow.rs`: moving a server that is in use.
+//! - `content`: a move ends with the content of its source.
 //! - `moving`: moving a server with replicas, Sentinels and users.
 //! - `memory.rs`: the bound on memory.
 
+mod content;
 mod follow;
 mod live;
 mod long_values;

@@ -247,7 +247,7 @@ fn a_known_field_of_another_type_is_understood_or_refused() {
     for database in ["null", "\"\""] {
         assert_eq!(importer.expect("-", record(database), 0, &[("a", "1")]).stderr, "");
     }
-    for database in ["true", "[1]", "{\"utf8\":\"1\"}", "\"db1\"", "\"1.5\"", "-1", "\"256\""] {
+    for database in ["true", "[1]", "{\"utf8\":\"1\"}", "\"db1\"", "\"n/a\"", "\"1.5\"", "-1", "\"256\""] {
         importer.expect("-", record(database), 1, &[]).assert_stderr(["\"database\" is", "a number below 256"]);
     }
     let hash = |kind: &str, rest: &str| {

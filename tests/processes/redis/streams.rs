@@ -163,8 +163,13 @@ fn outside_producers_and_released_entries_are_imported_from_a_server_and_follow_
     cluster.run(["import", "--from", &url]).ok();
     assert_is_filled(&mut client);
 
-    // No command lists the messages.
     run_all(&mut source, "ACL SETUSER default -psync -sync");
+    run_all(&mut client, "FLUSHALL");
+    cluster.run(["import", "--from", &url]).ok();
+    assert_eq!(client.call("XADD s IDMP p1 3 * f v".split(' ')), Reply::bulk("9999999999999-3"));
+
+    // No other command lists the messages.
+    run_all(&mut source, "ACL SETUSER default -dump");
     cluster.run(["import", "--from", &url]).assert_exit(1).assert_stderr(["XADD IDMP"]);
     assert_eq!(claim(&mut client, "3600000").len(), 2);
 }

@@ -220,6 +220,8 @@ impl Collector {
     pub(super) fn finish(self) {
         if self.piece.part > 0 || !self.piece.elements.is_empty() || !self.piece.header.is_empty() {
             self.sink.piece(self.at, self.piece);
+        } else {
+            self.sink.empty(&self.piece.key);
         }
     }
 

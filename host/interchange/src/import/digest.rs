@@ -2,15 +2,17 @@
 //! they divide the value into pieces.
 //!
 //! A digest leaves out the times at which a stream's consumers were seen and got their entries,
-//! which a server tells only as durations, and the cached result of a HyperLogLog.
+//! which a server tells only as durations, the messages of `XADD IDMP`, which each side forgets by
+//! its own clock, and the cached result of a HyperLogLog.
 
 use std::collections::HashMap;
 
 use crate::piece::{
-    BITMAP, EXPIRING_HASH, HASH, Kind, LIST, Piece, SORTED_SET, STREAM, STREAM_GROUP, STREAM_PENDING, STRING,
+    BITMAP, EXPIRING_HASH, HASH, Kind, LIST, Piece, SORTED_SET, STREAM, STREAM_GROUP, STREAM_PENDING, STREAM_PRODUCERS,
+    STRING,
 };
 use bytes::Bytes;
-use redis_rdb::FIELD_EXPIRES_MS_MAX;
+use redis_rdb::{FIELD_EXPIRES_MS_MAX, Producers};
 use xxhash_rust::xxh3::{Xxh3, xxh3_64_with_seed};
 
 /// Where a HyperLogLog caches its result.
@@ -29,6 +31,8 @@ pub(super) struct Digest {
     pub(super) length: u64,
     /// The kind of its last piece.
     pub(super) kind: &'static Kind,
+    /// Whether it is a stream with groups.
+    pub(super) has_groups: bool,
 }
 
 /// Computes the digests of keys whose pieces may be interleaved.
@@ -76,7 +80,13 @@ impl Open {
         let Piece { kind, header, elements, .. } = piece;
         self.bytes += piece.words().map(Bytes::len).sum::<usize>();
         let first = header.first().cloned().unwrap_or_default();
-        if *kind == STRING && first.starts_with(b"HYLL") && first.len() >= CACHED_COUNT.end {
+        if *kind == STREAM_PRODUCERS {
+            let usual = [Producers::DEFAULT.duration_s, Producers::DEFAULT.size_max].map(Some);
+            if !piece.more && !header.iter().take(2).map(|word| parse(word)).eq(usual) {
+                self.put(kind.name, header.iter().take(2).map(AsRef::as_ref));
+            }
+            return;
+        } else if *kind == STRING && first.starts_with(b"HYLL") && first.len() >= CACHED_COUNT.end {
             self.put("hyperloglog", [&first[..CACHED_COUNT.start], &first[CACHED_COUNT.end..]]);
         } else if *kind == STRING {
             self.put(kind.name, [&first[..]]);
@@ -141,7 +151,14 @@ impl Open {
         let hash = self.header.iter().chain([&last.key]).fold(self.sum, |hash, word| xxh3_64_with_seed(word, hash));
         let (length, bytes) = (self.position, self.bytes);
         let has_content = length > 0 || !self.header.is_empty();
-        has_content.then_some(Digest { hash, expires_ms: last.expires_ms, bytes, length, kind: last.kind })
+        has_content.then_some(Digest {
+            hash,
+            expires_ms: last.expires_ms,
+            bytes,
+            length,
+            kind: last.kind,
+            has_groups: self.group.is_some(),
+        })
     }
 }
 
@@ -193,6 +210,16 @@ mod tests {
         assert_eq!(hash(STREAM_GROUP, "g 1-0 1", "c 5 5"), hash(STREAM_GROUP, "g 1-0 1", "c 6 7"));
         assert_ne!(hash(STREAM_PENDING, "g 1-0 1", "1-0 c 5 1"), hash(STREAM_PENDING, "g 1-0 1", "1-0 c 5 2"));
         assert_eq!(hash(STREAM_PENDING, "g 1-0 1", "1-0 c 5 1"), hash(STREAM_PENDING, "g 1-0 1", "1-0 c 6 1"));
+    }
+
+    #[test]
+    fn of_the_producers_of_a_stream_only_the_settings_count() {
+        assert_eq!(hash(STREAM_PRODUCERS, "100 100 7 1", "p a 1-0"), None);
+        assert_eq!(
+            hash(STREAM_PRODUCERS, "5 100 7 1", "p a 1-0"),
+            hash(STREAM_PRODUCERS, "5 100 8 0", "p b 1-0|p c 2-0")
+        );
+        assert_ne!(hash(STREAM_PRODUCERS, "5 100 7 1", "p a 1-0"), hash(STREAM_PRODUCERS, "6 100 7 1", "p a 1-0"));
     }
 
     #[test]

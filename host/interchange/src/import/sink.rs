@@ -107,6 +107,9 @@ pub(super) trait Observer: Send {
 
     /// Sees a key, or one of its fields, that is skipped because it has expired.
     fn on_expired(&mut self, _name: Name, _field: Option<&[u8]>, _expires_ms: u64) {}
+
+    /// Sees a key that has no piece because it has no element, such as a hash of expired fields.
+    fn on_empty(&mut self, _key: &Bytes) {}
 }
 
 /// Locks a mutex. A panic of another thread is reported where that thread is joined.
@@ -170,6 +173,13 @@ impl Sink {
     pub(super) fn expired(&self, name: Name, field: Option<&[u8]>, expires_ms: u64) {
         if let Some(observer) = &self.observer {
             lock(observer).on_expired(name, field, expires_ms);
+        }
+    }
+
+    /// Tells the observer of a key without elements.
+    pub(super) fn empty(&self, key: &Bytes) {
+        if let Some(observer) = &self.observer {
+            lock(observer).on_empty(key);
         }
     }
 

@@ -52,10 +52,10 @@ impl Members {
             .ok_or_else(|| format!("the field {name:?} is {}; expected a whole number", show(text.as_bytes())))
     }
 
-    /// Whether a field has a name without any digit. Files of other programs have such a `database`,
+    /// Whether a field has a name such as `users`. Files of other programs have such a `database`,
     /// which means something else.
     fn has_word(&self, name: &str) -> bool {
-        let is_word = |text: &str| text.contains(char::is_alphabetic) && !text.contains(char::is_numeric);
+        let is_word = |text: &str| !text.is_empty() && text.chars().all(|it| it.is_alphabetic() || it == '_');
         self.get(name).is_some_and(|raw| raw.parse().is_ok_and(|value| value.as_str().is_some_and(is_word)))
     }
 

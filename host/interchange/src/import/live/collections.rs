@@ -10,9 +10,12 @@ use crate::import::collector::{Collector, Fields, RANGE_BYTES, now_ms, word};
 use crate::piece::{HASH, Kind, LIST, SET, STREAM, STREAM_GROUP, STREAM_PENDING, stream_id};
 use bytes::Bytes;
 use redis_rdb::Producers;
+use redis_rdb::read::{Fixed, Input, Item, Type};
 
 /// Number of elements that one command asks for.
 pub(super) const COUNT: u64 = 256;
+/// A longer stream is not asked for as a whole, because that would hold up the server.
+const DUMPED_ENTRIES_MAX: u64 = 10_000;
 
 /// What the next command reads.
 enum Step {
@@ -40,6 +43,8 @@ enum Step {
     Consumers,
     /// Its pending entries from this id on.
     Pending(Bytes),
+    /// The messages that `XADD IDMP` remembers, which only DUMP tells.
+    Messages,
     Done,
 }
 
@@ -51,6 +56,8 @@ pub(super) struct Collection {
     groups: Vec<[Bytes; 3]>,
     /// The settings and counters of a stream that uses `XADD IDMP`.
     producers: Option<Producers>,
+    /// Whether [`Step::Messages`] is still to come.
+    has_messages: bool,
 }
 
 impl Collection {
@@ -62,17 +69,29 @@ impl Collection {
         } else {
             Step::Scan("0".into())
         };
-        Collection { key, step, groups: Vec::new(), producers: None }
+        Collection { key, step, groups: Vec::new(), producers: None, has_messages: false }
     }
 
     /// Begins to read a string of more than 1 MiB.
     pub(super) fn long_string(key: Collector, length: u64) -> Collection {
-        Collection { key, step: Step::Bytes { length, offset: 0 }, groups: Vec::new(), producers: None }
+        Collection {
+            key,
+            step: Step::Bytes { length, offset: 0 },
+            groups: Vec::new(),
+            producers: None,
+            has_messages: false,
+        }
     }
 
     /// Begins to read a hash with the expiries of its fields.
     pub(super) fn expiring_hash(key: Collector) -> Collection {
-        Collection { key, step: Step::Hash(hash::Pages::new()), groups: Vec::new(), producers: None }
+        Collection {
+            key,
+            step: Step::Hash(hash::Pages::new()),
+            groups: Vec::new(),
+            producers: None,
+            has_messages: false,
+        }
     }
 
     /// Whether the rest can take much memory: the groups of a stream, or long fields of a hash.
@@ -104,6 +123,7 @@ impl Collection {
             Step::Groups => vec!["XINFO".into(), "GROUPS".into(), key],
             Step::Consumers => vec!["XINFO".into(), "CONSUMERS".into(), key, group()?],
             Step::Pending(start) => vec!["XPENDING".into(), key, group()?, start.clone(), "+".into(), count],
+            Step::Messages => vec!["DUMP".into(), key],
             Step::Done => return None,
         })
     }
@@ -115,6 +135,13 @@ impl Collection {
 
     /// Reads the reply to the last request, and chooses the next step.
     pub(super) fn read_reply(&mut self, server: &mut Server) -> io::Result<()> {
+        if matches!(self.step, Step::Messages) {
+            self.step = Step::Done;
+            if server.receive()?.into_bytes().and_then(|payload| self.on_payload(&payload)).is_none() {
+                self.leave_out_messages();
+            }
+            return Ok(());
+        }
         let is_short = matches!(self.step, Step::Stream | Step::Groups);
         let head = if is_short { Head::Whole(server.receive()?) } else { server.begin()? };
         let next = match (std::mem::replace(&mut self.step, Step::Done), head) {
@@ -124,6 +151,9 @@ impl Collection {
         match next {
             Ok(step) => self.step = step,
             Err(why) => self.key.refuse(&why),
+        }
+        if self.has_messages && self.request().is_none() {
+            (self.step, self.has_messages) = (Step::Messages, false);
         }
         Ok(())
     }
@@ -205,14 +235,33 @@ impl Collection {
             let producers = Producers { duration_s, size_max, added, duplicates };
             self.producers = Some(producers).filter(|producers| *producers != Producers::DEFAULT);
         }
-        // No command lists the messages.
-        if number("iids-tracked") > Some(0) {
-            self.key
-                .sink()
-                .leave_out(format!("the ids by which XADD IDMP finds repetitions in {}", show(self.key.key())));
+        self.has_messages = number("iids-tracked") > Some(0);
+        if self.has_messages && number("length") > Some(DUMPED_ENTRIES_MAX) {
+            self.has_messages = false;
+            self.leave_out_messages();
         }
         let has_groups = info.field("groups").and_then(Value::to_number) != Some(0);
         Some(Step::Entries { start: "-".into(), last, has_groups })
+    }
+
+    /// Takes the messages from the DUMP of a stream.
+    fn on_payload(&mut self, payload: &[u8]) -> Option<()> {
+        let (mut body, version) = redis_rdb::payload::open(payload)?;
+        let mut input = Input::of_payload(&mut body);
+        let read = Type::of(input.byte().ok()?, version.dialect)?.read(&mut input, &crate::spool::spool, &mut |item| {
+            if let Item::Producers(producers) = item {
+                self.producers = None;
+                self.key.begin_producers(producers);
+            } else if let Item::Message { producer, name, id } = item {
+                self.key.push([producer.map(Bytes::from), name.map(Bytes::from), Ok(word(id))]);
+            }
+            Ok(())
+        });
+        read.ok()
+    }
+
+    fn leave_out_messages(&self) {
+        self.key.sink().leave_out(format!("the ids by which XADD IDMP finds repetitions in {}", show(self.key.key())));
     }
 
     /// Reads an entry of a stream, and returns its id.

@@ -48,11 +48,19 @@ struct Run<'a> {
     /// The number of pages in a step. It shrinks while their replies are large.
     pages_max: usize,
     mended: Vec<Place>,
+    /// The number of consumers and pending entries that it may read although they are not due.
+    spare_rows: u64,
 }
 
-/// Compares the parts that are due. Of long parts, it reads further pages only for `patience`.
-pub(super) async fn check<'a>(state: &'a Following<'a>, patience: Duration) -> Result<Checked, Setback> {
-    let mut run = Run { state, waiting: VecDeque::new(), later: Vec::new(), pages_max: 16, mended: Vec::new() };
+/// Compares the parts that are due. Of long parts, it reads further pages only for `patience`. Of
+/// groups that are due, it also compares up to `spare_rows` consumers and pending entries.
+pub(super) async fn check<'a>(
+    state: &'a Following<'a>,
+    patience: Duration,
+    spare_rows: u64,
+) -> Result<Checked, Setback> {
+    let mut run =
+        Run { state, waiting: VecDeque::new(), later: Vec::new(), pages_max: 16, mended: Vec::new(), spare_rows };
     let (due, mut checked) = (state.marks.borrow_mut().due.take(), Checked::default());
     for (place, parts) in due {
         checked.parts += parts.len();
@@ -78,25 +86,31 @@ pub(super) async fn check<'a>(state: &'a Following<'a>, patience: Duration) -> R
 impl Run<'_> {
     /// Adds parts of one key, with as few commands for its elements as possible.
     fn add(&mut self, place: &Place, parts: impl IntoIterator<Item = Part>) {
+        let names_max = self.page_elements(place, NAMES_MAX);
+        let count = self.page_elements(place, PAGE_ELEMENTS[0] as usize) as u64;
         for part in parts {
             if let (Part::Elements(shape, more), Some(Probe { place: last, part: Part::Elements(same, names), .. })) =
                 (&part, self.waiting.back_mut())
                 && (&*last, &*same) == (place, shape)
-                && names.len() + more.len() <= NAMES_MAX
+                && names.len() + more.len() <= names_max
             {
                 names.extend_from_slice(more);
                 continue;
             }
-            let count = PAGE_ELEMENTS[0];
             self.waiting.push_back(Probe { place: place.clone(), part, count, reach: 0, attempts: 0 });
         }
+    }
+
+    /// The number of elements of a key that fill a page, but at most `count`.
+    fn page_elements(&self, place: &Place, count: usize) -> usize {
+        self.large(place, |large| (PAGE_BYTES / large.element_bytes.max(1)).clamp(1, count)).unwrap_or(count)
     }
 
     fn large<T>(&self, place: &Place, task: impl FnOnce(&mut Large) -> T) -> Option<T> {
         self.state.marks.borrow_mut().large(place).map(task)
     }
 
-    /// Takes the pages for one step. One that is read again is alone, so that its pipeline is short.
+    /// Takes the pages for one step. A repeated one is alone, so that its pipeline is short.
     fn take(&mut self) -> Vec<Probe> {
         let (mut probes, mut elements, mut bytes) = (Vec::<Probe>::new(), 0, 0);
         while probes.len() < self.pages_max && elements < STEP_MAX.1 && bytes < STEP_MAX.2 {
@@ -127,7 +141,8 @@ impl Run<'_> {
         let (state, mut probes) = (self.state, self.take());
         let Some(first) = probes.first() else { return Ok(()) };
         if let Part::Scan(shape, side, cursor) = &first.part {
-            let page = scan(state, &first.place, *shape, *side, cursor.clone()).await?;
+            let count = self.page_elements(&first.place, NAMES_MAX);
+            let page = scan(state, &first.place, *shape, *side, cursor.clone(), count).await?;
             self.on_names(first, *shape, *side, page);
             return Ok(());
         }
@@ -264,9 +279,12 @@ impl Run<'_> {
                 next_id().filter(|next| next <= last).map(|next| Part::Pending(group.clone(), next, *last))
             }
             Part::Groups | Part::WholeGroups => {
-                let is_whole = probe.part == Part::WholeGroups;
                 for (theirs, ours) in rows.iter().zip(items(&ours[0])) {
                     let group = name_of(theirs).unwrap_or_default();
+                    let counts = ["consumers", "pending"].iter().filter_map(|name| theirs.field(name)?.to_number());
+                    let spare_rows = self.spare_rows.checked_sub(counts.sum::<u64>().max(1));
+                    let is_whole = probe.part == Part::WholeGroups || spare_rows.is_some();
+                    self.spare_rows = spare_rows.unwrap_or(self.spare_rows);
                     if is_whole || theirs.field("consumers") != ours.field("consumers") {
                         self.add(place, [Part::Consumers(group.clone())]);
                     }
@@ -276,7 +294,7 @@ impl Run<'_> {
             }
             Part::Elements(..) | Part::Scan(..) | Part::Consumers(_) => None,
         };
-        let rest = rest.filter(|_| self.large(place, |_| ()).is_some());
+        let rest = rest.filter(|part| matches!(part, Part::Pending(..)) || self.large(place, |_| ()).is_some());
         self.later.extend(rest.map(|part| Probe { part, count, attempts: 0, ..probe }));
     }
 
@@ -290,8 +308,11 @@ impl Run<'_> {
         if !is_last {
             next(if cursor == "0" { Side::Cluster } else { side }, cursor);
         }
-        let mut parts: Vec<_> =
-            names.chunks(NAMES_MAX).map(<[Bytes]>::to_vec).map(|it| Part::Elements(shape, it)).collect();
+        let mut parts: Vec<_> = names
+            .chunks(self.page_elements(place, NAMES_MAX))
+            .map(<[Bytes]>::to_vec)
+            .map(|it| Part::Elements(shape, it))
+            .collect();
         if is_last && is_mended && shape == Shape::SortedSet {
             // While their members differed, a pop can have removed different ones.
             self.state.marks.borrow_mut().compare_whole(place);

@@ -5,7 +5,6 @@ use std::io;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use super::parts::Large;
 use super::probe::INEXACT_MS;
 use super::state::{Following, Setback};
 use crate::import::collector::now_ms;
@@ -36,6 +35,10 @@ enum Found {
 }
 
 impl Found {
+    fn digest(self) -> Option<Digest> {
+        if let Found::Value(digest) = self { Some(digest) } else { None }
+    }
+
     /// A value that expires until `horizon_ms` counts as absent.
     fn matches(self, other: Found, horizon_ms: u64, tolerance_ms: u64) -> bool {
         let split = |found| match found {
@@ -53,8 +56,8 @@ impl Found {
 pub(super) struct Compared {
     pub(super) key: Bytes,
     pub(super) is_equal: bool,
-    /// The source's value, if it is large.
-    pub(super) large: Option<Large>,
+    /// The source's value.
+    pub(super) theirs: Option<Digest>,
 }
 
 /// Compares keys of one database. What expires within `slack` counts as absent.
@@ -71,23 +74,25 @@ pub(super) async fn compare(
     let (mut reads, budget) = (JoinSet::new(), Arc::new(Semaphore::new(READS_BYTES_MAX)));
     let mut compared = Vec::new();
     for (key, theirs) in theirs {
-        let (bytes, large) =
-            if let Found::Value(digest) = theirs { (digest.bytes, Large::of(&digest)) } else { (0, None) };
         if state.marks.borrow().is_unsettled(&(database, key.clone())) {
-            compared.push(Compared { key, is_equal: false, large });
+            compared.push(Compared { key, is_equal: false, theirs: theirs.digest() });
             continue;
         }
-        let bytes = bytes.clamp(READ_BYTES_MIN, READS_BYTES_MAX);
+        let bytes = theirs.digest().map_or(0, |digest| digest.bytes).clamp(READ_BYTES_MIN, READS_BYTES_MAX);
         let permit = budget.clone().acquire_many_owned(bytes as u32).await.expect("the semaphore stays open");
         let (client, timeout) = (state.client.select(database), state.target.timeout);
         reads.spawn(async move {
             let ours = read_cluster(&client, &key, fields_ms, timeout).await;
             drop(permit);
-            (key, large, theirs, ours)
+            (key, theirs, ours)
         });
     }
-    for (key, large, theirs, ours) in reads.join_all().await {
-        compared.push(Compared { key, is_equal: theirs.matches(ours?, horizon(), tolerance_ms), large });
+    for (key, theirs, ours) in reads.join_all().await {
+        compared.push(Compared {
+            key,
+            is_equal: theirs.matches(ours?, horizon(), tolerance_ms),
+            theirs: theirs.digest(),
+        });
     }
     Ok(compared)
 }
@@ -100,6 +105,10 @@ impl Observer for Digests {
         if !piece.more {
             self.1.insert(piece.key.clone(), digest.map_or(Found::Nothing, Found::Value));
         }
+    }
+
+    fn on_empty(&mut self, key: &Bytes) {
+        self.1.insert(key.clone(), Found::Nothing);
     }
 }
 

@@ -10,7 +10,8 @@ use crate::import::digest::{Digest, parse};
 use crate::import::pipeline::Place;
 use crate::import::sink::weight;
 use crate::piece::{
-    BITMAP, EXPIRING_HASH, HASH, LIST, SET, SORTED_SET, STREAM, STREAM_GROUP, STREAM_PENDING, stream_id,
+    BITMAP, EXPIRING_HASH, HASH, LIST, SET, SORTED_SET, STREAM, STREAM_GROUP, STREAM_PENDING, STREAM_PRODUCERS,
+    stream_id,
 };
 use bytes::Bytes;
 use outboard_client::Reply;
@@ -62,7 +63,7 @@ pub(super) enum Part {
     Outline(Shape),
     /// The fields or members with these names.
     Elements(Shape, Vec<Bytes>),
-    /// The fields or members that one side lists from this cursor on. The cluster follows the source.
+    /// The fields or members that one side lists from this cursor on. The source lists first.
     Scan(Shape, Side, Bytes),
     /// The bytes of a string from the first offset to before the second.
     Range(u64, u64),
@@ -151,6 +152,8 @@ impl Due {
 pub(super) struct Large {
     pub(super) shape: Shape,
     pub(super) expires_ms: Option<u64>,
+    /// The average size of its elements, in bytes.
+    pub(super) element_bytes: usize,
     /// For each [`End`] of a list, at least the number of elements there that were not compared.
     pub(super) unchecked: [u64; 2],
     /// Whether its fields or members are being listed, and so its length may still be wrong.
@@ -168,11 +171,17 @@ impl Large {
             (Shape::Set, &[SET]),
             (Shape::Hash, &[HASH, EXPIRING_HASH]),
             (Shape::SortedSet, &[SORTED_SET]),
-            (Shape::Stream, &[STREAM, STREAM_GROUP, STREAM_PENDING]),
+            (Shape::Stream, &[STREAM, STREAM_GROUP, STREAM_PENDING, STREAM_PRODUCERS]),
         ];
         let shape = shapes.iter().find(|(_, kinds)| kinds.contains(&digest.kind)).map_or(Shape::String, |it| it.0);
-        let large =
-            Large { shape, expires_ms: digest.expires_ms, unchecked: [0, 0], is_scanning: false, is_mended: false };
+        let large = Large {
+            shape,
+            element_bytes: digest.bytes / digest.length.max(1) as usize,
+            expires_ms: digest.expires_ms,
+            unchecked: [0, 0],
+            is_scanning: false,
+            is_mended: false,
+        };
         (digest.length > SMALL_MAX.0 || digest.bytes > SMALL_MAX.1).then_some(large)
     }
 
@@ -235,7 +244,7 @@ impl Large {
         match (shape, write.name.as_str()) {
             (Shape::Set, "SADD" | "SREM") | (Shape::SortedSet, "ZREM") => members(&mut arguments.iter()),
             (Shape::Set, "SMOVE") | (Shape::SortedSet, "ZINCRBY") => members(&mut arguments.last().into_iter()),
-            // Counted from the end, because options come first. One that is taken for a member does no harm.
+            // Options come first. One that is taken for a member does no harm.
             (Shape::SortedSet, "ZADD") => members(&mut arguments.iter().rev().step_by(2)),
             (Shape::SortedSet, "GEOADD") => members(&mut arguments.iter().rev().step_by(3)),
             (Shape::SortedSet, name) if name.starts_with("ZPOP") || name.starts_with("ZREMRANGE") => {}
@@ -323,7 +332,14 @@ mod tests {
 
     /// The parts of the key `k` that are due after some writes, without its outline.
     fn due(shape: Shape, lines: &'static str) -> Option<(Vec<Part>, [u64; 2])> {
-        let mut large = Large { shape, expires_ms: None, unchecked: [0, 0], is_scanning: false, is_mended: false };
+        let mut large = Large {
+            shape,
+            element_bytes: 1,
+            expires_ms: None,
+            unchecked: [0, 0],
+            is_scanning: false,
+            is_mended: false,
+        };
         let (place, mut due) = ((0, "k".into()), Due::default());
         for line in lines.split("; ") {
             large.on_write(&place, &Write::parse(line), &Reply::Integer(513), 100, &mut due)?;

@@ -59,8 +59,8 @@ fn drop_conditions(words: &mut Vec<Bytes>, mut options: std::ops::Range<usize>) 
 }
 
 /// Removes the options of XADD and XTRIM that have no effect here, and returns the word after the
-/// options. The source has made the threshold exact but has kept `LIMIT`, and `KEEPREF` is the default.
-/// The engine combines `IDMP` with the id that the source has chosen only after `REPLICATED`.
+/// options. The source has made the threshold exact but has kept `LIMIT`, and `KEEPREF` is the
+/// default. The engine combines `IDMP` with the source's id only after `REPLICATED`.
 fn drop_idle_options(words: &mut Vec<Bytes>) -> Option<&Bytes> {
     let mut at = 2;
     while let Some(word) = words.get(at) {

@@ -139,8 +139,8 @@ impl Probe {
         }
     }
 
-    /// Compares the replies of the source with those of the cluster. What expires until `horizon_ms`
-    /// counts as absent. Unless `counts_length`, an outline may differ in it.
+    /// Compares the replies of the source with those of the cluster. What expires until
+    /// `horizon_ms` counts as absent. Unless `counts_length`, an outline may differ in it.
     pub(super) fn judge(&self, theirs: &[Value], ours: &[Value], horizon_ms: u64, counts_length: bool) -> Verdict {
         let (their_rows, our_rows) = (items(&theirs[0]), items(&ours[0]));
         if let (Value::Error(_), _) | (_, Value::Error(_)) = (&theirs[0], &ours[0]) {

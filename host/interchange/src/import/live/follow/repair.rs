@@ -66,7 +66,7 @@ impl<'a> Repairs<'a> {
     /// Copies keys of one database, and returns those that the source has not written meanwhile.
     /// The others stay stale, unless a switch can sweep them.
     pub(super) async fn copy(&mut self, database: u8, mut keys: Vec<Bytes>) -> Result<Vec<Bytes>, Setback> {
-        let Following { source, client, target, databases, marks, deadlines, .. } = self.state;
+        let Following { source, client, target, databases, marks, deadlines, left_out, .. } = self.state;
         for place in keys.iter().map(|key| (database, key.clone())) {
             let stale = &mut marks.borrow_mut().stale;
             stale.insert(&place);
@@ -85,7 +85,10 @@ impl<'a> Repairs<'a> {
             });
             read.map_err(|error| source.access.failure(&error))
         });
-        match Pipeline::new(target, &mut self.tally).run(events).await {
+        let omissions = self.tally.other_count;
+        let copied = Pipeline::new(target, &mut self.tally).run(events).await;
+        left_out.set(left_out.get() + self.tally.other_count - omissions);
+        match copied {
             Ok(()) => {}
             Err(ImportError::Redis { reason, .. }) => return Err(Setback::Passing(reason)),
             Err(error) => return Err(Setback::Final(error)),
@@ -108,8 +111,8 @@ impl<'a> Repairs<'a> {
     }
 
     /// Compares the parts that are due, and sets them right.
-    pub(super) async fn check(&mut self, patience: Duration) -> Result<Checked, Setback> {
-        let checked = check(self.state, patience).await?;
+    pub(super) async fn check(&mut self, patience: Duration, spare_rows: u64) -> Result<Checked, Setback> {
+        let checked = check(self.state, patience, spare_rows).await?;
         self.count += checked.mended;
         Ok(checked)
     }
@@ -119,7 +122,7 @@ impl<'a> Repairs<'a> {
         if !lock(&self.state.deadlines).is_empty() {
             self.state.catch_up().await?;
         }
-        self.check(Duration::ZERO).await?;
+        self.check(Duration::ZERO, 0).await?;
         self.copy_stale().await
     }
 

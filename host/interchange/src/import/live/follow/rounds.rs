@@ -4,15 +4,17 @@
 //! one, only the written parts are. A large key that differs, or that does not hold still, is
 //! *swept*: `check` compares it page by page.
 
-use std::collections::HashMap;
+use std::collections::{HashMap, HashSet};
 use std::time::Duration;
 
 use super::compare::{Compared, compare};
 use super::marks::Written;
+use super::parts::{Large, Part};
 use super::repair::{Repairs, by_database};
 use super::state::{CLOCK_SLACK, Following, Setback};
 use crate::encoding::show;
 use crate::import::error::Obstacle;
+use crate::import::pipeline::Place;
 use bytes::Bytes;
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
@@ -24,6 +26,9 @@ const SWEEPS_MAX: u8 = 3;
 const SWEPT_MAX: usize = 100_000;
 /// The time that a round spends on sweeps.
 const PATIENCE: Duration = Duration::from_secs(1);
+/// The pause compares the groups of this many streams again, and this many of their consumers and
+/// pending entries.
+const LAST_LOOK_MAX: (usize, u64) = (250, 5_000);
 /// Number of different keys that an error names.
 const NAMED_KEYS: usize = 5;
 
@@ -40,13 +45,22 @@ pub(super) struct Rounds<'a, 's> {
     pub(super) repairs: &'s mut Repairs<'a>,
     /// The number of sweeps, by the hash of the key.
     sweeps: HashMap<u64, u8>,
+    /// Streams with groups, which can change without a write that the source replicates.
+    streams: HashSet<Place>,
     has_begun_sweep: bool,
     is_paused: bool,
 }
 
 impl<'a, 's> Rounds<'a, 's> {
     pub(super) fn new(state: &'a Following<'a>, repairs: &'s mut Repairs<'a>) -> Self {
-        Rounds { state, repairs, sweeps: HashMap::new(), has_begun_sweep: false, is_paused: false }
+        Rounds {
+            state,
+            repairs,
+            sweeps: HashMap::new(),
+            streams: HashSet::new(),
+            has_begun_sweep: false,
+            is_paused: false,
+        }
     }
 
     /// Compares keys for the first time, and keeps the memory for written ones from running out.
@@ -61,7 +75,7 @@ impl<'a, 's> Rounds<'a, 's> {
     /// Compares the parts that are due, copies the stale keys, and compares the written ones.
     pub(super) async fn round(&mut self) -> Result<Round, Setback> {
         self.has_begun_sweep = false;
-        let checked = self.repairs.check(PATIENCE).await?;
+        let checked = self.repairs.check(PATIENCE, if self.is_paused { LAST_LOOK_MAX.1 } else { 0 }).await?;
         self.repairs.copy_stale().await?;
         let written = self.state.marks.borrow_mut().written.as_mut().filter(|it| !it.is_incomplete).map(Written::take);
         let why = "the source has changed whole databases, or more keys than could be compared";
@@ -77,6 +91,7 @@ impl<'a, 's> Rounds<'a, 's> {
     pub(super) async fn finish(&mut self) -> Result<(), Setback> {
         let (state, writes) = (self.state, self.state.writes.get());
         self.is_paused = true;
+        self.streams.drain().for_each(|place| state.marks.borrow_mut().due.insert(&place, Part::Groups));
         while !state.marks.borrow().is_settled() && state.writes.get() == writes {
             self.round().await?;
         }
@@ -117,25 +132,38 @@ impl<'a, 's> Rounds<'a, 's> {
     }
 
     /// Returns the key if it differs, and nothing else will set it right.
-    fn on_compared(&mut self, database: u8, Compared { key, is_equal, large }: Compared) -> Option<Bytes> {
+    fn on_compared(&mut self, database: u8, Compared { key, is_equal, theirs }: Compared) -> Option<Bytes> {
         let (mut marks, place) = (self.state.marks.borrow_mut(), (database, key));
-        if let Some(large) = large.filter(|_| !self.is_paused) {
-            if is_equal && !marks.is_unsettled(&place) {
+        let (is_settled, has_groups) = (!marks.is_unsettled(&place), theirs.is_some_and(|it| it.has_groups));
+        if has_groups && self.streams.len() < LAST_LOOK_MAX.0 {
+            self.streams.insert(place.clone());
+        }
+        if let Some(large) = theirs.as_ref().and_then(Large::of).filter(|_| !self.is_paused) {
+            if is_equal && is_settled {
                 marks.follow_parts(&place, large);
                 return None;
-            }
-            let hash = xxh3_64_with_seed(&place.1, database.into());
-            let sweeps = self.sweeps.get(&hash).copied().unwrap_or(0);
-            if sweeps < SWEEPS_MAX && self.sweeps.len() < SWEPT_MAX && marks.sweep(&place, large) {
-                self.sweeps.insert(hash, sweeps + 1);
+            } else if self.count_sweep(&place) && marks.sweep(&place, large) {
                 self.has_begun_sweep = true;
                 return None;
             }
+        } else if !is_equal && is_settled && has_groups && self.count_sweep(&place) {
+            // Most likely, only what a source does not replicate differs.
+            marks.due.insert(&place, Part::WholeGroups);
         }
         if !is_equal && marks.due.contains(&place) {
             // The next round sets that part right first.
             marks.compare_whole(&place);
         }
         (!is_equal).then_some(place.1)
+    }
+
+    /// Returns whether a key may be swept once more.
+    fn count_sweep(&mut self, (database, key): &Place) -> bool {
+        if self.sweeps.len() >= SWEPT_MAX {
+            return false;
+        }
+        let sweeps = self.sweeps.entry(xxh3_64_with_seed(key, (*database).into())).or_default();
+        *sweeps = sweeps.saturating_add(1);
+        *sweeps <= SWEEPS_MAX
     }
 }

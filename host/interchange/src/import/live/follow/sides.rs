@@ -5,6 +5,7 @@ use std::io;
 use super::parts::{Shape, Side};
 use super::probe::Command;
 use super::state::{Following, Setback};
+use crate::import::collector::word;
 use crate::import::live::info::Info;
 use crate::import::live::server::{Head, Server, Value, unexpected};
 use crate::import::pipeline::Place;
@@ -15,8 +16,6 @@ use tokio::task::JoinSet;
 
 /// No further replies of the source are kept beyond this size, in bytes.
 const KEPT_BYTES_MAX: usize = 4 << 20;
-/// The number of elements that one command lists.
-const SCAN_COUNT: &str = "256";
 /// A page of names ends at this number, or at this size in bytes.
 const PAGE_MAX: (usize, usize) = (2_048, 1 << 20);
 
@@ -120,13 +119,15 @@ pub(super) struct Names {
     pub(super) cursor: Bytes,
 }
 
-/// Lists names from a cursor on. Returns `None` if the side refuses, or a name is too long.
+/// Lists names from a cursor on, `count` with each command. Returns `None` if the side refuses, or
+/// a name is too long.
 pub(super) async fn scan(
     state: &Following<'_>,
     (database, key): &Place,
     shape: Shape,
     side: Side,
     cursor: Bytes,
+    count: usize,
 ) -> Result<Option<Names>, Setback> {
     let (name, width) = [(Shape::Set, ("SSCAN", 1)), (Shape::Hash, ("HSCAN", 2))]
         .into_iter()
@@ -134,7 +135,7 @@ pub(super) async fn scan(
         .unwrap_or(("ZSCAN", 2));
     let mut all = Names { names: Vec::new(), cursor };
     loop {
-        let command = vec![name.into(), key.clone(), all.cursor, "COUNT".into(), SCAN_COUNT.into()];
+        let command = vec![name.into(), key.clone(), all.cursor, "COUNT".into(), word(count)];
         let page = if side == Side::Source {
             let read = state.source.ask(Some(state.databases.source(*database)), move |server| {
                 server.send(command);
