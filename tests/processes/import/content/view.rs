@@ -1,8 +1,9 @@
 //! Reads all that a server has with the commands of a client.
 
 use crate::redis::engine::run as call;
-use outboard_tests::{Redis, Reply, wait_for};
+use outboard_tests::{Redis, Reply, TEST_TIMEOUT, wait_for};
 use std::collections::BTreeMap;
+use std::time::Instant;
 
 /// The tests use no further databases.
 const DATABASES: u8 = 3;
@@ -125,13 +126,11 @@ pub(super) fn assert_equal(source: &mut Redis, cluster: &mut Redis, context: &st
 /// Waits until a cluster that follows has all that its source has replicated.
 #[track_caller]
 pub(super) fn wait_until_equal(source: &mut Redis, cluster: &mut Redis) {
-    let mut latest = String::new();
+    let began = Instant::now();
     wait_for("the same content on both sides", || {
         let Some(difference) = difference(source, cluster, Extent::Replicated) else { return Some(()) };
-        if difference != latest {
-            eprintln!("{difference}");
-            latest = difference;
-        }
+        // The timeout of the wait would not name the difference.
+        assert!(began.elapsed() < TEST_TIMEOUT / 2, "{difference}");
         None
     });
 }
