@@ -234,8 +234,8 @@ pub enum AdminRequest {
     EngineReturn(Box<Return>),
     /// Returns the users of the Redis listeners. Only listeners send this.
     RedisUsers {
-        /// The revision that the sender has. The response is [`Response::Done`] unless there is a
-        /// later one.
+        /// The revision that the sender has. The response is [`Response::Done`] if a quorum confirms
+        /// that there is no later one.
         known: u64,
     },
 }

@@ -88,9 +88,8 @@ impl Credentials {
         self.has_patterns.fetch_or(user.rights.hide_names(), Ordering::Relaxed);
     }
 
-    /// Returns whether the connections have once got their users from a leader. Until then, the node
-    /// may not have applied the entry that has taken a password or a right away.
-    #[inline]
+    /// Returns whether a leader has confirmed the users since the start. Until then, the node may not
+    /// have applied the entry that has taken a password or a right away.
     pub(crate) fn is_confirmed(&self) -> bool {
         self.is_confirmed.load(Ordering::Acquire)
     }

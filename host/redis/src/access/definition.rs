@@ -4,6 +4,7 @@
 //! | --- | --- |
 //! | `on`, `nopass` | as in Redis |
 //! | `#HASH`, `=HASH` | the hash of a password's digest, or of the password itself (`passwords.rs`) |
+//! | `epoch:NUMBER` | [`User::epoch`], unless it is 0 |
 //! | `~*`, `&*` | all keys, all channels |
 //! | `~PATTERN`, `&PATTERN` | a pattern of keys or channels |
 //! | `+RULE`, `-RULE` | the rules for commands, the first of which is about `@all` |
@@ -29,6 +30,7 @@ pub(crate) fn write(user: &User) -> String {
         (*channels == Channels::All, "&*"),
     ];
     let mut words: Vec<String> = flags.iter().filter(|(is_set, _)| *is_set).map(|(_, word)| (*word).into()).collect();
+    words.extend((user.epoch != 0).then(|| format!("epoch:{}", user.epoch)));
     words.extend(user.passwords.iter().map(|it| format!("{}{}", if it.is_of_digest { '#' } else { '=' }, it.text)));
     // In a users file, `~*` is a pattern like any other.
     let pattern = |sign, pattern| if pattern == "*" { format!("{sign}**") } else { format!("{sign}{pattern}") };
@@ -59,6 +61,7 @@ fn parse(name: &str, definition: &str) -> Option<User> {
             _ if word == "reader" => user.rights.role = Role::Reader,
             _ if word == "key-channels" => user.rights.channels = Channels::OfKeys,
             _ if word == "classes" => dialect = Dialect::File,
+            _ if let Some(number) = word.strip_prefix("epoch:") => user.epoch = number.parse().ok()?,
             ("~", "*") => user.rights.keys = None,
             ("&", "*") => user.rights.channels = Channels::All,
             ("~", pattern) => keys.push(pattern),
@@ -90,7 +93,7 @@ mod tests {
         for definition in [
             "-@all".to_owned(),
             "on nopass ~* &* +@all".to_owned(),
-            format!("on #{HASH} ={HASH} ~a:* ~\u{e4} &news +@all -@dangerous +info +acl|setuser"),
+            format!("on epoch:7 #{HASH} ={HASH} ~a:* ~\u{e4} &news +@all -@dangerous +info +acl|setuser"),
             format!("on reader key-channels classes ={HASH} ~a:* -@all +get"),
         ] {
             assert_eq!(write(&read("ana", &definition)), definition);

@@ -29,9 +29,11 @@ pub(crate) struct Directory {
 /// How a client has shown that it is a user.
 #[derive(Copy, Clone, Eq, PartialEq, Debug, Default)]
 pub(crate) enum Proof {
-    /// The user needs no password.
+    /// It has not logged in, and `default` needs no password.
     #[default]
     None,
+    /// It has logged in as a user that needs no password.
+    Any,
     Password(PasswordId),
 }
 
@@ -89,7 +91,7 @@ impl Directory {
     /// Returns the user, if this proof lets a client log in as it.
     pub(crate) fn admit(&self, name: &[u8], proof: Proof) -> Option<&Arc<User>> {
         self.get(name).filter(|user| user.is_on).filter(|user| match proof {
-            Proof::None => user.needs_no_password && self.open_default.is_some(),
+            Proof::None | Proof::Any => user.needs_no_password && self.open_default.is_some(),
             Proof::Password(id) => user.has_password(id),
         })
     }

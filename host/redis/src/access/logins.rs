@@ -26,6 +26,8 @@ const NO_PANIC: &str = "no code panics while it holds the lock on the logins";
 pub(crate) enum LoginOutcome {
     /// The password was correct when it was checked.
     Right(Proof),
+    /// The same, but no leader has confirmed the users.
+    Unconfirmed(Proof),
     /// The name or the password is wrong.
     Wrong,
     /// Too many other logins are waiting.
@@ -248,7 +250,7 @@ impl CheckedPasswords {
         let hash = blake3::keyed_hash(&self.key, password);
         // `blake3::Hash` compares in constant time.
         let known = self.by_name.get(name).into_iter().flatten().filter(|(known, _)| *known == hash);
-        known.map(|(_, proof)| *proof).chain([Proof::None]).find(|proof| users.admit(name, *proof).is_some())
+        known.map(|(_, proof)| *proof).chain([Proof::Any]).find(|proof| users.admit(name, *proof).is_some())
     }
 
     fn add(&mut self, name: &[u8], password: &[u8], proof: Proof) {

@@ -2,7 +2,7 @@
 //!
 //! An error never repeats a word that may be a password.
 
-use super::passwords::{Password, Secret, fitting};
+use super::passwords::{Password, Secret, fitting, random};
 use super::patterns::Patterns;
 use super::rules::{Rule, RulesError};
 use super::user::{Channels, Role, User};
@@ -71,6 +71,9 @@ impl Modifiers {
         }
         if user.passwords.len() > USER_PASSWORDS_MAX {
             return Err(too_many_passwords());
+        }
+        if !user.is_on {
+            user.epoch = u64::from_le_bytes(random());
         }
         Ok(user)
     }
@@ -147,7 +150,7 @@ fn apply(modifier: Modifier, user: &mut User) -> Result<(), String> {
             rights.rules.push(rule);
             rights.rules = rights.rules.clone().within_limit().map_err(|error| error.to_string())?;
         }
-        Modifier::Reset => *user = User::new(&user.name),
+        Modifier::Reset => *user = User { epoch: user.epoch, ..User::new(&user.name) },
         Modifier::Nothing => {}
     }
     Ok(())

@@ -101,6 +101,9 @@ impl Rules {
         } else {
             self.list.retain(|earlier| earlier.subject != rule.subject);
             self.list.push(rule);
+            // A later rule could replace the one that has taken such a right away.
+            let lost = MANAGING.map(|name| (!self.grant(&Described::managing(name))).then_some(name));
+            self.list.retain(|rule| !(rule.allows && rule.command().is_some() && lost.contains(&rule.command())));
         }
     }
 
@@ -134,11 +137,11 @@ impl Rules {
         matching.find(|rule| !rule.allows || is_express(rule)).is_some_and(|rule| rule.allows)
     }
 
-    /// Returns whether ACL SETUSER has allowed the command by its name or its first word.
+    /// Returns whether a rule allows the command by its name or its first word.
     pub(crate) fn name(&self, command: &Described<'_>) -> bool {
         let mut matching = self.matching(command.name, command.categories, false);
         let last = matching.find(|rule| !rule.allows || rule.command().is_some());
-        self.dialect == Dialect::Redis && last.is_some_and(|rule| rule.allows)
+        last.is_some_and(|rule| rule.allows)
     }
 
     fn allow_in(&self, dialect: Dialect, command: &Described<'_>) -> bool {
@@ -264,6 +267,8 @@ mod tests {
             ("+acl|setuser +@all +acl", true),
             ("+acl|setuser -@dangerous +@all", false),
             ("+acl|setuser -acl", false),
+            ("+acl|setuser -acl +acl", false),
+            ("+acl|setuser -@dangerous +@dangerous", false),
         ] {
             let mut changed = Rules::all(false, Dialect::Redis);
             text.split(' ').for_each(|rule| changed.push(Rule::parse(rule).expect("valid")));

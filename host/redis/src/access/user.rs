@@ -10,7 +10,7 @@
 //! In a users file, the key patterns are also those of the channels. A user with channels of its own
 //! needs the channel for the first two kinds too. A limited user publishes only on the last kind.
 
-use super::passwords::{Password, PasswordId};
+use super::passwords::{Password, PasswordId, random};
 use super::patterns::Patterns;
 use super::rules::{Described, Dialect, MANAGING, Rules};
 
@@ -29,6 +29,9 @@ pub(crate) struct User {
     pub(crate) needs_no_password: bool,
     pub(crate) passwords: Vec<Password>,
     pub(crate) rights: Rights,
+    /// A random number that ACL SETUSER chooses when it creates the user or leaves it off. By this, a
+    /// node that skips changes still knows which connections to close. It is 0 until then.
+    pub(crate) epoch: u64,
     /// The definition that the cluster stores, if the user is from there.
     pub(crate) stored: Option<String>,
 }
@@ -88,7 +91,7 @@ impl Role {
 }
 
 impl User {
-    /// A user as ACL SETUSER creates it: off, and without passwords and rights.
+    /// A user that is off, and has no passwords and rights.
     pub(crate) fn new(name: &str) -> User {
         let rules = Rules::all(false, Dialect::Redis);
         let rights = Rights {
@@ -103,6 +106,7 @@ impl User {
             needs_no_password: false,
             passwords: Vec::new(),
             rights,
+            epoch: 0,
             stored: None,
         }
     }
@@ -112,6 +116,15 @@ impl User {
         let rules = Rules::all(true, Dialect::Redis);
         let rights = Rights { role: Role::Writer, keys: None, channels: Channels::All, rules };
         User { is_on: true, needs_no_password: true, rights, ..User::new(DEFAULT) }
+    }
+
+    /// Returns the user that ACL SETUSER changes if there is none with this name.
+    pub(crate) fn created(name: &str) -> User {
+        if name == DEFAULT {
+            User::open_default()
+        } else {
+            User { epoch: u64::from_le_bytes(random()), ..User::new(name) }
+        }
     }
 
     pub(crate) fn id(&self) -> UserId {

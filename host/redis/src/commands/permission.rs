@@ -58,7 +58,7 @@ pub(super) fn check_builtin(user: &User, spec: &Spec, arguments: &[Bytes]) -> Ch
     // A client can always log in and out.
     if !spec.has(flag::NO_AUTH) && (concerns_others || !rights.rules.allow_all()) {
         let command = describe(spec, arguments);
-        if !rights.rules.allow(&command) || concerns_others && !rights.rules.name(&command) {
+        if !rights.rules.allow(&command) || concerns_others && (user.is_of_file() || !rights.rules.name(&command)) {
             return Err(no_command(user, spec.name, ""));
         }
     }

@@ -2,10 +2,10 @@
 //!
 //! | change | effect |
 //! | --- | --- |
-//! | the user is deleted or turned off | the connection is closed |
+//! | the user was deleted or turned off, even if it is back | the connection is closed |
 //! | in a users file: other rights, or its password is gone | the connection is closed |
-//! | its password is gone, and the node had not heard from a leader at the login | it is closed |
-//! | the client has no password, and now needs one | it is logged out |
+//! | its password is gone, and no leader has confirmed the login | it is closed |
+//! | the user now needs a password | it is closed, or logged out if it has never logged in |
 //! | other rights | they apply to the next command, and to those in a transaction |
 //!
 //! In the last two cases, a connection that receives what it may no longer see is closed too.
@@ -26,7 +26,7 @@ impl Connection {
         // It is read while the connection is locked, so that no thread applies older users later.
         let users = listener.shared.credentials.users();
         let Some(before) = self.session.user.clone() else { return true };
-        let Some(after) = self.next_user(&users, &before, listener.shared.credentials.is_confirmed()) else {
+        let Some(after) = self.next_user(&users, &before) else {
             // The client that has deleted its own user still gets the reply.
             if matches!(self.session.last, CommandName::Builtin("acl|setuser" | "acl|deluser")) && self.is_busy() {
                 self.dismiss(WHY, listener);
@@ -42,18 +42,20 @@ impl Connection {
     }
 
     /// Returns the user with which the connection stays, which is `None` if it is logged out.
-    fn next_user<'a>(&self, users: &'a Directory, before: &User, is_confirmed: bool) -> Option<Option<&'a Arc<User>>> {
+    fn next_user<'a>(&self, users: &'a Directory, before: &User) -> Option<Option<&'a Arc<User>>> {
         let (name, session) = (before.name.as_bytes(), &self.session);
         let watches_all = session.is_monitor || matches!(session.last, CommandName::Builtin("sync")) && self.is_busy();
         let receives =
             watches_all || session.subscribed.count() > 0 || session.tracking.is_some() || session.wait.is_some();
         let after = match session.proof {
             Proof::None if users.admit(name, Proof::None).is_none() => return (!receives).then_some(None),
-            Proof::Password(_) if !is_confirmed => users.admit(name, session.proof)?,
-            Proof::None | Proof::Password(_) => users.get(name).filter(|user| user.is_on)?,
+            Proof::Password(_) if session.is_confirmed => users.get(name).filter(|user| user.is_on)?,
+            Proof::None | Proof::Any | Proof::Password(_) => users.admit(name, session.proof)?,
         };
         let (old, new) = (&before.rights, &after.rights);
-        let stays = if after.is_of_file() {
+        let stays = if session.proof != Proof::None && before.epoch != after.epoch {
+            false
+        } else if after.is_of_file() {
             old == new && users.admit(name, session.proof).is_some()
         } else {
             !(watches_all && old != new || receives && !new.show_all_of(old))

@@ -192,7 +192,8 @@ impl Connection {
 
     /// Returns whether the connection has to give way to new ones.
     pub(crate) fn is_newcomer(&self) -> bool {
-        !self.session.is_logged_in() || self.session.proof == Proof::None && !self.standing.has_commanded
+        !self.session.is_logged_in()
+            || !matches!(self.session.proof, Proof::Password(_)) && !self.standing.has_commanded
     }
 
     /// Returns the memory that the connection has to give up for others with this need, in bytes:

@@ -5,7 +5,7 @@
 //! to skip lines.
 
 use super::subscriptions::message::Message;
-use crate::access::patterns::Patterns;
+use crate::access::user::{Rights, User};
 use crate::lock::Lock;
 use outboard_wire::limits::redis::{MONITOR_ARGUMENT_BYTES_MAX, MONITOR_BACKLOG_BYTES_MAX, MONITOR_LINE_BYTES_MAX};
 use std::cell::RefCell;
@@ -24,8 +24,10 @@ const LINES_PER_TURN: usize = 64;
 /// One command or change.
 pub(crate) struct Line {
     pub(crate) text: Message,
-    /// The key patterns within which the command runs.
-    pub(crate) patterns: Option<Patterns>,
+    /// The user who has sent the command.
+    pub(crate) sender: Option<Arc<User>>,
+    /// Whether the line is about channels, and not about keys.
+    pub(crate) has_channels: bool,
     /// All keys and channels that the line concerns; empty if they are not known.
     names: Vec<Vec<u8>>,
 }
@@ -57,7 +59,7 @@ impl Line {
             text.push(b'"');
         }
         text.extend_from_slice(b"\r\n");
-        Line { text: Message::Short(text), patterns: None, names: Vec::new() }
+        Line { text: Message::Short(text), sender: None, has_channels: false, names: Vec::new() }
     }
 
     /// Shows the line to users whose patterns match all these keys or channels, unless they are too
@@ -69,10 +71,19 @@ impl Line {
         self
     }
 
-    /// Returns whether a user with these patterns may see the line.
-    pub(crate) fn is_within(&self, patterns: &Patterns) -> bool {
-        self.patterns.as_ref().is_some_and(|own| patterns.includes(own))
-            || !self.names.is_empty() && self.names.iter().all(|name| patterns.has_key(name))
+    /// Returns whether a user with these rights may see the line.
+    pub(crate) fn is_within(&self, rights: &Rights) -> bool {
+        let sender = self.sender.as_ref().map(|user| &user.rights);
+        let are_all = |is_own: &dyn Fn(&[u8]) -> bool| !self.names.is_empty() && self.names.iter().all(|it| is_own(it));
+        if self.has_channels {
+            return sender.is_some_and(|sender| rights.show_all_of(sender))
+                || !rights.hide_names()
+                || are_all(&|channel| rights.has_channel(channel));
+        }
+        let Some(patterns) = &rights.keys else { return true };
+        // A user without keys may be one that sees all others.
+        let sender = sender.and_then(|sender| sender.keys.as_ref()).filter(|own| !own.is_empty());
+        sender.is_some_and(|own| patterns.includes(own)) || are_all(&|key| patterns.has_key(key))
     }
 
     fn held_bytes(&self) -> usize {

@@ -14,6 +14,8 @@ pub(crate) struct LoginJob {
     pub(crate) ticket: Ticket,
     pub(crate) source: Source,
     pub(crate) name: Vec<u8>,
+    /// Whether the client has given the name.
+    pub(crate) has_name: bool,
     pub(crate) password: Vec<u8>,
 }
 

@@ -75,7 +75,7 @@ async fn set(worker: &Worker, name: String, modifiers: Modifiers) -> Result<(), 
     for _ in 0..ATTEMPTS_MAX {
         read(worker).await?;
         let users = worker.listener.shared.credentials.users();
-        let user = users.get(name.as_bytes()).map_or_else(|| User::new(&name), |user| User::clone(user));
+        let user = users.get(name.as_bytes()).map_or_else(|| User::created(&name), |user| User::clone(user));
         let (before, modifiers) = (user.stored.clone(), modifiers.clone());
         let changed = tokio::task::spawn_blocking(|| modifiers.apply(user)).await;
         let changed = changed.map_err(|_| "TRYAGAIN the node is stopping; nothing was changed")??;

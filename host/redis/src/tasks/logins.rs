@@ -2,8 +2,8 @@
 //! as it was acknowledged on one.
 //!
 //! The leader is asked before the check, but only briefly, because a login needs no leader. A user
-//! from the file does without that. Without the leader's answer, a password that is wrong or not needed
-//! waits longer for it, and gets a second check if its user has changed.
+//! from the file does without that. Without the leader's answer, a right password leaves its session
+//! unconfirmed. A wrong one waits longer for the answer, and gets a second check if its user has changed.
 
 use super::users::{refresh, refresh_briefly};
 use crate::access::directory::{Directory, Proof};
@@ -36,9 +36,10 @@ async fn check_first(worker: &Worker, doubts: UnboundedSender<Doubt>) -> Infalli
         let users = worker.listener.shared.credentials.users();
         let is_of_file = |login: &LoginJob| users.get(&login.name).is_some_and(|it| it.is_of_file());
         let (of_file, others): (Vec<_>, Vec<_>) = logins.into_iter().partition(is_of_file);
-        of_file.into_iter().for_each(|login| check(worker, login, Some(&doubts)));
+        let is_confirmed = worker.listener.shared.credentials.is_confirmed();
+        of_file.into_iter().for_each(|login| check(worker, login, is_confirmed, Some(&doubts)));
         let is_current = others.is_empty() || refresh_briefly(worker).await;
-        others.into_iter().for_each(|login| check(worker, login, (!is_current).then_some(&doubts)));
+        others.into_iter().for_each(|login| check(worker, login, is_current, (!is_current).then_some(&doubts)));
     }
 }
 
@@ -49,21 +50,21 @@ async fn check_again(worker: &Worker, mut received: UnboundedReceiver<Doubt>) ->
         listener.until_started().await;
         let credentials = &listener.shared.credentials;
         let has_had_users = !credentials.is_confirmed() || credentials.users().revision != Some(0);
-        // Without a leader, the users that this node knows decide.
-        refresh(worker, if has_had_users { listener.options.timeout_ms } else { WITHOUT_USERS_MS }).await.ok();
+        let timeout_ms = if has_had_users { listener.options.timeout_ms } else { WITHOUT_USERS_MS };
+        let is_current = refresh(worker, timeout_ms).await.is_ok();
         let users = credentials.users();
         for (login, outcome, checked) in doubts.drain(..) {
             if users.get(&login.name) == checked.get(&login.name) {
                 listener.inbox.push(login.ticket, Completion::Login(outcome));
             } else {
-                check(worker, login, None);
+                check(worker, login, is_current, None);
             }
         }
     }
 }
 
-/// Has a password checked. The outcome goes to the doubts, if there are any, or to its connection.
-fn check(worker: &Worker, login: LoginJob, doubts: Option<&UnboundedSender<Doubt>>) {
+/// Has a password checked. A failure goes to the doubts, if there are any.
+fn check(worker: &Worker, login: LoginJob, is_current: bool, doubts: Option<&UnboundedSender<Doubt>>) {
     let (connection, source) = (login.ticket.connection, login.source);
     if worker.connection(connection).is_none() {
         return;
@@ -71,12 +72,19 @@ fn check(worker: &Worker, login: LoginJob, doubts: Option<&UnboundedSender<Doubt
     let (shared, inbox) = (&worker.listener.shared, worker.listener.inbox.clone());
     let (name, password, users) = (login.name.clone(), login.password.clone(), shared.credentials.users());
     let doubt = doubts.map(|doubts| (doubts.clone(), users.clone()));
-    let answer = Box::new(move |outcome| match doubt {
-        // An error means that the listener has ended.
-        Some((doubts, users)) if matches!(outcome, LoginOutcome::Wrong | LoginOutcome::Right(Proof::None)) => {
-            doubts.send((login, outcome, users)).ok();
+    let answer = Box::new(move |outcome| {
+        // AUTH with only a password is an error if `default` needs none.
+        let fails = outcome == LoginOutcome::Wrong || outcome == LoginOutcome::Right(Proof::Any) && !login.has_name;
+        let outcome = if let (LoginOutcome::Right(proof), false) = (outcome, is_current) {
+            LoginOutcome::Unconfirmed(proof)
+        } else {
+            outcome
+        };
+        match doubt.filter(|_| fails) {
+            // An error means that the listener has ended.
+            Some((doubts, users)) => _ = doubts.send((login, outcome, users)),
+            None => inbox.push(login.ticket, Completion::Login(outcome)),
         }
-        _ => inbox.push(login.ticket, Completion::Login(outcome)),
     });
     shared.logins.check(source, Check { connection, name, password, users, answer });
 }

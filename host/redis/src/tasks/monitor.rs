@@ -69,7 +69,9 @@ pub(crate) async fn show_changes(worker: Rc<Worker>) -> Infallible {
 fn lines(change: &Change) -> Box<dyn Iterator<Item = Line> + '_> {
     let line = |database, words: &[&[u8]]| {
         let line = Line::new(change.time_ms * 1_000, database, format_args!("log:{}", change.index), words);
-        line.about(words.get(1..2).unwrap_or_default())
+        let mut line = line.about(words.get(1..2).unwrap_or_default());
+        line.has_channels = matches!(change.effect, Effect::Message { .. });
+        line
     };
     let command = change.command.to_ascii_lowercase();
     let only = match &change.effect {
@@ -108,7 +110,8 @@ async fn show(
         let push = || {
             let Some(connection) = worker.connection(id) else { return Pushed::Done(None) };
             let mut connection = connection.lock();
-            let may_see = is_public || connection.session().patterns().is_none_or(|own| line.is_within(own));
+            let may_see =
+                is_public || connection.session().user.as_ref().is_some_and(|user| line.is_within(&user.rights));
             if may_see { connection.push_line(&line.text, &worker.listener) } else { Pushed::Done(None) }
         };
         start = if sender.try_push(push).await { id + 1 } else { id };

@@ -2,7 +2,7 @@
 //!
 //! A node hands over the users whenever it has applied a change. Where an older state would be
 //! noticed, the listener asks the leader instead: before logins, subcommands of ACL and the first
-//! command after the start, and while the node applies nothing.
+//! command of a session that began without its answer, and while the node applies nothing.
 
 use crate::replies::inbox::Completion;
 use crate::worker::Worker;
@@ -14,6 +14,8 @@ use std::time::{Duration, Instant};
 
 /// How long something that also works without a leader waits for one, in milliseconds.
 const BRIEFLY_MS: u32 = 250;
+/// How often the users are asked for again at once, for example because the leader has changed.
+const RETRIES_MAX: usize = 3;
 /// Interval at which a node that applies no entries asks for the users.
 const ASK_EVERY: Duration = Duration::from_secs(1);
 
@@ -34,19 +36,20 @@ pub(crate) async fn follow_users(worker: Rc<Worker>) -> Infallible {
     std::future::pending().await
 }
 
-/// Asks the leader for the users when the first commands of clients wait for that.
+/// Asks the leader for the users whenever the command of an unconfirmed session waits for that.
 pub(crate) async fn confirm_users(worker: Rc<Worker>) -> Infallible {
     let listener = &worker.listener;
     loop {
         let mut waiting = listener.unconfirmed.take().await;
         while let Some(deadline) = waiting.iter().map(|(_, deadline)| *deadline).min() {
-            let left_ms = deadline.saturating_duration_since(Instant::now()).as_millis();
-            let failure = refresh(&worker, u32::try_from(left_ms).unwrap_or(u32::MAX).max(1)).await.err();
-            waiting.extend(listener.unconfirmed.take_now());
+            let failure = refresh(&worker, ms_until(deadline)).await.err();
             let until = deadline.max(Instant::now());
             for (ticket, _) in waiting.extract_if(.., |(_, deadline)| failure.is_none() || *deadline <= until) {
+                // Another thread may have taken the users over, and not have reached this connection.
+                worker.connection(ticket.connection).inspect(|it| _ = it.lock().update_user(listener));
                 listener.inbox.push(ticket, Completion::Answer(failure.clone().unwrap_or(Response::Done)));
             }
+            waiting.extend(listener.unconfirmed.take_now());
         }
     }
 }
@@ -59,23 +62,29 @@ pub(super) async fn refresh(worker: &Worker, timeout_ms: u32) -> Result<(), Resp
     }
     take_over_applied(worker);
     let credentials = &listener.shared.credentials;
-    let known = credentials.users().revision.unwrap_or(0);
-    let response = listener.ask(RequestBody::Admin(AdminRequest::RedisUsers { known }), timeout_ms).await;
-    if let Response::RedisUsers(users) = &response {
-        take_over(worker, users);
-    } else if let Response::Done | Response::Invalid(_) = response {
-        // A leader that does not know the request has no users.
-        take_over(worker, &RedisUsers::default());
-    } else if let Response::Unknown(why) = response {
-        return Err(Response::NotDone(why));
-    } else {
-        return Err(response);
+    let deadline = Instant::now() + Duration::from_millis(timeout_ms.into());
+    let mut retries = 0..RETRIES_MAX;
+    loop {
+        let known = credentials.users().revision.unwrap_or(0);
+        let response = listener.ask(RequestBody::Admin(AdminRequest::RedisUsers { known }), ms_until(deadline)).await;
+        if let Response::Done | Response::Invalid(_) = response {
+            // A leader that does not know the request has no users.
+            take_over(worker, &RedisUsers::default());
+            break;
+        } else if let Response::RedisUsers(users) = &response {
+            take_over(worker, users);
+            if Instant::now() >= deadline {
+                return Err(Response::NotDone("the users keep changing".into()));
+            }
+        } else if let Response::NotDone(why) | Response::Unknown(why) = response {
+            if Instant::now() >= deadline || retries.next().is_none() {
+                return Err(Response::NotDone(why));
+            }
+        } else {
+            return Err(response);
+        }
     }
-    if !credentials.is_confirmed() {
-        // Another thread may have taken the users over, and not be through with the connections.
-        worker.update_connections();
-        credentials.confirm();
-    }
+    credentials.confirm();
     Ok(())
 }
 
@@ -85,6 +94,10 @@ pub(super) async fn refresh_briefly(worker: &Worker) -> bool {
     take_over_applied(worker);
     !listener.has_stored_users
         || listener.backend.summary().leader.is_some() && refresh(worker, BRIEFLY_MS).await.is_ok()
+}
+
+fn ms_until(deadline: Instant) -> u32 {
+    u32::try_from(deadline.saturating_duration_since(Instant::now()).as_micros().div_ceil(1_000)).unwrap_or(u32::MAX)
 }
 
 fn take_over_applied(worker: &Worker) {

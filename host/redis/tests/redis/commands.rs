@@ -203,7 +203,7 @@ fn commands_of_the_engine_are_documented_from_its_manifest() {
     assert!(info.contains("$14\r\nclient|setname\r\n:3\r\n"), "{info}");
     assert_eq!(
         client.ask("COMMAND LIST FILTERBY ACLCAT write"),
-        "*6\r\n$3\r\nset\r\n$4\r\nmset\r\n$3\r\ndel\r\n$4\r\nincr\r\n$4\r\ntrap\r\n$3\r\nodd\r\n"
+        "*7\r\n$3\r\nset\r\n$4\r\nmset\r\n$3\r\ndel\r\n$4\r\nincr\r\n$4\r\ntrap\r\n$3\r\nodd\r\n$14\r\nfunction|flush\r\n"
     );
     // The engine defines PING too, but the listener's command takes precedence.
     assert_eq!(client.ask("COMMAND LIST FILTERBY PATTERN ping"), "*1\r\n$4\r\nping\r\n");

@@ -453,6 +453,10 @@ impl Core {
             if component.as_ref().map(|new| new.digest()) != server.node.component.as_ref().map(|old| old.digest()) {
                 server.pending.waiters.forget_wakes(report.index.0, server.node.now.mono_us, &mut server.replies);
             }
+            // A node that restarts without a leader has only the users in its tables.
+            if control.redis_users.revision != server.node.control.redis_users.revision {
+                out.push(Action::PersistTables);
+            }
             note_control_change(&server.node, &control);
             if duties.limits.note_limits_change(&server.node, &control) {
                 server.pending.long_writes.on_limits_changed();

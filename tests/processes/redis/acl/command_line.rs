@@ -2,7 +2,8 @@
 
 use super::{acl, connect, create_boss, fails, log_in, ok};
 use crate::OUTBOARD;
-use outboard_tests::{Cluster, write_file};
+use crate::redis::users::user_line;
+use outboard_tests::{Cluster, utf8, write_file};
 use serde_json::json;
 
 #[test]
@@ -69,6 +70,25 @@ fn the_users_of_a_redis_server_keep_their_passwords() {
     ok(&mut client, "AUTH hello");
     ok(&mut log_in(&cluster, 1, "app", "p").expect("it is right"), "SET app:1 v");
     assert!(log_in(&cluster, 1, "viewer", "p").is_none());
+    let listed = acl(&cluster, "list", "").ok();
+    acl(&cluster, "load -", listed.text()).assert_exit(2).assert_stderr(["would lose its passwords"]);
+    assert!(log_in(&cluster, 1, "app", "p").is_some());
+}
+
+#[test]
+fn setuser_takes_a_user_over_from_the_only_node_whose_file_has_it() {
+    let mut cluster = Cluster::create(OUTBOARD, 3).with_redis().with_arguments(["--redis-require-login"]);
+    let file = cluster.folder().join("users");
+    write_file(&file, user_line(&cluster, "app", "old", "writer"));
+    cluster.set_environment(3, vec![("OUTBOARD_REDIS_USERS_FILE".into(), utf8(&file).into())]);
+    let cluster = cluster.started();
+    cluster.make_leader(1);
+    create_boss(&cluster);
+    acl(&cluster, "setuser app --add-password", "new").ok();
+    acl(&cluster, "setuser default --add-password", "secret").ok();
+    for (name, password) in [("app", "old"), ("app", "new"), ("default", "secret")] {
+        ok(&mut log_in(&cluster, 2, name, password).expect("it is right"), "SET k v");
+    }
 }
 
 #[test]

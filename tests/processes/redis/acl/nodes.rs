@@ -42,6 +42,43 @@ fn a_node_that_has_missed_a_change_passes_on_no_command_with_the_old_rights() {
 }
 
 #[test]
+fn a_leader_that_was_replaced_while_it_was_frozen_lets_no_old_password_write() {
+    let cluster = on_threads(3);
+    create_boss(&cluster);
+    let (frozen, other) = (cluster.leader(), cluster.leader() % 3 + 1);
+    ok(&mut boss(&cluster, other), "ACL SETUSER app on >old ~* +@all");
+    ok(&mut boss(&cluster, other), "ACL SETUSER leaked on >old ~leaked:* +@all");
+    let mut leaked = log_in(&cluster, frozen, "leaked", "old").expect("it is right");
+    let mut clients = [(); 2].map(|()| log_in(&cluster, frozen, "app", "old").expect("it is right"));
+    cluster.freeze(frozen);
+    let mut client = boss(&cluster, other);
+    for line in ["ACL SETUSER app resetpass >new", "ACL DELUSER leaked", "ACL SETUSER leaked on >new ~* +@all"] {
+        wait_for("a new leader", || (!run(&mut client, line).is_error()).then_some(()));
+    }
+    let [old, new] = &mut clients;
+    old.send(b"RESET\r\nAUTH app old\r\nCLIENT GETNAME\r\nACL WHOAMI\r\n").expect("the kernel takes it");
+    new.send(b"AUTH app new\r\n").expect("the kernel takes it");
+    cluster.thaw(frozen);
+    assert_eq!(new.reply().expect("it stays open"), Reply::ok());
+    let is_app = (0..4).filter_map(|_| old.reply().ok()).last() == Some(Reply::bulk("app"));
+    assert!(!is_app || old.try_call(["SET", "k", "v"]).ok() != Some(Reply::ok()));
+    wait_for("the end of the deleted user", || leaked.try_call(["PING"]).is_err().then_some(()));
+}
+
+#[test]
+fn a_killed_node_has_its_users_without_a_leader() {
+    let mut cluster = on_threads(3);
+    create_boss(&cluster);
+    let before = cluster.settled().commit();
+    acl(&cluster, "setuser default off", "").ok();
+    wait_for("durable tables", || (cluster.try_status()?.nodes()[2].durable() > before).then_some(()));
+    cluster.kill_all();
+    cluster.start_node(3);
+    boss(&cluster, 3);
+    fails(&mut connect(&cluster, 3), "CLIENT LIST", "NOAUTH");
+}
+
+#[test]
 fn users_wait_until_all_nodes_can_store_them() {
     let mut cluster = Cluster::create(OUTBOARD, 3).with_redis();
     cluster.set_environment(3, vec![("TEST_FORMAT_LEVEL".into(), "5".into())]);

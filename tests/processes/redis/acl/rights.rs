@@ -57,6 +57,7 @@ fn a_user_from_the_file_gets_further_passwords_there_or_in_the_cluster() {
     assert_eq!([is_closed(&mut first), is_closed(&mut second)], [true, false]);
 
     create_boss(&cluster);
+    assert_eq!(run(&mut second, "GET k"), Reply::Nil);
     let mut boss = boss(&cluster, 1);
     ok(&mut boss, "ACL SETUSER app >third");
     cluster.wait_for_log(1, "their lines in the users file have no effect");
@@ -131,9 +132,12 @@ fn a_transaction_is_checked_again_and_channels_are_apart_from_keys() {
     run(&mut subscriber, "PSUBSCRIBE *");
     fails(&mut client, "PUBLISH sport x", "NOPERM");
     fails(&mut client, "EVAL redis.call('publish','sport','x') 0", "ACL failure in script");
+    let mut monitor = log_in(&cluster, 1, "app", "p").expect("it is right");
+    ok(&mut monitor, "MONITOR");
     run(&mut boss, "PUBLISH sport hidden");
     run(&mut client, "PUBLISH news:1 shown");
     assert_eq!(items(subscriber.reply().expect("a message")).last(), Some(&Reply::bulk("shown")));
+    assert!(matches!(monitor.reply(), Ok(Reply::Simple(line)) if line.contains("shown")));
 
     // A user without keys sees none, and runs a command about all users only if a rule names it.
     ok(&mut boss, "ACL SETUSER app reset on >p +@all");

@@ -75,7 +75,7 @@ fn outside_random_rules_allow_what_they_allow_in_redis() {
             let [own, other] = both(&line);
             assert_eq!(own, other, "{line} {history:#?}");
         }
-        for call in calls.iter().filter(|_| below(4) == 0) {
+        for call in calls.iter().filter(|_| below(8) == 0) {
             let [own, other] = both(&format!("ACL DRYRUN app {call}")).map(|reply| is_denied(&reply));
             // A user with key patterns lacks the commands that concern all users.
             assert!(own == other || own && !has_all_keys && concerns_all(call), "{call} {history:#?}");

@@ -34,6 +34,21 @@ impl Listeners {
         Err(no_listener())
     }
 
+    /// Returns the reply to GETUSER. If only the users files of other nodes have the user, one of those
+    /// nodes answers, and gets the further commands.
+    pub(crate) async fn find_user(&mut self, name: &str) -> Result<Reply, CliError> {
+        let user = self.run(&["getuser", name]).await?;
+        if user.is_nil() {
+            for (_, client) in self.members().await? {
+                if let Some(user @ Reply::Map(_)) = client.redis_acl(["getuser", name]).await.map_err(not_known)? {
+                    self.client = client;
+                    return Ok(user);
+                }
+            }
+        }
+        Ok(user)
+    }
+
     /// Returns the replies of all running nodes that have a listener, with their names.
     pub(crate) async fn run_on_all(&self, words: &[&str]) -> Result<Vec<(String, Reply)>, CliError> {
         let mut replies = Vec::new();
@@ -54,13 +69,19 @@ impl Listeners {
     }
 }
 
-/// Returns whether the reply to GETUSER describes a user that is on and needs no password.
-pub(crate) fn is_open(user: &Reply) -> bool {
-    let Reply::Map(fields) = user else { return false };
-    let is_flag = |flags: &[Reply], name: &str| flags.iter().any(|flag| flag.as_bytes() == Some(name.as_bytes()));
-    fields
-        .iter()
-        .any(|(_, value)| matches!(value, Reply::Set(flags) if is_flag(flags, "on") && is_flag(flags, "nopass")))
+/// Returns whether the reply to GETUSER has a flag, such as `on`.
+pub(crate) fn has_flag(user: &Reply, flag: &str) -> bool {
+    elements(user, "flags").iter().any(|it| it.as_bytes() == Some(flag.as_bytes()))
+}
+
+pub(crate) fn has_passwords(user: &Reply) -> bool {
+    !elements(user, "passwords").is_empty()
+}
+
+fn elements<'a>(user: &'a Reply, field: &str) -> &'a [Reply] {
+    let Reply::Map(fields) = user else { return &[] };
+    let found = fields.iter().find(|(name, _)| name.as_bytes() == Some(field.as_bytes()));
+    if let Some((_, Reply::Array(items) | Reply::Set(items))) = found { items } else { &[] }
 }
 
 fn checked(reply: Reply) -> Result<Reply, CliError> {

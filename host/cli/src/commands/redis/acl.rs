@@ -1,7 +1,7 @@
 //! `redis acl`: the ACL command of Redis for an admin. The Redis listener of a node runs it.
 
 use super::input;
-use crate::commands::ask::acl::{Listeners, is_open};
+use crate::commands::ask::acl::{Listeners, has_flag, has_passwords};
 use crate::commands::show;
 use crate::error::{CliError, Code, unreadable};
 use crate::hint::hint;
@@ -107,7 +107,7 @@ pub(super) async fn run(global: &Global, command: AclCommand, out: &mut Output) 
             out.report([line], json!({ "$type": "redis_users_deleted", "deleted": count }))
         }
         AclCommand::Getuser { name } => {
-            let user = listeners().await?.run(&["getuser", &name]).await?;
+            let user = listeners().await?.find_user(&name).await?;
             if user.is_nil() {
                 let error = CliError::new(Code::UserNotFound, format!("there is no Redis user {name}"));
                 return Err(error.help("outboard redis acl list"));
@@ -176,12 +176,17 @@ fn words_of(args: &SetUserArgs) -> Result<Vec<Vec<u8>>, CliError> {
 }
 
 async fn set_user(listeners: &mut Listeners, name: &str, words: &[Vec<u8>], out: &mut Output) -> Result<(), CliError> {
+    listeners.find_user(name).await?;
     listeners.run(words).await?;
     let user = listeners.run(&["getuser", name]).await?;
     out.report(show::acl::user_text(&user), show::acl::user_document(name, &user))?;
-    if name != "default" {
-        warn_if_open(listeners).await;
+    if name == "default" {
+        return Ok(());
     }
+    if !has_flag(&user, "on") && !words.iter().any(|word| word == b"off") {
+        hint!("the user cannot log in while it is off; run: outboard redis acl setuser {name} on");
+    }
+    warn_if_open(listeners).await;
     Ok(())
 }
 
@@ -197,6 +202,14 @@ fn read_users(file: &Path) -> Result<Vec<input::RedisUser>, CliError> {
 async fn load(listeners: &mut Listeners, users: Vec<input::RedisUser>, out: &mut Output) -> Result<(), CliError> {
     let (mut loaded, mut refused) = (Vec::new(), Vec::new());
     for input::RedisUser { line, name, rules } in users {
+        // ACL LIST of Outboard shows no passwords.
+        let is_about_passwords =
+            |rule: &String| rule.starts_with(['>', '#']) || ["nopass", "resetpass"].contains(&rule.as_str());
+        if !rules.iter().any(is_about_passwords) && has_passwords(&listeners.find_user(&name).await?) {
+            refused
+                .push(format!("line {line}: the user would lose its passwords; add one, or resetpass, or use setuser"));
+            continue;
+        }
         let words: Vec<&str> =
             ["setuser", &name, "reset"].into_iter().chain(rules.iter().map(String::as_str)).collect();
         match listeners.run(&words).await {
@@ -217,7 +230,8 @@ async fn load(listeners: &mut Listeners, users: Vec<input::RedisUser>, out: &mut
 }
 
 async fn warn_if_open(listeners: &mut Listeners) {
-    if listeners.run(&["getuser", "default"]).await.is_ok_and(|user| is_open(&user)) {
+    if listeners.run(&["getuser", "default"]).await.is_ok_and(|user| has_flag(&user, "on") && has_flag(&user, "nopass"))
+    {
         hint!("clients still need no login; to require one, run: outboard redis acl setuser default off");
     }
 }

@@ -59,6 +59,8 @@ pub(crate) struct Session {
     /// The user that is logged in.
     pub(crate) user: Option<Arc<User>>,
     pub(crate) proof: Proof,
+    /// Whether the users that let the client in are known to have been the current ones.
+    pub(crate) is_confirmed: bool,
     /// Whether the user's rights have changed since MULTI.
     pub(crate) has_new_rights: bool,
     /// Why the next command could not wait for a leader to confirm the users.
@@ -125,7 +127,7 @@ impl ReplyMode {
 impl Session {
     /// Creates the state of a new connection, which is logged in if `default` needs no password.
     pub(crate) fn new(credentials: &Credentials) -> Session {
-        let mut session = Session::default();
+        let mut session = Session { is_confirmed: credentials.is_confirmed(), ..Session::default() };
         session.set_user(credentials.users().anonymous().cloned(), credentials);
         session
     }
@@ -223,8 +225,7 @@ mod tests {
 
     #[test]
     fn an_aborted_transaction_drops_its_commands() {
-        let mut session = Session::default();
-        session.transaction = Some(Queue::new());
+        let mut session = Session { transaction: Some(Queue::new()), ..Session::default() };
         session
             .transaction
             .as_mut()

@@ -34,7 +34,7 @@ pub(crate) fn prepare(call: &mut Call<'_>, command: &ParsedCommand) -> Result<Co
         call.listener.paused.add(call.info.id);
         return Err(Delay::Pause);
     }
-    if !call.listener.shared.credentials.is_confirmed() && awaits_confirmation(call, command) {
+    if !call.session.is_confirmed && awaits_confirmation(call, command) {
         return Err(Delay::EarlierCommands);
     }
     if let ParsedCommand::Builtin { spec, arguments } = command
@@ -62,7 +62,7 @@ pub(crate) fn prepare(call: &mut Call<'_>, command: &ParsedCommand) -> Result<Co
 }
 
 /// Lets a command that uses data wait until a leader has confirmed the users, and returns whether it
-/// does. Otherwise a node that has just started could pass it on with rights that its client has lost.
+/// does. Otherwise a node that is behind could pass it on with rights that its client has lost.
 #[cold]
 fn awaits_confirmation(call: &mut Call<'_>, command: &ParsedCommand) -> bool {
     let listener = call.listener;

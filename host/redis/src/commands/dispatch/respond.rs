@@ -40,7 +40,7 @@ fn write_completion(call: &mut Call<'_>, kind: ReplyKind, completion: Completion
             call.write_published(receivers, value);
         }
         (ReplyKind::Ignored, _) => {}
-        (ReplyKind::Confirmation, Completion::Answer(Response::Done)) => {}
+        (ReplyKind::Confirmation, Completion::Answer(Response::Done)) => call.session.is_confirmed = true,
         (ReplyKind::Confirmation, Completion::Answer(response)) => {
             call.session.unconfirmed = Some(read_failure(&response, call.listener));
         }

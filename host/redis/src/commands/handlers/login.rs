@@ -53,8 +53,9 @@ pub(crate) fn hello(call: &mut Call<'_>, arguments: Vec<Bytes>) {
 
 fn log_in(call: &mut Call<'_>, Login { name, password }: Login, hello: Option<Hello>) {
     let (user, source) = (name.as_deref().unwrap_or(DEFAULT.as_bytes()).to_vec(), call.info.peer.into());
+    let has_name = name.is_some();
     let ticket = call.expect(ReplyKind::Login(name, hello), Concurrency::Alone, 0);
-    call.listener.logins.push(LoginJob { ticket, source, name: user, password: password.to_vec() });
+    call.listener.logins.push(LoginJob { ticket, source, name: user, has_name, password: password.to_vec() });
 }
 
 /// Logs the client in if its password was right and its user still has it, and writes the reply.
@@ -62,10 +63,12 @@ pub(crate) fn write_login(call: &mut Call<'_>, name: Option<Bytes>, outcome: Log
     let credentials = &call.listener.shared.credentials;
     let (users, has_name, name) = (credentials.users(), name.is_some(), name.as_deref().unwrap_or(DEFAULT.as_bytes()));
     match outcome {
-        LoginOutcome::Right(Proof::None) if !has_name => call.write_error(NO_PASSWORDS),
-        LoginOutcome::Right(proof) if let Some(user) = users.admit(name, proof) => {
+        LoginOutcome::Right(Proof::Any) | LoginOutcome::Unconfirmed(Proof::Any) if !has_name => {
+            call.write_error(NO_PASSWORDS)
+        }
+        LoginOutcome::Right(proof) | LoginOutcome::Unconfirmed(proof) if let Some(user) = users.admit(name, proof) => {
             call.session.set_user(Some(user.clone()), credentials);
-            call.session.proof = proof;
+            (call.session.proof, call.session.is_confirmed) = (proof, outcome == LoginOutcome::Right(proof));
             match hello {
                 None => call.write(|writer| writer.ok()),
                 Some(hello) => {
@@ -75,7 +78,7 @@ pub(crate) fn write_login(call: &mut Call<'_>, name: Option<Bytes>, outcome: Log
                 }
             }
         }
-        LoginOutcome::Right(_) | LoginOutcome::Wrong => {
+        LoginOutcome::Right(_) | LoginOutcome::Unconfirmed(_) | LoginOutcome::Wrong => {
             // What is no name may be a password.
             let user = users.get(name).map_or("(unknown)", |user| &user.name).to_owned();
             log(call, Denied { reason: Reason::Auth, context: "toplevel", object: b"AUTH".into(), user });
@@ -105,11 +108,12 @@ pub(crate) fn log_denial_of_engine(call: &Call<'_>, error: &str) {
         _ if error.starts_with("ERR ACL failure in script") => "lua",
         _ => return,
     };
-    let (reason, object) = match error.split_once("to run the '").and_then(|(_, rest)| rest.split_once('\'')) {
-        Some((command, _)) => (Reason::Command, command),
-        None if error.contains("a channel") => (Reason::Channel, ""),
-        None => (Reason::Key, ""),
-    };
+    let (reason, object) =
+        match error.split_once("to run the '").or(error.split_once("NOPERM '")).and_then(|it| it.1.split_once('\'')) {
+            Some((command, _)) => (Reason::Command, command),
+            None if error.contains("a channel") => (Reason::Channel, ""),
+            None => (Reason::Key, ""),
+        };
     log(call, Denied { reason, context, object: object.into(), user: call.session.user_name().unwrap_or("").into() });
 }
 

@@ -43,7 +43,7 @@ pub(crate) fn end(call: &mut Call<'_>) {
 pub(crate) fn show_engine(call: &Call<'_>, arguments: &[Bytes]) {
     if call.listener.shared.monitored.has_readers() {
         let keys = call.commands.spec_of(arguments).and_then(|(_, spec)| all_keys(spec, arguments));
-        show(call, arguments, &keys.unwrap_or_default());
+        show(call, arguments, &keys.unwrap_or_default(), false);
     }
 }
 
@@ -59,12 +59,12 @@ pub(crate) fn show_builtin(call: &Call<'_>, spec: &Spec, arguments: &[Bytes]) {
         words[spec.name.split('|').count() + usize::from(has_version)..].fill(Bytes::from_static(b"(redacted)"));
     }
     let names = if spec.has(flag::PUBLISHES) { &arguments[1..2] } else { &[] };
-    show(call, &words, names);
+    show(call, &words, names, spec.group == "pubsub");
 }
 
-fn show(call: &Call<'_>, words: &[Bytes], names: &[impl AsRef<[u8]>]) {
+fn show(call: &Call<'_>, words: &[Bytes], names: &[impl AsRef<[u8]>], has_channels: bool) {
     let time_us = SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default().as_micros() as u64;
     let mut line = Line::new(time_us, call.session.database, call.info.peer, words).about(names);
-    line.patterns = call.session.patterns().filter(|own| !own.is_empty()).cloned();
+    (line.sender, line.has_channels) = (call.session.user.clone(), has_channels);
     call.listener.shared.monitored.add(line);
 }

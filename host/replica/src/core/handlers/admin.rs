@@ -1,6 +1,6 @@
 //! Requests that manage the cluster. The leader processes them.
 
-use super::{members, time_step, upgrades};
+use super::{members, reads, time_step, upgrades};
 use crate::core::duties::Duties;
 use crate::core::duties::health::Health;
 use crate::core::server::Server;
@@ -57,7 +57,12 @@ pub(crate) fn process(server: &mut Server, duties: &mut Duties, mut request: Adm
         }
         AdminRequest::SetLimit { limit, value, dry_run: false } => duties.limits.set(node, limit, value),
         AdminRequest::HousekeepingFaults { with_details } => Err(duties.housekeeping.report(with_details)),
-        AdminRequest::RedisUsers { known } if known >= node.control.redis_users.revision => Err(Response::Done),
+        // A later leader may have other users.
+        AdminRequest::RedisUsers { known } if known >= node.control.redis_users.revision => {
+            let timeout_ms = context.deadline_us.saturating_sub(node.now.mono_us) / 1_000;
+            reads::await_read_index(server, u32::try_from(timeout_ms).unwrap_or(u32::MAX), context.reply);
+            return server.node.raft.hurry_reads();
+        }
         AdminRequest::RedisUsers { .. } => Err(Response::RedisUsers(Box::new((*node.control.redis_users).clone()))),
         AdminRequest::LogTime => Err(time_step::report(node)),
         AdminRequest::StepTimeBack => time_step::step_back(node),
