@@ -17,9 +17,9 @@ fn run_all(client: &mut Redis, lines: &str) -> Reply {
 /// The ids that XREADGROUP has returned for its only stream.
 pub(crate) fn delivered(reply: &Reply) -> Vec<String> {
     let parts = |reply: &Reply| if let Reply::Array(parts) = reply { parts.clone() } else { Vec::new() };
-    let id = |entry: &Reply| match &parts(entry)[0] {
-        Reply::Bulk(id) => String::from_utf8_lossy(id).into_owned(),
-        other => panic!("this is no id: {other:?}"),
+    let id = |entry: &Reply| {
+        let Reply::Bulk(id) = &parts(entry)[0] else { panic!("this has no id: {entry:?}") };
+        String::from_utf8_lossy(id).into_owned()
     };
     parts(reply).iter().flat_map(|stream| parts(&parts(stream)[1])).map(|entry| id(&entry)).collect()
 }
