@@ -99,6 +99,7 @@ mod tests {
         fn apply(&mut self, what: UserChange) -> Response {
             let mut txn = Transaction::new(self.store.view());
             let response = change(&mut self.users, &what, &mut txn).expect("memory");
+            txn.commit_command();
             self.applied += 1;
             self.store.commit(txn.into_batch(self.applied)).expect("memory");
             response

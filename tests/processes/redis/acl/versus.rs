@@ -31,7 +31,7 @@ fn is_denied(reply: &Reply) -> bool {
 }
 
 #[test]
-#[ignore = "needs redis-server 8.8"]
+#[ignore = "needs outside programs"]
 fn outside_random_rules_allow_what_they_allow_in_redis() {
     let server = RedisServer::start(&RedisServer::newer_program(), &[]);
     let mut theirs = Redis::connect(server.address()).expect("it listens");
