@@ -248,7 +248,7 @@ fn a_known_field_of_another_type_is_understood_or_refused() {
         assert_eq!(importer.expect("-", record(database), 0, &[("a", "1")]).stderr, "");
     }
     for database in ["true", "[1]", "{\"utf8\":\"1\"}", "\"db1\"", "\"n/a\"", "\"1.5\"", "-1", "\"256\""] {
-        importer.expect("-", record(database), 1, &[]).assert_stderr(["\"database\" is", "a number below 256"]);
+        importer.expect("-", record(database), 1, &[]).assert_stderr(["\"database\" is", "the number of a database"]);
     }
     let hash = |kind: &str, rest: &str| {
         format!(r#"{{"$type":"{kind}","key":"h","elements":[{{"field":"f","value":"1",{rest}}}]}}"#)

@@ -182,7 +182,7 @@ pub enum Obstacle {
         promotion: Promotion,
         /// The name under which they know it, if one has said so.
         master_name: Option<String>,
-        /// The `HOST:PORT` of each replica.
+        /// The `HOST:PORT` of each replica that is known to run.
         replicas: Vec<String>,
     },
     /// Its clients have used these commands during the move, and nobody is there to decide.
@@ -225,6 +225,9 @@ pub enum Promotion {
         /// What it or the system has said.
         why: String,
     },
+    /// That with this `HOST:PORT`, which is down or cut off from the source.
+    #[error("they may promote the replica {0}, which is down or disconnected, when it comes back")]
+    OfDown(String),
     /// One that is away, because none is connected.
     #[error("they may promote a replica that is not connected now")]
     OfAbsent,

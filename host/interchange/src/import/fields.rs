@@ -30,7 +30,7 @@ pub(super) fn whole_number(text: &str) -> Option<u64> {
 pub(super) fn database(text: &str) -> Result<Option<u8>, String> {
     let number = whole_number(text).and_then(|number| u8::try_from(number).ok());
     if number.is_none() && !is_absent(text) {
-        return Err(format!("\"database\" is {}; expected a number below 256", show(text.as_bytes())));
+        return Err(format!("\"database\" is {}; expected the number of a database", show(text.as_bytes())));
     }
     Ok(number)
 }

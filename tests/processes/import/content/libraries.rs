@@ -54,10 +54,23 @@ fn outside_a_source_removes_and_replaces_only_its_own_libraries() {
 
         load(&mut server.client, "other", 2);
         import.signal("USR1");
-        import.finish().assert_exit(1).assert_stderr(["the function library other", "--replace"]);
+        import.finish().assert_exit(1).assert_stderr(["the function library other", "FUNCTION DELETE other"]);
+        assert_eq!(call(&mut client, "FCALL other 0"), Reply::Integer(1));
+
+        // Every further attempt needs --replace, which is no consent to replacing a library.
+        server.run("CLIENT UNPAUSE");
+        load(&mut server.client, "shared", 1);
+        let import = follow(&cluster, &url, &["--database", "2", "--replace"]);
+        server.run("FUNCTION FLUSH");
+        assert_eq!(names(&mut server, &mut client), "newer other shared");
+        import.signal("USR1");
+        let result = import.finish().assert_exit(1).assert_stderr(["FUNCTION DELETE other"]);
+        assert!(!result.stderr.contains("library shared"), "{result}");
         assert_eq!(call(&mut client, "FCALL other 0"), Reply::Integer(1));
 
         server.run("CLIENT UNPAUSE");
+        load(&mut server.client, "other", 2);
+        assert_eq!(call(&mut client, "FUNCTION DELETE other"), Reply::ok());
         let import = follow(&cluster, &url, &["--database", "2", "--replace"]);
         assert_eq!(call(&mut client, "FCALL other 0"), Reply::Integer(2));
         server.run("FUNCTION FLUSH ASYNC");

@@ -1,7 +1,7 @@
 //! FAILOVER, WAIT and SHUTDOWN at the source, and a source that is demoted.
 
 use super::servers::{Pair, Sentinel};
-use super::{follow, programs, rights, switch, wait_for_text};
+use super::{follow, programs, rights, start, switch, wait_for_text};
 use crate::import::redis_server::Source;
 use crate::redis::engine::{cluster, fields, run};
 use outboard_tests::{Redis, RedisServer, Reply, Running, wait_for};
@@ -39,16 +39,34 @@ fn outside_failover_and_shutdown_do_not_wait_for_an_import_that_is_the_only_repl
     for program in programs() {
         // This source has sent no byte yet, so its offset is that of every new replica.
         let mut server = Source::start(&program, &["--repl-ping-replica-period", "1000", "--shutdown-timeout", "1000"]);
-        let mut import = follow(&cluster, &server.url(), &[]);
+        let mut import = follow(&cluster, &rights::create_user(&mut server, &rights::documented()), &[]);
         server.run("FAILOVER; INCR a");
         wait_for_text(&mut import, "the import has aborted it", 1);
+        assert!(!import.stderr_text().contains("+failover"), "{program}");
         let replication = fields(&mut server.client, "replication");
         assert_eq!(replication["master_replid2"], "0".repeat(40), "{program} has never been a replica");
         assert!(server.client.try_call(["SHUTDOWN", "NOSAVE"]).is_err());
         wait_for("the end", || Redis::connect(server.address).err());
     }
-    let mut server = Source::any(&["--min-replicas-to-write", "1"]);
-    let mut import = follow(&cluster, &rights::create_user(&mut server, &rights::documented()), &[]);
+}
+
+#[test]
+#[ignore = "needs outside programs"]
+fn outside_a_user_who_may_not_abort_a_failover_is_warned_before_during_and_after_it() {
+    let (cluster, mut server) = (cluster(1), Source::any(&["--min-replicas-to-write", "1"]));
+    let url = rights::create_user(&mut server, &rights::documented().replace(" +failover", ""));
+    start(&cluster, &url, &["--dry-run"]).finish().ok().assert_stderr(["lacks the ACL rule +failover"]);
+
+    let mut import = follow(&cluster, &url, &[]);
+    server.run("FAILOVER");
+    wait_for_text(&mut import, "until you send it FAILOVER ABORT", 1);
+    import.signal("INT");
+    let advice = format!("send FAILOVER ABORT to {}", server.address);
+    let interrupted = import.finish().assert_exit(1).assert_stderr(["lacks the ACL rule +failover", &advice]);
+    assert!(!interrupted.stderr.contains("remains the one to use"), "{interrupted}");
+    server.run("FAILOVER ABORT");
+
+    let mut import = follow(&cluster, &url, &[]);
     server.run("FAILOVER");
     wait_for_text(&mut import, "until you send it FAILOVER ABORT", 1);
     server.run("FAILOVER ABORT; INCR a");
@@ -88,4 +106,16 @@ fn outside_sentinel_promotes_the_replica_and_the_import_says_so() {
     assert_eq!(sentinel.master(), pair.replica.address.to_string());
     // A Sentinel closes the connections of the replica that it promotes.
     assert_eq!(run(&mut Redis::connect(pair.replica.address).expect("it listens"), "INCR a"), Reply::Integer(2));
+}
+
+#[test]
+#[ignore = "needs outside programs"]
+fn outside_the_replica_that_replaces_a_crashed_source_is_named() {
+    let (cluster, Pair { primary, mut replica }) = (cluster(1), Pair::start(&RedisServer::newer_program()));
+    let mut import = follow(&cluster, &primary.url(), &[]);
+    drop(primary);
+    wait_for_text(&mut import, "again, because of a break", 1);
+    replica.run("REPLICAOF NO ONE");
+    let successor = format!("no longer the primary, because {} has taken over", replica.address);
+    import.finish().assert_exit(1).assert_stderr([successor.as_str(), "do not move your clients"]);
 }

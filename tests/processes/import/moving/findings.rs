@@ -66,6 +66,8 @@ fn outside_missing_commands_that_are_in_use_are_listed_without_a_cluster_and_sto
     let dry_run = ["import", "--from", &url, "--follow", "--dry-run", "-o", "jsonl"];
     let rehearsed = Program::new(OUTBOARD, home.path()).run(dry_run).ok().assert_stderr(["have used: ARGET ("]);
     assert_eq!(names(&summary(&rehearsed)), ["ARGET", "BGSAVE"]);
+    let plain = Program::new(OUTBOARD, home.path()).run(dry_run.into_iter().filter(|word| *word != "--follow"));
+    assert_eq!(names(&summary(&plain.ok().assert_stderr(["have used: ARGET ("]))), ["ARGET", "BGSAVE"]);
 
     let cluster = cluster(1);
     let refused = start(&cluster, &url, &["--switch"]).finish().assert_exit(1);
@@ -83,5 +85,26 @@ fn outside_missing_commands_that_are_in_use_are_listed_without_a_cluster_and_sto
     assert_eq!(
         summary["missing_commands"][1],
         json!({ "name": "ARSET", "calls": 1, "in_use": true, "administration": false })
+    );
+}
+
+#[test]
+#[ignore = "needs outside programs"]
+fn outside_a_write_whose_syntax_the_cluster_refuses_is_a_missing_command_in_use() {
+    let (cluster, mut server) = (cluster(1), Source::start(&RedisServer::newer_program(), &[]));
+    server.run("ZADD z 5 a");
+    let writer = Writer::start(&server, "ZUNIONSTORE u 1 z AGGREGATE COUNT");
+    let mut import = start(&cluster, &server.url(), &["--switch"]);
+    wait_for_text(&mut import, "are using commands that the cluster lacks: an option of ZUNIONSTORE\n", 1);
+    import.finish().assert_exit(1).assert_stderr(["--allow-missing-commands"]);
+    drop(writer);
+
+    let import = follow(&cluster, &server.url(), &[]);
+    server.run("MULTI; INCR a; ZINTERSTORE i 1 z AGGREGATE COUNT; EXEC; ZINTERSTORE j 1 z AGGREGATE COUNT");
+    let summary = summary(&switch(import).ok().assert_stderr(["an option of ZINTERSTORE (2 calls)"]));
+    assert_eq!(names(&summary), ["ZINTERSTORE"]);
+    assert_eq!(
+        summary["missing_commands"][0],
+        json!({ "name": "ZINTERSTORE", "calls": 2, "in_use": true, "administration": false, "only_options": true })
     );
 }

@@ -50,7 +50,7 @@ fn outside_every_right_that_is_missing_is_named_before_the_copy() {
     for program in programs() {
         let mut server = Source::start(&program, &[]);
         let mut attempt = |rules: &str| start(&cluster, &create_user(&mut server, rules), &["--switch"]).finish();
-        for rule in rules.split(' ').filter(|rule| *rule != "+pubsub|numsub") {
+        for rule in rules.split(' ').filter(|rule| !["+pubsub|numsub", "+failover"].contains(rule)) {
             let named = match rule {
                 "+@read" => "lacks the ACL rules +scan +type".to_owned(),
                 "+psync" | "+replconf" => "PSYNC and REPLCONF".to_owned(),
@@ -62,7 +62,8 @@ fn outside_every_right_that_is_missing_is_named_before_the_copy() {
         }
         let refused = attempt(&format!("{} -xinfo|groups", rules.replace("~*", "~app:*"))).assert_exit(1);
         refused.assert_stderr(["lacks the ACL rules ~* +xinfo|groups\n", &format!("these rules: {rules}\n")]);
-        attempt(&rules.replace(" +pubsub|numsub", "")).ok().assert_stderr(["may not run PUBSUB NUMSUB"]);
+        let switched = attempt(&rules.replace(" +pubsub|numsub", "").replace(" +failover", "")).ok();
+        switched.assert_stderr(["may not run PUBSUB NUMSUB", "lacks the ACL rule +failover"]);
 
         // Checking the right to end a pause does not end that of the finished move.
         let mut writer = Redis::connect(server.address).expect("it listens");

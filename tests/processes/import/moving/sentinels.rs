@@ -118,6 +118,68 @@ fn outside_a_dry_run_and_a_terminal_learn_of_a_refusal_and_a_replica_that_has_le
     assert_eq!(cluster.run(["get", "a"]).ok().text(), "2");
 }
 
+#[test]
+#[ignore = "needs outside programs"]
+fn outside_a_replica_that_was_down_before_the_import_counts_until_the_sentinel_has_forgotten_it() {
+    let (cluster, program) = (cluster(1), RedisServer::newer_program());
+    let mut pair = Pair::start(&program);
+    let port = pair.primary.address.port().to_string();
+    let other = Source::start(&program, &["--replicaof", "127.0.0.1", &port, "--replica-priority", "0"]);
+    let wait_for_replicas = |primary: &mut Source, count: &str| {
+        wait_for("the replicas", || {
+            (fields(&mut primary.client, "replication")["connected_slaves"] == count).then_some(())
+        });
+    };
+    wait_for_replicas(&mut pair.primary, "2");
+    let (mut sentinel, down) = (Sentinel::start(&program, &pair, 1, PATIENT_MS), other.address);
+    sentinel.wait_for_event(&format!("+slave slave {down}"));
+    pair.replica.run("CONFIG SET replica-priority 0");
+    drop(other);
+    wait_for_replicas(&mut pair.primary, "1");
+    // Something else has its address now, and must not get the password.
+    let stranger = TcpListener::bind(down).expect("the port is free");
+    let url = rights::create_user(&mut pair.primary, &rights::documented());
+    rights::create_user(&mut pair.replica, &rights::documented());
+
+    let (cause, steps) = (format!("the replica {down}, which is down"), format!("start {down}, let it connect"));
+    let refused = start(&cluster, &url, &["--switch"]).finish().assert_exit(1);
+    let refused = refused.assert_stderr([cause.as_str(), &steps, "keep it down, and send SENTINEL RESET shop"]);
+    assert!(!refused.text().contains("paused"), "{refused}");
+    stranger.set_nonblocking(true).expect("it is a socket");
+    while let Ok((mut caller, _)) = stranger.accept() {
+        let mut chunk = [0; 4_096];
+        let count = caller.read(&mut chunk).unwrap_or(0);
+        assert!(!String::from_utf8_lossy(&chunk[..count]).contains("AUTH"));
+    }
+
+    sentinel.run("SENTINEL RESET shop");
+    let switched = start(&cluster, &url, &["--switch"]).finish().ok();
+    assert!(!switched.stderr.contains("are not known"), "{switched}");
+
+    // The Sentinel would accept the import's login, but never gets it.
+    pair.primary.run("CLIENT UNPAUSE; SELECT 1; SET b 1");
+    sentinel.run("ACL SETUSER import on nopass +@all");
+    sentinel.run("ACL SETUSER default resetpass >other");
+    let switched = start(&cluster, &format!("{url}/0"), &["--switch"]).finish().ok();
+    let switched = switched.assert_stderr(["replicas that are down are not known", "NOAUTH", "SENTINEL RESET shop"]);
+    assert!(!switched.stderr.contains("shut down"), "{switched}");
+}
+
+#[test]
+#[ignore = "needs outside programs"]
+fn outside_a_switch_goes_ahead_once_the_sentinel_has_forgotten_the_only_replica() {
+    let (cluster, program) = (cluster(1), RedisServer::valkey_program());
+    let pair = Pair::start(&program);
+    let sentinel = Sentinel::start(&program, &pair, 1, PATIENT_MS);
+    let Pair { primary, replica } = pair;
+    let mut import = follow(&cluster, &primary.url(), &[]);
+    drop(replica);
+    wait_for_text(&mut import, "has left", 1);
+    switch(import).assert_exit(1).assert_stderr(["which is down", "keep it down"]);
+    sentinel.run("SENTINEL RESET shop");
+    start(&cluster, &primary.url(), &["--switch"]).finish().ok();
+}
+
 /// Forwards connections to a server, and subscribes as a Sentinel does just before a pause.
 fn subscribe_at_pause(server: SocketAddr) -> SocketAddr {
     let listener = TcpListener::bind("127.0.0.1:0").expect("a port is free");

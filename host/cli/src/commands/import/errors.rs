@@ -3,7 +3,7 @@
 use super::findings;
 use crate::error::{CliError, Code};
 use outboard_client::ClientError;
-use outboard_interchange::import::{Ambiguity, ImportError, Misfit, Obstacle, RIGHTS, Stage, UPGRADE};
+use outboard_interchange::import::{Ambiguity, ImportError, Misfit, Obstacle, Promotion, RIGHTS, Stage, UPGRADE};
 
 impl From<ImportError> for CliError {
     fn from(error: ImportError) -> CliError {
@@ -78,8 +78,13 @@ fn obstacle_help(obstacle: &Obstacle) -> (Code, String) {
             format!("do not move your clients; begin again with --replace, and give --from the address {primary}"),
         ),
         Obstacle::Rights(_) | Obstacle::Denied(_) => (code, format!("give the user these rules: {RIGHTS}")),
-        Obstacle::Sentinels { master_name, replicas, .. } => {
-            let steps = findings::sentinel_steps(replicas, master_name.as_deref());
+        Obstacle::Sentinels { master_name, replicas, promotion } => {
+            let steps = match promotion {
+                Promotion::OfDown(replica) => findings::steps_for_down_replica(replica, master_name.as_deref()),
+                Promotion::Of(_) | Promotion::OfUnknown { .. } | Promotion::OfAbsent => {
+                    findings::sentinel_steps(replicas, master_name.as_deref())
+                }
+            };
             (code, format!("{steps}; then switch again, with --replace if the import has ended"))
         }
         Obstacle::MissingCommands(_) => {

@@ -17,7 +17,8 @@ use crate::input::signals::{self, Signals};
 use crate::output::Output;
 use crate::units::{self, thousands};
 use outboard_interchange::import::{
-    self, AfterRefusal, Findings, FollowOptions, ImportError, Lag, Moved, Operator, Redis, Step, Switched, Target,
+    self, AfterRefusal, Findings, FollowOptions, ImportError, Lag, MissingCommand, Moved, Operator, Redis, Stage, Step,
+    Switched, Target,
 };
 use rustix::termios::{self, QueueSelector};
 use serde_json::{Value, json};
@@ -57,16 +58,30 @@ pub(super) async fn run(
         FollowOptions { may_replace: args.replace, hold: args.hold, commands: &commands, refuses_missing_commands };
     let began = Instant::now();
     let interrupted = || {
-        let message = "interrupted before the switch; the source is unchanged and remains the one to use";
+        let state = if console.findings.borrow().has_hanging_failover {
+            "a FAILOVER still blocks the writers of the source"
+        } else {
+            "the source is unchanged and remains the one to use"
+        };
+        let message = format!("interrupted before the switch; {state}");
         Err(CliError::new(Code::Other, message).help("to begin again, add --replace"))
     };
     let moved = tokio::select! {
-        moved = import::follow(redis, target, options, bar.clone(), &console) => moved.map_err(CliError::from),
+        moved = import::follow(redis, target, options, bar.clone(), &console) => {
+            moved.map_err(|error| console.explain(error))
+        }
         () = stop.next() => interrupted(),
         // `nohup` cannot protect a program that handles this signal, so only a terminal counts.
         _ = hangup.recv(), if io::stdin().is_terminal() => interrupted(),
     };
     bar.line.finish_and_clear();
+    let moved = moved.map_err(|error| {
+        if !console.findings.borrow().has_hanging_failover {
+            return error;
+        }
+        let address = &console.address;
+        error.help(format!("send FAILOVER ABORT to {address}, whose writers wait; to begin again, add --replace"))
+    });
     match moved? {
         Moved::Switched(switched) => console.finish(switched, args.hold),
         Moved::Checked { tally, refusal } => {
@@ -83,7 +98,7 @@ pub(super) async fn run(
 }
 
 /// The commands of the listener, and those of the cluster's engine or else of the default engine.
-async fn commands_of_cluster(target: &Target) -> Result<Vec<String>, CliError> {
+pub(super) async fn commands_of_cluster(target: &Target) -> Result<Vec<String>, CliError> {
     // The nodes of early releases do not list their commands.
     let listed = if let Some(client) = &target.client { client.engine_commands().await.ok() } else { None };
     let of_engine: Vec<String> = match listed {
@@ -121,6 +136,15 @@ impl Console<'_> {
         }
     }
 
+    /// Adds the way out for a source that was lost after the copy had begun.
+    fn explain(&self, error: ImportError) -> CliError {
+        let has_begun = self.step.get() != Step::Receiving || self.lags.get() > 0;
+        let is_lost = has_begun && matches!(error, ImportError::Redis { stage: Stage::Read, .. });
+        let help = "do not move your clients; begin again with --replace, and give --from the address of the server \
+                    that is the primary now";
+        CliError::from(error).help_if(is_lost, help)
+    }
+
     fn with_findings(&self, document: Value) -> Value {
         report::joined(document, findings::fields(&self.findings.borrow()))
     }
@@ -148,7 +172,7 @@ impl Console<'_> {
         });
         let findings = self.findings.borrow();
         let needed = findings.missing_commands.iter().filter(|command| !command.is_administration);
-        let advice = match &needed.map(|command| command.name.as_str()).collect::<Vec<_>>()[..] {
+        let advice = match &needed.map(MissingCommand::title).collect::<Vec<_>>()[..] {
             [] => "move your clients now".to_owned(),
             names => format!("move your clients only if they can do without {}", names.join(", ")),
         };

@@ -13,13 +13,12 @@ mod flags;
 mod follow;
 mod report;
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use crate::did_you_mean::nearest_of;
 use crate::error::{CliError, Code, upgrade_help};
-use crate::hint;
+use crate::hint::{self, hint};
 use crate::input::global::Global;
 use crate::output::Output;
 use crate::remote::{session, tables};
@@ -60,7 +59,7 @@ pub(crate) async fn run(global: &Global, args: ImportArgs, out: &mut Output) -> 
         assumed_layouts: args.assume_layout,
         timers: args.timers.into(),
     };
-    let mut other_databases = BTreeMap::new();
+    let mut fields = json!({ "other_databases": {} });
     let source = match source {
         Source::Redis(redis) if args.follow.follow => {
             let moved = follow::run(redis, &target, &args.follow, bar, out).await;
@@ -70,8 +69,18 @@ pub(crate) async fn run(global: &Global, args: ImportArgs, out: &mut Output) -> 
             return moved;
         }
         Source::Redis(ref redis) => {
-            other_databases = redis.other_databases();
-            hint::warn(findings::about_databases(&redis.address(), &other_databases).as_slice());
+            let (address, other_databases) = (redis.address(), redis.other_databases());
+            hint::warn(findings::about_databases(&address, &other_databases).as_slice());
+            fields["other_databases"] = json!(other_databases);
+            if args.dry_run {
+                match redis.missing_commands(&follow::commands_of_cluster(&target).await?) {
+                    Some(commands) => {
+                        hint::warn(&findings::about_commands(&address, &commands));
+                        fields["missing_commands"] = findings::command_list(&commands);
+                    }
+                    None => hint!("commands that the cluster lacks are not listed, because {address} refuses INFO"),
+                }
+            }
             source
         }
         Source::File(_) => source,
@@ -84,7 +93,7 @@ pub(crate) async fn run(global: &Global, args: ImportArgs, out: &mut Output) -> 
     }
     bar.line.finish_and_clear();
     if !matches!(ended, Err(ImportError::Unfit { has_written: false, .. })) {
-        report::print(&tally, began.elapsed(), args.dry_run, json!({ "other_databases": other_databases }), out)?;
+        report::print(&tally, began.elapsed(), args.dry_run, fields, out)?;
     }
     out.flush()?;
     ended?;

@@ -27,6 +27,7 @@ use super::collector::{Scope, now_ms};
 use super::error::ImportError;
 use super::sink::{Event, Omission, Sink, lock};
 use access::Access;
+use follow::MissingCommand;
 use info::{Database, Info, other_databases};
 use keys::Keys;
 use server::{Server, Value};
@@ -70,8 +71,7 @@ impl Redis {
     /// This blocks.
     pub fn other_databases(&self) -> BTreeMap<u64, u64> {
         let (url, mut all) = (&self.access.url, BTreeMap::new());
-        let addresses = self.shards.as_ref().map_or(vec![&url.address], |shards| shards.0.keys().collect());
-        for address in addresses.into_iter().filter(|_| url.database.is_some()) {
+        for address in self.primaries().into_iter().filter(|_| url.database.is_some()) {
             // The import itself reports a server that cannot be reached.
             let listed = self.access.connect(address).and_then(|mut server| list_databases(&mut server));
             for (number, keys) in other_databases(&listed.unwrap_or_default(), url.database) {
@@ -79,6 +79,19 @@ impl Redis {
             }
         }
         all
+    }
+
+    /// The commands in the statistics of the servers that are not among `commands`. Returns `None`
+    /// if no server gives its statistics. This blocks.
+    pub fn missing_commands(&self, commands: &[String]) -> Option<Vec<MissingCommand>> {
+        // The import itself reports a server that cannot be reached.
+        let ask = |address| Info::of(&mut self.access.connect(address).ok()?, "commandstats").ok()?;
+        let statistics: Vec<Info> = self.primaries().into_iter().filter_map(ask).collect();
+        (!statistics.is_empty()).then(|| follow::missing_in(&statistics, commands))
+    }
+
+    fn primaries(&self) -> Vec<&Address> {
+        self.shards.as_ref().map_or(vec![&self.access.url.address], |shards| shards.0.keys().collect())
     }
 
     pub(super) fn read(self, scope: Scope, sink: &Sink) -> Result<(), ImportError> {

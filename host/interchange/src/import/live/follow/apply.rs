@@ -11,11 +11,13 @@ use super::effect::{NoDatabase, Reach, Write};
 use super::libraries::Libraries;
 use super::source::on_thread;
 use super::state::Following;
+use super::usage::is_unknown_syntax;
 use crate::import::collector::now_ms;
 use crate::import::error::{ImportError, Obstacle};
 use crate::import::sink::lock;
 use crate::import::tally::NAMED_MAX;
 use outboard_client::ClientError;
+use outboard_wire::client::in_transaction;
 
 /// What has to follow a change.
 #[derive(Copy, Clone, Eq, PartialEq, Debug)]
@@ -105,6 +107,10 @@ impl Applier<'_> {
                     waiting.extend([later, changes]);
                     continue;
                 }
+                Err(ClientError::Rejected(why)) if is_unknown_syntax(&why) => {
+                    self.count_as_missing(&changes, &why);
+                    why
+                }
                 Err(
                     ClientError::Rejected(why)
                     | ClientError::Failed(why)
@@ -121,6 +127,15 @@ impl Applier<'_> {
             }
         }
         Ok(Next::Change)
+    }
+
+    /// Counts the write that the cluster has refused for its syntax. The error names its index.
+    fn count_as_missing(&self, changes: &[Change], why: &str) {
+        let writes = || changes.iter().flatten();
+        let named = writes().enumerate().find(|(index, _)| why.ends_with(&in_transaction(*index)));
+        if let Some(write) = named.map(|(_, write)| write).or_else(|| writes().next()) {
+            lock(self.state.seen).usage.on_unknown_syntax(&write.name);
+        }
     }
 
     /// Why a write is not even tried.

@@ -23,7 +23,8 @@ pub(super) struct Libraries {
     own: BTreeSet<Bytes>,
     /// The hash of the code of each library that the cluster had at the last look.
     present: HashMap<Bytes, u64>,
-    /// Whether a library of the source takes the place of another with its name.
+    /// Whether a library of the source takes the place of another with its name. That is so only
+    /// if all databases are followed, which leaves no room for another application.
     may_replace: bool,
     /// Why libraries were not loaded, until that is reported.
     pub(super) conflicts: Vec<String>,
@@ -70,8 +71,10 @@ impl Libraries {
             // Two applications share it, so it stays if the source removes it.
             Some(hash) if *hash == xxh3_64(code) => {}
             Some(_) => self.conflicts.push(format!(
-                "{}, because the cluster has another with this name; rename one of them, or add --replace",
-                library::title(&name)
+                "{}, because the cluster has another with this name; rename it at the source, or, if no other \
+                 application uses the cluster's, send FUNCTION DELETE {} to the cluster; then begin again",
+                library::title(&name),
+                crate::encoding::show(&name)
             )),
         }
         false

@@ -33,6 +33,7 @@ mod plain;
 mod probe;
 mod receiver;
 mod repair;
+mod replicas;
 mod report;
 mod rights;
 mod rounds;
@@ -73,7 +74,8 @@ use source::{Source, on_thread};
 use state::{Following, Setback};
 use switch::Switch;
 use tokio::time::sleep;
-use watch::Watch;
+pub(super) use usage::missing_in;
+use watch::{Seen, Watch};
 
 /// How often the operator is asked.
 const POLL_EVERY: Duration = Duration::from_millis(50);
@@ -87,8 +89,7 @@ const ATTEMPTS_MAX: usize = 5;
 /// How to move.
 #[derive(Copy, Clone, Debug)]
 pub struct FollowOptions<'a> {
-    /// Whether keys that the cluster already has in the followed databases may be deleted, and
-    /// libraries replaced by those of the source with the same names.
+    /// Whether keys that the cluster already has in the followed databases may be deleted.
     pub may_replace: bool,
     /// The time for which the source's writers stay paused after the switch.
     pub hold: Duration,
@@ -126,17 +127,14 @@ pub async fn follow(
     let watch = Watch::new(&source, options.commands, &progress, operator);
     let guard = Guard::new(&watch, options.refuses_missing_commands);
     watch.begin().await?;
-    if target.client.is_some()
-        && operator.wants_switch()
-        && let Err(Setback::Final(error)) = guard.check(Instant::now()).await
-    {
-        return Err(error);
+    if target.client.is_some() && operator.wants_switch() {
+        guard.check_early().await?;
     }
     operator.on_step(Step::Receiving);
     let receiver = Receiver::start(source.access.clone(), watch.seen.clone(), target.timeout, progress.clone());
-    let libraries = Arc::new(Mutex::new(Libraries::new(options.may_replace || databases == Databases::All)));
-    let moving =
-        Move { source, receiver, libraries, target, databases, hold: options.hold, progress: &progress, operator };
+    let libraries = Arc::new(Mutex::new(Libraries::new(databases == Databases::All)));
+    let (seen, hold) = (watch.seen.clone(), options.hold);
+    let moving = Move { source, receiver, libraries, seen, target, databases, hold, progress: &progress, operator };
     tokio::select! {
         moved = moving.run(&guard) => moved,
         error = watch.run() => Err(error),
@@ -148,6 +146,7 @@ struct Move<'a> {
     source: Arc<Source>,
     receiver: Receiver,
     libraries: Arc<Mutex<Libraries>>,
+    seen: Arc<Mutex<Seen>>,
     target: &'a Target,
     databases: Databases,
     hold: Duration,
@@ -157,7 +156,7 @@ struct Move<'a> {
 
 impl Move<'_> {
     async fn run(&self, guard: &Guard<'_>) -> Result<Moved, ImportError> {
-        let Move { ref source, ref receiver, ref libraries, target, databases, hold, progress, operator } = *self;
+        let Move { ref source, ref receiver, ref libraries, target, databases, hold, progress, operator, .. } = *self;
         let mut start = receiver.next().await?;
         loop {
             let (snapshot, reader) = start;
@@ -177,6 +176,7 @@ impl Move<'_> {
                 marks: Default::default(),
                 deadlines: Arc::new(Mutex::new(deadlines)),
                 libraries,
+                seen: &self.seen,
                 limit: Default::default(),
                 writes: Cell::new(0),
                 left_out: Cell::new(tally.other_count),

@@ -45,6 +45,8 @@ pub struct Findings {
     pub other_databases: BTreeMap<u64, u64>,
     /// The commands that its clients have used and the cluster lacks, sorted by name.
     pub missing_commands: Vec<MissingCommand>,
+    /// Whether its writers wait for a FAILOVER that cannot finish and that the user may not abort.
+    pub has_hanging_failover: bool,
 }
 
 /// A command that the source has run and the cluster lacks.
@@ -58,6 +60,15 @@ pub struct MissingCommand {
     pub is_in_use: bool,
     /// Whether it manages a server, so that an application is unlikely to need it.
     pub is_administration: bool,
+    /// Whether the cluster has it, but has refused the syntax of these calls.
+    pub lacks_only_options: bool,
+}
+
+impl MissingCommand {
+    /// What the cluster lacks, for a sentence.
+    pub fn title(&self) -> String {
+        if self.lacks_only_options { format!("an option of {}", self.name) } else { self.name.clone() }
+    }
 }
 
 /// A step of a move. After a new snapshot or a failed switch, steps are repeated.

@@ -9,7 +9,8 @@ use crate::import::live::info::Database;
 use crate::import::live::server::{Server, Value};
 
 /// The ACL rules for the user at the source.
-pub const RIGHTS: &str = "~* +@read +select +info +psync +replconf +client|pause +client|unpause +pubsub|numsub";
+pub const RIGHTS: &str =
+    "~* +@read +select +info +psync +replconf +client|pause +client|unpause +pubsub|numsub +failover";
 
 /// A key that does not exist, and that no pattern for an application's keys matches.
 const KEY: &str = "\u{1}outboard import checks its rights\u{1}";
@@ -59,6 +60,12 @@ pub(super) fn lacking(access: &Access, databases: Databases, listed: &[Database]
     }
     rules.extend(try_unpause(server)?.and_then(|reply| rule_against(&reply, "CLIENT UNPAUSE")));
     Ok(rules)
+}
+
+/// Whether the user may abort a FAILOVER. A server checks the right first, and then refuses this
+/// syntax.
+pub(super) fn may_abort_failover(server: &mut Server) -> io::Result<bool> {
+    Ok(server.ask(["FAILOVER", "ONLY-CHECKING-THE-RIGHT"])?.denial().is_none())
 }
 
 /// Sends CLIENT UNPAUSE only if it ends no pause, such as that of an earlier move. It waits behind

@@ -5,15 +5,14 @@
 //! which takes writes that never reach the cluster. It never promotes one with the priority 0.
 //!
 //! There are two signs of a Sentinel: its greetings, which are part of the stream, and its
-//! subscription, which not every user may count.
+//! subscription, which not every user may count. A greeting has the address at which the Sentinel
+//! tells its replicas, including those that are down.
 
 use std::collections::BTreeMap;
 use std::io;
 use std::time::{Duration, Instant};
 
-use crate::import::error::Promotion;
-use crate::import::live::access::Access;
-use crate::import::live::info::Info;
+use super::replicas::{Candidates, Listed, Sentinel};
 use crate::import::live::server::Server;
 use crate::import::live::url::Address;
 
@@ -21,10 +20,12 @@ use crate::import::live::url::Address;
 /// replica on the basis of a priority that it has read longer ago.
 pub(super) const QUIET: Duration = Duration::from_secs(6);
 const CHANNEL: &str = "__sentinel__:hello";
-/// A replica that has left counts for this long. By default, a Sentinel would still promote it.
+/// A replica that has left counts for this long, unless the Sentinels say which replicas they know.
 const REPLICA_MEMORY: Duration = Duration::from_secs(300);
-/// The time in which a replica must answer. The writers may be paused meanwhile.
-const REPLICA_TIMEOUT: Duration = Duration::from_secs(5);
+/// A Sentinel is gone if only others have sent greetings for this long.
+const GREETER_MEMORY: Duration = Duration::from_secs(15);
+/// Maximum number of Sentinels that are asked.
+const SENTINELS_MAX: usize = 32;
 
 /// What is known about the Sentinels and the replicas of the source.
 #[derive(Default)]
@@ -38,6 +39,17 @@ pub(super) struct Sentinels {
     connected: Vec<Address>,
     /// When each replica was last connected.
     replicas: BTreeMap<Address, Instant>,
+    /// The Sentinels that send greetings.
+    greeters: BTreeMap<Sentinel, Greeter>,
+}
+
+struct Greeter {
+    /// The time of its latest greeting.
+    greeted: Instant,
+    /// The replicas in its latest answer.
+    listed: Vec<Listed>,
+    /// Why it has not answered the latest question.
+    failure: Option<String>,
 }
 
 impl Sentinels {
@@ -49,14 +61,69 @@ impl Sentinels {
         }
         self.last_sign = Some(Instant::now());
         let message = String::from_utf8_lossy(message);
-        let [_, _, _, _, name, host, port, _] = message.split(',').collect::<Vec<_>>()[..] else { return };
-        let Ok(port) = port.parse() else { return };
+        let [own_host, own_port, _, _, name, host, port, _] = message.split(',').collect::<Vec<_>>()[..] else {
+            return;
+        };
+        let (Ok(own_port), Ok(port), false) = (own_port.parse(), port.parse(), message.contains(char::is_control))
+        else {
+            return;
+        };
         self.master_name = Some(name.to_owned());
+        let address = Address { host: own_host.to_owned(), port: own_port };
+        self.on_greeting(Sentinel { address, master_name: name.to_owned() });
         // Just after a failover to the source, a Sentinel may still name the former primary, which
         // is now a replica that is connected.
         let primary = Address { host: host.to_owned(), port };
         if self.replicas.contains_key(&primary) && !self.connected.contains(&primary) {
             self.promoted = Some(primary.to_string());
+        }
+    }
+
+    /// Only a greeting makes other Sentinels count as gone, because a pause silences all of them.
+    fn on_greeting(&mut self, sentinel: Sentinel) {
+        let greeted = Instant::now();
+        if let Some(greeter) = self.greeters.get_mut(&sentinel) {
+            greeter.greeted = greeted;
+        } else if self.greeters.len() < SENTINELS_MAX {
+            let failure = Some("it has just appeared".to_owned());
+            self.greeters.insert(sentinel, Greeter { greeted, listed: Vec::new(), failure });
+        }
+        self.greeters.retain(|_, greeter| greeter.greeted.elapsed() < GREETER_MEMORY);
+    }
+
+    /// The Sentinels that can be asked for their replicas.
+    pub(super) fn greeters(&self) -> Vec<Sentinel> {
+        self.greeters.keys().cloned().collect()
+    }
+
+    /// Takes the replicas that a Sentinel knows. If it does not say, its earlier answer stands.
+    pub(super) fn on_answer(&mut self, sentinel: &Sentinel, answer: Result<Vec<Listed>, String>) {
+        let Some(greeter) = self.greeters.get_mut(sentinel) else { return };
+        match answer {
+            Ok(listed) => (greeter.listed, greeter.failure) = (listed, None),
+            Err(why) => greeter.failure = Some(why),
+        }
+    }
+
+    /// Why the Sentinels may know further replicas.
+    pub(super) fn doubt(&self) -> Option<String> {
+        if self.greeters.is_empty() {
+            return Some("no Sentinel has told its address".to_owned());
+        }
+        self.greeters.iter().find_map(|(Sentinel { address, .. }, greeter)| {
+            Some(format!("the Sentinel {address} does not list its replicas ({})", greeter.failure.as_ref()?))
+        })
+    }
+
+    pub(super) fn candidates(&self) -> Candidates {
+        let is_complete = self.doubt().is_none();
+        let listed = || self.greeters.values().flat_map(|greeter| &greeter.listed);
+        let counts = |address: &Address| !is_complete || listed().any(|replica| replica.address == *address);
+        Candidates {
+            connected: self.connected.clone(),
+            departed: self.replicas.keys().filter(|it| !self.connected.contains(it) && counts(it)).cloned().collect(),
+            others: listed().filter(|replica| !self.replicas.contains_key(&replica.address)).cloned().collect(),
+            is_complete,
         }
     }
 
@@ -67,9 +134,14 @@ impl Sentinels {
         self.connected = connected.to_vec();
     }
 
-    /// The replicas that are connected or were so lately.
-    pub(super) fn replicas(&self) -> Vec<Address> {
-        self.replicas.keys().cloned().collect()
+    /// The replicas that were connected when the source last answered.
+    pub(super) fn connected(&self) -> &[Address] {
+        &self.connected
+    }
+
+    /// Whether a replica is connected or was so lately.
+    pub(super) fn has_replicas(&self) -> bool {
+        !self.replicas.is_empty()
     }
 
     /// Whether there may have been a Sentinel at this time or later.
@@ -81,27 +153,6 @@ impl Sentinels {
 /// Counts the Sentinels' subscriptions. Returns `None` if the server lacks or forbids the command.
 pub(super) fn subscriptions(server: &mut Server) -> io::Result<Option<u64>> {
     Ok(server.ask(["PUBSUB", "NUMSUB", CHANNEL])?.field(CHANNEL).and_then(|count| count.to_number()))
-}
-
-/// Asks the replicas whether a Sentinel could promote one. `history` is the source's replication
-/// id. This blocks.
-pub(super) fn promotion(access: &Access, replicas: &[Address], history: &str) -> Option<Promotion> {
-    if replicas.is_empty() {
-        return Some(Promotion::OfAbsent);
-    }
-    replicas.iter().find_map(|address| {
-        let replica = address.to_string();
-        let connected = access.connect_within(address, REPLICA_TIMEOUT);
-        let why = match connected.and_then(|mut server| Info::required(&mut server, "replication")) {
-            // An address may mean another server on this machine than at the source.
-            Ok(info) if info.get("master_replid") != Some(history) => "it does not have the source's data".to_owned(),
-            Ok(info) if info.get("slave_priority") == Some("0") => return None,
-            Ok(_) => return Some(Promotion::Of(replica)),
-            Err(error) if error.kind() == io::ErrorKind::WouldBlock => "it does not answer".to_owned(),
-            Err(error) => error.to_string(),
-        };
-        Some(Promotion::OfUnknown { replica, why })
-    })
 }
 
 #[cfg(test)]
@@ -121,5 +172,28 @@ mod tests {
         assert_eq!(greet(&[], "10.0.0.2").as_deref(), Some("10.0.0.2:6379"));
         assert_eq!(sentinels.master_name.as_deref(), Some("shop"));
         assert!(sentinels.were_there(Instant::now()) && !sentinels.were_there(Instant::now() + QUIET));
+    }
+
+    #[test]
+    fn a_replica_that_has_left_counts_until_every_sentinel_has_forgotten_it() {
+        let address = |port| Address { host: "10.0.0.2".to_owned(), port };
+        let listed = |port| Listed { address: address(port), run_id: String::new() };
+        let mut sentinels = Sentinels::default();
+        sentinels.on_replicas(&[address(1), address(2)]);
+        sentinels.on_replicas(&[address(1)]);
+        for port in [26379, 26380] {
+            let message = format!("10.0.0.9,{port},a1,9,shop,10.0.0.1,6379,4");
+            sentinels.on_command(&["publish", CHANNEL, &message].map(Vec::from));
+        }
+        let greeters = sentinels.greeters();
+        let mut answer = |index: usize, answer| {
+            sentinels.on_answer(&greeters[index], answer);
+            let Candidates { departed, others, is_complete, .. } = sentinels.candidates();
+            (departed, others, is_complete)
+        };
+        assert_eq!(answer(0, Ok(vec![listed(1)])), (vec![address(2)], vec![], false));
+        assert_eq!(answer(1, Ok(vec![listed(2), listed(3)])), (vec![address(2)], vec![listed(3)], true));
+        assert_eq!(answer(1, Err("NOAUTH".to_owned())), (vec![address(2)], vec![listed(3)], false));
+        assert_eq!(answer(1, Ok(vec![listed(1)])), (vec![], vec![], true));
     }
 }

@@ -11,6 +11,7 @@ use super::libraries::Libraries;
 use super::marks::Marks;
 use super::receiver::Receiver;
 use super::source::Source;
+use super::watch::Seen;
 use crate::import::collector::now_ms;
 use crate::import::error::ImportError;
 use crate::import::pipeline::Target;
@@ -34,6 +35,7 @@ pub(super) struct Following<'a> {
     pub(super) marks: RefCell<Marks>,
     pub(super) deadlines: Arc<Mutex<Deadlines>>,
     pub(super) libraries: &'a Mutex<Libraries>,
+    pub(super) seen: &'a Mutex<Seen>,
     /// While the cluster is held back, the offset beyond which no change is applied.
     pub(super) limit: watch::Sender<Option<u64>>,
     /// The number of the source's writes so far.

@@ -1,7 +1,8 @@
 //! Collects the commands that the source's clients use and the cluster lacks.
 //!
 //! The source's statistics have all commands since it has started or was told to forget them. Its
-//! stream has only writes, but nobody can reset it.
+//! stream has only writes, but nobody can reset it. An option that the cluster lacks shows only
+//! when the cluster refuses a write.
 
 use std::collections::{BTreeMap, HashSet};
 
@@ -30,6 +31,17 @@ const ADMINISTRATION: [&str; 16] = [
     "SHUTDOWN",
     "SLOWLOG",
 ];
+/// How the errors begin that depend on the words of a command and not on the data, in lowercase.
+const SYNTAX_ERRORS: [&str; 8] = [
+    "err syntax error",
+    "err unknown argument",
+    "err unknown command",
+    "err unknown option",
+    "err unknown subcommand",
+    "err unrecognized",
+    "err unsupported",
+    "err wrong number of",
+];
 /// Maximum number of missing commands that are kept.
 const MISSING_MAX: usize = 1_000;
 
@@ -51,6 +63,8 @@ struct Calls {
     streamed: u64,
     /// Whether the number in the statistics has changed.
     has_changed: bool,
+    /// Whether the cluster has the command, but has refused its syntax.
+    lacks_only_options: bool,
 }
 
 impl Usage {
@@ -83,12 +97,23 @@ impl Usage {
         }
     }
 
+    /// Takes the name of a write that the cluster has refused for its syntax.
+    pub(super) fn on_unknown_syntax(&mut self, name: &str) {
+        if self.has_room_for(name) && !NOT_OF_CLIENTS.contains(&name) {
+            let new = Calls { lacks_only_options: true, ..Calls::default() };
+            let calls = self.missing.entry(name.to_owned()).or_insert(new);
+            // A command that the cluster lacks altogether was counted in the stream.
+            calls.streamed += u64::from(calls.lacks_only_options);
+        }
+    }
+
     pub(super) fn missing(&self) -> Vec<MissingCommand> {
         let describe = |(name, calls): (&String, &Calls)| MissingCommand {
             name: name.replace('|', " "),
             calls: calls.counted.max(calls.streamed),
             is_in_use: calls.has_changed || calls.streamed > 0,
             is_administration: ADMINISTRATION.contains(&first_word(name)) || name.ends_with("|HELP"),
+            lacks_only_options: calls.lacks_only_options,
         };
         self.missing.iter().map(describe).collect()
     }
@@ -98,9 +123,31 @@ impl Usage {
         // Redis 6 counts only first words, and an engine may take all subcommands as one command.
         let is_known = self.known.contains(&name)
             || if self.containers.contains(first) { first == name } else { self.known.contains(first) };
-        let has_room = self.missing.len() < MISSING_MAX || self.missing.contains_key(&name);
-        (!is_known && has_room && !NOT_OF_CLIENTS.contains(&first)).then(|| self.missing.entry(name).or_default())
+        let counts = !is_known && self.has_room_for(&name) && !NOT_OF_CLIENTS.contains(&first);
+        counts.then(|| self.missing.entry(name).or_default())
     }
+
+    fn has_room_for(&self, name: &str) -> bool {
+        self.missing.len() < MISSING_MAX || self.missing.contains_key(name)
+    }
+}
+
+/// The commands in the sections `commandstats` of some servers that are not among `commands`.
+pub(in crate::import::live) fn missing_in(statistics: &[Info], commands: &[String]) -> Vec<MissingCommand> {
+    let mut usage = Usage::new(commands);
+    for (name, count) in statistics.iter().flat_map(Info::successful_calls).filter(|(_, count)| *count > 0) {
+        if let Some(calls) = usage.calls_of_missing(name.to_ascii_uppercase()) {
+            calls.counted = calls.counted.saturating_add(count);
+        }
+    }
+    usage.missing()
+}
+
+/// Whether an error says that the cluster does not understand a command. Redis has one code for
+/// most errors, so only the text tells them apart.
+pub(super) fn is_unknown_syntax(error: &str) -> bool {
+    let error = error.to_ascii_lowercase();
+    SYNTAX_ERRORS.iter().any(|beginning| error.starts_with(beginning))
 }
 
 fn first_word(name: &str) -> &str {
@@ -142,5 +189,11 @@ mod tests {
                 ("XGROUP OTHER", 1, true, false),
             ]
         );
+    }
+
+    #[test]
+    fn an_error_that_depends_on_the_data_is_no_unknown_syntax() {
+        assert!(["ERR syntax error", "ERR Unrecognized XCLAIM option 'X'"].into_iter().all(is_unknown_syntax));
+        assert!(!["ERR no such key", "ERR index out of range", "WRONGTYPE x"].into_iter().any(is_unknown_syntax));
     }
 }

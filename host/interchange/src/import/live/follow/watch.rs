@@ -7,9 +7,10 @@ use std::time::{Duration, Instant};
 
 use super::report::{Findings, Operator};
 use super::sentinels::{self, Sentinels};
-use super::source::Source;
+use super::source::{Source, on_thread};
 use super::state::Setback;
 use super::usage::Usage;
+use super::{replicas, rights};
 use crate::import::error::{ImportError, Obstacle};
 use crate::import::live::info::{Info, other_databases};
 use crate::import::live::server::{Server, Value};
@@ -17,6 +18,8 @@ use crate::import::progress::Progress;
 use crate::import::sink::lock;
 
 pub(super) const LOOK_EVERY: Duration = Duration::from_millis(250);
+/// While the source is silent for longer, its replicas are asked this often who has taken over.
+const SILENCE: Duration = Duration::from_secs(1);
 
 /// What the watch and the receiver have seen.
 pub(super) struct Seen {
@@ -28,6 +31,8 @@ pub(super) struct Seen {
     pub(super) is_shutting_down: bool,
     /// Whether the user was told that a FAILOVER hangs.
     has_told_of_failover: bool,
+    /// When the source has last answered, and its replication id at that time.
+    last_answer: Option<(Instant, String)>,
 }
 
 impl Seen {
@@ -94,6 +99,7 @@ impl<'a> Watch<'a> {
             streaming_since: None,
             is_shutting_down: false,
             has_told_of_failover: false,
+            last_answer: None,
         };
         Watch { source: source.lenient(), seen: Arc::new(Mutex::new(seen)), progress, operator }
     }
@@ -110,6 +116,12 @@ impl<'a> Watch<'a> {
                 "a Sentinel is noticed only while it sends messages, because this user may not run PUBSUB NUMSUB",
             );
         }
+        if self.source.ask(None, rights::may_abort_failover).await == Ok(false) {
+            self.progress.on_missing(&format!(
+                "this user lacks the ACL rule +failover; if {address} is sent FAILOVER while the import is its only \
+                 replica, its writers wait until you abort that"
+            ));
+        }
         if look.replication.get("min_slaves_good_slaves").is_some() {
             self.progress.on_missing(&format!(
                 "{address} counts the import for min-replicas-to-write, so it takes writes with one replica fewer"
@@ -120,6 +132,26 @@ impl<'a> Watch<'a> {
 
     /// Returns when the source is no longer the primary.
     pub(super) async fn run(&self) -> ImportError {
+        tokio::select! {
+            error = self.keep_looking() => error,
+            primary = self.wait_for_successor() => self.source.access.obstacle(Obstacle::Demoted(primary)),
+        }
+    }
+
+    /// A source that has crashed cannot say who has replaced it, but its replicas can.
+    async fn wait_for_successor(&self) -> String {
+        loop {
+            tokio::time::sleep(SILENCE).await;
+            let last_answer = lock(&self.seen).last_answer.clone();
+            let Some((_, history)) = last_answer.filter(|(time, _)| time.elapsed() > SILENCE) else { continue };
+            let (access, connected) = (self.source.access.clone(), lock(&self.seen).sentinels.connected().to_vec());
+            if let Some(primary) = on_thread(move || replicas::successor(&access, &connected, &history)).await {
+                return primary;
+            }
+        }
+    }
+
+    async fn keep_looking(&self) -> ImportError {
         loop {
             tokio::time::sleep(LOOK_EVERY).await;
             // The receiver decides when a source has been away for too long.
@@ -143,6 +175,7 @@ impl<'a> Watch<'a> {
         if look.sentinel_subscriptions.is_some_and(|count| count > 0) {
             seen.sentinels.last_sign = Some(Instant::now());
         }
+        seen.last_answer = look.replication.get("master_replid").map(|history| (Instant::now(), history.to_owned()));
         seen.sentinels.on_replicas(&replicas);
         seen.usage.on_statistics(&look.statistics);
         seen.is_shutting_down = look.server.get("shutdown_in_milliseconds").is_some();
@@ -153,6 +186,7 @@ impl<'a> Watch<'a> {
             master_name: seen.sentinels.master_name.clone(),
             other_databases: other_databases(&look.keyspace.databases(), access.url.database),
             missing_commands: seen.usage.missing(),
+            has_hanging_failover: seen.has_told_of_failover,
         };
         drop(seen);
         self.operator.on_findings(findings);
