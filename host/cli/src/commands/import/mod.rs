@@ -3,8 +3,8 @@
 //! | module | job |
 //! | --- | --- |
 //! | `follow` | `import --follow` |
-//! | `findings` | what the user must know about a Redis server, apart from its data |
 //! | `flags`, `bar`, `report`, `errors` | the flags, the progress, the summary and the errors |
+//! | `findings` | what the user must know about a Redis server, apart from its data |
 
 mod bar;
 mod errors;
