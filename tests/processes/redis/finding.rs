@@ -212,6 +212,7 @@ fn outside_cluster_clients_learn_the_keys_of_every_command() {
     let mut client = cluster.redis_client(1);
     for (line, keys) in [
         ("MSET a 1 b 2", "a b"),
+        ("MSETEX 2 a 1 b 2 EX 5", "a b"),
         ("BLPOP a b 0", "a b"),
         ("XINFO stream a", "a"),
         ("WATCH a b", "a b"),
@@ -234,8 +235,8 @@ fn outside_cluster_clients_learn_the_keys_of_every_command() {
     let movable: BTreeSet<String> =
         commands.filter(|it| text(&it[2]).contains("movablekeys")).map(|it| text(&it[0])).collect();
     let expected = "blmpop bzmpop eval eval_ro evalsha evalsha_ro fcall fcall_ro georadius georadiusbymember lmpop \
-                    sintercard sort xread xreadgroup zdiff zdiffstore zinter zintercard zinterstore zmpop zunion \
-                    zunionstore";
+                    msetex sintercard sort xread xreadgroup zdiff zdiffstore zinter zintercard zinterstore zmpop \
+                    zunion zunionstore";
     assert_eq!(Vec::from_iter(movable).join(" "), expected);
 
     let python = installation::python();

@@ -136,14 +136,14 @@ pub(super) mod tests {
     /// The cheapest possible parameters of a hash.
     const HASH: &str = "$argon2id$v=19$m=8,t=1,p=1$";
 
-    pub(in crate::access) fn hash(password: &str) -> String {
+    pub(crate) fn hash(password: &str) -> String {
         let params = Params::new(8, 1, 1, None).expect("within the bounds");
         let hasher = Argon2::new(Algorithm::Argon2id, Version::V0x13, params);
         let hash: PasswordHash = hasher.hash_password_with_salt(password.as_bytes(), b"saltsalt").expect("hashes");
         hash.to_string()
     }
 
-    pub(in crate::access) fn line(name: &str, password: &str) -> String {
+    pub(crate) fn line(name: &str, password: &str) -> String {
         format!("{name} {}", hash(password))
     }
 

@@ -34,7 +34,7 @@ use outboard_wire::adapter::is_reserved;
 use outboard_wire::manifest::{CommandSpec, runs_script};
 
 /// Why a user may not run a command.
-pub(super) struct Denial {
+pub(crate) struct Denial {
     pub(super) reason: Reason,
     /// The command, the key or the channel.
     pub(super) object: Bytes,

@@ -58,7 +58,7 @@ fn outside_random_rules_allow_what_they_allow_in_redis() {
     let mut random = SplitMix64::new(52);
     let mut below = |bound: usize| random.below(bound as u64) as usize;
     let mut history = Vec::new();
-    for _ in 0..100 {
+    for round in 0..100_u32 {
         let rules: Vec<&str> = (0..=below(4)).map(|_| &*words[below(words.len())]).collect();
         history.push(format!("ACL SETUSER app {}", rules.join(" ")));
         let mut both = |line: &str| [run(&mut ours, line), run(&mut theirs, line)];
@@ -80,7 +80,16 @@ fn outside_random_rules_allow_what_they_allow_in_redis() {
             // A user with key patterns lacks the commands that concern all users.
             assert!(own == other || own && !has_all_keys && concerns_all(call), "{call} {history:#?}");
         }
-        let [own, other] = [cluster.redis(1), server.address()].map(script_outcomes);
+        let mut clients = [cluster.redis(1), server.address()].map(|at| Redis::connect(at).expect("it listens"));
+        for password in ["a", "b"] {
+            let is_right = |client: &mut Redis| client.call(["AUTH", "app", password]) == Reply::ok();
+            let expected = is_right(&mut clients[1]);
+            // Each wrong password makes the next one wait longer.
+            if expected || round.is_multiple_of(10) {
+                assert_eq!(is_right(&mut clients[0]), expected, "{password} {history:#?}");
+            }
+        }
+        let [own, other] = clients.map(denied_calls);
         assert_eq!(own, other, "{history:#?}");
     }
 }
@@ -89,10 +98,9 @@ fn concerns_all(call: &str) -> bool {
     ["acl log", "client pause", "client unpause", "config", "slowlog", "sync"].iter().any(|it| call.starts_with(it))
 }
 
-/// Returns which passwords work, and which calls the user's scripts are denied.
-fn script_outcomes(server: std::net::SocketAddr) -> Vec<bool> {
-    let mut client = Redis::connect(server).expect("it listens");
-    let mut outcomes = ["a", "b"].map(|password| client.call(["AUTH", "app", password]) == Reply::ok()).to_vec();
+/// Returns which calls the scripts of a client are denied.
+fn denied_calls(mut client: Redis) -> Vec<bool> {
+    let mut outcomes = Vec::new();
     for line in LINES.split(',').take_while(|line| !line.starts_with("BLPOP")) {
         let reply = client.call(["EVAL", "return redis.pcall(unpack(ARGV))", "0"].into_iter().chain(line.split(' ')));
         outcomes.push(reply.is_error_of("NOPERM") || reply.is_error_of("ERR ACL failure"));

@@ -95,7 +95,7 @@ pub(crate) fn write_login(call: &mut Call<'_>, name: Option<Bytes>, outcome: Log
 
 /// Adds a denied command to ACL LOG, and returns its error.
 #[cold]
-pub(in crate::commands) fn deny(call: &Call<'_>, Denial { reason, object, error }: Denial) -> String {
+pub(crate) fn deny(call: &Call<'_>, Denial { reason, object, error }: Denial) -> String {
     let context = if call.session.transaction.is_some() { "multi" } else { "toplevel" };
     log(call, Denied { reason, context, object: object.into(), user: call.session.user_name().unwrap_or("").into() });
     error

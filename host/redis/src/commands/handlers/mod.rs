@@ -6,7 +6,8 @@
 //! | `acl` | the users and their rights |
 //! | `cluster`, `docs`, `help`, `pause`, `rdb`, `slowlog` | families that stand alone |
 //! | `config`, `login`, `memory`, `sentinel_port` | families that build on those below |
-//! | `client`, `pubsub` | the session and its subscriptions |
+//! | `pubsub` | the subscriptions of a session |
+//! | `client` | the session |
 //! | `monitor`, `tracking`, `transaction` | what a session may have begun |
 //! | `info`, `sentinel`, `server`, `tuning` | facts and settings of the node |
 //! | `fields` | writes the entries of a map |

@@ -2,8 +2,8 @@
 //!
 //! | module | job |
 //! | --- | --- |
+//! | `names` | the names of the commands |
 //! | `builtins` | the rows of the Redis port |
-//! | `names` | the names in those rows |
 //! | `sentinel_port` | the rows of a port that is only a Sentinel |
 
 pub(crate) mod builtins;
