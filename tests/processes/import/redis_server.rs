@@ -74,7 +74,8 @@ impl Writer {
                 && let Some(rounds) = rounds.upgrade()
             {
                 rounds.fetch_add(1, Ordering::Relaxed);
-                std::thread::sleep(Duration::from_millis(1));
+                // A debug build on a busy machine must still be able to catch up.
+                std::thread::sleep(Duration::from_millis(lines.split("; ").count() as u64));
             }
         });
         writer.wait_for_more();
