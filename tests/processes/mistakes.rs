@@ -185,7 +185,7 @@ fn the_trial_finds_wrong_writes_wrong_replies_and_results_that_depend_on_memory(
     under_load(&cluster, &[&["SET", "k", "v"], &["GET", "k"]], || {
         let found = "GET is answered differently";
         tried(&cluster, &errs, &["--strict"]).assert_exit(7).assert_stderr([found]);
-        assert_runs(&cluster, "kv");
+        assert_eq!(cluster.caught_up().0["engine"]["name"], "kv");
         tried(&cluster, &errs, &[]).ok().assert_stderr(["WARNING: the engines disagree on", found, "--strict"]);
     });
     assert_runs(&cluster, "chaos-2");
@@ -217,7 +217,7 @@ fn outside_a_terminal_is_asked_before_a_switch_to_an_engine_that_answers_differe
             upgrade.type_line(answer);
             wait_for("the end", || (!upgrade.is_running()).then_some(()));
             upgrade.finish().assert_exit(exit);
-            assert_runs(&cluster, running);
+            assert_eq!(cluster.caught_up().0["engine"]["name"], running);
         }
     });
 }

@@ -103,7 +103,7 @@ fn hostile_clients_neither_change_the_leader_nor_exceed_a_node_s_memory_manually
     println!("{}", hostile.finish());
     let peaks = memory.finish();
     assert!(peaks.highest() <= MEMORY, "a node exceeded its memory limit: {peaks}");
-    assert_eq!(cluster.settled().term(), term, "hostile clients caused a new term");
+    assert_eq!(cluster.caught_up().term(), term, "hostile clients caused a new term");
     assert_eq!(registers.finish().result, Linearizability::Linearizable);
 }
 
@@ -111,7 +111,7 @@ fn hostile_clients_neither_change_the_leader_nor_exceed_a_node_s_memory_manually
 const HOSTILE_TIME: Duration = Duration::from_secs(90);
 
 fn check_history(cluster: &Cluster, registers: Registers, nemesis: &Nemesis) -> HistoryCheck {
-    cluster.settled();
+    cluster.caught_up();
     let history = registers.finish();
     assert_eq!(history.result, Linearizability::Linearizable, "{history}\n{nemesis}");
     assert!(history.answered > 200, "too few operations completed: {history}");

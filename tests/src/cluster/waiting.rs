@@ -1,10 +1,10 @@
 //! Asks a cluster for its status, and waits for a leader or for equal states.
 
 use super::Cluster;
-use crate::{POLL_INTERVAL, Status, runtime, wait_for};
+use crate::{POLL_INTERVAL, Status, TEST_TIMEOUT, runtime, wait_for};
 use outboard_client::{Client, Context, Options};
 use outboard_wire::status::{ClusterStatus, NodeStatus};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 /// Longest time between two runs of `status` during a wait.
 const WATCH_TIME: Duration = Duration::from_secs(2);
@@ -56,24 +56,46 @@ impl Cluster {
     /// Waits until all nodes are reachable, have applied every entry, and `status` reports equal
     /// states. While clients write, that is a matter of luck: use [`Cluster::caught_up`] then.
     pub fn settled(&self) -> Status {
-        wait_for("equal states on all nodes", || {
-            self.watch_until(|node, leader| node.applied == leader.commit && !node.suspended);
-            let status = self.try_status()?;
-            assert_ne!(status.comparison(), "differs", "the replicas have diverged: {}", status.0);
-            status.is_settled().then_some(status)
-        })
+        let has_applied_all = |node: &NodeStatus, leader: &NodeStatus| node.applied == leader.commit && !node.suspended;
+        self.wait_for_status("equal states on all nodes", has_applied_all, Status::is_settled)
     }
 
     /// Waits until the cluster is healthy, and all nodes have applied what is committed now.
-    pub fn caught_up(&self) {
+    pub fn caught_up(&self) -> Status {
         let commit = self.status().commit();
-        wait_for("all nodes to catch up", || {
-            self.watch_until(|node, leader| node.term == leader.term && !node.suspended);
+        let follows = |node: &NodeStatus, leader: &NodeStatus| node.term == leader.term && !node.suspended;
+        self.wait_for_status("all nodes to catch up", follows, |status| {
+            let is_healthy = status.is_formed() && status.health() == "healthy";
+            is_healthy && status.nodes().iter().all(|node| node.applied() >= commit)
+        })
+    }
+
+    /// Waits for a status that `holds`, and fails if the replicas differ. After a timeout, the
+    /// message shows whether the log has stopped, or whether it kept growing.
+    fn wait_for_status(
+        &self,
+        what: &str,
+        agrees: fn(&NodeStatus, &NodeStatus) -> bool,
+        holds: impl Fn(&Status) -> bool,
+    ) -> Status {
+        let (deadline, mut first_commit) = (Instant::now() + TEST_TIMEOUT, None);
+        wait_for(what, || {
+            self.watch_until(agrees);
             let status = self.try_status()?;
             assert_ne!(status.comparison(), "differs", "the replicas have diverged: {}", status.0);
-            let is_healthy = status.is_formed() && status.health() == "healthy";
-            (is_healthy && status.nodes().iter().all(|node| node.applied() >= commit)).then_some(())
-        });
+            if holds(&status) {
+                return Some(status);
+            }
+            let last = &status.0["commit"];
+            let first = first_commit.get_or_insert_with(|| last.clone());
+            let is_early = Instant::now() < deadline;
+            assert!(
+                is_early,
+                "timed out waiting for {what}; the commit index went from {first} to {last}: {}",
+                status.0
+            );
+            None
+        })
     }
 
     /// Polls with one client until there is a leader and every node `agrees` with it, or for

@@ -94,7 +94,7 @@ fn a_password_is_rotated_under_load_through_killed_leaders_without_a_failed_logi
             kill_in(&mut cluster, 2);
             cluster.start_node(leader);
             application.work_a_while();
-            cluster.settled();
+            cluster.caught_up();
             assert!(cluster.all().into_iter().all(|node| log_in(&cluster, node, "app", &old).is_none()), "{old}");
         }
         drop(stop);
