@@ -436,6 +436,51 @@ async fn a_token_is_reported_as_unknown_only_while_the_cluster_has_a_leader() {
     assert!(refused.is_passing(), "{refused}");
 }
 
+/// The node is asked while it applies its log again, and after it has become the leader.
+#[tokio::test]
+#[ignore = "slow"]
+async fn a_restarted_node_refuses_no_token_and_no_client_that_is_in_its_log() {
+    let mut cluster = with_one_key(1).await;
+    for _ in 0..2_000 {
+        cluster.ask(1, &["INCR", "filler"]).await;
+    }
+    let token = cluster.token(TokenPurpose::Client(Role::Admin), 10).await;
+    let ana = cluster.join_client(1, &token, "ana").await.expect("let in");
+    for round in 0..3 {
+        cluster.kill(1);
+        cluster.lose_tables(1);
+        cluster.try_restart(1).expect("it starts");
+        let client = cluster.client_of(ana.clone());
+        let name = format!("bo{round}");
+        let (joined, lists) = tokio::join!(cluster.join_client(1, &token, &name), client.access_lists());
+        // On a busy machine, the node may need longer than it lets a joiner wait.
+        assert!(joined.as_ref().err().is_none_or(EnrolError::is_passing), "{:?}", joined.err());
+        assert_eq!(lists.expect("ana is an admin").tokens.len(), 1);
+    }
+}
+
+#[tokio::test]
+#[ignore = "slow"]
+async fn a_node_that_missed_an_enrolment_does_not_refuse_the_client() {
+    let mut cluster = with_one_key(3).await;
+    cluster.kill(3);
+    cluster.ask(1, &["GET", "k"]).await;
+    let token = cluster.token(TokenPurpose::Client(Role::Reader), 1).await;
+    let ana = cluster.join_client(1, &token, "ana").await.expect("let in");
+    cluster.kill(1);
+    cluster.kill(2);
+    cluster.try_restart(3).expect("it starts");
+    let unsure = cluster.ask_as(&ana, 3, command(&["GET", "k"])).await;
+    assert!(matches!(&unsure, Ok(Response::NotDone(why)) if why.contains("cannot tell")), "{unsure:?}");
+    cluster.restart(1).await;
+    until("the node to serve the client", async || {
+        let answer = cluster.ask_as(&ana, 3, command(&["GET", "k"])).await.expect("answered");
+        assert!(!matches!(answer, Response::Forbidden(_)), "{answer:?}");
+        answer == Response::Reply("$1\r\nv\r\n".into())
+    })
+    .await;
+}
+
 #[tokio::test]
 async fn a_node_joins_a_recovered_cluster() {
     let mut cluster = with_one_key(2).await;

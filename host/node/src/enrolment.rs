@@ -30,6 +30,7 @@
 //! | file | content |
 //! | --- | --- |
 //! | `joins` | decides whether a node or client can join |
+//! | `newcomers` | catches up before a client that this node does not know is refused |
 //! | `certificates` | signs for others, and renews this node's own certificate |
 //! | `authority` | distributes and deletes copies of the authority's key |
 //! | `join_info` | the information that a joiner gets about the cluster |
@@ -43,11 +44,13 @@ mod certificates;
 mod join_info;
 mod joiner;
 mod joins;
+mod newcomers;
 
 pub(crate) use authority::{delete_on_removal, on_authority};
 pub(crate) use certificates::{on_certify, renew_client};
 pub use joiner::{EnrolError, JoinedClient, join_client, join_node};
 pub(crate) use joins::{JOINS_MAX, serve_joins};
+pub(crate) use newcomers::{answer_unknown_client, await_clients, is_unknown_client};
 
 use crate::task_context::TaskContext;
 use outboard_identity::first_expiry;

@@ -335,7 +335,15 @@ impl EventLoop<'_> {
                     return self.jobs.replies.redirect(client_handle(responder), response, leader);
                 }
                 if let Some(why) = denial {
-                    return answer(responder, Response::Forbidden(why));
+                    if !enrolment::is_unknown_client(&self.context, principal) {
+                        return answer(responder, Response::Forbidden(why));
+                    }
+                    let (context, replies) = (self.context.clone(), self.jobs.replies.clone());
+                    let principal = principal.clone();
+                    return drop(tokio::spawn(async move {
+                        let response = enrolment::answer_unknown_client(&context, &principal, why).await;
+                        replies.send(client_handle(responder), response);
+                    }));
                 }
                 if let RequestBody::Local(LocalRequest::Renew { request }) = request.body {
                     let context = self.context.clone();

@@ -5,19 +5,18 @@ use super::CHANGING_AUTHORITY;
 use super::authority::{NO_SIGNER, other_voter_has_key};
 use super::certificates::{CATCH_UP_TIMEOUT, Certified, sign};
 use super::join_info::JoinInfo;
-use crate::task_context::{Stopping, TaskContext};
+use crate::task_context::TaskContext;
+use outboard_identity::Principal;
 use outboard_identity::join::{JoinAnswer, JoinRejection};
-use outboard_identity::{Principal, TokenId};
 use outboard_net::JoinRequest;
 use outboard_state::control::{InitialMembers, principal_of};
 use outboard_wire::access::{AccessCommand, EnrolRejection, Enrolled, Enrolment};
 use outboard_wire::bulk::CertificateSubject;
-use outboard_wire::client::{AdminRequest, RequestBody, Response, UpdateRequest};
+use outboard_wire::client::{RequestBody, Response, UpdateRequest};
 use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::mpsc;
-use tokio::time::timeout;
 
 /// Maximum number of joins that wait for a decision.
 pub(crate) const JOINS_MAX: usize = 16;
@@ -59,17 +58,12 @@ async fn admit(
         return Err(unavailable(CHANGING_AUTHORITY));
     }
     let is_here = context.control.borrow().access_state.token(join.token()).is_some();
-    // This node may not have applied a recent token yet, so it asks the leader.
-    if !is_here && !is_known_to_the_leader(context, join.token()).await? {
-        return Err(JoinRejection::UnknownToken);
+    // This node may not have applied the token yet, even if it is the leader.
+    if !is_here {
+        let unconfirmed = |why| unavailable(format!("this node cannot tell whether the token exists: {why}"));
+        context.await_read_index(CATCH_UP_TIMEOUT).await.map_err(unconfirmed)?;
     }
-    let mut control = context.control.clone();
-    let known = control.wait_for(|control| control.access_state.token(join.token()).is_some());
-    let control = match timeout(CATCH_UP_TIMEOUT, known).await {
-        Ok(Ok(control)) => control.clone(),
-        Ok(Err(_)) => return Err(unavailable(Stopping)),
-        Err(_) => return Err(unavailable("this node has not applied the token yet")),
-    };
+    let control = context.control.borrow().clone();
     // This only checks the proof. Expiry and uses are checked when the entry is applied.
     join.check_token(control.access_state.token(join.token()), 0)?;
     join.check_reach(control.directory.iter().map(|(_, listed)| listed.address.as_str()))?;
@@ -86,15 +80,6 @@ async fn admit(
     let members = JoinInfo::of(&enrolled, initial_members, context.incarnation, &control).encode();
     let answer = JoinAnswer::Admitted { certificate_pem: certificate, ca_pem: authority, members };
     Ok((answer, principal))
-}
-
-async fn is_known_to_the_leader(context: &TaskContext, token: TokenId) -> Result<bool, JoinRejection> {
-    let answer =
-        context.request(RequestBody::Admin(AdminRequest::AccessLists), CATCH_UP_TIMEOUT).await.map_err(unavailable)?;
-    let Response::AccessLists(lists) = answer else {
-        return Err(unavailable("there is no leader that knows the current tokens"));
-    };
-    Ok(lists.tokens.iter().any(|listed| listed.id == token.0))
 }
 
 /// Enrols the joiner through the log.

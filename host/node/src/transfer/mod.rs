@@ -30,9 +30,11 @@ use std::sync::atomic::Ordering;
 pub(crate) async fn serve(context: TaskContext, mut stream: BulkStream) {
     let from = stream.from().clone();
     let header = BulkHeader::decode(stream.header());
+    let may_lack_roles = context.raft.redirects.load(Ordering::Relaxed)
+        || enrolment::is_unknown_client(&context, &from) && enrolment::await_clients(&context).await.is_err();
     let served = match (header, &from) {
         // Clients of every release then try another node, whereas a refusal is final.
-        (Ok(_), Principal::Client { .. }) if context.raft.redirects.load(Ordering::Relaxed) => Ok(()),
+        (Ok(_), Principal::Client { .. }) if may_lack_roles => Ok(()),
         (Ok(BulkHeader::Push { bytes, timeout_ms }), _) => {
             let refusal = permission::push_denial_reason(&context.control.borrow(), &from);
             match refusal {

@@ -11,20 +11,11 @@ use outboard_wire::command::Command;
 
 /// Answers a request, or proposes its entry. Any answer without an entry is an `Err` here.
 pub(crate) fn process(server: &mut Server, duties: &mut Duties, mut request: AdminRequest, context: RequestContext) {
+    if depends_on_the_state(&request) && !server.node.has_applied_earlier_terms() {
+        return server.postpone(PendingRequest { body: RequestBody::Admin(request), context });
+    }
     let node = &mut server.node;
     let decision = match request {
-        // Entries of earlier leaders may have registered engines, reported on them, begun a
-        // change or changed users. This node knows that only when they are applied.
-        AdminRequest::EngineUpgrade { .. }
-        | AdminRequest::EngineChangeEnd { .. }
-        | AdminRequest::EngineReturn(_)
-        | AdminRequest::EngineRemove { .. }
-        | AdminRequest::EngineReadiness(_)
-        | AdminRequest::RedisUsers { .. }
-            if !node.has_applied_earlier_terms() =>
-        {
-            return server.postpone(PendingRequest { body: RequestBody::Admin(request), context });
-        }
         AdminRequest::MemberChange { change, forced, dry_run } => {
             return members::change_members(server, change, (forced, dry_run), context);
         }
@@ -78,6 +69,18 @@ pub(crate) fn process(server: &mut Server, duties: &mut Duties, mut request: Adm
             server.on_refused(error, PendingRequest { body: RequestBody::Admin(request), context })
         }
     }
+}
+
+/// Whether the answer depends on the replicated state. A new or restarted leader knows that state
+/// only when it has applied the entries of earlier leaders.
+fn depends_on_the_state(request: &AdminRequest) -> bool {
+    !matches!(
+        request,
+        AdminRequest::LeaderTransfer { .. }
+            | AdminRequest::HousekeepingFaults { .. }
+            | AdminRequest::LogTime
+            | AdminRequest::StepTimeBack
+    )
 }
 
 /// Starts a leadership transfer. `finish_transfer` answers it.

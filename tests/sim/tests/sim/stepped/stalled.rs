@@ -74,6 +74,32 @@ fn a_leader_decides_about_an_upgrade_only_after_it_has_applied_the_reports_of_th
     assert!(matches!(upgraded, Response::Upgraded(_)), "{upgraded:?}");
 }
 
+/// Otherwise a token, a client or a member would seem not to exist for a moment.
+#[test]
+fn a_new_leader_lists_and_changes_members_only_after_it_has_applied_earlier_terms() {
+    let mut cluster = SteppedCluster::new();
+    let first = cluster.until_leader();
+    let next = (first + 1) % 3;
+    cluster.behind = Some(next);
+    for body in [create_token(1), create_token(2), enrol_newcomer()] {
+        let waiting = cluster.request(first, body);
+        assert!(matches!(cluster.answer(waiting), Response::Done | Response::Enrolled(_)));
+    }
+    let transfer = AdminRequest::LeaderTransfer { to: Some(next as u64 + 1) };
+    let _moved = cluster.request(first, RequestBody::Admin(transfer));
+    assert_eq!(cluster.until_leader_other_than(first), next);
+
+    let removal = AdminRequest::MemberChange { change: MemberChange::Remove { node: 4 }, forced: false, dry_run: true };
+    let requests = [AdminRequest::AccessLists, AdminRequest::MemberList, removal];
+    let waiting = requests.map(|request| cluster.request(next, RequestBody::Admin(request)));
+    cluster.pass_ticks(3);
+    cluster.behind = None;
+    let [tokens, members, removal] = waiting.map(|waiting| cluster.answer(waiting));
+    assert!(matches!(&tokens, Response::AccessLists(it) if it.tokens.iter().any(|it| it.id == 2)), "{tokens:?}");
+    assert!(matches!(&members, Response::Members(members) if members.len() == 4), "{members:?}");
+    assert_eq!(removal, Response::Done);
+}
+
 /// The node joins and is removed before the leader's tables contain either change. (Found by the
 /// simulator, seed 127767.)
 #[test]
