@@ -30,6 +30,18 @@ fn the_full_tier_runs_every_target_that_has_a_test() {
     }
 }
 
+/// `--tests` leaves out the targets with `test = false`.
+#[test]
+fn a_complete_run_of_the_full_tier_names_every_target_that_the_quick_tier_leaves_out() {
+    let (metadata, script) = (metadata(), read("tests/full"));
+    let targets = items(&metadata["packages"]).flat_map(|package| items(&package["targets"]));
+    let left_out: Vec<_> = targets.filter(|target| target["kind"][0] == "test" && target["test"] == false).collect();
+    assert!(!left_out.is_empty());
+    for name in left_out.iter().map(|target| text(&target["name"])) {
+        assert!(script.contains(&format!("--test {name}")), "add `--test {name}` to tests/full");
+    }
+}
+
 /// The full tier selects ignored tests by their names.
 #[test]
 fn the_name_of_a_test_agrees_with_the_reason_why_it_is_ignored() {
