@@ -87,7 +87,7 @@ pub fn to_kv(Record { table, key, value }: Record, converted: &mut Converted) ->
         });
     }
     if record.kind != Kind::String {
-        return refuse(&format!("has the type {}", record.kind.name()));
+        return refuse(&format!("has the type {}", record.type_name()));
     }
     if let Some(expires_ms) = record.expires_ms {
         converted.put(KV_EXPIRIES, expiry_key(expires_ms, &key), []);

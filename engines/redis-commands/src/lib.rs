@@ -1,7 +1,7 @@
 //! The commands of the engine `redis`: the data commands of Redis 7.4, and many of Redis 8 and
 //! Valkey 9. Their tables have the layout `redis/1`, or `redis/2` once they hold a field's
 //! expiry, a library of functions, or an element of more than 1 MiB, and `redis/3` once a stream
-//! uses XNACK or XADD IDMP (`keyspace/layout.rs`).
+//! uses XNACK or XADD IDMP, or a key has the type of a module (`keyspace/layout.rs`).
 //!
 //! Your engine can [extend](outboard_sdk::extension) [`ENGINE`](static@ENGINE). The functions of this
 //! crate run the common commands, and [`Engine::call`](outboard_sdk::Engine::call) runs any:
@@ -29,6 +29,7 @@
 //! the exceptions, and `engines/redis/tests` compares random commands with a real server.
 //!
 //! - `keyspace` finds, writes and removes keys, and frees what expired and deleted keys leave.
+//! - [`key_types`] lets a module define a type of key.
 //! - `patterns` keeps a user with key patterns away from other keys.
 //! - `tree` holds the elements of a collection, however many there are.
 //! - Each data type has a module with its encoding and its commands.
@@ -48,6 +49,7 @@ mod grisu;
 mod hash;
 mod housekeeping;
 mod hyperloglog;
+pub mod key_types;
 mod keys;
 mod keyspace;
 mod list;
@@ -71,6 +73,7 @@ use outboard_sdk::{Command, concat_commands};
 
 pub use conversion::{EXPIRY_TABLES, SETTINGS_TABLE, TABLES_THAT_KV_LACKS, from_kv, to_kv};
 pub use functions::*;
+pub use key_types::{KeyType, OldEncoding, Raw};
 pub use keyspace::DATABASES;
 
 outboard_sdk::engine! {

@@ -8,10 +8,9 @@ use std::cell::LazyCell;
 
 use kv_commands::ExpiredBacklog;
 use outboard_sdk::glob::Glob;
-use outboard_sdk::reply::LongArray;
+use outboard_sdk::reply::{Encoded, LongArray};
 use outboard_sdk::{
-    Command, Error, Key, OneOrMore, Pair, Random, Result, SimpleString, Store, Value, View, command, commands,
-    concat_commands,
+    Command, Error, Key, OneOrMore, Pair, Random, Result, Store, Value, View, command, commands, concat_commands,
 };
 
 use crate::elements::Cursor;
@@ -73,8 +72,9 @@ fn touch(store: &View, keys: OneOrMore<Key>) -> Result<u64> {
 
 /// TYPE key -- the type of the value, or `none`.
 #[command(read)]
-fn r#type(store: &View, key: Key) -> Result<SimpleString> {
-    Ok(SimpleString(keyspace::live(store, &key).map_or("none", |record| record.kind.name())))
+fn r#type(store: &View, key: Key) -> Result<Encoded> {
+    let record = keyspace::live(store, &key);
+    Ok(Encoded([b"+", record.as_ref().map_or("none", Record::type_name).as_bytes(), b"\r\n"].concat()))
 }
 
 /// DBSIZE -- how many keys there are, including expired keys that are not removed yet.
@@ -125,7 +125,7 @@ fn scan(store: &View, cursor: Cursor, options: Rest<0>) -> Result<(String, LongA
         store.list_keys(keys_table(store), cursor.0, count)
     };
     let fits =
-        |record: Record| kind.as_ref().is_none_or(|kind| kind.eq_ignore_ascii_case(record.kind.name().as_bytes()));
+        |record: Record| kind.as_ref().is_none_or(|kind| kind.eq_ignore_ascii_case(record.type_name().as_bytes()));
     let matching = keys.iter().filter(|key| pattern.as_ref().is_none_or(|pattern| pattern.matches(key)));
     let expired = LazyCell::new(|| keyspace::sweep::expired_keys(store, keys.len()));
     let needs_record = |key: &[u8]| kind.is_some() || expired.as_ref().is_none_or(|expired| expired.may_contain(key));

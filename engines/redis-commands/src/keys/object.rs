@@ -5,6 +5,7 @@ use outboard_sdk::{Command, Error, Key, Result, SimpleString, View, command, com
 
 use crate::codec::Reader;
 use crate::hash::Hash;
+use crate::keyspace::custom::Custom;
 use crate::keyspace::{self, Collection, Kind, Record};
 use crate::list::List;
 use crate::long_string;
@@ -33,7 +34,7 @@ fn encoding(store: &View, key: Key) -> Result<Option<&'static str>> {
     Ok(Some(match record.kind {
         Kind::String if parse_i64(body).is_some() => "int",
         Kind::String if body.len() <= EMBEDDED_BYTES_MAX => "embstr",
-        Kind::String | Kind::LongString => "raw",
+        Kind::String | Kind::LongString | Kind::Custom => "raw",
         Kind::List if record.owner.number == 0 => "listpack",
         Kind::List => "quicklist",
         Kind::Set => ["intset", "listpack", "hashtable"][usize::from(body[0])],
@@ -117,5 +118,6 @@ fn bytes_of_parts(record: &Record) -> u64 {
             ELEMENT_BYTES * (hash.stored_fields() + hash.stored_expiries())
         }
         Kind::Stream => PART_BYTES * record.owner.numbered,
+        Kind::Custom => Custom::of(record).bytes_of_parts(),
     }
 }

@@ -26,8 +26,9 @@
 //!
 //! The first library of functions ends the layout `redis/1` too (`scripts/libraries/stored.rs`).
 //!
-//! `redis/3` adds two forms to streams. The command that writes one calls [`report_third_layout`]:
+//! `redis/3` adds these forms. The command that writes one calls [`report_third_layout`]:
 //!
+//! - a key can have a type that a module defines (`custom.rs`);
 //! - a pending entry can be released, and then has no consumer (`stream/pending.rs`);
 //! - a stream can have settings and messages for XADD IDMP (`stream/producers.rs`).
 //!
@@ -36,6 +37,7 @@
 
 use outboard_sdk::{Error, Layout, Result, Store, indexed};
 
+use super::custom::Form;
 use super::field_times::FieldTimes;
 use super::parts::Owner;
 use crate::codec::Reader;
@@ -99,14 +101,18 @@ pub(crate) enum Kind {
     SortedSet = 4,
     Hash = 5,
     Stream = 6,
+    /// A type that a module defines.
+    Custom = 7,
 }
 
 impl Kind {
-    const ALL: [Kind; 7] =
-        [Kind::String, Kind::LongString, Kind::List, Kind::Set, Kind::SortedSet, Kind::Hash, Kind::Stream];
+    pub(super) const ALL: [Kind; 8] = {
+        use Kind::*;
+        [String, LongString, List, Set, SortedSet, Hash, Stream, Custom]
+    };
 
-    /// The name that TYPE returns.
-    pub(crate) fn name(self) -> &'static str {
+    /// The name that TYPE returns, except for the types of modules: see [`Record::type_name`].
+    pub(crate) const fn name(self) -> &'static str {
         match self {
             Kind::String | Kind::LongString => "string",
             Kind::List => "list",
@@ -114,6 +120,7 @@ impl Kind {
             Kind::SortedSet => "zset",
             Kind::Hash => "hash",
             Kind::Stream => "stream",
+            Kind::Custom => "module",
         }
     }
 }
@@ -182,6 +189,18 @@ impl Record {
 
     pub(crate) fn body(&self) -> &[u8] {
         &self.bytes[self.body_start..]
+    }
+
+    /// Removes some bytes from the end, and returns the whole stored form without copying them.
+    /// Afterwards the record can only be replaced or removed.
+    pub(crate) fn cut_end(&mut self, length: usize) -> Vec<u8> {
+        let start = self.bytes[..self.bytes.len() - length].to_vec();
+        std::mem::replace(&mut self.bytes, start)
+    }
+
+    /// The name that TYPE returns.
+    pub(crate) fn type_name(&self) -> &str {
+        Form::of(self).map_or(self.kind.name(), |form| form.name)
     }
 
     /// Whether the key exists at this time. As in Redis, it still does in the millisecond of its

@@ -2,8 +2,10 @@
 //!
 //! All writes of keys go through [`Database`], so that after every command each key that expires
 //! has exactly one entry among the expiries, each hash whose fields expire has one among the field
-//! times, and all parts belong to a key or are queued as garbage.
+//! times, each key of a module's type is counted, and all parts belong to a key or are queued as
+//! garbage.
 
+pub(crate) mod custom;
 mod field_times;
 mod layout;
 mod parts;
@@ -92,6 +94,11 @@ impl Slot<'_> {
     pub(crate) fn record(&self) -> Option<&Record> {
         self.record.as_ref()
     }
+
+    /// The record, for [`Record::cut_end`].
+    pub(crate) fn record_mut(&mut self) -> Option<&mut Record> {
+        self.record.as_mut()
+    }
 }
 
 /// A collection that a command changes. It is empty if the key does not exist.
@@ -146,6 +153,11 @@ impl<'a, 's> Database<'a, 's> {
     /// Opens the selected database. This may remove keys that have expired.
     pub(crate) fn open(store: &'a mut Store<'s>) -> Database<'a, 's> {
         sweep::now_and_then(store);
+        Database::resume(store)
+    }
+
+    /// Opens the selected database again, for slots that the command still holds.
+    pub(crate) fn resume(store: &'a mut Store<'s>) -> Database<'a, 's> {
         Database { tables: DatabaseTables::of(store.context().database), store }
     }
 
@@ -229,6 +241,8 @@ impl<'a, 's> Database<'a, 's> {
             if from.is_some() || to.is_some() {
                 field_times::move_entry(self.store, slot.key, from, to);
             }
+        } else if record.kind == Kind::Custom {
+            custom::recount(self.store, old.as_ref(), Some(&record));
         }
         if let Some(old) = old {
             if old.owner.number != record.owner.number {
@@ -290,5 +304,7 @@ fn on_removed(store: &mut Store<'_>, key: &[u8], record: &Record) {
         store.wake(key, u64::MAX);
     } else if let from @ Some(_) = FieldTimes::of(record) {
         field_times::move_entry(store, key, from, None);
+    } else if record.kind == Kind::Custom {
+        custom::recount(store, Some(record), None);
     }
 }

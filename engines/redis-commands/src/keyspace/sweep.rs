@@ -3,9 +3,9 @@
 //! step removes depends only on the log entry and the tables.
 //!
 //! The table of a database's state has its [`State`] under the empty key. Its other keys are those
-//! of `field_times.rs`, and the positions of a queue (8 bytes, big-endian). Each position holds the
-//! key at which the removal of one owner's parts continues. Every search begins where the last one
-//! has ended, because a store on disk is slow to skip records that were removed.
+//! of `field_times.rs` and `custom.rs`, and the positions of a queue (8 bytes, big-endian). Each
+//! position holds the key at which the removal of one owner's parts continues. Every search begins
+//! where the last one has ended, because a store on disk is slow to skip records that were removed.
 
 use outboard_sdk::{ReadAccess, Store, View};
 

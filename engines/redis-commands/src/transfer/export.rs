@@ -158,6 +158,7 @@ pub(super) fn fill(piece: &mut Piece, view: View<'_>, record: &Record, place: Pl
         Kind::String | Kind::LongString => return fill_string(piece, view, record, place),
         Kind::Hash => return fill_hash(piece, &Hash::decode(body), parts, place),
         Kind::Stream => return stream::export(piece, body, parts, place),
+        Kind::Custom => return None,
         Kind::List => {
             let list = List::decode(body);
             piece.length = list.len();

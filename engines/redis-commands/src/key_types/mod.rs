@@ -1,0 +1,222 @@
+//! Types of keys that a module defines. Such keys behave like all others: they have a TYPE, expire,
+//! and can be renamed, copied and watched. `host/docs/engines/key-types.md` is the manual.
+//!
+//! ```
+//! use outboard_sdk::{Field, Key, Result, Store, command};
+//! use redis_commands::{self as redis, KeyType};
+//!
+//! #[derive(Field, Default)]
+//! struct Mean { sum: f64, count: u32 }
+//!
+//! const MEAN: KeyType<Mean> = KeyType::new("mean", 1);
+//!
+//! outboard_sdk::engine! {
+//!     name: "means", version: "0.1.0", extends: redis::ENGINE, key_types: [MEAN], commands: [observe],
+//! }
+//!
+//! /// OBSERVE key number -- adds a number, and returns how many there are.
+//! #[command(write)]
+//! fn observe(store: &mut Store, key: Key, number: f64) -> Result<u64> {
+//!     let Mean { sum, count } = MEAN.get(store, &key)?.unwrap_or_default();
+//!     MEAN.put(store, &key, &Mean { sum: sum + number, count: count + 1 }, "observe")?;
+//!     Ok(u64::from(count) + 1)
+//! }
+//! # fn main() {
+//! # outboard_sdk::testing::run_script(&ENGINE, "OBSERVE a 2 => (integer) 1\nTYPE a => mean");
+//! # }
+//! ```
+
+mod entry;
+mod parts;
+mod value;
+
+use std::borrow::Cow;
+use std::collections::BTreeMap;
+
+use outboard_sdk::{Error, ReadAccess, Result, Store, View};
+
+use crate::ENGINE;
+use crate::keyspace::custom::{self, Custom, Form, Write};
+use crate::keyspace::{self, Database, Record, Slot};
+pub use entry::Entry;
+pub use parts::{Parts, PartsMut};
+pub use value::{KeyValue, Raw};
+
+/// A type of key whose values are `T`. An engine lists it in `key_types`.
+///
+/// Its functions take the store of any command, and use the selected database. They return
+/// `WRONGTYPE` for a key of another type, and an error for a value that they cannot read.
+pub struct KeyType<T: KeyValue> {
+    form: Form<'static>,
+    old: &'static [OldEncoding<T>],
+}
+
+impl<T: KeyValue> Copy for KeyType<T> {}
+
+impl<T: KeyValue> Clone for KeyType<T> {
+    fn clone(&self) -> KeyType<T> {
+        *self
+    }
+}
+
+type Decode<T> = fn(Raw) -> Option<T>;
+
+/// An encoding that a [`KeyType`] still reads.
+pub struct OldEncoding<T> {
+    encoding: u32,
+    hash: u32,
+    convert: Decode<T>,
+}
+
+impl<T> OldEncoding<T> {
+    /// Declares that the values with this encoding are `Old`, which `From` converts.
+    pub const fn new<Old: KeyValue + Into<T>>(encoding: u32) -> OldEncoding<T> {
+        OldEncoding { encoding, hash: Old::HASH as u32, convert: |bytes| Old::decode(bytes).map(Old::into) }
+    }
+}
+
+impl OldEncoding<Raw> {
+    /// Declares an old format of bytes. The function returns `None` if they are not valid.
+    pub const fn raw(encoding: u32, convert: fn(Raw) -> Option<Raw>) -> OldEncoding<Raw> {
+        OldEncoding { encoding, hash: Raw::HASH as u32, convert }
+    }
+}
+
+impl<T: KeyValue> KeyType<T> {
+    /// Defines a type. TYPE returns its name, which has 1 to 64 letters, digits, dashes and
+    /// underscores. The encoding is a number that you raise whenever `T` or the parts change.
+    pub const fn new(name: &'static str, encoding: u32) -> KeyType<T> {
+        let form = Form { name, encoding, hash: T::HASH as u32 };
+        assert!(
+            form.is_valid(),
+            "the name of a key type has 1 to 64 letters, digits, dashes and underscores, and is not that of a built-in \
+             type or `module`"
+        );
+        KeyType { form, old: &[] }
+    }
+
+    /// Lets the type read keys with earlier encodings. A key gets the current one when it is next
+    /// written. Its parts stay as they are.
+    pub const fn reading(self, old: &'static [OldEncoding<T>]) -> KeyType<T> {
+        let (mut rest, mut least) = (old, 0);
+        while let [OldEncoding { encoding, .. }, later @ ..] = rest {
+            assert!(
+                least <= *encoding && *encoding < self.form.encoding,
+                "list old encodings in ascending order, each once, and all below the current one"
+            );
+            (rest, least) = (later, *encoding + 1);
+        }
+        KeyType { old, ..self }
+    }
+
+    /// The name that TYPE returns.
+    pub const fn name(&self) -> &'static str {
+        self.form.name
+    }
+
+    /// Whether a key exists. Its value is not decoded.
+    pub fn exists(&self, store: &impl ReadAccess, key: &(impl AsRef<[u8]> + ?Sized)) -> Result<bool> {
+        let record = keyspace::peek(&ENGINE.view(store), key.as_ref());
+        record.map_or(Ok(false), |record| self.expect(&record).map(|_| true))
+    }
+
+    /// Returns the value of a key.
+    pub fn get(&self, store: &impl ReadAccess, key: &(impl AsRef<[u8]> + ?Sized)) -> Result<Option<T>> {
+        Ok(self.read(store, key)?.map(|(value, _)| value))
+    }
+
+    /// Returns the value of a key, and access to its parts.
+    pub fn read<'a>(
+        &self,
+        store: &'a impl ReadAccess,
+        key: &(impl AsRef<[u8]> + ?Sized),
+    ) -> Result<Option<(T, Parts<'a>)>> {
+        let view = ENGINE.view(store);
+        let Some(mut record) = keyspace::live(&view, key.as_ref()) else { return Ok(None) };
+        Ok(Some((self.take_value(view, &mut record)?, Parts::new(view, record.owner))))
+    }
+
+    /// Sets the value of a key, which can have 17 MiB, and reports the event. The key keeps its
+    /// expiry and loses its parts.
+    pub fn put(&self, store: &mut Store<'_>, key: &(impl AsRef<[u8]> + ?Sized), value: &T, event: &str) -> Result<()> {
+        let mut store = ENGINE.store(store);
+        let mut database = Database::open(&mut store);
+        let mut slot = database.find(key.as_ref())?;
+        slot.record().map(|record| self.expect(record)).transpose()?;
+        self.write(&mut database, &mut slot, value, None, event)
+    }
+
+    /// Opens a key, which need not exist, to change its value or its parts.
+    pub fn edit<'a>(&self, store: &'a mut Store<'_>, key: &'a (impl AsRef<[u8]> + ?Sized)) -> Result<Entry<'a, T>> {
+        let mut store = ENGINE.store(store);
+        let mut slot = Database::open(&mut store).find(key.as_ref())?;
+        let value = slot.record_mut().map(|record| self.take_value(store.view(), record)).transpose()?;
+        let owner = slot.record().map(|record| record.owner).unwrap_or_default();
+        Ok(Entry { value, parts: PartsMut { store, owner, changes: BTreeMap::new() }, key_type: *self, slot })
+    }
+
+    /// Deletes a key and reports `del`. Returns whether it existed.
+    pub fn delete(&self, store: &mut Store<'_>, key: &(impl AsRef<[u8]> + ?Sized)) -> Result<bool> {
+        let mut store = ENGINE.store(store);
+        let mut database = Database::open(&mut store);
+        let mut slot = database.find_existing(key.as_ref());
+        let Some(record) = slot.record() else { return Ok(false) };
+        self.expect(record)?;
+        database.remove(&mut slot);
+        database.notify("del", slot.key);
+        Ok(true)
+    }
+
+    /// Returns the body of a record, or an error if it has another type.
+    fn expect<'r>(&self, record: &'r Record) -> Result<Custom<'r>> {
+        let custom = (record.kind == keyspace::Kind::Custom).then(|| Custom::of(record));
+        custom.filter(|custom| custom.form.name == self.form.name).ok_or(Error::WRONG_TYPE)
+    }
+
+    /// Decodes the value of a record, which keeps only what precedes the value.
+    fn take_value(&self, view: View<'_>, record: &mut Record) -> Result<T> {
+        let custom = self.expect(record)?;
+        let form = Form { name: self.form.name, ..custom.form };
+        let bytes = match custom.value(view) {
+            Cow::Owned(bytes) => bytes.into(),
+            Cow::Borrowed(end) => {
+                let length = end.len();
+                Raw::end_of(record.cut_end(length), length)
+            }
+        };
+        self.decode(form, bytes)
+    }
+
+    /// Decodes a value of this type with any encoding that it reads.
+    fn decode(&self, form: Form<'_>, bytes: Raw) -> Result<T> {
+        let decode =
+            self.decoder(form).map_err(|reason| format!("ERR the value of the type {} {reason}", form.name))?;
+        decode(bytes).ok_or_else(|| format!("ERR the value is not a valid {}", form.name).into())
+    }
+
+    /// Finds the function that reads a form. The error continues a sentence about a value.
+    fn decoder(&self, Form { encoding, hash, .. }: Form<'_>) -> std::result::Result<Decode<T>, String> {
+        let current = OldEncoding { encoding: self.form.encoding, hash: self.form.hash, convert: T::decode };
+        match [&current].into_iter().chain(self.old).find(|known| known.encoding == encoding) {
+            Some(known) if known.hash == hash => Ok(known.convert),
+            Some(_) => Err(format!("has other fields than this engine declares for the encoding {encoding}")),
+            None => Err(format!("has the encoding {encoding}, which this engine does not read")),
+        }
+    }
+
+    /// Stores a value and reports the event. Without `parts` to change, the key loses all of them.
+    fn write(
+        &self,
+        database: &mut Database<'_, '_>,
+        slot: &mut Slot<'_>,
+        value: &T,
+        parts: Option<Vec<(Vec<u8>, Option<Vec<u8>>)>>,
+        event: &str,
+    ) -> Result<()> {
+        let (value, expires_ms) = (value.encode(), slot.record().and_then(|record| record.expires_ms));
+        let (keeps_parts, parts) = (parts.is_some(), parts.unwrap_or_default());
+        custom::write(database, slot, Write { form: self.form, value: Some(&value), expires_ms, keeps_parts, parts })?;
+        database.notify(event, slot.key);
+        Ok(())
+    }
+}

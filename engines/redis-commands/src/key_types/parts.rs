@@ -1,0 +1,78 @@
+//! The named parts of a value, as a module sees them.
+
+use std::collections::BTreeMap;
+use std::ops::Bound;
+
+use outboard_sdk::{Pair, ReadAccess, Store, View};
+
+use crate::keyspace::custom::NAMED;
+use crate::keyspace::{self, Owner};
+
+/// The parts of a key: byte strings under names, which are read and written one by one.
+#[derive(Copy, Clone)]
+pub struct Parts<'a>(Option<keyspace::Parts<'a>>);
+
+impl<'a> Parts<'a> {
+    /// `view` has the tables of `redis`.
+    pub(crate) fn new(view: View<'a>, owner: Owner) -> Parts<'a> {
+        Parts((owner.number != 0).then(|| keyspace::Parts::new(view, owner)))
+    }
+
+    /// Returns the part with this name.
+    pub fn get(&self, name: &[u8]) -> Option<Vec<u8>> {
+        self.0?.get(&stored(name))
+    }
+
+    /// Iterates over the names and bytes of the parts with `start <= name < end`, in order.
+    pub fn range(&self, start: &[u8], end: Option<&[u8]>) -> impl Iterator<Item = Pair> + use<'a> {
+        let end = end.map_or(vec![NAMED + 1], stored);
+        let records = self.0.map(|parts| parts.range(&stored(start), &end));
+        records.into_iter().flatten().map(|(name, bytes)| (name[1..].to_vec(), bytes))
+    }
+}
+
+fn stored(name: &[u8]) -> Vec<u8> {
+    [&[NAMED], name].concat()
+}
+
+/// The parts of an [`Entry`](super::Entry). They show its changes, which are stored when it is saved.
+pub struct PartsMut<'a> {
+    /// It has the tables of `redis`.
+    pub(super) store: Store<'a>,
+    pub(super) owner: Owner,
+    pub(super) changes: BTreeMap<Vec<u8>, Option<Vec<u8>>>,
+}
+
+impl PartsMut<'_> {
+    /// Returns the part with this name.
+    pub fn get(&self, name: &[u8]) -> Option<Vec<u8>> {
+        self.changes.get(name).cloned().unwrap_or_else(|| Parts::new(self.store.view(), self.owner).get(name))
+    }
+
+    /// Iterates over the names and bytes of the parts with `start <= name < end`, in order.
+    pub fn range<'p>(&'p self, start: &[u8], end: Option<&[u8]>) -> impl Iterator<Item = Pair> + use<'p> {
+        let mut stored = Parts::new(self.store.view(), self.owner).range(start, end).peekable();
+        let bounds = (Bound::Included(start), end.map_or(Bound::Unbounded, |end| Bound::Excluded(end.max(start))));
+        let mut changes = self.changes.range::<[u8], _>(bounds).peekable();
+        let merged = std::iter::from_fn(move || {
+            match changes.next_if(|(name, _)| stored.peek().is_none_or(|(first, _)| *name <= first)) {
+                Some((name, bytes)) => {
+                    stored.next_if(|(first, _)| first == name);
+                    Some(bytes.clone().map(|bytes| (name.clone(), bytes)))
+                }
+                None => stored.next().map(Some),
+            }
+        });
+        merged.flatten()
+    }
+
+    /// Sets a part. Its name can have 1 KiB, and its bytes 1 MiB.
+    pub fn put(&mut self, name: &[u8], bytes: Vec<u8>) {
+        self.changes.insert(name.to_vec(), Some(bytes));
+    }
+
+    /// Removes a part, if it exists.
+    pub fn remove(&mut self, name: &[u8]) {
+        self.changes.insert(name.to_vec(), None);
+    }
+}
