@@ -18,10 +18,10 @@ pub use arguments::{ToArg, ToArgs};
 pub use results::{AnyReply, FromReply};
 
 use crate::context::{Context, Protocol};
-use crate::dispatch::find;
+use crate::dispatch::{find, named};
 use crate::engine::{Command, Engine};
 use crate::error::{Error, Result};
-use crate::extension::{Scope, TableRange, Trace};
+use crate::extension::{Scope, TableRange, Trace, running};
 use crate::random::Random;
 use crate::store::{Moment, ReadAccess, Store, View};
 
@@ -33,19 +33,15 @@ impl Engine {
     /// command never waits. Its error is returned as an `Err`, which undoes nothing until the
     /// calling command fails too.
     pub fn call<T: FromReply>(&self, store: &mut Store<'_>, words: impl ToArgs) -> Result<T> {
-        let (command, words) = self.prepare(store.scope(), &words)?;
-        let (moment, context) = inner_call(&store.view());
-        let scope = Scope { tables: TableRange::default(), ..store.scope() };
-        result(command, &command.apply(&mut store.within(scope).at(moment).with_context(context), words)?)
+        self.check_caller(store.scope())?;
+        apply(self.commands, store, &words).and_then(result)
     }
 
     /// Runs a command that only reads, like [`Engine::call`]. It takes a [`View`] or a [`Store`].
     pub fn read<T: FromReply>(&self, store: &impl ReadAccess, words: impl ToArgs) -> Result<T> {
         let view = store.view();
-        let (command, words) = self.prepare(view.scope(), &words)?;
-        let (moment, context) = inner_call(&view);
-        let scope = Scope { tables: TableRange::default(), ..view.scope() };
-        result(command, &command.query(&view.within(scope).at(moment).with_context(context), words)?)
+        self.check_caller(view.scope())?;
+        query(self.commands, view, &words).and_then(result)
     }
 
     /// Lends the store of an extension with the tables of this engine, for its Rust functions.
@@ -59,20 +55,78 @@ impl Engine {
         view.within(Scope { tables: TableRange::of(self.layout), ..view.scope() })
     }
 
-    fn prepare(&self, scope: Scope<'_>, given: &dyn ToArgs) -> Result<(&'static Command, Vec<Vec<u8>>)> {
+    fn check_caller(&self, scope: Scope<'_>) -> Result<()> {
         if let Some(running) = scope.engine.filter(|running| !running.has_tables_of(self)) {
             let (running, name) = (running.name, self.name);
             return Err(format!("ERR {running} calls a command of {name}, but its engine! lacks `extends`").into());
         }
-        let mut words = Vec::with_capacity(4);
-        given.append_to(&mut words);
-        Ok((find(self.commands, &words)?, words))
+        Ok(())
     }
 
     fn has_tables_of(&self, other: &Engine) -> bool {
         let name = self.storage.map_or(self.layout.name, |storage| storage.layout.name);
         matches!(name.strip_prefix(other.layout.name).map(str::as_bytes), Some([] | [b'/', ..]))
+            || parts(name).next() == parts(other.layout.name).next()
+                && parts(other.layout.name).all(|part| parts(name).any(|own| own == part))
     }
+}
+
+/// The names of the base and the extensions in the name of a layout.
+fn parts(layout: &str) -> impl Iterator<Item = &str> {
+    layout.split('+').filter_map(|part| part.split('/').next())
+}
+
+impl Store<'_> {
+    /// Runs any command of the running engine like [`Engine::call`], also one of another module:
+    /// `store.call::<()>(("JSON.SET", &key, "$", "{}"))?`. [`View::has_command`] tells whether
+    /// that module is there.
+    pub fn call<T: FromReply>(&mut self, words: impl ToArgs) -> Result<T> {
+        apply(all_commands(self.scope()), self, &words).and_then(result)
+    }
+}
+
+impl View<'_> {
+    /// Runs any command of the running engine that only reads, like [`Store::call`].
+    pub fn call<T: FromReply>(&self, words: impl ToArgs) -> Result<T> {
+        query(all_commands(self.scope()), *self, &words).and_then(result)
+    }
+
+    /// Whether the running engine has a command with this name, in any case. A subcommand is
+    /// written as in `XINFO|STREAM`.
+    pub fn has_command(&self, name: &str) -> bool {
+        let commands = all_commands(self.scope());
+        match name.contains('|') {
+            true => commands.iter().any(|command| command.name.eq_ignore_ascii_case(name)),
+            false => named(commands, name.as_bytes()).is_some(),
+        }
+    }
+}
+
+fn all_commands(scope: Scope<'_>) -> &'static [Command] {
+    scope.engine.map_or_else(running::commands, |engine| engine.commands)
+}
+
+/// A command that has run, and its reply.
+type Called = (&'static Command, Vec<u8>);
+
+fn apply(commands: &'static [Command], store: &mut Store<'_>, given: &dyn ToArgs) -> Result<Called> {
+    let (command, words) = prepare(commands, given)?;
+    let (moment, context) = inner_call(&store.view());
+    let scope = Scope { tables: TableRange::default(), ..store.scope() };
+    Ok((command, command.apply(&mut store.within(scope).at(moment).with_context(context), words)?))
+}
+
+fn query(commands: &'static [Command], view: View<'_>, given: &dyn ToArgs) -> Result<Called> {
+    let (command, words) = prepare(commands, given)?;
+    let (moment, context) = inner_call(&view);
+    let scope = Scope { tables: TableRange::default(), ..view.scope() };
+    Ok((command, command.query(&view.within(scope).at(moment).with_context(context), words)?))
+}
+
+fn prepare(commands: &'static [Command], given: &dyn ToArgs) -> Result<(&'static Command, Vec<Vec<u8>>)> {
+    let mut words = Vec::with_capacity(4);
+    given.append_to(&mut words);
+    Ok((find(commands, &words)?, words))
 }
 
 /// The moment and context of a call. Each has a seed of its own.
@@ -83,8 +137,8 @@ fn inner_call(view: &View<'_>) -> (Moment, Context) {
     (Moment { seed, ..view.moment() }, context)
 }
 
-fn result<T: FromReply>(command: &Command, reply: &[u8]) -> Result<T> {
-    let reply = AnyReply::parse(reply)?;
+fn result<T: FromReply>((command, reply): Called) -> Result<T> {
+    let reply = AnyReply::parse(&reply)?;
     let kind = reply.kind();
     T::from_reply(reply).ok_or_else(|| {
         format!("ERR {} has returned {kind} that does not fit the type {}", command.name, std::any::type_name::<T>())

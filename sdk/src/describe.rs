@@ -92,10 +92,11 @@ thread_local! {
     pub(crate) static QUESTION: std::cell::RefCell<Option<String>> = const { std::cell::RefCell::new(None) };
 }
 
-/// Whether `open` was called only to learn the description.
+/// Whether `open` was called only to learn the description or the modules.
 pub fn answers<T: ExportedEngine>() -> bool {
     #[cfg(not(target_family = "wasm"))]
-    return QUESTION.with_borrow_mut(|question| question.as_mut().map(|text| *text = of::<T>()).is_some());
+    return crate::extension::running::native::answers(T::MODULES)
+        || QUESTION.with_borrow_mut(|question| question.as_mut().map(|text| *text = of::<T>()).is_some());
     #[cfg(target_family = "wasm")]
     false
 }

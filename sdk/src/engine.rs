@@ -108,16 +108,17 @@ impl Engine {
             "a layout's name is 1 to 64 lowercase letters, digits and dashes"
         );
         assert!(self.commands.len() <= COMMANDS_MAX, "an engine has at most 1,024 commands");
-        let mut one = 0;
+        let (mut index, mut one) = (NameIndex::EMPTY, 0);
         while one < self.commands.len() {
-            let mut other = one + 1;
-            while other < self.commands.len() {
-                if (self.commands[one].code ^ self.commands[other].code) & !WAITS == 0 {
-                    let is_same = self.commands[one].name.eq_ignore_ascii_case(self.commands[other].name);
-                    assert!(!is_same, "two commands have the same name");
-                }
-                other += 1;
+            let command = &self.commands[one];
+            let mut similar = index.last_like(command.code);
+            while let Some(other) = similar {
+                let is_same = (command.code ^ self.commands[other].code) & !WAITS == 0
+                    && command.name.eq_ignore_ascii_case(self.commands[other].name);
+                assert!(!is_same, "two commands have the same name");
+                similar = index.before(other);
             }
+            index.add(one, command.code);
             one += 1;
         }
         self
@@ -191,6 +192,7 @@ impl Engine {
     }
 
     fn scope(&self) -> Scope<'_> {
+        self.enter();
         Scope { engine: Some(self), ..Scope::default() }
     }
 
@@ -257,6 +259,44 @@ impl Command {
         let mut words = words.into_iter();
         words.next();
         Args::new(self.name, words)
+    }
+}
+
+/// Finds the commands whose names may have the same first word. It serves the checks at compile
+/// time, where comparing every command with every other one takes seconds.
+pub(crate) struct NameIndex {
+    /// The position of the last command in each bucket.
+    last: [Option<u16>; 1 << NameIndex::BITS],
+    /// For each command, the position of the one before it in its bucket.
+    before: [Option<u16>; 2 * COMMANDS_MAX],
+}
+
+impl NameIndex {
+    const BITS: u32 = 10;
+    pub(crate) const EMPTY: NameIndex = NameIndex { last: [None; _], before: [None; _] };
+
+    const fn bucket(code: u64) -> usize {
+        let (mut word, mut rest) = (code & !WAITS, code & !WAITS);
+        while rest != 0 {
+            if rest as u8 == b'|' {
+                word = rest >> 8;
+            }
+            rest >>= 8;
+        }
+        (word.wrapping_mul(0x9e37_79b9_7f4a_7c15) >> (64 - NameIndex::BITS)) as usize
+    }
+
+    pub(crate) const fn add(&mut self, position: usize, code: u64) {
+        assert!(position < self.before.len(), "an engine has at most 1,024 commands");
+        self.before[position] = self.last[NameIndex::bucket(code)].replace(position as u16);
+    }
+
+    pub(crate) const fn last_like(&self, code: u64) -> Option<usize> {
+        if let Some(position) = self.last[NameIndex::bucket(code)] { Some(position as usize) } else { None }
+    }
+
+    pub(crate) const fn before(&self, position: usize) -> Option<usize> {
+        if let Some(position) = self.before[position] { Some(position as usize) } else { None }
     }
 }
 

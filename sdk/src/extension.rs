@@ -106,11 +106,18 @@
 //! feature. Build the two in separate runs of cargo. To call a Rust function of the base directly,
 //! pass it [`Engine::store`](crate::Engine::store) or [`Engine::view`](crate::Engine::view).
 
+mod commands;
 #[doc(hidden)]
 pub mod definition;
+mod module;
 mod range;
 mod run;
+pub(crate) mod running;
+#[doc(hidden)]
+pub mod stack;
+mod text;
 pub(crate) mod version;
 
+pub use module::Module;
 pub(crate) use range::TableRange;
 pub(crate) use run::{Scope, Trace, keys};

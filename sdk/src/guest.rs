@@ -18,6 +18,7 @@ use crate::conversion::plan::{Fate, Plan};
 use crate::conversion::{Change, Conversion, Record};
 use crate::dispatch::find;
 use crate::engine::{Command, Engine, Layout};
+use crate::extension::Module;
 use crate::extension::definition::has_housekeeping;
 use crate::host::HostTables;
 use crate::rows::import;
@@ -48,6 +49,8 @@ pub trait ExportedEngine {
     const HOUSEKEEPERS: u64 = has_housekeeping(Self::ENGINE.commands) as u64;
     /// The engine at the bottom, if this one is an extension.
     const BASE: Option<&'static Engine> = None;
+    /// Its modules and extensions, from the bottom up.
+    const MODULES: &'static [&'static Module] = &[];
     /// Whether the engine runs timers. One that schedules none may find those of an earlier version.
     const HAS_TIMERS: bool = true;
     /// The plans of the engine's conversions, in the same order.
@@ -118,7 +121,8 @@ impl<T: ExportedEngine> conversion::Guest for T {
     }
 
     fn exceptions(source: types::Layout, target: types::Layout) -> Vec<conversion::Exception> {
-        let mut plans = T::ENGINE.conversions.iter().zip(T::PLANS);
+        let of_modules = T::MODULES.iter().flat_map(|module| module.conversions.iter().zip(module.plans));
+        let mut plans = T::ENGINE.conversions.iter().zip(T::PLANS).chain(of_modules);
         let found = plans.find(|(known, _)| is(known.source, &source) && is(known.target, &target));
         found.into_iter().flat_map(|(known, plan)| known.exceptions(plan)).map(exception).collect()
     }
@@ -195,7 +199,7 @@ fn manifest<T: ExportedEngine>() -> types::Manifest {
         .map(|storage| types::Conversion { source: layout(storage.layout), target: layout(engine.layout) });
     types::Manifest {
         name: engine.name.to_owned(),
-        version: crate::extension::version::with_bases(engine.version, T::MARK.and_then(|mark| mark.base)),
+        version: crate::extension::version::of::<T>(),
         layout: layout(engine.layout),
         reads: engine.reads.iter().copied().map(layout).collect(),
         converts: engine.conversions.iter().map(conversion).chain(from_records).collect(),

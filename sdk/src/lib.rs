@@ -137,6 +137,7 @@ pub use deprecated::{IsCommand, Many, Packed, Read, Run, Shape, Status};
 pub use dispatch::find as find_command;
 pub use engine::{Command, CommandDefinition, Engine, Handler, Layout};
 pub use error::{Error, Result};
+pub use extension::Module;
 pub use hash::stable_hash;
 pub use host::HostTables;
 pub use random::Random;
@@ -161,11 +162,22 @@ pub use outboard_sdk_macros::command;
 /// [`hooks`].
 pub use outboard_sdk_macros::hook;
 
+/// Turns the crate into a module, which an engine lists in `modules`: see [`extension`].
+///
+/// It takes the fields of an [`engine!`] with `extends`, and `commands` is optional. It defines the
+/// static `MODULE`, and for tests an `ENGINE` that consists of the base and this module.
+///
+/// `listed_as: ("ReJSON", 20609)` sets the name and the number that `MODULE LIST` shows. Without
+/// it, they are the module's name and its version, with 1.2.3 as 10203.
+pub use outboard_sdk_macros::module;
+
 /// Turns the crate into an engine. Also defines a static `ENGINE` for tests.
 ///
 /// - `name`, `version`, `layout` and `commands` are required.
 /// - `extends: redis::ENGINE` keeps the commands and data of another engine: see [`extension`].
 ///   `layout` is then optional.
+/// - `modules: [json::MODULE, bloom::MODULE]` adds [modules](module!) to that engine, in any order.
+///   `commands` is then optional.
 /// - `layout: "visits/1"` names the layout of the tables. Use the name of the engine, and another
 ///   number whenever existing records would be misread.
 /// - `tables: { ORDERS: Rows<Order> = 0, IDS: Counter = 1 }` declares tables: see below.

@@ -2,6 +2,7 @@
 
 mod bench;
 mod conversions;
+mod modules;
 mod readme;
 mod rows;
 mod timers;

@@ -154,12 +154,8 @@ fn fate_and_action(written: &Expr) -> Result<(Option<TokenStream>, Action)> {
     })
 }
 
-/// Returns the engine's list of conversions, and the items that define the static `OUTBOARD_PLANS`.
-pub(crate) fn expand(
-    conversions: &[Conversion],
-    own: &Option<TokenStream>,
-    declares_tables: bool,
-) -> (TokenStream, TokenStream) {
+/// Returns the items that define `OUTBOARD_CONVERSIONS` and `OUTBOARD_PLANS`.
+pub(crate) fn expand(conversions: &[Conversion], own: &Option<TokenStream>, declares_tables: bool) -> TokenStream {
     let (mut list, mut plans, mut checks) = (Vec::new(), Vec::new(), Vec::new());
     let function = |at: usize| quote!(|record, converted| OUTBOARD_PLANS[#at].convert(record, converted));
     let declared = optional(declares_tables.then(|| quote!(OUTBOARD_TABLES)));
@@ -185,12 +181,13 @@ pub(crate) fn expand(
         }
     }
     let count = plans.len();
-    let items = quote! {
+    quote! {
+        #[allow(dead_code, reason = "an engine may only list modules")]
+        const OUTBOARD_CONVERSIONS: &[::outboard_sdk::Conversion] = &[#(#list),*];
         #[allow(dead_code, reason = "an engine need not have conversions")]
         static OUTBOARD_PLANS: [::outboard_sdk::plan::Plan; #count] = [#(#plans),*];
         #(#checks)*
-    };
-    (quote!(&[#(#list),*]), items)
+    }
 }
 
 /// Statements that append the description of the conversions to `out`.
@@ -207,7 +204,7 @@ pub(crate) fn describe(conversions: &[Conversion]) -> TokenStream {
             };
             quote!(#sdk::rule(out, OUTBOARD_PLANS[#at].rules[#number].tables, #action);)
         });
-        quote!(#sdk::conversion(out, &ENGINE.conversions[#at], #others); #(#rules)*)
+        quote!(#sdk::conversion(out, &OUTBOARD_CONVERSIONS[#at], #others); #(#rules)*)
     });
     described.collect()
 }

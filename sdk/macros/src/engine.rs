@@ -8,7 +8,7 @@ use syn::{Error, Expr, Ident, LitBool, Path, Result, Token, bracketed, token};
 
 use crate::conversion::{self, Conversion};
 use crate::deprecated::Schemas;
-use crate::extension;
+use crate::extension::{self, Stack};
 use crate::layout::Layout;
 use crate::tables::Tables;
 
@@ -28,10 +28,14 @@ pub(crate) struct Engine {
     pub(crate) storage: Option<Path>,
     pub(crate) commands: Option<Commands>,
     pub(crate) extends: Option<Path>,
+    pub(crate) modules: Option<Vec<Path>>,
+    /// Whether the macro is `module!`.
+    pub(crate) is_module: bool,
+    pub(crate) listed_as: Option<Expr>,
     library: Option<LitBool>,
     replaceable: Option<Expr>,
     timers: Option<LitBool>,
-    tables: Option<Tables>,
+    pub(crate) tables: Option<Tables>,
     schemas: Schemas,
 }
 
@@ -58,7 +62,16 @@ impl ToTokens for Commands {
 
 impl Parse for Engine {
     fn parse(input: ParseStream<'_>) -> Result<Engine> {
-        let mut engine = Engine::default();
+        Engine::parse_fields(input, Engine::default())
+    }
+}
+
+impl Engine {
+    pub(crate) fn parse_module(input: ParseStream<'_>) -> Result<Engine> {
+        Engine::parse_fields(input, Engine { is_module: true, ..Engine::default() })
+    }
+
+    fn parse_fields(input: ParseStream<'_>, mut engine: Engine) -> Result<Engine> {
         while !input.is_empty() {
             let field: Ident = input.parse()?;
             input.parse::<Token![:]>()?;
@@ -77,14 +90,16 @@ impl Parse for Engine {
                 "storage" => once(&field, &mut engine.storage, input.parse()?)?,
                 "commands" => once(&field, &mut engine.commands, input.parse()?)?,
                 "extends" => once(&field, &mut engine.extends, input.parse()?)?,
+                "modules" => once(&field, &mut engine.modules, list(input)?)?,
+                "listed_as" => once(&field, &mut engine.listed_as, input.parse()?)?,
                 "library" => once(&field, &mut engine.library, input.parse()?)?,
                 "replaceable" => once(&field, &mut engine.replaceable, input.parse()?)?,
                 "timers" => once(&field, &mut engine.timers, input.parse()?)?,
                 "schema" | "reads_schemas" | "migrate" => engine.schemas.parse_field(&field, input)?,
                 _ => {
                     let known = "unknown field: an engine has name, version, layout and commands, and optionally \
-                                 extends, tables, reads, converts, databases, reports_keys, long_arguments, caches, \
-                                 open, storage, timers, library and replaceable";
+                                 extends, modules, tables, reads, converts, databases, reports_keys, long_arguments, \
+                                 caches, open, storage, timers, library and replaceable";
                     return Err(Error::new(field.span(), known));
                 }
             }
@@ -116,7 +131,10 @@ impl Engine {
         let needed = [
             ("name", self.name.is_some()),
             ("version", self.version.is_some()),
-            ("layout", self.schemas.replaces_layout(self.layout.is_some())? || self.layout.is_some()),
+            (
+                "layout",
+                self.schemas.replaces_layout(self.layout.is_some())? || self.layout.is_some() || self.modules.is_some(),
+            ),
             ("commands", self.commands.is_some()),
         ];
         match needed.iter().find(|(_, present)| !present) {
@@ -125,41 +143,45 @@ impl Engine {
         }
     }
 
-    /// The method that describes the tables and the conversions, after those of a base.
+    /// Statements that describe the engine's own tables and conversions.
     fn describe(&self) -> TokenStream {
-        let base = self.extends.iter();
-        let commands = match self.extends {
-            Some(_) => quote!(<OutboardExtension as ::outboard_sdk::extension::definition::Extension>::COMMANDS),
-            None => quote!(&[]),
-        };
         let tables = self.tables.as_ref().map(Tables::describe);
         let conversions = self.converts.as_deref().map(conversion::describe);
-        quote! {
-            fn describe_own_tables(out: &mut ::std::string::String) {
-                #(<#base as ::outboard_sdk::guest::ExportedEngine>::describe_own_tables(out);)*
-                ::outboard_sdk::describe::part(out, ENGINE.layout, #commands);
-                #tables
-                #conversions
-            }
-        }
+        quote!(#tables #conversions)
     }
 
-    /// Generates the static `ENGINE` and, for the Wasm target, the exports of the component.
+    /// Generates `ENGINE` and, for the Wasm target, the exports of the component.
     pub(crate) fn expand(mut self) -> TokenStream {
-        let description = self.describe();
-        let imports = crate::import::expand(self.tables.as_ref(), self.caches.as_ref(), self.extends.as_ref());
+        let described = self.describe();
         // This comes first, because it replaces the function `open` that the author has written.
-        let tables = self.tables.take().map(|tables| tables.expand(&mut self.open));
-        let extension = extension::expand(&mut self);
+        let tables = self.tables.as_ref().map(|tables| tables.expand(&mut self.open));
+        let stack = self.extends.clone().map(|base| {
+            let own_layout = extension::add_base(&mut self);
+            extension::expand(&mut self, &base, &own_layout, &described)
+        });
         let name = self.name;
         let version = self.version;
         let converts = self.converts.as_ref().map_or(0, Vec::len);
-        let mark = crate::mark::expand(&name, &version, self.extends.as_ref(), tables.is_some(), converts);
+        let base_mark = stack.as_ref().map(|stack| &stack.base_mark);
+        let mark = crate::mark::expand(&name, &version, base_mark, tables.is_some(), converts);
         let layout = self.layout.map(ToTokens::into_token_stream).or_else(|| self.schemas.layout(&name));
         let reads = self.reads.into_iter().flatten().map(ToTokens::into_token_stream).chain(self.schemas.reads(&name));
-        let reads = extension::reads(self.extends.as_ref(), &reads.collect::<Vec<_>>());
         let checks = self.schemas.checks();
-        let (conversions, plans) = conversion::expand(&self.converts.unwrap_or_default(), &layout, tables.is_some());
+        let plans = conversion::expand(&self.converts.unwrap_or_default(), &layout, tables.is_some());
+        let (extension, [layout, reads, conversions], exported) = match stack {
+            Some(Stack { items, layouts, exported, .. }) => (Some(items), layouts, exported),
+            None => {
+                let imports = crate::import::expand(self.tables.as_ref(), self.caches.as_ref());
+                let exported = quote! {
+                    #imports
+                    fn describe_own_tables(out: &mut ::std::string::String) {
+                        ::outboard_sdk::describe::part(out, ENGINE.layout, &[]);
+                        #described
+                    }
+                };
+                (None, [quote!(#layout), quote!(&[#(#reads),*]), quote!(OUTBOARD_CONVERSIONS)], exported)
+            }
+        };
         let commands = self.commands;
         let caches = self.caches.map_or_else(|| quote!(false), |caches| quote!(#caches));
         let optional = |path: Option<Path>| match path {
@@ -176,24 +198,21 @@ impl Engine {
             None => optional(None),
         };
         let storage = optional(self.storage);
-        let housekeepers = self.extends.as_ref().map(|base| {
-            quote!(
-                const BASE: ::core::option::Option<&'static ::outboard_sdk::Engine> =
-                    ::core::option::Option::Some(::outboard_sdk::extension::definition::first_base::<#base>());
-                const HOUSEKEEPERS: u64 = ::outboard_sdk::extension::definition::housekeepers::<OutboardExtension>();
-            )
-        });
         let has_timers = self.timers.is_none_or(|timers| timers.value);
         let replaceable = self.replaceable.as_ref().map(|names| quote!(&#names)).or_else(|| {
             self.extends.as_ref().map(|base| quote!(<#base as ::outboard_sdk::guest::ExportedEngine>::REPLACEABLE))
         });
         let replaceable = replaceable.map(|names| quote!(const REPLACEABLE: &'static [&'static str] = #names;));
         let is_library = self.library.is_some_and(|library| library.value);
-        let export =
-            (!is_library).then(|| quote!(#[cfg(not(feature = "outboard-library"))] ::outboard_sdk::export!(ENGINE);));
+        // The `ENGINE` of a module is a constant, which costs no code in a build that does not use it.
+        let (kind, is_exported) = match self.is_module {
+            true => (quote!(const), quote!(feature = "outboard-engine")),
+            false => (quote!(static), quote!(not(feature = "outboard-library"))),
+        };
+        let export = (!is_library).then(|| quote!(#[cfg(#is_exported)] ::outboard_sdk::export!(ENGINE);));
         quote! {
             /// The definition of this engine. The component exports it, and tests run it natively.
-            pub static ENGINE: ::outboard_sdk::Engine = ::outboard_sdk::Engine {
+            pub #kind ENGINE: ::outboard_sdk::Engine = ::outboard_sdk::Engine {
                 name: #name,
                 version: #version,
                 layout: #layout,
@@ -221,18 +240,16 @@ impl Engine {
             pub struct ENGINE {}
             #[allow(unexpected_cfgs)]
             impl ::outboard_sdk::guest::ExportedEngine for ENGINE {
-                const IS_LIBRARY: bool = #is_library | cfg!(feature = "outboard-library");
+                const IS_LIBRARY: bool = #is_library | !cfg!(#is_exported);
                 const ENGINE: &'static ::outboard_sdk::Engine = &ENGINE;
                 #mark
-                #housekeepers
+                #exported
                 #replaceable
                 const HAS_TIMERS: bool = #has_timers;
                 const DATABASES: u32 = OUTBOARD_DATABASES;
-                const IMPORTS: ::core::option::Option<&'static ::outboard_sdk::rows::import::Part> = #imports;
                 const REPORTS_KEYS: bool = OUTBOARD_REPORTS_KEYS;
                 const LONG_ARGUMENTS: bool = #long_arguments;
                 const PLANS: &'static [::outboard_sdk::plan::Plan] = &OUTBOARD_PLANS;
-                #description
             }
 
             #[allow(unexpected_cfgs)]

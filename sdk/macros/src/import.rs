@@ -2,29 +2,26 @@
 
 use proc_macro2::TokenStream;
 use quote::quote;
-use syn::{Expr, Path};
+use syn::Expr;
 
 use crate::tables::Tables;
 
-/// Returns the value of `ExportedEngine::IMPORTS`. `caches` is the field as the author has written
-/// it.
-pub(crate) fn expand(tables: Option<&Tables>, caches: Option<&Expr>, base: Option<&Path>) -> TokenStream {
+/// Returns the list with the name of each table and the function that writes to it.
+pub(crate) fn tables(tables: Option<&Tables>) -> TokenStream {
     let sdk = quote!(::outboard_sdk::rows::import);
     let writes = tables.into_iter().flat_map(Tables::each).map(|(name, kind, number)| {
         let name = name.to_string();
         quote!((#name, |store, key, value| #sdk::Import::import(&<#kind>::declared(#number), store, key, value)))
     });
-    let caches = caches.map_or_else(|| quote!(false), |caches| quote!(#caches));
-    let base = base.map_or_else(
-        || quote!(::core::option::Option::None),
-        |base| quote!(<#base as ::outboard_sdk::guest::ExportedEngine>::IMPORTS),
-    );
+    quote!(&[#(#writes),*])
+}
+
+/// Returns the item `ExportedEngine::IMPORTS` of an engine without a base.
+pub(crate) fn expand(declared: Option<&Tables>, caches: Option<&Expr>) -> TokenStream {
+    let (part, option) = (quote!(::outboard_sdk::rows::import::Part), quote!(::core::option::Option));
+    let (tables, caches) = (tables(declared), caches.map_or_else(|| quote!(false), |caches| quote!(#caches)));
     quote! {
-        ::core::option::Option::Some(&#sdk::Part {
-            layout: ENGINE.layout,
-            caches: #caches,
-            tables: &[#(#writes),*],
-            base: #base,
-        })
+        const IMPORTS: #option<&'static #part> =
+            #option::Some(&#part { layout: ENGINE.layout, caches: #caches, tables: #tables, base: #option::None });
     }
 }

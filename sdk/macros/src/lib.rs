@@ -59,6 +59,14 @@ pub fn engine(input: TokenStream) -> TokenStream {
         .into()
 }
 
+/// Turns the crate into a module. See `outboard_sdk`.
+#[proc_macro]
+pub fn module(input: TokenStream) -> TokenStream {
+    syn::parse::Parser::parse(engine::Engine::parse_module, input)
+        .map_or_else(syn::Error::into_compile_error, engine::Engine::expand)
+        .into()
+}
+
 /// Lets a table hold a struct. See `outboard_sdk`.
 #[proc_macro_derive(Row, attributes(key, index, unique, added, renamed_from))]
 pub fn row(item: TokenStream) -> TokenStream {

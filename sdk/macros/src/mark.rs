@@ -2,19 +2,17 @@
 
 use proc_macro2::TokenStream;
 use quote::{ToTokens, quote};
-use syn::Path;
 
 /// Returns the item for the implementation of `ExportedEngine`.
 pub(crate) fn expand(
     name: &impl ToTokens,
     version: &impl ToTokens,
-    base: Option<&Path>,
+    base: Option<&TokenStream>,
     has_tables: bool,
     converts: usize,
 ) -> TokenStream {
     let (marks, option) = (quote!(::outboard_sdk::marks), quote!(::core::option::Option));
-    let base =
-        base.map_or(quote!(#option::None), |base| quote!(<#base as ::outboard_sdk::guest::ExportedEngine>::MARK));
+    let base = base.map_or(quote!(#option::None), Clone::clone);
     let tables = match has_tables {
         true => quote!(#marks::declared::<{ OUTBOARD_TABLES.len() }>(OUTBOARD_TABLES)),
         false => quote!([]),

@@ -72,9 +72,10 @@ impl Tables {
 
             fn outboard_open(view: &::outboard_sdk::View<'_>) {
                 // A storage may have to be opened before it can be read.
-                let is_stored = ENGINE.storage.is_some();
+                let storage = const { ENGINE.storage };
+                let is_stored = storage.is_some();
                 if is_stored { #own_open }
-                #sdk::check_types(view, OUTBOARD_TABLES, ENGINE.storage);
+                #sdk::check_types(view, OUTBOARD_TABLES, storage);
                 if !is_stored { #own_open }
             }
         }

@@ -34,7 +34,7 @@ impl TableRange {
         std::iter::once(TableRange::default()).chain(name.match_indices(SEPARATOR as char).map(extension))
     }
 
-    pub(super) const fn named(name: &str) -> TableRange {
+    const fn named(name: &str) -> TableRange {
         let name = name.as_bytes();
         let mut start = name.len();
         while start > 0 && name[start - 1] != SEPARATOR {

@@ -5,12 +5,10 @@ use std::cell::Cell;
 use super::TableRange;
 use super::definition::Extension;
 use crate::args::Args;
-use crate::call::{AnyReply, FromReply};
 use crate::dispatch::find;
 use crate::engine::{Command, Engine, Handler};
-use crate::error::{Error, Result};
+use crate::error::Result;
 use crate::guest::ExportedEngine;
-use crate::reply::encode;
 use crate::shape::KeyPositions;
 use crate::store::{Store, View};
 
@@ -67,9 +65,9 @@ impl Scope<'_> {
         self.trace?.timer
     }
 
-    /// Whether the housekeeping of only this extension runs, or of only another engine.
-    fn is_part_of<E: Extension>(&self) -> Option<bool> {
-        Some(self.trace?.part? == const { TableRange::of(E::LAYOUT) })
+    /// The tables of the only part whose housekeeping runs.
+    pub(super) fn only_part(&self) -> Option<TableRange> {
+        self.trace?.part
     }
 
     #[inline]
@@ -132,31 +130,8 @@ pub(super) fn read<E: Extension>(view: &View<'_>, args: Args) -> Result<Vec<u8>>
     query(named(E::COMMANDS, &args), &view.within(scope::<E>(view.scope(), &Trace::default())), args)
 }
 
-/// The handler of a housekeeping command that both engines have, and that writes.
-pub(super) fn write_both<E: Extension>(store: &mut Store<'_>, args: Args) -> Result<Vec<u8>> {
-    let base = named(E::Base::ENGINE.commands, &args);
-    match store.scope().is_part_of::<E>() {
-        Some(true) => write::<E>(store, args),
-        Some(false) => base.run_with(store, args),
-        None => earlier([base.run_with(store, args.duplicate())?, write::<E>(store, args)?]),
-    }
-}
-
-/// The handler of a housekeeping command that both engines have, and that reads.
-pub(super) fn read_both<E: Extension>(view: &View<'_>, args: Args) -> Result<Vec<u8>> {
-    let base = named(E::Base::ENGINE.commands, &args);
-    match view.scope().is_part_of::<E>() {
-        Some(true) => read::<E>(view, args),
-        Some(false) => query(base, view, args),
-        None => earlier([query(base, view, args.duplicate())?, read::<E>(view, args)?]),
-    }
-}
-
-/// Fills the caches of both engines.
+/// Fills the caches of an extension.
 pub(super) fn open<E: Extension>(view: &View<'_>) {
-    if let Some(open) = E::Base::ENGINE.open {
-        open(view);
-    }
     if let Some(open) = E::OPEN {
         open(&view.within(scope::<E>(view.scope(), &Trace::default())));
     }
@@ -165,12 +140,6 @@ pub(super) fn open<E: Extension>(view: &View<'_>) {
 fn query(command: &Command, view: &View<'_>, args: Args) -> Result<Vec<u8>> {
     let Handler::Read(run) = command.run else { unreachable!("only commands that read get a handler that reads") };
     run(view, args)
-}
-
-fn earlier(replies: [Vec<u8>; 2]) -> Result<Vec<u8>> {
-    const NO_TIME: Error = Error::constant("ERR housekeeping must return a time in milliseconds since 1970, or nil");
-    let [one, other] = replies.map(|reply| Option::<u64>::from_reply(AnyReply::parse(&reply)?).ok_or(NO_TIME));
-    Ok(encode(&one?.into_iter().chain(other?).min()))
 }
 
 /// The keys among the arguments of a command.

@@ -47,7 +47,9 @@ pub struct Offers {
 
 /// An engine, with those constants of [`ExportedEngine`] that hooks and timers need.
 pub struct Definition {
-    engine: &'static Engine,
+    pub(crate) engine: &'static Engine,
+    #[cfg_attr(not(target_family = "wasm"), allow(dead_code, reason = "native tests ask the engine"))]
+    pub(crate) modules: &'static [&'static crate::Module],
     pub(crate) base: Option<&'static Engine>,
     pub(crate) offers: Offers,
     imports: Option<&'static import::Part>,
@@ -77,7 +79,7 @@ impl<T: ExportedEngine> Guest for T {
     fn definition() -> &'static Definition {
         &const {
             let (engine, base, offers) = (T::ENGINE, T::BASE, Self::OFFERS);
-            Definition { engine, base, offers, imports: T::IMPORTS, housekeepers: T::HOUSEKEEPERS }
+            Definition { engine, modules: T::MODULES, base, offers, imports: T::IMPORTS, housekeepers: T::HOUSEKEEPERS }
         }
     }
 }

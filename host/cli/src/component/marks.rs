@@ -5,7 +5,7 @@ use outboard_sdk::marks::{ENGINE_TAG, TABLE_TAG};
 use wasmparser::{DataKind, Operator, Parser, Payload};
 
 /// More than the layout of an extension can name.
-const BASES_MAX: usize = 32;
+const BASES_MAX: usize = 64;
 /// Maximum number of marks of each kind that are read, and length of a text in them.
 const MARKS_MAX: usize = 10_000;
 const TEXT_BYTES_MAX: u32 = 4_096;

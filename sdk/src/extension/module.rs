@@ -1,0 +1,105 @@
+//! A module as data, which an engine can hold in a list.
+
+use super::definition::{Extension, first_base, has};
+use super::{TableRange, run};
+use crate::args::Args;
+use crate::conversion::Conversion;
+use crate::conversion::plan::Plan;
+use crate::engine::{Command, Layout, Open};
+use crate::error::Result;
+use crate::guest::ExportedEngine;
+use crate::marks::EngineMark;
+use crate::rows::import;
+use crate::store::{Store, View};
+
+/// The commands and tables that a crate adds to a base. [`module!`](crate::module) defines it, and
+/// `modules` in [`engine!`](crate::engine!) lists it.
+///
+/// Within the SDK, the part that an `engine! { extends: … }` adds itself is such a value too.
+pub struct Module {
+    pub(crate) mark: &'static EngineMark,
+    /// Whether `module!` has declared it.
+    pub(crate) is_module: bool,
+    #[allow(dead_code)]
+    pub(crate) listed_as: Option<(&'static str, u32)>,
+    /// The layout of the engine at the bottom of its base.
+    pub(crate) bottom: Layout,
+    /// The extensions within its base.
+    pub(crate) needs: &'static [&'static Module],
+    /// Its layout, as the author has written it.
+    pub(crate) own_layout: Layout,
+    /// Its layout after that of its base.
+    pub(crate) layout: Layout,
+    pub(crate) tables: TableRange,
+    pub(crate) reads: &'static [Layout],
+    pub(crate) conversions: &'static [Conversion],
+    pub(crate) plans: &'static [Plan],
+    pub(crate) imports: &'static [(&'static str, import::Write)],
+    pub(crate) commands: &'static [Command],
+    pub(crate) caches: bool,
+    pub(crate) long_arguments: bool,
+    /// Runs any of its commands that writes, on its tables.
+    pub(crate) write: fn(&mut Store<'_>, Args) -> Result<Vec<u8>>,
+    /// Runs any of its commands that reads, on its tables.
+    pub(crate) read: fn(&View<'_>, Args) -> Result<Vec<u8>>,
+    pub(crate) open: Open,
+    pub(crate) describe: fn(&mut String),
+}
+
+impl Module {
+    /// Collects what the macros have declared.
+    #[doc(hidden)]
+    pub const fn of<E: Extension>() -> Module {
+        assert!(
+            has(E::COMMANDS, "HOUSEKEEPING") == has(E::COMMANDS, "HOUSEKEEPING-DUE"),
+            "an extension defines both HOUSEKEEPING and HOUSEKEEPING-DUE, or none of them"
+        );
+        Module {
+            mark: E::MARK.expect("the macros mark every engine"),
+            is_module: E::IS_MODULE,
+            listed_as: E::LISTED_AS,
+            bottom: first_base::<E::Base>().layout,
+            needs: E::Base::MODULES,
+            own_layout: E::OWN_LAYOUT,
+            layout: E::LAYOUT,
+            tables: TableRange::of(E::LAYOUT),
+            reads: E::READS,
+            conversions: E::CONVERSIONS,
+            plans: E::PLANS,
+            imports: E::IMPORTS,
+            commands: E::COMMANDS,
+            caches: E::CACHES,
+            long_arguments: E::LONG_ARGUMENTS,
+            write: run::write::<E>,
+            read: run::read::<E>,
+            open: run::open::<E>,
+            describe: E::describe,
+        }
+    }
+
+    /// The name in its `module!`.
+    pub const fn name(&self) -> &'static str {
+        self.mark.name
+    }
+
+    /// The version in its `module!`.
+    pub const fn version(&self) -> &'static str {
+        self.mark.version
+    }
+
+    /// Its declared tables, above those of other parts.
+    #[doc(hidden)]
+    pub const fn imports_above(&self, base: Option<&'static import::Part>) -> import::Part {
+        import::Part { layout: self.layout, caches: self.caches, tables: self.imports, base }
+    }
+
+    /// Its mark, above those of other parts.
+    #[doc(hidden)]
+    pub const fn mark_above(&self, base: Option<&'static EngineMark>) -> EngineMark {
+        EngineMark { base, ..*self.mark }
+    }
+
+    pub(super) fn has_command(&self, name: &str) -> bool {
+        self.commands.iter().any(|command| command.name == name)
+    }
+}
