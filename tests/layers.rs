@@ -33,6 +33,7 @@ const GUESTS: [&[&str]; 5] = [
         "engines/kv",
         "engines/redb",
         "engines/redis",
+        "engines/examples/bloom",
         "engines/examples/orders",
         "engines/examples/rate-limiter",
         "tests/engines/notary-redis",

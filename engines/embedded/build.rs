@@ -31,9 +31,10 @@ const CARRIED_CRATES: [&str; 7] = [
     "engines/redis-rdb",
 ];
 /// The other files and directories that the program carries.
-const CARRIED: [&str; 13] = [
+const CARRIED: [&str; 14] = [
     "Cargo.toml",
     "Cargo.lock",
+    "engines/examples/bloom/src",
     "engines/examples/job-queue/src",
     "engines/examples/ledger/src",
     "engines/examples/ledger-2/src",

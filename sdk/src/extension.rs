@@ -77,7 +77,8 @@
 //!
 //! The base does not know these tables. They belong to no database, and `FLUSHALL`, `SWAPDB` and
 //! expiry leave them alone. Backups have them, and `outboard export` has those that `tables`
-//! declares. Data that should behave like a key belongs into a key of the base.
+//! declares. Data that should behave like a key belongs into a key of the base. With `redis`, such a
+//! key can have a type of your own: list a `redis_commands::KeyType` in `key_types`.
 //!
 //! The extension has the databases of its base, and the commands of the base report their changes
 //! as always. A command that writes to a table of the extension also counts as a change of its
@@ -109,6 +110,8 @@
 mod commands;
 #[doc(hidden)]
 pub mod definition;
+#[doc(hidden)]
+pub mod key_types;
 mod module;
 mod range;
 mod run;

@@ -181,6 +181,7 @@ pub use outboard_sdk_macros::module;
 /// - `layout: "visits/1"` names the layout of the tables. Use the name of the engine, and another
 ///   number whenever existing records would be misread.
 /// - `tables: { ORDERS: Rows<Order> = 0, IDS: Counter = 1 }` declares tables: see below.
+/// - `key_types: [BLOOM]` adds types of keys to `redis`: see `redis_commands::KeyType`.
 /// - `reads: ["visits/1"]` lists other layouts that the engine can use as they are.
 /// - `converts: ["visits/1" => (from_v1, to_v1)]` lists layouts that the engine can convert: with
 ///   the first function to its own layout, with the second one back. Each function converts one

@@ -226,7 +226,9 @@ impl TestEngine {
     ///
     /// It makes the checks of a cluster, and panics with the table and key of a record that fails
     /// one. No declared table may be lost or misread, and the new engine must be able to run every
-    /// pending timer. With a conversion back, converting there and back must result in the same
+    /// pending timer and to read all keys of its types.
+    ///
+    /// With a conversion back, converting there and back must result in the same
     /// tables. Without one, every record must be converted to something. Tables that the
     /// conversion declares as `dropped`, `altered` or `rebuilt` are the exceptions.
     ///
@@ -246,6 +248,7 @@ impl TestEngine {
             "upgrades of an engine with a storage run only in a cluster: see `outboard demo`"
         );
         checks::assert_timers_can_run(&self.tables, engine);
+        checks::assert_keys_can_be_read(&self.tables, engine, "the upgrade is refused");
         let old = std::mem::replace(&mut self.engine, engine);
         self.repeats_writes = !engine.caches;
         let conversion = find(engine, old, from, to);
@@ -296,6 +299,7 @@ impl TestEngine {
         let Previous { engine, converted, described } =
             previous.unwrap_or_else(|reason| panic!("a rollback is not possible: {reason}"));
         checks::assert_timers_can_run(&self.tables, engine);
+        checks::assert_keys_can_be_read(&self.tables, engine, "a rollback is not possible");
         if let Some(later) =
             self.tables.reported_layouts().iter().find(|it| converted.is_none() && !engine.can_use(**it))
         {

@@ -35,6 +35,7 @@ pub(crate) struct Engine {
     library: Option<LitBool>,
     replaceable: Option<Expr>,
     timers: Option<LitBool>,
+    pub(crate) key_types: Option<Vec<Path>>,
     pub(crate) tables: Option<Tables>,
     schemas: Schemas,
 }
@@ -80,6 +81,7 @@ impl Engine {
                 "version" => once(&field, &mut engine.version, input.parse()?)?,
                 "layout" => once(&field, &mut engine.layout, input.parse()?)?,
                 "tables" => once(&field, &mut engine.tables, input.parse()?)?,
+                "key_types" => once(&field, &mut engine.key_types, list(input)?)?,
                 "reads" => once(&field, &mut engine.reads, list(input)?)?,
                 "converts" => once(&field, &mut engine.converts, list(input)?)?,
                 "caches" => once(&field, &mut engine.caches, input.parse()?)?,
@@ -98,8 +100,8 @@ impl Engine {
                 "schema" | "reads_schemas" | "migrate" => engine.schemas.parse_field(&field, input)?,
                 _ => {
                     let known = "unknown field: an engine has name, version, layout and commands, and optionally \
-                                 extends, modules, tables, reads, converts, databases, reports_keys, long_arguments, \
-                                 caches, open, storage, timers, library and replaceable";
+                                 extends, modules, tables, key_types, reads, converts, databases, reports_keys, \
+                                 long_arguments, caches, open, storage, timers, library and replaceable";
                     return Err(Error::new(field.span(), known));
                 }
             }

@@ -13,6 +13,7 @@ pub(crate) fn has_own_part(engine: &Engine) -> bool {
     engine.modules.is_none()
         || engine.commands.as_ref().is_some_and(|commands| !matches!(commands, Commands::Listed(it) if it.is_empty()))
         || engine.tables.is_some()
+        || engine.key_types.is_some()
         || engine.layout.is_some()
         || engine.reads.is_some()
         || engine.converts.is_some()
@@ -30,7 +31,7 @@ pub(crate) fn complete(engine: &mut Engine) -> Result<()> {
         return refuse("a module has no `modules`; list all of them in the `engine!`");
     }
     if engine.extends.is_none() {
-        let needs_base = engine.is_module || engine.modules.is_some();
+        let needs_base = engine.is_module || engine.modules.is_some() || engine.key_types.is_some();
         return if needs_base { refuse("missing field `extends`, such as `extends: redis::ENGINE`") } else { Ok(()) };
     }
     if let Some(databases) = &engine.databases {
@@ -72,6 +73,9 @@ fn own_part(engine: &Engine, base: &Path, layout: &TokenStream, described: &Toke
     let (caches, reports_keys, long_arguments) =
         (flag(&engine.caches), flag(&engine.reports_keys), flag(&engine.long_arguments));
     let reads = engine.reads.iter().flatten();
+    let declared = quote!(#sdk::extension::key_types::Declared);
+    let key_types = engine.key_types.iter().flatten();
+    let key_types = key_types.map(|it| quote!(#declared { name: #it.name(), definition: &(&#it).definition() }));
     let imports = crate::import::tables(engine.tables.as_ref());
     let (definition, name) = match is_module {
         true => (quote!(#[doc = "This module, for the list `modules` of an engine."] pub static), quote!(MODULE)),
@@ -90,6 +94,7 @@ fn own_part(engine: &Engine, base: &Path, layout: &TokenStream, described: &Toke
             const PLANS: &'static [#sdk::plan::Plan] = &OUTBOARD_PLANS;
             const IMPORTS: &'static [(&'static str, #sdk::rows::import::Write)] = #imports;
             const COMMANDS: &'static [#sdk::Command] = #commands;
+            const KEY_TYPES: &'static [#declared] = &[#(#key_types),*];
             const OPEN: #option<#sdk::engine::Open> = #open;
             const CACHES: bool = #caches;
             const REPORTS_KEYS: bool = #reports_keys;

@@ -1,5 +1,6 @@
 //! What `module!` and `engine! { extends: … }` declare about the part that they add to a base.
 
+use super::key_types::Declared;
 use super::text::Text;
 use crate::conversion::Conversion;
 use crate::conversion::plan::Plan;
@@ -30,6 +31,8 @@ pub trait Extension {
     const IMPORTS: &'static [(&'static str, import::Write)];
     /// Its own commands.
     const COMMANDS: &'static [Command];
+    /// The types of keys that it adds.
+    const KEY_TYPES: &'static [Declared];
     /// Fills its caches.
     const OPEN: Option<Open>;
     /// Whether it keeps data in memory between commands.

@@ -1,6 +1,7 @@
 //! A module as data, which an engine can hold in a list.
 
 use super::definition::{Extension, first_base, has};
+use super::key_types::Declared;
 use super::{TableRange, run};
 use crate::args::Args;
 use crate::conversion::Conversion;
@@ -36,6 +37,7 @@ pub struct Module {
     pub(crate) plans: &'static [Plan],
     pub(crate) imports: &'static [(&'static str, import::Write)],
     pub(crate) commands: &'static [Command],
+    pub(crate) key_types: &'static [Declared],
     pub(crate) caches: bool,
     pub(crate) long_arguments: bool,
     /// Runs any of its commands that writes, on its tables.
@@ -68,6 +70,7 @@ impl Module {
             plans: E::PLANS,
             imports: E::IMPORTS,
             commands: E::COMMANDS,
+            key_types: E::KEY_TYPES,
             caches: E::CACHES,
             long_arguments: E::LONG_ARGUMENTS,
             write: run::write::<E>,

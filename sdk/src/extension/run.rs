@@ -130,8 +130,11 @@ pub(super) fn read<E: Extension>(view: &View<'_>, args: Args) -> Result<Vec<u8>>
     query(named(E::COMMANDS, &args), &view.within(scope::<E>(view.scope(), &Trace::default())), args)
 }
 
-/// Fills the caches of an extension.
+/// Checks the keys of an extension's types, and fills its caches.
 pub(super) fn open<E: Extension>(view: &View<'_>) {
+    if let Some(reason) = super::key_types::refusal(E::KEY_TYPES, view) {
+        crate::rows::declared::refuse(&format!("LAYOUT {reason}"));
+    }
     if let Some(open) = E::OPEN {
         open(&view.within(scope::<E>(view.scope(), &Trace::default())));
     }

@@ -15,7 +15,6 @@ pub(crate) fn commands() -> &'static [Command] {
 }
 
 /// The modules and extensions of the running engine, from the bottom up.
-#[allow(dead_code)]
 pub(crate) fn modules() -> &'static [&'static Module] {
     #[cfg(target_family = "wasm")]
     return RUNNING.get().map_or(&[], |running| running.modules);

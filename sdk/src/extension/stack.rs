@@ -144,6 +144,7 @@ const fn check<S: Stack>(module: &Module, earlier: &[&Module], all: &[&Module]) 
         ]),
         None => {}
     }
+    super::key_types::assert_distinct(module, earlier);
     let mut needs = module.needs;
     while let [needed, rest @ ..] = needs {
         if with_tables_of(needed, all).is_none() {

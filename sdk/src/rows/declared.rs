@@ -96,7 +96,7 @@ pub fn check_types(view: &View<'_>, tables: &[Declared], storage: Option<Storage
 
 /// Ends `open`. A node keeps the message of a panic to itself, because it may quote records. But if
 /// the last error in the log begins with `LAYOUT`, it is the reason for refusing the upgrade.
-fn refuse(message: &str) -> ! {
+pub(crate) fn refuse(message: &str) -> ! {
     if cfg!(target_family = "wasm") {
         crate::log::error(message);
         std::process::abort();

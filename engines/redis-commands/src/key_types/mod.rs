@@ -25,7 +25,25 @@
 //! # outboard_sdk::testing::run_script(&ENGINE, "OBSERVE a 2 => (integer) 1\nTYPE a => mean");
 //! # }
 //! ```
+//!
+//! Two types with the same name do not compile, even if different modules declare them:
+//!
+//! ```compile_fail,E0080
+//! use redis_commands::{self as redis, KeyType};
+//!
+//! mod one {
+//!     const SKETCH: super::KeyType<u64> = super::KeyType::new("sketch", 1);
+//!     outboard_sdk::module! { name: "one", version: "0.1.0", extends: super::redis::ENGINE, key_types: [SKETCH] }
+//! }
+//! mod two {
+//!     const SKETCH: super::KeyType<f64> = super::KeyType::new("sketch", 1);
+//!     outboard_sdk::module! { name: "two", version: "0.1.0", extends: super::redis::ENGINE, key_types: [SKETCH] }
+//! }
+//! outboard_sdk::engine! { name: "both", version: "0.1.0", extends: redis::ENGINE, modules: [one::MODULE, two::MODULE] }
+//! # fn main() {}
+//! ```
 
+mod declared;
 mod entry;
 mod parts;
 mod value;
@@ -38,6 +56,8 @@ use outboard_sdk::{Error, ReadAccess, Result, Store, View};
 use crate::ENGINE;
 use crate::keyspace::custom::{self, Custom, Form, Write};
 use crate::keyspace::{self, Database, Record, Slot};
+pub use declared::Erased;
+pub(crate) use declared::declared;
 pub use entry::Entry;
 pub use parts::{Parts, PartsMut};
 pub use value::{KeyValue, Raw};
@@ -189,19 +209,17 @@ impl<T: KeyValue> KeyType<T> {
 
     /// Decodes a value of this type with any encoding that it reads.
     fn decode(&self, form: Form<'_>, bytes: Raw) -> Result<T> {
-        let decode =
-            self.decoder(form).map_err(|reason| format!("ERR the value of the type {} {reason}", form.name))?;
+        let known = self.decoder(form.encoding).filter(|(hash, _)| *hash == form.hash);
+        let (_, decode) = known.ok_or_else(|| form.unreadable())?;
         decode(bytes).ok_or_else(|| format!("ERR the value is not a valid {}", form.name).into())
     }
 
-    /// Finds the function that reads a form. The error continues a sentence about a value.
-    fn decoder(&self, Form { encoding, hash, .. }: Form<'_>) -> std::result::Result<Decode<T>, String> {
-        let current = OldEncoding { encoding: self.form.encoding, hash: self.form.hash, convert: T::decode };
-        match [&current].into_iter().chain(self.old).find(|known| known.encoding == encoding) {
-            Some(known) if known.hash == hash => Ok(known.convert),
-            Some(_) => Err(format!("has other fields than this engine declares for the encoding {encoding}")),
-            None => Err(format!("has the encoding {encoding}, which this engine does not read")),
+    /// The hash of the fields in an encoding, and the function that reads it.
+    fn decoder(&self, encoding: u32) -> Option<(u32, Decode<T>)> {
+        if encoding == self.form.encoding {
+            return Some((self.form.hash, T::decode));
         }
+        self.old.iter().find(|old| old.encoding == encoding).map(|old| (old.hash, old.convert))
     }
 
     /// Stores a value and reports the event. Without `parts` to change, the key loses all of them.
@@ -213,6 +231,10 @@ impl<T: KeyValue> KeyType<T> {
         parts: Option<Vec<(Vec<u8>, Option<Vec<u8>>)>>,
         event: &str,
     ) -> Result<()> {
+        let name = self.form.name;
+        if declared(name).is_none() {
+            return Err(format!("ERR the engine does not declare the type {name}; add it to `key_types`").into());
+        }
         let (value, expires_ms) = (value.encode(), slot.record().and_then(|record| record.expires_ms));
         let (keeps_parts, parts) = (parts.is_some(), parts.unwrap_or_default());
         custom::write(database, slot, Write { form: self.form, value: Some(&value), expires_ms, keeps_parts, parts })?;

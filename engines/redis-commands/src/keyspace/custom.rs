@@ -16,7 +16,8 @@
 
 use std::borrow::Cow;
 
-use outboard_sdk::{Error, ReadAccess, Result, Store, View};
+use outboard_sdk::extension::key_types;
+use outboard_sdk::{Error, Result, Store, View};
 
 use super::layout::{DatabaseTables, Kind, Record, VALUE_BYTES_MAX, report_third_layout};
 use super::{Database, Owner, Parts, Slot};
@@ -61,6 +62,15 @@ impl<'a> Form<'a> {
         }
         let is_free = kinds.is_empty() && !self.name.eq_ignore_ascii_case("none");
         bytes.is_empty() && matches!(self.name.len(), 1..=NAME_BYTES_MAX) && is_free
+    }
+
+    /// The error for a value of this form that the engine cannot read.
+    pub(crate) fn unreadable(self) -> Error {
+        let Form { name, encoding, .. } = self;
+        Error::new(format!(
+            "ERR another version of its module has written this {name}, in an encoding {encoding} that this engine does \
+             not read"
+        ))
     }
 
     fn encode(self, out: &mut Vec<u8>) {
@@ -129,8 +139,13 @@ pub(crate) struct Write<'a> {
 
 impl Write<'_> {
     fn check(&self) -> Result<()> {
+        let Form { name, encoding, hash } = self.form;
+        // The engine could not open its tables again with such a key.
+        if key_types::find(name).is_some_and(|declared| !declared.reads(encoding, hash)) {
+            return Err(self.form.unreadable());
+        }
         if self.value.is_some_and(|value| value.len() > VALUE_BYTES_MAX) {
-            return Err(format!("ERR value is too long: one of the type {} has at most 17 MiB", self.form.name).into());
+            return Err(format!("ERR value is too long: one of the type {name} has at most 17 MiB").into());
         }
         let fits = |(name, value): &(Vec<u8>, Option<Vec<u8>>)| {
             name.len() <= PART_NAME_BYTES_MAX && value.as_ref().is_none_or(|value| value.len() <= PART_BYTES_MAX)
@@ -206,14 +221,12 @@ pub(super) fn recount(store: &mut Store<'_>, from: Option<&Record>, to: Option<&
     }
 }
 
-/// Passes each form of a type in the selected database to a function, with its number of keys.
-pub(crate) fn visit_forms<E>(
-    store: &impl ReadAccess,
-    name: &str,
-    mut visit: impl FnMut(Form<'_>, u64) -> std::result::Result<(), E>,
-) -> std::result::Result<(), E> {
-    let (view, mut prefix) = (store.view(), vec![COUNTS]);
+/// The encodings and hashes that a type has in the selected database, each with its number of keys.
+pub(crate) fn counts<'a>(view: View<'a>, name: &str) -> impl Iterator<Item = (u32, u32, u64)> + use<'a> {
+    let mut prefix = vec![COUNTS];
     put_bytes(&mut prefix, name.as_bytes());
-    let mut counts = view.prefixed(DatabaseTables::of(view.context().database).state, &prefix);
-    counts.try_for_each(|(key, count)| visit(Form::decode(&mut Reader(&key[1..])), Reader(&count).number()))
+    view.prefixed(DatabaseTables::of(view.context().database).state, &prefix).map(|(key, count)| {
+        let Form { encoding, hash, .. } = Form::decode(&mut Reader(&key[1..]));
+        (encoding, hash, Reader(&count).number())
+    })
 }

@@ -54,6 +54,8 @@ fn class(event: &[u8]) -> u8 {
         b"lpush" | b"rpush" | b"lpop" | b"rpop" | b"linsert" | b"lset" | b"lrem" | b"ltrim" | b"sortstore" => b'l',
         b"sadd" | b"srem" | b"spop" | b"sinterstore" | b"sunionstore" | b"sdiffstore" => b's',
         b"hset" | b"hdel" | b"hincrby" | b"hincrbyfloat" | b"hexpire" | b"hpersist" | b"hexpired" => b'h',
+        // Modules name their events after their commands, such as `xor.add`.
+        _ if event.contains(&b'.') => b'd',
         [b'z', ..] | b"georadiusstore" | b"geosearchstore" => b'z',
         [b'x', ..] => b't',
         b"expired" => b'x',
@@ -82,5 +84,6 @@ mod tests {
         assert!(mask("Ex").selects(b'E', b"expired") && mask("KA").selects(b'K', b"visit"));
         assert!(!mask("Ex").selects(b'K', b"expired") && !mask("Ex").selects(b'E', b"expire"));
         assert!(!mask("A").selects(b'E', b"set"));
+        assert!(mask("Ed").selects(b'E', b"xor.add") && !mask("Et").selects(b'E', b"xor.add"));
     }
 }

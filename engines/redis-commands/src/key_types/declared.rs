@@ -1,0 +1,71 @@
+//! The key types of the running engine, for code that does not know the types of their values.
+
+use std::any::Any;
+
+use outboard_sdk::View;
+use outboard_sdk::extension::key_types::{self, Definition};
+
+use super::{KeyType, KeyValue};
+use crate::keyspace::DATABASES;
+use crate::keyspace::custom::{self, Form};
+
+/// A [`KeyType`] with any type of value.
+pub(crate) trait AnyKeyType: Sync {
+    /// The form that it writes.
+    fn form(&self) -> Form<'static>;
+
+    /// The hash of the fields with which it reads an encoding, if it reads that.
+    fn hash_of(&self, encoding: u32) -> Option<u32>;
+}
+
+impl<T: KeyValue> AnyKeyType for KeyType<T> {
+    fn form(&self) -> Form<'static> {
+        self.form
+    }
+
+    fn hash_of(&self, encoding: u32) -> Option<u32> {
+        self.decoder(encoding).map(|(hash, _)| hash)
+    }
+}
+
+/// Finds a type of the running engine.
+pub(crate) fn declared(name: &str) -> Option<&'static dyn AnyKeyType> {
+    let definition: &dyn Any = key_types::find(name)?;
+    definition.downcast_ref().map(|Erased(key_type)| *key_type)
+}
+
+/// What `key_types` passes to the SDK.
+#[doc(hidden)]
+pub struct Erased(&'static dyn AnyKeyType);
+
+impl<T: KeyValue> KeyType<T> {
+    #[doc(hidden)]
+    pub const fn definition(&'static self) -> Erased {
+        Erased(self)
+    }
+}
+
+impl Definition for Erased {
+    fn reads(&self, encoding: u32, hash: u32) -> bool {
+        self.0.hash_of(encoding) == Some(hash)
+    }
+
+    fn refusal(&self, view: &View<'_>) -> Option<String> {
+        let (view, own) = (crate::ENGINE.view(view), self.0.form());
+        (0..DATABASES).find_map(|database| {
+            let mut context = view.context();
+            context.database = database;
+            let mut counts = custom::counts(view.with_context(context), own.name);
+            let (encoding, _, count) = counts.find(|(encoding, hash, _)| !self.reads(*encoding, *hash))?;
+            let reason = if self.0.hash_of(encoding).is_some() {
+                "for which the engine has other fields; undo that change, or make it in a new encoding"
+            } else if encoding < own.encoding {
+                "which the engine does not read; add it to `reading`, or first write or delete these keys"
+            } else {
+                "which is newer than the engine; use a later engine, or first delete these keys"
+            };
+            let (name, keys) = (own.name, if count == 1 { "key" } else { "keys" });
+            Some(format!("database {database} has {count} {keys} of the type {name} in encoding {encoding}, {reason}"))
+        })
+    }
+}

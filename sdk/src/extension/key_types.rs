@@ -1,0 +1,66 @@
+//! The types of keys that the modules of an engine declare in `key_types`. The base defines what
+//! such a type is, and stores its keys: see `redis_commands::KeyType`.
+//!
+//! An engine opens only if it reads all keys of its types. A cluster opens an engine within the
+//! entry that switches or returns to it, so every upgrade and every rollback is checked.
+
+use std::any::Any;
+
+use super::text::refuse;
+use super::{Module, running};
+use crate::store::View;
+
+/// An entry of `key_types`.
+pub struct Declared {
+    /// The name that TYPE returns.
+    pub name: &'static str,
+    /// The rest, which the base knows.
+    pub definition: &'static dyn Definition,
+}
+
+/// What a base provides for each of its key types.
+pub trait Definition: Any + Sync {
+    /// Whether the type reads values that were written with this encoding and hash of the fields.
+    fn reads(&self, encoding: u32, hash: u32) -> bool;
+
+    /// Says which stored keys the type does not read, and what to do about that.
+    fn refusal(&self, view: &View<'_>) -> Option<String>;
+}
+
+/// Finds a type of the running engine.
+pub fn find(name: &str) -> Option<&'static dyn Definition> {
+    let mut all = running::modules().iter().flat_map(|module| module.key_types);
+    all.find(|declared| declared.name == name).map(|declared| declared.definition)
+}
+
+/// Says why an engine with these types cannot use the stored keys.
+pub(crate) fn refusal(types: &[Declared], view: &View<'_>) -> Option<String> {
+    types.iter().find_map(|declared| declared.definition.refusal(view))
+}
+
+/// Refuses two types whose names SCAN could not tell apart. Runs at compile time.
+pub(super) const fn assert_distinct(module: &Module, earlier: &[&Module]) {
+    let mut types = module.key_types;
+    while let [Declared { name, .. }, rest @ ..] = types {
+        if has(rest, name) {
+            refuse(&[module.name(), " has the key type ", name, " twice; list old encodings in its `reading`"]);
+        }
+        let mut others = earlier;
+        while let [other, later @ ..] = others {
+            if has(other.key_types, name) {
+                refuse(&[other.name(), " and ", module.name(), " both have the key type ", name, "; keep only one"]);
+            }
+            others = later;
+        }
+        types = rest;
+    }
+}
+
+const fn has(mut types: &[Declared], name: &str) -> bool {
+    while let [first, rest @ ..] = types
+        && !first.name.eq_ignore_ascii_case(name)
+    {
+        types = rest;
+    }
+    !types.is_empty()
+}
