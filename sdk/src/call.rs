@@ -24,6 +24,7 @@ use crate::error::{Error, Result};
 use crate::extension::{Scope, TableRange, Trace, running};
 use crate::random::Random;
 use crate::store::{Moment, ReadAccess, Store, View};
+use crate::triggers::journal;
 
 impl Engine {
     /// Runs a command of this engine within a command of one that [extends](crate::extension) it:
@@ -153,7 +154,8 @@ pub struct Failure {
     /// The command's error.
     pub error: Error,
     /// Whether the command belongs to an extension and has written, reported or published
-    /// something. The caller must then fail as well, so that none of it is kept.
+    /// something, or a trigger has rejected it. The caller must then fail as well, so that none of it
+    /// is kept.
     pub is_incomplete: bool,
 }
 
@@ -163,6 +165,7 @@ impl Command {
     pub fn attempt(&self, store: &mut Store<'_>, words: Vec<Vec<u8>>) -> std::result::Result<Vec<u8>, Failure> {
         let trace = Trace::default();
         let reply = self.apply(&mut store.within(Scope { trace: Some(&trace), ..store.scope() }), words);
-        reply.map_err(|error| Failure { error, is_incomplete: trace.is_incomplete.get() })
+        let reply = reply.map_err(|error| Failure { error, is_incomplete: trace.is_incomplete.get() })?;
+        journal::deliver(store).map(|()| reply).map_err(|error| Failure { error, is_incomplete: true })
     }
 }

@@ -13,6 +13,7 @@ use crate::housekeeping::find;
 use crate::shape::ArgumentSpec;
 use crate::storage::Storage;
 use crate::store::{Moment, ReadAccess, ReadTables, Store, Tables, View};
+use crate::triggers::journal;
 use std::fmt;
 
 pub use crate::conversion::Record;
@@ -150,8 +151,10 @@ impl Engine {
         command: Vec<Vec<u8>>,
     ) -> Result<Vec<u8>> {
         let Handler::Write(run) = found.run else { return self.run_read(found, tables, at, context, command) };
-        let run =
-            |tables: &mut dyn Tables| run(&mut Store::scoped(tables, at, context, self.scope()), found.args(command));
+        let run = |tables: &mut dyn Tables| {
+            let store = &mut Store::scoped(tables, at, context, self.scope());
+            journal::around(store, found.name, |store| run(store, found.args(command)))
+        };
         match &self.storage {
             None => run(tables),
             Some(storage) => storage.run(tables, run),

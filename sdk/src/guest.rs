@@ -37,6 +37,8 @@ pub trait ExportedEngine {
     const IMPORTS: Option<&'static import::Part> = None;
     /// Whether the commands report every change of a key.
     const REPORTS_KEYS: bool = false;
+    /// The table with the keys of each database, from which triggers catch up.
+    const KEY_TABLE: Option<crate::triggers::definition::KeyTable> = None;
     /// Whether the commands accept arguments of more than 1 MiB.
     const LONG_ARGUMENTS: bool = false;
     /// Whether the engine's crate leaves it to another one to export a component.

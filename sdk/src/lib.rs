@@ -48,6 +48,7 @@
 //! - [`timers`]: commands that run later.
 //! - [`hooks`]: functions that the node calls, such as housekeeping that removes expired records.
 //! - [`extension`]: engines that add commands to another one, such as `redis`.
+//! - [`triggers`]: functions of an extension that run when keys change.
 //! - [`testing`]: scripts, native tests and random tests.
 //! - [`log`] and [`mod@print`]: the engine's log, which also receives `println!` and panics.
 //!
@@ -122,6 +123,7 @@ pub mod table;
 #[cfg(not(target_family = "wasm"))]
 pub mod testing;
 pub mod timers;
+pub mod triggers;
 #[doc(hidden)]
 pub mod usage;
 mod waiting;

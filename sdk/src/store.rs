@@ -10,6 +10,7 @@ use crate::context::Context;
 use crate::engine::Command;
 use crate::extension::Scope;
 use crate::random::Random;
+use crate::triggers::journal::{self, Report};
 use crate::waiting::Wait;
 
 #[cfg(not(target_family = "wasm"))]
@@ -217,6 +218,10 @@ impl<'a> Store<'a> {
         Store::scoped(self.tables, self.moment, self.context, scope)
     }
 
+    pub(crate) fn tables(&mut self) -> &mut dyn Tables {
+        self.tables
+    }
+
     pub(crate) fn at(self, moment: Moment) -> Store<'a> {
         Store { moment, ..self }
     }
@@ -270,6 +275,7 @@ impl<'a> Store<'a> {
     pub fn notify(&mut self, event: &str, key: &[u8]) {
         self.scope.note_effect();
         self.tables.notify(self.context.database, event, key);
+        journal::report(self, Report::Key { event, key });
     }
 
     /// Reports that any key of the selected database may have changed, and wakes all who wait
@@ -278,6 +284,7 @@ impl<'a> Store<'a> {
     pub fn notify_all(&mut self) {
         self.scope.note_effect();
         self.tables.notify_all(self.context.database);
+        journal::report(self, Report::AnyKey);
     }
 
     /// Sends a message to the subscribers of a channel on all nodes, if the command succeeds.
@@ -327,6 +334,9 @@ impl<'a> Store<'a> {
         }
         self.scope.note_effect();
         self.tables.changed(key);
+        if !self.scope.tables.is_extension() {
+            journal::report(self, Report::Key { event: "", key });
+        }
     }
 
     /// Returns records of a range, like [`View::scan`].

@@ -90,7 +90,7 @@ mod waiters;
 pub use deprecated::{Bench, play, script};
 pub use effects::Effects;
 pub use memory::MemoryTables;
-pub(crate) use native::lent;
+pub(crate) use native::{is_lent, lent};
 pub use notation::{show, words};
 pub(crate) use panics::is_quiet;
 pub use random::{RandomTest, Step};
@@ -119,6 +119,8 @@ pub struct TestEngine {
     repeats_writes: bool,
     /// The description that a cluster would keep with the tables.
     described: outboard_tables::Description,
+    /// What the instance of a node would remember of the watches of triggers.
+    watches: crate::triggers::watches::Memory,
 }
 
 struct Previous {
@@ -141,6 +143,7 @@ impl TestEngine {
             previous: no_way_back(),
             repeats_writes: false,
             described: Default::default(),
+            watches: Default::default(),
         }
     }
 
@@ -257,6 +260,7 @@ impl TestEngine {
             if described.is_automatic {
                 described::reshaped(&described.forward, &mut self.tables).unwrap_or_else(|reason| panic!("{reason}"));
             }
+            self.interrupt_triggers([old, engine]);
             // This checks the types of the tables. Caches would be shared with other tests.
             if let Some(open) = engine.open.filter(|_| !engine.caches) {
                 or_panic(self.open(open).map_err(Problem::Failed));
@@ -285,6 +289,7 @@ impl TestEngine {
                 Err(format!("no engine has a conversion from {to} to {from}"))
             }
         };
+        self.interrupt_triggers([old, engine]);
     }
 
     /// Returns to the engine before the last upgrade, with all writes since then. Panics if that
@@ -313,6 +318,7 @@ impl TestEngine {
             returned.unwrap_or_else(|reason| panic!("a rollback is not possible: {reason}"));
         }
         self.described = described.returned;
+        self.interrupt_triggers([self.engine, engine]);
         self.engine = engine;
         self.repeats_writes = false;
     }

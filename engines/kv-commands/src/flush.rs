@@ -8,7 +8,7 @@
 //! that marks all older keys as removed would be a new table layout, which `kv-basic` can't read,
 //! although a cluster may be rolled back to it.
 
-use outboard_sdk::{Args, ArgumentSpec, Error, FromArgs, Result, Store, command};
+use outboard_sdk::{Args, ArgumentSpec, Error, FromArgs, Result, Store, command, triggers};
 
 use crate::keyspace::Keyspace;
 
@@ -16,14 +16,20 @@ use crate::keyspace::Keyspace;
 /// returns an error.
 #[command(write)]
 pub(crate) fn flushall(store: &mut Store, _when: FlushMode) -> Result<()> {
-    Keyspace::open(store).clear()
+    flush(store)
 }
 
 /// FLUSHDB [ASYNC|SYNC] -- removes all keys; with more than 15,000 keys it removes none and returns
 /// an error.
 #[command(write)]
 pub(crate) fn flushdb(store: &mut Store, _when: FlushMode) -> Result<()> {
-    Keyspace::open(store).clear()
+    flush(store)
+}
+
+fn flush(store: &mut Store<'_>) -> Result<()> {
+    Keyspace::open(store).clear()?;
+    triggers::flushed(store);
+    Ok(())
 }
 
 /// The option ASYNC or SYNC, which has no effect. In Redis it selects whether memory is freed in

@@ -12,7 +12,7 @@
 //! are removed. What a step removes depends only on the log entry and the tables, so it is the same
 //! on every node.
 
-use outboard_sdk::{Error, ReadAccess, Result, Store, View};
+use outboard_sdk::{Error, ReadAccess, Result, Store, View, triggers};
 
 use crate::record::{
     COUNT, EXPIRY, KEY_BYTES_MAX, ORDER, RECORDS, Record, SWEPT, VALUE_BYTES_MAX, expiry_key, order_key,
@@ -128,7 +128,8 @@ impl<'a, 's> Keyspace<'a, 's> {
         let record = self.store.get(RECORDS, key).map(Record::from_table);
         let mut slot = Slot { key, record };
         if slot.record.as_ref().is_some_and(|record| !record.is_live(self.store.now_ms())) {
-            self.remove(&mut slot, "expired");
+            let expired_ms = slot.record.as_ref().and_then(Record::expires_ms).unwrap_or(0);
+            triggers::expiring(expired_ms, || self.remove(&mut slot, "expired"));
         }
         slot
     }
@@ -229,7 +230,7 @@ impl<'a, 's> Keyspace<'a, 's> {
             let record = self.store.get(RECORDS, key).map(Record::from_table);
             if record.is_some_and(|record| record.expires_ms() == Some(expires_ms)) {
                 self.forget(key);
-                self.notify("expired", key);
+                triggers::expiring(expires_ms, || self.notify("expired", key));
                 removed += 1;
             }
         }

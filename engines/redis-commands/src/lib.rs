@@ -93,6 +93,7 @@ outboard_sdk::engine! {
     ],
     databases: DATABASES,
     reports_keys: true,
+    key_table: |database| keyspace::DatabaseTables::of(database).keys,
     long_arguments: true,
     commands: COMMANDS,
     library: true,

@@ -9,7 +9,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use outboard_tables::Description;
+use outboard_tables::{Description, TriggerRecords};
 use outboard_wire::command::Conversion;
 use wasmparser::{Parser, Payload};
 use wasmtime::component::types::ComponentItem;
@@ -355,7 +355,10 @@ fn export(
 
 /// Checks the types of the exports, and calls `describe` twice and then `exceptions` and
 /// `describe-tables` on a temporary instance.
-fn describe(code: &mut Code, limits: &Limits) -> Result<(Manifest, Exceptions, Description), AdmissionError> {
+fn describe(
+    code: &mut Code,
+    limits: &Limits,
+) -> Result<(Manifest, Exceptions, (Description, TriggerRecords)), AdmissionError> {
     let mut store = instance::store(code.pre.engine(), Arc::from("(unnamed)"), 1, limits);
     store.set_fuel(limits.open_fuel).expect("fuel is configured");
     let instance = match code.pre.instantiate(&mut store) {
@@ -409,8 +412,9 @@ fn describe(code: &mut Code, limits: &Limits) -> Result<(Manifest, Exceptions, D
         }
     }
     let text = code.describe_tables.map(|export| call_describe_tables(&mut store, instance, export, limits));
-    let tables = manifest::checked_tables(&text.transpose()?.unwrap_or_default(), &manifest);
-    Ok((manifest, exceptions, tables.map_err(|detail| AdmissionError::Manifest { detail })?))
+    let text = text.transpose()?.unwrap_or_default();
+    let tables = manifest::checked_tables(&text, &manifest).map_err(|detail| AdmissionError::Manifest { detail })?;
+    Ok((manifest, exceptions, (tables, TriggerRecords::of(&text))))
 }
 
 /// Checks the optional exports, and adds the commands that encode their calls to the manifest.

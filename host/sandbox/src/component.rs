@@ -9,7 +9,7 @@ use wasmtime::component::{ComponentExportIndex, InstancePre};
 
 use crate::contract::{Contract, HookExports};
 use crate::host::Host;
-use outboard_tables::Description;
+use outboard_tables::{Description, TriggerRecords};
 use outboard_wire::command::{Conversion, ENTRY_LIMITS_LEVEL};
 use outboard_wire::context::sender;
 use outboard_wire::hooks::Hook;
@@ -68,6 +68,7 @@ pub struct Component {
     for_leader: Vec<CommandSpec>,
     exceptions: Exceptions,
     tables: Description,
+    triggers: TriggerRecords,
     /// Name of the engine, which every instance uses for its log lines.
     pub(crate) name: Arc<str>,
     /// Index of each command in the manifest, by the [`name_hash`] of its name.
@@ -117,7 +118,7 @@ impl Component {
         bytes_len: usize,
         mut manifest: Manifest,
         exceptions: Exceptions,
-        tables: Description,
+        (tables, triggers): (Description, TriggerRecords),
         code: Code,
     ) -> Component {
         let is_hidden = |spec: &mut CommandSpec| code.contract.is_for_leader(&spec.name);
@@ -128,7 +129,7 @@ impl Component {
         for place in 0..manifest.commands.len() {
             places.insert_unique(hash(&place), place, hash);
         }
-        Component { digest, bytes_len, manifest, for_leader, exceptions, tables, name, places, code }
+        Component { digest, bytes_len, manifest, for_leader, exceptions, tables, triggers, name, places, code }
     }
 
     /// The digest, which identifies the component.
@@ -206,6 +207,11 @@ impl Component {
     /// The tables that the engine declares. It has no parts if the engine describes none.
     pub fn tables(&self) -> &Description {
         &self.tables
+    }
+
+    /// The records by which its triggers learn that they have missed writes.
+    pub fn triggers(&self) -> &TriggerRecords {
+        &self.triggers
     }
 
     /// The tables of its source layout that a conversion does not keep as they are. `None` if the

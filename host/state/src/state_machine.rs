@@ -51,6 +51,7 @@ mod tables;
 mod time_step;
 mod timers;
 mod trial;
+mod triggers;
 mod writes;
 
 use crate::awaited::AwaitedReplies;

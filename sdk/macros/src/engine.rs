@@ -11,6 +11,7 @@ use crate::deprecated::Schemas;
 use crate::extension::{self, Stack};
 use crate::layout::Layout;
 use crate::tables::Tables;
+use crate::triggers::Triggers;
 
 /// The fields of the macro call, which can have any order.
 #[derive(Default)]
@@ -37,6 +38,8 @@ pub(crate) struct Engine {
     timers: Option<LitBool>,
     pub(crate) key_types: Option<Vec<Path>>,
     pub(crate) tables: Option<Tables>,
+    pub(crate) on_change: Option<Triggers>,
+    pub(crate) key_table: Option<Expr>,
     schemas: Schemas,
 }
 
@@ -96,12 +99,15 @@ impl Engine {
                 "listed_as" => once(&field, &mut engine.listed_as, input.parse()?)?,
                 "library" => once(&field, &mut engine.library, input.parse()?)?,
                 "replaceable" => once(&field, &mut engine.replaceable, input.parse()?)?,
+                "on_change" => once(&field, &mut engine.on_change, input.parse()?)?,
+                "key_table" => once(&field, &mut engine.key_table, input.parse()?)?,
                 "timers" => once(&field, &mut engine.timers, input.parse()?)?,
                 "schema" | "reads_schemas" | "migrate" => engine.schemas.parse_field(&field, input)?,
                 _ => {
                     let known = "unknown field: an engine has name, version, layout and commands, and optionally \
-                                 extends, modules, tables, key_types, reads, converts, databases, reports_keys, \
-                                 long_arguments, caches, open, storage, timers, library and replaceable";
+                                 extends, modules, tables, key_types, on_change, reads, converts, databases, \
+                                 reports_keys, key_table, long_arguments, caches, open, storage, timers, library and \
+                                 replaceable";
                     return Err(Error::new(field.span(), known));
                 }
             }
@@ -174,8 +180,10 @@ impl Engine {
             Some(Stack { items, layouts, exported, .. }) => (Some(items), layouts, exported),
             None => {
                 let imports = crate::import::expand(self.tables.as_ref(), self.caches.as_ref());
+                let key_table = self.key_table.iter();
                 let exported = quote! {
                     #imports
+                    #(const KEY_TABLE: ::core::option::Option<fn(u32) -> u32> = ::core::option::Option::Some(#key_table);)*
                     fn describe_own_tables(out: &mut ::std::string::String) {
                         ::outboard_sdk::describe::part(out, ENGINE.layout, &[]);
                         #described

@@ -18,6 +18,7 @@ pub(crate) fn has_own_part(engine: &Engine) -> bool {
         || engine.reads.is_some()
         || engine.converts.is_some()
         || engine.open.is_some()
+        || engine.on_change.is_some()
         || engine.caches.is_some()
 }
 
@@ -31,16 +32,20 @@ pub(crate) fn complete(engine: &mut Engine) -> Result<()> {
         return refuse("a module has no `modules`; list all of them in the `engine!`");
     }
     if engine.extends.is_none() {
-        let needs_base = engine.is_module || engine.modules.is_some() || engine.key_types.is_some();
+        let needs_base =
+            engine.is_module || engine.modules.is_some() || engine.key_types.is_some() || engine.on_change.is_some();
         return if needs_base { refuse("missing field `extends`, such as `extends: redis::ENGINE`") } else { Ok(()) };
     }
     if let Some(databases) = &engine.databases {
         return Err(Error::new_spanned(databases, "an extension has the databases of the engine that it extends"));
     }
+    if let Some(key_table) = &engine.key_table {
+        return Err(Error::new_spanned(key_table, "an extension has the keys of the engine that it extends"));
+    }
     if let Some(storage) = &engine.storage {
         return Err(Error::new_spanned(storage, "an engine that extends another cannot have a `storage`"));
     }
-    if engine.is_module || engine.modules.is_some() {
+    if engine.is_module || engine.modules.is_some() || engine.on_change.is_some() {
         engine.commands.get_or_insert(Commands::Listed(Vec::new()));
     }
     if !has_own_part(engine) {
@@ -76,6 +81,7 @@ fn own_part(engine: &Engine, base: &Path, layout: &TokenStream, described: &Toke
     let declared = quote!(#sdk::extension::key_types::Declared);
     let key_types = engine.key_types.iter().flatten();
     let key_types = key_types.map(|it| quote!(#declared { name: #it.name(), definition: &(&#it).definition() }));
+    let triggers: Vec<TokenStream> = engine.on_change.iter().map(|_| quote!(OUTBOARD_TRIGGERS)).collect();
     let imports = crate::import::tables(engine.tables.as_ref());
     let (definition, name) = match is_module {
         true => (quote!(#[doc = "This module, for the list `modules` of an engine."] pub static), quote!(MODULE)),
@@ -99,9 +105,11 @@ fn own_part(engine: &Engine, base: &Path, layout: &TokenStream, described: &Toke
             const CACHES: bool = #caches;
             const REPORTS_KEYS: bool = #reports_keys;
             const LONG_ARGUMENTS: bool = #long_arguments;
+            #(const TRIGGERS: #option<&'static #sdk::triggers::definition::Triggers> = #option::Some(#triggers);)*
 
             fn describe(out: &mut ::std::string::String) {
                 #sdk::describe::part(out, Self::LAYOUT, Self::COMMANDS);
+                #(#triggers.describe(out);)*
                 #described
             }
         }
@@ -129,6 +137,7 @@ pub(crate) fn expand(engine: &mut Engine, base: &Path, own_layout: &TokenStream,
     let stack = quote!(#sdk::extension::stack);
     let (of_base, of_stack) =
         (quote!(<#base as #sdk::guest::ExportedEngine>), quote!(<OutboardStack as #stack::Stack>));
+    let triggers = engine.on_change.as_ref().map(|triggers| triggers.expand(base, &mut engine.commands));
     let (own_items, own): (Option<_>, Option<_>) =
         has_own_part(engine).then(|| own_part(engine, base, own_layout, described)).unzip();
     let listed = engine.modules.take().unwrap_or_default();
@@ -151,6 +160,7 @@ pub(crate) fn expand(engine: &mut Engine, base: &Path, own_layout: &TokenStream,
     engine.databases = Some(parse_quote!(#of_base::DATABASES));
     Stack {
         items: quote! {
+            #triggers
             #own_items
             #[allow(dead_code)]
             const OUTBOARD_LISTED: [&#sdk::Module; #count] = #stack::sorted([#(&#listed),*]);
@@ -166,6 +176,7 @@ pub(crate) fn expand(engine: &mut Engine, base: &Path, own_layout: &TokenStream,
         exported: quote! {
             const BASE: #option<&'static #sdk::Engine> = #option::Some(#sdk::extension::definition::first_base::<#base>());
             const MODULES: &'static [&'static #sdk::Module] = OUTBOARD_MODULES;
+            const KEY_TABLE: #option<fn(u32) -> u32> = #of_base::KEY_TABLE;
             const HOUSEKEEPERS: u64 = #of_stack::SUMS.housekeepers;
             const IMPORTS: #option<&'static #sdk::rows::import::Part> = #imports;
 

@@ -21,6 +21,7 @@ mod renamed;
 mod reply;
 mod row;
 mod tables;
+mod triggers;
 
 use proc_macro::TokenStream;
 use quote::ToTokens;

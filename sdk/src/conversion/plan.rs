@@ -69,7 +69,7 @@ impl Plan {
             Some(Rule { action: Action::Merge(merge), tables, .. }) => {
                 Piece::new(record, merge, tables, self.opposite).map(|piece| converted.pieces.push(piece))
             }
-            None if record.table == crate::timers::TIMERS => copy(record, converted),
+            None if matches!(record.table, crate::timers::TIMERS | crate::triggers::TABLE) => copy(record, converted),
             // An earlier conversion may have left notes, which the engine's functions don't know.
             None if record.table == merge::NOTES && self.merges => Ok(()),
             None if record.table == merge::NOTES => copy(record, converted),

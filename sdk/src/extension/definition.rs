@@ -8,6 +8,7 @@ use crate::engine::{Command, Engine, Layout, Open, is_engine_name};
 use crate::guest::ExportedEngine;
 use crate::marks::EngineMark;
 use crate::rows::import;
+use crate::triggers::definition::Triggers;
 
 /// What a module or an extension declares itself. The macros implement it.
 pub trait Extension {
@@ -41,6 +42,8 @@ pub trait Extension {
     const REPORTS_KEYS: bool;
     /// Whether it asks for arguments of more than 1 MiB.
     const LONG_ARGUMENTS: bool;
+    /// What `on_change` declares.
+    const TRIGGERS: Option<&'static Triggers> = None;
 
     /// The name of [`Extension::LAYOUT`].
     const LAYOUT_NAME: &'static Text = &layout_name(Self::Base::ENGINE.layout, Self::OWN_LAYOUT.name);
@@ -74,7 +77,7 @@ pub(crate) const fn has_housekeeping(commands: &[Command]) -> bool {
     has(commands, "HOUSEKEEPING") && has(commands, "HOUSEKEEPING-DUE")
 }
 
-pub(super) const fn has(mut commands: &[Command], name: &str) -> bool {
+pub(crate) const fn has(mut commands: &[Command], name: &str) -> bool {
     while let [first, rest @ ..] = commands {
         if first.name.eq_ignore_ascii_case(name) {
             return true;

@@ -12,6 +12,7 @@ use crate::guest::ExportedEngine;
 use crate::marks::EngineMark;
 use crate::rows::import;
 use crate::store::{Store, View};
+use crate::triggers::definition::Triggers;
 
 /// The commands and tables that a crate adds to a base. [`module!`](crate::module) defines it, and
 /// `modules` in [`engine!`](crate::engine!) lists it.
@@ -38,6 +39,7 @@ pub struct Module {
     pub(crate) imports: &'static [(&'static str, import::Write)],
     pub(crate) commands: &'static [Command],
     pub(crate) key_types: &'static [Declared],
+    pub(crate) triggers: Option<&'static Triggers>,
     pub(crate) caches: bool,
     pub(crate) long_arguments: bool,
     /// Runs any of its commands that writes, on its tables.
@@ -71,6 +73,7 @@ impl Module {
             imports: E::IMPORTS,
             commands: E::COMMANDS,
             key_types: E::KEY_TYPES,
+            triggers: E::TRIGGERS,
             caches: E::CACHES,
             long_arguments: E::LONG_ARGUMENTS,
             write: run::write::<E>,

@@ -53,6 +53,11 @@ impl Trace {
         Trace { part: Some(tables), ..Trace::default() }
     }
 
+    /// For a trigger of the extension that has these commands.
+    pub(crate) fn of_trigger(commands: &'static [Command]) -> Trace {
+        Trace { find: Some(|words| find(super::running::commands(), words)), commands, ..Trace::default() }
+    }
+
     pub(crate) fn has_effects(&self) -> bool {
         self.has_effects.get()
     }
@@ -120,7 +125,7 @@ pub(super) fn write<E: Extension>(store: &mut Store<'_>, args: Args) -> Result<V
         outer.is_incomplete.set(reply.is_err());
     }
     if trace.has_written_own.get() {
-        keys.iter().for_each(|key| store.changed(key));
+        keys.iter().for_each(|key| store.within(scope::<E>(outer, &trace)).changed(key));
     }
     reply
 }

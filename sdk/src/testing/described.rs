@@ -1,6 +1,6 @@
 //! What a cluster does with the tables that engines describe, on tables in memory.
 
-use outboard_tables::{Description, Extension, Passage, Plan, Route, Stock, Upgrade};
+use outboard_tables::{Description, Extension, Passage, Plan, Route, Stock, TriggerRecords, Upgrade};
 
 use super::{MemoryTables, TestEngine};
 use crate::conversion::{Change, Conversion};
@@ -20,13 +20,27 @@ pub(super) struct Described {
 }
 
 impl TestEngine {
-    fn description(&mut self, engine: &Engine) -> Description {
-        let Some(open) = engine.open else { return Description::default() };
+    fn description_text(&mut self, engine: &Engine) -> String {
+        let Some(open) = engine.open else { return String::new() };
         QUESTION.set(Some(String::new()));
         // Only an engine that is put together by hand really opens, and it describes nothing.
         self.open(open).ok();
-        let text = QUESTION.take().unwrap_or_default();
-        text.parse().unwrap_or_else(|error| panic!("{}: {error}", engine.name))
+        QUESTION.take().unwrap_or_default()
+    }
+
+    fn description(&mut self, engine: &Engine) -> Description {
+        self.description_text(engine).parse().unwrap_or_else(|error| panic!("{}: {error}", engine.name))
+    }
+
+    /// Lets the triggers that only one of these engines has find out that they miss writes.
+    pub(super) fn interrupt_triggers(&mut self, engines: [&Engine; 2]) {
+        let [one, other] = engines.map(|engine| TriggerRecords::of(&self.description_text(engine)));
+        self.watches = Default::default();
+        self.tables.begin();
+        for (table, key) in one.not_shared_with(&other) {
+            self.tables.delete(table, key);
+        }
+        self.keep();
     }
 
     /// Compares the tables with those of a new engine. Panics if it would lose or misread records.

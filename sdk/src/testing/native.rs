@@ -1,6 +1,6 @@
 //! Runs the commands of a [`TestEngine`] natively, as entries of the log and as reads.
 
-use std::cell::RefCell;
+use std::cell::{Cell, RefCell};
 use std::mem::take;
 
 use super::backend::{Backend, Blocked, Call, Done, Failure, Kind, Stop, Wake};
@@ -9,10 +9,17 @@ use super::{Effects, TestEngine, checks, panics};
 use crate::engine::{Command, Open};
 use crate::host::HostTables;
 use crate::store::{Moment, View};
+use crate::triggers::watches::MEMORY;
 
 thread_local! {
     /// The tables of the engine that is running, for [`HostTables`].
     static LENT: RefCell<Limited> = RefCell::default();
+    static IS_LENT: Cell<bool> = const { Cell::new(false) };
+}
+
+/// Whether a test engine is running.
+pub(crate) fn is_lent() -> bool {
+    IS_LENT.get()
 }
 
 /// Accesses the tables of the engine that is running.
@@ -65,7 +72,11 @@ impl TestEngine {
     /// writes are discarded.
     fn lend<T>(&mut self, usage: &mut Usage, run: impl FnOnce() -> T) -> Result<T, Failure> {
         LENT.set(Limited { tables: take(&mut self.tables), usage: take(usage), caller: None });
+        MEMORY.set(take(&mut self.watches));
+        IS_LENT.set(true);
         let result = panics::catch(run);
+        IS_LENT.set(false);
+        self.watches = MEMORY.take();
         Limited { tables: self.tables, usage: *usage, .. } = LENT.take();
         result.map_err(|panic| {
             self.tables.discard();
@@ -99,7 +110,7 @@ impl TestEngine {
         Ok(answer)
     }
 
-    fn keep(&mut self) {
+    pub(super) fn keep(&mut self) {
         let changes = self.tables.changes();
         self.tables.keep();
         self.mirror(changes);

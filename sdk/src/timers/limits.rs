@@ -56,7 +56,9 @@ pub(super) fn without<T>(schedule: impl FnOnce() -> T) -> T {
 
 /// Returns the words to store for a command that is scheduled now.
 pub(super) fn inherit(command: &Command, words: Vec<Vec<u8>>, scope: Scope<'_>) -> Result<Vec<Vec<u8>>> {
-    let limits = OF_TIMER.with_borrow(Clone::clone).unwrap_or_else(of_caller);
+    // A trigger works for all users.
+    let limits = crate::triggers::is_running().then(Limits::default);
+    let limits = limits.or_else(|| OF_TIMER.with_borrow(Clone::clone)).unwrap_or_else(of_caller);
     if limits != Limits::default() && command.name.starts_with(name::RUN) {
         return Err(Error::constant("NOPERM a limited user cannot run a hook"));
     }

@@ -16,6 +16,7 @@ use crate::guest::limits::Limits;
 use crate::housekeeping::running;
 use crate::reply::encode;
 use crate::store::{Moment, ReadAccess, Store, View};
+use crate::triggers::journal;
 use crate::{Set, log};
 
 /// Delay before the second attempt, and the longest between two, in milliseconds.
@@ -113,6 +114,7 @@ pub(crate) fn step(store: &mut Store<'_>, mut args: Args) -> Result<Vec<u8>> {
             Ran::Rejected(error) => next.postpone(store, error.text()),
             Ran::Incomplete(error) => return Err(error),
         }
+        journal::deliver(store)?;
     }
     changed_databases.into_iter().for_each(|database| store.select(database).notify_all());
     Ok(finish(store, queue))

@@ -24,6 +24,7 @@
 //! | --- | --- |
 //! | `part NAME FIRST` | begins the tables of a layout. A base has `FIRST` 0, and an extension the first number of its range. The numbers below count from there |
 //! | `commands NAME…` | the commands that an extension adds |
+//! | `triggers KEY…` | an extension has triggers: see [`TriggerRecords`]. A cluster does not keep this line |
 //! | `rows NAME NUMBER HASH FIELD…` | `#` marks the fields of the key, and `=` precedes a default, encoded and in hexadecimal |
 //! | `index NAME FIELD…`, `unique …` | an index of the rows above. It omits rows in which a field with `?` is none |
 //! | `counter NAME NUMBER` | a table that hands out ids |
@@ -44,6 +45,7 @@ mod plan;
 mod rename;
 mod reshape;
 mod text;
+mod triggers;
 mod types;
 mod value;
 
@@ -54,5 +56,6 @@ pub use encoding::{Encoding, Record};
 pub use passage::{Passage, Route};
 pub use plan::{Extension, Finding, Plan, Stock, Upgrade};
 pub use text::{DESCRIPTION_BYTES_MAX, Malformed};
+pub use triggers::TriggerRecords;
 pub use types::{Member, Type};
 pub use value::Value;

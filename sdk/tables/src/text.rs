@@ -69,6 +69,7 @@ fn add(description: &mut Description, words: &[&str]) -> Option<()> {
                 .then(|| rows.indexes.push(index))?;
         }
         ["renamed", number, old, new] => part.add_rename(stored(number)?, &name(old)?, &name(new)?),
+        ["triggers", keys @ ..] if part.first != 0 => keys.iter().try_for_each(|key| name(key).map(drop))?,
         ["left"] => part.tables.last_mut()?.is_left = true,
         ["converts", source, target, others] => {
             let (source, target) = (name(source)?, name(target)?);

@@ -1,7 +1,7 @@
 //! Removes the fields that have expired, in small steps: in HOUSEKEEPING, in some of the commands
 //! that set expiries, and before a command writes such a field.
 
-use outboard_sdk::Store;
+use outboard_sdk::{Store, triggers};
 
 use super::Hash;
 use crate::keyspace::{Database, FieldTimes, Open, Slot, sweep};
@@ -37,10 +37,11 @@ pub(crate) fn before_watch(database: &mut Database<'_, '_>, slot: Slot<'_>) -> O
 /// Removes expired fields of a hash that has some, up to a weight. Returns the weight of its work.
 fn remove_oldest(database: &mut Database<'_, '_>, slot: Slot<'_>, limit: u32) -> u32 {
     let record_weight = sweep::weight(slot.record().map_or(0, |record| 8 * record.bytes().len()));
+    let expired_ms = slot.record().and_then(FieldTimes::of).map_or(0, |times| times.first_ms);
     let mut open = Open::<Hash>::of(slot).expect("only the fields of a hash expire");
     let (hash, mut parts) = open.edit(database);
     let weight = hash.remove_expired(&mut parts, limit);
-    database.save(&mut open, "hexpired");
+    triggers::expiring(expired_ms, || database.save(&mut open, "hexpired"));
     HASH_WEIGHT + record_weight + weight
 }
 

@@ -2,7 +2,7 @@
 //! keys.
 
 use outboard_sdk::args::parse_i64;
-use outboard_sdk::{Args, Command, Error, ReadAccess, Result, Store, Value, command, commands};
+use outboard_sdk::{Args, Command, Error, ReadAccess, Result, Store, Value, command, commands, triggers};
 
 use crate::keyspace::{DATABASES, DatabaseTables};
 use crate::numbers::integer;
@@ -85,12 +85,14 @@ impl Listing {
 fn flush(store: &mut Store, listing: &mut Listing) {
     let database = store.context().database;
     if patterns::are_set() {
-        patterns::databases::flush(store);
-    } else if has_keys(store, database) {
+        return patterns::databases::flush(store);
+    }
+    if has_keys(store, database) {
         listing.report(store);
         DatabaseTables::of(database).all().into_iter().for_each(|table| store.clear(table));
         store.notify_all();
     }
+    triggers::flushed(store);
 }
 
 /// SWAPDB index1 index2 -- exchanges the keys of two databases.

@@ -12,7 +12,7 @@ mod parts;
 mod read_ahead;
 pub(crate) mod sweep;
 
-use outboard_sdk::{Error, ReadAccess, Result, Store, View};
+use outboard_sdk::{Error, ReadAccess, Result, Store, View, triggers};
 
 use crate::codec::Reader;
 use crate::patterns;
@@ -192,12 +192,12 @@ impl<'a, 's> Database<'a, 's> {
     /// Removes a key that has expired, or all of whose fields have.
     #[cold]
     fn remove_expired(&mut self, slot: &mut Slot<'_>) {
-        if self.remove(slot).is_some_and(|record| record.has_expired(self.store.now_ms())) {
-            self.notify("expired", slot.key);
-        } else {
-            self.notify("hexpired", slot.key);
-            self.notify("del", slot.key);
-        }
+        let Some(record) = self.remove(slot) else { return };
+        let (expired_ms, events): (_, &[&str]) = match record.has_expired(self.store.now_ms()) {
+            true => (record.expires_ms, &["expired"]),
+            false => (FieldTimes::of(&record).map(|times| times.first_ms), &["hexpired", "del"]),
+        };
+        triggers::expiring(expired_ms.unwrap_or(0), || events.iter().for_each(|event| self.notify(event, slot.key)));
     }
 
     /// Looks up a collection. Fails if the key has another type.
@@ -209,13 +209,18 @@ impl<'a, 's> Database<'a, 's> {
     /// and also reports `del`.
     pub(crate) fn save<C: Collection>(&mut self, open: &mut Open<'_, C>, event: &str) {
         self.notify(event, open.slot.key);
-        if self.save_silently(open) {
+        if self.write(open) {
             self.notify("del", open.slot.key);
         }
     }
 
-    /// Saves a collection without an event. Returns true if that has removed its key.
+    /// Saves a collection without an event for clients. Returns true if that has removed its key.
     pub(crate) fn save_silently<C: Collection>(&mut self, open: &mut Open<'_, C>) -> bool {
+        triggers::changed(self.store, open.slot.key);
+        self.write(open)
+    }
+
+    fn write<C: Collection>(&mut self, open: &mut Open<'_, C>) -> bool {
         if !open.value.is_gone() {
             let hint = open.slot.record.as_ref().filter(|old| old.kind == C::KIND).map_or(0, |old| old.body().len());
             let record = Record::new(C::KIND, open.expires_ms, open.owner, hint + 64, |out| open.value.encode(out));

@@ -7,7 +7,7 @@
 //! position holds the key at which the removal of one owner's parts continues. Every search begins
 //! where the last one has ended, because a store on disk is slow to skip records that were removed.
 
-use outboard_sdk::{ReadAccess, Store, View};
+use outboard_sdk::{ReadAccess, Store, View, triggers};
 
 use super::layout::{DatabaseTables, Record, split_expiry_key};
 use super::parts::{OWNER_BYTES, part_key};
@@ -192,7 +192,7 @@ fn remove_expired(store: &mut Store<'_>, state: &mut State, limit: u32) -> u32 {
             let record = Record::decode(store.get(keys, key).expect("every expiry has its key"));
             store.remove(keys, key);
             store.remove(expiries, &entry);
-            store.notify("expired", key);
+            triggers::expiring(expires_ms, || store.notify("expired", key));
             super::on_removed(store, key, &record);
             if record.owner.number != 0 {
                 state.queue(store, record.owner.number);

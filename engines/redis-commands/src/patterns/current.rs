@@ -6,7 +6,7 @@
 use std::cell::{Cell, RefCell};
 
 use outboard_sdk::glob::Glob;
-use outboard_sdk::{Error, Result, timers};
+use outboard_sdk::{Error, Result, timers, triggers};
 
 pub(crate) const NO_KEY: Error = Error::constant("NOPERM No permissions to access a key");
 
@@ -63,9 +63,10 @@ pub(crate) fn attempt<T>(run: impl FnOnce() -> Result<T>) -> Result<T> {
     if HAS_STRAYED.replace(before) { Err(NO_KEY) } else { result }
 }
 
+/// Whether patterns limit what is running. They never limit a trigger.
 #[inline]
 pub(crate) fn are_set() -> bool {
-    ARE_SET.get()
+    ARE_SET.get() && !triggers::is_running()
 }
 
 /// Whether the command has looked up another key, and so is going to fail.

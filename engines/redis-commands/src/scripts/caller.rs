@@ -87,6 +87,9 @@ impl Caller {
     }
 
     fn new(store: &View, may_write: bool, refusal: Option<Refusal>) -> Result<Caller, Error> {
+        if outboard_sdk::triggers::is_running() {
+            return Err(Error::constant("ERR a trigger cannot run a script; call its commands directly"));
+        }
         let commands = store.commands().ok_or(NESTED)?;
         let mut context = store.context();
         (context.protocol, context.may_wait, context.has_waited) = (Protocol::Resp2, false, false);

@@ -34,5 +34,6 @@ mod sorted_set;
 mod stream;
 mod string;
 mod transfer;
+mod triggers;
 mod trims;
 mod upgrade;

@@ -124,6 +124,7 @@ impl StateMachine {
         let is_automatic = self.control.changes.tables(change.id).is_some_and(|tables| tables.is_automatic);
         change.no_way_back = why_irreversible(&change, is_automatic);
         self.keep_tables(&change, &plan, txn)?;
+        self.interrupt_triggers(&change, change.to.generation, txn)?;
         self.activate(&change.to, moment, applier);
         self.save_change(change.clone(), txn)?;
         let pause_us = (self.stopwatch)().saturating_sub(began_us);
@@ -229,6 +230,7 @@ impl StateMachine {
                         Ok(applier) => self.activate(&change.from, moment, applier),
                         Err(reason) => return Ok(Response::UpgradeRefused(reason)),
                     }
+                    self.interrupt_triggers(&change, change.from.generation, txn)?;
                 }
                 let from = change.to.engine.clone();
                 let to = change.from.engine.clone();
@@ -258,6 +260,7 @@ impl StateMachine {
             let change = self.control.changes.current().cloned().expect("a change is in progress");
             tracing::warn!(reason, "the new engine failed; returning to the old one");
             let applier = self.applier.take().expect("the old engine has run the command");
+            self.interrupt_triggers(&change, change.from.generation, &mut batch.txn)?;
             self.activate(&change.from, at, applier);
             let ended = Some(ChangeEnd { at, keeps_new: false, reason });
             self.save_change(EngineChange { ended, ..EngineChange::clone(&change) }, &mut batch.txn)?;

@@ -1,12 +1,13 @@
 //! Tries the writes of clients on the new engine of a change (see `crate::trial`). Nothing here
 //! affects the replicated state.
 
-use super::StateMachine;
 use super::batch::Batch;
+use super::{StateMachine, triggers};
 use crate::admission::can_run;
 use crate::conversion::writes::differences;
 use crate::conversion::{Exceptions, changes_of_command, combined};
 use crate::trial::{Comparison, FreshRuns, Running, Writes};
+use bytes::Bytes;
 use outboard_sandbox::{Applier, Call, TransactionOutcome};
 use outboard_store::{Change, Transaction};
 use outboard_wire::command::Conversion;
@@ -20,6 +21,8 @@ pub(super) struct TrialInstance {
     change: u64,
     applier: Applier,
     fresh_runs: FreshRuns,
+    /// What it may have read and remembered. The active engine can change that.
+    remembered: Vec<Option<Bytes>>,
 }
 
 /// What the new engine has done with the commands of an entry.
@@ -65,11 +68,13 @@ impl StateMachine {
         let limits = self.applied_state.allowance.limits_at(self.applied_state.position.index.0);
         let new_applier =
             || Applier::new(self.component_store.sandbox(), component.clone(), generation).with_limits(limits);
-        let mut instance = self.trial_instance.take().filter(|instance| instance.change == id).unwrap_or_else(|| {
+        let remembered = triggers::remembered(&component, generation, &batch.txn).ok()?;
+        let is_current = |instance: &TrialInstance| instance.change == id && instance.remembered == remembered;
+        let mut instance = self.trial_instance.take().filter(is_current).unwrap_or_else(|| {
             let mut applier = new_applier();
             // The instance must be a used one even for the first command.
             attempt(&mut applier, generation, &mut batch.txn, calls);
-            TrialInstance { change: id, applier, fresh_runs: FreshRuns::default() }
+            TrialInstance { change: id, applier, fresh_runs: FreshRuns::default(), remembered }
         });
         instance.applier.set_limits(limits);
         // A fault of this machine says nothing about the engine.

@@ -1,0 +1,218 @@
+//! Triggers: functions of an extension that run when keys of its base change.
+//!
+//! `on_change` in `engine!` or `module!` names the keys and the functions:
+//!
+//! ```text
+//! on_change: { "user:*" => count_users, watches => reindex },
+//! ```
+//!
+//! A pattern is a *fixed watch* in every database. `watches` stands for the *named watches*, which
+//! commands [`add`] and [`remove`]. A trigger has the type [`Trigger`]. It runs after the command, in
+//! the same transaction, once for each watch and changed key. An `Err` rejects the command.
+//!
+//! A trigger should read the key, compare it with what the extension has stored about it, and store
+//! the difference. Several changes can arrive as one [`Event`], and one change can arrive twice.
+//!
+//! Keys that existed before the watch, or that changed while the extension was not installed, are
+//! *caught up* in the background. [`status`] tells whether that is complete.
+//! `host/docs/engines/triggers.md` has an example and all rules.
+//!
+//! # For the author of a base
+//!
+//! A base declares `reports_keys: true` and reports each change with [`Store::notify`]. It calls
+//! [`expiring`] and [`flushed`], so that triggers can tell these from other changes. For the
+//! catch-up it has either a command `SCAN` like that of Redis, or the field `key_table` in `engine!`:
+//! a function from the number of a database to the table that has one record under each key.
+
+mod call;
+mod catch_up;
+#[doc(hidden)]
+pub mod definition;
+mod deliver;
+pub(crate) mod journal;
+mod pace;
+mod stored;
+pub(crate) mod watches;
+
+use crate::error::{Error, Result};
+use crate::store::{ReadAccess, Store};
+use crate::waiting::Wait;
+use definition::Part;
+use journal::Report;
+use stored::{Progress, Queue, Stage};
+
+pub(crate) use stored::TABLE;
+
+/// The function of a trigger. Its store has the tables of the extension and the database of the
+/// change. The key patterns of the user who has caused the change do not limit it.
+pub type Trigger = fn(&mut Store<'_>, &Change<'_>) -> Result<()>;
+
+/// What a trigger is called for.
+#[derive(Copy, Clone, Eq, PartialEq, Debug)]
+#[non_exhaustive]
+pub struct Change<'a> {
+    /// The name of the watch that matches. A fixed watch has its pattern as its name.
+    pub watch: &'a [u8],
+    /// The database of the watch and of the key.
+    pub database: u32,
+    /// The key; empty unless the event [is about a key](Event::is_about_key).
+    pub key: &'a [u8],
+    /// What has happened.
+    pub event: Event<'a>,
+}
+
+/// What has happened to a key, or to all keys of a watch.
+///
+/// After `Reset`, `Swapped` and `Flushed`, a trigger forgets what it knows about the watch in this
+/// database. That should take constant time, for example by starting a new generation of records.
+#[derive(Copy, Clone, Eq, PartialEq, Debug)]
+pub enum Event<'a> {
+    /// A command has changed or removed the key. This is the last event that it has reported for
+    /// the key, such as `hset` or `del`. It is empty if the change has no name.
+    Changed(&'a str),
+    /// The key, or some fields of its hash, have been removed because they have expired.
+    Expired,
+    /// The catch-up has found the key. It may have expired or been removed since.
+    Existing,
+    /// The watch is new, or has missed changes. `Existing` follows for each matching key.
+    Reset,
+    /// The database has got the keys of another one. `Existing` follows for each matching key.
+    Swapped,
+    /// All keys of the database have been removed.
+    Flushed,
+}
+
+impl Event<'_> {
+    /// Whether the event is about one key, and not about the whole watch.
+    pub fn is_about_key(self) -> bool {
+        matches!(self, Event::Changed(_) | Event::Expired | Event::Existing)
+    }
+}
+
+/// A named watch, for [`add`].
+#[derive(Clone, Eq, PartialEq, Debug)]
+pub struct Watch {
+    name: Vec<u8>,
+    prefixes: Vec<Vec<u8>>,
+    has_existing: bool,
+}
+
+impl Watch {
+    /// A watch of the keys that begin with one of these prefixes. The empty prefix matches all keys.
+    pub fn new<P: AsRef<[u8]>>(name: impl AsRef<[u8]>, prefixes: impl IntoIterator<Item = P>) -> Watch {
+        let prefixes = prefixes.into_iter().map(|prefix| prefix.as_ref().to_vec()).collect();
+        Watch { name: name.as_ref().to_vec(), prefixes, has_existing: true }
+    }
+
+    /// Lets the watch begin without [`Event::Reset`] and without the keys that exist. A later
+    /// catch-up has all keys nevertheless.
+    pub fn without_existing(self) -> Watch {
+        Watch { has_existing: false, ..self }
+    }
+}
+
+/// Adds a watch to the selected database, or replaces the one with its name and starts again.
+///
+/// Its catch-up begins right after the command, in the same transaction, and is complete then if
+/// few keys match. Fails unless `on_change` has `watches`, and beyond 1,024 watches or 512 KiB of
+/// names and prefixes.
+pub fn add(store: &mut Store<'_>, watch: Watch) -> Result<()> {
+    const UNDECLARED: Error =
+        Error::constant("ERR only an extension that has `watches => function` in `on_change` can add a watch");
+    let part = Part::of(store.scope()).filter(|part| part.named().is_some()).ok_or(UNDECLARED)?;
+    let added = watches::add(store, part, watch.name, watch.prefixes)?;
+    Progress::begin(store, &added, if watch.has_existing { Stage::Reset } else { Stage::Done });
+    journal::with(|journal| journal.added.push(added));
+    Ok(())
+}
+
+/// Removes a named watch of the selected database, without an event. Returns false if there is none.
+pub fn remove(store: &mut Store<'_>, name: impl AsRef<[u8]>) -> bool {
+    let removed = Part::of(store.scope()).and_then(|part| watches::remove(store, part, name.as_ref()));
+    removed.inspect(|watch| Progress::remove(store, watch)).is_some()
+}
+
+/// Returns how far a named or fixed watch of the selected database is, or `None` if there is none.
+pub fn status(store: &impl ReadAccess, name: impl AsRef<[u8]>) -> Option<Status> {
+    let view = store.view();
+    let part = Part::of(view.scope())?;
+    let watch = watches::find(&view, part, name.as_ref())?;
+    let progress = Progress::load(&view, &watch).filter(|it| it.is_current(&view, &watch)).unwrap_or_default();
+    let failed = progress.queued(Queue::Failed) + u64::from(progress.has_failed_reset());
+    let is_catching_up = progress.is_catching_up();
+    Some(Status {
+        scanned: progress.scanned,
+        failed,
+        error: (failed > 0).then_some(progress.error),
+        is_catching_up,
+        keys: if is_catching_up { part.count_keys(&view) } else { 0 },
+        signal: watch.signal(),
+    })
+}
+
+/// How far a watch is: see [`status`].
+#[derive(Clone, Eq, PartialEq, Debug)]
+pub struct Status {
+    /// The number of keys that the latest catch-up has looked at.
+    pub scanned: u64,
+    /// The number of calls of the trigger that have failed in the background, and will be repeated.
+    pub failed: u64,
+    /// Why the last of them has failed.
+    pub error: Option<String>,
+    is_catching_up: bool,
+    /// The number of keys in the database.
+    keys: u64,
+    signal: Vec<u8>,
+}
+
+impl Status {
+    /// Whether the trigger has seen all changes. Keys and fields that have expired do not count:
+    /// they are gone for readers at once, but [`Event::Expired`] follows up to a few seconds later.
+    pub fn is_caught_up(&self) -> bool {
+        !self.is_catching_up && self.failed == 0
+    }
+
+    /// Whether the watch is behind and waiting helps. If it is behind only because of
+    /// [failures](Status::failed), this is false.
+    pub fn is_catching_up(&self) -> bool {
+        self.is_catching_up
+    }
+
+    /// The part of the catch-up that is done, from 0 to 1. It is too low if only some keys of the
+    /// database match.
+    pub fn fraction(&self) -> f64 {
+        if self.is_catching_up { (self.scanned as f64 / self.keys.max(1) as f64).min(0.99) } else { 1.0 }
+    }
+
+    /// Lets a client wait until the catch-up ends or the watch is removed, for `store.wait`.
+    pub fn wait(&self, timeout_ms: u64) -> Wait {
+        Wait::on([&self.signal], timeout_ms)
+    }
+}
+
+/// For a base: whether a trigger or a catch-up is running. They work for all users, so the limits
+/// of the current one must not apply.
+pub fn is_running() -> bool {
+    journal::IS_DELIVERING.get()
+}
+
+/// For a base: runs a function that removes data which has expired at `expired_ms`. Its reports
+/// become [`Event::Expired`], for which no trigger can reject the running command.
+pub fn expiring<T>(expired_ms: u64, remove: impl FnOnce() -> T) -> T {
+    let outer = journal::EXPIRED_MS.replace(Some(expired_ms));
+    let result = remove();
+    journal::EXPIRED_MS.set(outer);
+    result
+}
+
+/// For a base: reports that the selected database has been flushed, even if it had no keys. It
+/// follows [`Store::notify_all`], which otherwise becomes [`Event::Swapped`].
+pub fn flushed(store: &mut Store<'_>) {
+    journal::report(store, Report::Flushed);
+}
+
+/// For a base: reports a change of a key to triggers only, if clients get no event for it.
+#[inline]
+pub fn changed(store: &mut Store<'_>, key: &[u8]) {
+    journal::report(store, Report::Key { event: "", key });
+}

@@ -1,0 +1,188 @@
+//! The calls that a watch still needs: a reset, the keys in its queues, and a scan of the base's keys.
+//!
+//! A call is taken from the stored progress before it runs, and is queued as failed if it fails. The
+//! progress is never held during a call, because the trigger may change it.
+
+use std::collections::VecDeque;
+
+use super::Event;
+use super::call::{self, Budget};
+use super::stored::{Progress, Queue, Stage, StoredEvent};
+use super::watches::Watched;
+use crate::error::{Error, Result};
+use crate::log;
+use crate::store::{ReadAccess, Store, View, after_prefix};
+
+/// Number of keys that a scan reads at once. Their records may be long.
+const PAGE_KEYS: u32 = 32;
+
+pub(super) enum Call {
+    Reset,
+    Key(Vec<u8>, StoredEvent),
+}
+
+/// What a watch has for a step.
+enum Next {
+    Call(Call),
+    /// Its progress has changed without a call.
+    Advanced,
+    Nothing,
+}
+
+/// Keys of the base that follow a cursor.
+#[derive(Default)]
+struct Page {
+    cursor: Vec<u8>,
+    keys: VecDeque<Vec<u8>>,
+}
+
+/// When a watch next has work, in milliseconds since 1970.
+pub(super) fn due_ms(view: &View<'_>, watch: &Watched) -> Option<u64> {
+    let progress = Progress::load(view, watch)?;
+    if progress.is_current(view, watch) { progress.due_ms(view.now_ms()) } else { Some(view.now_ms()) }
+}
+
+/// Makes the calls of a watch that are due, as far as the budget goes.
+pub(super) fn advance(store: &mut Store<'_>, watch: &Watched, budget: &mut Budget) -> Result<()> {
+    let mut page = Page::default();
+    while budget.is_left() {
+        match take(store, watch, &mut page)? {
+            Next::Call(call) => attempt(store, watch, &call, budget)?,
+            Next::Advanced => budget.spend(0, 4),
+            Next::Nothing => break,
+        }
+    }
+    Ok(())
+}
+
+/// Counts the next call of a watch as failed, without making it. Returns false if there is none.
+pub(super) fn skip(store: &mut Store<'_>, watch: &Watched, reason: &str) -> Result<bool> {
+    let mut page = Page::default();
+    for _ in 0..Budget::STEP.accesses {
+        match take(store, watch, &mut page)? {
+            Next::Call(call) => {
+                on_failure(store, watch, &call, reason);
+                break;
+            }
+            Next::Advanced => {}
+            Next::Nothing => return Ok(false),
+        }
+    }
+    Ok(true)
+}
+
+/// Makes a call, and queues it if it fails.
+pub(super) fn attempt(store: &mut Store<'_>, watch: &Watched, call: &Call, budget: &mut Budget) -> Result<()> {
+    let change = match call {
+        Call::Reset => (&b""[..], Event::Reset),
+        Call::Key(key, event) => (&key[..], event.get()),
+    };
+    if let Some(error) = call::attempt(store, watch, change, budget)? {
+        on_failure(store, watch, call, error.text());
+    }
+    Ok(())
+}
+
+fn on_failure(store: &mut Store<'_>, watch: &Watched, call: &Call, reason: &str) {
+    let Some(mut progress) = Progress::load(&store.view(), watch) else { return };
+    if progress.queued(Queue::Failed) == 0 || matches!(call, Call::Reset) {
+        let name = Error::quote(&watch.name);
+        log::warn(&format!("the trigger of the watch '{name}' has failed, and will run again: {reason}"));
+        progress.postpone(store.now_ms());
+    }
+    match call {
+        Call::Reset => {
+            progress.stage = Stage::Reset;
+            progress.set_error(reason);
+        }
+        Call::Key(key, event) => {
+            progress.push(store, Queue::Failed, key, event.get());
+            progress.set_error(&format!("key '{}': {reason}", Error::quote(&key[..key.len().min(100)])));
+        }
+    }
+    save(store, watch, progress);
+}
+
+/// Stores the progress, and wakes the clients who wait for its end.
+pub(super) fn save(store: &mut Store<'_>, watch: &Watched, progress: Progress) {
+    if !progress.is_catching_up() {
+        store.wake(&watch.signal(), u64::MAX);
+    }
+    progress.save(store, watch);
+}
+
+fn take(store: &mut Store<'_>, watch: &Watched, page: &mut Page) -> Result<Next> {
+    let Some(mut progress) = Progress::load(&store.view(), watch) else { return Ok(Next::Nothing) };
+    if !progress.is_current(&store.view(), watch) {
+        Progress::begin(store, watch, Stage::Reset);
+        return Ok(Next::Advanced);
+    }
+    let now_ms = store.now_ms();
+    if progress.due_ms(now_ms).is_none_or(|due_ms| due_ms > now_ms) {
+        return Ok(Next::Nothing);
+    }
+    let queued = [Queue::Waiting, Queue::Expired].into_iter().find(|queue| progress.queued(*queue) > 0);
+    let of_key = |(key, event)| Call::Key(key, event);
+    let call = match (progress.stage, queued) {
+        (Stage::Reset, _) => {
+            progress.stage = Stage::Scan;
+            Some(Call::Reset)
+        }
+        (_, Some(queue)) => {
+            progress.recover();
+            progress.next(&store.view(), queue).map(of_key)
+        }
+        (Stage::Scan, None) => {
+            progress.recover();
+            scan(store, watch, &mut progress, page)?.map(|key| Call::Key(key, StoredEvent::new(Event::Existing)))
+        }
+        (Stage::Done, None) => {
+            let next = progress.next(&store.view(), Queue::Failed);
+            if next.is_none() {
+                progress.postpone(now_ms);
+            }
+            next.map(of_key)
+        }
+    };
+    if let Some(Call::Key(key, _)) = &call {
+        progress.forget(store, key);
+    }
+    save(store, watch, progress);
+    Ok(call.map_or(Next::Advanced, Next::Call))
+}
+
+/// Moves the scan on, and returns the key that it has passed if that matches.
+fn scan(store: &mut Store<'_>, watch: &Watched, progress: &mut Progress, page: &mut Page) -> Result<Option<Vec<u8>>> {
+    let Some(table) = watch.part.key_table(watch.database) else {
+        return scan_by_command(store, watch, progress).map(|()| None);
+    };
+    if page.keys.is_empty() || page.cursor != progress.cursor {
+        let (view, cursor) = (watch.part.base().view(store), &progress.cursor);
+        let read = |prefix: &Vec<u8>| {
+            let end = after_prefix(prefix);
+            let is_ahead = end.as_ref().is_none_or(|end| cursor < end);
+            is_ahead.then(|| view.scan(table, cursor.max(prefix), end.as_deref(), PAGE_KEYS))
+        };
+        let records = watch.prefixes.iter().filter_map(read).find(|records| !records.is_empty());
+        page.keys = records.into_iter().flatten().map(|(key, _)| key).collect();
+    }
+    let Some(key) = page.keys.pop_front() else {
+        (progress.stage, progress.cursor) = (Stage::Done, Vec::new());
+        return Ok(None);
+    };
+    page.cursor = [&key[..], &[0]].concat();
+    progress.cursor.clone_from(&page.cursor);
+    progress.scanned += 1;
+    Ok(watch.accepts(&key).then_some(key))
+}
+
+/// Queues the matching keys of the next page of the base's SCAN.
+fn scan_by_command(store: &mut Store<'_>, watch: &Watched, progress: &mut Progress) -> Result<()> {
+    let cursor = if progress.cursor.is_empty() { b"0" } else { &progress.cursor[..] };
+    let (cursor, keys): (Vec<u8>, Vec<Vec<u8>>) = watch.part.base().read(store, ("SCAN", cursor, "COUNT", 4))?;
+    progress.scanned += keys.len() as u64;
+    let matches = |key: &&Vec<u8>| watch.prefixes.iter().any(|prefix| key.starts_with(prefix)) && watch.accepts(key);
+    keys.iter().filter(matches).for_each(|key| progress.push(store, Queue::Waiting, key, Event::Existing));
+    (progress.stage, progress.cursor) = if cursor == b"0" { (Stage::Done, Vec::new()) } else { (Stage::Scan, cursor) };
+    Ok(())
+}

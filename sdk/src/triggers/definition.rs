@@ -1,0 +1,211 @@
+//! What `on_change` declares, and how that becomes a part of an extension.
+
+use std::fmt::Write;
+
+use super::journal::{self, Runtime};
+use super::watches::Watched;
+use super::{Trigger, deliver, pace};
+use crate::args::Args;
+use crate::call::{AnyReply, FromReply};
+use crate::context::Context;
+use crate::engine::{Command, Engine, Handler, name_code};
+use crate::error::{Error, Result};
+use crate::extension::definition::{first_base, has};
+use crate::extension::{Module, Scope, TableRange, Trace, running};
+use crate::guest::ExportedEngine;
+use crate::hash::stable_hash;
+use crate::hooks::name;
+use crate::reply::encode;
+use crate::shape::{ArgumentSpec, KeyPositions};
+use crate::store::{ReadAccess, Store, View, indexed};
+
+/// Returns the table of a base that has one record under each key of a database.
+pub type KeyTable = fn(u32) -> u32;
+
+/// An entry of `on_change`.
+pub struct Declared {
+    /// `None` for the named watches.
+    pub pattern: Option<&'static str>,
+    /// The function.
+    pub run: Trigger,
+}
+
+impl Declared {
+    /// The key of the record that the node removes when this trigger leaves or returns.
+    pub(super) fn visit_key(&self) -> String {
+        self.pattern.map_or_else(|| "@watches".to_owned(), |it| format!("@{:016x}", stable_hash(it.as_bytes())))
+    }
+}
+
+/// The triggers of an extension.
+pub struct Triggers {
+    declared: &'static [Declared],
+    /// The commands as the author has listed them, with the extension's own housekeeping.
+    commands: &'static [Command],
+    base: &'static Engine,
+    databases: u32,
+    key_table: Option<KeyTable>,
+    runtime: Runtime,
+}
+
+impl Triggers {
+    /// The triggers of an extension of the engine `B`.
+    pub const fn new<B: ExportedEngine>(declared: &'static [Declared], commands: &'static [Command]) -> Triggers {
+        let base = first_base::<B>();
+        assert!(B::REPORTS_KEYS, "`on_change` needs a base that declares `reports_keys: true`");
+        assert!(
+            B::KEY_TABLE.is_some() || has(base.commands, "SCAN"),
+            "`on_change` needs a base that can list its keys: give it a `key_table`, or a command SCAN"
+        );
+        assert!(
+            has(commands, name::RUN) == has(commands, name::DUE),
+            "an extension defines both HOUSEKEEPING and HOUSEKEEPING-DUE, or none of them"
+        );
+        let runtime = Runtime { note: journal::note, deliver: deliver::after_command };
+        Triggers { declared, commands, base, databases: B::DATABASES, key_table: B::KEY_TABLE, runtime }
+    }
+
+    /// The length of [`Triggers::commands`].
+    pub const fn command_count(&self) -> usize {
+        self.commands.len() + if has(self.commands, name::RUN) { 0 } else { 2 }
+    }
+
+    /// The commands of the extension, with housekeeping that includes the catch-up.
+    pub const fn commands<const N: usize>(&self) -> [Command; N] {
+        let mut all = [hook(name::RUN, Handler::Write(housekeeping)); N];
+        all[N - 1] = hook(name::DUE, Handler::Read(housekeeping_due));
+        let (mut filled, mut own) = (0, self.commands);
+        while let [command, rest @ ..] = own {
+            if !command.name.eq_ignore_ascii_case(name::RUN) && !command.name.eq_ignore_ascii_case(name::DUE) {
+                all[filled] = *command;
+                filled += 1;
+            }
+            own = rest;
+        }
+        all
+    }
+
+    /// Appends their line to the description of the extension's tables.
+    pub fn describe(&self, out: &mut String) {
+        let keys: Vec<String> = self.declared.iter().map(Declared::visit_key).collect();
+        writeln!(out, "triggers {}", keys.join(" ")).expect("a string takes any text");
+    }
+}
+
+const fn hook(name: &'static str, run: Handler) -> Command {
+    let arguments = ArgumentSpec { min: 0, max: Some(0), keys: KeyPositions::NONE };
+    Command { name, summary: "The leader runs it.", arguments, run, code: name_code(name.as_bytes()) }
+}
+
+fn housekeeping(store: &mut Store<'_>, _: Args) -> Result<Vec<u8>> {
+    let part = Part::of_hook(store.scope());
+    let is_own_due = part.own_due_ms(&store.view())?.is_some_and(|due_ms| due_ms <= store.now_ms());
+    if let Some(own) = part.own_hook(name::RUN).filter(|_| is_own_due) {
+        own.apply(store, Vec::new())?;
+        journal::deliver(store)?;
+    }
+    pace::step(store, part)?;
+    part.due(&store.view())
+}
+
+fn housekeeping_due(view: &View<'_>, _: Args) -> Result<Vec<u8>> {
+    Part::of_hook(view.scope()).due(view)
+}
+
+/// An extension of the running engine that has triggers.
+#[derive(Copy, Clone)]
+pub(super) struct Part {
+    pub(super) tables: TableRange,
+    module: &'static Module,
+    triggers: &'static Triggers,
+}
+
+impl Part {
+    #[inline]
+    pub(super) fn all() -> impl Iterator<Item = Part> {
+        let part = |module: &&'static Module| Some(Part { tables: module.tables, module, triggers: module.triggers? });
+        running::modules().iter().filter_map(part)
+    }
+
+    /// The extension whose tables a store has.
+    pub(super) fn of(scope: Scope<'_>) -> Option<Part> {
+        Part::all().find(|part| part.tables == scope.tables)
+    }
+
+    fn of_hook(scope: Scope<'_>) -> Part {
+        Part::of(scope).expect("only an extension with triggers has these hooks")
+    }
+
+    pub(super) fn runtime(self) -> &'static Runtime {
+        &self.triggers.runtime
+    }
+
+    pub(super) fn declared(self) -> &'static [Declared] {
+        self.triggers.declared
+    }
+
+    /// The trigger of the named watches.
+    pub(super) fn named(self) -> Option<&'static Declared> {
+        self.declared().iter().find(|declared| declared.pattern.is_none())
+    }
+
+    pub(super) fn fixed(self, pattern: &[u8]) -> Option<&'static Declared> {
+        self.declared().iter().find(|declared| declared.pattern.map(str::as_bytes) == Some(pattern))
+    }
+
+    pub(super) fn has_caches(self) -> bool {
+        self.module.caches
+    }
+
+    /// The engine at the bottom, which has the keys.
+    pub(super) fn base(self) -> &'static Engine {
+        self.triggers.base
+    }
+
+    pub(super) fn databases(self) -> u32 {
+        self.triggers.databases
+    }
+
+    pub(super) fn key_table(self, database: u32) -> Option<u32> {
+        self.triggers.key_table.map(|of| of(database))
+    }
+
+    /// The number of keys in the selected database, or 0 if the base cannot tell.
+    pub(super) fn count_keys(self, view: &View<'_>) -> u64 {
+        match self.key_table(view.context().database).filter(|table| table & indexed(0) != 0) {
+            Some(table) => self.base().view(view).count(table),
+            None => self.base().read(view, ("DBSIZE",)).unwrap_or(0),
+        }
+    }
+
+    /// Returns a view of the extension's tables.
+    pub(super) fn view<'a>(self, view: &View<'a>) -> View<'a> {
+        view.within(Scope { tables: self.tables, ..view.scope() })
+    }
+
+    fn own_hook(self, name: &str) -> Option<&'static Command> {
+        self.triggers.commands.iter().find(|command| command.name == name)
+    }
+
+    fn own_due_ms(self, view: &View<'_>) -> Result<Option<u64>> {
+        const NO_TIME: Error =
+            Error::constant("ERR housekeeping must return a time in milliseconds since 1970, or nil");
+        let Some(own) = self.own_hook(name::DUE) else { return Ok(None) };
+        Option::from_reply(AnyReply::parse(&own.query(view, Vec::new())?)?).ok_or(NO_TIME)
+    }
+
+    fn due(self, view: &View<'_>) -> Result<Vec<u8>> {
+        Ok(encode(&self.own_due_ms(view)?.into_iter().chain(pace::due_ms(view, self)).min()))
+    }
+}
+
+impl Watched {
+    /// Runs a function with the tables of the watch's extension, and with its database selected.
+    pub(super) fn enter<T>(&self, store: &mut Store<'_>, run: impl FnOnce(&mut Store<'_>) -> T) -> T {
+        let (outer, module) = (store.scope(), self.part.module);
+        outer.note_effect();
+        let trace = Trace::of_trigger(module.commands);
+        let context = Context { database: self.database, ..Context::default() };
+        run(&mut store.within(Scope { tables: module.tables, trace: Some(&trace), ..outer }).with_context(context))
+    }
+}

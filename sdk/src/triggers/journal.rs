@@ -1,0 +1,154 @@
+//! Collects what a command changes, until its triggers run.
+//!
+//! The journal is no part of a store, because a script creates stores of its own. It is empty
+//! between two commands.
+
+use std::cell::{Cell, RefCell};
+use std::rc::Rc;
+
+use super::definition::Part;
+use super::watches::{self, Watched};
+use crate::Map;
+use crate::error::Result;
+use crate::hooks::name;
+use crate::store::{ReadAccess, Store};
+
+/// Triggers run in the step of housekeeping that removes expired data only if that is less late
+/// than this, in milliseconds. So if a trigger makes the step fail, a later attempt gets past it.
+const PROMPT_MS: u64 = 1_500;
+
+/// What a command reports about its selected database.
+#[derive(Copy, Clone)]
+pub(crate) enum Report<'a> {
+    Key { event: &'a str, key: &'a [u8] },
+    AnyKey,
+    Flushed,
+}
+
+/// The functions that only an engine with triggers links.
+pub(super) struct Runtime {
+    pub(super) note: fn(&Store<'_>, Report<'_>),
+    pub(super) deliver: fn(&mut Store<'_>) -> Result<()>,
+}
+
+/// The changes for which no trigger has run yet.
+#[derive(Default)]
+pub(super) struct Journal {
+    /// The keys that match a watch, each with its database.
+    pub(super) keys: Map<(u32, Vec<u8>), KeyChange>,
+    pub(super) databases: Map<u32, DatabaseChange>,
+    pub(super) added: Vec<Rc<Watched>>,
+    /// Whether some data has expired more than [`PROMPT_MS`] ago.
+    pub(super) is_late: bool,
+}
+
+pub(super) struct KeyChange {
+    /// The number of keys that were reported earlier.
+    pub(super) position: usize,
+    /// The last event of the command; `None` if only expiry has changed the key.
+    pub(super) event: Option<String>,
+}
+
+#[derive(Copy, Clone, Default)]
+pub(super) struct DatabaseChange {
+    pub(super) is_flushed: bool,
+    /// Whether it has got other keys, after the flush if there was one.
+    pub(super) is_swapped: bool,
+}
+
+thread_local! {
+    /// Set while a command of an engine with triggers writes.
+    static RUNTIME: Cell<Option<&'static Runtime>> = const { Cell::new(None) };
+    static JOURNAL: RefCell<Option<Journal>> = const { RefCell::new(None) };
+    pub(super) static IS_DELIVERING: Cell<bool> = const { Cell::new(false) };
+    pub(super) static IS_HOUSEKEEPING: Cell<bool> = const { Cell::new(false) };
+    pub(super) static EXPIRED_MS: Cell<Option<u64>> = const { Cell::new(None) };
+}
+
+pub(super) fn with<T>(change: impl FnOnce(&mut Journal) -> T) -> T {
+    JOURNAL.with_borrow_mut(|journal| change(journal.get_or_insert_default()))
+}
+
+pub(super) fn take() -> Option<Journal> {
+    JOURNAL.take()
+}
+
+/// Whether a command of an engine with triggers writes.
+pub(super) fn is_open() -> bool {
+    RUNTIME.get().is_some()
+}
+
+/// Ends a command, also after a panic in a native test.
+struct Close;
+
+impl Drop for Close {
+    fn drop(&mut self) {
+        RUNTIME.set(None);
+        IS_DELIVERING.set(false);
+        EXPIRED_MS.set(None);
+        if JOURNAL.with_borrow(Option::is_some) {
+            take();
+        }
+    }
+}
+
+/// Runs a command of a log entry, and then its triggers.
+#[inline]
+pub(crate) fn around(
+    store: &mut Store<'_>,
+    command: &str,
+    run: impl FnOnce(&mut Store<'_>) -> Result<Vec<u8>>,
+) -> Result<Vec<u8>> {
+    let _close = Part::all().next().map(|part| {
+        RUNTIME.set(Some(part.runtime()));
+        IS_HOUSEKEEPING.set(command == name::RUN || command == name::RUN_PART);
+        watches::begin_command(store.moment().index);
+        Close
+    });
+    let reply = run(store)?;
+    deliver(store).map(|()| reply)
+}
+
+/// Runs the triggers for the changes so far, unless a trigger is running.
+#[inline]
+pub(crate) fn deliver(store: &mut Store<'_>) -> Result<()> {
+    match RUNTIME.get() {
+        Some(runtime) if JOURNAL.with_borrow(Option::is_some) && !IS_DELIVERING.get() => (runtime.deliver)(store),
+        Some(_) | None => Ok(()),
+    }
+}
+
+#[inline]
+pub(crate) fn report(store: &Store<'_>, report: Report<'_>) {
+    if let Some(runtime) = RUNTIME.get() {
+        (runtime.note)(store, report);
+    }
+}
+
+pub(super) fn note(store: &Store<'_>, report: Report<'_>) {
+    let database = store.context().database;
+    match report {
+        Report::Key { event, key } if watches::is_watched(&store.view(), key) => note_key(store, event, key),
+        Report::Key { .. } => {}
+        // An extension may say the same of its own tables.
+        Report::AnyKey if store.scope().tables.is_extension() => {}
+        Report::AnyKey => with(|journal| journal.databases.entry(database).or_default().is_swapped = true),
+        Report::Flushed => with(|journal| {
+            journal.databases.insert(database, DatabaseChange { is_flushed: true, is_swapped: false });
+            journal.keys.retain(|(of_key, _), _| *of_key != database);
+        }),
+    }
+}
+
+#[inline(never)]
+fn note_key(store: &Store<'_>, event: &str, key: &[u8]) {
+    with(|journal| {
+        let new = KeyChange { position: journal.keys.len(), event: None };
+        let change = journal.keys.entry((store.context().database, key.to_vec())).or_insert(new);
+        match EXPIRED_MS.get() {
+            Some(expired_ms) => journal.is_late |= store.now_ms().saturating_sub(expired_ms) > PROMPT_MS,
+            None if event.is_empty() && change.event.is_some() => {}
+            None => change.event = Some(event.to_owned()),
+        }
+    });
+}

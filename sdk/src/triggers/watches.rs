@@ -1,0 +1,221 @@
+//! The watches of each extension, and the search for those that match a key.
+//!
+//! Every write has to search them, and a lookup in the tables would cost too much. So the instance
+//! that applies the log keeps them in its memory, which `wit/engine.wit` permits. Only this instance
+//! changes them, but the node may discard such a write. So after a change, each command of that log
+//! entry and the first one of the next entry read them again. Reads never use the memory.
+
+use std::cell::RefCell;
+use std::rc::Rc;
+
+use super::definition::{Declared, Part};
+use super::{journal, stored};
+use crate::error::{Error, Result};
+use crate::glob::Glob;
+use crate::store::{ReadAccess, Store, View};
+
+/// Maximum number of named watches of an extension.
+const WATCHES_MAX: usize = 1_024;
+/// Maximum length of the name and of each prefix of a watch, in bytes.
+const NAME_BYTES_MAX: usize = 4 << 10;
+/// Maximum size of the record that has all named watches of an extension, in bytes.
+const RECORD_BYTES_MAX: usize = 512 << 10;
+
+/// A named or fixed watch in one database.
+pub(super) struct Watched {
+    pub(super) part: Part,
+    pub(super) declared: &'static Declared,
+    pub(super) database: u32,
+    pub(super) name: Vec<u8>,
+    /// In order. None of them begins with another one.
+    pub(super) prefixes: Vec<Vec<u8>>,
+    /// The pattern of a fixed watch.
+    pub(super) glob: Option<Glob>,
+}
+
+impl Watched {
+    fn named(part: Part, (database, name, prefixes): stored::Named) -> Option<Rc<Watched>> {
+        Some(Rc::new(Watched { part, declared: part.named()?, database, name, prefixes, glob: None }))
+    }
+
+    fn fixed(part: Part, declared: &'static Declared, database: u32) -> Option<Rc<Watched>> {
+        let name = declared.pattern?.as_bytes().to_vec();
+        let glob = Glob::new(&name);
+        let prefixes = vec![glob.literal_prefix().to_vec()];
+        Some(Rc::new(Watched { part, declared, database, name, prefixes, glob: Some(glob) }))
+    }
+
+    /// Whether a key that begins with one of the prefixes matches.
+    pub(super) fn accepts(&self, key: &[u8]) -> bool {
+        self.glob.as_ref().is_none_or(|glob| glob.matches(key))
+    }
+
+    /// The key at which clients wait for the catch-up.
+    pub(super) fn signal(&self) -> Vec<u8> {
+        [b"\0watch\0", &self.part.tables.stored(0).to_be_bytes()[..], &self.name].concat()
+    }
+}
+
+/// The watches of all extensions.
+pub(super) struct Watches {
+    pub(super) all: Vec<Rc<Watched>>,
+    /// The prefixes of all watches, in the order of their databases and bytes.
+    prefixes: Vec<Prefix>,
+}
+
+struct Prefix {
+    /// See [`rank`].
+    rank: (u32, u64),
+    bytes: Vec<u8>,
+    watch: Rc<Watched>,
+    /// The position of the last earlier prefix with which this one begins.
+    parent: Option<usize>,
+}
+
+/// A database and the first eight bytes, which decide most comparisons.
+#[inline]
+fn rank(database: u32, bytes: &[u8]) -> (u32, u64) {
+    let short = || bytes.iter().zip((0..8).rev()).fold(0, |head, (byte, place)| head | u64::from(*byte) << (8 * place));
+    (database, bytes.first_chunk().map_or_else(short, |head| u64::from_be_bytes(*head)))
+}
+
+impl Prefix {
+    #[inline]
+    fn begins(&self, (database, head): (u32, u64), key: &[u8]) -> bool {
+        let equal_bytes = ((self.rank.1 ^ head).leading_zeros() / 8) as usize;
+        self.rank.0 == database && equal_bytes >= self.bytes.len().min(8) && key.starts_with(&self.bytes)
+    }
+}
+
+impl Watches {
+    fn new(all: Vec<Rc<Watched>>) -> Watches {
+        let mut prefixes = Vec::new();
+        for watch in &all {
+            for bytes in watch.prefixes.iter().cloned() {
+                prefixes.push(Prefix { rank: rank(watch.database, &bytes), bytes, watch: watch.clone(), parent: None });
+            }
+        }
+        prefixes.sort_by(|one, other| (one.rank, &one.bytes).cmp(&(other.rank, &other.bytes)));
+        let mut watches = Watches { all, prefixes };
+        for position in 1..watches.prefixes.len() {
+            let Prefix { rank, bytes, .. } = &watches.prefixes[position];
+            let parent = watches.ancestors(position).find(|at| watches.prefixes[*at].begins(*rank, bytes));
+            watches.prefixes[position].parent = parent;
+        }
+        watches
+    }
+
+    /// The prefix before this position, its parent, and so on. Every earlier prefix of a key that
+    /// belongs at this position is among them.
+    #[inline]
+    fn ancestors(&self, position: usize) -> impl Iterator<Item = usize> {
+        std::iter::successors(position.checked_sub(1), |at| self.prefixes[*at].parent)
+    }
+
+    /// The watches that match a key, each once.
+    #[inline]
+    pub(super) fn matching(&self, database: u32, key: &[u8]) -> impl Iterator<Item = &Rc<Watched>> {
+        let rank = rank(database, key);
+        let position = self.prefixes.partition_point(|it| it.rank < rank || it.rank == rank && *it.bytes <= *key);
+        let prefixes = self.ancestors(position).map(|at| &self.prefixes[at]);
+        prefixes.filter(move |it| it.begins(rank, key) && it.watch.accepts(key)).map(|it| &it.watch)
+    }
+}
+
+/// What an instance remembers between commands.
+#[derive(Default)]
+pub(crate) struct Memory {
+    watches: Option<Rc<Watches>>,
+    /// The log entry that has changed the watches, until a later one begins.
+    changed_index: Option<u64>,
+}
+
+thread_local! {
+    /// Natively, a test engine lends its own memory.
+    pub(crate) static MEMORY: RefCell<Memory> = const { RefCell::new(Memory { watches: None, changed_index: None }) };
+}
+
+#[inline]
+pub(super) fn begin_command(index: u64) {
+    MEMORY.with_borrow_mut(|memory| {
+        #[cfg(not(target_family = "wasm"))]
+        if !crate::testing::is_lent() {
+            *memory = Memory::default();
+        }
+        if let Some(changed) = memory.changed_index {
+            *memory = Memory { watches: None, changed_index: (changed == index).then_some(index) };
+        }
+    });
+}
+
+/// Must be called when writes of the running command were undone.
+pub(super) fn on_undone() {
+    MEMORY.with_borrow_mut(|memory| memory.watches.take_if(|_| memory.changed_index.is_some()));
+}
+
+/// Returns the watches of all extensions.
+pub(super) fn current(view: &View<'_>) -> Rc<Watches> {
+    let load = || Rc::new(Watches::new(Part::all().flat_map(|part| of_part(view, part)).collect()));
+    if journal::is_open() { MEMORY.with_borrow_mut(|it| it.watches.get_or_insert_with(load).clone()) } else { load() }
+}
+
+/// Whether a key of the selected database matches a watch.
+#[inline]
+pub(super) fn is_watched(view: &View<'_>, key: &[u8]) -> bool {
+    let search = |watches: &Watches| watches.matching(view.context().database, key).next().is_some();
+    MEMORY.with_borrow(|memory| memory.watches.as_deref().map(search)).unwrap_or_else(|| search(&current(view)))
+}
+
+fn of_part(view: &View<'_>, part: Part) -> impl Iterator<Item = Rc<Watched>> + use<> {
+    let in_all = move |declared| (0..part.databases()).filter_map(move |it| Watched::fixed(part, declared, it));
+    let named = stored::named(&part.view(view)).into_iter().filter_map(move |named| Watched::named(part, named));
+    part.declared().iter().flat_map(in_all).chain(named)
+}
+
+/// Finds a watch of the selected database, without reading the others.
+pub(super) fn find(view: &View<'_>, part: Part, name: &[u8]) -> Option<Rc<Watched>> {
+    let database = view.context().database;
+    if let Some(declared) = part.fixed(name) {
+        return Watched::fixed(part, declared, database);
+    }
+    let watch = Watched::named(part, (database, name.to_vec(), Vec::new())).filter(|_| name.len() <= NAME_BYTES_MAX)?;
+    stored::Progress::load(view, &watch).map(|_| watch)
+}
+
+/// Stores a named watch of the selected database.
+pub(super) fn add(store: &mut Store<'_>, part: Part, name: Vec<u8>, mut prefixes: Vec<Vec<u8>>) -> Result<Rc<Watched>> {
+    if prefixes.iter().chain([&name]).any(|word| word.len() > NAME_BYTES_MAX) {
+        return Err(Error::constant("ERR a name or prefix of a watch has at most 4 KiB; choose a shorter one"));
+    }
+    if part.fixed(&name).is_some() {
+        return Err(format!("ERR '{}' is the name of a fixed watch; choose another one", Error::quote(&name)).into());
+    }
+    prefixes.sort_unstable();
+    prefixes.dedup_by(|later, earlier| later.starts_with(earlier));
+    let watch = (store.context().database, name, prefixes);
+    let mut all = stored::named(&store.view());
+    all.retain(|(database, name, _)| (*database, name) != (watch.0, &watch.1));
+    all.push(watch.clone());
+    let record = stored::encode(&all);
+    if all.len() > WATCHES_MAX || record.len() > RECORD_BYTES_MAX {
+        return Err(Error::constant(
+            "ERR a module has at most 1024 watches, with 512 KiB of names and prefixes; remove some first",
+        ));
+    }
+    save(store, &record);
+    Ok(Watched::named(part, watch).expect("the extension declares named watches"))
+}
+
+/// Removes a named watch of the selected database.
+pub(super) fn remove(store: &mut Store<'_>, part: Part, name: &[u8]) -> Option<Rc<Watched>> {
+    let mut all = stored::named(&store.view());
+    let position = all.iter().position(|watch| (watch.0, &watch.1[..]) == (store.context().database, name))?;
+    let watch = Watched::named(part, all.remove(position))?;
+    save(store, &stored::encode(&all));
+    Some(watch)
+}
+
+fn save(store: &mut Store<'_>, record: &[u8]) {
+    store.put(stored::TABLE, stored::NAMED_KEY, record);
+    MEMORY.set(Memory { watches: None, changed_index: Some(store.moment().index) });
+}
