@@ -34,6 +34,7 @@ const GUESTS: [&[&str]; 5] = [
         "engines/redb",
         "engines/redis",
         "engines/examples/bloom",
+        "engines/modules/json",
         "engines/examples/orders",
         "engines/examples/rate-limiter",
         "tests/engines/notary-redis",
