@@ -13,7 +13,7 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 
 /// The guest side of the engine contract, from the lowest layer up. None of it depends on the host.
-const GUESTS: [&[&str]; 5] = [
+const GUESTS: [&[&str]; 6] = [
     &["sdk/macros", "sdk/tables", "engines/lua", "engines/redis-rdb"],
     &["sdk"],
     &[
@@ -41,6 +41,7 @@ const GUESTS: [&[&str]; 5] = [
         "tests/engines/chores-kv",
         "tests/engines/stock-kv",
     ],
+    &["engines/redis-stack"],
 ];
 
 /// Formats that both sides read: the text that describes an engine's tables, and Redis's RDB.
