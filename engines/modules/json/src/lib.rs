@@ -11,12 +11,16 @@
 //! | `path` | parses paths and finds their matches |
 //! | `edit` | builds the new text of a document |
 //! | `commands` | the commands and their replies |
+//! | `fuzz` | fuzz targets for `text` and `path` |
 //!
 //! Invariant: a command checks everything before it writes, because a script may continue after its
 //! error.
 
 mod commands;
 mod edit;
+#[cfg(not(target_family = "wasm"))]
+#[doc(hidden)]
+pub mod fuzz;
 mod limits;
 mod path;
 mod text;

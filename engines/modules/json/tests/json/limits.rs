@@ -1,0 +1,97 @@
+//! Documents and paths at their limits. A native engine limits neither memory nor the fuel of its
+//! own instructions.
+
+use outboard_json::ENGINE;
+use outboard_sdk::reply::encode;
+use outboard_sdk::testing::{TestEngine, run_script};
+
+fn engine_with(document: &str) -> TestEngine {
+    let mut engine = run_script(&ENGINE, ".limits full");
+    assert_eq!(engine.call(&["JSON.SET", "doc", "$", document]), Ok(encode(&())));
+    engine
+}
+
+#[track_caller]
+fn assert_refused(engine: &mut TestEngine, command: &[&str], words: &str) {
+    let error = engine.call(command).map(drop).expect_err("the command must fail");
+    assert!(error.contains(words), "{error}");
+}
+
+fn nested(levels: usize) -> String {
+    "[".repeat(levels) + &"]".repeat(levels)
+}
+
+#[test]
+fn no_write_makes_a_document_deeper_than_128_levels() {
+    let document = format!(r#"{{"a":{},"b":[],"c":{{}}}}"#, nested(127));
+    let engine = &mut engine_with(&document);
+    let (fits, too_deep) = (nested(126), nested(127));
+    for command in [
+        &["JSON.SET", "doc", "$", &nested(129)][..],
+        &["JSON.SET", "doc", "$", &nested(1_000_000)],
+        &["JSON.SET", "doc", "$.b", &nested(128)],
+        &["JSON.SET", "doc", "$.c.d", &too_deep],
+        &["JSON.MSET", "doc", "$.b", "1", "doc", "$.c.d", &too_deep],
+        &["JSON.MERGE", "doc", "$.c", &format!(r#"{{"d":{too_deep}}}"#)],
+        &["JSON.ARRAPPEND", "doc", "$.b", "1", &too_deep, "2"],
+        &["JSON.ARRINSERT", "doc", "$..*", "0", "[]"],
+    ] {
+        assert_refused(engine, command, "at most 128 levels");
+    }
+    assert_eq!(engine.call(&["JSON.GET", "doc"]), Ok(encode(&document)));
+    assert_eq!(engine.call(&["JSON.SET", "doc", "$.c.d", &fits]), Ok(encode(&())));
+    assert_eq!(engine.call(&["JSON.ARRAPPEND", "doc", ".b", &fits]), Ok(encode(&1)));
+    assert_eq!(engine.run("JSON.DEL doc $..[?@==[]]"), "(integer) 3");
+}
+
+#[test]
+fn a_reply_is_no_deeper_than_a_node_allows() {
+    let engine = &mut engine_with(&nested(32));
+    assert!(engine.call(&["JSON.RESP", "doc"]).is_ok());
+    assert_refused(engine, &["JSON.RESP", "doc", "$"], "use JSON.GET");
+}
+
+#[test]
+fn no_write_makes_a_document_larger_than_16_mib() {
+    let document = format!(r#"{{"a":[],"b":9,"c":"{}"}}"#, "x".repeat((16 << 20) - 21));
+    assert_eq!(document.len(), 16 << 20);
+    let engine = &mut engine_with(&format!(" {document} "));
+    for command in [
+        &["JSON.SET", "doc", "$", &format!("[{document}]")][..],
+        &["JSON.SET", "doc", "$.d", "1"],
+        &["JSON.ARRAPPEND", "doc", "$.a", "1"],
+        &["JSON.NUMINCRBY", "doc", "$.b", "1"],
+    ] {
+        assert_refused(engine, command, "larger than 16 MiB");
+    }
+    assert_eq!(engine.call(&["JSON.GET", "doc"]), Ok(encode(&document)));
+    assert_eq!(engine.run("JSON.SET doc $.b 8"), "OK");
+    assert_refused(engine, &["JSON.GET", "doc", ".", "$", "$[*]", "$.*"], "larger than 64 MiB");
+}
+
+#[test]
+fn a_path_that_explodes_is_refused() {
+    let engine = &mut engine_with(&format!("{}\"{}\"{}", "[".repeat(128), "x".repeat(100_000), "]".repeat(128)));
+    assert_refused(engine, &["JSON.GET", "doc", &format!("${}", "..*".repeat(20))], "too many times");
+    let filters = format!("${}{}", "..[?@".repeat(16), "]".repeat(16));
+    assert_refused(engine, &["JSON.GET", "doc", &filters], "too many times");
+    let repeated = format!("$[{0}0][{0}0]", "0,".repeat(1500));
+    assert_refused(&mut engine_with("[[1]]"), &["JSON.DEL", "doc", &repeated], "more than 2097152 values");
+    for (path, words) in [
+        (format!("${}{}", "[?@".repeat(1000), "]".repeat(1000)), "nested too deeply"),
+        (format!("$[?{}@{}]", "(".repeat(1000), ")".repeat(1000)), "nested too deeply"),
+        (format!("$[?{}@{}==1]", "length(".repeat(15), ")".repeat(15)), "wrong arguments for `length`"),
+        ("$[?@=~'((a{100}){100}){100}']".to_owned(), "regular expression"),
+        (".a".repeat(40_000), "longer than 64 KiB"),
+    ] {
+        assert_refused(engine, &["JSON.GET", "doc", &path], words);
+    }
+}
+
+#[test]
+fn a_filter_builds_no_tree_of_a_large_value() {
+    let engine = &mut engine_with(&format!(r#"[{{"id":1,"big":["{}"]}},2]"#, "x".repeat(2 << 20)));
+    assert_eq!(engine.run("JSON.GET doc $..[?@==2]"), r#""[2]""#);
+    assert_eq!(engine.run("JSON.GET doc $[?@.big&&@.id==1].id"), r#""[1]""#);
+    assert_refused(engine, &["JSON.GET", "doc", "$[?@.big==[1]]"], "at most 1 MiB");
+}
