@@ -21,6 +21,7 @@ mod hash;
 mod hash_order;
 mod hyperloglog;
 mod increx;
+mod key_types;
 mod keys;
 mod kv;
 mod list;
