@@ -184,6 +184,8 @@ pub use outboard_sdk_macros::module;
 ///   number whenever existing records would be misread.
 /// - `tables: { ORDERS: Rows<Order> = 0, IDS: Counter = 1 }` declares tables: see below.
 /// - `key_types: [BLOOM]` adds types of keys to `redis`: see `redis_commands::KeyType`.
+/// - `on_change: { "user:*" => function }` runs a function when keys of the base change: see
+///   [`triggers`], also for `key_table`.
 /// - `reads: ["visits/1"]` lists other layouts that the engine can use as they are.
 /// - `converts: ["visits/1" => (from_v1, to_v1)]` lists layouts that the engine can convert: with
 ///   the first function to its own layout, with the second one back. Each function converts one

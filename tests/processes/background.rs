@@ -81,6 +81,35 @@ fn the_base_goes_on_while_the_housekeeping_of_an_extension_is_stuck() {
 }
 
 #[test]
+fn a_trigger_catches_up_after_an_absence_and_its_panic_does_not_stop_expiry() {
+    let mut cluster = create(1, CHORES_KV).started();
+    let mut client = connect(&cluster, 1);
+    let pairs = (0..700).flat_map(|number| [format!("k{number}"), String::new()]);
+    assert_eq!(client.call(["MSET".to_owned()].into_iter().chain(pairs)), Reply::ok());
+    call(&cluster, "TALLY k");
+    cluster.crash_and_restart_all();
+    await_reply(&cluster, "TALLIED", "keys=700 resets=1 failed=0");
+    let next = cluster.engine_file("next", &[CHORES_KV, b"\0\x02\x01x"].concat());
+    cluster.run(["engine", "upgrade", &next, "--trial", "0s"]).ok();
+    assert_eq!(call(&cluster, "TALLIED"), "keys=700 resets=1 failed=0");
+
+    cluster.run(["engine", "upgrade", "kv", "--trial", "0s", "--yes", "--allow-removed", "TALLY,TALLIED"]).ok();
+    call(&cluster, "DEL k1 k2");
+    cluster.run(["engine", "rollback", "--yes"]).ok();
+    assert!(!call(&cluster, "TALLIED").contains("resets=1"));
+    await_reply(&cluster, "TALLIED", "keys=698 resets=2 failed=0");
+
+    let mut client = connect(&cluster, 1);
+    for line in ["MULTI", "PEXPIRE k3 50", "PEXPIRE k4 50", "JINX k3", "EXEC"] {
+        assert!(!client.call(line.split(' ')).is_error());
+    }
+    await_reply(&cluster, "DBSIZE", "696");
+    await_reply(&cluster, "TALLIED", "keys=697 resets=2 failed=1");
+    call(&cluster, "JINX none");
+    await_reply(&cluster, "TALLIED", "keys=696 resets=2 failed=0");
+}
+
+#[test]
 fn faulty_housekeeping_of_a_plain_engine_is_reported_and_a_backlog_is_not() {
     let http = free_addresses(1)[0];
     let cluster = create(1, CHORES).with_arguments(["--http", &http.to_string()]).started();

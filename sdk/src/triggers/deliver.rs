@@ -25,7 +25,8 @@ pub(super) fn delivering<T>(run: impl FnOnce() -> T) -> T {
 }
 
 pub(super) fn after_command(store: &mut Store<'_>) -> Result<()> {
-    delivering(|| Delivery { writer: None, depth: 0, budget: Budget::COMMAND }.run(store))
+    let budget = if IS_HOUSEKEEPING.get() { Budget::STEP } else { Budget::COMMAND };
+    delivering(|| Delivery { writer: None, depth: 0, budget }.run(store))
 }
 
 pub(super) fn after_trigger(store: &mut Store<'_>, writer: &Watched, depth: u32) -> Result<()> {

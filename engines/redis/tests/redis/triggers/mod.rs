@@ -1,6 +1,8 @@
 //! Triggers of modules, on the commands of `redis`.
 
 #[allow(unreachable_pub, missing_docs, reason = "an engine is a crate of its own")]
+mod cities;
+#[allow(unreachable_pub, missing_docs, reason = "an engine is a crate of its own")]
 mod engines;
 #[allow(unreachable_pub, missing_docs, reason = "an engine is a crate of its own")]
 mod mirror;
@@ -55,6 +57,32 @@ fn watching(story: &str) -> TestEngine {
 }
 
 #[test]
+fn the_example_of_the_manual_works() {
+    let page = include_str!("../../../../../host/docs/engines/triggers.md");
+    for quote in page.split("```rust\n").skip(1).filter_map(|rest| rest.split("```").next()) {
+        assert!(include_str!("cities.rs").contains(quote), "{quote}");
+    }
+    let story = format!("HSET user:1 city Oslo => (integer) 1 \n HSET user:2 city {} => (integer) 1", "x".repeat(101));
+    let mut engine = run_script(&redis_commands::ENGINE, &story);
+    engine.upgrade(&cities::ENGINE);
+    continue_script(
+        &mut engine,
+        "
+        @ana RESIDENTS Oslo   => (waits)
+        .sleep 0
+        @ana                  => (error) ERR 1 users are not counted: key 'user:2': ERR a city has at most 100 bytes
+        RENAME user:2 user:3  => (error) ERR a city has at most 100 bytes
+        HSET user:2 city Oslo => (integer) 0
+        RESIDENTS Oslo        => (integer) 2
+        SET user:1 text       => OK
+        RESIDENTS Oslo        => (integer) 1
+        FLUSHALL              => OK
+        RESIDENTS Oslo        => (integer) 0
+    ",
+    );
+}
+
+#[test]
 fn a_trigger_runs_once_for_each_watch_and_key_in_the_order_of_the_changes() {
     watching(
         r#"
@@ -88,7 +116,17 @@ fn later_commands_of_a_script_or_transaction_see_what_a_trigger_has_done() {
         CALLS      => QUEUED
         EXEC       => 1) (integer) 1
                    | 2) "0 w a:1 Changed(del)"
-        HOUSEKEEPING-PATTERNS b* EVAL "return redis.call('set', 'b', 1)" 0 => OK
+    "#,
+    );
+}
+
+#[test]
+fn the_key_patterns_of_a_user_do_not_limit_a_trigger() {
+    run_script(
+        &all::ENGINE,
+        r#"
+        HOUSEKEEPING-PATTERNS e:* EVAL "return redis.call('set', 'e:1', 1)" 0 => OK
+        GET p:1 => "1"
     "#,
     );
 }

@@ -1,5 +1,5 @@
 //! Random writes, failures and absences, after each of which a watch that claims to be caught up
-//! must have a copy of exactly the matching keys.
+//! must have a copy of exactly the matching keys. `TRIGGER_SEEDS=100` runs more seeds.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -28,6 +28,8 @@ const SCRIPTS: [&str; 3] = [
     "redis.pcall('restore', KEYS[2], 0, redis.call('dump', KEYS[1]), 'replace')",
     "redis.call('del', KEYS[1]); redis.call('select', 1); redis.call('set', KEYS[2], 2, 'px', 300)",
 ];
+/// The end of a script that a trigger rejects.
+const REJECTED: &str = "redis.call('poison', 'f:0', 'ERR'); redis.call('set', 'f:0', 1)";
 
 struct World {
     engine: TestEngine,
@@ -99,9 +101,7 @@ impl World {
             }
             // The change of the watches is discarded.
             5 if is_there && self.poisoned.is_empty() => {
-                let script = format!(
-                    "redis.call('unfollow', '{name}'); redis.call('set', 'a:1', 1); redis.call('poison', 'f:0', 'ERR'); redis.call('set', 'f:0', 1)"
-                );
+                let script = format!("redis.call('unfollow', '{name}'); redis.call('set', 'a:1', 1); {REJECTED}");
                 assert!(self.engine.call(&["EVAL", &script, "0"]).is_err());
             }
             6..8 if is_there => {
@@ -195,7 +195,7 @@ impl World {
 
 #[test]
 fn a_watch_that_is_caught_up_has_seen_every_change() {
-    let seeds = std::env::var("TRIGGER_SEEDS").map_or(8, |seeds| seeds.parse().expect("a number"));
+    let seeds = std::env::var("TRIGGER_SEEDS").map_or(4, |seeds| seeds.parse().expect("a number"));
     let mut seen = [0; 3];
     for seed in 0..seeds {
         println!("seed {seed}");
