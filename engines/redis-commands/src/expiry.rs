@@ -1,12 +1,29 @@
 //! Commands for the expiry of keys.
 
 use kv_commands::options::{ExpireOptions, Unit};
-use outboard_sdk::{Command, Key, Result, Store, Value, View, command, commands};
+use outboard_sdk::{Command, Key, ReadAccess, Result, Store, Value, View, command, commands};
 
-use crate::keyspace::{self, Database, Slot};
+use crate::keyspace::{self, Database, FieldTimes, Slot};
 
 pub(crate) const COMMANDS: &[Command] =
     commands![expire, pexpire, expireat, pexpireat, ttl, pttl, expiretime, pexpiretime, persist];
+
+/// When a key changes without a command. Each time is the last millisecond before that, since 1970.
+#[derive(Copy, Clone, Eq, PartialEq, Debug)]
+#[non_exhaustive]
+pub struct Expiries {
+    /// The expiry of the key.
+    pub key_ms: Option<u64>,
+    /// The first expiry among the fields of a hash. It lies in the past until that field is swept.
+    pub first_field_ms: Option<u64>,
+}
+
+/// Returns the expiries of a key, or `None` if it does not exist. Readers miss a key or a field
+/// from its expiry on, but a trigger runs only when it is swept. So an index stores these times.
+pub fn expiries(store: &impl ReadAccess, key: &[u8]) -> Option<Expiries> {
+    let record = keyspace::peek(&crate::ENGINE.view(store), key)?;
+    Some(Expiries { key_ms: record.expires_ms, first_field_ms: FieldTimes::of(&record).map(|times| times.first_ms) })
+}
 
 /// Sets the expiry of a key, if it exists. A time that is not in the future removes the key.
 pub(crate) fn set(database: &mut Database<'_, '_>, slot: &mut Slot<'_>, expires_ms: u64) {

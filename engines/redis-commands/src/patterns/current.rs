@@ -96,6 +96,14 @@ pub(super) fn matches(name: &[u8]) -> bool {
     PATTERNS.with_borrow(|patterns| patterns.iter().any(fits))
 }
 
+/// Whether the user of the running command may use every key that begins with `prefix`: the user has
+/// no key patterns, or one such as `app:*` for the prefix `app:orders:`. Check it before you reveal
+/// what your own tables know about such keys.
+pub fn may_use_prefix(prefix: &[u8]) -> bool {
+    let covers = |pattern: &Pattern| matches!(pattern, Pattern::Prefix(start) if prefix.starts_with(start));
+    !are_set() || PATTERNS.with_borrow(|patterns| patterns.iter().any(covers))
+}
+
 /// Returns sorted prefixes, none of which begins another. They cover the matching keys that begin
 /// with `start`.
 pub(super) fn prefixes(start: &[u8]) -> Vec<Vec<u8>> {

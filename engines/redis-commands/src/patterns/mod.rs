@@ -18,6 +18,7 @@ use outboard_sdk::reply::Encoded;
 use outboard_sdk::{Command, Error, KeyPositions, OneOrMore, ReadAccess, Result, Store, Value, View};
 use outboard_sdk::{command, commands, find_command, timers};
 
+pub use current::may_use_prefix;
 pub(crate) use current::{NO_KEY, admits, are_set, attempt, has_strayed};
 
 pub(crate) const COMMANDS: &[Command] = commands![within_patterns, within_patterns_ro];
