@@ -35,6 +35,7 @@ const GUESTS: [&[&str]; 6] = [
         "engines/redis",
         "engines/examples/bloom",
         "engines/modules/json",
+        "engines/modules/search",
         "engines/examples/orders",
         "engines/examples/rate-limiter",
         "tests/engines/notary-redis",

@@ -9,5 +9,5 @@ outboard_sdk::engine! {
     name: "redis-stack",
     version: "0.1.0",
     extends: redis::ENGINE,
-    modules: [outboard_json::MODULE],
+    modules: [outboard_json::MODULE, outboard_search::MODULE],
 }

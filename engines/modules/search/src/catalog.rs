@@ -1,0 +1,35 @@
+//! The indexes of each database, by name.
+
+use outboard_sdk::rows::Encoding;
+use outboard_sdk::{Field, ReadAccess, Store, View};
+
+use crate::index::Index;
+
+/// The number of a database (4 bytes, big-endian) and a name -> an [`Index`]. The table is not
+/// declared, so exports leave it out: an imported definition would have no index and no watch.
+const INDEXES: u32 = 0;
+
+fn key(view: &View<'_>, name: &[u8]) -> Vec<u8> {
+    [&view.context().database.to_be_bytes(), name].concat()
+}
+
+pub(crate) fn get(view: &View<'_>, name: &[u8]) -> Option<Index> {
+    let bytes = view.get(INDEXES, &key(view, name))?;
+    Some(Index::read(&mut &bytes[..], Encoding::Compact).expect("a definition has the layout search/1"))
+}
+
+pub(crate) fn put(store: &mut Store<'_>, name: &[u8], index: &Index) {
+    let mut bytes = Vec::new();
+    index.write(&mut bytes, Encoding::Compact);
+    store.put(INDEXES, &key(&store.view(), name), &bytes);
+}
+
+/// Removes an index that exists.
+pub(crate) fn remove(store: &mut Store<'_>, name: &[u8]) {
+    store.remove(INDEXES, &key(&store.view(), name));
+}
+
+pub(crate) fn names(view: &View<'_>) -> impl Iterator<Item = Vec<u8>> {
+    let prefix = key(view, b"");
+    view.prefixed(INDEXES, &prefix).map(move |(key, _)| key[prefix.len()..].to_vec())
+}

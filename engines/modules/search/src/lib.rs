@@ -1,0 +1,44 @@
+//! The module `search`: indexes over hashes and JSON documents, with the commands of RediSearch.
+//! `host/docs/using/search.md` describes them.
+//!
+//! A trigger turns each changed key into *terms*, and keeps a list of documents for each term. It
+//! runs in the transaction of the write, and nothing is kept in memory. A query becomes a condition
+//! on terms, which a search answers from these lists.
+//!
+//! - `schema`, `request` and `query` parse the commands.
+//! - `document` reads a key, and `text`, `number` and `term` make terms of its values.
+//! - `catalog` and `index` have the stored form.
+//! - `search` finds documents, and `results` and `info` write the replies.
+//!
+//! Invariant: a search returns what a scan of all keys would, or an error.
+
+mod catalog;
+mod commands;
+mod document;
+#[cfg(not(target_family = "wasm"))]
+#[doc(hidden)]
+pub mod fuzz;
+mod index;
+mod info;
+mod number;
+mod options;
+mod query;
+mod request;
+mod results;
+mod schema;
+mod search;
+mod term;
+mod text;
+
+use redis_commands as redis;
+
+outboard_sdk::module! {
+    name: "search",
+    version: "0.1.0",
+    extends: redis::ENGINE,
+    // Clients check this version. It is the first with INDEXEMPTY and INDEXMISSING.
+    listed_as: ("search", 21000),
+    reports_keys: true,
+    commands: [commands::create, commands::search, commands::describe, commands::list, commands::drop_index],
+    on_change: { watches => commands::follow },
+}

@@ -1,0 +1,44 @@
+//! What the parsers of FT.CREATE and FT.SEARCH share.
+
+use outboard_sdk::args::parse_u64;
+use outboard_sdk::{Args, Error, Result};
+
+/// The error for a feature of RediSearch that this module lacks.
+pub(crate) fn unsupported(what: &str, advice: &str) -> Error {
+    Error::new(format!("ERR {what} is not supported by Outboard's search; {advice}"))
+}
+
+pub(crate) const NO_SCORES: &str = "results have no scores, so order them with SORTBY";
+
+pub(crate) fn bad_arguments(option: &str, reason: &str) -> Error {
+    Error::new(format!("ERR Bad arguments for {option}: {reason}"))
+}
+
+/// Takes the next argument if it is this keyword.
+pub(crate) fn take_if(args: &mut Args, keyword: &str) -> bool {
+    args.peek().is_some_and(|word| word.eq_ignore_ascii_case(keyword.as_bytes())) && args.take().is_ok()
+}
+
+/// Takes the value of an option.
+pub(crate) fn value(args: &mut Args, option: &str) -> Result<Vec<u8>> {
+    args.take().map_err(|_| bad_arguments(option, "Expected an argument, but none provided"))
+}
+
+pub(crate) fn integer(args: &mut Args, option: &str) -> Result<u64> {
+    parse_u64(&value(args, option)?).ok_or_else(|| bad_arguments(option, "Expected an integer that is not negative"))
+}
+
+/// Takes a count, and as many arguments.
+pub(crate) fn list(args: &mut Args, option: &str) -> Result<Vec<Vec<u8>>> {
+    (0..integer(args, option)?).map(|_| value(args, option)).collect()
+}
+
+/// Takes the value of LANGUAGE.
+pub(crate) fn language(args: &mut Args) -> Result<()> {
+    let language = value(args, "LANGUAGE")?;
+    if language.eq_ignore_ascii_case(b"english") {
+        return Ok(());
+    }
+    let what = format!("LANGUAGE {}", Error::quote(&language));
+    Err(unsupported(&what, "only English is stemmed, so declare other text as NOSTEM"))
+}

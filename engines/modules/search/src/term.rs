@@ -1,0 +1,69 @@
+//! Terms: what an index knows about a document, and what a query asks for.
+
+/// A value with more bytes is stored as that many bytes and its SHA-1.
+pub(crate) const WHOLE_BYTES_MAX: usize = 1024;
+
+/// The term that every document has.
+pub(crate) const EVERY_DOCUMENT: &[u8] = &[0xff, 0xff];
+
+/// What a term says about an attribute. Never renumber them.
+#[derive(Copy, Clone, Eq, PartialEq, Debug)]
+pub(crate) enum Role {
+    /// It has this tag, word or number.
+    Value = 0,
+    /// It has a word with this stem, which differs from the word.
+    Stem = 1,
+    /// It sorts by this value.
+    Order = 2,
+    /// The document lacks it. The value is empty.
+    Missing = 3,
+}
+
+/// Returns a term: two bytes for the position of the attribute and the role, and the value.
+pub(crate) fn term(attribute: usize, role: Role, value: &[u8]) -> Vec<u8> {
+    let mut term = Vec::with_capacity(2 + value.len().min(WHOLE_BYTES_MAX));
+    term.extend_from_slice(&(4 * attribute as u16 + role as u16).to_be_bytes());
+    append_shortened(&mut term, value);
+    term
+}
+
+pub(crate) fn append_shortened(out: &mut Vec<u8>, value: &[u8]) {
+    out.extend_from_slice(&value[..value.len().min(WHOLE_BYTES_MAX)]);
+    if value.len() > WHOLE_BYTES_MAX {
+        out.extend_from_slice(&sha1_smol::Sha1::from(value).digest().bytes());
+    }
+}
+
+/// The value of a term, which may be shortened.
+pub(crate) fn value_of(term: &[u8]) -> &[u8] {
+    &term[2..]
+}
+
+/// The value of a term, unless it is shortened.
+pub(crate) fn whole_value_of(term: &[u8]) -> Option<&[u8]> {
+    Some(value_of(term)).filter(|value| value.len() <= WHOLE_BYTES_MAX)
+}
+
+/// The terms with `start <= term < end`.
+#[derive(Clone, Debug)]
+pub(crate) struct Span {
+    pub(crate) start: Vec<u8>,
+    pub(crate) end: Vec<u8>,
+}
+
+impl Span {
+    /// The terms whose values begin with a prefix, or with as much of it as terms have.
+    pub(crate) fn prefixed(attribute: usize, role: Role, prefix: &[u8]) -> Span {
+        let start = term(attribute, role, &prefix[..prefix.len().min(WHOLE_BYTES_MAX)]);
+        let last = start.iter().rposition(|byte| *byte < u8::MAX).expect("an attribute's first byte is small");
+        let mut end = start[..=last].to_vec();
+        end[last] += 1;
+        Span { start, end }
+    }
+
+    /// Returns the part of a sorted list that lies in the span.
+    pub(crate) fn within<'t>(&self, terms: &'t [Vec<u8>]) -> &'t [Vec<u8>] {
+        let terms = &terms[terms.partition_point(|term| *term < self.start)..];
+        &terms[..terms.partition_point(|term| *term < self.end)]
+    }
+}

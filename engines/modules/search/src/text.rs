@@ -1,0 +1,64 @@
+//! Divides text into words and tags, in the same way for documents and for queries.
+
+use rust_stemmers::{Algorithm, Stemmer};
+
+/// The stop words of an index that names none, as in RediSearch. They are sorted.
+pub(crate) const STOP_WORDS: [&str; 33] = [
+    "a", "an", "and", "are", "as", "at", "be", "but", "by", "for", "if", "in", "into", "is", "it", "no", "not", "of",
+    "on", "or", "such", "that", "the", "their", "then", "there", "these", "they", "this", "to", "was", "will", "with",
+];
+
+/// A word with more bytes is its own stem.
+const STEMMED_BYTES_MAX: usize = 64;
+
+/// Whether a byte belongs to a word without a backslash before it.
+pub(crate) fn is_in_word(byte: u8) -> bool {
+    byte.is_ascii_alphanumeric() || byte == b'_' || !byte.is_ascii()
+}
+
+/// Returns text in lowercase. Each character is converted alone, so a prefix remains a prefix.
+pub(crate) fn lowercase(text: &[u8]) -> Vec<u8> {
+    match str::from_utf8(text) {
+        Ok(text) if !text.is_ascii() => text.chars().flat_map(char::to_lowercase).collect::<String>().into_bytes(),
+        Ok(_) | Err(_) => text.to_ascii_lowercase(),
+    }
+}
+
+/// Takes the word at the start of `rest`, and returns it without its backslashes. It may be empty.
+pub(crate) fn take_word(rest: &mut &[u8]) -> Vec<u8> {
+    let mut word = Vec::new();
+    loop {
+        let (byte, after) = match *rest {
+            [b'\\', byte, after @ ..] => (*byte, after),
+            [byte, after @ ..] if is_in_word(*byte) => (*byte, after),
+            _ => return word,
+        };
+        word.push(byte);
+        *rest = after;
+    }
+}
+
+/// Iterates over the words of a text, in lowercase.
+pub(crate) fn words(mut rest: &[u8]) -> impl Iterator<Item = Vec<u8>> {
+    std::iter::from_fn(move || {
+        loop {
+            let word = take_word(&mut rest);
+            if !word.is_empty() {
+                return Some(lowercase(&word));
+            }
+            rest.split_off_first()?;
+        }
+    })
+}
+
+/// Returns the English stem of a word in lowercase, if it differs from the word.
+pub(crate) fn stem(word: &[u8]) -> Option<Vec<u8>> {
+    let word = str::from_utf8(word).ok().filter(|word| word.len() <= STEMMED_BYTES_MAX)?;
+    let stem = Stemmer::create(Algorithm::English).stem(word);
+    (stem != word && !stem.is_empty()).then(|| stem.into_owned().into_bytes())
+}
+
+/// Iterates over the tags of a value, without the spaces around them. Some may be empty.
+pub(crate) fn tags(value: &[u8], separator: Option<u8>) -> impl Iterator<Item = &[u8]> {
+    value.split(move |byte| Some(*byte) == separator).map(<[u8]>::trim_ascii)
+}

@@ -1,0 +1,249 @@
+//! Compares random searches with a scan of all keys, while random commands change the keys.
+//! `SEEDS=100` runs more seeds.
+
+mod queries;
+
+use std::cmp::Ordering;
+
+use outboard_sdk::testing::TestEngine;
+use outboard_sdk::{Map, Random};
+use serde_json::{Value, json};
+
+use crate::{ENGINE, call, resp2_engine};
+use queries::{Document, Query, number_text, parse_quarters, pick, quarters, tag, word};
+
+const FIELDS: [&str; 5] = ["g", "c", "n", "t", "u"];
+const INDEXES: [(&str, &str); 2] = [
+    (
+        "hash",
+        "ON HASH PREFIX 2 a: a:1 SCHEMA g TAG c TAG CASESENSITIVE INDEXMISSING SORTABLE n NUMERIC t TEXT \
+         u TEXT NOSTEM SORTABLE",
+    ),
+    (
+        "ReJSON-RL",
+        "ON JSON PREFIX 1 a: SCHEMA $.g[*] AS g TAG SEPARATOR , $.c AS c TAG SEPARATOR , CASESENSITIVE INDEXMISSING \
+         SORTABLE $.n AS n NUMERIC $.t[*] AS t TEXT $.u AS u TEXT NOSTEM SORTABLE",
+    ),
+];
+
+struct World {
+    engine: TestEngine,
+    random: Random,
+    /// What the run has seen, so that it cannot pass by doing nothing.
+    seen: Map<&'static str, u32>,
+}
+
+impl World {
+    /// Runs a command that may fail, for example because its key has another type.
+    fn attempt(&mut self, words: &[&str]) {
+        let _ = self.engine.call(words);
+    }
+
+    /// Most keys have the prefix of the indexes.
+    fn key(&mut self) -> String {
+        format!("{}:{}", if self.random.below(12) == 0 { "b" } else { "a" }, self.random.below(900))
+    }
+
+    fn value(&mut self, field: &str) -> String {
+        let random = &mut self.random;
+        match field {
+            "n" if random.below(25) == 0 => "many".to_owned(),
+            "n" => number_text(quarters(random)),
+            "g" | "c" => (0..=random.below(2)).map(|_| tag(random)).collect::<Vec<_>>().join(" ,"),
+            _ => {
+                let separator = pick(random, &[" ", ". ", " the "]);
+                (0..=random.below(3)).map(|_| word(random).replace('d', "D")).collect::<Vec<_>>().join(separator)
+            }
+        }
+    }
+
+    fn json_value(&mut self, field: &str) -> Value {
+        let values = (0..self.random.below(3)).map(|_| self.value(field));
+        values.map(|text| text.parse().ok().filter(|_| field == "n").unwrap_or(json!(text))).collect()
+    }
+
+    fn put(&mut self, has_module: bool) {
+        let key = self.key();
+        let fields: Vec<&str> = FIELDS.into_iter().filter(|_| self.random.below(5) > 0).collect();
+        if has_module && self.random.below(2) == 0 {
+            let document: Value = fields.into_iter().map(|field| (field, self.json_value(field))).collect();
+            return self.attempt(&["JSON.SET", &key, "$", &document.to_string()]);
+        }
+        let values: Vec<String> = fields.iter().map(|field| self.value(field)).collect();
+        let pairs = fields.iter().zip(&values).flat_map(|(field, value)| [*field, value]);
+        self.attempt(&["HSET", &key, "other", "1"].into_iter().chain(pairs).collect::<Vec<_>>());
+    }
+
+    fn write(&mut self, has_module: bool) {
+        let (key, other, field) = (self.key(), self.key(), pick(&mut self.random, &FIELDS));
+        let (value, ms) = (self.value(field), (1 + self.random.below(30)).to_string());
+        match self.random.below(22) {
+            0..=6 => self.put(has_module),
+            7 | 8 => self.attempt(&["HSET", &key, field, &value]),
+            9 => self.attempt(&["HDEL", &key, field]),
+            10 | 11 => {
+                let value = self.json_value(field).to_string();
+                self.attempt(&["JSON.SET", &key, &format!("$.{field}"), &value]);
+            }
+            12 => self.attempt(&["JSON.DEL", &key, &format!("$.{field}")]),
+            13 => self.attempt(&["DEL", &key]),
+            14 => self.attempt(&["PEXPIRE", &key, &ms]),
+            15 => self.attempt(&["HPEXPIRE", &key, &ms, "FIELDS", "1", field]),
+            16 => self.attempt(&["HPEXPIRE", &key, &ms, "FIELDS", "6", "g", "c", "n", "t", "u", "other"]),
+            17 => self.attempt(&["RENAME", &key, &other]),
+            18 => self.attempt(&["COPY", &key, &other, "REPLACE"]),
+            19 => self.attempt(&["MOVE", &key, "1"]),
+            20 => self.attempt(&["PERSIST", &key]),
+            _ => self.attempt(&["SET", &key, "text", "PX", &ms]),
+        }
+    }
+
+    fn create_indexes(&mut self) {
+        for (name, definition) in INDEXES {
+            call(&mut self.engine, &["FT.CREATE", name].into_iter().chain(definition.split(' ')).collect::<Vec<_>>());
+        }
+    }
+
+    /// Does something to all keys or to the indexes.
+    fn upheaval(&mut self, number: u64) {
+        match number % 6 {
+            0 => self.attempt(&["SWAPDB", "0", "1"]),
+            1 => {
+                call(&mut self.engine, &["FLUSHDB"]);
+                assert_eq!(call(&mut self.engine, &["FT._LIST"]), [""; 0]);
+                self.create_indexes();
+                (0..900).for_each(|_| self.put(true));
+            }
+            2 => {
+                self.engine.upgrade(&outboard_json::ENGINE);
+                (0..40).for_each(|_| self.write(true));
+                self.engine.rollback();
+            }
+            3 => {
+                INDEXES.iter().for_each(|(name, _)| self.attempt(&["FT.DROPINDEX", name]));
+                (0..20).for_each(|_| self.write(true));
+                self.create_indexes();
+            }
+            4 => {
+                self.engine.upgrade(&redis_commands::ENGINE);
+                (0..40).for_each(|_| self.write(false));
+                self.engine.upgrade(&ENGINE);
+            }
+            _ => {
+                // More keys are overdue than a search lists.
+                for number in 0..800 {
+                    self.attempt(&["PEXPIRE", &format!("a:{number}"), "5"]);
+                }
+                self.engine.advance_ms(6);
+                self.compare();
+                (0..600).for_each(|_| self.put(true));
+            }
+        }
+    }
+
+    /// Reads the documents of an index with ordinary commands.
+    fn scan(&mut self, index: &str) -> Map<String, Document> {
+        let keys = call(&mut self.engine, &["SCAN", "0", "MATCH", "a:*", "COUNT", "100000", "TYPE", index]);
+        let mut read = |key: &str| -> Document {
+            if index == "hash" {
+                return call(&mut self.engine, &["HGETALL", key])
+                    .chunks(2)
+                    .map(|it| (it[0].clone(), it[1..].to_vec()))
+                    .collect();
+            }
+            let text = call(&mut self.engine, &["JSON.GET", key]).remove(0);
+            let document: Map<String, Vec<Value>> = serde_json::from_str(&text).expect("a document");
+            let text = |value: &Value| value.as_str().map_or_else(|| value.to_string(), str::to_owned);
+            document.into_iter().map(|(field, values)| (field, values.iter().map(text).collect())).collect()
+        };
+        let fits = |document: &Document| document.get("n").into_iter().flatten().all(|n| parse_quarters(n).is_some());
+        keys[1..].iter().map(|key| (key.clone(), read(key))).filter(|(_, document)| fits(document)).collect()
+    }
+
+    fn compare(&mut self) {
+        for (index, _) in INDEXES {
+            let mut reply = self.search(index, &Query::All, "NOCONTENT LIMIT 0 9999");
+            if reply[0].starts_with("TRYAGAIN") {
+                *self.seen.entry("an index that catches up").or_default() += 1;
+                continue;
+            }
+            let all = reply.split_off(1);
+            let documents = self.scan(index);
+            assert_eq!(all.len(), documents.len(), "the documents of {index}");
+            let in_order: Vec<(&String, &Document)> = all.iter().map(|key| (key, &documents[key])).collect();
+            (0..8).for_each(|_| self.compare_one(index, &in_order));
+        }
+    }
+
+    /// The documents are in the order of an unsorted search.
+    fn compare_one(&mut self, index: &str, documents: &[(&String, &Document)]) {
+        let random = &mut self.random;
+        let depth = random.below(3) as u32;
+        let query = Query::random(random, depth);
+        let mut matches: Vec<_> = documents.iter().filter(|(_, document)| query.matches(document)).collect();
+        let (offset, count) = (pick(random, &[0, 0, 3]), pick(random, &[0, 1, 4, 10, 9999]));
+        let mut options = format!("NOCONTENT DIALECT {} LIMIT {offset} {count}", 1 + random.below(2));
+        if random.below(2) == 0 {
+            let (field, is_descending) = (pick(random, &["n", "n", "g", "c", "t", "u"]), random.below(2) == 0);
+            options += &format!(" SORTBY {field} {}", if is_descending { "DESC" } else { "ASC" });
+            let value = |document: &Document| {
+                let text = document.get(field)?.first()?;
+                Some((parse_quarters(text), if field == "u" { text.to_lowercase() } else { sort_text(text) }))
+            };
+            let mut ranked: Vec<_> = matches.iter().map(|found| (value(found.1), *found)).collect();
+            ranked.sort_by(|(one, _), (other, _)| compare(one.as_ref(), other.as_ref(), is_descending));
+            matches = ranked.into_iter().map(|(_, found)| found).collect();
+        }
+        let keys = matches.iter().skip(offset).take(count).map(|(key, _)| key.to_string());
+        let expected: Vec<String> = [matches.len().to_string()].into_iter().chain(keys).collect();
+        assert_eq!(self.search(index, &query, &options), expected, "{index} {:.300} {options}", query.text());
+        *self.seen.entry(if matches.len() > 128 { "a long result" } else { "a short result" }).or_default() += 1;
+    }
+
+    fn search(&mut self, index: &str, query: &Query, options: &str) -> Vec<String> {
+        call(
+            &mut self.engine,
+            &["FT.SEARCH", index, &query.text()].into_iter().chain(options.split(' ')).collect::<Vec<_>>(),
+        )
+    }
+}
+
+/// Long values with the same first 1,024 bytes are in the order of their hashes.
+fn sort_text(text: &str) -> String {
+    text.get(..1024).map_or_else(|| text.to_owned(), |start| format!("{start}{}", sha1_smol::Sha1::from(text).digest()))
+}
+
+/// Missing values come last in both directions.
+fn compare<T: Ord>(one: Option<T>, other: Option<T>, is_descending: bool) -> Ordering {
+    match (one, other) {
+        (Some(one), Some(other)) if is_descending => other.cmp(&one),
+        (Some(one), Some(other)) => one.cmp(&other),
+        (one, other) => one.is_none().cmp(&other.is_none()),
+    }
+}
+
+#[test]
+fn every_search_equals_a_scan() {
+    for seed in 0..std::env::var("SEEDS").map_or(1, |seeds| seeds.parse().expect("a number")) {
+        let mut world = World { engine: resp2_engine(), random: Random::new(seed), seen: Map::new() };
+        (0..1200).for_each(|_| world.put(true));
+        world.create_indexes();
+        for round in 1..=48 {
+            (0..40).for_each(|_| world.write(true));
+            match world.random.below(4) {
+                0 => world.engine.sleep_ms(10),
+                1 => world.attempt(&["HOUSEKEEPING"]),
+                _ => world.engine.advance_ms(10),
+            }
+            if round % 7 == 0 {
+                world.upheaval(seed + round / 7 + 1);
+                world.compare();
+                world.engine.sleep_ms(0);
+            }
+            world.compare();
+        }
+        assert_eq!(world.seen.len(), 3, "seed {seed} has seen only {:?}", world.seen);
+        call(&mut world.engine, &["FLUSHALL"]);
+        assert_eq!(crate::stored::records(&world.engine), [""; 0], "seed {seed}: records without an index");
+    }
+}

@@ -1,0 +1,154 @@
+//! Random queries, and what they mean for a document. It shares no code with the module.
+
+use outboard_sdk::{Map, Random};
+
+/// The values of each field: `g` and `c` are tags, `n` is a number, and `t` and `u` are text.
+pub(super) type Document = Map<String, Vec<String>>;
+
+/// Words and their stems.
+const WORDS: [(&str, &str); 9] = [
+    ("run", "run"),
+    ("running", "run"),
+    ("runs", "run"),
+    ("cat", "cat"),
+    ("cats", "cat"),
+    ("dog", "dog"),
+    ("éclair", "éclair"),
+    ("x1", "x1"),
+    ("ponies", "poni"),
+];
+
+pub(super) fn pick<T: Clone>(random: &mut Random, all: &[T]) -> T {
+    all[random.below(all.len() as u64) as usize].clone()
+}
+
+pub(super) fn word(random: &mut Random) -> &'static str {
+    pick(random, &WORDS).0
+}
+
+/// Some tags are common, some rare, and some longer than an index stores them.
+pub(super) fn tag(random: &mut Random) -> String {
+    match random.below(12) {
+        0..=4 => "Common".to_owned(),
+        5..=7 => pick(random, &["red", "Red", "a-b c", "reddish"]).to_owned(),
+        8 => format!("{}{}", "long".repeat(260), pick(random, &["red", "x"])),
+        _ => format!("r{}", random.below(150)),
+    }
+}
+
+/// Returns a number in quarters.
+pub(super) fn quarters(random: &mut Random) -> i128 {
+    match random.below(10) {
+        0 => 4 * (i128::from(i64::MAX) - i128::from(random.below(3))),
+        1..=3 => 4 * i128::from(random.below(3)),
+        _ => i128::from(random.below(800)) - 200,
+    }
+}
+
+pub(super) fn number_text(quarters: i128) -> String {
+    if quarters % 4 == 0 { (quarters / 4).to_string() } else { (quarters as f64 / 4.0).to_string() }
+}
+
+pub(super) fn parse_quarters(text: &str) -> Option<i128> {
+    text.parse::<i128>().map(|whole| 4 * whole).ok().or_else(|| Some((text.parse::<f64>().ok()? * 4.0) as i128))
+}
+
+pub(super) enum Query {
+    All,
+    /// A field, a value, and whether a star stands before and after it.
+    Value(&'static str, String, bool, bool),
+    Phrase(&'static str, [&'static str; 2]),
+    /// The bounds, and whether each is left out.
+    Range([(i128, bool); 2]),
+    Missing,
+    Not(Box<Query>),
+    And(Vec<Query>),
+    Or(Vec<Query>),
+}
+
+impl Query {
+    pub(super) fn random(random: &mut Random, depth: u32) -> Query {
+        let several =
+            |random: &mut Random| (0..2 + random.below(2)).map(|_| Query::random(random, depth - 1)).collect();
+        match random.below(if depth == 0 { 13 } else { 26 }) {
+            0 => Query::All,
+            1 => Query::Missing,
+            2 => Query::Phrase(pick(random, &["t", "u"]), [word(random), word(random)]),
+            3..=5 => {
+                let mut bounds = [(); 2].map(|()| (quarters(random), random.below(2) == 0));
+                bounds.sort();
+                Query::Range(bounds)
+            }
+            6..=12 => {
+                let field = pick(random, &["g", "g", "c", "t", "u"]);
+                let value: Vec<char> =
+                    if field < "t" { tag(random) } else { word(random).to_owned() }.chars().collect();
+                let [before, after] = [(); 2].map(|()| random.below(5) == 0);
+                let start = usize::from(before && value.len() > 2);
+                let end = value.len() - usize::from(after && value.len() > start + 1);
+                Query::Value(field, value[start..end].iter().collect(), before, after)
+            }
+            13..=15 => Query::Not(Box::new(Query::random(random, depth - 1))),
+            16..=21 => Query::And(several(random)),
+            _ => Query::Or(several(random)),
+        }
+    }
+
+    pub(super) fn text(&self) -> String {
+        let joined = |all: &[Query], by| all.iter().map(|it| format!("({})", it.text())).collect::<Vec<_>>().join(by);
+        match self {
+            Query::All => "*".to_owned(),
+            Query::Value(field, value, before, after) => {
+                let [before, after] = [before, after].map(|has_star| if *has_star { "*" } else { "" });
+                let value = format!("{before}{}{after}", value.replace('-', "\\-").replace(' ', "\\ "));
+                if *field < "t" { format!("@{field}:{{{value}}}") } else { format!("@{field}:{value}") }
+            }
+            Query::Phrase(field, words) => format!("@{field}:\"{}\"", words.join(" ")),
+            Query::Range(bounds) => {
+                let bounds =
+                    bounds.map(|(at, is_open)| format!("{}{}", if is_open { "(" } else { "" }, number_text(at)));
+                format!("@n:[{}]", bounds.join(" "))
+            }
+            Query::Missing => "ismissing(@c)".to_owned(),
+            Query::Not(query) => format!("-({})", query.text()),
+            Query::And(all) => joined(all, " "),
+            Query::Or(all) => joined(all, "|"),
+        }
+    }
+
+    pub(super) fn matches(&self, document: &Document) -> bool {
+        let values = |field: &str| document.get(field).into_iter().flatten();
+        let words = |text: &str| -> Vec<String> {
+            let all = text.split([' ', '.']).filter(|word| !["", "the"].contains(word));
+            all.map(str::to_lowercase).collect()
+        };
+        match self {
+            Query::All => true,
+            Query::Value(field, wanted, before, after) => {
+                let folded = |text: &str| if *field == "c" { text.to_owned() } else { text.to_lowercase() };
+                let parts = |text: &String| match *field {
+                    "g" | "c" => text.split(',').map(|tag| folded(tag.trim())).collect(),
+                    _ => words(text),
+                };
+                let stem = |word: &str| WORDS.iter().find(|(known, _)| *known == word).map(|(_, stem)| *stem);
+                let wanted = folded(wanted);
+                values(field).flat_map(parts).any(|value| match (before, after) {
+                    (false, false) if *field == "t" => stem(&value) == stem(&wanted),
+                    (false, false) => value == wanted,
+                    (false, true) => value.starts_with(&wanted),
+                    (true, false) => value.ends_with(&wanted),
+                    (true, true) => value.contains(&wanted),
+                })
+            }
+            Query::Phrase(field, phrase) => values(field).any(|text| words(text).windows(2).any(|pair| pair == phrase)),
+            Query::Range([(low, without_low), (high, without_high)]) => {
+                let range = low + i128::from(*without_low)..=high - i128::from(*without_high);
+                values("n").filter_map(|text| parse_quarters(text)).any(|number| range.contains(&number))
+            }
+            Query::Missing => values("c").next().is_none(),
+            Query::Not(query) => !query.matches(document),
+            Query::And(all) => all.iter().all(|query| query.matches(document)),
+            Query::Or(all) => all.iter().any(|query| query.matches(document)),
+        }
+    }
+}

@@ -1,0 +1,40 @@
+//! A short seeded round of each fuzz target.
+
+use outboard_sdk::Random;
+use outboard_search::fuzz;
+
+/// Inserts pieces into valid inputs, and cuts others out.
+fn round(target: fn(&[u8]) -> bool, inputs: &[&str], pieces: &str) {
+    let pieces: Vec<&str> = pieces.split(' ').chain([" ", "\0", "\n"]).collect();
+    let mut random = Random::new(1);
+    let mut below = |bound: usize| random.below(bound as u64) as usize;
+    let mut valid = 0;
+    for _ in 0..4_000 {
+        let mut input = inputs[below(inputs.len())].as_bytes().to_vec();
+        for _ in 0..below(4) {
+            let start = below(input.len() + 1);
+            input.splice(start..input.len().min(start + below(3)), pieces[below(pieces.len())].bytes());
+        }
+        valid += u32::from(target(&input));
+    }
+    assert!((1_000..3_900).contains(&valid), "{valid} inputs were valid");
+}
+
+#[test]
+fn no_query_makes_the_module_panic() {
+    let inputs = [
+        "(@g:{x|y\\ z|*1*} -@n:[(1 5]) | \"cats run\" ca*",
+        "@t|u:(run $w) @n>=$n ismissing(@g)\nPARAMS\n4\nw\ncat\nn\n3",
+        "*\nSORTBY\nt\nDESC\nLIMIT\n2\n3\nRETURN\n3\nn\nAS\nm\nFILTER\nn\n(1\n+inf",
+    ];
+    round(fuzz::query, &inputs, "( ) { } [ ] | - * @ : \" \\ $ é inf 1e999 @t: @g:{ the = ' 18446744073709551615");
+}
+
+#[test]
+fn no_schema_makes_the_module_panic() {
+    let inputs = [
+        "ON HASH PREFIX 2 a b STOPWORDS 1 x SCHEMA a TEXT NOSTEM WEIGHT 1 SORTABLE UNF b AS c NUMERIC NOINDEX",
+        "ON JSON SCORE 1.0 SCHEMA $.a[*] AS a TAG SEPARATOR | CASESENSITIVE INDEXEMPTY INDEXMISSING",
+    ];
+    round(fuzz::schema, &inputs, "AS TAG SCHEMA 0 18446744073709551615 é $");
+}

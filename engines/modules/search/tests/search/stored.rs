@@ -1,0 +1,57 @@
+//! The stored form. `search-1.txt` has the records of the layout `search/1`, so never change it: a
+//! module that writes or needs other records has a new layout.
+
+use outboard_sdk::testing::TestEngine;
+
+use crate::{call, resp2_engine};
+
+/// Returns the records of the catalog and of the indexes: the module's number of the table, the key
+/// and the value.
+pub(crate) fn records(engine: &TestEngine) -> Vec<String> {
+    let hex = |bytes: &[u8]| bytes.iter().map(|byte| format!("{byte:02x}")).collect::<String>();
+    // Each module has a range of 10,000 tables, of which the last hundred are the SDK's.
+    let own = engine
+        .tables()
+        .records()
+        .filter(|(table, ..)| (500_000_000..990_000_000).contains(table) && table % 10_000 < 9_900);
+    own.map(|(table, key, value)| format!("{} {} ={}", table % 10_000, hex(key), hex(value))).collect()
+}
+
+#[test]
+fn the_module_writes_the_records_of_its_layout() {
+    let mut engine = resp2_engine();
+    for command in [
+        "FT.CREATE h PREFIX 1 h STOPWORDS 1 of SCHEMA t TEXT SORTABLE g AS tag TAG INDEXMISSING INDEXEMPTY n NUMERIC",
+        "FT.CREATE j ON JSON PREFIX 1 j SCHEMA $.g[*] AS g TAG CASESENSITIVE $.n AS n NUMERIC SORTABLE NOINDEX",
+        "HSET h1 t \"Ponies of Éire\" g A,,b n 9223372036854775807",
+        "PEXPIREAT h1 9000000000000",
+        "HSET h2 n -2.5",
+        "HPEXPIREAT h2 9000000000000 FIELDS 1 n",
+        "HSET h3 n many",
+        // These fill a block.
+        ".repeat 65 JSON.SET j{n} $ {}",
+    ] {
+        assert!(!engine.run(command).contains("error"), "{command}");
+    }
+    call(&mut engine, &["JSON.SET", "j1", "$", &format!(r#"{{"g":["X",true,"{}"],"n":7}}"#, "x".repeat(1025))]);
+    engine.run(&format!("DEL {}", (3..65).map(|number| format!("j{number}")).collect::<Vec<_>>().join(" ")));
+    assert_eq!(records(&engine).join("\n"), include_str!("search-1.txt").trim_end());
+}
+
+#[test]
+fn an_index_without_documents_has_only_its_definition_and_its_counters() {
+    let mut engine = resp2_engine();
+    engine.run("FT.CREATE i SCHEMA g TAG n NUMERIC");
+    engine.run(".repeat 500 HSET k{n} g old n {n}");
+    // Ids that join a list in falling order divide its blocks.
+    for number in (1..=500).rev() {
+        engine.run(&format!("HSET k{number} g new"));
+        engine.run(&format!("PEXPIRE k{number} {}", 1 + number * 7 % 50));
+    }
+    assert_eq!(
+        call(&mut engine, &["FT.SEARCH", "i", "@g:{new}", "NOCONTENT", "LIMIT", "498", "9"]),
+        ["500", "k499", "k500"]
+    );
+    engine.sleep_ms(5_000);
+    assert_eq!(records(&engine).len(), 2, "{:?}", records(&engine));
+}
