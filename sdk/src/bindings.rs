@@ -1657,6 +1657,74 @@ pub mod outboard {
                 }
             }
             #[derive(Clone)]
+            pub struct ModuleForm {
+                pub type_name: _rt::String,
+                pub encoding: u64,
+                pub fields_hash: u64,
+            }
+            impl ::core::fmt::Debug for ModuleForm {
+                fn fmt(
+                    &self,
+                    f: &mut ::core::fmt::Formatter<'_>,
+                ) -> ::core::fmt::Result {
+                    f.debug_struct("ModuleForm")
+                        .field("type-name", &self.type_name)
+                        .field("encoding", &self.encoding)
+                        .field("fields-hash", &self.fields_hash)
+                        .finish()
+                }
+            }
+            #[derive(Clone)]
+            pub struct ModuleValue {
+                pub form: ModuleForm,
+                pub value: Bytes,
+            }
+            impl ::core::fmt::Debug for ModuleValue {
+                fn fmt(
+                    &self,
+                    f: &mut ::core::fmt::Formatter<'_>,
+                ) -> ::core::fmt::Result {
+                    f.debug_struct("ModuleValue")
+                        .field("form", &self.form)
+                        .field("value", &self.value)
+                        .finish()
+                }
+            }
+            #[derive(Clone)]
+            pub struct ModuleParts {
+                pub form: ModuleForm,
+                pub parts: _rt::Vec<Field>,
+            }
+            impl ::core::fmt::Debug for ModuleParts {
+                fn fmt(
+                    &self,
+                    f: &mut ::core::fmt::Formatter<'_>,
+                ) -> ::core::fmt::Result {
+                    f.debug_struct("ModuleParts")
+                        .field("form", &self.form)
+                        .field("parts", &self.parts)
+                        .finish()
+                }
+            }
+            #[derive(Clone)]
+            pub struct RdbValue {
+                pub type_name: _rt::String,
+                pub version: u64,
+                pub fields: Bytes,
+            }
+            impl ::core::fmt::Debug for RdbValue {
+                fn fmt(
+                    &self,
+                    f: &mut ::core::fmt::Formatter<'_>,
+                ) -> ::core::fmt::Result {
+                    f.debug_struct("RdbValue")
+                        .field("type-name", &self.type_name)
+                        .field("version", &self.version)
+                        .field("fields", &self.fields)
+                        .finish()
+                }
+            }
+            #[derive(Clone)]
             pub enum Content {
                 String(Bytes),
                 Bitmap(Bitmap),
@@ -1670,6 +1738,9 @@ pub mod outboard {
                 StreamPending(StreamPending),
                 Library(Bytes),
                 StreamProducers(StreamProducers),
+                ModuleValue(ModuleValue),
+                ModuleParts(ModuleParts),
+                RdbValue(RdbValue),
             }
             impl ::core::fmt::Debug for Content {
                 fn fmt(
@@ -1712,6 +1783,15 @@ pub mod outboard {
                         }
                         Content::StreamProducers(e) => {
                             f.debug_tuple("Content::StreamProducers").field(e).finish()
+                        }
+                        Content::ModuleValue(e) => {
+                            f.debug_tuple("Content::ModuleValue").field(e).finish()
+                        }
+                        Content::ModuleParts(e) => {
+                            f.debug_tuple("Content::ModuleParts").field(e).finish()
+                        }
+                        Content::RdbValue(e) => {
+                            f.debug_tuple("Content::RdbValue").field(e).finish()
                         }
                     }
                 }
@@ -4008,22 +4088,22 @@ pub mod exports {
                             Ok(e) => {
                                 *ptr3.add(0).cast::<u8>() = (0i32) as u8;
                                 let Page { pieces: pieces4, next: next4 } = e;
-                                let vec61 = pieces4;
-                                let len61 = vec61.len();
-                                let layout61 = _rt::alloc::Layout::from_size_align(
-                                        vec61.len()
+                                let vec75 = pieces4;
+                                let len75 = vec75.len();
+                                let layout75 = _rt::alloc::Layout::from_size_align(
+                                        vec75.len()
                                             * (88 + 6 * ::core::mem::size_of::<*const u8>()),
                                         8,
                                     )
                                     .unwrap();
-                                let (result61, _cleanup61) = wit_bindgen::rt::Cleanup::new(
-                                    layout61,
+                                let (result75, _cleanup75) = wit_bindgen::rt::Cleanup::new(
+                                    layout75,
                                 );
-                                if let Some(cleanup) = _cleanup61 {
+                                if let Some(cleanup) = _cleanup75 {
                                     cleanup.forget();
                                 }
-                                for (i, e) in vec61.into_iter().enumerate() {
-                                    let base = result61
+                                for (i, e) in vec75.into_iter().enumerate() {
+                                    let base = result75
                                         .add(i * (88 + 6 * ::core::mem::size_of::<*const u8>()));
                                     {
                                         let Piece {
@@ -4074,9 +4154,9 @@ pub mod exports {
                                             true => 1,
                                             false => 0,
                                         }) as u8;
-                                        use super::super::super::super::outboard::engine::values::Content as V60;
+                                        use super::super::super::super::outboard::engine::values::Content as V74;
                                         match content5 {
-                                            V60::String(e) => {
+                                            V74::String(e) => {
                                                 *base
                                                     .add(48 + 2 * ::core::mem::size_of::<*const u8>())
                                                     .cast::<u8>() = (0i32) as u8;
@@ -4092,7 +4172,7 @@ pub mod exports {
                                                     .add(56 + 2 * ::core::mem::size_of::<*const u8>())
                                                     .cast::<*mut u8>() = ptr7.cast_mut();
                                             }
-                                            V60::Bitmap(e) => {
+                                            V74::Bitmap(e) => {
                                                 *base
                                                     .add(48 + 2 * ::core::mem::size_of::<*const u8>())
                                                     .cast::<u8>() = (1i32) as u8;
@@ -4143,7 +4223,7 @@ pub mod exports {
                                                     .add(64 + 2 * ::core::mem::size_of::<*const u8>())
                                                     .cast::<*mut u8>() = result11;
                                             }
-                                            V60::List(e) => {
+                                            V74::List(e) => {
                                                 *base
                                                     .add(48 + 2 * ::core::mem::size_of::<*const u8>())
                                                     .cast::<u8>() = (2i32) as u8;
@@ -4182,7 +4262,7 @@ pub mod exports {
                                                     .add(56 + 2 * ::core::mem::size_of::<*const u8>())
                                                     .cast::<*mut u8>() = result13;
                                             }
-                                            V60::Set(e) => {
+                                            V74::Set(e) => {
                                                 *base
                                                     .add(48 + 2 * ::core::mem::size_of::<*const u8>())
                                                     .cast::<u8>() = (3i32) as u8;
@@ -4221,7 +4301,7 @@ pub mod exports {
                                                     .add(56 + 2 * ::core::mem::size_of::<*const u8>())
                                                     .cast::<*mut u8>() = result15;
                                             }
-                                            V60::Hash(e) => {
+                                            V74::Hash(e) => {
                                                 *base
                                                     .add(48 + 2 * ::core::mem::size_of::<*const u8>())
                                                     .cast::<u8>() = (4i32) as u8;
@@ -4275,7 +4355,7 @@ pub mod exports {
                                                     .add(56 + 2 * ::core::mem::size_of::<*const u8>())
                                                     .cast::<*mut u8>() = result19;
                                             }
-                                            V60::ExpiringHash(e) => {
+                                            V74::ExpiringHash(e) => {
                                                 *base
                                                     .add(48 + 2 * ::core::mem::size_of::<*const u8>())
                                                     .cast::<u8>() = (5i32) as u8;
@@ -4346,7 +4426,7 @@ pub mod exports {
                                                     .add(56 + 2 * ::core::mem::size_of::<*const u8>())
                                                     .cast::<*mut u8>() = result23;
                                             }
-                                            V60::SortedSet(e) => {
+                                            V74::SortedSet(e) => {
                                                 *base
                                                     .add(48 + 2 * ::core::mem::size_of::<*const u8>())
                                                     .cast::<u8>() = (6i32) as u8;
@@ -4399,7 +4479,7 @@ pub mod exports {
                                                     .add(56 + 2 * ::core::mem::size_of::<*const u8>())
                                                     .cast::<*mut u8>() = result27;
                                             }
-                                            V60::Stream(e) => {
+                                            V74::Stream(e) => {
                                                 *base
                                                     .add(48 + 2 * ::core::mem::size_of::<*const u8>())
                                                     .cast::<u8>() = (7i32) as u8;
@@ -4516,7 +4596,7 @@ pub mod exports {
                                                     .add(96 + 2 * ::core::mem::size_of::<*const u8>())
                                                     .cast::<*mut u8>() = result37;
                                             }
-                                            V60::StreamGroup(e) => {
+                                            V74::StreamGroup(e) => {
                                                 *base
                                                     .add(48 + 2 * ::core::mem::size_of::<*const u8>())
                                                     .cast::<u8>() = (8i32) as u8;
@@ -4624,7 +4704,7 @@ pub mod exports {
                                                     .add(88 + 4 * ::core::mem::size_of::<*const u8>())
                                                     .cast::<*mut u8>() = result44;
                                             }
-                                            V60::StreamPending(e) => {
+                                            V74::StreamPending(e) => {
                                                 *base
                                                     .add(48 + 2 * ::core::mem::size_of::<*const u8>())
                                                     .cast::<u8>() = (9i32) as u8;
@@ -4727,7 +4807,7 @@ pub mod exports {
                                                     .add(88 + 4 * ::core::mem::size_of::<*const u8>())
                                                     .cast::<*mut u8>() = result52;
                                             }
-                                            V60::Library(e) => {
+                                            V74::Library(e) => {
                                                 *base
                                                     .add(48 + 2 * ::core::mem::size_of::<*const u8>())
                                                     .cast::<u8>() = (10i32) as u8;
@@ -4743,7 +4823,7 @@ pub mod exports {
                                                     .add(56 + 2 * ::core::mem::size_of::<*const u8>())
                                                     .cast::<*mut u8>() = ptr53.cast_mut();
                                             }
-                                            V60::StreamProducers(e) => {
+                                            V74::StreamProducers(e) => {
                                                 *base
                                                     .add(48 + 2 * ::core::mem::size_of::<*const u8>())
                                                     .cast::<u8>() = (11i32) as u8;
@@ -4828,31 +4908,185 @@ pub mod exports {
                                                     .add(88 + 2 * ::core::mem::size_of::<*const u8>())
                                                     .cast::<*mut u8>() = result59;
                                             }
+                                            V74::ModuleValue(e) => {
+                                                *base
+                                                    .add(48 + 2 * ::core::mem::size_of::<*const u8>())
+                                                    .cast::<u8>() = (12i32) as u8;
+                                                let super::super::super::super::outboard::engine::values::ModuleValue {
+                                                    form: form60,
+                                                    value: value60,
+                                                } = e;
+                                                let super::super::super::super::outboard::engine::values::ModuleForm {
+                                                    type_name: type_name61,
+                                                    encoding: encoding61,
+                                                    fields_hash: fields_hash61,
+                                                } = form60;
+                                                let vec62 = (type_name61.into_bytes()).into_boxed_slice();
+                                                let ptr62 = vec62.as_ptr().cast::<u8>();
+                                                let len62 = vec62.len();
+                                                ::core::mem::forget(vec62);
+                                                *base
+                                                    .add(56 + 3 * ::core::mem::size_of::<*const u8>())
+                                                    .cast::<usize>() = len62;
+                                                *base
+                                                    .add(56 + 2 * ::core::mem::size_of::<*const u8>())
+                                                    .cast::<*mut u8>() = ptr62.cast_mut();
+                                                *base
+                                                    .add(56 + 4 * ::core::mem::size_of::<*const u8>())
+                                                    .cast::<i64>() = _rt::as_i64(encoding61);
+                                                *base
+                                                    .add(64 + 4 * ::core::mem::size_of::<*const u8>())
+                                                    .cast::<i64>() = _rt::as_i64(fields_hash61);
+                                                let vec63 = <_ as Into<_rt::Vec<_>>>::into(value60)
+                                                    .into_boxed_slice();
+                                                let ptr63 = vec63.as_ptr().cast::<u8>();
+                                                let len63 = vec63.len();
+                                                ::core::mem::forget(vec63);
+                                                *base
+                                                    .add(72 + 5 * ::core::mem::size_of::<*const u8>())
+                                                    .cast::<usize>() = len63;
+                                                *base
+                                                    .add(72 + 4 * ::core::mem::size_of::<*const u8>())
+                                                    .cast::<*mut u8>() = ptr63.cast_mut();
+                                            }
+                                            V74::ModuleParts(e) => {
+                                                *base
+                                                    .add(48 + 2 * ::core::mem::size_of::<*const u8>())
+                                                    .cast::<u8>() = (13i32) as u8;
+                                                let super::super::super::super::outboard::engine::values::ModuleParts {
+                                                    form: form64,
+                                                    parts: parts64,
+                                                } = e;
+                                                let super::super::super::super::outboard::engine::values::ModuleForm {
+                                                    type_name: type_name65,
+                                                    encoding: encoding65,
+                                                    fields_hash: fields_hash65,
+                                                } = form64;
+                                                let vec66 = (type_name65.into_bytes()).into_boxed_slice();
+                                                let ptr66 = vec66.as_ptr().cast::<u8>();
+                                                let len66 = vec66.len();
+                                                ::core::mem::forget(vec66);
+                                                *base
+                                                    .add(56 + 3 * ::core::mem::size_of::<*const u8>())
+                                                    .cast::<usize>() = len66;
+                                                *base
+                                                    .add(56 + 2 * ::core::mem::size_of::<*const u8>())
+                                                    .cast::<*mut u8>() = ptr66.cast_mut();
+                                                *base
+                                                    .add(56 + 4 * ::core::mem::size_of::<*const u8>())
+                                                    .cast::<i64>() = _rt::as_i64(encoding65);
+                                                *base
+                                                    .add(64 + 4 * ::core::mem::size_of::<*const u8>())
+                                                    .cast::<i64>() = _rt::as_i64(fields_hash65);
+                                                let vec70 = parts64;
+                                                let len70 = vec70.len();
+                                                let layout70 = _rt::alloc::Layout::from_size_align(
+                                                        vec70.len() * (4 * ::core::mem::size_of::<*const u8>()),
+                                                        ::core::mem::size_of::<*const u8>(),
+                                                    )
+                                                    .unwrap();
+                                                let (result70, _cleanup70) = wit_bindgen::rt::Cleanup::new(
+                                                    layout70,
+                                                );
+                                                if let Some(cleanup) = _cleanup70 {
+                                                    cleanup.forget();
+                                                }
+                                                for (i, e) in vec70.into_iter().enumerate() {
+                                                    let base = result70
+                                                        .add(i * (4 * ::core::mem::size_of::<*const u8>()));
+                                                    {
+                                                        let super::super::super::super::outboard::engine::values::Field {
+                                                            name: name67,
+                                                            value: value67,
+                                                        } = e;
+                                                        let vec68 = <_ as Into<_rt::Vec<_>>>::into(name67)
+                                                            .into_boxed_slice();
+                                                        let ptr68 = vec68.as_ptr().cast::<u8>();
+                                                        let len68 = vec68.len();
+                                                        ::core::mem::forget(vec68);
+                                                        *base
+                                                            .add(::core::mem::size_of::<*const u8>())
+                                                            .cast::<usize>() = len68;
+                                                        *base.add(0).cast::<*mut u8>() = ptr68.cast_mut();
+                                                        let vec69 = <_ as Into<_rt::Vec<_>>>::into(value67)
+                                                            .into_boxed_slice();
+                                                        let ptr69 = vec69.as_ptr().cast::<u8>();
+                                                        let len69 = vec69.len();
+                                                        ::core::mem::forget(vec69);
+                                                        *base
+                                                            .add(3 * ::core::mem::size_of::<*const u8>())
+                                                            .cast::<usize>() = len69;
+                                                        *base
+                                                            .add(2 * ::core::mem::size_of::<*const u8>())
+                                                            .cast::<*mut u8>() = ptr69.cast_mut();
+                                                    }
+                                                }
+                                                *base
+                                                    .add(72 + 5 * ::core::mem::size_of::<*const u8>())
+                                                    .cast::<usize>() = len70;
+                                                *base
+                                                    .add(72 + 4 * ::core::mem::size_of::<*const u8>())
+                                                    .cast::<*mut u8>() = result70;
+                                            }
+                                            V74::RdbValue(e) => {
+                                                *base
+                                                    .add(48 + 2 * ::core::mem::size_of::<*const u8>())
+                                                    .cast::<u8>() = (14i32) as u8;
+                                                let super::super::super::super::outboard::engine::values::RdbValue {
+                                                    type_name: type_name71,
+                                                    version: version71,
+                                                    fields: fields71,
+                                                } = e;
+                                                let vec72 = (type_name71.into_bytes()).into_boxed_slice();
+                                                let ptr72 = vec72.as_ptr().cast::<u8>();
+                                                let len72 = vec72.len();
+                                                ::core::mem::forget(vec72);
+                                                *base
+                                                    .add(56 + 3 * ::core::mem::size_of::<*const u8>())
+                                                    .cast::<usize>() = len72;
+                                                *base
+                                                    .add(56 + 2 * ::core::mem::size_of::<*const u8>())
+                                                    .cast::<*mut u8>() = ptr72.cast_mut();
+                                                *base
+                                                    .add(56 + 4 * ::core::mem::size_of::<*const u8>())
+                                                    .cast::<i64>() = _rt::as_i64(version71);
+                                                let vec73 = <_ as Into<_rt::Vec<_>>>::into(fields71)
+                                                    .into_boxed_slice();
+                                                let ptr73 = vec73.as_ptr().cast::<u8>();
+                                                let len73 = vec73.len();
+                                                ::core::mem::forget(vec73);
+                                                *base
+                                                    .add(64 + 5 * ::core::mem::size_of::<*const u8>())
+                                                    .cast::<usize>() = len73;
+                                                *base
+                                                    .add(64 + 4 * ::core::mem::size_of::<*const u8>())
+                                                    .cast::<*mut u8>() = ptr73.cast_mut();
+                                            }
                                         }
                                     }
                                 }
                                 *ptr3
                                     .add(2 * ::core::mem::size_of::<*const u8>())
-                                    .cast::<usize>() = len61;
+                                    .cast::<usize>() = len75;
                                 *ptr3
                                     .add(::core::mem::size_of::<*const u8>())
-                                    .cast::<*mut u8>() = result61;
+                                    .cast::<*mut u8>() = result75;
                                 match next4 {
                                     Some(e) => {
                                         *ptr3
                                             .add(3 * ::core::mem::size_of::<*const u8>())
                                             .cast::<u8>() = (1i32) as u8;
-                                        let vec62 = <_ as Into<_rt::Vec<_>>>::into(e)
+                                        let vec76 = <_ as Into<_rt::Vec<_>>>::into(e)
                                             .into_boxed_slice();
-                                        let ptr62 = vec62.as_ptr().cast::<u8>();
-                                        let len62 = vec62.len();
-                                        ::core::mem::forget(vec62);
+                                        let ptr76 = vec76.as_ptr().cast::<u8>();
+                                        let len76 = vec76.len();
+                                        ::core::mem::forget(vec76);
                                         *ptr3
                                             .add(5 * ::core::mem::size_of::<*const u8>())
-                                            .cast::<usize>() = len62;
+                                            .cast::<usize>() = len76;
                                         *ptr3
                                             .add(4 * ::core::mem::size_of::<*const u8>())
-                                            .cast::<*mut u8>() = ptr62.cast_mut();
+                                            .cast::<*mut u8>() = ptr76.cast_mut();
                                     }
                                     None => {
                                         *ptr3
@@ -4863,16 +5097,16 @@ pub mod exports {
                             }
                             Err(e) => {
                                 *ptr3.add(0).cast::<u8>() = (1i32) as u8;
-                                let vec63 = (e.into_bytes()).into_boxed_slice();
-                                let ptr63 = vec63.as_ptr().cast::<u8>();
-                                let len63 = vec63.len();
-                                ::core::mem::forget(vec63);
+                                let vec77 = (e.into_bytes()).into_boxed_slice();
+                                let ptr77 = vec77.as_ptr().cast::<u8>();
+                                let len77 = vec77.len();
+                                ::core::mem::forget(vec77);
                                 *ptr3
                                     .add(2 * ::core::mem::size_of::<*const u8>())
-                                    .cast::<usize>() = len63;
+                                    .cast::<usize>() = len77;
                                 *ptr3
                                     .add(::core::mem::size_of::<*const u8>())
-                                    .cast::<*mut u8>() = ptr63.cast_mut();
+                                    .cast::<*mut u8>() = ptr77.cast_mut();
                             }
                         };
                         ptr3
@@ -4891,10 +5125,10 @@ pub mod exports {
                                 let l2 = *arg0
                                     .add(2 * ::core::mem::size_of::<*const u8>())
                                     .cast::<usize>();
-                                let base96 = l1;
-                                let len96 = l2;
-                                for i in 0..len96 {
-                                    let base = base96
+                                let base117 = l1;
+                                let len117 = l2;
+                                for i in 0..len117 {
+                                    let base = base117
                                         .add(i * (88 + 6 * ::core::mem::size_of::<*const u8>()));
                                     {
                                         let l3 = *base
@@ -5255,7 +5489,7 @@ pub mod exports {
                                                 let len86 = l85;
                                                 _rt::cabi_dealloc(base86, len86 * 1, 1);
                                             }
-                                            _ => {
+                                            11 => {
                                                 let l87 = *base
                                                     .add(88 + 2 * ::core::mem::size_of::<*const u8>())
                                                     .cast::<*mut u8>();
@@ -5292,42 +5526,122 @@ pub mod exports {
                                                     8,
                                                 );
                                             }
+                                            12 => {
+                                                let l96 = *base
+                                                    .add(56 + 2 * ::core::mem::size_of::<*const u8>())
+                                                    .cast::<*mut u8>();
+                                                let l97 = *base
+                                                    .add(56 + 3 * ::core::mem::size_of::<*const u8>())
+                                                    .cast::<usize>();
+                                                _rt::cabi_dealloc(l96, l97, 1);
+                                                let l98 = *base
+                                                    .add(72 + 4 * ::core::mem::size_of::<*const u8>())
+                                                    .cast::<*mut u8>();
+                                                let l99 = *base
+                                                    .add(72 + 5 * ::core::mem::size_of::<*const u8>())
+                                                    .cast::<usize>();
+                                                let base100 = l98;
+                                                let len100 = l99;
+                                                _rt::cabi_dealloc(base100, len100 * 1, 1);
+                                            }
+                                            13 => {
+                                                let l101 = *base
+                                                    .add(56 + 2 * ::core::mem::size_of::<*const u8>())
+                                                    .cast::<*mut u8>();
+                                                let l102 = *base
+                                                    .add(56 + 3 * ::core::mem::size_of::<*const u8>())
+                                                    .cast::<usize>();
+                                                _rt::cabi_dealloc(l101, l102, 1);
+                                                let l103 = *base
+                                                    .add(72 + 4 * ::core::mem::size_of::<*const u8>())
+                                                    .cast::<*mut u8>();
+                                                let l104 = *base
+                                                    .add(72 + 5 * ::core::mem::size_of::<*const u8>())
+                                                    .cast::<usize>();
+                                                let base111 = l103;
+                                                let len111 = l104;
+                                                for i in 0..len111 {
+                                                    let base = base111
+                                                        .add(i * (4 * ::core::mem::size_of::<*const u8>()));
+                                                    {
+                                                        let l105 = *base.add(0).cast::<*mut u8>();
+                                                        let l106 = *base
+                                                            .add(::core::mem::size_of::<*const u8>())
+                                                            .cast::<usize>();
+                                                        let base107 = l105;
+                                                        let len107 = l106;
+                                                        _rt::cabi_dealloc(base107, len107 * 1, 1);
+                                                        let l108 = *base
+                                                            .add(2 * ::core::mem::size_of::<*const u8>())
+                                                            .cast::<*mut u8>();
+                                                        let l109 = *base
+                                                            .add(3 * ::core::mem::size_of::<*const u8>())
+                                                            .cast::<usize>();
+                                                        let base110 = l108;
+                                                        let len110 = l109;
+                                                        _rt::cabi_dealloc(base110, len110 * 1, 1);
+                                                    }
+                                                }
+                                                _rt::cabi_dealloc(
+                                                    base111,
+                                                    len111 * (4 * ::core::mem::size_of::<*const u8>()),
+                                                    ::core::mem::size_of::<*const u8>(),
+                                                );
+                                            }
+                                            _ => {
+                                                let l112 = *base
+                                                    .add(56 + 2 * ::core::mem::size_of::<*const u8>())
+                                                    .cast::<*mut u8>();
+                                                let l113 = *base
+                                                    .add(56 + 3 * ::core::mem::size_of::<*const u8>())
+                                                    .cast::<usize>();
+                                                _rt::cabi_dealloc(l112, l113, 1);
+                                                let l114 = *base
+                                                    .add(64 + 4 * ::core::mem::size_of::<*const u8>())
+                                                    .cast::<*mut u8>();
+                                                let l115 = *base
+                                                    .add(64 + 5 * ::core::mem::size_of::<*const u8>())
+                                                    .cast::<usize>();
+                                                let base116 = l114;
+                                                let len116 = l115;
+                                                _rt::cabi_dealloc(base116, len116 * 1, 1);
+                                            }
                                         }
                                     }
                                 }
                                 _rt::cabi_dealloc(
-                                    base96,
-                                    len96 * (88 + 6 * ::core::mem::size_of::<*const u8>()),
+                                    base117,
+                                    len117 * (88 + 6 * ::core::mem::size_of::<*const u8>()),
                                     8,
                                 );
-                                let l97 = i32::from(
+                                let l118 = i32::from(
                                     *arg0
                                         .add(3 * ::core::mem::size_of::<*const u8>())
                                         .cast::<u8>(),
                                 );
-                                match l97 {
+                                match l118 {
                                     0 => {}
                                     _ => {
-                                        let l98 = *arg0
+                                        let l119 = *arg0
                                             .add(4 * ::core::mem::size_of::<*const u8>())
                                             .cast::<*mut u8>();
-                                        let l99 = *arg0
+                                        let l120 = *arg0
                                             .add(5 * ::core::mem::size_of::<*const u8>())
                                             .cast::<usize>();
-                                        let base100 = l98;
-                                        let len100 = l99;
-                                        _rt::cabi_dealloc(base100, len100 * 1, 1);
+                                        let base121 = l119;
+                                        let len121 = l120;
+                                        _rt::cabi_dealloc(base121, len121 * 1, 1);
                                     }
                                 }
                             }
                             _ => {
-                                let l101 = *arg0
+                                let l122 = *arg0
                                     .add(::core::mem::size_of::<*const u8>())
                                     .cast::<*mut u8>();
-                                let l102 = *arg0
+                                let l123 = *arg0
                                     .add(2 * ::core::mem::size_of::<*const u8>())
                                     .cast::<usize>();
-                                _rt::cabi_dealloc(l101, l102, 1);
+                                _rt::cabi_dealloc(l122, l123, 1);
                             }
                         }
                     }
@@ -5394,7 +5708,7 @@ pub mod exports {
                     arg7: ::core::mem::MaybeUninit<u64>,
                     arg8: ::core::mem::MaybeUninit<u64>,
                     arg9: i64,
-                    arg10: i64,
+                    arg10: ::core::mem::MaybeUninit<u64>,
                     arg11: ::core::mem::MaybeUninit<u64>,
                     arg12: ::core::mem::MaybeUninit<u64>,
                     arg13: *mut u8,
@@ -5402,12 +5716,12 @@ pub mod exports {
                 ) -> *mut u8 {
                     unsafe {
                         #[cfg(target_arch = "wasm32")] _rt::run_ctors_once();
-                        let result78 = {
+                        let result90 = {
                             let len0 = arg5;
-                            use super::super::super::super::outboard::engine::values::Content as V77;
-                            let v77 = match arg6 {
+                            use super::super::super::super::outboard::engine::values::Content as V89;
+                            let v89 = match arg6 {
                                 0 => {
-                                    let e77 = {
+                                    let e89 = {
                                         let len1 = arg8.assume_init() as i64 as usize;
                                         <_ as From<
                                             _rt::Vec<_>,
@@ -5419,10 +5733,10 @@ pub mod exports {
                                             ),
                                         )
                                     };
-                                    V77::String(e77)
+                                    V89::String(e89)
                                 }
                                 1 => {
-                                    let e77 = {
+                                    let e89 = {
                                         let base6 = arg8.as_ptr().cast::<*mut u8>().read();
                                         let len6 = arg9 as usize;
                                         let mut result6 = _rt::Vec::with_capacity(len6);
@@ -5455,10 +5769,10 @@ pub mod exports {
                                             ranges: result6,
                                         }
                                     };
-                                    V77::Bitmap(e77)
+                                    V89::Bitmap(e89)
                                 }
                                 2 => {
-                                    let e77 = {
+                                    let e89 = {
                                         let base10 = arg7.as_ptr().cast::<*mut u8>().read();
                                         let len10 = arg8.assume_init() as i64 as usize;
                                         let mut result10 = _rt::Vec::with_capacity(len10);
@@ -5484,10 +5798,10 @@ pub mod exports {
                                         );
                                         result10
                                     };
-                                    V77::List(e77)
+                                    V89::List(e89)
                                 }
                                 3 => {
-                                    let e77 = {
+                                    let e89 = {
                                         let base14 = arg7.as_ptr().cast::<*mut u8>().read();
                                         let len14 = arg8.assume_init() as i64 as usize;
                                         let mut result14 = _rt::Vec::with_capacity(len14);
@@ -5513,10 +5827,10 @@ pub mod exports {
                                         );
                                         result14
                                     };
-                                    V77::Set(e77)
+                                    V89::Set(e89)
                                 }
                                 4 => {
-                                    let e77 = {
+                                    let e89 = {
                                         let base21 = arg7.as_ptr().cast::<*mut u8>().read();
                                         let len21 = arg8.assume_init() as i64 as usize;
                                         let mut result21 = _rt::Vec::with_capacity(len21);
@@ -5556,10 +5870,10 @@ pub mod exports {
                                         );
                                         result21
                                     };
-                                    V77::Hash(e77)
+                                    V89::Hash(e89)
                                 }
                                 5 => {
-                                    let e77 = {
+                                    let e89 = {
                                         let base30 = arg7.as_ptr().cast::<*mut u8>().read();
                                         let len30 = arg8.assume_init() as i64 as usize;
                                         let mut result30 = _rt::Vec::with_capacity(len30);
@@ -5619,10 +5933,10 @@ pub mod exports {
                                         );
                                         result30
                                     };
-                                    V77::ExpiringHash(e77)
+                                    V89::ExpiringHash(e89)
                                 }
                                 6 => {
-                                    let e77 = {
+                                    let e89 = {
                                         let base37 = arg7.as_ptr().cast::<*mut u8>().read();
                                         let len37 = arg8.assume_init() as i64 as usize;
                                         let mut result37 = _rt::Vec::with_capacity(len37);
@@ -5663,10 +5977,10 @@ pub mod exports {
                                         );
                                         result37
                                     };
-                                    V77::SortedSet(e77)
+                                    V89::SortedSet(e89)
                                 }
                                 7 => {
-                                    let e77 = {
+                                    let e89 = {
                                         let base49 = arg12.as_ptr().cast::<*mut u8>().read();
                                         let len49 = arg13 as usize;
                                         let mut result49 = _rt::Vec::with_capacity(len49);
@@ -5739,16 +6053,16 @@ pub mod exports {
                                             },
                                             max_deleted_id: super::super::super::super::outboard::engine::values::EntryId {
                                                 ms: arg9 as u64,
-                                                sequence: arg10 as u64,
+                                                sequence: arg10.assume_init() as i64 as u64,
                                             },
                                             added: arg11.assume_init() as i64 as u64,
                                             entries: result49,
                                         }
                                     };
-                                    V77::Stream(e77)
+                                    V89::Stream(e89)
                                 }
                                 8 => {
-                                    let e77 = {
+                                    let e89 = {
                                         let len50 = arg8.assume_init() as i64 as usize;
                                         let base57 = arg13;
                                         let len57 = arg14;
@@ -5812,7 +6126,7 @@ pub mod exports {
                                                 ),
                                                 last_id: super::super::super::super::outboard::engine::values::EntryId {
                                                     ms: arg9 as u64,
-                                                    sequence: arg10 as u64,
+                                                    sequence: arg10.assume_init() as i64 as u64,
                                                 },
                                                 entries_read: match arg11.assume_init() as i64 as i32 {
                                                     0 => None,
@@ -5826,10 +6140,10 @@ pub mod exports {
                                             consumers: result57,
                                         }
                                     };
-                                    V77::StreamGroup(e77)
+                                    V89::StreamGroup(e89)
                                 }
                                 9 => {
-                                    let e77 = {
+                                    let e89 = {
                                         let len58 = arg8.assume_init() as i64 as usize;
                                         let base66 = arg13;
                                         let len66 = arg14;
@@ -5885,7 +6199,7 @@ pub mod exports {
                                                 ),
                                                 last_id: super::super::super::super::outboard::engine::values::EntryId {
                                                     ms: arg9 as u64,
-                                                    sequence: arg10 as u64,
+                                                    sequence: arg10.assume_init() as i64 as u64,
                                                 },
                                                 entries_read: match arg11.assume_init() as i64 as i32 {
                                                     0 => None,
@@ -5899,10 +6213,10 @@ pub mod exports {
                                             entries: result66,
                                         }
                                     };
-                                    V77::StreamPending(e77)
+                                    V89::StreamPending(e89)
                                 }
                                 10 => {
-                                    let e77 = {
+                                    let e89 = {
                                         let len67 = arg8.assume_init() as i64 as usize;
                                         <_ as From<
                                             _rt::Vec<_>,
@@ -5914,11 +6228,10 @@ pub mod exports {
                                             ),
                                         )
                                     };
-                                    V77::Library(e77)
+                                    V89::Library(e89)
                                 }
-                                n => {
-                                    debug_assert_eq!(n, 11, "invalid enum discriminant");
-                                    let e77 = {
+                                11 => {
+                                    let e89 = {
                                         let base76 = arg11.as_ptr().cast::<*mut u8>().read();
                                         let len76 = arg12.assume_init() as i64 as usize;
                                         let mut result76 = _rt::Vec::with_capacity(len76);
@@ -5972,11 +6285,121 @@ pub mod exports {
                                             duration_s: arg7.assume_init() as i64 as u64,
                                             size_max: arg8.assume_init() as i64 as u64,
                                             added: arg9 as u64,
-                                            duplicates: arg10 as u64,
+                                            duplicates: arg10.assume_init() as i64 as u64,
                                             messages: result76,
                                         }
                                     };
-                                    V77::StreamProducers(e77)
+                                    V89::StreamProducers(e89)
+                                }
+                                12 => {
+                                    let e89 = {
+                                        let len77 = arg8.assume_init() as i64 as usize;
+                                        let bytes77 = _rt::Vec::from_raw_parts(
+                                            arg7.as_ptr().cast::<*mut u8>().read().cast(),
+                                            len77,
+                                            len77,
+                                        );
+                                        let len78 = arg12.assume_init() as i64 as usize;
+                                        super::super::super::super::outboard::engine::values::ModuleValue {
+                                            form: super::super::super::super::outboard::engine::values::ModuleForm {
+                                                type_name: _rt::string_lift(bytes77),
+                                                encoding: arg9 as u64,
+                                                fields_hash: arg10.assume_init() as i64 as u64,
+                                            },
+                                            value: <_ as From<
+                                                _rt::Vec<_>,
+                                            >>::from(
+                                                _rt::Vec::from_raw_parts(
+                                                    arg11.as_ptr().cast::<*mut u8>().read().cast(),
+                                                    len78,
+                                                    len78,
+                                                ),
+                                            ),
+                                        }
+                                    };
+                                    V89::ModuleValue(e89)
+                                }
+                                13 => {
+                                    let e89 = {
+                                        let len79 = arg8.assume_init() as i64 as usize;
+                                        let bytes79 = _rt::Vec::from_raw_parts(
+                                            arg7.as_ptr().cast::<*mut u8>().read().cast(),
+                                            len79,
+                                            len79,
+                                        );
+                                        let base86 = arg11.as_ptr().cast::<*mut u8>().read();
+                                        let len86 = arg12.assume_init() as i64 as usize;
+                                        let mut result86 = _rt::Vec::with_capacity(len86);
+                                        for i in 0..len86 {
+                                            let base = base86
+                                                .add(i * (4 * ::core::mem::size_of::<*const u8>()));
+                                            let e86 = {
+                                                let l80 = *base.add(0).cast::<*mut u8>();
+                                                let l81 = *base
+                                                    .add(::core::mem::size_of::<*const u8>())
+                                                    .cast::<usize>();
+                                                let len82 = l81;
+                                                let l83 = *base
+                                                    .add(2 * ::core::mem::size_of::<*const u8>())
+                                                    .cast::<*mut u8>();
+                                                let l84 = *base
+                                                    .add(3 * ::core::mem::size_of::<*const u8>())
+                                                    .cast::<usize>();
+                                                let len85 = l84;
+                                                super::super::super::super::outboard::engine::values::Field {
+                                                    name: <_ as From<
+                                                        _rt::Vec<_>,
+                                                    >>::from(
+                                                        _rt::Vec::from_raw_parts(l80.cast(), len82, len82),
+                                                    ),
+                                                    value: <_ as From<
+                                                        _rt::Vec<_>,
+                                                    >>::from(_rt::Vec::from_raw_parts(l83.cast(), len85, len85)),
+                                                }
+                                            };
+                                            result86.push(e86);
+                                        }
+                                        _rt::cabi_dealloc(
+                                            base86,
+                                            len86 * (4 * ::core::mem::size_of::<*const u8>()),
+                                            ::core::mem::size_of::<*const u8>(),
+                                        );
+                                        super::super::super::super::outboard::engine::values::ModuleParts {
+                                            form: super::super::super::super::outboard::engine::values::ModuleForm {
+                                                type_name: _rt::string_lift(bytes79),
+                                                encoding: arg9 as u64,
+                                                fields_hash: arg10.assume_init() as i64 as u64,
+                                            },
+                                            parts: result86,
+                                        }
+                                    };
+                                    V89::ModuleParts(e89)
+                                }
+                                n => {
+                                    debug_assert_eq!(n, 14, "invalid enum discriminant");
+                                    let e89 = {
+                                        let len87 = arg8.assume_init() as i64 as usize;
+                                        let bytes87 = _rt::Vec::from_raw_parts(
+                                            arg7.as_ptr().cast::<*mut u8>().read().cast(),
+                                            len87,
+                                            len87,
+                                        );
+                                        let len88 = arg11.assume_init() as i64 as usize;
+                                        super::super::super::super::outboard::engine::values::RdbValue {
+                                            type_name: _rt::string_lift(bytes87),
+                                            version: arg9 as u64,
+                                            fields: <_ as From<
+                                                _rt::Vec<_>,
+                                            >>::from(
+                                                _rt::Vec::from_raw_parts(
+                                                    arg10.as_ptr().cast::<*mut u8>().read().cast(),
+                                                    len88,
+                                                    len88,
+                                                ),
+                                            ),
+                                        }
+                                    };
+                                    V89::RdbValue(e89)
                                 }
                             };
                             T_::add(
@@ -5989,29 +6412,29 @@ pub mod exports {
                                 <_ as From<
                                     _rt::Vec<_>,
                                 >>::from(_rt::Vec::from_raw_parts(arg4.cast(), len0, len0)),
-                                v77,
+                                v89,
                             )
                         };
-                        let ptr79 = (&raw mut _RET_AREA.0).cast::<u8>();
-                        match result78 {
+                        let ptr91 = (&raw mut _RET_AREA.0).cast::<u8>();
+                        match result90 {
                             Ok(_) => {
-                                *ptr79.add(0).cast::<u8>() = (0i32) as u8;
+                                *ptr91.add(0).cast::<u8>() = (0i32) as u8;
                             }
                             Err(e) => {
-                                *ptr79.add(0).cast::<u8>() = (1i32) as u8;
-                                let vec80 = (e.into_bytes()).into_boxed_slice();
-                                let ptr80 = vec80.as_ptr().cast::<u8>();
-                                let len80 = vec80.len();
-                                ::core::mem::forget(vec80);
-                                *ptr79
+                                *ptr91.add(0).cast::<u8>() = (1i32) as u8;
+                                let vec92 = (e.into_bytes()).into_boxed_slice();
+                                let ptr92 = vec92.as_ptr().cast::<u8>();
+                                let len92 = vec92.len();
+                                ::core::mem::forget(vec92);
+                                *ptr91
                                     .add(2 * ::core::mem::size_of::<*const u8>())
-                                    .cast::<usize>() = len80;
-                                *ptr79
+                                    .cast::<usize>() = len92;
+                                *ptr91
                                     .add(::core::mem::size_of::<*const u8>())
-                                    .cast::<*mut u8>() = ptr80.cast_mut();
+                                    .cast::<*mut u8>() = ptr92.cast_mut();
                             }
                         };
-                        ptr79
+                        ptr91
                     }
                 }
                 #[doc(hidden)]
@@ -6051,8 +6474,9 @@ pub mod exports {
                         export_add(arg0 : i64, arg1 : i64, arg2 : i64, arg3 : i32, arg4 :
                         * mut u8, arg5 : usize, arg6 : i32, arg7 :
                         ::core::mem::MaybeUninit::< u64 >, arg8 :
-                        ::core::mem::MaybeUninit::< u64 >, arg9 : i64, arg10 : i64, arg11
-                        : ::core::mem::MaybeUninit::< u64 >, arg12 :
+                        ::core::mem::MaybeUninit::< u64 >, arg9 : i64, arg10 :
+                        ::core::mem::MaybeUninit::< u64 >, arg11 :
+                        ::core::mem::MaybeUninit::< u64 >, arg12 :
                         ::core::mem::MaybeUninit::< u64 >, arg13 : * mut u8, arg14 :
                         usize,) -> * mut u8 { unsafe { $($path_to_types)*::
                         _export_add_cabi::<$ty > (arg0, arg1, arg2, arg3, arg4, arg5,
@@ -7824,9 +8248,9 @@ macro_rules! __export_complete_engine_impl {
         (link_section =
         "component-type:wit-bindgen:0.60.0:outboard:engine@0.5.0:complete-engine:imports and exports")]
         #[doc(hidden)] #[allow(clippy::octal_escapes)] pub static
-        __WIT_BINDGEN_COMPONENT_TYPE : [u8; 5386] = *
+        __WIT_BINDGEN_COMPONENT_TYPE : [u8; 5599] = *
         b"\
-\0asm\x0d\0\x01\0\0\x19\x16wit-component-encoding\x04\0\x07\x84)\x01A\x02\x01A-\x01\
+\0asm\x0d\0\x01\0\0\x19\x16wit-component-encoding\x04\0\x07\xd9*\x01A\x02\x01A-\x01\
 B&\x01p}\x04\0\x05bytes\x03\0\0\x01p}\x04\0\x06packed\x03\0\x02\x01r\x03\x05inde\
 xw\x07time-msw\x04seedw\x04\0\x06moment\x03\0\x04\x01r\x05\x08databasey\x08proto\
 col}\x0bkeeps-going\x7f\x08may-wait\x7f\x0ahas-waited\x7f\x04\0\x07context\x03\0\
@@ -7872,7 +8296,7 @@ k\x03\x01@\0\0\x04\x04\0\x07current\x01\x05\x01@\0\0\x01\x04\0\x06limits\x01\x06
 \x03\0\x1doutboard:engine/callers@0.5.0\x05\x09\x01B\x04\x01m\x05\x05trace\x05de\
 bug\x04info\x04warn\x05error\x04\0\x05level\x03\0\0\x01@\x02\x05level\x01\x07mes\
 sages\x01\0\x04\0\x05write\x01\x02\x03\0\x19outboard:engine/log@0.5.0\x05\x0a\x01\
-B,\x02\x03\x02\x01\x01\x04\0\x05bytes\x03\0\0\x01r\x02\x04name\x01\x05value\x01\x04\
+B4\x02\x03\x02\x01\x01\x04\0\x05bytes\x03\0\0\x01r\x02\x04name\x01\x05value\x01\x04\
 \0\x05field\x03\0\x02\x01kw\x01r\x03\x04name\x01\x05value\x01\x0aexpires-ms\x04\x04\
 \0\x0eexpiring-field\x03\0\x05\x01r\x02\x05scores\x06member\x01\x04\0\x0dscored-\
 member\x03\0\x07\x01r\x02\x06offsetw\x04data\x01\x04\0\x0abyte-range\x03\0\x09\x01\
@@ -7887,76 +8311,80 @@ e\x01\x07seen-msw\x09active-ms\x04\x04\0\x08consumer\x03\0\x18\x01r\x04\x02id\x0
 \x01p\x1b\x01r\x02\x05group\x17\x07entries\x1f\x04\0\x0estream-pending\x03\0\x20\
 \x01r\x03\x08producer\x01\x04name\x01\x02id\x0f\x04\0\x07message\x03\0\"\x01p#\x01\
 r\x05\x0aduration-sw\x08size-maxw\x05addedw\x0aduplicatesw\x08messages$\x04\0\x10\
-stream-producers\x03\0%\x01p\x01\x01p\x06\x01p\x08\x01q\x0c\x06string\x01\x01\0\x06\
-bitmap\x01\x0d\0\x04list\x01'\0\x03set\x01'\0\x04hash\x01\x10\0\x0dexpiring-hash\
-\x01(\0\x0asorted-set\x01)\0\x06stream\x01\x15\0\x0cstream-group\x01\x1e\0\x0est\
-ream-pending\x01!\0\x07library\x01\x01\0\x10stream-producers\x01&\0\x04\0\x07con\
-tent\x03\0*\x03\0\x1coutboard:engine/values@0.5.0\x05\x0b\x02\x03\0\0\x06moment\x01\
-B\x0b\x02\x03\x02\x01\x0c\x04\0\x06moment\x03\0\0\x01py\x01@\0\0\x02\x04\0\x05pa\
-rts\x01\x03\x01ky\x01kw\x01j\x01\x05\x01s\x01@\x02\x02at\x01\x04part\x04\0\x06\x04\
-\0\x03due\x01\x07\x04\0\x03run\x01\x07\x04\0\"outboard:engine/housekeeping@0.5.0\
-\x05\x0d\x01B\x14\x02\x03\x02\x01\x01\x04\0\x05bytes\x03\0\0\x02\x03\x02\x01\x0c\
-\x04\0\x06moment\x03\0\x02\x01m\x02\x07pending\x06failed\x04\0\x05queue\x03\0\x04\
-\x01r\x03\x02id\x01\x07commands\x06reasons\x04\0\x0bfirst-timer\x03\0\x06\x01kw\x01\
-k\x07\x01r\x03\x06due-ms\x08\x05countw\x05first\x09\x04\0\x0bqueue-state\x03\0\x0a\
-\x01j\x01\x0b\x01s\x01@\x02\x02at\x03\x05queue\x05\0\x0c\x04\0\x03due\x01\x0d\x01\
-k\x01\x01@\x05\x02at\x03\x05queue\x05\x05county\x0breport-keys\x7f\x04only\x0e\0\
-\x0c\x04\0\x03run\x01\x0f\x01@\x04\x02at\x03\x05queue\x05\x02id\x01\x06reasons\0\
-\x0c\x04\0\x08postpone\x01\x10\x04\0\x1coutboard:engine/timers@0.5.0\x05\x0e\x01\
-B\x09\x02\x03\x02\x01\x01\x04\0\x05bytes\x03\0\0\x02\x03\x02\x01\x0c\x04\0\x06mo\
-ment\x03\0\x02\x01p\x01\x01kw\x01j\x01\x05\x01s\x01@\x03\x02at\x03\x08databasey\x04\
-keys\x04\0\x06\x04\0\x0cbefore-watch\x01\x07\x04\0\x1coutboard:engine/expiry@0.5\
-.0\x05\x0f\x02\x03\0\0\x07context\x01B\x17\x02\x03\x02\x01\x01\x04\0\x05bytes\x03\
-\0\0\x02\x03\x02\x01\x02\x04\0\x06packed\x03\0\x02\x02\x03\x02\x01\x0c\x04\0\x06\
-moment\x03\0\x04\x02\x03\x02\x01\x10\x04\0\x07context\x03\0\x06\x02\x03\x02\x01\x08\
-\x04\0\x0buser-limits\x03\0\x08\x01r\x02\x08patterns\x7f\x05rules\x7f\x04\0\x08e\
-nforced\x03\0\x0a\x01ps\x01q\x02\x0bno-replicas\0\0\x0dout-of-memory\x01\x0c\0\x04\
-\0\x07refusal\x03\0\x0d\x01@\0\0\x0b\x04\0\x08enforces\x01\x0f\x01k\x0e\x01j\x01\
-\x01\x01s\x01@\x05\x02at\x05\x07context\x07\x06limits\x09\x07refusal\x10\x07comm\
-and\x03\0\x11\x04\0\x05apply\x01\x12\x01@\x04\x02at\x05\x07context\x07\x06limits\
-\x09\x07command\x03\0\x11\x04\0\x05query\x01\x13\x04\0\x1coutboard:engine/access\
-@0.5.0\x05\x11\x01B\x0b\x02\x03\x02\x01\x0c\x04\0\x06moment\x03\0\0\x01r\x02\x04\
-names\x05valuex\x04\0\x07setting\x03\0\x02\x01p\x03\x01j\x01\x04\x01s\x01@\x01\x02\
-at\x01\0\x05\x04\0\x03get\x01\x06\x01j\0\x01s\x01@\x02\x02at\x01\x08settings\x04\
-\0\x07\x04\0\x03set\x01\x08\x04\0\x1eoutboard:engine/settings@0.5.0\x05\x12\x01B\
-\x0f\x02\x03\x02\x01\x01\x04\0\x05bytes\x03\0\0\x02\x03\x02\x01\x0c\x04\0\x06mom\
-ent\x03\0\x02\x01m\x02\x08expiries\x07scripts\x04\0\x07counted\x03\0\x04\x01k\x01\
-\x01r\x02\x05countw\x04next\x06\x04\0\x05tally\x03\0\x07\x01p\x05\x01@\0\0\x09\x04\
-\0\x07offered\x01\x0a\x01j\x01\x08\x01s\x01@\x04\x02at\x03\x08databasey\x04what\x05\
-\x06cursor\x06\0\x0b\x04\0\x05count\x01\x0c\x04\0\x1coutboard:engine/counts@0.5.\
-0\x05\x13\x02\x03\0\x06\x07content\x01B\x12\x02\x03\x02\x01\x01\x04\0\x05bytes\x03\
-\0\0\x02\x03\x02\x01\x0c\x04\0\x06moment\x03\0\x02\x02\x03\x02\x01\x14\x04\0\x07\
-content\x03\0\x04\x01m\x03\x03all\x08database\x03key\x04\0\x05scope\x03\0\x06\x01\
-kw\x01r\x07\x08databasey\x03key\x01\x0aexpires-ms\x08\x06lengthw\x06numberw\x08h\
-as-more\x7f\x07content\x05\x04\0\x05piece\x03\0\x09\x01p\x0a\x01k\x01\x01r\x02\x06\
-pieces\x0b\x04next\x0c\x04\0\x04page\x03\0\x0d\x01j\x01\x0e\x01s\x01@\x05\x02at\x03\
-\x08databasey\x05scope\x07\x06prefix\x01\x06cursor\x0c\0\x0f\x04\0\x04read\x01\x10\
-\x04\0\x20outboard:engine/key-export@0.5.0\x05\x15\x01B\x09\x02\x03\x02\x01\x01\x04\
+stream-producers\x03\0%\x01r\x03\x09type-names\x08encodingw\x0bfields-hashw\x04\0\
+\x0bmodule-form\x03\0'\x01r\x02\x04form(\x05value\x01\x04\0\x0cmodule-value\x03\0\
+)\x01r\x02\x04form(\x05parts\x10\x04\0\x0cmodule-parts\x03\0+\x01r\x03\x09type-n\
+ames\x07versionw\x06fields\x01\x04\0\x09rdb-value\x03\0-\x01p\x01\x01p\x06\x01p\x08\
+\x01q\x0f\x06string\x01\x01\0\x06bitmap\x01\x0d\0\x04list\x01/\0\x03set\x01/\0\x04\
+hash\x01\x10\0\x0dexpiring-hash\x010\0\x0asorted-set\x011\0\x06stream\x01\x15\0\x0c\
+stream-group\x01\x1e\0\x0estream-pending\x01!\0\x07library\x01\x01\0\x10stream-p\
+roducers\x01&\0\x0cmodule-value\x01*\0\x0cmodule-parts\x01,\0\x09rdb-value\x01.\0\
+\x04\0\x07content\x03\02\x03\0\x1coutboard:engine/values@0.5.0\x05\x0b\x02\x03\0\
+\0\x06moment\x01B\x0b\x02\x03\x02\x01\x0c\x04\0\x06moment\x03\0\0\x01py\x01@\0\0\
+\x02\x04\0\x05parts\x01\x03\x01ky\x01kw\x01j\x01\x05\x01s\x01@\x02\x02at\x01\x04\
+part\x04\0\x06\x04\0\x03due\x01\x07\x04\0\x03run\x01\x07\x04\0\"outboard:engine/\
+housekeeping@0.5.0\x05\x0d\x01B\x14\x02\x03\x02\x01\x01\x04\0\x05bytes\x03\0\0\x02\
+\x03\x02\x01\x0c\x04\0\x06moment\x03\0\x02\x01m\x02\x07pending\x06failed\x04\0\x05\
+queue\x03\0\x04\x01r\x03\x02id\x01\x07commands\x06reasons\x04\0\x0bfirst-timer\x03\
+\0\x06\x01kw\x01k\x07\x01r\x03\x06due-ms\x08\x05countw\x05first\x09\x04\0\x0bque\
+ue-state\x03\0\x0a\x01j\x01\x0b\x01s\x01@\x02\x02at\x03\x05queue\x05\0\x0c\x04\0\
+\x03due\x01\x0d\x01k\x01\x01@\x05\x02at\x03\x05queue\x05\x05county\x0breport-key\
+s\x7f\x04only\x0e\0\x0c\x04\0\x03run\x01\x0f\x01@\x04\x02at\x03\x05queue\x05\x02\
+id\x01\x06reasons\0\x0c\x04\0\x08postpone\x01\x10\x04\0\x1coutboard:engine/timer\
+s@0.5.0\x05\x0e\x01B\x09\x02\x03\x02\x01\x01\x04\0\x05bytes\x03\0\0\x02\x03\x02\x01\
+\x0c\x04\0\x06moment\x03\0\x02\x01p\x01\x01kw\x01j\x01\x05\x01s\x01@\x03\x02at\x03\
+\x08databasey\x04keys\x04\0\x06\x04\0\x0cbefore-watch\x01\x07\x04\0\x1coutboard:\
+engine/expiry@0.5.0\x05\x0f\x02\x03\0\0\x07context\x01B\x17\x02\x03\x02\x01\x01\x04\
+\0\x05bytes\x03\0\0\x02\x03\x02\x01\x02\x04\0\x06packed\x03\0\x02\x02\x03\x02\x01\
+\x0c\x04\0\x06moment\x03\0\x04\x02\x03\x02\x01\x10\x04\0\x07context\x03\0\x06\x02\
+\x03\x02\x01\x08\x04\0\x0buser-limits\x03\0\x08\x01r\x02\x08patterns\x7f\x05rule\
+s\x7f\x04\0\x08enforced\x03\0\x0a\x01ps\x01q\x02\x0bno-replicas\0\0\x0dout-of-me\
+mory\x01\x0c\0\x04\0\x07refusal\x03\0\x0d\x01@\0\0\x0b\x04\0\x08enforces\x01\x0f\
+\x01k\x0e\x01j\x01\x01\x01s\x01@\x05\x02at\x05\x07context\x07\x06limits\x09\x07r\
+efusal\x10\x07command\x03\0\x11\x04\0\x05apply\x01\x12\x01@\x04\x02at\x05\x07con\
+text\x07\x06limits\x09\x07command\x03\0\x11\x04\0\x05query\x01\x13\x04\0\x1coutb\
+oard:engine/access@0.5.0\x05\x11\x01B\x0b\x02\x03\x02\x01\x0c\x04\0\x06moment\x03\
+\0\0\x01r\x02\x04names\x05valuex\x04\0\x07setting\x03\0\x02\x01p\x03\x01j\x01\x04\
+\x01s\x01@\x01\x02at\x01\0\x05\x04\0\x03get\x01\x06\x01j\0\x01s\x01@\x02\x02at\x01\
+\x08settings\x04\0\x07\x04\0\x03set\x01\x08\x04\0\x1eoutboard:engine/settings@0.\
+5.0\x05\x12\x01B\x0f\x02\x03\x02\x01\x01\x04\0\x05bytes\x03\0\0\x02\x03\x02\x01\x0c\
+\x04\0\x06moment\x03\0\x02\x01m\x02\x08expiries\x07scripts\x04\0\x07counted\x03\0\
+\x04\x01k\x01\x01r\x02\x05countw\x04next\x06\x04\0\x05tally\x03\0\x07\x01p\x05\x01\
+@\0\0\x09\x04\0\x07offered\x01\x0a\x01j\x01\x08\x01s\x01@\x04\x02at\x03\x08datab\
+asey\x04what\x05\x06cursor\x06\0\x0b\x04\0\x05count\x01\x0c\x04\0\x1coutboard:en\
+gine/counts@0.5.0\x05\x13\x02\x03\0\x06\x07content\x01B\x12\x02\x03\x02\x01\x01\x04\
 \0\x05bytes\x03\0\0\x02\x03\x02\x01\x0c\x04\0\x06moment\x03\0\x02\x02\x03\x02\x01\
-\x14\x04\0\x07content\x03\0\x04\x01j\0\x01s\x01@\x04\x02at\x03\x08databasey\x03k\
-ey\x01\x07content\x05\0\x06\x04\0\x03add\x01\x07\x04\0\x20outboard:engine/key-im\
-port@0.5.0\x05\x16\x01B\x0d\x02\x03\x02\x01\x01\x04\0\x05bytes\x03\0\0\x02\x03\x02\
-\x01\x0c\x04\0\x06moment\x03\0\x02\x01r\x03\x05tables\x03key\x01\x05value\x01\x04\
-\0\x03row\x03\0\x04\x01r\x02\x08positiony\x06reasons\x04\0\x0brefused-row\x03\0\x06\
-\x01p\x05\x01p\x07\x01j\x01\x09\x01s\x01@\x03\x02at\x03\x05firsty\x04rows\x08\0\x0a\
-\x04\0\x05write\x01\x0b\x04\0\x20outboard:engine/row-import@0.5.0\x05\x17\x02\x03\
-\0\0\x08manifest\x01B\x14\x02\x03\x02\x01\x01\x04\0\x05bytes\x03\0\0\x02\x03\x02\
-\x01\x02\x04\0\x06packed\x03\0\x02\x02\x03\x02\x01\x0c\x04\0\x06moment\x03\0\x04\
-\x02\x03\x02\x01\x10\x04\0\x07context\x03\0\x06\x02\x03\x02\x01\x18\x04\0\x08man\
-ifest\x03\0\x08\x01@\0\0\x09\x04\0\x08describe\x01\x0a\x01@\0\0s\x04\0\x0fdescri\
-be-tables\x01\x0b\x01@\0\x01\0\x04\0\x04open\x01\x0c\x01j\x01\x01\x01s\x01@\x03\x02\
-at\x05\x07context\x07\x07command\x03\0\x0d\x04\0\x05apply\x01\x0e\x04\0\x05query\
-\x01\x0e\x04\0\x1eoutboard:engine/commands@0.5.0\x05\x19\x01B\x15\x02\x03\x02\x01\
-\x01\x04\0\x05bytes\x03\0\0\x02\x03\x02\x01\x05\x04\0\x06layout\x03\0\x02\x02\x03\
-\x02\x01\x04\x04\0\x06change\x03\0\x04\x01m\x03\x07rebuilt\x07altered\x07dropped\
-\x04\0\x04fate\x03\0\x06\x01r\x02\x05tabley\x04fate\x07\x04\0\x09exception\x03\0\
-\x08\x01p\x05\x01j\0\x01s\x01@\x03\x06source\x03\x06target\x03\x07changes\x0a\0\x0b\
-\x04\0\x07convert\x01\x0c\x01o\x02y\x01\x01k\x0d\x01@\x02\x05after\x0e\x05limity\
-\0\x0a\x04\0\x07records\x01\x0f\x01p\x09\x01@\x02\x06source\x03\x06target\x03\0\x10\
-\x04\0\x0aexceptions\x01\x11\x04\0\x20outboard:engine/conversion@0.5.0\x05\x1a\x04\
-\0%outboard:engine/complete-engine@0.5.0\x04\0\x0b\x15\x01\0\x0fcomplete-engine\x03\
-\0\0\0G\x09producers\x01\x0cprocessed-by\x02\x0dwit-component\x070.254.2\x10wit-\
-bindgen-rust\x060.60.0";
+\x14\x04\0\x07content\x03\0\x04\x01m\x03\x03all\x08database\x03key\x04\0\x05scop\
+e\x03\0\x06\x01kw\x01r\x07\x08databasey\x03key\x01\x0aexpires-ms\x08\x06lengthw\x06\
+numberw\x08has-more\x7f\x07content\x05\x04\0\x05piece\x03\0\x09\x01p\x0a\x01k\x01\
+\x01r\x02\x06pieces\x0b\x04next\x0c\x04\0\x04page\x03\0\x0d\x01j\x01\x0e\x01s\x01\
+@\x05\x02at\x03\x08databasey\x05scope\x07\x06prefix\x01\x06cursor\x0c\0\x0f\x04\0\
+\x04read\x01\x10\x04\0\x20outboard:engine/key-export@0.5.0\x05\x15\x01B\x09\x02\x03\
+\x02\x01\x01\x04\0\x05bytes\x03\0\0\x02\x03\x02\x01\x0c\x04\0\x06moment\x03\0\x02\
+\x02\x03\x02\x01\x14\x04\0\x07content\x03\0\x04\x01j\0\x01s\x01@\x04\x02at\x03\x08\
+databasey\x03key\x01\x07content\x05\0\x06\x04\0\x03add\x01\x07\x04\0\x20outboard\
+:engine/key-import@0.5.0\x05\x16\x01B\x0d\x02\x03\x02\x01\x01\x04\0\x05bytes\x03\
+\0\0\x02\x03\x02\x01\x0c\x04\0\x06moment\x03\0\x02\x01r\x03\x05tables\x03key\x01\
+\x05value\x01\x04\0\x03row\x03\0\x04\x01r\x02\x08positiony\x06reasons\x04\0\x0br\
+efused-row\x03\0\x06\x01p\x05\x01p\x07\x01j\x01\x09\x01s\x01@\x03\x02at\x03\x05f\
+irsty\x04rows\x08\0\x0a\x04\0\x05write\x01\x0b\x04\0\x20outboard:engine/row-impo\
+rt@0.5.0\x05\x17\x02\x03\0\0\x08manifest\x01B\x14\x02\x03\x02\x01\x01\x04\0\x05b\
+ytes\x03\0\0\x02\x03\x02\x01\x02\x04\0\x06packed\x03\0\x02\x02\x03\x02\x01\x0c\x04\
+\0\x06moment\x03\0\x04\x02\x03\x02\x01\x10\x04\0\x07context\x03\0\x06\x02\x03\x02\
+\x01\x18\x04\0\x08manifest\x03\0\x08\x01@\0\0\x09\x04\0\x08describe\x01\x0a\x01@\
+\0\0s\x04\0\x0fdescribe-tables\x01\x0b\x01@\0\x01\0\x04\0\x04open\x01\x0c\x01j\x01\
+\x01\x01s\x01@\x03\x02at\x05\x07context\x07\x07command\x03\0\x0d\x04\0\x05apply\x01\
+\x0e\x04\0\x05query\x01\x0e\x04\0\x1eoutboard:engine/commands@0.5.0\x05\x19\x01B\
+\x15\x02\x03\x02\x01\x01\x04\0\x05bytes\x03\0\0\x02\x03\x02\x01\x05\x04\0\x06lay\
+out\x03\0\x02\x02\x03\x02\x01\x04\x04\0\x06change\x03\0\x04\x01m\x03\x07rebuilt\x07\
+altered\x07dropped\x04\0\x04fate\x03\0\x06\x01r\x02\x05tabley\x04fate\x07\x04\0\x09\
+exception\x03\0\x08\x01p\x05\x01j\0\x01s\x01@\x03\x06source\x03\x06target\x03\x07\
+changes\x0a\0\x0b\x04\0\x07convert\x01\x0c\x01o\x02y\x01\x01k\x0d\x01@\x02\x05af\
+ter\x0e\x05limity\0\x0a\x04\0\x07records\x01\x0f\x01p\x09\x01@\x02\x06source\x03\
+\x06target\x03\0\x10\x04\0\x0aexceptions\x01\x11\x04\0\x20outboard:engine/conver\
+sion@0.5.0\x05\x1a\x04\0%outboard:engine/complete-engine@0.5.0\x04\0\x0b\x15\x01\
+\0\x0fcomplete-engine\x03\0\0\0G\x09producers\x01\x0cprocessed-by\x02\x0dwit-com\
+ponent\x070.254.2\x10wit-bindgen-rust\x060.60.0";
         };
     };
 }
@@ -7969,8 +8397,8 @@ pub use __export_complete_engine_impl as export_component;
 )]
 #[doc(hidden)]
 #[allow(clippy::octal_escapes)]
-pub static __WIT_BINDGEN_COMPONENT_TYPE: [u8; 3034] = *b"\
-\0asm\x0d\0\x01\0\0\x19\x16wit-component-encoding\x04\0\x07\xb4\x16\x01A\x02\x01\
+pub static __WIT_BINDGEN_COMPONENT_TYPE: [u8; 3247] = *b"\
+\0asm\x0d\0\x01\0\0\x19\x16wit-component-encoding\x04\0\x07\x89\x18\x01A\x02\x01\
 A\x13\x01B&\x01p}\x04\0\x05bytes\x03\0\0\x01p}\x04\0\x06packed\x03\0\x02\x01r\x03\
 \x05indexw\x07time-msw\x04seedw\x04\0\x06moment\x03\0\x04\x01r\x05\x08databasey\x08\
 protocol}\x0bkeeps-going\x7f\x08may-wait\x7f\x0ahas-waited\x7f\x04\0\x07context\x03\
@@ -8016,7 +8444,7 @@ k\x03\x01@\0\0\x04\x04\0\x07current\x01\x05\x01@\0\0\x01\x04\0\x06limits\x01\x06
 \x03\0\x1doutboard:engine/callers@0.5.0\x05\x09\x01B\x04\x01m\x05\x05trace\x05de\
 bug\x04info\x04warn\x05error\x04\0\x05level\x03\0\0\x01@\x02\x05level\x01\x07mes\
 sages\x01\0\x04\0\x05write\x01\x02\x03\0\x19outboard:engine/log@0.5.0\x05\x0a\x01\
-B,\x02\x03\x02\x01\x01\x04\0\x05bytes\x03\0\0\x01r\x02\x04name\x01\x05value\x01\x04\
+B4\x02\x03\x02\x01\x01\x04\0\x05bytes\x03\0\0\x01r\x02\x04name\x01\x05value\x01\x04\
 \0\x05field\x03\0\x02\x01kw\x01r\x03\x04name\x01\x05value\x01\x0aexpires-ms\x04\x04\
 \0\x0eexpiring-field\x03\0\x05\x01r\x02\x05scores\x06member\x01\x04\0\x0dscored-\
 member\x03\0\x07\x01r\x02\x06offsetw\x04data\x01\x04\0\x0abyte-range\x03\0\x09\x01\
@@ -8031,14 +8459,18 @@ e\x01\x07seen-msw\x09active-ms\x04\x04\0\x08consumer\x03\0\x18\x01r\x04\x02id\x0
 \x01p\x1b\x01r\x02\x05group\x17\x07entries\x1f\x04\0\x0estream-pending\x03\0\x20\
 \x01r\x03\x08producer\x01\x04name\x01\x02id\x0f\x04\0\x07message\x03\0\"\x01p#\x01\
 r\x05\x0aduration-sw\x08size-maxw\x05addedw\x0aduplicatesw\x08messages$\x04\0\x10\
-stream-producers\x03\0%\x01p\x01\x01p\x06\x01p\x08\x01q\x0c\x06string\x01\x01\0\x06\
-bitmap\x01\x0d\0\x04list\x01'\0\x03set\x01'\0\x04hash\x01\x10\0\x0dexpiring-hash\
-\x01(\0\x0asorted-set\x01)\0\x06stream\x01\x15\0\x0cstream-group\x01\x1e\0\x0est\
-ream-pending\x01!\0\x07library\x01\x01\0\x10stream-producers\x01&\0\x04\0\x07con\
-tent\x03\0*\x03\0\x1coutboard:engine/values@0.5.0\x05\x0b\x04\0Eoutboard:engine/\
-complete-engine-with-all-of-its-exports-removed@0.5.0\x04\0\x0b5\x01\0/complete-\
-engine-with-all-of-its-exports-removed\x03\0\0\0G\x09producers\x01\x0cprocessed-\
-by\x02\x0dwit-component\x070.254.2\x10wit-bindgen-rust\x060.60.0";
+stream-producers\x03\0%\x01r\x03\x09type-names\x08encodingw\x0bfields-hashw\x04\0\
+\x0bmodule-form\x03\0'\x01r\x02\x04form(\x05value\x01\x04\0\x0cmodule-value\x03\0\
+)\x01r\x02\x04form(\x05parts\x10\x04\0\x0cmodule-parts\x03\0+\x01r\x03\x09type-n\
+ames\x07versionw\x06fields\x01\x04\0\x09rdb-value\x03\0-\x01p\x01\x01p\x06\x01p\x08\
+\x01q\x0f\x06string\x01\x01\0\x06bitmap\x01\x0d\0\x04list\x01/\0\x03set\x01/\0\x04\
+hash\x01\x10\0\x0dexpiring-hash\x010\0\x0asorted-set\x011\0\x06stream\x01\x15\0\x0c\
+stream-group\x01\x1e\0\x0estream-pending\x01!\0\x07library\x01\x01\0\x10stream-p\
+roducers\x01&\0\x0cmodule-value\x01*\0\x0cmodule-parts\x01,\0\x09rdb-value\x01.\0\
+\x04\0\x07content\x03\02\x03\0\x1coutboard:engine/values@0.5.0\x05\x0b\x04\0Eout\
+board:engine/complete-engine-with-all-of-its-exports-removed@0.5.0\x04\0\x0b5\x01\
+\0/complete-engine-with-all-of-its-exports-removed\x03\0\0\0G\x09producers\x01\x0c\
+processed-by\x02\x0dwit-component\x070.254.2\x10wit-bindgen-rust\x060.60.0";
 #[inline(never)]
 #[doc(hidden)]
 pub fn __link_custom_section_describing_imports() {
@@ -8300,7 +8732,7 @@ ounts@0.5.0\x04\x00\x0b\x11\x01\x00\x0bwith-counts\x03\x00\x00\x00/\tprodu\
 cers\x01\x0cprocessed-by\x01\rwit-component\x070.254.\
 2";
     pub const KEY_EXPORT: &[u8] = b"\
-\x00asm\r\x00\x01\x00\x00\x19\x16wit-component-encoding\x04\x00\x07\xd3\x0f\x01A\
+\x00asm\r\x00\x01\x00\x00\x19\x16wit-component-encoding\x04\x00\x07\xa8\x11\x01A\
 \x02\x01A\t\x01B&\x01p}\x04\x00\x05bytes\x03\x00\x00\x01p}\x04\x00\x06packed\x03\x00\x02\x01r\x03\x05\
 indexw\x07time-msw\x04seedw\x04\x00\x06moment\x03\x00\x04\x01r\x05\x08dat\
 abasey\x08protocol}\x0bkeeps-going\x7f\x08may-wait\x7f\n\
@@ -8320,7 +8752,7 @@ ys\x7f\x0elong-arguments\x7f\x08commands\x17\x04\x00\x08manifest\
 \x00\x1c\x01r\x02\x06allows\x7f\x07subject\x1d\x04\x00\x04rule\x03\x00\x1e\x01p\x01\x01k\x20\x01p\
 \x1f\x01k\"\x01r\x02\x08patterns!\x05rules#\x04\x00\x0buser-limits\x03\x00\
 $\x03\x00\x1boutboard:engine/types@0.5.0\x05\x00\x02\x03\x00\x00\x05by\
-tes\x01B,\x02\x03\x02\x01\x01\x04\x00\x05bytes\x03\x00\x00\x01r\x02\x04name\x01\x05value\x01\x04\x00\
+tes\x01B4\x02\x03\x02\x01\x01\x04\x00\x05bytes\x03\x00\x00\x01r\x02\x04name\x01\x05value\x01\x04\x00\
 \x05field\x03\x00\x02\x01kw\x01r\x03\x04name\x01\x05value\x01\nexpires-ms\x04\
 \x04\x00\x0eexpiring-field\x03\x00\x05\x01r\x02\x05scores\x06member\x01\x04\x00\
 \rscored-member\x03\x00\x07\x01r\x02\x06offsetw\x04data\x01\x04\x00\nbyt\
@@ -8336,25 +8768,31 @@ p\x19\x01r\x02\x05group\x17\tconsumers\x1c\x04\x00\x0cstream-group\x03\x00\
 \x1d\x01p\x1b\x01r\x02\x05group\x17\x07entries\x1f\x04\x00\x0estream-pending\
 \x03\x00\x20\x01r\x03\x08producer\x01\x04name\x01\x02id\x0f\x04\x00\x07message\x03\x00\"\x01\
 p#\x01r\x05\nduration-sw\x08size-maxw\x05addedw\ndupli\
-catesw\x08messages$\x04\x00\x10stream-producers\x03\x00%\x01p\
-\x01\x01p\x06\x01p\x08\x01q\x0c\x06string\x01\x01\x00\x06bitmap\x01\r\x00\x04list\x01\'\x00\x03s\
-et\x01\'\x00\x04hash\x01\x10\x00\rexpiring-hash\x01(\x00\nsorted-se\
-t\x01)\x00\x06stream\x01\x15\x00\x0cstream-group\x01\x1e\x00\x0estream-pe\
-nding\x01!\x00\x07library\x01\x01\x00\x10stream-producers\x01&\x00\x04\
-\x00\x07content\x03\x00*\x03\x00\x1coutboard:engine/values@0.\
-5.0\x05\x02\x02\x03\x00\x00\x06moment\x02\x03\x00\x01\x07content\x01B\x12\x02\x03\x02\x01\x01\x04\x00\x05b\
-ytes\x03\x00\x00\x02\x03\x02\x01\x03\x04\x00\x06moment\x03\x00\x02\x02\x03\x02\x01\x04\x04\x00\x07content\x03\
-\x00\x04\x01m\x03\x03all\x08database\x03key\x04\x00\x05scope\x03\x00\x06\x01kw\x01r\x07\x08\
-databasey\x03key\x01\nexpires-ms\x08\x06lengthw\x06numbe\
-rw\x08has-more\x7f\x07content\x05\x04\x00\x05piece\x03\x00\t\x01p\n\x01k\x01\x01r\
-\x02\x06pieces\x0b\x04next\x0c\x04\x00\x04page\x03\x00\r\x01j\x01\x0e\x01s\x01@\x05\x02at\x03\x08d\
-atabasey\x05scope\x07\x06prefix\x01\x06cursor\x0c\x00\x0f\x04\x00\x04read\
-\x01\x10\x04\x00\x20outboard:engine/key-export@0.5.0\x05\x05\x04\
-\x00%outboard:engine/with-key-export@0.5.0\x04\
-\x00\x0b\x15\x01\x00\x0fwith-key-export\x03\x00\x00\x00/\tproducers\x01\x0cpr\
-ocessed-by\x01\rwit-component\x070.254.2";
+catesw\x08messages$\x04\x00\x10stream-producers\x03\x00%\x01r\
+\x03\ttype-names\x08encodingw\x0bfields-hashw\x04\x00\x0bmo\
+dule-form\x03\x00\'\x01r\x02\x04form(\x05value\x01\x04\x00\x0cmodule-va\
+lue\x03\x00)\x01r\x02\x04form(\x05parts\x10\x04\x00\x0cmodule-parts\x03\x00+\
+\x01r\x03\ttype-names\x07versionw\x06fields\x01\x04\x00\trdb-va\
+lue\x03\x00-\x01p\x01\x01p\x06\x01p\x08\x01q\x0f\x06string\x01\x01\x00\x06bitmap\x01\r\x00\x04l\
+ist\x01/\x00\x03set\x01/\x00\x04hash\x01\x10\x00\rexpiring-hash\x010\x00\ns\
+orted-set\x011\x00\x06stream\x01\x15\x00\x0cstream-group\x01\x1e\x00\x0es\
+tream-pending\x01!\x00\x07library\x01\x01\x00\x10stream-produ\
+cers\x01&\x00\x0cmodule-value\x01*\x00\x0cmodule-parts\x01,\x00\t\
+rdb-value\x01.\x00\x04\x00\x07content\x03\x002\x03\x00\x1coutboard:eng\
+ine/values@0.5.0\x05\x02\x02\x03\x00\x00\x06moment\x02\x03\x00\x01\x07conten\
+t\x01B\x12\x02\x03\x02\x01\x01\x04\x00\x05bytes\x03\x00\x00\x02\x03\x02\x01\x03\x04\x00\x06moment\x03\x00\x02\x02\x03\x02\
+\x01\x04\x04\x00\x07content\x03\x00\x04\x01m\x03\x03all\x08database\x03key\x04\x00\x05sc\
+ope\x03\x00\x06\x01kw\x01r\x07\x08databasey\x03key\x01\nexpires-ms\x08\x06\
+lengthw\x06numberw\x08has-more\x7f\x07content\x05\x04\x00\x05pie\
+ce\x03\x00\t\x01p\n\x01k\x01\x01r\x02\x06pieces\x0b\x04next\x0c\x04\x00\x04page\x03\x00\r\x01j\
+\x01\x0e\x01s\x01@\x05\x02at\x03\x08databasey\x05scope\x07\x06prefix\x01\x06cur\
+sor\x0c\x00\x0f\x04\x00\x04read\x01\x10\x04\x00\x20outboard:engine/key-ex\
+port@0.5.0\x05\x05\x04\x00%outboard:engine/with-key-\
+export@0.5.0\x04\x00\x0b\x15\x01\x00\x0fwith-key-export\x03\x00\x00\x00/\t\
+producers\x01\x0cprocessed-by\x01\rwit-component\x070\
+.254.2";
     pub const KEY_IMPORT: &[u8] = b"\
-\x00asm\r\x00\x01\x00\x00\x19\x16wit-component-encoding\x04\x00\x07\xb9\x0e\x01A\
+\x00asm\r\x00\x01\x00\x00\x19\x16wit-component-encoding\x04\x00\x07\x8e\x10\x01A\
 \x02\x01A\t\x01B&\x01p}\x04\x00\x05bytes\x03\x00\x00\x01p}\x04\x00\x06packed\x03\x00\x02\x01r\x03\x05\
 indexw\x07time-msw\x04seedw\x04\x00\x06moment\x03\x00\x04\x01r\x05\x08dat\
 abasey\x08protocol}\x0bkeeps-going\x7f\x08may-wait\x7f\n\
@@ -8374,7 +8812,7 @@ ys\x7f\x0elong-arguments\x7f\x08commands\x17\x04\x00\x08manifest\
 \x00\x1c\x01r\x02\x06allows\x7f\x07subject\x1d\x04\x00\x04rule\x03\x00\x1e\x01p\x01\x01k\x20\x01p\
 \x1f\x01k\"\x01r\x02\x08patterns!\x05rules#\x04\x00\x0buser-limits\x03\x00\
 $\x03\x00\x1boutboard:engine/types@0.5.0\x05\x00\x02\x03\x00\x00\x05by\
-tes\x01B,\x02\x03\x02\x01\x01\x04\x00\x05bytes\x03\x00\x00\x01r\x02\x04name\x01\x05value\x01\x04\x00\
+tes\x01B4\x02\x03\x02\x01\x01\x04\x00\x05bytes\x03\x00\x00\x01r\x02\x04name\x01\x05value\x01\x04\x00\
 \x05field\x03\x00\x02\x01kw\x01r\x03\x04name\x01\x05value\x01\nexpires-ms\x04\
 \x04\x00\x0eexpiring-field\x03\x00\x05\x01r\x02\x05scores\x06member\x01\x04\x00\
 \rscored-member\x03\x00\x07\x01r\x02\x06offsetw\x04data\x01\x04\x00\nbyt\
@@ -8390,19 +8828,25 @@ p\x19\x01r\x02\x05group\x17\tconsumers\x1c\x04\x00\x0cstream-group\x03\x00\
 \x1d\x01p\x1b\x01r\x02\x05group\x17\x07entries\x1f\x04\x00\x0estream-pending\
 \x03\x00\x20\x01r\x03\x08producer\x01\x04name\x01\x02id\x0f\x04\x00\x07message\x03\x00\"\x01\
 p#\x01r\x05\nduration-sw\x08size-maxw\x05addedw\ndupli\
-catesw\x08messages$\x04\x00\x10stream-producers\x03\x00%\x01p\
-\x01\x01p\x06\x01p\x08\x01q\x0c\x06string\x01\x01\x00\x06bitmap\x01\r\x00\x04list\x01\'\x00\x03s\
-et\x01\'\x00\x04hash\x01\x10\x00\rexpiring-hash\x01(\x00\nsorted-se\
-t\x01)\x00\x06stream\x01\x15\x00\x0cstream-group\x01\x1e\x00\x0estream-pe\
-nding\x01!\x00\x07library\x01\x01\x00\x10stream-producers\x01&\x00\x04\
-\x00\x07content\x03\x00*\x03\x00\x1coutboard:engine/values@0.\
-5.0\x05\x02\x02\x03\x00\x00\x06moment\x02\x03\x00\x01\x07content\x01B\t\x02\x03\x02\x01\x01\x04\x00\x05b\
-ytes\x03\x00\x00\x02\x03\x02\x01\x03\x04\x00\x06moment\x03\x00\x02\x02\x03\x02\x01\x04\x04\x00\x07content\x03\
-\x00\x04\x01j\x00\x01s\x01@\x04\x02at\x03\x08databasey\x03key\x01\x07content\x05\x00\x06\
-\x04\x00\x03add\x01\x07\x04\x00\x20outboard:engine/key-import@0.\
-5.0\x05\x05\x04\x00%outboard:engine/with-key-import@\
-0.5.0\x04\x00\x0b\x15\x01\x00\x0fwith-key-import\x03\x00\x00\x00/\tproduce\
-rs\x01\x0cprocessed-by\x01\rwit-component\x070.254.2";
+catesw\x08messages$\x04\x00\x10stream-producers\x03\x00%\x01r\
+\x03\ttype-names\x08encodingw\x0bfields-hashw\x04\x00\x0bmo\
+dule-form\x03\x00\'\x01r\x02\x04form(\x05value\x01\x04\x00\x0cmodule-va\
+lue\x03\x00)\x01r\x02\x04form(\x05parts\x10\x04\x00\x0cmodule-parts\x03\x00+\
+\x01r\x03\ttype-names\x07versionw\x06fields\x01\x04\x00\trdb-va\
+lue\x03\x00-\x01p\x01\x01p\x06\x01p\x08\x01q\x0f\x06string\x01\x01\x00\x06bitmap\x01\r\x00\x04l\
+ist\x01/\x00\x03set\x01/\x00\x04hash\x01\x10\x00\rexpiring-hash\x010\x00\ns\
+orted-set\x011\x00\x06stream\x01\x15\x00\x0cstream-group\x01\x1e\x00\x0es\
+tream-pending\x01!\x00\x07library\x01\x01\x00\x10stream-produ\
+cers\x01&\x00\x0cmodule-value\x01*\x00\x0cmodule-parts\x01,\x00\t\
+rdb-value\x01.\x00\x04\x00\x07content\x03\x002\x03\x00\x1coutboard:eng\
+ine/values@0.5.0\x05\x02\x02\x03\x00\x00\x06moment\x02\x03\x00\x01\x07conten\
+t\x01B\t\x02\x03\x02\x01\x01\x04\x00\x05bytes\x03\x00\x00\x02\x03\x02\x01\x03\x04\x00\x06moment\x03\x00\x02\x02\x03\x02\
+\x01\x04\x04\x00\x07content\x03\x00\x04\x01j\x00\x01s\x01@\x04\x02at\x03\x08databasey\x03ke\
+y\x01\x07content\x05\x00\x06\x04\x00\x03add\x01\x07\x04\x00\x20outboard:engine/\
+key-import@0.5.0\x05\x05\x04\x00%outboard:engine/wit\
+h-key-import@0.5.0\x04\x00\x0b\x15\x01\x00\x0fwith-key-import\
+\x03\x00\x00\x00/\tproducers\x01\x0cprocessed-by\x01\rwit-compo\
+nent\x070.254.2";
     pub const ROW_IMPORT: &[u8] = b"\
 \x00asm\r\x00\x01\x00\x00\x19\x16wit-component-encoding\x04\x00\x07\xec\x07\x01A\
 \x02\x01A\x06\x01B&\x01p}\x04\x00\x05bytes\x03\x00\x00\x01p}\x04\x00\x06packed\x03\x00\x02\x01r\x03\x05\

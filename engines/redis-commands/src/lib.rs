@@ -74,7 +74,7 @@ use outboard_sdk::{Command, concat_commands};
 pub use conversion::{EXPIRY_TABLES, SETTINGS_TABLE, TABLES_THAT_KV_LACKS, from_kv, to_kv};
 pub use expiry::{Expiries, expiries};
 pub use functions::*;
-pub use key_types::{KeyType, OldEncoding, Raw};
+pub use key_types::{KeyType, OldEncoding, Raw, rdb};
 pub use keyspace::DATABASES;
 pub use patterns::may_use_prefix;
 

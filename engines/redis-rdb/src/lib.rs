@@ -7,6 +7,7 @@
 //! | --- | --- |
 //! | [`read`] | reads files and values, in every encoding up to Redis 8.8 and Valkey 9 |
 //! | [`write`](mod@write) | writes files and values from the pieces of an export |
+//! | [`module`] | the values of modules |
 //! | [`payload`] | the version and the checksum after a dumped value |
 //! | [`code`] | the bytes that begin the items of a file |
 //!
@@ -15,6 +16,7 @@
 
 mod checksum;
 pub mod code;
+pub mod module;
 pub mod payload;
 pub mod read;
 pub mod write;

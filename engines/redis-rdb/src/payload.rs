@@ -1,7 +1,8 @@
 //! The footer of the payloads of DUMP and FUNCTION DUMP: the number of the version in two bytes,
 //! and the checksum of everything before it in eight, both little-endian.
 
-use crate::{Dialect, Version, crc64};
+use crate::module::{self, TypeId};
+use crate::{Dialect, Version, code, crc64};
 
 /// Appends the footer.
 pub fn seal(body: &mut Vec<u8>, version: Version) {
@@ -9,12 +10,25 @@ pub fn seal(body: &mut Vec<u8>, version: Version) {
     body.extend(crc64(0, body).to_le_bytes());
 }
 
+/// Returns the whole payload for the [fields](crate::module) of a module's value.
+pub fn of_module(id: TypeId, fields: &[u8]) -> Vec<u8> {
+    let mut body = Vec::with_capacity(fields.len() + 32);
+    body.push(code::MODULE_VALUE);
+    module::write(&mut body, id, fields).expect("a vector takes all bytes");
+    seal(&mut body, Version::REDIS_7_2);
+    body
+}
+
 /// Returns what precedes the footer, unless the checksum is wrong or the version is unknown.
 pub fn open(payload: &[u8]) -> Option<(&[u8], Version)> {
+    checked(payload).filter(|(_, version)| version.is_known())
+}
+
+/// Like [`open`], for any version.
+pub fn checked(payload: &[u8]) -> Option<(&[u8], Version)> {
     let (checked, checksum) = payload.split_last_chunk()?;
     let (body, number) = checked.split_last_chunk()?;
     let number = u16::from_le_bytes(*number);
     let dialect = if number < Version::VALKEY_9.number { Dialect::Redis } else { Dialect::Valkey };
-    let version = Version { dialect, number };
-    (version.is_known() && crc64(0, checked) == u64::from_le_bytes(*checksum)).then_some((body, version))
+    (crc64(0, checked) == u64::from_le_bytes(*checksum)).then_some((body, Version { dialect, number }))
 }

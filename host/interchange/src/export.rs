@@ -6,11 +6,11 @@
 //! This works if it uses or publishes the layout `kv/1`, which `engines/kv-commands/src/record.rs`
 //! describes. The layout never changes: another one would have another name or number.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::io::{self, BufWriter, Read, Write};
 
 use crate::encoding::show;
-use crate::piece::{LIBRARY, Page, Piece, UnknownForm};
+use crate::piece::{LIBRARY, Page, Piece, RDB_VALUE, UnknownForm};
 use crate::spool::spool;
 use crate::types::Types;
 use bytes::Bytes;
@@ -57,6 +57,8 @@ pub struct Exported {
     pub extensions: BTreeSet<String>,
     /// The number of streams with producers or released entries, if the RDB file cannot hold those.
     pub incomplete_streams: u64,
+    /// The number of keys that are left out, for each type of a module that an RDB file cannot hold.
+    pub foreign_keys: BTreeMap<String, u64>,
 }
 
 /// Why an export has failed.
@@ -129,13 +131,20 @@ pub fn write(
         Format::Rdb(version) => {
             let mut file = RdbFile::begin(&mut target, version, &spool).map_err(ExportError::Write)?;
             let (mut incomplete_streams, mut is_incomplete) = (0, false);
+            let mut foreign_keys = BTreeMap::new();
             let exported = read_pieces(reader, types, prefix, &mut |piece, length| {
+                if let Some(name) = piece.module_type().filter(|_| piece.kind != RDB_VALUE) {
+                    *foreign_keys.entry(name.to_owned()).or_default() += u64::from(piece.part == 0);
+                    return Ok(());
+                }
                 let needs_producers = add(&mut file, piece, length)?;
                 is_incomplete |= needs_producers && !version.has_producers();
                 incomplete_streams += u64::from(!piece.more && std::mem::take(&mut is_incomplete));
                 Ok(())
             })?;
-            file.finish().map(|()| Exported { incomplete_streams, ..exported }).map_err(ExportError::Write)?
+            file.finish().map_err(ExportError::Write)?;
+            let records = exported.records - foreign_keys.values().sum::<u64>();
+            Exported { records, incomplete_streams, foreign_keys, ..exported }
         }
     };
     target.into_inner().map(|_| exported).map_err(|error| ExportError::Write(error.into_error()))
@@ -185,7 +194,15 @@ fn read_pieces(
             }
         }
     }
-    Ok(Exported { records, libraries, index, time_ms, extensions, incomplete_streams: 0 })
+    Ok(Exported {
+        records,
+        libraries,
+        index,
+        time_ms,
+        extensions,
+        incomplete_streams: 0,
+        foreign_keys: BTreeMap::new(),
+    })
 }
 
 fn check_layout(info: &BackupInfo) -> Result<(), ExportError> {

@@ -7,6 +7,7 @@ use crate::encoding;
 use crate::json;
 use bytes::Bytes;
 use outboard_client::Reply;
+use redis_rdb::module::Field;
 use serde_json::{Value, json};
 
 /// How a field is written in JSON.
@@ -20,6 +21,10 @@ enum Codec {
     Score,
     /// The id of an entry of a stream.
     Id,
+    /// The name of a module's type.
+    Name,
+    /// What a module of Redis has saved: a text if that is its only field, and else all bytes.
+    Saved,
     /// An array. Its words are the number of its items, and then each of them.
     Words,
 }
@@ -46,6 +51,7 @@ pub struct Kind {
 }
 
 const GROUP: Fields = &[("group", Codec::Bytes), ("last_id", Codec::Id), ("entries_read", Codec::Optional)];
+const FORM: Fields = &[("type", Codec::Name), ("encoding", Codec::Number), ("fields_hash", Codec::Number)];
 
 // Only a string of database 0 has the field `value`. So a program that knows no other keys refuses
 // the other lines, and does not take them for such strings.
@@ -119,6 +125,28 @@ pub(crate) const STREAM_PRODUCERS: &Kind = &Kind {
     element: &[("producer", Codec::Bytes), ("message", Codec::Bytes), ("id", Codec::Id)],
 };
 
+/// The value of a key of a module's type, as it is stored.
+pub const MODULE_VALUE: &Kind = &Kind {
+    name: "module_value",
+    add: None,
+    header: &[FORM[0], FORM[1], FORM[2], ("content", Codec::Bytes)],
+    element: &[],
+};
+/// Named parts of the key that a [`MODULE_VALUE`] has begun.
+pub(crate) const MODULE_PARTS: &Kind = &Kind {
+    name: "module_parts",
+    add: None,
+    header: FORM,
+    element: &[("name", Codec::Bytes), ("value", Codec::Bytes)],
+};
+/// A whole key of a module's type, as Redis saves it.
+pub const RDB_VALUE: &Kind = &Kind {
+    name: "rdb_value",
+    add: None,
+    header: &[FORM[0], ("version", Codec::Number), ("content", Codec::Saved)],
+    element: &[],
+};
+
 /// A library of functions, whole. It is no key, and has neither a database nor an expiry:
 /// [`Piece::key`] is its name, and the header is its code, as `FUNCTION LOAD` takes it. An export
 /// has the libraries before all keys, unless a prefix or a database selects keys.
@@ -136,12 +164,20 @@ const KINDS: &[&Kind] = &[
     STREAM_GROUP,
     STREAM_PENDING,
     STREAM_PRODUCERS,
+    MODULE_VALUE,
+    MODULE_PARTS,
+    RDB_VALUE,
     LIBRARY,
 ];
 
 impl Kind {
     pub(crate) fn named(name: &[u8]) -> Option<&'static Kind> {
         KINDS.iter().copied().find(|kind| kind.name.as_bytes() == name)
+    }
+
+    /// Whether its pieces have elements.
+    pub(crate) fn has_elements(&self) -> bool {
+        !self.element.is_empty()
     }
 
     /// The names of the fields of an element.
@@ -234,6 +270,17 @@ impl Piece {
         Some((piece, number(length)?))
     }
 
+    /// The name of the key's type, if it is that of a module.
+    pub fn module_type(&self) -> Option<&str> {
+        str::from_utf8(self.header.first().filter(|_| self.kind.header.first() == FORM.first())?).ok()
+    }
+
+    /// The value of a module's type if it is a single string, such as the text of a document.
+    pub fn module_text(&self) -> Option<Bytes> {
+        let fields = self.header.last().filter(|_| self.kind == RDB_VALUE)?;
+        Field::only_string(fields).map(|text| fields.slice_ref(text))
+    }
+
     pub(crate) fn words(&self) -> impl Iterator<Item = &Bytes> {
         self.header.iter().chain(self.elements.iter().flatten())
     }
@@ -258,7 +305,7 @@ impl Piece {
             }
         };
         line["key"] = json::bytes(&self.key);
-        if self.kind != STRING {
+        if self.kind.has_elements() {
             line["elements"] = self.elements_to_json();
         }
         let part = Some(self.part).filter(|part| *part > 0);
@@ -333,7 +380,11 @@ fn encode(fields: Fields, words: &[Bytes], spell: Spelling) -> Value {
         let value = match codec {
             Codec::Bytes => spell(word),
             Codec::Number | Codec::Optional => number(word).into(),
-            Codec::Score | Codec::Id => String::from_utf8_lossy(word).into(),
+            Codec::Score | Codec::Id | Codec::Name => String::from_utf8_lossy(word).into(),
+            Codec::Saved => {
+                let text = Field::only_string(word).and_then(|text| spell(text).get_mut("utf8").map(Value::take));
+                text.unwrap_or_else(|| json::base64(word))
+            }
             Codec::Words => words[at + 1..].iter().map(|word| spell(word)).collect(),
         };
         ((*name).to_owned(), value)
@@ -354,7 +405,14 @@ fn decode(fields: Fields, object: &mut Value) -> Result<Vec<Bytes>, String> {
 
 fn decode_field(codec: Codec, mut value: Value, words: &mut Vec<Bytes>) -> Result<(), String> {
     let text = match codec {
-        Codec::Bytes => return bytes(value).map(|word| words.push(word)),
+        Codec::Saved if value.is_string() => {
+            let mut fields = Vec::new();
+            Field::String(&bytes(value)?).append(&mut fields);
+            words.push(fields.into());
+            return Ok(());
+        }
+        Codec::Bytes | Codec::Saved => return bytes(value).map(|word| words.push(word)),
+        Codec::Name => value.as_str().ok_or("expected the name of a type")?.to_owned(),
         Codec::Optional if value.is_null() => String::new(),
         Codec::Number | Codec::Optional => value.as_u64().ok_or("expected a whole number, at least 0")?.to_string(),
         Codec::Score => {
@@ -410,6 +468,21 @@ mod tests {
         assert_eq!(spelling(vec![0; 100]), "utf8");
         assert_eq!(spelling(vec![0; ESCAPED_BYTES_MAX + 1]), "base64");
         assert_eq!(spelling(br#"{"name":"Ana Silva"}"#.repeat(ESCAPED_BYTES_MAX / 16)), "utf8");
+    }
+
+    #[test]
+    fn what_a_module_of_redis_has_saved_is_a_text_if_it_can_be() {
+        for (fields, content) in [
+            (&b"\x05\x02[]"[..], json!("[]")),
+            (b"\x05\x01\xff", json!({ "base64": "BQH/" })),
+            (b"\x05\x01a\x02\x00", json!({ "base64": "BQFhAgA=" })),
+        ] {
+            let header = vec!["ReJSON-RL".into(), "3".into(), fields.into()];
+            let piece = Piece { header, ..Piece::new("k".into(), RDB_VALUE, None) };
+            let line = piece.to_json();
+            assert_eq!((&line["type"], &line["content"]), (&json!("ReJSON-RL"), &content));
+            assert_eq!(Piece::from_json(Some(RDB_VALUE), line), Ok(piece));
+        }
     }
 
     #[test]

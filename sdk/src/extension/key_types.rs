@@ -27,10 +27,14 @@ pub trait Definition: Any + Sync {
     fn refusal(&self, view: &View<'_>) -> Option<String>;
 }
 
+/// The types of the running engine.
+pub fn declared() -> impl Iterator<Item = &'static Declared> {
+    running::modules().iter().flat_map(|module| module.key_types)
+}
+
 /// Finds a type of the running engine.
 pub fn find(name: &str) -> Option<&'static dyn Definition> {
-    let mut all = running::modules().iter().flat_map(|module| module.key_types);
-    all.find(|declared| declared.name == name).map(|declared| declared.definition)
+    declared().find(|declared| declared.name == name).map(|declared| declared.definition)
 }
 
 /// Says why an engine with these types cannot use the stored keys.

@@ -3,8 +3,9 @@
 
 use crate::bindings::exports::outboard::engine::key_export::{Page, Piece};
 use crate::bindings::outboard::engine::values::{
-    Bitmap, ByteRange, Consumer, Content, Entry, EntryId, ExpiringField, Field, Group, Message, PendingEntry,
-    ScoredMember, StreamEntries, StreamGroup, StreamPending, StreamProducers,
+    Bitmap, ByteRange, Consumer, Content, Entry, EntryId, ExpiringField, Field, Group, Message, ModuleForm,
+    ModuleParts, ModuleValue, PendingEntry, RdbValue, ScoredMember, StreamEntries, StreamGroup, StreamPending,
+    StreamProducers,
 };
 
 /// Reads a reply in place. A tree of its values would make an export much slower.
@@ -153,6 +154,10 @@ records! {
     StreamPending { group, entries }
     Message { producer, name, id }
     StreamProducers { duration_s, size_max, added, duplicates, messages }
+    ModuleForm { type_name, encoding, fields_hash }
+    ModuleValue { form, value }
+    ModuleParts { form, parts }
+    RdbValue { type_name, version, fields }
 }
 
 macro_rules! kinds {
@@ -179,5 +184,5 @@ macro_rules! kinds {
 kinds! {
     String "string", Bitmap "bitmap", List "list", Set "set", Hash "hash", ExpiringHash "expiring_hash",
     SortedSet "zset", Stream "stream", StreamGroup "stream_group", StreamPending "stream_pending", Library "library",
-    StreamProducers "stream_producers"
+    StreamProducers "stream_producers", ModuleValue "module_value", ModuleParts "module_parts", RdbValue "rdb_value"
 }

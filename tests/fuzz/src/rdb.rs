@@ -4,7 +4,8 @@ use crate::engine::call;
 use bytes::Bytes;
 use outboard_client::Reply;
 use outboard_sdk::testing::TestEngine;
-use redis_rdb::read::{File, Record};
+use redis_rdb::module::{Field, TypeId};
+use redis_rdb::read::{File, Item, Record};
 use redis_rdb::{Version, payload, spool_in_memory};
 use std::io;
 
@@ -12,7 +13,7 @@ use std::io;
 const COMMANDS: &str = "STRLEN k; LRANGE k 0 -1; RPOP k; SMEMBERS k; SPOP k; ZRANGE k 0 -1 WITHSCORES; ZPOPMIN k; \
     HGETALL k; HDEL k a; XINFO STREAM k FULL; XINFO GROUPS k; XREADGROUP GROUP g ana STREAMS k 0; \
     XREADGROUP GROUP g ben STREAMS k >; XAUTOCLAIM k g ben 0 0; XADD k * a b; XTRIM k MAXLEN 1; \
-    XGROUP DELCONSUMER k g ana; XGROUP DESTROY k g; DUMP k";
+    XGROUP DELCONSUMER k g ana; XGROUP DESTROY k g; DUMP k; COPY k l; MEMORY USAGE k; DEL k";
 /// The test bench refuses longer replies and arguments than a mebibyte.
 const STRING_BYTES_MAX: usize = 256 << 10;
 
@@ -48,15 +49,26 @@ fn parse(reply: Vec<u8>) -> Reply {
     Reply::parse(&Bytes::from(reply)).expect("the reply was checked")
 }
 
+/// The value of a module must consist of fields that are written as they were read.
+fn check(item: Item) -> io::Result<()> {
+    if let Item::Module(id, Ok(fields)) = item {
+        assert_eq!(TypeId::new(id.name().as_bytes(), id.version().into()), Some(id));
+        let (mut rest, mut again) = (&fields[..], Vec::new());
+        std::iter::from_fn(|| Field::take(&mut rest)).for_each(|field| field.append(&mut again));
+        assert_eq!(again, fields);
+    }
+    Ok(())
+}
+
 /// Reads a file with all its values.
 pub fn file(mut bytes: &[u8]) -> bool {
     let mut read = || -> io::Result<()> {
         let mut file = File::open(&mut bytes)?;
         loop {
             match file.record()? {
-                Record::Key { value, .. } => file.value(value, &spool_in_memory, &mut |_| Ok(()))?,
+                Record::Key { value, .. } => file.value(value, &spool_in_memory, &mut check)?,
                 Record::End(_) => return Ok(()),
-                Record::Foreign(..) | Record::Library(_) | Record::ModuleData(_) | Record::KeyMetadata => {}
+                Record::Foreign(..) | Record::Library(_) | Record::ModuleData { .. } | Record::KeyMetadata => {}
             }
         }
     };

@@ -7,6 +7,7 @@
 //! - `follow.rs`: moving a server that is in use.
 //! - `content`: a move ends with the content of its source.
 //! - `moving`: moving a server with replicas, Sentinels and users.
+//! - `modules.rs`: keys of modules' types.
 //! - `memory.rs`: the bound on memory.
 
 mod content;
@@ -14,6 +15,7 @@ mod follow;
 mod live;
 mod long_values;
 mod memory;
+mod modules;
 mod moving;
 mod rdb;
 pub(crate) mod redis_server;

@@ -10,6 +10,7 @@
 //! | `text` | checks, scans and formats text |
 //! | `path` | parses paths and finds their matches |
 //! | `edit` | builds the new text of a document |
+//! | `rdb` | reads and writes documents as RedisJSON saves them |
 //! | `commands` | the commands and their replies |
 //! | `fuzz` | fuzz targets for `text` and `path` |
 //!
@@ -23,6 +24,7 @@ mod edit;
 pub mod fuzz;
 mod limits;
 mod path;
+mod rdb;
 mod text;
 
 use outboard_sdk::{Command, concat_commands};
@@ -31,7 +33,7 @@ use redis_commands::{self as redis, KeyType, Raw};
 pub use text::Document;
 
 /// The compact text of a document, under the name of RedisJSON's type.
-const DOCUMENT: KeyType<Raw> = KeyType::new("ReJSON-RL", 1);
+const DOCUMENT: KeyType<Raw> = KeyType::new("ReJSON-RL", 1).with_rdb(rdb::VERSION, rdb::save, rdb::load);
 
 outboard_sdk::module! {
     name: "json",

@@ -2,10 +2,11 @@
 
 use std::any::Any;
 
-use outboard_sdk::View;
 use outboard_sdk::extension::key_types::{self, Definition};
+use outboard_sdk::{Result, View};
+use redis_rdb::module::TypeId;
 
-use super::{KeyType, KeyValue};
+use super::{KeyType, KeyValue, Raw};
 use crate::keyspace::DATABASES;
 use crate::keyspace::custom::{self, Form};
 
@@ -16,6 +17,18 @@ pub(crate) trait AnyKeyType: Sync {
 
     /// The hash of the fields with which it reads an encoding, if it reads that.
     fn hash_of(&self, encoding: u32) -> Option<u32>;
+
+    /// Its name and its version in Redis, if it has a form there.
+    fn rdb_id(&self) -> Option<TypeId>;
+
+    /// Returns a stored value as Redis saves it, unless it has no such form or cannot be read.
+    fn save_rdb(&self, form: Form<'_>, value: Raw) -> Option<(TypeId, Vec<u8>)>;
+
+    /// Returns the value to store for what Redis has saved, unless it has no such form.
+    fn load_rdb(&self, version: u16, fields: &[u8]) -> Option<Result<Raw>>;
+
+    /// Fails if the module would not have stored this value.
+    fn check(&self, form: Form<'_>, value: Raw) -> Result<()>;
 }
 
 impl<T: KeyValue> AnyKeyType for KeyType<T> {
@@ -26,6 +39,34 @@ impl<T: KeyValue> AnyKeyType for KeyType<T> {
     fn hash_of(&self, encoding: u32) -> Option<u32> {
         self.decoder(encoding).map(|(hash, _)| hash)
     }
+
+    fn rdb_id(&self) -> Option<TypeId> {
+        self.saving.map(|saving| saving.id)
+    }
+
+    fn save_rdb(&self, form: Form<'_>, value: Raw) -> Option<(TypeId, Vec<u8>)> {
+        let saving = self.saving?;
+        Some((saving.id, saving.save(&self.decode(form, value).ok()?)))
+    }
+
+    fn load_rdb(&self, version: u16, fields: &[u8]) -> Option<Result<Raw>> {
+        Some(self.saving?.load(version, fields).map(|value| value.encode().into_owned().into()))
+    }
+
+    fn check(&self, form: Form<'_>, value: Raw) -> Result<()> {
+        let value = self.decode(form, value)?;
+        // Only `load` knows what a raw value must look like.
+        let Some(saving) = self.saving else { return Ok(()) };
+        let is_same = saving.load(saving.id.version(), &saving.save(&value))?.encode() == value.encode();
+        if is_same { Ok(()) } else { Err(format!("ERR the value is not a valid {}", form.name).into()) }
+    }
+}
+
+/// The types of the running engine that have a form in Redis.
+pub(crate) fn rdb_types() -> impl Iterator<Item = &'static str> {
+    key_types::declared()
+        .map(|declared| declared.name)
+        .filter(|name| declared(name).is_some_and(|it| it.rdb_id().is_some()))
 }
 
 /// Finds a type of the running engine.

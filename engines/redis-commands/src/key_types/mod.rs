@@ -46,6 +46,7 @@
 mod declared;
 mod entry;
 mod parts;
+pub mod rdb;
 mod value;
 
 use std::borrow::Cow;
@@ -57,7 +58,7 @@ use crate::ENGINE;
 use crate::keyspace::custom::{self, Custom, Form, Write};
 use crate::keyspace::{self, Database, Record, Slot};
 pub use declared::Erased;
-pub(crate) use declared::declared;
+pub(crate) use declared::{declared, rdb_types};
 pub use entry::Entry;
 pub use parts::{Parts, PartsMut};
 pub use value::{KeyValue, Raw};
@@ -69,6 +70,7 @@ pub use value::{KeyValue, Raw};
 pub struct KeyType<T: KeyValue> {
     form: Form<'static>,
     old: &'static [OldEncoding<T>],
+    saving: Option<rdb::Saving<T>>,
 }
 
 impl<T: KeyValue> Copy for KeyType<T> {}
@@ -112,7 +114,7 @@ impl<T: KeyValue> KeyType<T> {
             "the name of a key type has 1 to 64 letters, digits, dashes and underscores, and is not that of a built-in \
              type or `module`"
         );
-        KeyType { form, old: &[] }
+        KeyType { form, old: &[], saving: None }
     }
 
     /// Lets the type read keys with earlier encodings. A key gets the current one when it is next

@@ -147,12 +147,14 @@ impl Write<'_> {
         if self.value.is_some_and(|value| value.len() > VALUE_BYTES_MAX) {
             return Err(format!("ERR value is too long: one of the type {name} has at most 17 MiB").into());
         }
-        let fits = |(name, value): &(Vec<u8>, Option<Vec<u8>>)| {
-            name.len() <= PART_NAME_BYTES_MAX && value.as_ref().is_none_or(|value| value.len() <= PART_BYTES_MAX)
-        };
-        const TOO_LONG: Error = Error::constant("ERR a part of a value has at most 1 MiB, and its name 1 KiB");
-        if self.parts.iter().all(fits) { Ok(()) } else { Err(TOO_LONG) }
+        self.parts.iter().try_for_each(|(name, value)| check_part(name, value.as_deref().unwrap_or_default()))
     }
+}
+
+/// Fails if a named part is too long to be stored.
+pub(crate) fn check_part(name: &[u8], bytes: &[u8]) -> Result<()> {
+    const TOO_LONG: Error = Error::constant("ERR a part of a value has at most 1 MiB, and its name 1 KiB");
+    if name.len() <= PART_NAME_BYTES_MAX && bytes.len() <= PART_BYTES_MAX { Ok(()) } else { Err(TOO_LONG) }
 }
 
 /// Stores a value in a slot, without an event. After an error, nothing has changed.

@@ -5,7 +5,7 @@ use redis_rdb::write::{self, EXPIRING_HASH, Value};
 use redis_rdb::{Version, payload, spool_in_memory};
 
 use super::export::fill;
-use super::{Piece, Place};
+use super::{Piece, Place, modules};
 use crate::codec::Reader;
 use crate::keyspace::{self, Kind, Parts};
 use crate::stream;
@@ -18,10 +18,11 @@ const IS_KNOWN: &str = "the encoder knows every piece of this engine";
 #[command(read)]
 fn dump(store: &View, key: Key) -> Result<Option<Vec<u8>>> {
     let Some(record) = keyspace::live(store, &key) else { return Ok(None) };
-    if record.kind == Kind::Custom {
-        return Err(format!("ERR DUMP does not support the type {}", record.type_name()).into());
-    }
     let (mut body, mut version) = (Vec::new(), Version::REDIS_7_2);
+    if record.kind == Kind::Custom {
+        let (id, fields) = modules::dump(*store, &record)?;
+        return Ok(Some(payload::of_module(id, &fields)));
+    }
     if record.kind == Kind::Stream
         && stream::needs_redis_8_8(&mut Reader(record.body()), Parts::new(*store, record.owner))
     {

@@ -2,7 +2,7 @@
 
 use outboard_sdk::{Command, Error, Result, Value, View, command, commands};
 
-use super::{Piece, Place};
+use super::{Piece, Place, modules};
 use crate::codec::Reader;
 use crate::hash::{self, Hash};
 use crate::keyspace::{Collection, DATABASES, DatabaseTables, Kind, Parts, Record};
@@ -27,14 +27,17 @@ const WORD_BYTES_MAX: u64 = 1 << 20;
 /// The database of a cursor among the libraries of functions, which come before all keys.
 const OF_LIBRARIES: u32 = u32::MAX;
 
-/// Where a page begins. It is encoded as four numbers of 8 bytes and the key; empty at the start.
-#[derive(Default)]
+/// Where a page begins. It is encoded as four numbers of 8 bytes, the key and the name of the part;
+/// empty at the start. The upper half of the first number is the length of that name.
+#[derive(Clone, Default)]
 struct Cursor {
     database: u32,
     /// The number of the key's next piece.
     piece: u64,
     place: Place,
     key: Vec<u8>,
+    /// In a key of a module's type, the first part of the next piece.
+    part: Vec<u8>,
 }
 
 impl Cursor {
@@ -42,16 +45,18 @@ impl Cursor {
         if bytes.is_empty() {
             return Some(Cursor::default());
         }
-        let (numbers, key) = bytes.split_at_checked(32)?;
+        let (numbers, names) = bytes.split_at_checked(32)?;
         let mut reader = Reader(numbers);
-        let [database, piece, section, position] = std::array::from_fn(|_| u64::from_be_bytes(reader.array()));
-        let (database, piece) = (u32::try_from(database).ok()?, u32::try_from(piece).ok()?.into());
-        Some(Cursor { database, piece, place: Place { section, position }, key: key.to_vec() })
+        let [first, piece, section, position] = std::array::from_fn(|_| u64::from_be_bytes(reader.array()));
+        let (database, piece) = (first as u32, u32::try_from(piece).ok()?.into());
+        let (key, part) = names.split_at(names.len().checked_sub((first >> 32) as usize)?);
+        Some(Cursor { database, piece, place: Place { section, position }, key: key.to_vec(), part: part.to_vec() })
     }
 
     fn encode(&self) -> Vec<u8> {
-        let numbers = [self.database.into(), self.piece, self.place.section, self.place.position];
-        [numbers.map(u64::to_be_bytes).as_flattened(), &self.key].concat()
+        let first = (self.part.len() as u64) << 32 | u64::from(self.database);
+        let numbers = [first, self.piece, self.place.section, self.place.position];
+        [numbers.map(u64::to_be_bytes).as_flattened(), &self.key, &self.part].concat()
     }
 }
 
@@ -77,7 +82,12 @@ impl Page {
                 return None;
             }
             let mut piece = Piece::new(view, record.kind.name());
-            let next = fill(&mut piece, view, record, at.place);
+            let next = if record.kind == Kind::Custom {
+                let part = modules::fill(&mut piece, view, record, (at.piece > 0).then_some(&at.part));
+                part.map(|part| at.part = part).map(|()| at.place)
+            } else {
+                fill(&mut piece, view, record, at.place)
+            };
             self.out.array(8).value(u64::from(at.database)).bulk(&at.key).bulk(piece.kind).value(record.expires_ms);
             self.out.value(piece.length).value(at.piece).value(u64::from(next.is_some()));
             self.pieces += 1;
@@ -146,8 +156,8 @@ fn add_database(page: &mut Page, view: View<'_>, prefix: &[u8], start: &Cursor) 
     let records = view.pages(DatabaseTables::of(database).keys, first, None);
     records.take_while(|(key, _)| key.starts_with(prefix)).find_map(|(key, bytes)| {
         let continues = database == start.database && key == start.key;
-        let (piece, place) = if continues { (start.piece, start.place) } else { Default::default() };
-        page.add(view, &Record::decode(bytes), Cursor { database, piece, place, key })
+        let at = if continues { start.clone() } else { Cursor { database, key, ..Cursor::default() } };
+        page.add(view, &Record::decode(bytes), at)
     })
 }
 
@@ -158,7 +168,7 @@ pub(super) fn fill(piece: &mut Piece, view: View<'_>, record: &Record, place: Pl
         Kind::String | Kind::LongString => return fill_string(piece, view, record, place),
         Kind::Hash => return fill_hash(piece, &Hash::decode(body), parts, place),
         Kind::Stream => return stream::export(piece, body, parts, place),
-        Kind::Custom => return None,
+        Kind::Custom => unreachable!("the key of a module's type has no places"),
         Kind::List => {
             let list = List::decode(body);
             piece.length = list.len();

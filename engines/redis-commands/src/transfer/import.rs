@@ -4,6 +4,7 @@
 use outboard_sdk::args::parse_i64;
 use outboard_sdk::{Args, Command, Error, Key, Result, Store, Value, command, commands};
 
+use super::modules;
 use crate::keyspace::Database;
 use crate::rest::Rest;
 use crate::{hash, long_string, stream};
@@ -22,9 +23,8 @@ pub(crate) fn optional_number(words: &mut Args) -> Result<Option<u64>> {
     if number.is_some() || word.is_empty() { Ok(number) } else { Err("ERR value is out of range".into()) }
 }
 
-/// HOUSEKEEPING-IMPORT key bitmap|expiring_hash|stream|stream_group|stream_pending|stream_producers
-/// [word ...] -- adds a piece that HOUSEKEEPING-EXPORT has returned to a key. `outboard import` runs
-/// it.
+/// HOUSEKEEPING-IMPORT key kind [word ...] -- adds a piece that HOUSEKEEPING-EXPORT has returned to a
+/// key. `outboard import` runs it.
 #[command(write, name = "HOUSEKEEPING-IMPORT")]
 fn import(store: &mut Store, key: Key, kind: Value, words: Rest<0>) -> Result<()> {
     let add = match &kind[..] {
@@ -34,6 +34,9 @@ fn import(store: &mut Store, key: Key, kind: Value, words: Rest<0>) -> Result<()
         b"stream_group" => stream::import_consumers,
         b"stream_pending" => stream::import_pending,
         b"stream_producers" => stream::import_producers,
+        b"module_value" => modules::import_value,
+        b"module_parts" => modules::import_parts,
+        b"rdb_value" => modules::import_saved,
         _ => return Err(Error::SYNTAX),
     };
     let mut database = Database::open(store);

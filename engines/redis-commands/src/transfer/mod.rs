@@ -15,6 +15,9 @@
 //! | `stream_group`     | group, last delivered id, count read | consumer, time seen, time active |
 //! | `stream_pending`   | the same                             | id, consumer, time, deliveries   |
 //! | `stream_producers` | duration, size, added, duplicates    | producer, message, id            |
+//! | `module_value`     | type, encoding, hash, value          |                                  |
+//! | `module_parts`     | type, encoding, hash                 | name, bytes                      |
+//! | `rdb_value`        | type, version, fields                |                                  |
 //!
 //! A `bitmap` is a string of more than 1 MiB. It has zeros between its elements. A pending entry
 //! that XNACK has released has the form of [`redis_rdb::is_released`].
@@ -26,6 +29,7 @@
 mod dump;
 mod export;
 mod import;
+mod modules;
 mod restore;
 
 use outboard_sdk::{Command, View, concat_commands};
@@ -35,7 +39,7 @@ pub(crate) use import::{number, optional_number};
 pub(crate) use restore::{BAD_DATA, Budget, differ};
 
 pub(crate) const COMMANDS: &[Command] =
-    concat_commands![export::COMMANDS, import::COMMANDS, dump::COMMANDS, restore::COMMANDS];
+    concat_commands![export::COMMANDS, import::COMMANDS, dump::COMMANDS, restore::COMMANDS, modules::COMMANDS];
 
 /// A piece ends after this many elements. Every small hash and set fits into one.
 pub(crate) const PIECE_ELEMENTS: usize = 512;

@@ -8,6 +8,7 @@ use outboard_sdk::{Args, Command, Error, Key, Result, Store, Value, command, com
 use redis_rdb::read::{Fixed, Input, Item, Kind, Type, Word};
 use redis_rdb::{payload, spool_in_memory};
 
+use super::modules::Incoming;
 use crate::keyspace::{self, Collection, Database, Open, PartsMut, Record, Slot};
 use crate::numbers::integer;
 use crate::rest::Rest;
@@ -53,7 +54,7 @@ fn restore(store: &mut Store, key: Key, ttl: Value, payload: Value, options: Res
     let mut slot = database.find_existing(&key);
     let was_there = database.remove(&mut slot).is_some();
     if expires_ms.is_none_or(|expires_ms| expires_ms > now_ms) {
-        value.store(&mut database, slot);
+        value.store(&mut database, slot)?;
     }
     let mut slot = database.find_existing(&key);
     let Some(record) = slot.record() else {
@@ -117,6 +118,13 @@ enum Decoded {
     /// Each field with its value and its expiry.
     Hash(Vec<(Vec<u8>, Vec<u8>, Option<u64>)>),
     Stream(RestoredStream),
+    /// It is `None` until the value is read.
+    Module(Option<Incoming>),
+}
+
+/// Decodes and checks a payload that must have the type of a module.
+pub(super) fn module_value(payload: &[u8]) -> Result<Incoming> {
+    if let Decoded::Module(Some(value)) = Decoded::of(payload)? { Ok(value) } else { Err(BAD_DATA) }
 }
 
 impl Decoded {
@@ -133,6 +141,7 @@ impl Decoded {
             Kind::SortedSet => Decoded::SortedSet(Vec::new()),
             Kind::Hash => Decoded::Hash(Vec::new()),
             Kind::Stream => Decoded::Stream(RestoredStream::default()),
+            Kind::Module => Decoded::Module(None),
         };
         let (mut budget, mut refusal) = (Budget(DECODED_BYTES_MAX), None);
         let read = encoded.read(&mut input, &spool_in_memory, &mut |item| {
@@ -161,6 +170,9 @@ impl Decoded {
                 fields.push((budget.take(field)?, budget.take(value)?, expires_ms));
             }
             (Decoded::Stream(stream), item) => stream.add(item, budget)?,
+            (Decoded::Module(value), Item::Module(id, fields)) => {
+                *value = Some(Incoming::of_payload(id, &budget.take(fields)?, budget)?);
+            }
             _ => return Err(BAD_DATA),
         }
         Ok(())
@@ -168,7 +180,7 @@ impl Decoded {
 
     fn is_valid(&self) -> bool {
         match self {
-            Decoded::String(_) | Decoded::LongString(..) => true,
+            Decoded::String(_) | Decoded::LongString(..) | Decoded::Module(_) => true,
             Decoded::List(elements) => !elements.is_empty(),
             Decoded::Set(members) => !members.is_empty() && differ(members.iter().map(|member| &member[..]).collect()),
             Decoded::SortedSet(members) => !members.is_empty() && differ(members.iter().map(|it| &it.0[..]).collect()),
@@ -178,7 +190,7 @@ impl Decoded {
     }
 
     /// Stores the value under a key that does not exist.
-    fn store(self, database: &mut Database<'_, '_>, mut slot: Slot<'_>) {
+    fn store(self, database: &mut Database<'_, '_>, mut slot: Slot<'_>) -> Result<()> {
         match self {
             Decoded::String(value) => database.put(&mut slot, Record::string(&value, None)),
             Decoded::LongString(length, ranges) => {
@@ -192,7 +204,9 @@ impl Decoded {
             Decoded::SortedSet(members) => create(database, slot, |parts| SortedSet::build(parts, members)),
             Decoded::Hash(fields) => hash::restore(database, slot, fields),
             Decoded::Stream(stream) => create(database, slot, |parts| stream.build(parts)),
+            Decoded::Module(value) => value.ok_or(BAD_DATA)?.store(database, &mut slot)?,
         }
+        Ok(())
     }
 }
 

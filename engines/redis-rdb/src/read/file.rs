@@ -5,7 +5,7 @@ use std::io::{self, Read};
 
 use super::input::{Fixed, Input, skip};
 use super::value::Type;
-use super::{Visitor, Word, foreign};
+use super::{Visitor, Word, foreign, module};
 use crate::{Dialect, NewSpool, Version, code, damaged};
 
 const HEADER_BYTES: usize = 9;
@@ -41,12 +41,17 @@ pub enum Record {
         /// The type of its value.
         value: Type,
     },
-    /// A key whose value was skipped, and the name of its type: `array`, or one of a module.
+    /// A key whose value was skipped, and the name of its type, such as `array`.
     Foreign(Word, String),
     /// The source of a function library.
     Library(Word),
-    /// The data of the module with this name was skipped.
-    ModuleData(String),
+    /// Data of a module that belongs to no key was skipped.
+    ModuleData {
+        /// The name of its type.
+        name: String,
+        /// Whether each of its fields is the number 0.
+        is_blank: bool,
+    },
     /// What modules have attached to the next key was skipped.
     KeyMetadata,
     /// The checksum was right. This many bytes followed it, apart from blanks and a mark.
@@ -95,17 +100,16 @@ impl<'a> File<'a> {
                 code::IDLE_TIME => input.skip_lengths(1)?,
                 code::SLOT_INFO => input.skip_lengths(3)?,
                 code::REDIS_KEY_METADATA if is_redis => {
-                    return foreign::skip_key_metadata(input).map(|()| Record::KeyMetadata);
+                    return module::skip_key_metadata(input).map(|()| Record::KeyMetadata);
                 }
                 code::VALKEY_SLOT_IMPORT => {
                     input.skip_string()?;
                     (0..input.length()?).try_for_each(|_| input.skip_lengths(2))?;
                 }
                 code::LIBRARY => return input.word().map(Record::Library),
-                code::MODULE_DATA => return foreign::skip_module(input).map(Record::ModuleData),
-                code::MODULE_VALUE => {
-                    self.expires_ms = None;
-                    return Ok(Record::Foreign(input.word()?, foreign::skip_module(input)?));
+                code::MODULE_DATA => {
+                    let (id, is_blank) = module::skip_data(input)?;
+                    return Ok(Record::ModuleData { name: id.name(), is_blank });
                 }
                 code::REDIS_ARRAY if is_redis => {
                     self.expires_ms = None;

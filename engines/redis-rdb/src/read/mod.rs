@@ -4,12 +4,14 @@
 mod file;
 mod foreign;
 mod input;
+mod module;
 mod packed;
 mod stream;
 mod value;
 
 use std::io;
 
+use crate::module::TypeId;
 use crate::{Producers, StreamId};
 pub use file::{File, Record, is_file};
 pub use input::{Fixed, Input, read_word};
@@ -99,4 +101,6 @@ pub enum Item {
         /// The id of its entry, which the stream may no longer have.
         id: StreamId,
     },
+    /// The whole value of a module's type: its [fields](crate::module).
+    Module(TypeId, Word),
 }

@@ -5,7 +5,7 @@ use std::io::{self, Read};
 use super::input::{Fixed, Input, read_word};
 use super::packed::{Packed, Packing};
 use super::stream::{self, Since};
-use super::{Item, Visitor, Word};
+use super::{Item, Visitor, Word, module};
 use crate::{Dialect, NewSpool, code, damaged, parse};
 
 /// Maximum length of an [`Item::String`], in bytes.
@@ -28,6 +28,8 @@ pub enum Kind {
     Hash,
     /// `stream`
     Stream,
+    /// A type of a module, which its value names.
+    Module,
 }
 
 /// How a value is stored.
@@ -55,6 +57,7 @@ enum Encoding {
     },
     /// The same in Valkey.
     ValkeyFields,
+    Module,
 }
 
 /// What the code before a value stands for.
@@ -75,6 +78,7 @@ impl Type {
             (3, _) => (Kind::SortedSet, Encoding::TextScores),
             (code::HASH, _) => (Kind::Hash, Encoding::Plain),
             (code::SORTED_SET, _) => (Kind::SortedSet, Encoding::BinaryScores),
+            (code::MODULE_VALUE, _) => (Kind::Module, Encoding::Module),
             (9, _) => (Kind::Hash, Encoding::Packed(Packing::Zipmap)),
             (10, _) => (Kind::List, Encoding::Packed(Packing::Ziplist)),
             (11, _) => (Kind::Set, Encoding::Packed(Packing::Intset)),
@@ -104,6 +108,7 @@ impl Type {
     pub fn read(self, input: &mut Input, spool: NewSpool, visit: Visitor) -> io::Result<()> {
         match self.encoding {
             Encoding::String => read_string(input, visit),
+            Encoding::Module => visit(module::read_value(input)?),
             Encoding::Plain if self.kind == Kind::Hash => {
                 each(input, &mut |input| visit(Item::Field(input.word()?, input.word()?, None)))
             }
@@ -150,7 +155,7 @@ impl Type {
             visit(match self.kind {
                 Kind::Hash => Item::Field(first, items.item()?, None),
                 Kind::SortedSet => scored(first, parse_score(items.item()?))?,
-                Kind::String | Kind::List | Kind::Set | Kind::Stream => Item::Element(first),
+                Kind::String | Kind::List | Kind::Set | Kind::Stream | Kind::Module => Item::Element(first),
             })?;
         }
         items.finish()

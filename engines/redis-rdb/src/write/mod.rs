@@ -13,7 +13,7 @@ use std::io::{self, Write};
 
 use crate::{StreamId, damaged, is_released, parse};
 pub use file::File;
-pub use value::{EXPIRING_HASH, Value};
+pub use value::{EXPIRING_HASH, RDB_VALUE, Value};
 
 /// A value, or a part of it.
 #[derive(Copy, Clone, Debug)]
@@ -29,6 +29,11 @@ pub struct Piece<'a> {
 }
 
 impl Piece<'_> {
+    /// Whether it belongs to a key of a module's type that has no form in this format.
+    pub fn is_foreign(&self) -> bool {
+        matches!(self.kind, b"module_value" | b"module_parts")
+    }
+
     /// Whether it has producers or released entries, which need [`crate::Version::has_producers`].
     pub fn needs_producers(&self) -> bool {
         let is_released = |[_, consumer, time, _]: &[&[u8]; 4]| number(time).is_ok_and(|ms| is_released(consumer, ms));
@@ -40,7 +45,7 @@ impl Piece<'_> {
 }
 
 /// Writes a length, a count or another number in that encoding.
-fn length(out: &mut dyn Write, length: u64) -> io::Result<()> {
+pub(crate) fn length(out: &mut dyn Write, length: u64) -> io::Result<()> {
     match length {
         ..0x40 => out.write_all(&[length as u8]),
         0x40..0x4000 => out.write_all(&(length as u16 | 0x4000).to_be_bytes()),

@@ -136,7 +136,6 @@ fn an_invalid_value_is_refused_and_the_old_one_stays() {
     let huge = b"\x81\x7f\xff\xff\xff\xff\xff\xff\xff".as_slice();
     for (fault, body) in [
         ("no type", Vec::new()),
-        ("a type of a module", b"\x07\x05\0".to_vec()),
         ("bytes after the value", b"\0\x01ab".to_vec()),
         ("an empty list", b"\x01\0".to_vec()),
         ("an empty listpack", b"\x12\x01\x02\x07\x07\0\0\0\0\0\xff".to_vec()),

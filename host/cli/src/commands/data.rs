@@ -80,7 +80,11 @@ pub(crate) async fn get(global: &Global, args: GetArgs, out: &mut Output) -> Res
 
 fn show_collection(collection: &Collection, out: &mut Output) -> Result<(), CliError> {
     let Collection { first, .. } = collection;
-    let (key, value) = (json::bytes(&first.key), first.elements_to_json());
+    let value = match first.header.last().filter(|_| first.module_type().is_some()) {
+        Some(stored) => json::bytes(first.module_text().as_ref().unwrap_or(stored)),
+        None => first.elements_to_json(),
+    };
+    let key = json::bytes(&first.key);
     let more = json!({ "$type": "value", "key": key, "value": value, "more": collection.is_cut() });
     print(&collection.to_reply(), || json::merged(collection.document(), more), out)?;
     if out.format().is_json() {

@@ -216,7 +216,7 @@ async fn write(
     let write =
         move |mut source| export::write(&mut source, types, &prefix, format, &mut target).map(|done| (done, target));
     let exported = download(&mut stream, &bar, write).await.map_err(incomplete)?;
-    let (Exported { records, libraries, index, time_ms, extensions, incomplete_streams }, target) =
+    let (Exported { records, libraries, index, time_ms, extensions, incomplete_streams, foreign_keys }, target) =
         exported.map_err(|error| not_exported(&file, error))?;
     target.finish()?;
     let unread = |name| format!("any tables of the extension {name}, because the node is of an earlier release");
@@ -227,6 +227,9 @@ async fn write(
             units::thousands(incomplete_streams)
         ));
     }
+    written.left_out.extend(foreign_keys.into_iter().map(|(name, keys)| {
+        format!("{} of type {name}, which the engine cannot write as Redis does", units::plural(keys, "key"))
+    }));
     Ok(Written { keys: records, libraries, index, time_ms, ..written })
 }
 

@@ -139,6 +139,11 @@ impl From<UnknownForm> for CliError {
     }
 }
 
+/// The command that installs a module for a type of Redis, if this program has one.
+pub(crate) fn module_for(type_name: &str) -> Option<&'static str> {
+    (type_name == "ReJSON-RL").then_some("outboard engine upgrade redis-stack")
+}
+
 impl From<ContextError> for CliError {
     fn from(error: ContextError) -> CliError {
         let message = error.to_string();

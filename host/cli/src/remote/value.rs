@@ -25,7 +25,7 @@ pub(crate) enum Found {
 /// The beginning of a value that GET does not read.
 pub(crate) struct Collection {
     pub(crate) first: Piece,
-    /// The number of elements, or the bytes of a bitmap.
+    /// The number of elements, or the bytes of a bitmap or of a module's value.
     length: u64,
     /// The cursor of the next piece.
     pub(crate) next: Option<Bytes>,
@@ -78,12 +78,13 @@ pub(crate) async fn read_on(client: &Client, key: &[u8], cursor: &[u8]) -> Resul
 impl Collection {
     /// The type and the size: `list, 3 elements`.
     pub(crate) fn title(&self) -> String {
-        let unit = if self.first.kind == BITMAP { "byte" } else { "element" };
+        let unit = if self.first.kind == BITMAP || self.first.module_type().is_some() { "byte" } else { "element" };
         format!("{}, {}", self.type_name(), units::plural(self.length, unit))
     }
 
-    fn type_name(&self) -> &'static str {
-        if self.first.kind == EXPIRING_HASH { HASH.name } else { self.first.kind.name }
+    fn type_name(&self) -> &str {
+        let kind = if self.first.kind == EXPIRING_HASH { HASH } else { self.first.kind };
+        self.first.module_type().unwrap_or(kind.name)
     }
 
     /// Drops all but the elements that are shown.
@@ -94,7 +95,8 @@ impl Collection {
 
     /// Whether the value has more elements than its first piece.
     pub(crate) fn is_cut(&self) -> bool {
-        if self.first.kind == BITMAP { self.first.more } else { (self.first.elements.len() as u64) < self.length }
+        let counts_bytes = self.first.kind == BITMAP || self.first.module_type().is_some();
+        if counts_bytes { self.first.more } else { (self.first.elements.len() as u64) < self.length }
     }
 
     /// The elements as a reply that can be printed.
@@ -102,7 +104,9 @@ impl Collection {
         let (kind, elements) = (self.first.kind, self.first.elements.iter());
         let word = |word: &Bytes| Reply::Bytes(word.clone());
         let pair = |words: &[Bytes]| (word(&words[0]), word(&words[1]));
-        if kind == HASH || kind == EXPIRING_HASH {
+        if self.first.module_type().is_some() {
+            self.first.module_text().map_or_else(|| Reply::Text(format!("({})", self.title()).into()), Reply::Bytes)
+        } else if kind == HASH || kind == EXPIRING_HASH {
             Reply::Map(elements.map(|words| pair(words)).collect())
         } else if kind == SORTED_SET {
             Reply::Map(elements.map(|words| (word(&words[1]), word(&words[0]))).collect())
@@ -121,7 +125,7 @@ impl Collection {
     pub(crate) fn summary(&self) -> String {
         let kind = self.first.kind;
         let mut line = format!("({})", self.title());
-        if kind == BITMAP {
+        if kind == BITMAP || self.first.module_type().is_some() {
             return line;
         }
         let shown = |words: &'_ Vec<Bytes>| if kind == STREAM { 1 } else { words.len().min(2) };

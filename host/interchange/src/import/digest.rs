@@ -8,8 +8,8 @@
 use std::collections::HashMap;
 
 use crate::piece::{
-    BITMAP, EXPIRING_HASH, HASH, Kind, LIST, Piece, SORTED_SET, STREAM, STREAM_GROUP, STREAM_PENDING, STREAM_PRODUCERS,
-    STRING,
+    BITMAP, EXPIRING_HASH, HASH, Kind, LIST, Piece, RDB_VALUE, SORTED_SET, STREAM, STREAM_GROUP, STREAM_PENDING,
+    STREAM_PRODUCERS, STRING,
 };
 use bytes::Bytes;
 use redis_rdb::{FIELD_EXPIRES_MS_MAX, Producers};
@@ -90,6 +90,8 @@ impl Open {
             self.put("hyperloglog", [&first[..CACHED_COUNT.start], &first[CACHED_COUNT.end..]]);
         } else if *kind == STRING {
             self.put(kind.name, [&first[..]]);
+        } else if *kind == RDB_VALUE {
+            self.put(kind.name, header.iter().map(AsRef::as_ref));
         } else if *kind == STREAM || *kind == BITMAP {
             self.header.clone_from(header);
         } else if *kind == STREAM_GROUP && self.group.replace(first.clone()).as_ref() != Some(&first) {

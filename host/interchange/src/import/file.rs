@@ -13,8 +13,9 @@ use std::sync::Arc;
 use super::collector::Scope;
 use super::csv::{self, HasHeader, Layout};
 use super::error::ImportError;
+use super::modules::TypeNames;
 use super::progress::{Counted, Pass, Progress};
-use super::sink::Sink;
+use super::sink::{Event, Sink};
 use super::{binary, json, rdb, tsv};
 use crate::packed::{GZIP, Gunzip};
 use crate::text::{self, has_extension};
@@ -49,7 +50,8 @@ pub enum Format {
 type Stream = Box<dyn Read + Send>;
 
 enum Content {
-    Rdb(Stream),
+    /// A snapshot, and the types of modules that its check has found.
+    Rdb(Stream, TypeNames),
     Json(Box<dyn BufRead + Send>),
     Csv(Box<dyn BufRead + Send>, Layout),
     Tsv(Box<dyn BufRead + Send>, u8),
@@ -63,12 +65,15 @@ pub struct Recognized {
 
 impl Recognized {
     pub(super) fn is_rdb(&self) -> bool {
-        matches!(self.content, Content::Rdb(_))
+        matches!(self.content, Content::Rdb(..))
     }
 
     pub(super) fn read(self, scope: Scope, sink: &Sink) -> Result<(), ImportError> {
         let read = match self.content {
-            Content::Rdb(mut bytes) => rdb::read(&mut bytes, scope, sink),
+            Content::Rdb(mut bytes, names) => {
+                sink.send(Event::ModuleTypes(names));
+                rdb::read(&mut bytes, scope, sink).map(drop)
+            }
             Content::Json(text) => json::read(text, sink),
             Content::Csv(text, layout) => csv::read(text, &layout, sink),
             Content::Tsv(text, separator) => tsv::read(text, separator, sink),
@@ -124,16 +129,20 @@ impl Opened {
             let bytes = Counted(file, progress.clone());
             Ok(if is_gzip { Box::new(Gunzip(MultiGzDecoder::new(bytes))) } else { Box::new(bytes) })
         };
-        match content(begin(Pass::Check).map_err(failed)?, &name, options)? {
-            Content::Rdb(mut bytes) => {
+        let found = match content(begin(Pass::Check).map_err(failed)?, &name, options)? {
+            Content::Rdb(mut bytes, _) => {
                 let everything = Scope { types: Types::All, has_one_database: false, only: None };
-                rdb::read(&mut bytes, everything, &Sink::discarding()).map_err(failed)?;
+                rdb::read(&mut bytes, everything, &Sink::discarding()).map_err(failed)?
             }
             Content::Json(mut text) | Content::Csv(mut text, _) | Content::Tsv(mut text, _) => {
-                io::copy(&mut text, &mut io::sink()).map_err(failed)?;
+                io::copy(&mut text, &mut io::sink()).map(|_| TypeNames::new()).map_err(failed)?
             }
+        };
+        let mut content = content(begin(Pass::Import).map_err(failed)?, &name, options)?;
+        if let Content::Rdb(_, names) = &mut content {
+            *names = found;
         }
-        Ok(Recognized { content: content(begin(Pass::Import).map_err(failed)?, &name, options)?, name })
+        Ok(Recognized { content, name })
     }
 }
 
@@ -177,7 +186,7 @@ fn content(mut bytes: Stream, name: &Path, options: &TextOptions) -> Result<Cont
     let is_rdb = rdb::is_rdb(&head) || (has_extension(&unpacked, "rdb") && options.format.is_none());
     let bytes = Cursor::new(head).chain(bytes);
     if is_rdb {
-        return Ok(Content::Rdb(Box::new(bytes)));
+        return Ok(Content::Rdb(Box::new(bytes), TypeNames::new()));
     }
     let (mut text, mut head) = (text::decode(bytes).map_err(failed)?, Vec::new());
     read_head(&mut text, &mut head, |head| has_line(head) && json::is_json(head).is_some()).map_err(failed)?;

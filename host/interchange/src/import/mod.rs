@@ -18,6 +18,7 @@ mod json;
 mod layouts;
 mod library;
 mod live;
+mod modules;
 mod pipeline;
 mod position;
 mod progress;

@@ -10,13 +10,14 @@ use std::time::Duration;
 
 use super::error::ImportError;
 use super::library;
+use super::modules::{self, TypeNames};
 use super::rows::Rows;
 use super::sink::{Event, Events, Name, Omission, Share};
-use super::tally::{Size, Tally, UPGRADE};
+use super::tally::{NAMED_MAX, Size, Tally, UPGRADE};
 use super::timers::{Timers, WantedTimers};
 use super::write::{argument_bytes_max, write};
 use crate::encoding::show;
-use crate::piece::{LIBRARY, Piece, STRING};
+use crate::piece::{LIBRARY, Piece, RDB_VALUE, STRING};
 use crate::rows::Nearest;
 use crate::types::Types;
 use bytes::Bytes;
@@ -52,6 +53,8 @@ pub struct Target {
     pub timeout: Duration,
     /// Says what to do about a record that the engine has not accepted.
     pub advice: fn(&ClientError) -> Option<String>,
+    /// Names the command that installs a module for a type, if one is at hand.
+    pub module_for: fn(&str) -> Option<&'static str>,
     /// Suggests a table or a field for a misspelled one.
     pub nearest: Nearest,
     /// The layouts that the rows and timers have, whatever their lines say.
@@ -72,6 +75,10 @@ pub(super) struct Pipeline<'a> {
     partial: HashMap<Place, u64>,
     /// The cluster's limit for an argument, once a piece has needed more than the least one.
     argument_bytes_max: Option<usize>,
+    /// The types of Redis' modules that the engine can read, once a key has needed one.
+    readable: Option<TypeNames>,
+    /// The types of modules about which the user has got a note.
+    noted: TypeNames,
     rows: Rows,
     timers: Timers,
 }
@@ -86,6 +93,8 @@ impl<'a> Pipeline<'a> {
             failed: HashSet::new(),
             partial: HashMap::new(),
             argument_bytes_max: None,
+            readable: None,
+            noted: TypeNames::new(),
             rows: Rows::default(),
             timers: Timers::default(),
         }
@@ -145,6 +154,11 @@ impl<'a> Pipeline<'a> {
                     }
                 }
                 Some(Event::LeftOut(omission)) => self.tally.leave_out(omission),
+                Some(Event::ModuleTypes(names)) => {
+                    for name in names {
+                        self.can_read(&name).await?;
+                    }
+                }
                 Some(Event::Expired) => self.tally.add_expired(),
                 Some(Event::Note(text)) => self.tally.note(&text),
             }
@@ -179,6 +193,12 @@ impl<'a> Pipeline<'a> {
 
     async fn on_piece(&mut self, at: u64, piece: Piece, share: Share) -> Result<(), ImportError> {
         let (Target { client, timeout, .. }, size) = (self.target, Size::of(&piece));
+        if let Some(name) = piece.module_type().filter(|_| piece.kind == RDB_VALUE)
+            && !self.can_read(name).await?
+        {
+            self.tally.leave_out(Omission::Type { name: name.to_owned(), key: piece.key });
+            return Ok(());
+        }
         let Some(client) = client else {
             self.tally.add(size);
             return Ok(());
@@ -255,6 +275,29 @@ impl<'a> Pipeline<'a> {
             Some(types) => Ok(types),
             None => Ok(*self.tally.types.insert(Types::of(client, self.target.timeout).await?)),
         }
+    }
+
+    /// Whether the engine has a module for a type of Redis. If not, this says so once. A dry run
+    /// assumes an engine with all modules that are at hand.
+    async fn can_read(&mut self, name: &str) -> Result<bool, ClientError> {
+        let Target { client, timeout, module_for, .. } = self.target;
+        let (can_read, note) = match (client, module_for(name)) {
+            (None, None) => (false, None),
+            (None, Some(command)) => (true, Some(format!("keys of type {name} need a module; see: {command}"))),
+            (Some(client), command) => {
+                if self.readable.is_none() {
+                    self.readable = Some(modules::readable(client, *timeout).await?);
+                }
+                let can_read = self.readable.as_ref().is_some_and(|names| names.contains(name));
+                let help = command.map(|command| format!("; to import them, first run: {command}")).unwrap_or_default();
+                let note = || format!("the engine has no module for the type {name}, so such keys are left out{help}");
+                (can_read, (!can_read).then(note))
+            }
+        };
+        if let Some(note) = note.filter(|_| self.noted.len() < NAMED_MAX as usize && self.noted.insert(name.into())) {
+            self.tally.note(&note);
+        }
+        Ok(can_read)
     }
 
     async fn argument_bytes_max(&mut self, client: &Client) -> Result<usize, ClientError> {

@@ -5,8 +5,9 @@ use std::io::{self, Read};
 
 use super::collector::{Collector, Scope, Word, check_key, now_ms, word};
 use super::library;
+use super::modules::{self, TypeNames};
 use super::sink::{Event, Omission, Sink};
-use crate::piece::{HASH, LIST, Piece, SET, SORTED_SET, STREAM, STREAM_GROUP, STREAM_PENDING, STRING};
+use crate::piece::{HASH, LIST, Piece, RDB_VALUE, SET, SORTED_SET, STREAM, STREAM_GROUP, STREAM_PENDING, STRING};
 use crate::spool::spool;
 use crate::types::Types;
 use bytes::Bytes;
@@ -14,9 +15,9 @@ use redis_rdb::read::{self, File, Item, Kind, Record};
 
 pub(super) use redis_rdb::read::is_file as is_rdb;
 
-/// Reads a whole file.
-pub(super) fn read(source: &mut dyn Read, scope: Scope, sink: &Sink) -> io::Result<()> {
-    let (mut file, mut keys) = (File::open(source)?, 0);
+/// Reads a whole file. Returns the types of modules that its keys have.
+pub(super) fn read(source: &mut dyn Read, scope: Scope, sink: &Sink) -> io::Result<TypeNames> {
+    let (mut file, mut keys, mut names) = (File::open(source)?, 0, TypeNames::new());
     loop {
         match file.record()? {
             Record::Key { database, key, expires_ms, value } => {
@@ -24,6 +25,9 @@ pub(super) fn read(source: &mut dyn Read, scope: Scope, sink: &Sink) -> io::Resu
                 let key = begin(sink, scope, keys, database, shared(key), value.kind, expires_ms);
                 let mut reading = Value::new(key, scope.types);
                 file.value(value, &spool, &mut |item| {
+                    if let (Item::Module(id, _), false) = (&item, scope.ignores(database)) {
+                        modules::remember(&mut names, *id);
+                    }
                     reading.add(item);
                     Ok(())
                 })?;
@@ -34,12 +38,14 @@ pub(super) fn read(source: &mut dyn Read, scope: Scope, sink: &Sink) -> io::Resu
                 sink.send(Event::LeftOut(Omission::Type { name, key: shared(key).unwrap_or_default() }));
             }
             Record::Library(source) => library::offer(sink, keys, shared(source)),
-            Record::ModuleData(name) => sink.leave_out(format!("the data of the module {name}")),
+            Record::ModuleData { name, is_blank } => {
+                modules::describe_data(&name, is_blank).into_iter().for_each(|what| sink.leave_out(what));
+            }
             Record::KeyMetadata => sink.leave_out(format!("what a module has attached to key {}", keys + 1)),
-            Record::End(0) => return Ok(()),
+            Record::End(0) => return Ok(names),
             Record::End(bytes) => {
                 sink.leave_out(format!("{bytes} bytes after the snapshot, such as commands of an append-only file"));
-                return Ok(());
+                return Ok(names);
             }
         }
     }
@@ -55,6 +61,7 @@ fn begin(sink: &Sink, scope: Scope, at: u64, number: u64, key: Word, kind: Kind,
         Kind::SortedSet => SORTED_SET,
         Kind::Hash => HASH,
         Kind::Stream => STREAM,
+        Kind::Module => RDB_VALUE,
     };
     let ignored = Collector::new(&Sink::discarding(), at, Piece::new(Bytes::new(), kind, None));
     sink.send(match (check_key(key), scope.database(number)) {
@@ -67,7 +74,8 @@ fn begin(sink: &Sink, scope: Scope, at: u64, number: u64, key: Word, kind: Kind,
         }
         (_, None) => Event::LeftOut(Omission::Database { number, keys: 1 }),
         (Err(what), _) => Event::Refused { at, what, abandoned: None },
-        (Ok(key), _) if kind != STRING && scope.types == Types::Strings => {
+        // The writer leaves out the types of modules, under their own names.
+        (Ok(key), _) if ![STRING, RDB_VALUE].contains(&kind) && scope.types == Types::Strings => {
             Event::LeftOut(Omission::Type { name: kind.name.to_owned(), key })
         }
         (Ok(key), Some(database)) => {
@@ -141,6 +149,7 @@ impl Value {
                 key.section(STREAM_PENDING, &self.group);
                 key.push([Ok(word(id)), self.consumer.clone(), Ok(word(delivered_ms)), Ok(word(deliveries))]);
             }
+            Item::Module(id, fields) => modules::set_value(key, id, fields),
             Item::Producers(producers) => key.begin_producers(producers),
             Item::Message { producer, name, id } => key.push([shared(producer), shared(name), Ok(word(id))]),
         }

@@ -8,6 +8,7 @@ use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
 use std::thread::{self, JoinHandle};
 
 use super::error::ImportError;
+use super::modules::TypeNames;
 use crate::encoding::show;
 use crate::piece::Piece;
 use bytes::Bytes;
@@ -50,6 +51,8 @@ pub(super) enum Event {
         abandoned: Option<Name>,
     },
     LeftOut(Omission),
+    /// Keys with these types of Redis' modules will follow.
+    ModuleTypes(TypeNames),
     /// A key had expired before it was read.
     Expired,
     /// Something that the user should know, although nothing is missing.

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use crate::piece::{EXPIRING_HASH, Kind, Piece, STREAM_PRODUCERS, STRING};
+use crate::piece::{EXPIRING_HASH, Kind, MODULE_VALUE, Piece, STREAM_PRODUCERS, STRING};
 use bytes::Bytes;
 use outboard_client::{Client, ClientError};
 use outboard_wire::hooks::HookCall;
@@ -84,8 +84,11 @@ pub(super) async fn write(
 /// Fails with an unknown command if the engine is older than a kind of piece. Such an engine calls
 /// the piece a syntax error, which does not tell that it needs an upgrade.
 async fn check_engine(client: &Client, kind: &Kind, timeout: Duration) -> Result<(), ClientError> {
-    let probes: [(&Kind, &[&'static str]); 2] =
-        [(EXPIRING_HASH, &["HPEXPIRETIME", "", "FIELDS", "1", ""]), (STREAM_PRODUCERS, &["XCFGSET", ""])];
+    let probes: [(&Kind, &[&'static str]); 3] = [
+        (EXPIRING_HASH, &["HPEXPIRETIME", "", "FIELDS", "1", ""]),
+        (STREAM_PRODUCERS, &["XCFGSET", ""]),
+        (MODULE_VALUE, &["RDB.TYPES"]),
+    ];
     let Some((_, words)) = probes.into_iter().find(|(known, _)| *known == kind) else { return Ok(()) };
     let reply = client.command(words.iter().copied()).idempotent(true).timeout(timeout).await;
     reply.err().filter(|error| error.unknown_command().is_some()).map_or(Ok(()), Err)

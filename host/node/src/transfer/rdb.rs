@@ -77,6 +77,8 @@ struct Needs {
     version: Version,
     /// Whether a stream has something that only Redis 8.8 can load.
     is_incomplete: bool,
+    /// The number of keys that are left out, because their module's type has no form in the file.
+    foreign_keys: u64,
 }
 
 /// One pass over the keys.
@@ -97,7 +99,7 @@ impl Source {
     fn measure(self, is_wanted: impl Fn() -> bool) -> Result<(u64, Version), String> {
         let mut bytes = 0;
         // The version changes only the header, and not its length.
-        let Needs { version, is_incomplete } = self.write(Version::REDIS_7_4, &mut |part| {
+        let Needs { version, is_incomplete, foreign_keys } = self.write(Version::REDIS_7_4, &mut |part| {
             bytes += part.len() as u64;
             is_wanted()
         })?;
@@ -107,6 +109,12 @@ impl Source {
                  --target redis-8.8"
             );
         }
+        if foreign_keys > 0 {
+            tracing::warn!(
+                keys = foreign_keys,
+                "leaving out of an RDB file the keys of modules' types that only Outboard can read; use outboard export"
+            );
+        }
         Ok((bytes, version))
     }
 
@@ -114,33 +122,37 @@ impl Source {
     fn write(self, version: Version, take: &mut dyn FnMut(&[u8]) -> bool) -> Result<Needs, String> {
         let Source { mut pages, dir } = self;
         let spool = || Box::new(tempfile::spooled_tempfile_in(SPOOL_BYTES_MAX, &dir)) as Box<dyn Spool>;
-        let (mut target, mut needed) = (Parts(take), Version::REDIS_7_2);
+        let mut target = Parts(take);
         let text = |error: io::Error| error.to_string();
         let mut file = File::begin(&mut target, version, &spool).map_err(text)?;
-        let mut is_incomplete = false;
+        let mut needs = Needs { version: Version::REDIS_7_2, is_incomplete: false, foreign_keys: 0 };
         while let Some(pieces) = pages.next_pieces() {
             for piece in pieces.map_err(|error| error.to_string())? {
-                let kind = add(&mut file, piece, &mut is_incomplete)
+                add(&mut file, piece, &mut needs)
                     .ok_or("the engine lists a value in an unknown form")?
                     .map_err(text)?;
-                if kind == EXPIRING_HASH {
-                    needed = Version::REDIS_7_4;
-                }
             }
         }
-        file.finish().map(|()| Needs { version: needed, is_incomplete }).map_err(text)
+        file.finish().map(|()| needs).map_err(text)
     }
 }
 
-/// Adds a piece of a page, and returns its kind.
-fn add(file: &mut File<'_>, piece: Reply, is_incomplete: &mut bool) -> Option<io::Result<Bytes>> {
+/// Adds a piece of a page, and notes what it needs.
+fn add(file: &mut File<'_>, piece: Reply, needs: &mut Needs) -> Option<io::Result<()>> {
     let [database, key, kind, expires_ms, length, _, more, words] = piece.into_array()?.try_into().ok()?;
     let number = |reply: Reply| u64::try_from(reply.as_integer()?).ok();
     let (kind, words) = (kind.into_bytes()?, words.into_array()?);
     let words: Vec<&[u8]> = words.iter().map(Reply::as_bytes).collect::<Option<_>>()?;
     let piece = Piece { kind: &kind, length: number(length)?, words: &words, more: number(more)? == 1 };
-    *is_incomplete |= piece.needs_producers();
-    Some(file.add(number(database)?, key.as_bytes()?, number(expires_ms), piece).map(|()| kind))
+    if piece.is_foreign() {
+        needs.foreign_keys += u64::from(!piece.more);
+        return Some(Ok(()));
+    }
+    needs.is_incomplete |= piece.needs_producers();
+    if kind == EXPIRING_HASH {
+        needs.version = Version::REDIS_7_4;
+    }
+    Some(file.add(number(database)?, key.as_bytes()?, number(expires_ms), piece))
 }
 
 /// Passes bytes to a function, which returns whether it wants more.

@@ -3,7 +3,7 @@
 //! A result becomes the reply that an engine of contract 0.4 gives to the same call
 //! (`outboard_wire::adapter`), so nothing outside of the sandbox can tell the two apart.
 
-use super::pieces::{Content, EarlyContent, SYNTAX, WitContent, WitPage, write_cursor, write_number};
+use super::pieces::{Content, EarlyContent, PlainContent, SYNTAX, WitContent, WitPage, write_cursor, write_number};
 use super::user_limits::{WitRefusal, WitUserLimits};
 use super::{Called, CommandResults, Contract, WitContext, WitMoment};
 use crate::host::Host;
@@ -105,16 +105,16 @@ type Answer<T> = (Result<T, String>,);
 type Text<'a> = &'a [u8];
 
 /// Defines [`HookFunctions`] from the interface, the name, the parameters and the result of each.
-/// A function can also have the type that it had in the first engines of the contract.
+/// A function can also have the types that it had in earlier engines of the contract.
 macro_rules! functions {
     ($(
         $field:ident = $interface:literal $name:literal: $params:ty => $result:ty
-        $(| $early:ident: $early_params:ty => $early_result:ty)?;
+        $(| $early:ident: $early_params:ty => $early_result:ty)*;
     )*) => {
         /// The optional functions of an instance. The lifetime is that of their arguments.
         pub(crate) struct HookFunctions<'a> {
             $($field: Option<TypedFunc<$params, $result>>,)*
-            $($($early: Option<TypedFunc<$early_params, $early_result>>,)?)*
+            $($($early: Option<TypedFunc<$early_params, $early_result>>,)*)*
         }
 
         /// The optional exports of a component.
@@ -142,14 +142,14 @@ macro_rules! functions {
                 store: &mut Store<Host>,
                 instance: Instance,
             ) -> Result<HookFunctions<'static>, (&'static str, wasmtime::Error)> {
-                $($(let $early = self.$field.and_then(|export| instance.get_typed_func(&mut *store, export).ok());)?)*
+                $($(let $early = self.$field.and_then(|export| instance.get_typed_func(&mut *store, export).ok());)*)*
                 Ok(HookFunctions {
                     $($field: match self.$field.map(|export| instance.get_typed_func(&mut *store, export)).transpose() {
                         Ok(function) => function,
-                        $(Err(_) if $early.is_some() => None,)?
+                        $(Err(_) if $early.is_some() => None,)*
                         Err(error) => return Err((concat!($interface, ".", $name), error)),
                     },)*
-                    $($($early,)?)*
+                    $($($early,)*)*
                 })
             }
         }
@@ -173,9 +173,11 @@ functions! {
     count = "counts" "count": (WitMoment, u32, WitCounted, Option<Text<'a>>) => Answer<WitTally>;
     export_keys = "key-export" "read": (WitMoment, u32, WitScope, Text<'a>, Option<Text<'a>>)
         => Answer<WitPage<WitContent>>
-        | export_early: (WitMoment, u32, WitScope, Text<'a>, Option<Text<'a>>) => Answer<WitPage<EarlyContent>>;
+        | export_early: (WitMoment, u32, WitScope, Text<'a>, Option<Text<'a>>) => Answer<WitPage<EarlyContent>>
+        | export_plain: (WitMoment, u32, WitScope, Text<'a>, Option<Text<'a>>) => Answer<WitPage<PlainContent>>;
     import_key = "key-import" "add": (WitMoment, u32, Text<'a>, WitContent) => Answer<()>
-        | import_early: (WitMoment, u32, Text<'a>, EarlyContent) => Answer<()>;
+        | import_early: (WitMoment, u32, Text<'a>, EarlyContent) => Answer<()>
+        | import_plain: (WitMoment, u32, Text<'a>, PlainContent) => Answer<()>;
     import_rows = "row-import" "write": (WitMoment, u32, Vec<WitRow>) => Answer<Vec<WitRefusedRow>>;
 }
 
@@ -273,20 +275,16 @@ impl<'a> HookFunctions<'a> {
                 };
                 let cursor = Some(cursor).filter(|cursor| !cursor.is_empty());
                 let params = (at, database, scope, prefix, cursor);
-                match self.export_early {
-                    None => reply(store, self.export_keys, params, WitPage::write),
-                    early => reply(store, early, params, WitPage::write),
+                match (self.export_early, self.export_plain) {
+                    (None, None) => reply(store, self.export_keys, params, WitPage::write),
+                    (None, plain) => reply(store, plain, params, WitPage::write),
+                    (early, _) => reply(store, early, params, WitPage::write),
                 }
             }
-            HookCall::ImportKey { key, kind, words } if self.import_early.is_some() => {
-                match EarlyContent::parse(kind, words) {
-                    Ok(content) => reply(store, self.import_early, (at, database, key, content), |(), out| out.ok()),
-                    Err(error) => rejected(error),
-                }
-            }
-            HookCall::ImportKey { key, kind, words } => match WitContent::parse(kind, words) {
-                Ok(content) => reply(store, self.import_key, (at, database, key, content), |(), out| out.ok()),
-                Err(error) => rejected(error),
+            HookCall::ImportKey { key, kind, words } => match (self.import_early, self.import_plain) {
+                (None, None) => import(store, self.import_key, (at, database, key), kind, words),
+                (None, plain) => import(store, plain, (at, database, key), kind, words),
+                (early, _) => import(store, early, (at, database, key), kind, words),
             },
             HookCall::ImportRows { first, rows } => {
                 let rows = rows.iter().map(|row| WitRow {
@@ -320,6 +318,22 @@ fn reply<P: ComponentNamedList + Lower, T: Lift + 'static>(
     let (answer,) = function.expect(OFFERED).call(store, params)?;
     let mut reply = Vec::new();
     Ok((answer.map(|value| write(value, &mut Writer::new(&mut reply, Protocol::Resp3))).map(|()| reply),))
+}
+
+/// The function `key-import.add` of an engine whose variant `content` is `C`.
+type Import<'a, C> = TypedFunc<(WitMoment, u32, Text<'a>, C), Answer<()>>;
+
+fn import<'a, C: Content + Lower>(
+    store: &mut Store<Host>,
+    function: Option<Import<'a, C>>,
+    (at, database, key): (WitMoment, u32, Text<'a>),
+    kind: &str,
+    words: &[&[u8]],
+) -> Called<CommandResults> {
+    match C::parse(kind, words) {
+        Ok(content) => reply(store, function, (at, database, key, content), |(), out| out.ok()),
+        Err(error) => rejected(error),
+    }
 }
 
 fn write_queue(WitQueueState { due_ms, count, first }: WitQueueState, out: &mut Writer<'_>) {

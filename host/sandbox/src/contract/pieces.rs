@@ -127,6 +127,10 @@ records! {
     StreamProducers {
         duration_s "duration-s": u64, size_max "size-max": u64, added: u64, duplicates: u64, messages: Vec<Message>
     }
+    ModuleForm { type_name "type-name": String, encoding: u64, fields_hash "fields-hash": u64 }
+    ModuleValue { form: ModuleForm, value: Vec<u8> }
+    ModuleParts { form: ModuleForm, parts: Vec<Field> }
+    RdbValue { type_name "type-name": String, version: u64, fields: Vec<u8> }
 }
 
 /// A variant `content`.
@@ -166,11 +170,17 @@ macro_rules! content {
     };
 }
 
-/// Defines the variant of the contract, and that of its first engines, which lacks the last case.
+/// Defines the variant of the contract, and those of earlier engines, which lack the last cases.
 macro_rules! contents {
     ($($case:tt)*) => {
         content! { EarlyContent: $($case)* }
-        content! { WitContent: $($case)* StreamProducers(StreamProducers) "stream-producers" "stream_producers" }
+        content! { PlainContent: $($case)* StreamProducers(StreamProducers) "stream-producers" "stream_producers" }
+        content! {
+            WitContent: $($case)* StreamProducers(StreamProducers) "stream-producers" "stream_producers"
+            ModuleValue(ModuleValue) "module-value" "module_value"
+            ModuleParts(ModuleParts) "module-parts" "module_parts"
+            RdbValue(RdbValue) "rdb-value" "rdb_value"
+        }
     };
 }
 

@@ -9,6 +9,8 @@ use outboard_json::ENGINE;
 use outboard_sdk::Protocol;
 use outboard_sdk::testing::{TestEngine, continue_script, run_scripts};
 
+mod rdb;
+
 #[test]
 fn the_commands_reply_as_the_scripts_say() {
     run_scripts(&ENGINE, "tests");

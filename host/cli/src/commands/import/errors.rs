@@ -1,7 +1,7 @@
 //! The code and the hint for each error of an import.
 
 use super::findings;
-use crate::error::{CliError, Code};
+use crate::error::{CliError, Code, module_for};
 use outboard_client::ClientError;
 use outboard_interchange::import::{Ambiguity, ImportError, Misfit, Obstacle, Promotion, RIGHTS, Stage, UPGRADE};
 
@@ -94,6 +94,10 @@ fn obstacle_help(obstacle: &Obstacle) -> (Code, String) {
         Obstacle::NoDatabase => (Code::Usage, "with --database, end the address with a number, such as /0".to_owned()),
         Obstacle::Database(number) => (code, format!("follow one database: --from redis://…/{number} --database N")),
         Obstacle::OnlyStrings => (code, UPGRADE.to_owned()),
+        Obstacle::NoModule(name) => match module_for(name) {
+            Some(command) => (code, command.to_owned()),
+            None => (code, "delete those keys at the source, or install an engine with such a module".to_owned()),
+        },
         Obstacle::NotEmpty(_) => (
             Code::Conflict,
             "add --replace to delete its keys, or follow into an empty one: --from redis://…/0 --database N".to_owned(),

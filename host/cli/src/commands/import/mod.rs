@@ -17,7 +17,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use crate::did_you_mean::nearest_of;
-use crate::error::{CliError, Code, upgrade_help};
+use crate::error::{CliError, Code, module_for, upgrade_help};
 use crate::hint::{self, hint};
 use crate::input::global::Global;
 use crate::output::Output;
@@ -55,6 +55,7 @@ pub(crate) async fn run(global: &Global, args: ImportArgs, out: &mut Output) -> 
         writes_max: args.pipeline as usize,
         timeout: global.timeout.max(TIMEOUT_MIN),
         advice: upgrade_help,
+        module_for,
         nearest: nearest_of,
         assumed_layouts: args.assume_layout,
         timers: args.timers.into(),

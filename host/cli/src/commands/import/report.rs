@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use crate::error::{CliError, Code};
+use crate::error::{CliError, Code, module_for};
 use crate::hint::{self, hint};
 use crate::output::Output;
 use crate::units::{self, plural, thousands};
@@ -78,7 +78,10 @@ pub(super) fn exit_status(tally: &Tally) -> Result<(), CliError> {
         (1, _) => format!("1 {} was not imported", tally.unit),
         (missing, _) => format!("{} were not imported", plural(missing, tally.unit)),
     };
-    let more = if tally.types == Some(Types::Strings) {
+    let lacking = tally.by_type.keys().find_map(|name| Some((name, module_for(name)?)));
+    let more = if let Some((name, command)) = lacking {
+        format!("; for keys of type {name}: {command}")
+    } else if tally.types == Some(Types::Strings) {
         format!("; for all types and databases: {UPGRADE}")
     } else if tally.by_database.keys().any(|number| u8::try_from(*number).is_ok()) {
         "; without --database, every database keeps its number".to_owned()

@@ -11,7 +11,7 @@ use crate::import::collector::{ELEMENT_BYTES_MAX, is_full};
 use crate::import::fields::{Ignored, database, expiry, normalize, whole_number};
 use crate::import::library;
 use crate::import::sink::{Sink, check_lengths, long_value, weight};
-use crate::piece::{self, HASH, Kind, LIBRARY, Piece, STRING};
+use crate::piece::{self, HASH, Kind, LIBRARY, Piece};
 use bytes::Bytes;
 use outboard_wire::limits::LONG_VALUE_BYTES_MAX;
 use serde_json::{Map, Value};
@@ -111,7 +111,7 @@ impl<'a> Records<'a> {
         }
         check_lengths(&piece)?;
         let mut long = None;
-        if piece.kind != STRING {
+        if piece.kind.has_elements() {
             let elements = members.get("elements").filter(|raw| raw.text.starts_with(b"["));
             let elements = elements.ok_or("the field \"elements\" is missing, or is not an array")?;
             long = Some(elements).filter(|elements| elements.length > HELD_BYTES_MAX);
@@ -162,7 +162,7 @@ impl<'a> Records<'a> {
         for (name, raw) in &members.0 {
             match name.as_str() {
                 "$type" | "expires_ms" | "database" => {}
-                "elements" if kind.is_some_and(|kind| kind != STRING) => {}
+                "elements" if kind.is_some_and(Kind::has_elements) => {}
                 "part" | "more" if raw.text == b"null" => {}
                 "value" if raw.has_long_string => {
                     let key = known.remove("key").and_then(|key| piece::bytes(key).ok()).unwrap_or_default();

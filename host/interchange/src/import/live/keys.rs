@@ -12,11 +12,13 @@ use super::hash;
 use super::server::{Server, Value, unexpected};
 use crate::encoding::show;
 use crate::import::collector::{Collector, check_key, now_ms};
+use crate::import::modules;
 use crate::import::sink::{Event, Omission, Sink, weight};
-use crate::piece::{HASH, LIST, Piece, SET, SORTED_SET, STREAM, STRING};
+use crate::piece::{HASH, LIST, Piece, RDB_VALUE, SET, SORTED_SET, STREAM, STRING};
 use crate::types::Types;
 use bytes::Bytes;
-use outboard_wire::limits::VALUE_BYTES_MAX;
+use outboard_wire::limits::{LONG_VALUE_BYTES_MAX, VALUE_BYTES_MAX};
+use redis_rdb::module::TypeId;
 
 /// Number of keys that the server examines for one page.
 const PAGE_KEYS: &str = "500";
@@ -105,7 +107,7 @@ impl<'a> Keys<'a> {
     /// Reads these keys of the selected database. Those that do not exist are skipped.
     pub(super) fn read_keys(&mut self, keys: &[Bytes], database: Option<u8>) -> io::Result<()> {
         let (names, expiries) = (self.server.call_each("TYPE", keys)?, self.expiries(keys)?);
-        let (mut strings, mut collections) = (Vec::new(), VecDeque::new());
+        let (mut strings, mut of_modules, mut collections) = (Vec::new(), Vec::new(), VecDeque::new());
         for ((key, name), expiry) in keys.iter().cloned().zip(names).zip(expiries) {
             let (name, expires_ms) = match (name, expiry) {
                 // The key was deleted meanwhile.
@@ -118,6 +120,10 @@ impl<'a> Keys<'a> {
                 }
                 _ => return Err(unexpected("TYPE")),
             };
+            if TypeId::new(&name, 0).is_some() && self.types == Types::All {
+                of_modules.push((name, Piece { database, ..Piece::new(key, RDB_VALUE, expires_ms) }));
+                continue;
+            }
             let kind = [STRING, LIST, SET, HASH, SORTED_SET, STREAM].into_iter().find(|kind| name == kind.name);
             let Some(kind) = kind.filter(|kind| *kind == STRING || self.types == Types::All) else {
                 self.sink.send(Event::LeftOut(Omission::Type { name: show(&name), key }));
@@ -136,6 +142,7 @@ impl<'a> Keys<'a> {
             }
         }
         self.read_strings(strings, &mut collections)?;
+        of_modules.chunks(COLLECTIONS_AT_ONCE).try_for_each(|pieces| self.read_dumps(pieces))?;
         self.read_collections(collections)
     }
 
@@ -183,6 +190,29 @@ impl<'a> Keys<'a> {
                     Value::TooLong => self.refuse(&piece.key, "it has grown during the import"),
                     Value::Integer(_) | Value::Array(_) => return Err(unexpected("GET")),
                 }
+            }
+        }
+        Ok(())
+    }
+
+    /// Reads keys of modules' types, each of which comes with the name of its type.
+    fn read_dumps(&mut self, pieces: &[(Bytes, Piece)]) -> io::Result<()> {
+        pieces.iter().for_each(|(_, piece)| self.server.send([b"DUMP".as_slice(), &piece.key]));
+        for (name, piece) in pieces.iter().cloned() {
+            match self.server.receive()? {
+                Value::Bytes(payload) => match modules::read_payload(&payload) {
+                    Some((id, fields)) => {
+                        let mut key = self.collector(piece);
+                        modules::set_value(&mut key, id, fields);
+                        key.finish();
+                    }
+                    None => self.sink.send(Event::LeftOut(Omission::Type { name: show(&name), key: piece.key })),
+                },
+                // The key was deleted meanwhile.
+                Value::Nil => {}
+                Value::Error(why) => self.refuse(&piece.key, &format!("its type {} needs DUMP: {why}", show(&name))),
+                Value::TooLong => self.refuse(&piece.key, &format!("it is longer than {LONG_VALUE_BYTES_MAX} bytes")),
+                Value::Integer(_) | Value::Array(_) => return Err(unexpected("DUMP")),
             }
         }
         Ok(())

@@ -25,6 +25,7 @@ use std::time::Duration;
 
 use super::collector::{Scope, now_ms};
 use super::error::ImportError;
+use super::modules::INDEXES;
 use super::sink::{Event, Omission, Sink, lock};
 use access::Access;
 use follow::MissingCommand;
@@ -131,9 +132,12 @@ impl Reading<'_> {
         let write_count = || self.access.connect(address).and_then(|mut server| WriteCount::of(&mut server));
         let before = write_count()?;
         let checked = replication::snapshot(self.access.connect(address)?)
-            .and_then(|mut snapshot| snapshot.read(self.scope, &Sink::discarding()).map(|()| snapshot));
+            .and_then(|mut snapshot| snapshot.read(self.scope, &Sink::discarding()).map(|names| (snapshot, names)));
         match checked {
-            Ok(mut snapshot) => snapshot.read(self.scope, self.sink)?,
+            Ok((mut snapshot, names)) => {
+                self.sink.send(Event::ModuleTypes(names));
+                snapshot.read(self.scope, self.sink)?;
+            }
             Err(error) => return self.read_without_snapshot(address, &self.access.describe(&error)),
         }
         if before.zip(write_count().ok().flatten()).is_some_and(|(before, after)| after.shows_writes_since(&before)) {
@@ -150,6 +154,10 @@ impl Reading<'_> {
         self.sink.note(format!("{address} is read key by key, because it gives no usable snapshot: {why}"));
         let mut server = self.access.connect(address)?;
         libraries::read(&mut server, self.sink)?;
+        // A server without a module for searches refuses this command.
+        if server.ask(["FT._LIST"])?.into_array().is_some_and(|names| !names.is_empty()) {
+            self.sink.leave_out(INDEXES);
+        }
         let (before, began_ms) = (WriteCount::of(&mut server)?, now_ms());
         let [first, second] = [(); 2].map(|()| Arc::new(Mutex::new(Fingerprint::new(began_ms))));
         read_keys(&mut server, self.scope, &self.sink.observed_by(first.clone()), &mut self.count)?;

@@ -10,6 +10,7 @@ use std::io::{self, BufRead, Seek, Write};
 
 use super::server::{Server, Value, unexpected};
 use crate::import::collector::Scope;
+use crate::import::modules::TypeNames;
 use crate::import::rdb;
 use crate::import::sink::Sink;
 
@@ -48,7 +49,8 @@ pub(super) fn no_space(error: io::Error) -> io::Error {
 pub(super) struct Snapshot(File);
 
 impl Snapshot {
-    pub(super) fn read(&mut self, scope: Scope, sink: &Sink) -> io::Result<()> {
+    /// Returns the types of modules that its keys have.
+    pub(super) fn read(&mut self, scope: Scope, sink: &Sink) -> io::Result<TypeNames> {
         self.0.rewind()?;
         rdb::read(&mut self.0, scope, sink)
     }

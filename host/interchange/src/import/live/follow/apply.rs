@@ -8,6 +8,7 @@ use std::collections::HashSet;
 
 use super::changes::{Change, Changes, Fault};
 use super::effect::{NoDatabase, Reach, Write};
+use super::indexes;
 use super::libraries::Libraries;
 use super::source::on_thread;
 use super::state::Following;
@@ -185,6 +186,10 @@ impl Applier<'_> {
         }
         if change.iter().any(|write| write.reach == Reach::Libraries) {
             self.leave_out(&format!("a change of the function libraries: {why}"));
+        } else if change.iter().any(|write| indexes::is_change(&write.name)) {
+            if !indexes::has_no_effect(name, why) {
+                self.leave_out(&format!("a change of a search index, by {name}: {why}"));
+            }
         } else if self.named.len() < NAMED_MAX as usize && self.named.insert(name.to_owned()) {
             progress.on_note(&format!("the keys of {name} are copied again, because it cannot be applied: {why}"));
         }

@@ -1,4 +1,6 @@
 //! Reads whole keys from the source and from the cluster, and says which differ.
+//!
+//! Two modules can save the same value differently. If the bytes differ, the engine decides.
 
 use std::collections::HashMap;
 use std::io;
@@ -6,13 +8,14 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use super::probe::INEXACT_MS;
+use super::sides::ask_cluster;
 use super::state::{Following, Setback};
 use crate::import::collector::now_ms;
 use crate::import::digest::{Digest, Digester};
-use crate::import::live::keys::Keys;
-use crate::import::live::server::Server;
+use crate::import::live::keys::{Keys, batches};
+use crate::import::live::server::{Server, Value};
 use crate::import::sink::{Observer, Sink, lock};
-use crate::piece::{Page, Piece};
+use crate::piece::{Page, Piece, RDB_VALUE};
 use crate::types::Types;
 use bytes::Bytes;
 use outboard_client::{Client, ClientError};
@@ -87,14 +90,46 @@ pub(super) async fn compare(
             (key, theirs, ours)
         });
     }
+    let mut doubtful = Vec::new();
     for (key, theirs, ours) in reads.join_all().await {
-        compared.push(Compared {
-            key,
-            is_equal: theirs.matches(ours?, horizon(), tolerance_ms),
-            theirs: theirs.digest(),
-        });
+        let ours = ours?;
+        let is_equal = theirs.matches(ours, horizon(), tolerance_ms);
+        if let (false, Found::Value(one), Found::Value(other)) = (is_equal, theirs, ours)
+            && [one.kind, other.kind] == [RDB_VALUE; 2]
+            && theirs.matches(Found::Value(Digest { hash: one.hash, ..other }), horizon(), tolerance_ms)
+        {
+            doubtful.push((key, one));
+        } else {
+            compared.push(Compared { key, is_equal, theirs: theirs.digest() });
+        }
+    }
+    for batch in batches(doubtful, |(_, digest)| digest.bytes.max(READ_BYTES_MIN / 2)) {
+        compared.extend(compare_in_engine(state, database, batch).await?);
     }
     Ok(compared)
+}
+
+/// Asks the engine whether keys have the values that the source dumps now. A key that is written
+/// meanwhile becomes due for another comparison, whatever the answer is.
+async fn compare_in_engine(
+    state: &Following<'_>,
+    database: u8,
+    keys: Vec<(Bytes, Digest)>,
+) -> Result<Vec<Compared>, Setback> {
+    let names: Vec<Bytes> = keys.iter().map(|(key, _)| key.clone()).collect();
+    let dumps =
+        state.source.ask(Some(state.databases.source(database)), move |server| server.call_each("DUMP", &names));
+    let question = |((key, _), dump): (&(Bytes, Digest), Value)| {
+        vec![vec!["RDB.EQUALS".into(), key.clone(), dump.into_bytes().unwrap_or_default()]]
+    };
+    let questions = keys.iter().zip(dumps.await.map_err(Setback::Passing)?).map(question).collect();
+    let answers = keys.into_iter().zip(ask_cluster(state, database, questions).await?);
+    let result = |((key, digest), answer): ((Bytes, Digest), Vec<Value>)| Compared {
+        key,
+        is_equal: answer == [Value::Integer(1)],
+        theirs: Some(digest),
+    };
+    Ok(answers.map(result).collect())
 }
 
 struct Digests(Digester, HashMap<Bytes, Found>);

@@ -3,6 +3,7 @@
 //! A source sends effects: a script arrives as its writes, SPOP as SREM, BLPOP as LPOP, and an
 //! expiry as a time or as DEL. So a command gives the same result when it runs later.
 
+use super::indexes;
 use super::plain::simplify;
 use crate::import::digest;
 use crate::import::pipeline::Place;
@@ -116,6 +117,10 @@ impl Write {
                 target = keys.first().map(|(database, _)| *database);
                 Reach::Keys(keys)
             }
+            (name, _) if indexes::is_change(name) => {
+                target = databases.target(number)?;
+                Reach::Keys(Vec::new())
+            }
             (name, _) => {
                 let Some(database) = databases.target(number)? else { return Ok(None) };
                 target = Some(database);
@@ -124,6 +129,7 @@ impl Write {
                     "FLUSHDB" | "EVAL" | "EVALSHA" => None,
                     "DEL" | "UNLINK" | "PFCOUNT" => is_whole.then(|| rest(1).collect()),
                     "MSET" | "MSETNX" => is_whole.then(|| rest(1).step_by(2).collect()),
+                    "JSON.MSET" => is_whole.then(|| rest(1).step_by(3).collect()),
                     "MSETEX" => {
                         let count = parse(words.get(1)).filter(|_| is_whole);
                         count.map(|count| rest(2).step_by(2).take(count as usize).collect())
@@ -202,6 +208,8 @@ mod tests {
             ("incr a", "incr in 2: 2/a"),
             ("MSET a 1 b 2", "MSET in 2: 2/a 2/b"),
             ("MSETEX 2 a 1 b 2 PXAT 5", "MSETEX in 2: 2/a 2/b"),
+            ("JSON.MSET a $ 1 b $ 2", "JSON.MSET in 2: 2/a 2/b"),
+            ("FT._CREATEIFNX i SCHEMA a TAG", "FT.CREATE in 2:"),
             ("LMOVE a b LEFT LEFT", "LMOVE in 2: 2/a 2/b"),
             ("XGROUP CREATE s g 0", "XGROUP in 2: 2/s"),
             ("SORT a ALPHA store b", "SORT in 2: 2/b"),

@@ -1,5 +1,6 @@
 //! Replaces the followed databases, and the source's libraries, by a snapshot.
 
+use std::io;
 use std::sync::{Arc, Mutex};
 use std::time::Instant;
 
@@ -7,14 +8,18 @@ use super::Move;
 use super::deadlines::Deadlines;
 use super::libraries::Libraries;
 use super::report::Step;
+use super::source::on_thread;
 use crate::import::collector::Scope;
-use crate::import::error::ImportError;
+use crate::import::error::{ImportError, Obstacle};
+use crate::import::live::info::Info;
 use crate::import::live::replication::Snapshot;
+use crate::import::modules;
 use crate::import::pipeline::Pipeline;
-use crate::import::sink::{Events, Name, Observer, Omission, lock};
+use crate::import::sink::{Events, Name, Observer, Omission, Sink, lock};
 use crate::import::tally::Tally;
 use crate::piece::{LIBRARY, Piece};
 use crate::types::Types;
+use outboard_client::Client;
 
 /// Takes from a snapshot what the changes after it depend on.
 struct Reading {
@@ -43,19 +48,20 @@ impl Move<'_> {
         let Move { ref source, ref libraries, target, databases, progress, operator, .. } = *self;
         let began = Instant::now();
         operator.on_step(Step::Copying);
+        let only = source.access.url.database.map(u64::from);
+        let (scope, access) = (Scope { types: Types::All, has_one_database: false, only }, source.access.clone());
         if let Some(client) = &target.client {
+            snapshot = self.check_modules(client, snapshot, scope).await?;
             Libraries::refresh(libraries, client, target.timeout).await?;
             let (empty, deletions) = (client.transaction().timeout(target.timeout), lock(libraries).flush());
             let flush = deletions.into_iter().fold(empty, |flush, command| flush.command_bytes(command));
             databases.targets().fold(flush, |flush, database| flush.select(database).command(["FLUSHDB"])).await?;
         }
-        let only = source.access.url.database.map(u64::from);
-        let (scope, access) = (Scope { types: Types::All, has_one_database: false, only }, source.access.clone());
         let (database, deadlines) = (target.database.unwrap_or(0), Deadlines::default());
         let reading = Arc::new(Mutex::new(Reading { database, deadlines, libraries: libraries.clone() }));
         let observer = reading.clone();
         let events = Events::start(move |sink| {
-            snapshot.read(scope, &sink.observed_by(observer)).map_err(|error| access.failure(&error))
+            snapshot.read(scope, &sink.observed_by(observer)).map(drop).map_err(|error| access.failure(&error))
         });
         let mut tally = Tally::new(progress.clone(), "key", Some(Types::All));
         Pipeline::new(target, &mut tally).run(events).await?;
@@ -68,5 +74,28 @@ impl Move<'_> {
         }
         operator.on_step(Step::Copied { keys: tally.written, elapsed: began.elapsed() });
         Ok((tally, std::mem::take(&mut lock(&reading).deadlines)))
+    }
+
+    /// Fails if the engine has no module for a key of the snapshot, because no switch could succeed.
+    async fn check_modules(
+        &self,
+        client: &Client,
+        mut snapshot: Snapshot,
+        scope: Scope,
+    ) -> Result<Snapshot, ImportError> {
+        let access = self.source.access.clone();
+        let read = on_thread(move || -> io::Result<_> {
+            // A server may not answer, and most have no modules and need no further pass.
+            let listed = access.connect(&access.url.address).and_then(|mut server| Info::of(&mut server, "modules"));
+            let has_none = listed.ok().flatten().is_some_and(|info| info.get("module").is_none());
+            let names = if has_none { Default::default() } else { snapshot.read(scope, &Sink::discarding())? };
+            Ok((snapshot, names))
+        });
+        let (snapshot, names) = read.await.map_err(|error| self.source.access.failure(&error))?;
+        if names.is_empty() {
+            return Ok(snapshot);
+        }
+        let lacking = names.difference(&modules::readable(client, self.target.timeout).await?).next().cloned();
+        lacking.map_or(Ok(snapshot), |name| Err(self.source.access.obstacle(Obstacle::NoModule(name))))
     }
 }

@@ -24,6 +24,7 @@ mod compare;
 mod deadlines;
 mod effect;
 mod guard;
+mod indexes;
 mod initial;
 mod libraries;
 mod marks;

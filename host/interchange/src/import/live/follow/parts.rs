@@ -10,8 +10,8 @@ use crate::import::digest::{Digest, parse};
 use crate::import::pipeline::Place;
 use crate::import::sink::weight;
 use crate::piece::{
-    BITMAP, EXPIRING_HASH, HASH, LIST, SET, SORTED_SET, STREAM, STREAM_GROUP, STREAM_PENDING, STREAM_PRODUCERS,
-    stream_id,
+    BITMAP, EXPIRING_HASH, HASH, LIST, RDB_VALUE, SET, SORTED_SET, STREAM, STREAM_GROUP, STREAM_PENDING,
+    STREAM_PRODUCERS, stream_id,
 };
 use bytes::Bytes;
 use outboard_client::Reply;
@@ -163,7 +163,8 @@ pub(super) struct Large {
 }
 
 impl Large {
-    /// Returns `None` for a value that is so small that comparing all of it takes no time.
+    /// Returns `None` for a value that is so small that comparing all of it takes no time, and for
+    /// that of a module, which has no parts that both sides can read.
     pub(super) fn of(digest: &Digest) -> Option<Large> {
         let shapes = [
             (Shape::String, &[BITMAP][..]),
@@ -182,7 +183,7 @@ impl Large {
             is_scanning: false,
             is_mended: false,
         };
-        (digest.length > SMALL_MAX.0 || digest.bytes > SMALL_MAX.1).then_some(large)
+        (digest.kind != RDB_VALUE && (digest.length > SMALL_MAX.0 || digest.bytes > SMALL_MAX.1)).then_some(large)
     }
 
     /// Returns the parts that make up all of the value.

@@ -4,6 +4,7 @@
 //! hold, because a key can have expired there already.
 
 use super::action::fields_clause;
+use super::indexes;
 use crate::import::digest::parse;
 use bytes::Bytes;
 
@@ -43,7 +44,7 @@ pub(super) fn simplify(name: &mut String, words: &mut Vec<Bytes>) -> bool {
         "XTRIM" => _ = drop_idle_options(words),
         // Redis 8 also sends an entry that it has recognized as a repetition, but without an id.
         "XADD" => return drop_idle_options(words).is_none_or(|id| !id.ends_with(b"*")),
-        _ => {}
+        _ => indexes::translate(name, words),
     }
     true
 }
@@ -107,6 +108,8 @@ mod tests {
                 "XADD s ACKED IDMP p i MAXLEN = 5 LIMIT 9 1-1 a *",
                 Some("XADD s ACKED REPLICATED IDMP p i MAXLEN = 5 1-1 a *"),
             ),
+            ("FT._CREATEIFNX i SCHEMA a TAG", Some("FT.CREATE i SCHEMA a TAG")),
+            ("_FT._DROPINDEXIFX i _FORCEKEEPDOCS", Some("FT.DROPINDEX i")),
             ("XADD s IDMPAUTO p * a b", None),
             ("XTRIM s limit 9 MINID = 1-1 KEEPREF", Some("XTRIM s MINID = 1-1")),
             ("XTRIM s DELREF MINID = 1-1 LIMIT 9", Some("XTRIM s DELREF MINID = 1-1")),

@@ -6,12 +6,23 @@
 
 use std::collections::{BTreeMap, HashSet};
 
+use super::indexes;
 use super::report::MissingCommand;
 use crate::import::live::info::Info;
 
 /// What only replicas, Sentinels and this import send, and what a source sends only to replicas.
-const NOT_OF_CLIENTS: [&str; 9] =
-    ["FAILOVER", "HPEXPIRETIME", "PSYNC", "REPLCONF", "REPLICAOF", "SLAVEOF", "SYNC", "TRIMSLOTS", "XIDMPRECORD"];
+const NOT_OF_CLIENTS: [&str; 10] = [
+    "FAILOVER",
+    "FT._LIST",
+    "HPEXPIRETIME",
+    "PSYNC",
+    "REPLCONF",
+    "REPLICAOF",
+    "SLAVEOF",
+    "SYNC",
+    "TRIMSLOTS",
+    "XIDMPRECORD",
+];
 /// The first words of the commands with which people and their tools manage a server.
 const ADMINISTRATION: [&str; 16] = [
     "ACL",
@@ -119,6 +130,7 @@ impl Usage {
     }
 
     fn calls_of_missing(&mut self, name: String) -> Option<&mut Calls> {
+        let name = indexes::public_name(&name).to_owned();
         let first = first_word(&name);
         // Redis 6 counts only first words, and an engine may take all subcommands as one command.
         let is_known = self.known.contains(&name)
