@@ -7,6 +7,7 @@
 //! Only release builds use link-time optimization. It makes an engine about 2 % faster, but the
 //! engines of the tests could not share its libraries.
 
+use std::hash::{DefaultHasher, Hash, Hasher};
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context, Result, ensure};
@@ -20,15 +21,18 @@ const SHARED: [&str; 3] = ["kv-commands", "lua", "redis-commands"];
 /// The name of each engine, and the directory of the crate with its `engine!`.
 const DEFINITIONS: [(&str, &str); 4] =
     [("redis", "redis-commands"), ("kv", "kv-commands"), ("kv-basic", "kv-basic"), ("redb", "redb")];
-/// The crates that an author's engine can depend on.
-const CARRIED_CRATES: [&str; 7] = [
+/// The crates that an author's engine can depend on, and those of `redis-stack`.
+const CARRIED_CRATES: &[&str] = &[
     "sdk",
     "sdk/macros",
     "sdk/tables",
     "engines/kv-commands",
     "engines/lua",
+    "engines/modules/json",
+    "engines/modules/search",
     "engines/redis-commands",
     "engines/redis-rdb",
+    "engines/redis-stack",
 ];
 /// The other files and directories that the program carries.
 const CARRIED: [&str; 14] = [
@@ -54,14 +58,21 @@ fn main() -> Result<()> {
     let workspace = package.join("../..").canonicalize().context("failed to find the workspace")?;
     let out_dir = PathBuf::from(std::env::var_os("OUT_DIR").context("cargo sets OUT_DIR")?);
     rerun_when_sources_change();
-    list_sources(&workspace, &out_dir)?;
+    let sources = list_sources(&workspace, &out_dir)?;
     list_versions(&workspace, &out_dir)?;
 
     let is_release = std::env::var("PROFILE").context("cargo sets PROFILE")? == "release";
+    let engines_dir = if is_release { "engines-lto" } else { "engines" };
+    let mut id = DefaultHasher::new();
+    (sources, is_release).hash(&mut id);
+    println!("cargo::rustc-env=BUILD_ID={:016x}", id.finish());
+    println!("cargo::rustc-env=ENGINES_DIR={engines_dir}");
+    std::fs::write(out_dir.join("is_optimized.rs"), is_release.to_string())?;
+
     let build = Build {
         manifest: workspace.join("Cargo.toml"),
         packages: ENGINES.map(|(package, _)| package.to_owned()).to_vec(),
-        target_dir: target_dir(&out_dir)?.join(if is_release { "engines-lto" } else { "engines" }),
+        target_dir: target_dir(&out_dir)?.join(engines_dir),
         locked: true,
     };
     let built = if is_release { build.run_optimized()? } else { build.run()? };
@@ -72,8 +83,8 @@ fn main() -> Result<()> {
     Ok(())
 }
 
-/// Writes the expression for `SOURCES`.
-fn list_sources(workspace: &Path, out_dir: &Path) -> Result<()> {
+/// Writes the expression for `SOURCES`, and returns it.
+fn list_sources(workspace: &Path, out_dir: &Path) -> Result<String> {
     let crates = CARRIED_CRATES.iter().flat_map(|folder| [format!("{folder}/Cargo.toml"), format!("{folder}/src")]);
     let mut pending: Vec<String> = crates.chain(CARRIED.map(str::to_owned)).collect();
     pending.iter().for_each(|path| println!("cargo::rerun-if-changed=../../{path}"));
@@ -94,7 +105,9 @@ fn list_sources(workspace: &Path, out_dir: &Path) -> Result<()> {
         }
     }
     entries.sort();
-    Ok(std::fs::write(out_dir.join("sources.rs"), format!("&[\n{}]", entries.concat()))?)
+    let expression = format!("&[\n{}]", entries.concat());
+    std::fs::write(out_dir.join("sources.rs"), &expression)?;
+    Ok(expression)
 }
 
 /// Writes the expression for `VERSIONS`.

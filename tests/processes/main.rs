@@ -52,6 +52,7 @@ mod signals;
 mod size;
 mod space;
 mod speed;
+mod stack;
 mod table_changes;
 mod typed_input;
 mod unauthorized;
@@ -60,6 +61,7 @@ mod versions;
 mod watching;
 
 use outboard_tests::title;
+use stack::redis_stack;
 
 /// The program under test.
 const OUTBOARD: &str = env!("CARGO_BIN_EXE_outboard");

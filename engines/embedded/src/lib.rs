@@ -12,6 +12,15 @@ pub use redis_only::redis_only_commands;
 /// the templates, and the workspace's manifest and lock file. Each file has its path and its text.
 pub static SOURCES: &[(&str, &str)] = include!(concat!(env!("OUT_DIR"), "/sources.rs"));
 
+/// A hash of [`SOURCES`] and [`IS_OPTIMIZED`], in hexadecimal digits.
+pub const BUILD_ID: &str = env!("BUILD_ID");
+
+/// Whether the engines were built with link-time optimization.
+pub const IS_OPTIMIZED: bool = include!(concat!(env!("OUT_DIR"), "/is_optimized.rs"));
+
+/// The directory below the target directory that has the compiled libraries of the engines.
+pub const ENGINES_DIR: &str = env!("ENGINES_DIR");
+
 /// The Redis commands for strings, counters and expiry.
 pub const KV: &[u8] = include_bytes!(concat!(env!("OUT_DIR"), "/kv.wasm"));
 

@@ -20,6 +20,7 @@ RUN --mount=type=cache,target=/usr/local/cargo/registry \
     program=$(host/cli/packaging/build) \
     && install -D "$program" /image/bin/outboard \
     && "$program" precompile --out /image/lib/outboard \
+    && "$program" engine build redis-stack --out /image/lib/outboard \
     && host/cli/packaging/documents /image/share/doc/outboard
 
 FROM debian:bookworm-slim

@@ -57,13 +57,15 @@ pub struct Options {
     pub upgrade_hint: Option<UpgradeHint>,
 }
 
-/// Advice that follows the error for a command or a database that the active engine lacks.
-#[derive(Copy, Clone, Eq, PartialEq, Debug)]
+/// Advice that follows the error for a command or a database that the active engine lacks, in
+/// parentheses.
+#[derive(Copy, Clone, Debug)]
 pub struct UpgradeHint {
-    /// The commands of the recommended engine, in upper case. It also has the databases 0 to 15.
-    pub commands: &'static [&'static str],
-    /// The advice. A space separates it from the error.
-    pub text: &'static str,
+    /// Returns the advice for a command, if another engine has it. Names such as `A.B` and `A.C`
+    /// form a family, and an engine that has one command of a family gets no advice for the others.
+    pub command: fn(&str) -> Option<String>,
+    /// The advice for the databases 1 to 15.
+    pub databases: &'static str,
 }
 
 impl Options {

@@ -117,8 +117,9 @@ impl Cache {
     }
 }
 
-/// Returns `Ok(None)` if the file does not exist.
-fn read(path: &Path, key: &[u8; 32], owner: Option<u32>) -> Result<Option<Vec<u8>>, String> {
+/// Reads a file that only root and `owner`, if there is one, can change. Returns `Ok(None)` if the
+/// file does not exist.
+pub(crate) fn read_of(path: &Path, owner: Option<u32>) -> Result<Option<Vec<u8>>, String> {
     // Without this flag, a pipe of that name would stop the node.
     let mut file = match fs::File::options().read(true).custom_flags(OFlags::NONBLOCK.bits() as i32).open(path) {
         Ok(file) => file,
@@ -131,6 +132,12 @@ fn read(path: &Path, key: &[u8; 32], owner: Option<u32>) -> Result<Option<Vec<u8
     }
     let mut bytes = Vec::new();
     file.read_to_end(&mut bytes).map_err(|error| error.to_string())?;
+    Ok(Some(bytes))
+}
+
+/// Returns the serialized form in a file, or `Ok(None)` if the file does not exist.
+fn read(path: &Path, key: &[u8; 32], owner: Option<u32>) -> Result<Option<Vec<u8>>, String> {
+    let Some(mut bytes) = read_of(path, owner)? else { return Ok(None) };
     let after_head = bytes.strip_prefix(&HEAD).ok_or("the file has an unknown format")?;
     let (checksum, compiled) = after_head.split_first_chunk::<CHECKSUM_BYTES>().ok_or("the file is incomplete")?;
     // `blake3::Hash` compares in constant time, although this is not necessary here.

@@ -94,7 +94,8 @@ pub(crate) fn compile_here(engine: &Engine, bytes: &[u8]) -> Result<Component, S
 }
 
 /// Compiles a component with another process, which stores the result in the cache. If several
-/// nodes of this process need it at the same time, as in the demo, one compiles it for all.
+/// nodes of this process need it at the same time, as in the demo, one compiles it for all. If
+/// there is an [`Offer`], it is copied instead.
 pub(crate) fn compile_apart(cache: &Cache, digest: Digest, bytes: &[u8]) -> Result<(), NotCompiled> {
     let shared = shared_result(digest);
     let mut result = shared.lock().unwrap_or_else(PoisonError::into_inner);
@@ -110,6 +111,19 @@ pub(crate) fn compile_apart(cache: &Cache, digest: Digest, bytes: &[u8]) -> Resu
 
 /// The file with a compiled component, once there is one. It is locked while a compiler runs.
 type SharedResult = Mutex<Option<PathBuf>>;
+
+/// While this exists, other sandboxes of this process copy a compiled component from one sandbox's
+/// cache instead of compiling it. If the file is gone, they compile the component after all.
+#[must_use = "the offer ends when it is dropped"]
+pub struct Offer {
+    _result: Arc<SharedResult>,
+}
+
+pub(crate) fn offer(cache: &Cache, digest: Digest) -> Offer {
+    let result = shared_result(digest);
+    *result.lock().unwrap_or_else(PoisonError::into_inner) = Some(cache.path(digest));
+    Offer { _result: result }
+}
 
 fn shared_result(digest: Digest) -> Arc<SharedResult> {
     static AWAITED: Mutex<Vec<(Digest, Weak<SharedResult>)>> = Mutex::new(Vec::new());

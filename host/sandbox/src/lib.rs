@@ -15,7 +15,7 @@
 //! | --- | --- |
 //! | `sandbox` `admit` `manifest` `component` | checks and compiles components |
 //! | `compile` `container` `cache` | runs the compiler within the free memory, saves compiled components |
-//! | `installed` | finds the compiled engines of a package |
+//! | `installed` | finds the engines of a package |
 //! | `config` `limits` | settings and limits |
 //! | `metering` | checks that this build counts the same fuel as all others |
 //! | `watch` | ends reads and dry runs that take too long |
@@ -67,7 +67,7 @@ mod watch;
 
 pub use admit::AdmissionError;
 pub use applier::{Applier, Call};
-pub use compile::run_as_compiler;
+pub use compile::{Offer, run_as_compiler};
 pub use component::{Component, Digest, Fate};
 pub use container::Container;
 pub use converter::{Converter, copy_changes};
@@ -75,6 +75,7 @@ pub use effects::{Effects, Report, queue_key};
 pub use engine_log::{EngineLog, Messages};
 pub use host::key_hash;
 pub use index::is_index;
+pub use installed::Installation;
 pub use limits::{
     GUEST_STACK_BYTES, INDEXED_KEY_BYTES_MAX, KEY_BYTES_MAX, LOG_LINE_BYTES_MAX, Limits, REJECTION_BYTES_MAX,
     THREAD_STACK_BYTES_MIN, VALUE_BYTES_MAX,

@@ -3,6 +3,7 @@
 
 use crate::admit::{self, AdmissionError};
 use crate::cache::Cache;
+use crate::compile::{self, Offer};
 use crate::component::{Component, Digest};
 use crate::engine_log::EngineLog;
 use crate::host::Host;
@@ -148,6 +149,13 @@ impl Sandbox {
     /// Whether the compiled form of a component is saved.
     pub fn has_compiled(&self, digest: Digest) -> bool {
         self.inner.cache.as_ref().is_some_and(|cache| cache.file_bytes(digest) > 0)
+    }
+
+    /// Offers the saved compiled form of a component to the sandboxes of this process that
+    /// [compile apart](Sandbox::compile_apart). Returns `None` if it is not saved.
+    pub fn offer_compiled(&self, digest: Digest) -> Option<Offer> {
+        let cache = self.inner.cache.as_ref().filter(|_| self.has_compiled(digest))?;
+        Some(compile::offer(cache, digest))
     }
 
     /// Deletes the saved compiled form of a component.

@@ -1,6 +1,6 @@
 //! Inspects an engine component without a running node, for the command line.
 
-use outboard_sandbox::{Applier, Component, Limits, Sandbox, SandboxError};
+use outboard_sandbox::{Applier, Component, Limits, Offer, Sandbox, SandboxError};
 use outboard_store::{MemoryStore, Store, Transaction};
 use outboard_wire::command::{Digest, EngineRecord};
 use std::path::Path;
@@ -39,6 +39,12 @@ impl AdmittedEngine {
         AdmittedEngine::admit_in(Sandbox::new(Limits::default(), None), component)
     }
 
+    /// Like [`AdmittedEngine::admit`], but compiles the component only if the directory `cache`
+    /// lacks it. The directory holds machine code, so only this user may be able to write to it.
+    pub fn admit_cached(component: &[u8], cache: &Path) -> Result<AdmittedEngine, String> {
+        AdmittedEngine::admit_in(Sandbox::new(Limits::default(), Some(cache.to_owned())), component)
+    }
+
     /// Like [`AdmittedEngine::admit`], but another process compiles the component, as with
     /// a node's setting `compiles_apart`. It leaves its result in the directory `scratch`.
     pub fn admit_apart(component: &[u8], scratch: &Path) -> Result<AdmittedEngine, String> {
@@ -50,6 +56,16 @@ impl AdmittedEngine {
         let sandbox = sandbox.map_err(|error| error.to_string())?;
         let component = sandbox.admit(component).map_err(|refusal| refusal.to_string())?;
         Ok(AdmittedEngine { sandbox, component })
+    }
+
+    /// Lets the nodes of this process copy the compiled engine, if it was saved in a directory.
+    pub fn offer_compiled(&self) -> Option<Offer> {
+        self.sandbox.offer_compiled(self.component.digest())
+    }
+
+    /// Deletes all other files from the directory in which the compiled engine was saved.
+    pub fn delete_other_compiled(&self) {
+        self.sandbox.retain_compiled(&[self.component.digest()]);
     }
 
     /// The description of the engine.

@@ -1,5 +1,7 @@
 //! `engine new`, `build` and `dev`, as an author uses them, far from the checkout.
 
+mod speed;
+
 use crate::OUTBOARD;
 use outboard_tests::{
     CommandResult, Program, Redis, Reply, Running, assert_no_dead_link, is_installed, read, require, temp_dir,
@@ -53,12 +55,12 @@ impl Project {
         write_file(file, change(text));
     }
 
-    /// Lets VISIT write to an undeclared table, and builds the project.
-    fn count_in_table(&self, number: u32) -> CommandResult {
+    /// Lets VISIT write to an undeclared table, and runs a command that builds the project.
+    fn count_in_table(&self, number: u32, command: &str) -> CommandResult {
         self.replace("src/lib.rs", "-> Result<i64> {", "-> Result<i64> {\n    TOTALS.put(store, b\"all\", &1);");
         let table = format!("use outboard_sdk::Table;\nconst TOTALS: Table<i64> = Table::new({number});\n");
         self.edit("src/lib.rs", |text| text + &table);
-        self.run(&["engine", "build"])
+        self.run(&["engine", command])
     }
 
     fn replace(&self, file: &str, old: &str, new: &str) {
@@ -135,14 +137,25 @@ fn a_new_project_runs_on_three_nodes_and_keeps_its_data_through_every_saved_chan
     fs::remove_dir_all(project.folder.join(".outboard/sdk")).expect("the SDK was unpacked");
     project.run(&["engine", "dev", "--exec", "VISIT home 13 => 19"]).ok();
     project.run(&["engine", "dev", "--reset", "--exec", "VISITS home => (nil)"]).ok();
+
+    // `test` needs neither a native build nor any compiler for what `dev` has run last.
+    let compiled = || {
+        let files = fs::read_dir(project.folder.join("target/compiled")).expect("dev has compiled the engine");
+        files.map(|file| file.and_then(|file| file.metadata()?.modified()).expect("it has a time")).collect::<Vec<_>>()
+    };
+    let before = compiled();
+    project.edit("tests/commands.txt", |text| text.replace("FORGET", "ERASE"));
+    let tested = project.run(&["engine", "test"]).ok();
+    assert!(!tested.stderr.contains("Compiling") && before.len() == 1 && compiled() == before, "{tested}");
     project.edit(LIB, |text| text.replace("erase", "reset"));
     let built = project.run(&["engine", "build", "-o", "json"]).ok().assert_stderr(["WARNING", "RESET"]).document();
     assert_eq!(built["warnings"].as_array().map(Vec::len), Some(1), "{built}");
     let bytes = fs::metadata(project.folder.join("target/engine.wasm")).expect("it was built").len();
     assert_eq!((&built["path"], &built["engine"]["bytes"]), (&"target/engine.wasm".into(), &bytes.into()));
-    project.edit(LIB, |text| text.replace("reset", "forget"));
-    project.run(&["engine", "test", "--scripts-only"]).ok();
-    project.count_in_table(0).assert_exit(7).assert_stderr(["TOTALS = Table::new(0) at src/lib.rs:", "table PAGES"]);
+    project
+        .count_in_table(0, "build")
+        .assert_exit(7)
+        .assert_stderr(["TOTALS = Table::new(0) at src/lib.rs:", "table PAGES"]);
 }
 
 #[test]
@@ -153,9 +166,9 @@ fn a_project_that_extends_kv_passes_its_script_and_is_told_about_undeclared_tabl
     write_file(&script, text.encode_utf16().flat_map(u16::to_le_bytes).collect::<Vec<u8>>());
     let tested = project.run(&["engine", "test", "--scripts-only"]).ok();
     assert!(!tested.stderr.contains("warning"), "{tested}");
-    project.count_in_table(1).ok().assert_stderr(["is not declared", "tables: { TOTALS: Table<i64> = 1 }"]);
+    project.count_in_table(1, "test").ok().assert_stderr(["is not declared", "tables: { TOTALS: Table<i64> = 1 }"]);
     project.replace("src/lib.rs", "Table::new(1)", "Table::new(0)");
-    project.run(&["engine", "build"]).assert_exit(7).assert_stderr(["TOTALS = Table::new(0)", "table LAST_VISITS"]);
+    project.run(&["engine", "test"]).assert_exit(7).assert_stderr(["TOTALS = Table::new(0)", "table LAST_VISITS"]);
 }
 
 /// Optimizing and compiling all of `redis` would take minutes, so this runs natively.

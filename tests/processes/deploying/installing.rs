@@ -14,6 +14,7 @@ fn outside_the_manual_leads_from_the_package_to_three_nodes_with_the_data_of_a_r
     let network = Network::create(&["dpkg-deb", "redis-server", "redis-cli"]);
     let machine = &network.hub;
     let script = packaging("package");
+    let stack = crate::redis_stack();
     // Compressing a debug build would take long.
     let fast = "DPKG_DEB_COMPRESSOR_TYPE=none GZIP=-1";
     // On a busy machine, compiling engines takes minutes.
@@ -41,7 +42,7 @@ fn outside_the_manual_leads_from_the_package_to_three_nodes_with_the_data_of_a_r
         machine.sh(&format!(
             "cd {prefix}/share/doc/outboard; diff -r manual '{}/host/docs'
             ls copyright monitoring/alerts.yml monitoring/dashboard.json
-            for name in wasmtime redb Microsoft BoringSSL; do grep -q $name third-party-notices.txt; done",
+            for name in wasmtime redb serde_json_path Microsoft BoringSSL; do grep -q $name third-party-notices.txt; done",
             root().display()
         ));
     }
@@ -51,7 +52,10 @@ fn outside_the_manual_leads_from_the_package_to_three_nodes_with_the_data_of_a_r
         demo.text().contains("compiling an engine")
     };
     assert_eq!(["local", "root/usr"].map(compiles), [false, false]);
+    let inspect = |prefix: &str| format!("{prefix}/bin/outboard engine inspect {stack}");
+    machine.sh(&inspect("local"));
     machine.sh("chmod o+w local/lib/outboard/*");
+    machine.spawn(["sh", "-c", &inspect("local")]).finish().assert_stderr(["writable by nobody else"]);
     assert!(compiles("local"));
     assert_eq!(machine.sh("stat -c %a root/etc/default/outboard").text(), "600", "it may hold a token");
 

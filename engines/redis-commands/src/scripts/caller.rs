@@ -46,6 +46,10 @@ impl From<Error> for Failure {
 }
 
 const UNKNOWN: Failure = Failure::Refused("Unknown Redis command called from script");
+const NEEDS_STACK: Failure = Failure::Refused(
+    "Unknown Redis command called from script (JSON and search need the engine `redis-stack`: outboard engine upgrade \
+     redis-stack)",
+);
 const WRONG_COUNT: Failure = Failure::Refused("Wrong number of args calling Redis command from script");
 const NOT_ALLOWED: Failure = Failure::Refused("This Redis command is not allowed from script");
 const READ_ONLY: Failure = Failure::Refused("Write commands are not allowed from read-only scripts.");
@@ -184,6 +188,15 @@ impl Caller {
         }
     }
 
+    /// Whether a name in capitals belongs to a module of `redis-stack` that this engine lacks.
+    fn lacks_module_of(&self, name: &[u8]) -> bool {
+        let has = |prefix: &str| {
+            let begins = |known: &str| known.get(..prefix.len()).is_some_and(|it| it.eq_ignore_ascii_case(prefix));
+            self.commands.iter().any(|command| begins(command.name))
+        };
+        ["JSON.", "FT."].into_iter().any(|prefix| name.starts_with(prefix.as_bytes()) && !has(prefix))
+    }
+
     /// Answers words for which the engine has the error `not_found`.
     fn call_other(&mut self, words: &[Vec<u8>], not_found: Error) -> Result<Vec<u8>, Failure> {
         let name = words[0].to_ascii_uppercase();
@@ -194,6 +207,7 @@ impl Caller {
             return Err(NOT_ALLOWED);
         }
         Err(match self.named(words).map(|command| command.arguments) {
+            None if self.lacks_module_of(&name) => NEEDS_STACK,
             None => UNKNOWN,
             // In Redis, a command with optional arguments checks their maximum itself.
             Some(spec) if spec.max != Some(spec.min) && words.len() > spec.min as usize => not_found.into(),

@@ -45,7 +45,7 @@ pub(crate) struct DemoArgs {
     /// Run these commands, separated by ; or newlines, and stop at the first error
     #[arg(long, value_name = "SCRIPT")]
     exec: Option<String>,
-    /// Engine to start with: redis, kv, kv-basic, redb or a file
+    /// Engine to start with: redis, redis-stack, kv, kv-basic, redb or a file
     #[arg(long, value_name = "NAME|FILE", default_value = DEFAULT_ENGINE)]
     engine: String,
     /// Keep the data in this directory; a later demo with the same directory continues with it
@@ -61,14 +61,13 @@ pub(crate) struct DemoArgs {
 
 pub(crate) async fn run(global: &Global, args: DemoArgs, out: &mut Output) -> Result<(), CliError> {
     let began = Instant::now();
-    let engine = file::named(&args.engine)?;
-    if !args.keep.as_deref().is_some_and(workspace::holds_demo) {
-        check_first_engine(&engine)?;
-    }
+    let is_new = !args.keep.as_deref().is_some_and(workspace::holds_demo);
+    let engine = if is_new { file::named(&args.engine)? } else { file::named_for_member(&args.engine)? };
+    let compiled = is_new.then(|| check_first_engine(&engine)).transpose()?;
     let waiting = (!global.quiet && args.engine == DEFAULT_ENGINE).then(explain_a_long_start);
     let prepare = || DemoWorkspace::prepare(args.keep.as_deref(), args.nodes.get(), Some(PORT));
     let mut nodes = start(prepare, args.keep.as_deref(), &engine, args.durability.into()).await?;
-    drop(waiting);
+    drop((waiting, compiled));
     let client = Client::new(&nodes.context, session::options(global))?;
     let ended = serve(global, &args, &mut nodes, client, &engine, began, out).await;
     let stopped = nodes.stop_all(args.keep.is_some()).await;

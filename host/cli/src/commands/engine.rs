@@ -17,13 +17,13 @@ use clap::Subcommand;
 pub(crate) enum EngineCommand {
     /// Create the project of a new engine, with commands, tests and a README
     New(new::NewArgs),
-    /// Build the project in the current directory, and check that a node would accept the engine
-    Build,
+    /// Build the project in the current directory or redis-stack, and check it as a node does
+    Build(build::BuildArgs),
     /// Run the project in the current directory on three nodes, and upgrade them at each save
     Dev(dev::DevArgs),
     /// Show the version, the table layout and the commands of an engine
     Inspect {
-        /// File, name of an embedded engine, or running for the engine of the cluster
+        /// File, name of a built-in engine, or running for the engine of the cluster
         #[arg(value_name = "FILE|NAME|running")]
         target: String,
     },
@@ -31,7 +31,7 @@ pub(crate) enum EngineCommand {
     Test(test::Options),
     /// Copy an engine to all nodes, which check and compile it; does not switch to it
     Push {
-        /// File with a component or with a core module built with the SDK, or name of an embedded
+        /// File with a component or with a core module built with the SDK, or name of a built-in
         /// engine
         #[arg(value_name = "FILE|NAME")]
         target: String,
@@ -76,9 +76,9 @@ pub(crate) enum EngineCommand {
     },
     /// List the engines of the cluster and the nodes that are ready to run them
     List,
-    /// Write an embedded engine to a file
+    /// Write a built-in engine to a file
     Extract {
-        /// Name of the engine: redis, kv, kv-basic or redb
+        /// Name of the engine: redis, redis-stack, kv, kv-basic or redb
         name: String,
         /// Output file, or - for stdout
         file: PathBuf,
@@ -90,7 +90,7 @@ pub(crate) async fn run(global: &Global, command: EngineCommand, out: &mut Outpu
     let client = session::connect(global);
     match command {
         EngineCommand::New(args) => new::run(&args, out),
-        EngineCommand::Build => build::run(out),
+        EngineCommand::Build(args) => build::run(&args, out),
         EngineCommand::Dev(args) => dev::run(global, &args, out).await,
         EngineCommand::Test(options) => test::run(&options, out),
 

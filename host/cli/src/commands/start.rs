@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use crate::component::admission::check_first_engine;
+use crate::component::admission::{Compiled, check_first_engine};
 use crate::component::file;
 use crate::error::node::{halted, not_started};
 use crate::error::{CliError, Code};
@@ -57,7 +57,7 @@ pub(crate) struct StartArgs {
     /// empty data directory no longer starts a new cluster
     #[arg(long, env = "OUTBOARD_CLUSTER_FILE", value_name = "FILE")]
     cluster_file: Option<PathBuf>,
-    /// Engine of a new cluster: a file, redis, kv, kv-basic or redb [default: redis]
+    /// Engine of a new cluster: a file, redis, redis-stack, kv, kv-basic or redb [default: redis]
     #[arg(long, env = "OUTBOARD_ENGINE", value_name = "FILE|NAME")]
     engine: Option<String>,
     /// Address to listen on [default: the address that is stored in the data directory]; if it is a
@@ -224,7 +224,9 @@ pub(crate) fn run(args: StartArgs, token: Option<Token>, global: &Global) -> Res
     let hangups = Hangups::new(&runtime)?;
     let listener = Listener::prepare(&args.redis, memory)?;
     let http = HttpListener::prepare(&args.http, memory)?;
-    let engine = file::named(args.engine.as_deref().unwrap_or(DEFAULT_ENGINE))?;
+    let is_member = args.join.is_some() || (formation::holds_node(&data_dir) && formation::has_tables(&data_dir));
+    let find_engine = if is_member { file::named_for_member } else { file::named };
+    let engine = find_engine(args.engine.as_deref().unwrap_or(DEFAULT_ENGINE))?;
     let credential_files = listener.as_ref().map(Listener::credential_files).unwrap_or_default();
     let redis_addresses = listener.as_ref().map(Listener::addresses).unwrap_or_default();
     let listener = listener.map(Listener::open);
@@ -234,17 +236,19 @@ pub(crate) fn run(args: StartArgs, token: Option<Token>, global: &Global) -> Res
         opened => opened?,
     };
     let is_new = !formation::holds_node(&data_dir);
+    let mut compiled = Compiled::default();
     match (is_new, &token) {
         (false, Some(token)) => new_node::check_same_cluster(&data_dir, token)?,
         // The node has never run. The other nodes may have given the cluster another engine.
-        (false, None) if !formation::has_tables(&data_dir) => {
-            check_first_engine(&engine).unwrap_or_else(|error| tracing::warn!("{}", error.message));
-        }
+        (false, None) if !formation::has_tables(&data_dir) => match check_first_engine(&engine) {
+            Ok(checked) => compiled = checked,
+            Err(error) => tracing::warn!("{}", error.message),
+        },
         (false, None) => {}
         (true, _) => {
             if args.join.is_none() {
                 cluster_file.iter().try_for_each(ClusterFile::check_founding)?;
-                check_first_engine(&engine)?;
+                compiled = check_first_engine(&engine)?;
             }
             cluster_file.iter().try_for_each(ClusterFile::check_writable)?;
             let token = if token.is_none() && args.join.is_some() { args.token()? } else { token };
@@ -284,6 +288,7 @@ pub(crate) fn run(args: StartArgs, token: Option<Token>, global: &Global) -> Res
             started = start_node(settings, global.timeout) => started?,
             () = signals.next() => return Ok(()),
         };
+        drop(compiled);
         listener.iter().for_each(|listener| listener.attach(&node));
         let version = env!("CARGO_PKG_VERSION");
         let name = node.name();

@@ -3,6 +3,7 @@
 use std::io::{self, Read};
 use std::path::Path;
 
+use super::shipped;
 use crate::error::{CliError, Code, unreadable};
 use bytes::Bytes;
 use outboard_wire::limits::COMPONENT_BYTES_MAX;
@@ -10,31 +11,52 @@ use outboard_wire::limits::COMPONENT_BYTES_MAX;
 /// The embedded engines that users can select by name.
 pub(crate) const EMBEDDED: [&str; 4] = ["redis", "kv", "kv-basic", "redb"];
 
+/// The names of all built-in engines: the embedded ones, and the one that packages install.
+pub(crate) fn built_in_names<'a>() -> impl Iterator<Item = &'a str> {
+    EMBEDDED.into_iter().chain([shipped::NAME])
+}
+
 /// A component and its origin.
 #[derive(Clone, Debug)]
 pub(crate) struct Component {
     pub(crate) bytes: Bytes,
-    /// `embedded`, or the path of the file.
+    /// `embedded`, `installed`, or the path of the file.
     pub(crate) source: String,
 }
 
-/// Returns the embedded engine with this name, or reads the file with this path. `./kv` is always a
+/// Returns the built-in engine with this name, or reads the file with this path. `./kv` is always a
 /// file.
 pub(crate) fn named(text: &str) -> Result<Component, CliError> {
-    match embedded(text) {
-        Some(component) => Ok(component),
+    match built_in(text) {
+        Some(component) => component,
         None => match from_file(&crate::input::home::expand(text.into())) {
             Err(error) if error.code == Code::ReadFile && !looks_like_a_file(text) => {
-                Err(no_such_engine(text, EMBEDDED.into_iter()))
+                Err(no_such_engine(text, built_in_names()))
             }
             result => result,
         },
     }
 }
 
-pub(crate) fn embedded(name: &str) -> Option<Component> {
+/// Returns `None` if no built-in engine has this name.
+pub(crate) fn built_in(name: &str) -> Option<Result<Component, CliError>> {
+    if name == shipped::NAME {
+        return Some(shipped::read().map(|bytes| Component { bytes: bytes.into(), source: "installed".to_owned() }));
+    }
     let bytes = outboard_embedded::by_name(name)?;
-    Some(Component { bytes: Bytes::from_static(bytes), source: "embedded".to_owned() })
+    Some(Ok(Component { bytes: Bytes::from_static(bytes), source: "embedded".to_owned() }))
+}
+
+/// Like [`named`], for a node that has a cluster and gets its engine from there. So a missing
+/// `redis-stack` does not keep the node from starting.
+pub(crate) fn named_for_member(text: &str) -> Result<Component, CliError> {
+    named(text).or_else(|error| {
+        if text != shipped::NAME {
+            return Err(error);
+        }
+        tracing::warn!("{}; the node runs the engine of its cluster, or redis if that has none yet", error.message);
+        named("redis")
+    })
 }
 
 /// Reads a component from a file, and converts a core module to a component.
@@ -109,8 +131,8 @@ mod tests {
     #[test]
     fn the_embedded_engines_are_components() {
         for name in EMBEDDED {
-            assert!(outboard_component::is_component(&embedded(name).expect("embedded").bytes), "{name}");
+            assert!(outboard_component::is_component(&named(name).expect("embedded").bytes), "{name}");
         }
-        assert!(embedded("chaos").is_none());
+        assert!(built_in("chaos").is_none());
     }
 }

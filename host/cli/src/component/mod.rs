@@ -3,5 +3,6 @@
 pub(crate) mod admission;
 pub(crate) mod file;
 mod marks;
+pub(crate) mod shipped;
 pub(crate) mod sources;
 pub(crate) mod undeclared;

@@ -110,7 +110,9 @@ codes! {
         "`outboard status` lists the names of the nodes.";
     UnknownEngine = "OB2005", "there is no such engine",
         "Specify an engine by its file, its name, or at least four digits of its digest. `outboard engine list` lists \
-         the engines of the cluster. The engines redis, kv, kv-basic and redb are part of this program.";
+         the engines of the cluster. The engines redis, kv, kv-basic and redb are part of this program. \
+         The engine redis-stack is a file that packages install beside it; elsewhere, `outboard engine build \
+         redis-stack` builds that file.";
     InvalidRequest = "OB2006", "the request is invalid",
         "An argument is missing or too long, so the request never reached the log. A key can have almost 64 KiB. A \
          value can have 17 MiB with the engine redis, and 1 MiB with kv.";

@@ -121,16 +121,29 @@ impl From<ClientError> for CliError {
     }
 }
 
-/// Names the engine `redis` if it has what a rejected command needs.
+const INSTALL_STACK: &str = "outboard engine upgrade redis-stack";
+
+/// Names the engine that has what a rejected command needs.
 pub(crate) fn upgrade_help(error: &ClientError) -> Option<String> {
     // Redis defines this text.
     let lacks_database = matches!(error, ClientError::Rejected(text) if text == "ERR DB index is out of range");
-    let has = match error.unknown_command() {
-        Some(name) if redis_only_commands().contains(&name.to_ascii_uppercase().as_str()) => "this command",
-        None if lacks_database => "the databases 0 to 15, where `kv` has only 0",
-        Some(_) | None => return None,
-    };
-    Some(format!("the engine `redis` has {has}; see: outboard engine upgrade redis --dry-run"))
+    match error.unknown_command() {
+        Some(name) => engine_with(name, "this command"),
+        None => lacks_database.then(|| redis_has("the databases 0 to 15, where `kv` has only 0")),
+    }
+}
+
+/// Names the engine that has the command `name`. The advice refers to the command as `it`.
+pub(crate) fn engine_with(name: &str, it: &str) -> Option<String> {
+    let name = name.to_ascii_uppercase();
+    if name.starts_with("JSON.") || name.starts_with("FT.") {
+        return Some(format!("JSON and search need the engine `redis-stack`: {INSTALL_STACK}"));
+    }
+    redis_only_commands().contains(&name.as_str()).then(|| redis_has(it))
+}
+
+fn redis_has(what: &str) -> String {
+    format!("the engine `redis` has {what}; see: outboard engine upgrade redis --dry-run")
 }
 
 impl From<UnknownForm> for CliError {
@@ -141,7 +154,7 @@ impl From<UnknownForm> for CliError {
 
 /// The command that installs a module for a type of Redis, if this program has one.
 pub(crate) fn module_for(type_name: &str) -> Option<&'static str> {
-    (type_name == "ReJSON-RL").then_some("outboard engine upgrade redis-stack")
+    (type_name == "ReJSON-RL").then_some(INSTALL_STACK)
 }
 
 impl From<ContextError> for CliError {

@@ -312,8 +312,8 @@ impl Listener {
 const PROTECT: &str = "use --redis-cert FILE and --redis-key FILE, or --redis-require-login, or --redis-users FILE";
 
 fn usual_options(memory: MemoryBudget) -> Options {
-    let text = "(the engine `redis` has this; see: outboard engine upgrade redis --dry-run)";
-    let upgrade_hint = Some(UpgradeHint { commands: outboard_embedded::redis_only_commands(), text });
+    let databases = "the engine `redis` has this; see: outboard engine upgrade redis --dry-run";
+    let upgrade_hint = Some(UpgradeHint { command: |name| crate::error::engine_with(name, "this"), databases });
     Options { upgrade_hint, ..Options::within(memory) }
 }
 

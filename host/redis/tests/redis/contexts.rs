@@ -258,7 +258,8 @@ fn info_counts_errors_by_a_limited_number_of_codes() {
 
 #[test]
 fn the_hint_follows_only_errors_that_the_upgrade_would_end() {
-    let upgrade_hint = Some(UpgradeHint { commands: &["GET", "LPUSH"], text: "(upgrade)" });
+    let command = |name: &str| ["GET", "lpush"].contains(&name).then(|| "upgrade".to_owned());
+    let upgrade_hint = Some(UpgradeHint { command, databases: "upgrade" });
     let server = Server::start(Fake::start(Order::AsTheyCome), Options { upgrade_hint, ..Options::default() });
     let mut client = server.client();
     for (line, error) in [

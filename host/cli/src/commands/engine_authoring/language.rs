@@ -124,6 +124,6 @@ fn run(command: &mut Command, folder: &Path, name: &str) -> Result<(), CliError>
     }
 }
 
-fn failed(message: String) -> CliError {
+pub(super) fn failed(message: String) -> CliError {
     CliError::new(Code::BuildFailed, message).help(format!("outboard explain {}", Code::BuildFailed.text()))
 }

@@ -3,6 +3,7 @@
 //! | module | job |
 //! | --- | --- |
 //! | `new`, `build`, `test`, `dev` | the subcommands |
+//! | `stack` | builds and installs the engine `redis-stack` |
 //! | `project` | finds a project and builds it |
 //! | `language` | the tools of each language |
 //! | `sdk` | unpacks the SDK into a project |
@@ -13,4 +14,5 @@ mod language;
 pub(crate) mod new;
 mod project;
 pub(crate) mod sdk;
+mod stack;
 pub(crate) mod test;

@@ -4,7 +4,7 @@ use std::path::{Path, PathBuf};
 
 use super::language::Language;
 use super::sdk;
-use crate::component::file::EMBEDDED;
+use crate::component::file::built_in_names;
 use crate::error::{CliError, Code, unreadable};
 use crate::hint::hint;
 use crate::output::Output;
@@ -17,11 +17,13 @@ const PLACEHOLDER: &str = "my-engine";
 /// Maximum length of an engine's name, as in `wit/engine.wit`.
 const NAME_BYTES_MAX: usize = 64;
 /// Crates of the SDK and of Rust, whose names a project cannot have.
-const CRATES: [&str; 10] = [
+const CRATES: [&str; 12] = [
     "outboard-sdk",
     "outboard-sdk-macros",
     "outboard-tables",
     "outboard-lua",
+    "outboard-json",
+    "outboard-search",
     "redis-commands",
     "redis-rdb",
     "kv-commands",
@@ -92,8 +94,8 @@ fn name_of(folder: &Path) -> Result<String, CliError> {
     if name.len() > NAME_BYTES_MAX {
         return refused(&format!("a name has at most {NAME_BYTES_MAX} characters"));
     }
-    if EMBEDDED.iter().chain(&CRATES).any(|taken| *taken == name) {
-        return refused("an embedded engine or a library has this name");
+    if built_in_names().chain(CRATES).any(|taken| taken == name) {
+        return refused("a built-in engine or a library has this name");
     }
     Ok(name.into_owned())
 }

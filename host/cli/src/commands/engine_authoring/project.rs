@@ -1,13 +1,21 @@
 //! An engine's project: the folder with its sources, and how they become a component.
 
+use std::fs::File;
 use std::io::Write;
 use std::path::{Path, PathBuf};
 
 use super::language::Language;
 use super::sdk;
+use crate::component::file::{Component, not_an_engine};
+use crate::component::sources::Sources;
 use crate::component::undeclared;
 use crate::error::{CliError, Code, unreadable, unwritable};
 use outboard_component::Linking;
+use outboard_node::AdmittedEngine;
+
+/// The native test of the templates, on one line.
+const TEST_OF_SCRIPTS: &str =
+    r#"#[test] fn the_commands_reply_as_the_scripts_say() { outboard_sdk::testing::run_scripts(&ENGINE, "tests"); }"#;
 
 /// The folder of an engine's sources.
 #[derive(Clone, Debug)]
@@ -36,17 +44,36 @@ impl Project {
         let component = self.language.build(&self.folder, &target, linking)?;
         undeclared::check(&component, Some(&self.folder))?;
         undeclared::warn(&component, &self.folder);
-        // Another command may be reading the file, so it is replaced as a whole.
         let file = target.join("engine.wasm");
-        let write = || {
-            std::fs::create_dir_all(&target)?;
-            let permissions = std::os::unix::fs::PermissionsExt::from_mode(0o666);
-            let mut new = tempfile::Builder::new().permissions(permissions).tempfile_in(&target)?;
-            new.write_all(&component)?;
-            new.persist(&file).map_err(|failed| failed.error)
-        };
-        write().map_err(|error| unwritable(&file, &error))?;
+        replace_file(&file, &component, 0o666)?;
         Ok(file)
+    }
+
+    /// Checks a component of this project as a node does. The machine code of the last one is kept,
+    /// so `dev` and `test` compile a saved change only once.
+    ///
+    /// That code is as trustworthy as the rest of `target`, whose build scripts cargo runs.
+    pub(super) fn admit(&self, Component { bytes, source }: &Component) -> Result<AdmittedEngine, CliError> {
+        let cache = self.folder.join("target/compiled");
+        // If another command is compiling, this one waits for its result.
+        let path = cache.with_extension("lock");
+        let lock = File::create(&path).and_then(|file| file.lock().map(|()| file));
+        let _lock = lock.map_err(|error| unwritable(&path, &error))?;
+        let engine = AdmittedEngine::admit_cached(bytes, &cache).map_err(|why| not_an_engine(source, &why))?;
+        engine.delete_other_compiled();
+        Ok(engine)
+    }
+
+    /// Whether `cargo test` may do more than run the scripts again. It needs a second build of the
+    /// SDK and of the base, for this machine. Any mention of tests counts, and so does an example in
+    /// a comment.
+    pub(super) fn may_have_native_tests(&self) -> bool {
+        let is_rust = |path: &PathBuf| path.extension().is_some_and(|it| it == "rs") || path.ends_with("Cargo.toml");
+        Sources::read(&self.folder).into_files().filter(is_rust).any(|path| {
+            let Ok(text) = std::fs::read_to_string(path) else { return true };
+            let rest = text.split_whitespace().collect::<Vec<_>>().join(" ").replace(TEST_OF_SCRIPTS, "");
+            ["test", "```", "~~~", "#[doc", "#![doc"].iter().any(|sign| rest.contains(sign))
+        })
     }
 
     /// The folders that need the carried SDK. A crate may get the SDK from its workspace, or from
@@ -59,6 +86,42 @@ impl Project {
         match self.language {
             Language::Rust => self.folder.ancestors().filter(names_sdk).collect(),
             Language::Js | Language::Python => vec![&self.folder],
+        }
+    }
+}
+
+/// Replaces a file as a whole, because another command may be reading it. The umask applies to `mode`.
+pub(super) fn replace_file(file: &Path, bytes: &[u8], mode: u32) -> Result<(), CliError> {
+    let folder = file.parent().expect("a file is in a folder");
+    let write = || {
+        std::fs::create_dir_all(folder)?;
+        let permissions = std::os::unix::fs::PermissionsExt::from_mode(mode);
+        let mut new = tempfile::Builder::new().permissions(permissions).tempfile_in(folder)?;
+        new.write_all(bytes)?;
+        new.persist(file).map_err(|failed| failed.error)
+    };
+    write().map(drop).map_err(|error| unwritable(file, &error))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use outboard_embedded::SOURCES;
+
+    #[test]
+    fn a_template_needs_no_native_build_until_it_gets_a_test() {
+        let templates = SOURCES.iter().filter(|(path, _)| path.starts_with(sdk::TEMPLATES) && path.ends_with(".rs"));
+        for (path, text) in templates {
+            let folder = outboard_test_support::temp_dir();
+            let project = Project { folder: folder.path().to_owned(), language: Language::Rust };
+            let has_tests_with = |file: &str, text: &str| {
+                sdk::write(&project.folder.join(file), text).expect("written");
+                project.may_have_native_tests()
+            };
+            assert!(has_tests_with("src/lib.rs", &format!("{text}#[test] fn more() {{}}")), "{path}");
+            assert!(has_tests_with("src/lib.rs", &format!("/// ```\n/// example();\n/// ```\n{text}")), "{path}");
+            assert!(!has_tests_with("src/lib.rs", text), "{path}");
+            assert!(has_tests_with("tests/more.rs", "#[test] fn more() {}"), "{path}");
         }
     }
 }

@@ -90,8 +90,8 @@ pub(crate) async fn remove(client: &Client, target: &str, out: &mut Output) -> R
 }
 
 pub(crate) fn extract(name: &str, file: &std::path::Path, out: &mut Output) -> Result<(), CliError> {
-    let unknown = || file::no_such_engine(name, file::EMBEDDED.into_iter());
-    let bytes = outboard_embedded::by_name(name).ok_or_else(unknown)?;
+    let unknown = || file::no_such_engine(name, file::built_in_names());
+    let bytes = &file::built_in(name).ok_or_else(unknown)??.bytes[..];
     if file.as_os_str() == "-" {
         return out.bytes(bytes);
     }

@@ -9,7 +9,7 @@ use crate::commands::decide::tables::TableChanges;
 use crate::commands::decide::upgrade::{Switch, keeps_running};
 use crate::commands::decide::{self, cluster};
 use crate::commands::{ask, show};
-use crate::component::file::{self, Component, EMBEDDED};
+use crate::component::file::{self, Component};
 use crate::error::{CliError, Code};
 use crate::hint::{self, hint};
 use crate::input::confirm;
@@ -58,17 +58,19 @@ pub(super) enum Target {
     Staged(EngineRecord),
 }
 
-/// Finds an engine: first among the embedded engines, then as a file, then among the staged engines
-/// by digest or name.
+/// Finds an engine: first among the built-in engines, then as a file, then among the staged engines
+/// by digest or name. The cluster may have a built-in engine that is missing on this machine.
 pub(super) fn find(text: &str, staged: &[EngineInfo]) -> Result<Target, CliError> {
-    if let Some(component) = file::embedded(text) {
-        return Ok(Target::File(component));
+    match file::built_in(text) {
+        Some(Ok(component)) => return Ok(Target::File(component)),
+        Some(Err(missing)) => return cluster::find_staged(text, staged)?.map(Target::Staged).ok_or(missing),
+        None => {}
     }
     let file = crate::input::home::expand(text.into());
     if file.is_file() {
         return file::from_file(&file).map(Target::File);
     }
-    let names = EMBEDDED.into_iter().chain(staged.iter().map(|info| info.engine.name.as_str()));
+    let names = file::built_in_names().chain(staged.iter().map(|info| info.engine.name.as_str()));
     cluster::find_staged(text, staged)?.map(Target::Staged).ok_or_else(|| file::no_such_engine(text, names))
 }
 

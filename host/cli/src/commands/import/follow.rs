@@ -105,7 +105,7 @@ pub(super) async fn commands_of_cluster(target: &Target) -> Result<Vec<String>, 
         Some(commands) => commands.into_iter().map(|command| command.name).collect(),
         None => {
             let admitted = tokio::task::spawn_blocking(|| admission::admit_apart(outboard_embedded::REDIS, "redis"));
-            let commands = admitted.await.expect("checking an engine doesn't panic")?.inspection().commands;
+            let commands = admitted.await.expect("checking an engine doesn't panic")?.0.inspection().commands;
             commands.into_iter().map(|(name, ..)| name).collect()
         }
     };

@@ -6,7 +6,6 @@ use crate::commands::spec::{Spec, added_to, flag};
 use crate::commands::table::builtins::BUILTINS;
 use crate::commands::table::sentinel_port::{HANG_UP, OWN, SHARED, SHARED_OF_CLIENT};
 use crate::features::discovery::is_cut_off;
-use crate::options::UpgradeHint;
 use crate::state::ListenerState;
 use bytes::Bytes;
 use outboard_wire::client::argument_bytes;
@@ -51,7 +50,8 @@ pub(crate) fn parse_command(commands: &Commands, arguments: Vec<Bytes>) -> Parse
     let name = &arguments[0];
     match commands.find(name) {
         Some(CommandRef::Builtin(row)) if lacks_subcommand(commands, &BUILTINS[row], &arguments) => {
-            let error = commands.with_hint(unknown_subcommand(BUILTINS[row].name, &arguments[1]), |_| true);
+            let name = BUILTINS[row].name;
+            let error = commands.with_hint(unknown_subcommand(name, &arguments[1]), commands.hint_for(name.as_bytes()));
             ParsedCommand::Rejected { error, exec: false }
         }
         Some(CommandRef::Builtin(row)) => builtin_call(&BUILTINS[row], arguments),
@@ -73,19 +73,17 @@ pub(crate) fn parse_command(commands: &Commands, arguments: Vec<Bytes>) -> Parse
         None if is_http(name) => ParsedCommand::HttpRequest,
         None if commands.manifest().is_none() => ParsedCommand::NoEngineYet,
         None => {
-            let is_listed =
-                |hint: &UpgradeHint| hint.commands.iter().any(|it| name.eq_ignore_ascii_case(it.as_bytes()));
-            ParsedCommand::Rejected { error: commands.with_hint(unknown(&arguments), is_listed), exec: false }
+            let error = commands.with_hint(unknown(&arguments), commands.hint_for(name));
+            ParsedCommand::Rejected { error, exec: false }
         }
     }
 }
 
 /// Returns whether the listener lacks a subcommand of a container that the upgrade replaces.
 fn lacks_subcommand(commands: &Commands, spec: &Spec, arguments: &[Bytes]) -> bool {
-    let is_listed = |hint: UpgradeHint| hint.commands.iter().any(|it| it.eq_ignore_ascii_case(spec.name));
     spec.handler.is_none()
         && arguments.get(1).is_some_and(|word| spec.subcommand(word).is_none())
-        && commands.hint.is_some_and(is_listed)
+        && commands.hint_for(spec.name.as_bytes()).is_some()
 }
 
 fn engine_call(commands: &Commands, place: usize, arguments: Vec<Bytes>) -> ParsedCommand {

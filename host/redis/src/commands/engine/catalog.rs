@@ -181,10 +181,18 @@ impl Commands {
         if self.is_redis() || self.manifest.is_none() { "7.4.0" } else { REDIS_VERSION }
     }
 
-    /// Appends the advice to upgrade to an error, if there is an engine and the upgrade `helps`.
-    pub(crate) fn with_hint(&self, error: Vec<u8>, helps: impl FnOnce(&UpgradeHint) -> bool) -> Vec<u8> {
-        match self.hint.filter(|hint| self.manifest.is_some() && helps(hint)) {
-            Some(hint) => [error.trim_ascii_end(), b" ", hint.text.as_bytes()].concat(),
+    /// Returns the advice to upgrade for a command that the engine lacks.
+    pub(crate) fn hint_for(&self, name: &[u8]) -> Option<String> {
+        let hint = (self.hint?.command)(str::from_utf8(name).ok()?)?;
+        let family = name.iter().position(|byte| *byte == b'.').map(|dot| name[..=dot].to_ascii_uppercase());
+        let has_family = family.is_some_and(|family| self.by_name.keys().any(|known| known.starts_with(&family)));
+        (!has_family).then_some(hint)
+    }
+
+    /// Appends the advice to upgrade to an error, if there is an engine.
+    pub(crate) fn with_hint(&self, error: Vec<u8>, hint: Option<impl AsRef<str>>) -> Vec<u8> {
+        match hint.filter(|_| self.manifest.is_some()) {
+            Some(hint) => [error.trim_ascii_end(), b" (", hint.as_ref().as_bytes(), b")"].concat(),
             None => error,
         }
     }

@@ -42,7 +42,8 @@ pub(crate) fn selected(index: &[u8], commands: &Commands) -> Result<u8, Vec<u8>>
         return Err(LOADING.into());
     }
     let database = u8::try_from(index).ok().filter(|database| usize::from(*database) < commands.databases());
-    database.ok_or_else(|| commands.with_hint(b"ERR DB index is out of range".to_vec(), |_| (1..16).contains(&index)))
+    let hint = commands.hint.filter(|_| (1..16).contains(&index)).map(|hint| hint.databases);
+    database.ok_or_else(|| commands.with_hint(b"ERR DB index is out of range".to_vec(), hint))
 }
 
 pub(crate) fn read_only(call: &mut Call<'_>, _: &[Bytes], writer: &mut Writer<'_>) {

@@ -54,11 +54,11 @@ pub(crate) async fn run(global: &Global, args: &DevArgs, out: &mut Output) -> Re
     let _lock = lock(&project)?;
     // What is saved during the first build becomes the first upgrade.
     let sources = Sources::read(&project.folder);
-    let engine = reload::build(&project).await?;
+    let (engine, _offer) = reload::build(&project).await?;
     if args.reset && data.exists() {
         fs::remove_dir_all(&data).map_err(|error| unwritable(&data, &error))?;
     }
-    hint!("starting three nodes, which compile the engine");
+    hint!("starting three nodes");
     let mut nodes = demo::start_kept(&data, &engine).await?;
     let ended = demo::until_stopped(serve(global, args, (&project, sources), engine, &mut nodes, out)).await;
     ended.and(nodes.stop_all(true).await)

@@ -13,20 +13,25 @@ use crate::output::print_error;
 use crate::units;
 use outboard_client::Client;
 use outboard_component::Linking;
+use outboard_sandbox::Offer;
 use outboard_wire::client::engine_title;
 use outboard_wire::command::{Digest, EngineRecord};
 
 const REFUSED_HELP: &str = "see .outboard/host/docs/engines/conversions.md for a new layout, or delete the data \
                             with outboard engine dev --reset";
 
-/// Builds the project on a thread of its own, which the end of the program does not wait for.
-pub(super) async fn build(project: &Project) -> Result<Component, CliError> {
+/// Builds and compiles the project on a thread of its own, which the end of the program does not
+/// wait for. While the offer exists, the nodes copy the machine code.
+pub(super) async fn build(project: &Project) -> Result<(Component, Option<Offer>), CliError> {
     let (sender, built) = tokio::sync::oneshot::channel();
     let project = project.clone();
-    std::thread::spawn(move || {
-        // Nobody waits for the build if the program is ending.
-        sender.send(project.build(Linking::Quick).and_then(|path| file::from_file(&path))).ok();
-    });
+    let build = move || {
+        let component = file::from_file(&project.build(Linking::Quick)?)?;
+        let offer = project.admit(&component)?.offer_compiled();
+        Ok((component, offer))
+    };
+    // Nobody waits for the build if the program is ending.
+    std::thread::spawn(move || drop(sender.send(build())));
     built.await.expect("a build does not panic")
 }
 
@@ -42,7 +47,10 @@ impl Reloader<'_> {
     pub(super) async fn reload(&self, project: &Project) {
         let began = Instant::now();
         self.prompt.erase();
-        let switched = async { self.switch(build(project).await?).await }.await;
+        let switched = match build(project).await {
+            Ok((component, _offer)) => self.switch(component).await,
+            Err(error) => Err(error),
+        };
         self.prompt.erase();
         match switched {
             Ok(new) => {

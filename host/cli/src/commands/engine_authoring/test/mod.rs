@@ -32,21 +32,21 @@ use serde_json::json;
 /// What `engine test` runs.
 #[derive(Args, Debug)]
 pub(crate) struct Options {
-    /// File or name of an embedded engine [default: build the project in this directory]
+    /// File or name of a built-in engine [default: build the project in this directory]
     #[arg(value_name = "COMPONENT")]
     component: Option<PathBuf>,
     /// Files *.txt with lines `COMMAND => reply`, or folders of them [default: tests]
     #[arg(value_name = "SCRIPTS")]
     scripts: Vec<PathBuf>,
-    /// Do not run `cargo test`, which runs in a Rust project if nothing is named
+    /// Do not run `cargo test`, which runs in a Rust project with native tests if nothing is named
     #[arg(long)]
     scripts_only: bool,
 }
 
 pub(crate) fn run(options: &Options, out: &mut Output) -> Result<(), CliError> {
     let is_script = |path: &&PathBuf| path.is_dir() || outboard_interchange::text::has_extension(path, "txt");
-    let is_embedded = |path: &&PathBuf| path.to_str().and_then(file::embedded).is_some();
-    let named = options.component.as_ref().filter(|path| is_embedded(path) || !is_script(path));
+    let is_built_in = |path: &&PathBuf| file::built_in_names().any(|name| path.as_os_str() == name);
+    let named = options.component.as_ref().filter(|path| is_built_in(path) || !is_script(path));
     let paths: Vec<&PathBuf> = options.component.iter().filter(|_| named.is_none()).chain(&options.scripts).collect();
     let project = Project::find(Path::new("."));
     let folder = match &project {
@@ -54,7 +54,9 @@ pub(crate) fn run(options: &Options, out: &mut Output) -> Result<(), CliError> {
         Err(_) => Path::new(""),
         Ok(project) => &project.folder,
     };
-    let runs_cargo = options.component.is_none() && !options.scripts_only && folder.join("Cargo.toml").is_file();
+    let has_native_tests = |project: &Project| project.language == Language::Rust && project.may_have_native_tests();
+    let runs_cargo =
+        options.component.is_none() && !options.scripts_only && project.as_ref().is_ok_and(has_native_tests);
     let scripts =
         if paths.is_empty() { usual_scripts(&folder.join("tests"), runs_cargo)? } else { named_scripts(&paths)? };
     let file = match named {
@@ -64,7 +66,7 @@ pub(crate) fn run(options: &Options, out: &mut Output) -> Result<(), CliError> {
 
     // The interpreters of other languages contain Rust code too.
     let may_be_rust = project.as_ref().ok().is_none_or(|project| project.language == Language::Rust);
-    let engine = admit(&file.to_string_lossy(), may_be_rust)?;
+    let engine = admit(&file.to_string_lossy(), project.as_ref().ok().filter(|_| named.is_none()), may_be_rust)?;
     let mut fuel = FuelUse::default();
     let mut tested = Vec::new();
     let is_json = out.format().is_json();
@@ -81,6 +83,9 @@ pub(crate) fn run(options: &Options, out: &mut Output) -> Result<(), CliError> {
         out.line("")?;
         out.lines(table)?;
         out.flush()?;
+        if named.is_none() && may_be_rust {
+            hint!("this is the fuel of the quick build; `outboard engine build` optimizes further");
+        }
     }
     // A failed script would fail natively too, and that would only bury its report.
     let cargo_passed = (runs_cargo && failures.is_empty()).then(|| cargo_test(folder)).transpose()?;
@@ -132,16 +137,18 @@ fn no_scripts(folder: &Path) -> CliError {
         .help("write one with lines such as: GET name => (nil)")
 }
 
-fn admit(target: &str, may_be_rust: bool) -> Result<AdmittedEngine, CliError> {
-    let bytes = file::named(target)?.bytes;
-    if may_be_rust && has_stdout(&bytes) {
+fn admit(target: &str, built_from: Option<&Project>, may_be_rust: bool) -> Result<AdmittedEngine, CliError> {
+    let component = file::named(target)?;
+    if may_be_rust && has_stdout(&component.bytes) {
         hint!(
             "warning: the engine calls the standard println!, which shows nothing outside of a #[command] function; \
              add `use outboard_sdk::print::println;` to write to the log"
         );
     }
-    with_spinner(format!("compiling {target}"), || AdmittedEngine::admit(&bytes))
-        .map_err(|why| file::not_an_engine(target, &why))
+    with_spinner(format!("compiling {target}"), || match built_from {
+        Some(project) => project.admit(&component),
+        None => AdmittedEngine::admit(&component.bytes).map_err(|why| file::not_an_engine(target, &why)),
+    })
 }
 
 /// Whether a component has the code of Rust's `println!` or `eprintln!`, which alone has this text.
