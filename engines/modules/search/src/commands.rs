@@ -24,6 +24,9 @@ const DELETED_DOCUMENTS_MAX: u64 = 50_000;
 /// Maximum length of the name of an index, in bytes.
 const NAME_BYTES_MAX: usize = 1024;
 
+/// What TYPE returns for a JSON document.
+const JSON_TYPE: &str = "ReJSON-RL";
+
 const UNKNOWN_INDEX: Error = Error::constant("Unknown index name");
 
 /// Returns an index that the user may use, and how far it has caught up.
@@ -38,6 +41,14 @@ fn check_access(schema: &Schema) -> Result<()> {
         return Ok(());
     }
     Err("NOPERM the index covers keys outside the user's patterns; give the user a pattern for each prefix".into())
+}
+
+/// Fails if the engine cannot read the documents of an index.
+fn check_source(view: &View<'_>, schema: &Schema) -> Result<()> {
+    if schema.source == Source::Json && !view.has_command("JSON.GET") {
+        return Err("ERR an index ON JSON needs the module json; install redis-stack, or drop the index".into());
+    }
+    Ok(())
 }
 
 /// The error for an index that would give a partial answer.
@@ -77,9 +88,7 @@ pub(crate) fn create(store: &mut Store, name: Key, schema: Schema) -> Result<()>
 
 /// Lets JSON.GET parse the paths of a schema. What `key` holds does not matter.
 fn check_paths(view: &View<'_>, key: &[u8], schema: &Schema) -> Result<()> {
-    if !view.has_command("JSON.GET") {
-        return Err("ERR ON JSON needs the module json; add it to the engine, or install redis-stack".into());
-    }
+    check_source(view, schema)?;
     let paths: Vec<&Vec<u8>> = schema.attributes.iter().map(|attribute| &attribute.path).collect();
     view.call::<()>(("JSON.GET", key, paths))
         .or_else(|error| if error == Error::WRONG_TYPE { Ok(()) } else { Err(error) })
@@ -91,6 +100,7 @@ fn check_paths(view: &View<'_>, key: &[u8], schema: &Schema) -> Result<()> {
 #[command(read, waits, name = "FT.SEARCH")]
 pub(crate) fn search(store: &View, name: Key, query: Value, request: Request) -> Result<Encoded> {
     let (index, status) = open(store, &name)?.ok_or_else(|| format!("No such index {}", Error::quote(&name)))?;
+    check_source(store, &index.schema)?;
     let (query, order) = (request.query(&query, &index.schema)?, request.order(&index.schema)?);
     if !status.is_caught_up() {
         let error = incomplete(&name, &status);
@@ -150,10 +160,19 @@ fn remove(store: &mut Store<'_>, name: &[u8], index: &Index) {
     index.destroy(store);
 }
 
+/// The trigger of all watches.
 pub(crate) fn follow(store: &mut Store, change: &Change) -> Result<()> {
     let index = catalog::get(&store.view(), change.watch).expect("every watch has an index");
     match change.event {
-        Event::Changed(_) | Event::Expired | Event::Existing => index.update(store, change.key),
+        Event::Changed(_) | Event::Expired | Event::Existing => {
+            // A document that cannot be read now would still be missing when the module returns.
+            if let Err(error) = check_source(&store.view(), &index.schema)
+                && redis::ENGINE.read::<String>(store, ("TYPE", change.key))? == JSON_TYPE
+            {
+                return Err(error);
+            }
+            index.update(store, change.key);
+        }
         Event::Reset | Event::Swapped => index.reset(store),
         Event::Flushed => remove(store, change.watch, &index),
     }

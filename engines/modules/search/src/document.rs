@@ -6,6 +6,9 @@ use serde_json::value::RawValue;
 
 use crate::schema::{Attribute, Kind, Schema, Source};
 
+/// Maximum number of values that a JSONPath of a schema finds in a document. It bounds the memory.
+const VALUES_MAX: usize = 1 << 18;
+
 /// The values of each attribute of a schema. Numbers are text.
 pub(crate) type Values = Vec<Vec<Vec<u8>>>;
 
@@ -76,6 +79,10 @@ fn scalars(attribute: &Attribute, matches: &[&RawValue]) -> Result<Vec<Vec<u8>>>
             if !fits {
                 let (kind, field) = (attribute.kind.name(), Error::quote(&attribute.name));
                 return Err(format!("Invalid JSON type: the {kind} field `{field}` has {name}").into());
+            }
+            if values.len() == VALUES_MAX {
+                let field = Error::quote(&attribute.name);
+                return Err(format!("The field `{field}` has more than {VALUES_MAX} values").into());
             }
             values.push(unquoted(value)?);
         }

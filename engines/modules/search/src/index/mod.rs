@@ -4,6 +4,7 @@
 //! for the records of expiries.
 
 pub(crate) mod entry;
+mod expiries;
 mod layout;
 mod postings;
 
@@ -13,8 +14,12 @@ use outboard_sdk::{Field, ReadAccess, Result, Store, View, stable_hash};
 use crate::schema::Schema;
 use crate::term::Span;
 pub(crate) use entry::Entry;
-use layout::{ENTRIES, EXPIRIES, FIELD_EXPIRIES, IDS, STATE, TABLES};
+pub(crate) use expiries::Expiring;
+use layout::{ENTRIES, IDS, STATE, TABLES};
 pub(crate) use postings::List;
+
+/// How much is kept of a failure's reason and key, in bytes. Every new document rewrites them.
+const FAILURE_BYTES_MAX: usize = 200;
 
 /// An index: its table and its definition.
 #[derive(Field, Clone, Debug)]
@@ -31,31 +36,12 @@ pub(crate) struct State {
     pub(crate) failures: u64,
     /// The reason for the last of these, and the key.
     pub(crate) last_failure: Option<(String, Vec<u8>)>,
-}
-
-/// What has an expiry.
-#[derive(Copy, Clone)]
-pub(crate) enum Expiring {
-    Key,
-    Field,
-}
-
-impl Expiring {
-    fn key(self, time_ms: u64, id: u64) -> Vec<u8> {
-        let first = match self {
-            Expiring::Key => EXPIRIES,
-            Expiring::Field => FIELD_EXPIRIES,
-        };
-        [&[first][..], &time_ms.to_be_bytes(), &id.to_be_bytes()].concat()
-    }
+    /// The first expiry of a key, and that of a field.
+    first_expiries: [Option<expiries::Expiry>; 2],
 }
 
 fn entry_key(id: u64) -> Vec<u8> {
     [&[ENTRIES][..], &id.to_be_bytes()].concat()
-}
-
-fn id_at_end(bytes: &[u8]) -> u64 {
-    u64::from_be_bytes(*bytes.last_chunk().expect("an id has 8 bytes"))
 }
 
 impl Index {
@@ -76,12 +62,14 @@ impl Index {
 
     /// Forgets all documents.
     pub(crate) fn reset(&self, store: &mut Store<'_>) {
-        self.destroy(store);
-        self.put_state(store, &State::default());
+        if self.state(store).last_id > 0 {
+            self.destroy(store);
+            self.put_state(store, &State::default());
+        }
     }
 
-    pub(crate) fn state(&self, view: &View<'_>) -> State {
-        let bytes = view.get(self.table, &[STATE]).expect("an index has a state");
+    pub(crate) fn state(&self, store: &impl ReadAccess) -> State {
+        let bytes = store.view().get(self.table, &[STATE]).expect("an index has a state");
         State::read(&mut &bytes[..], Encoding::Compact).expect("a state has the layout search/1")
     }
 
@@ -92,7 +80,7 @@ impl Index {
     }
 
     fn change_state<T>(&self, store: &mut Store<'_>, change: impl FnOnce(&mut State) -> T) -> T {
-        let mut state = self.state(&store.view());
+        let mut state = self.state(store);
         let result = change(&mut state);
         self.put_state(store, &state);
         result
@@ -116,11 +104,6 @@ impl Index {
         List::all(view, self.table, span, is_reverse)
     }
 
-    /// Iterates over the ids of the entries in which something has expired, and is not swept yet.
-    pub(crate) fn overdue<'a>(&self, view: View<'a>, what: Expiring) -> impl Iterator<Item = u64> + use<'a> {
-        view.pages(self.table, &what.key(0, 0), Some(&what.key(view.now_ms(), 0))).map(|(key, _)| id_at_end(&key))
-    }
-
     /// Brings the index up to date with a key that has one of its prefixes. Only what differs from
     /// the key's entry is written.
     pub(crate) fn update(&self, store: &mut Store<'_>, key: &[u8]) {
@@ -128,12 +111,13 @@ impl Index {
         if let Some(failure) = failure.flatten() {
             self.change_state(store, |state| {
                 state.failures += 1;
-                // Every new document rewrites the state, so it stays small.
-                state.last_failure = Some((failure.text().to_owned(), key[..key.len().min(256)].to_vec()));
+                let reason = &failure.text()[..failure.text().floor_char_boundary(FAILURE_BYTES_MAX)];
+                state.last_failure = Some((reason.to_owned(), key[..key.len().min(FAILURE_BYTES_MAX)].to_vec()));
             });
         }
         let id_key = [&[IDS], key].concat();
-        let known = store.get(self.table, &id_key).map(|id| id_at_end(&id));
+        let known =
+            store.get(self.table, &id_key).map(|id| u64::from_be_bytes(id.try_into().expect("an id has 8 bytes")));
         let old = known.map(|id| self.entry(&store.view(), id));
         if old == new {
             return;
@@ -161,17 +145,8 @@ impl Index {
                 postings::set(store, self.table, term, id, is_member);
             }
         }
-        let times = [
-            (Expiring::Key, old.expires_ms, new.expires_ms),
-            (Expiring::Field, old.field_expires_ms, new.field_expires_ms),
-        ];
-        for (what, old_ms, new_ms) in times.into_iter().filter(|(_, old_ms, new_ms)| old_ms != new_ms) {
-            if let Some(old_ms) = old_ms {
-                store.remove(self.table, &what.key(old_ms, id));
-            }
-            if let Some(new_ms) = new_ms {
-                store.put(self.table, &what.key(new_ms, id), b"");
-            }
+        for what in [Expiring::Key, Expiring::Field] {
+            what.replace(store, self, id, old, new);
         }
     }
 }

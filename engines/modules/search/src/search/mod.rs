@@ -48,9 +48,10 @@ pub(crate) struct Found {
 impl<'a> Search<'a> {
     pub(crate) fn run(&self) -> Result<Found> {
         let Search { view, index, .. } = *self;
-        let expired: Vec<u64> = index.overdue(view, Expiring::Key).take(LISTED_OVERDUE_MAX + 1).collect();
+        let state = index.state(&view);
+        let expired: Vec<u64> = Expiring::Key.overdue(view, index, &state).take(LISTED_OVERDUE_MAX + 1).collect();
         let are_all_listed = expired.len() <= LISTED_OVERDUE_MAX;
-        let changed: Vec<u64> = index.overdue(view, Expiring::Field).collect();
+        let changed: Vec<u64> = Expiring::Field.overdue(view, index, &state).collect();
         let mut overdue = [&expired[..], &changed].concat();
         overdue.sort_unstable();
         overdue.dedup();

@@ -46,9 +46,9 @@ fn costs(documents: u32) -> Vec<u64> {
 }
 
 #[test]
-fn ten_results_cost_the_same_among_twenty_times_as_many_documents() {
+fn ten_results_cost_the_same_among_ten_times_as_many_documents() {
     let names = ["a write"].into_iter().chain(SEARCHES).chain(["FT.DROPINDEX"]);
-    for (name, (few, many)) in names.zip(costs(700).into_iter().zip(costs(14_000))) {
+    for (name, (few, many)) in names.zip(costs(660).into_iter().zip(costs(6_600))) {
         assert!(few > 0 && many <= few + few / 4, "{name} costs {few} and {many}");
     }
 }

@@ -133,7 +133,7 @@ fn a_document_that_does_not_fit_is_stored_and_counted_as_a_failure() {
 #[test]
 fn a_search_waits_for_its_index_or_fails() {
     let mut engine = resp2_engine();
-    engine.run(".repeat 3000 HSET k{n} n {n}");
+    engine.run(".repeat 900 HSET k{n} n {n}");
     engine.run("FT.CREATE i SCHEMA n NUMERIC");
     assert!(call(&mut engine, &["FT.INFO", "i"]).join(" ").contains("indexing 1"));
     for command in ["FT.SEARCH i *", "FT.DROPINDEX i DD"] {
@@ -141,12 +141,23 @@ fn a_search_waits_for_its_index_or_fails() {
     }
     assert_eq!(engine.run("@ana FT.SEARCH i * LIMIT 0 0"), "(waits)");
     engine.sleep_ms(1);
-    assert_eq!(engine.run("@ana"), show(b"*1\r\n:3000\r\n"));
+    assert_eq!(engine.run("@ana"), show(b"*1\r\n:900\r\n"));
     assert!(call(&mut engine, &["FT.INFO", "i"]).join(" ").contains("indexing 0 percent_indexed 1 "));
 }
 
 #[test]
 fn an_index_of_json_needs_that_module() {
-    let mut engine = TestEngine::new(&outboard_search::ENGINE);
-    assert!(engine.run("FT.CREATE i ON JSON SCHEMA $.a TAG").contains("ON JSON needs the module json"));
+    let mut engine = resp2_engine();
+    engine.run("FT.CREATE i ON JSON PREFIX 1 a SCHEMA $.g TAG");
+    engine.run("JSON.SET a1 $ {}");
+    engine.run("JSON.SET b $ {}");
+    engine.upgrade(&outboard_search::ENGINE);
+    for command in ["FT.CREATE j ON JSON SCHEMA $.g TAG", "FT.SEARCH i *", "RENAME b a2"] {
+        assert!(engine.run(command).contains("ON JSON needs the module json"), "{command}");
+    }
+    assert_eq!([engine.run("SET a3 text"), engine.run("DEL a1")], ["OK", "(integer) 1"]);
+    engine.rollback();
+    engine.run("RENAME b a2");
+    assert_eq!(call(&mut engine, &["FT.SEARCH", "i", "*", "NOCONTENT"]), ["1", "a2"]);
+    assert!(engine.run("FT.CREATE j ON JSON SCHEMA $.[ TAG").starts_with("(error)"));
 }
