@@ -20,6 +20,7 @@ const GUESTS: [&[&str]; 6] = [
         "engines/kv-commands",
         "engines/kv-basic",
         "tests/engines/any-tables",
+        "tests/engines/module-lists",
         "tests/engines/shop-versions",
         "tests/engines/chaos",
         "tests/engines/chaos-2",

@@ -40,12 +40,40 @@
 //!
 //! The extended engine is called the *base*. It can be an extension itself.
 //!
+//! # Modules
+//!
+//! [`module!`](crate::module) takes the same fields, and defines an extension that an engine can
+//! list beside others. Everything on this page applies to each module.
+//!
+//! ```
+//! # use outboard_sdk::{Result, View, command};
+//! # /// HOURS -- the opening hours.
+//! # #[command(read)]
+//! # fn hours(_: &View) -> Result<u32> { Ok(8) }
+//! # /// STAFF -- the number of employees.
+//! # #[command(read)]
+//! # fn staff(_: &View) -> Result<u32> { Ok(3) }
+//! # mod shop {
+//! #     outboard_sdk::engine! { name: "shop", version: "0.1.0", layout: "shop/1", commands: [super::hours] }
+//! # }
+//! mod payroll {
+//!     outboard_sdk::module! { name: "payroll", version: "0.1.0", extends: super::shop::ENGINE, commands: [super::staff] }
+//! }
+//! outboard_sdk::engine! { name: "store", version: "0.1.0", extends: shop::ENGINE, modules: [payroll::MODULE] }
+//! # fn main() {
+//! assert_eq!(ENGINE.layout.to_string(), "shop/1+payroll/1");
+//! # }
+//! ```
+//!
+//! The order of the list has no effect. [`Store::call`](crate::Store::call) and
+//! [`View::call`](crate::View::call) run the commands of any module by name.
+//!
 //! # Commands
 //!
 //! [`Engine::call`](crate::Engine::call) and [`Engine::read`](crate::Engine::read) run any command
 //! of the base. The crates of `redis` and `kv` also have a function for each common one.
 //!
-//! A command that the base has too does not compile:
+//! A command that the base or another module has too does not compile:
 //!
 //! ```compile_fail,E0080
 //! # use outboard_sdk::{Result, View, command};
@@ -94,7 +122,7 @@
 //! | --- | --- |
 //! | from the base, or from another extension of it | are used as they are |
 //! | to the base or another extension, and rollback | those of the extension stay, unseen, until it returns |
-//! | to another number of the layout | need `reads` or `converts`, also if another engine has run in between. The tables of the base stay in place |
+//! | to another number of the layout | need `reads` or `converts`, also if another engine has run in between. The tables of the base and of other modules stay in place. One upgrade converts one module |
 //! | to another layout of the base | go to the old base, to the new base, and to the extension of that. The base's conversion must copy unknown tables, as it does without a rule `_` |
 //!
 //! To remove the tables for good, [`clear`](crate::Store::clear) them in a command before the
@@ -102,10 +130,14 @@
 //!
 //! # Extending your own engine
 //!
-//! A component exports only one engine. So give the base the feature `outboard-library = []` in its
-//! `Cargo.toml`, with which `engine!` exports nothing, and let the extension depend on it with that
-//! feature. Build the two in separate runs of cargo. To call a Rust function of the base directly,
-//! pass it [`Engine::store`](crate::Engine::store) or [`Engine::view`](crate::Engine::view).
+//! To build on your own extension, make it a module and list it.
+//!
+//! An engine without a base can be extended too. A component exports only one engine, so give it
+//! the feature `outboard-library = []` in its `Cargo.toml`, with which `engine!` exports nothing,
+//! and let the extension depend on it with that feature. Build the two in separate runs of cargo.
+//!
+//! To call a Rust function of a base or a module directly, pass it
+//! [`Engine::store`](crate::Engine::store) or [`Engine::view`](crate::Engine::view) of its `ENGINE`.
 
 mod commands;
 #[doc(hidden)]

@@ -75,6 +75,7 @@ mod deprecated;
 mod described;
 mod driver;
 mod effects;
+mod extensions;
 mod limits;
 mod memory;
 mod native;
@@ -103,6 +104,7 @@ use backend::Backend;
 use checks::RoundTrip;
 use described::Described;
 use driver::{Driver, Problem};
+use extensions::Stored;
 use limits::{Replies, Sizes};
 use std::path::Path;
 
@@ -121,6 +123,7 @@ pub struct TestEngine {
     described: outboard_tables::Description,
     /// What the instance of a node would remember of the watches of triggers.
     watches: crate::triggers::watches::Memory,
+    stored: Stored,
 }
 
 struct Previous {
@@ -129,6 +132,7 @@ struct Previous {
     /// if both engines use the same tables.
     converted: Option<(MemoryTables, RoundTrip)>,
     described: Described,
+    stored: Stored,
 }
 
 impl TestEngine {
@@ -144,6 +148,7 @@ impl TestEngine {
             repeats_writes: false,
             described: Default::default(),
             watches: Default::default(),
+            stored: Stored(extensions::extensions(engine.layout).collect()),
         }
     }
 
@@ -252,10 +257,20 @@ impl TestEngine {
         );
         checks::assert_timers_can_run(&self.tables, engine);
         checks::assert_keys_can_be_read(&self.tables, engine, "the upgrade is refused");
-        let old = std::mem::replace(&mut self.engine, engine);
+        let old = self.engine;
+        let conversion = find(engine, old, from, to).or_else(|| self.stored.conversion(old, engine));
+        let unusable = self.stored.unusable(engine);
+        let is_usable = engine.can_use(from) && unusable.is_none();
+        if !is_usable && conversion.is_none() {
+            let differing = Vec::from_iter(self.stored.differing(old, engine));
+            assert!(differing.len() < 2, "an upgrade converts only one module, not {}", differing.join(" and "));
+            let left = unusable.filter(|_| engine.can_use(from)).map(|(name, number)| format!("{name}/{number}"));
+            let layout = left.unwrap_or_else(|| from.to_string());
+            panic!("{} can neither use nor convert tables of the layout {layout}", engine.name);
+        }
+        self.engine = engine;
         self.repeats_writes = !engine.caches;
-        let conversion = find(engine, old, from, to);
-        if engine.can_use(from) && (old.can_use(to) || conversion.is_none()) {
+        if is_usable && (old.can_use(to) || conversion.is_none()) {
             let described = self.plan_tables([old, engine], [None, None]);
             if described.is_automatic {
                 described::reshaped(&described.forward, &mut self.tables).unwrap_or_else(|reason| panic!("{reason}"));
@@ -265,24 +280,25 @@ impl TestEngine {
             if let Some(open) = engine.open.filter(|_| !engine.caches) {
                 or_panic(self.open(open).map_err(Problem::Failed));
             }
+            let stored = self.stored.upgrade(engine, None);
             self.previous = match old.can_use(to) {
-                true => Ok(Previous { engine: old, converted: None, described }),
+                true => Ok(Previous { engine: old, converted: None, described, stored }),
                 false => Err(format!("{} cannot use tables of the layout {to}", old.name)),
             };
             return;
         }
-        let Some(forward) = conversion else {
-            panic!("{} can neither use nor convert tables of the layout {from}", engine.name);
-        };
+        let forward = conversion.expect("the tables are not usable as they are");
+        let (from, to) = (forward.source, forward.target);
         let back = find(engine, old, to, from);
         let described = self.plan_tables([old, engine], [conversion, back]);
+        let stored = self.stored.upgrade(engine, conversion);
         let converted = checks::converted(forward, &self.tables);
         let tables = std::mem::replace(&mut self.tables, converted);
         self.previous = match back {
             Some(back) => {
                 let trip = RoundTrip { forward, back };
                 trip.assert_old_comes_back(&tables, &self.tables);
-                Ok(Previous { engine: old, converted: Some((tables, trip)), described })
+                Ok(Previous { engine: old, converted: Some((tables, trip)), described, stored })
             }
             None => {
                 checks::assert_all_are_converted(forward, &tables);
@@ -301,7 +317,7 @@ impl TestEngine {
     /// must have the same result as the first time.
     pub fn rollback(&mut self) {
         let previous = std::mem::replace(&mut self.previous, no_way_back());
-        let Previous { engine, converted, described } =
+        let Previous { engine, converted, described, stored } =
             previous.unwrap_or_else(|reason| panic!("a rollback is not possible: {reason}"));
         checks::assert_timers_can_run(&self.tables, engine);
         checks::assert_keys_can_be_read(&self.tables, engine, "a rollback is not possible");
@@ -319,6 +335,7 @@ impl TestEngine {
         }
         self.described = described.returned;
         self.interrupt_triggers([self.engine, engine]);
+        self.stored = stored;
         self.engine = engine;
         self.repeats_writes = false;
     }

@@ -6,8 +6,9 @@ use outboard_component::Build;
 use std::path::PathBuf;
 
 /// The packages of the engines, which are also their directories.
-const ENGINES: [&str; 11] = [
+const ENGINES: [&str; 12] = [
     "any-tables",
+    "module-lists",
     "shop-versions",
     "chaos",
     "chaos-2",
@@ -20,7 +21,7 @@ const ENGINES: [&str; 11] = [
     "stock-kv",
 ];
 /// What they depend on, from the top of the workspace.
-const SHARED: [&str; 12] = [
+const SHARED: [&str; 13] = [
     "Cargo.toml",
     "Cargo.lock",
     "rust-toolchain.toml",
@@ -29,6 +30,7 @@ const SHARED: [&str; 12] = [
     "sdk/macros",
     "sdk/src",
     "sdk/tables",
+    "sdk/tests/modules/engines.rs",
     "engines/kv-commands",
     "engines/lua",
     "engines/redis-commands",

@@ -31,6 +31,7 @@ mod guarantees;
 mod import;
 mod membership;
 mod mistakes;
+mod modules;
 mod monitoring;
 mod moving;
 mod nemesis;

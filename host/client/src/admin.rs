@@ -7,6 +7,7 @@ use crate::client::Client;
 use crate::error::ClientError;
 use crate::retry_decision::RetryPolicy;
 use outboard_wire::client::{AdminRequest, CommandInfo, EngineInfo, LocalRequest, RequestBody, Response};
+use outboard_wire::manifest::ModuleSpec;
 use outboard_wire::report::{NodeReport, ReportRequest};
 use outboard_wire::status::{ClusterStatus, NodeStatus};
 
@@ -56,6 +57,14 @@ impl Client {
     pub async fn engines(&self) -> Result<Vec<EngineInfo>, ClientError> {
         let response = self.call_admin(RequestBody::Local(LocalRequest::EngineList), RetryPolicy::Idempotent).await?;
         expect_response!(response, "a request for the engine list", Response::Engines(engines) => engines)
+    }
+
+    /// Lists the modules of the active engine. Nodes of earlier releases answer with
+    /// [`ClientError::Invalid`].
+    pub async fn engine_modules(&self) -> Result<Vec<ModuleSpec>, ClientError> {
+        let request = RequestBody::Local(LocalRequest::EngineModules);
+        let response = self.call_admin(request, RetryPolicy::Idempotent).await?;
+        expect_response!(response, "a request for the modules", Response::EngineModules(modules) => modules)
     }
 
     /// Lists the commands of the active engine.

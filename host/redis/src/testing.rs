@@ -33,6 +33,7 @@ pub(crate) fn manifest() -> Arc<Manifest> {
         reports_keys: false,
         has_context: false,
         long_arguments: false,
+        modules: Vec::new(),
         commands: vec![
             command("GET", "GET key -- the value, or nil.", false, 1, Some(1), 1),
             command("SET", "SET key value [NX|XX] -- stores the value.", true, 2, None, 1),

@@ -160,6 +160,7 @@ mod tests {
             (RequestBody::Local(LocalRequest::EngineList), "RWODA"),
             (RequestBody::Local(LocalRequest::EngineChanges), "RWDA"),
             (RequestBody::Local(LocalRequest::EngineCommands), "RWODA"),
+            (RequestBody::Local(LocalRequest::EngineModules), "RWODA"),
             (RequestBody::Local(LocalRequest::EngineOpens), "RWODA"),
             (RequestBody::Local(LocalRequest::MemberFaults), "RWODA"),
             (RequestBody::Local(LocalRequest::EngineLogs(Default::default())), "A"),

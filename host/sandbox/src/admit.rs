@@ -413,7 +413,8 @@ fn describe(
     }
     let text = code.describe_tables.map(|export| call_describe_tables(&mut store, instance, export, limits));
     let text = text.transpose()?.unwrap_or_default();
-    let tables = manifest::checked_tables(&text, &manifest).map_err(|detail| AdmissionError::Manifest { detail })?;
+    let tables =
+        manifest::checked_tables(&text, &mut manifest).map_err(|detail| AdmissionError::Manifest { detail })?;
     Ok((manifest, exceptions, (tables, TriggerRecords::of(&text))))
 }
 

@@ -4,15 +4,20 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use crate::component::{COMMAND_NAME_BYTES_MAX, Fate};
 use crate::contract::{Contract, WitCommandSpec, WitException, WitKeyPositions, WitManifest};
-use outboard_tables::{DESCRIPTION_BYTES_MAX, Description, Malformed, Part, range_of};
+use outboard_tables::{DESCRIPTION_BYTES_MAX, Description, Malformed, Module, Part, range_of};
 use outboard_wire::command::{Conversion, Layout};
 use outboard_wire::hooks::Hook;
-use outboard_wire::manifest::{CommandSpec, KeyPositions, Manifest};
+use outboard_wire::manifest::{CommandSpec, KeyPositions, Manifest, ModuleSpec};
 
 const NAME_BYTES_MAX: usize = 64;
 const VERSION_BYTES_MAX: usize = 64;
 const SUMMARY_BYTES_MAX: usize = 512;
 const LAYOUTS_MAX: usize = 64;
+/// From contract 0.5 on, an engine can have many modules: the maximum number of layouts in each of
+/// its lists, of parts in a layout, and of bytes in the name of a layout.
+const LAYOUTS_WITH_MODULES_MAX: usize = 512;
+const PARTS_MAX: usize = 64;
+const LAYOUT_WITH_MODULES_BYTES_MAX: usize = 1_024;
 const COMMANDS_MAX: usize = 1024;
 const EXCEPTIONS_MAX: usize = 4096;
 
@@ -47,13 +52,17 @@ pub(crate) fn checked(manifest: WitManifest, contract: Contract) -> Result<Manif
         format!("its name {name:?} is not valid (1 to {NAME_BYTES_MAX} lowercase letters, digits and dashes)")
     })?;
     check(is_version(&version), || format!("its version {version:?} is not a semantic version such as 1.2.3"))?;
-    check(reads.len() <= LAYOUTS_MAX, || format!("it reads more than {LAYOUTS_MAX} layouts"))?;
-    check(converts.len() <= LAYOUTS_MAX, || format!("it has more than {LAYOUTS_MAX} conversions"))?;
+    let (layouts_max, layout_bytes_max) = match contract >= Contract::V0_5 {
+        true => (LAYOUTS_WITH_MODULES_MAX, LAYOUT_WITH_MODULES_BYTES_MAX),
+        false => (LAYOUTS_MAX, NAME_BYTES_MAX),
+    };
+    check(reads.len() <= layouts_max, || format!("it reads more than {layouts_max} layouts"))?;
+    check(converts.len() <= layouts_max, || format!("it has more than {layouts_max} conversions"))?;
     let converted = converts.iter().flat_map(|conversion| [&conversion.source, &conversion.target]);
     for layout in [&layout].into_iter().chain(&reads).chain(converted).chain(&publishes) {
         let parts: Vec<Layout> = layout.parts().collect();
-        let has_valid_parts = !parts.is_empty() && parts.iter().all(|part| is_name(&part.name));
-        check(has_valid_parts && layout.name.len() <= NAME_BYTES_MAX, || {
+        let has_valid_parts = (1..=PARTS_MAX).contains(&parts.len()) && parts.iter().all(|part| is_name(&part.name));
+        check(has_valid_parts && layout.name.len() <= layout_bytes_max, || {
             format!(
                 "the name of its layout {:?} is not valid (1 to {NAME_BYTES_MAX} lowercase letters, digits and dashes)",
                 layout.name
@@ -88,6 +97,7 @@ pub(crate) fn checked(manifest: WitManifest, contract: Contract) -> Result<Manif
         has_context,
         long_arguments,
         commands,
+        modules: Vec::new(),
     })
 }
 
@@ -108,8 +118,9 @@ pub(crate) fn checked_exceptions(
     Ok(exceptions)
 }
 
-/// Returns the description of the tables, or its first error.
-pub(crate) fn checked_tables(text: &str, manifest: &Manifest) -> Result<Description, String> {
+/// Returns the description of the tables, or its first error. Adds the modules that it names to the
+/// manifest.
+pub(crate) fn checked_tables(text: &str, manifest: &mut Manifest) -> Result<Description, String> {
     check(text.len() <= DESCRIPTION_BYTES_MAX, || {
         format!("the description of its tables has more than {DESCRIPTION_BYTES_MAX} bytes")
     })?;
@@ -120,6 +131,12 @@ pub(crate) fn checked_tables(text: &str, manifest: &Manifest) -> Result<Descript
             format!("it describes the tables of {name}, which is not part of its layout")
         })?;
         check(tables.iter().all(|table| !table.is_left), || format!("it describes a table of {name} as left"))?;
+    }
+    for Module { name, version, listed_name, listed_version, layout, .. } in Module::all(text) {
+        let is_new = manifest.modules.iter().all(|other| other.layout != layout && other.name != name);
+        check(is_name(&name) && is_new, || format!("the name of its module {name} is not valid or not unique"))?;
+        let commands = tables.part(range_of(&layout)).map(|part| part.commands.clone()).unwrap_or_default();
+        manifest.modules.push(ModuleSpec { name, version, listed_name, listed_version, layout, commands });
     }
     Ok(tables)
 }

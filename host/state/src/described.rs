@@ -54,9 +54,8 @@ pub(crate) fn keep(txn: &mut Transaction, generation: u32, tables: &Description)
 }
 
 /// The first table number of the extension that a conversion converts, or 0 if it converts a base.
-fn converted_part(Conversion { source, target }: &Conversion) -> u32 {
-    let last = source.parts().skip(1).last().filter(|_| source.name == target.name);
-    last.map_or(0, |extension| range_of(&extension.name))
+fn converted_part(conversion: &Conversion) -> u32 {
+    conversion.extension().map_or(0, |name| range_of(&name))
 }
 
 /// The route of a conversion that one of these engines has. The first one takes precedence.
@@ -75,8 +74,7 @@ pub fn plan(
     converts: bool,
 ) -> Result<Result<(Plan, ChangeTables), String>, StoreError> {
     let kept = kept(txn, generation, tables)?;
-    let source = active.engine.layout_for(&active.layouts, to).clone();
-    let conversion = Conversion { source, target: to.layout.clone() };
+    let conversion = active.engine.on(active.layouts.clone()).conversion_to(&to.on(BTreeSet::new()));
     let route = if converts { route(&conversion, [new, tables]) } else { Route::Automatic };
     let layouts: BTreeSet<Layout> = active.layouts.iter().flat_map(|layout| layout.parts().skip(1)).collect();
     // The highest number of each name.

@@ -3,6 +3,7 @@
 use outboard_sandbox::{Applier, Component, Limits, Offer, Sandbox, SandboxError};
 use outboard_store::{MemoryStore, Store, Transaction};
 use outboard_wire::command::{Digest, EngineRecord};
+use outboard_wire::manifest::ModuleSpec;
 use std::path::Path;
 use std::sync::Arc;
 
@@ -16,6 +17,8 @@ pub struct Inspection {
     pub record: EngineRecord,
     /// Name and summary of every command, and whether it writes.
     pub commands: Vec<(String, String, bool)>,
+    /// The modules.
+    pub modules: Vec<ModuleSpec>,
 }
 
 /// Checks a component as a node does, opens it on empty tables as a new cluster does, and returns
@@ -72,7 +75,7 @@ impl AdmittedEngine {
     pub fn inspection(&self) -> Inspection {
         let commands = self.component.manifest().listed_commands();
         let commands = commands.map(|c| (c.name.clone(), c.summary.clone(), c.writes)).collect();
-        Inspection { record: record(&self.component), commands }
+        Inspection { record: record(&self.component), commands, modules: self.component.manifest().modules.clone() }
     }
 
     /// The description of the engine's tables.

@@ -14,6 +14,7 @@ use crate::engine_log::{LogPage, LogRequest};
 use crate::entry_limits::{Limit, LimitsReport};
 use crate::health::MemberFault;
 use crate::housekeeping::HousekeepingFault;
+use crate::manifest::ModuleSpec;
 use crate::redis_users::{AclCommand, RedisUsers, UserChange};
 use crate::report::{NodeReport, ReportRequest};
 use crate::status::{ClusterStatus, LogTime, NodeStatus};
@@ -303,6 +304,8 @@ pub enum LocalRequest {
     MemberFaults,
     /// Lets the Redis listener of the node that is asked run a subcommand of `ACL`.
     RedisAcl(AclCommand),
+    /// Lists the modules of the active engine.
+    EngineModules,
 }
 
 impl LocalRequest {
@@ -467,6 +470,8 @@ pub enum Response {
     MemberFaults(Vec<MemberFault>),
     /// The users of the Redis listeners.
     RedisUsers(Box<RedisUsers>),
+    /// The modules of the active engine.
+    EngineModules(Vec<ModuleSpec>),
 }
 
 /// The first variant of [`Response`], borrowing its bytes. Decoding any other variant fails.

@@ -3,11 +3,25 @@
 //! `redis/1+limiter/2` has the name `redis/1+limiter` and the number 2. It describes the tables of
 //! the *base* `redis/1` and, apart from them, those of the *extension* `limiter/2`. An engine leaves
 //! the tables of an extension alone unless it has that extension, and its conversions copy them.
+//!
+//! A module is such an extension, and an engine can have many. So a conversion of a module names
+//! only its base: `redis/1+a/1` to `redis/1+a/2` also takes the tables from `redis/1+a/1+b/1` to
+//! `redis/1+a/2+c/1`. One change converts one extension.
 
 use std::collections::BTreeSet;
 
 use crate::command::{Conversion, EngineRecord, Layout};
 use crate::engine_change::ChangeSide;
+
+/// The format level from which a cluster converts an extension at any position of a layout.
+pub const MODULES_LEVEL: u8 = 6;
+
+impl Conversion {
+    /// The name of the extension that it converts, unless it converts a base.
+    pub fn extension(&self) -> Option<String> {
+        self.source.extensions().last().filter(|_| self.source.name == self.target.name).map(|last| last.name)
+    }
+}
 
 impl Layout {
     /// The layout without its extensions.
@@ -50,11 +64,23 @@ impl Layout {
 impl EngineRecord {
     /// Whether the engine can use records of this layout as they are.
     pub fn can_use(&self, layout: &Layout) -> bool {
-        let known = || [&self.layout].into_iter().chain(&self.reads);
-        let can_use = |extension: Layout| {
-            !self.has_tables_of(&extension) || known().flat_map(Layout::extensions).any(|known| known == extension)
-        };
-        known().any(|known| known.base() == layout.base()) && layout.extensions().all(can_use)
+        self.known().any(|known| known.base() == layout.base()) && self.unusable([layout]).is_empty()
+    }
+
+    fn known(&self) -> impl Iterator<Item = &Layout> {
+        [&self.layout].into_iter().chain(&self.reads)
+    }
+
+    /// The extensions in these layouts whose tables the engine has, but would misread.
+    pub fn unusable<'a>(&self, layouts: impl IntoIterator<Item = &'a Layout>) -> BTreeSet<Layout> {
+        let known: BTreeSet<Layout> = self.known().flat_map(Layout::extensions).collect();
+        let unknown = layouts.into_iter().flat_map(Layout::extensions).filter(|it| !known.contains(it));
+        unknown.filter(|extension| self.has_tables_of(extension)).collect()
+    }
+
+    /// The side of this engine, before a change has given it a generation.
+    pub fn on(&self, layouts: BTreeSet<Layout>) -> ChangeSide {
+        ChangeSide { engine: self.clone(), layouts, generation: 0 }
     }
 
     fn has_tables_of(&self, extension: &Layout) -> bool {
@@ -93,7 +119,66 @@ impl ChangeSide {
             None => other.engine.layout_for(&other.layouts, &self.engine),
             Some(_) => &other.engine.layout,
         };
-        Conversion { source: source.clone(), target: target.clone() }
+        let whole = Conversion { source: source.clone(), target: target.clone() };
+        let is_known = [self, other].iter().any(|side| side.engine.converts.contains(&whole));
+        self.extension_conversion(other).filter(|_| !is_known).unwrap_or(whole)
+    }
+
+    /// The names of the extensions whose tables the two sides cannot share.
+    pub fn differing(&self, other: &ChangeSide) -> BTreeSet<String> {
+        let unusable =
+            |one: &ChangeSide, by: &ChangeSide| by.engine.unusable(one.layouts.iter().chain([&one.engine.layout]));
+        unusable(self, other).into_iter().chain(unusable(other, self)).map(|extension| extension.name).collect()
+    }
+
+    /// The refusal of an upgrade from this side to the other one, if there are several.
+    pub fn too_many_changes(&self, other: &ChangeSide) -> Option<String> {
+        let names = Vec::from_iter(self.differing(other));
+        (names.len() > 1).then(|| {
+            format!(
+                "{} changes the layouts of {}, but an upgrade converts only one module; first upgrade to an engine in \
+                 which only {} has its new version",
+                other.engine.title(),
+                names.join(" and "),
+                names[0]
+            )
+        })
+    }
+
+    /// The conversion of the only such extension, if one of the engines has it.
+    pub fn extension_conversion(&self, other: &ChangeSide) -> Option<Conversion> {
+        let [name] = &Vec::from_iter(self.differing(other))[..] else { return None };
+        let sides = [self, other];
+        let ends = sides.map(|side| side.layout_of(name));
+        let fits = |conversion: &&Conversion| {
+            let Conversion { source, target } = conversion;
+            conversion.extension().is_some()
+                && sides
+                    .iter()
+                    .all(|side| side.engine.publishes.is_none() && side.engine.layout.base() == source.base())
+                && [source, target].map(|layout| layout.extensions().last()) == ends
+        };
+        other.engine.converts.iter().chain(&self.engine.converts).find(fits).cloned()
+    }
+
+    /// The layout of an extension on this side: that in the engine, or else the latest that has left
+    /// tables.
+    fn layout_of(&self, name: &str) -> Option<Layout> {
+        let left = self.layouts.iter().flat_map(Layout::extensions).filter(|extension| extension.name == name);
+        self.engine.layout.extensions().find(|own| own.name == name).or_else(|| left.max())
+    }
+}
+
+/// Lets each side of a change that converts one extension know the layouts of all others on the
+/// opposite side, because both have the same records of these.
+pub fn share_unconverted(from: &mut ChangeSide, to: &mut ChangeSide) {
+    let Some(converted) = from.conversion_to(to).extension() else { return };
+    let of = |side: &ChangeSide| side.layouts.iter().flat_map(Layout::extensions).collect::<BTreeSet<Layout>>();
+    let (of_from, of_to) = (of(from), of(to));
+    for (side, lacking) in [(from, of_to.difference(&of_from)), (to, of_from.difference(&of_to))] {
+        let base = side.engine.layout.base();
+        let shared = lacking.filter(|extension| extension.name != converted);
+        side.layouts.extend(shared.map(|Layout { name, number }| Layout::new(&format!("{base}+{name}"), *number)));
     }
 }
 
@@ -142,6 +227,27 @@ mod tests {
         ] {
             assert_eq!(engine(own, reads).can_use(&layout(stored)), expected, "{own} on {stored}");
         }
+    }
+
+    #[test]
+    fn a_module_is_converted_at_any_position_while_others_come_and_go() {
+        let [one, two] = ["kv/1+a/1", "kv/1+a/2"].map(layout);
+        let forward = Conversion { source: one.clone(), target: two.clone() };
+        let back = Conversion { source: two, target: one };
+        let converts = vec![forward.clone(), back.clone()];
+        let new = EngineRecord { converts, ..engine("kv/1+a/2+c/1", &[]) };
+        for mut from in [side("kv/1+a/1+b/1", &[]), side("kv/1+b/1", &["kv/1+a/1+b/1"])] {
+            assert_eq!(from.conversion_to(&new.on(BTreeSet::new())), forward);
+            let mut to = new.on(new.layouts_after_conversion(&from.layouts));
+            share_unconverted(&mut from, &mut to);
+            assert_eq!([from.conversion_to(&to), to.conversion_to(&from)], [forward.clone(), back.clone()]);
+            // Each side remembers the tables of the module that only the other one has.
+            assert!(!engine("kv/1+c/2", &[]).unusable(&from.layouts).is_empty());
+            assert!(!engine("kv/1+b/2", &[]).unusable(&to.layouts).is_empty());
+        }
+        let (from, to) = (side("kv/1+a/1+c/2", &[]), new.on(BTreeSet::new()));
+        assert_eq!(from.extension_conversion(&to), None);
+        assert!(from.too_many_changes(&to).is_some_and(|why| why.contains("the layouts of a and c")));
     }
 
     #[test]

@@ -70,6 +70,7 @@ impl Response {
             | Response::AccessLists(_)
             | Response::Certificate { .. }
             | Response::EngineCommands(_)
+            | Response::EngineModules(_)
             | Response::EngineLogs(_)
             | Response::Changes(_)
             | Response::LogTime(_)

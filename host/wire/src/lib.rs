@@ -27,7 +27,7 @@ pub mod engine_change;
 pub mod engine_log;
 pub mod engine_version;
 pub mod entry_limits;
-mod extension;
+pub mod extension;
 pub mod failure;
 pub mod gateway;
 pub mod glob;

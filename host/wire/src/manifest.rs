@@ -3,6 +3,7 @@
 
 use crate::command::{Conversion, Layout};
 use crate::hooks::Hook;
+use serde::{Deserialize, Serialize};
 
 /// The description of an engine, checked at admission. `wit/engine.wit` explains the fields.
 #[derive(Clone, Eq, PartialEq, Debug)]
@@ -31,6 +32,25 @@ pub struct Manifest {
     pub long_arguments: bool,
     /// The commands, each with a unique name. Among them are those that encode the calls of hooks.
     pub commands: Vec<CommandSpec>,
+    /// The modules, which the description of the tables names.
+    pub modules: Vec<ModuleSpec>,
+}
+
+/// The description of a module.
+#[derive(Clone, Eq, PartialEq, Debug, Serialize, Deserialize)]
+pub struct ModuleSpec {
+    /// Its name, which is also the ACL category of its commands.
+    pub name: String,
+    /// Its version.
+    pub version: String,
+    /// The name under which Redis clients look for it.
+    pub listed_name: String,
+    /// The number that they take for its version.
+    pub listed_version: u32,
+    /// The name of its part of the engine's layout.
+    pub layout: String,
+    /// The names of its commands.
+    pub commands: Vec<String>,
 }
 
 impl Manifest {

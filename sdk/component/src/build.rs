@@ -58,6 +58,9 @@ const LEAKING_NAMES: [&str; 10] = [
 /// The flag of cargo that selects the library of a package.
 const LIBRARY: &str = "--lib";
 
+/// The feature with which `module!` exports an engine that consists of the base and the module.
+const MODULE_FEATURE: &str = "outboard-engine";
+
 /// How much work goes into the speed of an engine.
 #[derive(Copy, Clone, Eq, PartialEq, Debug)]
 pub enum Linking {
@@ -175,11 +178,16 @@ impl Build {
 
     fn command(&self, toolchain: &Toolchain, sharing: Sharing, linking: Linking) -> Result<Command> {
         let mut cargo = toolchain.clean_command(&toolchain.cargo);
+        let is_module = self.is_module();
         match linking {
+            Linking::Quick if is_module => cargo.args(["rustc", "--crate-type", "cdylib,rlib"]),
             Linking::Quick => cargo.arg("build"),
             // Cargo applies link-time optimization only to a crate that is no `rlib`.
             Linking::Optimized => cargo.args(["rustc", "--crate-type", "cdylib"]),
         };
+        if is_module {
+            cargo.args(["--features", MODULE_FEATURE]);
+        }
         cargo.args(["--release", "--target", TARGET, "--message-format", "json-render-diagnostics"]);
         // Cargo runs in another directory than the caller, so both paths must be absolute.
         let manifest = self.manifest.canonicalize()?;
@@ -194,6 +202,12 @@ impl Build {
         cargo.env("CARGO_ENCODED_RUSTFLAGS", self.rustc_flags(toolchain, sharing)?);
         cargo.stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::inherit());
         Ok(cargo)
+    }
+
+    /// Whether the package of the manifest is a module that can be built as an engine.
+    fn is_module(&self) -> bool {
+        let declares = |line: &str| line.split_once('=').is_some_and(|(name, _)| name.trim() == MODULE_FEATURE);
+        std::fs::read_to_string(&self.manifest).is_ok_and(|text| text.lines().any(declares))
     }
 
     /// Returns flags that make the build reproducible. Panic messages contain source paths, so each
@@ -319,7 +333,7 @@ impl Toolchain {
         let is_module = |target: &Value| items(&target["crate_types"]).any(|kind| kind == "cdylib");
         let engines = items(&metadata["packages"]).filter(|package| {
             items(&metadata["workspace_default_members"]).any(|id| *id == package["id"])
-                && items(&package["targets"]).any(is_module)
+                && (items(&package["targets"]).any(is_module) || package["features"].get(MODULE_FEATURE).is_some())
         });
         Ok(engines.filter_map(|package| package["id"].as_str().map(str::to_owned)).collect())
     }

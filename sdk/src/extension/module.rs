@@ -6,6 +6,7 @@ use super::{TableRange, run};
 use crate::args::Args;
 use crate::conversion::Conversion;
 use crate::conversion::plan::Plan;
+use crate::describe::line;
 use crate::engine::{Command, Layout, Open};
 use crate::error::Result;
 use crate::guest::ExportedEngine;
@@ -22,7 +23,6 @@ pub struct Module {
     pub(crate) mark: &'static EngineMark,
     /// Whether `module!` has declared it.
     pub(crate) is_module: bool,
-    #[allow(dead_code)]
     pub(crate) listed_as: Option<(&'static str, u32)>,
     /// The layout of the engine at the bottom of its base.
     pub(crate) bottom: Layout,
@@ -58,6 +58,9 @@ impl Module {
             has(E::COMMANDS, "HOUSEKEEPING") == has(E::COMMANDS, "HOUSEKEEPING-DUE"),
             "an extension defines both HOUSEKEEPING and HOUSEKEEPING-DUE, or none of them"
         );
+        if let Some((name, _)) = E::LISTED_AS {
+            assert!(is_listed_name(name.as_bytes()), "the name in `listed_as` is 1 to 64 letters, digits, - and _");
+        }
         Module {
             mark: E::MARK.expect("the macros mark every engine"),
             is_module: E::IS_MODULE,
@@ -105,7 +108,31 @@ impl Module {
         EngineMark { base, ..*self.mark }
     }
 
+    /// Appends the description of its tables, and the line that tells the node about a module.
+    pub(super) fn describe(&self, out: &mut String) {
+        (self.describe)(out);
+        if self.is_module {
+            let (name, version) = (self.name(), self.version());
+            let (listed, number) = self.listed_as.unwrap_or_else(|| (name, version_number(version)));
+            line(out, format_args!("module {name} {version} {listed} {number}"));
+        }
+    }
+
     pub(super) fn has_command(&self, name: &str) -> bool {
         self.commands.iter().any(|command| command.name == name)
     }
+}
+
+const fn is_listed_name(name: &[u8]) -> bool {
+    let mut rest = name;
+    while let [b'a'..=b'z' | b'A'..=b'Z' | b'0'..=b'9' | b'-' | b'_', others @ ..] = rest {
+        rest = others;
+    }
+    rest.is_empty() && matches!(name.len(), 1..=64)
+}
+
+/// Writes a version as Redis modules do: 1.2.3 is 10203.
+fn version_number(version: &str) -> u32 {
+    let numbers = version.split(['.', '-', '+']).take(3).map(|digits| digits.parse::<u32>().unwrap_or(0));
+    numbers.zip([9_999, 99, 99]).fold(0, |sum, (number, max)| sum * 100 + number.min(max))
 }

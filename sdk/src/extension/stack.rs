@@ -145,6 +145,13 @@ const fn check<S: Stack>(module: &Module, earlier: &[&Module], all: &[&Module]) 
         None => {}
     }
     super::key_types::assert_distinct(module, earlier);
+    let mut others = earlier;
+    while let [other, rest @ ..] = others {
+        if other.is_module && module.is_module && other.name().eq_ignore_ascii_case(name) {
+            refuse(&["two modules have the name ", name, "; give one of them another `name`"]);
+        }
+        others = rest;
+    }
     let mut needs = module.needs;
     while let [needed, rest @ ..] = needs {
         if with_tables_of(needed, all).is_none() {
@@ -207,6 +214,6 @@ pub fn open<S: Stack>(view: &View<'_>) {
 pub fn describe<S: Stack>(out: &mut String) {
     S::Base::describe_own_tables(out);
     for module in S::ADDED {
-        (module.describe)(out);
+        module.describe(out);
     }
 }

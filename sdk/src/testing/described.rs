@@ -59,13 +59,13 @@ impl TestEngine {
             (forward.map_or(Route::Automatic, route), forward.and(back).map_or(Route::Automatic, route));
         let hash = |value: &[u8]| value.first_chunk().copied().map(u32::from_le_bytes);
         let stock: Stock = self.tables.records().map(|(table, _, value)| (table, hash(value))).collect();
-        let extension = old.layout.name.rsplit_once('+').map(|(_, name)| Extension {
+        let extension = |(name, number): (&str, u32)| Extension {
             name: name.to_owned(),
-            number: old.layout.number,
+            number,
             commands: old.commands.iter().map(|command| command.name.to_owned()).collect(),
-        });
+        };
+        let extensions = &Vec::from_iter(super::extensions::extensions(old.layout).map(extension));
         let kept = self.described.used_by(&of_old);
-        let extensions = extension.as_slice();
         let plan = Plan::of(&Upgrade { kept: &kept, stock: &stock, new: &of_new, route: &there, extensions });
         let forward = Passage::forward(&plan.old, &of_new, &there);
         if let Some(reason) = Plan::refusal(&plan.findings, |_| false) {

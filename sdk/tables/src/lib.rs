@@ -25,6 +25,7 @@
 //! | `part NAME FIRST` | begins the tables of a layout. A base has `FIRST` 0, and an extension the first number of its range. The numbers below count from there |
 //! | `commands NAME…` | the commands that an extension adds |
 //! | `triggers KEY…` | an extension has triggers: see [`TriggerRecords`]. A cluster does not keep this line |
+//! | `module NAME VERSION LISTED NUMBER` | the extension is a [`Module`], which Redis clients see under the last two words |
 //! | `rows NAME NUMBER HASH FIELD…` | `#` marks the fields of the key, and `=` precedes a default, encoded and in hexadecimal |
 //! | `index NAME FIELD…`, `unique …` | an index of the rows above. It omits rows in which a field with `?` is none |
 //! | `counter NAME NUMBER` | a table that hands out ids |
@@ -40,6 +41,7 @@ mod description;
 mod difference;
 mod encoding;
 mod infer;
+mod module;
 mod passage;
 mod plan;
 mod rename;
@@ -53,6 +55,7 @@ pub use description::{Action, Converts, Description, Field, Index, Part, Rows, R
 pub use description::{INDEX_TABLES, RANGE_TABLES, first_of, range_of};
 pub use difference::Spot;
 pub use encoding::{Encoding, Record};
+pub use module::Module;
 pub use passage::{Passage, Route};
 pub use plan::{Extension, Finding, Plan, Stock, Upgrade};
 pub use text::{DESCRIPTION_BYTES_MAX, Malformed};

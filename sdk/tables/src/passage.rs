@@ -265,6 +265,11 @@ fn outcome(table: &Table, other: Option<&Part>, found: Option<&Table>, route: &R
     Outcome::Lost(match route {
         _ if is_back => reason,
         Route::Automatic => format!("{reason}; otherwise it needs a new layout and a conversion with {rule}"),
+        Route::Converted { first, .. }
+            if *first != 0 && first_of(table.number) != 0 && *first != first_of(table.number) =>
+        {
+            format!("{reason}; this upgrade converts another module, so change this one in a separate upgrade")
+        }
         Route::Converted { .. } => format!("{reason}; add a rule {rule}"),
     })
 }

@@ -4,6 +4,7 @@ use crate::description::{
     Action, Converts, Description, Field, INDEX_TABLES, INDEXED, Index, Part, Rows, Rule, Shape, Table, ValueType,
     first_of, range_of,
 };
+use crate::module::Module;
 use crate::types::{Member, Type};
 use std::fmt;
 use std::str::FromStr;
@@ -13,6 +14,8 @@ pub const DESCRIPTION_BYTES_MAX: usize = 256 << 10;
 /// Maximum number of types that enclose each other.
 const DEPTH_MAX: usize = 32;
 const INDEX_FIELDS_MAX: usize = 6;
+/// Maximum length of a layout with all its extensions and its number.
+const LAYOUT_BYTES_MAX: usize = 1_024 + 11;
 
 /// A line of a description is not valid.
 #[derive(Clone, Eq, PartialEq, Debug)]
@@ -52,6 +55,7 @@ fn add(description: &mut Description, words: &[&str]) -> Option<()> {
     let stored = |number: &str| number.parse::<u32>().ok()?.checked_add(part.first);
     match words {
         ["commands", names @ ..] => part.commands = names.iter().map(|it| name(it)).collect::<Option<_>>()?,
+        ["module", words @ ..] => drop(Module::parse(&part.name, words).filter(|_| part.first != 0)?),
         [kind @ ("rows" | "counter" | "values"), table, number, rest @ ..] => {
             let table =
                 Table { name: name(table)?, number: stored(number)?, shape: shape(kind, rest)?, is_left: false };
@@ -72,7 +76,7 @@ fn add(description: &mut Description, words: &[&str]) -> Option<()> {
         ["triggers", keys @ ..] if part.first != 0 => keys.iter().try_for_each(|key| name(key).map(drop))?,
         ["left"] => part.tables.last_mut()?.is_left = true,
         ["converts", source, target, others] => {
-            let (source, target) = (name(source)?, name(target)?);
+            let (source, target) = (word(source, LAYOUT_BYTES_MAX)?, word(target, LAYOUT_BYTES_MAX)?);
             part.converts.push(Converts { source, target, rules: Vec::new(), others: action(others)? });
         }
         ["rule", number, what, fields @ ..] => {
@@ -86,8 +90,13 @@ fn add(description: &mut Description, words: &[&str]) -> Option<()> {
 }
 
 /// Names appear in messages and terminals.
-fn name(word: &str) -> Option<String> {
-    let is_valid = (1..=256).contains(&word.len()) && !word.contains(|c: char| c.is_control() || c.is_whitespace());
+fn name(text: &str) -> Option<String> {
+    word(text, 256)
+}
+
+fn word(word: &str, bytes_max: usize) -> Option<String> {
+    let is_valid =
+        (1..=bytes_max).contains(&word.len()) && !word.contains(|c: char| c.is_control() || c.is_whitespace());
     is_valid.then(|| word.to_owned())
 }
 
@@ -344,6 +353,8 @@ mod tests {
             "rows A 0 0 #a:u8\nindex by_a a a a a a a a",
             "rows A 0 0 #a:u8 b:array<tuple<>,2000000>=",
             "part other 874670000",
+            "module shop 1.0.0 shop 1",
+            "part limiter 874670000\nmodule limiter 1.0.0 a,b 1",
             &deep,
         ] {
             assert!(format!("part shop 0\n{line}").parse::<Description>().is_err(), "{line}");

@@ -1,25 +1,13 @@
 //! Engines that consist of a base and a list of modules.
 
 mod engines;
+mod model;
 
 use engines::*;
 use outboard_sdk::guest::ExportedEngine;
-use outboard_sdk::testing::{continue_script, run_script};
-
-macro_rules! engine {
-    ($name:ident $($module:ident)*) => {
-        mod $name {
-            outboard_sdk::engine! {
-                name: "listed", version: "0.1.0", extends: crate::modules::base::ENGINE,
-                modules: [$(crate::modules::$module::MODULE),*],
-            }
-        }
-    };
-}
-
-engine!(none);
-engine!(all c reader a b);
-engine!(reordered b a c reader);
+use outboard_sdk::testing::{TestEngine, continue_script, run_script};
+use std::collections::BTreeSet;
+use std::panic::{AssertUnwindSafe, catch_unwind};
 
 mod with_own {
     use outboard_sdk::{Counter, Result, Store, command};
@@ -39,11 +27,12 @@ mod with_own {
 
 #[test]
 fn the_layout_has_a_part_for_each_module_in_one_order() {
-    assert_eq!(none::ENGINE.layout.to_string(), "base/1");
+    assert_eq!(l000::ENGINE.layout.to_string(), "base/1");
     assert_eq!(a2::ENGINE.layout.to_string(), "base/1+a/2");
     assert_eq!(all::ENGINE.layout.to_string(), "base/1+a/1+b/1+c/1+reader/1");
     assert_eq!(reordered::ENGINE.layout, all::ENGINE.layout);
     assert_eq!(with_own::ENGINE.layout.to_string(), "base/1+a/1+b/1+app/1");
+    assert_eq!(many::ENGINE.layout.to_string().split('+').count(), 23);
     assert_eq!((b2::MODULE.name(), b2::MODULE.version()), ("b", "1.2.3"));
 }
 
@@ -90,5 +79,33 @@ fn a_module_calls_another_one_by_name_or_learns_that_it_is_absent() {
     "#;
     run_script(&all::ENGINE, script);
     run_script(&reader::ENGINE, "PEEK k => (nil)\nHAS A.ADD => (false)");
-    assert!(run_script(&none::ENGINE, r#"SPARE => "base""#).run("ANY A.ADD k").contains("unknown command 'A.ADD'"));
+    assert!(run_script(&l000::ENGINE, r#"SPARE => "base""#).run("ANY A.ADD k").contains("unknown command 'A.ADD'"));
+}
+
+impl model::Subject for TestEngine {
+    fn call(&mut self, command: &str, key: &str) -> u64 {
+        let reply = self.run(&format!("{command} {key}"));
+        reply.trim_start_matches("(integer) ").parse().unwrap_or_else(|_| panic!("{command}: {reply}"))
+    }
+
+    fn upgrade(&mut self, list: &str, _: bool) -> Result<(), String> {
+        macro_rules! address {
+            ($engine:path,) => {
+                &$engine
+            };
+        }
+        let upgraded = catch_unwind(AssertUnwindSafe(|| TestEngine::upgrade(self, with_list!(list, address,))));
+        upgraded.map_err(|panic| *panic.downcast().expect("a message"))
+    }
+
+    fn rollback(&mut self) {
+        TestEngine::rollback(self);
+    }
+}
+
+#[test]
+fn every_module_keeps_its_data_through_random_changes_of_the_list() {
+    let run = |seed| model::run(&mut run_script(&l000::ENGINE, "SET 0 7 => OK"), seed, 30);
+    let seen: BTreeSet<&str> = (0..25).flat_map(run).collect();
+    assert_eq!(seen.len(), 7, "{seen:?}");
 }

@@ -55,6 +55,12 @@ pub fn shop(version: &str) -> Vec<u8> {
     patched(component, "the chosen shop: ", format!("{version:47}").as_bytes())
 }
 
+/// Returns an engine of `module-lists`, such as `l120`.
+pub fn module_list(name: &str) -> Vec<u8> {
+    let component = include_bytes!(concat!(env!("OUT_DIR"), "/module_lists.wasm"));
+    patched(component, "the chosen list: ", format!("{name:15}").as_bytes())
+}
+
 /// Returns `any-tables` with the fields of a declaration, which its source lists.
 pub fn declaring(fields: [&dyn std::fmt::Display; 7]) -> Vec<u8> {
     let text = fields.map(|field| format!("{field};")).concat();

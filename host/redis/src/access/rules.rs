@@ -5,6 +5,9 @@
 //! meaning: each command is in one of these *classes*, and `@all` does not concern the two classes
 //! that libraries use by themselves.
 //!
+//! The commands of a module of the engine are in the category `@module:NAME`. Rules outlive engines,
+//! so they can name any module. `ACL SETUSER` also takes `@NAME` for one that is running.
+//!
 //! `engines/redis-commands/src/scripts/rules.rs` knows only the classes. So a script gets further
 //! rules for the commands about which the engine would decide otherwise.
 
@@ -15,6 +18,9 @@ use std::fmt;
 
 /// The commands that change users. Only a rule with that very name allows one.
 pub(crate) const MANAGING: [&str; 2] = ["acl|setuser", "acl|deluser"];
+
+/// Precedes the name of a module in its category.
+pub(crate) const MODULE_PREFIX: &str = "module:";
 
 /// The commands that a user may run.
 #[derive(Clone, Eq, PartialEq, Debug)]
@@ -43,6 +49,8 @@ enum Subject {
     All,
     Category(Categories),
     /// In lower case.
+    Module(String),
+    /// In lower case.
     Command(String),
 }
 
@@ -55,6 +63,8 @@ pub(crate) struct Described<'a> {
     pub(crate) categories: Categories,
     /// Its class. If it has two, both must be allowed.
     pub(crate) classes: Categories,
+    /// The name of the module that has it.
+    pub(crate) module: Option<&'a str>,
 }
 
 /// Why rules are invalid. A word of a users file may be a misplaced password, so none is shown.
@@ -64,7 +74,7 @@ pub enum RulesError {
     #[error("a rule for commands is + or - and one name, such as +get, +order|place or -@write")]
     Invalid,
     /// A category does not exist.
-    #[error("the categories of commands are @all and those that ACL CAT lists, such as @read and @dangerous")]
+    #[error("the categories of commands are @all, those of Redis, such as @read and @dangerous, and @module:NAME")]
     UnknownCategory,
     /// A rule allows a command that only nodes run.
     #[error("a user that is limited to certain commands cannot run the hooks of an engine; remove that rule")]
@@ -127,19 +137,19 @@ impl Rules {
 
     /// Returns whether an engine, which knows only classes, would let a script call the command.
     pub(crate) fn allow_by_class(&self, command: &Described<'_>) -> bool {
-        self.allow_in(Dialect::File, &Described { categories: Categories::NONE, ..*command })
+        self.allow_in(Dialect::File, &Described { categories: Categories::NONE, module: None, ..*command })
     }
 
     /// Returns whether a rule with exactly the command's name allows it, and no later one forbids it.
     pub(crate) fn grant(&self, command: &Described<'_>) -> bool {
         let is_express = |rule: &Rule| matches!(&rule.subject, Subject::Command(name) if name == command.name);
-        let mut matching = self.matching(command.name, command.categories, false);
+        let mut matching = self.matching(command, command.categories, false);
         matching.find(|rule| !rule.allows || is_express(rule)).is_some_and(|rule| rule.allows)
     }
 
     /// Returns whether a rule allows the command by its name or its first word.
     pub(crate) fn name(&self, command: &Described<'_>) -> bool {
-        let mut matching = self.matching(command.name, command.categories, false);
+        let mut matching = self.matching(command, command.categories, false);
         let last = matching.find(|rule| !rule.allows || rule.command().is_some());
         last.is_some_and(|rule| rule.allows)
     }
@@ -147,7 +157,7 @@ impl Rules {
     fn allow_in(&self, dialect: Dialect, command: &Described<'_>) -> bool {
         use Categories as C;
         let decide = |categories, is_basic| {
-            self.matching(command.name, categories, is_basic).next().map_or(is_basic, |rule| rule.allows)
+            self.matching(command, categories, is_basic).next().map_or(is_basic, |rule| rule.allows)
         };
         if dialect == Dialect::Redis {
             return decide(command.categories, command.categories == C::NONE);
@@ -158,11 +168,13 @@ impl Rules {
     }
 
     /// Returns the rules about a command, the last one first. `@all` does not concern a basic command.
-    fn matching(&self, name: &str, categories: Categories, is_basic: bool) -> impl Iterator<Item = &Rule> {
+    fn matching(&self, command: &Described<'_>, categories: Categories, is_basic: bool) -> impl Iterator<Item = &Rule> {
+        let Described { name, module, .. } = *command;
         let first_word = name.split_once('|').map_or(name, |(first, _)| first);
         self.list.iter().rev().filter(move |rule| match &rule.subject {
             Subject::All => !is_basic,
             Subject::Category(category) => category.overlaps(categories),
+            Subject::Module(named) => module == Some(named),
             Subject::Command(named) => named.eq_ignore_ascii_case(name) || named.eq_ignore_ascii_case(first_word),
         })
     }
@@ -171,7 +183,12 @@ impl Rules {
 impl Described<'_> {
     /// Describes one of [`MANAGING`].
     pub(crate) fn managing(name: &str) -> Described<'_> {
-        Described { name, categories: Categories::of_command(name).expect("Redis has it"), classes: Categories::ADMIN }
+        Described {
+            name,
+            categories: Categories::of_command(name).expect("Redis has it"),
+            classes: Categories::ADMIN,
+            module: None,
+        }
     }
 }
 
@@ -182,6 +199,10 @@ impl Rule {
         let is_letter = |byte: u8| byte.is_ascii_alphanumeric() || matches!(byte, b'.' | b'-' | b'_');
         let subject = match name.strip_prefix('@') {
             Some("all") => Subject::All,
+            Some(category) if let Some(module) = category.strip_prefix(MODULE_PREFIX) => {
+                let is_valid = !module.is_empty() && module.bytes().all(is_letter);
+                is_valid.then(|| Subject::Module(module.to_owned())).ok_or(RulesError::Invalid)?
+            }
             Some(category) => Subject::Category(Categories::named(category).ok_or(RulesError::UnknownCategory)?),
             None if allows && is_reserved(name.as_bytes()) => return Err(RulesError::Housekeeping),
             None if name.splitn(2, '|').all(|word| !word.is_empty() && word.bytes().all(is_letter)) => {
@@ -210,6 +231,7 @@ impl fmt::Display for Rules {
             match subject {
                 Subject::All => f.write_str("@all")?,
                 Subject::Category(category) => category.names().try_for_each(|name| write!(f, "@{name}"))?,
+                Subject::Module(name) => write!(f, "@{MODULE_PREFIX}{name}")?,
                 Subject::Command(name) => f.write_str(name)?,
             }
         }
@@ -237,6 +259,7 @@ mod tests {
         let commands = commands.map(|(name, classes)| Described {
             name,
             classes,
+            module: name.starts_with("ORDER").then_some("shop"),
             categories: Categories::of_command(&name.to_lowercase()).unwrap_or(classes),
         });
         for (text, allowed) in [
@@ -247,6 +270,8 @@ mod tests {
             ("+order|place -@write +@read", "GET ORDER|SHOW info"),
             ("+set -@all", "info"),
             ("+order|place -@connection", "ORDER|PLACE"),
+            ("+@module:Shop -@write", "ORDER|SHOW info"),
+            ("-@module:shop -@module:other +order|show", "GET SET ORDER|SHOW info"),
             ("+@string -@dangerous", "GET SET"),
             ("+@all -@dangerous -@fast +info", "SET ORDER|PLACE ORDER|SHOW info"),
         ] {

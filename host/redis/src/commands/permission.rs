@@ -88,7 +88,12 @@ fn describe(spec: &Spec, arguments: &[Bytes]) -> Described<'static> {
     let is_of_listener = |channel: &Bytes| matches!(&channel[..], [b'+' | b'-', ..] | b"__redis__:invalidate");
     let classes = match spec.group {
         "pubsub" if spec.name == "subscribe" && arguments[1..].iter().all(is_of_listener) => {
-            return Described { name: spec.name, categories: Categories::NONE, classes: Categories::CONNECTION };
+            return Described {
+                name: spec.name,
+                categories: Categories::NONE,
+                classes: Categories::CONNECTION,
+                module: None,
+            };
         }
         "transactions" => Categories::TRANSACTION,
         "scripting" => Categories::SCRIPTING,
@@ -97,7 +102,7 @@ fn describe(spec: &Spec, arguments: &[Bytes]) -> Described<'static> {
         _ if spec.has(flag::READER) && !spec.has(flag::ADMIN) && spec.name != "client|list" => Categories::CONNECTION,
         _ => Categories::ADMIN,
     };
-    Described { name: spec.name, categories: categories_of(spec), classes }
+    Described { name: spec.name, categories: categories_of(spec), classes, module: None }
 }
 
 /// Checks the keys or channels that follow the name of a command of the listener.

@@ -464,6 +464,7 @@ pub(crate) fn manifest() -> Arc<Manifest> {
         reports_keys: false,
         has_context: false,
         long_arguments: false,
+        modules: Vec::new(),
         commands,
     })
 }

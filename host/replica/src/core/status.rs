@@ -223,6 +223,13 @@ impl Status<'_> {
         Response::EngineLogs(vec![log.page(request, node, self.node.raft.applied().0)])
     }
 
+    pub(super) fn engine_modules(&self) -> Response {
+        match &self.node.component {
+            Some(component) => Response::EngineModules(component.manifest().modules.clone()),
+            None => Response::NotDone("this node does not have the engine yet".into()),
+        }
+    }
+
     pub(super) fn engine_commands(&self) -> Response {
         let Some(component) = &self.node.component else {
             return Response::NotDone("this node does not have the engine yet".into());

@@ -8,6 +8,8 @@ use outboard_wire::client::engine_title;
 use outboard_wire::command::{Conversion, Digest, ENTRY_LIMITS_LEVEL, EngineRecord, Layout, Upgrade};
 use outboard_wire::conversion_check::{CONVERSION_CHECK_LEVEL, NAMED_LOSS_LEVEL};
 use outboard_wire::engine_change::EngineChange;
+use outboard_wire::extension::MODULES_LEVEL;
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 /// Why a conversion does not begin.
@@ -68,7 +70,7 @@ impl Control {
                 engine_title(to)
             ));
         }
-        takeover(active, to).map(|step| (to, step))
+        takeover(active, to, self.format_level).map(|step| (to, step))
     }
 
     /// Whether a leader has yet to check all records of a change whose copy is complete. If both
@@ -126,7 +128,7 @@ fn takeover_by_number(active: &ActiveEngine, to: &EngineRecord) -> Result<(), St
 /// Whether the new engine can use the tables of the active one as they are, or needs converted
 /// ones. A conversion is preferred if the active engine could not use the tables any more after the
 /// new one has changed them.
-pub(crate) fn takeover(active: &ActiveEngine, to: &EngineRecord) -> Result<UpgradeStep, String> {
+pub(crate) fn takeover(active: &ActiveEngine, to: &EngineRecord, level: u8) -> Result<UpgradeStep, String> {
     let unknown = active.layouts.iter().find(|layout| !to.can_use(layout));
     if unknown.is_none() && active.engine.can_use(&to.layout) {
         return Ok(UpgradeStep::Switch);
@@ -139,8 +141,14 @@ pub(crate) fn takeover(active: &ActiveEngine, to: &EngineRecord) -> Result<Upgra
     {
         return Ok(UpgradeStep::Convert);
     }
+    let (old, new) = (active.engine.on(active.layouts.clone()), to.on(BTreeSet::new()));
+    let has_modules = level >= MODULES_LEVEL && active.layouts.iter().all(|layout| to.can_use(&layout.base()));
+    if has_modules && old.extension_conversion(&new).is_some() {
+        return Ok(UpgradeStep::Convert);
+    }
     match unknown {
         None => Ok(UpgradeStep::Switch),
+        Some(_) if has_modules && let Some(why) = old.too_many_changes(&new) => Err(why),
         Some(unknown) => {
             let title = engine_title(to);
             let writes = &to.layout;

@@ -206,6 +206,7 @@ pub(super) fn chained(response: &Response) -> Cow<'_, [u8]> {
         | Response::Engines(_)
         | Response::EngineChanges(_)
         | Response::EngineCommands(_)
+        | Response::EngineModules(_)
         | Response::EngineLogs(_)
         | Response::Transferred { .. }
         | Response::Members(_)

@@ -27,6 +27,7 @@ use outboard_wire::client::{Response, Upgraded, engine_title};
 use outboard_wire::command::{ENTRY_LIMITS_LEVEL, EngineRecord, Upgrade};
 use outboard_wire::conversion_check::NAMED_LOSS_LEVEL;
 use outboard_wire::engine_change::{ChangeEnd, ChangeSide, CopyProgress, EngineChange, LogMoment};
+use outboard_wire::extension::{MODULES_LEVEL, share_unconverted};
 use outboard_wire::limits::CONVERT_RECORDS_MAX;
 use outboard_wire::table_change::ChangeTables;
 use std::sync::Arc;
@@ -183,6 +184,9 @@ impl StateMachine {
                 layouts.extend(old.iter().filter(|it| it.is_later_than(&new.layout) && remains(it)).cloned());
             }
             change.to.layouts = layouts;
+            if self.applied_state.format_level >= MODULES_LEVEL {
+                share_unconverted(&mut change.from, &mut change.to);
+            }
         }
         tracing::info!(to = %change.to.engine.digest, index = at.index, "converting the tables for a new engine");
         self.save_change(change, txn)?;

@@ -98,7 +98,7 @@ impl Published {
         if self.state.format_level < DESCRIPTION_LEVEL {
             return Ok(TablePlan::default());
         }
-        let converts = takeover(active, to)? == UpgradeStep::Convert;
+        let converts = takeover(active, to, self.state.format_level)? == UpgradeStep::Convert;
         let generation = self.state.generation;
         let running = Running { active, manifest: old.manifest(), tables: old.tables(), generation };
         let planned = described::plan(&Transaction::new(self.view.clone()), running, (to, new), converts);

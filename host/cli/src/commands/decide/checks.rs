@@ -78,7 +78,8 @@ impl Findings {
     pub(crate) fn are_needed(&self, old: &EngineRecord, new: &EngineRecord) -> bool {
         let TableChanges { plan, allowed, .. } = &self.tables;
         // An earlier version of an extension may have left tables, whichever engine runs now.
-        let converts_extension = new.layout != new.layout.base() && !new.converts.is_empty();
+        let converts_extension = new.layout != new.layout.base()
+            && (!new.converts.is_empty() || old.converts.iter().any(|it| it.extension().is_some()));
         let converts = route::converts(old, new) || converts_extension || plan.tables.is_automatic;
         self.trial.is_some() || converts || !allowed.is_empty() || !plan.doubts.is_empty()
     }

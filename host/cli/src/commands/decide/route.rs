@@ -36,12 +36,18 @@ pub(crate) struct Effect {
 
 /// `layouts` are those of which the tables may have records.
 pub(super) fn effect(old: &EngineRecord, new: &EngineRecord, layouts: &BTreeSet<Layout>) -> Result<Effect, String> {
+    let (from, to) = (old.on(layouts.clone()), new.on(new.layouts_after_conversion(layouts)));
+    let has_base = layouts.iter().all(|layout| new.can_use(&layout.base()));
     let left = Some(old.layout_for(layouts, new)).filter(|layout| *layout != old.published_layout());
     let old = &EngineRecord { layout: left.unwrap_or(&old.layout).clone(), ..old.clone() };
     match (layouts.iter().find(|layout| !new.can_use(layout)), old.can_use(&new.layout)) {
         _ if old.digest == new.digest => Err(format!("{} is already running", new.title())),
         (None, true) => Ok(Effect { converts: false, has_way_back: true }),
         (_, _) if converts(old, new) => Ok(Effect { converts: true, has_way_back: converts(new, old) }),
+        (_, _) if has_base && from.extension_conversion(&to).is_some() => {
+            Ok(Effect { converts: true, has_way_back: to.extension_conversion(&from).is_some() })
+        }
+        (Some(_), _) if has_base && let Some(why) = from.too_many_changes(&to) => Err(why),
         (None, false) => Ok(Effect { converts: false, has_way_back: false }),
         (Some(layout), _) => Err(format!("{} can neither read nor convert the layout {layout}", new.title())),
     }

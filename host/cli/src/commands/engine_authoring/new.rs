@@ -41,6 +41,9 @@ pub(crate) struct NewArgs {
     /// Keep all commands and the data of this engine, and add to them; only in Rust
     #[arg(long, value_name = "ENGINE", value_parser = ["redis", "kv"])]
     extends: Option<String>,
+    /// Create a module for redis, which an engine can list beside other modules
+    #[arg(long, conflicts_with_all = ["extends", "lang"])]
+    module: bool,
     /// Language of the engine
     #[arg(long, value_enum, default_value_t = Language::Rust)]
     lang: Language,
@@ -48,6 +51,7 @@ pub(crate) struct NewArgs {
 
 pub(crate) fn run(args: &NewArgs, out: &mut Output) -> Result<(), CliError> {
     let template = match (args.lang, &args.extends) {
+        _ if args.module => "module".to_owned(),
         (Language::Rust, None) => "rust".to_owned(),
         (Language::Rust, Some(base)) => format!("extends-{base}"),
         (Language::Js, None) => "js".to_owned(),

@@ -27,7 +27,12 @@ pub(crate) async fn inspect_running(client: &Client, out: &mut Output) -> Result
     let none = || CliError::new(Code::Unhealthy, "the cluster has no engine yet").help("outboard status");
     let record = cluster::engine(&client.status().await?).ok_or_else(none)?.clone();
     let commands = client.engine_commands().await?.into_iter().map(|it| (it.name, it.summary, it.writes)).collect();
-    show::engines::manifest(&Inspection { record, commands }, out)
+    let modules = match client.engine_modules().await {
+        // A node of an earlier release runs no engine with modules.
+        Err(ClientError::Invalid(_)) => Vec::new(),
+        modules => modules?,
+    };
+    show::engines::manifest(&Inspection { record, commands, modules }, out)
 }
 
 pub(crate) fn inspect(target: &str, out: &mut Output) -> Result<(), CliError> {
@@ -43,7 +48,7 @@ pub(crate) fn plan_push(target: &str, out: &mut Output) -> Result<(), CliError> 
     if let Err(why) = engine.open_on_empty_tables() {
         hint!("warning: {why}; an upgrade works only if the engine opens on the records of the cluster");
     }
-    let Inspection { record, commands } = engine.inspection();
+    let Inspection { record, commands, .. } = engine.inspection();
     let warnings = decide::commands::shadowed(commands.iter().map(|(name, ..)| name));
     hint::warn(&warnings);
     let document = json!({ "$type": "pushed", "engine": json::engine(&record), "nodes": [], "warnings": warnings });

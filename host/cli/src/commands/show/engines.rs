@@ -10,6 +10,7 @@ use outboard_node::Inspection;
 use outboard_wire::bulk::{Pushed, Readiness};
 use outboard_wire::client::{EngineInfo, engine_title};
 use outboard_wire::command::{EngineRecord, Layout};
+use outboard_wire::manifest::ModuleSpec;
 use outboard_wire::status::ClusterStatus;
 use serde_json::{Value, json};
 
@@ -92,11 +93,16 @@ pub(super) fn update(status: &ClusterStatus) -> Option<(String, Value)> {
 
 pub(crate) fn manifest(inspection: &Inspection, out: &mut Output) -> Result<(), CliError> {
     let command = |(name, summary, writes): &(_, _, _)| json!({ "name": name, "summary": summary, "writes": writes });
-    let more = json!({ "$type": "engine", "commands": Value::from_iter(inspection.commands.iter().map(command)) });
+    let module = |ModuleSpec { name, version, listed_name, listed_version, .. }: &ModuleSpec| json!({ "name": name, "version": version, "listed_name": listed_name, "listed_version": listed_version });
+    let more = json!({
+        "$type": "engine",
+        "commands": Value::from_iter(inspection.commands.iter().map(command)),
+        "modules": Value::from_iter(inspection.modules.iter().map(module)),
+    });
     out.report(manifest_text(inspection), json::merged(json::engine(&inspection.record), more))
 }
 
-fn manifest_text(Inspection { record, commands }: &Inspection) -> Vec<String> {
+fn manifest_text(Inspection { record, commands, modules }: &Inspection) -> Vec<String> {
     let takes_over = match record.reads.as_slice() {
         [] => String::new(),
         others => format!(", also reads {}", others.iter().map(Layout::to_string).collect::<Vec<_>>().join(", ")),
@@ -107,6 +113,9 @@ fn manifest_text(Inspection { record, commands }: &Inspection) -> Vec<String> {
         format!("layout  {}{takes_over}", record.layout),
     ];
     lines.extend(record.bases().iter().rev().map(|(name, version)| format!("base    {name} {version}")));
+    lines.extend(modules.iter().map(|ModuleSpec { name, version, listed_name, listed_version, .. }| {
+        format!("module  {name} {version}, in MODULE LIST as {listed_name} {listed_version}")
+    }));
     lines.extend(record.converts.iter().map(|it| format!("converts  {} -> {}", it.source, it.target)));
     let width = commands.iter().map(|(name, ..)| name.len()).max().unwrap_or(0);
     for (name, summary, writes) in commands {
@@ -126,7 +135,7 @@ mod tests {
         let (layout, reads) = (Layout::new("visits", 2), vec![Layout::new("visits", 1)]);
         let record = EngineRecord { layout, reads, bytes: 86_016, ..engine("visits", "1.0.0", 0xab) };
         let commands = vec![("VISIT".to_owned(), "VISIT page -- counts".to_owned(), true)];
-        let lines = manifest_text(&Inspection { record, commands });
+        let lines = manifest_text(&Inspection { record, commands, modules: Vec::new() });
         assert_eq!(lines[0], "engine  visits 1.0.0  84 KiB");
         assert_eq!(lines[2], "layout  visits/2, also reads visits/1");
         assert_eq!(lines[3], "  VISIT  write  VISIT page -- counts");

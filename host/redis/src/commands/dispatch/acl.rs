@@ -3,6 +3,7 @@
 use super::parse::{ParsedCommand, builtin_call, parse_command};
 use crate::access::categories::Categories;
 use crate::access::modifiers::Modifiers;
+use crate::access::rules::MODULE_PREFIX;
 use crate::access::user::check_name;
 use crate::commands::engine::catalog::{CommandRef, Commands};
 use crate::commands::handlers::acl::{self, Asker};
@@ -30,13 +31,24 @@ pub(crate) fn plan(commands: &Commands, arguments: &[Bytes]) -> Result<AclWork, 
         (b"setuser", [name, words @ ..]) => {
             let name = String::from_utf8_lossy(name).into_owned();
             check_name(&name).map_err(|why| format!("ERR {why}"))?;
-            Ok(AclWork::Set(name, Modifiers::parse(words, |named| check_command(named, commands))?))
+            let words: Vec<Bytes> = words.iter().map(|word| with_module_prefix(word, commands)).collect();
+            Ok(AclWork::Set(name, Modifiers::parse(&words, |named| check_command(named, commands))?))
         }
         (b"deluser", names) if names.len() > USERS_DELETED_MAX => {
             Err(format!("ERR ACL DELUSER takes at most {USERS_DELETED_MAX} names at once").into())
         }
         (b"deluser", names) => Ok(AclWork::Delete(names.to_vec())),
         _ => Ok(AclWork::Show),
+    }
+}
+
+/// Turns `+@json` into `+@module:json` if the engine has that module.
+fn with_module_prefix(word: &Bytes, commands: &Commands) -> Bytes {
+    match &word[..] {
+        [sign @ (b'+' | b'-'), b'@', name @ ..] if commands.module_category(name).is_some() => {
+            [&[*sign, b'@'], MODULE_PREFIX.as_bytes(), name].concat().into()
+        }
+        _ => word.clone(),
     }
 }
 

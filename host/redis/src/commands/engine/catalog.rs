@@ -11,7 +11,7 @@ use hashbrown::HashMap;
 use outboard_resp::{Protocol, Writer};
 use outboard_wire::entry_limits::{Oversize, RequestLimits};
 use outboard_wire::hooks::Hook;
-use outboard_wire::manifest::{CommandSpec, Manifest, runs_script};
+use outboard_wire::manifest::{CommandSpec, Manifest, ModuleSpec, runs_script};
 use std::cell::OnceCell;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -46,8 +46,8 @@ pub(crate) struct Commands {
     pub(crate) has_limited_callers: bool,
     /// For each command of the engine, whether the positions of its keys depend on its arguments.
     movable_keys: OnceCell<Vec<bool>>,
-    /// For each command of the engine, its categories and its classes.
-    categories: OnceCell<Vec<(Categories, Categories)>>,
+    /// For each command of the engine, its categories, its classes and the index of its module.
+    categories: OnceCell<Vec<(Categories, Categories, Option<usize>)>>,
     pub(crate) stats: Arc<CommandStats>,
     /// How large a command may be.
     pub(crate) limits: RequestLimits,
@@ -165,8 +165,23 @@ impl Commands {
     /// Returns what rules can say about the command with this index in the manifest.
     pub(crate) fn described(&self, place: usize) -> Described<'_> {
         let specs = self.manifest.as_ref().map_or(&[][..], |manifest| &manifest.commands);
-        let all = self.categories.get_or_init(|| specs.iter().map(|it| (categories(it), classes(it))).collect());
-        Described { name: &specs[place].name, categories: all[place].0, classes: all[place].1 }
+        let module = |spec: &CommandSpec| self.modules().iter().position(|module| module.commands.contains(&spec.name));
+        let describe = |spec| (categories(spec), classes(spec), module(spec));
+        let all = self.categories.get_or_init(|| specs.iter().map(describe).collect());
+        let (categories, classes, module) = all[place];
+        let module = module.map(|module| self.modules()[module].name.as_str());
+        Described { name: &specs[place].name, categories, classes, module }
+    }
+
+    /// Returns the modules of the engine.
+    pub(crate) fn modules(&self) -> &[ModuleSpec] {
+        self.manifest.as_ref().map_or(&[], |manifest| &manifest.modules)
+    }
+
+    /// Finds the module whose name is an ACL category. Those of Redis take precedence.
+    pub(crate) fn module_category(&self, name: &[u8]) -> Option<&ModuleSpec> {
+        let is_free = Categories::named(name).is_none() && !name.eq_ignore_ascii_case(b"all");
+        self.modules().iter().find(|module| is_free && module.name.as_bytes().eq_ignore_ascii_case(name))
     }
 
     /// Describes all commands of the engine, except for its hooks.

@@ -19,7 +19,7 @@ pub(crate) fn are_needed(rights: &Rights) -> bool {
 pub(crate) fn translate(rights: &Rights, commands: &Commands) -> Bytes {
     let of_listener = CALLABLE.split(' ').map(|name| {
         let classes = if name.ends_with("publish") { Categories::PUBSUB } else { Categories::CONNECTION };
-        Described { name, categories: Categories::of_command(name).expect("Redis has it"), classes }
+        Described { name, categories: Categories::of_command(name).expect("Redis has it"), classes, module: None }
     });
     let of_engine = commands.all_described().filter(|command| !command.classes.overlaps(Categories::SCRIPTING));
     let mut text = rights.rules.to_string();

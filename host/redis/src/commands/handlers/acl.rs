@@ -82,9 +82,13 @@ pub(crate) fn show(asker: &Asker<'_>, arguments: &[Bytes], writer: &mut Writer<'
 /// Answers CAT.
 pub(crate) fn categories(commands: &Commands, table: &'static [Spec], arguments: &[Bytes], writer: &mut Writer<'_>) {
     match &arguments[2..] {
-        [] => write_all(Categories::ALL.names().collect(), writer),
-        [name] => match Categories::named(name) {
-            Some(category) => write_all(docs::names_in(category, commands, table), writer),
+        [] => {
+            let of_modules = commands.modules().iter().filter_map(|it| commands.module_category(it.name.as_bytes()));
+            let of_redis = Categories::ALL.names().map(str::to_owned);
+            write_all(of_redis.chain(of_modules.map(|module| module.name.clone())).collect(), writer);
+        }
+        [name] => match docs::names_in(name, commands, table) {
+            Some(names) => write_all(names, writer),
             None => writer.error([b"ERR Unknown category '", &name[..name.len().min(128)], b"'"].concat()),
         },
         _ => writer.error(wrong_arguments("ACL", &arguments[1])),

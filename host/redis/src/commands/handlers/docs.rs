@@ -15,7 +15,7 @@ use crate::protocol::glob::fits;
 use bytes::Bytes;
 use outboard_resp::Writer;
 use outboard_wire::limits::redis::NAMES_MAX;
-use outboard_wire::manifest::{CommandSpec, KeyPositions};
+use outboard_wire::manifest::{CommandSpec, KeyPositions, ModuleSpec};
 
 const TOO_MANY_NAMES: &str = "ERR too many command names; request fewer at once, or omit the names to get all";
 
@@ -117,47 +117,43 @@ pub(crate) fn get_keys(call: &Call<'_>, table: &'static [Spec], arguments: &[Byt
 /// Answers COMMAND LIST. As in Redis, it has the subcommands too, which COMMAND COUNT leaves out.
 pub(crate) fn list(call: &Call<'_>, table: &'static [Spec], arguments: &[Bytes], writer: &mut Writer<'_>) {
     let commands = call.commands;
-    let filter = match &arguments[2..] {
-        [] => Filter::None,
+    let all = || with_subcommands(commands, table).map(|command| command.name());
+    let names: Vec<String> = match &arguments[2..] {
+        [] => all().collect(),
         [filterby, kind, value] if filterby.eq_ignore_ascii_case(b"filterby") => {
             match kind.to_ascii_lowercase().as_slice() {
-                b"module" => Filter::Module,
-                b"aclcat" => Filter::Category(value),
-                b"pattern" => Filter::Pattern(value),
+                b"module" => {
+                    let is_it = |module: &&ModuleSpec| module.listed_name.as_bytes().eq_ignore_ascii_case(value);
+                    commands.modules().iter().filter(is_it).flat_map(names_of).collect()
+                }
+                b"aclcat" => names_in(value, commands, table).unwrap_or_default(),
+                b"pattern" => all().filter(|name| fits(value, name.as_bytes())).collect(),
                 _ => return writer.error(SYNTAX),
             }
         }
         _ => return writer.error(SYNTAX),
     };
-    let fitting: Vec<Listed<'_>> = with_subcommands(commands, table)
-        .filter(|command| match filter {
-            Filter::None => true,
-            Filter::Module => false,
-            Filter::Category(category) => {
-                Categories::named(category).is_some_and(|it| command.categories().overlaps(it))
-            }
-            Filter::Pattern(pattern) => fits(pattern, command.name().as_bytes()),
-        })
-        .collect();
-    writer.array(fitting.len());
-    fitting.iter().for_each(|command| writer.bulk(command.name()));
+    writer.array(names.len());
+    names.iter().for_each(|name| writer.bulk(name));
 }
 
-/// Returns the names of the commands in a category, for ACL CAT.
-pub(super) fn names_in(category: Categories, commands: &Commands, table: &'static [Spec]) -> Vec<String> {
-    with_subcommands(commands, table).filter(|it| it.categories().overlaps(category)).map(|it| it.name()).collect()
+/// Returns the names of the commands in a category, if there is such a category.
+pub(super) fn names_in(category: &[u8], commands: &Commands, table: &'static [Spec]) -> Option<Vec<String>> {
+    if let Some(module) = commands.module_category(category) {
+        return Some(names_of(module).collect());
+    }
+    let category = Categories::named(category)?;
+    Some(
+        with_subcommands(commands, table).filter(|it| it.categories().overlaps(category)).map(|it| it.name()).collect(),
+    )
+}
+
+fn names_of(module: &ModuleSpec) -> impl Iterator<Item = String> {
+    module.commands.iter().map(|name| name.to_ascii_lowercase())
 }
 
 fn with_subcommands<'a>(commands: &'a Commands, table: &'static [Spec]) -> impl Iterator<Item = Listed<'a>> {
     listed(commands, table).flat_map(|command| [command].into_iter().chain(command.subcommands()))
-}
-
-enum Filter<'a> {
-    None,
-    /// Matches nothing, because there are no modules.
-    Module,
-    Category(&'a [u8]),
-    Pattern(&'a [u8]),
 }
 
 impl<'a> Listed<'a> {

@@ -29,6 +29,7 @@ const SECTIONS: &[&str] = &[
     "stats",
     "replication",
     "cpu",
+    "modules",
     "commandstats",
     "errorstats",
     "cluster",
@@ -103,6 +104,15 @@ pub(crate) fn text(sections: &[&str], call: &Call<'_>, counts: &Counts) -> Strin
                 let (user, system) = processor_seconds();
                 line("used_cpu_sys", &format_args!("{system:.6}"));
                 line("used_cpu_user", &format_args!("{user:.6}"));
+            }
+            "modules" => {
+                for module in commands.modules() {
+                    let (name, number) = (&module.listed_name, module.listed_version);
+                    line(
+                        "module",
+                        &format_args!("name={name},ver={number},api=1,filters=0,usedby=[],using=[],options=[]"),
+                    );
+                }
             }
             "commandstats" => {
                 for (name, totals) in listener.shared.called_commands(commands.manifest()) {

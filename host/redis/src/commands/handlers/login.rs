@@ -181,5 +181,5 @@ fn settle(hello: Hello, call: &mut Call<'_>, out: &mut Vec<u8>) {
     let (mode, role) = if is_sentinel { ("sentinel", "sentinel") } else { (call.listener.options.mode(), role) };
     fields::texts(&mut writer, &[("mode", mode), ("role", role)]);
     writer.bulk("modules");
-    writer.array(0);
+    super::module::write_list(commands, &mut writer);
 }

@@ -9,7 +9,7 @@
 //! | `pubsub` | the subscriptions of a session |
 //! | `client` | the session |
 //! | `monitor`, `tracking`, `transaction` | what a session may have begun |
-//! | `info`, `sentinel`, `server`, `tuning` | facts and settings of the node |
+//! | `info`, `module`, `sentinel`, `server`, `tuning` | facts and settings of the node |
 //! | `fields` | writes the entries of a map |
 
 pub(crate) mod acl;
@@ -22,6 +22,7 @@ pub(super) mod help;
 pub(super) mod info;
 pub(super) mod login;
 pub(super) mod memory;
+pub(super) mod module;
 pub(super) mod monitor;
 pub(super) mod pause;
 pub(super) mod pubsub;

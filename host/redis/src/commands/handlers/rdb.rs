@@ -28,7 +28,7 @@ pub(crate) fn configure(call: &mut Call<'_>, arguments: Vec<Bytes>) {
 /// SYNC. A replica is refused, because it would wait for changes and serve old data meanwhile.
 pub(crate) fn sync(call: &mut Call<'_>, _: Vec<Bytes>) {
     let categories = Categories::of_command("dump").expect("Redis has it");
-    let dump = Described { name: "dump", categories, classes: Categories::READ };
+    let dump = Described { name: "dump", categories, classes: Categories::READ, module: None };
     if call.session.patterns().is_some() {
         call.reply_error(NOT_ALL_KEYS);
     } else if call.session.user.as_ref().is_some_and(|user| !user.rights.rules.allow(&dump)) {

@@ -3,8 +3,8 @@
 
 use crate::commands::engine::catalog::Commands;
 use crate::commands::handlers::{
-    acl, client, cluster, config, docs, help, info, login, memory, monitor, pause, pubsub, rdb, sentinel, server,
-    slowlog, tracking, transaction,
+    acl, client, cluster, config, docs, help, info, login, memory, module, monitor, pause, pubsub, rdb, sentinel,
+    server, slowlog, tracking, transaction,
 };
 use crate::commands::spec::Handler::{Answer, Consult, Describe, Either, Exec, Start};
 use crate::commands::spec::IfRefused::{
@@ -178,6 +178,19 @@ pub(crate) static BUILTINS: &[Spec] = &[
             .doc("", "Lists the subcommands of MEMORY."),
         command("memory|stats", 2, SERVER, READER | ALONE | BESIDE_ENGINE, Either(memory::start, memory::without_keys))
             .doc("", "Returns the memory of this node and its number of keys."),
+    ]),
+    container("module", SERVER, REPLACEABLE)
+        .doc("", "A container for commands about the modules of the engine.").with(&[
+        command("module|help", 2, SERVER, READER, Describe(help::help))
+            .doc("", "Lists the subcommands of MODULE."),
+        command("module|list", 2, SERVER, READER, Answer(module::list))
+            .doc("", "Lists the modules of the running engine."),
+        command("module|load", -3, SERVER, ADMIN, Answer(module::refuse))
+            .doc("path [arg ...]", "Not supported: use outboard engine upgrade."),
+        command("module|loadex", -3, SERVER, ADMIN, Answer(module::refuse))
+            .doc("path [arg ...]", "Not supported: use outboard engine upgrade."),
+        command("module|unload", 3, SERVER, ADMIN, Answer(module::refuse))
+            .doc("name", "Not supported: use outboard engine upgrade."),
     ]),
     command("monitor", -1, SERVER, NO_MULTI | ALONE | REPLACEABLE, Start(monitor::start))
         .doc("[CLUSTER]", "Shows the commands of this node's clients, or the changes of the whole cluster."),

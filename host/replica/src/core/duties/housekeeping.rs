@@ -193,8 +193,9 @@ fn parts(component: &Component) -> Vec<Part> {
     let manifest = component.manifest();
     // Only its layout tells what a base is called.
     let mut names: Vec<String> = manifest.layout.parts().map(|layout| layout.name).collect();
-    names.pop();
-    names.push(manifest.name.clone());
+    if let Some(own) = names.last_mut().filter(|last| manifest.modules.iter().all(|it| it.layout != **last)) {
+        own.clone_from(&manifest.name);
+    }
     let has_part =
         |(level, _): &(u32, String)| component.leader_command(&HookCall::Run { part: Some(*level) }.words()).is_some();
     let mut levels: Vec<(u32, String)> = (0..).zip(names).filter(has_part).collect();

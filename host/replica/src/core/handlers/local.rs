@@ -98,6 +98,7 @@ impl LocalRequests {
             LocalRequest::EngineList => Response::Engines(node.control.infos()),
             LocalRequest::EngineChanges => Response::EngineChanges(node.control.changes.list()),
             LocalRequest::EngineCommands => own.engine_commands(),
+            LocalRequest::EngineModules => own.engine_modules(),
             // A node without a leader may have been cut off. Another one may know more.
             LocalRequest::Changes { .. } | LocalRequest::Events { .. } if !node.reaches_leader() => {
                 Response::NotDone("this node has no leader".into())
