@@ -5,6 +5,7 @@ use serde_json::Value;
 
 use crate::edit;
 use crate::path::Path;
+use crate::rdb::cbor;
 use crate::text::{self, Document, Format, Kind, Number, children, string};
 
 /// The document for a path that comes without one.
@@ -102,6 +103,15 @@ pub fn json_stored(bytes: &[u8]) -> bool {
     edit::keep_outermost(document, &mut matches);
     edit::remove(document, &matches);
     true
+}
+
+/// Reads the CBOR of RedisJSON 8.8. Its text must be valid, unless a name is no string.
+pub fn json_cbor(bytes: &[u8]) -> bool {
+    let mut text = Vec::new();
+    let is_read = cbor::push_all(bytes, &mut text).is_ok();
+    let is_valid = is_read && json_text(&text);
+    assert!(is_valid || !is_read || text.contains(&b'{'), "{} is not valid", text.escape_ascii());
+    is_valid
 }
 
 fn path_and_document(bytes: &[u8]) -> Option<(Path, &[u8])> {

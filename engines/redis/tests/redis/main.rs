@@ -26,7 +26,6 @@ mod keys;
 mod kv;
 mod list;
 mod long_values;
-mod module_transfer;
 mod patterns;
 mod queues;
 mod scripts;

@@ -12,7 +12,7 @@ const HALF: u32 = 10;
 const BFLOAT: u32 = 7;
 
 /// Appends the text of the one item that the input must hold.
-pub(super) fn push_all(mut input: &[u8], out: &mut Vec<u8>) -> Result<()> {
+pub(crate) fn push_all(mut input: &[u8], out: &mut Vec<u8>) -> Result<()> {
     push_item(&mut input, 0, out)?;
     if input.is_empty() { Ok(()) } else { Err(DAMAGED) }
 }

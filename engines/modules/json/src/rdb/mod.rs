@@ -7,7 +7,7 @@
 //! | 3       | RedisJSON 2 to 8.6, valkey-json    | the text                               |
 //! | 4       | RedisJSON 8.8                      | one string of CBOR                     |
 
-mod cbor;
+pub(crate) mod cbor;
 
 use outboard_sdk::{Error, Result};
 use redis_commands::Raw;

@@ -96,6 +96,11 @@ fn every_version_gives_the_same_document_and_damage_gives_no_panic() {
     for _ in 0..300 {
         let mut forms = Forms::default();
         forms.add_value(random, 4);
+        let mut damaged = forms.cbor.clone();
+        for _ in 0..20 {
+            damaged[random.below(forms.cbor.len() as u64) as usize] = random.below(256) as u8;
+            outboard_json::fuzz::json_cbor(&damaged);
+        }
         let (text, spaced) = (Field::String(forms.text.as_bytes()), format!(" {} ", forms.text));
         let with_index = [text, Field::Integer(1), Field::String(b"index"), Field::String(b"field")];
         for (version, mut saved) in [
