@@ -85,9 +85,41 @@ fn clients_and_operators_see_the_modules() {
     let [name, ver, path, args] = ["name", "ver", "path", "args"].map(Reply::bulk);
     let first = [name, Reply::bulk("First"), ver, Reply::Integer(7), path, Reply::bulk(""), args, Reply::Array(vec![])];
     assert_eq!((modules.len(), &modules[0]), (22, &Reply::Array(first.into())));
+    let Reply::Array(hello) = node.redis.call(["HELLO"]) else { panic!("it is a list") };
+    assert_eq!(hello.last(), Some(&Reply::Array(modules)));
+    let Reply::Bulk(info) = node.redis.call(["INFO", "modules"]) else { panic!("it is a text") };
+    assert!(info.starts_with(b"# Modules\r\nmodule:name=First,ver=7,"));
+    let refused = node.redis.call(["MODULE", "UNLOAD", "b"]);
+    assert!(matches!(&refused, Reply::Error(why) if why.contains("outboard engine upgrade")), "{refused:?}");
     for inspected in
         [&["engine", "inspect"][..], &["engine", "inspect", &node.cluster.engine_file("many", &module_list("many"))]]
     {
         assert!(node.cluster.run(inspected).ok().text().contains("module  b 1.2.3, in MODULE LIST as b 10203"));
     }
+}
+
+#[test]
+fn a_module_is_a_category_of_commands() {
+    let mut node = Node::start();
+    let acl = |node: &Node, words: &str| node.cluster.run(["redis", "acl"].into_iter().chain(words.split(' ')));
+    assert_ne!(acl(&node, "setuser ana +@a").code, Some(0), "the engine has no such module yet");
+    acl(&node, "setuser early on ~* +@all -@module:a").ok();
+    node.upgrade_to("l110").ok();
+    acl(&node, "setuser ana on ~k* +@a").ok();
+    acl(&node, "setuser reader on ~* +@read").ok();
+    for (words, is_allowed) in [
+        ("ana A.ADD k", true),
+        ("ana A.ADD other", false),
+        ("ana B.ADD k", false),
+        ("early A.COUNT k", false),
+        ("early B.ADD k", true),
+        ("reader A.COUNT k", true),
+        ("reader A.ADD k", false),
+    ] {
+        let shown = acl(&node, &format!("dryrun {words}"));
+        assert_eq!(shown.text().trim() == "OK", is_allowed, "{words}: {}{}", shown.text(), shown.stderr);
+    }
+    assert!(acl(&node, "cat b").ok().text().contains("b.later"));
+    let listed = node.redis.call(["COMMAND", "LIST", "FILTERBY", "MODULE", "first"]);
+    assert_eq!(listed, Reply::Array(["a.add", "a.count", "a.later"].map(Reply::bulk).into()));
 }
