@@ -5,6 +5,7 @@
 //! | --- | --- | --- |
 //! | `redis` | servers for Redis clients | `speed.md`, `redis/` |
 //! | `draw` | none: it makes the table and the picture of a saved run of `redis` | `speed.md` |
+//! | `modules` | JSON and search in the engine `redis-stack` | `measurements.md`, `redis/modules/` |
 //! | `distant` | the same servers with a slower network and disk | `latency.md`, `distant/` |
 //! | a flag, or none | etcd | `etcd/` |
 
@@ -25,12 +26,13 @@ fn main() -> anyhow::Result<()> {
     let mut args = std::env::args().skip(1).peekable();
     match args.peek().map(String::as_str) {
         Some("redis") => redis::compare(args.skip(1)),
+        Some("modules") => redis::modules::compare(args.skip(1)),
         Some("draw") => redis::draw(args.skip(1)),
         #[cfg(target_os = "linux")]
         Some("distant") => distant::compare(args.skip(1)),
         #[cfg(feature = "etcd")]
         _ => etcd::run(args),
         #[cfg(not(feature = "etcd"))]
-        _ => anyhow::bail!("this build lacks the feature `etcd`; choose `redis`, `distant` or `draw`"),
+        _ => anyhow::bail!("this build lacks the feature `etcd`; choose `redis`, `modules`, `distant` or `draw`"),
     }
 }

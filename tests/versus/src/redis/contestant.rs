@@ -176,14 +176,15 @@ impl<'a> Contestant<'a> {
     }
 }
 
-/// Reads the last line of the benchmark. Its columns are the test, the requests per second, and the
-/// latencies in milliseconds: average, minimum, p50, p95, p99 and maximum.
-fn parse(printed: &str) -> Result<Rate> {
+/// Reads the last line of the benchmark. Its columns are the test, which may have quotes and commas,
+/// the requests per second, and the latencies in milliseconds: average, minimum, p50, p95, p99 and
+/// maximum.
+pub(super) fn parse(printed: &str) -> Result<Rate> {
     let row = printed.lines().rfind(|line| line.starts_with('"')).unwrap_or_default();
-    let columns: Vec<&str> = row.split("\",\"").map(|column| column.trim_matches('"')).collect();
-    let number = |index: usize| {
+    let columns: Vec<&str> = row.rsplit("\",\"").map(|column| column.trim_matches('"')).collect();
+    let from_end = |index: usize| {
         let number = columns.get(index).and_then(|column| column.parse().ok());
         number.with_context(|| format!("the benchmark printed no result: {printed}"))
     };
-    Ok(Rate { per_second: number(1)?, p50_ms: number(4)?, p99_ms: number(6)? })
+    Ok(Rate { per_second: from_end(6)?, p50_ms: from_end(3)?, p99_ms: from_end(1)? })
 }

@@ -6,6 +6,7 @@
 //! `contestant.rs` runs one for as long as `length.rs` says. `threads.rs` divides the processor
 //! time, `goals.rs` has the ratios to reach, and `report.rs` prints the medians.
 //! `summary.rs` reads a saved run, `picture.rs` draws it, and `page.rs` puts it into `speed.md`.
+//! `modules/` is the benchmark of JSON and search.
 
 mod bullmq;
 mod contestant;
@@ -13,6 +14,7 @@ mod goals;
 mod length;
 pub(crate) mod lineup;
 mod load;
+pub(crate) mod modules;
 mod page;
 pub(crate) mod peer;
 mod picture;

@@ -62,13 +62,24 @@ impl Connection {
 
     /// Sends a command, whose words are separated by spaces, and its wait as one pipeline.
     pub(crate) fn send(&mut self, command: &str, wait: Option<&str>) -> Result<()> {
+        self.send_words([command].into_iter().chain(wait).map(|command| command.split(' ')))
+    }
+
+    /// Runs commands as one pipeline, and returns their replies.
+    pub(super) fn call(&mut self, commands: &[Vec<String>]) -> Result<&[u8]> {
+        self.send_words(commands.iter().map(|words| words.iter().map(String::as_str)))?;
+        self.await_replies()?;
+        Ok(&self.input)
+    }
+
+    fn send_words<'a>(&mut self, commands: impl Iterator<Item = impl Iterator<Item = &'a str> + Clone>) -> Result<()> {
         assert!(self.is_answered(), "a connection has one request at a time");
         self.input.clear();
         self.parsed = 0;
         let mut output = Vec::with_capacity(128);
-        for command in [command].into_iter().chain(wait) {
-            write!(output, "*{}\r\n", command.split(' ').count())?;
-            command.split(' ').try_for_each(|word| write!(output, "${}\r\n{word}\r\n", word.len()))?;
+        for mut words in commands {
+            write!(output, "*{}\r\n", words.clone().count())?;
+            words.try_for_each(|word| write!(output, "${}\r\n{word}\r\n", word.len()))?;
             self.replies_due += 1;
         }
         Ok(self.stream.write_all(&output)?)
@@ -80,7 +91,7 @@ impl Connection {
 
     /// Reads from the socket once.
     pub(crate) fn receive(&mut self) -> Result<()> {
-        let mut buffer = [0; 512];
+        let mut buffer = [0; 8192];
         let length = self.stream.read(&mut buffer).context("the server has not replied")?;
         ensure!(length > 0, "the server has closed the connection");
         self.input.extend_from_slice(&buffer[..length]);
