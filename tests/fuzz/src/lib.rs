@@ -32,7 +32,8 @@
 //! ```text
 //! cd tests/fuzz/libfuzzer
 //! mkdir -p /tmp/peer
-//! cargo +nightly run --release --bin peer -- /tmp/peer ../corpus/peer -max_total_time=60
+//! FUZZ_TARGET=peer cargo +nightly run --release --features libfuzzer --bin libfuzzer -- \
+//!     /tmp/peer ../corpus/peer -max_total_time=60
 //! ```
 //!
 //! Add an input that finds a bug to `corpus/`, and name the file after the bug. `cargo run -p
@@ -51,7 +52,7 @@ pub mod snapshot;
 
 /// A fuzz target.
 pub struct Target {
-    /// Name of the target, of its directory in `corpus/` and of its binary.
+    /// Name of the target and of its directory in `corpus/`.
     pub name: &'static str,
     /// Decodes any bytes. Returns whether they were valid.
     pub read: fn(&[u8]) -> bool,
@@ -82,9 +83,3 @@ pub const TARGETS: [Target; 20] = [
     Target { name: "restore", read: rdb::restore, tries: 6_000 },
     Target { name: "rdb", read: rdb::file, tries: 10_000 },
 ];
-
-/// Runs one target, for the binaries of libFuzzer.
-pub fn run(name: &str, bytes: &[u8]) {
-    let target = TARGETS.iter().find(|target| target.name == name).expect("the target exists");
-    (target.read)(bytes);
-}

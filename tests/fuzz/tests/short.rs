@@ -116,10 +116,8 @@ fn rdb_files() {
 }
 
 #[test]
-fn every_target_has_a_binary_and_a_corpus_with_all_samples() {
-    let manifest = include_str!("../libfuzzer/Cargo.toml");
+fn every_target_has_a_corpus_with_all_samples() {
     for target in &TARGETS {
-        assert!(manifest.contains(&format!("name = \"{}\"", target.name)), "{}", target.name);
         let files: BTreeSet<String> = corpus(target)
             .unwrap()
             .iter()

@@ -1,0 +1,18 @@
+//! Runs the target that `FUZZ_TARGET` names under libFuzzer. `../src/lib.rs` has the command.
+
+#![no_main]
+
+use std::sync::LazyLock;
+
+type Read = fn(&[u8]) -> bool;
+
+static CHOSEN: LazyLock<Read> = LazyLock::new(|| {
+    let targets = || outboard_fuzz::TARGETS.iter().map(|target| (target.name, target.read));
+    let name = std::env::var("FUZZ_TARGET").unwrap_or_default();
+    let names: Vec<&str> = targets().map(|(name, _)| name).collect();
+    targets().find(|target| target.0 == name).unwrap_or_else(|| panic!("set FUZZ_TARGET to one of {names:?}")).1
+});
+
+libfuzzer_sys::fuzz_target!(|bytes: &[u8]| {
+    CHOSEN(bytes);
+});
