@@ -6,7 +6,11 @@ use outboard_tests::{Cluster, Redis, Reply, command as encode, free_addresses, w
 use std::collections::BTreeMap;
 
 pub(crate) fn cluster(nodes: usize) -> Cluster {
-    Cluster::create(OUTBOARD, nodes).with_redis().with_engine("redis").with_arguments(super::THREADS).started()
+    cluster_of("redis", nodes)
+}
+
+pub(crate) fn cluster_of(engine: &str, nodes: usize) -> Cluster {
+    Cluster::create(OUTBOARD, nodes).with_redis().with_engine(engine).with_arguments(super::THREADS).started()
 }
 
 pub(crate) fn run(client: &mut Redis, line: &str) -> Reply {

@@ -20,6 +20,12 @@ pub(super) fn python() -> Client {
     install("python", &[("python3", "python3-venv")], "requirements.txt", install_python)
 }
 
+/// The libraries that need JSON and search. They bring hiredis, which would replace the parser of
+/// redis-py in the other programs.
+pub(super) fn python_modules() -> Client {
+    install("python-modules", &[("python3", "python3-venv")], "requirements.txt", install_python)
+}
+
 pub(crate) fn node() -> Client {
     install("node", &[("node", "nodejs"), ("npm", "npm")], "package-lock.json", install_node)
 }
@@ -104,8 +110,8 @@ fn install_python(folder: &Path) -> Result<PathBuf, String> {
         run(Command::new("python3").args(["-m", "venv", "--clear"]).arg(folder.join("venv")))
             .map_err(|error| format!("python3 -m venv (apt-get install python3-venv): {error}"))?;
         let mut pip = Command::new(&python);
-        pip.args(["-m", "pip", "install", "--quiet", "--require-hashes", "--only-binary", ":all:", "--requirement"]);
-        run(pip.arg(folder.join("requirements.txt")))?;
+        pip.args(["-m", "pip", "install", "--quiet", "--no-compile", "--require-hashes", "--only-binary", ":all:"]);
+        run(pip.arg("--requirement").arg(folder.join("requirements.txt")))?;
     }
     Ok(python)
 }

@@ -1,5 +1,6 @@
-//! Runs real job queues, a lock, a rate limiter and PHP's sessions on three nodes. The programs are
-//! in `tests/clients/`, and the README.md there describes them. Each checks its own results.
+//! Runs real job queues, a lock, a rate limiter, PHP's sessions, redis-om and LangGraph on three
+//! nodes. The programs are in `tests/clients/`, and the README.md there describes them. Each checks
+//! its own results.
 
 use super::engine;
 use super::installation::{self, Client};
@@ -9,33 +10,49 @@ use outboard_tests::{Cluster, Program, Running, utf8, wait_for};
 const JOBS: u64 = 1_000;
 /// Number of jobs for RQ, which starts a process for each of them.
 const RQ_JOBS: u64 = 100;
+/// Number of steps for the programs that use JSON and search.
+const STEPS: u64 = 60;
 
 #[test]
 #[ignore = "needs outside programs"]
 fn outside_sidekiq_completes_every_job_once_when_the_leader_fails() {
     let ruby = installation::ruby();
-    test_leader_failure(&ruby, "sidekiq_queue.rb", 0);
+    test_leader_failure("redis", &ruby, "sidekiq_queue.rb", 0, JOBS);
 }
 
 #[test]
 #[ignore = "needs outside programs"]
 fn outside_celery_completes_every_job_once_when_the_leader_fails() {
     let python = installation::python();
-    test_leader_failure(&python, "celery_queue.py", 1);
+    test_leader_failure("redis", &python, "celery_queue.py", 1, JOBS);
 }
 
 #[test]
 #[ignore = "needs outside programs"]
 fn outside_bullmq_completes_every_job_once_when_the_leader_fails() {
     let node = installation::node();
-    test_leader_failure(&node, "bullmq.mjs", 2);
+    test_leader_failure("redis", &node, "bullmq.mjs", 2, JOBS);
+}
+
+#[test]
+#[ignore = "needs outside programs"]
+fn outside_redis_om_finds_what_it_has_saved_when_the_leader_fails() {
+    let python = installation::python_modules();
+    test_leader_failure(crate::redis_stack(), &python, "object_mapper.py", 0, STEPS);
+}
+
+#[test]
+#[ignore = "needs outside programs"]
+fn outside_langgraph_keeps_every_checkpoint_when_the_leader_fails() {
+    let python = installation::python_modules();
+    test_leader_failure(crate::redis_stack(), &python, "checkpoints.py", 1, STEPS);
 }
 
 #[test]
 #[ignore = "needs outside programs"]
 fn outside_rq_completes_every_job_once() {
     let python = installation::python();
-    let cluster = start_cluster();
+    let cluster = start_cluster("redis");
     let mut queue = spawn(&cluster, follower_of(cluster.leader()), &python, "rq_queue.py", 3, &[&RQ_JOBS.to_string()]);
     wait_for_progress(&mut queue, RQ_JOBS);
     verify(&cluster, queue);
@@ -71,27 +88,27 @@ fn outside_php_sessions_with_locking_lose_no_update() {
 
 /// Runs a program through a follower.
 fn test_program(client: &Client, script: &str, database: u8) {
-    let cluster = start_cluster();
+    let cluster = start_cluster("redis");
     let program = spawn(&cluster, follower_of(cluster.leader()), client, script, database, &[]);
     verify(&cluster, program);
 }
 
 /// Runs a queue through a follower, and kills the leader after a quarter of the jobs.
-fn test_leader_failure(client: &Client, script: &str, database: u8) {
-    let mut cluster = start_cluster();
+fn test_leader_failure(engine: &str, client: &Client, script: &str, database: u8, jobs: u64) {
+    let mut cluster = start_cluster(engine);
     let leader = cluster.leader();
     // With `hold`, the queue can't finish before the leader is killed.
-    let mut queue = spawn(&cluster, follower_of(leader), client, script, database, &[&JOBS.to_string(), "hold"]);
-    wait_for_progress(&mut queue, JOBS / 4);
+    let mut queue = spawn(&cluster, follower_of(leader), client, script, database, &[&jobs.to_string(), "hold"]);
+    wait_for_progress(&mut queue, jobs / 4);
     cluster.kill(leader);
     queue.type_line("continue");
-    wait_for_progress(&mut queue, JOBS);
+    wait_for_progress(&mut queue, jobs);
     cluster.start_node(leader);
     verify(&cluster, queue);
 }
 
-fn start_cluster() -> Cluster {
-    let cluster = engine::cluster(3);
+fn start_cluster(engine: &str) -> Cluster {
+    let cluster = engine::cluster_of(engine, 3);
     for n in cluster.all() {
         cluster.redis_client(n);
     }
