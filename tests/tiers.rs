@@ -8,7 +8,7 @@ use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
 /// `default-members` and `test = false` save the time to build programs without tests. `tests/full`
-/// runs the library and every `[[test]]` of each default member.
+/// runs the library and every `[[test]]` of each default member, and the tests that it names.
 #[test]
 fn the_full_tier_runs_every_target_that_has_a_test() {
     let metadata = metadata();
@@ -18,8 +18,11 @@ fn the_full_tier_runs_every_target_that_has_a_test() {
     let run: BTreeSet<PathBuf> =
         targets.filter(|target| !["bin", "example"].contains(&text(&target["kind"][0]).as_str())).map(source).collect();
 
-    let all = items(&metadata["packages"]).flat_map(|package| items(&package["targets"])).map(source);
-    for root in all.filter(|root| !run.contains(root)) {
+    let script = read("tests/full");
+    let is_named =
+        |target: &Value| target["kind"][0] == "test" && script.contains(&format!("--test {}", text(&target["name"])));
+    let all = items(&metadata["packages"]).flat_map(|package| items(&package["targets"]));
+    for root in all.filter(|target| !is_named(target)).map(source).filter(|root| !run.contains(root)) {
         // The programs of the workspace are single files on top of their libraries.
         let has_modules = root.ends_with("lib.rs") || root.ends_with("main.rs") && !root.ends_with("src/main.rs");
         let files = if has_modules { files_of_type(root.with_file_name(""), "rs") } else { vec![root] };

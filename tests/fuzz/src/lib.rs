@@ -24,6 +24,8 @@
 //! | `restore` | the payloads of RESTORE | [`rdb`] |
 //! | `rdb` | the RDB files that import reads | [`rdb`] |
 //!
+//! The modules for JSON and search have their own targets, which `libfuzzer/main.rs` lists.
+//!
 //! `cargo test -p outboard-fuzz` runs every target briefly on `corpus/` and on random modifications
 //! of it. For longer runs with libFuzzer, install a C++ compiler and a nightly Rust compiler
 //! (`rustup toolchain install nightly --target wasm32-unknown-unknown`). libFuzzer writes new
