@@ -39,7 +39,9 @@
 //!     const SKETCH: super::KeyType<f64> = super::KeyType::new("sketch", 1);
 //!     outboard_sdk::module! { name: "two", version: "0.1.0", extends: super::redis::ENGINE, key_types: [SKETCH] }
 //! }
-//! outboard_sdk::engine! { name: "both", version: "0.1.0", extends: redis::ENGINE, modules: [one::MODULE, two::MODULE] }
+//! outboard_sdk::engine! {
+//!     name: "both", version: "0.1.0", extends: redis::ENGINE, modules: [one::MODULE, two::MODULE],
+//! }
 //! # fn main() {}
 //! ```
 
@@ -230,7 +232,7 @@ impl<T: KeyValue> KeyType<T> {
         database: &mut Database<'_, '_>,
         slot: &mut Slot<'_>,
         value: &T,
-        parts: Option<Vec<(Vec<u8>, Option<Vec<u8>>)>>,
+        parts: Option<Vec<custom::PartChange>>,
         event: &str,
     ) -> Result<()> {
         let name = self.form.name;

@@ -68,8 +68,8 @@ impl<'a> Form<'a> {
     pub(crate) fn unreadable(self) -> Error {
         let Form { name, encoding, .. } = self;
         Error::new(format!(
-            "ERR another version of its module has written this {name}, in an encoding {encoding} that this engine does \
-             not read"
+            "ERR another version of its module has written this {name}, in an encoding {encoding} that this engine \
+             does not read"
         ))
     }
 
@@ -125,6 +125,9 @@ impl<'a> Custom<'a> {
     }
 }
 
+/// The name of a part, and its new bytes or `None` to remove it.
+pub(crate) type PartChange = (Vec<u8>, Option<Vec<u8>>);
+
 /// The new content of a key.
 pub(crate) struct Write<'a> {
     pub(crate) form: Form<'a>,
@@ -134,7 +137,7 @@ pub(crate) struct Write<'a> {
     /// Whether the parts of the key stay. It must have the same type then, if it exists.
     pub(crate) keeps_parts: bool,
     /// Named parts to set or to remove.
-    pub(crate) parts: Vec<(Vec<u8>, Option<Vec<u8>>)>,
+    pub(crate) parts: Vec<PartChange>,
 }
 
 impl Write<'_> {

@@ -56,7 +56,8 @@ fn scripts_and_key_patterns_apply_to_the_commands_of_a_type() {
 
 #[test]
 fn a_type_that_differs_from_the_declared_one_neither_writes_nor_misreads() {
-    let unreadable = "(error) ERR another version of its module has written this folder, in an encoding 300 that this engine does not read";
+    let unreadable = "(error) ERR another version of its module has written this folder, in an encoding \
+        300 that this engine does not read";
     let mut engine = run_script(
         &notes::ENGINE,
         "FILE f a 1 => (integer) 1
