@@ -27,6 +27,11 @@ const PROFILE: [(&str, &str); 9] = [
     ("INCREMENTAL", "false"),
 ];
 
+/// What differs for an author's own crates in a quick build. Rustc then compiles only the changed
+/// parts again, and still optimizes them together with the rest of their crate. Cargo resets
+/// `strip` for a package that has settings of its own.
+const EDITED_PROFILE: [&str; 3] = ["incremental=true", "codegen-units=256", "strip=\"symbols\""];
+
 /// Environment variables of a surrounding build that would change the engine's code, its location
 /// or its compiler.
 ///
@@ -42,7 +47,8 @@ const LEAKING_PREFIXES: [&str; 8] = [
     "CARGO_MANIFEST_",
     "CARGO_UNSTABLE_",
 ];
-const LEAKING_NAMES: [&str; 10] = [
+const LEAKING_NAMES: [&str; 11] = [
+    "CARGO_INCREMENTAL",
     "RUSTFLAGS",
     "CARGO_ENCODED_RUSTFLAGS",
     "RUSTC",
@@ -65,7 +71,7 @@ const MODULE_FEATURE: &str = "outboard-engine";
 #[derive(Copy, Clone, Eq, PartialEq, Debug)]
 pub enum Linking {
     /// An engine that is also an `rlib`, as most are for their tests, is optimized crate by crate.
-    /// A change of an extension is built in seconds.
+    /// The crates of the project are compiled incrementally, so a change is built in seconds.
     Quick,
     /// All crates are optimized together, so each change compiles the base of an extension again.
     Optimized,
@@ -196,6 +202,14 @@ impl Build {
         if self.locked {
             cargo.arg("--locked");
         }
+        if sharing == Sharing::WithOtherAuthors && linking == Linking::Quick {
+            let workspace = toolchain.metadata(&self.manifest)?;
+            for name in items(&workspace["packages"]).filter_map(|package| package["name"].as_str()) {
+                cargo.args(
+                    EDITED_PROFILE.map(|setting| format!("--config=profile.release.package.\"{name}\".{setting}")),
+                );
+            }
+        }
         for (key, value) in PROFILE {
             cargo.env(format!("CARGO_PROFILE_RELEASE_{key}"), value);
         }
@@ -324,12 +338,17 @@ impl Toolchain {
         Ok(root.parent().context("a manifest is in a directory")?.to_owned())
     }
 
-    /// Returns the ids of the packages from which `cargo build` would make a Wasm module.
-    fn engines(&self, manifest: &Path) -> Result<Vec<String>> {
+    /// Describes the members of the workspace.
+    fn metadata(&self, manifest: &Path) -> Result<Value> {
         let manifest = manifest.canonicalize()?;
         let manifest = manifest.to_str().context("the path of the manifest is not UTF-8")?;
         let arguments = ["metadata", "--no-deps", "--format-version", "1", "--manifest-path", manifest];
-        let metadata: Value = serde_json::from_str(&self.ask(&self.cargo, &arguments)?)?;
+        Ok(serde_json::from_str(&self.ask(&self.cargo, &arguments)?)?)
+    }
+
+    /// Returns the ids of the packages from which `cargo build` would make a Wasm module.
+    fn engines(&self, manifest: &Path) -> Result<Vec<String>> {
+        let metadata = self.metadata(manifest)?;
         let is_module = |target: &Value| items(&target["crate_types"]).any(|kind| kind == "cdylib");
         let engines = items(&metadata["packages"]).filter(|package| {
             items(&metadata["workspace_default_members"]).any(|id| *id == package["id"])

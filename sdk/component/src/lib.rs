@@ -6,7 +6,8 @@
 //! a component checks its imports.
 //!
 //! Invariant: the same sources produce the same bytes, wherever the checkout is and whatever flags
-//! the surrounding build has, because the digest of the bytes identifies the engine.
+//! the surrounding build has, because the digest of the bytes identifies the engine. The quick
+//! build of a project is exempt, because it is incremental and not meant to be deployed.
 //!
 //! Tests: below, and in `engines/embedded/tests/`, which inspects real components.
 
