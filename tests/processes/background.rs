@@ -93,7 +93,7 @@ fn a_trigger_catches_up_after_an_absence_and_its_panic_does_not_stop_expiry() {
     cluster.run(["engine", "upgrade", &next, "--trial", "0s"]).ok();
     assert_eq!(call(&cluster, "TALLIED"), "keys=700 resets=1 failed=0");
 
-    cluster.run(["engine", "upgrade", "kv", "--trial", "0s", "--yes", "--allow-removed", "TALLY,TALLIED"]).ok();
+    cluster.run(["engine", "upgrade", "kv", "--trial", "0s", "--yes", "--allow-removed", "TALLY,TALLIED,TICKS"]).ok();
     call(&cluster, "DEL k1 k2");
     cluster.run(["engine", "rollback", "--yes"]).ok();
     assert!(!call(&cluster, "TALLIED").contains("resets=1"));
