@@ -2,12 +2,13 @@
 
 use outboard_sdk::{Error, Map, Result, Set, View};
 use redis_commands as redis;
-use serde_json::value::RawValue;
+use serde::de::IgnoredAny;
 
 use crate::schema::{Attribute, Kind, Schema, Source};
 
-/// Maximum number of values that a JSONPath of a schema finds in a document. It bounds the memory.
+/// Maximum number of values that a JSONPath finds in a document. It bounds the memory.
 const VALUES_MAX: usize = 1 << 18;
+const TOO_MANY_VALUES: Error = Error::constant("ERR a JSONPath finds more than 262144 values in one document");
 
 /// The values of each attribute of a schema. Numbers are text.
 pub(crate) type Values = Vec<Vec<Vec<u8>>>;
@@ -35,19 +36,43 @@ pub(crate) fn json_matches<T>(
     view: &View<'_>,
     key: &[u8],
     paths: &[&[u8]],
-    convert: impl Fn(usize, &[&RawValue]) -> Result<T>,
+    convert: impl Fn(usize, &[&str]) -> Result<T>,
 ) -> Result<Vec<T>> {
     let distinct: Vec<&[u8]> = Set::from_iter(paths.iter().copied()).into_iter().collect();
     if distinct.is_empty() {
         return Ok(Vec::new());
     }
     let reply: String = view.call(("JSON.GET", key, &distinct))?;
-    let matches: Map<String, Vec<&RawValue>> = match distinct[..] {
-        [path] => Map::from([(String::from_utf8_lossy(path).into_owned(), parsed(serde_json::from_str(&reply))?)]),
-        _ => parsed(serde_json::from_str(&reply))?,
-    };
-    let of = |path| matches.get(&*String::from_utf8_lossy(path)).map_or(&[][..], Vec::as_slice);
+    let mut matches: Map<Vec<u8>, Vec<&str>> = Map::new();
+    if let [path] = distinct[..] {
+        matches.insert(path.to_vec(), elements(&reply)?);
+    } else {
+        for [path, all] in elements(&reply)?.as_chunks().0 {
+            matches.insert(unquoted(path)?, elements(all)?);
+        }
+    }
+    let of = |path: &[u8]| matches.get(path).map_or(&[][..], Vec::as_slice);
     paths.iter().enumerate().map(|(position, path)| convert(position, of(path))).collect()
+}
+
+/// Returns the text of each element of an array, or of each name and value of an object. So numbers
+/// keep their digits and members their order. `container` has no spaces between its tokens.
+///
+/// serde_json's `RawValue` does the same, but its feature changes how other modules parse JSON.
+fn elements(container: &str) -> Result<Vec<&str>> {
+    let (mut elements, mut rest) = (Vec::new(), container);
+    // A bracket, a comma or a colon precedes each element.
+    while let Some(next) = rest.get(1..).filter(|next| next.len() > 1) {
+        if elements.len() == VALUES_MAX {
+            return Err(TOO_MANY_VALUES);
+        }
+        let mut values = serde_json::Deserializer::from_str(next).into_iter::<IgnoredAny>();
+        parsed(values.next().transpose())?;
+        let element;
+        (element, rest) = next.split_at(values.byte_offset());
+        elements.push(element);
+    }
+    Ok(elements)
 }
 
 fn parsed<T>(result: serde_json::Result<T>) -> Result<T> {
@@ -55,20 +80,16 @@ fn parsed<T>(result: serde_json::Result<T>) -> Result<T> {
 }
 
 /// Returns a string without its quotes and escapes, and any other value as JSON.
-pub(crate) fn unquoted(value: &RawValue) -> Result<Vec<u8>> {
-    match value.get() {
-        text if text.starts_with('"') => parsed(serde_json::from_str::<String>(text)).map(String::into_bytes),
-        text => Ok(text.into()),
-    }
+pub(crate) fn unquoted(value: &str) -> Result<Vec<u8>> {
+    if value.starts_with('"') { parsed(serde_json::from_str(value)).map(String::into_bytes) } else { Ok(value.into()) }
 }
 
 /// Returns the values of an attribute. An array stands for its elements, and null for nothing.
-fn scalars(attribute: &Attribute, matches: &[&RawValue]) -> Result<Vec<Vec<u8>>> {
+fn scalars(attribute: &Attribute, matches: &[&str]) -> Result<Vec<Vec<u8>>> {
     let mut values = Vec::new();
     for found in matches {
-        let is_array = found.get().starts_with('[');
-        for value in if is_array { parsed(serde_json::from_str(found.get()))? } else { vec![*found] } {
-            let (name, fits) = match value.get().as_bytes().first() {
+        for value in if found.starts_with('[') { elements(found)? } else { vec![*found] } {
+            let (name, fits) = match value.as_bytes().first() {
                 Some(b'n') => continue,
                 Some(b'"') => ("a string", attribute.kind != Kind::Numeric),
                 Some(b't' | b'f') => ("a boolean", matches!(attribute.kind, Kind::Tag { .. })),
@@ -81,8 +102,7 @@ fn scalars(attribute: &Attribute, matches: &[&RawValue]) -> Result<Vec<Vec<u8>>>
                 return Err(format!("Invalid JSON type: the {kind} field `{field}` has {name}").into());
             }
             if values.len() == VALUES_MAX {
-                let field = Error::quote(&attribute.name);
-                return Err(format!("The field `{field}` has more than {VALUES_MAX} values").into());
+                return Err(TOO_MANY_VALUES);
             }
             values.push(unquoted(value)?);
         }

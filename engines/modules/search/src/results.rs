@@ -3,7 +3,6 @@
 use outboard_sdk::reply::{Encoded, write_array_header, write_bytes, write_map_header};
 use outboard_sdk::{Protocol, Reply, Result, SimpleString, View};
 use redis_commands as redis;
-use serde_json::value::RawValue;
 
 use crate::document;
 use crate::index::Index;
@@ -69,12 +68,10 @@ impl<'a> Reader<'a> {
     }
 
     /// Returns `None` if the path has no match.
-    fn json_value(&self, matches: &[&RawValue]) -> Result<Option<Option<Vec<u8>>>> {
+    fn json_value(&self, matches: &[&str]) -> Result<Option<Option<Vec<u8>>>> {
         let Some(first) = matches.first() else { return Ok(None) };
-        Ok(Some(match first.get() {
-            _ if self.has_all_matches => {
-                Some(format!("[{}]", matches.iter().map(|it| it.get()).collect::<Vec<_>>().join(",")).into_bytes())
-            }
+        Ok(Some(match *first {
+            _ if self.has_all_matches => Some(format!("[{}]", matches.join(",")).into_bytes()),
             "null" => None,
             "true" => Some(b"1".to_vec()),
             "false" => Some(b"0".to_vec()),

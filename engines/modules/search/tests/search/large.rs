@@ -32,6 +32,10 @@ fn a_large_document_is_indexed_unless_it_has_too_many_words() {
     call(&mut engine, &["JSON.SET", "wordy", "$", &format!(r#"{{"t":"{words}"}}"#)]);
     let info = call(&mut engine, &["FT.INFO", "i"]).join(" ");
     assert!(info.contains("num_docs 1 ") && info.contains("more than 65536 different words"), "{info}");
+
+    call(&mut engine, &["JSON.SET", "long", "$", &format!(r#"{{"t":[{}""]}}"#, r#""","#.repeat(1 << 18))]);
+    let info = call(&mut engine, &["FT.INFO", "i"]).join(" ");
+    assert!(info.contains("num_docs 1 ") && info.contains("more than 262144 values"), "{info}");
 }
 
 #[test]

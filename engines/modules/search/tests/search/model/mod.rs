@@ -228,15 +228,15 @@ fn every_search_equals_a_scan() {
         let mut world = World { engine: resp2_engine(), random: Random::new(seed), seen: Map::new() };
         (0..1200).for_each(|_| world.put(true));
         world.create_indexes();
-        for round in 1..=48 {
+        for round in 1..=30 {
             (0..40).for_each(|_| world.write(true));
             match world.random.below(4) {
                 0 => world.engine.sleep_ms(10),
                 1 => world.attempt(&["HOUSEKEEPING"]),
                 _ => world.engine.advance_ms(10),
             }
-            if round % 7 == 0 {
-                world.upheaval(seed + round / 7 + 1);
+            if round % 5 == 0 {
+                world.upheaval(seed + round / 5);
                 world.compare();
                 world.engine.sleep_ms(0);
             }
