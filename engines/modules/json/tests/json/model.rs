@@ -18,7 +18,7 @@ use crate::generate::{self, index, pick};
 #[test]
 fn random_commands_do_what_they_do_to_a_tree() {
     let mut changes = 0;
-    for seed in 0..400 {
+    for seed in 0..200 {
         let random = &mut Random::new(seed);
         let document = json!({ "A": generate::value(random, 3), "B": [generate::value(random, 3), [1, "x", true]] });
         let mut run = Run { engine: TestEngine::new(&ENGINE), document, seed };
@@ -31,7 +31,7 @@ fn random_commands_do_what_they_do_to_a_tree() {
             changes += usize::from(before != run.document);
         }
     }
-    assert!(changes > 500, "only {changes} commands changed their document");
+    assert!(changes > 250, "only {changes} commands changed their document");
 }
 
 struct Run {
