@@ -97,7 +97,7 @@ pub fn json_stored(bytes: &[u8]) -> bool {
                 edit::push_without(value, child.offset..child.end(), &mut Vec::new());
             }
         }
-        text::merge(value, br#"{"a":{"b":null}}"#, out);
+        text::Patch::new(br#"{"A":{"B":null},"a":{"b":{}}}"#).apply(value, out);
         Ok(())
     });
     edit::keep_outermost(document, &mut matches);

@@ -49,7 +49,8 @@ pub(crate) const MATCHES_MAX: usize = 1 << 21;
 pub(crate) const TOO_MANY_MATCHES: Error =
     Error::constant("ERR the path matches more than 2097152 values; use a slice, a filter or fewer '..'");
 
-/// Returns how many bytes a path may visit in a document: enough for a dozen passes over it.
+/// Returns how many bytes a path may visit in a document: enough for a dozen passes over it, or
+/// for five if its values are tiny.
 pub(crate) fn visited_bytes_max(document_bytes: usize) -> usize {
     (16 << 20) + 12 * document_bytes
 }

@@ -125,8 +125,10 @@ fn merge(store: &mut Store, key: Key, path: Path, patch: Document) -> Result<Opt
         if matches.is_empty() {
             return with_new_member(document, &path, &patch);
         }
+        let indexed = text::Patch::new(patch.text());
         let merged = edit::rewrite(document, &matches, |index, value, out| {
-            text::merge(value, patch.text_at_depth(matches[index].depth())?, out);
+            text::check_levels(matches[index].depth() + patch.levels())?;
+            indexed.apply(value, out);
             Ok(())
         });
         merged.map(Some)

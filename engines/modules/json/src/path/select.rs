@@ -10,6 +10,9 @@ use super::{Segment, Selector};
 use crate::limits::{LEVELS_MAX, MATCHES_MAX, TOO_DEEP, TOO_MANY_MATCHES, TOO_MUCH_WORK, visited_bytes_max};
 use crate::text::{Kind, next_child, value_at, value_end, value_start};
 
+/// The work of listing a child, in bytes that could be read instead.
+const CHILD_BYTES: usize = 3;
+
 /// A value that a path has matched.
 #[derive(Copy, Clone, Eq, PartialEq, Debug)]
 pub(crate) struct Match {
@@ -132,7 +135,7 @@ impl<'a> Walk<'a> {
             }
         }
         let end = self.document.len().min(at + 1);
-        self.charge(end - parent.start() - nested_bytes)?;
+        self.charge(end - parent.start() - nested_bytes + CHILD_BYTES * (self.children.len() - first_child))?;
 
         let of_descendants = out.len() - first_match;
         for selector in &segment.selectors {

@@ -3,6 +3,7 @@
 
 use outboard_sdk::{Args, ArgumentSpec, Error, FromArgs, Result};
 
+use super::names::{Name, remove_duplicates};
 use super::{Number, string};
 use crate::limits::{DOCUMENT_BYTES_MAX, LEVELS_MAX, TOO_DEEP, TOO_LARGE};
 
@@ -18,7 +19,7 @@ impl Document {
     /// the position of the first.
     pub fn parse(input: &[u8]) -> Result<Document> {
         let out = Vec::with_capacity(input.len());
-        let mut parser = Parser { input, at: 0, copied: 0, out, names: Vec::new(), levels: 0 };
+        let mut parser = Parser { input, at: 0, copied: 0, out, names: Vec::new(), keys: Vec::new(), levels: 0 };
         if let Err(error) = str::from_utf8(input) {
             parser.at = error.valid_up_to();
             return Err(parser.error("invalid UTF-8"));
@@ -66,13 +67,6 @@ pub(crate) fn check_levels(levels: usize) -> Result<()> {
     if levels > LEVELS_MAX { Err(TOO_DEEP) } else { Ok(()) }
 }
 
-/// The offsets of a member's name in the output, with its quotes.
-#[derive(Copy, Clone)]
-struct Name {
-    start: u32,
-    end: u32,
-}
-
 struct Parser<'a> {
     input: &'a [u8],
     at: usize,
@@ -81,6 +75,8 @@ struct Parser<'a> {
     out: Vec<u8>,
     /// The names of all open objects.
     names: Vec<Name>,
+    /// A buffer for [`remove_duplicates`].
+    keys: Vec<u64>,
     levels: usize,
 }
 
@@ -197,7 +193,7 @@ impl Parser<'_> {
             return Err(self.error("expected `,` or `}`"));
         }
         self.copy_up_to(self.at);
-        remove_duplicates(&mut self.out, &mut self.names[first..]);
+        remove_duplicates(&mut self.out, &self.names[first..], &mut self.keys);
         self.names.truncate(first);
         self.at += 1;
         Ok(())
@@ -271,31 +267,4 @@ impl Parser<'_> {
         // Only numbers can grow: 1e15 has 18 characters.
         if self.out.len() > 2 * DOCUMENT_BYTES_MAX { Err(TOO_LARGE) } else { Ok(()) }
     }
-}
-
-/// Leaves one member for each name in the object at the end of `out`, which is not yet closed.
-fn remove_duplicates(out: &mut Vec<u8>, names: &mut [Name]) {
-    let text = |name: &Name| &out[name.start as usize..name.end as usize];
-    // Most names differ in their length or at one of their ends, which is cheap to compare.
-    let summary = |name: &Name| (name.end - name.start, out[name.start as usize + 1], out[name.end as usize - 2]);
-    let order = |a: &Name, b: &Name| summary(a).cmp(&summary(b)).then_with(|| text(a).cmp(text(b)));
-    let object_start = names[0].start as usize;
-    names.sort_unstable_by(|a, b| order(a, b).then(a.start.cmp(&b.start)));
-    if !names.windows(2).any(|pair| order(&pair[0], &pair[1]).is_eq()) {
-        return;
-    }
-    let mut starts: Vec<u32> = names.iter().map(|name| name.start).collect();
-    starts.sort_unstable();
-    let same_names = names.chunk_by(|a, b| order(a, b).is_eq());
-    let mut kept: Vec<(u32, u32)> = same_names.map(|same| (same[0].start, same[same.len() - 1].start)).collect();
-    kept.sort_unstable();
-    let mut members = Vec::new();
-    for (_, start) in kept {
-        let next = starts.get(starts.partition_point(|other| *other <= start));
-        members.extend_from_slice(&out[start as usize..next.map_or(out.len(), |next| *next as usize - 1)]);
-        members.push(b',');
-    }
-    members.pop();
-    out.truncate(object_start);
-    out.extend_from_slice(&members);
 }

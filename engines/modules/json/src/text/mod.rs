@@ -4,7 +4,7 @@
 //! Compact text has no white space and no duplicate names, and each string and number has exactly
 //! one spelling. So two names are equal if their bytes are.
 //!
-//! - `compact` checks any text and makes it compact.
+//! - `compact` checks any text and makes it compact, and `names` removes its duplicate members.
 //! - `scan` finds values in compact text.
 //! - `number` and `string` read and write single values.
 //! - `pretty` adds white space, and `merge` applies a patch.
@@ -14,6 +14,7 @@
 
 mod compact;
 mod merge;
+mod names;
 mod number;
 mod pretty;
 mod scan;
@@ -21,7 +22,7 @@ pub(crate) mod string;
 
 pub use compact::Document;
 pub(crate) use compact::check_levels;
-pub(crate) use merge::merge;
+pub(crate) use merge::Patch;
 pub(crate) use number::Number;
 pub(crate) use pretty::{Format, push};
 pub(crate) use scan::{Child, Kind, children, equal, next_child, value_at, value_end, value_start};

@@ -1,7 +1,7 @@
 //! Documents and paths at their limits. A native engine limits neither memory nor the fuel of its
 //! own instructions.
 
-use outboard_json::ENGINE;
+use outboard_json::{Document, ENGINE};
 use outboard_sdk::reply::encode;
 use outboard_sdk::testing::{TestEngine, run_script};
 
@@ -94,4 +94,14 @@ fn a_filter_builds_no_tree_of_a_large_value() {
     assert_eq!(engine.run("JSON.GET doc $..[?@==2]"), r#""[2]""#);
     assert_eq!(engine.run("JSON.GET doc $[?@.big&&@.id==1].id"), r#""[1]""#);
     assert_refused(engine, &["JSON.GET", "doc", "$[?@.big==[1]]"], "at most 1 MiB");
+}
+
+/// Among so many names, some have the same hash.
+#[test]
+fn a_large_object_loses_only_its_duplicates() {
+    let members = |value: u32| Vec::from_iter((0..200_000u32).map(|n| format!(r#""{:x}":{value}"#, n.reverse_bits())));
+    let (mut expected, later) = (members(0), members(1));
+    let text = format!("{{{},{},{}}}", expected.join(","), later[7], later[0]);
+    (expected[0], expected[7]) = (later[0].clone(), later[7].clone());
+    assert!(Document::parse(text.as_bytes()).unwrap().text() == format!("{{{}}}", expected.join(",")).as_bytes());
 }
