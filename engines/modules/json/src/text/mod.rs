@@ -25,4 +25,4 @@ pub(crate) use compact::check_levels;
 pub(crate) use merge::Patch;
 pub(crate) use number::Number;
 pub(crate) use pretty::{Format, push};
-pub(crate) use scan::{Child, Kind, children, equal, next_child, value_at, value_end, value_start};
+pub(crate) use scan::{Kind, children, equal, next_child, value_at, value_end, value_start};
