@@ -107,6 +107,30 @@ fn a_trigger_runs_once_for_each_watch_and_key_in_the_order_of_the_changes() {
 }
 
 #[test]
+fn changes_for_which_clients_get_no_event_reach_a_trigger_too() {
+    let mut engine = watching(".repeat 9 XADD a:1 {n}-0 f v \n XGROUP CREATE a:1 g 0 => OK");
+    for line in [
+        "XREADGROUP GROUP g c COUNT 1 STREAMS a:1 >",
+        "XREADGROUP GROUP g c COUNT 5 STREAMS a:1 >",
+        "XREADGROUP GROUP g c STREAMS a:1 0",
+        "XREADGROUP GROUP g c NOACK COUNT 1 STREAMS a:1 >",
+        "XACK a:1 g 1-0",
+        "XCLAIM a:1 g c 0 2-0",
+        "XAUTOCLAIM a:1 g c 0 0",
+        "XNACK a:1 g FAIL IDS 1 3-0",
+        "XACKDEL a:1 g ACKED IDS 1 4-0",
+        "XGROUP SETID a:1 g 0",
+        "XGROUP DELCONSUMER a:1 g c",
+    ] {
+        let before = engine.run("DIGESTS");
+        engine.advance_ms(1);
+        engine.run(line);
+        assert_ne!(engine.run("DIGESTS"), before, "{line}");
+        assert_eq!(engine.run("COPIES w"), engine.run("DIGESTS"), "{line}");
+    }
+}
+
+#[test]
 fn later_commands_of_a_script_or_transaction_see_what_a_trigger_has_done() {
     watching(
         r#"
