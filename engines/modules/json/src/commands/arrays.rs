@@ -132,7 +132,7 @@ fn arrtrim(store: &mut Store, key: Key, path: Path, start: i64, stop: i64) -> Re
     results.reply(&path, Kind::Array)
 }
 
-/// JSON.ARRINDEX key path json [start [stop]] -- returns the first index of a value in arrays, or -1.
+/// JSON.ARRINDEX key path json [start [stop]] -- finds a value in arrays, or returns -1.
 ///
 /// `stop` is not searched, and 0 stands for the end.
 #[command(read, name = "JSON.ARRINDEX")]
@@ -145,12 +145,13 @@ fn arrindex(
     stop: Option<i64>,
 ) -> Result<Encoded> {
     let document = DOCUMENT.get(store, &key)?.ok_or_else(|| path.missing(""))?;
-    let reply = describe_kind(&document, &path, (Kind::Array, &|found| wrong_type("array", found)), |array, out| {
-        let length = length(array);
-        let first = from_start(start.unwrap_or(0), length).min(length - 1).max(0);
-        let end = stop.filter(|stop| *stop != 0).map_or(length, |stop| from_start(stop, length));
-        let mut searched = (first..end).zip(children(array).skip(first as usize));
-        searched.find(|(_, element)| equal(element.value, value.text())).map_or(-1, |(index, _)| index).write(out);
-    })?;
+    let reply =
+        describe_kind(&document, &path, (Kind::Array, |found: &[u8]| wrong_type("array", found)), |array, out| {
+            let length = length(array);
+            let first = from_start(start.unwrap_or(0), length).min(length - 1).max(0);
+            let end = stop.filter(|stop| *stop != 0).map_or(length, |stop| from_start(stop, length));
+            let mut searched = (first..end).zip(children(array).skip(first as usize));
+            searched.find(|(_, element)| equal(element.value, value.text())).map_or(-1, |(index, _)| index).write(out);
+        })?;
     reply.ok_or_else(|| path.missing(""))
 }

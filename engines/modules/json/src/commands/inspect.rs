@@ -29,9 +29,10 @@ fn json_type(store: &View, key: Key, path: Option<Path>) -> Result<Encoded> {
 fn strlen(store: &View, key: Key, path: Option<Path>) -> Result<Option<Encoded>> {
     let path = path.unwrap_or_else(Path::legacy_root);
     let Some(document) = DOCUMENT.get(store, &key)? else { return if path.is_legacy { Ok(None) } else { Err(NO_KEY) } };
-    let reply = describe_kind(&document, &path, (Kind::String, &|found| wrong_type("string", found)), |value, out| {
-        string::content(value).len().write(out);
-    })?;
+    let reply =
+        describe_kind(&document, &path, (Kind::String, |found: &[u8]| wrong_type("string", found)), |value, out| {
+            string::content(value).len().write(out);
+        })?;
     reply.ok_or_else(|| path.missing("")).map(Some)
 }
 
@@ -40,7 +41,8 @@ fn strlen(store: &View, key: Key, path: Option<Path>) -> Result<Option<Encoded>>
 fn arrlen(store: &View, key: Key, path: Option<Path>) -> Result<Option<Encoded>> {
     let path = path.unwrap_or_else(Path::legacy_root);
     let Some(document) = DOCUMENT.get(store, &key)? else { return if path.is_legacy { Ok(None) } else { Err(NO_KEY) } };
-    let reply = describe_kind(&document, &path, (Kind::Array, &|_| unsuitable(&path, Kind::Array)), write_length)?;
+    let reply =
+        describe_kind(&document, &path, (Kind::Array, |_: &[u8]| unsuitable(&path, Kind::Array)), write_length)?;
     reply.ok_or_else(|| path.missing("")).map(Some)
 }
 
@@ -51,7 +53,9 @@ fn objlen(store: &View, key: Key, path: Option<Path>) -> Result<Option<Encoded>>
     match DOCUMENT.get(store, &key)? {
         None if path.is_legacy => Ok(None),
         None => Err(unsuitable(&path, Kind::Object)),
-        Some(text) => describe_kind(&text, &path, (Kind::Object, &|found| wrong_type("object", found)), write_length),
+        Some(text) => {
+            describe_kind(&text, &path, (Kind::Object, |found: &[u8]| wrong_type("object", found)), write_length)
+        }
     }
 }
 
@@ -64,7 +68,7 @@ fn write_length(container: &[u8], out: &mut Vec<u8>) {
 fn objkeys(store: &View, key: Key, path: Option<Path>) -> Result<Option<Encoded>> {
     let path = path.unwrap_or_else(Path::legacy_root);
     let Some(document) = DOCUMENT.get(store, &key)? else { return if path.is_legacy { Ok(None) } else { Err(NO_KEY) } };
-    describe_kind(&document, &path, (Kind::Object, &|_| unsuitable(&path, Kind::Object)), |object, out| {
+    describe_kind(&document, &path, (Kind::Object, |_: &[u8]| unsuitable(&path, Kind::Object)), |object, out| {
         write_array_header(out, children(object).count());
         children(object).for_each(|member| write_bytes(out, &string::content(member.name())));
     })

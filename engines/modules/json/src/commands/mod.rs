@@ -119,7 +119,7 @@ fn describe(
 fn describe_kind(
     document: &[u8],
     path: &Path,
-    (kind, error): (Kind, &dyn Fn(&[u8]) -> Error),
+    (kind, error): (Kind, impl Fn(&[u8]) -> Error),
     mut write: impl FnMut(&[u8], &mut Vec<u8>),
 ) -> Result<Option<Encoded>> {
     describe(document, path, |found, out| {

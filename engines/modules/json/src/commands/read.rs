@@ -44,7 +44,7 @@ impl FromArgs for Selection {
     }
 }
 
-/// JSON.GET key [INDENT text] [NEWLINE text] [SPACE text] [path ...] -- returns values as JSON text.
+/// JSON.GET key [INDENT text] [NEWLINE text] [SPACE text] [path ...] -- returns values as JSON.
 #[command(read, name = "JSON.GET")]
 fn get(store: &View, key: Key, selection: Selection) -> Result<Option<Vec<u8>>> {
     let Selection { format, mut paths } = selection;
@@ -82,7 +82,7 @@ fn selected(document: Vec<u8>, path: &Path) -> Result<Option<Vec<u8>>> {
     Ok(push_matches(&document, path, path.is_legacy, &mut out)?.then_some(out))
 }
 
-/// Appends an array of all matches, or only the first match. Returns whether it has appended a value.
+/// Appends an array of all matches, or only the first. Returns whether it has appended a value.
 fn push_matches(document: &[u8], path: &Path, only_first: bool, out: &mut Vec<u8>) -> Result<bool> {
     let matches = path.select(document)?;
     if only_first {

@@ -161,7 +161,7 @@ fn remove(store: &mut Store, key: &[u8], path: &Path) -> Result<usize> {
     Ok(matches.len())
 }
 
-/// JSON.CLEAR key [path] -- empties arrays and objects, sets numbers to 0, and returns their number.
+/// JSON.CLEAR key [path] -- empties arrays and objects, sets numbers to 0, and counts them.
 #[command(write, name = "JSON.CLEAR")]
 fn clear(store: &mut Store, key: Key, path: Option<Path>) -> Result<usize> {
     let mut count = 0;
