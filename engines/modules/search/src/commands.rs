@@ -1,7 +1,7 @@
 //! The commands, and the trigger that keeps the indexes up to date.
 //!
-//! Each index has a watch of the same name. The name is a [`Key`], so a user with key patterns needs
-//! a pattern that matches it, besides patterns for all prefixes of the index.
+//! Each index has a watch of the same name. The name is a [`Key`], so a user with key patterns
+//! needs a pattern that matches it, besides patterns for all prefixes of the index.
 
 use outboard_sdk::call::AnyReply;
 use outboard_sdk::reply::{Encoded, KeptError, encode};

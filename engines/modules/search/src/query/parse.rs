@@ -9,19 +9,18 @@
 //! ```
 //!
 //! From dialect 2 on, `a b | c` is `(a b) | c`. In dialect 1, adjacent words form one clause, `|`
-//! binds tighter than other adjacent clauses, and a text field also applies to the clauses after it.
+//! binds tighter than other adjacent clauses, and a text field also applies to later clauses.
 //!
 //! A clause that has only stop words is `None`, and is left out of its group.
 
-use std::ops::Bound::{self, Excluded, Included, Unbounded};
+use std::ops::Bound::{Excluded, Included, Unbounded};
 use std::rc::Rc;
 
 use outboard_sdk::{Error, Map, Result};
 
 use super::Query;
 use super::clauses::{self, Stars, any, joined};
-use super::scanner::{Scanner, unescape};
-use crate::number::Number;
+use super::scanner::Scanner;
 use crate::options::{NO_SCORES, unsupported};
 use crate::schema::{Kind, Schema};
 use crate::term::{Role, term};
@@ -29,7 +28,7 @@ use crate::text;
 
 /// Bounds the recursion over a query, which must not depend on the stack of a node.
 const DEPTH_MAX: u32 = 128;
-/// Maximum number of words, tags and ranges. A word counts once for each field that it is sought in.
+/// Maximum number of words, tags and ranges. A word counts for each field that it is sought in.
 const TERMS_MAX: usize = 1 << 14;
 /// Maximum size of these terms, in bytes, with the values of parameters.
 const TERM_BYTES_MAX: usize = 1 << 21;
@@ -64,30 +63,32 @@ pub(crate) fn parse(query: &[u8], schema: &Schema, settings: &Settings) -> Resul
     };
     let scope: Scope = match &settings.fields[..] {
         [] => (0..schema.attributes.len()).filter(is_text).collect(),
-        names => names.iter().map(|name| parser.attribute(name, "TEXT", Scanner::new(name))).collect::<Result<_>>()?,
+        names => names
+            .iter()
+            .map(|name| parser.attribute(name, "TEXT", Scanner::new(name, &settings.parameters)))
+            .collect::<Result<_>>()?,
     };
     if query.trim_ascii().is_empty() {
         return Ok(any(Vec::new()));
     }
     let query = parser.group(scope)?;
-    if parser.input.rest.is_empty() { Ok(any(Vec::from_iter(query))) } else { Err(parser.input.syntax_error()) }
+    parser.input.finish().map(|()| any(Vec::from_iter(query)))
 }
 
 /// Parses the arguments of the option FILTER.
 pub(crate) fn filter([name, low, high]: &[Vec<u8>; 3], schema: &Schema, settings: &Settings) -> Result<Query> {
-    let attribute = Parser::new(name, schema, settings).attribute(name, "NUMERIC", Scanner::new(name))?;
+    let attribute =
+        Parser::new(name, schema, settings).attribute(name, "NUMERIC", Scanner::new(name, &settings.parameters))?;
     let bound = |text| {
-        let mut parser = Parser::new(text, schema, settings);
-        parser
-            .bound()
-            .and_then(|bound| if parser.input.rest.is_empty() { Ok(bound) } else { Err(parser.input.syntax_error()) })
+        let mut input = Scanner::new(text, &settings.parameters);
+        input.bound().and_then(|bound| input.finish().map(|()| bound))
     };
     Ok(clauses::range(attribute, bound(low)?, bound(high)?))
 }
 
 impl<'a> Parser<'a> {
     fn new(query: &'a [u8], schema: &'a Schema, settings: &'a Settings) -> Parser<'a> {
-        Parser { input: Scanner::new(query), schema, settings, depth: 0, terms: 0, term_bytes: 0 }
+        Parser { input: Scanner::new(query, &settings.parameters), schema, settings, depth: 0, terms: 0, term_bytes: 0 }
     }
 
     fn is_first_dialect(&self) -> bool {
@@ -165,13 +166,6 @@ impl<'a> Parser<'a> {
         Ok(())
     }
 
-    /// Takes the name after a `$`, and returns the parameter's value.
-    fn parameter(&mut self) -> Result<&'a [u8]> {
-        let name = self.input.word()?;
-        let unknown = || format!("ERR No such parameter `{}`", Error::quote(&name)).into();
-        self.settings.parameters.get(&name).map(Vec::as_slice).ok_or_else(unknown)
-    }
-
     fn field_clause(&mut self, scope: &mut Scope) -> Result<Option<Query>> {
         let at = self.input;
         let mut names = vec![self.input.word()?];
@@ -210,25 +204,6 @@ impl<'a> Parser<'a> {
         Ok(Query::Term(term(position, Role::Missing, b"")))
     }
 
-    fn number(&mut self) -> Result<Number> {
-        self.input.skip_spaces();
-        let at = self.input;
-        let number = if self.input.take("-$") {
-            let value = self.parameter()?;
-            Number::parse(&value.strip_prefix(b"-").map_or_else(|| [b"-", value].concat(), <[u8]>::to_vec))
-        } else if self.input.take("$") || self.input.take("+$") {
-            Number::parse(self.parameter()?)
-        } else {
-            Number::parse(self.input.take_while(|byte| byte.is_ascii_alphanumeric() || b"+-.".contains(&byte)))
-        };
-        number.ok_or_else(|| at.error("Syntax error: expected a number"))
-    }
-
-    fn bound(&mut self) -> Result<Bound<Number>> {
-        self.input.take_while(|byte| byte.is_ascii_whitespace() || byte == b',');
-        if self.input.take("(") { self.number().map(Excluded) } else { self.number().map(Included) }
-    }
-
     fn range(&mut self, name: &[u8], at: Scanner<'_>) -> Result<Query> {
         self.input.skip_spaces();
         for operator in ["VECTOR_RANGE", "WITHIN", "CONTAINS", "INTERSECTS", "DISJOINT"] {
@@ -237,9 +212,10 @@ impl<'a> Parser<'a> {
             }
         }
         let attribute = self.attribute(name, "NUMERIC", at)?;
-        let low = self.bound()?;
+        let low = self.input.bound()?;
         self.input.skip_spaces();
-        let high = if matches!((low, self.input.peek()), (Included(_), Some(b']'))) { low } else { self.bound()? };
+        let high =
+            if matches!((low, self.input.peek()), (Included(_), Some(b']'))) { low } else { self.input.bound()? };
         self.input.expect("]")?;
         self.count(0).map(|()| clauses::range(attribute, low, high))
     }
@@ -247,7 +223,7 @@ impl<'a> Parser<'a> {
     fn comparison(&mut self, name: &[u8], at: Scanner<'_>) -> Result<Query> {
         let operator = ["==", "!=", "<=", ">=", "<", ">"].into_iter().find(|operator| self.input.take(operator));
         let operator = operator.ok_or_else(|| self.input.syntax_error())?;
-        let (attribute, number) = (self.attribute(name, "NUMERIC", at)?, self.number()?);
+        let (attribute, number) = (self.attribute(name, "NUMERIC", at)?, self.input.number()?);
         self.count(0)?;
         let range = |low, high| clauses::range(attribute, low, high);
         Ok(match operator {
@@ -263,41 +239,13 @@ impl<'a> Parser<'a> {
     fn tags(&mut self, attribute: usize) -> Result<Query> {
         let mut all = Vec::new();
         loop {
-            let (tag, stars) = self.tag()?;
+            let (tag, stars) = self.input.tag()?;
             let tag = self.schema.attributes[attribute].kind.normalize(&tag);
             all.push(self.value(attribute, &tag, stars)?);
             self.input.skip_spaces();
             if !self.input.take("|") {
                 return self.input.expect("}").map(|()| any(all));
             }
-        }
-    }
-
-    fn tag(&mut self) -> Result<(Vec<u8>, Stars)> {
-        self.input.skip_spaces();
-        self.refuse_wildcard()?;
-        let before = self.input.take("*");
-        let tag = if let Some(quoted) = self.input.quoted()? {
-            unescape(quoted)
-        } else if self.input.take("$") {
-            self.parameter()?.to_vec()
-        } else {
-            let escaped = self.input.until(b"|}*{")?;
-            let mut trimmed = escaped.trim_ascii_end();
-            // A space at the end stays if it has a backslash.
-            if trimmed.iter().rev().take_while(|byte| **byte == b'\\').count() % 2 == 1 {
-                trimmed = &escaped[..=trimmed.len()];
-            }
-            Some(unescape(trimmed)).filter(|tag| !tag.is_empty()).ok_or_else(|| self.input.syntax_error())?
-        };
-        Ok((tag, Stars { before, after: self.input.take("*") }))
-    }
-
-    fn refuse_wildcard(&mut self) -> Result<()> {
-        if self.input.take("w'") {
-            Err(unsupported("the wildcard w'...'", "use a * before or after a term"))
-        } else {
-            Ok(())
         }
     }
 
@@ -337,10 +285,10 @@ impl<'a> Parser<'a> {
     }
 
     fn word(&mut self, scope: &Scope) -> Result<Option<Query>> {
-        self.refuse_wildcard()?;
+        self.input.refuse_wildcard()?;
         let before = self.input.take("*");
         let word = if self.input.take("$") {
-            text::lowercase(self.parameter()?)
+            text::lowercase(self.input.parameter()?)
         } else if before && self.input.peek().is_none_or(|byte| !text::is_in_word(byte) && byte != b'\\') {
             return self.count(0).map(|()| Some(Query::everything()));
         } else {

@@ -1,18 +1,24 @@
-//! A position in the text of a query.
+//! Reads the tokens of a query: words, tags, numbers and parameters.
 
-use outboard_sdk::{Error, Result};
+use std::ops::Bound::{self, Excluded, Included};
 
+use outboard_sdk::{Error, Map, Result};
+
+use super::clauses::Stars;
+use crate::number::Number;
+use crate::options::unsupported;
 use crate::text;
 
 #[derive(Copy, Clone)]
 pub(super) struct Scanner<'q> {
     query: &'q [u8],
     pub(super) rest: &'q [u8],
+    parameters: &'q Map<Vec<u8>, Vec<u8>>,
 }
 
 impl<'q> Scanner<'q> {
-    pub(super) fn new(query: &'q [u8]) -> Scanner<'q> {
-        Scanner { query, rest: query }
+    pub(super) fn new(query: &'q [u8], parameters: &'q Map<Vec<u8>, Vec<u8>>) -> Scanner<'q> {
+        Scanner { query, rest: query, parameters }
     }
 
     pub(super) fn peek(&self) -> Option<u8> {
@@ -30,7 +36,7 @@ impl<'q> Scanner<'q> {
         if self.take(token) { Ok(()) } else { Err(self.syntax_error()) }
     }
 
-    pub(super) fn take_while(&mut self, belongs: impl Fn(u8) -> bool) -> &'q [u8] {
+    fn take_while(&mut self, belongs: impl Fn(u8) -> bool) -> &'q [u8] {
         let taken;
         (taken, self.rest) = self.rest.split_at(self.rest.iter().take_while(|byte| belongs(**byte)).count());
         taken
@@ -51,7 +57,7 @@ impl<'q> Scanner<'q> {
     }
 
     /// Takes bytes up to the first of `ends` that has no backslash. They keep their backslashes.
-    pub(super) fn until(&mut self, ends: &[u8]) -> Result<&'q [u8]> {
+    fn until(&mut self, ends: &[u8]) -> Result<&'q [u8]> {
         let mut length = 0;
         while let Some(byte) = self.rest.get(length) {
             if ends.contains(byte) {
@@ -71,6 +77,61 @@ impl<'q> Scanner<'q> {
         self.expect("\"").map(|()| Some(text))
     }
 
+    /// Takes the name after a `$`, and returns the parameter's value.
+    pub(super) fn parameter(&mut self) -> Result<&'q [u8]> {
+        let name = self.word()?;
+        let unknown = || format!("ERR No such parameter `{}`", Error::quote(&name)).into();
+        self.parameters.get(&name).map(Vec::as_slice).ok_or_else(unknown)
+    }
+
+    pub(super) fn number(&mut self) -> Result<Number> {
+        self.skip_spaces();
+        let at = *self;
+        let number = if self.take("-$") {
+            let value = self.parameter()?;
+            Number::parse(&value.strip_prefix(b"-").map_or_else(|| [b"-", value].concat(), <[u8]>::to_vec))
+        } else if self.take("$") || self.take("+$") {
+            Number::parse(self.parameter()?)
+        } else {
+            Number::parse(self.take_while(|byte| byte.is_ascii_alphanumeric() || b"+-.".contains(&byte)))
+        };
+        number.ok_or_else(|| at.error("Syntax error: expected a number"))
+    }
+
+    pub(super) fn bound(&mut self) -> Result<Bound<Number>> {
+        self.take_while(|byte| byte.is_ascii_whitespace() || byte == b',');
+        if self.take("(") { self.number().map(Excluded) } else { self.number().map(Included) }
+    }
+
+    pub(super) fn tag(&mut self) -> Result<(Vec<u8>, Stars)> {
+        self.skip_spaces();
+        self.refuse_wildcard()?;
+        let before = self.take("*");
+        let tag = if let Some(quoted) = self.quoted()? {
+            unescape(quoted)
+        } else if self.take("$") {
+            self.parameter()?.to_vec()
+        } else {
+            let escaped = self.until(b"|}*{")?;
+            let mut trimmed = escaped.trim_ascii_end();
+            // A space at the end stays if it has a backslash.
+            if trimmed.iter().rev().take_while(|byte| **byte == b'\\').count() % 2 == 1 {
+                trimmed = &escaped[..=trimmed.len()];
+            }
+            Some(unescape(trimmed)).filter(|tag| !tag.is_empty()).ok_or_else(|| self.syntax_error())?
+        };
+        Ok((tag, Stars { before, after: self.take("*") }))
+    }
+
+    pub(super) fn refuse_wildcard(&mut self) -> Result<()> {
+        if self.take("w'") { Err(unsupported("the wildcard w'...'", "use a * before or after a term")) } else { Ok(()) }
+    }
+
+    /// Fails unless the query ends here.
+    pub(super) fn finish(&self) -> Result<()> {
+        if self.rest.is_empty() { Ok(()) } else { Err(self.syntax_error()) }
+    }
+
     pub(super) fn syntax_error(&self) -> Error {
         self.error("Syntax error")
     }
@@ -86,7 +147,7 @@ impl<'q> Scanner<'q> {
 }
 
 /// Removes the backslashes of a text.
-pub(super) fn unescape(mut text: &[u8]) -> Vec<u8> {
+fn unescape(mut text: &[u8]) -> Vec<u8> {
     let mut plain = Vec::with_capacity(text.len());
     while let [b'\\', byte, rest @ ..] | [byte, rest @ ..] = text {
         plain.push(*byte);

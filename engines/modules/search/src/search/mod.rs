@@ -1,8 +1,8 @@
 //! Finds and counts the documents that match a query.
 //!
 //! A key or field is gone for readers at its expiry, but the index hears of that only when it is
-//! swept. Until then its entry is *overdue*. A search leaves such entries out, and reads a hash with
-//! an expired field again, because it may match other queries now.
+//! swept. Until then its entry is *overdue*. A search leaves such entries out, and reads a hash
+//! with an expired field again, because it may match other queries now.
 
 mod best;
 mod cursor;

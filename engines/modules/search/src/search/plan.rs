@@ -1,10 +1,10 @@
 //! Chooses the documents that a query looks at.
 //!
 //! The length of a term's list is known at once. That of a range or a pattern is known only after
-//! all of its terms are read, which may cost far more than the query. So the planner gives each such
-//! clause an *allowance* of records. A clause that needs more is left out, and the documents that the
-//! other clauses find are checked against their entries. While that is dearer than the allowance,
-//! the planner tries again with eight times as much.
+//! all of its terms are read, which may cost far more than the query. So the planner gives each
+//! such clause an *allowance* of records. A clause that needs more is left out, and the documents
+//! that the other clauses find are checked against their entries. While that is dearer than the
+//! allowance, the planner tries again with eight times as much.
 
 use outboard_sdk::View;
 use outboard_sdk::glob::Glob;
