@@ -57,12 +57,38 @@
 //! #     outboard_sdk::engine! { name: "shop", version: "0.1.0", layout: "shop/1", commands: [super::hours] }
 //! # }
 //! mod payroll {
-//!     outboard_sdk::module! { name: "payroll", version: "0.1.0", extends: super::shop::ENGINE, commands: [super::staff] }
+//!     use super::{shop, staff};
+//!     outboard_sdk::module! { name: "payroll", version: "0.1.0", extends: shop::ENGINE, commands: [staff] }
 //! }
 //! outboard_sdk::engine! { name: "store", version: "0.1.0", extends: shop::ENGINE, modules: [payroll::MODULE] }
 //! # fn main() {
 //! assert_eq!(ENGINE.layout.to_string(), "shop/1+payroll/1");
 //! # }
+//! ```
+//!
+//! ```compile_fail,E0080
+//! # use outboard_sdk::{Result, View, command};
+//! # /// HOURS -- the opening hours.
+//! # #[command(read)]
+//! # fn hours(_: &View) -> Result<u32> { Ok(8) }
+//! # /// STAFF -- the number of employees.
+//! # #[command(read)]
+//! # fn staff(_: &View) -> Result<u32> { Ok(3) }
+//! # mod shop {
+//! #     outboard_sdk::engine! { name: "shop", version: "0.1.0", layout: "shop/1", commands: [super::hours] }
+//! # }
+//! # mod payroll {
+//! #     use super::{shop, staff};
+//! #     outboard_sdk::module! { name: "payroll", version: "0.1.0", extends: shop::ENGINE, commands: [staff] }
+//! # }
+//! // Two modules cannot have the same command.
+//! mod rota {
+//!     outboard_sdk::module! { name: "rota", version: "0.1.0", extends: super::shop::ENGINE, commands: [super::staff] }
+//! }
+//! outboard_sdk::engine! {
+//!     name: "store", version: "0.1.0", extends: shop::ENGINE, modules: [payroll::MODULE, rota::MODULE],
+//! }
+//! # fn main() {}
 //! ```
 //!
 //! The order of the list has no effect. [`Store::call`](crate::Store::call) and

@@ -174,7 +174,8 @@ pub(crate) fn expand(engine: &mut Engine, base: &Path, own_layout: &TokenStream,
         },
         layouts: [quote!(#of_stack::LAYOUT), joined(quote!(reads)), joined(quote!(conversions))],
         exported: quote! {
-            const BASE: #option<&'static #sdk::Engine> = #option::Some(#sdk::extension::definition::first_base::<#base>());
+            const BASE: #option<&'static #sdk::Engine> =
+                #option::Some(#sdk::extension::definition::first_base::<#base>());
             const MODULES: &'static [&'static #sdk::Module] = OUTBOARD_MODULES;
             const KEY_TABLE: #option<fn(u32) -> u32> = #of_base::KEY_TABLE;
             const HOUSEKEEPERS: u64 = #of_stack::SUMS.housekeepers;

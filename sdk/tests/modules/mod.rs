@@ -1,6 +1,6 @@
 //! Engines that consist of a base and a list of modules.
 
-mod engines;
+pub(crate) mod engines;
 mod model;
 
 use engines::*;

@@ -7,6 +7,8 @@ mod bank;
 #[allow(unreachable_pub, missing_docs, reason = "an engine is a crate of its own")]
 mod bank_2;
 #[allow(unreachable_pub, missing_docs, reason = "an engine is a crate of its own")]
+mod pages_engine;
+mod pages_module;
 mod shop;
 #[allow(unreachable_pub, missing_docs, reason = "an engine is a crate of its own")]
 mod visits;
@@ -89,6 +91,8 @@ fn orders_are_listed_by_customer() {
 #[test]
 fn the_readmes_show_only_tested_code() {
     let mut pages = outboard_test_support::files_of_type("host/docs/engines", "md");
+    // Their examples need `redis`, so the tests of these examples check them.
+    pages.retain(|page| !page.ends_with("key-types.md") && !page.ends_with("triggers.md"));
     pages.extend(["host/docs/reference/engine-contract.md", "sdk/README.md", "README.md"].map(Into::into));
     let pages: Vec<String> = pages.iter().map(outboard_test_support::read).collect();
     let code = [
@@ -99,6 +103,8 @@ fn the_readmes_show_only_tested_code() {
         include_str!("visits_2.rs"),
         include_str!("bank_2.rs"),
         include_str!("added.rs"),
+        include_str!("pages_engine.rs"),
+        include_str!("pages_module.rs"),
     ];
     let blocks = pages.iter().flat_map(|page| page.split("```rust").skip(1));
     for block in blocks {
