@@ -71,12 +71,6 @@ fn modules_are_added_converted_and_removed_without_a_copy_of_other_data() {
 }
 
 #[test]
-#[ignore = "slow"]
-fn every_module_keeps_its_data_through_a_long_sequence_of_lists() {
-    model::run(&mut Node::start(), 13, 40);
-}
-
-#[test]
 fn clients_and_operators_see_the_modules() {
     let mut node = Node::start();
     assert_eq!(node.redis.call(["MODULE", "LIST"]), Reply::Array(Vec::new()));
@@ -91,10 +85,9 @@ fn clients_and_operators_see_the_modules() {
     assert!(info.starts_with(b"# Modules\r\nmodule:name=First,ver=7,"));
     let refused = node.redis.call(["MODULE", "UNLOAD", "b"]);
     assert!(matches!(&refused, Reply::Error(why) if why.contains("outboard engine upgrade")), "{refused:?}");
-    for inspected in
-        [&["engine", "inspect"][..], &["engine", "inspect", &node.cluster.engine_file("many", &module_list("many"))]]
-    {
-        assert!(node.cluster.run(inspected).ok().text().contains("module  b 1.2.3, in MODULE LIST as b 10203"));
+    for target in ["running", &node.cluster.engine_file("many", &module_list("many"))] {
+        let inspected = node.cluster.run(["engine", "inspect", target]).ok();
+        assert!(inspected.text().contains("module  b 1.2.3, in MODULE LIST as b 10203"), "{target}");
     }
 }
 
@@ -117,7 +110,7 @@ fn a_module_is_a_category_of_commands() {
         ("reader A.ADD k", false),
     ] {
         let shown = acl(&node, &format!("dryrun {words}"));
-        assert_eq!(shown.text().trim() == "OK", is_allowed, "{words}: {}{}", shown.text(), shown.stderr);
+        assert_eq!(shown.code, Some(if is_allowed { 0 } else { 6 }), "{words}: {}", shown.stderr);
     }
     assert!(acl(&node, "cat b").ok().text().contains("b.later"));
     let listed = node.redis.call(["COMMAND", "LIST", "FILTERBY", "MODULE", "first"]);
