@@ -95,7 +95,8 @@ fn outside_random_rules_allow_what_they_allow_in_redis() {
 }
 
 fn concerns_all(call: &str) -> bool {
-    ["acl log", "client pause", "client unpause", "config", "slowlog", "sync"].iter().any(|it| call.starts_with(it))
+    let names = "acl log,client pause,client unpause,config,module load,module unload,slowlog,sync";
+    names.split(',').any(|name| call.starts_with(name))
 }
 
 /// Returns which calls the scripts of a client are denied.
