@@ -9,11 +9,14 @@ use super::project::replace_file;
 use super::{language, sdk};
 use crate::component::file::not_an_engine;
 use crate::component::shipped::{self, NAME};
-use crate::error::{CliError, unwritable};
+use crate::error::{CliError, unreadable, unwritable};
 use crate::hint::hint;
 use outboard_component::Build;
 use outboard_embedded::{ENGINES_DIR, IS_OPTIMIZED};
 use outboard_node::AdmittedEngine;
+
+/// The program refuses an installed file that others can change.
+const FILE_MODE: u32 = 0o644;
 
 /// Builds and compiles the engine into `out`. Returns the path of its component.
 pub(super) fn install(out: Option<&Path>) -> Result<(String, AdmittedEngine), CliError> {
@@ -25,11 +28,23 @@ pub(super) fn install(out: Option<&Path>) -> Result<(String, AdmittedEngine), Cl
 
     let component = build(&installation.prefix)?;
     hint!("compiling {NAME}, so that nodes start at once");
-    let engine = AdmittedEngine::admit_cached(&component, &folder).map_err(|why| not_an_engine(NAME, &why))?;
+    // Others may be able to write to `folder`, so it cannot serve as the cache, whose files are run.
+    let cache = scratch_dir()?;
+    let engine = AdmittedEngine::admit_cached(&component, cache.path()).map_err(|why| not_an_engine(NAME, &why))?;
+    let failed = |error: std::io::Error| unreadable(cache.path(), &error);
+    for compiled in std::fs::read_dir(cache.path()).map_err(failed)? {
+        let compiled = compiled.map_err(failed)?;
+        replace_file(&folder.join(compiled.file_name()), &std::fs::read(compiled.path()).map_err(failed)?, FILE_MODE)?;
+    }
     let file = folder.join(shipped::file_name());
-    // The program refuses a file that others can change.
-    replace_file(&file, &component, 0o644)?;
+    replace_file(&file, &component, FILE_MODE)?;
     Ok((file.display().to_string(), engine))
+}
+
+fn scratch_dir() -> Result<tempfile::TempDir, CliError> {
+    let private = std::os::unix::fs::PermissionsExt::from_mode(0o700);
+    let created = tempfile::Builder::new().permissions(private).tempdir();
+    created.map_err(|error| unwritable(&tempfile::env::temp_dir(), &error))
 }
 
 /// In a checkout, `prefix` is the target directory.
@@ -38,7 +53,7 @@ fn build(prefix: &Path) -> Result<Vec<u8>, CliError> {
     if let Some(checkout) = prefix.ancestors().find(is_checkout) {
         return run_cargo(checkout, &prefix.join(ENGINES_DIR), true);
     }
-    let scratch = tempfile::tempdir().map_err(|error| unwritable(&tempfile::env::temp_dir(), &error))?;
+    let scratch = scratch_dir()?;
     let workspace = scratch.path();
     unpack_workspace(workspace)?;
     run_cargo(workspace, &workspace.join("target"), false)
