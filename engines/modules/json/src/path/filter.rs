@@ -41,19 +41,15 @@ impl Filter {
         use Token::{Function, Operand, Sign};
         let mut tokens = combine_regex_tests(tokens)?;
         for at in 0..tokens.len() {
-            match &mut tokens[at..] {
-                // The library takes `a > b` for true if the two differ but have no order.
-                [left @ Operand(_), Sign(sign @ (">" | ">=")), right @ Operand(_), ..] => {
-                    *sign = if *sign == ">" { "<" } else { "<=" };
-                    std::mem::swap(left, right);
-                }
-                // It needs exponential time for nested functions. Only these have a meaning.
+            match &tokens[at..] {
+                // The library needs exponential time for nested functions. Only these make sense.
                 [Function("length"), Sign("("), Function("value"), ..] => {}
                 [Function("length" | "count" | "value"), Sign("("), Operand(_), Sign(")"), ..] => {}
                 [Function(name), ..] => return Err(format!("wrong arguments for `{name}`")),
                 _ => {}
             }
         }
+        mirror_comparisons(&mut tokens);
 
         let needs: Vec<Need> = (0..tokens.len()).map(|at| need(&tokens, at)).collect();
         let (mut text, mut operands) = ("$[?".to_owned(), Vec::new());
@@ -129,6 +125,28 @@ fn combine_regex_tests(tokens: Vec<Token>) -> std::result::Result<Vec<Token>, St
         out.push(Operand(Source::Regex(Box::new(RegexTest::new(subject, pattern, is_anchored)?))));
     }
     Ok(out)
+}
+
+/// Turns each `a > b` into `b < a`. The library takes `a > b` for true if the two differ but have no
+/// order.
+fn mirror_comparisons(tokens: &mut [Token]) {
+    use Token::{Function, Operand, Sign};
+    // The number of tokens of the first side of a comparison.
+    let side = |tokens: &[Token]| match tokens {
+        [Operand(_), ..] => Some(1),
+        [Function(_), Sign("("), Operand(_), Sign(")"), ..] => Some(4),
+        [Function(_), Sign("("), Function(_), Sign("("), Operand(_), Sign(")"), Sign(")"), ..] => Some(7),
+        _ => None,
+    };
+    for start in 0..tokens.len() {
+        let Some(left) = side(&tokens[start..]) else { continue };
+        let [Sign(sign @ (">" | ">=")), rest @ ..] = &mut tokens[start + left..] else { continue };
+        let Some(right) = side(rest) else { continue };
+        *sign = if *sign == ">" { "<" } else { "<=" };
+        let comparison = &mut tokens[start..=start + left + right];
+        comparison.rotate_left(left);
+        comparison[..=right].rotate_left(1);
+    }
 }
 
 /// Tells from its neighbours how the operand at an index is used.
