@@ -94,7 +94,9 @@ fn with_new_member(document: &[u8], path: &Path, value: &Document) -> Result<Opt
     edit::add_member(document, &member, value.text_at_depth(member.parent.depth() + 1)?)
 }
 
-/// JSON.MSET key path json [key path json ...] -- sets values in several documents, all or none.
+/// JSON.MSET key path json [key path json ...] -- sets values in several documents.
+///
+/// An error changes nothing. A path without a parent is skipped, and the reply is then nil.
 #[command(write, name = "JSON.MSET")]
 fn mset(store: &mut Store, triples: OneOrMore<(Key, String, Value)>) -> Result<Option<()>> {
     let (mut texts, mut order, mut are_all_set) = (BTreeMap::<Key, Vec<u8>>::new(), Vec::new(), true);
