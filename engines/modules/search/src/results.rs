@@ -7,7 +7,7 @@ use redis_commands as redis;
 use crate::document;
 use crate::index::Index;
 use crate::request::Request;
-use crate::schema::Source;
+use crate::schema::{Source, is_json_path};
 use crate::search::{Found, Order};
 
 /// The names and values that are returned for a document. JSON's null is `None`.
@@ -36,7 +36,7 @@ impl<'a> Reader<'a> {
         // RediSearch puts the field of SORTBY before a whole document.
         let sorted = order.filter(|_| is_whole).map(|order| &schema.attributes[order.attribute]);
         fields.extend(sorted.map(|attribute| (&attribute.name[..], &attribute.path[..])));
-        fields.retain(|(_, path)| schema.source == Source::Hash || path.starts_with(b"$"));
+        fields.retain(|(_, path)| schema.source == Source::Hash || is_json_path(path));
         let (names, paths) = fields.into_iter().unzip();
         Reader { view, source: schema.source, names, paths, is_whole, has_all_matches: request.settings.dialect >= 3 }
     }

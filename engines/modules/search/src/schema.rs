@@ -128,7 +128,7 @@ fn index_option(schema: &mut Schema, args: &mut Args) -> Result<()> {
         "ON" if take_if(args, "HASH") => schema.source = Source::Hash,
         "ON" if take_if(args, "JSON") => schema.source = Source::Json,
         "ON" => return Err(bad_arguments("ON", "Expected HASH or JSON")),
-        "PREFIX" => schema.prefixes = options::list(args, "PREFIX")?,
+        "PREFIX" => schema.prefixes.extend(options::list(args, "PREFIX")?),
         "STOPWORDS" => {
             schema.stop_words = Some(options::list(args, "STOPWORDS")?.iter().map(|it| text::lowercase(it)).collect());
         }
@@ -147,6 +147,11 @@ fn index_option(schema: &mut Schema, args: &mut Args) -> Result<()> {
     Ok(())
 }
 
+/// Whether JSON.GET returns an array of matches for a path. It takes others for legacy paths.
+pub(crate) fn is_json_path(path: &[u8]) -> bool {
+    matches!(path, [b'$'] | [b'$', b'.' | b'[', ..]) && str::from_utf8(path).is_ok()
+}
+
 /// Takes the value of SCORE or WEIGHT. Clients send the default, 1, unasked.
 fn neutral_factor(args: &mut Args, option: &str) -> Result<()> {
     let factor = Error::quote(&options::value(args, option)?);
@@ -157,8 +162,8 @@ fn attribute(source: Source, args: &mut Args) -> Result<Attribute> {
     let path = args.take()?;
     let name = if take_if(args, "AS") { options::value(args, "AS")? } else { path.clone() };
     let shown = Error::quote(&name);
-    if source == Source::Json && !(path.starts_with(b"$") && str::from_utf8(&path).is_ok()) {
-        return Err(format!("ERR Invalid JSONPath '{}': it must begin with $", Error::quote(&path)).into());
+    if source == Source::Json && !is_json_path(&path) {
+        return Err(format!("ERR Invalid JSONPath '{}': it must begin with `$.` or `$[`", Error::quote(&path)).into());
     }
     let kind = args.keyword().ok_or_else(|| format!("ERR Field `{shown}` does not have a type"))?;
     let kind = match Error::quote(&kind).as_str() {

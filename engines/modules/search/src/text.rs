@@ -16,12 +16,19 @@ pub(crate) fn is_in_word(byte: u8) -> bool {
     byte.is_ascii_alphanumeric() || byte == b'_' || !byte.is_ascii()
 }
 
-/// Returns text in lowercase. Each character is converted alone, so a prefix remains a prefix.
+/// Returns text in lowercase. Each character is converted alone, so a prefix remains a prefix. That
+/// is why Greek's final sigma becomes the usual one.
 pub(crate) fn lowercase(text: &[u8]) -> Vec<u8> {
-    match str::from_utf8(text) {
-        Ok(text) if !text.is_ascii() => text.chars().flat_map(char::to_lowercase).collect::<String>().into_bytes(),
-        Ok(_) | Err(_) => text.to_ascii_lowercase(),
+    if text.is_ascii() {
+        return text.to_ascii_lowercase();
     }
+    let mut lower = Vec::with_capacity(text.len());
+    for chunk in text.utf8_chunks() {
+        let characters = chunk.valid().chars().flat_map(char::to_lowercase).map(|it| if it == 'ς' { 'σ' } else { it });
+        lower.extend_from_slice(characters.collect::<String>().as_bytes());
+        lower.extend_from_slice(chunk.invalid());
+    }
+    lower
 }
 
 /// Takes the word at the start of `rest`, and returns it without its backslashes. It may be empty.

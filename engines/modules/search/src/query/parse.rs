@@ -39,7 +39,7 @@ pub(crate) struct Settings {
     pub(crate) dialect: u64,
     pub(crate) parameters: Map<Vec<u8>, Vec<u8>>,
     pub(crate) is_verbatim: bool,
-    /// The fields for words that name none. If it is empty, these are all text fields.
+    /// The only fields in which words are sought. If it is empty, these are all text fields.
     pub(crate) fields: Vec<Vec<u8>>,
 }
 
@@ -65,7 +65,7 @@ pub(crate) fn parse(query: &[u8], schema: &Schema, settings: &Settings) -> Resul
         [] => (0..schema.attributes.len()).filter(is_text).collect(),
         names => names
             .iter()
-            .map(|name| parser.attribute(name, "TEXT", Scanner::new(name, &settings.parameters)))
+            .map(|name| parser.attribute(name, "TEXT", Scanner::new(name, settings)))
             .collect::<Result<_>>()?,
     };
     if query.trim_ascii().is_empty() {
@@ -77,10 +77,9 @@ pub(crate) fn parse(query: &[u8], schema: &Schema, settings: &Settings) -> Resul
 
 /// Parses the arguments of the option FILTER.
 pub(crate) fn filter([name, low, high]: &[Vec<u8>; 3], schema: &Schema, settings: &Settings) -> Result<Query> {
-    let attribute =
-        Parser::new(name, schema, settings).attribute(name, "NUMERIC", Scanner::new(name, &settings.parameters))?;
+    let attribute = Parser::new(name, schema, settings).attribute(name, "NUMERIC", Scanner::new(name, settings))?;
     let bound = |text| {
-        let mut input = Scanner::new(text, &settings.parameters);
+        let mut input = Scanner::new(text, settings);
         input.bound().and_then(|bound| input.finish().map(|()| bound))
     };
     Ok(clauses::range(attribute, bound(low)?, bound(high)?))
@@ -88,7 +87,7 @@ pub(crate) fn filter([name, low, high]: &[Vec<u8>; 3], schema: &Schema, settings
 
 impl<'a> Parser<'a> {
     fn new(query: &'a [u8], schema: &'a Schema, settings: &'a Settings) -> Parser<'a> {
-        Parser { input: Scanner::new(query, &settings.parameters), schema, settings, depth: 0, terms: 0, term_bytes: 0 }
+        Parser { input: Scanner::new(query, settings), schema, settings, depth: 0, terms: 0, term_bytes: 0 }
     }
 
     fn is_first_dialect(&self) -> bool {
@@ -184,6 +183,11 @@ impl<'a> Parser<'a> {
             _ => {
                 let mut own: Scope =
                     names.iter().map(|name| self.attribute(name, "TEXT", at)).collect::<Result<_>>()?;
+                if !self.settings.fields.is_empty() {
+                    let is_named =
+                        |position: &usize| self.settings.fields.contains(&self.schema.attributes[*position].name);
+                    own = own.iter().copied().filter(is_named).collect();
+                }
                 if self.is_first_dialect() {
                     scope.clone_from(&own);
                 }
@@ -254,9 +258,7 @@ impl<'a> Parser<'a> {
         let attribute = &self.schema.attributes[position];
         if value.is_empty() && !attribute.indexes_empty {
             let name = Error::quote(&attribute.name);
-            return Err(
-                format!("ERR Use `INDEXEMPTY` in the creation of field `{name}` to query for empty strings").into()
-            );
+            return Err(format!("ERR Use `INDEXEMPTY` in field creation to query `{name}` for empty strings").into());
         }
         Ok(clauses::value(position, value, stars))
     }

@@ -2,8 +2,9 @@
 
 use std::ops::Bound::{self, Excluded, Included};
 
-use outboard_sdk::{Error, Map, Result};
+use outboard_sdk::{Error, Result};
 
+use super::Settings;
 use super::clauses::Stars;
 use crate::number::Number;
 use crate::options::unsupported;
@@ -13,12 +14,12 @@ use crate::text;
 pub(super) struct Scanner<'q> {
     query: &'q [u8],
     pub(super) rest: &'q [u8],
-    parameters: &'q Map<Vec<u8>, Vec<u8>>,
+    settings: &'q Settings,
 }
 
 impl<'q> Scanner<'q> {
-    pub(super) fn new(query: &'q [u8], parameters: &'q Map<Vec<u8>, Vec<u8>>) -> Scanner<'q> {
-        Scanner { query, rest: query, parameters }
+    pub(super) fn new(query: &'q [u8], settings: &'q Settings) -> Scanner<'q> {
+        Scanner { query, rest: query, settings }
     }
 
     pub(super) fn peek(&self) -> Option<u8> {
@@ -48,7 +49,18 @@ impl<'q> Scanner<'q> {
 
     /// Skips spaces, and the punctuation that only separates words.
     pub(super) fn skip_separators(&mut self) {
-        self.take_while(|byte| byte <= b' ' || b",./!?#&+^<>'`\x7f".contains(&byte));
+        while self.peek().is_some_and(|byte| byte <= b' ' || b",./!?#&+^<>'`\x7f".contains(&byte))
+            && !self.is_at_quote()
+        {
+            self.rest = &self.rest[1..];
+        }
+    }
+
+    /// From dialect 2 on, a single quote begins a quoted text too, unless it follows a word.
+    fn is_at_quote(&self) -> bool {
+        let follows_word =
+            || self.query[..self.query.len() - self.rest.len()].last().is_some_and(|it| text::is_in_word(*it));
+        self.peek() == Some(b'"') || self.peek() == Some(b'\'') && self.settings.dialect > 1 && !follows_word()
     }
 
     /// Takes a word, which must not be empty.
@@ -68,20 +80,23 @@ impl<'q> Scanner<'q> {
         Err(self.syntax_error())
     }
 
-    /// Takes a text in double quotes, if one comes next.
+    /// Takes a text in quotes, if one comes next.
     pub(super) fn quoted(&mut self) -> Result<Option<&'q [u8]>> {
-        if !self.take("\"") {
+        if !self.is_at_quote() {
             return Ok(None);
         }
-        let text = self.until(b"\"")?;
-        self.expect("\"").map(|()| Some(text))
+        let quote;
+        (quote, self.rest) = self.rest.split_at(1);
+        let text = self.until(quote)?;
+        self.rest = &self.rest[1..];
+        Ok(Some(text))
     }
 
     /// Takes the name after a `$`, and returns the parameter's value.
     pub(super) fn parameter(&mut self) -> Result<&'q [u8]> {
         let name = self.word()?;
         let unknown = || format!("ERR No such parameter `{}`", Error::quote(&name)).into();
-        self.parameters.get(&name).map(Vec::as_slice).ok_or_else(unknown)
+        self.settings.parameters.get(&name).map(Vec::as_slice).ok_or_else(unknown)
     }
 
     pub(super) fn number(&mut self) -> Result<Number> {
@@ -113,14 +128,12 @@ impl<'q> Scanner<'q> {
             self.parameter()?.to_vec()
         } else {
             let escaped = self.until(b"|}*{")?;
-            let mut trimmed = escaped.trim_ascii_end();
-            // A space at the end stays if it has a backslash.
-            if trimmed.iter().rev().take_while(|byte| **byte == b'\\').count() % 2 == 1 {
-                trimmed = &escaped[..=trimmed.len()];
-            }
-            Some(unescape(trimmed)).filter(|tag| !tag.is_empty()).ok_or_else(|| self.syntax_error())?
+            Some(unescape(escaped)).filter(|tag| !tag.is_empty()).ok_or_else(|| self.syntax_error())?
         };
-        Ok((tag, Stars { before, after: self.take("*") }))
+        let after = self.take("*");
+        // An index has its tags without the spaces around them.
+        let tag = if before { &tag } else { tag.trim_ascii_start() };
+        Ok((if after { tag } else { tag.trim_ascii_end() }.to_vec(), Stars { before, after }))
     }
 
     pub(super) fn refuse_wildcard(&mut self) -> Result<()> {

@@ -9,6 +9,7 @@ mod cursor;
 mod plan;
 
 use std::cmp::Reverse;
+use std::ops::RangeInclusive;
 
 use outboard_sdk::{Result, View};
 
@@ -19,8 +20,9 @@ use crate::term::{self, EVERY_DOCUMENT, Span};
 use best::{Best, Rank};
 use cursor::Cursor;
 
-/// If more keys are overdue, a search checks the entries that it finds instead of listing them.
-const LISTED_OVERDUE_MAX: usize = 256;
+/// A search lists the overdue keys if there are no more than it has candidates, within these bounds.
+/// Otherwise it checks the entry of each candidate.
+const LISTED_OVERDUE: RangeInclusive<u64> = 256..=1 << 21;
 
 /// The option SORTBY.
 #[derive(Copy, Clone)]
@@ -48,16 +50,18 @@ pub(crate) struct Found {
 impl<'a> Search<'a> {
     pub(crate) fn run(&self) -> Result<Found> {
         let Search { view, index, .. } = *self;
+        let all = index.list(view, EVERY_DOCUMENT);
+        let plan = plan::plan(view, index, &all, self.query);
+
+        let listed_max = plan.len_max.clamp(*LISTED_OVERDUE.start(), *LISTED_OVERDUE.end()) as usize;
         let state = index.state(&view);
-        let expired: Vec<u64> = Expiring::Key.overdue(view, index, &state).take(LISTED_OVERDUE_MAX + 1).collect();
-        let are_all_listed = expired.len() <= LISTED_OVERDUE_MAX;
+        let expired: Vec<u64> = Expiring::Key.overdue(view, index, &state).take(listed_max + 1).collect();
+        let are_all_listed = expired.len() <= listed_max;
         let changed: Vec<u64> = Expiring::Field.overdue(view, index, &state).collect();
         let mut overdue = [&expired[..], &changed].concat();
         overdue.sort_unstable();
         overdue.dedup();
 
-        let all = index.list(view, EVERY_DOCUMENT);
-        let plan = plan::plan(view, index, &all, self.query);
         let (mut total, mut best) = (0, Best::new(self.wanted));
         if plan.is_exact && are_all_listed {
             (total, best) = self.exact(plan.cursor, &overdue, all.len())?;

@@ -30,7 +30,7 @@ pub(super) struct Plan<'a> {
     /// Whether it has only these.
     pub(super) is_exact: bool,
     /// An upper bound of its length.
-    len_max: u64,
+    pub(super) len_max: u64,
 }
 
 struct Planner<'a, 'i> {

@@ -52,3 +52,15 @@ fn ten_results_cost_the_same_among_ten_times_as_many_documents() {
         assert!(few > 0 && many <= few + few / 4, "{name} costs {few} and {many}");
     }
 }
+
+#[test]
+fn keys_that_expire_together_do_not_make_a_search_read_all_entries() {
+    let mut engine = resp2_engine();
+    engine.run("FT.CREATE i SCHEMA g TAG");
+    engine.run(".repeat 1500 HSET k{n} g x");
+    engine.run(".repeat 300 PEXPIRE k{n} 5");
+    engine.advance_ms(6);
+    assert_eq!(call(&mut engine, &["FT.SEARCH", "i", "*", "NOCONTENT", "LIMIT", "0", "1"]), ["1200", "k301"]);
+    // A lookup costs 6,000 units.
+    assert!(engine.least_fuel() < 100 * 6_000, "{}", engine.least_fuel());
+}

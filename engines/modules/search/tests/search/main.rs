@@ -103,7 +103,7 @@ fn documents_are_returned_whole_or_in_part() {
     assert_eq!(search("j *"), format!("$ {document}"));
     assert_eq!(search("j * DIALECT 3"), format!("$ [{document}]"));
     assert_eq!(search("j * SORTBY n"), format!("n 9007199254740993 $ {document}"));
-    assert_eq!(search("j * RETURN 7 a b $.z AS part $.nothing nothing"), r#"a é" b 0 part {"y":1,"x":null}"#);
+    assert_eq!(search("j * RETURN 8 a b $.z AS part $.nothing nothing $n"), r#"a é" b 0 part {"y":1,"x":null}"#);
     assert_eq!(search("j * RETURN 1 n DIALECT 3"), "n [9007199254740993,2]");
     assert_eq!(search("h *"), "name Ana size 7");
     assert_eq!(search("h * RETURN 5 n name AS who nothing"), "n 7 who Ana");
