@@ -38,7 +38,7 @@
 //!     /tmp/peer ../corpus/peer -max_total_time=60
 //! ```
 //!
-//! Add an input that finds a bug to `corpus/`, and name the file after the bug. `cargo run -p
+//! Add an input that finds a bug to `corpus/`, and name the file after the bug. `cargo run --bin
 //! outboard-fuzz` generates the sample inputs there.
 
 pub mod archive;
