@@ -124,7 +124,7 @@ fn every_target_has_a_corpus_with_all_samples() {
             .map(|(path, _)| path.file_name().unwrap().to_str().unwrap().to_owned())
             .collect();
         for (name, _) in samples(target.name) {
-            assert!(files.contains(name), "{}/{name} is missing; run: cargo run -p outboard-fuzz", target.name);
+            assert!(files.contains(name), "{}/{name} is missing; run: cargo run --bin outboard-fuzz", target.name);
         }
     }
 }
