@@ -20,7 +20,7 @@ use crate::term::{self, EVERY_DOCUMENT, Span};
 use best::{Best, Rank};
 use cursor::Cursor;
 
-/// A search lists the overdue keys if there are no more than it has candidates, within these bounds.
+/// A search lists the overdue keys unless they outnumber its candidates, within these bounds.
 /// Otherwise it checks the entry of each candidate.
 const LISTED_OVERDUE: RangeInclusive<u64> = 256..=1 << 21;
 
