@@ -79,7 +79,7 @@ def change_orders(number: int, saved: dict[int, Order]) -> None:
     if number % 5 == 4:
         Order.delete(saved.pop(other.number).pk)
     else:
-        other.update(address__city=dice.choice(CITIES))
+        other.update(address=Address(city=dice.choice(CITIES)))
 
 
 def query_orders(saved: dict[int, Order]) -> None:
