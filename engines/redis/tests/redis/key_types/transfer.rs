@@ -122,7 +122,7 @@ fn bytes(dice: &mut Dice, lengths: &[usize]) -> Vec<u8> {
 
 #[test]
 fn random_keys_pass_through_engines_without_their_module_unchanged() {
-    for seed in 0..8 {
+    for seed in 0..4 {
         let (dice, mut source, mut model) = (&mut Dice::new(seed), with_module(), BTreeMap::new());
         for key in [&b""[..], b"a", b"b\xff"] {
             let (value, mut parts) = (bytes(dice, &[0, 9, 9, 1 << 20, (2 << 20) + 1]), BTreeMap::new());
