@@ -7,8 +7,9 @@
 //! | --- | --- |
 //! | [`read`] | reads files and values, in every encoding up to Redis 8.8 and Valkey 9 |
 //! | [`write`](mod@write) | writes files and values from the pieces of an export |
-//! | [`module`] | the values of modules |
 //! | [`payload`] | the version and the checksum after a dumped value |
+//! | [`module`] | the values of modules |
+//! | `encode` | writes lengths and strings |
 //! | [`code`] | the bytes that begin the items of a file |
 //!
 //! Invariant: no input causes a panic. Damage is an error of the kind `InvalidData` or
@@ -16,6 +17,7 @@
 
 mod checksum;
 pub mod code;
+mod encode;
 pub mod module;
 pub mod payload;
 pub mod read;

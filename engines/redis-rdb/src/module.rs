@@ -6,7 +6,7 @@
 
 use std::io::{self, Write};
 
-use crate::write;
+use crate::encode;
 
 pub(crate) const END: u64 = 0;
 /// Servers read this code, but they save signed numbers as [`UNSIGNED`] ones.
@@ -81,10 +81,10 @@ impl<'a> Field<'a> {
         };
         fields.push(code as u8);
         match self {
-            Field::Integer(number) => write::length(fields, number).expect("a vector takes all bytes"),
+            Field::Integer(number) => encode::length(fields, number).expect("a vector takes all bytes"),
             Field::Float(number) => fields.extend(number.to_le_bytes()),
             Field::Double(number) => fields.extend(number.to_le_bytes()),
-            Field::String(bytes) => write::string(fields, bytes).expect("a vector takes all bytes"),
+            Field::String(bytes) => encode::string(fields, bytes).expect("a vector takes all bytes"),
         }
     }
 
@@ -111,8 +111,8 @@ impl<'a> Field<'a> {
 
 /// Writes a value as a file or a payload has it.
 pub(crate) fn write(out: &mut dyn Write, id: TypeId, fields: &[u8]) -> io::Result<()> {
-    write::length(out, id.0)?;
-    out.write_all(fields).and_then(|()| write::length(out, END))
+    encode::length(out, id.0)?;
+    out.write_all(fields).and_then(|()| encode::length(out, END))
 }
 
 /// Whether the bytes are whole fields.

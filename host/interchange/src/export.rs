@@ -57,7 +57,7 @@ pub struct Exported {
     pub extensions: BTreeSet<String>,
     /// The number of streams with producers or released entries, if the RDB file cannot hold those.
     pub incomplete_streams: u64,
-    /// The number of keys that are left out, for each type of a module that an RDB file cannot hold.
+    /// The number of keys left out, for each type of a module that an RDB file cannot hold.
     pub foreign_keys: BTreeMap<String, u64>,
 }
 

@@ -12,7 +12,7 @@
 //! | `edit` | builds the new text of a document |
 //! | `rdb` | reads and writes documents as RedisJSON saves them |
 //! | `commands` | the commands and their replies |
-//! | `fuzz` | fuzz targets for `text` and `path` |
+//! | `fuzz` | fuzz targets for `text`, `path` and `rdb` |
 //!
 //! Invariant: a command checks everything before it writes, because a script may continue after its
 //! error.

@@ -23,8 +23,8 @@ pub(crate) fn optional_number(words: &mut Args) -> Result<Option<u64>> {
     if number.is_some() || word.is_empty() { Ok(number) } else { Err("ERR value is out of range".into()) }
 }
 
-/// HOUSEKEEPING-IMPORT key kind [word ...] -- adds a piece that HOUSEKEEPING-EXPORT has returned to a
-/// key. `outboard import` runs it.
+/// HOUSEKEEPING-IMPORT key kind [word ...] -- adds a piece that HOUSEKEEPING-EXPORT has returned to
+/// a key. `outboard import` runs it.
 #[command(write, name = "HOUSEKEEPING-IMPORT")]
 fn import(store: &mut Store, key: Key, kind: Value, words: Rest<0>) -> Result<()> {
     let add = match &kind[..] {

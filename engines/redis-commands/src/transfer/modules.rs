@@ -23,8 +23,8 @@ fn types(_: &View) -> Result<Vec<Vec<u8>>> {
     Ok(key_types::rdb_types().map(Vec::from).collect())
 }
 
-/// RDB.EQUALS key payload -- 1 if a key has the value that DUMP has returned for a type of a module,
-/// and else 0. Live migration compares such keys with it.
+/// RDB.EQUALS key payload -- 1 if a key has the value that DUMP has returned for a type of a
+/// module, and else 0. Live migration compares such keys with it.
 #[command(read, name = "RDB.EQUALS")]
 fn equals(store: &View, key: Key, payload: Value) -> Result<u64> {
     let theirs = super::restore::module_value(&payload)?;

@@ -85,11 +85,11 @@ codes! {
         "The program that read stdout closed it. Nothing else failed.";
     ImportIncomplete = "OB1012", "something was not imported",
         "The lines or keys that are listed on stderr were skipped, and everything else was imported. They are \
-         malformed or too long, the engine rejected them, or Outboard has no equivalent, as for search indexes and etcd's \
-         leases. Collections and databases other than 0 need the engine redis. If a line or element of a collection is \
-         skipped, so is the whole collection. A server that provides no snapshot must not change during the import. \
-         Fix the cause and import again. This is safe, because the keys that were already imported get the same values \
-         again.";
+         malformed or too long, the engine rejected them, or Outboard has no equivalent, as for search indexes and \
+         etcd's leases. Collections and databases other than 0 need the engine redis. If a line or element of a \
+         collection is skipped, so is the whole collection. A server that provides no snapshot must not change during \
+         the import. Fix the cause and import again. This is safe, because the keys that were already imported get the \
+         same values again.";
     BuildFailed = "OB1013", "the engine could not be built",
         "The compiler has found an error, or a tool is missing; its messages are above this one. An engine in Rust \
          needs cargo and the target wasm32-unknown-unknown, one in JavaScript needs Node.js and npm, and one in Python \

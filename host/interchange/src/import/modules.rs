@@ -47,7 +47,7 @@ pub(super) fn set_value(key: &mut Collector, id: TypeId, fields: Word) {
 
 /// Reads the reply of DUMP. Returns `None` unless it is a value of a module.
 pub(super) fn read_payload(payload: &[u8]) -> Option<(TypeId, Word)> {
-    // These values are the same in every version of the format, also in those that are still to come.
+    // These values are the same in every version of the format, also in later ones.
     let mut body = redis_rdb::payload::checked(payload)?.0;
     let (mut input, mut found) = (Input::of_payload(&mut body), None);
     let value = Type::of(input.byte().ok()?, redis_rdb::Dialect::Redis).filter(|value| value.kind == Kind::Module)?;

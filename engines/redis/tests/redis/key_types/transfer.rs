@@ -201,7 +201,8 @@ fn stored(name: &str, encoding: u64, hash: u64, strings: &[&[u8]]) -> Vec<u8> {
 fn the_stored_form_of_a_payload_and_of_pieces_never_changes() {
     let mut engine = with_module();
     continue_script(&mut engine, "FILL b value => OK\nADD b name bytes => OK");
-    let body = b"\x07\x81\x3a\xeb\x5b\xa1\xaa\xdd\xfc\x01\x05\x03bag\x02\x03\x02\x80\x73\x77\x25\x5b\x05\x05value\x05\x04name\x05\x05bytes\0";
+    let body = b"\x07\x81\x3a\xeb\x5b\xa1\xaa\xdd\xfc\x01\x05\x03bag\x02\x03\x02\x80\x73\x77\x25\x5b\
+        \x05\x05value\x05\x04name\x05\x05bytes\0";
     assert_eq!(payload::open(&dump(&mut engine, b"b")), Some((&body[..], Version::REDIS_7_2)));
     continue_script(
         &mut engine,

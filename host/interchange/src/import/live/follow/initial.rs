@@ -76,7 +76,7 @@ impl Move<'_> {
         Ok((tally, std::mem::take(&mut lock(&reading).deadlines)))
     }
 
-    /// Fails if the engine has no module for a key of the snapshot, because no switch could succeed.
+    /// Fails if the engine has no module for a key of the snapshot, so that no switch can succeed.
     async fn check_modules(
         &self,
         client: &Client,
