@@ -28,8 +28,12 @@ class Customer(HashModel, index=True):
         database = connection
 
 
-class Address(EmbeddedJsonModel):
+class Address(EmbeddedJsonModel, index=True):
     city: str = Field(index=True)
+
+    class Meta:
+        database = connection
+        embedded = True
 
 
 class Order(JsonModel, index=True):
