@@ -29,7 +29,6 @@ fn cpu_seconds(process: impl std::fmt::Display) -> f64 {
 
 #[test]
 #[ignore = "a measurement"]
-#[expect(clippy::print_stdout, reason = "the figures are the result")]
 fn saving_an_extension_manually() {
     let project = Project::new("visits", &["--extends", "redis"]);
     let mut dev = project.spawn(OUTBOARD, &["engine", "dev"]);
