@@ -144,7 +144,8 @@ fn outside_a_full_disk_stops_the_node_and_no_acknowledged_write_is_lost() {
     let acknowledged = acknowledged.count();
     assert!((1..160).contains(&acknowledged), "{acknowledged} of 160 writes were acknowledged");
     assert_eq!(cluster.wait_for_end(1), Some(1), "{}", cluster.log(1));
-    for text in ["error[OB1007]", "No space left"] {
+    // Either the log or the tables can be the first to find no space.
+    for text in ["error[OB1007]", "the disk is full"] {
         assert!(cluster.log(1).contains(text), "{}", cluster.log(1));
     }
     std::fs::remove_file(&ballast).expect("the file exists");
