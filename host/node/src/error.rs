@@ -123,6 +123,7 @@ impl StartError {
             StoreError::NotAStore { .. }
             | StoreError::Halted { .. }
             | StoreError::KeyTooLong { .. }
+            | StoreError::NotInMemory
             | StoreError::Snapshot { .. } => StartError::Storage(error.to_string()),
         }
     }

@@ -22,7 +22,7 @@ use crate::outcome::{CallError, Done, Failure, Moment, NodeFault, Outcome, Part}
 use crate::prefetch::FirstLookups;
 use crate::watch::{self, ContinueCheck};
 use bytes::Bytes;
-use outboard_store::Change;
+use outboard_store::{Change, StoreError};
 use outboard_wire::adapter::is_reserved;
 use outboard_wire::command::Conversion;
 use outboard_wire::context::{Context, PATTERNS_UNCHECKED, RULES_UNCHECKED, sender};
@@ -506,6 +506,7 @@ pub(crate) fn stopped(host: &mut Host, error: &wasmtime::Error) -> CallError {
         // This helps the author of the engine. It is not a warning, because a client gets the
         // failure and can cause it as often as it likes.
         CallError::Failure(failure) => tracing::debug!(engine = &*host.engine, %failure, "{error:#}"),
+        CallError::Fault(NodeFault::Store(StoreError::NotInMemory)) => {}
         CallError::Fault(fault) => {
             tracing::error!(engine = &*host.engine, %fault, "a fault of this node interrupted a call of an engine")
         }

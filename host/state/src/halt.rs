@@ -70,6 +70,7 @@ impl From<StoreError> for Halt {
             | StoreError::Io { .. }
             | StoreError::Halted { full: false, .. }
             | StoreError::KeyTooLong { .. }
+            | StoreError::NotInMemory
             | StoreError::Snapshot { .. } => HaltKind::Disk,
         };
         Halt { kind, reason: error.to_string() }

@@ -2,8 +2,8 @@
 
 use std::{io, path::PathBuf};
 
-/// [`StoreError::KeyTooLong`] depends on the command and [`StoreError::Snapshot`] on the sender of
-/// a snapshot. All other errors are problems of this node.
+/// [`StoreError::KeyTooLong`] depends on the command, [`StoreError::Snapshot`] on the sender of a
+/// snapshot, and [`StoreError::NotInMemory`] on the view. All other errors are problems of this node.
 #[derive(Debug, thiserror::Error)]
 pub enum StoreError {
     /// Another process has locked the directory. The caller must stop and report the directory.
@@ -70,6 +70,9 @@ pub enum StoreError {
         /// Length of the key, in bytes.
         bytes: usize,
     },
+    /// A view from [`crate::View::in_memory`] cannot answer. The caller has to use the whole view.
+    #[error("the records are not in memory")]
+    NotInMemory,
     /// The records passed to [`crate::Store::install`] are invalid. Nothing was changed. The caller
     /// has to fetch the snapshot again.
     #[error("the incoming snapshot is invalid: {what}")]

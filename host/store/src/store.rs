@@ -79,6 +79,13 @@ pub trait View: Send + Sync {
         None
     }
 
+    /// Returns a view with the same records that never waits for a disk. Its scans, and its lookups
+    /// of records that are only in files, fail with [`StoreError::NotInMemory`]. `None` if there is
+    /// no such view.
+    fn in_memory(&self) -> Option<Arc<dyn View>> {
+        None
+    }
+
     /// Returns how many deleted records the scans of this view and of other views of the same
     /// tables have skipped so far. It measures work and differs between nodes, so no result may
     /// depend on it.

@@ -199,6 +199,11 @@ impl Arena {
         self.blocks.read(place).1
     }
 
+    /// Iterates over the encoded keys, in any order.
+    pub(super) fn keys(&self) -> impl Iterator<Item = &[u8]> {
+        self.slots.places().map(|place| self.key(Place(place)))
+    }
+
     /// Returns the key of a record, and its newest write with the number of the commit.
     pub(super) fn record(&self, place: Place) -> (Bytes, SeqNo, Write) {
         let (header, key, _) = self.blocks.read(place);

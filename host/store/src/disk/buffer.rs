@@ -105,6 +105,12 @@ impl Buffer {
         places.into_iter().map(move |place| read_lock(&buffer.arena).record(place))
     }
 
+    /// Passes the hashes of all keys to `read`. The buffer must be closed.
+    pub(crate) fn read_hashes(&self, read: impl FnOnce(&mut dyn Iterator<Item = u64>)) {
+        let arena = read_lock(&self.arena);
+        read(&mut arena.keys().map(key::split).map(|(table, key)| Hashed::new(table, key).hash));
+    }
+
     /// Iterates over the writes in a range that a view with the number `view` sees, or returns
     /// `None` if the range has none.
     pub(crate) fn scan(self: &Arc<Self>, span: &Span, reverse: bool, view: SeqNo) -> Option<Scan> {

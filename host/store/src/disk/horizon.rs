@@ -4,7 +4,7 @@ use std::sync::{Arc, PoisonError, RwLock};
 
 use lsm_tree::SeqNo;
 
-use crate::{Table, disk::buffer::Buffer, disk::runs::Runs, key::Hashed};
+use crate::{Table, disk::buffer::Buffer, disk::record_cache::Epoch, disk::runs::Runs, key::Hashed};
 
 /// The write buffers that a view reads, and the sorted files below them.
 #[derive(Clone)]
@@ -17,6 +17,8 @@ pub(crate) struct Buffers {
     /// is faster than one in the files, and keys that were written recently are often needed again.
     pub(super) written: Vec<Arc<Buffer>>,
     pub(super) runs: Arc<Runs>,
+    /// The content of these files for the cache of records. `None` if they are only a part of it.
+    pub(super) epoch: Option<Epoch>,
 }
 
 impl Buffers {
@@ -86,7 +88,7 @@ impl Horizon {
     pub(crate) fn starting_at(&self, encoded: &[u8]) -> Horizon {
         let (number, buffers) = self.read(|snapshot| (snapshot.number, snapshot.buffers.clone()));
         let runs = Arc::new(buffers.runs.starting_at(encoded));
-        let buffers = Arc::new(Buffers { runs, written: Vec::new(), ..Buffers::clone(&buffers) });
+        let buffers = Arc::new(Buffers { runs, epoch: None, written: Vec::new(), ..Buffers::clone(&buffers) });
         Horizon { snapshot: RwLock::new(Snapshot { number, buffers }), pin: self.pin() }
     }
 

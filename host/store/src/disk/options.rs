@@ -18,7 +18,7 @@ const PART_BYTES_MAX: u64 = 32 << 10;
 /// Limits on the memory and disk space that a store uses.
 #[derive(Clone, Debug)]
 pub struct Options {
-    /// Size of the cache for blocks that were read from disk, in bytes.
+    /// Size of the caches for blocks and for records that were read from disk, in bytes.
     pub cache_bytes: u64,
     /// Size of a write buffer in bytes: its keys, the space for its values, and a constant for
     /// each. The open buffer, the closed ones that are not on disk yet and the current commit
@@ -37,6 +37,11 @@ impl Default for Options {
 }
 
 impl Options {
+    /// Returns the part of the caches that is for records, in bytes.
+    pub(super) fn record_cache_bytes(&self) -> u64 {
+        self.cache_bytes / 2
+    }
+
     /// Returns the maximum size of the runs that are merged in one step, in bytes.
     pub(super) fn merged_bytes_max(&self) -> u64 {
         (MERGED_BUFFERS_MAX * self.write_buffer_bytes).min(MERGED_FILES_MAX * self.file_bytes)

@@ -20,7 +20,6 @@ use lsm_tree::{
 };
 
 use crate::{
-    disk::hot_records::HotRecords,
     disk::sorted_file::SortedFile,
     key::{self, Hashed},
 };
@@ -32,7 +31,6 @@ pub(crate) struct Runs {
     /// The runs, newest first.
     pub(crate) runs: Vec<Run>,
     pub(crate) totals: Totals,
-    hot: HotRecords,
 }
 
 /// Sums over all files of a version.
@@ -67,6 +65,12 @@ impl Run {
         Run { id: RunId(NEXT.fetch_add(1, Ordering::Relaxed)), files }
     }
 
+    /// Returns the file in whose range an encoded key is.
+    fn file_for(&self, encoded: &[u8]) -> Option<&Arc<SortedFile>> {
+        let file = self.files.get(self.files.partition_point(|file| file.last_key() < encoded));
+        file.filter(|file| file.first_key() <= encoded)
+    }
+
     /// Returns the size of its records before compression, in bytes.
     pub(crate) fn data_bytes(&self) -> u64 {
         self.files.iter().map(|file| file.data_bytes).sum()
@@ -85,7 +89,7 @@ impl Runs {
             totals.records += file.metadata.item_count;
             totals.deletions += file.tombstone_count();
         }
-        Runs { version, runs, totals, hot: HotRecords::default() }
+        Runs { version, runs, totals }
     }
 
     /// Returns the files that can have records from this encoded key on.
@@ -102,12 +106,15 @@ impl Runs {
         self.runs.iter().flat_map(|run| &run.files)
     }
 
+    /// Returns whether a key is in the range of a file.
+    pub(crate) fn may_have(&self, key: Hashed<'_>) -> bool {
+        key::with_encoded(key.table, key.key, |encoded| self.runs.iter().any(|run| run.file_for(encoded).is_some()))
+    }
+
     /// Returns the value of a key.
     pub(crate) fn value(&self, key: Hashed<'_>) -> lsm_tree::Result<Option<Bytes>> {
-        self.hot.get_or_load(key, || {
-            let record = key::with_encoded(key.table, key.key, |encoded| self.get(encoded))?;
-            Ok(record.filter(|record| !record.is_tombstone()).map(|record| record.value.into()))
-        })
+        let record = key::with_encoded(key.table, key.key, |encoded| self.get(encoded))?;
+        Ok(record.filter(|record| !record.is_tombstone()).map(|record| record.value.into()))
     }
 
     /// Returns the newest record of a key, which can be a deletion.
@@ -118,11 +125,8 @@ impl Runs {
     /// Works like [`Runs::get`], but searches only the runs before the one with this index.
     pub(crate) fn get_above(&self, run: usize, encoded: &[u8]) -> lsm_tree::Result<Option<InternalValue>> {
         let hash = standard_bloom::Builder::get_hash(encoded);
-        for Run { files, .. } in &self.runs[..run] {
-            let file = files.get(files.partition_point(|file| file.last_key() < encoded));
-            if let Some(file) = file.filter(|file| file.first_key() <= encoded)
-                && let Some(record) = file.get(encoded, SeqNo::MAX, hash)?
-            {
+        for file in self.runs[..run].iter().filter_map(|run| run.file_for(encoded)) {
+            if let Some(record) = file.get(encoded, SeqNo::MAX, hash)? {
                 return Ok(Some(record));
             }
         }

@@ -26,7 +26,7 @@ use bytes::Bytes;
 use lsm_tree::{InternalValue, SeqNo, SequenceNumberCounter, Slice, ValueType};
 
 use crate::{
-    Batch, StoreError,
+    Activity, Batch, StoreError,
     disk::buffer::Buffer,
     disk::error::{self, OPENING, READING},
     disk::file_list::{self, RUNS_MAX},
@@ -34,6 +34,7 @@ use crate::{
     disk::horizon::{Buffers, Horizon, Pin, Snapshot},
     disk::meta::{META_KEY, meta, parse_meta},
     disk::options::{FileLayout, Options},
+    disk::record_cache::{Epoch, RecordCache},
     disk::runs::{Run, Runs},
     disk::sorted_file::FileFolder,
     disk::versions::Versions,
@@ -50,6 +51,7 @@ const WRITTEN_BUFFERS_MAX: usize = 3;
 pub(crate) struct Tree {
     pub(super) files: FileFolder,
     versions: Versions,
+    cache: RecordCache,
     pub(super) options: Options,
     pub(crate) folder: PathBuf,
     /// Maximum size of the buffers that stay in memory although they are on disk, in bytes.
@@ -108,20 +110,28 @@ impl ClosedBuffer {
     }
 }
 
+/// What a lookup may use.
+#[derive(Copy, Clone, Eq, PartialEq)]
+pub(crate) enum Reach {
+    Memory,
+    Disk,
+}
+
 /// Iterates over records and deletions with their encoded keys.
 pub(crate) type Steps = Box<dyn Iterator<Item = Step> + Send>;
 
 impl Tree {
     pub(super) fn open(folder: &Path, options: &Options) -> Result<Tree, StoreError> {
-        let files = FileFolder::new(file_list::sorted_files(folder), options.cache_bytes);
+        let files =
+            FileFolder::new(file_list::sorted_files(folder), options.cache_bytes - options.record_cache_bytes());
         let (versions, runs) = Versions::open(folder, &files)?;
         let after = runs.files().map(|file| file.get_highest_seqno()).max().unwrap_or(0) + 1;
         let (next, visible) = (SequenceNumberCounter::new(after), SequenceNumberCounter::new(after));
-        let open = Arc::new(Buffer::default());
+        let (open, epoch) = (Arc::new(Buffer::default()), Some(Epoch::default()));
         let writing = Mutex::new(Writing {
             applied: 0,
             has_commits: false,
-            buffers: Arc::new(Buffers { open, closed: Vec::new(), written: Vec::new(), runs }),
+            buffers: Arc::new(Buffers { open, closed: Vec::new(), written: Vec::new(), runs, epoch }),
             closed: VecDeque::new(),
             written_out: 0,
             newest: None,
@@ -130,6 +140,7 @@ impl Tree {
         let tree = Tree {
             files,
             versions,
+            cache: RecordCache::new(options.record_cache_bytes()),
             options: options.clone(),
             folder: folder.to_owned(),
             written_bytes_max: options.write_buffer_bytes * 3 / 2,
@@ -174,13 +185,24 @@ impl Tree {
         &self,
         snapshot: &Snapshot,
         key: Hashed<'_>,
+        reach: Reach,
         mut read: impl FnMut(Lent<'_>) -> T,
     ) -> Result<Option<T>, StoreError> {
         let found = |buffer: &Arc<Buffer>| buffer.get(key, snapshot.number, |write| write.map(&mut read));
         if let Some(found) = snapshot.buffers.in_memory().find_map(found) {
             return Ok(found);
         }
-        let value = snapshot.buffers.runs.value(key).map_err(|error| self.read_error(error))?;
+        let Buffers { runs, epoch, .. } = &*snapshot.buffers;
+        if let Some(record) = epoch.and_then(|epoch| self.cache.get(key, epoch)) {
+            return Ok(record.value().map(|value| read(Lent::Slice(value))));
+        }
+        if reach == Reach::Memory {
+            return if runs.may_have(key) { Err(StoreError::NotInMemory) } else { Ok(None) };
+        }
+        let value = Activity::ReadTables.run(|| runs.value(key)).map_err(|error| self.read_error(error))?;
+        if let Some(epoch) = *epoch {
+            self.cache.offer(key, epoch, value.as_deref());
+        }
         Ok(value.map(|value| read(Lent::Shared(&value))))
     }
 
@@ -229,14 +251,13 @@ impl Tree {
     fn close(&self, writing: &mut Writing) {
         let number = self.next.next();
         self.visible.fetch_max(number + 1);
-        let Buffers { open, closed, written, runs } = &*writing.buffers;
+        let Buffers { open, closed, .. } = &*writing.buffers;
         let records = open.clone();
         let closed = std::iter::once(&records).chain(closed).cloned().collect();
         let open = Arc::new(Buffer::default());
         #[cfg(test)]
         self.all_buffers.lock().expect("no holder of this lock panics").push(Arc::downgrade(&open));
-        let buffers = Buffers { open, closed, written: written.clone(), runs: runs.clone() };
-        writing.buffers = Arc::new(buffers);
+        writing.buffers = Arc::new(Buffers { open, closed, ..Buffers::clone(&writing.buffers) });
         writing.closed.push_back(ClosedBuffer { records, applied: writing.applied, number });
         writing.has_commits = false;
     }
@@ -275,13 +296,13 @@ impl Tree {
     pub(crate) fn on_written(&self) -> Arc<Buffers> {
         let mut writing = self.writing();
         let mut written = Vec::from_iter(writing.closed.pop_front().map(|buffer| buffer.records));
-        let Buffers { open, closed, written: older, runs } = &*writing.buffers;
+        let Buffers { closed, written: older, .. } = &*writing.buffers;
         written.extend(older.iter().take(WRITTEN_BUFFERS_MAX - 1).cloned());
         while written.len() > 1 && written.iter().map(|buffer| buffer.bytes()).sum::<u64>() > self.written_bytes_max {
             written.pop();
         }
         let closed = closed[..closed.len() - 1].to_vec();
-        let buffers = Arc::new(Buffers { open: open.clone(), closed, written, runs: runs.clone() });
+        let buffers = Arc::new(Buffers { closed, written, ..Buffers::clone(&writing.buffers) });
         writing.written_out += 1;
         std::mem::replace(&mut writing.buffers, buffers)
     }
@@ -340,15 +361,34 @@ impl Tree {
         }
         let layout = FileLayout::of_buffer(self.options.file_bytes);
         let files = self.files.write(&mut buffer.sorted().map(Ok), &|_| layout)?;
-        self.change(|runs| runs.insert(0, Run::new(files)))
+        let publish = |runs| buffer.records.read_hashes(|hashes| self.begin_epoch(Some(hashes), Some(runs)));
+        Ok(self.versions.change(|runs| runs.insert(0, Run::new(files)), publish)?)
     }
 
-    /// Changes the runs durably, and lets new views read them. Runs without files are removed.
+    /// Changes the runs durably, and lets new views read them. Runs without files are removed. If
+    /// that changes what a lookup finds, the caller then calls [`Tree::forget_cached_records`].
     pub(super) fn change(&self, edit: impl FnOnce(&mut Vec<Run>)) -> lsm_tree::Result<()> {
-        Ok(self.versions.change(edit, |runs| {
-            let mut writing = self.writing();
-            writing.buffers = Arc::new(Buffers { runs, ..Buffers::clone(&writing.buffers) });
-        })?)
+        Ok(self.versions.change(edit, |runs| self.edit_buffers(|buffers| buffers.runs = runs))?)
+    }
+
+    /// Makes new views look up every record in the files again.
+    pub(super) fn forget_cached_records(&self) {
+        self.begin_epoch(None, None);
+    }
+
+    /// Lets new views read the files, or these new ones, in which the keys with these hashes have
+    /// changed, or any keys.
+    fn begin_epoch(&self, changed: Option<&mut dyn Iterator<Item = u64>>, runs: Option<Arc<Runs>>) {
+        self.cache.begin_epoch(changed, |epoch| {
+            self.edit_buffers(|buffers| {
+                buffers.epoch = Some(epoch);
+                buffers.runs = runs.unwrap_or_else(|| buffers.runs.clone());
+            });
+        });
+    }
+
+    fn edit_buffers(&self, edit: impl FnOnce(&mut Buffers)) {
+        edit(Arc::make_mut(&mut self.writing().buffers));
     }
 
     /// Removes files that no view needs. Returns whether there may be more of them.
@@ -413,7 +453,7 @@ impl Tree {
             Some(oldest) => oldest.files.extend(files),
             None => runs.push(Run::new(files)),
         };
-        self.change(add).map_err(failed)
+        self.versions.change(add, |runs| self.begin_epoch(None, Some(runs))).map_err(|error| failed(error.into()))
     }
 }
 
@@ -451,7 +491,8 @@ mod tests {
             tree.write(batch);
             tree.close_buffer();
             tree.on_written();
-            let first = tree.horizon().read(|snapshot| tree.get(snapshot, Hashed::new(table, &[1]), |_| ()));
+            let first =
+                tree.horizon().read(|snapshot| tree.get(snapshot, Hashed::new(table, &[1]), Reach::Memory, |_| ()));
             assert_eq!(first.expect("reads").is_some(), has_first);
         }
     }

@@ -9,7 +9,7 @@ use crate::{
     Activity, RangeIter, RecordIter, StoreError, Table, View,
     disk::horizon::{Horizon, Pin},
     disk::tables::Tables,
-    disk::tree::Steps,
+    disk::tree::{Reach, Steps},
     key::{self, Hashed, Span},
     merge::live,
     page,
@@ -30,6 +30,7 @@ pub(crate) struct DiskView {
     /// Number of commits before this view was created.
     commits: u64,
     applied: u64,
+    reach: Reach,
     tables: Arc<Tables>,
 }
 
@@ -37,7 +38,8 @@ impl DiskView {
     /// Creates a view of the current tables. `applied` must be the applied index of the last
     /// commit.
     pub(crate) fn new(tables: Arc<Tables>, applied: u64) -> DiskView {
-        DiskView { horizon: tables.tree().horizon(), commits: tables.tree().gaps().commits(), applied, tables }
+        let (horizon, commits) = (tables.tree().horizon(), tables.tree().gaps().commits());
+        DiskView { horizon, commits, applied, reach: Reach::Disk, tables }
     }
 
     pub(crate) fn tables(&self) -> &Arc<Tables> {
@@ -49,11 +51,14 @@ impl DiskView {
             // Such a key cannot exist, and `lsm-tree` panics on it.
             return Ok(None);
         }
-        let _reading = Activity::ReadTables.begin();
-        self.horizon.read(|snapshot| self.tables.tree().get(snapshot, Hashed::new(table, key), read))
+        self.horizon.read(|snapshot| self.tables.tree().get(snapshot, Hashed::new(table, key), self.reach, read))
     }
 
     fn scan_records(&self, span: &Span, reverse: bool) -> Option<Steps> {
+        if self.reach == Reach::Memory {
+            // Even without files, a scan may have to sort a whole write buffer.
+            return Some(Box::new(std::iter::once(Err(StoreError::NotInMemory))));
+        }
         let _reading = Activity::ReadTables.begin();
         let scan = || self.horizon.read(|snapshot| self.tables.tree().scan(snapshot, span, reverse));
         (!span.is_empty()).then(scan)
@@ -121,6 +126,11 @@ impl View for DiskView {
     fn starting_at(&self, table: Table, key: &[u8]) -> Option<Arc<dyn View>> {
         let horizon = Arc::new(self.horizon.starting_at(&key::encode(table, key)));
         Some(Arc::new(DiskView { horizon, tables: self.tables.clone(), ..*self }))
+    }
+
+    fn in_memory(&self) -> Option<Arc<dyn View>> {
+        let (horizon, tables) = (self.horizon.clone(), self.tables.clone());
+        Some(Arc::new(DiskView { horizon, tables, reach: Reach::Memory, ..*self }))
     }
 
     fn skipped(&self) -> u64 {

@@ -101,7 +101,9 @@ impl Discards {
             return Ok(false);
         }
         let has_removed = self.remove_some(context, &context.runs()).inspect_err(|_| self.on_blocked(context))?;
-        if !has_removed {
+        if has_removed {
+            context.tree.forget_cached_records();
+        } else {
             self.flushed.clear();
         }
         Ok(has_removed)
