@@ -15,7 +15,7 @@ use crate::workers::changes::{ChangeHistory, ChangesWorker};
 use crate::workers::content::{self, ContentWorker};
 use crate::workers::dry_run::DryRunWorker;
 use crate::workers::persist::PersistJob;
-use crate::workers::query::{LongReads, LongWorker, QueryQueues, QueryWorker};
+use crate::workers::query::{InlineReads, LongReads, LongWorker, QueryQueues, QueryWorker};
 use outboard_replica::action::{Action, OwnerAction};
 use outboard_replica::core::Core;
 use outboard_replica::jobs::DryRunJob;
@@ -51,7 +51,8 @@ pub(crate) struct Workers {
 pub(crate) struct Jobs {
     pub(crate) append: Sender<AppendJob>,
     pub(crate) apply: Sender<ApplyInput>,
-    pub(crate) queries: QueryQueues,
+    queries: QueryQueues,
+    inline_reads: InlineReads,
     pub(crate) persist: Sender<PersistJob>,
     census: Sender<Arc<EngineChange>>,
     dry_runs: [Sender<Box<DryRunJob>>; 2],
@@ -60,6 +61,14 @@ pub(crate) struct Jobs {
 }
 
 impl Jobs {
+    /// Like [`Action::Query`], but this thread answers the reads that are quick and need no disk.
+    pub(crate) fn run_reads(&mut self, queries: Vec<Query>, mono_us: impl Fn() -> u64) {
+        let rest = self.inline_reads.answer(queries, mono_us);
+        if !rest.is_empty() {
+            self.queries.send(rest);
+        }
+    }
+
     /// Carries out an action of the core, or returns it if the owner of the core has to.
     ///
     /// Errors of the queues are ignored: a worker that no longer takes jobs has already sent
@@ -127,6 +136,7 @@ pub(crate) fn assemble(
         let (fuel, running) = (sizes.short_read_fuel, core.running_reads());
         QueryWorker::new(sandbox.clone(), published.clone(), replies.clone(), fuel, long.clone(), running)
     };
+    let inline_reads = InlineReads::new(query_worker(), sizes.short_read_threads);
     let (slices, content) = content::new(loop_sender.clone());
     let [(screening, screening_jobs), (whole, whole_jobs)] = [channel(), channel()];
     let dry_run_worker = |jobs| {
@@ -158,7 +168,7 @@ pub(crate) fn assemble(
     (
         core,
         workers,
-        Jobs { append, apply, queries, persist, census, dry_runs: [screening, whole], changes, replies },
+        Jobs { append, apply, queries, inline_reads, persist, census, dry_runs: [screening, whole], changes, replies },
         published,
     )
 }

@@ -34,7 +34,8 @@
 //!    with a quorum that it still leads, and takes its commit index as the read index.
 //! 2. Once the tables have applied the entries up to the read index, the core returns
 //!    `Action::Query`.
-//! 3. The client's query thread runs the command on the tables and sends the response.
+//! 3. The loop runs the command itself if its records are in memory (`workers/query/inline.rs`).
+//!    Otherwise, the client's query thread runs it. That thread also sends the response.
 
 use crate::assembly::Jobs;
 use crate::clock::Clock;
@@ -177,9 +178,18 @@ impl EventLoop<'_> {
             self.core.flush(self.clock.now(), &mut actions);
             self.gateway.set_loads_until(self.core.loads_until());
             self.pacer.configure(self.id, self.core.raft().term(), self.core.raft().membership());
-            let ending = actions.drain(..).find_map(|action| self.execute(action));
+            let mut reads = Vec::new();
+            let ending = actions.drain(..).find_map(|action| {
+                let Action::Query(mut queries) = action else { return self.execute(action) };
+                reads.append(&mut queries);
+                None
+            });
             let due_us = if ending.is_some() { u64::MAX } else { self.clock.mono_us() };
             self.pacer.send_due(due_us, |envelope| transport::send(&*self.jobs.replies.transport, envelope));
+            // Reads come last, so that the other threads have their jobs.
+            if !reads.is_empty() {
+                self.jobs.run_reads(reads, || self.clock.mono_us());
+            }
             if let Some(ending) = ending {
                 return ending;
             }

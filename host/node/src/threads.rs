@@ -1,10 +1,14 @@
 //! Threads for work that blocks.
 
+use outboard_sandbox::THREAD_STACK_BYTES_MIN;
 use std::thread::JoinHandle;
+
+/// The event loop runs engines, and has its own state on its stack as well.
+const STACK_BYTES: usize = 2 * THREAD_STACK_BYTES_MIN;
 
 /// Starts a thread with this name, which debuggers and process monitors show.
 pub(crate) fn thread<T: Send + 'static>(name: &str, work: impl FnOnce() -> T + Send + 'static) -> JoinHandle<T> {
-    let builder = std::thread::Builder::new().name(name.to_owned());
+    let builder = std::thread::Builder::new().name(name.to_owned()).stack_size(STACK_BYTES);
     builder.spawn(work).expect("the system can start a thread")
 }
 

@@ -127,6 +127,11 @@ impl RunningReads {
         self.0.load(Ordering::Acquire) < ONE_READ || self.0.fetch_or(IS_AWAITED, Ordering::AcqRel) < ONE_READ
     }
 
+    /// Whether no other reads than this many are unfinished.
+    pub fn are_only(&self, count: usize) -> bool {
+        self.0.load(Ordering::Acquire) / ONE_READ == count
+    }
+
     /// Returns whether the core waits for the end of these reads, and no others are running.
     pub fn finish(&self, count: usize) -> bool {
         let before = self.0.fetch_sub(count * ONE_READ, Ordering::AcqRel);

@@ -1,7 +1,7 @@
 //! Runs reads on the latest published state, in parallel with writes.
 //!
 //! ```text
-//! core ─▶ short reads: a few threads, little fuel for each ─▶ reply
+//! core ─▶ short reads: the event loop or a few threads, little fuel for each ─▶ reply
 //!              └─ out of fuel ─▶ long reads: fair queue ─▶ threads of low priority ─▶ reply
 //! ```
 //!
@@ -17,10 +17,12 @@
 //! Invariant: the engine and the tables of a read are from the same publication, so a read after an
 //! upgrade runs on the new engine.
 
+mod inline;
 mod long;
 mod queues;
 mod reader;
 
+pub(crate) use inline::InlineReads;
 pub(crate) use long::{LongReads, LongWorker};
 pub(crate) use queues::{QueryQueues, short_read_threads};
 
@@ -32,17 +34,17 @@ use bytes::Bytes;
 use outboard_replica::event::Event;
 use outboard_replica::jobs::{Query, RunningReads};
 use outboard_replica::reply::{ClientId, PeerReply, ReplyHandle};
-use outboard_sandbox::Sandbox;
+use outboard_sandbox::{NodeFault, Sandbox};
 use outboard_state::Halt;
 use outboard_state::state_machine::Published;
-use outboard_store::PREFETCHED_KEYS_MAX;
+use outboard_store::{PREFETCHED_KEYS_MAX, View};
 use outboard_wire::client::Response;
 use outboard_wire::context::{self};
 use outboard_wire::engine_change::LogMoment;
 use outboard_wire::limits::reads::FORWARDED_REPLY_BYTES_MAX;
 use outboard_wire::metrics::ReadDurations;
 use reader::{Reader, seen, time_ms};
-use std::collections::HashMap;
+use std::collections::{HashMap, VecDeque};
 use std::sync::Arc;
 use std::sync::mpsc::{Receiver, RecvTimeoutError};
 use std::time::Duration;
@@ -133,24 +135,48 @@ impl QueryWorker {
         if queries.is_empty() {
             return Ok(());
         }
-        let count = queries.len();
         let published = self.published.get();
+        let mut queries = VecDeque::from(queries);
+        let answered = self.answer_until(u64::MAX, (&published, &published.view), &mut queries, mono_us);
+        self.sender.send_all(queries.into_iter().map(|query| (query.reply, unreadable())));
+        Ok(answered?)
+    }
+
+    /// Runs queries from the front of the list on this view of the published state, until the time
+    /// `until_us`. After an error, the list begins with the read that has caused it.
+    fn answer_until(
+        &mut self,
+        until_us: u64,
+        (published, view): (&Published, &Arc<dyn View>),
+        queries: &mut VecDeque<Query>,
+        mono_us: impl Fn() -> u64,
+    ) -> Result<(), NodeFault> {
+        let count = queries.len();
         let mut started_us = mono_us();
         let mut sent_us = started_us;
-        let mut queries = queries.into_iter();
-        while let Some(query) = queries.next() {
-            if (count - queries.len() - 1).is_multiple_of(PREFETCHED_KEYS_MAX) {
-                self.reader.prefetch(&published, std::iter::once(&query).chain(queries.as_slice()));
+        let mut answered = Ok(());
+        while let Some(query) = queries.front().filter(|_| started_us < until_us) {
+            if (count - queries.len()).is_multiple_of(PREFETCHED_KEYS_MAX) {
+                self.reader.prefetch(published, queries.iter());
             }
-            let received_us = query.received_us;
-            let is_measured = query.reply.is_for_client();
-            let is_answered = self.answer(&published, query, started_us).inspect_err(|_| {
-                self.replies.extend(queries.by_ref().map(|query| (query.reply, unreadable(), None)));
-                self.send_replies();
-            })?;
-            let ended_us = mono_us();
-            if is_answered && is_measured {
-                self.durations.observe(received_us, started_us, ended_us);
+            let attempt = match self.attempt(published, view, query, started_us) {
+                Ok(attempt) => attempt,
+                Err(fault) => {
+                    answered = Err(fault);
+                    break;
+                }
+            };
+            let (query, ended_us) = (queries.pop_front().expect("it has just run"), mono_us());
+            match attempt {
+                Attempt::NotRun(response) => self.sender.send(query.reply, response),
+                Attempt::TooLong => self.pass_to_long_reads(published, query),
+                Attempt::Answered(response) => {
+                    if query.reply.is_for_client() {
+                        self.durations.observe(query.received_us, started_us, ended_us);
+                    }
+                    let seen = seen(published, &query);
+                    self.replies.push((query.reply, response, seen));
+                }
             }
             started_us = ended_us;
             if ended_us - sent_us >= REPLY_DELAY_US {
@@ -159,10 +185,10 @@ impl QueryWorker {
             }
         }
         self.send_replies();
-        if self.running.finish(count) {
+        if self.running.finish(count - queries.len()) {
             self.sender.loop_sender.event(Event::ReadsFinished);
         }
-        Ok(())
+        answered
     }
 
     fn send_replies(&mut self) {
@@ -171,50 +197,40 @@ impl QueryWorker {
         self.sender.send_seen(self.replies.drain(..));
     }
 
-    /// Runs a short read. Returns false if it has not run, or is passed on as a long one.
-    fn answer(&mut self, published: &Published, query: Query, mono_us: u64) -> Result<bool, Halt> {
+    /// Runs a read as a short one.
+    fn attempt(
+        &mut self,
+        published: &Published,
+        view: &Arc<dyn View>,
+        query: &Query,
+        mono_us: u64,
+    ) -> Result<Attempt, NodeFault> {
         if mono_us >= query.deadline_us {
-            self.sender.send(query.reply, too_late());
-            return Ok(false);
+            return Ok(Attempt::NotRun(too_late()));
         }
         if query.arguments.is_empty() {
-            self.sender.send(query.reply, Response::Done);
-            return Ok(false);
+            return Ok(Attempt::NotRun(Response::Done));
         }
-        if self.recently_long.contains(&query, mono_us) {
-            self.pass_to_long_reads(published, query);
-            return Ok(false);
+        if self.recently_long.contains(query, mono_us) {
+            return Ok(Attempt::TooLong);
         }
         let fuel = self.fuel;
-        let outcome = self.reader.read(published, &query, |querier, at, arguments| {
-            querier.try_query(published.view.clone(), at, arguments, fuel)
-        });
-        let outcome = match outcome {
-            Ok(outcome) => outcome,
-            Err(halt) => {
-                self.replies.push((query.reply, unreadable(), None));
-                return Err(halt);
-            }
-        };
-        match outcome {
+        let outcome = self
+            .reader
+            .read(published, query, |querier, at, arguments| querier.try_query(view.clone(), at, arguments, fuel))?;
+        Ok(match outcome {
             None => {
-                self.recently_long.insert(&query, mono_us);
-                self.pass_to_long_reads(published, query);
-                return Ok(false);
+                self.recently_long.insert(query, mono_us);
+                Attempt::TooLong
             }
             Some(Response::Reply(reply))
                 if reply.len() > FORWARDED_REPLY_BYTES_MAX
                     && matches!(&query.reply, ReplyHandle::Peer(peer) if peer.follows_log) =>
             {
-                self.pass_to_long_reads(published, query);
-                return Ok(false);
+                Attempt::TooLong
             }
-            Some(response) => {
-                let seen = seen(published, &query);
-                self.replies.push((query.reply, response, seen));
-            }
-        }
-        Ok(true)
+            Some(response) => Attempt::Answered(response),
+        })
     }
 
     /// Passes a read on to the threads for long reads: those of this node, or those of the node
@@ -226,6 +242,13 @@ impl QueryWorker {
         };
         self.sender.hand_read_back(peer, published.state.position.index, time_ms);
     }
+}
+
+/// What has become of a read that was tried as a short one.
+enum Attempt {
+    Answered(Response),
+    NotRun(Response),
+    TooLong,
 }
 
 /// The response to reads that this node cannot run. The client tries another node.

@@ -67,7 +67,7 @@ impl Reader {
 
     /// A number that differs between reads, also between those of different threads.
     fn seed(&mut self, query: &Query) -> u64 {
-        self.random.number() ^ SplitMix64::mix(query.reply.client().number())
+        self.random.number() ^ SplitMix64::mix(query.reply.client().number() ^ query.received_us.rotate_left(32))
     }
 
     /// Prepares the lookups of the next reads.
@@ -85,7 +85,7 @@ impl Reader {
         published: &Published,
         query: &Query,
         run: impl Fn(&mut Querier, Moment, &[&[u8]]) -> Result<Option<Outcome>, NodeFault>,
-    ) -> Result<Option<Response>, Halt> {
+    ) -> Result<Option<Response>, NodeFault> {
         let Some(component) = &published.component else {
             return Ok(Some(Response::NotDone("this node does not have its engine yet".into())));
         };
