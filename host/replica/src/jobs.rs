@@ -117,7 +117,8 @@ const IS_AWAITED: usize = 1;
 const ONE_READ: usize = 2;
 
 impl RunningReads {
-    pub(crate) fn begin(&self, count: usize) {
+    /// Counts reads that are passed on.
+    pub fn begin(&self, count: usize) {
         self.0.fetch_add(count * ONE_READ, Ordering::AcqRel);
     }
 

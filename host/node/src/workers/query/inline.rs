@@ -57,3 +57,6 @@ impl InlineReads {
         queries.into()
     }
 }
+
+#[cfg(test)]
+mod tests;
