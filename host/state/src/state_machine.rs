@@ -365,7 +365,7 @@ impl StateMachine {
         }
         let text = chained(&response);
         batch.bytes += entry.bytes() + text.len();
-        chain.begin(&self.applied_state.chain, index.0, outcome, &text);
+        chain.begin(self.applied_state.format_level, &self.applied_state.chain, index.0, outcome, &text);
         chain.announced(&batch.announced);
         batch.announced.clear();
         let moment = LogMoment { index: index.0, time_ms: self.applied_state.time_ms };

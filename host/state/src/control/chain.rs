@@ -1,31 +1,40 @@
 //! The hash chain over the applied entries. The hash after an entry covers the previous hash and
 //! the entry's index, outcome, reply and writes. Two nodes with the same hash at the same index
 //! have therefore gone through the same states.
+//!
+//! From format level 6 on, a long value enters the hash as its XXH3-128 digest, which takes a
+//! fraction of the time. The chain finds faults of nodes and of engines, and authenticates nothing.
 
 use super::engine_changes::CHANGES;
 use outboard_store::Transaction;
+use xxhash_rust::xxh3::xxh3_128;
 
 /// The input is hashed in pieces of this size, in bytes. BLAKE3 works on the KiB of one piece in
 /// parallel, which is several times as fast.
 const PIECE_BYTES: usize = 16 << 10;
+/// The format level from which a value of at least this many bytes enters as its digest.
+const DIGEST_LEVEL: u8 = 6;
+const DIGESTED_BYTES_MIN: usize = 256;
 
 /// The hash of one entry while it is being computed. It has 2 KB, so it is not moved.
 pub(crate) struct Chain {
     hasher: blake3::Hasher,
     /// What follows the hasher's input. It is less than a piece.
     rest: Vec<u8>,
+    format_level: u8,
 }
 
 impl Default for Chain {
     fn default() -> Chain {
-        Chain { hasher: blake3::Hasher::new(), rest: Vec::with_capacity(blake3::CHUNK_LEN) }
+        Chain { hasher: blake3::Hasher::new(), rest: Vec::with_capacity(blake3::CHUNK_LEN), format_level: 0 }
     }
 }
 
 impl Chain {
     /// Starts the hash of an entry. `outcome` is the kind of its outcome, and `reply` is the
     /// response to the client.
-    pub(crate) fn begin(&mut self, before: &[u8; 32], index: u64, outcome: u8, reply: &[u8]) {
+    pub(crate) fn begin(&mut self, format_level: u8, before: &[u8; 32], index: u64, outcome: u8, reply: &[u8]) {
+        self.format_level = format_level;
         let mut head = [0; 49];
         head[..32].copy_from_slice(before);
         head[32..40].copy_from_slice(&index.to_le_bytes());
@@ -53,7 +62,12 @@ impl Chain {
             head[8..16].copy_from_slice(&(key.len() as u64).to_le_bytes());
             head[16] = u8::from(value.is_some());
             head[17..].copy_from_slice(&(value.map_or(0, <[u8]>::len) as u64).to_le_bytes());
-            self.add(&head).add(key).add(value.unwrap_or_default());
+            let value = value.unwrap_or_default();
+            if self.format_level >= DIGEST_LEVEL && value.len() >= DIGESTED_BYTES_MIN {
+                self.add(&head).add(key).add(&xxh3_128(value).to_le_bytes());
+            } else {
+                self.add(&head).add(key).add(value);
+            }
         }
     }
 
@@ -77,15 +91,32 @@ impl Chain {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use outboard_store::{MemoryStore, Store, Table};
 
     #[test]
     fn the_pieces_do_not_change_the_hash() {
         let mut chain = Chain::default();
         for length in [0, 1, PIECE_BYTES - 50, PIECE_BYTES - 49, PIECE_BYTES, 5 * PIECE_BYTES + 7, 3] {
             let reply: Vec<u8> = (0..length).map(|at| (at % 251) as u8).collect();
-            chain.begin(&[0; 32], 0, 0, &reply);
+            chain.begin(1, &[0; 32], 0, 0, &reply);
             let whole = [&[0; 41][..], &(length as u64).to_le_bytes(), &reply].concat();
             assert_eq!(chain.end(), *blake3::hash(&whole).as_bytes(), "{length}");
+        }
+    }
+
+    #[test]
+    fn a_long_value_enters_as_its_digest_only_from_level_6_on() {
+        let value: Vec<u8> = (0..=255).collect();
+        let digest = xxh3_128(&value).to_le_bytes();
+        for (level, value, hashed) in [(5, &value[..], &value[..]), (6, &value[1..], &value[1..]), (6, &value, &digest)]
+        {
+            let (mut chain, mut txn) = (Chain::default(), Transaction::new(MemoryStore::new().view()));
+            txn.put(Table(9), b"k", value.to_vec()).expect("a short key");
+            chain.begin(level, &[0; 32], 0, 0, b"");
+            chain.writes(&txn);
+            let [table, key_bytes, value_bytes] = [9, 1, value.len() as u64].map(u64::to_le_bytes);
+            let whole = [&[0; 49][..], &table, &key_bytes, &[1], &value_bytes, b"k", hashed].concat();
+            assert_eq!(chain.end(), *blake3::hash(&whole).as_bytes(), "{} bytes at level {level}", value.len());
         }
     }
 
@@ -93,7 +124,7 @@ mod tests {
     fn the_chain_depends_on_every_part_of_an_entry() {
         let plain = |before: u8, index, outcome, reply: &[u8]| {
             let mut chain = Chain::default();
-            chain.begin(&[before; 32], index, outcome, reply);
+            chain.begin(1, &[before; 32], index, outcome, reply);
             chain.end()
         };
         let base = plain(0, 1, 0, b"+OK\r\n");
