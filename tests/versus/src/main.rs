@@ -7,6 +7,7 @@
 //! | `draw` | none: it makes the table and the picture of a saved run of `redis` | `speed.md` |
 //! | `modules` | JSON and search in the engine `redis-stack` | `measurements.md`, `redis/modules/` |
 //! | `distant` | the same servers with a slower network and disk | `latency.md`, `distant/` |
+//! | `large` | Kvrocks, with more data than memory | `large-data.md`, `large/` |
 //! | a flag, or none | etcd | `etcd/` |
 
 #[cfg(feature = "etcd")]
@@ -16,8 +17,14 @@ mod distant;
 #[cfg(feature = "etcd")]
 mod etcd;
 mod figures;
+#[cfg(target_os = "linux")]
+mod generator;
+#[cfg(target_os = "linux")]
+mod large;
 mod outboard;
 mod pages;
+#[cfg(target_os = "linux")]
+mod poller;
 mod process;
 mod redis;
 mod site;
@@ -30,9 +37,13 @@ fn main() -> anyhow::Result<()> {
         Some("draw") => redis::draw(args.skip(1)),
         #[cfg(target_os = "linux")]
         Some("distant") => distant::compare(args.skip(1)),
+        #[cfg(target_os = "linux")]
+        Some("large") => large::compare(args.skip(1)),
         #[cfg(feature = "etcd")]
         _ => etcd::run(args),
         #[cfg(not(feature = "etcd"))]
-        _ => anyhow::bail!("this build lacks the feature `etcd`; choose `redis`, `modules`, `distant` or `draw`"),
+        _ => anyhow::bail!(
+            "this build lacks the feature `etcd`; choose `redis`, `modules`, `distant`, `large` or `draw`"
+        ),
     }
 }

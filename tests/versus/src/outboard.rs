@@ -9,7 +9,8 @@ use std::process::Command;
 use std::time::{Duration, Instant};
 
 pub(crate) const NODES: usize = 3;
-const START_TIMEOUT: Duration = Duration::from_secs(60);
+/// Each node compiles its engine at a low priority, which takes minutes on a busy machine.
+const START_TIMEOUT: Duration = Duration::from_secs(300);
 
 /// The nodes and the administrator's context.
 pub(crate) struct Cluster {
@@ -36,8 +37,14 @@ pub(crate) fn build() -> Result<PathBuf> {
 
 impl Cluster {
     /// Creates a cluster, starts its nodes and waits until all of them serve.
-    /// `redis_ports` has a port for each node, or none.
-    pub(crate) fn start(program: &Path, folder: &Path, redis_ports: Vec<u16>, site: &dyn Site) -> Result<Cluster> {
+    /// `redis_ports` has a port for each node, or none. Each node gets the `flags`.
+    pub(crate) fn start(
+        program: &Path,
+        folder: &Path,
+        redis_ports: Vec<u16>,
+        site: &dyn Site,
+        flags: &[String],
+    ) -> Result<Cluster> {
         let ports = free_ports(NODES)?;
         let advertised = ports.iter().map(|port| site.udp_route(*port)).collect::<Result<Vec<u16>>>()?;
         let nodes: Vec<String> = (1..).zip(&advertised).map(|(n, port)| format!("n{n}=127.0.0.1:{port}")).collect();
@@ -46,7 +53,7 @@ impl Cluster {
         let start = |number: usize| {
             let name = format!("n{number}");
             let mut command = site.command(program);
-            command.args(["start", "--data-dir"]).arg(folder.join(&name));
+            command.args(["start", "--data-dir"]).arg(folder.join(&name)).args(flags);
             if advertised != ports {
                 command.args(["--listen", &format!("127.0.0.1:{}", ports[number - 1])]);
                 command.args(["--advertise", &format!("127.0.0.1:{}", advertised[number - 1])]);
@@ -81,6 +88,16 @@ impl Cluster {
         let number: usize =
             name.trim_start_matches('n').parse().with_context(|| format!("{name} is not a node of this cluster"))?;
         self.redis_ports.get(number - 1).copied().context("the nodes serve no Redis clients")
+    }
+
+    /// Waits until the cluster is healthy, and makes the node with this port for Redis clients lead.
+    pub(crate) fn restore_leader(&self, redis_port: u16) -> Result<()> {
+        self.wait_until_healthy()?;
+        if self.leaders_redis_port()? != redis_port {
+            let index = self.redis_ports.iter().position(|port| *port == redis_port).context("no node has the port")?;
+            self.document(&["leader", "transfer", &format!("n{}", index + 1)])?;
+        }
+        Ok(())
     }
 
     /// Checks that the states of all nodes are equal after the benchmark.

@@ -16,6 +16,12 @@ pub(crate) fn with_section(page: &str, section: &str, text: &str) -> Result<Stri
     Ok(format!("{before}{begin}{text}{end}{after}"))
 }
 
+/// Replaces a section of a page with results and the command that repeats them.
+pub(crate) fn publish(page: &str, section: &str, results: &str, command: &str) -> Result<()> {
+    let page = file(page);
+    write(&page, &with_section(&read(&page)?, section, &format!("{results}\n\n```sh\n{command}\n```\n"))?)
+}
+
 pub(crate) fn file(name: &str) -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join(name)
 }

@@ -1,6 +1,7 @@
 //! Child processes that end together with this one, and their ports and directory.
 
 use anyhow::{Context, Result, bail};
+use rustix::process::{Pid, Signal, kill_process};
 use std::fs::File;
 use std::net::{TcpListener, UdpSocket};
 use std::path::Path;
@@ -23,6 +24,10 @@ impl Server {
 
     pub(crate) fn id(&self) -> u32 {
         self.0.id()
+    }
+
+    pub(crate) fn signal(&self, signal: Signal) -> Result<()> {
+        Ok(kill_process(Pid::from_child(&self.0), signal)?)
     }
 
     /// Returns the processor time of the process and of its finished children so far, in

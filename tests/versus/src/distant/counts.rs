@@ -2,8 +2,8 @@
 //! it on idle servers without delays, with a long round trip, and with a long sync. A count is the
 //! growth of the median latency divided by the growth of the delay.
 
-use super::group::{Achieved, Delays, Group, ms};
-use crate::figures::{markdown, median};
+use super::group::{Achieved, Delays, Group};
+use crate::figures::{markdown, median, ms};
 use crate::redis::protocol::Connection;
 use anyhow::Result;
 use std::thread::sleep;

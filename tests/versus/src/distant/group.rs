@@ -2,7 +2,7 @@
 
 use super::disk::SlowDisk;
 use super::proxy::{Probe, Proxy};
-use crate::figures::median;
+use crate::figures::{median, ms};
 use crate::redis::peer::{Peer, Servers};
 use crate::site::Site;
 use anyhow::{Context, Result, ensure};
@@ -92,8 +92,4 @@ impl Group {
         let sync_ms = ms(after.total - before.total) / (after.count - before.count) as f64;
         Ok((result, Achieved { round_trip_ms: median(probes), sync_ms }))
     }
-}
-
-pub(super) fn ms(duration: Duration) -> f64 {
-    duration.as_secs_f64() * 1_000.0
 }

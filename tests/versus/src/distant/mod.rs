@@ -1,14 +1,13 @@
 //! Benchmarks the servers for Redis clients with the network and the disks of a data centre.
 //!
 //! `group.rs` starts a peer behind the delays of `proxy.rs` and `disk.rs`. `counts.rs` counts the
-//! round trips and syncs of a request, and `rates.rs` runs the loads of `generator.rs`. Each of the
+//! round trips and syncs of a request, and `rates.rs` runs the loads of `load.rs`. Each of the
 //! two has a section in the manual's `latency.md`.
 
 mod counts;
 mod disk;
-mod generator;
 mod group;
-mod poller;
+mod load;
 mod proxy;
 mod rates;
 
@@ -44,9 +43,8 @@ pub(crate) fn compare(args: impl Iterator<Item = String>) -> Result<()> {
         println!("{origin} {results}\n");
         groups.iter().try_for_each(|group| group.servers.check(group.peer))?;
         if publish {
-            let text = format!("{origin} {results}\n\n```sh\n{COMMAND} distant --only {name}{flags} {peers}\n```\n");
-            let page = pages::file(PAGE);
-            pages::write(&page, &pages::with_section(&pages::read(&page)?, name, &text)?)?;
+            let command = format!("{COMMAND} distant --only {name}{flags} {peers}");
+            pages::publish(PAGE, name, &format!("{origin} {results}"), &command)?;
         }
     }
     Ok(())

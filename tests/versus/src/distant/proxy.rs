@@ -2,7 +2,7 @@
 //! direction. One thread serves all routes from one queue, so nothing is reordered. Its sockets
 //! stay open until it is dropped.
 
-use super::poller::{Poller, sharpen_timers};
+use crate::poller::{Poller, sharpen_timers};
 use anyhow::{Context, Result};
 use std::collections::{HashMap, VecDeque};
 use std::io::{Read, Write};

@@ -1,8 +1,9 @@
 //! Measures the rate and the latency of each load in alternating rounds, and tabulates the medians.
 
-use super::generator::{self, Load, Operation, Speed};
-use super::group::{Achieved, Delays, Group, ms};
-use crate::figures::{markdown, median, rounded};
+use super::group::{Achieved, Delays, Group};
+use super::load::{Clients, Load, Operation};
+use crate::figures::{markdown, median, ms, rounded};
+use crate::generator::{self, Speed};
 use crate::redis::peer::Peer;
 use anyhow::{Result, ensure};
 use std::time::Duration;
@@ -45,7 +46,8 @@ pub(super) fn measure(groups: &[Group], rounds: usize, seconds: u64) -> Result<S
 }
 
 fn measure_once(group: &Group, load: Load, length: Duration) -> Result<(Speed, Achieved)> {
-    let (speed, achieved) = group.observe(DELAYS, || generator::run(group, load, DELAYS.round_trip, length))?;
+    let (port, mut clients) = (group.servers.port, Clients::new(load, group.peer));
+    let (speed, achieved) = group.observe(DELAYS, || generator::run(port, &mut clients, DELAYS.round_trip, length))?;
     if load.operation != Operation::Get {
         let round_trips = if group.peer == Peer::RedisSynced { 1 } else { 2 };
         let is_delayed =

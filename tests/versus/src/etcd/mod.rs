@@ -74,11 +74,11 @@ pub(crate) fn run(args: impl Iterator<Item = String>) -> Result<()> {
 async fn compare(arguments: &Arguments, program: &Path, folder: &Path) -> Result<()> {
     let duration = Duration::from_secs(arguments.seconds);
     let etcd = cluster::Cluster::start(&folder.join("etcd"), arguments.connections).await?;
-    let outboard = outboard::Cluster::start(program, &folder.join("outboard"), Vec::new(), &Local)?;
+    let outboard = outboard::Cluster::start(program, &folder.join("outboard"), Vec::new(), &Local, &[])?;
     let earlier = arguments
         .against
         .as_ref()
-        .map(|program| outboard::Cluster::start(program, &folder.join("earlier"), Vec::new(), &Local));
+        .map(|program| outboard::Cluster::start(program, &folder.join("earlier"), Vec::new(), &Local, &[]));
     let earlier = earlier.transpose()?;
     let mut report = Report::new(etcd.version(), &bench::version(program)?, arguments.seconds);
     eprintln!("{}", report.title());

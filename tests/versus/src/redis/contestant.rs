@@ -132,11 +132,11 @@ impl<'a> Contestant<'a> {
 
     /// Runs the client, and adds the processor time of the servers to its result.
     fn measure(&mut self, load: Load, length: Length) -> Result<Measured> {
-        let (processes, cluster) = match &self.servers.processes {
-            Processes::Outboard(cluster) => (cluster.servers(), Some(cluster)),
-            Processes::Others(servers) => (servers.as_slice(), None),
+        let cluster = match &self.servers.processes {
+            Processes::Outboard(cluster) => Some(cluster),
+            Processes::Others(_) => None,
         };
-        let processor_us = || processes.iter().map(Server::processor_us).sum::<f64>();
+        let processor_us = || self.servers.processes().iter().map(Server::processor_us).sum::<f64>();
         let clocks = || cluster.map(|cluster| Clocks::read(cluster, self.servers.port));
         let (before_us, before) = (processor_us(), clocks());
         let rate = match (&self.clients.bullmq, length) {

@@ -6,6 +6,7 @@ use crate::outboard::{Cluster, NODES};
 use crate::process::{Server, free_ports, output};
 use crate::site::Site;
 use anyhow::{Context, Result, ensure};
+use rustix::process::Signal;
 use std::io::{Read, Write};
 use std::net::TcpStream;
 use std::path::Path;
@@ -49,6 +50,13 @@ pub(crate) enum Processes {
 }
 
 impl Servers {
+    pub(crate) fn processes(&self) -> &[Server] {
+        match &self.processes {
+            Processes::Outboard(cluster) => cluster.servers(),
+            Processes::Others(servers) => servers,
+        }
+    }
+
     /// Writes a value to every key of the benchmark.
     pub(crate) fn fill(&self, peer: Peer) -> Result<()> {
         let mut stream = TcpStream::connect(("127.0.0.1", self.port))?;
@@ -74,6 +82,20 @@ impl Servers {
         let Processes::Outboard(cluster) = &self.processes else { return Ok(()) };
         ensure!(cluster.leaders_redis_port()? == self.port, "{}: the leader has changed", peer.title());
         cluster.check()
+    }
+
+    /// Stops the processes, so that they do no background work.
+    pub(crate) fn pause(&self) -> Result<()> {
+        self.processes().iter().try_for_each(|process| process.signal(Signal::STOP))
+    }
+
+    /// Continues the processes of Outboard or Kvrocks, and waits until they replicate as before.
+    pub(crate) fn resume(&self) -> Result<()> {
+        self.processes().iter().try_for_each(|process| process.signal(Signal::CONT))?;
+        match &self.processes {
+            Processes::Outboard(cluster) => cluster.restore_leader(self.port),
+            Processes::Others(_) => await_replicas(self.port),
+        }
     }
 
     /// The port of another node that accepts all commands, if there is one.
@@ -136,38 +158,49 @@ impl Peer {
 
     /// Starts the processes in a new directory, and waits until they accept writes.
     pub(crate) fn start(self, program: &Path, folder: &Path, site: &dyn Site) -> Result<Servers> {
+        self.start_with(program, folder, site, &[])
+    }
+
+    /// Like [`Peer::start`], with further flags for each process.
+    pub(crate) fn start_with(
+        self,
+        program: &Path,
+        folder: &Path,
+        site: &dyn Site,
+        flags: &[String],
+    ) -> Result<Servers> {
         let servers = match self {
-            Peer::Outboard | Peer::Earlier(_) => outboard(program, folder, site),
-            Peer::Valkey => valkey(program, folder, site),
-            Peer::Kvrocks => kvrocks(program, folder, site),
-            Peer::RaftKv => raft_kv(program, folder),
-            Peer::RedisSynced => redis(program, "--appendonly yes --appendfsync always", folder, site),
-            Peer::Redis => redis(program, "--appendonly no", folder, site),
+            Peer::Outboard | Peer::Earlier(_) => outboard(program, folder, site, flags),
+            Peer::Valkey => valkey(program, folder, site, flags),
+            Peer::Kvrocks => kvrocks(program, folder, site, flags),
+            Peer::RaftKv => raft_kv(program, folder, flags),
+            Peer::RedisSynced => redis(program, "--appendonly yes --appendfsync always", folder, site, flags),
+            Peer::Redis => redis(program, "--appendonly no", folder, site, flags),
         };
         servers.with_context(|| format!("failed to start {}", self.title()))
     }
 }
 
-fn outboard(program: &Path, folder: &Path, site: &dyn Site) -> Result<Servers> {
-    let cluster = Cluster::start(program, folder, free_ports(NODES)?, site)?;
+fn outboard(program: &Path, folder: &Path, site: &dyn Site, flags: &[String]) -> Result<Servers> {
+    let cluster = Cluster::start(program, folder, free_ports(NODES)?, site, flags)?;
     Ok(Servers { port: cluster.leaders_redis_port()?, processes: Processes::Outboard(cluster) })
 }
 
-fn redis(program: &Path, settings: &str, folder: &Path, site: &dyn Site) -> Result<Servers> {
+fn redis(program: &Path, settings: &str, folder: &Path, site: &dyn Site, flags: &[String]) -> Result<Servers> {
     output(Command::new("redis-benchmark").arg("--version"))
         .and(output(Command::new(program).arg("--version")))
         .context("redis-server or redis-benchmark is missing: apt-get install redis-server")?;
     let servers = start_group(program, 1, folder, site, |command, _| {
-        command.args(["--save", ""]).args(settings.split(' '));
+        command.args(["--save", ""]).args(settings.split(' ')).args(flags);
     })?;
     await_set(servers.port)?;
     Ok(servers)
 }
 
-fn valkey(program: &Path, folder: &Path, site: &dyn Site) -> Result<Servers> {
+fn valkey(program: &Path, folder: &Path, site: &dyn Site, flags: &[String]) -> Result<Servers> {
     let servers = start_group(program, 3, folder, site, |command, primary| {
         command.args(["--save", "", "--appendonly", "yes", "--appendfsync", "always"]);
-        command.args(["--repl-diskless-sync-delay", "0"]);
+        command.args(["--repl-diskless-sync-delay", "0"]).args(flags);
         if let Some(port) = primary {
             command.args(["--replicaof", "127.0.0.1", &port.to_string()]);
         }
@@ -176,15 +209,20 @@ fn valkey(program: &Path, folder: &Path, site: &dyn Site) -> Result<Servers> {
     Ok(servers)
 }
 
-fn kvrocks(program: &Path, folder: &Path, site: &dyn Site) -> Result<Servers> {
+fn kvrocks(program: &Path, folder: &Path, site: &dyn Site, flags: &[String]) -> Result<Servers> {
     let servers = start_group(program, 3, folder, site, |command, primary| {
-        command.args(["--rocksdb.write_options.sync", "yes", "--replication-group-sync", "yes"]);
+        command.args(["--rocksdb.write_options.sync", "yes", "--replication-group-sync", "yes"]).args(flags);
         if let Some(port) = primary {
             command.args(["--slaveof", &format!("127.0.0.1 {port}")]);
         }
     })?;
-    await_reply(servers.port, &format!("{}WAIT 2 500\r\n", set("k")), "+OK\r\n:2\r\n")?;
+    await_replicas(servers.port)?;
     Ok(servers)
+}
+
+/// Waits until both replicas of a primary acknowledge a write.
+fn await_replicas(port: u16) -> Result<()> {
+    await_reply(port, &format!("{}WAIT 2 500\r\n", set("k")), "+OK\r\n:2\r\n")
 }
 
 /// Starts processes that have the flags of redis-server. `configure` adds further flags, and gets
@@ -209,7 +247,7 @@ fn start_group(
     Ok(Servers { port: ports[0], processes: Processes::Others(ports.iter().map(start).collect::<Result<_>>()?) })
 }
 
-fn raft_kv(program: &Path, folder: &Path) -> Result<Servers> {
+fn raft_kv(program: &Path, folder: &Path, flags: &[String]) -> Result<Servers> {
     let program = program.canonicalize().with_context(|| format!("{} can't be found", program.display()))?;
     let ports = free_ports(6)?;
     let cluster = ports[..3].iter().map(|port| format!("127.0.0.1:{port}")).collect::<Vec<_>>().join(",");
@@ -219,7 +257,7 @@ fn raft_kv(program: &Path, folder: &Path) -> Result<Servers> {
         std::fs::create_dir_all(&folder)?;
         let mut command = Command::new(&program);
         command.current_dir(&folder).args(["--id", &(index + 1).to_string(), "--port", &port.to_string()]);
-        servers.push(Server::start(command.arg(format!("--cluster={cluster}")), &folder.join("log"))?);
+        servers.push(Server::start(command.arg(format!("--cluster={cluster}")).args(flags), &folder.join("log"))?);
     }
     // The leader answers fastest.
     let times = ports[3..].iter().map(|port| {

@@ -72,7 +72,11 @@ impl Connection {
         Ok(&self.input)
     }
 
-    fn send_words<'a>(&mut self, commands: impl Iterator<Item = impl Iterator<Item = &'a str> + Clone>) -> Result<()> {
+    /// Sends commands as one pipeline.
+    pub(crate) fn send_words<'a>(
+        &mut self,
+        commands: impl Iterator<Item = impl Iterator<Item = &'a str> + Clone>,
+    ) -> Result<()> {
         assert!(self.is_answered(), "a connection has one request at a time");
         self.input.clear();
         self.parsed = 0;
@@ -87,6 +91,11 @@ impl Connection {
 
     pub(crate) fn is_answered(&self) -> bool {
         self.replies_due == 0
+    }
+
+    /// What has arrived of the replies to the latest pipeline.
+    pub(crate) fn replies(&self) -> &[u8] {
+        &self.input
     }
 
     /// Reads from the socket once.

@@ -4,7 +4,7 @@ use super::{Bench, queries, table, words};
 use crate::process::{Server, output};
 use crate::redis::CLIENTS;
 use crate::redis::contestant::parse;
-use crate::redis::peer::{Peer, Processes, Servers};
+use crate::redis::peer::{Peer, Servers};
 use crate::redis::protocol::Connection;
 use crate::site::Local;
 use anyhow::{Context, Result};
@@ -58,11 +58,7 @@ fn figures(command: &str) -> [String; 2] {
 
 /// Returns the commands per second, and the processor time of all servers for one in microseconds.
 fn measure(bench: &Bench, servers: &Servers, pipeline: u32, command: &str, wait: Option<&str>) -> Result<[f64; 2]> {
-    let processes = match &servers.processes {
-        Processes::Outboard(cluster) => cluster.servers(),
-        Processes::Others(processes) => processes,
-    };
-    let processor_us = || processes.iter().map(Server::processor_us).sum::<f64>();
+    let processor_us = || servers.processes().iter().map(Server::processor_us).sum::<f64>();
     let (sequence, commands) = match wait {
         Some(wait) => (format!("-- {command} ; {wait}"), 2.0),
         None => (format!("-P {pipeline} {command}"), 1.0),

@@ -10,28 +10,28 @@ use std::time::Instant;
 /// Number of sockets that one wait returns, so that reading them does not delay a deadline much.
 const EVENTS_MAX: usize = 64;
 
-pub(super) struct Poller(OwnedFd);
+pub(crate) struct Poller(OwnedFd);
 
 /// Makes the timers of this thread precise. It must not start servers, which would inherit that.
-pub(super) fn sharpen_timers() -> Result<()> {
+pub(crate) fn sharpen_timers() -> Result<()> {
     rustix::thread::set_current_timer_slack(Some(NonZeroU64::MIN))
 }
 
 impl Poller {
-    pub(super) fn new() -> Result<Poller> {
+    pub(crate) fn new() -> Result<Poller> {
         epoll::create(epoll::CreateFlags::CLOEXEC).map(Poller)
     }
 
-    pub(super) fn add(&self, socket: impl AsFd, index: usize) -> Result<()> {
+    pub(crate) fn add(&self, socket: impl AsFd, index: usize) -> Result<()> {
         epoll::add(&self.0, socket, epoll::EventData::new_u64(index as u64), epoll::EventFlags::IN)
     }
 
-    pub(super) fn remove(&self, socket: impl AsFd) -> Result<()> {
+    pub(crate) fn remove(&self, socket: impl AsFd) -> Result<()> {
         epoll::delete(&self.0, socket)
     }
 
     /// Returns the indexes of readable sockets, or none at the deadline.
-    pub(super) fn wait(&self, deadline: Instant) -> Result<impl Iterator<Item = usize> + use<>> {
+    pub(crate) fn wait(&self, deadline: Instant) -> Result<impl Iterator<Item = usize> + use<>> {
         let mut events = Vec::with_capacity(EVENTS_MAX);
         retry_on_intr(|| {
             let timeout = Timespec::try_from(deadline.saturating_duration_since(Instant::now())).ok();

@@ -1,0 +1,95 @@
+//! The load generator: one thread with many clients, each of which has one request at a time. A
+//! client can hold each message for a round trip, which stands for its distance from the server.
+//! A latency includes that time, and ends with the last reply of the request.
+
+use crate::figures::ms;
+use crate::poller::{Poller, sharpen_timers};
+use crate::redis::protocol::Connection;
+use anyhow::{Result, ensure};
+use std::collections::VecDeque;
+use std::time::{Duration, Instant};
+
+/// Time at the start of each measurement that is not counted.
+const WARMUP: Duration = Duration::from_millis(250);
+/// Time after the end of a measurement at which a server counts as stuck.
+const TIMEOUT: Duration = Duration::from_secs(30);
+
+/// Decides what the clients send, and checks what they receive.
+pub(crate) trait Requests {
+    fn clients(&self) -> usize;
+    /// Sends the next message of a client.
+    fn send(&mut self, client: usize, connection: &mut Connection) -> Result<()>;
+    /// Takes all replies to the latest message of a client.
+    fn receive(&mut self, client: usize, replies: &[u8]) -> Result<Progress>;
+}
+
+/// The state of a request after the replies to a message.
+#[derive(Copy, Clone, Eq, PartialEq, Debug)]
+pub(crate) enum Progress {
+    Complete,
+    /// The next message belongs to the same request.
+    Continues,
+}
+
+#[derive(Copy, Clone, Debug)]
+pub(crate) struct Speed {
+    pub(crate) per_second: f64,
+    pub(crate) p50_ms: f64,
+    pub(crate) p99_ms: f64,
+    /// Number of complete requests, including those of the warm-up.
+    pub(crate) requests: u64,
+}
+
+/// Runs a load. The measurement begins and ends with a reply, so that the rate is also right for a
+/// server that replies rarely. The calling thread must not start servers afterwards, because they
+/// would inherit its precise timers.
+pub(crate) fn run(port: u16, load: &mut impl Requests, round_trip: Duration, length: Duration) -> Result<Speed> {
+    sharpen_timers()?;
+    let poller = Poller::new()?;
+    let mut connections = Vec::new();
+    for index in 0..load.clients() {
+        connections.push(Connection::open(port)?);
+        poller.add(connections[index].stream(), index)?;
+    }
+    let start = Instant::now();
+    let deadline = start + length + TIMEOUT;
+    let mut began = vec![start; load.clients()];
+    let mut held: VecDeque<_> = (0..load.clients()).map(|index| (start + round_trip, index)).collect();
+    let mut warm_at = None;
+    let (mut latencies, mut requests) = (Vec::new(), 0);
+    loop {
+        let now = Instant::now();
+        ensure!(now < deadline, "the server has stopped replying");
+        while let Some((_, index)) = held.pop_front_if(|(due, _)| *due <= now) {
+            load.send(index, &mut connections[index])?;
+        }
+        for index in poller.wait(held.front().map_or(deadline, |(due, _)| *due))? {
+            connections[index].receive()?;
+            if !connections[index].is_answered() {
+                continue;
+            }
+            let now = Instant::now();
+            held.push_back((now + round_trip, index));
+            if load.receive(index, connections[index].replies())? == Progress::Continues {
+                continue;
+            }
+            requests += 1;
+            if let Some(warm_at) = warm_at {
+                latencies.push(now - began[index]);
+                if now - warm_at >= length {
+                    return Ok(speed(latencies, now - warm_at, requests));
+                }
+            } else if now - start >= WARMUP {
+                warm_at = Some(now);
+            }
+            began[index] = now;
+        }
+    }
+}
+
+fn speed(mut latencies: Vec<Duration>, elapsed: Duration, requests: u64) -> Speed {
+    latencies.sort_unstable();
+    let percentile = |percent: usize| ms(latencies[(latencies.len() * percent).div_ceil(100) - 1]);
+    let per_second = latencies.len() as f64 / elapsed.as_secs_f64();
+    Speed { per_second, p50_ms: percentile(50), p99_ms: percentile(99), requests }
+}
