@@ -6,7 +6,7 @@ use super::load::{BULLMQ, LPUSH, Load, RPOP};
 use super::peer::{Peer, Processes, Servers};
 use super::protocol::{Connection, replies};
 use super::threads::Clocks;
-use super::{CLIENTS, KEYS, Measured, Rate};
+use super::{CLIENTS, Measured, Rate};
 use crate::process::{Server, output};
 use anyhow::{Context, Result};
 use std::collections::HashMap;
@@ -167,7 +167,8 @@ impl<'a> Contestant<'a> {
             Length::Seconds(seconds) => format!("--duration {seconds}"),
         };
         let program = self.clients.valkey_benchmark.as_deref().unwrap_or(Path::new("redis-benchmark"));
-        let arguments = format!("-p {} -c {CLIENTS} -r {KEYS} --csv {length} {sequence}", self.servers.port);
+        let (port, range) = (self.servers.port, load.range);
+        let arguments = format!("-p {port} -c {CLIENTS} -r {range} --csv {length} {sequence}");
         let rate = parse(&String::from_utf8_lossy(&output(Command::new(program).args(arguments.split(' ')))?))?;
         if commands == pipeline {
             return Ok(rate);

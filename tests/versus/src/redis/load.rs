@@ -1,5 +1,7 @@
 //! The loads: the tests of redis-benchmark, and BullMQ.
 
+use super::KEYS;
+
 /// Parameters of redis-benchmark.
 #[derive(Copy, Clone, Eq, PartialEq, Hash, Debug)]
 pub(super) struct Load {
@@ -10,21 +12,24 @@ pub(super) struct Load {
     pub(super) times: u64,
     /// The command of a test that writes.
     pub(super) write: Option<&'static str>,
+    /// Number of values that `__rand_int__` can have.
+    pub(super) range: u64,
 }
 
 const fn write(test: &'static str, command: &'static str) -> Load {
-    Load { test, pipeline: 1, times: 1, write: Some(command) }
+    Load { test, pipeline: 1, times: 1, write: Some(command), range: KEYS }
 }
 
 pub(super) const SET: Load = write("set", "SET key:__rand_int__ VXK");
-pub(super) const GET: Load = Load { test: "get", pipeline: 1, times: 2, write: None };
+pub(super) const GET: Load = Load { test: "get", pipeline: 1, times: 2, write: None, range: KEYS };
 pub(super) const PIPELINED_SET: Load = Load { pipeline: 16, times: 5, ..SET };
 pub(super) const PIPELINED_GET: Load = Load { pipeline: 16, times: 15, ..GET };
 pub(super) const LPUSH: Load = write("lpush", "LPUSH mylist VXK");
 pub(super) const RPOP: Load = write("rpop", "RPOP mylist");
-pub(super) const SADD: Load = write("sadd", "SADD myset element:__rand_int__");
+/// The range is the largest that the client accepts, so that practically every member is new.
+pub(super) const SADD: Load = Load { range: i32::MAX as u64, ..write("sadd", "SADD myset element:__rand_int__") };
 pub(super) const ZADD: Load = write("zadd", "ZADD myzset __rand_int__ element:__rand_int__");
-pub(super) const BULLMQ: Load = Load { test: "bullmq", pipeline: 1, times: 1, write: None };
+pub(super) const BULLMQ: Load = Load { test: "bullmq", pipeline: 1, times: 1, write: None, range: KEYS };
 
 /// The measurements of a round. RPOP takes what LPUSH has added.
 pub(super) const LOADS: [Load; 12] = [
