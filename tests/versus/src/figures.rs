@@ -2,6 +2,27 @@
 
 use std::time::Duration;
 
+/// A measured ratio, and the least that a goal asks for.
+pub(crate) struct Ratio {
+    pub(crate) title: String,
+    pub(crate) measured: f64,
+    pub(crate) goal: f64,
+}
+
+impl Ratio {
+    pub(crate) fn is_met(&self) -> bool {
+        self.measured >= self.goal
+    }
+}
+
+pub(crate) fn goals_table(ratios: impl Iterator<Item = Ratio>) -> String {
+    let rows = ratios.map(|ratio| {
+        let met = if ratio.is_met() { "yes" } else { "no" };
+        vec![ratio.title, format!("{:.2}", ratio.measured), format!("{:.2}", ratio.goal), met.to_owned()]
+    });
+    markdown(&["ratio of medians", "measured", "goal", "met"], rows)
+}
+
 /// Returns the median; for an even number of values, the mean of the middle two.
 pub(crate) fn median(mut values: Vec<f64>) -> f64 {
     if values.is_empty() {

@@ -35,6 +35,12 @@ pub(crate) fn build() -> Result<PathBuf> {
     executables.next_back().context("cargo did not report an executable")
 }
 
+/// Returns whether the help of `outboard start` lists a flag.
+pub(crate) fn has_start_flag(program: &Path, flag: &str) -> Result<bool> {
+    let help = output(Command::new(program).args(["start", "--help"]))?;
+    Ok(String::from_utf8_lossy(&help).split([' ', '\n', '[', '=']).any(|word| word == flag))
+}
+
 impl Cluster {
     /// Creates a cluster, starts its nodes and waits until all of them serve.
     /// `redis_ports` has a port for each node, or none. Each node gets the `flags`.

@@ -4,6 +4,7 @@
 
 use super::group::{Achieved, Delays, Group};
 use crate::figures::{markdown, median, ms};
+use crate::redis::peer::Peer;
 use crate::redis::protocol::Connection;
 use anyhow::Result;
 use std::thread::sleep;
@@ -34,7 +35,6 @@ enum Node {
     Follower,
 }
 
-/// The write comes first, because it creates the key of the reads.
 const CASES: [(&str, Request, Node); 6] = [
     ("write", Request::Write, Node::Leader),
     ("read", Request::Read, Node::Leader),
@@ -87,7 +87,8 @@ impl Passes {
                     Node::Leader => Some(group.servers.port),
                     Node::Follower => group.servers.follower_port(),
                 };
-                port.map(|port| median_ms(group, request, port, pause)).transpose()
+                let takes_part = group.peer != Peer::Leased || matches!(request, Request::Read);
+                port.filter(|_| takes_part).map(|port| median_ms(group, request, port, pause)).transpose()
             };
             group.observe(Delays { round_trip, sync }, || CASES.iter().map(time).collect())
         };
@@ -120,6 +121,10 @@ fn median_ms(group: &Group, request: Request, port: u16, pause: Duration) -> Res
         _ => (group.peer.wait(), None),
     };
     let (mut client, mut producer) = (Connection::open(port)?, Connection::open(port)?);
+    if let Request::Read = request {
+        client.send("SET counted VXK", None)?;
+        client.await_replies()?;
+    }
     let deadline = Instant::now() + SAMPLING_MAX;
     let mut samples = Vec::new();
     while samples.len() < SAMPLES && Instant::now() < deadline {

@@ -11,6 +11,7 @@ mod load;
 mod proxy;
 mod rates;
 
+use crate::figures::goals_table;
 use crate::pages::{self, COMMAND};
 use crate::process;
 use crate::redis::lineup::{self, Lineup};
@@ -25,7 +26,7 @@ const USAGE: &str = "[--only counts|rates] [--seconds 2] [--rounds 3] [--publish
 /// Runs the measurements and prints the results.
 pub(crate) fn compare(args: impl Iterator<Item = String>) -> Result<()> {
     let Arguments { lineup, only, seconds, rounds, publish, build } = Arguments::parse(args)?;
-    let programs = lineup.programs(&[Peer::RedisSynced])?;
+    let programs = lineup.programs(&[Peer::Leased, Peer::RedisSynced])?;
     let peers = lineup::flags(&programs.keys().copied().collect::<Vec<_>>());
     let origin = format!("The build is {}, on {}.", build.unwrap_or_else(pages::checkout), pages::machine());
     let folder = process::folder()?;
@@ -34,13 +35,16 @@ pub(crate) fn compare(args: impl Iterator<Item = String>) -> Result<()> {
         groups.push(Group::start(peer, &program, &folder.path().join(index.to_string()))?);
     }
     for part in only.map_or(vec![Part::Counts, Part::Rates], |part| vec![part]) {
-        let (name, flags, results) = match part {
-            Part::Counts => ("counts", String::new(), counts::measure(&groups)?),
+        let (name, flags, (results, goal)) = match part {
+            Part::Counts => ("counts", String::new(), (counts::measure(&groups)?, None)),
             Part::Rates => {
                 ("rates", format!(" --seconds {seconds} --rounds {rounds}"), rates::measure(&groups, rounds, seconds)?)
             }
         };
         println!("{origin} {results}\n");
+        if let Some(goal) = goal {
+            println!("{}\n", goals_table([goal].into_iter()));
+        }
         groups.iter().try_for_each(|group| group.servers.check(group.peer))?;
         if publish {
             let command = format!("{COMMAND} distant --only {name}{flags} {peers}");

@@ -2,7 +2,7 @@
 
 use super::group::{Achieved, Delays, Group};
 use super::load::{Clients, Load, Operation};
-use crate::figures::{markdown, median, ms, rounded};
+use crate::figures::{Ratio, markdown, median, ms, rounded};
 use crate::generator::{self, Speed};
 use crate::redis::peer::Peer;
 use anyhow::{Result, ensure};
@@ -12,9 +12,13 @@ const DELAYS: Delays = Delays { round_trip: Duration::from_millis(1), sync: Dura
 const CLIENTS: [usize; 3] = [1, 50, 500];
 const HEAD: [&str; 8] =
     ["load", "clients", "server", "per second", "median, ms", "p99, ms", "round trip, ms", "sync, ms"];
+/// The load of the goal.
+const SINGLE_GET: Load = Load { operation: Operation::Get, clients: 1 };
+/// The goal for Outboard's rate with a lease, as a multiple of that of Valkey.
+const LEASE_RATIO_MIN: f64 = 0.9;
 
-/// Returns the results as Markdown.
-pub(super) fn measure(groups: &[Group], rounds: usize, seconds: u64) -> Result<String> {
+/// Returns the results as Markdown, and the goal if both of its servers have run.
+pub(super) fn measure(groups: &[Group], rounds: usize, seconds: u64) -> Result<(String, Option<Ratio>)> {
     let writes =
         CLIENTS.map(|clients| [Operation::Set, Operation::SetThenWait].map(|operation| Load { operation, clients }));
     let loads = [writes.as_flattened(), &CLIENTS.map(|clients| Load { operation: Operation::Get, clients })].concat();
@@ -26,7 +30,7 @@ pub(super) fn measure(groups: &[Group], rounds: usize, seconds: u64) -> Result<S
         for (&load, results) in loads.iter().zip(&mut results) {
             // The order rotates, so that no server is always first.
             for (index, group) in groups.iter().enumerate().cycle().skip(round).take(groups.len()) {
-                if load.operation == Operation::SetThenWait && !group.stalls_pipelined_waits() {
+                if !takes_part(group, load) {
                     continue;
                 }
                 let result = measure_once(group, load, Duration::from_secs(seconds))?;
@@ -42,7 +46,26 @@ pub(super) fn measure(groups: &[Group], rounds: usize, seconds: u64) -> Result<S
             .filter(|(_, rounds)| !rounds.is_empty())
             .map(|(group, rounds)| row(*load, group.peer, rounds))
     });
-    Ok(format!("The figures are medians of {rounds} alternating rounds of {seconds} s.\n\n{}", markdown(&HEAD, rows)))
+    let table = markdown(&HEAD, rows);
+    let rate = |peer: Peer| {
+        let results = &results[loads.iter().position(|load| *load == SINGLE_GET)?];
+        let rounds = &results[groups.iter().position(|group| group.peer == peer)?];
+        Some(median(rounds.iter().map(|(speed, _)| speed.per_second).collect()))
+    };
+    let goal = rate(Peer::Leased).zip(rate(Peer::Valkey)).map(|(leased, valkey)| Ratio {
+        title: "GET with a lease against Valkey, one client".to_owned(),
+        measured: leased / valkey,
+        goal: LEASE_RATIO_MIN,
+    });
+    Ok((format!("The figures are medians of {rounds} alternating rounds of {seconds} s.\n\n{table}"), goal))
+}
+
+fn takes_part(group: &Group, load: Load) -> bool {
+    match load.operation {
+        Operation::Set => group.peer != Peer::Leased,
+        Operation::SetThenWait => group.stalls_pipelined_waits(),
+        Operation::Get => true,
+    }
 }
 
 fn measure_once(group: &Group, load: Load, length: Duration) -> Result<(Speed, Achieved)> {

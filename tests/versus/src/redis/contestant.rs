@@ -53,9 +53,10 @@ impl<'a> Contestant<'a> {
     /// Whether the server takes part in this load.
     pub(super) fn supports(&self, load: Load) -> bool {
         match self.peer {
-            Peer::Outboard | Peer::Earlier(_) => {
+            Peer::Outboard | Peer::OtherBuild(_) => {
                 load.needs_only_strings() || replies(self.servers.port, "LLEN mylist\r\n", ":").unwrap_or(false)
             }
+            Peer::Leased => load.is_get(),
             // BullMQ does not wait for replicas.
             Peer::Valkey | Peer::Kvrocks => load != BULLMQ,
             Peer::RaftKv | Peer::Redis => load.is_set_or_get(),

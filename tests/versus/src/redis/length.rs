@@ -41,7 +41,7 @@ impl Plan {
 
     /// Returns `None` if the measurement is left out.
     pub(super) fn length(self, load: Load, peer: Peer) -> Option<Length> {
-        let has_goal = GOALS.iter().any(|goal| goal.load == load && [Peer::Outboard, goal.peer].contains(&peer));
+        let has_goal = GOALS.iter().any(|goal| goal.load == load && (peer.is_build() || peer == goal.peer));
         match self {
             Plan::Requests(requests) => Some(Length::Requests(requests)),
             Plan::Timed { seconds, .. } if has_goal => Some(Length::Seconds(seconds)),
@@ -68,9 +68,11 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_the_two_sides_of_a_goal_get_the_full_time() -> Result<()> {
+    fn only_the_builds_and_the_peer_of_a_goal_get_the_full_time() -> Result<()> {
         let plan = Plan::new(None, None, Some(2))?;
-        for (peer, seconds) in [(Peer::Outboard, 10), (Peer::named("654df0a"), 10), (Peer::named("e7a8f6e"), 2)] {
+        for (peer, seconds) in
+            [(Peer::Outboard, 10), (Peer::named("packaged"), 10), (Peer::Valkey, 10), (Peer::Kvrocks, 2)]
+        {
             assert_eq!(plan.length(PIPELINED_SET, peer), Some(Length::Seconds(seconds)));
         }
         assert_eq!(Plan::new(None, None, Some(0))?.length(RPOP, Peer::Outboard), None);

@@ -1,15 +1,14 @@
 //! The flags that choose the servers of a run and name their programs.
 
-use super::peer::Peer;
+use super::peer::{LEASE_FLAG, Peer};
 use crate::outboard;
 use anyhow::{Result, bail, ensure};
 use std::collections::BTreeMap;
-use std::collections::btree_map::Entry;
 use std::path::{Path, PathBuf};
 
 pub(crate) const FLAGS: [&str; 6] = ["--outboard", "--against", "--valkey", "--kvrocks", "--raft-kv", "--peers"];
 pub(crate) const USAGE: &str =
-    "[--outboard PATH] [--against [NAME=]PATH]… [--valkey DIR] [--kvrocks PATH] [--peers valkey,redis-sync,…]";
+    "[--outboard PATH] [--against [NAME=]PATH]… [--valkey DIR] [--kvrocks PATH] [--peers lease,valkey,…]";
 
 /// The values of [`FLAGS`].
 #[derive(Default, Debug)]
@@ -23,10 +22,7 @@ impl Lineup {
     pub(crate) fn set(&mut self, flag: &str, value: &str) -> Result<()> {
         let (peer, program) = match flag {
             "--outboard" => (Peer::Outboard, value.into()),
-            "--against" => match value.split_once('=') {
-                Some((name, path)) if !name.contains('/') => (Peer::named(name), path.into()),
-                _ => (Peer::UNNAMED, value.into()),
-            },
+            "--against" => other_build(value)?,
             "--valkey" => (Peer::Valkey, Path::new(value).join("valkey-server")),
             "--kvrocks" => (Peer::Kvrocks, value.into()),
             "--raft-kv" => (Peer::RaftKv, value.into()),
@@ -44,14 +40,22 @@ impl Lineup {
         self.programs.get(&Peer::Valkey).map(|server| server.with_file_name("valkey-benchmark"))
     }
 
-    /// Returns the chosen servers, and builds Outboard if no flag names it. `redis` lists the
-    /// configurations of redis-server, which need no flag.
-    pub(crate) fn programs(&self, redis: &[Peer]) -> Result<BTreeMap<Peer, PathBuf>> {
+    /// Returns the chosen servers, and builds Outboard if no flag names it. `implied` lists the
+    /// servers that need no flag: configurations of redis-server, and Outboard with a lease.
+    pub(crate) fn programs(&self, implied: &[Peer]) -> Result<BTreeMap<Peer, PathBuf>> {
         let mut programs = self.programs.clone();
-        programs.extend(redis.iter().map(|peer| (*peer, "redis-server".into())));
-        if let Entry::Vacant(entry) = programs.entry(Peer::Outboard) {
-            entry.insert(outboard::build()?);
+        let outboard = programs.remove(&Peer::Outboard).map_or_else(outboard::build, Ok)?;
+        for &peer in implied {
+            if peer != Peer::Leased {
+                programs.insert(peer, "redis-server".into());
+            } else if outboard::has_start_flag(&outboard, LEASE_FLAG)? {
+                programs.insert(peer, outboard.clone());
+            } else {
+                let is_chosen = self.chosen.iter().flatten().any(|name| name == peer.name());
+                ensure!(!is_chosen, "{} lacks {LEASE_FLAG}; remove lease from --peers", outboard.display());
+            }
         }
+        programs.insert(Peer::Outboard, outboard);
         if let Some(chosen) = &self.chosen {
             let names: Vec<&str> = programs.keys().map(|peer| peer.name()).collect();
             if let Some(name) = chosen.iter().find(|name| !names.contains(&name.as_str())) {
@@ -63,16 +67,25 @@ impl Lineup {
     }
 }
 
+/// Reads the value of `--against`.
+pub(crate) fn other_build(value: &str) -> Result<(Peer, PathBuf)> {
+    let Some((name, path)) = value.split_once('=').filter(|(name, _)| !name.contains('/')) else {
+        return Ok((Peer::UNNAMED, value.into()));
+    };
+    ensure!(name != Peer::Leased.name(), "a build can't have the name {name}, because another server has it");
+    Ok((Peer::named(name), path.into()))
+}
+
 /// The flags that choose these servers, with placeholders for their paths.
 pub(crate) fn flags(peers: &[Peer]) -> String {
     let listed = peers.iter().filter(|peer| **peer != Peer::Outboard || peers.len() == 1);
     let names: Vec<&str> = listed.map(|peer| peer.name()).collect();
     let paths = peers.iter().map(|peer| match *peer {
         Peer::UNNAMED => " --against PATH".to_owned(),
-        Peer::Earlier(_) => format!(" --against {}=PATH", peer.name()),
+        Peer::OtherBuild(_) => format!(" --against {}=PATH", peer.name()),
         Peer::Valkey => " --valkey DIR".to_owned(),
         Peer::Kvrocks | Peer::RaftKv => format!(" --{} PATH", peer.name()),
-        Peer::Outboard | Peer::RedisSynced | Peer::Redis => String::new(),
+        Peer::Outboard | Peer::Leased | Peer::RedisSynced | Peer::Redis => String::new(),
     });
     format!("--peers {}{}", names.join(","), paths.collect::<String>())
 }

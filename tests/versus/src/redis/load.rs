@@ -27,7 +27,7 @@ pub(super) const PIPELINED_GET: Load = Load { pipeline: 16, times: 15, ..GET };
 pub(super) const LPUSH: Load = write("lpush", "LPUSH mylist VXK");
 pub(super) const RPOP: Load = write("rpop", "RPOP mylist");
 /// The range is the largest that the client accepts, so that practically every member is new.
-pub(super) const SADD: Load = Load { range: i32::MAX as u64, ..write("sadd", "SADD myset element:__rand_int__") };
+const SADD: Load = Load { range: i32::MAX as u64, ..write("sadd", "SADD myset element:__rand_int__") };
 pub(super) const ZADD: Load = write("zadd", "ZADD myzset __rand_int__ element:__rand_int__");
 pub(super) const BULLMQ: Load = Load { test: "bullmq", pipeline: 1, times: 1, write: None, range: KEYS };
 
@@ -64,6 +64,10 @@ impl Load {
 
     pub(super) fn is_set_or_get(self) -> bool {
         ["set", "get"].contains(&self.test)
+    }
+
+    pub(super) fn is_get(self) -> bool {
+        self.test == GET.test
     }
 
     pub(super) fn needs_only_strings(self) -> bool {

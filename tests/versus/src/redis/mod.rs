@@ -61,7 +61,7 @@ struct Measured {
 /// Runs all measurements and prints the results.
 pub(crate) fn compare(args: impl Iterator<Item = String>) -> Result<()> {
     let arguments = Arguments::parse(args)?;
-    let programs = arguments.lineup.programs(&[Peer::RedisSynced, Peer::Redis])?;
+    let programs = arguments.lineup.programs(&[Peer::Leased, Peer::RedisSynced, Peer::Redis])?;
     let valkey_benchmark = arguments.lineup.valkey_benchmark();
     ensure!(
         valkey_benchmark.is_some() || !programs.contains_key(&Peer::Kvrocks),

@@ -87,6 +87,20 @@ mod tests {
     }
 
     #[test]
+    fn the_packaged_build_and_the_lease_get_their_columns_and_flags() -> Result<()> {
+        let peers = vec![Peer::Outboard, Peer::named("packaged"), Peer::Leased];
+        let mut report = Report::new(peers.clone(), Plan::Requests(1), String::new());
+        for peer in peers {
+            let rate = Rate { per_second: 1.0, p50_ms: 1.0, p99_ms: 1.0 };
+            report.push(GET, peer, Measured { rate, processor_us: 1.0, threads: None });
+        }
+        let summary = Summary::read(&report.document())?;
+        assert!(summary.table().starts_with("| per second | Outboard | Outboard, packaged | Outboard, lease |"));
+        assert!(command(&summary).ends_with(" --peers packaged,lease --against packaged=PATH"));
+        Ok(())
+    }
+
+    #[test]
     fn a_new_run_gets_its_medians_and_its_command() -> Result<()> {
         let mut report = Report::new(
             vec![Peer::Outboard, Peer::Valkey],

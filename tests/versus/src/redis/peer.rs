@@ -13,6 +13,8 @@ use std::path::Path;
 use std::process::Command;
 use std::time::Instant;
 
+/// The flag of a node that turns on leases.
+pub(super) const LEASE_FLAG: &str = "--read-lease";
 /// Number of commands that are sent before their replies are read.
 const FILL_PIPELINE: u64 = 200;
 
@@ -21,8 +23,10 @@ const FILL_PIPELINE: u64 = 200;
 pub(crate) enum Peer {
     /// Three nodes that sync every batch. Requests go to the leader, and reads are linearizable.
     Outboard,
-    /// The same with another version of the program, and its title.
-    Earlier(&'static str),
+    /// The same with another build of the program, and its title.
+    OtherBuild(&'static str),
+    /// Like [`Peer::Outboard`], but the leader has a lease and does not confirm each read.
+    Leased,
     /// A primary and two replicas that sync every write. After a write, the client waits until the
     /// primary and one replica have it on disk. Reads are not linearizable across a failover.
     Valkey,
@@ -107,25 +111,34 @@ impl Servers {
 
 impl Peer {
     /// The build of `--against PATH`.
-    pub(crate) const UNNAMED: Peer = Peer::Earlier("earlier Outboard");
+    pub(crate) const UNNAMED: Peer = Peer::OtherBuild("earlier Outboard");
 
     /// The build of `--against NAME=PATH`. Its title lives until the program ends.
     pub(crate) fn named(name: &str) -> Peer {
-        Peer::Earlier(format!("Outboard {name}").leak())
+        Peer::OtherBuild(format!("Outboard, {name}").leak())
     }
 
     pub(crate) fn from_title(title: &str) -> Option<Peer> {
-        let fixed =
-            [Peer::Outboard, Peer::UNNAMED, Peer::Valkey, Peer::Kvrocks, Peer::RaftKv, Peer::RedisSynced, Peer::Redis];
+        let fixed = [
+            Peer::Outboard,
+            Peer::UNNAMED,
+            Peer::Leased,
+            Peer::Valkey,
+            Peer::Kvrocks,
+            Peer::RaftKv,
+            Peer::RedisSynced,
+            Peer::Redis,
+        ];
         let peer = fixed.into_iter().find(|peer| peer.title() == title);
-        peer.or_else(|| title.strip_prefix("Outboard ").map(Peer::named))
+        peer.or_else(|| title.strip_prefix("Outboard, ").map(Peer::named))
     }
 
     /// The name in `--peers`.
     pub(crate) fn name(self) -> &'static str {
         match self {
             Peer::Outboard => "outboard",
-            Peer::Earlier(title) => title.strip_prefix("Outboard ").unwrap_or("earlier"),
+            Peer::OtherBuild(title) => title.strip_prefix("Outboard, ").unwrap_or("earlier"),
+            Peer::Leased => "lease",
             Peer::Valkey => "valkey",
             Peer::Kvrocks => "kvrocks",
             Peer::RaftKv => "raft-kv",
@@ -137,7 +150,8 @@ impl Peer {
     pub(crate) fn title(self) -> &'static str {
         match self {
             Peer::Outboard => "Outboard",
-            Peer::Earlier(title) => title,
+            Peer::OtherBuild(title) => title,
+            Peer::Leased => "Outboard, lease",
             Peer::Valkey => "Valkey, WAITAOF",
             Peer::Kvrocks => "Kvrocks, WAIT",
             Peer::RaftKv => "raft-kv, no sync",
@@ -146,13 +160,20 @@ impl Peer {
         }
     }
 
+    /// Whether this is a build of Outboard with its default guarantees.
+    pub(crate) fn is_build(self) -> bool {
+        matches!(self, Peer::Outboard | Peer::OtherBuild(_))
+    }
+
     /// The command that waits until earlier writes are on two disks, if replies come before that.
     pub(crate) fn wait(self) -> Option<&'static str> {
         match self {
             Peer::Valkey => Some("WAITAOF 1 1 0"),
             // Without a timeout, this sometimes never ends.
             Peer::Kvrocks => Some("WAIT 1 2000"),
-            Peer::Outboard | Peer::Earlier(_) | Peer::RaftKv | Peer::RedisSynced | Peer::Redis => None,
+            Peer::Outboard | Peer::OtherBuild(_) | Peer::Leased | Peer::RaftKv | Peer::RedisSynced | Peer::Redis => {
+                None
+            }
         }
     }
 
@@ -170,7 +191,8 @@ impl Peer {
         flags: &[String],
     ) -> Result<Servers> {
         let servers = match self {
-            Peer::Outboard | Peer::Earlier(_) => outboard(program, folder, site, flags),
+            Peer::Outboard | Peer::OtherBuild(_) => outboard(program, folder, site, flags),
+            Peer::Leased => outboard(program, folder, site, &[flags, &[LEASE_FLAG.to_owned()]].concat()),
             Peer::Valkey => valkey(program, folder, site, flags),
             Peer::Kvrocks => kvrocks(program, folder, site, flags),
             Peer::RaftKv => raft_kv(program, folder, flags),

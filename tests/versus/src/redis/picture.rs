@@ -42,7 +42,11 @@ fn panel(row: &Row, left: usize, top: usize) -> Vec<String> {
     for (line, median) in (1..).zip(&row.medians) {
         let (x, y) = (left + NAME_WIDTH, top + line * LINE_HEIGHT);
         let width = (median.per_second / fastest * BAR_WIDTH_MAX as f64).round() as usize;
-        let colour = if median.peer == Peer::Outboard { "#1f6feb" } else { "#afb8c1" };
+        let colour = match median.peer {
+            peer if peer.is_build() => "#1f6feb",
+            Peer::Leased => "#80b4ff",
+            _ => "#afb8c1",
+        };
         elements.push(text(left, y + 11, "", median.peer.title()));
         elements.push(format!(r#"<rect x="{x}" y="{y}" width="{width}" height="13" fill="{colour}"/>"#));
         elements.push(text(x + width + 5, y + 11, "", &rounded(median.per_second)));

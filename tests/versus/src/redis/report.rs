@@ -1,13 +1,13 @@
 //! Collects the rounds, computes medians, and prints them as text with Markdown tables, or as JSON.
 
-use super::goals::{GOALS, Goal, Target};
+use super::goals::{GOALS, Goal};
 use super::length::Plan;
 use super::load::{LOADS, Load};
 use super::peer::Peer;
 use super::summary::Summary;
 use super::threads::ThreadTimes;
 use super::{CLIENTS, KEYS, Measured, Rate};
-use crate::figures::{markdown, median};
+use crate::figures::{Ratio, goals_table, median};
 use crate::pages::machine;
 use anyhow::Result;
 use serde_json::{Value, json};
@@ -49,7 +49,8 @@ impl Report {
     }
 
     pub(super) fn text(&self) -> Result<String> {
-        Ok([self.details(), self.threads(), Summary::read(&self.document())?.table(), self.goals_table()].join("\n\n"))
+        let medians = Summary::read(&self.document())?.table();
+        Ok([self.details(), self.threads(), medians, goals_table(self.goals())].join("\n\n"))
     }
 
     pub(super) fn document(&self) -> Value {
@@ -65,9 +66,9 @@ impl Report {
             });
             json!({ "test": load.test, "pipeline": load.pipeline, "contestants": each.collect::<Vec<_>>() })
         });
-        let claims = self.goals().map(|(goal, value)| {
-json!({ "claim": goal.title(), "value": value, "limit": goal.ratio, "met": goal.is_met(value) })
-});
+        let claims = self.goals().map(
+            |ratio| json!({ "claim": ratio.title, "value": ratio.measured, "limit": ratio.goal, "met": ratio.is_met() }),
+        );
         let (requests, seconds, other_seconds) = match self.plan {
             Plan::Requests(requests) => (Some(requests), None, None),
             Plan::Timed { seconds, other_seconds } => (None, Some(seconds), Some(other_seconds)),
@@ -117,23 +118,11 @@ json!({ "claim": goal.title(), "value": value, "limit": goal.ratio, "met": goal.
         [head].into_iter().chain(lines).collect::<Vec<_>>().join("\n")
     }
 
-    fn goals_table(&self) -> String {
-        let rows = self.goals().map(|(goal, ratio)| {
-            let met = if goal.is_met(ratio) { "yes" } else { "no" };
-            vec![goal.title(), format!("{ratio:.2}"), format!("{:.2}", goal.ratio), met.to_owned()]
-        });
-        markdown(&["ratio of medians", "measured", "goal", "met"], rows)
-    }
-
-    /// Returns each goal whose load and peer have run, with the measured ratio.
-    fn goals(&self) -> impl Iterator<Item = (Goal, f64)> {
-        GOALS.into_iter().filter_map(|goal| {
-            let apply_us = |peer| Some(self.median(goal.load, peer)?.threads?.leader_apply_us);
-            let ratio = match goal.target {
-                Target::Rate => self.ratio(goal.load, goal.peer)?,
-                Target::ApplyTime => apply_us(Peer::Outboard)? / apply_us(goal.peer)?,
-            };
-            Some((goal, ratio))
+    /// Returns the ratio of each goal whose load and peer have run.
+    fn goals(&self) -> impl Iterator<Item = Ratio> {
+        GOALS.into_iter().filter_map(|Goal { load, peer, ratio_min }| {
+            let title = format!("{} against {}", load.title(), peer.title());
+            Some(Ratio { title, measured: self.ratio(load, peer)?, goal: ratio_min })
         })
     }
 
