@@ -2,6 +2,7 @@
 //! loopback, and a write that needs nothing but these.
 
 use anyhow::Result;
+use std::fmt;
 use std::fs::File;
 use std::net::UdpSocket;
 use std::os::unix::fs::FileExt;
@@ -12,9 +13,34 @@ const SYNCS: u64 = 500;
 const SYNC_BYTES: usize = 1 << 10;
 const ROUND_TRIPS: usize = 5_000;
 
+/// The lower bounds, in microseconds.
+#[derive(Copy, Clone, Debug)]
+pub(crate) struct Baseline {
+    pub(crate) sync_us: f64,
+    pub(crate) round_trip_us: f64,
+    pub(crate) bare_write_us: f64,
+}
+
+impl Baseline {
+    pub(crate) fn measure(folder: &Path) -> Result<Baseline> {
+        Ok(Baseline {
+            sync_us: sync_us(folder)?,
+            round_trip_us: round_trip_us()?,
+            bare_write_us: bare_write_us(folder)?,
+        })
+    }
+}
+
+impl fmt::Display for Baseline {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "fdatasync of 1 KiB {:.0} µs, loopback round trip {:.0} µs, ", self.sync_us, self.round_trip_us)?;
+        write!(f, "a bare write on two nodes {:.0} µs", self.bare_write_us)
+    }
+}
+
 /// Returns the median time to write 1 KiB and call fdatasync, in microseconds. The writes are
 /// sequential in a preallocated file, which is the fastest way to write a log.
-pub(crate) fn sync_us(folder: &Path) -> Result<f64> {
+fn sync_us(folder: &Path) -> Result<f64> {
     let log = Log::create(folder)?;
     let mut times = Vec::new();
     for index in 0..SYNCS {
@@ -28,7 +54,7 @@ pub(crate) fn sync_us(folder: &Path) -> Result<f64> {
 /// Returns the median time of a write on two nodes that do nothing else, in microseconds. The
 /// leader passes the client's datagram to a follower, both sync it to this disk, and the leader
 /// answers after the follower has.
-pub(crate) fn bare_write_us(folder: &Path) -> Result<f64> {
+fn bare_write_us(folder: &Path) -> Result<f64> {
     let serve = |log: Log, socket: UdpSocket, follower: Option<UdpSocket>| -> Result<()> {
         let mut buffer = [0; SYNC_BYTES];
         for index in 0..SYNCS {
@@ -75,7 +101,7 @@ impl Log {
 }
 
 /// Returns the median round-trip time of a 1 KiB datagram to another thread, in microseconds.
-pub(crate) fn round_trip_us() -> Result<f64> {
+fn round_trip_us() -> Result<f64> {
     let (client, server) = connected()?;
     let mut times = Vec::new();
     std::thread::scope(|scope| {

@@ -96,7 +96,7 @@ impl Cluster {
         self.redis_ports.get(number - 1).copied().context("the nodes serve no Redis clients")
     }
 
-    /// Waits until the cluster is healthy, and makes the node with this port for Redis clients lead.
+    /// Waits until the cluster is healthy, and makes the node with this Redis port the leader.
     pub(crate) fn restore_leader(&self, redis_port: u16) -> Result<()> {
         self.wait_until_healthy()?;
         if self.leaders_redis_port()? != redis_port {

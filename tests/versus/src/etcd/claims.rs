@@ -23,7 +23,7 @@ pub(super) fn check(medians: &Medians) -> Vec<Claim> {
         limit: RATIO_MIN,
         is_met: value >= RATIO_MIN,
     };
-    let baseline_us = medians.sync_us + 2.0 * medians.round_trip_us;
+    let baseline_us = medians.baseline.sync_us + 2.0 * medians.baseline.round_trip_us;
     let latency = medians.loads[3].outboard.p50_us / baseline_us;
     vec![
         at_least("puts with 50 clients", medians.loads[0].ratio),

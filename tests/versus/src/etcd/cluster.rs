@@ -23,9 +23,9 @@ pub(super) struct Cluster {
 
 impl Cluster {
     /// Starts the servers and waits for a leader.
-    pub(super) async fn start(folder: &Path, connections: usize) -> Result<Cluster> {
-        let version = output(Command::new("etcd").arg("--version"));
-        let version = version.context("etcd is missing: apt-get install etcd-server protobuf-compiler")?;
+    pub(super) async fn start(program: &Path, folder: &Path, connections: usize) -> Result<Cluster> {
+        let version = output(Command::new(program).arg("--version"));
+        let version = version.context("etcd is missing; give its path with --etcd")?;
         let version =
             String::from_utf8_lossy(&version).lines().next().unwrap_or_default().replace("etcd Version: ", "");
         std::fs::create_dir_all(folder)?;
@@ -37,7 +37,7 @@ impl Cluster {
             let name = format!("e{}", number + 1);
             let client = url(&clients[number]);
             let peer = url(&peers[number]);
-            let mut command = Command::new("etcd");
+            let mut command = Command::new(program);
             command.args(["--name", &name]).arg("--data-dir").arg(folder.join(&name));
             command.args(["--listen-client-urls", &client, "--advertise-client-urls", &client]);
             command.args(["--listen-peer-urls", &peer, "--initial-advertise-peer-urls", &peer]);

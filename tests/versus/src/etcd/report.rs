@@ -2,6 +2,7 @@
 
 use super::claims::{self, Claim};
 use super::{KEYS, LOADS, Load, Measured, VALUE_BYTES};
+use crate::baseline::Baseline;
 use crate::figures::median;
 use serde_json::{Value, json};
 
@@ -15,17 +16,15 @@ pub(super) struct Report {
 
 /// One measurement of every load; for each load, etcd first, then Outboard.
 pub(super) struct Round {
-    sync_us: f64,
-    round_trip_us: f64,
+    pub(super) baseline: Baseline,
     pairs: Vec<(Measured, Measured)>,
-    /// The same loads on an earlier version of Outboard, if one is given.
-    earlier: Vec<Measured>,
+    /// The same loads on another build of Outboard, if one is given.
+    other: Vec<Measured>,
 }
 
 /// Medians over all rounds.
 pub(super) struct Medians {
-    pub(super) sync_us: f64,
-    pub(super) round_trip_us: f64,
+    pub(super) baseline: Baseline,
     /// In the order of the loads.
     pub(super) loads: Vec<Pair>,
 }
@@ -34,23 +33,19 @@ pub(super) struct Medians {
 pub(super) struct Pair {
     pub(super) etcd: Measured,
     pub(super) outboard: Measured,
-    earlier: Option<Measured>,
+    pub(super) other: Option<Measured>,
     /// Outboard's throughput divided by etcd's.
     pub(super) ratio: f64,
 }
 
 impl Round {
-    pub(super) fn new(sync_us: f64, round_trip_us: f64) -> Round {
-        Round { sync_us, round_trip_us, pairs: Vec::new(), earlier: Vec::new() }
+    pub(super) fn new(baseline: Baseline) -> Round {
+        Round { baseline, pairs: Vec::new(), other: Vec::new() }
     }
 
-    pub(super) fn push(&mut self, etcd: Measured, outboard: Measured, earlier: Option<Measured>) {
-        self.earlier.extend(earlier);
+    pub(super) fn push(&mut self, etcd: Measured, outboard: Measured, other: Option<Measured>) {
+        self.other.extend(other);
         self.pairs.push((etcd, outboard));
-    }
-
-    pub(super) fn baseline(&self) -> String {
-        baseline(self.sync_us, self.round_trip_us)
     }
 }
 
@@ -67,7 +62,7 @@ impl Report {
         let Report { etcd, outboard, seconds, .. } = self;
         let cores = std::thread::available_parallelism().map_or(0, usize::from);
         format!(
-            "etcd {etcd} (defaults, no TLS) and outboard {outboard} (defaults, mutual TLS)\n\
+            "etcd {etcd} (defaults, no TLS) and outboard {outboard} (engine kv, mutual TLS)\n\
              three processes of each on one machine with {cores} cores, a sync before each acknowledgement\n\
              {KEYS} keys, values of {VALUE_BYTES} bytes, {seconds} s for each measurement"
         )
@@ -78,9 +73,9 @@ impl Report {
         let mut lines = Vec::new();
         for (load, pair) in LOADS.into_iter().zip(&medians.loads) {
             lines.push(line("median ", load, ("etcd", pair.etcd), pair.outboard));
-            lines.extend(pair.earlier.map(|earlier| line("median ", load, ("earlier", earlier), pair.outboard)));
+            lines.extend(pair.other.map(|other| line("median ", load, ("other", other), pair.outboard)));
         }
-        lines.push(format!("median   {}", baseline(medians.sync_us, medians.round_trip_us)));
+        lines.push(format!("median   {}", medians.baseline));
         for Claim { text, value, limit, is_met } in claims::check(&medians) {
             let result = if is_met { "met" } else { "NOT met" };
             lines.push(format!("target   {text}: {value:.2} (limit {limit}): {result}"));
@@ -101,7 +96,7 @@ impl Report {
                 "clients": load.clients,
                 "rounds": rounds.collect::<Vec<_>>(),
                 "median": { "etcd": to_json(pair.etcd), "outboard": to_json(pair.outboard), "ratio": pair.ratio },
-                "earlier": pair.earlier.map(to_json),
+                "other": pair.other.map(to_json),
             })
         });
         let claims = claims::check(&medians).into_iter().map(
@@ -115,23 +110,28 @@ impl Report {
             "value_bytes": VALUE_BYTES,
             "keys": KEYS,
             "loads": loads.collect::<Vec<_>>(),
-            "sync_us": medians.sync_us,
-            "round_trip_us": medians.round_trip_us,
+            "sync_us": medians.baseline.sync_us,
+            "round_trip_us": medians.baseline.round_trip_us,
+            "bare_write_us": medians.baseline.bare_write_us,
             "claims": claims.collect::<Vec<_>>(),
         })
     }
 
-    fn medians(&self) -> Medians {
+    pub(super) fn medians(&self) -> Medians {
         let pair = |index: usize| {
             let etcd = middle(self.rounds.iter().map(|round| &round.pairs[index].0));
             let outboard = middle(self.rounds.iter().map(|round| &round.pairs[index].1));
-            let earlier = self.rounds.iter().filter_map(|round| round.earlier.get(index));
-            let earlier = earlier.clone().next().map(|_| middle(earlier));
-            Pair { etcd, outboard, earlier, ratio: outboard.per_second / etcd.per_second }
+            let other = self.rounds.iter().filter_map(|round| round.other.get(index));
+            let other = other.clone().next().map(|_| middle(other));
+            Pair { etcd, outboard, other, ratio: outboard.per_second / etcd.per_second }
         };
+        let of = |pick: fn(Baseline) -> f64| median(self.rounds.iter().map(|round| pick(round.baseline)).collect());
         Medians {
-            sync_us: median(self.rounds.iter().map(|round| round.sync_us).collect()),
-            round_trip_us: median(self.rounds.iter().map(|round| round.round_trip_us).collect()),
+            baseline: Baseline {
+                sync_us: of(|each| each.sync_us),
+                round_trip_us: of(|each| each.round_trip_us),
+                bare_write_us: of(|each| each.bare_write_us),
+            },
             loads: (0..LOADS.len()).map(pair).collect(),
         }
     }
@@ -160,10 +160,6 @@ pub(super) fn line(label: &str, load: Load, (name, other): (&str, Measured), out
     let other = side(name, other);
     let outboard = side("outboard", outboard);
     format!("{label}  {verb} {:>3} clients   {other}   {outboard}   {ratio:.2}x", load.clients)
-}
-
-fn baseline(sync_us: f64, round_trip_us: f64) -> String {
-    format!("fdatasync of 1 KiB {sync_us:.0} µs, loopback round trip {round_trip_us:.0} µs")
 }
 
 fn to_json(measured: Measured) -> Value {

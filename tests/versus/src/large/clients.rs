@@ -1,4 +1,4 @@
-//! The clients of one server. They load the records, run a mix, and check every value that they read.
+//! The clients of one server. They load the records, run a mix, and check every read.
 
 use super::records::{Records, VALUE_BYTES, key};
 use super::ycsb::{Mix, READS_ONLY, Random};

@@ -2,7 +2,7 @@
 //!
 //! `ycsb.rs` has the mixes and `records.rs` the data, which `clients.rs` writes and reads.
 //! `contestant.rs` measures a server that has the flags of `memory.rs`; `usage.rs` observes its
-//! processes and `files.rs` its files. `report.rs` makes the tables of the manual's `large-data.md`.
+//! processes and `files.rs` its files. `report.rs` makes the tables of `large-data.md`.
 
 mod clients;
 mod contestant;

@@ -80,12 +80,16 @@ pub(crate) fn other_build(value: &str) -> Result<(Peer, PathBuf)> {
 pub(crate) fn flags(peers: &[Peer]) -> String {
     let listed = peers.iter().filter(|peer| **peer != Peer::Outboard || peers.len() == 1);
     let names: Vec<&str> = listed.map(|peer| peer.name()).collect();
-    let paths = peers.iter().map(|peer| match *peer {
+    format!("--peers {}{}", names.join(","), peers.iter().copied().map(path_flag).collect::<String>())
+}
+
+/// The flag with the path of a server, after a space; nothing if the server needs no path.
+pub(crate) fn path_flag(peer: Peer) -> String {
+    match peer {
         Peer::UNNAMED => " --against PATH".to_owned(),
         Peer::OtherBuild(_) => format!(" --against {}=PATH", peer.name()),
         Peer::Valkey => " --valkey DIR".to_owned(),
         Peer::Kvrocks | Peer::RaftKv => format!(" --{} PATH", peer.name()),
         Peer::Outboard | Peer::Leased | Peer::RedisSynced | Peer::Redis => String::new(),
-    });
-    format!("--peers {}{}", names.join(","), paths.collect::<String>())
+    }
 }

@@ -66,9 +66,9 @@ impl Report {
             });
             json!({ "test": load.test, "pipeline": load.pipeline, "contestants": each.collect::<Vec<_>>() })
         });
-        let claims = self.goals().map(
-            |ratio| json!({ "claim": ratio.title, "value": ratio.measured, "limit": ratio.goal, "met": ratio.is_met() }),
-        );
+        let claims = self
+            .goals()
+            .map(|it| json!({ "claim": it.title, "value": it.measured, "limit": it.goal, "met": it.is_met() }));
         let (requests, seconds, other_seconds) = match self.plan {
             Plan::Requests(requests) => (Some(requests), None, None),
             Plan::Timed { seconds, other_seconds } => (None, Some(seconds), Some(other_seconds)),
