@@ -1,5 +1,28 @@
 //! Computes medians, and formats numbers and tables.
 
+use std::time::Duration;
+
+/// A measured ratio, and the least that a goal asks for.
+pub(crate) struct Ratio {
+    pub(crate) title: String,
+    pub(crate) measured: f64,
+    pub(crate) goal: f64,
+}
+
+impl Ratio {
+    pub(crate) fn is_met(&self) -> bool {
+        self.measured >= self.goal
+    }
+}
+
+pub(crate) fn goals_table(ratios: impl Iterator<Item = Ratio>) -> String {
+    let rows = ratios.map(|ratio| {
+        let met = if ratio.is_met() { "yes" } else { "no" };
+        vec![ratio.title, format!("{:.2}", ratio.measured), format!("{:.2}", ratio.goal), met.to_owned()]
+    });
+    markdown(&["ratio of medians", "measured", "goal", "met"], rows)
+}
+
 /// Returns the median; for an even number of values, the mean of the middle two.
 pub(crate) fn median(mut values: Vec<f64>) -> f64 {
     if values.is_empty() {
@@ -8,6 +31,10 @@ pub(crate) fn median(mut values: Vec<f64>) -> f64 {
     values.sort_unstable_by(f64::total_cmp);
     let middle = values.len() / 2;
     if values.len() % 2 == 1 { values[middle] } else { (values[middle - 1] + values[middle]) / 2.0 }
+}
+
+pub(crate) fn ms(duration: Duration) -> f64 {
+    duration.as_secs_f64() * 1_000.0
 }
 
 pub(crate) fn markdown(head: &[&str], rows: impl Iterator<Item = Vec<String>>) -> String {

@@ -1,17 +1,17 @@
 //! Benchmarks the servers for Redis clients with the network and the disks of a data centre.
 //!
 //! `group.rs` starts a peer behind the delays of `proxy.rs` and `disk.rs`. `counts.rs` counts the
-//! round trips and syncs of a request, and `rates.rs` runs the loads of `generator.rs`. Each of the
+//! round trips and syncs of a request, and `rates.rs` runs the loads of `load.rs`. Each of the
 //! two has a section in the manual's `latency.md`.
 
 mod counts;
 mod disk;
-mod generator;
 mod group;
-mod poller;
+mod load;
 mod proxy;
 mod rates;
 
+use crate::figures::goals_table;
 use crate::pages::{self, COMMAND};
 use crate::process;
 use crate::redis::lineup::{self, Lineup};
@@ -26,7 +26,7 @@ const USAGE: &str = "[--only counts|rates] [--seconds 2] [--rounds 3] [--publish
 /// Runs the measurements and prints the results.
 pub(crate) fn compare(args: impl Iterator<Item = String>) -> Result<()> {
     let Arguments { lineup, only, seconds, rounds, publish, build } = Arguments::parse(args)?;
-    let programs = lineup.programs(&[Peer::RedisSynced])?;
+    let programs = lineup.programs(&[Peer::Leased, Peer::RedisSynced])?;
     let peers = lineup::flags(&programs.keys().copied().collect::<Vec<_>>());
     let origin = format!("The build is {}, on {}.", build.unwrap_or_else(pages::checkout), pages::machine());
     let folder = process::folder()?;
@@ -35,18 +35,20 @@ pub(crate) fn compare(args: impl Iterator<Item = String>) -> Result<()> {
         groups.push(Group::start(peer, &program, &folder.path().join(index.to_string()))?);
     }
     for part in only.map_or(vec![Part::Counts, Part::Rates], |part| vec![part]) {
-        let (name, flags, results) = match part {
-            Part::Counts => ("counts", String::new(), counts::measure(&groups)?),
+        let (name, flags, (results, goal)) = match part {
+            Part::Counts => ("counts", String::new(), (counts::measure(&groups)?, None)),
             Part::Rates => {
                 ("rates", format!(" --seconds {seconds} --rounds {rounds}"), rates::measure(&groups, rounds, seconds)?)
             }
         };
         println!("{origin} {results}\n");
+        if let Some(goal) = goal {
+            println!("{}\n", goals_table([goal].into_iter()));
+        }
         groups.iter().try_for_each(|group| group.servers.check(group.peer))?;
         if publish {
-            let text = format!("{origin} {results}\n\n```sh\n{COMMAND} distant --only {name}{flags} {peers}\n```\n");
-            let page = pages::file(PAGE);
-            pages::write(&page, &pages::with_section(&pages::read(&page)?, name, &text)?)?;
+            let command = format!("{COMMAND} distant --only {name}{flags} {peers}");
+            pages::publish(PAGE, name, &format!("{origin} {results}"), &command)?;
         }
     }
     Ok(())

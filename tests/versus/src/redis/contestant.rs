@@ -6,7 +6,7 @@ use super::load::{BULLMQ, LPUSH, Load, RPOP};
 use super::peer::{Peer, Processes, Servers};
 use super::protocol::{Connection, replies};
 use super::threads::Clocks;
-use super::{CLIENTS, KEYS, Measured, Rate};
+use super::{CLIENTS, Measured, Rate};
 use crate::process::{Server, output};
 use anyhow::{Context, Result};
 use std::collections::HashMap;
@@ -53,9 +53,10 @@ impl<'a> Contestant<'a> {
     /// Whether the server takes part in this load.
     pub(super) fn supports(&self, load: Load) -> bool {
         match self.peer {
-            Peer::Outboard | Peer::Earlier(_) => {
+            Peer::Outboard | Peer::OtherBuild(_) => {
                 load.needs_only_strings() || replies(self.servers.port, "LLEN mylist\r\n", ":").unwrap_or(false)
             }
+            Peer::Leased => load.is_get(),
             // BullMQ does not wait for replicas.
             Peer::Valkey | Peer::Kvrocks => load != BULLMQ,
             Peer::RaftKv | Peer::Redis => load.is_set_or_get(),
@@ -132,11 +133,11 @@ impl<'a> Contestant<'a> {
 
     /// Runs the client, and adds the processor time of the servers to its result.
     fn measure(&mut self, load: Load, length: Length) -> Result<Measured> {
-        let (processes, cluster) = match &self.servers.processes {
-            Processes::Outboard(cluster) => (cluster.servers(), Some(cluster)),
-            Processes::Others(servers) => (servers.as_slice(), None),
+        let cluster = match &self.servers.processes {
+            Processes::Outboard(cluster) => Some(cluster),
+            Processes::Others(_) => None,
         };
-        let processor_us = || processes.iter().map(Server::processor_us).sum::<f64>();
+        let processor_us = || self.servers.processes().iter().map(Server::processor_us).sum::<f64>();
         let clocks = || cluster.map(|cluster| Clocks::read(cluster, self.servers.port));
         let (before_us, before) = (processor_us(), clocks());
         let rate = match (&self.clients.bullmq, length) {
@@ -167,7 +168,8 @@ impl<'a> Contestant<'a> {
             Length::Seconds(seconds) => format!("--duration {seconds}"),
         };
         let program = self.clients.valkey_benchmark.as_deref().unwrap_or(Path::new("redis-benchmark"));
-        let arguments = format!("-p {} -c {CLIENTS} -r {KEYS} --csv {length} {sequence}", self.servers.port);
+        let (port, range) = (self.servers.port, load.range);
+        let arguments = format!("-p {port} -c {CLIENTS} -r {range} --csv {length} {sequence}");
         let rate = parse(&String::from_utf8_lossy(&output(Command::new(program).args(arguments.split(' ')))?))?;
         if commands == pipeline {
             return Ok(rate);

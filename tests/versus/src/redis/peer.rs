@@ -6,12 +6,15 @@ use crate::outboard::{Cluster, NODES};
 use crate::process::{Server, free_ports, output};
 use crate::site::Site;
 use anyhow::{Context, Result, ensure};
+use rustix::process::Signal;
 use std::io::{Read, Write};
 use std::net::TcpStream;
 use std::path::Path;
 use std::process::Command;
 use std::time::Instant;
 
+/// The flag of a node that turns on leases.
+pub(super) const LEASE_FLAG: &str = "--read-lease";
 /// Number of commands that are sent before their replies are read.
 const FILL_PIPELINE: u64 = 200;
 
@@ -20,8 +23,10 @@ const FILL_PIPELINE: u64 = 200;
 pub(crate) enum Peer {
     /// Three nodes that sync every batch. Requests go to the leader, and reads are linearizable.
     Outboard,
-    /// The same with another version of the program, and its title.
-    Earlier(&'static str),
+    /// The same with another build of the program, and its title.
+    OtherBuild(&'static str),
+    /// Like [`Peer::Outboard`], but the leader has a lease and does not confirm each read.
+    Leased,
     /// A primary and two replicas that sync every write. After a write, the client waits until the
     /// primary and one replica have it on disk. Reads are not linearizable across a failover.
     Valkey,
@@ -49,6 +54,13 @@ pub(crate) enum Processes {
 }
 
 impl Servers {
+    pub(crate) fn processes(&self) -> &[Server] {
+        match &self.processes {
+            Processes::Outboard(cluster) => cluster.servers(),
+            Processes::Others(servers) => servers,
+        }
+    }
+
     /// Writes a value to every key of the benchmark.
     pub(crate) fn fill(&self, peer: Peer) -> Result<()> {
         let mut stream = TcpStream::connect(("127.0.0.1", self.port))?;
@@ -76,6 +88,20 @@ impl Servers {
         cluster.check()
     }
 
+    /// Stops the processes, so that they do no background work.
+    pub(crate) fn pause(&self) -> Result<()> {
+        self.processes().iter().try_for_each(|process| process.signal(Signal::STOP))
+    }
+
+    /// Continues the processes of Outboard or Kvrocks, and waits until they replicate as before.
+    pub(crate) fn resume(&self) -> Result<()> {
+        self.processes().iter().try_for_each(|process| process.signal(Signal::CONT))?;
+        match &self.processes {
+            Processes::Outboard(cluster) => cluster.restore_leader(self.port),
+            Processes::Others(_) => await_replicas(self.port),
+        }
+    }
+
     /// The port of another node that accepts all commands, if there is one.
     pub(crate) fn follower_port(&self) -> Option<u16> {
         let Processes::Outboard(cluster) = &self.processes else { return None };
@@ -85,25 +111,34 @@ impl Servers {
 
 impl Peer {
     /// The build of `--against PATH`.
-    pub(crate) const UNNAMED: Peer = Peer::Earlier("earlier Outboard");
+    pub(crate) const UNNAMED: Peer = Peer::OtherBuild("earlier Outboard");
 
     /// The build of `--against NAME=PATH`. Its title lives until the program ends.
     pub(crate) fn named(name: &str) -> Peer {
-        Peer::Earlier(format!("Outboard {name}").leak())
+        Peer::OtherBuild(format!("Outboard, {name}").leak())
     }
 
     pub(crate) fn from_title(title: &str) -> Option<Peer> {
-        let fixed =
-            [Peer::Outboard, Peer::UNNAMED, Peer::Valkey, Peer::Kvrocks, Peer::RaftKv, Peer::RedisSynced, Peer::Redis];
+        let fixed = [
+            Peer::Outboard,
+            Peer::UNNAMED,
+            Peer::Leased,
+            Peer::Valkey,
+            Peer::Kvrocks,
+            Peer::RaftKv,
+            Peer::RedisSynced,
+            Peer::Redis,
+        ];
         let peer = fixed.into_iter().find(|peer| peer.title() == title);
-        peer.or_else(|| title.strip_prefix("Outboard ").map(Peer::named))
+        peer.or_else(|| title.strip_prefix("Outboard, ").map(Peer::named))
     }
 
     /// The name in `--peers`.
     pub(crate) fn name(self) -> &'static str {
         match self {
             Peer::Outboard => "outboard",
-            Peer::Earlier(title) => title.strip_prefix("Outboard ").unwrap_or("earlier"),
+            Peer::OtherBuild(title) => title.strip_prefix("Outboard, ").unwrap_or("earlier"),
+            Peer::Leased => "lease",
             Peer::Valkey => "valkey",
             Peer::Kvrocks => "kvrocks",
             Peer::RaftKv => "raft-kv",
@@ -115,7 +150,8 @@ impl Peer {
     pub(crate) fn title(self) -> &'static str {
         match self {
             Peer::Outboard => "Outboard",
-            Peer::Earlier(title) => title,
+            Peer::OtherBuild(title) => title,
+            Peer::Leased => "Outboard, lease",
             Peer::Valkey => "Valkey, WAITAOF",
             Peer::Kvrocks => "Kvrocks, WAIT",
             Peer::RaftKv => "raft-kv, no sync",
@@ -124,50 +160,69 @@ impl Peer {
         }
     }
 
+    /// Whether this is a build of Outboard with its default guarantees.
+    pub(crate) fn is_build(self) -> bool {
+        matches!(self, Peer::Outboard | Peer::OtherBuild(_))
+    }
+
     /// The command that waits until earlier writes are on two disks, if replies come before that.
     pub(crate) fn wait(self) -> Option<&'static str> {
         match self {
             Peer::Valkey => Some("WAITAOF 1 1 0"),
             // Without a timeout, this sometimes never ends.
             Peer::Kvrocks => Some("WAIT 1 2000"),
-            Peer::Outboard | Peer::Earlier(_) | Peer::RaftKv | Peer::RedisSynced | Peer::Redis => None,
+            Peer::Outboard | Peer::OtherBuild(_) | Peer::Leased | Peer::RaftKv | Peer::RedisSynced | Peer::Redis => {
+                None
+            }
         }
     }
 
     /// Starts the processes in a new directory, and waits until they accept writes.
     pub(crate) fn start(self, program: &Path, folder: &Path, site: &dyn Site) -> Result<Servers> {
+        self.start_with(program, folder, site, &[])
+    }
+
+    /// Like [`Peer::start`], with further flags for each process.
+    pub(crate) fn start_with(
+        self,
+        program: &Path,
+        folder: &Path,
+        site: &dyn Site,
+        flags: &[String],
+    ) -> Result<Servers> {
         let servers = match self {
-            Peer::Outboard | Peer::Earlier(_) => outboard(program, folder, site),
-            Peer::Valkey => valkey(program, folder, site),
-            Peer::Kvrocks => kvrocks(program, folder, site),
-            Peer::RaftKv => raft_kv(program, folder),
-            Peer::RedisSynced => redis(program, "--appendonly yes --appendfsync always", folder, site),
-            Peer::Redis => redis(program, "--appendonly no", folder, site),
+            Peer::Outboard | Peer::OtherBuild(_) => outboard(program, folder, site, flags),
+            Peer::Leased => outboard(program, folder, site, &[flags, &[LEASE_FLAG.to_owned()]].concat()),
+            Peer::Valkey => valkey(program, folder, site, flags),
+            Peer::Kvrocks => kvrocks(program, folder, site, flags),
+            Peer::RaftKv => raft_kv(program, folder, flags),
+            Peer::RedisSynced => redis(program, "--appendonly yes --appendfsync always", folder, site, flags),
+            Peer::Redis => redis(program, "--appendonly no", folder, site, flags),
         };
         servers.with_context(|| format!("failed to start {}", self.title()))
     }
 }
 
-fn outboard(program: &Path, folder: &Path, site: &dyn Site) -> Result<Servers> {
-    let cluster = Cluster::start(program, folder, free_ports(NODES)?, site)?;
+fn outboard(program: &Path, folder: &Path, site: &dyn Site, flags: &[String]) -> Result<Servers> {
+    let cluster = Cluster::start(program, folder, free_ports(NODES)?, site, flags)?;
     Ok(Servers { port: cluster.leaders_redis_port()?, processes: Processes::Outboard(cluster) })
 }
 
-fn redis(program: &Path, settings: &str, folder: &Path, site: &dyn Site) -> Result<Servers> {
+fn redis(program: &Path, settings: &str, folder: &Path, site: &dyn Site, flags: &[String]) -> Result<Servers> {
     output(Command::new("redis-benchmark").arg("--version"))
         .and(output(Command::new(program).arg("--version")))
         .context("redis-server or redis-benchmark is missing: apt-get install redis-server")?;
     let servers = start_group(program, 1, folder, site, |command, _| {
-        command.args(["--save", ""]).args(settings.split(' '));
+        command.args(["--save", ""]).args(settings.split(' ')).args(flags);
     })?;
     await_set(servers.port)?;
     Ok(servers)
 }
 
-fn valkey(program: &Path, folder: &Path, site: &dyn Site) -> Result<Servers> {
+fn valkey(program: &Path, folder: &Path, site: &dyn Site, flags: &[String]) -> Result<Servers> {
     let servers = start_group(program, 3, folder, site, |command, primary| {
         command.args(["--save", "", "--appendonly", "yes", "--appendfsync", "always"]);
-        command.args(["--repl-diskless-sync-delay", "0"]);
+        command.args(["--repl-diskless-sync-delay", "0"]).args(flags);
         if let Some(port) = primary {
             command.args(["--replicaof", "127.0.0.1", &port.to_string()]);
         }
@@ -176,15 +231,20 @@ fn valkey(program: &Path, folder: &Path, site: &dyn Site) -> Result<Servers> {
     Ok(servers)
 }
 
-fn kvrocks(program: &Path, folder: &Path, site: &dyn Site) -> Result<Servers> {
+fn kvrocks(program: &Path, folder: &Path, site: &dyn Site, flags: &[String]) -> Result<Servers> {
     let servers = start_group(program, 3, folder, site, |command, primary| {
-        command.args(["--rocksdb.write_options.sync", "yes", "--replication-group-sync", "yes"]);
+        command.args(["--rocksdb.write_options.sync", "yes", "--replication-group-sync", "yes"]).args(flags);
         if let Some(port) = primary {
             command.args(["--slaveof", &format!("127.0.0.1 {port}")]);
         }
     })?;
-    await_reply(servers.port, &format!("{}WAIT 2 500\r\n", set("k")), "+OK\r\n:2\r\n")?;
+    await_replicas(servers.port)?;
     Ok(servers)
+}
+
+/// Waits until both replicas of a primary acknowledge a write.
+fn await_replicas(port: u16) -> Result<()> {
+    await_reply(port, &format!("{}WAIT 2 500\r\n", set("k")), "+OK\r\n:2\r\n")
 }
 
 /// Starts processes that have the flags of redis-server. `configure` adds further flags, and gets
@@ -209,7 +269,7 @@ fn start_group(
     Ok(Servers { port: ports[0], processes: Processes::Others(ports.iter().map(start).collect::<Result<_>>()?) })
 }
 
-fn raft_kv(program: &Path, folder: &Path) -> Result<Servers> {
+fn raft_kv(program: &Path, folder: &Path, flags: &[String]) -> Result<Servers> {
     let program = program.canonicalize().with_context(|| format!("{} can't be found", program.display()))?;
     let ports = free_ports(6)?;
     let cluster = ports[..3].iter().map(|port| format!("127.0.0.1:{port}")).collect::<Vec<_>>().join(",");
@@ -219,7 +279,7 @@ fn raft_kv(program: &Path, folder: &Path) -> Result<Servers> {
         std::fs::create_dir_all(&folder)?;
         let mut command = Command::new(&program);
         command.current_dir(&folder).args(["--id", &(index + 1).to_string(), "--port", &port.to_string()]);
-        servers.push(Server::start(command.arg(format!("--cluster={cluster}")), &folder.join("log"))?);
+        servers.push(Server::start(command.arg(format!("--cluster={cluster}")).args(flags), &folder.join("log"))?);
     }
     // The leader answers fastest.
     let times = ports[3..].iter().map(|port| {
