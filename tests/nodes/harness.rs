@@ -261,6 +261,7 @@ impl TestCluster {
             engine,
             durability,
             election_timeout: PATIENT_ELECTION_TIMEOUT,
+            read_lease: false,
             listen: None,
             advertise: None,
             memory,

@@ -67,6 +67,27 @@ fn nodes_are_ready_while_they_have_a_leader_and_alive_without_one() {
 }
 
 #[test]
+fn the_metrics_count_the_reads_that_a_read_lease_confirms() {
+    let pages = free_addresses(2);
+    let mut cluster = Cluster::create(OUTBOARD, 2).with_arguments(["--read-lease"]);
+    for (n, page) in (1..).zip(&pages) {
+        cluster.set_environment(n, vec![("OUTBOARD_HTTP".into(), page.to_string())]);
+    }
+    let cluster = cluster.started();
+    let lease_reads = |page: &SocketAddr| {
+        let (_, metrics) = get(*page, "/metrics")?;
+        metrics.lines().find_map(|line| line.strip_prefix("outboard_lease_reads_total ")?.parse::<u64>().ok())
+    };
+    cluster.run(["put", "k", "v"]).ok();
+    wait_for("a read with the lease", || {
+        let before: u64 = pages.iter().map(lease_reads).sum::<Option<_>>()?;
+        assert_eq!(cluster.run(["get", "k"]).ok().text(), "v");
+        (pages.iter().map(lease_reads).sum::<Option<u64>>()? > before).then_some(())
+    });
+    assert!(cluster.dir(2).join("read-lease").exists());
+}
+
+#[test]
 fn the_metrics_have_redis_clients_keys_the_last_backup_and_the_expiry_of_certificates() {
     let page = free_addresses(1)[0];
     let http = ["--http".to_owned(), page.to_string()];

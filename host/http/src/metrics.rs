@@ -123,6 +123,8 @@ fn requests(page: &mut Exposition, report: &NodeReport, metrics: &Metrics) {
     page.histogram("outboard_read_stage_duration_seconds", stages)
         .durations(&[("stage", "barrier")], &metrics.read_barrier.read())
         .durations(&[("stage", "run")], &metrics.read_run.read());
+    let leased = "Reads that the node confirmed with its read lease, without a round of heartbeats.";
+    page.counter("outboard_lease_reads_total", leased).value(metrics.lease_reads() as f64);
     let forward = "Requests that the node forwarded to the leader, from their arrival until the reply.";
     page.histogram("outboard_forward_duration_seconds", forward).durations(&[], &metrics.forwards.read());
     let mut responses = page.counter(

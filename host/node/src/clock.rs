@@ -1,26 +1,59 @@
 //! The clocks of a node.
 
 use outboard_replica::event::Now;
+use rustix::time::{ClockId, clock_gettime};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 /// The clocks of one node. The event loop and the log read the time only here.
 #[derive(Copy, Clone)]
-pub(crate) struct Clock(Instant);
+pub(crate) struct Clock(Origin);
+
+/// The moment at which the monotonic clock shows zero.
+#[derive(Copy, Clone)]
+enum Origin {
+    /// On a clock that stops while the machine is suspended.
+    Awake(Instant),
+    /// On the clock of [`since_boot`].
+    Boot(Duration),
+}
+
+/// The time since the machine started, including the time for which it was suspended.
+fn since_boot() -> Duration {
+    #[cfg(target_os = "linux")]
+    let clock = ClockId::Boottime;
+    // On macOS, this clock continues during sleep, unlike that of `Instant`.
+    #[cfg(not(target_os = "linux"))]
+    let clock = ClockId::Monotonic;
+    Duration::try_from(clock_gettime(clock)).expect("the time since the boot is not negative")
+}
 
 impl Clock {
     pub(crate) fn start() -> Clock {
-        Clock(Instant::now())
+        Clock(Origin::Awake(Instant::now()))
+    }
+
+    /// Starts a clock that also counts the time for which the machine is suspended, so that a read
+    /// lease ends during that time.
+    pub(crate) fn start_counting_suspend() -> Clock {
+        Clock(Origin::Boot(since_boot()))
     }
 
     pub(crate) fn mono_us(&self) -> u64 {
-        u64::try_from(self.0.elapsed().as_micros()).unwrap_or(u64::MAX)
+        let elapsed = match self.0 {
+            Origin::Awake(start) => start.elapsed(),
+            Origin::Boot(start) => since_boot().saturating_sub(start),
+        };
+        u64::try_from(elapsed.as_micros()).unwrap_or(u64::MAX)
     }
 
     /// The moment at which the monotonic clock shows this time.
     pub(crate) fn instant(&self, mono_us: u64) -> Instant {
-        self.0 + Duration::from_micros(mono_us)
+        match self.0 {
+            Origin::Awake(start) => start + Duration::from_micros(mono_us),
+            Origin::Boot(_) => Instant::now() + Duration::from_micros(mono_us.saturating_sub(self.mono_us())),
+        }
     }
 
     pub(crate) fn now(&self) -> Now {

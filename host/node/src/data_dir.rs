@@ -12,6 +12,7 @@
 //! DIR/fenced       why this node would be a second master; it then refuses to start
 //! DIR/last-backup  when this node has last sent a backup
 //! DIR/last-calls   when this node has last run each command (`last_calls.rs`)
+//! DIR/read-lease   exists once this node has run with read leases (`read_lease.rs`)
 //! DIR/restoring    exists until the restore of a backup is complete (`backup/restore.rs`)
 //! DIR/listen       the address on which the node has last listened, if it was given one
 //! DIR/moving       exists until the cluster has confirmed a new address
@@ -58,6 +59,7 @@ pub(crate) mod last_backup;
 pub(crate) mod last_calls;
 pub(crate) mod last_voters;
 pub(crate) mod private_folder;
+pub(crate) mod read_lease;
 pub(crate) mod repairs;
 #[cfg(test)]
 mod tests;

@@ -255,7 +255,7 @@ impl NodeRunner {
         let built = Builder::new_current_thread().enable_all().build();
         let runtime = built.map_err(|error| StartError::Net(error.to_string()))?;
         let ended = runtime.block_on(async {
-            let clock = Clock::start();
+            let clock = if self.settings.read_lease { Clock::start_counting_suspend() } else { Clock::start() };
             let real_time = RealTime::new(clock);
             let bound = self.bind(folder, &real_time).await?;
             self.listen = bound.0.local_addr();

@@ -21,6 +21,9 @@ pub struct NodeSettings {
     /// How long the leader may be silent before another node takes over. It must be within
     /// [`ELECTION_TIMEOUTS`](outboard_replica::settings::ELECTION_TIMEOUTS).
     pub election_timeout: Duration,
+    /// Whether the node takes part in read leases, with which a leader serves linearizable reads
+    /// without asking the other nodes. Reads then depend on the clocks of the machines.
+    pub read_lease: bool,
     /// Address to listen on, instead of the one in the data directory.
     pub listen: Option<SocketAddr>,
     /// The address as `host:port` at which others reach the node, if it is not the one that it

@@ -45,6 +45,7 @@ use outboard_wire::engine_change::EngineChange;
 use outboard_wire::gateway::ReplyTo;
 use outboard_wire::health::MemberFault;
 use outboard_wire::limits::MemoryBudget;
+use outboard_wire::metrics::Metrics;
 use outboard_wire::peer::PeerMessage;
 use outboard_wire::status::{DiskSpace, Divergence, NodeStatus, StateHash};
 use std::collections::{BTreeSet, VecDeque};
@@ -57,6 +58,7 @@ pub use crate::transfer::snapshot::receive_snapshot;
 pub use outboard_net::Lane;
 pub use outboard_replica::event::{DiskWait, Now};
 pub use outboard_replica::offer::{Offer, OfferAnswer, Reception, Room};
+pub use outboard_replica::settings::LeaseSetting;
 pub use outboard_state::inspect::record;
 
 /// Memory for the latest changes of the data, in bytes. None are kept here.
@@ -81,6 +83,8 @@ pub struct Settings {
     pub last_loss: u64,
     /// How long the leader may be silent.
     pub election_timeout: Duration,
+    /// Whether the node takes part in read leases.
+    pub read_lease: LeaseSetting,
     /// Randomizes the election timeouts. It should be different for each node and each start.
     pub seed: u64,
     /// Changes the limits of the Raft configuration. The timeouts are those of a real node.
@@ -188,6 +192,7 @@ pub struct RunningEngine {
 pub struct SteppedNode {
     id: NodeId,
     core: Core,
+    metrics: Arc<Metrics>,
     now: Now,
     actions: Vec<Action>,
     workers: Workers,
@@ -254,10 +259,12 @@ impl SteppedNode {
         let transport: Arc<dyn PeerTransport> = frames.clone();
         let (loop_sender, loop_messages) = mpsc::unbounded_channel();
         let loop_sender = LoopSender(loop_sender);
+        let metrics = Arc::<Metrics>::default();
         let core_settings = CoreSettings {
             own,
             cluster: format!("{:032x}", settings.cluster),
             durability: settings.durability,
+            read_lease: settings.read_lease,
             own_engine: outboard_state::inspect::record(&settings.engine),
             restoring: None,
             table_damage: None,
@@ -267,7 +274,7 @@ impl SteppedNode {
             log_unpersisted_bytes: u64::MAX,
             memory: MemoryBudget::default(),
             default_fuel: settings.entry_fuel,
-            metrics: Arc::default(),
+            metrics: metrics.clone(),
             now,
         };
         let (core, workers, jobs, published) = assemble(
@@ -286,6 +293,7 @@ impl SteppedNode {
         Ok(SteppedNode {
             id: settings.node,
             core,
+            metrics,
             now,
             actions: Vec::new(),
             workers,
@@ -667,6 +675,16 @@ impl SteppedNode {
     /// was removed, this node must stop.
     pub fn voters(&self) -> &BTreeSet<NodeId> {
         &self.core.control().voters
+    }
+
+    /// Whether the node would confirm a read with its read lease at this time.
+    pub fn has_read_lease(&self, now: Now) -> bool {
+        self.core.has_read_lease(now)
+    }
+
+    /// What the node has measured since it started.
+    pub fn metrics(&self) -> &Metrics {
+        &self.metrics
     }
 
     /// The status that the node reports.

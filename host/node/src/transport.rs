@@ -65,6 +65,7 @@ pub(crate) fn send_other(transport: &dyn PeerTransport, to: NodeId, message: &Pe
         | PeerMessage::Listener(_)
         | PeerMessage::Ports(_)
         | PeerMessage::Health(_)
+        | PeerMessage::ReadLease(_)
         | PeerMessage::Capacity(_) => Lane::Control,
     };
     transport.send(to, lane, message.encode_in_parts())

@@ -256,6 +256,25 @@ impl Leader {
     fn confirm_reads(&mut self, shared: &mut Shared) {
         let round = |id| if id == shared.id { u64::MAX } else { self.trusted_peer(id).map_or(0, |peer| peer.round) };
         let confirmed = membership::highest_on_quorum(shared.membership(), round);
+        self.end_rounds(shared, confirmed);
+    }
+
+    /// Returns whether the promises of these peers rule out another leader.
+    pub(crate) fn has_lease(&self, shared: &Shared, has_promised: impl Fn(NodeId) -> bool) -> bool {
+        // If this node is giving up its vote, the only remaining voter can win without any message.
+        shared.membership().is_voter(shared.id)
+            && self.has_committed_in_term(shared)
+            && membership::has_quorum(shared.membership(), |id| id == shared.id || has_promised(id))
+    }
+
+    /// Confirms all reads, in the order of their arrival.
+    pub(crate) fn confirm_all_reads(&mut self, shared: &mut Shared) {
+        self.reads.begin_unasked(shared.commit);
+        self.end_rounds(shared, u64::MAX);
+    }
+
+    /// Answers the reads of all rounds up to `confirmed`.
+    fn end_rounds(&mut self, shared: &mut Shared, confirmed: u64) {
         while let Some(confirmed) = self.reads.confirm(confirmed) {
             shared.next_ready.barriers.extend(confirmed.barrier);
             for (to, ticket) in confirmed.answers {

@@ -102,6 +102,18 @@
 //! on disk. Keep some older entries: a follower that needs removed entries has to receive a whole
 //! snapshot.
 //!
+//! # Leases
+//!
+//! A read waits for a round of heartbeats, and depends on no clock. An owner that trusts its clocks
+//! can skip the round with [`Raft::confirm_reads_by_lease`]. The core has no clock, so the owner
+//! collects the *promises* that make up the lease.
+//!
+//! A node may give a promise only while it is in the leader's term and is not suspended. For as
+//! long as the leader relies on the promise, the owner of that node must pass no [`Message::Vote`]
+//! and no granted [`Message::VoteReply`] to [`Raft::step`], even after a restart. The node then
+//! helps no candidate to win, including itself. A broken promise can cause stale reads, but it
+//! never affects the log.
+//!
 //! # Guarantees
 //!
 //! - A term has at most one leader. Terms and votes are durable before another node can rely on
@@ -116,8 +128,7 @@
 //! Time is counted in ticks and randomness comes from a seed. A [`Raft`] can be cloned, compared
 //! and hashed, so that a model checker can search its states.
 //!
-//! Leases, leader priorities and witnesses are deliberately not supported. A read needs one round
-//! of heartbeats instead of a lease.
+//! Leader priorities and witnesses are deliberately not supported.
 //!
 //! # Code map
 //!

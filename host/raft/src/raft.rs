@@ -321,6 +321,26 @@ impl Raft {
         }
     }
 
+    /// Returns whether this node leads and has a lease, if the peers for which `has_promised` is
+    /// true keep a promise at this moment. The [crate documentation](crate#leases) describes it.
+    pub fn has_lease(&self, has_promised: impl Fn(NodeId) -> bool) -> bool {
+        matches!(&self.role, Role::Leader(leader) if leader.has_lease(&self.shared, has_promised))
+    }
+
+    /// Confirms all reads that wait on this leader without a round of heartbeats, if
+    /// [`Raft::has_lease`] is true. That includes the requests of followers. The promises must hold
+    /// at a time after the last of these reads arrived.
+    ///
+    /// Returns whether it has confirmed any. The next [`Ready`] has the results.
+    pub fn confirm_reads_by_lease(&mut self, has_promised: impl Fn(NodeId) -> bool) -> bool {
+        let Role::Leader(leader) = &mut self.role else { return false };
+        let confirms = !leader.reads.is_empty() && leader.has_lease(&self.shared, has_promised);
+        if confirms {
+            leader.confirm_all_reads(&mut self.shared);
+        }
+        confirms
+    }
+
     /// Starts a linearizable read on this node. A follower or learner asks the leader for the index
     /// that the read has to wait for. The result arrives like that of [`Raft::read`]. Fails with
     /// [`RaftError::NotLeader`] if no leader is known.

@@ -70,6 +70,10 @@ impl Reads {
         self.is_hurried = !self.waiting.is_empty();
     }
 
+    pub(crate) fn is_empty(&self) -> bool {
+        self.waiting.is_empty() && self.rounds.is_empty()
+    }
+
     pub(crate) fn wants_round(&self) -> bool {
         let rounds_max = if self.is_hurried { ROUNDS_MAX } else { 1 };
         self.rounds.len() < rounds_max && !self.waiting.is_empty()
@@ -80,6 +84,14 @@ impl Reads {
         assert!(self.wants_round(), "a round has reads, and the open ones are bounded");
         self.is_hurried = false;
         self.rounds.push_back(Round { number, index, origins: std::mem::take(&mut self.waiting) });
+    }
+
+    /// Gives the waiting reads a round for which no heartbeats are sent. The caller confirms it.
+    pub(crate) fn begin_unasked(&mut self, index: Index) {
+        if !self.waiting.is_empty() {
+            self.is_hurried = false;
+            self.rounds.push_back(Round { number: u64::MAX, index, origins: std::mem::take(&mut self.waiting) });
+        }
     }
 
     /// Ends the oldest round if a quorum has confirmed all rounds up to `confirmed`.

@@ -15,6 +15,7 @@
 //! | `node_session` | the session that makes writes of this node's own listeners safe to retry |
 //! | `lifecycle` | stopping, and leaving the cluster |
 //! | `elections` | early elections, if the election timeout is long |
+//! | `read_lease` | the promises that let a leader confirm reads without heartbeats |
 //! | `clock` | the log's time, and the clocks of the nodes |
 //! | [`pacing`] | delays the messages that no quorum needs |
 //! | [`permission`] | whether a client may make a request |
@@ -42,6 +43,7 @@ mod pending;
 pub mod permission;
 mod pipelined;
 pub mod proposer;
+mod read_lease;
 pub mod reply;
 mod rules;
 pub mod settings;

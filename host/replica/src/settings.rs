@@ -19,6 +19,8 @@ pub struct CoreSettings {
     pub cluster: String,
     /// When a write is acknowledged.
     pub durability: Durability,
+    /// Whether this node takes part in read leases.
+    pub read_lease: LeaseSetting,
     /// The engine that this node proposes if the cluster does not have one yet.
     pub own_engine: EngineRecord,
     /// Set if the tables were discarded because they differed from a majority's, and no snapshot
@@ -43,6 +45,28 @@ pub struct CoreSettings {
     pub metrics: Arc<Metrics>,
     /// The time at which the core starts.
     pub now: Now,
+}
+
+/// Whether a node takes part in read leases, now and in its earlier runs.
+#[derive(Copy, Clone, Eq, PartialEq, Debug)]
+pub enum LeaseSetting {
+    /// It never has.
+    NeverOn,
+    /// It asks for promises while it leads, and gives them while it follows.
+    On,
+    /// It no longer does, but a leader may still rely on a promise of an earlier run.
+    TurnedOff,
+}
+
+impl LeaseSetting {
+    /// The setting of a run with the lease on or off, given whether it `was_on` in any earlier run.
+    pub fn new(is_on: bool, was_on: bool) -> LeaseSetting {
+        match (is_on, was_on) {
+            (true, _) => LeaseSetting::On,
+            (false, true) => LeaseSetting::TurnedOff,
+            (false, false) => LeaseSetting::NeverOn,
+        }
+    }
 }
 
 /// When a write is acknowledged.

@@ -43,6 +43,7 @@ pub struct Digest(pub [u8; 32]);
 /// - Level 6: the writes of a connection run only in their order ([`crate::pipeline`]). An admin can
 ///   edit [`crate::timers`]. Engines can have contract 0.5, and a caller can have limits. The
 ///   cluster stores [`crate::redis_users`], and converts any [`crate::extension`] of a layout.
+///   A leader can have a read lease ([`crate::peer::LeaseMessage`]).
 pub const FORMAT_LEVEL: u8 = 6;
 
 /// The format level from which the limits of an entry can be set, and which engines of contract 0.4

@@ -146,6 +146,7 @@ pub struct Metrics {
     pub key_stats: KeyTotals,
     outcomes: [AtomicU64; ResponseKind::ALL.len()],
     repairs: AtomicU64,
+    lease_reads: AtomicU64,
     /// For each [`Limit`], the number of commands that it has refused, and the name of the last.
     refusals: Mutex<[(u64, String); Limit::ALL.len()]>,
     events: Mutex<VecDeque<NodeEvent>>,
@@ -248,6 +249,17 @@ impl Metrics {
         self.read_barrier.add(&reads.barrier);
         self.read_run.add(&reads.run);
         self.reads.add(&reads.whole);
+    }
+
+    /// Counts reads that this leader has confirmed with its read lease.
+    pub fn count_lease_reads(&self, count: u64) {
+        self.lease_reads.fetch_add(count, Ordering::Relaxed);
+    }
+
+    /// Number of reads that this node has confirmed with its read lease. A follower's request for
+    /// the read index counts as one read.
+    pub fn lease_reads(&self) -> u64 {
+        self.lease_reads.load(Ordering::Relaxed)
     }
 
     /// Counts a response.

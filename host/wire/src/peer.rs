@@ -86,6 +86,32 @@ pub enum PeerMessage {
     Ports(FurtherPorts),
     /// The sender's faults. Sent only to programs that support format level 6.
     Health(NodeHealth),
+    /// A step of the leader's read lease, from format level 6 on.
+    ReadLease(LeaseMessage),
+}
+
+/// The format level from which nodes understand a [`LeaseMessage`], and keep their promises across
+/// a restart.
+pub const READ_LEASE_LEVEL: u8 = 6;
+
+/// A message about the promises that let a leader serve reads without a round of heartbeats.
+#[derive(Copy, Clone, Eq, PartialEq, Debug, Serialize, Deserialize)]
+pub enum LeaseMessage {
+    /// The leader asks a voter to take part in no election for a fixed time.
+    Ask(LeaseStamp),
+    /// The voter promises that, in answer to this request.
+    Promise(LeaseStamp),
+    /// The leader no longer relies on the promises for this request and all earlier ones.
+    Release(LeaseStamp),
+}
+
+/// Identifies a request for promises. Later requests have greater stamps.
+#[derive(Copy, Clone, Eq, PartialEq, Ord, PartialOrd, Debug, Serialize, Deserialize)]
+pub struct LeaseStamp {
+    /// The term of the leader.
+    pub term: u64,
+    /// The leader's monotonic clock before it sent the request, in microseconds.
+    pub asked_us: u64,
 }
 
 /// What a node tells its peers about its state, so that they can compare theirs with it.
@@ -187,7 +213,7 @@ impl PeerMessage {
             PeerMessage::Forward { request: body, .. } | PeerMessage::ForwardReply { response: body, .. } => {
                 body.len() + 48
             }
-            PeerMessage::ReadLocally { .. } | PeerMessage::ReceivingSnapshot(_) => 32,
+            PeerMessage::ReadLocally { .. } | PeerMessage::ReceivingSnapshot(_) | PeerMessage::ReadLease(_) => 32,
             PeerMessage::Health(health) => health.faults.len() * 100 + 24,
             PeerMessage::StateHashes(marks) => marks.len() * 40 + 8,
             PeerMessage::StateReport(report) => (report.chain.len() + report.content.len()) * 40 + 16,
@@ -238,6 +264,7 @@ impl PeerMessage {
             Frame::StillWorking { client } => PeerMessage::StillWorking { client },
             Frame::Ports(ports) => PeerMessage::Ports(ports),
             Frame::Health(health) => PeerMessage::Health(health),
+            Frame::ReadLease(message) => PeerMessage::ReadLease(message),
         })
     }
 }
@@ -296,6 +323,7 @@ enum Frame<'a> {
     },
     ReceivingSnapshot(u64),
     Health(NodeHealth),
+    ReadLease(LeaseMessage),
 }
 
 impl<'a> From<&'a PeerMessage> for Frame<'a> {
@@ -332,6 +360,7 @@ impl<'a> From<&'a PeerMessage> for Frame<'a> {
             PeerMessage::StillWorking { client } => Frame::StillWorking { client: *client },
             PeerMessage::Ports(ports) => Frame::Ports(ports.clone()),
             PeerMessage::Health(health) => Frame::Health(health.clone()),
+            PeerMessage::ReadLease(message) => Frame::ReadLease(*message),
         }
     }
 }

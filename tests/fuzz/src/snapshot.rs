@@ -98,6 +98,7 @@ fn node() -> SteppedNode {
         compare_pause: std::time::Duration::MAX,
         last_loss: 0,
         election_timeout: outboard_node::ELECTION_TIMEOUT,
+        read_lease: outboard_node::stepped::LeaseSetting::NeverOn,
         seed: 1,
         limits: |config| config,
         wal: Options { segment_bytes: 4096, sync: true },

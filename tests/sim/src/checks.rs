@@ -115,6 +115,11 @@ impl Checks {
         if is_elected { self.on_leader(node, epoch) } else { Ok(()) }
     }
 
+    /// Returns the latest term that has had a leader.
+    pub fn last_led_term(&self) -> Term {
+        self.leaders.last_key_value().map_or(Term(0), |(term, _)| *term)
+    }
+
     fn on_leader(&mut self, node: &SteppedNode, epoch: u64) -> Checked {
         let raft = node.raft();
         let id = raft.id();

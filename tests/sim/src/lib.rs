@@ -14,6 +14,7 @@
 //!             ├─ pipelines                    connections that do not wait for replies
 //!             ├─ faults, clocks               injected faults
 //!             ├─ sickness                     sick disks: the other nodes must keep serving
+//!             ├─ read_leases                  changing settings; no lease outlasts an election
 //!             └─ heal                         after the faults: every node must serve requests
 //!   │
 //!   ▼
@@ -52,6 +53,7 @@ mod pipelines;
 pub mod plan;
 mod queues;
 pub mod random;
+mod read_leases;
 pub mod report;
 pub mod shrink;
 mod sickness;

@@ -76,7 +76,8 @@ impl Simulation<'_> {
         }
     }
 
-    fn settings(&self, number: usize) -> Settings {
+    fn settings(&mut self, number: usize) -> Settings {
+        let (read_lease, election_timeout) = self.draw_lease_settings(number);
         let node = &self.nodes[number];
         let components = node.components.iter().filter_map(|digest| self.engines.find(digest)).cloned();
         Settings {
@@ -88,7 +89,8 @@ impl Simulation<'_> {
             compare_pause: Duration::from_micros(self.plan.compare_us),
             last_loss: node.last_loss,
             seed: self.plan.seed.wrapping_mul(0x9e37_79b9).wrapping_add(node.epoch << 8 | node.id.0),
-            election_timeout: outboard_node::ELECTION_TIMEOUT,
+            election_timeout,
+            read_lease,
             limits: if self.plan.narrow { narrow } else { |config| config },
             wal: Options { segment_bytes: self.plan.segment_bytes, sync: true },
             log_keep_bytes: self.plan.log_keep_bytes,
@@ -106,6 +108,7 @@ impl Simulation<'_> {
     fn on_started(&mut self, number: usize, live: SteppedNode) -> Checked {
         let node = &mut self.nodes[number];
         node.begun = true;
+        node.lease_reads = 0;
         node.last_loss = node.last_loss.max(live.wal().data_loss().map_or(0, |loss| loss.loss_id));
         let last = live.raft().last();
         let commit = live.raft().commit();

@@ -130,6 +130,7 @@ impl Simulation<'_> {
             | PeerMessage::Ports(_)
             | PeerMessage::ReceivingSnapshot(_)
             | PeerMessage::Health(_)
+            | PeerMessage::ReadLease(_)
             | PeerMessage::Listener(_) => Ok(()),
         }
     }

@@ -71,6 +71,10 @@ pub(crate) struct SimNode {
     pub(crate) begun: bool,
     /// The last data loss that the log has recorded.
     pub(crate) last_loss: u64,
+    /// The node has run with the read lease turned on, which its directory records.
+    pub(crate) had_read_lease: bool,
+    /// The reads that the lease of the running process has confirmed.
+    pub(crate) lease_reads: u64,
     pub(crate) paused_until: u64,
     /// The index of the last long write in its log.
     pub(crate) granted: u64,
@@ -118,6 +122,8 @@ impl SimNode {
             epoch: 0,
             begun: false,
             last_loss: 0,
+            had_read_lease: false,
+            lease_reads: 0,
             paused_until: 0,
             granted: 0,
             durable_log: DurableLog::default(),

@@ -244,6 +244,8 @@ pub struct Plan {
     pub pipelines: u64,
     /// The operator also offers engines with faulty conversions, and rolls upgrades back.
     pub faulty_conversions: bool,
+    /// Most nodes use read leases, and each start draws this setting and the election timeout anew.
+    pub read_leases: bool,
     /// Sick disks are the only fault, and the other nodes must keep serving.
     pub checks_service: bool,
     /// Nodes learn the state of their disks. Without that, the check of the service must fail.
@@ -291,6 +293,7 @@ impl Plan {
             queues: false,
             pipelines: *Random::of(seed, "pipelines").pick(&[0, 0, 0, 0, 2, 3]),
             faulty_conversions: Random::of(seed, "conversions").percent(FAULTY_CONVERSIONS_PERCENT),
+            read_leases: seed % 3 == 1,
             rates: rates(&mut random),
             checks_service: false,
             watches_disks: true,
@@ -313,6 +316,7 @@ impl Plan {
             latency_us: fast(drawn.latency_us),
             sync_us: fast(drawn.sync_us),
             tables_us: fast(drawn.tables_us),
+            read_leases: false,
             checks_service: true,
             rates: vec![(Fault::SickDisk, Rate::EveryUs(4 * SECOND))],
             ..drawn

@@ -52,6 +52,8 @@ pub struct Figures {
     pub refused: u64,
     /// Reads of keys with a time to live.
     pub lifetimes: u64,
+    /// Reads that a lease confirmed.
+    pub lease_reads: u64,
     /// Elements that consumers took from queues.
     pub taken: u64,
     /// Commands that were blocked.
@@ -135,6 +137,7 @@ impl Figures {
             retries,
             refused,
             lifetimes,
+            lease_reads,
             taken,
             waits,
             turns,
@@ -172,6 +175,7 @@ impl Figures {
         self.retries += retries;
         self.refused += refused;
         self.lifetimes += lifetimes;
+        self.lease_reads += lease_reads;
         self.taken += taken;
         self.waits += waits;
         self.turns += turns;
@@ -209,7 +213,7 @@ impl fmt::Display for Figures {
         writeln!(f, "combined trace hash {:016x}", self.traces)?;
         write!(f, "{} operations with a result, {} with an unknown outcome, ", self.answered, self.unknown)?;
         writeln!(f, "{} without effect, {} retried", self.refused, self.retries)?;
-        write!(f, "{} reads of keys with a time to live, ", self.lifetimes)?;
+        write!(f, "{} reads of keys with a time to live, {} with a lease, ", self.lifetimes, self.lease_reads)?;
         writeln!(f, "{} frames sent, {} frames blocked", self.frames, self.frames_blocked)?;
         write!(f, "{} elements taken from queues, {} blocked commands, ", self.taken, self.waits)?;
         writeln!(f, "{} turns, {} waiting clients left", self.turns, self.left)?;

@@ -100,10 +100,13 @@ impl Simulation<'_> {
         self.checks.on_appended(live, &output.appended)?;
         self.checks.on_committed(live, &output.committed)?;
         self.checks.on_state(live, epoch)?;
+        let lease_reads = live.metrics().lease_reads();
+        self.figures.lease_reads += lease_reads - std::mem::replace(&mut node.lease_reads, lease_reads);
         // After a silent corruption, the nodes legitimately differ.
         if self.figures.of(Fault::SilentCorruption) == 0 {
             self.checks.on_state_hashes(live.raft().id(), &output.state_hashes)?;
         }
+        self.check_read_leases()?;
         self.note_writes(&output.committed);
         if output.appended.iter().any(|entry| matches!(entry.payload, Payload::Membership(_))) {
             self.record_wrong_clocks();

@@ -84,6 +84,10 @@ pub(crate) struct StartArgs {
     /// on all nodes if the network is slow or the machines pause [default: 600ms]
     #[arg(long, env = "OUTBOARD_ELECTION_TIMEOUT", value_name = "TIME", value_parser = election_timeout)]
     election_timeout: Option<Duration>,
+    /// Let the leader serve linearizable reads without asking the other nodes; set it on all nodes,
+    /// and only if their clocks never stop, or a read can be stale
+    #[arg(long, env = "OUTBOARD_READ_LEASE")]
+    read_lease: bool,
     /// Memory that the node may use, at least 512MiB [default: a quarter of the memory of the
     /// machine or container]
     #[arg(long, env = "OUTBOARD_MEMORY", value_name = "SIZE", value_parser = memory::parse)]
@@ -139,6 +143,7 @@ impl StartArgs {
             token_file: self.token_file.or_else(|| file.path_of("token-file")),
             durability: self.durability.map_or_else(|| file.choice("durability"), |choice| Ok(Some(choice)))?,
             election_timeout: file.or(self.election_timeout, "election-timeout", election_timeout)?,
+            read_lease: file.is_on("read-lease")? || self.read_lease,
             memory: file.or(self.memory, "memory", memory::parse)?,
             disk_reserve: file.or(self.disk_reserve, "disk-reserve", units::parse_size)?,
             read_threads: file.or(self.read_threads, "read-threads", read_threads)?,
@@ -159,6 +164,7 @@ impl StartArgs {
             (self.advertise.is_some(), "--advertise"),
             (self.durability.is_some(), "--durability"),
             (self.election_timeout.is_some(), "--election-timeout"),
+            (self.read_lease, "--read-lease"),
             (self.memory.is_some(), "--memory"),
             (self.disk_reserve.is_some(), "--disk-reserve"),
             (self.read_threads.is_some(), "--read-threads"),
@@ -270,6 +276,7 @@ pub(crate) fn run(args: StartArgs, token: Option<Token>, global: &Global) -> Res
         engine: Arc::from(engine.bytes.as_ref()),
         durability,
         election_timeout: args.election_timeout.unwrap_or(ELECTION_TIMEOUT),
+        read_lease: args.read_lease,
         listen: args.listen,
         advertise,
         memory,

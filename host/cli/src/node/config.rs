@@ -31,7 +31,7 @@ pub(crate) struct Key {
 }
 
 /// All settings.
-pub(crate) const KEYS: [Key; 34] = [
+pub(crate) const KEYS: [Key; 35] = [
     Key { name: "data-dir", environment: "OUTBOARD_DATA_DIR", default: "" },
     Key { name: "cluster-file", environment: "OUTBOARD_CLUSTER_FILE", default: "" },
     Key { name: "engine", environment: "OUTBOARD_ENGINE", default: DEFAULT_ENGINE },
@@ -42,6 +42,7 @@ pub(crate) const KEYS: [Key; 34] = [
     Key { name: "token-file", environment: "OUTBOARD_TOKEN_FILE", default: "" },
     Key { name: "durability", environment: "OUTBOARD_DURABILITY", default: "sync" },
     Key { name: "election-timeout", environment: "OUTBOARD_ELECTION_TIMEOUT", default: "600ms" },
+    Key { name: "read-lease", environment: "OUTBOARD_READ_LEASE", default: "false" },
     Key { name: "memory", environment: "OUTBOARD_MEMORY", default: "a quarter of the machine's memory" },
     Key { name: "disk-reserve", environment: "OUTBOARD_DISK_RESERVE", default: "5 % of the disk, at least 1GiB" },
     Key { name: "read-threads", environment: "OUTBOARD_READ_THREADS", default: "half of the cores, 1 to 8" },

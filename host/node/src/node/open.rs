@@ -6,11 +6,12 @@ use crate::data_dir::damaged_tables::DamagedTables;
 use crate::data_dir::disk_space::{DiskLayout, NodeDisk};
 use crate::data_dir::folder::{DataFolder, IDENTITY};
 use crate::data_dir::incoming::Incoming;
-use crate::data_dir::{last_voters, private_folder, repairs};
+use crate::data_dir::{last_voters, private_folder, read_lease, repairs};
 use crate::error::StartError;
 use crate::recovery::{RecoveredNode, Recovery, migration, raft_config};
 use crate::settings::NodeSettings;
 use outboard_raft::Index;
+use outboard_replica::settings::LeaseSetting;
 use outboard_sandbox::{Limits, Sandbox};
 use outboard_state::component_store::{ComponentStore, InsertError};
 use outboard_state::conversion::scratch::Scratch;
@@ -38,6 +39,7 @@ pub(super) struct NodeParts {
     pub(super) table_damage: Option<String>,
     /// When the tables were discarded because they had diverged, oldest first.
     pub(super) repairs: Vec<Repair>,
+    pub(super) read_lease: LeaseSetting,
 }
 
 impl NodeParts {
@@ -108,7 +110,20 @@ impl NodeParts {
             damaged_tables.delete();
         }
         let table_damage = table_damage.filter(|_| node.raft.is_suspended());
-        Ok(NodeParts { node, store, own_engine, incoming, scratch, disk, layout, restoring, table_damage, repairs })
+        let read_lease = read_lease::record(dir, settings.read_lease)?;
+        Ok(NodeParts {
+            node,
+            store,
+            own_engine,
+            incoming,
+            scratch,
+            disk,
+            layout,
+            restoring,
+            table_damage,
+            repairs,
+            read_lease,
+        })
     }
 }
 

@@ -75,6 +75,7 @@ impl NodeParts {
             own: folder.own.clone(),
             cluster: folder.cluster.to_string(),
             durability: settings.durability,
+            read_lease: self.read_lease,
             own_engine: self.own_engine,
             restoring: self.restoring,
             table_damage: self.table_damage,

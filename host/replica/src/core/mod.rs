@@ -137,6 +137,7 @@ impl Core {
             Event::TablesDurable { index, bytes } => {
                 duties.disks.tables_bytes = bytes;
                 duties.log.on_tables_durable(index);
+                node.read_lease.on_tables_durable(index);
                 upkeep::compact_log(node, duties, out);
             }
             Event::LogBytes(bytes) => duties.disks.log_bytes = bytes,
@@ -238,7 +239,7 @@ impl Core {
             // The end of earlier reads, in the last turn, can be what others wait for.
             let lost = reads::start_reads(&mut self.server);
             self.router(out).route(lost);
-            let ready = self.server.node.raft.ready();
+            let ready = reads::next_ready(&mut self.server, out);
             if ready.is_empty() {
                 break;
             }
@@ -259,7 +260,9 @@ impl Core {
         }
         // Messages go first, so that the followers write to their disks while this node writes to
         // its own.
+        let renewal = server.node.read_lease.renew(&server.node.raft, &ready.send, server.node.now.mono_us);
         out.extend(ready.send.into_iter().filter(|envelope| duties.health.may_send(envelope)).map(Action::Send));
+        out.extend(renewal);
         if let Some(persist) = ready.persist {
             if server.node.is_leader() {
                 server.write_times.on_persisting(persist.id, persist.entries.len(), server.node.now);
@@ -362,6 +365,9 @@ impl Core {
                 duties.log.holds.on_health(from, &health);
                 duties.health.on_report(from, health);
             }
+            PeerMessage::ReadLease(message) => {
+                out.extend(node.read_lease.on_message(&node.raft, from, message, node.now.mono_us))
+            }
             PeerMessage::ReadLocally { ticket, index, time_ms } => {
                 forwarding::on_read_locally(server, ticket, index, time_ms, out)
             }
@@ -457,6 +463,9 @@ impl Core {
             if control.redis_users.revision != server.node.control.redis_users.revision {
                 out.push(Action::PersistTables);
             }
+            if server.node.read_lease.on_format_level(control.format_level, report.index) {
+                out.push(Action::PersistTables);
+            }
             note_control_change(&server.node, &control);
             if duties.limits.note_limits_change(&server.node, &control) {
                 server.pending.long_writes.on_limits_changed();
@@ -508,6 +517,11 @@ impl Core {
     /// The Raft state of this node.
     pub fn raft(&self) -> &Raft {
         &self.server.node.raft
+    }
+
+    /// Whether this node would confirm a read with its read lease at this time.
+    pub fn has_read_lease(&self, now: Now) -> bool {
+        self.server.node.read_lease.is_valid(self.raft(), now.mono_us)
     }
 
     /// The control state as of the last applied entry.
@@ -598,5 +612,5 @@ fn on_envelope(node: &mut NodeState, envelope: Envelope, out: &mut Vec<Action>) 
         return out.push(Action::Log(AppendJob::RecordLoss { reason, at_ms: node.now.wall_ms }));
     }
     elections::notice_resignation(&mut node.raft, &envelope);
-    node.raft.step(envelope);
+    node.read_lease.step(&mut node.raft, envelope, node.now.mono_us);
 }

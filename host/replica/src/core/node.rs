@@ -5,6 +5,7 @@ use crate::action::Action;
 use crate::clock::LogClock;
 use crate::event::Now;
 use crate::lifecycle::Lifecycle;
+use crate::read_lease::ReadLease;
 use crate::reply::ReplyHandle;
 use crate::settings::CoreSettings;
 use outboard_raft::{Index, NodeId, Position, Raft, RoleKind};
@@ -27,6 +28,7 @@ pub(crate) struct NodeState {
     /// The time of the current event.
     pub(super) now: Now,
     pub(super) clock: LogClock,
+    pub(super) read_lease: ReadLease,
     /// The control state as of the last applied entry.
     pub(super) control: Arc<Control>,
     /// The component of the active engine, if this node has it.
@@ -76,6 +78,7 @@ impl NodeState {
         let (id, now, applied) = (raft.id(), settings.now, machine.applied_state());
         let mut node = NodeState {
             clock: LogClock::new(id, raft.membership().voters.clone(), (applied.time_ms, applied.behind_ms), now),
+            read_lease: ReadLease::new(settings.read_lease, machine.control().format_level, now.mono_us),
             stored_end: raft.last(),
             raft,
             now,

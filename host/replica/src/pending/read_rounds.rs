@@ -32,7 +32,7 @@ impl ReadRounds {
         }
     }
 
-    pub(crate) fn on_lost(&mut self) {
+    pub(crate) fn stop_timing(&mut self) {
         self.timed = None;
     }
 

@@ -61,6 +61,11 @@ impl Reads {
         self.waiting.insert(id, queries);
     }
 
+    /// Returns the number of reads that wait under this id.
+    pub(crate) fn count(&self, id: ReadId) -> usize {
+        self.waiting.get(&id).map_or(0, Vec::len)
+    }
+
     /// Removes and returns the reads with this id whose deadline has not passed.
     pub(crate) fn take(&mut self, id: ReadId) -> Vec<Query> {
         let queries = self.waiting.remove(&id).unwrap_or_default();

@@ -25,7 +25,7 @@ use outboard_wire::context::Context;
 use outboard_wire::conversion_check::{Loss, LossKind, Losses, Return, TableName};
 use outboard_wire::engine_change::LogMoment;
 use outboard_wire::listeners::{Advertised, Announcement, Endpoint, Port};
-use outboard_wire::peer::{ClockReading, ForwardOutcome, PeerMessage, Program, StateReport};
+use outboard_wire::peer::{ClockReading, ForwardOutcome, LeaseMessage, LeaseStamp, PeerMessage, Program, StateReport};
 use outboard_wire::pipeline::WriteOrder;
 use outboard_wire::status::{DiskSpace, StateHash};
 use outboard_wire::waiting::{Blocked, Queues, Waiter};
@@ -127,6 +127,7 @@ fn peer() -> Vec<Sample> {
             .encode(),
         ),
         ("ports", PeerMessage::Ports([(Port::Sentinel, Advertised::Port(26_379))].into()).encode()),
+        ("read-lease", PeerMessage::ReadLease(LeaseMessage::Ask(LeaseStamp { term: 2, asked_us: 5 })).encode()),
         ("read-locally", PeerMessage::ReadLocally { ticket: 3, index: Index(7), time_ms: 1 }.encode()),
         ("state-report", PeerMessage::StateReport(state_report).encode()),
         ("pulse", PeerMessage::StateHashes(vec![state_hash(1), state_hash(2)]).encode()),

@@ -43,6 +43,7 @@ fn a_fixed_set_of_seeds_violates_no_invariant() {
     );
     assert!(figures.taken > 500 && figures.turns > 200 && figures.left > 50, "too few waiting clients: {figures}");
     assert!(figures.pipelined > 3_000 && figures.pipelined_errors > 300, "too few pipelined commands: {figures}");
+    assert!(figures.lease_reads > 1_000, "too few reads with a lease: {figures}");
     assert!(figures.losses_prevented > 2, "too few faulty conversions: {figures}");
     assert!(figures.of(Fault::Wipe) > 5, "too few lost disks: {figures}");
     assert!(figures.set_aside > 5 && figures.restored > 2, "too few repaired tables: {figures}");
@@ -92,6 +93,21 @@ fn retries_alone_keep_the_order_across_planned_changes_of_the_leader() {
     let Outcome { failures, figures, .. } = campaign(0..by_tier(2, 30), 1, plan);
     assert!(failures.is_empty(), "{failures:#?}");
     assert!(figures.pipelined > 50 * figures.schedules && figures.terms > figures.schedules, "{figures}");
+}
+
+#[test]
+fn reads_with_a_lease_are_linearizable_while_clocks_drift_and_the_leader_keeps_changing() {
+    use Fault::{ClockPace, Kill, Membership, PartialPartition, Partition, Pause, Sleep, Stop, Transfer};
+    let faults = [ClockPace, Kill, Membership, PartialPartition, Partition, Pause, Sleep, Stop, Transfer];
+    let plan = |seed| {
+        let mut rates = faults.map(|fault| (fault, Rate::EveryUs(4_000_000))).to_vec();
+        rates.push((Fault::Delay, Rate::PerMillion(20_000)));
+        let drawn = Plan { nodes: 3, engine: 0, queues: false, pipelines: 0, pause_us: 100_000, ..Plan::of(seed) };
+        Plan { read_leases: true, faults_us: 8_000_000, rates, ..drawn }
+    };
+    let Outcome { failures, figures, .. } = campaign(0..by_tier(2, 12), 1, plan);
+    assert!(failures.is_empty(), "{failures:#?}");
+    assert!(figures.lease_reads > 10 * figures.schedules && figures.terms > figures.schedules, "{figures}");
 }
 
 /// Among all faults, a rollback succeeds too rarely for a fixed set of seeds to have one.

@@ -187,6 +187,7 @@ fn spawn_start(dir: PathBuf, settings: Settings) -> tokio::task::JoinHandle<Resu
         engine,
         durability,
         election_timeout: outboard_node::ELECTION_TIMEOUT,
+        read_lease: false,
         listen: None,
         advertise: None,
         memory,

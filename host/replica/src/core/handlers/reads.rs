@@ -1,7 +1,7 @@
 //! Commands that only read.
 //!
-//! For a linearizable read, the leader confirms with a quorum that it still leads. The read then
-//! runs once the tables have applied the log up to the read index.
+//! For a linearizable read, the leader confirms with a quorum or with its read lease that it still
+//! leads. The read then runs once the tables have applied the log up to the read index.
 
 use super::callers::{name_client, reads_need_callers};
 use crate::action::Action;
@@ -11,7 +11,7 @@ use crate::jobs::Query;
 use crate::pending::entry_times::ReadPoint;
 use crate::pending::{PendingRequest, RequestContext};
 use crate::reply::ReplyHandle;
-use outboard_raft::{Barrier, Index, ReadId};
+use outboard_raft::{Barrier, Envelope, Index, Message, ReadId, Ready};
 use outboard_sandbox::Component;
 use outboard_state::admission;
 use outboard_state::command_costs::title;
@@ -44,6 +44,22 @@ pub(crate) fn start_reads(server: &mut Server) -> Vec<PendingRequest> {
         }
     }
     Vec::new()
+}
+
+/// Returns the next output of Raft, after the read lease has confirmed the reads that it can.
+pub(crate) fn next_ready(server: &mut Server, out: &mut Vec<Action>) -> Ready {
+    let NodeState { raft, read_lease, now, metrics, .. } = &mut server.node;
+    let has_confirmed = read_lease.advance(raft, now.mono_us, out);
+    let ready = raft.ready();
+    if has_confirmed {
+        let reads = &mut server.pending.reads;
+        // These reads say nothing about the round trip.
+        reads.rounds.stop_timing();
+        let own: usize = ready.barriers.iter().flat_map(|barrier| &barrier.ids).map(|id| reads.count(*id)).sum();
+        let is_answer = |envelope: &&Envelope| matches!(envelope.message, Message::ReadIndexReply { .. });
+        metrics.count_lease_reads((own + ready.send.iter().filter(is_answer).count()) as u64);
+    }
+    ready
 }
 
 /// Whether this follower runs the command on its own tables: the client permits it, and the
@@ -136,7 +152,7 @@ pub(crate) fn read_at(server: &mut Server, index: Index, queries: Vec<Query>, ou
 /// Leadership was lost before these reads were confirmed. Returns them, to be routed again.
 #[must_use]
 pub(crate) fn on_reads_lost(server: &mut Server, id: ReadId) -> Vec<PendingRequest> {
-    server.pending.reads.rounds.on_lost();
+    server.pending.reads.rounds.stop_timing();
     let lost = server.pending.reads.take(id);
     reroute_reads(server, lost)
 }

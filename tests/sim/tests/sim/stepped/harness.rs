@@ -1,7 +1,7 @@
 //! A cluster of three nodes that run step by step in one thread.
 
 use bytes::Bytes;
-use outboard_node::stepped::{Now, Settings, SteppedNode, Waiting, record};
+use outboard_node::stepped::{LeaseSetting, Now, Settings, SteppedNode, Waiting, record};
 use outboard_node::{Durability, ELECTION_TIMEOUT};
 use outboard_raft::{Config, NodeId, RoleKind, SnapshotMeta, SnapshotRequest};
 use outboard_sandbox::{Component, Sandbox};
@@ -30,6 +30,8 @@ pub(crate) struct SteppedCluster {
     sandbox: Sandbox,
     ticks: u64,
     election_timeout: Duration,
+    /// The setting with which nodes start.
+    pub(crate) read_lease: LeaseSetting,
     /// Varies the random timeouts of the nodes.
     seed: u64,
     /// A node that writes to its log, but whose disk never completes a sync.
@@ -77,15 +79,20 @@ impl SteppedCluster {
 
     /// A cluster with the engine at this index of `engines`.
     pub(crate) fn with_engine(first: usize) -> SteppedCluster {
-        SteppedCluster::create(first, ELECTION_TIMEOUT, 0)
+        SteppedCluster::create(first, ELECTION_TIMEOUT, LeaseSetting::NeverOn, 0)
     }
 
     /// A cluster with the engine `kv-basic` and another election timeout.
     pub(crate) fn with_election_timeout(timeout: Duration, seed: u64) -> SteppedCluster {
-        SteppedCluster::create(0, timeout, seed)
+        SteppedCluster::create(0, timeout, LeaseSetting::NeverOn, seed)
     }
 
-    fn create(first: usize, election_timeout: Duration, seed: u64) -> SteppedCluster {
+    /// A cluster with the engine `kv` whose nodes use read leases.
+    pub(crate) fn with_read_lease() -> SteppedCluster {
+        SteppedCluster::create(1, ELECTION_TIMEOUT, LeaseSetting::On, 0)
+    }
+
+    fn create(first: usize, election_timeout: Duration, read_lease: LeaseSetting, seed: u64) -> SteppedCluster {
         let sandbox = outboard_test_engines::sandbox();
         let admit = |component| outboard_test_engines::admit(&sandbox, component).expect("an engine");
         let engines = [
@@ -101,6 +108,7 @@ impl SteppedCluster {
             sandbox,
             ticks: 0,
             election_timeout,
+            read_lease,
             seed,
             stalled: None,
             behind: None,
@@ -131,6 +139,7 @@ impl SteppedCluster {
             begun,
             diverged,
             election_timeout: self.election_timeout,
+            read_lease: self.read_lease,
             seed: self.seed * 3 + id,
             ..settings(id, &self.sandbox, &self.engines[self.first])
         };
@@ -382,6 +391,7 @@ pub(crate) fn settings(id: u64, sandbox: &Sandbox, engine: &Arc<Component>) -> S
         compare_pause: COMPARE_PAUSE,
         last_loss: 0,
         election_timeout: ELECTION_TIMEOUT,
+        read_lease: LeaseSetting::NeverOn,
         seed: id,
         limits: same,
         wal: Options { segment_bytes: 4 << 10, sync: true },

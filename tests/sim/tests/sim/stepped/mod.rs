@@ -9,6 +9,7 @@ mod harness;
 mod housekeeping;
 mod pipelines;
 mod positions;
+mod read_lease;
 mod readiness;
 mod reads;
 mod sick_disks;
