@@ -177,7 +177,7 @@ impl Cluster {
     /// Restarts a node with another election timeout, and sometimes with the lease turned off.
     fn restart(&mut self, id: NodeId) {
         let node = self.nodes.get_mut(&id).expect("a node");
-        let setting = LeaseSetting::new(self.random.below(4) > 0, true);
+        let setting = LeaseSetting::new(self.random.below(3) > 0, true);
         node.raft = start(id, &self.first_members, node.hard_state, &node.log, &mut self.random);
         (node.lease, node.now_us, node.next_tick_us) = (ReadLease::new(setting, READ_LEASE_LEVEL, 0), 0, 0);
     }
@@ -186,6 +186,14 @@ impl Cluster {
     fn disturb(&mut self, leader: NodeId) {
         let others: Vec<NodeId> = self.nodes.keys().copied().filter(|id| *id != leader).collect();
         let other = others[self.random.below(others.len() as u64) as usize];
+        if self.random.below(2) == 0 {
+            // These nodes will have no promise to keep.
+            for &id in &others {
+                let until_us = self.now_us + self.random.below(2) * 700_000;
+                self.blocked_until_us.insert((leader, id), until_us);
+            }
+            self.run(300_000);
+        }
         match self.random.below(5) {
             0 | 1 => {
                 // Raft refuses a learner.
@@ -193,6 +201,11 @@ impl Cluster {
                 let lasts_us = self.random.below(30_000);
                 self.run(lasts_us);
                 _ = self.node(leader).raft.transfer(Some(leader));
+                if self.random.below(2) == 0 {
+                    // The leader gets a new lease without the target, which may still campaign.
+                    self.blocked_until_us.insert((leader, other), self.now_us + 300_000);
+                    self.run(300_000);
+                }
             }
             2 => {
                 let id = if self.random.below(2) == 0 { leader } else { other };
@@ -211,8 +224,10 @@ impl Cluster {
             self.node(leader).paused_until_us = until_us;
         }
         for &id in &others {
-            self.blocked_until_us.extend([((leader, id), until_us), ((id, leader), until_us)]);
-            if self.random.below(4) == 0 {
+            if self.random.below(5) > 0 {
+                self.blocked_until_us.extend([((leader, id), until_us), ((id, leader), until_us)]);
+            }
+            if self.random.below(3) == 0 {
                 self.restart(id);
             }
         }
@@ -232,7 +247,7 @@ impl Cluster {
 #[test]
 fn no_read_is_stale_and_no_lease_outlasts_an_election_while_clocks_drift_within_the_margin() {
     let (mut confirmations, mut terms) = (0, 0);
-    for seed in 0..60 {
+    for seed in 0..100 {
         let mut cluster = Cluster::new(seed);
         for _ in 0..20 {
             let lasts_us = 100_000 + cluster.random.below(400_000);
@@ -273,4 +288,47 @@ fn a_node_promises_only_when_an_older_binary_cannot_start_on_its_tables() {
     assert!(!promises(&mut lease, 5, None));
     lease.on_tables_durable(Index(7));
     assert!(promises(&mut lease, 5, None));
+}
+
+/// A cluster of two whose leader has a lease, with the stamp of its last request.
+fn leased() -> (Cluster, NodeId, LeaseStamp) {
+    let mut cluster = (0..).map(Cluster::new).find(|cluster| cluster.nodes.len() == 2).expect("a seed");
+    loop {
+        cluster.run(TICK_US);
+        let Some(leader) = cluster.leader() else { continue };
+        let Node { raft, lease, now_us, .. } = cluster.node(leader);
+        if let Some(last) = lease.lease.as_ref().map(|it| it.last).filter(|_| lease.is_valid(raft, *now_us)) {
+            return (cluster, leader, last);
+        }
+    }
+}
+
+#[test]
+fn a_promise_that_arrives_after_its_release_gives_no_lease() {
+    let (mut cluster, leader, released) = leased();
+    let follower = NodeId(3 - leader.0);
+    let Node { raft, lease, .. } = cluster.node(leader);
+    let now_us = released.asked_us + ASK_PAUSE_US;
+    raft.transfer(Some(follower)).expect("a voter");
+    lease.advance(raft, now_us, &mut Vec::new());
+    raft.transfer(Some(leader)).expect("a leader can end its transfer");
+    let message = Message::Heartbeat { commit: Index(0), read_round: 0 };
+    lease.renew(raft, &[Envelope { from: leader, to: follower, term: raft.term(), message }], now_us);
+    for (stamp, is_valid) in [(released, false), (LeaseStamp { asked_us: now_us, ..released }, true)] {
+        lease.on_message(raft, follower, LeaseMessage::Promise(stamp), now_us);
+        assert_eq!(lease.is_valid(raft, now_us), is_valid);
+    }
+}
+
+#[test]
+fn a_late_release_does_not_end_a_newer_promise() {
+    let (mut cluster, leader, old) = leased();
+    let Node { raft, lease, now_us, .. } = cluster.node(NodeId(3 - leader.0));
+    let new = LeaseStamp { asked_us: old.asked_us + ASK_PAUSE_US, ..old };
+    for message in [LeaseMessage::Ask(new), LeaseMessage::Ask(old), LeaseMessage::Release(old)] {
+        lease.on_message(raft, leader, message, *now_us);
+    }
+    assert!(lease.is_bound(*now_us));
+    lease.on_message(raft, leader, LeaseMessage::Release(new), *now_us);
+    assert!(!lease.is_bound(*now_us));
 }

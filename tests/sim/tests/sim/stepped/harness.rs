@@ -87,9 +87,15 @@ impl SteppedCluster {
         SteppedCluster::create(0, timeout, LeaseSetting::NeverOn, seed)
     }
 
-    /// A cluster with the engine `kv` whose nodes use read leases.
+    /// A cluster with the engine `kv` whose nodes are ready to use read leases.
     pub(crate) fn with_read_lease() -> SteppedCluster {
-        SteppedCluster::create(1, ELECTION_TIMEOUT, LeaseSetting::On, 0)
+        let mut cluster = SteppedCluster::create(1, ELECTION_TIMEOUT, LeaseSetting::On, 0);
+        cluster.set(0, "k", "v");
+        let leader = cluster.until_leader();
+        cluster.pass_ticks(4);
+        assert!(!cluster.nodes[leader].has_read_lease(cluster.now()), "the format level is not durable yet");
+        cluster.persist();
+        cluster
     }
 
     fn create(first: usize, election_timeout: Duration, read_lease: LeaseSetting, seed: u64) -> SteppedCluster {

@@ -9,7 +9,6 @@ use outboard_wire::client::{AdminRequest, Consistency, RequestBody};
 /// Returns a cluster whose leader has a lease, the leader, and the two followers.
 fn leased() -> (SteppedCluster, usize, [usize; 2]) {
     let mut cluster = SteppedCluster::with_read_lease();
-    cluster.set(0, "k", "v");
     let leader = cluster.until_leader();
     until_lease(&mut cluster, leader);
     (cluster, leader, [(leader + 1) % 3, (leader + 2) % 3])
@@ -27,6 +26,13 @@ fn id(number: usize) -> NodeId {
     NodeId(number as u64 + 1)
 }
 
+/// Reads the key before the next tick.
+fn read_at_once(cluster: &mut SteppedCluster, number: usize) {
+    let mut read = cluster.ask(number, &["GET", "k"]);
+    while cluster.step() {}
+    assert_eq!(read.poll(), Ok(Some(reply("$1\r\nv\r\n"))));
+}
+
 fn transfer(cluster: &mut SteppedCluster, from: usize, to: usize) {
     let _answer = cluster.request(from, RequestBody::Admin(AdminRequest::LeaderTransfer { to: Some(id(to).0) }));
     while cluster.step() {}
@@ -42,7 +48,7 @@ fn an_idle_leader_keeps_its_lease_and_confirms_its_own_reads_and_those_of_follow
     let read = cluster.request(follower, command_with(&["GET", "k"], Consistency::Follower, None));
     assert_eq!(cluster.answer(read), reply("$1\r\nv\r\n"));
     cluster.disconnected = Some(leader);
-    assert_eq!(cluster.call(leader, &["GET", "k"]), reply("$1\r\nv\r\n"));
+    read_at_once(&mut cluster, leader);
     assert_eq!(cluster.nodes[leader].metrics().lease_reads(), 2);
 }
 
@@ -53,9 +59,7 @@ fn a_read_renews_a_lease_that_has_ended() {
     cluster.pass_ticks(5);
     assert!(!has_lease(&cluster, leader));
     cluster.disconnected = None;
-    let mut read = cluster.ask(leader, &["GET", "k"]);
-    while cluster.step() {}
-    assert_eq!(read.poll(), Ok(Some(reply("$1\r\nv\r\n"))));
+    read_at_once(&mut cluster, leader);
     assert!(has_lease(&cluster, leader));
 }
 
@@ -91,8 +95,8 @@ fn nodes_that_restart_with_the_lease_turned_off_keep_their_promises_and_give_no_
     followers.into_iter().for_each(|follower| cluster.reopen(follower));
     cluster.pass_ticks(5);
     assert!(!has_lease(&cluster, leader));
-    assert_eq!(cluster.call(leader, &["GET", "k"]), reply("$1\r\nv\r\n"));
-    assert_eq!(cluster.nodes[leader].metrics().lease_reads(), 0);
+    read_at_once(&mut cluster, leader);
+    assert!(!has_lease(&cluster, leader) && cluster.nodes[leader].metrics().lease_reads() == 0);
 
     // They cannot tell which promises a release refers to, so even a transfer waits.
     transfer(&mut cluster, leader, followers[0]);
