@@ -1,17 +1,17 @@
 //! The read lease, with which a leader confirms reads without a round of heartbeats.
 //!
 //! With its heartbeats, the leader asks the voters for a *promise*: to take part in no election for
-//! [`PROMISE_US`]. While a quorum keeps such a promise, no other leader can exist. The leader relies
-//! on a promise for [`LEASE_US`] from the moment at which it asked. Both times are measured by
-//! monotonic clocks and not in ticks, because a paused process misses its ticks.
+//! [`PROMISE_US`]. While a quorum keeps such a promise, no other leader can exist. The leader
+//! relies on a promise for [`LEASE_US`] from the moment at which it asked. Both times are measured
+//! by monotonic clocks and not in ticks, because a paused process misses its ticks.
 //!
 //! A node keeps a promise by holding back the only messages through which it can help to elect a
 //! leader: requests for its vote, and the votes for itself. To Raft, this is a slow network. It
 //! does not matter why an election has begun, so no election timeout, transfer or quick election
 //! needs a rule of its own.
 //!
-//! - A leader that hands over or steps down gives up its lease, and then *releases* the promises, so
-//!   that its successor does not wait. If the transfer fails, the leader asks for new promises.
+//! - A leader that hands over or steps down gives up its lease, and then *releases* the promises,
+//!   so that its successor does not wait. If the transfer fails, the leader asks for new promises.
 //! - A node that starts has forgotten its promises. If it has ever run with the lease turned on, it
 //!   acts as if it had just given one.
 //! - Only nodes that have the lease turned on ask and promise. Without a quorum of promises, reads
@@ -27,7 +27,7 @@ use outboard_raft::{Envelope, Index, Message, NodeId, Raft, RoleKind};
 use outboard_wire::peer::{LeaseMessage, LeaseStamp, PeerMessage, READ_LEASE_LEVEL};
 use std::collections::BTreeMap;
 
-/// How long a node keeps a promise, in microseconds. Peers rely on it, so no release may shorten it.
+/// How long a node keeps a promise, in microseconds. Peers rely on it, so it must never shrink.
 const PROMISE_US: u64 = 300_000;
 /// How long the leader relies on a promise, in microseconds. The difference allows for a voter's
 /// clock that runs a third faster than the leader's.
@@ -156,7 +156,8 @@ impl ReadLease {
     }
 
     /// Passes on the messages that no promise holds back any more, gives up the lease if this node
-    /// stops leading, and confirms the reads that wait in Raft. Returns whether it has confirmed any.
+    /// stops leading, and confirms the reads that wait in Raft if the lease is valid. Returns
+    /// whether it has confirmed any.
     ///
     /// Call this before each `Raft::ready`, with a time that was taken after those reads arrived.
     pub(crate) fn advance(&mut self, raft: &mut Raft, now_us: u64, out: &mut Vec<Action>) -> bool {

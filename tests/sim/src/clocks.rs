@@ -131,14 +131,14 @@ impl Simulation<'_> {
     }
 
     /// Suspends a machine together with its clocks. Read leases assume a monotonic clock that
-    /// continues, so with them only the wall clock stops. Returns false if too many clocks are wrong
-    /// already.
+    /// continues, so with them only the wall clock stops. Returns false if too many clocks are
+    /// wrong already.
     pub(crate) fn sleep(&mut self, number: usize) -> bool {
         let now = self.now;
         let random = self.fault_random(Fault::Sleep);
         let sleeps = random.scale(10 * MILLI, 5 * SECOND);
         let lasts = random.scale(200 * MILLI, LASTS_US);
-        let stops_monotonic = !self.plan.read_leases;
+        let stops_monotonic = !self.plan.uses_read_leases();
         let slept = self.disturb_clock(number, true, sleeps + lasts, |clocks| {
             clocks.wall.set(clocks.wall.read(now), clocks.wall.pace, now + sleeps);
             if stops_monotonic {

@@ -328,6 +328,12 @@ impl Plan {
         if self.mutation == Some(Mutation::OrderIgnored) { PIPELINE_LEVEL - 1 } else { outboard_wire::FORMAT_LEVEL }
     }
 
+    /// Returns whether nodes use read leases. No mutation concerns them, and they would hide lost
+    /// votes, because a node that has just started gives none.
+    pub fn uses_read_leases(&self) -> bool {
+        self.read_leases && self.mutation.is_none()
+    }
+
     /// Returns the maximum number of nodes over the whole run.
     pub fn nodes_max(&self) -> u64 {
         self.nodes + self.joins_max

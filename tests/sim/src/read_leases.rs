@@ -15,7 +15,7 @@ const ELECTION_TIMEOUTS: [Duration; 3] = [Duration::from_millis(300), ELECTION_T
 impl Simulation<'_> {
     /// Draws the lease setting and the election timeout for the next start of a node.
     pub(crate) fn draw_lease_settings(&mut self, number: usize) -> (LeaseSetting, Duration) {
-        if !self.plan.read_leases {
+        if !self.plan.uses_read_leases() {
             return (LeaseSetting::NeverOn, ELECTION_TIMEOUT);
         }
         let node = &mut self.nodes[number];
@@ -28,7 +28,7 @@ impl Simulation<'_> {
     /// Checks that no node has a lease once a later term has had a leader. A stale read would also
     /// need a write and a read at the right moments.
     pub(crate) fn check_read_leases(&self) -> Checked {
-        if !self.plan.read_leases {
+        if !self.plan.uses_read_leases() {
             return Ok(());
         }
         let led = self.checks.last_led_term();

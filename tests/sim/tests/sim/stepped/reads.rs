@@ -1,4 +1,4 @@
-//! Linearizable reads depend on clocks only with a lease, and agree with writes on when a key expires.
+//! Reads depend on clocks only with a lease, and agree with writes on when a key expires.
 
 use crate::stepped::harness::{SteppedCluster, command, reply};
 use outboard_wire::client::{Owner, Request};
