@@ -244,6 +244,8 @@ pub struct Plan {
     pub pipelines: u64,
     /// The operator also offers engines with faulty conversions, and rolls upgrades back.
     pub faulty_conversions: bool,
+    /// Most nodes use read leases, and each start draws this setting and the election timeout anew.
+    pub read_leases: bool,
     /// Sick disks are the only fault, and the other nodes must keep serving.
     pub checks_service: bool,
     /// Nodes learn the state of their disks. Without that, the check of the service must fail.
@@ -291,6 +293,7 @@ impl Plan {
             queues: false,
             pipelines: *Random::of(seed, "pipelines").pick(&[0, 0, 0, 0, 2, 3]),
             faulty_conversions: Random::of(seed, "conversions").percent(FAULTY_CONVERSIONS_PERCENT),
+            read_leases: seed % 3 == 1,
             rates: rates(&mut random),
             checks_service: false,
             watches_disks: true,
@@ -313,6 +316,7 @@ impl Plan {
             latency_us: fast(drawn.latency_us),
             sync_us: fast(drawn.sync_us),
             tables_us: fast(drawn.tables_us),
+            read_leases: false,
             checks_service: true,
             rates: vec![(Fault::SickDisk, Rate::EveryUs(4 * SECOND))],
             ..drawn
@@ -322,6 +326,12 @@ impl Plan {
     /// Returns the highest format level that the nodes support.
     pub fn format_level(&self) -> u8 {
         if self.mutation == Some(Mutation::OrderIgnored) { PIPELINE_LEVEL - 1 } else { outboard_wire::FORMAT_LEVEL }
+    }
+
+    /// Returns whether nodes use read leases. No mutation concerns them, and they would hide lost
+    /// votes, because a node that has just started gives none.
+    pub fn uses_read_leases(&self) -> bool {
+        self.read_leases && self.mutation.is_none()
     }
 
     /// Returns the maximum number of nodes over the whole run.
