@@ -71,7 +71,7 @@ fn settings_table() -> String {
 fn memory_table() -> String {
     type Part = (&'static str, fn(MemoryBudget) -> u64, &'static str);
     let parts: [Part; 9] = [
-        ("cached blocks of the tables", MemoryBudget::table_cache, "the least recently used are dropped"),
+        ("cached blocks and records of the tables", MemoryBudget::table_cache, "rarely used ones are dropped"),
         ("each write buffer of the tables", MemoryBudget::table_write_buffer, "it is written to disk"),
         (
             "entries of the log",

@@ -1,8 +1,8 @@
-//! Loads the records that the next commands will probably look up into the processor's cache.
+//! Prepares the lookups with which the next commands will probably begin.
 //!
-//! A lookup mostly waits for memory, and the lookups of many keys can wait together. The host does
-//! not know how an engine stores its data, so it guesses: if a command has begun by looking up a
-//! key as long as its first argument, the next commands do so in the same table.
+//! A lookup mostly waits for memory or a disk, and the lookups of many keys can wait together. The
+//! host does not know how an engine stores its data, so it guesses: if a command has begun by looking
+//! up a key as long as its first argument, the next commands do so in the same table.
 //!
 //! Invariant: this changes no result and costs no fuel.
 
@@ -27,6 +27,11 @@ impl FirstLookups {
         if self.argument_bytes.take() == Some(key_bytes) {
             self.table = Some(table);
         }
+    }
+
+    /// Whether the first lookup of a command with this first argument will probably fail.
+    pub(crate) fn would_fail(&self, view: &dyn View, first_argument: &[u8]) -> bool {
+        self.table.is_some_and(|table| view.read(table, first_argument, &mut |_| ()).is_err())
     }
 
     /// Loads the records for commands with these first arguments.

@@ -128,6 +128,11 @@ impl Querier {
         }
     }
 
+    /// Guesses from its first argument whether a command needs a record that `view` cannot read.
+    pub fn would_miss(&self, view: &dyn View, first_argument: &[u8]) -> bool {
+        self.warm.as_ref().is_some_and(|warm| warm.instance.first_lookups().would_fail(view, first_argument))
+    }
+
     /// Runs one command on `view`. It can use [`Limits::query_timeout`] of processor time.
     pub fn query(&mut self, view: Arc<dyn View>, at: Moment, command: &[&[u8]]) -> Result<Outcome, NodeFault> {
         self.query_while(view, at, command, || true)

@@ -27,6 +27,7 @@ mod gaps;
 mod horizon;
 mod meta;
 mod options;
+mod read_ahead;
 mod record_cache;
 mod runs;
 mod slots;

@@ -37,8 +37,9 @@ pub trait View: Send + Sync {
         Ok(())
     }
 
-    /// Prepares for lookups of these keys, by loading their records into the processor's cache if
-    /// they are in write buffers. That is faster for several keys together than for each alone.
+    /// Prepares for lookups of these keys, by loading their records from write buffers into the
+    /// processor's cache, or from a slow disk into memory. Both are faster for several keys together
+    /// than for each alone. It never waits for a disk.
     fn prefetch(&self, _table: Table, _keys: &mut dyn Iterator<Item = &[u8]>) {}
 
     /// Returns the records with `start <= key < end`, in the order of their keys, or in reverse

@@ -15,7 +15,7 @@ use lsm_tree::SeqNo;
 
 use crate::{
     disk::slots::Slots,
-    key::{Hashed, PREFIX_BYTES},
+    key::{self, Hashed, PREFIX_BYTES},
     sort::sort_by_key,
     writes::{Lent, SHARED_BYTES, WRITE_BYTES, Write},
 };
@@ -180,12 +180,12 @@ impl Arena {
     /// have none.
     pub(super) fn prefetch<'a>(&self, hashes: &'a mut [u64]) -> &'a mut [u64] {
         // In each loop, no read from main memory depends on another, so they overlap.
-        let mut loaded = hashes.iter().fold(0, |loaded, hash| loaded ^ self.slots.first(*hash));
+        let mut loaded = hashes.iter().fold(0, |loaded, hash| loaded ^ self.slots.find(*hash, Some).unwrap_or(0));
         let mut missing = 0;
         for at in 0..hashes.len() {
             if let Some(place) = self.slots.find(hashes[at], |place| Some(Place(place))) {
                 let record = &self.blocks.0[place.block()][place.offset()..];
-                loaded ^= u64::from(record[0] ^ record[LINE_BYTES.min(record.len() - 1)]);
+                loaded ^= u32::from(record[0] ^ record[LINE_BYTES.min(record.len() - 1)]);
             } else {
                 hashes[missing] = hashes[at];
                 missing += 1;
@@ -199,9 +199,12 @@ impl Arena {
         self.blocks.read(place).1
     }
 
-    /// Iterates over the encoded keys, in any order.
-    pub(super) fn keys(&self) -> impl Iterator<Item = &[u8]> {
-        self.slots.places().map(|place| self.key(Place(place)))
+    /// Iterates over the newest write of each key, in any order.
+    pub(super) fn newest_writes(&self) -> impl Iterator<Item = (Hashed<'_>, Option<&[u8]>)> {
+        self.slots.places().map(Place).map(|place| {
+            let (table, key) = key::split(self.key(place));
+            (Hashed::new(table, key), newest(&self.blocks, &self.shared, place).map(Lent::slice))
+        })
     }
 
     /// Returns the key of a record, and its newest write with the number of the commit.
@@ -345,7 +348,7 @@ mod tests {
         Hashed { table: crate::Table(0), key, hash }
     }
 
-    /// The hashes differ in few bits, so the keys share slots, also the last ones of their table.
+    /// Several keys have each hash.
     #[test]
     fn all_keys_are_found_while_the_hash_table_grows_and_records_move() {
         let mut arena = Arena::default();

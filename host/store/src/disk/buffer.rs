@@ -21,6 +21,7 @@ use lsm_tree::SeqNo;
 use crate::{
     Table,
     disk::arena::{Arena, Place},
+    disk::record_cache::Written,
     key::{self, Hashed, Span},
     merge::Step,
     writes::{Lent, Write, Writes},
@@ -105,10 +106,9 @@ impl Buffer {
         places.into_iter().map(move |place| read_lock(&buffer.arena).record(place))
     }
 
-    /// Passes the hashes of all keys to `read`. The buffer must be closed.
-    pub(crate) fn read_hashes(&self, read: impl FnOnce(&mut dyn Iterator<Item = u64>)) {
-        let arena = read_lock(&self.arena);
-        read(&mut arena.keys().map(key::split).map(|(table, key)| Hashed::new(table, key).hash));
+    /// Passes the newest write of each key to `read`, in any order. The buffer must be closed.
+    pub(super) fn read_all(&self, read: impl FnOnce(Written<'_, '_>)) {
+        read(&mut read_lock(&self.arena).newest_writes());
     }
 
     /// Iterates over the writes in a range that a view with the number `view` sees, or returns

@@ -3,12 +3,12 @@
 //! for each hot one.
 //!
 //! Merges leave the content of the files as it is. Each other change begins a new [`Epoch`], and
-//! first removes the records that it affects.
+//! first replaces or removes the records that it affects.
 //!
 //! Invariant: a cached record is what the files have in every epoch from its own to the current one.
 
 use std::hash::{BuildHasherDefault, Hasher};
-use std::sync::atomic::{AtomicU16, Ordering};
+use std::sync::atomic::{AtomicU16, AtomicU64, Ordering};
 use std::sync::{Arc, PoisonError, RwLock};
 
 use quick_cache::Weighter;
@@ -27,12 +27,18 @@ const USUAL_BYTES: u64 = 512;
 #[derive(Copy, Clone, Default, Eq, PartialEq, Ord, PartialOrd)]
 pub(super) struct Epoch(u64);
 
+/// Iterates over keys with their new values.
+pub(super) type Written<'i, 'a> = &'i mut dyn Iterator<Item = (Hashed<'a>, Option<&'a [u8]>)>;
+
 /// The cached records of one database.
 pub(super) struct RecordCache {
     /// By the hashes of their keys.
     records: Cache<u64, Record, Size, BuildHasherDefault<Unchanged>>,
-    /// Parts of the hashes of recent misses. Only a key that is found here is cached, so that keys
-    /// which are looked up once cost no allocation and displace nothing.
+    bytes_max: u64,
+    /// Size of all records that were added. Until they fill the cache, it takes every value.
+    added_bytes: AtomicU64,
+    /// Parts of the hashes of recent misses. Otherwise, only a key that is found here is cached, so
+    /// that keys which are looked up once cost no allocation and displace nothing.
     missed: Box<[AtomicU16]>,
     /// Locked for reading while a record is added.
     current: RwLock<Epoch>,
@@ -49,6 +55,11 @@ pub(super) struct Record {
 }
 
 impl Record {
+    fn new(key: Hashed<'_>, since: Epoch, value: Option<&[u8]>) -> Record {
+        let bytes = [&key.prefix(), key.key, value.unwrap_or_default()].concat().into();
+        Record { since, bytes, key_bytes: (PREFIX_BYTES + key.key.len()) as u16, has_value: value.is_some() }
+    }
+
     pub(super) fn value(&self) -> Option<&[u8]> {
         self.has_value.then(|| &self.bytes[self.key_bytes.into()..])
     }
@@ -59,6 +70,8 @@ impl RecordCache {
         let count = (bytes / USUAL_BYTES).max(1) as usize;
         RecordCache {
             records: Cache::with(count, bytes, Size, BuildHasherDefault::new(), DefaultLifecycle::default()),
+            bytes_max: bytes,
+            added_bytes: AtomicU64::new(0),
             missed: (0..4 * count).map(|_| AtomicU16::new(0)).collect(),
             current: RwLock::default(),
         }
@@ -72,30 +85,46 @@ impl RecordCache {
 
     /// Offers the result of a lookup in the files of this epoch.
     pub(super) fn offer(&self, key: Hashed<'_>, epoch: Epoch, value: Option<&[u8]>) {
-        let (key_bytes, tag) = (PREFIX_BYTES + key.key.len(), (key.hash >> 48) as u16);
-        if key_bytes + value.map_or(0, <[u8]>::len) <= RECORD_BYTES_MAX
-            && self.missed[key.hash as usize % self.missed.len()].swap(tag, Ordering::Relaxed) == tag
+        let Some(bytes) = size(key, value) else { return };
+        let (missed, tag) = (&self.missed[key.hash as usize % self.missed.len()], (key.hash >> 48) as u16);
+        let has_room = value.is_some() && self.added_bytes.load(Ordering::Relaxed) < self.bytes_max;
+        if (has_room || missed.swap(tag, Ordering::Relaxed) == tag)
             && let Ok(current) = self.current.try_read()
             && *current == epoch
         {
-            let bytes = [&key.prefix(), key.key, value.unwrap_or_default()].concat().into();
-            let record = Record { since: epoch, bytes, key_bytes: key_bytes as u16, has_value: value.is_some() };
-            self.records.insert(key.hash, record);
+            self.added_bytes.fetch_add(bytes, Ordering::Relaxed);
+            self.records.insert(key.hash, Record::new(key, epoch, value));
         }
     }
 
-    /// Begins an epoch in which the keys with these hashes may have other values, or all keys. It
-    /// must not be used before it is passed to `publish`.
-    pub(super) fn begin_epoch(&self, changed: Option<&mut dyn Iterator<Item = u64>>, publish: impl FnOnce(Epoch)) {
+    /// Begins an epoch in which these keys have new values, or else in which any key may have one.
+    /// It must not be used before it is passed to `publish`.
+    pub(super) fn begin_epoch(&self, writes: Option<Written<'_, '_>>, publish: impl FnOnce(Epoch)) {
         let mut current = self.current.write().unwrap_or_else(PoisonError::into_inner);
-        match changed {
-            Some(_) if self.records.is_empty() => {}
-            Some(hashes) => hashes.for_each(|hash| drop(self.records.remove(&hash))),
-            None => self.records.clear(),
-        }
         current.0 += 1;
+        match writes {
+            Some(_) if self.records.is_empty() => {}
+            Some(writes) => {
+                for (key, value) in writes.filter(|(key, _)| self.records.contains_key(&key.hash)) {
+                    let record = size(key, value).map(|_| Record::new(key, *current, value));
+                    if record.is_none_or(|record| self.records.replace(key.hash, record, true).is_err()) {
+                        self.records.remove(&key.hash);
+                    }
+                }
+            }
+            None => {
+                self.records.clear();
+                self.added_bytes.store(0, Ordering::Relaxed);
+            }
+        }
         publish(*current);
     }
+}
+
+/// Returns the memory that a record needs in bytes, unless it is too large for the cache.
+fn size(key: Hashed<'_>, value: Option<&[u8]>) -> Option<u64> {
+    let bytes = PREFIX_BYTES + key.key.len() + value.map_or(0, <[u8]>::len);
+    (bytes <= RECORD_BYTES_MAX).then_some(OVERHEAD_BYTES + bytes as u64)
 }
 
 #[derive(Clone)]
@@ -136,10 +165,10 @@ mod tests {
     }
 
     #[test]
-    fn small_and_missing_records_are_kept_from_their_second_lookup_and_never_taken_for_others() {
+    fn small_and_missing_records_are_kept_and_never_taken_for_others() {
         let cache = RecordCache::new(1 << 20);
-        for expected in [None, Some(Some(b"1".to_vec()))] {
-            cache.offer(key(1, b"a"), Epoch(0), Some(b"1"));
+        for (value, expected) in [(None, None), (None, Some(None)), (Some(&b"1"[..]), Some(Some(b"1".to_vec())))] {
+            cache.offer(key(1, b"a"), Epoch(0), value);
             assert_eq!(cached(&cache, key(1, b"a"), 0), expected);
         }
         assert_eq!([key(2, b"a"), key(1, b"b"), key(1, b"a1")].map(|key| cached(&cache, key, 0)), [None, None, None]);
@@ -152,11 +181,15 @@ mod tests {
     }
 
     #[test]
-    fn the_records_stay_within_the_size_of_the_cache() {
+    fn a_full_cache_keeps_its_size_and_takes_a_record_at_its_second_lookup() {
         let cache = RecordCache::new(1 << 20);
         for name in (0..20_000_u32).flat_map(|name| [name.to_be_bytes(); 2]) {
             cache.offer(Hashed::new(Table(1), &name), Epoch(0), Some(&[0; 1_000]));
         }
         assert!((500..1_000).contains(&cache.records.len()), "{} records", cache.records.len());
+        for expected in [None, Some(Some(b"1".to_vec()))] {
+            cache.offer(key(1, b"a"), Epoch(0), Some(b"1"));
+            assert_eq!(cached(&cache, key(1, b"a"), 0), expected);
+        }
     }
 }

@@ -26,7 +26,7 @@ use bytes::Bytes;
 use lsm_tree::{InternalValue, SeqNo, SequenceNumberCounter, Slice, ValueType};
 
 use crate::{
-    Activity, Batch, StoreError,
+    Batch, StoreError,
     disk::buffer::Buffer,
     disk::error::{self, OPENING, READING},
     disk::file_list::{self, RUNS_MAX},
@@ -34,12 +34,14 @@ use crate::{
     disk::horizon::{Buffers, Horizon, Pin, Snapshot},
     disk::meta::{META_KEY, meta, parse_meta},
     disk::options::{FileLayout, Options},
-    disk::record_cache::{Epoch, RecordCache},
+    disk::read_ahead::ReadAhead,
+    disk::record_cache::{Epoch, RecordCache, Written},
     disk::runs::{Run, Runs},
     disk::sorted_file::FileFolder,
     disk::versions::Versions,
-    key::{Hashed, Span},
+    key::{self, Hashed, Span},
     merge::{Merge, Step},
+    store::PREFETCHED_KEYS_MAX,
     writes::Lent,
 };
 
@@ -49,6 +51,8 @@ const WRITTEN_BUFFERS_MAX: usize = 3;
 
 /// The sorted files, the write buffers, and the views of both.
 pub(crate) struct Tree {
+    /// Dropped first, so that its threads end before the files are closed.
+    pub(super) read_ahead: ReadAhead,
     pub(super) files: FileFolder,
     versions: Versions,
     cache: RecordCache,
@@ -138,6 +142,7 @@ impl Tree {
             committed_bytes: 0,
         });
         let tree = Tree {
+            read_ahead: ReadAhead::default(),
             files,
             versions,
             cache: RecordCache::new(options.record_cache_bytes()),
@@ -199,11 +204,31 @@ impl Tree {
         if reach == Reach::Memory {
             return if runs.may_have(key) { Err(StoreError::NotInMemory) } else { Ok(None) };
         }
-        let value = Activity::ReadTables.run(|| runs.value(key)).map_err(|error| self.read_error(error))?;
+        let value = self.read_ahead.look_up(|| runs.value(key)).map_err(|error| self.read_error(error))?;
         if let Some(epoch) = *epoch {
             self.cache.offer(key, epoch, value.as_deref());
         }
         Ok(value.map(|value| read(Lent::Shared(&value))))
+    }
+
+    /// Prepares lookups of these keys, in their order.
+    pub(crate) fn prefetch<'a>(&self, snapshot: &Snapshot, keys: impl Iterator<Item = Hashed<'a>>) {
+        let keys = keys.take(PREFETCHED_KEYS_MAX);
+        if self.read_ahead.is_wanted() {
+            let needs_files = |key: &Hashed<'_>| {
+                key::check(key.key).is_ok() && self.get(snapshot, *key, Reach::Memory, |_| ()).is_err()
+            };
+            // The caller gets to the first of them before another thread would.
+            for key in keys.filter(needs_files).skip(1) {
+                self.read_ahead.request(&snapshot.buffers.runs, key::encode(key.table, key.key));
+            }
+            return;
+        }
+        let mut hashes = [0; PREFETCHED_KEYS_MAX];
+        let count = hashes.iter_mut().zip(keys).map(|(hash, key)| *hash = key.hash).count();
+        if count > 1 {
+            snapshot.prefetch(&mut hashes[..count]);
+        }
     }
 
     /// Iterates over the records and deletions of a range, forward or in reverse.
@@ -361,7 +386,7 @@ impl Tree {
         }
         let layout = FileLayout::of_buffer(self.options.file_bytes);
         let files = self.files.write(&mut buffer.sorted().map(Ok), &|_| layout)?;
-        let publish = |runs| buffer.records.read_hashes(|hashes| self.begin_epoch(Some(hashes), Some(runs)));
+        let publish = |runs| buffer.records.read_all(|writes| self.begin_epoch(Some(writes), Some(runs)));
         Ok(self.versions.change(|runs| runs.insert(0, Run::new(files)), publish)?)
     }
 
@@ -376,10 +401,10 @@ impl Tree {
         self.begin_epoch(None, None);
     }
 
-    /// Lets new views read the files, or these new ones, in which the keys with these hashes have
-    /// changed, or any keys.
-    fn begin_epoch(&self, changed: Option<&mut dyn Iterator<Item = u64>>, runs: Option<Arc<Runs>>) {
-        self.cache.begin_epoch(changed, |epoch| {
+    /// Lets new views read the files, or these new ones, which differ by these writes, or in any
+    /// way.
+    fn begin_epoch(&self, writes: Option<Written<'_, '_>>, runs: Option<Arc<Runs>>) {
+        self.cache.begin_epoch(writes, |epoch| {
             self.edit_buffers(|buffers| {
                 buffers.epoch = Some(epoch);
                 buffers.runs = runs.unwrap_or_else(|| buffers.runs.clone());

@@ -13,7 +13,6 @@ use crate::{
     key::{self, Hashed, Span},
     merge::live,
     page,
-    store::PREFETCHED_KEYS_MAX,
     writes::Lent,
 };
 
@@ -75,15 +74,7 @@ impl View for DiskView {
     }
 
     fn prefetch(&self, table: Table, keys: &mut dyn Iterator<Item = &[u8]>) {
-        let mut hashes = [0; PREFETCHED_KEYS_MAX];
-        let mut count = 0;
-        for key in keys.take(PREFETCHED_KEYS_MAX) {
-            hashes[count] = Hashed::new(table, key).hash;
-            count += 1;
-        }
-        if count > 1 {
-            self.horizon.read(|snapshot| snapshot.prefetch(&mut hashes[..count]));
-        }
+        self.horizon.read(|snapshot| self.tables.tree().prefetch(snapshot, keys.map(|key| Hashed::new(table, key))));
     }
 
     fn scan(

@@ -41,7 +41,7 @@ fn cached_records_are_right_in_every_view_through_flushes_merges_and_a_discard()
         let discards_at = 60 + random.below(40);
         for applied in 1..=120 {
             let (table, key) = (TABLES[random.below(2) as usize], [random.below(KEYS.into()) as u8]);
-            let value = (random.below(4) > 0).then(|| vec![applied as u8; random.below(3) as usize * 900]);
+            let value = (random.below(4) > 0).then(|| vec![applied as u8; random.below(4).pow(2) as usize * 500]);
             commit(&store, applied, &[(table, &key, value.as_deref())]);
             match value {
                 Some(value) => map.insert((table, key.into()), value),
@@ -72,7 +72,7 @@ fn cached_records_are_right_in_every_view_through_flushes_merges_and_a_discard()
 }
 
 #[test]
-fn a_record_stays_in_memory_through_flushes_of_other_keys() {
+fn a_record_that_was_read_stays_in_memory_through_flushes() {
     let folder = temp_dir();
     let (store, mut map) = (open(folder.path()), Map::new());
     let mut write = |applied, keys: &[u8]| {
@@ -92,10 +92,8 @@ fn a_record_stays_in_memory_through_flushes_of_other_keys() {
     };
     let map = write(1, &[0, 1, 2]);
     assert_eq!(in_memory(&map), [0_u8; 0]);
-    // Two keys can share their place among the recent misses, unless each is looked up twice in a row.
-    (0..6).for_each(|lookup| drop(store.view().get(TABLES[0], &[lookup / 2])));
     assert_eq!(in_memory(&map), [0, 1, 2]);
-    assert_eq!(in_memory(&write(2, &[1])), [0, 2]);
+    assert_eq!(in_memory(&write(2, &[1])), [0, 1, 2]);
     let scanned = store.view().in_memory().expect("it is on disk").scan(TABLES[0], b"", None, 1, false);
     assert!(matches!(scanned, Err(StoreError::NotInMemory)), "{scanned:?}");
 }

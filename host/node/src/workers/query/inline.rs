@@ -19,18 +19,22 @@ const TURN_US: u64 = 300;
 /// Time for which all reads go to the threads after one has needed the disk, in microseconds. Such
 /// an attempt costs the instance of the engine.
 const PAUSE_US: u64 = 50_000;
+/// A group goes to the threads untried if the key of one read is not in memory. This often, a group
+/// is tried anyway, because the engine may keep its keys in another table now. In microseconds.
+const GUESS_US: u64 = 1_000_000;
 
 /// The event loop's own worker for short reads.
 pub(crate) struct InlineReads {
     worker: QueryWorker,
     reads_max: usize,
     paused_until_us: u64,
+    guesses_until_us: u64,
 }
 
 impl InlineReads {
     /// `threads` is the number of threads for short reads.
     pub(crate) fn new(worker: QueryWorker, threads: usize) -> InlineReads {
-        InlineReads { worker, reads_max: GROUP_READS_MAX / threads.max(1), paused_until_us: 0 }
+        InlineReads { worker, reads_max: GROUP_READS_MAX / threads.max(1), paused_until_us: 0, guesses_until_us: 0 }
     }
 
     /// Answers reads from the front of a group, and returns the others.
@@ -47,6 +51,11 @@ impl InlineReads {
         // The trial of a new engine may run a read with much more fuel.
         let answered = state.try_lend(|published| {
             let view = published.view.in_memory().filter(|_| published.candidate.is_none())?;
+            if now_us >= self.guesses_until_us {
+                self.guesses_until_us = now_us + GUESS_US;
+            } else if queries.iter().any(|query| self.worker.reader.would_miss(&*view, query)) {
+                return None;
+            }
             Some(self.worker.answer_until(now_us + TURN_US, (published, &view), &mut queries, &mono_us))
         });
         match answered.flatten() {

@@ -11,7 +11,7 @@ use outboard_state::fallback::{is_answered, is_understood};
 use outboard_state::reuse::emptied;
 use outboard_state::state_machine::Published;
 use outboard_state::trial::{Comparison, FreshRuns};
-use outboard_store::PREFETCHED_KEYS_MAX;
+use outboard_store::{PREFETCHED_KEYS_MAX, View};
 use outboard_wire::client::Response;
 use outboard_wire::context::{self, words};
 use outboard_wire::engine_change::LogMoment;
@@ -76,6 +76,12 @@ impl Reader {
         if let Some(querier) = &self.querier {
             querier.prefetch(&*published.view, first_arguments.map(|argument| &argument[..]));
         }
+    }
+
+    /// Guesses whether a read needs a record that `view` cannot read.
+    pub(super) fn would_miss(&self, view: &dyn View, query: &Query) -> bool {
+        let first_argument = words(&query.arguments).get(1);
+        self.querier.as_ref().zip(first_argument).is_some_and(|(querier, key)| querier.would_miss(view, key))
     }
 
     /// Calls `run` with the querier of the published engine. If the engine fails, and the cluster

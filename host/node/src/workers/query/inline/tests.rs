@@ -58,8 +58,9 @@ fn the_loop_answers_the_front_of_a_group_up_to_the_first_read_that_it_must_not_r
     let (sandbox, long) = (outboard_test_engines::sandbox(), Arc::new(LongReads::new(sender.clone())));
     let worker = QueryWorker::new(sandbox, published, sender, SHORT_READ_FUEL_MAX, long, running.clone());
     let (mut inline, mut random) = (InlineReads::new(worker, 2), SplitMix64::new(1));
-    let (now_us, mut paused_until_us, mut reasons) = (Cell::new(0), 0, [0; 6]);
-    for round in 0..300 {
+    let (now_us, mut paused_until_us, mut reasons) = (Cell::new(0), 0, [0; 7]);
+    let (mut guesses_until_us, mut knows_table) = (0, false);
+    for round in 0..600 {
         let keys: Vec<u64> = (0..=random.below(40)).map(|_| random.below(KEYS)).collect();
         let (others, read_us) = (usize::from(random.below(8) == 0), [1, 1, 70][random.below(3) as usize]);
         let (answers, answered) = channel();
@@ -74,19 +75,24 @@ fn the_loop_answers_the_front_of_a_group_up_to_the_first_read_that_it_must_not_r
         running.begin(keys.len() + others);
         let rest = inline.answer(keys.iter().map(query).collect(), || now_us.replace(now_us.get() + read_us));
 
+        let first_on_disk = keys.iter().position(|key| *key >= BUFFERED);
+        let guesses = began_us < guesses_until_us;
         let limits = [
             (keys.len() > GROUP_READS_MAX / 2).then_some(0),
             (others > 0).then_some(0),
             (began_us < paused_until_us).then_some(0),
+            first_on_disk.filter(|_| guesses && knows_table).map(|_| 0),
             Some(keys.len()),
             Some((TURN_US.div_ceil(read_us) - 1) as usize),
-            keys.iter().position(|key| *key >= BUFFERED),
+            first_on_disk,
         ];
         let limits = limits.into_iter().enumerate().filter_map(|(reason, count)| Some((count?, reason)));
         let (count, reason) = limits.min().expect("a group ends");
         reasons[reason] += 1;
-        if reason == 5 {
-            paused_until_us = began_us + PAUSE_US;
+        if reason > 3 {
+            knows_table = reason != 6;
+            paused_until_us = if reason == 6 { began_us + PAUSE_US } else { 0 };
+            guesses_until_us = if guesses { guesses_until_us } else { began_us + GUESS_US };
         }
         let reply = |key: &u64| Response::Reply(format!("${}\r\n{key}\r\n", key.to_string().len()).into());
         assert_eq!(Vec::from_iter(answered.try_iter()), Vec::from_iter(keys[..count].iter().map(reply)), "{round}");
