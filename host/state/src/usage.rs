@@ -71,11 +71,25 @@ impl Usage {
     /// Records a read, unless the engine does not have the command, or an earlier release has marked
     /// it as incidental.
     pub fn record(&self, component: &Component, command: &[&[u8]], time_ms: u64) {
-        if let Some(spec) =
-            component.find_in_engine(words(command)).filter(|_| !is_spelled_as_incidental(name(command)))
-        {
-            self.record_name(&spec.name, time_ms);
+        if let Some(name) = recorded_name(component, command) {
+            self.record_name(name, time_ms);
         }
+    }
+
+    /// Like [`Usage::record`], but does nothing and returns false if the call would have to be saved.
+    pub fn try_record(&self, component: &Component, command: &[&[u8]], time_ms: u64) -> bool {
+        recorded_name(component, command).is_none_or(|name| self.try_record_name(name, time_ms))
+    }
+
+    fn try_record_name(&self, name: &str, time_ms: u64) -> bool {
+        let Some(place) = self.place(hash(name)) else { return false };
+        let slot = &self.slots[place].time_ms;
+        let before_ms = slot.load(Relaxed);
+        let is_saved = before_ms / SAVE_EVERY_MS == time_ms / SAVE_EVERY_MS;
+        if is_saved && before_ms != time_ms {
+            slot.store(time_ms, Relaxed);
+        }
+        is_saved
     }
 
     /// Records a call of the command with this name in a manifest.
@@ -115,6 +129,11 @@ impl Usage {
     }
 }
 
+fn recorded_name<'a>(component: &'a Component, command: &[&[u8]]) -> Option<&'a str> {
+    let spec = component.find_in_engine(words(command)).filter(|_| !is_spelled_as_incidental(name(command)))?;
+    Some(&spec.name)
+}
+
 fn hash(name: &str) -> u64 {
     // FNV-1a alone would give similar names the same slots.
     let mix = |hash: u64, byte| (hash ^ u64::from(byte)).wrapping_mul(0x0100_0000_01b3);
@@ -147,7 +166,12 @@ mod tests {
         let (sender, saves) = std::sync::mpsc::channel();
         let usage = Usage::default();
         usage.restore([], Box::new(move |_, call| sender.send(call).expect("the test receives")));
-        (SAVE_EVERY_MS + 7..3 * SAVE_EVERY_MS).for_each(|time_ms| usage.record_name("GET", time_ms));
+        let mut refused = Vec::new();
+        for time_ms in SAVE_EVERY_MS + 7..3 * SAVE_EVERY_MS {
+            refused.extend((!usage.try_record_name("GET", time_ms)).then_some(time_ms));
+            usage.record_name("GET", time_ms);
+        }
+        assert_eq!(refused, [SAVE_EVERY_MS + 7, 2 * SAVE_EVERY_MS]);
         let saved: Vec<LastCall> = saves.try_iter().collect();
         assert_eq!(Vec::from_iter(saved.iter().map(|call| call.time_ms)), [SAVE_EVERY_MS + 7, 2 * SAVE_EVERY_MS]);
         let restarted = Usage::default();

@@ -46,13 +46,17 @@ impl Score {
     fn look_up<T>(&self, lookup: impl FnOnce() -> T) -> T {
         let began = Instant::now();
         let found = Activity::ReadTables.run(lookup);
-        // An update that another thread overwrites does not matter.
+        self.count(began.elapsed() >= SLOW);
+        found
+    }
+
+    /// An update that another thread overwrites does not matter.
+    fn count(&self, is_slow: bool) {
         let before = self.0.load(Ordering::Relaxed);
-        let after = if began.elapsed() >= SLOW { SCORE_MAX.min(before + SLOW_SCORE) } else { before.saturating_sub(1) };
+        let after = if is_slow { SCORE_MAX.min(before + SLOW_SCORE) } else { before.saturating_sub(1) };
         if after != before {
             self.0.store(after, Ordering::Relaxed);
         }
-        found
     }
 }
 
@@ -65,6 +69,11 @@ impl ReadAhead {
     /// Whether lookups wait so long that waking a thread for each is worth it.
     pub(super) fn is_wanted(&self) -> bool {
         self.score.0.load(Ordering::Relaxed) >= SCORE_MAX / 2
+    }
+
+    /// The next commands need no files, which counts as a fast lookup.
+    pub(super) fn on_unneeded(&self) {
+        self.score.count(false);
     }
 
     /// Has an encoded key looked up soon, unless the threads are busy. This never waits.
@@ -130,7 +139,9 @@ mod tests {
         }
         assert_eq!(view.get(table, &[6]).expect("reads"), Some(vec![6; BLOCK_BYTES].into()));
         assert_eq!(blocks(), 3, "the caller reads the first key itself");
-        (0..10 * SCORE_MAX).for_each(|_| tree.read_ahead.look_up(|| ()));
-        assert!(!tree.read_ahead.is_wanted());
+        while tree.read_ahead.is_wanted() {
+            assert!(Instant::now() < deadline, "keys that need no files do not end it");
+            view.prefetch(table, &mut [99].chunks(1));
+        }
     }
 }

@@ -5,7 +5,9 @@
 //! Merges leave the content of the files as it is. Each other change begins a new [`Epoch`], and
 //! first replaces or removes the records that it affects.
 //!
-//! Invariant: a cached record is what the files have in every epoch from its own to the current one.
+//! Invariants:
+//! - A cached record is what the files have in every epoch from its own to the current one.
+//! - A lookup never waits for another thread, which may have a low priority or be emptying the cache.
 
 use std::hash::{BuildHasherDefault, Hasher};
 use std::sync::atomic::{AtomicU16, AtomicU64, Ordering};
@@ -80,7 +82,7 @@ impl RecordCache {
     /// Returns what the files have for a key in this epoch, if that is cached.
     pub(super) fn get(&self, key: Hashed<'_>, epoch: Epoch) -> Option<Record> {
         let is_it = |record: &Record| record.since <= epoch && key.is(&record.bytes[..record.key_bytes.into()]);
-        self.records.get(&key.hash).filter(is_it)
+        self.records.try_get(&key.hash).ok()?.filter(is_it)
     }
 
     /// Offers the result of a lookup in the files of this epoch.
@@ -93,7 +95,7 @@ impl RecordCache {
             && *current == epoch
         {
             self.added_bytes.fetch_add(bytes, Ordering::Relaxed);
-            self.records.insert(key.hash, Record::new(key, epoch, value));
+            self.records.try_insert(key.hash, Record::new(key, epoch, value)).ok();
         }
     }
 

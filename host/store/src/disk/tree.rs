@@ -218,8 +218,12 @@ impl Tree {
             let needs_files = |key: &Hashed<'_>| {
                 key::check(key.key).is_ok() && self.get(snapshot, *key, Reach::Memory, |_| ()).is_err()
             };
+            let mut keys = keys.filter(needs_files);
             // The caller gets to the first of them before another thread would.
-            for key in keys.filter(needs_files).skip(1) {
+            if keys.next().is_none() {
+                self.read_ahead.on_unneeded();
+            }
+            for key in keys {
                 self.read_ahead.request(&snapshot.buffers.runs, key::encode(key.table, key.key));
             }
             return;

@@ -11,7 +11,7 @@ use outboard_state::fallback::{is_answered, is_understood};
 use outboard_state::reuse::emptied;
 use outboard_state::state_machine::Published;
 use outboard_state::trial::{Comparison, FreshRuns};
-use outboard_store::{PREFETCHED_KEYS_MAX, View};
+use outboard_store::{PREFETCHED_KEYS_MAX, StoreError, View};
 use outboard_wire::client::Response;
 use outboard_wire::context::{self, words};
 use outboard_wire::engine_change::LogMoment;
@@ -52,12 +52,14 @@ pub(super) struct Reader {
     spare: Vec<&'static [u8]>,
     /// What reads have counted since it was last added to the node's totals.
     stats: KeyStats,
+    /// Whether a read fails with [`StoreError::NotInMemory`] if its call would be saved to a file.
+    pub(super) avoids_disk: bool,
 }
 
 impl Reader {
     pub(super) fn new(sandbox: Sandbox, sender: ReplySender) -> Reader {
         let (random, stats) = (SplitMix64::new(0), KeyStats::default());
-        Reader { sandbox, sender, querier: None, candidate: None, random, spare: Vec::new(), stats }
+        Reader { sandbox, sender, querier: None, candidate: None, random, spare: Vec::new(), stats, avoids_disk: false }
     }
 
     /// Adds what the latest reads have counted to the node's totals. Call it before their replies.
@@ -112,7 +114,10 @@ impl Reader {
         querier.set_limits(published.limits());
         let spare = std::mem::take(&mut self.spare);
         let (at, arguments) = moment_and_arguments(published, query, seed, spare);
-        if !query.is_incidental {
+        if !query.is_incidental && !published.usage.try_record(component, &arguments, at.time_ms) {
+            if self.avoids_disk {
+                return Err(StoreError::NotInMemory.into());
+            }
             published.usage.record(component, &arguments, at.time_ms);
         }
         let mut outcome = run(querier, at, &arguments)?;

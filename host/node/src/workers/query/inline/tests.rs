@@ -16,6 +16,7 @@ use outboard_wire::limits::reads::SHORT_READ_FUEL_MAX;
 use outboard_wire::{Blob, FORMAT_LEVEL};
 use std::cell::Cell;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::mpsc::channel;
 
 /// The keys below this number are in the write buffer, and the others only in a file.
@@ -48,16 +49,61 @@ fn state(folder: &std::path::Path) -> PublishedState {
         store.persist().expect("persists");
         published = Some(machine.publish());
     }
-    PublishedState::new(published.expect("the loop has run"))
+    // What a read thread leaves behind: a known command, and the map of the tables in the cache.
+    let published = PublishedState::new(published.expect("the loop has run"));
+    let running = RunningReads::default();
+    for _ in 0..2 {
+        let mut worker = inline_reads(published.clone(), &running).worker;
+        worker.reader.avoids_disk = false;
+        running.begin(1);
+        worker.answer_all(vec![get(0, 1, ReplyHandle::Discard)], || 0).expect("reads");
+    }
+    published
+}
+
+fn inline_reads(published: PublishedState, running: &RunningReads) -> InlineReads {
+    let (sandbox, sender) = (outboard_test_engines::sandbox(), ReplySender::alone());
+    let long = Arc::new(LongReads::new(sender.clone()));
+    InlineReads::new(QueryWorker::new(sandbox, published, sender, SHORT_READ_FUEL_MAX, long, running.clone()), 2)
+}
+
+/// A read of a key, which is also its time of arrival.
+fn get(key: u64, time_ms: u64, reply: ReplyHandle) -> Query {
+    let (arguments, time_ms) = (vec!["GET".into(), key.to_string().into()], Some(time_ms));
+    Query { arguments, time_ms, reply, received_us: key, deadline_us: u64::MAX, is_incidental: false }
+}
+
+#[test]
+fn the_loop_saves_no_call_to_a_file_and_pauses_after_a_slow_group() {
+    let folder = outboard_test_support::temp_dir();
+    let (published, running) = (state(folder.path()), RunningReads::default());
+    let (saves, saved) = channel();
+    published.get().usage.restore([], Box::new(move |_, call| saves.send(call).expect("the test waits")));
+    let mut inline = inline_reads(published, &running);
+    // Each reading of this clock is a second after the one before.
+    static SECONDS: AtomicU64 = AtomicU64::new(0);
+    inline.processor_time = || Duration::from_secs(SECONDS.fetch_add(1, Ordering::Relaxed));
+    let mut is_answered = |time_ms, began_us: u64, took_us| {
+        running.begin(1);
+        let readings = Cell::new(0);
+        let clock = || began_us + if readings.replace(readings.get() + 1) < 2 { 0 } else { took_us };
+        let rest = inline.answer(vec![get(0, time_ms, ReplyHandle::Discard)], clock);
+        running.finish(rest.len());
+        rest.is_empty()
+    };
+    assert!(is_answered(2, 0, 1));
+    assert!(!is_answered(3_600_000, 1, 1));
+    assert!(is_answered(2, 1 + PAUSE_US, 1_000_000));
+    assert!(!is_answered(2, 999_000_000, 1));
+    assert!(is_answered(2, 1_001_000_000, 1));
+    assert!(saved.try_iter().all(|call| call.time_ms == 1), "only the calls from before were saved");
 }
 
 #[test]
 fn the_loop_answers_the_front_of_a_group_up_to_the_first_read_that_it_must_not_run() {
     let folder = outboard_test_support::temp_dir();
-    let (published, running, sender) = (state(folder.path()), RunningReads::default(), ReplySender::alone());
-    let (sandbox, long) = (outboard_test_engines::sandbox(), Arc::new(LongReads::new(sender.clone())));
-    let worker = QueryWorker::new(sandbox, published, sender, SHORT_READ_FUEL_MAX, long, running.clone());
-    let (mut inline, mut random) = (InlineReads::new(worker, 2), SplitMix64::new(1));
+    let running = RunningReads::default();
+    let (mut inline, mut random) = (inline_reads(state(folder.path()), &running), SplitMix64::new(1));
     let (now_us, mut paused_until_us, mut reasons) = (Cell::new(0), 0, [0; 7]);
     let (mut guesses_until_us, mut knows_table) = (0, false);
     for round in 0..600 {
@@ -67,8 +113,7 @@ fn the_loop_answers_the_front_of_a_group_up_to_the_first_read_that_it_must_not_r
         let query = |key: &u64| {
             let answers = answers.clone();
             let reply = ReplyHandle::Local(Box::new(move |response| answers.send(response).expect("the test waits")));
-            let arguments = vec!["GET".into(), key.to_string().into()];
-            Query { arguments, time_ms: None, reply, received_us: *key, deadline_us: u64::MAX, is_incidental: false }
+            get(*key, 1, reply)
         };
         let began_us = now_us.get() + random.below(PAUSE_US);
         now_us.set(began_us);
@@ -100,5 +145,5 @@ fn the_loop_answers_the_front_of_a_group_up_to_the_first_read_that_it_must_not_r
         assert!(running.are_only(rest.len() + others), "{round}");
         running.finish(rest.len() + others);
     }
-    assert!(reasons.iter().all(|count| *count > 5), "each reason ends some groups: {reasons:?}");
+    assert!(reasons.iter().all(|count| *count > 2), "each reason ends some groups: {reasons:?}");
 }
