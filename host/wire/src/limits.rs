@@ -290,9 +290,9 @@ impl MemoryBudget {
         self.total
     }
 
-    /// Memory for cached blocks of the tables, in bytes.
+    /// Memory for cached blocks and records of the tables, in bytes.
     pub fn table_cache(self) -> u64 {
-        32 * MIB + (self.total - MemoryBudget::MIN) / 4
+        56 * MIB + (self.total - MemoryBudget::MIN) / 4
     }
 
     /// Size of one write buffer of the tables, in bytes. Up to five wait for the disk, and those

@@ -139,6 +139,8 @@ mod tests {
         }
         assert_eq!(view.get(table, &[6]).expect("reads"), Some(vec![6; BLOCK_BYTES].into()));
         assert_eq!(blocks(), 3, "the caller reads the first key itself");
+        // The second lookup puts the missing key into the cache of records.
+        (0..2).for_each(|_| assert_eq!(view.get(table, &[99]).expect("reads"), None));
         while tree.read_ahead.is_wanted() {
             assert!(Instant::now() < deadline, "keys that need no files do not end it");
             view.prefetch(table, &mut [99].chunks(1));

@@ -106,11 +106,6 @@ impl Runs {
         self.runs.iter().flat_map(|run| &run.files)
     }
 
-    /// Returns whether a key is in the range of a file.
-    pub(crate) fn may_have(&self, key: Hashed<'_>) -> bool {
-        key::with_encoded(key.table, key.key, |encoded| self.runs.iter().any(|run| run.file_for(encoded).is_some()))
-    }
-
     /// Returns the value of a key.
     pub(crate) fn value(&self, key: Hashed<'_>) -> lsm_tree::Result<Option<Bytes>> {
         let record = key::with_encoded(key.table, key.key, |encoded| self.get(encoded))?;

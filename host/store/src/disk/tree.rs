@@ -202,7 +202,7 @@ impl Tree {
             return Ok(record.value().map(|value| read(Lent::Slice(value))));
         }
         if reach == Reach::Memory {
-            return if runs.may_have(key) { Err(StoreError::NotInMemory) } else { Ok(None) };
+            return Err(StoreError::NotInMemory);
         }
         let value = self.read_ahead.look_up(|| runs.value(key)).map_err(|error| self.read_error(error))?;
         if let Some(epoch) = *epoch {
@@ -521,7 +521,7 @@ mod tests {
             tree.close_buffer();
             tree.on_written();
             let first =
-                tree.horizon().read(|snapshot| tree.get(snapshot, Hashed::new(table, &[1]), Reach::Memory, |_| ()));
+                tree.horizon().read(|snapshot| tree.get(snapshot, Hashed::new(table, &[1]), Reach::Disk, |_| ()));
             assert_eq!(first.expect("reads").is_some(), has_first);
         }
     }
