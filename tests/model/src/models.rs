@@ -1,20 +1,9 @@
 //! The models. Every test run searches a small version of each; the full versions are started by
 //! hand. Each search visits all reachable states.
 //!
-//! | model | small: states | full: states | steps | depth |
-//! | --- | --- | --- | --- | --- |
-//! | three-voters | 69,393 | 7,957,971 | 28,079,386 | 38 |
-//! | slow-disks | 719,712 | 44,297,577 | 207,574,864 | 111 |
-//! | added-voter | 30,661 | 1,369,685 | 5,414,316 | 42 |
-//! | two-changes | 8,349 | 1,303,880 | 4,668,740 | 46 |
-//! | replacement | 493 | 3,155,806 | 12,315,688 | 55 |
-//! | reads | 141,094 | 8,330,424 | 35,368,306 | 34 |
-//! | wiped-voter | 20,738 | 12,599,032 | 53,519,431 | 50 |
-//! | damaged-voter | 84,058 | 1,814,535 | 8,702,636 | 45 |
-//!
 //! The full versions take half an hour on one core and less than 1 GiB of memory (`worlds
-//! --alone`). The search is depth-first, so its depth depends on the order in which the threads
-//! run.
+//! --alone`). The search is depth-first, so the depth that it prints depends on the order in which
+//! the threads run.
 
 use crate::bounded_model::{BoundedModel, Budget, SITUATION_REACHED, State, TransitionCache};
 use crate::node::Kind;

@@ -93,7 +93,7 @@ pub(crate) struct StartArgs {
     #[arg(long, env = "OUTBOARD_MEMORY", value_name = "SIZE", value_parser = memory::parse)]
     memory: Option<MemoryBudget>,
     /// Disk space to keep free; with less, the node stops storing new data [default: 5% of
-    /// the disk, at least 1GiB]
+    /// the disk, 1GiB to 4GiB]
     #[arg(long, env = "OUTBOARD_DISK_RESERVE", value_name = "SIZE", value_parser = units::parse_size)]
     disk_reserve: Option<u64>,
     /// Number of threads that run short reads [default: half of the cores, 1 to 8, and at most one

@@ -50,7 +50,7 @@ const CONFIG: &[(&str, &str)] = &[
     ("GET <pattern>", "Return parameters matching the glob-like <pattern> and their values."),
     ("SET <directive> <value>", "Change a setting. Most of those that tune Redis have no effect."),
     ("RESETSTAT", "Reset statistics reported by the INFO command."),
-    ("REWRITE", "Not supported: settings are read-only."),
+    ("REWRITE", "Not supported: edit the configuration file instead."),
     ("HELP", "Prints this help."),
 ];
 

@@ -146,7 +146,7 @@ pub(crate) static BUILTINS: &[Spec] = &[
         command("config|resetstat", 2, SERVER, ADMIN, Answer(config::reset_stat))
             .doc("", "Resets the counters of INFO."),
         command("config|rewrite", 2, SERVER, ADMIN, Answer(config::rewrite))
-            .doc("", "Not supported: settings are read-only."),
+            .doc("", "Not supported: edit the configuration file instead."),
         command("config|set", -4, SERVER, ADMIN | SECRET | ALONE, Consult(config::ask_set, config::set))
             .doc("parameter value [parameter value ...]",
                  "Changes settings. Most of those that tune Redis have no effect, and many others are read-only."),
