@@ -35,6 +35,9 @@ const LEASE_US: u64 = 225_000;
 /// Minimum time between two requests for promises, in microseconds. Without a lease, every group of
 /// reads causes heartbeats.
 const ASK_PAUSE_US: u64 = 10_000;
+/// Time after which a held message is dropped, in microseconds. A leader has renewed the promises
+/// meanwhile, so the message would only disturb that leader's next transfer.
+const HELD_US_MAX: u64 = 2 * PROMISE_US;
 
 /// The lease of this node while it leads, and its promises to other leaders.
 pub(crate) struct ReadLease {
@@ -46,8 +49,8 @@ pub(crate) struct ReadLease {
     promise: Option<(LeaseStamp, u64)>,
     /// The end of the promises that this node may have given before it started.
     forgotten_until_us: u64,
-    /// The last message of each peer that waits for the end of the promises.
-    held: BTreeMap<NodeId, Envelope>,
+    /// The last message of each peer that waits for the end of the promises, and when it arrived.
+    held: BTreeMap<NodeId, (Envelope, u64)>,
     /// An index at which the tables have [`READ_LEASE_LEVEL`].
     level_index: Option<Index>,
     /// The index up to which the tables are known to be durable.
@@ -145,9 +148,18 @@ impl ReadLease {
     pub(crate) fn step(&mut self, raft: &mut Raft, envelope: Envelope, now_us: u64) {
         let elects = matches!(envelope.message, Message::Vote { .. } | Message::VoteReply { granted: true });
         if elects && self.is_bound(now_us) {
-            self.held.insert(envelope.from, envelope);
+            self.held.insert(envelope.from, (envelope, now_us));
         } else {
+            // A request that overtook a held one here, but not at another voter, would split the vote.
+            self.pass_on_held(raft, now_us);
             raft.step(envelope);
+        }
+    }
+
+    fn pass_on_held(&mut self, raft: &mut Raft, now_us: u64) {
+        if !self.held.is_empty() && !self.is_bound(now_us) {
+            let held = std::mem::take(&mut self.held).into_values();
+            held.filter(|(_, since_us)| now_us < since_us + HELD_US_MAX).for_each(|(envelope, _)| raft.step(envelope));
         }
     }
 
@@ -161,9 +173,7 @@ impl ReadLease {
     ///
     /// Call this before each `Raft::ready`, with a time that was taken after those reads arrived.
     pub(crate) fn advance(&mut self, raft: &mut Raft, now_us: u64, out: &mut Vec<Action>) -> bool {
-        if !self.held.is_empty() && !self.is_bound(now_us) {
-            std::mem::take(&mut self.held).into_values().for_each(|envelope| raft.step(envelope));
-        }
+        self.pass_on_held(raft, now_us);
         if let Some(lease) = self.lease.take_if(|lease| lease.first.term != raft.term().0 || !keeps_leading(raft)) {
             out.extend(to_voters(raft, LeaseMessage::Release(lease.last)));
         }

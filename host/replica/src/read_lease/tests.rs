@@ -4,7 +4,7 @@
 use super::*;
 use crate::settings::HEARTBEAT_TICKS;
 use outboard_raft::{
-    Config, Entry, HardState, InitialState, Membership, MembershipChange, MembershipStep, ReadId, SplitMix64,
+    Config, Entry, HardState, InitialState, Membership, MembershipChange, MembershipStep, Position, ReadId, SplitMix64,
     Suspension, Term,
 };
 
@@ -331,4 +331,24 @@ fn a_late_release_does_not_end_a_newer_promise() {
     assert!(lease.is_bound(*now_us));
     lease.on_message(raft, leader, LeaseMessage::Release(new), *now_us);
     assert!(!lease.is_bound(*now_us));
+}
+
+#[test]
+fn a_held_request_gets_the_vote_before_a_later_one_unless_it_has_waited_for_many_promises() {
+    // Heartbeats end at this time, and the second request arrives as the last promise ends.
+    for (asks_until_us, winner) in [(0, 3), (100_000, 3), (10 * PROMISE_US, 2)] {
+        let (members, hard_state) = (Membership::of_voters((1..=5).map(NodeId)), HardState::default());
+        let mut raft = start(NodeId(1), &members, hard_state, &[], &mut SplitMix64::new(0));
+        let mut lease = ReadLease::new(LeaseSetting::On, READ_LEASE_LEVEL, 0);
+        let message = Message::Vote { last: Position::default(), transfer: false };
+        let request = |from| Envelope { from: NodeId(from), to: NodeId(1), term: Term(1), message: message.clone() };
+        lease.step(&mut raft, request(3), 1);
+        for asked_us in (0..=asks_until_us).step_by(100_000) {
+            lease.on_message(&raft, NodeId(5), LeaseMessage::Ask(LeaseStamp { term: 0, asked_us }), asked_us + 1);
+            lease.advance(&mut raft, asked_us + 1, &mut Vec::new());
+        }
+        lease.step(&mut raft, request(2), asks_until_us + 1 + PROMISE_US);
+        let vote = raft.ready().persist.and_then(|batch| batch.hard_state?.vote);
+        assert_eq!(vote, Some(NodeId(winner)), "with heartbeats until {asks_until_us}");
+    }
 }
