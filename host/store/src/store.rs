@@ -87,6 +87,11 @@ pub trait View: Send + Sync {
         None
     }
 
+    /// Whether this view is from [`View::in_memory`], so that its user must not wait for a disk.
+    fn avoids_disk(&self) -> bool {
+        false
+    }
+
     /// Returns how many deleted records the scans of this view and of other views of the same
     /// tables have skipped so far. It measures work and differs between nodes, so no result may
     /// depend on it.

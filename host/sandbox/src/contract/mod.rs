@@ -17,10 +17,11 @@ mod tables;
 mod types;
 mod user_limits;
 
-use crate::host::{Host, Phase};
+use crate::host::{Host, Phase, Tables};
 use crate::level_zero;
 use crate::limits::price;
-use crate::outcome::{CallError, Failure};
+use crate::outcome::{CallError, Failure, NodeFault};
+use outboard_store::StoreError;
 use outboard_wire::command::{CONTEXT_LEVEL, ENTRY_LIMITS_LEVEL, HOOKS_LEVEL};
 use outboard_wire::engine_log::Level;
 use wasmtime::component::{Linker, WasmStr};
@@ -126,6 +127,10 @@ pub(crate) fn linker(engine: &Engine) -> wasmtime::Result<Linker<Host>> {
 }
 
 fn write(mut guest: Guest<'_>, level: WitLevel, message: &WasmStr) -> Called<()> {
+    // The node's log may go to a file or a full pipe.
+    if matches!(&guest.data().tables, Tables::View(view) if view.avoids_disk()) {
+        return stop(guest, NodeFault::Store(StoreError::NotInMemory));
+    }
     // Decode the text in any case, so that an invalid string ends the guest even if the line is
     // dropped.
     let Ok(text) = message.to_str(&guest) else { return stop(guest, Failure::Trapped) };

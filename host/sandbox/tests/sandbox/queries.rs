@@ -7,8 +7,8 @@ use std::time::Duration;
 use crate::common::component_builder::{ANSWER, ComponentBuilder};
 use crate::common::{admitted, at, limits, reply, sandbox, words};
 use bytes::Bytes;
-use outboard_sandbox::{Applier, Failure, Limits, Outcome, Querier, Sandbox};
-use outboard_store::{MemoryStore, Store, Table, Transaction, View};
+use outboard_sandbox::{Applier, Failure, Limits, NodeFault, Outcome, Querier, Sandbox};
+use outboard_store::{DiskStore, MemoryStore, Options, Store, StoreError, Table, Transaction, View};
 
 const TABLES: &str = r#"
     (import "outboard:engine/tables@0.1.0" "put" (func $put (param i32 i32 i32 i32 i32)))
@@ -202,4 +202,17 @@ fn an_endless_dry_run_ends_with_its_fuel_or_when_it_is_cancelled() {
         let outcome = applier.apply(&mut Transaction::new(views().0), at(1), &words("DO")).unwrap();
         assert_eq!((outcome, applier.fuel_spent() < 100_000_000), (Outcome::Failed(failure), is_cancelled));
     }
+}
+
+#[test]
+fn a_query_that_must_not_wait_for_a_disk_ends_before_it_writes_a_log_line() {
+    let (sandbox, folder) = (sandbox(), outboard_test_support::temp_dir());
+    let mut querier = Querier::new(&sandbox, admitted(&sandbox, outboard_test_engines::CHAOS), 1);
+    let store = DiskStore::open(folder.path(), Options::default()).expect("opens");
+    let in_memory = store.view().in_memory().expect("a store on disk has such a view");
+    let mut log = |view, lines| querier.query(view, at(1), &words(&format!("LOGSPAMQ {lines} 10")));
+    assert_eq!(log(in_memory.clone(), 0).expect("it runs"), reply("+OK\r\n"));
+    let refused = log(in_memory, 1);
+    assert!(matches!(refused, Err(NodeFault::Store(StoreError::NotInMemory))), "{refused:?}");
+    assert_eq!(log(store.view(), 1).expect("it runs"), reply("+OK\r\n"));
 }

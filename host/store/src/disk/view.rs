@@ -124,6 +124,10 @@ impl View for DiskView {
         Some(Arc::new(DiskView { horizon, tables, reach: Reach::Memory, ..*self }))
     }
 
+    fn avoids_disk(&self) -> bool {
+        self.reach == Reach::Memory
+    }
+
     fn skipped(&self) -> u64 {
         self.tables.tree().skipped()
     }
