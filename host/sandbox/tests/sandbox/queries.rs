@@ -206,7 +206,7 @@ fn an_endless_dry_run_ends_with_its_fuel_or_when_it_is_cancelled() {
 
 #[test]
 fn a_query_that_must_not_wait_for_a_disk_ends_before_it_writes_a_log_line() {
-    let (sandbox, folder) = (sandbox(), outboard_test_support::temp_dir());
+    let (sandbox, folder) = (sandbox(), tempfile::tempdir().expect("a directory"));
     let mut querier = Querier::new(&sandbox, admitted(&sandbox, outboard_test_engines::CHAOS), 1);
     let store = DiskStore::open(folder.path(), Options::default()).expect("opens");
     let in_memory = store.view().in_memory().expect("a store on disk has such a view");
