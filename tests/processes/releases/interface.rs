@@ -99,6 +99,22 @@ const COMMAND_LINES: &[&str] = &[
     "backup verify TMP/archive",
     "backup log TMP/archive --command set",
     "backup restore TMP/archive --data-dir TMP/restored --dry-run",
+    "redis acl setuser app ~app:* +get",
+    "redis acl getuser app",
+    "redis acl list",
+    "redis acl cat",
+    "redis acl genpass",
+    "redis acl dryrun app get app:1",
+    "redis acl dryrun app get other",
+    "redis acl log",
+    "redis acl load -",
+    "redis acl deluser app",
+    "with redis-stack",
+    "with chores",
+    "call LATER tomorrow 86400000 PILE 1",
+    "timer list",
+    "timer cancel --all --dry-run",
+    "timer cancel --all --yes",
     "with stock",
     "call ADD ana a1",
     "table list",
@@ -198,8 +214,8 @@ fn describe(program: &str) -> Interface {
         }
         if let Some(engine) = line.strip_prefix("with ") {
             cluster = single_node(program, engine);
-            if engine == "redis" {
-                add_redis_commands(&mut interface, "redis [engine redis]", &cluster);
+            if engine.starts_with("redis") {
+                add_redis_commands(&mut interface, &format!("redis [engine {engine}]"), &cluster);
             }
             continue;
         }
@@ -242,6 +258,8 @@ fn single_node(program: &str, engine: &str) -> Cluster {
     let engine = match engine {
         "stock" => cluster.engine_file(engine, outboard_test_engines::STOCK),
         "chaos" => cluster.engine_file(engine, outboard_test_engines::CHAOS),
+        "chores" => cluster.engine_file(engine, outboard_test_engines::CHORES),
+        "redis-stack" => crate::redis_stack().to_owned(),
         _ => engine.to_owned(),
     };
     let cluster = cluster.with_engine(&engine).started();

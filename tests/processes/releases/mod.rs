@@ -12,10 +12,18 @@ use std::io::Read;
 use std::path::PathBuf;
 
 /// All releases, the oldest first.
-const RELEASES: [&str; 4] = ["cf07655", "654df0a", "e7a8f6e", "7c94ccb"];
+const RELEASES: [&str; 5] = ["cf07655", "654df0a", "e7a8f6e", "7c94ccb", "7c4f287"];
 
 /// The promise covers the crates in and below these folders.
-const LIBRARIES: [&str; 5] = ["sdk", "host/client", "host/raft", "engines/kv-commands", "engines/redis-commands"];
+const LIBRARIES: [&str; 7] = [
+    "sdk",
+    "host/client",
+    "host/raft",
+    "engines/kv-commands",
+    "engines/redis-commands",
+    "engines/modules/json",
+    "engines/modules/search",
+];
 
 fn fixture(release: &str, name: &str) -> PathBuf {
     root().join("tests/fixtures/releases").join(release).join(name)
@@ -23,7 +31,11 @@ fn fixture(release: &str, name: &str) -> PathBuf {
 
 /// Returns the engine `redis` that a release has built.
 pub(crate) fn built_redis(release: &str) -> Vec<u8> {
-    let file = std::fs::File::open(fixture(release, "redis.wasm.gz")).expect("the fixture exists");
+    unpacked(release, "redis.wasm.gz")
+}
+
+fn unpacked(release: &str, name: &str) -> Vec<u8> {
+    let file = std::fs::File::open(fixture(release, name)).expect("the fixture exists");
     let mut component = Vec::new();
     flate2::read::GzDecoder::new(file).read_to_end(&mut component).expect("the fixture is intact");
     component

@@ -1,6 +1,6 @@
 //! Compiles and runs the source programs of each release, and runs its built engine.
 
-use super::{RELEASES, built_redis, fixture};
+use super::{RELEASES, built_redis, fixture, unpacked};
 use crate::OUTBOARD;
 use outboard_tests::{Cluster, runtime, utf8};
 use serde_json::json;
@@ -37,12 +37,21 @@ mod of_7c94ccb {
     pub mod raft;
 }
 
+#[allow(deprecated, unreachable_pub, clippy::all, reason = "these programs never change")]
+#[path = "../../fixtures/releases/7c4f287"]
+mod of_7c4f287 {
+    pub mod client;
+    pub mod engine;
+    pub mod raft;
+}
+
 #[test]
 fn the_sources_of_engines_run() {
     of_cf07655::engine::run();
     of_654df0a::engine::run();
     of_e7a8f6e::engine::run();
     of_7c94ccb::engine::run();
+    of_7c4f287::engine::run();
 }
 
 #[test]
@@ -56,6 +65,7 @@ fn the_users_of_raft_run() {
     of_654df0a::raft::run().expect("the state is valid");
     of_e7a8f6e::raft::run().expect("the state is valid");
     of_7c94ccb::raft::run().expect("the state is valid");
+    of_7c4f287::raft::run().expect("the state is valid");
 }
 
 #[test]
@@ -69,7 +79,7 @@ fn the_clients_run() {
 /// Starts a node with the engine `redis` of a release, and then a node with that of this version.
 fn with_each_redis(release: &str) -> impl Iterator<Item = Cluster> {
     [true, false].into_iter().map(move |is_released| {
-        let cluster = Cluster::create(OUTBOARD, 1);
+        let cluster = Cluster::create(OUTBOARD, 1).with_redis();
         let engine = if is_released { cluster.engine_file("redis", &built_redis(release)) } else { "redis".into() };
         cluster.with_engine(&engine).started()
     })
@@ -87,6 +97,27 @@ fn the_client_of_7c94ccb_runs_with_the_engine_redis_of_that_release_and_of_this_
     for cluster in with_each_redis("7c94ccb") {
         runtime().block_on(of_7c94ccb::client::run(&cluster.client_context())).expect("the client succeeds");
     }
+}
+
+#[test]
+fn the_client_of_7c4f287_runs_with_the_engine_redis_of_that_release_and_of_this_version() {
+    for cluster in with_each_redis("7c4f287") {
+        drop(cluster.redis_client(1));
+        runtime().block_on(of_7c4f287::client::run(&cluster.client_context())).expect("the client succeeds");
+    }
+}
+
+#[test]
+fn the_built_redis_stack_indexes_documents() {
+    let cluster = Cluster::create(OUTBOARD, 1);
+    let engine = cluster.engine_file("stack", &unpacked("7c4f287", "redis-stack.wasm.gz"));
+    let cluster = cluster.with_engine(&engine).started();
+    let call = |line: &str| cluster.run(["call"].into_iter().chain(line.split(' '))).ok();
+    call("FT.CREATE users ON JSON SCHEMA $.city AS city TAG");
+    call(r#"JSON.SET user:1 $ {"city":"Oslo"}"#);
+    call(r#"JSON.SET user:2 $ {"city":"Rome"}"#);
+    let found = call("FT.SEARCH users (@city:{Oslo}) NOCONTENT");
+    assert!(found.text().contains("user:1") && !found.text().contains("user:2"), "{found}");
 }
 
 #[test]

@@ -119,6 +119,12 @@ fn commands_cost_the_same_fuel_as_in_release_7c94ccb() {
     assert_eq!(fuel, [13_403, 10_952, 1_143_707, 1_134_766, 3_425, 651_681, 34_622, 7_683]);
 }
 
+#[test]
+fn commands_cost_the_same_fuel_as_in_release_7c4f287() {
+    let fuel = fuel_of_commands(include_bytes!("../../../../tests/fixtures/releases/7c4f287/kv-basic.wasm"));
+    assert_eq!(fuel, [14_011, 11_515, 1_144_474, 1_135_214, 3_705, 652_398, 35_252, 4_397]);
+}
+
 /// Returns the fuel of some commands, each on a fresh instance.
 fn fuel_of_commands(kv_basic: &[u8]) -> [u64; 8] {
     let sandbox = outboard_test_engines::sandbox();

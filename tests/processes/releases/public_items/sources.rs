@@ -119,6 +119,10 @@ impl Sources {
                 let file: syn::File = match without_arguments(&call.path).as_str() {
                     "thread_local" => continue,
                     "outboard_sdk::engine" => parse_quote! { pub static ENGINE: outboard_sdk::Engine = _; },
+                    "outboard_sdk::module" => parse_quote! {
+                        pub const ENGINE: outboard_sdk::Engine = _;
+                        pub static MODULE: outboard_sdk::Module = _;
+                    },
                     _ => syn::parse2(self.expand(&module, &call)).expect("the macro defines items"),
                 };
                 self.add_items(&module, &src, file.items);
