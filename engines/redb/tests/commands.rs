@@ -2,7 +2,7 @@
 
 use outboard_sdk::Random;
 use outboard_sdk::testing::{TestEngine, run_script};
-use outboard_test_support::by_tier;
+use outboard_test_support::{Tier, both_tiers};
 use redb_engine::ENGINE;
 
 #[test]
@@ -24,12 +24,11 @@ fn every_command_finds_what_earlier_ones_have_written() {
     );
 }
 
-#[test]
-fn replies_and_events_are_the_same_as_those_of_kv() {
+fn replies_and_events_are_the_same_as_those_of_kv(tier: Tier) {
     let mut random = Random::new(7);
     let mut redb = TestEngine::new(&ENGINE);
     let mut kv = TestEngine::new(&kv::ENGINE);
-    for round in 0..by_tier(400, 3_000) {
+    for round in 0..tier.pick(400, 3_000) {
         let key = format!("key {}", random.below(200));
         let value = "v".repeat(random.below(20) as usize * if round % 100 == 0 { 1_000 } else { 1 });
         let command: Vec<&str> = match random.below(12) {
@@ -51,6 +50,7 @@ fn replies_and_events_are_the_same_as_those_of_kv() {
         kv.advance_ms(1);
     }
 }
+both_tiers!(replies_and_events_are_the_same_as_those_of_kv);
 
 #[test]
 fn the_blocks_do_not_depend_on_when_an_instance_has_started() {

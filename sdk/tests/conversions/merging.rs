@@ -1,6 +1,6 @@
 //! Merged records depend only on the current pieces, however the host divides their changes.
 
-use outboard_test_support::by_tier;
+use outboard_test_support::{Tier, both_tiers};
 use std::collections::{BTreeMap, BTreeSet};
 
 use outboard_sdk::testing::{MemoryTables, TestEngine};
@@ -136,11 +136,10 @@ fn at_once(conversion: &Conversion, records: &Records) -> MemoryTables {
     tables
 }
 
-#[test]
-fn changes_in_any_calls_have_the_result_of_merging_all_pieces_at_once() {
+fn changes_in_any_calls_have_the_result_of_merging_all_pieces_at_once(tier: Tier) {
     let merges =
         [&merges_back::ENGINE.conversions[1], &merges_forward::ENGINE.conversions[0], &one_way::ENGINE.conversions[0]];
-    for seed in 0..by_tier(30, 300) {
+    for seed in 0..tier.pick(30, 300) {
         let (merge, random) = (merges[seed as usize % 3], &mut Random::new(seed));
         let (mut pieces, mut tables) = (Records::new(), MemoryTables::default());
         for step in 0..30 {
@@ -154,6 +153,7 @@ fn changes_in_any_calls_have_the_result_of_merging_all_pieces_at_once() {
         assert!(tables.is_empty(), "seed {seed}");
     }
 }
+both_tiers!(changes_in_any_calls_have_the_result_of_merging_all_pieces_at_once);
 
 #[test]
 fn the_way_back_continues_on_the_tables_of_the_old_engine() {

@@ -5,114 +5,28 @@
 use outboard_fuzz::samples::samples;
 use outboard_fuzz::short_run::{corpus, run};
 use outboard_fuzz::{TARGETS, Target};
-use outboard_test_support::by_tier;
+use outboard_test_support::{Tier, both_tiers};
 use std::collections::BTreeSet;
 
-fn check(name: &str) {
+fn check(name: &str, tier: Tier) {
     let target: &Target = TARGETS.iter().find(|target| target.name == name).unwrap();
-    let statistics = run(&Target { tries: by_tier(target.tries / 4, target.tries), ..*target }).unwrap();
+    let statistics = run(&Target { tries: tier.pick(target.tries / 4, target.tries), ..*target }).unwrap();
     assert!(statistics.files_read > 0, "{name}: no file of the corpus is valid: {statistics:?}");
     assert!(statistics.read > 0, "{name}: no modified input is valid: {statistics:?}");
 }
 
-#[test]
-fn frames_of_peers() {
-    check("peer");
+macro_rules! targets {
+    ($($name:ident)*) => {$(
+        fn $name(tier: Tier) {
+            check(stringify!($name), tier);
+        }
+        both_tiers!($name);
+    )*};
 }
 
-#[test]
-fn requests_and_responses() {
-    check("client");
-}
-
-#[test]
-fn messages_of_protocol_1() {
-    check("protocol_1");
-}
-
-#[test]
-fn commands_in_entries() {
-    check("entry");
-}
-
-#[test]
-fn first_frames_of_streams() {
-    check("bulk");
-}
-
-#[test]
-fn tokens_and_join_messages() {
-    check("join");
-}
-
-#[test]
-fn redis_commands() {
-    check("redis");
-}
-
-#[test]
-fn modified_logs() {
-    check("log");
-}
-
-#[test]
-fn received_snapshots() {
-    check("snapshot");
-}
-
-#[test]
-fn files_of_archives() {
-    check("archive");
-}
-
-#[test]
-fn pushed_components() {
-    check("component");
-}
-
-#[test]
-fn json_in_scripts() {
-    check("json");
-}
-
-#[test]
-fn msgpack_in_scripts() {
-    check("msgpack");
-}
-
-#[test]
-fn structs_in_scripts() {
-    check("structs");
-}
-
-#[test]
-fn patterns_in_scripts() {
-    check("pattern");
-}
-
-#[test]
-fn sources_of_scripts() {
-    check("lua");
-}
-
-#[test]
-fn chunks_of_lua() {
-    check("compiler");
-}
-
-#[test]
-fn strings_as_hyperloglogs() {
-    check("hyperloglog");
-}
-
-#[test]
-fn payloads_of_restore() {
-    check("restore");
-}
-
-#[test]
-fn rdb_files() {
-    check("rdb");
+targets! {
+    peer client protocol_1 entry bulk join redis log snapshot archive component
+    json msgpack structs pattern lua compiler hyperloglog restore rdb
 }
 
 #[test]

@@ -3,6 +3,7 @@
 //! - `outside.rs` finds outside programs, and explains how the tests that need them are marked.
 //! - `folder.rs` keeps the files of a failed test. `files.rs` finds, reads and copies files.
 //! - `pages.rs` checks links, and keeps the generated reference up to date.
+//! - `tier.rs` runs a random test with a few seeds in the quick tier, and with all in the full tier.
 //! - `value.rs` reads replies in RESP and encodes commands.
 //! - `redis_server.rs` runs a real redis-server, on one of the free ports of `ports.rs`.
 
@@ -12,6 +13,7 @@ mod outside;
 mod pages;
 mod ports;
 mod redis_server;
+mod tier;
 mod value;
 
 pub use files::{copy_files, files_below, files_of_type, read, read_bytes, root, temp_dir, utf8, write_file};
@@ -20,15 +22,10 @@ pub use outside::{is_installed, require, require_program};
 pub use pages::{assert_generated, assert_no_dead_link, links, table};
 pub use ports::free_addresses;
 pub use redis_server::{Connection, RedisServer};
+pub use tier::Tier;
 pub use value::{Value, command, quoted};
 
 use std::io::Write;
-
-/// Returns `quick`, or `full` if `FULL_TIER` is set, as `tests/full` does. Random tests choose their
-/// number of seeds with it.
-pub fn by_tier<T>(quick: T, full: T) -> T {
-    if std::env::var_os("FULL_TIER").is_some() { full } else { quick }
-}
 
 /// Reports that a test was skipped because its build or its process lacks `requirement`, which no
 /// package provides. In CI, the test fails instead.

@@ -1,7 +1,7 @@
 //! Compares random commands on `kv` with a very simple model, and checks after each command that
 //! the tables are consistent.
 
-use outboard_test_support::by_tier;
+use outboard_test_support::{Tier, both_tiers};
 use std::collections::{BTreeMap, BTreeSet};
 
 use kv::ENGINE;
@@ -163,9 +163,8 @@ fn assert_the_tables_agree(tables: &MemoryTables) {
     assert_eq!(expiring, expiries, "every record that expires is among the expiries, and nothing else is");
 }
 
-#[test]
-fn random_commands_do_what_a_simple_model_does() {
-    for seed in 0..by_tier(10, 60) {
+fn random_commands_do_what_a_simple_model_does(tier: Tier) {
+    for seed in 0..tier.pick(10, 60) {
         let mut random = Random::new(seed);
         let mut engine = TestEngine::new(&ENGINE);
         let mut model = Model { now_ms: engine.now_ms(), ..Model::default() };
@@ -181,3 +180,4 @@ fn random_commands_do_what_a_simple_model_does() {
         }
     }
 }
+both_tiers!(random_commands_do_what_a_simple_model_does);

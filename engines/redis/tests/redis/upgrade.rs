@@ -1,6 +1,6 @@
 //! Upgrades from `kv` and `kv-basic`, and the way back.
 
-use outboard_test_support::by_tier;
+use outboard_test_support::{Tier, both_tiers};
 use std::collections::BTreeSet;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
@@ -174,10 +174,9 @@ fn kv_passes_the_checks_of_an_upgrade_to_redis_after_any_use() {
     }
 }
 
-#[test]
-fn redis_passes_the_checks_of_an_upgrade_to_kv_after_any_use() {
+fn redis_passes_the_checks_of_an_upgrade_to_kv_after_any_use(tier: Tier) {
     let mut left_behind = BTreeSet::new();
-    for seed in 0..by_tier(8, 40) {
+    for seed in 0..tier.pick(8, 40) {
         let (mut engine, dice) = (TestEngine::new(&ENGINE), &mut Dice::new(seed));
         for _ in 0..2 {
             run_some(&mut engine, dice, &[STRINGS, SCRIPTS]);
@@ -191,8 +190,9 @@ fn redis_passes_the_checks_of_an_upgrade_to_kv_after_any_use() {
     let unused: Vec<_> =
         TABLES_THAT_KV_LACKS.iter().chain(&[SETTINGS_TABLE]).filter(|table| !left_behind.contains(table)).collect();
     // A few seeds need not reach every table.
-    assert!(by_tier(true, unused.is_empty()), "no upgrade has found records in the tables {unused:?}");
+    assert!(tier.pick(true, unused.is_empty()), "no upgrade has found records in the tables {unused:?}");
 }
+both_tiers!(redis_passes_the_checks_of_an_upgrade_to_kv_after_any_use);
 
 #[test]
 fn an_upgrade_to_kv_is_refused_for_a_key_that_it_cannot_hold() {

@@ -5,5 +5,6 @@
 #![allow(clippy::print_stdout, reason = "a failing test prints its events")]
 
 mod harness;
+mod reports;
 mod scripts;
 mod simulation;

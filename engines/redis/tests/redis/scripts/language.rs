@@ -2,6 +2,7 @@
 
 use super::{eval, flushed, lines};
 use crate::harness::{self, Step};
+use outboard_test_support::{Tier, both_tiers};
 
 /// Runs the chunk in its argument, and replies with its results or its error as one text.
 const RUN: &str = "local function text(_, ...)
@@ -60,11 +61,11 @@ fn long_chunks(count: usize) -> [String; 10] {
     ]
 }
 
-#[test]
-fn long_chains_and_many_constants_are_compiled() {
-    let count = outboard_test_support::by_tier(1_200, 10_000);
+fn long_chains_and_many_constants_are_compiled(tier: Tier) {
+    let count = tier.pick(1_200, 10_000);
     long_chunks(count).iter().for_each(|chunk| assert_eq!(run(chunk), count.to_string(), "{chunk:.80}"));
 }
+both_tiers!(long_chains_and_many_constants_are_compiled);
 
 /// Chunks that reach a limit of Redis, or exceed it by this much, and the error beyond it.
 fn at_the_limits(excess: usize) -> [(String, &'static str); 9] {

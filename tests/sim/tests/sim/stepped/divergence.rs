@@ -3,6 +3,8 @@
 
 use crate::stepped::harness::{SteppedCluster, ok, reply};
 use outboard_raft::Index;
+use outboard_wire::access::MemberChange;
+use outboard_wire::client::{AdminRequest, RequestBody, Response};
 use outboard_wire::status::DivergenceStage;
 
 /// A cluster in which the counter `n` is 7, but has another value on one node. Returns its leader
@@ -91,6 +93,26 @@ fn three_different_states_are_left_as_they_are_and_shown() {
     }
     let served = cluster.ask(leader, &["SET", "other", "1"]);
     assert_eq!(cluster.answer(served), ok(), "the cluster still works");
+}
+
+/// `outboard explain OB8002` gives these steps.
+#[test]
+fn the_operator_decides_between_two_states_by_removing_voters() {
+    let (mut cluster, leader, victim) = with_wrong_counter(|leader| (leader + 1) % 3);
+    let lost = (leader + 2) % 3;
+    cluster.disconnected = Some(lost);
+    assert_eq!(cluster.call(leader, &["INCR", "n"]), reply(":8\r\n"));
+    for number in [lost, victim] {
+        cluster.pass_ticks(200);
+        assert_eq!(cluster.nodes[leader].status().diverged.map(|found| found.stage), Some(DivergenceStage::Undecided));
+        let change = MemberChange::Remove { node: number as u64 + 1 };
+        let removal = AdminRequest::MemberChange { change, forced: false, dry_run: false };
+        let removed = cluster.request(leader, RequestBody::Admin(removal));
+        assert_eq!(cluster.answer(removed), Response::Done);
+    }
+    cluster.until("a decision", |cluster| cluster.nodes[leader].status().diverged.is_none().then_some(()));
+    assert!(cluster.discarded.iter().all(|(number, _)| *number != leader));
+    assert_eq!(cluster.call(leader, &["INCR", "n"]), reply(":9\r\n"));
 }
 
 #[test]

@@ -2,7 +2,7 @@
 
 use crate::stepped::harness::{SteppedCluster, ok};
 use outboard_raft::{NodeId, SplitMix64};
-use outboard_test_support::by_tier;
+use outboard_test_support::{Tier, both_tiers};
 use outboard_wire::client::{AdminRequest, RequestBody, Response};
 use std::time::Duration;
 
@@ -34,9 +34,8 @@ fn outage(cluster: &mut SteppedCluster) -> Duration {
     Duration::from_micros(cluster.now().mono_us - began_us)
 }
 
-#[test]
-fn a_leader_stays_through_every_silence_that_is_shorter_than_the_timeout() {
-    for seed in 0..by_tier(2, 20) {
+fn a_leader_stays_through_every_silence_that_is_shorter_than_the_timeout(tier: Tier) {
+    for seed in 0..tier.pick(2, 20) {
         let (mut cluster, mut random) = (SteppedCluster::with_election_timeout(TIMEOUT, seed), SplitMix64::new(seed));
         let leader = serve(&mut cluster);
         let term = cluster.nodes[leader].raft().term();
@@ -60,10 +59,10 @@ fn a_leader_stays_through_every_silence_that_is_shorter_than_the_timeout() {
         assert!(outage(&mut cluster) >= TIMEOUT, "seed {seed}");
     }
 }
+both_tiers!(a_leader_stays_through_every_silence_that_is_shorter_than_the_timeout);
 
-#[test]
-fn no_start_crash_or_failed_transfer_waits_for_the_timeout() {
-    for seed in 0..by_tier(3, 60) {
+fn no_start_crash_or_failed_transfer_waits_for_the_timeout(tier: Tier) {
+    for seed in 0..tier.pick(3, 60) {
         let (mut cluster, mut random) = (SteppedCluster::with_election_timeout(TIMEOUT, seed), SplitMix64::new(seed));
         for step in 0..8 {
             let outage = outage(&mut cluster);
@@ -90,6 +89,7 @@ fn no_start_crash_or_failed_transfer_waits_for_the_timeout() {
         }
     }
 }
+both_tiers!(no_start_crash_or_failed_transfer_waits_for_the_timeout);
 
 #[test]
 fn a_stopping_leader_passes_over_a_follower_whose_connection_is_lost() {

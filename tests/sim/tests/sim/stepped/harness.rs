@@ -40,8 +40,8 @@ pub(crate) struct SteppedCluster {
     pub(crate) behind: Option<usize>,
     /// A node that is disconnected from all others.
     pub(crate) disconnected: Option<usize>,
-    /// Whether nodes don't receive the clock messages of the others.
-    pub(crate) clocks_disconnected: bool,
+    /// Selects the messages that the network loses.
+    pub(crate) loses: fn(&PeerMessage) -> bool,
     /// Whether snapshots are held back.
     pub(crate) slow: bool,
     pub(crate) streams: Vec<Stream>,
@@ -119,7 +119,7 @@ impl SteppedCluster {
             stalled: None,
             behind: None,
             disconnected: None,
-            clocks_disconnected: false,
+            loses: |_| false,
             slow: false,
             streams: Vec::new(),
             snapshots: 0,
@@ -255,8 +255,7 @@ impl SteppedCluster {
                 if self.disconnected.is_some_and(|away| away == number || away == to) {
                     continue;
                 }
-                let message = PeerMessage::decode(&frame.bytes, from, frame.to);
-                if self.clocks_disconnected && matches!(message, Ok(PeerMessage::Clock(_))) {
+                if PeerMessage::decode(&frame.bytes, from, frame.to).is_ok_and(|message| (self.loses)(&message)) {
                     continue;
                 }
                 let Some(to) = self.nodes.get_mut(to) else { continue };

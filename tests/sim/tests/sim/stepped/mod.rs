@@ -7,6 +7,7 @@ mod election_timeout;
 mod engine_changes;
 mod harness;
 mod housekeeping;
+mod limits;
 mod pipelines;
 mod positions;
 mod read_lease;

@@ -3,6 +3,7 @@
 use super::harness::SteppedCluster;
 use outboard_node::ELECTION_TIMEOUT;
 use outboard_node::stepped::DiskWait;
+use outboard_test_support::{Tier, both_tiers};
 use outboard_wire::status::DiskSpace;
 
 fn formed(seed: u64) -> (SteppedCluster, usize) {
@@ -13,9 +14,8 @@ fn formed(seed: u64) -> (SteppedCluster, usize) {
     (cluster, leader)
 }
 
-#[test]
-fn a_sick_node_gets_the_lead_neither_by_an_election_nor_from_a_leader_that_stops() {
-    for seed in 0..outboard_test_support::by_tier(4, 16) {
+fn a_sick_node_gets_the_lead_neither_by_an_election_nor_from_a_leader_that_stops(tier: Tier) {
+    for seed in 0..tier.pick(4, 16) {
         let (mut cluster, leader) = formed(seed);
         let (sick, now) = ((leader + 1 + seed as usize % 2) % 3, cluster.now());
         cluster.nodes[sick].on_disk_space(DiskSpace { total: 1_000, free: 99, reserve: 100 }, now);
@@ -30,6 +30,7 @@ fn a_sick_node_gets_the_lead_neither_by_an_election_nor_from_a_leader_that_stops
         assert_ne!(next, sick, "seed {seed}");
     }
 }
+both_tiers!(a_sick_node_gets_the_lead_neither_by_an_election_nor_from_a_leader_that_stops);
 
 #[test]
 fn a_leader_is_elected_although_a_vote_takes_longer_than_the_election_timeout() {

@@ -7,6 +7,7 @@ use outboard_store::MemoryStore;
 use outboard_wal::MemDisk;
 use outboard_wire::access::{AccessCommand, Enrolment, MemberChange, NodeRole, TokenPurpose, TokenSpec};
 use outboard_wire::client::{AdminRequest, Consistency, RequestBody, RequestId, Response, UpdateRequest};
+use outboard_wire::peer::PeerMessage;
 use std::sync::Arc;
 
 fn create_token(id: u64) -> RequestBody {
@@ -303,13 +304,13 @@ fn a_leader_with_a_slow_disk_keeps_its_leadership() {
 #[test]
 fn a_leader_writes_and_reads_nothing_before_it_has_heard_the_clocks_of_a_majority() {
     let mut cluster = SteppedCluster::new();
-    cluster.clocks_disconnected = true;
+    cluster.loses = |message| matches!(message, PeerMessage::Clock(_));
     let leader = cluster.until_leader();
     let mut written = cluster.ask(leader, &["SET", "k", "v"]);
     let mut read = cluster.ask(leader, &["GET", "k"]);
     cluster.pass_ticks(60);
     assert_eq!((written.poll(), read.poll()), (Ok(None), Ok(None)));
-    cluster.clocks_disconnected = false;
+    cluster.loses = |_| false;
     assert_eq!(cluster.answer(written), ok());
     assert!(matches!(cluster.answer(read), Response::Reply(_)));
 }

@@ -3,6 +3,7 @@
 use crate::stepped::harness::{SteppedCluster, command_with, ok, reply};
 use outboard_node::stepped::Waiting;
 use outboard_wire::client::{AdminRequest, Consistency, RequestBody, Response};
+use outboard_wire::peer::PeerMessage;
 use outboard_wire::status::LogTime;
 
 const DAY_MS: u64 = 86_400_000;
@@ -148,10 +149,10 @@ fn a_node_that_gets_the_step_in_a_snapshot_leads_with_the_new_time() {
     assert!(time_in(cluster.answer(stepped)).is_ahead());
     cluster.fill(leader);
     cluster.persist();
-    cluster.clocks_disconnected = true;
+    cluster.loses = |message| matches!(message, PeerMessage::Clock(_));
     cluster.disconnected = None;
     cluster.until("a snapshot", |cluster| (cluster.snapshots > 0).then_some(()));
     fail_over(&mut cluster, leader, away);
-    cluster.clocks_disconnected = false;
+    cluster.loses = |_| false;
     assert_time_is_right(&mut cluster);
 }
