@@ -24,7 +24,9 @@ type Files = BTreeMap<PathBuf, Content>;
 
 impl Content {
     fn new(bytes: &[u8], size: u64, mode: u32) -> Content {
-        let end = bytes.iter().rposition(|byte| *byte != 0).map_or(0, |last| last + 1);
+        // Without optimization, comparing blocks is much faster than comparing bytes.
+        let zeros = bytes.rchunks_exact(4096).take_while(|block| **block == [0; 4096]).count() * 4096;
+        let end = bytes[..bytes.len() - zeros].iter().rposition(|byte| *byte != 0).map_or(0, |last| last + 1);
         Content { written: bytes[..end].to_vec(), size, mode }
     }
 

@@ -234,5 +234,8 @@ fn outside_a_node_starts_on_a_disk_that_other_programs_have_filled() {
 /// Returns incompressible text, which is printed unchanged in every output format.
 pub(crate) fn noise(seed: u64, bytes: usize) -> Vec<u8> {
     let mut random = SplitMix64::new(seed);
-    std::iter::repeat_with(|| b'!' + random.below(64) as u8).take(bytes).collect()
+    let eight = |_| ((random.number() & 0x3f3f_3f3f_3f3f_3f3f) + 0x2121_2121_2121_2121).to_le_bytes();
+    let mut text = Vec::from_iter((0..bytes.div_ceil(8)).map(eight)).into_flattened();
+    text.truncate(bytes);
+    text
 }

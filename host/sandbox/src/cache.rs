@@ -110,7 +110,7 @@ impl Cache {
         self.folder.join(format!("{digest}-{}.compiled", &settings[..16]))
     }
 
-    fn key(&self, digest: Digest) -> [u8; 32] {
+    pub(crate) fn key(&self, digest: Digest) -> [u8; 32] {
         let mut hasher = blake3::Hasher::new_derive_key("outboard compiled component 1");
         hasher.update(&digest.0).update(&self.settings);
         hasher.finalize().into()

@@ -151,6 +151,12 @@ impl Sandbox {
         self.inner.cache.as_ref().is_some_and(|cache| cache.file_bytes(digest) > 0)
     }
 
+    /// The file for the compiled form of a component, which may not exist, and the key of its
+    /// checksum. Returns `None` if the sandbox has no cache.
+    pub fn compiled_file(&self, digest: Digest) -> Option<(PathBuf, [u8; 32])> {
+        self.inner.cache.as_ref().map(|cache| (cache.path(digest), cache.key(digest)))
+    }
+
     /// Offers the saved compiled form of a component to the sandboxes of this process that
     /// [compile apart](Sandbox::compile_apart). Returns `None` if it is not saved.
     pub fn offer_compiled(&self, digest: Digest) -> Option<Offer> {

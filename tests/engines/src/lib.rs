@@ -4,7 +4,8 @@
 
 mod compiled;
 
-pub use compiled::{CACHE, add_compiled, admit, sandbox, sandbox_with};
+use compiled::variant;
+pub use compiled::{CACHE, add_compiled, admit, compiled_file, sandbox, sandbox_with};
 
 /// The engine that misbehaves on command.
 pub const CHAOS: &[u8] = include_bytes!(concat!(env!("OUT_DIR"), "/chaos.wasm"));
@@ -46,32 +47,24 @@ pub const STOCK_KV: &[u8] = include_bytes!(concat!(env!("OUT_DIR"), "/stock_kv.w
 
 /// Returns [`CHAOS_2`] with another misbehaviour, which must be one of those that its source lists.
 pub fn misbehaving(misbehaviour: &[u8; 6]) -> Vec<u8> {
-    patched(CHAOS_2, "misbehaviour: ", misbehaviour)
+    variant(CHAOS_2, "misbehaviour: ", misbehaviour)
 }
 
 /// Returns a version of the shop in `shop-versions`, such as `plain::first`.
 pub fn shop(version: &str) -> Vec<u8> {
     let component = include_bytes!(concat!(env!("OUT_DIR"), "/shop_versions.wasm"));
-    patched(component, "the chosen shop: ", format!("{version:47}").as_bytes())
+    variant(component, "the chosen shop: ", format!("{version:47}").as_bytes())
 }
 
 /// Returns an engine of `module-lists`, such as `l120`.
 pub fn module_list(name: &str) -> Vec<u8> {
     let component = include_bytes!(concat!(env!("OUT_DIR"), "/module_lists.wasm"));
-    patched(component, "the chosen list: ", format!("{name:15}").as_bytes())
+    variant(component, "the chosen list: ", format!("{name:15}").as_bytes())
 }
 
 /// Returns `any-tables` with the fields of a declaration, which its source lists.
 pub fn declaring(fields: [&dyn std::fmt::Display; 7]) -> Vec<u8> {
     let text = fields.map(|field| format!("{field};")).concat();
     assert!(text.len() < 16_000, "the engine has no room for this declaration");
-    patched(include_bytes!(concat!(env!("OUT_DIR"), "/any_tables.wasm")), "the declaration: ", text.as_bytes())
-}
-
-/// Replaces the bytes after a marker.
-fn patched(component: &[u8], marker: &str, text: &[u8]) -> Vec<u8> {
-    let mut component = component.to_vec();
-    let at = component.windows(marker.len()).position(|part| part == marker.as_bytes()).expect("the source has it");
-    component[at + marker.len()..][..text.len()].copy_from_slice(text);
-    component
+    variant(include_bytes!(concat!(env!("OUT_DIR"), "/any_tables.wasm")), "the declaration: ", text.as_bytes())
 }

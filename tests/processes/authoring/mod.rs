@@ -3,11 +3,12 @@
 mod speed;
 
 use crate::OUTBOARD;
+use outboard_sandbox::Digest;
 use outboard_tests::{
-    CommandResult, Program, Redis, Reply, Running, assert_no_dead_link, is_installed, read, require, temp_dir,
-    wait_for, write_file,
+    CommandResult, Program, Redis, Reply, Running, assert_no_dead_link, copy_files, files_below, is_installed, read,
+    require, temp_dir, utf8, wait_for, write_file,
 };
-use std::fs;
+use std::fs::{self, File};
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 use tempfile::TempDir;
@@ -19,15 +20,39 @@ const BUILD_TIMEOUT: Duration = Duration::from_secs(900);
 struct Project {
     home: TempDir,
     folder: PathBuf,
+    /// The lock of [`Project::reusing_builds`]. It must be dropped after the home directory.
+    _turn: Option<File>,
 }
 
 impl Project {
     fn new(name: &str, flags: &[&str]) -> Project {
         let home = temp_dir();
-        let mut project = Project { folder: home.path().to_owned(), home };
+        let mut project = Project { folder: home.path().to_owned(), home, _turn: None };
         project.run(&[&["engine", "new", name], flags].concat()).ok();
         project.folder.push(name);
         project
+    }
+
+    /// Lets cargo reuse the SDK that it has compiled for earlier projects. For that, the project
+    /// needs their path, so it waits until the last one has ended. Unchanged files of the SDK also
+    /// need their earlier times, which a copy in the target directory keeps.
+    fn reusing_builds(self) -> Project {
+        let copy = Path::new(env!("CARGO_TARGET_TMPDIR")).join("unpacked-sdk");
+        let turn = File::create(copy.with_extension("lock")).expect("the target directory is writable");
+        turn.lock().expect("the file can be locked");
+        let name = format!("outboard-author-{:.12}", Digest::of(utf8(&copy).as_bytes()).to_string());
+        // It exists only if a test was killed.
+        fs::remove_dir_all(std::env::temp_dir().join(&name)).ok();
+        let home = tempfile::Builder::new().prefix(&name).rand_bytes(0).tempdir().expect("the name is free");
+        let folder = home.path().join("project");
+        fs::rename(&self.folder, &folder).expect("the project can be moved");
+        let sdk = folder.join(".outboard");
+        copy_files(&sdk, &copy);
+        for file in files_below(&sdk) {
+            let earlier = copy.join(file.strip_prefix(&sdk).expect("it was found there")).metadata();
+            File::open(file).and_then(|file| file.set_modified(earlier?.modified()?)).expect("the time can be set");
+        }
+        Project { home, folder, _turn: Some(turn) }
     }
 
     /// Starts a program in the project. It shares Rust's tools and compiled libraries with others.
@@ -88,7 +113,7 @@ fn until_said(dev: &mut Running, text: &str, change: impl FnOnce()) -> String {
 #[test]
 fn a_new_project_runs_on_three_nodes_and_keeps_its_data_through_every_saved_change() {
     const LIB: &str = "src/lib.rs";
-    let project = Project::new("shop", &[]);
+    let project = Project::new("shop", &[]).reusing_builds();
     let mut dev = project.spawn(OUTBOARD, &["engine", "dev"]);
     let banner = until_said(&mut dev, "Every saved file", || ());
     let (_, rest) = banner.split_once("redis-cli -p ").expect("the banner has the Redis ports");
@@ -132,9 +157,9 @@ fn a_new_project_runs_on_three_nodes_and_keeps_its_data_through_every_saved_chan
     dev.finish().ok();
     assert!(redis.try_call(["PING"]).is_err(), "the nodes have ended");
 
-    // The next run upgrades to what was saved in between, also without the SDK, as in a fresh clone.
+    // The next run upgrades to what was saved in between. It restores the SDK first.
     project.replace(LIB, "shop/2", "shop/1");
-    fs::remove_dir_all(project.folder.join(".outboard/sdk")).expect("the SDK was unpacked");
+    fs::remove_file(project.folder.join(".outboard/sdk/Cargo.toml")).expect("the SDK was unpacked");
     project.run(&["engine", "dev", "--exec", "VISIT home 13 => 19"]).ok();
     project.run(&["engine", "dev", "--reset", "--exec", "VISITS home => (nil)"]).ok();
 
@@ -160,7 +185,7 @@ fn a_new_project_runs_on_three_nodes_and_keeps_its_data_through_every_saved_chan
 
 #[test]
 fn a_project_that_extends_kv_passes_its_script_and_is_told_about_undeclared_tables() {
-    let project = Project::new("counter", &["--extends", "kv"]);
+    let project = Project::new("counter", &["--extends", "kv"]).reusing_builds();
     let script = project.folder.join("tests/commands.txt");
     let text = format!("\u{feff}{}", read(&script).replace('\n', "\r\n"));
     write_file(&script, text.encode_utf16().flat_map(u16::to_le_bytes).collect::<Vec<u8>>());
@@ -174,7 +199,7 @@ fn a_project_that_extends_kv_passes_its_script_and_is_told_about_undeclared_tabl
 /// Optimizing and compiling all of `redis` would take minutes, so this runs natively.
 #[test]
 fn a_project_that_extends_redis_passes_its_script() {
-    let project = Project::new("rate-limiter", &["--extends", "redis"]);
+    let project = Project::new("rate-limiter", &["--extends", "redis"]).reusing_builds();
     let tested = project.spawn("cargo", &["test", "--lib"]).finish_within(BUILD_TIMEOUT).ok();
     assert!(tested.text().contains("1 passed") && !tested.stderr.contains("warning"), "{tested}");
 }
@@ -184,6 +209,8 @@ fn passes_its_scripts(language: &str, tool: &str, add_commands: impl FnOnce(&Pro
     require(is_installed(tool), &format!("{tool} on the PATH (tests/processes/authoring/tools installs it)"));
     let project = Project::new("shop", &["--lang", language]);
     add_commands(&project);
+    // As in a fresh clone.
+    fs::remove_dir_all(project.folder.join(".outboard/sdk")).expect("the SDK was unpacked");
     write_file(project.folder.join("tests/more.txt"), include_str!("more.txt"));
     let tested = project.run(&["engine", "test"]).ok();
     assert!(tested.text().contains("commands.txt") && tested.text().contains("more.txt"), "{tested}");
@@ -226,7 +253,7 @@ fn a_wrong_name_or_place_is_refused_and_nothing_is_written() {
         assert!(!project.folder.join(name).exists());
     }
     project.run(&["engine", "new", "other", "--lang", "js", "--extends", "redis"]).assert_exit(2);
-    let outside = Project { folder: project.home.path().to_owned(), home: project.home };
+    let outside = Project { folder: project.home.path().to_owned(), ..project };
     for command in ["build", "dev"] {
         outside.run(&["engine", command]).assert_exit(2).assert_stderr(["outboard engine new"]);
     }

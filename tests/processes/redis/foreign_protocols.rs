@@ -45,47 +45,6 @@ fn a_tls_handshake_on_the_plain_port_is_closed_and_logged() {
 }
 
 #[test]
-fn malformed_resp_gets_an_error_and_closes_only_its_own_connection() {
-    let cluster = Cluster::start_with_redis(OUTBOARD, 1);
-    let mut valid_client = cluster.redis_client(1);
-    let long_line = [&vec![b'x'; 70 << 10][..], b"\r\n"].concat();
-    let malformed: [&[u8]; 12] = [
-        b"*1\r\n$x\r\nPING\r\n",
-        b"*x\r\n",
-        b"*1000000000\r\n$4\r\nPING\r\n",
-        b"*99999999999999999999\r\n",
-        b"*1\r\n$-1\r\n",
-        b"*1\r\n$99999999999\r\n",
-        b"*1\r\n$2147483648\r\n",
-        b"*1\r\n:5\r\n",
-        b"*2\r\n$3\r\nGET\r\n*1\r\n",
-        b"SET \"unbalanced x\r\n",
-        b"SET k 'x'y\r\n",
-        &long_line,
-    ];
-    for bytes in malformed {
-        let mut client = Redis::connect(cluster.redis(1)).expect("the node accepts connections");
-        // The node may close the connection before it has received all of a long line.
-        client.send(bytes).ok();
-        let reply = client.rest();
-        let shown = String::from_utf8_lossy(&bytes[..bytes.len().min(40)]);
-        assert!(reply.starts_with(b"-ERR Protocol error: ") && reply.ends_with(b"\r\n"), "{shown:?}: {reply:?}");
-    }
-    // Commands before the malformed one are answered; commands after it are never executed.
-    let mut client = Redis::connect(cluster.redis(1)).expect("the node accepts connections");
-    let mixed = [&command(["SET", "k", "before"])[..], b"*1\r\n$x\r\n", &command(["SET", "k", "after"])].concat();
-    client.send(&mixed).expect("the connection is open");
-    assert!(client.rest().starts_with(b"+OK\r\n-ERR Protocol error: "));
-    assert_eq!(valid_client.call(["GET", "k"]), Reply::bulk("before"));
-    // Half a command, then the end of the connection.
-    let mut client = Redis::connect(cluster.redis(1)).expect("the node accepts connections");
-    client.send(b"*3\r\n$3\r\nSET\r\n$1\r\nk\r\n$5\r\nha").expect("the connection is open");
-    client.socket().shutdown(std::net::Shutdown::Write).expect("the connection is open");
-    assert_eq!(client.rest(), b"");
-    assert_eq!(valid_client.call(["GET", "k"]), Reply::bulk("before"));
-}
-
-#[test]
 fn a_value_over_the_limit_is_rejected_and_the_connection_stays_open() {
     let cluster = Cluster::start_with_redis(OUTBOARD, 1);
     let mut redis = cluster.redis_client(1);

@@ -15,6 +15,7 @@ fn start(component: &[u8], nodes: usize) -> Cluster {
     let cluster = Cluster::create(OUTBOARD, nodes);
     let file = cluster.folder().join("engine.wasm");
     write_file(&file, component);
+    outboard_test_engines::compiled_file(component);
     (1..=nodes).for_each(|n| outboard_test_engines::add_compiled(cluster.dir(n), component));
     cluster.with_engine(utf8(&file)).with_redis().started()
 }

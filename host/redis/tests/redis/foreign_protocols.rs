@@ -79,6 +79,37 @@ fn malformed_input_gets_an_error_after_the_earlier_replies_and_closes_the_connec
 }
 
 #[test]
+fn malformed_or_incomplete_input_runs_nothing_and_closes_only_its_own_connection() {
+    let server = Server::plain(Order::AsTheyCome);
+    let mut valid_client = server.client();
+    assert_eq!(valid_client.ask("SET k before"), "+OK\r\n");
+    let long_line = "x".repeat(70 << 10) + "\r\n";
+    for text in [
+        "*1\r\n$x\r\nPING\r\n",
+        "*x\r\n",
+        "*1000000000\r\n$4\r\nPING\r\n",
+        "*99999999999999999999\r\n",
+        "*1\r\n$-1\r\n",
+        "*1\r\n$99999999999\r\n",
+        "*1\r\n$2147483648\r\n",
+        "*1\r\n:5\r\n",
+        "*2\r\n$3\r\nGET\r\n*1\r\n",
+        "SET \"unbalanced x\r\n",
+        "SET k 'x'y\r\n",
+        &long_line,
+    ] {
+        let mut client = server.client();
+        client.try_send(text.as_bytes());
+        let reply = client.rest();
+        assert!(reply.starts_with(b"-ERR Protocol error: ") && reply.ends_with(b"\r\n"), "{text:.40}: {reply:?}");
+    }
+    let mut client = server.client();
+    client.send_last(b"*3\r\n$3\r\nSET\r\n$1\r\nk\r\n$5\r\nha");
+    assert_eq!(client.rest(), b"");
+    assert_eq!(valid_client.ask("GET k"), "$6\r\nbefore\r\n");
+}
+
+#[test]
 fn a_client_can_read_a_protocol_error_while_it_is_still_sending() {
     let server = Server::plain(Order::AsTheyCome);
     let mut client = server.client();

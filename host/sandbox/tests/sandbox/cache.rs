@@ -53,6 +53,17 @@ fn each_component_has_a_file_of_its_own() {
     assert_eq!(files(folder.path()).len(), 2);
 }
 
+/// Other tests get the variants of their engines without compiling them.
+#[test]
+fn a_patched_file_of_the_tests_equals_the_result_of_the_compiler() {
+    let variant = outboard_test_engines::misbehaving(b"swaps.");
+    let folder = tempfile::tempdir().unwrap();
+    admitted(&sandbox(folder.path()), &variant);
+    let compiled = files(folder.path()).remove(0);
+    let patched = Path::new(outboard_test_engines::CACHE).join(compiled.file_name().unwrap());
+    assert!(fs::read(patched).unwrap() == fs::read(compiled).unwrap());
+}
+
 #[test]
 fn a_damaged_file_is_compiled_again_and_mended() {
     let folder = tempfile::tempdir().unwrap();
