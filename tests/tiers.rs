@@ -7,20 +7,19 @@ use serde_json::Value;
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
-/// `default-members` and `test = false` save the time to build programs without tests. `tests/full`
-/// runs the library and every `[[test]]` of each default member, and the tests that it names.
+/// `default-members` and `test = false` keep a target out of `cargo test`. If it has tests,
+/// `tests/full` must name it.
 #[test]
-fn the_full_tier_runs_every_target_that_has_a_test() {
+fn a_tier_runs_every_target_that_has_a_test() {
     let metadata = metadata();
     let source = |target: &Value| Path::new(&text(&target["src_path"])).canonicalize().expect("the file exists");
     let is_default = |package: &&Value| items(&metadata["workspace_default_members"]).any(|id| *id == package["id"]);
     let targets = items(&metadata["packages"]).filter(is_default).flat_map(|package| items(&package["targets"]));
-    let run: BTreeSet<PathBuf> =
-        targets.filter(|target| !["bin", "example"].contains(&text(&target["kind"][0]).as_str())).map(source).collect();
+    let run: BTreeSet<PathBuf> = targets.filter(|target| target["test"] == true).map(source).collect();
 
     let script = read("tests/full");
     let is_named =
-        |target: &Value| target["kind"][0] == "test" && script.contains(&format!("--test {}", text(&target["name"])));
+        |target: &Value| target["kind"][0] == "test" && script.contains(&format!("--test {} ", text(&target["name"])));
     let all = items(&metadata["packages"]).flat_map(|package| items(&package["targets"]));
     for root in all.filter(|target| !is_named(target)).map(source).filter(|root| !run.contains(root)) {
         // The programs of the workspace are single files on top of their libraries.
@@ -28,20 +27,8 @@ fn the_full_tier_runs_every_target_that_has_a_test() {
         let files = if has_modules { files_of_type(root.with_file_name(""), "rs") } else { vec![root] };
         for file in &files {
             let has_test = read(file).lines().any(is_test_attribute);
-            assert!(!has_test, "{}: add it to `default-members` or to tests/unoptimized", file.display());
+            assert!(!has_test, "{}: add it to `default-members`, tests/unoptimized or tests/full", file.display());
         }
-    }
-}
-
-/// `--tests` leaves out the targets with `test = false`.
-#[test]
-fn a_complete_run_of_the_full_tier_names_every_target_that_the_quick_tier_leaves_out() {
-    let (metadata, script) = (metadata(), read("tests/full"));
-    let targets = items(&metadata["packages"]).flat_map(|package| items(&package["targets"]));
-    let left_out: Vec<_> = targets.filter(|target| target["kind"][0] == "test" && target["test"] == false).collect();
-    assert!(!left_out.is_empty());
-    for name in left_out.iter().map(|target| text(&target["name"])) {
-        assert!(script.contains(&format!("--test {name}")), "add `--test {name}` to tests/full");
     }
 }
 
@@ -82,7 +69,8 @@ fn every_guarantee_names_a_test_that_exists() {
                 assert!(workloads.contains(&format!(" {workload}::WORKLOAD,")), "no test runs {word}");
                 names += 1;
             } else if word.contains('_') && word.chars().all(|c| c == '_' || c.is_ascii_lowercase()) {
-                assert!(code.contains(&format!("]\nfn {word}()")), "there is no test {word}");
+                let forms = [format!("]\nfn {word}()"), format!("\nboth_tiers!({word})")];
+                assert!(forms.iter().any(|form| code.contains(form)), "there is no test {word}");
                 names += 1;
             }
         }

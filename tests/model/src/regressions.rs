@@ -94,7 +94,7 @@ fn find_places(root: &Path, folder: &Path, places: &mut Places) -> io::Result<()
 }
 
 /// Returns the IDs at the start of test names, with the names.
-fn of_tests(text: &str) -> Vec<(String, String)> {
+pub fn of_tests(text: &str) -> Vec<(String, String)> {
     let lines: Vec<&str> = text.lines().map(str::trim).collect();
     let mut found = Vec::new();
     for (number, line) in lines.iter().enumerate() {
@@ -109,7 +109,7 @@ fn of_tests(text: &str) -> Vec<(String, String)> {
 }
 
 /// Returns the IDs at the start of a script's first line.
-fn of_script(text: &str) -> Vec<(String, String)> {
+pub fn of_script(text: &str) -> Vec<(String, String)> {
     let ids = text.lines().next().and_then(|line| line.strip_prefix("# ")?.split_once('.')).map_or("", |(ids, _)| ids);
     let ids = ids.split(' ').take_while(|word| is_id(word));
     ids.map(|id| (id.to_owned(), String::new())).collect()
@@ -121,35 +121,4 @@ fn is_id(word: &str) -> bool {
     let has_topic = letters.next().is_some_and(|letter| "EPRCMND".contains(letter));
     let digits = letters.as_str();
     has_topic && !digits.is_empty() && !digits.starts_with('0') && digits.bytes().all(|byte| byte.is_ascii_digit())
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn only_ids_at_the_start_of_a_test_name_count() {
-        let ids = |text| of_tests(text).into_iter().map(|(id, _)| id).collect::<Vec<_>>();
-        assert_eq!(ids("#[test]\nfn d6_r10_all_is_well_with_e5() {"), ["D6", "R10"]);
-        assert_eq!(ids("#[tokio::test]\n    async fn n1_it_is() {"), ["N1"]);
-        assert!(ids("fn d6_helps() {").is_empty());
-        assert!(ids("#[test]\nfn seed_d6() {").is_empty());
-        assert!(ids("// REGRESSIONS E5").is_empty());
-    }
-
-    #[test]
-    fn only_ids_at_the_start_of_a_script_count() {
-        let ids = |text| of_script(text).into_iter().map(|(id, _)| id).collect::<Vec<_>>();
-        assert_eq!(ids("# E17 E18. Nodes that meet.\n# C1. No."), ["E17", "E18"]);
-        assert!(ids("# As in C4. Something.").is_empty());
-        assert!(ids("cluster nodes=3").is_empty());
-    }
-
-    #[test]
-    fn a_list_with_a_malformed_line_is_rejected() {
-        assert_eq!(known("# x\n\nE1  Holds. -- Never here.").unwrap()[0].impossible.as_deref(), Some("Never here."));
-        assert!(known("E1  Once.\nE1  Twice.").is_err());
-        assert!(known("X1  No theme.").is_err());
-        assert!(known("E1").is_err());
-    }
 }

@@ -2,7 +2,7 @@
 //! unknown bug.
 #![allow(clippy::unwrap_used, reason = "a test may panic")]
 
-use outboard_model::regressions::{known, list, places};
+use outboard_model::regressions::{known, list, of_script, of_tests, places};
 use std::collections::BTreeSet;
 
 #[test]
@@ -33,4 +33,30 @@ fn tests_refer_only_to_known_bugs_and_the_list_is_complete() {
         assert!(missing.is_empty(), "the list does not contain {missing:?}");
     }
     assert_eq!(known.len(), 102);
+}
+
+#[test]
+fn only_ids_at_the_start_of_a_test_name_count() {
+    let ids = |text| of_tests(text).into_iter().map(|(id, _)| id).collect::<Vec<_>>();
+    assert_eq!(ids("#[test]\nfn d6_r10_all_is_well_with_e5() {"), ["D6", "R10"]);
+    assert_eq!(ids("#[tokio::test]\n    async fn n1_it_is() {"), ["N1"]);
+    assert!(ids("fn d6_helps() {").is_empty());
+    assert!(ids("#[test]\nfn seed_d6() {").is_empty());
+    assert!(ids("// REGRESSIONS E5").is_empty());
+}
+
+#[test]
+fn only_ids_at_the_start_of_a_script_count() {
+    let ids = |text| of_script(text).into_iter().map(|(id, _)| id).collect::<Vec<_>>();
+    assert_eq!(ids("# E17 E18. Nodes that meet.\n# C1. No."), ["E17", "E18"]);
+    assert!(ids("# As in C4. Something.").is_empty());
+    assert!(ids("cluster nodes=3").is_empty());
+}
+
+#[test]
+fn a_list_with_a_malformed_line_is_rejected() {
+    assert_eq!(known("# x\n\nE1  Holds. -- Never here.").unwrap()[0].impossible.as_deref(), Some("Never here."));
+    assert!(known("E1  Once.\nE1  Twice.").is_err());
+    assert!(known("X1  No theme.").is_err());
+    assert!(known("E1").is_err());
 }
