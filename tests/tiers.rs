@@ -56,6 +56,16 @@ fn the_name_of_a_test_agrees_with_the_reason_why_it_is_ignored() {
     }
 }
 
+/// `cargo test` cannot let a test run alone, so a busy machine would cause elections.
+#[test]
+fn no_story_uses_the_default_election_timeout() {
+    for file in files_of_type("tests/stories", "rs") {
+        for call in ["with_default_election_timeout", "create_behind_proxy"] {
+            assert!(!read(&file).contains(call), "{}: move the test with {call} to tests/processes", file.display());
+        }
+    }
+}
+
 /// The page of guarantees names a workload in each section, and tests by their names.
 #[test]
 fn every_guarantee_names_a_test_that_exists() {

@@ -1,4 +1,4 @@
-# Runs .ci/run: the lints and both tiers of tests. It takes about an hour on two cores.
+# Runs .ci/run: the lints and both tiers of tests.
 name: CI
 
 on:
@@ -24,6 +24,10 @@ jobs:
       options: --privileged --init --shm-size 1g
     env:
       DEBIAN_FRONTEND: noninteractive
+      CACHED: |
+        /var/cache/outboard-ci
+        /usr/local/cargo/registry
+        /usr/local/cargo/bin/cargo-nextest
     steps:
       - uses: actions/checkout@v5
         with:
@@ -37,6 +41,19 @@ jobs:
         with:
           micromamba-binary-path: /usr/local/bin/micromamba
           init-shell: none
-      # The checkout belongs to the runner's user, and tests/install lists its files as root.
-      - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
+      # Without zstd, the cache would be compressed with gzip.
+      - run: apt-get update -qq && apt-get install -y -qq zstd
+      # Every run begins with the newest cache of the main branch. .ci/cache removes what is stale.
+      - uses: actions/cache/restore@v4
+        with:
+          path: ${{ env.CACHED }}
+          key: ci-${{ github.sha }}
+          restore-keys: ci-
+      # The checkout belongs to the runner's user, and .ci/cache fetches from it as root.
+      - run: git config --global --add safe.directory '*'
       - run: .ci/run
+      - uses: actions/cache/save@v4
+        if: github.event_name == 'push'
+        with:
+          path: ${{ env.CACHED }}
+          key: ci-${{ github.sha }}

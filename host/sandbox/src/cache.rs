@@ -180,7 +180,8 @@ fn deserialize(engine: &Engine, compiled: &[u8]) -> wasmtime::Result<Component> 
     // files, from the result of `serialize`, in a directory that only this node can write to (see
     // the module documentation) or for a package (see `installed`). The bytes are checked and used
     // in the same buffer in memory, so a change of the file has no effect. Wasmtime also compares
-    // its version, target, features and settings again.
+    // its version, target, features and settings again. (Tests also write files, which equal those
+    // of `serialize`: see `tests/engines`.)
     unsafe { Component::deserialize(engine, compiled) }
 }
 

@@ -58,7 +58,7 @@ pub fn add_compiled(data_dir: &Path, engine: &[u8]) {
 /// Returns the file of an engine in the shared cache. Compiles the engine if it has none.
 pub fn compiled_file(engine: &[u8]) -> PathBuf {
     let (file, _) = file_and_key(engine);
-    if !file.exists() {
+    if !SHARED.has_compiled(Digest::of(engine)) {
         // It is for the node to report an engine that is refused.
         drop(admit(&SHARED, engine));
     }
@@ -80,14 +80,14 @@ pub(crate) fn variant(engine: &[u8], marker: &str, text: &[u8]) -> Vec<u8> {
     };
     let mut variant = engine.to_vec();
     replace(&mut variant);
-    let (original, (file, key)) = (compiled_file(engine), file_and_key(&variant));
-    let _lock = lock(&variant);
-    if !file.exists() {
-        let mut bytes = fs::read(&original).expect("the engine is valid without a replacement");
+    let _lock = lock(engine);
+    if !SHARED.has_compiled(Digest::of(&variant)) {
+        // This also replaces a damaged file.
+        SHARED.admit(engine).expect("the engine is valid without a replacement");
+        let [(original, _), (file, key)] = [engine, &variant].map(file_and_key);
+        let mut bytes = fs::read(original).expect("the sandbox has saved it");
         // `host/sandbox/src/cache.rs` describes the format.
         let (checksum, compiled) = bytes[8..].split_at_mut(blake3::OUT_LEN);
-        let is_intact = blake3::keyed_hash(&file_and_key(engine).1, compiled) == *checksum;
-        assert!(is_intact, "{} is damaged: delete it", original.display());
         replace(compiled);
         checksum.copy_from_slice(blake3::keyed_hash(&key, compiled).as_bytes());
         let partial = file.with_extension("partial");

@@ -33,19 +33,20 @@ impl Project {
         project
     }
 
-    /// Lets cargo reuse the SDK that it has compiled for earlier projects. For that, the project
-    /// needs their path, so it waits until the last one has ended. Unchanged files of the SDK also
-    /// need their earlier times, which a copy in the target directory keeps.
-    fn reusing_builds(self) -> Project {
+    /// Like [`Project::new`], but cargo reuses the SDK that it has compiled for earlier projects.
+    /// For that, the project needs their path, so it waits until the last one has ended. Unchanged
+    /// files of the SDK also need their earlier times, which a copy in the target directory keeps.
+    fn reusing_builds(name: &str, flags: &[&str]) -> Project {
         let copy = Path::new(env!("CARGO_TARGET_TMPDIR")).join("unpacked-sdk");
         let turn = File::create(copy.with_extension("lock")).expect("the target directory is writable");
         turn.lock().expect("the file can be locked");
+        let created = Project::new(name, flags);
         let name = format!("outboard-author-{:.12}", Digest::of(utf8(&copy).as_bytes()).to_string());
         // It exists only if a test was killed.
         fs::remove_dir_all(std::env::temp_dir().join(&name)).ok();
         let home = tempfile::Builder::new().prefix(&name).rand_bytes(0).tempdir().expect("the name is free");
         let folder = home.path().join("project");
-        fs::rename(&self.folder, &folder).expect("the project can be moved");
+        fs::rename(&created.folder, &folder).expect("the project can be moved");
         let sdk = folder.join(".outboard");
         copy_files(&sdk, &copy);
         for file in files_below(&sdk) {
@@ -113,7 +114,7 @@ fn until_said(dev: &mut Running, text: &str, change: impl FnOnce()) -> String {
 #[test]
 fn a_new_project_runs_on_three_nodes_and_keeps_its_data_through_every_saved_change() {
     const LIB: &str = "src/lib.rs";
-    let project = Project::new("shop", &[]).reusing_builds();
+    let project = Project::reusing_builds("shop", &[]);
     let mut dev = project.spawn(OUTBOARD, &["engine", "dev"]);
     let banner = until_said(&mut dev, "Every saved file", || ());
     let (_, rest) = banner.split_once("redis-cli -p ").expect("the banner has the Redis ports");
@@ -185,7 +186,7 @@ fn a_new_project_runs_on_three_nodes_and_keeps_its_data_through_every_saved_chan
 
 #[test]
 fn a_project_that_extends_kv_passes_its_script_and_is_told_about_undeclared_tables() {
-    let project = Project::new("counter", &["--extends", "kv"]).reusing_builds();
+    let project = Project::reusing_builds("counter", &["--extends", "kv"]);
     let script = project.folder.join("tests/commands.txt");
     let text = format!("\u{feff}{}", read(&script).replace('\n', "\r\n"));
     write_file(&script, text.encode_utf16().flat_map(u16::to_le_bytes).collect::<Vec<u8>>());
@@ -199,7 +200,7 @@ fn a_project_that_extends_kv_passes_its_script_and_is_told_about_undeclared_tabl
 /// Optimizing and compiling all of `redis` would take minutes, so this runs natively.
 #[test]
 fn a_project_that_extends_redis_passes_its_script() {
-    let project = Project::new("rate-limiter", &["--extends", "redis"]).reusing_builds();
+    let project = Project::reusing_builds("rate-limiter", &["--extends", "redis"]);
     let tested = project.spawn("cargo", &["test", "--lib"]).finish_within(BUILD_TIMEOUT).ok();
     assert!(tested.text().contains("1 passed") && !tested.stderr.contains("warning"), "{tested}");
 }
