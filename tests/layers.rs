@@ -14,7 +14,7 @@ use std::process::Command;
 
 /// The guest side of the engine contract, from the lowest layer up. None of it depends on the host.
 const GUESTS: [&[&str]; 6] = [
-    &["sdk/macros", "sdk/tables", "engines/lua", "engines/redis-rdb"],
+    &["sdk/access", "sdk/macros", "sdk/tables", "engines/lua", "engines/redis-rdb"],
     &["sdk"],
     &[
         "engines/kv-commands",
@@ -40,14 +40,16 @@ const GUESTS: [&[&str]; 6] = [
         "engines/examples/orders",
         "engines/examples/rate-limiter",
         "tests/engines/notary-redis",
+        "tests/engines/relay",
         "tests/engines/chores-kv",
         "tests/engines/stock-kv",
     ],
     &["engines/redis-stack"],
 ];
 
-/// Formats that both sides read: the text that describes an engine's tables, and Redis's RDB.
-const SHARED: [&str; 2] = ["sdk/tables", "engines/redis-rdb"];
+/// What both sides read: the limits of a user, the text that describes an engine's tables, and
+/// Redis's RDB.
+const SHARED: [&str; 3] = ["sdk/access", "sdk/tables", "engines/redis-rdb"];
 
 /// The tool that makes components, and the components that the program carries. Only the highest
 /// layer uses them.

@@ -24,6 +24,7 @@ const DEFINITIONS: [(&str, &str); 4] =
 /// The crates that an author's engine can depend on, and those of `redis-stack`.
 const CARRIED_CRATES: &[&str] = &[
     "sdk",
+    "sdk/access",
     "sdk/macros",
     "sdk/tables",
     "engines/kv-commands",

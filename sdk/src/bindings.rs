@@ -192,111 +192,7 @@ pub mod outboard {
                         .finish()
                 }
             }
-            #[repr(u8)]
-            #[derive(Clone, Copy, Eq, Ord, PartialEq, PartialOrd)]
-            pub enum Category {
-                Read,
-                Write,
-                Scripting,
-                Pubsub,
-                Admin,
-                Connection,
-                Transaction,
-            }
-            impl ::core::fmt::Debug for Category {
-                fn fmt(
-                    &self,
-                    f: &mut ::core::fmt::Formatter<'_>,
-                ) -> ::core::fmt::Result {
-                    match self {
-                        Category::Read => f.debug_tuple("Category::Read").finish(),
-                        Category::Write => f.debug_tuple("Category::Write").finish(),
-                        Category::Scripting => {
-                            f.debug_tuple("Category::Scripting").finish()
-                        }
-                        Category::Pubsub => f.debug_tuple("Category::Pubsub").finish(),
-                        Category::Admin => f.debug_tuple("Category::Admin").finish(),
-                        Category::Connection => {
-                            f.debug_tuple("Category::Connection").finish()
-                        }
-                        Category::Transaction => {
-                            f.debug_tuple("Category::Transaction").finish()
-                        }
-                    }
-                }
-            }
-            impl Category {
-                #[doc(hidden)]
-                pub unsafe fn _lift(val: u8) -> Category {
-                    if !cfg!(debug_assertions) {
-                        return unsafe { ::core::mem::transmute(val) };
-                    }
-                    match val {
-                        0 => Category::Read,
-                        1 => Category::Write,
-                        2 => Category::Scripting,
-                        3 => Category::Pubsub,
-                        4 => Category::Admin,
-                        5 => Category::Connection,
-                        6 => Category::Transaction,
-                        _ => panic!("invalid enum discriminant"),
-                    }
-                }
-            }
-            #[derive(Clone)]
-            pub enum Subject {
-                All,
-                Category(Category),
-                Command(_rt::String),
-            }
-            impl ::core::fmt::Debug for Subject {
-                fn fmt(
-                    &self,
-                    f: &mut ::core::fmt::Formatter<'_>,
-                ) -> ::core::fmt::Result {
-                    match self {
-                        Subject::All => f.debug_tuple("Subject::All").finish(),
-                        Subject::Category(e) => {
-                            f.debug_tuple("Subject::Category").field(e).finish()
-                        }
-                        Subject::Command(e) => {
-                            f.debug_tuple("Subject::Command").field(e).finish()
-                        }
-                    }
-                }
-            }
-            #[derive(Clone)]
-            pub struct Rule {
-                pub allows: bool,
-                pub subject: Subject,
-            }
-            impl ::core::fmt::Debug for Rule {
-                fn fmt(
-                    &self,
-                    f: &mut ::core::fmt::Formatter<'_>,
-                ) -> ::core::fmt::Result {
-                    f.debug_struct("Rule")
-                        .field("allows", &self.allows)
-                        .field("subject", &self.subject)
-                        .finish()
-                }
-            }
-            #[derive(Clone)]
-            pub struct UserLimits {
-                pub patterns: Option<_rt::Vec<Bytes>>,
-                pub rules: Option<_rt::Vec<Rule>>,
-            }
-            impl ::core::fmt::Debug for UserLimits {
-                fn fmt(
-                    &self,
-                    f: &mut ::core::fmt::Formatter<'_>,
-                ) -> ::core::fmt::Result {
-                    f.debug_struct("UserLimits")
-                        .field("patterns", &self.patterns)
-                        .field("rules", &self.rules)
-                        .finish()
-                }
-            }
+            pub type UserLimits = _rt::String;
         }
         #[allow(dead_code, async_fn_in_trait, unused_imports, clippy::all)]
         pub mod tables {
@@ -326,7 +222,7 @@ pub mod outboard {
                     let len0 = vec0.len();
                     let ptr1 = ret_area.0.as_mut_ptr().cast::<u8>();
                     #[cfg(target_arch = "wasm32")]
-                    #[link(wasm_import_module = "outboard:engine/tables@0.5.0")]
+                    #[link(wasm_import_module = "outboard:engine/tables@0.6.0")]
                     unsafe extern "C" {
                         #[link_name = "get"]
                         fn wit_import2(_: i32, _: *mut u8, _: usize, _: *mut u8);
@@ -384,7 +280,7 @@ pub mod outboard {
                     let len0 = vec0.len();
                     let ptr1 = ret_area.0.as_mut_ptr().cast::<u8>();
                     #[cfg(target_arch = "wasm32")]
-                    #[link(wasm_import_module = "outboard:engine/tables@0.5.0")]
+                    #[link(wasm_import_module = "outboard:engine/tables@0.6.0")]
                     unsafe extern "C" {
                         #[link_name = "get-counted"]
                         fn wit_import2(_: i32, _: *mut u8, _: usize, _: *mut u8);
@@ -427,7 +323,7 @@ pub mod outboard {
             pub fn count_lookups(hits: i8, misses: i8) -> () {
                 unsafe {
                     #[cfg(target_arch = "wasm32")]
-                    #[link(wasm_import_module = "outboard:engine/tables@0.5.0")]
+                    #[link(wasm_import_module = "outboard:engine/tables@0.6.0")]
                     unsafe extern "C" {
                         #[link_name = "count-lookups"]
                         fn wit_import0(_: i32, _: i32);
@@ -450,7 +346,7 @@ pub mod outboard {
                     let ptr1 = vec1.as_ptr().cast::<u8>();
                     let len1 = vec1.len();
                     #[cfg(target_arch = "wasm32")]
-                    #[link(wasm_import_module = "outboard:engine/tables@0.5.0")]
+                    #[link(wasm_import_module = "outboard:engine/tables@0.6.0")]
                     unsafe extern "C" {
                         #[link_name = "put"]
                         fn wit_import2(
@@ -488,7 +384,7 @@ pub mod outboard {
                     let ptr0 = vec0.as_ptr().cast::<u8>();
                     let len0 = vec0.len();
                     #[cfg(target_arch = "wasm32")]
-                    #[link(wasm_import_module = "outboard:engine/tables@0.5.0")]
+                    #[link(wasm_import_module = "outboard:engine/tables@0.6.0")]
                     unsafe extern "C" {
                         #[link_name = "delete"]
                         fn wit_import1(_: i32, _: *mut u8, _: usize) -> i32;
@@ -513,7 +409,7 @@ pub mod outboard {
                     let ptr0 = vec0.as_ptr().cast::<u8>();
                     let len0 = vec0.len();
                     #[cfg(target_arch = "wasm32")]
-                    #[link(wasm_import_module = "outboard:engine/tables@0.5.0")]
+                    #[link(wasm_import_module = "outboard:engine/tables@0.6.0")]
                     unsafe extern "C" {
                         #[link_name = "remove"]
                         fn wit_import1(_: i32, _: *mut u8, _: usize);
@@ -530,7 +426,7 @@ pub mod outboard {
             pub fn clear(table: u32) -> () {
                 unsafe {
                     #[cfg(target_arch = "wasm32")]
-                    #[link(wasm_import_module = "outboard:engine/tables@0.5.0")]
+                    #[link(wasm_import_module = "outboard:engine/tables@0.6.0")]
                     unsafe extern "C" {
                         #[link_name = "clear"]
                         fn wit_import0(_: i32);
@@ -547,7 +443,7 @@ pub mod outboard {
             pub fn swap(one: u32, other: u32) -> () {
                 unsafe {
                     #[cfg(target_arch = "wasm32")]
-                    #[link(wasm_import_module = "outboard:engine/tables@0.5.0")]
+                    #[link(wasm_import_module = "outboard:engine/tables@0.6.0")]
                     unsafe extern "C" {
                         #[link_name = "swap"]
                         fn wit_import0(_: i32, _: i32);
@@ -594,7 +490,7 @@ pub mod outboard {
                     };
                     let ptr3 = ret_area.0.as_mut_ptr().cast::<u8>();
                     #[cfg(target_arch = "wasm32")]
-                    #[link(wasm_import_module = "outboard:engine/tables@0.5.0")]
+                    #[link(wasm_import_module = "outboard:engine/tables@0.6.0")]
                     unsafe extern "C" {
                         #[link_name = "scan"]
                         fn wit_import4(
@@ -653,7 +549,7 @@ pub mod outboard {
             pub fn count(table: u32) -> u64 {
                 unsafe {
                     #[cfg(target_arch = "wasm32")]
-                    #[link(wasm_import_module = "outboard:engine/tables@0.5.0")]
+                    #[link(wasm_import_module = "outboard:engine/tables@0.6.0")]
                     unsafe extern "C" {
                         #[link_name = "count"]
                         fn wit_import0(_: i32) -> i64;
@@ -686,7 +582,7 @@ pub mod outboard {
                     );
                     let ptr0 = ret_area.0.as_mut_ptr().cast::<u8>();
                     #[cfg(target_arch = "wasm32")]
-                    #[link(wasm_import_module = "outboard:engine/tables@0.5.0")]
+                    #[link(wasm_import_module = "outboard:engine/tables@0.6.0")]
                     unsafe extern "C" {
                         #[link_name = "list-keys"]
                         fn wit_import1(_: i32, _: i64, _: i32, _: *mut u8);
@@ -756,7 +652,7 @@ pub mod outboard {
                     let ptr1 = vec1.as_ptr().cast::<u8>();
                     let len1 = vec1.len();
                     #[cfg(target_arch = "wasm32")]
-                    #[link(wasm_import_module = "outboard:engine/changes@0.5.0")]
+                    #[link(wasm_import_module = "outboard:engine/changes@0.6.0")]
                     unsafe extern "C" {
                         #[link_name = "report"]
                         fn wit_import2(
@@ -791,7 +687,7 @@ pub mod outboard {
             pub fn report_all(database: u32) -> () {
                 unsafe {
                     #[cfg(target_arch = "wasm32")]
-                    #[link(wasm_import_module = "outboard:engine/changes@0.5.0")]
+                    #[link(wasm_import_module = "outboard:engine/changes@0.6.0")]
                     unsafe extern "C" {
                         #[link_name = "report-all"]
                         fn wit_import0(_: i32);
@@ -811,7 +707,7 @@ pub mod outboard {
                     let ptr0 = vec0.as_ptr().cast::<u8>();
                     let len0 = vec0.len();
                     #[cfg(target_arch = "wasm32")]
-                    #[link(wasm_import_module = "outboard:engine/changes@0.5.0")]
+                    #[link(wasm_import_module = "outboard:engine/changes@0.6.0")]
                     unsafe extern "C" {
                         #[link_name = "report-key"]
                         fn wit_import1(_: *mut u8, _: usize);
@@ -834,7 +730,7 @@ pub mod outboard {
                     let ptr1 = vec1.as_ptr().cast::<u8>();
                     let len1 = vec1.len();
                     #[cfg(target_arch = "wasm32")]
-                    #[link(wasm_import_module = "outboard:engine/changes@0.5.0")]
+                    #[link(wasm_import_module = "outboard:engine/changes@0.6.0")]
                     unsafe extern "C" {
                         #[link_name = "publish"]
                         fn wit_import2(_: *mut u8, _: usize, _: *mut u8, _: usize);
@@ -859,7 +755,7 @@ pub mod outboard {
                     let ptr0 = vec0.as_ptr().cast::<u8>();
                     let len0 = vec0.len();
                     #[cfg(target_arch = "wasm32")]
-                    #[link(wasm_import_module = "outboard:engine/changes@0.5.0")]
+                    #[link(wasm_import_module = "outboard:engine/changes@0.6.0")]
                     unsafe extern "C" {
                         #[link_name = "subscribers"]
                         fn wit_import1(_: *mut u8, _: usize) -> i64;
@@ -884,7 +780,7 @@ pub mod outboard {
                     let ptr1 = vec1.as_ptr().cast::<u8>();
                     let len1 = vec1.len();
                     #[cfg(target_arch = "wasm32")]
-                    #[link(wasm_import_module = "outboard:engine/changes@0.5.0")]
+                    #[link(wasm_import_module = "outboard:engine/changes@0.6.0")]
                     unsafe extern "C" {
                         #[link_name = "report-layout"]
                         fn wit_import2(_: *mut u8, _: usize, _: i32);
@@ -928,7 +824,7 @@ pub mod outboard {
                         None => (0i32, ::core::ptr::null_mut(), 0usize),
                     };
                     #[cfg(target_arch = "wasm32")]
-                    #[link(wasm_import_module = "outboard:engine/changes@0.5.0")]
+                    #[link(wasm_import_module = "outboard:engine/changes@0.6.0")]
                     unsafe extern "C" {
                         #[link_name = "report-record"]
                         fn wit_import6(
@@ -993,7 +889,7 @@ pub mod outboard {
                     let ptr2 = vec2.as_ptr().cast::<u8>();
                     let len2 = vec2.len();
                     #[cfg(target_arch = "wasm32")]
-                    #[link(wasm_import_module = "outboard:engine/waiting@0.5.0")]
+                    #[link(wasm_import_module = "outboard:engine/waiting@0.6.0")]
                     unsafe extern "C" {
                         #[link_name = "wait"]
                         fn wit_import3(
@@ -1037,7 +933,7 @@ pub mod outboard {
                     let ptr0 = vec0.as_ptr().cast::<u8>();
                     let len0 = vec0.len();
                     #[cfg(target_arch = "wasm32")]
-                    #[link(wasm_import_module = "outboard:engine/waiting@0.5.0")]
+                    #[link(wasm_import_module = "outboard:engine/waiting@0.6.0")]
                     unsafe extern "C" {
                         #[link_name = "wake"]
                         fn wit_import1(_: i32, _: *mut u8, _: usize, _: i32);
@@ -1104,7 +1000,7 @@ pub mod outboard {
                     );
                     let ptr0 = ret_area.0.as_mut_ptr().cast::<u8>();
                     #[cfg(target_arch = "wasm32")]
-                    #[link(wasm_import_module = "outboard:engine/callers@0.5.0")]
+                    #[link(wasm_import_module = "outboard:engine/callers@0.6.0")]
                     unsafe extern "C" {
                         #[link_name = "current"]
                         fn wit_import1(_: *mut u8);
@@ -1172,22 +1068,22 @@ pub mod outboard {
             }
             #[allow(unused_unsafe, clippy::all)]
             #[allow(async_fn_in_trait)]
-            pub fn limits() -> UserLimits {
+            pub fn limits() -> Option<UserLimits> {
                 unsafe {
                     #[cfg_attr(target_pointer_width = "64", repr(align(8)))]
                     #[cfg_attr(target_pointer_width = "32", repr(align(4)))]
                     struct RetArea(
                         [::core::mem::MaybeUninit<
                             u8,
-                        >; 6 * ::core::mem::size_of::<*const u8>()],
+                        >; 3 * ::core::mem::size_of::<*const u8>()],
                     );
                     let mut ret_area = RetArea(
-                        [::core::mem::MaybeUninit::uninit(); 6
+                        [::core::mem::MaybeUninit::uninit(); 3
                             * ::core::mem::size_of::<*const u8>()],
                     );
                     let ptr0 = ret_area.0.as_mut_ptr().cast::<u8>();
                     #[cfg(target_arch = "wasm32")]
-                    #[link(wasm_import_module = "outboard:engine/callers@0.5.0")]
+                    #[link(wasm_import_module = "outboard:engine/callers@0.6.0")]
                     unsafe extern "C" {
                         #[link_name = "limits"]
                         fn wit_import1(_: *mut u8);
@@ -1198,126 +1094,29 @@ pub mod outboard {
                     }
                     wit_import1(ptr0);
                     let l2 = i32::from(*ptr0.add(0).cast::<u8>());
-                    let l9 = i32::from(
-                        *ptr0.add(3 * ::core::mem::size_of::<*const u8>()).cast::<u8>(),
-                    );
-                    let result20 = super::super::super::outboard::engine::types::UserLimits {
-                        patterns: match l2 {
-                            0 => None,
-                            1 => {
-                                let e = {
-                                    let l3 = *ptr0
-                                        .add(::core::mem::size_of::<*const u8>())
-                                        .cast::<*mut u8>();
-                                    let l4 = *ptr0
-                                        .add(2 * ::core::mem::size_of::<*const u8>())
-                                        .cast::<usize>();
-                                    let base8 = l3;
-                                    let len8 = l4;
-                                    let mut result8 = _rt::Vec::with_capacity(len8);
-                                    for i in 0..len8 {
-                                        let base = base8
-                                            .add(i * (2 * ::core::mem::size_of::<*const u8>()));
-                                        let e8 = {
-                                            let l5 = *base.add(0).cast::<*mut u8>();
-                                            let l6 = *base
-                                                .add(::core::mem::size_of::<*const u8>())
-                                                .cast::<usize>();
-                                            let len7 = l6;
-                                            <_ as From<
-                                                _rt::Vec<_>,
-                                            >>::from(_rt::Vec::from_raw_parts(l5.cast(), len7, len7))
-                                        };
-                                        result8.push(e8);
-                                    }
-                                    _rt::cabi_dealloc(
-                                        base8,
-                                        len8 * (2 * ::core::mem::size_of::<*const u8>()),
-                                        ::core::mem::size_of::<*const u8>(),
-                                    );
-                                    result8
-                                };
-                                Some(e)
-                            }
-                            _ => _rt::invalid_enum_discriminant(),
-                        },
-                        rules: match l9 {
-                            0 => None,
-                            1 => {
-                                let e = {
-                                    let l10 = *ptr0
-                                        .add(4 * ::core::mem::size_of::<*const u8>())
-                                        .cast::<*mut u8>();
-                                    let l11 = *ptr0
-                                        .add(5 * ::core::mem::size_of::<*const u8>())
-                                        .cast::<usize>();
-                                    let base19 = l10;
-                                    let len19 = l11;
-                                    let mut result19 = _rt::Vec::with_capacity(len19);
-                                    for i in 0..len19 {
-                                        let base = base19
-                                            .add(i * (4 * ::core::mem::size_of::<*const u8>()));
-                                        let e19 = {
-                                            let l12 = i32::from(*base.add(0).cast::<u8>());
-                                            let l13 = i32::from(
-                                                *base.add(::core::mem::size_of::<*const u8>()).cast::<u8>(),
-                                            );
-                                            use super::super::super::outboard::engine::types::Subject as V18;
-                                            let v18 = match l13 {
-                                                0 => V18::All,
-                                                1 => {
-                                                    let e18 = {
-                                                        let l14 = i32::from(
-                                                            *base
-                                                                .add(2 * ::core::mem::size_of::<*const u8>())
-                                                                .cast::<u8>(),
-                                                        );
-                                                        super::super::super::outboard::engine::types::Category::_lift(
-                                                            l14 as u8,
-                                                        )
-                                                    };
-                                                    V18::Category(e18)
-                                                }
-                                                n => {
-                                                    debug_assert_eq!(n, 2, "invalid enum discriminant");
-                                                    let e18 = {
-                                                        let l15 = *base
-                                                            .add(2 * ::core::mem::size_of::<*const u8>())
-                                                            .cast::<*mut u8>();
-                                                        let l16 = *base
-                                                            .add(3 * ::core::mem::size_of::<*const u8>())
-                                                            .cast::<usize>();
-                                                        let len17 = l16;
-                                                        let bytes17 = _rt::Vec::from_raw_parts(
-                                                            l15.cast(),
-                                                            len17,
-                                                            len17,
-                                                        );
-                                                        _rt::string_lift(bytes17)
-                                                    };
-                                                    V18::Command(e18)
-                                                }
-                                            };
-                                            super::super::super::outboard::engine::types::Rule {
-                                                allows: _rt::bool_lift(l12 as u8),
-                                                subject: v18,
-                                            }
-                                        };
-                                        result19.push(e19);
-                                    }
-                                    _rt::cabi_dealloc(
-                                        base19,
-                                        len19 * (4 * ::core::mem::size_of::<*const u8>()),
-                                        ::core::mem::size_of::<*const u8>(),
-                                    );
-                                    result19
-                                };
-                                Some(e)
-                            }
-                            _ => _rt::invalid_enum_discriminant(),
-                        },
+                    let result6 = match l2 {
+                        0 => None,
+                        1 => {
+                            let e = {
+                                let l3 = *ptr0
+                                    .add(::core::mem::size_of::<*const u8>())
+                                    .cast::<*mut u8>();
+                                let l4 = *ptr0
+                                    .add(2 * ::core::mem::size_of::<*const u8>())
+                                    .cast::<usize>();
+                                let len5 = l4;
+                                let bytes5 = _rt::Vec::from_raw_parts(
+                                    l3.cast(),
+                                    len5,
+                                    len5,
+                                );
+                                _rt::string_lift(bytes5)
+                            };
+                            Some(e)
+                        }
+                        _ => _rt::invalid_enum_discriminant(),
                     };
-                    result20
+                    result6
                 }
             }
         }
@@ -1373,7 +1172,7 @@ pub mod outboard {
                     let ptr0 = vec0.as_ptr().cast::<u8>();
                     let len0 = vec0.len();
                     #[cfg(target_arch = "wasm32")]
-                    #[link(wasm_import_module = "outboard:engine/log@0.5.0")]
+                    #[link(wasm_import_module = "outboard:engine/log@0.6.0")]
                     unsafe extern "C" {
                         #[link_name = "write"]
                         fn wit_import1(_: i32, _: *mut u8, _: usize);
@@ -2005,37 +1804,37 @@ pub mod exports {
                 }
                 #[doc(hidden)]
                 #[macro_export]
-                macro_rules! __export_outboard_engine_housekeeping_0_5_0_cabi {
+                macro_rules! __export_outboard_engine_housekeeping_0_6_0_cabi {
                     ($ty:ident with_types_in $($path_to_types:tt)*) => {
                         const _ : () = { #[unsafe (export_name =
-                        "outboard:engine/housekeeping@0.5.0#parts")] unsafe extern "C" fn
+                        "outboard:engine/housekeeping@0.6.0#parts")] unsafe extern "C" fn
                         export_parts() -> * mut u8 { unsafe { $($path_to_types)*::
                         _export_parts_cabi::<$ty > () } } #[unsafe (export_name =
-                        "cabi_post_outboard:engine/housekeeping@0.5.0#parts")] unsafe
+                        "cabi_post_outboard:engine/housekeeping@0.6.0#parts")] unsafe
                         extern "C" fn _post_return_parts(arg0 : * mut u8,) { unsafe {
                         $($path_to_types)*:: __post_return_parts::<$ty > (arg0) } }
                         #[unsafe (export_name =
-                        "outboard:engine/housekeeping@0.5.0#due")] unsafe extern "C" fn
+                        "outboard:engine/housekeeping@0.6.0#due")] unsafe extern "C" fn
                         export_due(arg0 : i64, arg1 : i64, arg2 : i64, arg3 : i32, arg4 :
                         i32,) -> * mut u8 { unsafe { $($path_to_types)*::
                         _export_due_cabi::<$ty > (arg0, arg1, arg2, arg3, arg4) } }
                         #[unsafe (export_name =
-                        "cabi_post_outboard:engine/housekeeping@0.5.0#due")] unsafe
+                        "cabi_post_outboard:engine/housekeeping@0.6.0#due")] unsafe
                         extern "C" fn _post_return_due(arg0 : * mut u8,) { unsafe {
                         $($path_to_types)*:: __post_return_due::<$ty > (arg0) } }
                         #[unsafe (export_name =
-                        "outboard:engine/housekeeping@0.5.0#run")] unsafe extern "C" fn
+                        "outboard:engine/housekeeping@0.6.0#run")] unsafe extern "C" fn
                         export_run(arg0 : i64, arg1 : i64, arg2 : i64, arg3 : i32, arg4 :
                         i32,) -> * mut u8 { unsafe { $($path_to_types)*::
                         _export_run_cabi::<$ty > (arg0, arg1, arg2, arg3, arg4) } }
                         #[unsafe (export_name =
-                        "cabi_post_outboard:engine/housekeeping@0.5.0#run")] unsafe
+                        "cabi_post_outboard:engine/housekeeping@0.6.0#run")] unsafe
                         extern "C" fn _post_return_run(arg0 : * mut u8,) { unsafe {
                         $($path_to_types)*:: __post_return_run::<$ty > (arg0) } } };
                     };
                 }
                 #[doc(hidden)]
-                pub use __export_outboard_engine_housekeeping_0_5_0_cabi;
+                pub use __export_outboard_engine_housekeeping_0_6_0_cabi;
                 #[repr(align(8))]
                 struct _RetArea([::core::mem::MaybeUninit<u8>; 24]);
                 static mut _RET_AREA: _RetArea = _RetArea(
@@ -2610,38 +2409,38 @@ pub mod exports {
                 }
                 #[doc(hidden)]
                 #[macro_export]
-                macro_rules! __export_outboard_engine_timers_0_5_0_cabi {
+                macro_rules! __export_outboard_engine_timers_0_6_0_cabi {
                     ($ty:ident with_types_in $($path_to_types:tt)*) => {
                         const _ : () = { #[unsafe (export_name =
-                        "outboard:engine/timers@0.5.0#due")] unsafe extern "C" fn
+                        "outboard:engine/timers@0.6.0#due")] unsafe extern "C" fn
                         export_due(arg0 : i64, arg1 : i64, arg2 : i64, arg3 : i32,) -> *
                         mut u8 { unsafe { $($path_to_types)*:: _export_due_cabi::<$ty >
                         (arg0, arg1, arg2, arg3) } } #[unsafe (export_name =
-                        "cabi_post_outboard:engine/timers@0.5.0#due")] unsafe extern "C"
+                        "cabi_post_outboard:engine/timers@0.6.0#due")] unsafe extern "C"
                         fn _post_return_due(arg0 : * mut u8,) { unsafe {
                         $($path_to_types)*:: __post_return_due::<$ty > (arg0) } }
-                        #[unsafe (export_name = "outboard:engine/timers@0.5.0#run")]
+                        #[unsafe (export_name = "outboard:engine/timers@0.6.0#run")]
                         unsafe extern "C" fn export_run(arg0 : i64, arg1 : i64, arg2 :
                         i64, arg3 : i32, arg4 : i32, arg5 : i32, arg6 : i32, arg7 : * mut
                         u8, arg8 : usize,) -> * mut u8 { unsafe { $($path_to_types)*::
                         _export_run_cabi::<$ty > (arg0, arg1, arg2, arg3, arg4, arg5,
                         arg6, arg7, arg8) } } #[unsafe (export_name =
-                        "cabi_post_outboard:engine/timers@0.5.0#run")] unsafe extern "C"
+                        "cabi_post_outboard:engine/timers@0.6.0#run")] unsafe extern "C"
                         fn _post_return_run(arg0 : * mut u8,) { unsafe {
                         $($path_to_types)*:: __post_return_run::<$ty > (arg0) } }
-                        #[unsafe (export_name = "outboard:engine/timers@0.5.0#postpone")]
+                        #[unsafe (export_name = "outboard:engine/timers@0.6.0#postpone")]
                         unsafe extern "C" fn export_postpone(arg0 : i64, arg1 : i64, arg2
                         : i64, arg3 : i32, arg4 : * mut u8, arg5 : usize, arg6 : * mut
                         u8, arg7 : usize,) -> * mut u8 { unsafe { $($path_to_types)*::
                         _export_postpone_cabi::<$ty > (arg0, arg1, arg2, arg3, arg4,
                         arg5, arg6, arg7) } } #[unsafe (export_name =
-                        "cabi_post_outboard:engine/timers@0.5.0#postpone")] unsafe extern
+                        "cabi_post_outboard:engine/timers@0.6.0#postpone")] unsafe extern
                         "C" fn _post_return_postpone(arg0 : * mut u8,) { unsafe {
                         $($path_to_types)*:: __post_return_postpone::<$ty > (arg0) } } };
                     };
                 }
                 #[doc(hidden)]
-                pub use __export_outboard_engine_timers_0_5_0_cabi;
+                pub use __export_outboard_engine_timers_0_6_0_cabi;
                 #[repr(align(8))]
                 struct _RetArea(
                     [::core::mem::MaybeUninit<
@@ -2763,22 +2562,22 @@ pub mod exports {
                 }
                 #[doc(hidden)]
                 #[macro_export]
-                macro_rules! __export_outboard_engine_expiry_0_5_0_cabi {
+                macro_rules! __export_outboard_engine_expiry_0_6_0_cabi {
                     ($ty:ident with_types_in $($path_to_types:tt)*) => {
                         const _ : () = { #[unsafe (export_name =
-                        "outboard:engine/expiry@0.5.0#before-watch")] unsafe extern "C"
+                        "outboard:engine/expiry@0.6.0#before-watch")] unsafe extern "C"
                         fn export_before_watch(arg0 : i64, arg1 : i64, arg2 : i64, arg3 :
                         i32, arg4 : * mut u8, arg5 : usize,) -> * mut u8 { unsafe {
                         $($path_to_types)*:: _export_before_watch_cabi::<$ty > (arg0,
                         arg1, arg2, arg3, arg4, arg5) } } #[unsafe (export_name =
-                        "cabi_post_outboard:engine/expiry@0.5.0#before-watch")] unsafe
+                        "cabi_post_outboard:engine/expiry@0.6.0#before-watch")] unsafe
                         extern "C" fn _post_return_before_watch(arg0 : * mut u8,) {
                         unsafe { $($path_to_types)*:: __post_return_before_watch::<$ty >
                         (arg0) } } };
                     };
                 }
                 #[doc(hidden)]
-                pub use __export_outboard_engine_expiry_0_5_0_cabi;
+                pub use __export_outboard_engine_expiry_0_6_0_cabi;
                 #[repr(align(8))]
                 struct _RetArea([::core::mem::MaybeUninit<u8>; 24]);
                 static mut _RET_AREA: _RetArea = _RetArea(
@@ -2854,217 +2653,89 @@ pub mod exports {
                 }
                 #[doc(hidden)]
                 #[allow(non_snake_case, unused_unsafe)]
-                pub unsafe fn _export_apply_cabi<T_: Guest>(arg0: *mut u8) -> *mut u8 {
+                pub unsafe fn _export_apply_cabi<T_: Guest>(
+                    arg0: i64,
+                    arg1: i64,
+                    arg2: i64,
+                    arg3: i32,
+                    arg4: i32,
+                    arg5: i32,
+                    arg6: i32,
+                    arg7: i32,
+                    arg8: *mut u8,
+                    arg9: usize,
+                    arg10: i32,
+                    arg11: i32,
+                    arg12: *mut u8,
+                    arg13: usize,
+                    arg14: *mut u8,
+                    arg15: usize,
+                ) -> *mut u8 {
                     unsafe {
                         #[cfg(target_arch = "wasm32")] _rt::run_ctors_once();
-                        let result38 = {
-                            let l0 = *arg0.add(0).cast::<i64>();
-                            let l1 = *arg0.add(8).cast::<i64>();
-                            let l2 = *arg0.add(16).cast::<i64>();
-                            let l3 = *arg0.add(24).cast::<i32>();
-                            let l4 = i32::from(*arg0.add(28).cast::<u8>());
-                            let l5 = i32::from(*arg0.add(29).cast::<u8>());
-                            let l6 = i32::from(*arg0.add(30).cast::<u8>());
-                            let l7 = i32::from(*arg0.add(31).cast::<u8>());
-                            let l8 = i32::from(*arg0.add(32).cast::<u8>());
-                            let l15 = i32::from(
-                                *arg0
-                                    .add(32 + 3 * ::core::mem::size_of::<*const u8>())
-                                    .cast::<u8>(),
+                        let result7 = {
+                            let len0 = arg9;
+                            let bytes0 = _rt::Vec::from_raw_parts(
+                                arg8.cast(),
+                                len0,
+                                len0,
                             );
-                            let l26 = i32::from(
-                                *arg0
-                                    .add(32 + 6 * ::core::mem::size_of::<*const u8>())
-                                    .cast::<u8>(),
-                            );
-                            let l35 = *arg0
-                                .add(32 + 10 * ::core::mem::size_of::<*const u8>())
-                                .cast::<*mut u8>();
-                            let l36 = *arg0
-                                .add(32 + 11 * ::core::mem::size_of::<*const u8>())
-                                .cast::<usize>();
-                            let len37 = l36;
+                            let len6 = arg15;
                             T_::apply(
                                 super::super::super::super::outboard::engine::types::Moment {
-                                    index: l0 as u64,
-                                    time_ms: l1 as u64,
-                                    seed: l2 as u64,
+                                    index: arg0 as u64,
+                                    time_ms: arg1 as u64,
+                                    seed: arg2 as u64,
                                 },
                                 super::super::super::super::outboard::engine::types::Context {
-                                    database: l3 as u32,
-                                    protocol: l4 as u8,
-                                    keeps_going: _rt::bool_lift(l5 as u8),
-                                    may_wait: _rt::bool_lift(l6 as u8),
-                                    has_waited: _rt::bool_lift(l7 as u8),
+                                    database: arg3 as u32,
+                                    protocol: arg4 as u8,
+                                    keeps_going: _rt::bool_lift(arg5 as u8),
+                                    may_wait: _rt::bool_lift(arg6 as u8),
+                                    has_waited: _rt::bool_lift(arg7 as u8),
                                 },
-                                super::super::super::super::outboard::engine::types::UserLimits {
-                                    patterns: match l8 {
-                                        0 => None,
-                                        1 => {
-                                            let e = {
-                                                let l9 = *arg0
-                                                    .add(32 + 1 * ::core::mem::size_of::<*const u8>())
-                                                    .cast::<*mut u8>();
-                                                let l10 = *arg0
-                                                    .add(32 + 2 * ::core::mem::size_of::<*const u8>())
-                                                    .cast::<usize>();
-                                                let base14 = l9;
-                                                let len14 = l10;
-                                                let mut result14 = _rt::Vec::with_capacity(len14);
-                                                for i in 0..len14 {
-                                                    let base = base14
-                                                        .add(i * (2 * ::core::mem::size_of::<*const u8>()));
-                                                    let e14 = {
-                                                        let l11 = *base.add(0).cast::<*mut u8>();
-                                                        let l12 = *base
-                                                            .add(::core::mem::size_of::<*const u8>())
-                                                            .cast::<usize>();
-                                                        let len13 = l12;
-                                                        <_ as From<
-                                                            _rt::Vec<_>,
-                                                        >>::from(_rt::Vec::from_raw_parts(l11.cast(), len13, len13))
-                                                    };
-                                                    result14.push(e14);
-                                                }
-                                                _rt::cabi_dealloc(
-                                                    base14,
-                                                    len14 * (2 * ::core::mem::size_of::<*const u8>()),
-                                                    ::core::mem::size_of::<*const u8>(),
-                                                );
-                                                result14
-                                            };
-                                            Some(e)
-                                        }
-                                        _ => _rt::invalid_enum_discriminant(),
-                                    },
-                                    rules: match l15 {
-                                        0 => None,
-                                        1 => {
-                                            let e = {
-                                                let l16 = *arg0
-                                                    .add(32 + 4 * ::core::mem::size_of::<*const u8>())
-                                                    .cast::<*mut u8>();
-                                                let l17 = *arg0
-                                                    .add(32 + 5 * ::core::mem::size_of::<*const u8>())
-                                                    .cast::<usize>();
-                                                let base25 = l16;
-                                                let len25 = l17;
-                                                let mut result25 = _rt::Vec::with_capacity(len25);
-                                                for i in 0..len25 {
-                                                    let base = base25
-                                                        .add(i * (4 * ::core::mem::size_of::<*const u8>()));
-                                                    let e25 = {
-                                                        let l18 = i32::from(*base.add(0).cast::<u8>());
-                                                        let l19 = i32::from(
-                                                            *base.add(::core::mem::size_of::<*const u8>()).cast::<u8>(),
-                                                        );
-                                                        use super::super::super::super::outboard::engine::types::Subject as V24;
-                                                        let v24 = match l19 {
-                                                            0 => V24::All,
-                                                            1 => {
-                                                                let e24 = {
-                                                                    let l20 = i32::from(
-                                                                        *base
-                                                                            .add(2 * ::core::mem::size_of::<*const u8>())
-                                                                            .cast::<u8>(),
-                                                                    );
-                                                                    super::super::super::super::outboard::engine::types::Category::_lift(
-                                                                        l20 as u8,
-                                                                    )
-                                                                };
-                                                                V24::Category(e24)
-                                                            }
-                                                            n => {
-                                                                debug_assert_eq!(n, 2, "invalid enum discriminant");
-                                                                let e24 = {
-                                                                    let l21 = *base
-                                                                        .add(2 * ::core::mem::size_of::<*const u8>())
-                                                                        .cast::<*mut u8>();
-                                                                    let l22 = *base
-                                                                        .add(3 * ::core::mem::size_of::<*const u8>())
-                                                                        .cast::<usize>();
-                                                                    let len23 = l22;
-                                                                    let bytes23 = _rt::Vec::from_raw_parts(
-                                                                        l21.cast(),
-                                                                        len23,
-                                                                        len23,
-                                                                    );
-                                                                    _rt::string_lift(bytes23)
-                                                                };
-                                                                V24::Command(e24)
-                                                            }
-                                                        };
-                                                        super::super::super::super::outboard::engine::types::Rule {
-                                                            allows: _rt::bool_lift(l18 as u8),
-                                                            subject: v24,
-                                                        }
-                                                    };
-                                                    result25.push(e25);
-                                                }
-                                                _rt::cabi_dealloc(
-                                                    base25,
-                                                    len25 * (4 * ::core::mem::size_of::<*const u8>()),
-                                                    ::core::mem::size_of::<*const u8>(),
-                                                );
-                                                result25
-                                            };
-                                            Some(e)
-                                        }
-                                        _ => _rt::invalid_enum_discriminant(),
-                                    },
-                                },
-                                match l26 {
+                                _rt::string_lift(bytes0),
+                                match arg10 {
                                     0 => None,
                                     1 => {
                                         let e = {
-                                            let l27 = i32::from(
-                                                *arg0
-                                                    .add(32 + 7 * ::core::mem::size_of::<*const u8>())
-                                                    .cast::<u8>(),
-                                            );
-                                            let v34 = match l27 {
+                                            let v5 = match arg11 {
                                                 0 => Refusal::NoReplicas,
                                                 n => {
                                                     debug_assert_eq!(n, 1, "invalid enum discriminant");
-                                                    let e34 = {
-                                                        let l28 = *arg0
-                                                            .add(32 + 8 * ::core::mem::size_of::<*const u8>())
-                                                            .cast::<*mut u8>();
-                                                        let l29 = *arg0
-                                                            .add(32 + 9 * ::core::mem::size_of::<*const u8>())
-                                                            .cast::<usize>();
-                                                        let base33 = l28;
-                                                        let len33 = l29;
-                                                        let mut result33 = _rt::Vec::with_capacity(len33);
-                                                        for i in 0..len33 {
-                                                            let base = base33
+                                                    let e5 = {
+                                                        let base4 = arg12;
+                                                        let len4 = arg13;
+                                                        let mut result4 = _rt::Vec::with_capacity(len4);
+                                                        for i in 0..len4 {
+                                                            let base = base4
                                                                 .add(i * (2 * ::core::mem::size_of::<*const u8>()));
-                                                            let e33 = {
-                                                                let l30 = *base.add(0).cast::<*mut u8>();
-                                                                let l31 = *base
+                                                            let e4 = {
+                                                                let l1 = *base.add(0).cast::<*mut u8>();
+                                                                let l2 = *base
                                                                     .add(::core::mem::size_of::<*const u8>())
                                                                     .cast::<usize>();
-                                                                let len32 = l31;
-                                                                let bytes32 = _rt::Vec::from_raw_parts(
-                                                                    l30.cast(),
-                                                                    len32,
-                                                                    len32,
+                                                                let len3 = l2;
+                                                                let bytes3 = _rt::Vec::from_raw_parts(
+                                                                    l1.cast(),
+                                                                    len3,
+                                                                    len3,
                                                                 );
-                                                                _rt::string_lift(bytes32)
+                                                                _rt::string_lift(bytes3)
                                                             };
-                                                            result33.push(e33);
+                                                            result4.push(e4);
                                                         }
                                                         _rt::cabi_dealloc(
-                                                            base33,
-                                                            len33 * (2 * ::core::mem::size_of::<*const u8>()),
+                                                            base4,
+                                                            len4 * (2 * ::core::mem::size_of::<*const u8>()),
                                                             ::core::mem::size_of::<*const u8>(),
                                                         );
-                                                        result33
+                                                        result4
                                                     };
-                                                    Refusal::OutOfMemory(e34)
+                                                    Refusal::OutOfMemory(e5)
                                                 }
                                             };
-                                            v34
+                                            v5
                                         };
                                         Some(e)
                                     }
@@ -3072,45 +2743,40 @@ pub mod exports {
                                 },
                                 <_ as From<
                                     _rt::Vec<_>,
-                                >>::from(_rt::Vec::from_raw_parts(l35.cast(), len37, len37)),
+                                >>::from(_rt::Vec::from_raw_parts(arg14.cast(), len6, len6)),
                             )
                         };
-                        _rt::cabi_dealloc(
-                            arg0,
-                            32 + 12 * ::core::mem::size_of::<*const u8>(),
-                            8,
-                        );
-                        let ptr39 = (&raw mut _RET_AREA.0).cast::<u8>();
-                        match result38 {
+                        let ptr8 = (&raw mut _RET_AREA.0).cast::<u8>();
+                        match result7 {
                             Ok(e) => {
-                                *ptr39.add(0).cast::<u8>() = (0i32) as u8;
-                                let vec40 = <_ as Into<_rt::Vec<_>>>::into(e)
+                                *ptr8.add(0).cast::<u8>() = (0i32) as u8;
+                                let vec9 = <_ as Into<_rt::Vec<_>>>::into(e)
                                     .into_boxed_slice();
-                                let ptr40 = vec40.as_ptr().cast::<u8>();
-                                let len40 = vec40.len();
-                                ::core::mem::forget(vec40);
-                                *ptr39
+                                let ptr9 = vec9.as_ptr().cast::<u8>();
+                                let len9 = vec9.len();
+                                ::core::mem::forget(vec9);
+                                *ptr8
                                     .add(2 * ::core::mem::size_of::<*const u8>())
-                                    .cast::<usize>() = len40;
-                                *ptr39
+                                    .cast::<usize>() = len9;
+                                *ptr8
                                     .add(::core::mem::size_of::<*const u8>())
-                                    .cast::<*mut u8>() = ptr40.cast_mut();
+                                    .cast::<*mut u8>() = ptr9.cast_mut();
                             }
                             Err(e) => {
-                                *ptr39.add(0).cast::<u8>() = (1i32) as u8;
-                                let vec41 = (e.into_bytes()).into_boxed_slice();
-                                let ptr41 = vec41.as_ptr().cast::<u8>();
-                                let len41 = vec41.len();
-                                ::core::mem::forget(vec41);
-                                *ptr39
+                                *ptr8.add(0).cast::<u8>() = (1i32) as u8;
+                                let vec10 = (e.into_bytes()).into_boxed_slice();
+                                let ptr10 = vec10.as_ptr().cast::<u8>();
+                                let len10 = vec10.len();
+                                ::core::mem::forget(vec10);
+                                *ptr8
                                     .add(2 * ::core::mem::size_of::<*const u8>())
-                                    .cast::<usize>() = len41;
-                                *ptr39
+                                    .cast::<usize>() = len10;
+                                *ptr8
                                     .add(::core::mem::size_of::<*const u8>())
-                                    .cast::<*mut u8>() = ptr41.cast_mut();
+                                    .cast::<*mut u8>() = ptr10.cast_mut();
                             }
                         };
-                        ptr39
+                        ptr8
                     }
                 }
                 #[doc(hidden)]
@@ -3153,19 +2819,21 @@ pub mod exports {
                     arg5: i32,
                     arg6: i32,
                     arg7: i32,
-                    arg8: i32,
-                    arg9: *mut u8,
-                    arg10: usize,
-                    arg11: i32,
-                    arg12: *mut u8,
-                    arg13: usize,
-                    arg14: *mut u8,
-                    arg15: usize,
+                    arg8: *mut u8,
+                    arg9: usize,
+                    arg10: *mut u8,
+                    arg11: usize,
                 ) -> *mut u8 {
                     unsafe {
                         #[cfg(target_arch = "wasm32")] _rt::run_ctors_once();
-                        let result13 = {
-                            let len12 = arg15;
+                        let result2 = {
+                            let len0 = arg9;
+                            let bytes0 = _rt::Vec::from_raw_parts(
+                                arg8.cast(),
+                                len0,
+                                len0,
+                            );
+                            let len1 = arg11;
                             T_::query(
                                 super::super::super::super::outboard::engine::types::Moment {
                                     index: arg0 as u64,
@@ -3179,148 +2847,43 @@ pub mod exports {
                                     may_wait: _rt::bool_lift(arg6 as u8),
                                     has_waited: _rt::bool_lift(arg7 as u8),
                                 },
-                                super::super::super::super::outboard::engine::types::UserLimits {
-                                    patterns: match arg8 {
-                                        0 => None,
-                                        1 => {
-                                            let e = {
-                                                let base3 = arg9;
-                                                let len3 = arg10;
-                                                let mut result3 = _rt::Vec::with_capacity(len3);
-                                                for i in 0..len3 {
-                                                    let base = base3
-                                                        .add(i * (2 * ::core::mem::size_of::<*const u8>()));
-                                                    let e3 = {
-                                                        let l0 = *base.add(0).cast::<*mut u8>();
-                                                        let l1 = *base
-                                                            .add(::core::mem::size_of::<*const u8>())
-                                                            .cast::<usize>();
-                                                        let len2 = l1;
-                                                        <_ as From<
-                                                            _rt::Vec<_>,
-                                                        >>::from(_rt::Vec::from_raw_parts(l0.cast(), len2, len2))
-                                                    };
-                                                    result3.push(e3);
-                                                }
-                                                _rt::cabi_dealloc(
-                                                    base3,
-                                                    len3 * (2 * ::core::mem::size_of::<*const u8>()),
-                                                    ::core::mem::size_of::<*const u8>(),
-                                                );
-                                                result3
-                                            };
-                                            Some(e)
-                                        }
-                                        _ => _rt::invalid_enum_discriminant(),
-                                    },
-                                    rules: match arg11 {
-                                        0 => None,
-                                        1 => {
-                                            let e = {
-                                                let base11 = arg12;
-                                                let len11 = arg13;
-                                                let mut result11 = _rt::Vec::with_capacity(len11);
-                                                for i in 0..len11 {
-                                                    let base = base11
-                                                        .add(i * (4 * ::core::mem::size_of::<*const u8>()));
-                                                    let e11 = {
-                                                        let l4 = i32::from(*base.add(0).cast::<u8>());
-                                                        let l5 = i32::from(
-                                                            *base.add(::core::mem::size_of::<*const u8>()).cast::<u8>(),
-                                                        );
-                                                        use super::super::super::super::outboard::engine::types::Subject as V10;
-                                                        let v10 = match l5 {
-                                                            0 => V10::All,
-                                                            1 => {
-                                                                let e10 = {
-                                                                    let l6 = i32::from(
-                                                                        *base
-                                                                            .add(2 * ::core::mem::size_of::<*const u8>())
-                                                                            .cast::<u8>(),
-                                                                    );
-                                                                    super::super::super::super::outboard::engine::types::Category::_lift(
-                                                                        l6 as u8,
-                                                                    )
-                                                                };
-                                                                V10::Category(e10)
-                                                            }
-                                                            n => {
-                                                                debug_assert_eq!(n, 2, "invalid enum discriminant");
-                                                                let e10 = {
-                                                                    let l7 = *base
-                                                                        .add(2 * ::core::mem::size_of::<*const u8>())
-                                                                        .cast::<*mut u8>();
-                                                                    let l8 = *base
-                                                                        .add(3 * ::core::mem::size_of::<*const u8>())
-                                                                        .cast::<usize>();
-                                                                    let len9 = l8;
-                                                                    let bytes9 = _rt::Vec::from_raw_parts(
-                                                                        l7.cast(),
-                                                                        len9,
-                                                                        len9,
-                                                                    );
-                                                                    _rt::string_lift(bytes9)
-                                                                };
-                                                                V10::Command(e10)
-                                                            }
-                                                        };
-                                                        super::super::super::super::outboard::engine::types::Rule {
-                                                            allows: _rt::bool_lift(l4 as u8),
-                                                            subject: v10,
-                                                        }
-                                                    };
-                                                    result11.push(e11);
-                                                }
-                                                _rt::cabi_dealloc(
-                                                    base11,
-                                                    len11 * (4 * ::core::mem::size_of::<*const u8>()),
-                                                    ::core::mem::size_of::<*const u8>(),
-                                                );
-                                                result11
-                                            };
-                                            Some(e)
-                                        }
-                                        _ => _rt::invalid_enum_discriminant(),
-                                    },
-                                },
+                                _rt::string_lift(bytes0),
                                 <_ as From<
                                     _rt::Vec<_>,
-                                >>::from(
-                                    _rt::Vec::from_raw_parts(arg14.cast(), len12, len12),
-                                ),
+                                >>::from(_rt::Vec::from_raw_parts(arg10.cast(), len1, len1)),
                             )
                         };
-                        let ptr14 = (&raw mut _RET_AREA.0).cast::<u8>();
-                        match result13 {
+                        let ptr3 = (&raw mut _RET_AREA.0).cast::<u8>();
+                        match result2 {
                             Ok(e) => {
-                                *ptr14.add(0).cast::<u8>() = (0i32) as u8;
-                                let vec15 = <_ as Into<_rt::Vec<_>>>::into(e)
+                                *ptr3.add(0).cast::<u8>() = (0i32) as u8;
+                                let vec4 = <_ as Into<_rt::Vec<_>>>::into(e)
                                     .into_boxed_slice();
-                                let ptr15 = vec15.as_ptr().cast::<u8>();
-                                let len15 = vec15.len();
-                                ::core::mem::forget(vec15);
-                                *ptr14
+                                let ptr4 = vec4.as_ptr().cast::<u8>();
+                                let len4 = vec4.len();
+                                ::core::mem::forget(vec4);
+                                *ptr3
                                     .add(2 * ::core::mem::size_of::<*const u8>())
-                                    .cast::<usize>() = len15;
-                                *ptr14
+                                    .cast::<usize>() = len4;
+                                *ptr3
                                     .add(::core::mem::size_of::<*const u8>())
-                                    .cast::<*mut u8>() = ptr15.cast_mut();
+                                    .cast::<*mut u8>() = ptr4.cast_mut();
                             }
                             Err(e) => {
-                                *ptr14.add(0).cast::<u8>() = (1i32) as u8;
-                                let vec16 = (e.into_bytes()).into_boxed_slice();
-                                let ptr16 = vec16.as_ptr().cast::<u8>();
-                                let len16 = vec16.len();
-                                ::core::mem::forget(vec16);
-                                *ptr14
+                                *ptr3.add(0).cast::<u8>() = (1i32) as u8;
+                                let vec5 = (e.into_bytes()).into_boxed_slice();
+                                let ptr5 = vec5.as_ptr().cast::<u8>();
+                                let len5 = vec5.len();
+                                ::core::mem::forget(vec5);
+                                *ptr3
                                     .add(2 * ::core::mem::size_of::<*const u8>())
-                                    .cast::<usize>() = len16;
-                                *ptr14
+                                    .cast::<usize>() = len5;
+                                *ptr3
                                     .add(::core::mem::size_of::<*const u8>())
-                                    .cast::<*mut u8>() = ptr16.cast_mut();
+                                    .cast::<*mut u8>() = ptr5.cast_mut();
                             }
                         };
-                        ptr14
+                        ptr3
                     }
                 }
                 #[doc(hidden)]
@@ -3352,6 +2915,82 @@ pub mod exports {
                         }
                     }
                 }
+                #[doc(hidden)]
+                #[allow(non_snake_case, unused_unsafe)]
+                pub unsafe fn _export_check_cabi<T_: Guest>(
+                    arg0: i64,
+                    arg1: i64,
+                    arg2: i64,
+                    arg3: i32,
+                    arg4: *mut u8,
+                    arg5: usize,
+                    arg6: *mut u8,
+                    arg7: usize,
+                ) -> *mut u8 {
+                    unsafe {
+                        #[cfg(target_arch = "wasm32")] _rt::run_ctors_once();
+                        let result2 = {
+                            let len0 = arg5;
+                            let bytes0 = _rt::Vec::from_raw_parts(
+                                arg4.cast(),
+                                len0,
+                                len0,
+                            );
+                            let len1 = arg7;
+                            T_::check(
+                                super::super::super::super::outboard::engine::types::Moment {
+                                    index: arg0 as u64,
+                                    time_ms: arg1 as u64,
+                                    seed: arg2 as u64,
+                                },
+                                arg3 as u32,
+                                _rt::string_lift(bytes0),
+                                <_ as From<
+                                    _rt::Vec<_>,
+                                >>::from(_rt::Vec::from_raw_parts(arg6.cast(), len1, len1)),
+                            )
+                        };
+                        let ptr3 = (&raw mut _RET_AREA.0).cast::<u8>();
+                        match result2 {
+                            Ok(_) => {
+                                *ptr3.add(0).cast::<u8>() = (0i32) as u8;
+                            }
+                            Err(e) => {
+                                *ptr3.add(0).cast::<u8>() = (1i32) as u8;
+                                let vec4 = (e.into_bytes()).into_boxed_slice();
+                                let ptr4 = vec4.as_ptr().cast::<u8>();
+                                let len4 = vec4.len();
+                                ::core::mem::forget(vec4);
+                                *ptr3
+                                    .add(2 * ::core::mem::size_of::<*const u8>())
+                                    .cast::<usize>() = len4;
+                                *ptr3
+                                    .add(::core::mem::size_of::<*const u8>())
+                                    .cast::<*mut u8>() = ptr4.cast_mut();
+                            }
+                        };
+                        ptr3
+                    }
+                }
+                #[doc(hidden)]
+                #[allow(non_snake_case)]
+                pub unsafe fn __post_return_check<T_: Guest>(arg0: *mut u8) {
+                    unsafe {
+                        let l0 = i32::from(*arg0.add(0).cast::<u8>());
+                        match l0 {
+                            0 => {}
+                            _ => {
+                                let l1 = *arg0
+                                    .add(::core::mem::size_of::<*const u8>())
+                                    .cast::<*mut u8>();
+                                let l2 = *arg0
+                                    .add(2 * ::core::mem::size_of::<*const u8>())
+                                    .cast::<usize>();
+                                _rt::cabi_dealloc(l1, l2, 1);
+                            }
+                        }
+                    }
+                }
                 pub trait Guest {
                     #[allow(async_fn_in_trait)]
                     fn enforces() -> Enforced;
@@ -3370,38 +3009,56 @@ pub mod exports {
                         limits: UserLimits,
                         command: Packed,
                     ) -> Result<Bytes, _rt::String>;
+                    #[allow(async_fn_in_trait)]
+                    fn check(
+                        at: Moment,
+                        database: u32,
+                        limits: UserLimits,
+                        command: Packed,
+                    ) -> Result<(), _rt::String>;
                 }
                 #[doc(hidden)]
                 #[macro_export]
-                macro_rules! __export_outboard_engine_access_0_5_0_cabi {
+                macro_rules! __export_outboard_engine_access_0_6_0_cabi {
                     ($ty:ident with_types_in $($path_to_types:tt)*) => {
                         const _ : () = { #[unsafe (export_name =
-                        "outboard:engine/access@0.5.0#enforces")] unsafe extern "C" fn
+                        "outboard:engine/access@0.6.0#enforces")] unsafe extern "C" fn
                         export_enforces() -> * mut u8 { unsafe { $($path_to_types)*::
                         _export_enforces_cabi::<$ty > () } } #[unsafe (export_name =
-                        "outboard:engine/access@0.5.0#apply")] unsafe extern "C" fn
-                        export_apply(arg0 : * mut u8,) -> * mut u8 { unsafe {
-                        $($path_to_types)*:: _export_apply_cabi::<$ty > (arg0) } }
-                        #[unsafe (export_name =
-                        "cabi_post_outboard:engine/access@0.5.0#apply")] unsafe extern
+                        "outboard:engine/access@0.6.0#apply")] unsafe extern "C" fn
+                        export_apply(arg0 : i64, arg1 : i64, arg2 : i64, arg3 : i32, arg4
+                        : i32, arg5 : i32, arg6 : i32, arg7 : i32, arg8 : * mut u8, arg9
+                        : usize, arg10 : i32, arg11 : i32, arg12 : * mut u8, arg13 :
+                        usize, arg14 : * mut u8, arg15 : usize,) -> * mut u8 { unsafe {
+                        $($path_to_types)*:: _export_apply_cabi::<$ty > (arg0, arg1,
+                        arg2, arg3, arg4, arg5, arg6, arg7, arg8, arg9, arg10, arg11,
+                        arg12, arg13, arg14, arg15) } } #[unsafe (export_name =
+                        "cabi_post_outboard:engine/access@0.6.0#apply")] unsafe extern
                         "C" fn _post_return_apply(arg0 : * mut u8,) { unsafe {
                         $($path_to_types)*:: __post_return_apply::<$ty > (arg0) } }
-                        #[unsafe (export_name = "outboard:engine/access@0.5.0#query")]
+                        #[unsafe (export_name = "outboard:engine/access@0.6.0#query")]
                         unsafe extern "C" fn export_query(arg0 : i64, arg1 : i64, arg2 :
                         i64, arg3 : i32, arg4 : i32, arg5 : i32, arg6 : i32, arg7 : i32,
-                        arg8 : i32, arg9 : * mut u8, arg10 : usize, arg11 : i32, arg12 :
-                        * mut u8, arg13 : usize, arg14 : * mut u8, arg15 : usize,) -> *
-                        mut u8 { unsafe { $($path_to_types)*:: _export_query_cabi::<$ty >
-                        (arg0, arg1, arg2, arg3, arg4, arg5, arg6, arg7, arg8, arg9,
-                        arg10, arg11, arg12, arg13, arg14, arg15) } } #[unsafe
-                        (export_name = "cabi_post_outboard:engine/access@0.5.0#query")]
-                        unsafe extern "C" fn _post_return_query(arg0 : * mut u8,) {
-                        unsafe { $($path_to_types)*:: __post_return_query::<$ty > (arg0)
-                        } } };
+                        arg8 : * mut u8, arg9 : usize, arg10 : * mut u8, arg11 : usize,)
+                        -> * mut u8 { unsafe { $($path_to_types)*::
+                        _export_query_cabi::<$ty > (arg0, arg1, arg2, arg3, arg4, arg5,
+                        arg6, arg7, arg8, arg9, arg10, arg11) } } #[unsafe (export_name =
+                        "cabi_post_outboard:engine/access@0.6.0#query")] unsafe extern
+                        "C" fn _post_return_query(arg0 : * mut u8,) { unsafe {
+                        $($path_to_types)*:: __post_return_query::<$ty > (arg0) } }
+                        #[unsafe (export_name = "outboard:engine/access@0.6.0#check")]
+                        unsafe extern "C" fn export_check(arg0 : i64, arg1 : i64, arg2 :
+                        i64, arg3 : i32, arg4 : * mut u8, arg5 : usize, arg6 : * mut u8,
+                        arg7 : usize,) -> * mut u8 { unsafe { $($path_to_types)*::
+                        _export_check_cabi::<$ty > (arg0, arg1, arg2, arg3, arg4, arg5,
+                        arg6, arg7) } } #[unsafe (export_name =
+                        "cabi_post_outboard:engine/access@0.6.0#check")] unsafe extern
+                        "C" fn _post_return_check(arg0 : * mut u8,) { unsafe {
+                        $($path_to_types)*:: __post_return_check::<$ty > (arg0) } } };
                     };
                 }
                 #[doc(hidden)]
-                pub use __export_outboard_engine_access_0_5_0_cabi;
+                pub use __export_outboard_engine_access_0_6_0_cabi;
                 #[cfg_attr(target_pointer_width = "64", repr(align(8)))]
                 #[cfg_attr(target_pointer_width = "32", repr(align(4)))]
                 struct _RetArea(
@@ -3661,28 +3318,28 @@ pub mod exports {
                 }
                 #[doc(hidden)]
                 #[macro_export]
-                macro_rules! __export_outboard_engine_settings_0_5_0_cabi {
+                macro_rules! __export_outboard_engine_settings_0_6_0_cabi {
                     ($ty:ident with_types_in $($path_to_types:tt)*) => {
                         const _ : () = { #[unsafe (export_name =
-                        "outboard:engine/settings@0.5.0#get")] unsafe extern "C" fn
+                        "outboard:engine/settings@0.6.0#get")] unsafe extern "C" fn
                         export_get(arg0 : i64, arg1 : i64, arg2 : i64,) -> * mut u8 {
                         unsafe { $($path_to_types)*:: _export_get_cabi::<$ty > (arg0,
                         arg1, arg2) } } #[unsafe (export_name =
-                        "cabi_post_outboard:engine/settings@0.5.0#get")] unsafe extern
+                        "cabi_post_outboard:engine/settings@0.6.0#get")] unsafe extern
                         "C" fn _post_return_get(arg0 : * mut u8,) { unsafe {
                         $($path_to_types)*:: __post_return_get::<$ty > (arg0) } }
-                        #[unsafe (export_name = "outboard:engine/settings@0.5.0#set")]
+                        #[unsafe (export_name = "outboard:engine/settings@0.6.0#set")]
                         unsafe extern "C" fn export_set(arg0 : i64, arg1 : i64, arg2 :
                         i64, arg3 : * mut u8, arg4 : usize,) -> * mut u8 { unsafe {
                         $($path_to_types)*:: _export_set_cabi::<$ty > (arg0, arg1, arg2,
                         arg3, arg4) } } #[unsafe (export_name =
-                        "cabi_post_outboard:engine/settings@0.5.0#set")] unsafe extern
+                        "cabi_post_outboard:engine/settings@0.6.0#set")] unsafe extern
                         "C" fn _post_return_set(arg0 : * mut u8,) { unsafe {
                         $($path_to_types)*:: __post_return_set::<$ty > (arg0) } } };
                     };
                 }
                 #[doc(hidden)]
-                pub use __export_outboard_engine_settings_0_5_0_cabi;
+                pub use __export_outboard_engine_settings_0_6_0_cabi;
                 #[cfg_attr(target_pointer_width = "64", repr(align(8)))]
                 #[cfg_attr(target_pointer_width = "32", repr(align(4)))]
                 struct _RetArea(
@@ -3922,28 +3579,28 @@ pub mod exports {
                 }
                 #[doc(hidden)]
                 #[macro_export]
-                macro_rules! __export_outboard_engine_counts_0_5_0_cabi {
+                macro_rules! __export_outboard_engine_counts_0_6_0_cabi {
                     ($ty:ident with_types_in $($path_to_types:tt)*) => {
                         const _ : () = { #[unsafe (export_name =
-                        "outboard:engine/counts@0.5.0#offered")] unsafe extern "C" fn
+                        "outboard:engine/counts@0.6.0#offered")] unsafe extern "C" fn
                         export_offered() -> * mut u8 { unsafe { $($path_to_types)*::
                         _export_offered_cabi::<$ty > () } } #[unsafe (export_name =
-                        "cabi_post_outboard:engine/counts@0.5.0#offered")] unsafe extern
+                        "cabi_post_outboard:engine/counts@0.6.0#offered")] unsafe extern
                         "C" fn _post_return_offered(arg0 : * mut u8,) { unsafe {
                         $($path_to_types)*:: __post_return_offered::<$ty > (arg0) } }
-                        #[unsafe (export_name = "outboard:engine/counts@0.5.0#count")]
+                        #[unsafe (export_name = "outboard:engine/counts@0.6.0#count")]
                         unsafe extern "C" fn export_count(arg0 : i64, arg1 : i64, arg2 :
                         i64, arg3 : i32, arg4 : i32, arg5 : i32, arg6 : * mut u8, arg7 :
                         usize,) -> * mut u8 { unsafe { $($path_to_types)*::
                         _export_count_cabi::<$ty > (arg0, arg1, arg2, arg3, arg4, arg5,
                         arg6, arg7) } } #[unsafe (export_name =
-                        "cabi_post_outboard:engine/counts@0.5.0#count")] unsafe extern
+                        "cabi_post_outboard:engine/counts@0.6.0#count")] unsafe extern
                         "C" fn _post_return_count(arg0 : * mut u8,) { unsafe {
                         $($path_to_types)*:: __post_return_count::<$ty > (arg0) } } };
                     };
                 }
                 #[doc(hidden)]
-                pub use __export_outboard_engine_counts_0_5_0_cabi;
+                pub use __export_outboard_engine_counts_0_6_0_cabi;
                 #[repr(align(8))]
                 struct _RetArea(
                     [::core::mem::MaybeUninit<
@@ -5658,22 +5315,22 @@ pub mod exports {
                 }
                 #[doc(hidden)]
                 #[macro_export]
-                macro_rules! __export_outboard_engine_key_export_0_5_0_cabi {
+                macro_rules! __export_outboard_engine_key_export_0_6_0_cabi {
                     ($ty:ident with_types_in $($path_to_types:tt)*) => {
                         const _ : () = { #[unsafe (export_name =
-                        "outboard:engine/key-export@0.5.0#read")] unsafe extern "C" fn
+                        "outboard:engine/key-export@0.6.0#read")] unsafe extern "C" fn
                         export_read(arg0 : i64, arg1 : i64, arg2 : i64, arg3 : i32, arg4
                         : i32, arg5 : * mut u8, arg6 : usize, arg7 : i32, arg8 : * mut
                         u8, arg9 : usize,) -> * mut u8 { unsafe { $($path_to_types)*::
                         _export_read_cabi::<$ty > (arg0, arg1, arg2, arg3, arg4, arg5,
                         arg6, arg7, arg8, arg9) } } #[unsafe (export_name =
-                        "cabi_post_outboard:engine/key-export@0.5.0#read")] unsafe extern
+                        "cabi_post_outboard:engine/key-export@0.6.0#read")] unsafe extern
                         "C" fn _post_return_read(arg0 : * mut u8,) { unsafe {
                         $($path_to_types)*:: __post_return_read::<$ty > (arg0) } } };
                     };
                 }
                 #[doc(hidden)]
-                pub use __export_outboard_engine_key_export_0_5_0_cabi;
+                pub use __export_outboard_engine_key_export_0_6_0_cabi;
                 #[cfg_attr(target_pointer_width = "64", repr(align(8)))]
                 #[cfg_attr(target_pointer_width = "32", repr(align(4)))]
                 struct _RetArea(
@@ -6467,10 +6124,10 @@ pub mod exports {
                 }
                 #[doc(hidden)]
                 #[macro_export]
-                macro_rules! __export_outboard_engine_key_import_0_5_0_cabi {
+                macro_rules! __export_outboard_engine_key_import_0_6_0_cabi {
                     ($ty:ident with_types_in $($path_to_types:tt)*) => {
                         const _ : () = { #[unsafe (export_name =
-                        "outboard:engine/key-import@0.5.0#add")] unsafe extern "C" fn
+                        "outboard:engine/key-import@0.6.0#add")] unsafe extern "C" fn
                         export_add(arg0 : i64, arg1 : i64, arg2 : i64, arg3 : i32, arg4 :
                         * mut u8, arg5 : usize, arg6 : i32, arg7 :
                         ::core::mem::MaybeUninit::< u64 >, arg8 :
@@ -6482,13 +6139,13 @@ pub mod exports {
                         _export_add_cabi::<$ty > (arg0, arg1, arg2, arg3, arg4, arg5,
                         arg6, arg7, arg8, arg9, arg10, arg11, arg12, arg13, arg14) } }
                         #[unsafe (export_name =
-                        "cabi_post_outboard:engine/key-import@0.5.0#add")] unsafe extern
+                        "cabi_post_outboard:engine/key-import@0.6.0#add")] unsafe extern
                         "C" fn _post_return_add(arg0 : * mut u8,) { unsafe {
                         $($path_to_types)*:: __post_return_add::<$ty > (arg0) } } };
                     };
                 }
                 #[doc(hidden)]
-                pub use __export_outboard_engine_key_import_0_5_0_cabi;
+                pub use __export_outboard_engine_key_import_0_6_0_cabi;
                 #[cfg_attr(target_pointer_width = "64", repr(align(8)))]
                 #[cfg_attr(target_pointer_width = "32", repr(align(4)))]
                 struct _RetArea(
@@ -6729,21 +6386,21 @@ pub mod exports {
                 }
                 #[doc(hidden)]
                 #[macro_export]
-                macro_rules! __export_outboard_engine_row_import_0_5_0_cabi {
+                macro_rules! __export_outboard_engine_row_import_0_6_0_cabi {
                     ($ty:ident with_types_in $($path_to_types:tt)*) => {
                         const _ : () = { #[unsafe (export_name =
-                        "outboard:engine/row-import@0.5.0#write")] unsafe extern "C" fn
+                        "outboard:engine/row-import@0.6.0#write")] unsafe extern "C" fn
                         export_write(arg0 : i64, arg1 : i64, arg2 : i64, arg3 : i32, arg4
                         : * mut u8, arg5 : usize,) -> * mut u8 { unsafe {
                         $($path_to_types)*:: _export_write_cabi::<$ty > (arg0, arg1,
                         arg2, arg3, arg4, arg5) } } #[unsafe (export_name =
-                        "cabi_post_outboard:engine/row-import@0.5.0#write")] unsafe
+                        "cabi_post_outboard:engine/row-import@0.6.0#write")] unsafe
                         extern "C" fn _post_return_write(arg0 : * mut u8,) { unsafe {
                         $($path_to_types)*:: __post_return_write::<$ty > (arg0) } } };
                     };
                 }
                 #[doc(hidden)]
-                pub use __export_outboard_engine_row_import_0_5_0_cabi;
+                pub use __export_outboard_engine_row_import_0_6_0_cabi;
                 #[cfg_attr(target_pointer_width = "64", repr(align(8)))]
                 #[cfg_attr(target_pointer_width = "32", repr(align(4)))]
                 struct _RetArea(
@@ -7452,50 +7109,50 @@ pub mod exports {
                 }
                 #[doc(hidden)]
                 #[macro_export]
-                macro_rules! __export_outboard_engine_commands_0_5_0_cabi {
+                macro_rules! __export_outboard_engine_commands_0_6_0_cabi {
                     ($ty:ident with_types_in $($path_to_types:tt)*) => {
                         const _ : () = { #[unsafe (export_name =
-                        "outboard:engine/commands@0.5.0#describe")] unsafe extern "C" fn
+                        "outboard:engine/commands@0.6.0#describe")] unsafe extern "C" fn
                         export_describe() -> * mut u8 { unsafe { $($path_to_types)*::
                         _export_describe_cabi::<$ty > () } } #[unsafe (export_name =
-                        "cabi_post_outboard:engine/commands@0.5.0#describe")] unsafe
+                        "cabi_post_outboard:engine/commands@0.6.0#describe")] unsafe
                         extern "C" fn _post_return_describe(arg0 : * mut u8,) { unsafe {
                         $($path_to_types)*:: __post_return_describe::<$ty > (arg0) } }
                         #[unsafe (export_name =
-                        "outboard:engine/commands@0.5.0#describe-tables")] unsafe extern
+                        "outboard:engine/commands@0.6.0#describe-tables")] unsafe extern
                         "C" fn export_describe_tables() -> * mut u8 { unsafe {
                         $($path_to_types)*:: _export_describe_tables_cabi::<$ty > () } }
                         #[unsafe (export_name =
-                        "cabi_post_outboard:engine/commands@0.5.0#describe-tables")]
+                        "cabi_post_outboard:engine/commands@0.6.0#describe-tables")]
                         unsafe extern "C" fn _post_return_describe_tables(arg0 : * mut
                         u8,) { unsafe { $($path_to_types)*::
                         __post_return_describe_tables::<$ty > (arg0) } } #[unsafe
-                        (export_name = "outboard:engine/commands@0.5.0#open")] unsafe
+                        (export_name = "outboard:engine/commands@0.6.0#open")] unsafe
                         extern "C" fn export_open() { unsafe { $($path_to_types)*::
                         _export_open_cabi::<$ty > () } } #[unsafe (export_name =
-                        "outboard:engine/commands@0.5.0#apply")] unsafe extern "C" fn
+                        "outboard:engine/commands@0.6.0#apply")] unsafe extern "C" fn
                         export_apply(arg0 : i64, arg1 : i64, arg2 : i64, arg3 : i32, arg4
                         : i32, arg5 : i32, arg6 : i32, arg7 : i32, arg8 : * mut u8, arg9
                         : usize,) -> * mut u8 { unsafe { $($path_to_types)*::
                         _export_apply_cabi::<$ty > (arg0, arg1, arg2, arg3, arg4, arg5,
                         arg6, arg7, arg8, arg9) } } #[unsafe (export_name =
-                        "cabi_post_outboard:engine/commands@0.5.0#apply")] unsafe extern
+                        "cabi_post_outboard:engine/commands@0.6.0#apply")] unsafe extern
                         "C" fn _post_return_apply(arg0 : * mut u8,) { unsafe {
                         $($path_to_types)*:: __post_return_apply::<$ty > (arg0) } }
-                        #[unsafe (export_name = "outboard:engine/commands@0.5.0#query")]
+                        #[unsafe (export_name = "outboard:engine/commands@0.6.0#query")]
                         unsafe extern "C" fn export_query(arg0 : i64, arg1 : i64, arg2 :
                         i64, arg3 : i32, arg4 : i32, arg5 : i32, arg6 : i32, arg7 : i32,
                         arg8 : * mut u8, arg9 : usize,) -> * mut u8 { unsafe {
                         $($path_to_types)*:: _export_query_cabi::<$ty > (arg0, arg1,
                         arg2, arg3, arg4, arg5, arg6, arg7, arg8, arg9) } } #[unsafe
-                        (export_name = "cabi_post_outboard:engine/commands@0.5.0#query")]
+                        (export_name = "cabi_post_outboard:engine/commands@0.6.0#query")]
                         unsafe extern "C" fn _post_return_query(arg0 : * mut u8,) {
                         unsafe { $($path_to_types)*:: __post_return_query::<$ty > (arg0)
                         } } };
                     };
                 }
                 #[doc(hidden)]
-                pub use __export_outboard_engine_commands_0_5_0_cabi;
+                pub use __export_outboard_engine_commands_0_6_0_cabi;
                 #[cfg_attr(target_pointer_width = "64", repr(align(8)))]
                 #[cfg_attr(target_pointer_width = "32", repr(align(4)))]
                 struct _RetArea(
@@ -8008,41 +7665,41 @@ pub mod exports {
                 }
                 #[doc(hidden)]
                 #[macro_export]
-                macro_rules! __export_outboard_engine_conversion_0_5_0_cabi {
+                macro_rules! __export_outboard_engine_conversion_0_6_0_cabi {
                     ($ty:ident with_types_in $($path_to_types:tt)*) => {
                         const _ : () = { #[unsafe (export_name =
-                        "outboard:engine/conversion@0.5.0#convert")] unsafe extern "C" fn
+                        "outboard:engine/conversion@0.6.0#convert")] unsafe extern "C" fn
                         export_convert(arg0 : * mut u8, arg1 : usize, arg2 : i32, arg3 :
                         * mut u8, arg4 : usize, arg5 : i32, arg6 : * mut u8, arg7 :
                         usize,) -> * mut u8 { unsafe { $($path_to_types)*::
                         _export_convert_cabi::<$ty > (arg0, arg1, arg2, arg3, arg4, arg5,
                         arg6, arg7) } } #[unsafe (export_name =
-                        "cabi_post_outboard:engine/conversion@0.5.0#convert")] unsafe
+                        "cabi_post_outboard:engine/conversion@0.6.0#convert")] unsafe
                         extern "C" fn _post_return_convert(arg0 : * mut u8,) { unsafe {
                         $($path_to_types)*:: __post_return_convert::<$ty > (arg0) } }
                         #[unsafe (export_name =
-                        "outboard:engine/conversion@0.5.0#records")] unsafe extern "C" fn
+                        "outboard:engine/conversion@0.6.0#records")] unsafe extern "C" fn
                         export_records(arg0 : i32, arg1 : i32, arg2 : * mut u8, arg3 :
                         usize, arg4 : i32,) -> * mut u8 { unsafe { $($path_to_types)*::
                         _export_records_cabi::<$ty > (arg0, arg1, arg2, arg3, arg4) } }
                         #[unsafe (export_name =
-                        "cabi_post_outboard:engine/conversion@0.5.0#records")] unsafe
+                        "cabi_post_outboard:engine/conversion@0.6.0#records")] unsafe
                         extern "C" fn _post_return_records(arg0 : * mut u8,) { unsafe {
                         $($path_to_types)*:: __post_return_records::<$ty > (arg0) } }
                         #[unsafe (export_name =
-                        "outboard:engine/conversion@0.5.0#exceptions")] unsafe extern "C"
+                        "outboard:engine/conversion@0.6.0#exceptions")] unsafe extern "C"
                         fn export_exceptions(arg0 : * mut u8, arg1 : usize, arg2 : i32,
                         arg3 : * mut u8, arg4 : usize, arg5 : i32,) -> * mut u8 { unsafe
                         { $($path_to_types)*:: _export_exceptions_cabi::<$ty > (arg0,
                         arg1, arg2, arg3, arg4, arg5) } } #[unsafe (export_name =
-                        "cabi_post_outboard:engine/conversion@0.5.0#exceptions")] unsafe
+                        "cabi_post_outboard:engine/conversion@0.6.0#exceptions")] unsafe
                         extern "C" fn _post_return_exceptions(arg0 : * mut u8,) { unsafe
                         { $($path_to_types)*:: __post_return_exceptions::<$ty > (arg0) }
                         } };
                     };
                 }
                 #[doc(hidden)]
-                pub use __export_outboard_engine_conversion_0_5_0_cabi;
+                pub use __export_outboard_engine_conversion_0_6_0_cabi;
                 #[cfg_attr(target_pointer_width = "64", repr(align(8)))]
                 #[cfg_attr(target_pointer_width = "32", repr(align(4)))]
                 struct _RetArea(
@@ -8170,6 +7827,10 @@ mod _rt {
             unsafe { String::from_utf8_unchecked(bytes) }
         }
     }
+    #[cfg(target_arch = "wasm32")]
+    pub fn run_ctors_once() {
+        wit_bindgen::rt::run_ctors_once();
+    }
     pub unsafe fn cabi_dealloc(ptr: *mut u8, size: usize, align: usize) {
         if size == 0 {
             return;
@@ -8178,10 +7839,6 @@ mod _rt {
             let layout = alloc::Layout::from_size_align_unchecked(size, align);
             alloc::dealloc(ptr, layout);
         }
-    }
-    #[cfg(target_arch = "wasm32")]
-    pub fn run_ctors_once() {
-        wit_bindgen::rt::run_ctors_once();
     }
     pub use alloc_crate::alloc;
     extern crate alloc as alloc_crate;
@@ -8212,196 +7869,48 @@ macro_rules! __export_complete_engine_impl {
     };
     ($ty:ident with_types_in $($path_to_types_root:tt)*) => {
         $($path_to_types_root)*::
-        exports::outboard::engine::housekeeping::__export_outboard_engine_housekeeping_0_5_0_cabi!($ty
+        exports::outboard::engine::housekeeping::__export_outboard_engine_housekeeping_0_6_0_cabi!($ty
         with_types_in $($path_to_types_root)*:: exports::outboard::engine::housekeeping);
         $($path_to_types_root)*::
-        exports::outboard::engine::timers::__export_outboard_engine_timers_0_5_0_cabi!($ty
+        exports::outboard::engine::timers::__export_outboard_engine_timers_0_6_0_cabi!($ty
         with_types_in $($path_to_types_root)*:: exports::outboard::engine::timers);
         $($path_to_types_root)*::
-        exports::outboard::engine::expiry::__export_outboard_engine_expiry_0_5_0_cabi!($ty
+        exports::outboard::engine::expiry::__export_outboard_engine_expiry_0_6_0_cabi!($ty
         with_types_in $($path_to_types_root)*:: exports::outboard::engine::expiry);
         $($path_to_types_root)*::
-        exports::outboard::engine::access::__export_outboard_engine_access_0_5_0_cabi!($ty
+        exports::outboard::engine::access::__export_outboard_engine_access_0_6_0_cabi!($ty
         with_types_in $($path_to_types_root)*:: exports::outboard::engine::access);
         $($path_to_types_root)*::
-        exports::outboard::engine::settings::__export_outboard_engine_settings_0_5_0_cabi!($ty
+        exports::outboard::engine::settings::__export_outboard_engine_settings_0_6_0_cabi!($ty
         with_types_in $($path_to_types_root)*:: exports::outboard::engine::settings);
         $($path_to_types_root)*::
-        exports::outboard::engine::counts::__export_outboard_engine_counts_0_5_0_cabi!($ty
+        exports::outboard::engine::counts::__export_outboard_engine_counts_0_6_0_cabi!($ty
         with_types_in $($path_to_types_root)*:: exports::outboard::engine::counts);
         $($path_to_types_root)*::
-        exports::outboard::engine::key_export::__export_outboard_engine_key_export_0_5_0_cabi!($ty
+        exports::outboard::engine::key_export::__export_outboard_engine_key_export_0_6_0_cabi!($ty
         with_types_in $($path_to_types_root)*:: exports::outboard::engine::key_export);
         $($path_to_types_root)*::
-        exports::outboard::engine::key_import::__export_outboard_engine_key_import_0_5_0_cabi!($ty
+        exports::outboard::engine::key_import::__export_outboard_engine_key_import_0_6_0_cabi!($ty
         with_types_in $($path_to_types_root)*:: exports::outboard::engine::key_import);
         $($path_to_types_root)*::
-        exports::outboard::engine::row_import::__export_outboard_engine_row_import_0_5_0_cabi!($ty
+        exports::outboard::engine::row_import::__export_outboard_engine_row_import_0_6_0_cabi!($ty
         with_types_in $($path_to_types_root)*:: exports::outboard::engine::row_import);
         $($path_to_types_root)*::
-        exports::outboard::engine::commands::__export_outboard_engine_commands_0_5_0_cabi!($ty
+        exports::outboard::engine::commands::__export_outboard_engine_commands_0_6_0_cabi!($ty
         with_types_in $($path_to_types_root)*:: exports::outboard::engine::commands);
         $($path_to_types_root)*::
-        exports::outboard::engine::conversion::__export_outboard_engine_conversion_0_5_0_cabi!($ty
+        exports::outboard::engine::conversion::__export_outboard_engine_conversion_0_6_0_cabi!($ty
         with_types_in $($path_to_types_root)*:: exports::outboard::engine::conversion);
         const _ : () = { #[rustfmt::skip] #[cfg(target_arch = "wasm32")] #[unsafe
         (link_section =
-        "component-type:wit-bindgen:0.60.0:outboard:engine@0.5.0:complete-engine:imports and exports")]
+        "component-type:wit-bindgen:0.60.0:outboard:engine@0.6.0:complete-engine:imports and exports")]
         #[doc(hidden)] #[allow(clippy::octal_escapes)] pub static
-        __WIT_BINDGEN_COMPONENT_TYPE : [u8; 5599] = *
+        __WIT_BINDGEN_COMPONENT_TYPE : [u8; 5474] = *
         b"\
-\0asm\x0d\0\x01\0\0\x19\x16wit-component-encoding\x04\0\x07\xd9*\x01A\x02\x01A-\x01\
-B&\x01p}\x04\0\x05bytes\x03\0\0\x01p}\x04\0\x06packed\x03\0\x02\x01r\x03\x05inde\
-xw\x07time-msw\x04seedw\x04\0\x06moment\x03\0\x04\x01r\x05\x08databasey\x08proto\
-col}\x0bkeeps-going\x7f\x08may-wait\x7f\x0ahas-waited\x7f\x04\0\x07context\x03\0\
-\x06\x01r\x03\x05firsty\x04lastz\x04stepy\x04\0\x0dkey-positions\x03\0\x08\x01ky\
-\x01r\x07\x04names\x07summarys\x06writes\x7f\x05waits\x7f\x0darguments-miny\x0da\
-rguments-max\x0a\x04keys\x09\x04\0\x0ccommand-spec\x03\0\x0b\x01r\x02\x04names\x06\
-numbery\x04\0\x06layout\x03\0\x0d\x01r\x02\x06source\x0e\x06target\x0e\x04\0\x0a\
-conversion\x03\0\x0f\x01k\x01\x01r\x04\x05tabley\x03key\x01\x06before\x11\x05aft\
-er\x11\x04\0\x06change\x03\0\x12\x01p\x0e\x01p\x10\x01k\x0e\x01p\x0c\x01r\x0b\x04\
-names\x07versions\x06layout\x0e\x05reads\x14\x08converts\x15\x09publishes\x16\x06\
-caches\x7f\x09databasesy\x0creports-keys\x7f\x0elong-arguments\x7f\x08commands\x17\
-\x04\0\x08manifest\x03\0\x18\x01m\x07\x04read\x05write\x09scripting\x06pubsub\x05\
-admin\x0aconnection\x0btransaction\x04\0\x08category\x03\0\x1a\x01q\x03\x03all\0\
-\0\x08category\x01\x1b\0\x07command\x01s\0\x04\0\x07subject\x03\0\x1c\x01r\x02\x06\
-allows\x7f\x07subject\x1d\x04\0\x04rule\x03\0\x1e\x01p\x01\x01k\x20\x01p\x1f\x01\
-k\"\x01r\x02\x08patterns!\x05rules#\x04\0\x0buser-limits\x03\0$\x03\0\x1boutboar\
-d:engine/types@0.5.0\x05\0\x02\x03\0\0\x05bytes\x02\x03\0\0\x06packed\x01B\x1c\x02\
-\x03\x02\x01\x01\x04\0\x05bytes\x03\0\0\x02\x03\x02\x01\x02\x04\0\x06packed\x03\0\
-\x02\x01k\x01\x01@\x02\x05tabley\x03key\x01\0\x04\x04\0\x03get\x01\x05\x04\0\x0b\
-get-counted\x01\x05\x01@\x02\x04hits~\x06misses~\x01\0\x04\0\x0dcount-lookups\x01\
-\x06\x01@\x03\x05tabley\x03key\x01\x05value\x01\x01\0\x04\0\x03put\x01\x07\x01@\x02\
-\x05tabley\x03key\x01\0\x7f\x04\0\x06delete\x01\x08\x01@\x02\x05tabley\x03key\x01\
-\x01\0\x04\0\x06remove\x01\x09\x01@\x01\x05tabley\x01\0\x04\0\x05clear\x01\x0a\x01\
-@\x02\x03oney\x05othery\x01\0\x04\0\x04swap\x01\x0b\x01@\x05\x05tabley\x05start\x01\
-\x03end\x04\x05limity\x07reverse\x7f\0\x03\x04\0\x04scan\x01\x0c\x01@\x01\x05tab\
-ley\0w\x04\0\x05count\x01\x0d\x01kw\x01o\x02\x03\x0e\x01@\x03\x05tabley\x08posit\
-ionw\x05limity\0\x0f\x04\0\x09list-keys\x01\x10\x03\0\x1coutboard:engine/tables@\
-0.5.0\x05\x03\x02\x03\0\0\x06change\x02\x03\0\0\x06layout\x01B\x14\x02\x03\x02\x01\
-\x01\x04\0\x05bytes\x03\0\0\x02\x03\x02\x01\x04\x04\0\x06change\x03\0\x02\x02\x03\
-\x02\x01\x05\x04\0\x06layout\x03\0\x04\x01@\x03\x08databasey\x03key\x01\x05event\
-s\x01\0\x04\0\x06report\x01\x06\x01@\x01\x08databasey\x01\0\x04\0\x0areport-all\x01\
-\x07\x01@\x01\x03key\x01\x01\0\x04\0\x0areport-key\x01\x08\x01@\x02\x07channel\x01\
-\x04text\x01\x01\0\x04\0\x07publish\x01\x09\x01@\x01\x07channel\x01\0w\x04\0\x0b\
-subscribers\x01\x0a\x01@\x01\x06layout\x05\x01\0\x04\0\x0dreport-layout\x01\x0b\x01\
-@\x01\x06change\x03\x01\0\x04\0\x0dreport-record\x01\x0c\x03\0\x1doutboard:engin\
-e/changes@0.5.0\x05\x06\x01B\x08\x02\x03\x02\x01\x01\x04\0\x05bytes\x03\0\0\x02\x03\
-\x02\x01\x02\x04\0\x06packed\x03\0\x02\x01@\x04\x04keys\x03\x05class\x01\x0atime\
-out-msw\x05retry\x03\x01\0\x04\0\x04wait\x01\x04\x01@\x03\x08databasey\x03key\x01\
-\x05county\x01\0\x04\0\x04wake\x01\x05\x03\0\x1doutboard:engine/waiting@0.5.0\x05\
-\x07\x02\x03\0\0\x0buser-limits\x01B\x09\x02\x03\x02\x01\x08\x04\0\x0buser-limit\
-s\x03\0\0\x01q\x02\x04user\x01s\0\x06client\x01s\0\x04\0\x06caller\x03\0\x02\x01\
-k\x03\x01@\0\0\x04\x04\0\x07current\x01\x05\x01@\0\0\x01\x04\0\x06limits\x01\x06\
-\x03\0\x1doutboard:engine/callers@0.5.0\x05\x09\x01B\x04\x01m\x05\x05trace\x05de\
-bug\x04info\x04warn\x05error\x04\0\x05level\x03\0\0\x01@\x02\x05level\x01\x07mes\
-sages\x01\0\x04\0\x05write\x01\x02\x03\0\x19outboard:engine/log@0.5.0\x05\x0a\x01\
-B4\x02\x03\x02\x01\x01\x04\0\x05bytes\x03\0\0\x01r\x02\x04name\x01\x05value\x01\x04\
-\0\x05field\x03\0\x02\x01kw\x01r\x03\x04name\x01\x05value\x01\x0aexpires-ms\x04\x04\
-\0\x0eexpiring-field\x03\0\x05\x01r\x02\x05scores\x06member\x01\x04\0\x0dscored-\
-member\x03\0\x07\x01r\x02\x06offsetw\x04data\x01\x04\0\x0abyte-range\x03\0\x09\x01\
-p\x0a\x01r\x02\x06lengthw\x06ranges\x0b\x04\0\x06bitmap\x03\0\x0c\x01r\x02\x02ms\
-w\x08sequencew\x04\0\x08entry-id\x03\0\x0e\x01p\x03\x01r\x02\x02id\x0f\x06fields\
-\x10\x04\0\x05entry\x03\0\x11\x01p\x12\x01r\x04\x07last-id\x0f\x0emax-deleted-id\
-\x0f\x05addedw\x07entries\x13\x04\0\x0estream-entries\x03\0\x14\x01r\x03\x04name\
-\x01\x07last-id\x0f\x0centries-read\x04\x04\0\x05group\x03\0\x16\x01r\x03\x04nam\
-e\x01\x07seen-msw\x09active-ms\x04\x04\0\x08consumer\x03\0\x18\x01r\x04\x02id\x0f\
-\x08consumer\x01\x0cdelivered-msw\x0adeliveriesw\x04\0\x0dpending-entry\x03\0\x1a\
-\x01p\x19\x01r\x02\x05group\x17\x09consumers\x1c\x04\0\x0cstream-group\x03\0\x1d\
-\x01p\x1b\x01r\x02\x05group\x17\x07entries\x1f\x04\0\x0estream-pending\x03\0\x20\
-\x01r\x03\x08producer\x01\x04name\x01\x02id\x0f\x04\0\x07message\x03\0\"\x01p#\x01\
-r\x05\x0aduration-sw\x08size-maxw\x05addedw\x0aduplicatesw\x08messages$\x04\0\x10\
-stream-producers\x03\0%\x01r\x03\x09type-names\x08encodingw\x0bfields-hashw\x04\0\
-\x0bmodule-form\x03\0'\x01r\x02\x04form(\x05value\x01\x04\0\x0cmodule-value\x03\0\
-)\x01r\x02\x04form(\x05parts\x10\x04\0\x0cmodule-parts\x03\0+\x01r\x03\x09type-n\
-ames\x07versionw\x06fields\x01\x04\0\x09rdb-value\x03\0-\x01p\x01\x01p\x06\x01p\x08\
-\x01q\x0f\x06string\x01\x01\0\x06bitmap\x01\x0d\0\x04list\x01/\0\x03set\x01/\0\x04\
-hash\x01\x10\0\x0dexpiring-hash\x010\0\x0asorted-set\x011\0\x06stream\x01\x15\0\x0c\
-stream-group\x01\x1e\0\x0estream-pending\x01!\0\x07library\x01\x01\0\x10stream-p\
-roducers\x01&\0\x0cmodule-value\x01*\0\x0cmodule-parts\x01,\0\x09rdb-value\x01.\0\
-\x04\0\x07content\x03\02\x03\0\x1coutboard:engine/values@0.5.0\x05\x0b\x02\x03\0\
-\0\x06moment\x01B\x0b\x02\x03\x02\x01\x0c\x04\0\x06moment\x03\0\0\x01py\x01@\0\0\
-\x02\x04\0\x05parts\x01\x03\x01ky\x01kw\x01j\x01\x05\x01s\x01@\x02\x02at\x01\x04\
-part\x04\0\x06\x04\0\x03due\x01\x07\x04\0\x03run\x01\x07\x04\0\"outboard:engine/\
-housekeeping@0.5.0\x05\x0d\x01B\x14\x02\x03\x02\x01\x01\x04\0\x05bytes\x03\0\0\x02\
-\x03\x02\x01\x0c\x04\0\x06moment\x03\0\x02\x01m\x02\x07pending\x06failed\x04\0\x05\
-queue\x03\0\x04\x01r\x03\x02id\x01\x07commands\x06reasons\x04\0\x0bfirst-timer\x03\
-\0\x06\x01kw\x01k\x07\x01r\x03\x06due-ms\x08\x05countw\x05first\x09\x04\0\x0bque\
-ue-state\x03\0\x0a\x01j\x01\x0b\x01s\x01@\x02\x02at\x03\x05queue\x05\0\x0c\x04\0\
-\x03due\x01\x0d\x01k\x01\x01@\x05\x02at\x03\x05queue\x05\x05county\x0breport-key\
-s\x7f\x04only\x0e\0\x0c\x04\0\x03run\x01\x0f\x01@\x04\x02at\x03\x05queue\x05\x02\
-id\x01\x06reasons\0\x0c\x04\0\x08postpone\x01\x10\x04\0\x1coutboard:engine/timer\
-s@0.5.0\x05\x0e\x01B\x09\x02\x03\x02\x01\x01\x04\0\x05bytes\x03\0\0\x02\x03\x02\x01\
-\x0c\x04\0\x06moment\x03\0\x02\x01p\x01\x01kw\x01j\x01\x05\x01s\x01@\x03\x02at\x03\
-\x08databasey\x04keys\x04\0\x06\x04\0\x0cbefore-watch\x01\x07\x04\0\x1coutboard:\
-engine/expiry@0.5.0\x05\x0f\x02\x03\0\0\x07context\x01B\x17\x02\x03\x02\x01\x01\x04\
-\0\x05bytes\x03\0\0\x02\x03\x02\x01\x02\x04\0\x06packed\x03\0\x02\x02\x03\x02\x01\
-\x0c\x04\0\x06moment\x03\0\x04\x02\x03\x02\x01\x10\x04\0\x07context\x03\0\x06\x02\
-\x03\x02\x01\x08\x04\0\x0buser-limits\x03\0\x08\x01r\x02\x08patterns\x7f\x05rule\
-s\x7f\x04\0\x08enforced\x03\0\x0a\x01ps\x01q\x02\x0bno-replicas\0\0\x0dout-of-me\
-mory\x01\x0c\0\x04\0\x07refusal\x03\0\x0d\x01@\0\0\x0b\x04\0\x08enforces\x01\x0f\
-\x01k\x0e\x01j\x01\x01\x01s\x01@\x05\x02at\x05\x07context\x07\x06limits\x09\x07r\
-efusal\x10\x07command\x03\0\x11\x04\0\x05apply\x01\x12\x01@\x04\x02at\x05\x07con\
-text\x07\x06limits\x09\x07command\x03\0\x11\x04\0\x05query\x01\x13\x04\0\x1coutb\
-oard:engine/access@0.5.0\x05\x11\x01B\x0b\x02\x03\x02\x01\x0c\x04\0\x06moment\x03\
-\0\0\x01r\x02\x04names\x05valuex\x04\0\x07setting\x03\0\x02\x01p\x03\x01j\x01\x04\
-\x01s\x01@\x01\x02at\x01\0\x05\x04\0\x03get\x01\x06\x01j\0\x01s\x01@\x02\x02at\x01\
-\x08settings\x04\0\x07\x04\0\x03set\x01\x08\x04\0\x1eoutboard:engine/settings@0.\
-5.0\x05\x12\x01B\x0f\x02\x03\x02\x01\x01\x04\0\x05bytes\x03\0\0\x02\x03\x02\x01\x0c\
-\x04\0\x06moment\x03\0\x02\x01m\x02\x08expiries\x07scripts\x04\0\x07counted\x03\0\
-\x04\x01k\x01\x01r\x02\x05countw\x04next\x06\x04\0\x05tally\x03\0\x07\x01p\x05\x01\
-@\0\0\x09\x04\0\x07offered\x01\x0a\x01j\x01\x08\x01s\x01@\x04\x02at\x03\x08datab\
-asey\x04what\x05\x06cursor\x06\0\x0b\x04\0\x05count\x01\x0c\x04\0\x1coutboard:en\
-gine/counts@0.5.0\x05\x13\x02\x03\0\x06\x07content\x01B\x12\x02\x03\x02\x01\x01\x04\
-\0\x05bytes\x03\0\0\x02\x03\x02\x01\x0c\x04\0\x06moment\x03\0\x02\x02\x03\x02\x01\
-\x14\x04\0\x07content\x03\0\x04\x01m\x03\x03all\x08database\x03key\x04\0\x05scop\
-e\x03\0\x06\x01kw\x01r\x07\x08databasey\x03key\x01\x0aexpires-ms\x08\x06lengthw\x06\
-numberw\x08has-more\x7f\x07content\x05\x04\0\x05piece\x03\0\x09\x01p\x0a\x01k\x01\
-\x01r\x02\x06pieces\x0b\x04next\x0c\x04\0\x04page\x03\0\x0d\x01j\x01\x0e\x01s\x01\
-@\x05\x02at\x03\x08databasey\x05scope\x07\x06prefix\x01\x06cursor\x0c\0\x0f\x04\0\
-\x04read\x01\x10\x04\0\x20outboard:engine/key-export@0.5.0\x05\x15\x01B\x09\x02\x03\
-\x02\x01\x01\x04\0\x05bytes\x03\0\0\x02\x03\x02\x01\x0c\x04\0\x06moment\x03\0\x02\
-\x02\x03\x02\x01\x14\x04\0\x07content\x03\0\x04\x01j\0\x01s\x01@\x04\x02at\x03\x08\
-databasey\x03key\x01\x07content\x05\0\x06\x04\0\x03add\x01\x07\x04\0\x20outboard\
-:engine/key-import@0.5.0\x05\x16\x01B\x0d\x02\x03\x02\x01\x01\x04\0\x05bytes\x03\
-\0\0\x02\x03\x02\x01\x0c\x04\0\x06moment\x03\0\x02\x01r\x03\x05tables\x03key\x01\
-\x05value\x01\x04\0\x03row\x03\0\x04\x01r\x02\x08positiony\x06reasons\x04\0\x0br\
-efused-row\x03\0\x06\x01p\x05\x01p\x07\x01j\x01\x09\x01s\x01@\x03\x02at\x03\x05f\
-irsty\x04rows\x08\0\x0a\x04\0\x05write\x01\x0b\x04\0\x20outboard:engine/row-impo\
-rt@0.5.0\x05\x17\x02\x03\0\0\x08manifest\x01B\x14\x02\x03\x02\x01\x01\x04\0\x05b\
-ytes\x03\0\0\x02\x03\x02\x01\x02\x04\0\x06packed\x03\0\x02\x02\x03\x02\x01\x0c\x04\
-\0\x06moment\x03\0\x04\x02\x03\x02\x01\x10\x04\0\x07context\x03\0\x06\x02\x03\x02\
-\x01\x18\x04\0\x08manifest\x03\0\x08\x01@\0\0\x09\x04\0\x08describe\x01\x0a\x01@\
-\0\0s\x04\0\x0fdescribe-tables\x01\x0b\x01@\0\x01\0\x04\0\x04open\x01\x0c\x01j\x01\
-\x01\x01s\x01@\x03\x02at\x05\x07context\x07\x07command\x03\0\x0d\x04\0\x05apply\x01\
-\x0e\x04\0\x05query\x01\x0e\x04\0\x1eoutboard:engine/commands@0.5.0\x05\x19\x01B\
-\x15\x02\x03\x02\x01\x01\x04\0\x05bytes\x03\0\0\x02\x03\x02\x01\x05\x04\0\x06lay\
-out\x03\0\x02\x02\x03\x02\x01\x04\x04\0\x06change\x03\0\x04\x01m\x03\x07rebuilt\x07\
-altered\x07dropped\x04\0\x04fate\x03\0\x06\x01r\x02\x05tabley\x04fate\x07\x04\0\x09\
-exception\x03\0\x08\x01p\x05\x01j\0\x01s\x01@\x03\x06source\x03\x06target\x03\x07\
-changes\x0a\0\x0b\x04\0\x07convert\x01\x0c\x01o\x02y\x01\x01k\x0d\x01@\x02\x05af\
-ter\x0e\x05limity\0\x0a\x04\0\x07records\x01\x0f\x01p\x09\x01@\x02\x06source\x03\
-\x06target\x03\0\x10\x04\0\x0aexceptions\x01\x11\x04\0\x20outboard:engine/conver\
-sion@0.5.0\x05\x1a\x04\0%outboard:engine/complete-engine@0.5.0\x04\0\x0b\x15\x01\
-\0\x0fcomplete-engine\x03\0\0\0G\x09producers\x01\x0cprocessed-by\x02\x0dwit-com\
-ponent\x070.254.2\x10wit-bindgen-rust\x060.60.0";
-        };
-    };
-}
-#[doc(inline)]
-pub use __export_complete_engine_impl as export_component;
-#[rustfmt::skip]
-#[cfg(target_arch = "wasm32")]
-#[unsafe(
-    link_section = "component-type:wit-bindgen:0.60.0:outboard:engine@0.5.0:complete-engine-with-all-of-its-exports-removed:encoded world"
-)]
-#[doc(hidden)]
-#[allow(clippy::octal_escapes)]
-pub static __WIT_BINDGEN_COMPONENT_TYPE: [u8; 3247] = *b"\
-\0asm\x0d\0\x01\0\0\x19\x16wit-component-encoding\x04\0\x07\x89\x18\x01A\x02\x01\
-A\x13\x01B&\x01p}\x04\0\x05bytes\x03\0\0\x01p}\x04\0\x06packed\x03\0\x02\x01r\x03\
-\x05indexw\x07time-msw\x04seedw\x04\0\x06moment\x03\0\x04\x01r\x05\x08databasey\x08\
-protocol}\x0bkeeps-going\x7f\x08may-wait\x7f\x0ahas-waited\x7f\x04\0\x07context\x03\
+\0asm\x0d\0\x01\0\0\x19\x16wit-component-encoding\x04\0\x07\xdc)\x01A\x02\x01A-\x01\
+B\x1c\x01p}\x04\0\x05bytes\x03\0\0\x01p}\x04\0\x06packed\x03\0\x02\x01r\x03\x05i\
+ndexw\x07time-msw\x04seedw\x04\0\x06moment\x03\0\x04\x01r\x05\x08databasey\x08pr\
+otocol}\x0bkeeps-going\x7f\x08may-wait\x7f\x0ahas-waited\x7f\x04\0\x07context\x03\
 \0\x06\x01r\x03\x05firsty\x04lastz\x04stepy\x04\0\x0dkey-positions\x03\0\x08\x01\
 ky\x01r\x07\x04names\x07summarys\x06writes\x7f\x05waits\x7f\x0darguments-miny\x0d\
 arguments-max\x0a\x04keys\x09\x04\0\x0ccommand-spec\x03\0\x0b\x01r\x02\x04names\x06\
@@ -8410,12 +7919,8 @@ conversion\x03\0\x0f\x01k\x01\x01r\x04\x05tabley\x03key\x01\x06before\x11\x05aft
 er\x11\x04\0\x06change\x03\0\x12\x01p\x0e\x01p\x10\x01k\x0e\x01p\x0c\x01r\x0b\x04\
 names\x07versions\x06layout\x0e\x05reads\x14\x08converts\x15\x09publishes\x16\x06\
 caches\x7f\x09databasesy\x0creports-keys\x7f\x0elong-arguments\x7f\x08commands\x17\
-\x04\0\x08manifest\x03\0\x18\x01m\x07\x04read\x05write\x09scripting\x06pubsub\x05\
-admin\x0aconnection\x0btransaction\x04\0\x08category\x03\0\x1a\x01q\x03\x03all\0\
-\0\x08category\x01\x1b\0\x07command\x01s\0\x04\0\x07subject\x03\0\x1c\x01r\x02\x06\
-allows\x7f\x07subject\x1d\x04\0\x04rule\x03\0\x1e\x01p\x01\x01k\x20\x01p\x1f\x01\
-k\"\x01r\x02\x08patterns!\x05rules#\x04\0\x0buser-limits\x03\0$\x03\0\x1boutboar\
-d:engine/types@0.5.0\x05\0\x02\x03\0\0\x05bytes\x02\x03\0\0\x06packed\x01B\x1c\x02\
+\x04\0\x08manifest\x03\0\x18\x01s\x04\0\x0buser-limits\x03\0\x1a\x03\0\x1boutboa\
+rd:engine/types@0.6.0\x05\0\x02\x03\0\0\x05bytes\x02\x03\0\0\x06packed\x01B\x1c\x02\
 \x03\x02\x01\x01\x04\0\x05bytes\x03\0\0\x02\x03\x02\x01\x02\x04\0\x06packed\x03\0\
 \x02\x01k\x01\x01@\x02\x05tabley\x03key\x01\0\x04\x04\0\x03get\x01\x05\x04\0\x0b\
 get-counted\x01\x05\x01@\x02\x04hits~\x06misses~\x01\0\x04\0\x0dcount-lookups\x01\
@@ -8426,7 +7931,7 @@ get-counted\x01\x05\x01@\x02\x04hits~\x06misses~\x01\0\x04\0\x0dcount-lookups\x0
 \x03end\x04\x05limity\x07reverse\x7f\0\x03\x04\0\x04scan\x01\x0c\x01@\x01\x05tab\
 ley\0w\x04\0\x05count\x01\x0d\x01kw\x01o\x02\x03\x0e\x01@\x03\x05tabley\x08posit\
 ionw\x05limity\0\x0f\x04\0\x09list-keys\x01\x10\x03\0\x1coutboard:engine/tables@\
-0.5.0\x05\x03\x02\x03\0\0\x06change\x02\x03\0\0\x06layout\x01B\x14\x02\x03\x02\x01\
+0.6.0\x05\x03\x02\x03\0\0\x06change\x02\x03\0\0\x06layout\x01B\x14\x02\x03\x02\x01\
 \x01\x04\0\x05bytes\x03\0\0\x02\x03\x02\x01\x04\x04\0\x06change\x03\0\x02\x02\x03\
 \x02\x01\x05\x04\0\x06layout\x03\0\x04\x01@\x03\x08databasey\x03key\x01\x05event\
 s\x01\0\x04\0\x06report\x01\x06\x01@\x01\x08databasey\x01\0\x04\0\x0areport-all\x01\
@@ -8434,43 +7939,189 @@ s\x01\0\x04\0\x06report\x01\x06\x01@\x01\x08databasey\x01\0\x04\0\x0areport-all\
 \x04text\x01\x01\0\x04\0\x07publish\x01\x09\x01@\x01\x07channel\x01\0w\x04\0\x0b\
 subscribers\x01\x0a\x01@\x01\x06layout\x05\x01\0\x04\0\x0dreport-layout\x01\x0b\x01\
 @\x01\x06change\x03\x01\0\x04\0\x0dreport-record\x01\x0c\x03\0\x1doutboard:engin\
-e/changes@0.5.0\x05\x06\x01B\x08\x02\x03\x02\x01\x01\x04\0\x05bytes\x03\0\0\x02\x03\
+e/changes@0.6.0\x05\x06\x01B\x08\x02\x03\x02\x01\x01\x04\0\x05bytes\x03\0\0\x02\x03\
 \x02\x01\x02\x04\0\x06packed\x03\0\x02\x01@\x04\x04keys\x03\x05class\x01\x0atime\
 out-msw\x05retry\x03\x01\0\x04\0\x04wait\x01\x04\x01@\x03\x08databasey\x03key\x01\
-\x05county\x01\0\x04\0\x04wake\x01\x05\x03\0\x1doutboard:engine/waiting@0.5.0\x05\
-\x07\x02\x03\0\0\x0buser-limits\x01B\x09\x02\x03\x02\x01\x08\x04\0\x0buser-limit\
+\x05county\x01\0\x04\0\x04wake\x01\x05\x03\0\x1doutboard:engine/waiting@0.6.0\x05\
+\x07\x02\x03\0\0\x0buser-limits\x01B\x0a\x02\x03\x02\x01\x08\x04\0\x0buser-limit\
 s\x03\0\0\x01q\x02\x04user\x01s\0\x06client\x01s\0\x04\0\x06caller\x03\0\x02\x01\
-k\x03\x01@\0\0\x04\x04\0\x07current\x01\x05\x01@\0\0\x01\x04\0\x06limits\x01\x06\
-\x03\0\x1doutboard:engine/callers@0.5.0\x05\x09\x01B\x04\x01m\x05\x05trace\x05de\
-bug\x04info\x04warn\x05error\x04\0\x05level\x03\0\0\x01@\x02\x05level\x01\x07mes\
-sages\x01\0\x04\0\x05write\x01\x02\x03\0\x19outboard:engine/log@0.5.0\x05\x0a\x01\
-B4\x02\x03\x02\x01\x01\x04\0\x05bytes\x03\0\0\x01r\x02\x04name\x01\x05value\x01\x04\
-\0\x05field\x03\0\x02\x01kw\x01r\x03\x04name\x01\x05value\x01\x0aexpires-ms\x04\x04\
-\0\x0eexpiring-field\x03\0\x05\x01r\x02\x05scores\x06member\x01\x04\0\x0dscored-\
-member\x03\0\x07\x01r\x02\x06offsetw\x04data\x01\x04\0\x0abyte-range\x03\0\x09\x01\
-p\x0a\x01r\x02\x06lengthw\x06ranges\x0b\x04\0\x06bitmap\x03\0\x0c\x01r\x02\x02ms\
-w\x08sequencew\x04\0\x08entry-id\x03\0\x0e\x01p\x03\x01r\x02\x02id\x0f\x06fields\
-\x10\x04\0\x05entry\x03\0\x11\x01p\x12\x01r\x04\x07last-id\x0f\x0emax-deleted-id\
-\x0f\x05addedw\x07entries\x13\x04\0\x0estream-entries\x03\0\x14\x01r\x03\x04name\
-\x01\x07last-id\x0f\x0centries-read\x04\x04\0\x05group\x03\0\x16\x01r\x03\x04nam\
-e\x01\x07seen-msw\x09active-ms\x04\x04\0\x08consumer\x03\0\x18\x01r\x04\x02id\x0f\
-\x08consumer\x01\x0cdelivered-msw\x0adeliveriesw\x04\0\x0dpending-entry\x03\0\x1a\
-\x01p\x19\x01r\x02\x05group\x17\x09consumers\x1c\x04\0\x0cstream-group\x03\0\x1d\
-\x01p\x1b\x01r\x02\x05group\x17\x07entries\x1f\x04\0\x0estream-pending\x03\0\x20\
-\x01r\x03\x08producer\x01\x04name\x01\x02id\x0f\x04\0\x07message\x03\0\"\x01p#\x01\
-r\x05\x0aduration-sw\x08size-maxw\x05addedw\x0aduplicatesw\x08messages$\x04\0\x10\
-stream-producers\x03\0%\x01r\x03\x09type-names\x08encodingw\x0bfields-hashw\x04\0\
-\x0bmodule-form\x03\0'\x01r\x02\x04form(\x05value\x01\x04\0\x0cmodule-value\x03\0\
-)\x01r\x02\x04form(\x05parts\x10\x04\0\x0cmodule-parts\x03\0+\x01r\x03\x09type-n\
-ames\x07versionw\x06fields\x01\x04\0\x09rdb-value\x03\0-\x01p\x01\x01p\x06\x01p\x08\
-\x01q\x0f\x06string\x01\x01\0\x06bitmap\x01\x0d\0\x04list\x01/\0\x03set\x01/\0\x04\
-hash\x01\x10\0\x0dexpiring-hash\x010\0\x0asorted-set\x011\0\x06stream\x01\x15\0\x0c\
-stream-group\x01\x1e\0\x0estream-pending\x01!\0\x07library\x01\x01\0\x10stream-p\
-roducers\x01&\0\x0cmodule-value\x01*\0\x0cmodule-parts\x01,\0\x09rdb-value\x01.\0\
-\x04\0\x07content\x03\02\x03\0\x1coutboard:engine/values@0.5.0\x05\x0b\x04\0Eout\
-board:engine/complete-engine-with-all-of-its-exports-removed@0.5.0\x04\0\x0b5\x01\
-\0/complete-engine-with-all-of-its-exports-removed\x03\0\0\0G\x09producers\x01\x0c\
+k\x03\x01@\0\0\x04\x04\0\x07current\x01\x05\x01k\x01\x01@\0\0\x06\x04\0\x06limit\
+s\x01\x07\x03\0\x1doutboard:engine/callers@0.6.0\x05\x09\x01B\x04\x01m\x05\x05tr\
+ace\x05debug\x04info\x04warn\x05error\x04\0\x05level\x03\0\0\x01@\x02\x05level\x01\
+\x07messages\x01\0\x04\0\x05write\x01\x02\x03\0\x19outboard:engine/log@0.6.0\x05\
+\x0a\x01B4\x02\x03\x02\x01\x01\x04\0\x05bytes\x03\0\0\x01r\x02\x04name\x01\x05va\
+lue\x01\x04\0\x05field\x03\0\x02\x01kw\x01r\x03\x04name\x01\x05value\x01\x0aexpi\
+res-ms\x04\x04\0\x0eexpiring-field\x03\0\x05\x01r\x02\x05scores\x06member\x01\x04\
+\0\x0dscored-member\x03\0\x07\x01r\x02\x06offsetw\x04data\x01\x04\0\x0abyte-rang\
+e\x03\0\x09\x01p\x0a\x01r\x02\x06lengthw\x06ranges\x0b\x04\0\x06bitmap\x03\0\x0c\
+\x01r\x02\x02msw\x08sequencew\x04\0\x08entry-id\x03\0\x0e\x01p\x03\x01r\x02\x02i\
+d\x0f\x06fields\x10\x04\0\x05entry\x03\0\x11\x01p\x12\x01r\x04\x07last-id\x0f\x0e\
+max-deleted-id\x0f\x05addedw\x07entries\x13\x04\0\x0estream-entries\x03\0\x14\x01\
+r\x03\x04name\x01\x07last-id\x0f\x0centries-read\x04\x04\0\x05group\x03\0\x16\x01\
+r\x03\x04name\x01\x07seen-msw\x09active-ms\x04\x04\0\x08consumer\x03\0\x18\x01r\x04\
+\x02id\x0f\x08consumer\x01\x0cdelivered-msw\x0adeliveriesw\x04\0\x0dpending-entr\
+y\x03\0\x1a\x01p\x19\x01r\x02\x05group\x17\x09consumers\x1c\x04\0\x0cstream-grou\
+p\x03\0\x1d\x01p\x1b\x01r\x02\x05group\x17\x07entries\x1f\x04\0\x0estream-pendin\
+g\x03\0\x20\x01r\x03\x08producer\x01\x04name\x01\x02id\x0f\x04\0\x07message\x03\0\
+\"\x01p#\x01r\x05\x0aduration-sw\x08size-maxw\x05addedw\x0aduplicatesw\x08messag\
+es$\x04\0\x10stream-producers\x03\0%\x01r\x03\x09type-names\x08encodingw\x0bfiel\
+ds-hashw\x04\0\x0bmodule-form\x03\0'\x01r\x02\x04form(\x05value\x01\x04\0\x0cmod\
+ule-value\x03\0)\x01r\x02\x04form(\x05parts\x10\x04\0\x0cmodule-parts\x03\0+\x01\
+r\x03\x09type-names\x07versionw\x06fields\x01\x04\0\x09rdb-value\x03\0-\x01p\x01\
+\x01p\x06\x01p\x08\x01q\x0f\x06string\x01\x01\0\x06bitmap\x01\x0d\0\x04list\x01/\
+\0\x03set\x01/\0\x04hash\x01\x10\0\x0dexpiring-hash\x010\0\x0asorted-set\x011\0\x06\
+stream\x01\x15\0\x0cstream-group\x01\x1e\0\x0estream-pending\x01!\0\x07library\x01\
+\x01\0\x10stream-producers\x01&\0\x0cmodule-value\x01*\0\x0cmodule-parts\x01,\0\x09\
+rdb-value\x01.\0\x04\0\x07content\x03\02\x03\0\x1coutboard:engine/values@0.6.0\x05\
+\x0b\x02\x03\0\0\x06moment\x01B\x0b\x02\x03\x02\x01\x0c\x04\0\x06moment\x03\0\0\x01\
+py\x01@\0\0\x02\x04\0\x05parts\x01\x03\x01ky\x01kw\x01j\x01\x05\x01s\x01@\x02\x02\
+at\x01\x04part\x04\0\x06\x04\0\x03due\x01\x07\x04\0\x03run\x01\x07\x04\0\"outboa\
+rd:engine/housekeeping@0.6.0\x05\x0d\x01B\x14\x02\x03\x02\x01\x01\x04\0\x05bytes\
+\x03\0\0\x02\x03\x02\x01\x0c\x04\0\x06moment\x03\0\x02\x01m\x02\x07pending\x06fa\
+iled\x04\0\x05queue\x03\0\x04\x01r\x03\x02id\x01\x07commands\x06reasons\x04\0\x0b\
+first-timer\x03\0\x06\x01kw\x01k\x07\x01r\x03\x06due-ms\x08\x05countw\x05first\x09\
+\x04\0\x0bqueue-state\x03\0\x0a\x01j\x01\x0b\x01s\x01@\x02\x02at\x03\x05queue\x05\
+\0\x0c\x04\0\x03due\x01\x0d\x01k\x01\x01@\x05\x02at\x03\x05queue\x05\x05county\x0b\
+report-keys\x7f\x04only\x0e\0\x0c\x04\0\x03run\x01\x0f\x01@\x04\x02at\x03\x05que\
+ue\x05\x02id\x01\x06reasons\0\x0c\x04\0\x08postpone\x01\x10\x04\0\x1coutboard:en\
+gine/timers@0.6.0\x05\x0e\x01B\x09\x02\x03\x02\x01\x01\x04\0\x05bytes\x03\0\0\x02\
+\x03\x02\x01\x0c\x04\0\x06moment\x03\0\x02\x01p\x01\x01kw\x01j\x01\x05\x01s\x01@\
+\x03\x02at\x03\x08databasey\x04keys\x04\0\x06\x04\0\x0cbefore-watch\x01\x07\x04\0\
+\x1coutboard:engine/expiry@0.6.0\x05\x0f\x02\x03\0\0\x07context\x01B\x1a\x02\x03\
+\x02\x01\x01\x04\0\x05bytes\x03\0\0\x02\x03\x02\x01\x02\x04\0\x06packed\x03\0\x02\
+\x02\x03\x02\x01\x0c\x04\0\x06moment\x03\0\x04\x02\x03\x02\x01\x10\x04\0\x07cont\
+ext\x03\0\x06\x02\x03\x02\x01\x08\x04\0\x0buser-limits\x03\0\x08\x01r\x02\x08pat\
+terns\x7f\x05rules\x7f\x04\0\x08enforced\x03\0\x0a\x01ps\x01q\x02\x0bno-replicas\
+\0\0\x0dout-of-memory\x01\x0c\0\x04\0\x07refusal\x03\0\x0d\x01@\0\0\x0b\x04\0\x08\
+enforces\x01\x0f\x01k\x0e\x01j\x01\x01\x01s\x01@\x05\x02at\x05\x07context\x07\x06\
+limits\x09\x07refusal\x10\x07command\x03\0\x11\x04\0\x05apply\x01\x12\x01@\x04\x02\
+at\x05\x07context\x07\x06limits\x09\x07command\x03\0\x11\x04\0\x05query\x01\x13\x01\
+j\0\x01s\x01@\x04\x02at\x05\x08databasey\x06limits\x09\x07command\x03\0\x14\x04\0\
+\x05check\x01\x15\x04\0\x1coutboard:engine/access@0.6.0\x05\x11\x01B\x0b\x02\x03\
+\x02\x01\x0c\x04\0\x06moment\x03\0\0\x01r\x02\x04names\x05valuex\x04\0\x07settin\
+g\x03\0\x02\x01p\x03\x01j\x01\x04\x01s\x01@\x01\x02at\x01\0\x05\x04\0\x03get\x01\
+\x06\x01j\0\x01s\x01@\x02\x02at\x01\x08settings\x04\0\x07\x04\0\x03set\x01\x08\x04\
+\0\x1eoutboard:engine/settings@0.6.0\x05\x12\x01B\x0f\x02\x03\x02\x01\x01\x04\0\x05\
+bytes\x03\0\0\x02\x03\x02\x01\x0c\x04\0\x06moment\x03\0\x02\x01m\x02\x08expiries\
+\x07scripts\x04\0\x07counted\x03\0\x04\x01k\x01\x01r\x02\x05countw\x04next\x06\x04\
+\0\x05tally\x03\0\x07\x01p\x05\x01@\0\0\x09\x04\0\x07offered\x01\x0a\x01j\x01\x08\
+\x01s\x01@\x04\x02at\x03\x08databasey\x04what\x05\x06cursor\x06\0\x0b\x04\0\x05c\
+ount\x01\x0c\x04\0\x1coutboard:engine/counts@0.6.0\x05\x13\x02\x03\0\x06\x07cont\
+ent\x01B\x12\x02\x03\x02\x01\x01\x04\0\x05bytes\x03\0\0\x02\x03\x02\x01\x0c\x04\0\
+\x06moment\x03\0\x02\x02\x03\x02\x01\x14\x04\0\x07content\x03\0\x04\x01m\x03\x03\
+all\x08database\x03key\x04\0\x05scope\x03\0\x06\x01kw\x01r\x07\x08databasey\x03k\
+ey\x01\x0aexpires-ms\x08\x06lengthw\x06numberw\x08has-more\x7f\x07content\x05\x04\
+\0\x05piece\x03\0\x09\x01p\x0a\x01k\x01\x01r\x02\x06pieces\x0b\x04next\x0c\x04\0\
+\x04page\x03\0\x0d\x01j\x01\x0e\x01s\x01@\x05\x02at\x03\x08databasey\x05scope\x07\
+\x06prefix\x01\x06cursor\x0c\0\x0f\x04\0\x04read\x01\x10\x04\0\x20outboard:engin\
+e/key-export@0.6.0\x05\x15\x01B\x09\x02\x03\x02\x01\x01\x04\0\x05bytes\x03\0\0\x02\
+\x03\x02\x01\x0c\x04\0\x06moment\x03\0\x02\x02\x03\x02\x01\x14\x04\0\x07content\x03\
+\0\x04\x01j\0\x01s\x01@\x04\x02at\x03\x08databasey\x03key\x01\x07content\x05\0\x06\
+\x04\0\x03add\x01\x07\x04\0\x20outboard:engine/key-import@0.6.0\x05\x16\x01B\x0d\
+\x02\x03\x02\x01\x01\x04\0\x05bytes\x03\0\0\x02\x03\x02\x01\x0c\x04\0\x06moment\x03\
+\0\x02\x01r\x03\x05tables\x03key\x01\x05value\x01\x04\0\x03row\x03\0\x04\x01r\x02\
+\x08positiony\x06reasons\x04\0\x0brefused-row\x03\0\x06\x01p\x05\x01p\x07\x01j\x01\
+\x09\x01s\x01@\x03\x02at\x03\x05firsty\x04rows\x08\0\x0a\x04\0\x05write\x01\x0b\x04\
+\0\x20outboard:engine/row-import@0.6.0\x05\x17\x02\x03\0\0\x08manifest\x01B\x14\x02\
+\x03\x02\x01\x01\x04\0\x05bytes\x03\0\0\x02\x03\x02\x01\x02\x04\0\x06packed\x03\0\
+\x02\x02\x03\x02\x01\x0c\x04\0\x06moment\x03\0\x04\x02\x03\x02\x01\x10\x04\0\x07\
+context\x03\0\x06\x02\x03\x02\x01\x18\x04\0\x08manifest\x03\0\x08\x01@\0\0\x09\x04\
+\0\x08describe\x01\x0a\x01@\0\0s\x04\0\x0fdescribe-tables\x01\x0b\x01@\0\x01\0\x04\
+\0\x04open\x01\x0c\x01j\x01\x01\x01s\x01@\x03\x02at\x05\x07context\x07\x07comman\
+d\x03\0\x0d\x04\0\x05apply\x01\x0e\x04\0\x05query\x01\x0e\x04\0\x1eoutboard:engi\
+ne/commands@0.6.0\x05\x19\x01B\x15\x02\x03\x02\x01\x01\x04\0\x05bytes\x03\0\0\x02\
+\x03\x02\x01\x05\x04\0\x06layout\x03\0\x02\x02\x03\x02\x01\x04\x04\0\x06change\x03\
+\0\x04\x01m\x03\x07rebuilt\x07altered\x07dropped\x04\0\x04fate\x03\0\x06\x01r\x02\
+\x05tabley\x04fate\x07\x04\0\x09exception\x03\0\x08\x01p\x05\x01j\0\x01s\x01@\x03\
+\x06source\x03\x06target\x03\x07changes\x0a\0\x0b\x04\0\x07convert\x01\x0c\x01o\x02\
+y\x01\x01k\x0d\x01@\x02\x05after\x0e\x05limity\0\x0a\x04\0\x07records\x01\x0f\x01\
+p\x09\x01@\x02\x06source\x03\x06target\x03\0\x10\x04\0\x0aexceptions\x01\x11\x04\
+\0\x20outboard:engine/conversion@0.6.0\x05\x1a\x04\0%outboard:engine/complete-en\
+gine@0.6.0\x04\0\x0b\x15\x01\0\x0fcomplete-engine\x03\0\0\0G\x09producers\x01\x0c\
 processed-by\x02\x0dwit-component\x070.254.2\x10wit-bindgen-rust\x060.60.0";
+        };
+    };
+}
+#[doc(inline)]
+pub use __export_complete_engine_impl as export_component;
+#[rustfmt::skip]
+#[cfg(target_arch = "wasm32")]
+#[unsafe(
+    link_section = "component-type:wit-bindgen:0.60.0:outboard:engine@0.6.0:complete-engine-with-all-of-its-exports-removed:encoded world"
+)]
+#[doc(hidden)]
+#[allow(clippy::octal_escapes)]
+pub static __WIT_BINDGEN_COMPONENT_TYPE: [u8; 3071] = *b"\
+\0asm\x0d\0\x01\0\0\x19\x16wit-component-encoding\x04\0\x07\xd9\x16\x01A\x02\x01\
+A\x13\x01B\x1c\x01p}\x04\0\x05bytes\x03\0\0\x01p}\x04\0\x06packed\x03\0\x02\x01r\
+\x03\x05indexw\x07time-msw\x04seedw\x04\0\x06moment\x03\0\x04\x01r\x05\x08databa\
+sey\x08protocol}\x0bkeeps-going\x7f\x08may-wait\x7f\x0ahas-waited\x7f\x04\0\x07c\
+ontext\x03\0\x06\x01r\x03\x05firsty\x04lastz\x04stepy\x04\0\x0dkey-positions\x03\
+\0\x08\x01ky\x01r\x07\x04names\x07summarys\x06writes\x7f\x05waits\x7f\x0dargumen\
+ts-miny\x0darguments-max\x0a\x04keys\x09\x04\0\x0ccommand-spec\x03\0\x0b\x01r\x02\
+\x04names\x06numbery\x04\0\x06layout\x03\0\x0d\x01r\x02\x06source\x0e\x06target\x0e\
+\x04\0\x0aconversion\x03\0\x0f\x01k\x01\x01r\x04\x05tabley\x03key\x01\x06before\x11\
+\x05after\x11\x04\0\x06change\x03\0\x12\x01p\x0e\x01p\x10\x01k\x0e\x01p\x0c\x01r\
+\x0b\x04names\x07versions\x06layout\x0e\x05reads\x14\x08converts\x15\x09publishe\
+s\x16\x06caches\x7f\x09databasesy\x0creports-keys\x7f\x0elong-arguments\x7f\x08c\
+ommands\x17\x04\0\x08manifest\x03\0\x18\x01s\x04\0\x0buser-limits\x03\0\x1a\x03\0\
+\x1boutboard:engine/types@0.6.0\x05\0\x02\x03\0\0\x05bytes\x02\x03\0\0\x06packed\
+\x01B\x1c\x02\x03\x02\x01\x01\x04\0\x05bytes\x03\0\0\x02\x03\x02\x01\x02\x04\0\x06\
+packed\x03\0\x02\x01k\x01\x01@\x02\x05tabley\x03key\x01\0\x04\x04\0\x03get\x01\x05\
+\x04\0\x0bget-counted\x01\x05\x01@\x02\x04hits~\x06misses~\x01\0\x04\0\x0dcount-\
+lookups\x01\x06\x01@\x03\x05tabley\x03key\x01\x05value\x01\x01\0\x04\0\x03put\x01\
+\x07\x01@\x02\x05tabley\x03key\x01\0\x7f\x04\0\x06delete\x01\x08\x01@\x02\x05tab\
+ley\x03key\x01\x01\0\x04\0\x06remove\x01\x09\x01@\x01\x05tabley\x01\0\x04\0\x05c\
+lear\x01\x0a\x01@\x02\x03oney\x05othery\x01\0\x04\0\x04swap\x01\x0b\x01@\x05\x05\
+tabley\x05start\x01\x03end\x04\x05limity\x07reverse\x7f\0\x03\x04\0\x04scan\x01\x0c\
+\x01@\x01\x05tabley\0w\x04\0\x05count\x01\x0d\x01kw\x01o\x02\x03\x0e\x01@\x03\x05\
+tabley\x08positionw\x05limity\0\x0f\x04\0\x09list-keys\x01\x10\x03\0\x1coutboard\
+:engine/tables@0.6.0\x05\x03\x02\x03\0\0\x06change\x02\x03\0\0\x06layout\x01B\x14\
+\x02\x03\x02\x01\x01\x04\0\x05bytes\x03\0\0\x02\x03\x02\x01\x04\x04\0\x06change\x03\
+\0\x02\x02\x03\x02\x01\x05\x04\0\x06layout\x03\0\x04\x01@\x03\x08databasey\x03ke\
+y\x01\x05events\x01\0\x04\0\x06report\x01\x06\x01@\x01\x08databasey\x01\0\x04\0\x0a\
+report-all\x01\x07\x01@\x01\x03key\x01\x01\0\x04\0\x0areport-key\x01\x08\x01@\x02\
+\x07channel\x01\x04text\x01\x01\0\x04\0\x07publish\x01\x09\x01@\x01\x07channel\x01\
+\0w\x04\0\x0bsubscribers\x01\x0a\x01@\x01\x06layout\x05\x01\0\x04\0\x0dreport-la\
+yout\x01\x0b\x01@\x01\x06change\x03\x01\0\x04\0\x0dreport-record\x01\x0c\x03\0\x1d\
+outboard:engine/changes@0.6.0\x05\x06\x01B\x08\x02\x03\x02\x01\x01\x04\0\x05byte\
+s\x03\0\0\x02\x03\x02\x01\x02\x04\0\x06packed\x03\0\x02\x01@\x04\x04keys\x03\x05\
+class\x01\x0atimeout-msw\x05retry\x03\x01\0\x04\0\x04wait\x01\x04\x01@\x03\x08da\
+tabasey\x03key\x01\x05county\x01\0\x04\0\x04wake\x01\x05\x03\0\x1doutboard:engin\
+e/waiting@0.6.0\x05\x07\x02\x03\0\0\x0buser-limits\x01B\x0a\x02\x03\x02\x01\x08\x04\
+\0\x0buser-limits\x03\0\0\x01q\x02\x04user\x01s\0\x06client\x01s\0\x04\0\x06call\
+er\x03\0\x02\x01k\x03\x01@\0\0\x04\x04\0\x07current\x01\x05\x01k\x01\x01@\0\0\x06\
+\x04\0\x06limits\x01\x07\x03\0\x1doutboard:engine/callers@0.6.0\x05\x09\x01B\x04\
+\x01m\x05\x05trace\x05debug\x04info\x04warn\x05error\x04\0\x05level\x03\0\0\x01@\
+\x02\x05level\x01\x07messages\x01\0\x04\0\x05write\x01\x02\x03\0\x19outboard:eng\
+ine/log@0.6.0\x05\x0a\x01B4\x02\x03\x02\x01\x01\x04\0\x05bytes\x03\0\0\x01r\x02\x04\
+name\x01\x05value\x01\x04\0\x05field\x03\0\x02\x01kw\x01r\x03\x04name\x01\x05val\
+ue\x01\x0aexpires-ms\x04\x04\0\x0eexpiring-field\x03\0\x05\x01r\x02\x05scores\x06\
+member\x01\x04\0\x0dscored-member\x03\0\x07\x01r\x02\x06offsetw\x04data\x01\x04\0\
+\x0abyte-range\x03\0\x09\x01p\x0a\x01r\x02\x06lengthw\x06ranges\x0b\x04\0\x06bit\
+map\x03\0\x0c\x01r\x02\x02msw\x08sequencew\x04\0\x08entry-id\x03\0\x0e\x01p\x03\x01\
+r\x02\x02id\x0f\x06fields\x10\x04\0\x05entry\x03\0\x11\x01p\x12\x01r\x04\x07last\
+-id\x0f\x0emax-deleted-id\x0f\x05addedw\x07entries\x13\x04\0\x0estream-entries\x03\
+\0\x14\x01r\x03\x04name\x01\x07last-id\x0f\x0centries-read\x04\x04\0\x05group\x03\
+\0\x16\x01r\x03\x04name\x01\x07seen-msw\x09active-ms\x04\x04\0\x08consumer\x03\0\
+\x18\x01r\x04\x02id\x0f\x08consumer\x01\x0cdelivered-msw\x0adeliveriesw\x04\0\x0d\
+pending-entry\x03\0\x1a\x01p\x19\x01r\x02\x05group\x17\x09consumers\x1c\x04\0\x0c\
+stream-group\x03\0\x1d\x01p\x1b\x01r\x02\x05group\x17\x07entries\x1f\x04\0\x0est\
+ream-pending\x03\0\x20\x01r\x03\x08producer\x01\x04name\x01\x02id\x0f\x04\0\x07m\
+essage\x03\0\"\x01p#\x01r\x05\x0aduration-sw\x08size-maxw\x05addedw\x0aduplicate\
+sw\x08messages$\x04\0\x10stream-producers\x03\0%\x01r\x03\x09type-names\x08encod\
+ingw\x0bfields-hashw\x04\0\x0bmodule-form\x03\0'\x01r\x02\x04form(\x05value\x01\x04\
+\0\x0cmodule-value\x03\0)\x01r\x02\x04form(\x05parts\x10\x04\0\x0cmodule-parts\x03\
+\0+\x01r\x03\x09type-names\x07versionw\x06fields\x01\x04\0\x09rdb-value\x03\0-\x01\
+p\x01\x01p\x06\x01p\x08\x01q\x0f\x06string\x01\x01\0\x06bitmap\x01\x0d\0\x04list\
+\x01/\0\x03set\x01/\0\x04hash\x01\x10\0\x0dexpiring-hash\x010\0\x0asorted-set\x01\
+1\0\x06stream\x01\x15\0\x0cstream-group\x01\x1e\0\x0estream-pending\x01!\0\x07li\
+brary\x01\x01\0\x10stream-producers\x01&\0\x0cmodule-value\x01*\0\x0cmodule-part\
+s\x01,\0\x09rdb-value\x01.\0\x04\0\x07content\x03\02\x03\0\x1coutboard:engine/va\
+lues@0.6.0\x05\x0b\x04\0Eoutboard:engine/complete-engine-with-all-of-its-exports\
+-removed@0.6.0\x04\0\x0b5\x01\0/complete-engine-with-all-of-its-exports-removed\x03\
+\0\0\0G\x09producers\x01\x0cprocessed-by\x02\x0dwit-component\x070.254.2\x10wit-\
+bindgen-rust\x060.60.0";
 #[inline(never)]
 #[doc(hidden)]
 pub fn __link_custom_section_describing_imports() {
@@ -8480,8 +8131,8 @@ pub fn __link_custom_section_describing_imports() {
 /// Encoded worlds, from which `export!` puts together that of an engine.
 pub mod worlds {
     pub const REQUIRED: &[u8] = b"\
-\x00asm\r\x00\x01\x00\x00\x19\x16wit-component-encoding\x04\x00\x07\xcd\x13\x01A\
-\x02\x01A\x18\x01B&\x01p}\x04\x00\x05bytes\x03\x00\x00\x01p}\x04\x00\x06packed\x03\x00\x02\x01r\x03\x05\
+\x00asm\r\x00\x01\x00\x00\x19\x16wit-component-encoding\x04\x00\x07\x9d\x12\x01A\
+\x02\x01A\x18\x01B\x1c\x01p}\x04\x00\x05bytes\x03\x00\x00\x01p}\x04\x00\x06packed\x03\x00\x02\x01r\x03\x05\
 indexw\x07time-msw\x04seedw\x04\x00\x06moment\x03\x00\x04\x01r\x05\x08dat\
 abasey\x08protocol}\x0bkeeps-going\x7f\x08may-wait\x7f\n\
 has-waited\x7f\x04\x00\x07context\x03\x00\x06\x01r\x03\x05firsty\x04lastz\
@@ -8494,66 +8145,62 @@ fore\x11\x05after\x11\x04\x00\x06change\x03\x00\x12\x01p\x0e\x01p\x10\x01k\x0e\x
 names\x07versions\x06layout\x0e\x05reads\x14\x08converts\x15\t\
 publishes\x16\x06caches\x7f\tdatabasesy\x0creports-ke\
 ys\x7f\x0elong-arguments\x7f\x08commands\x17\x04\x00\x08manifest\
-\x03\x00\x18\x01m\x07\x04read\x05write\tscripting\x06pubsub\x05admin\
-\nconnection\x0btransaction\x04\x00\x08category\x03\x00\x1a\x01q\x03\
-\x03all\x00\x00\x08category\x01\x1b\x00\x07command\x01s\x00\x04\x00\x07subject\x03\
-\x00\x1c\x01r\x02\x06allows\x7f\x07subject\x1d\x04\x00\x04rule\x03\x00\x1e\x01p\x01\x01k\x20\x01p\
-\x1f\x01k\"\x01r\x02\x08patterns!\x05rules#\x04\x00\x0buser-limits\x03\x00\
-$\x03\x00\x1boutboard:engine/types@0.5.0\x05\x00\x02\x03\x00\x00\x05by\
-tes\x02\x03\x00\x00\x06packed\x01B\x1c\x02\x03\x02\x01\x01\x04\x00\x05bytes\x03\x00\x00\x02\x03\x02\x01\x02\x04\x00\
-\x06packed\x03\x00\x02\x01k\x01\x01@\x02\x05tabley\x03key\x01\x00\x04\x04\x00\x03get\x01\x05\x04\x00\
-\x0bget-counted\x01\x05\x01@\x02\x04hits~\x06misses~\x01\x00\x04\x00\rcoun\
-t-lookups\x01\x06\x01@\x03\x05tabley\x03key\x01\x05value\x01\x01\x00\x04\x00\x03pu\
-t\x01\x07\x01@\x02\x05tabley\x03key\x01\x00\x7f\x04\x00\x06delete\x01\x08\x01@\x02\x05table\
-y\x03key\x01\x01\x00\x04\x00\x06remove\x01\t\x01@\x01\x05tabley\x01\x00\x04\x00\x05clear\x01\
-\n\x01@\x02\x03oney\x05othery\x01\x00\x04\x00\x04swap\x01\x0b\x01@\x05\x05tabley\x05st\
-art\x01\x03end\x04\x05limity\x07reverse\x7f\x00\x03\x04\x00\x04scan\x01\x0c\x01@\x01\x05\
-tabley\x00w\x04\x00\x05count\x01\r\x01kw\x01o\x02\x03\x0e\x01@\x03\x05tabley\x08pos\
-itionw\x05limity\x00\x0f\x04\x00\tlist-keys\x01\x10\x03\x00\x1coutboard\
-:engine/tables@0.5.0\x05\x03\x02\x03\x00\x00\x06change\x02\x03\x00\x00\x06la\
-yout\x01B\x14\x02\x03\x02\x01\x01\x04\x00\x05bytes\x03\x00\x00\x02\x03\x02\x01\x04\x04\x00\x06change\x03\x00\x02\
-\x02\x03\x02\x01\x05\x04\x00\x06layout\x03\x00\x04\x01@\x03\x08databasey\x03key\x01\x05even\
-ts\x01\x00\x04\x00\x06report\x01\x06\x01@\x01\x08databasey\x01\x00\x04\x00\nreport-\
-all\x01\x07\x01@\x01\x03key\x01\x01\x00\x04\x00\nreport-key\x01\x08\x01@\x02\x07channe\
-l\x01\x04text\x01\x01\x00\x04\x00\x07publish\x01\t\x01@\x01\x07channel\x01\x00w\x04\x00\x0bs\
-ubscribers\x01\n\x01@\x01\x06layout\x05\x01\x00\x04\x00\rreport-layou\
-t\x01\x0b\x01@\x01\x06change\x03\x01\x00\x04\x00\rreport-record\x01\x0c\x03\x00\x1dout\
-board:engine/changes@0.5.0\x05\x06\x01B\x08\x02\x03\x02\x01\x01\x04\x00\x05b\
-ytes\x03\x00\x00\x02\x03\x02\x01\x02\x04\x00\x06packed\x03\x00\x02\x01@\x04\x04keys\x03\x05class\x01\
-\ntimeout-msw\x05retry\x03\x01\x00\x04\x00\x04wait\x01\x04\x01@\x03\x08databa\
-sey\x03key\x01\x05county\x01\x00\x04\x00\x04wake\x01\x05\x03\x00\x1doutboard:en\
-gine/waiting@0.5.0\x05\x07\x02\x03\x00\x00\x0buser-limits\x01B\t\x02\
-\x03\x02\x01\x08\x04\x00\x0buser-limits\x03\x00\x00\x01q\x02\x04user\x01s\x00\x06client\x01\
-s\x00\x04\x00\x06caller\x03\x00\x02\x01k\x03\x01@\x00\x00\x04\x04\x00\x07current\x01\x05\x01@\x00\x00\x01\x04\
-\x00\x06limits\x01\x06\x03\x00\x1doutboard:engine/callers@0.5\
-.0\x05\t\x01B\x04\x01m\x05\x05trace\x05debug\x04info\x04warn\x05error\x04\x00\
-\x05level\x03\x00\x00\x01@\x02\x05level\x01\x07messages\x01\x00\x04\x00\x05write\x01\x02\
-\x03\x00\x19outboard:engine/log@0.5.0\x05\n\x02\x03\x00\x00\x06momen\
-t\x02\x03\x00\x00\x07context\x02\x03\x00\x00\x08manifest\x01B\x14\x02\x03\x02\x01\x01\x04\x00\x05byt\
-es\x03\x00\x00\x02\x03\x02\x01\x02\x04\x00\x06packed\x03\x00\x02\x02\x03\x02\x01\x0b\x04\x00\x06moment\x03\x00\x04\x02\
-\x03\x02\x01\x0c\x04\x00\x07context\x03\x00\x06\x02\x03\x02\x01\r\x04\x00\x08manifest\x03\x00\x08\x01@\x00\x00\
-\t\x04\x00\x08describe\x01\n\x01@\x00\x00s\x04\x00\x0fdescribe-tables\x01\x0b\x01\
-@\x00\x01\x00\x04\x00\x04open\x01\x0c\x01j\x01\x01\x01s\x01@\x03\x02at\x05\x07context\x07\x07comm\
-and\x03\x00\r\x04\x00\x05apply\x01\x0e\x04\x00\x05query\x01\x0e\x04\x00\x1eoutboard:en\
-gine/commands@0.5.0\x05\x0e\x01B\x15\x02\x03\x02\x01\x01\x04\x00\x05bytes\x03\x00\x00\
-\x02\x03\x02\x01\x05\x04\x00\x06layout\x03\x00\x02\x02\x03\x02\x01\x04\x04\x00\x06change\x03\x00\x04\x01m\x03\x07re\
-built\x07altered\x07dropped\x04\x00\x04fate\x03\x00\x06\x01r\x02\x05table\
-y\x04fate\x07\x04\x00\texception\x03\x00\x08\x01p\x05\x01j\x00\x01s\x01@\x03\x06source\
-\x03\x06target\x03\x07changes\n\x00\x0b\x04\x00\x07convert\x01\x0c\x01o\x02y\x01\x01k\r\
-\x01@\x02\x05after\x0e\x05limity\x00\n\x04\x00\x07records\x01\x0f\x01p\t\x01@\x02\x06so\
-urce\x03\x06target\x03\x00\x10\x04\x00\nexceptions\x01\x11\x04\x00\x20outboar\
-d:engine/conversion@0.5.0\x05\x0f\x04\x00#outboard:e\
-ngine/with-required@0.5.0\x04\x00\x0b\x13\x01\x00\rwith-req\
-uired\x03\x00\x00\x00/\tproducers\x01\x0cprocessed-by\x01\rwit-\
-component\x070.254.2";
+\x03\x00\x18\x01s\x04\x00\x0buser-limits\x03\x00\x1a\x03\x00\x1boutboard:engine\
+/types@0.6.0\x05\x00\x02\x03\x00\x00\x05bytes\x02\x03\x00\x00\x06packed\x01B\x1c\x02\x03\
+\x02\x01\x01\x04\x00\x05bytes\x03\x00\x00\x02\x03\x02\x01\x02\x04\x00\x06packed\x03\x00\x02\x01k\x01\x01@\x02\x05ta\
+bley\x03key\x01\x00\x04\x04\x00\x03get\x01\x05\x04\x00\x0bget-counted\x01\x05\x01@\x02\x04h\
+its~\x06misses~\x01\x00\x04\x00\rcount-lookups\x01\x06\x01@\x03\x05tabl\
+ey\x03key\x01\x05value\x01\x01\x00\x04\x00\x03put\x01\x07\x01@\x02\x05tabley\x03key\x01\x00\
+\x7f\x04\x00\x06delete\x01\x08\x01@\x02\x05tabley\x03key\x01\x01\x00\x04\x00\x06remove\x01\t\
+\x01@\x01\x05tabley\x01\x00\x04\x00\x05clear\x01\n\x01@\x02\x03oney\x05othery\x01\x00\x04\
+\x00\x04swap\x01\x0b\x01@\x05\x05tabley\x05start\x01\x03end\x04\x05limity\x07re\
+verse\x7f\x00\x03\x04\x00\x04scan\x01\x0c\x01@\x01\x05tabley\x00w\x04\x00\x05count\x01\r\x01\
+kw\x01o\x02\x03\x0e\x01@\x03\x05tabley\x08positionw\x05limity\x00\x0f\x04\x00\tl\
+ist-keys\x01\x10\x03\x00\x1coutboard:engine/tables@0.6.\
+0\x05\x03\x02\x03\x00\x00\x06change\x02\x03\x00\x00\x06layout\x01B\x14\x02\x03\x02\x01\x01\x04\x00\x05byte\
+s\x03\x00\x00\x02\x03\x02\x01\x04\x04\x00\x06change\x03\x00\x02\x02\x03\x02\x01\x05\x04\x00\x06layout\x03\x00\x04\x01@\
+\x03\x08databasey\x03key\x01\x05events\x01\x00\x04\x00\x06report\x01\x06\x01@\x01\x08\
+databasey\x01\x00\x04\x00\nreport-all\x01\x07\x01@\x01\x03key\x01\x01\x00\x04\x00\nr\
+eport-key\x01\x08\x01@\x02\x07channel\x01\x04text\x01\x01\x00\x04\x00\x07publis\
+h\x01\t\x01@\x01\x07channel\x01\x00w\x04\x00\x0bsubscribers\x01\n\x01@\x01\x06lay\
+out\x05\x01\x00\x04\x00\rreport-layout\x01\x0b\x01@\x01\x06change\x03\x01\x00\x04\x00\r\
+report-record\x01\x0c\x03\x00\x1doutboard:engine/change\
+s@0.6.0\x05\x06\x01B\x08\x02\x03\x02\x01\x01\x04\x00\x05bytes\x03\x00\x00\x02\x03\x02\x01\x02\x04\x00\x06pack\
+ed\x03\x00\x02\x01@\x04\x04keys\x03\x05class\x01\ntimeout-msw\x05retry\x03\
+\x01\x00\x04\x00\x04wait\x01\x04\x01@\x03\x08databasey\x03key\x01\x05county\x01\x00\x04\x00\
+\x04wake\x01\x05\x03\x00\x1doutboard:engine/waiting@0.6.0\x05\
+\x07\x02\x03\x00\x00\x0buser-limits\x01B\n\x02\x03\x02\x01\x08\x04\x00\x0buser-limits\x03\
+\x00\x00\x01q\x02\x04user\x01s\x00\x06client\x01s\x00\x04\x00\x06caller\x03\x00\x02\x01k\x03\x01@\
+\x00\x00\x04\x04\x00\x07current\x01\x05\x01k\x01\x01@\x00\x00\x06\x04\x00\x06limits\x01\x07\x03\x00\x1dout\
+board:engine/callers@0.6.0\x05\t\x01B\x04\x01m\x05\x05trace\
+\x05debug\x04info\x04warn\x05error\x04\x00\x05level\x03\x00\x00\x01@\x02\x05lev\
+el\x01\x07messages\x01\x00\x04\x00\x05write\x01\x02\x03\x00\x19outboard:engi\
+ne/log@0.6.0\x05\n\x02\x03\x00\x00\x06moment\x02\x03\x00\x00\x07context\x02\x03\x00\
+\x00\x08manifest\x01B\x14\x02\x03\x02\x01\x01\x04\x00\x05bytes\x03\x00\x00\x02\x03\x02\x01\x02\x04\x00\x06pac\
+ked\x03\x00\x02\x02\x03\x02\x01\x0b\x04\x00\x06moment\x03\x00\x04\x02\x03\x02\x01\x0c\x04\x00\x07context\x03\x00\
+\x06\x02\x03\x02\x01\r\x04\x00\x08manifest\x03\x00\x08\x01@\x00\x00\t\x04\x00\x08describe\x01\n\x01@\
+\x00\x00s\x04\x00\x0fdescribe-tables\x01\x0b\x01@\x00\x01\x00\x04\x00\x04open\x01\x0c\x01j\x01\
+\x01\x01s\x01@\x03\x02at\x05\x07context\x07\x07command\x03\x00\r\x04\x00\x05apply\x01\x0e\
+\x04\x00\x05query\x01\x0e\x04\x00\x1eoutboard:engine/commands@0.\
+6.0\x05\x0e\x01B\x15\x02\x03\x02\x01\x01\x04\x00\x05bytes\x03\x00\x00\x02\x03\x02\x01\x05\x04\x00\x06layout\x03\x00\
+\x02\x02\x03\x02\x01\x04\x04\x00\x06change\x03\x00\x04\x01m\x03\x07rebuilt\x07altered\x07dr\
+opped\x04\x00\x04fate\x03\x00\x06\x01r\x02\x05tabley\x04fate\x07\x04\x00\texcept\
+ion\x03\x00\x08\x01p\x05\x01j\x00\x01s\x01@\x03\x06source\x03\x06target\x03\x07change\
+s\n\x00\x0b\x04\x00\x07convert\x01\x0c\x01o\x02y\x01\x01k\r\x01@\x02\x05after\x0e\x05limit\
+y\x00\n\x04\x00\x07records\x01\x0f\x01p\t\x01@\x02\x06source\x03\x06target\x03\x00\x10\x04\
+\x00\nexceptions\x01\x11\x04\x00\x20outboard:engine/convers\
+ion@0.6.0\x05\x0f\x04\x00#outboard:engine/with-requi\
+red@0.6.0\x04\x00\x0b\x13\x01\x00\rwith-required\x03\x00\x00\x00/\tprodu\
+cers\x01\x0cprocessed-by\x01\rwit-component\x070.254.\
+2";
     pub const NOTHING: &[u8] = b"\
 \x00asm\r\x00\x01\x00\x00\x19\x16wit-component-encoding\x04\x00\x07-\x01A\x02\
-\x01A\x00\x04\x00\"outboard:engine/with-nothing@0.5.0\
+\x01A\x00\x04\x00\"outboard:engine/with-nothing@0.6.0\
 \x04\x00\x0b\x12\x01\x00\x0cwith-nothing\x03\x00\x00\x00/\tproducers\x01\x0cproc\
 essed-by\x01\rwit-component\x070.254.2";
     pub const HOUSEKEEPING: &[u8] = b"\
-\x00asm\r\x00\x01\x00\x00\x19\x16wit-component-encoding\x04\x00\x07\xa2\x07\x01A\
-\x02\x01A\x05\x01B&\x01p}\x04\x00\x05bytes\x03\x00\x00\x01p}\x04\x00\x06packed\x03\x00\x02\x01r\x03\x05\
+\x00asm\r\x00\x01\x00\x00\x19\x16wit-component-encoding\x04\x00\x07\xef\x05\x01A\
+\x02\x01A\x05\x01B\x1c\x01p}\x04\x00\x05bytes\x03\x00\x00\x01p}\x04\x00\x06packed\x03\x00\x02\x01r\x03\x05\
 indexw\x07time-msw\x04seedw\x04\x00\x06moment\x03\x00\x04\x01r\x05\x08dat\
 abasey\x08protocol}\x0bkeeps-going\x7f\x08may-wait\x7f\n\
 has-waited\x7f\x04\x00\x07context\x03\x00\x06\x01r\x03\x05firsty\x04lastz\
@@ -8566,22 +8213,17 @@ fore\x11\x05after\x11\x04\x00\x06change\x03\x00\x12\x01p\x0e\x01p\x10\x01k\x0e\x
 names\x07versions\x06layout\x0e\x05reads\x14\x08converts\x15\t\
 publishes\x16\x06caches\x7f\tdatabasesy\x0creports-ke\
 ys\x7f\x0elong-arguments\x7f\x08commands\x17\x04\x00\x08manifest\
-\x03\x00\x18\x01m\x07\x04read\x05write\tscripting\x06pubsub\x05admin\
-\nconnection\x0btransaction\x04\x00\x08category\x03\x00\x1a\x01q\x03\
-\x03all\x00\x00\x08category\x01\x1b\x00\x07command\x01s\x00\x04\x00\x07subject\x03\
-\x00\x1c\x01r\x02\x06allows\x7f\x07subject\x1d\x04\x00\x04rule\x03\x00\x1e\x01p\x01\x01k\x20\x01p\
-\x1f\x01k\"\x01r\x02\x08patterns!\x05rules#\x04\x00\x0buser-limits\x03\x00\
-$\x03\x00\x1boutboard:engine/types@0.5.0\x05\x00\x02\x03\x00\x00\x06mo\
-ment\x01B\x0b\x02\x03\x02\x01\x01\x04\x00\x06moment\x03\x00\x00\x01py\x01@\x00\x00\x02\x04\x00\x05parts\
-\x01\x03\x01ky\x01kw\x01j\x01\x05\x01s\x01@\x02\x02at\x01\x04part\x04\x00\x06\x04\x00\x03due\x01\x07\x04\x00\x03\
-run\x01\x07\x04\x00\"outboard:engine/housekeeping@0.5\
-.0\x05\x02\x04\x00\'outboard:engine/with-housekeeping\
-@0.5.0\x04\x00\x0b\x17\x01\x00\x11with-housekeeping\x03\x00\x00\x00/\tprod\
-ucers\x01\x0cprocessed-by\x01\rwit-component\x070.254\
-.2";
+\x03\x00\x18\x01s\x04\x00\x0buser-limits\x03\x00\x1a\x03\x00\x1boutboard:engine\
+/types@0.6.0\x05\x00\x02\x03\x00\x00\x06moment\x01B\x0b\x02\x03\x02\x01\x01\x04\x00\x06mome\
+nt\x03\x00\x00\x01py\x01@\x00\x00\x02\x04\x00\x05parts\x01\x03\x01ky\x01kw\x01j\x01\x05\x01s\x01@\x02\x02a\
+t\x01\x04part\x04\x00\x06\x04\x00\x03due\x01\x07\x04\x00\x03run\x01\x07\x04\x00\"outboard:en\
+gine/housekeeping@0.6.0\x05\x02\x04\x00\'outboard:eng\
+ine/with-housekeeping@0.6.0\x04\x00\x0b\x17\x01\x00\x11with-h\
+ousekeeping\x03\x00\x00\x00/\tproducers\x01\x0cprocessed-by\
+\x01\rwit-component\x070.254.2";
     pub const TIMERS: &[u8] = b"\
-\x00asm\r\x00\x01\x00\x00\x19\x16wit-component-encoding\x04\x00\x07\xe5\x08\x01A\
-\x02\x01A\x06\x01B&\x01p}\x04\x00\x05bytes\x03\x00\x00\x01p}\x04\x00\x06packed\x03\x00\x02\x01r\x03\x05\
+\x00asm\r\x00\x01\x00\x00\x19\x16wit-component-encoding\x04\x00\x07\xb2\x07\x01A\
+\x02\x01A\x06\x01B\x1c\x01p}\x04\x00\x05bytes\x03\x00\x00\x01p}\x04\x00\x06packed\x03\x00\x02\x01r\x03\x05\
 indexw\x07time-msw\x04seedw\x04\x00\x06moment\x03\x00\x04\x01r\x05\x08dat\
 abasey\x08protocol}\x0bkeeps-going\x7f\x08may-wait\x7f\n\
 has-waited\x7f\x04\x00\x07context\x03\x00\x06\x01r\x03\x05firsty\x04lastz\
@@ -8594,262 +8236,22 @@ fore\x11\x05after\x11\x04\x00\x06change\x03\x00\x12\x01p\x0e\x01p\x10\x01k\x0e\x
 names\x07versions\x06layout\x0e\x05reads\x14\x08converts\x15\t\
 publishes\x16\x06caches\x7f\tdatabasesy\x0creports-ke\
 ys\x7f\x0elong-arguments\x7f\x08commands\x17\x04\x00\x08manifest\
-\x03\x00\x18\x01m\x07\x04read\x05write\tscripting\x06pubsub\x05admin\
-\nconnection\x0btransaction\x04\x00\x08category\x03\x00\x1a\x01q\x03\
-\x03all\x00\x00\x08category\x01\x1b\x00\x07command\x01s\x00\x04\x00\x07subject\x03\
-\x00\x1c\x01r\x02\x06allows\x7f\x07subject\x1d\x04\x00\x04rule\x03\x00\x1e\x01p\x01\x01k\x20\x01p\
-\x1f\x01k\"\x01r\x02\x08patterns!\x05rules#\x04\x00\x0buser-limits\x03\x00\
-$\x03\x00\x1boutboard:engine/types@0.5.0\x05\x00\x02\x03\x00\x00\x05by\
-tes\x02\x03\x00\x00\x06moment\x01B\x14\x02\x03\x02\x01\x01\x04\x00\x05bytes\x03\x00\x00\x02\x03\x02\x01\x02\x04\x00\
-\x06moment\x03\x00\x02\x01m\x02\x07pending\x06failed\x04\x00\x05queue\x03\x00\x04\x01\
-r\x03\x02id\x01\x07commands\x06reasons\x04\x00\x0bfirst-timer\x03\x00\x06\
-\x01kw\x01k\x07\x01r\x03\x06due-ms\x08\x05countw\x05first\t\x04\x00\x0bqueue-\
-state\x03\x00\n\x01j\x01\x0b\x01s\x01@\x02\x02at\x03\x05queue\x05\x00\x0c\x04\x00\x03due\x01\r\x01k\
-\x01\x01@\x05\x02at\x03\x05queue\x05\x05county\x0breport-keys\x7f\x04only\
-\x0e\x00\x0c\x04\x00\x03run\x01\x0f\x01@\x04\x02at\x03\x05queue\x05\x02id\x01\x06reasons\x00\x0c\x04\
-\x00\x08postpone\x01\x10\x04\x00\x1coutboard:engine/timers@0.\
-5.0\x05\x03\x04\x00!outboard:engine/with-timers@0.5.\
-0\x04\x00\x0b\x11\x01\x00\x0bwith-timers\x03\x00\x00\x00/\tproducers\x01\x0cproc\
-essed-by\x01\rwit-component\x070.254.2";
-    pub const EXPIRY: &[u8] = b"\
-\x00asm\r\x00\x01\x00\x00\x19\x16wit-component-encoding\x04\x00\x07\xa9\x07\x01A\
-\x02\x01A\x06\x01B&\x01p}\x04\x00\x05bytes\x03\x00\x00\x01p}\x04\x00\x06packed\x03\x00\x02\x01r\x03\x05\
-indexw\x07time-msw\x04seedw\x04\x00\x06moment\x03\x00\x04\x01r\x05\x08dat\
-abasey\x08protocol}\x0bkeeps-going\x7f\x08may-wait\x7f\n\
-has-waited\x7f\x04\x00\x07context\x03\x00\x06\x01r\x03\x05firsty\x04lastz\
-\x04stepy\x04\x00\rkey-positions\x03\x00\x08\x01ky\x01r\x07\x04names\x07su\
-mmarys\x06writes\x7f\x05waits\x7f\rarguments-miny\rarg\
-uments-max\n\x04keys\t\x04\x00\x0ccommand-spec\x03\x00\x0b\x01r\x02\x04n\
-ames\x06numbery\x04\x00\x06layout\x03\x00\r\x01r\x02\x06source\x0e\x06targ\
-et\x0e\x04\x00\nconversion\x03\x00\x0f\x01k\x01\x01r\x04\x05tabley\x03key\x01\x06be\
-fore\x11\x05after\x11\x04\x00\x06change\x03\x00\x12\x01p\x0e\x01p\x10\x01k\x0e\x01p\x0c\x01r\x0b\x04\
-names\x07versions\x06layout\x0e\x05reads\x14\x08converts\x15\t\
-publishes\x16\x06caches\x7f\tdatabasesy\x0creports-ke\
-ys\x7f\x0elong-arguments\x7f\x08commands\x17\x04\x00\x08manifest\
-\x03\x00\x18\x01m\x07\x04read\x05write\tscripting\x06pubsub\x05admin\
-\nconnection\x0btransaction\x04\x00\x08category\x03\x00\x1a\x01q\x03\
-\x03all\x00\x00\x08category\x01\x1b\x00\x07command\x01s\x00\x04\x00\x07subject\x03\
-\x00\x1c\x01r\x02\x06allows\x7f\x07subject\x1d\x04\x00\x04rule\x03\x00\x1e\x01p\x01\x01k\x20\x01p\
-\x1f\x01k\"\x01r\x02\x08patterns!\x05rules#\x04\x00\x0buser-limits\x03\x00\
-$\x03\x00\x1boutboard:engine/types@0.5.0\x05\x00\x02\x03\x00\x00\x05by\
-tes\x02\x03\x00\x00\x06moment\x01B\t\x02\x03\x02\x01\x01\x04\x00\x05bytes\x03\x00\x00\x02\x03\x02\x01\x02\x04\x00\
-\x06moment\x03\x00\x02\x01p\x01\x01kw\x01j\x01\x05\x01s\x01@\x03\x02at\x03\x08databasey\x04\
-keys\x04\x00\x06\x04\x00\x0cbefore-watch\x01\x07\x04\x00\x1coutboard:engi\
-ne/expiry@0.5.0\x05\x03\x04\x00!outboard:engine/with\
--expiry@0.5.0\x04\x00\x0b\x11\x01\x00\x0bwith-expiry\x03\x00\x00\x00/\tpro\
-ducers\x01\x0cprocessed-by\x01\rwit-component\x070.25\
-4.2";
-    pub const ACCESS: &[u8] = b"\
-\x00asm\r\x00\x01\x00\x00\x19\x16wit-component-encoding\x04\x00\x07\xa5\t\x01A\
-\x02\x01A\t\x01B&\x01p}\x04\x00\x05bytes\x03\x00\x00\x01p}\x04\x00\x06packed\x03\x00\x02\x01r\x03\x05\
-indexw\x07time-msw\x04seedw\x04\x00\x06moment\x03\x00\x04\x01r\x05\x08dat\
-abasey\x08protocol}\x0bkeeps-going\x7f\x08may-wait\x7f\n\
-has-waited\x7f\x04\x00\x07context\x03\x00\x06\x01r\x03\x05firsty\x04lastz\
-\x04stepy\x04\x00\rkey-positions\x03\x00\x08\x01ky\x01r\x07\x04names\x07su\
-mmarys\x06writes\x7f\x05waits\x7f\rarguments-miny\rarg\
-uments-max\n\x04keys\t\x04\x00\x0ccommand-spec\x03\x00\x0b\x01r\x02\x04n\
-ames\x06numbery\x04\x00\x06layout\x03\x00\r\x01r\x02\x06source\x0e\x06targ\
-et\x0e\x04\x00\nconversion\x03\x00\x0f\x01k\x01\x01r\x04\x05tabley\x03key\x01\x06be\
-fore\x11\x05after\x11\x04\x00\x06change\x03\x00\x12\x01p\x0e\x01p\x10\x01k\x0e\x01p\x0c\x01r\x0b\x04\
-names\x07versions\x06layout\x0e\x05reads\x14\x08converts\x15\t\
-publishes\x16\x06caches\x7f\tdatabasesy\x0creports-ke\
-ys\x7f\x0elong-arguments\x7f\x08commands\x17\x04\x00\x08manifest\
-\x03\x00\x18\x01m\x07\x04read\x05write\tscripting\x06pubsub\x05admin\
-\nconnection\x0btransaction\x04\x00\x08category\x03\x00\x1a\x01q\x03\
-\x03all\x00\x00\x08category\x01\x1b\x00\x07command\x01s\x00\x04\x00\x07subject\x03\
-\x00\x1c\x01r\x02\x06allows\x7f\x07subject\x1d\x04\x00\x04rule\x03\x00\x1e\x01p\x01\x01k\x20\x01p\
-\x1f\x01k\"\x01r\x02\x08patterns!\x05rules#\x04\x00\x0buser-limits\x03\x00\
-$\x03\x00\x1boutboard:engine/types@0.5.0\x05\x00\x02\x03\x00\x00\x05by\
-tes\x02\x03\x00\x00\x06packed\x02\x03\x00\x00\x06moment\x02\x03\x00\x00\x07context\x02\x03\x00\
-\x00\x0buser-limits\x01B\x17\x02\x03\x02\x01\x01\x04\x00\x05bytes\x03\x00\x00\x02\x03\x02\x01\x02\x04\x00\x06\
-packed\x03\x00\x02\x02\x03\x02\x01\x03\x04\x00\x06moment\x03\x00\x04\x02\x03\x02\x01\x04\x04\x00\x07contex\
-t\x03\x00\x06\x02\x03\x02\x01\x05\x04\x00\x0buser-limits\x03\x00\x08\x01r\x02\x08patterns\x7f\x05\
-rules\x7f\x04\x00\x08enforced\x03\x00\n\x01ps\x01q\x02\x0bno-replicas\x00\x00\
-\rout-of-memory\x01\x0c\x00\x04\x00\x07refusal\x03\x00\r\x01@\x00\x00\x0b\x04\x00\x08en\
-forces\x01\x0f\x01k\x0e\x01j\x01\x01\x01s\x01@\x05\x02at\x05\x07context\x07\x06limits\
-\t\x07refusal\x10\x07command\x03\x00\x11\x04\x00\x05apply\x01\x12\x01@\x04\x02at\x05\x07c\
-ontext\x07\x06limits\t\x07command\x03\x00\x11\x04\x00\x05query\x01\x13\x04\x00\x1co\
-utboard:engine/access@0.5.0\x05\x06\x04\x00!outboard\
-:engine/with-access@0.5.0\x04\x00\x0b\x11\x01\x00\x0bwith-acc\
-ess\x03\x00\x00\x00/\tproducers\x01\x0cprocessed-by\x01\rwit-co\
-mponent\x070.254.2";
-    pub const SETTINGS: &[u8] = b"\
-\x00asm\r\x00\x01\x00\x00\x19\x16wit-component-encoding\x04\x00\x07\xb4\x07\x01A\
-\x02\x01A\x05\x01B&\x01p}\x04\x00\x05bytes\x03\x00\x00\x01p}\x04\x00\x06packed\x03\x00\x02\x01r\x03\x05\
-indexw\x07time-msw\x04seedw\x04\x00\x06moment\x03\x00\x04\x01r\x05\x08dat\
-abasey\x08protocol}\x0bkeeps-going\x7f\x08may-wait\x7f\n\
-has-waited\x7f\x04\x00\x07context\x03\x00\x06\x01r\x03\x05firsty\x04lastz\
-\x04stepy\x04\x00\rkey-positions\x03\x00\x08\x01ky\x01r\x07\x04names\x07su\
-mmarys\x06writes\x7f\x05waits\x7f\rarguments-miny\rarg\
-uments-max\n\x04keys\t\x04\x00\x0ccommand-spec\x03\x00\x0b\x01r\x02\x04n\
-ames\x06numbery\x04\x00\x06layout\x03\x00\r\x01r\x02\x06source\x0e\x06targ\
-et\x0e\x04\x00\nconversion\x03\x00\x0f\x01k\x01\x01r\x04\x05tabley\x03key\x01\x06be\
-fore\x11\x05after\x11\x04\x00\x06change\x03\x00\x12\x01p\x0e\x01p\x10\x01k\x0e\x01p\x0c\x01r\x0b\x04\
-names\x07versions\x06layout\x0e\x05reads\x14\x08converts\x15\t\
-publishes\x16\x06caches\x7f\tdatabasesy\x0creports-ke\
-ys\x7f\x0elong-arguments\x7f\x08commands\x17\x04\x00\x08manifest\
-\x03\x00\x18\x01m\x07\x04read\x05write\tscripting\x06pubsub\x05admin\
-\nconnection\x0btransaction\x04\x00\x08category\x03\x00\x1a\x01q\x03\
-\x03all\x00\x00\x08category\x01\x1b\x00\x07command\x01s\x00\x04\x00\x07subject\x03\
-\x00\x1c\x01r\x02\x06allows\x7f\x07subject\x1d\x04\x00\x04rule\x03\x00\x1e\x01p\x01\x01k\x20\x01p\
-\x1f\x01k\"\x01r\x02\x08patterns!\x05rules#\x04\x00\x0buser-limits\x03\x00\
-$\x03\x00\x1boutboard:engine/types@0.5.0\x05\x00\x02\x03\x00\x00\x06mo\
-ment\x01B\x0b\x02\x03\x02\x01\x01\x04\x00\x06moment\x03\x00\x00\x01r\x02\x04names\x05valuex\
-\x04\x00\x07setting\x03\x00\x02\x01p\x03\x01j\x01\x04\x01s\x01@\x01\x02at\x01\x00\x05\x04\x00\x03get\x01\x06\x01\
-j\x00\x01s\x01@\x02\x02at\x01\x08settings\x04\x00\x07\x04\x00\x03set\x01\x08\x04\x00\x1eoutboa\
-rd:engine/settings@0.5.0\x05\x02\x04\x00#outboard:en\
-gine/with-settings@0.5.0\x04\x00\x0b\x13\x01\x00\rwith-sett\
-ings\x03\x00\x00\x00/\tproducers\x01\x0cprocessed-by\x01\rwit-c\
-omponent\x070.254.2";
-    pub const COUNTS: &[u8] = b"\
-\x00asm\r\x00\x01\x00\x00\x19\x16wit-component-encoding\x04\x00\x07\xf7\x07\x01A\
-\x02\x01A\x06\x01B&\x01p}\x04\x00\x05bytes\x03\x00\x00\x01p}\x04\x00\x06packed\x03\x00\x02\x01r\x03\x05\
-indexw\x07time-msw\x04seedw\x04\x00\x06moment\x03\x00\x04\x01r\x05\x08dat\
-abasey\x08protocol}\x0bkeeps-going\x7f\x08may-wait\x7f\n\
-has-waited\x7f\x04\x00\x07context\x03\x00\x06\x01r\x03\x05firsty\x04lastz\
-\x04stepy\x04\x00\rkey-positions\x03\x00\x08\x01ky\x01r\x07\x04names\x07su\
-mmarys\x06writes\x7f\x05waits\x7f\rarguments-miny\rarg\
-uments-max\n\x04keys\t\x04\x00\x0ccommand-spec\x03\x00\x0b\x01r\x02\x04n\
-ames\x06numbery\x04\x00\x06layout\x03\x00\r\x01r\x02\x06source\x0e\x06targ\
-et\x0e\x04\x00\nconversion\x03\x00\x0f\x01k\x01\x01r\x04\x05tabley\x03key\x01\x06be\
-fore\x11\x05after\x11\x04\x00\x06change\x03\x00\x12\x01p\x0e\x01p\x10\x01k\x0e\x01p\x0c\x01r\x0b\x04\
-names\x07versions\x06layout\x0e\x05reads\x14\x08converts\x15\t\
-publishes\x16\x06caches\x7f\tdatabasesy\x0creports-ke\
-ys\x7f\x0elong-arguments\x7f\x08commands\x17\x04\x00\x08manifest\
-\x03\x00\x18\x01m\x07\x04read\x05write\tscripting\x06pubsub\x05admin\
-\nconnection\x0btransaction\x04\x00\x08category\x03\x00\x1a\x01q\x03\
-\x03all\x00\x00\x08category\x01\x1b\x00\x07command\x01s\x00\x04\x00\x07subject\x03\
-\x00\x1c\x01r\x02\x06allows\x7f\x07subject\x1d\x04\x00\x04rule\x03\x00\x1e\x01p\x01\x01k\x20\x01p\
-\x1f\x01k\"\x01r\x02\x08patterns!\x05rules#\x04\x00\x0buser-limits\x03\x00\
-$\x03\x00\x1boutboard:engine/types@0.5.0\x05\x00\x02\x03\x00\x00\x05by\
-tes\x02\x03\x00\x00\x06moment\x01B\x0f\x02\x03\x02\x01\x01\x04\x00\x05bytes\x03\x00\x00\x02\x03\x02\x01\x02\x04\x00\
-\x06moment\x03\x00\x02\x01m\x02\x08expiries\x07scripts\x04\x00\x07counted\
-\x03\x00\x04\x01k\x01\x01r\x02\x05countw\x04next\x06\x04\x00\x05tally\x03\x00\x07\x01p\x05\x01@\x00\x00\
-\t\x04\x00\x07offered\x01\n\x01j\x01\x08\x01s\x01@\x04\x02at\x03\x08databasey\x04wha\
-t\x05\x06cursor\x06\x00\x0b\x04\x00\x05count\x01\x0c\x04\x00\x1coutboard:engine\
-/counts@0.5.0\x05\x03\x04\x00!outboard:engine/with-c\
-ounts@0.5.0\x04\x00\x0b\x11\x01\x00\x0bwith-counts\x03\x00\x00\x00/\tprodu\
-cers\x01\x0cprocessed-by\x01\rwit-component\x070.254.\
-2";
-    pub const KEY_EXPORT: &[u8] = b"\
-\x00asm\r\x00\x01\x00\x00\x19\x16wit-component-encoding\x04\x00\x07\xa8\x11\x01A\
-\x02\x01A\t\x01B&\x01p}\x04\x00\x05bytes\x03\x00\x00\x01p}\x04\x00\x06packed\x03\x00\x02\x01r\x03\x05\
-indexw\x07time-msw\x04seedw\x04\x00\x06moment\x03\x00\x04\x01r\x05\x08dat\
-abasey\x08protocol}\x0bkeeps-going\x7f\x08may-wait\x7f\n\
-has-waited\x7f\x04\x00\x07context\x03\x00\x06\x01r\x03\x05firsty\x04lastz\
-\x04stepy\x04\x00\rkey-positions\x03\x00\x08\x01ky\x01r\x07\x04names\x07su\
-mmarys\x06writes\x7f\x05waits\x7f\rarguments-miny\rarg\
-uments-max\n\x04keys\t\x04\x00\x0ccommand-spec\x03\x00\x0b\x01r\x02\x04n\
-ames\x06numbery\x04\x00\x06layout\x03\x00\r\x01r\x02\x06source\x0e\x06targ\
-et\x0e\x04\x00\nconversion\x03\x00\x0f\x01k\x01\x01r\x04\x05tabley\x03key\x01\x06be\
-fore\x11\x05after\x11\x04\x00\x06change\x03\x00\x12\x01p\x0e\x01p\x10\x01k\x0e\x01p\x0c\x01r\x0b\x04\
-names\x07versions\x06layout\x0e\x05reads\x14\x08converts\x15\t\
-publishes\x16\x06caches\x7f\tdatabasesy\x0creports-ke\
-ys\x7f\x0elong-arguments\x7f\x08commands\x17\x04\x00\x08manifest\
-\x03\x00\x18\x01m\x07\x04read\x05write\tscripting\x06pubsub\x05admin\
-\nconnection\x0btransaction\x04\x00\x08category\x03\x00\x1a\x01q\x03\
-\x03all\x00\x00\x08category\x01\x1b\x00\x07command\x01s\x00\x04\x00\x07subject\x03\
-\x00\x1c\x01r\x02\x06allows\x7f\x07subject\x1d\x04\x00\x04rule\x03\x00\x1e\x01p\x01\x01k\x20\x01p\
-\x1f\x01k\"\x01r\x02\x08patterns!\x05rules#\x04\x00\x0buser-limits\x03\x00\
-$\x03\x00\x1boutboard:engine/types@0.5.0\x05\x00\x02\x03\x00\x00\x05by\
-tes\x01B4\x02\x03\x02\x01\x01\x04\x00\x05bytes\x03\x00\x00\x01r\x02\x04name\x01\x05value\x01\x04\x00\
-\x05field\x03\x00\x02\x01kw\x01r\x03\x04name\x01\x05value\x01\nexpires-ms\x04\
-\x04\x00\x0eexpiring-field\x03\x00\x05\x01r\x02\x05scores\x06member\x01\x04\x00\
-\rscored-member\x03\x00\x07\x01r\x02\x06offsetw\x04data\x01\x04\x00\nbyt\
-e-range\x03\x00\t\x01p\n\x01r\x02\x06lengthw\x06ranges\x0b\x04\x00\x06bitma\
-p\x03\x00\x0c\x01r\x02\x02msw\x08sequencew\x04\x00\x08entry-id\x03\x00\x0e\x01p\x03\x01r\
-\x02\x02id\x0f\x06fields\x10\x04\x00\x05entry\x03\x00\x11\x01p\x12\x01r\x04\x07last-id\x0f\x0e\
-max-deleted-id\x0f\x05addedw\x07entries\x13\x04\x00\x0estream\
--entries\x03\x00\x14\x01r\x03\x04name\x01\x07last-id\x0f\x0centries-re\
-ad\x04\x04\x00\x05group\x03\x00\x16\x01r\x03\x04name\x01\x07seen-msw\tactive-\
-ms\x04\x04\x00\x08consumer\x03\x00\x18\x01r\x04\x02id\x0f\x08consumer\x01\x0cdeliv\
-ered-msw\ndeliveriesw\x04\x00\rpending-entry\x03\x00\x1a\x01\
-p\x19\x01r\x02\x05group\x17\tconsumers\x1c\x04\x00\x0cstream-group\x03\x00\
-\x1d\x01p\x1b\x01r\x02\x05group\x17\x07entries\x1f\x04\x00\x0estream-pending\
-\x03\x00\x20\x01r\x03\x08producer\x01\x04name\x01\x02id\x0f\x04\x00\x07message\x03\x00\"\x01\
-p#\x01r\x05\nduration-sw\x08size-maxw\x05addedw\ndupli\
-catesw\x08messages$\x04\x00\x10stream-producers\x03\x00%\x01r\
-\x03\ttype-names\x08encodingw\x0bfields-hashw\x04\x00\x0bmo\
-dule-form\x03\x00\'\x01r\x02\x04form(\x05value\x01\x04\x00\x0cmodule-va\
-lue\x03\x00)\x01r\x02\x04form(\x05parts\x10\x04\x00\x0cmodule-parts\x03\x00+\
-\x01r\x03\ttype-names\x07versionw\x06fields\x01\x04\x00\trdb-va\
-lue\x03\x00-\x01p\x01\x01p\x06\x01p\x08\x01q\x0f\x06string\x01\x01\x00\x06bitmap\x01\r\x00\x04l\
-ist\x01/\x00\x03set\x01/\x00\x04hash\x01\x10\x00\rexpiring-hash\x010\x00\ns\
-orted-set\x011\x00\x06stream\x01\x15\x00\x0cstream-group\x01\x1e\x00\x0es\
-tream-pending\x01!\x00\x07library\x01\x01\x00\x10stream-produ\
-cers\x01&\x00\x0cmodule-value\x01*\x00\x0cmodule-parts\x01,\x00\t\
-rdb-value\x01.\x00\x04\x00\x07content\x03\x002\x03\x00\x1coutboard:eng\
-ine/values@0.5.0\x05\x02\x02\x03\x00\x00\x06moment\x02\x03\x00\x01\x07conten\
-t\x01B\x12\x02\x03\x02\x01\x01\x04\x00\x05bytes\x03\x00\x00\x02\x03\x02\x01\x03\x04\x00\x06moment\x03\x00\x02\x02\x03\x02\
-\x01\x04\x04\x00\x07content\x03\x00\x04\x01m\x03\x03all\x08database\x03key\x04\x00\x05sc\
-ope\x03\x00\x06\x01kw\x01r\x07\x08databasey\x03key\x01\nexpires-ms\x08\x06\
-lengthw\x06numberw\x08has-more\x7f\x07content\x05\x04\x00\x05pie\
-ce\x03\x00\t\x01p\n\x01k\x01\x01r\x02\x06pieces\x0b\x04next\x0c\x04\x00\x04page\x03\x00\r\x01j\
-\x01\x0e\x01s\x01@\x05\x02at\x03\x08databasey\x05scope\x07\x06prefix\x01\x06cur\
-sor\x0c\x00\x0f\x04\x00\x04read\x01\x10\x04\x00\x20outboard:engine/key-ex\
-port@0.5.0\x05\x05\x04\x00%outboard:engine/with-key-\
-export@0.5.0\x04\x00\x0b\x15\x01\x00\x0fwith-key-export\x03\x00\x00\x00/\t\
-producers\x01\x0cprocessed-by\x01\rwit-component\x070\
-.254.2";
-    pub const KEY_IMPORT: &[u8] = b"\
-\x00asm\r\x00\x01\x00\x00\x19\x16wit-component-encoding\x04\x00\x07\x8e\x10\x01A\
-\x02\x01A\t\x01B&\x01p}\x04\x00\x05bytes\x03\x00\x00\x01p}\x04\x00\x06packed\x03\x00\x02\x01r\x03\x05\
-indexw\x07time-msw\x04seedw\x04\x00\x06moment\x03\x00\x04\x01r\x05\x08dat\
-abasey\x08protocol}\x0bkeeps-going\x7f\x08may-wait\x7f\n\
-has-waited\x7f\x04\x00\x07context\x03\x00\x06\x01r\x03\x05firsty\x04lastz\
-\x04stepy\x04\x00\rkey-positions\x03\x00\x08\x01ky\x01r\x07\x04names\x07su\
-mmarys\x06writes\x7f\x05waits\x7f\rarguments-miny\rarg\
-uments-max\n\x04keys\t\x04\x00\x0ccommand-spec\x03\x00\x0b\x01r\x02\x04n\
-ames\x06numbery\x04\x00\x06layout\x03\x00\r\x01r\x02\x06source\x0e\x06targ\
-et\x0e\x04\x00\nconversion\x03\x00\x0f\x01k\x01\x01r\x04\x05tabley\x03key\x01\x06be\
-fore\x11\x05after\x11\x04\x00\x06change\x03\x00\x12\x01p\x0e\x01p\x10\x01k\x0e\x01p\x0c\x01r\x0b\x04\
-names\x07versions\x06layout\x0e\x05reads\x14\x08converts\x15\t\
-publishes\x16\x06caches\x7f\tdatabasesy\x0creports-ke\
-ys\x7f\x0elong-arguments\x7f\x08commands\x17\x04\x00\x08manifest\
-\x03\x00\x18\x01m\x07\x04read\x05write\tscripting\x06pubsub\x05admin\
-\nconnection\x0btransaction\x04\x00\x08category\x03\x00\x1a\x01q\x03\
-\x03all\x00\x00\x08category\x01\x1b\x00\x07command\x01s\x00\x04\x00\x07subject\x03\
-\x00\x1c\x01r\x02\x06allows\x7f\x07subject\x1d\x04\x00\x04rule\x03\x00\x1e\x01p\x01\x01k\x20\x01p\
-\x1f\x01k\"\x01r\x02\x08patterns!\x05rules#\x04\x00\x0buser-limits\x03\x00\
-$\x03\x00\x1boutboard:engine/types@0.5.0\x05\x00\x02\x03\x00\x00\x05by\
-tes\x01B4\x02\x03\x02\x01\x01\x04\x00\x05bytes\x03\x00\x00\x01r\x02\x04name\x01\x05value\x01\x04\x00\
-\x05field\x03\x00\x02\x01kw\x01r\x03\x04name\x01\x05value\x01\nexpires-ms\x04\
-\x04\x00\x0eexpiring-field\x03\x00\x05\x01r\x02\x05scores\x06member\x01\x04\x00\
-\rscored-member\x03\x00\x07\x01r\x02\x06offsetw\x04data\x01\x04\x00\nbyt\
-e-range\x03\x00\t\x01p\n\x01r\x02\x06lengthw\x06ranges\x0b\x04\x00\x06bitma\
-p\x03\x00\x0c\x01r\x02\x02msw\x08sequencew\x04\x00\x08entry-id\x03\x00\x0e\x01p\x03\x01r\
-\x02\x02id\x0f\x06fields\x10\x04\x00\x05entry\x03\x00\x11\x01p\x12\x01r\x04\x07last-id\x0f\x0e\
-max-deleted-id\x0f\x05addedw\x07entries\x13\x04\x00\x0estream\
--entries\x03\x00\x14\x01r\x03\x04name\x01\x07last-id\x0f\x0centries-re\
-ad\x04\x04\x00\x05group\x03\x00\x16\x01r\x03\x04name\x01\x07seen-msw\tactive-\
-ms\x04\x04\x00\x08consumer\x03\x00\x18\x01r\x04\x02id\x0f\x08consumer\x01\x0cdeliv\
-ered-msw\ndeliveriesw\x04\x00\rpending-entry\x03\x00\x1a\x01\
-p\x19\x01r\x02\x05group\x17\tconsumers\x1c\x04\x00\x0cstream-group\x03\x00\
-\x1d\x01p\x1b\x01r\x02\x05group\x17\x07entries\x1f\x04\x00\x0estream-pending\
-\x03\x00\x20\x01r\x03\x08producer\x01\x04name\x01\x02id\x0f\x04\x00\x07message\x03\x00\"\x01\
-p#\x01r\x05\nduration-sw\x08size-maxw\x05addedw\ndupli\
-catesw\x08messages$\x04\x00\x10stream-producers\x03\x00%\x01r\
-\x03\ttype-names\x08encodingw\x0bfields-hashw\x04\x00\x0bmo\
-dule-form\x03\x00\'\x01r\x02\x04form(\x05value\x01\x04\x00\x0cmodule-va\
-lue\x03\x00)\x01r\x02\x04form(\x05parts\x10\x04\x00\x0cmodule-parts\x03\x00+\
-\x01r\x03\ttype-names\x07versionw\x06fields\x01\x04\x00\trdb-va\
-lue\x03\x00-\x01p\x01\x01p\x06\x01p\x08\x01q\x0f\x06string\x01\x01\x00\x06bitmap\x01\r\x00\x04l\
-ist\x01/\x00\x03set\x01/\x00\x04hash\x01\x10\x00\rexpiring-hash\x010\x00\ns\
-orted-set\x011\x00\x06stream\x01\x15\x00\x0cstream-group\x01\x1e\x00\x0es\
-tream-pending\x01!\x00\x07library\x01\x01\x00\x10stream-produ\
-cers\x01&\x00\x0cmodule-value\x01*\x00\x0cmodule-parts\x01,\x00\t\
-rdb-value\x01.\x00\x04\x00\x07content\x03\x002\x03\x00\x1coutboard:eng\
-ine/values@0.5.0\x05\x02\x02\x03\x00\x00\x06moment\x02\x03\x00\x01\x07conten\
-t\x01B\t\x02\x03\x02\x01\x01\x04\x00\x05bytes\x03\x00\x00\x02\x03\x02\x01\x03\x04\x00\x06moment\x03\x00\x02\x02\x03\x02\
-\x01\x04\x04\x00\x07content\x03\x00\x04\x01j\x00\x01s\x01@\x04\x02at\x03\x08databasey\x03ke\
-y\x01\x07content\x05\x00\x06\x04\x00\x03add\x01\x07\x04\x00\x20outboard:engine/\
-key-import@0.5.0\x05\x05\x04\x00%outboard:engine/wit\
-h-key-import@0.5.0\x04\x00\x0b\x15\x01\x00\x0fwith-key-import\
+\x03\x00\x18\x01s\x04\x00\x0buser-limits\x03\x00\x1a\x03\x00\x1boutboard:engine\
+/types@0.6.0\x05\x00\x02\x03\x00\x00\x05bytes\x02\x03\x00\x00\x06moment\x01B\x14\x02\x03\
+\x02\x01\x01\x04\x00\x05bytes\x03\x00\x00\x02\x03\x02\x01\x02\x04\x00\x06moment\x03\x00\x02\x01m\x02\x07pendi\
+ng\x06failed\x04\x00\x05queue\x03\x00\x04\x01r\x03\x02id\x01\x07commands\x06rea\
+sons\x04\x00\x0bfirst-timer\x03\x00\x06\x01kw\x01k\x07\x01r\x03\x06due-ms\x08\x05c\
+ountw\x05first\t\x04\x00\x0bqueue-state\x03\x00\n\x01j\x01\x0b\x01s\x01@\x02\x02a\
+t\x03\x05queue\x05\x00\x0c\x04\x00\x03due\x01\r\x01k\x01\x01@\x05\x02at\x03\x05queue\x05\x05cou\
+nty\x0breport-keys\x7f\x04only\x0e\x00\x0c\x04\x00\x03run\x01\x0f\x01@\x04\x02at\x03\x05\
+queue\x05\x02id\x01\x06reasons\x00\x0c\x04\x00\x08postpone\x01\x10\x04\x00\x1coutb\
+oard:engine/timers@0.6.0\x05\x03\x04\x00!outboard:en\
+gine/with-timers@0.6.0\x04\x00\x0b\x11\x01\x00\x0bwith-timers\
 \x03\x00\x00\x00/\tproducers\x01\x0cprocessed-by\x01\rwit-compo\
 nent\x070.254.2";
-    pub const ROW_IMPORT: &[u8] = b"\
-\x00asm\r\x00\x01\x00\x00\x19\x16wit-component-encoding\x04\x00\x07\xec\x07\x01A\
-\x02\x01A\x06\x01B&\x01p}\x04\x00\x05bytes\x03\x00\x00\x01p}\x04\x00\x06packed\x03\x00\x02\x01r\x03\x05\
+    pub const EXPIRY: &[u8] = b"\
+\x00asm\r\x00\x01\x00\x00\x19\x16wit-component-encoding\x04\x00\x07\xf6\x05\x01A\
+\x02\x01A\x06\x01B\x1c\x01p}\x04\x00\x05bytes\x03\x00\x00\x01p}\x04\x00\x06packed\x03\x00\x02\x01r\x03\x05\
 indexw\x07time-msw\x04seedw\x04\x00\x06moment\x03\x00\x04\x01r\x05\x08dat\
 abasey\x08protocol}\x0bkeeps-going\x7f\x08may-wait\x7f\n\
 has-waited\x7f\x04\x00\x07context\x03\x00\x06\x01r\x03\x05firsty\x04lastz\
@@ -8862,18 +8264,222 @@ fore\x11\x05after\x11\x04\x00\x06change\x03\x00\x12\x01p\x0e\x01p\x10\x01k\x0e\x
 names\x07versions\x06layout\x0e\x05reads\x14\x08converts\x15\t\
 publishes\x16\x06caches\x7f\tdatabasesy\x0creports-ke\
 ys\x7f\x0elong-arguments\x7f\x08commands\x17\x04\x00\x08manifest\
-\x03\x00\x18\x01m\x07\x04read\x05write\tscripting\x06pubsub\x05admin\
-\nconnection\x0btransaction\x04\x00\x08category\x03\x00\x1a\x01q\x03\
-\x03all\x00\x00\x08category\x01\x1b\x00\x07command\x01s\x00\x04\x00\x07subject\x03\
-\x00\x1c\x01r\x02\x06allows\x7f\x07subject\x1d\x04\x00\x04rule\x03\x00\x1e\x01p\x01\x01k\x20\x01p\
-\x1f\x01k\"\x01r\x02\x08patterns!\x05rules#\x04\x00\x0buser-limits\x03\x00\
-$\x03\x00\x1boutboard:engine/types@0.5.0\x05\x00\x02\x03\x00\x00\x05by\
-tes\x02\x03\x00\x00\x06moment\x01B\r\x02\x03\x02\x01\x01\x04\x00\x05bytes\x03\x00\x00\x02\x03\x02\x01\x02\x04\x00\
-\x06moment\x03\x00\x02\x01r\x03\x05tables\x03key\x01\x05value\x01\x04\x00\x03row\x03\x00\
-\x04\x01r\x02\x08positiony\x06reasons\x04\x00\x0brefused-row\x03\x00\x06\x01\
-p\x05\x01p\x07\x01j\x01\t\x01s\x01@\x03\x02at\x03\x05firsty\x04rows\x08\x00\n\x04\x00\x05writ\
-e\x01\x0b\x04\x00\x20outboard:engine/row-import@0.5.0\x05\x03\
-\x04\x00%outboard:engine/with-row-import@0.5.0\
-\x04\x00\x0b\x15\x01\x00\x0fwith-row-import\x03\x00\x00\x00/\tproducers\x01\x0cp\
-rocessed-by\x01\rwit-component\x070.254.2";
+\x03\x00\x18\x01s\x04\x00\x0buser-limits\x03\x00\x1a\x03\x00\x1boutboard:engine\
+/types@0.6.0\x05\x00\x02\x03\x00\x00\x05bytes\x02\x03\x00\x00\x06moment\x01B\t\x02\x03\
+\x02\x01\x01\x04\x00\x05bytes\x03\x00\x00\x02\x03\x02\x01\x02\x04\x00\x06moment\x03\x00\x02\x01p\x01\x01kw\x01j\x01\
+\x05\x01s\x01@\x03\x02at\x03\x08databasey\x04keys\x04\x00\x06\x04\x00\x0cbefore-wa\
+tch\x01\x07\x04\x00\x1coutboard:engine/expiry@0.6.0\x05\x03\x04\x00\
+!outboard:engine/with-expiry@0.6.0\x04\x00\x0b\x11\x01\x00\
+\x0bwith-expiry\x03\x00\x00\x00/\tproducers\x01\x0cprocessed-b\
+y\x01\rwit-component\x070.254.2";
+    pub const ACCESS: &[u8] = b"\
+\x00asm\r\x00\x01\x00\x00\x19\x16wit-component-encoding\x04\x00\x07\xa5\x08\x01A\
+\x02\x01A\t\x01B\x1c\x01p}\x04\x00\x05bytes\x03\x00\x00\x01p}\x04\x00\x06packed\x03\x00\x02\x01r\x03\x05\
+indexw\x07time-msw\x04seedw\x04\x00\x06moment\x03\x00\x04\x01r\x05\x08dat\
+abasey\x08protocol}\x0bkeeps-going\x7f\x08may-wait\x7f\n\
+has-waited\x7f\x04\x00\x07context\x03\x00\x06\x01r\x03\x05firsty\x04lastz\
+\x04stepy\x04\x00\rkey-positions\x03\x00\x08\x01ky\x01r\x07\x04names\x07su\
+mmarys\x06writes\x7f\x05waits\x7f\rarguments-miny\rarg\
+uments-max\n\x04keys\t\x04\x00\x0ccommand-spec\x03\x00\x0b\x01r\x02\x04n\
+ames\x06numbery\x04\x00\x06layout\x03\x00\r\x01r\x02\x06source\x0e\x06targ\
+et\x0e\x04\x00\nconversion\x03\x00\x0f\x01k\x01\x01r\x04\x05tabley\x03key\x01\x06be\
+fore\x11\x05after\x11\x04\x00\x06change\x03\x00\x12\x01p\x0e\x01p\x10\x01k\x0e\x01p\x0c\x01r\x0b\x04\
+names\x07versions\x06layout\x0e\x05reads\x14\x08converts\x15\t\
+publishes\x16\x06caches\x7f\tdatabasesy\x0creports-ke\
+ys\x7f\x0elong-arguments\x7f\x08commands\x17\x04\x00\x08manifest\
+\x03\x00\x18\x01s\x04\x00\x0buser-limits\x03\x00\x1a\x03\x00\x1boutboard:engine\
+/types@0.6.0\x05\x00\x02\x03\x00\x00\x05bytes\x02\x03\x00\x00\x06packed\x02\x03\x00\x00\x06\
+moment\x02\x03\x00\x00\x07context\x02\x03\x00\x00\x0buser-limits\x01B\x1a\x02\x03\x02\
+\x01\x01\x04\x00\x05bytes\x03\x00\x00\x02\x03\x02\x01\x02\x04\x00\x06packed\x03\x00\x02\x02\x03\x02\x01\x03\x04\x00\x06mo\
+ment\x03\x00\x04\x02\x03\x02\x01\x04\x04\x00\x07context\x03\x00\x06\x02\x03\x02\x01\x05\x04\x00\x0buser-li\
+mits\x03\x00\x08\x01r\x02\x08patterns\x7f\x05rules\x7f\x04\x00\x08enforced\x03\x00\
+\n\x01ps\x01q\x02\x0bno-replicas\x00\x00\rout-of-memory\x01\x0c\x00\x04\x00\
+\x07refusal\x03\x00\r\x01@\x00\x00\x0b\x04\x00\x08enforces\x01\x0f\x01k\x0e\x01j\x01\x01\x01s\x01@\
+\x05\x02at\x05\x07context\x07\x06limits\t\x07refusal\x10\x07command\x03\
+\x00\x11\x04\x00\x05apply\x01\x12\x01@\x04\x02at\x05\x07context\x07\x06limits\t\x07com\
+mand\x03\x00\x11\x04\x00\x05query\x01\x13\x01j\x00\x01s\x01@\x04\x02at\x05\x08databasey\x06\
+limits\t\x07command\x03\x00\x14\x04\x00\x05check\x01\x15\x04\x00\x1coutboard:\
+engine/access@0.6.0\x05\x06\x04\x00!outboard:engine/\
+with-access@0.6.0\x04\x00\x0b\x11\x01\x00\x0bwith-access\x03\x00\x00\x00/\
+\tproducers\x01\x0cprocessed-by\x01\rwit-component\x07\
+0.254.2";
+    pub const SETTINGS: &[u8] = b"\
+\x00asm\r\x00\x01\x00\x00\x19\x16wit-component-encoding\x04\x00\x07\x81\x06\x01A\
+\x02\x01A\x05\x01B\x1c\x01p}\x04\x00\x05bytes\x03\x00\x00\x01p}\x04\x00\x06packed\x03\x00\x02\x01r\x03\x05\
+indexw\x07time-msw\x04seedw\x04\x00\x06moment\x03\x00\x04\x01r\x05\x08dat\
+abasey\x08protocol}\x0bkeeps-going\x7f\x08may-wait\x7f\n\
+has-waited\x7f\x04\x00\x07context\x03\x00\x06\x01r\x03\x05firsty\x04lastz\
+\x04stepy\x04\x00\rkey-positions\x03\x00\x08\x01ky\x01r\x07\x04names\x07su\
+mmarys\x06writes\x7f\x05waits\x7f\rarguments-miny\rarg\
+uments-max\n\x04keys\t\x04\x00\x0ccommand-spec\x03\x00\x0b\x01r\x02\x04n\
+ames\x06numbery\x04\x00\x06layout\x03\x00\r\x01r\x02\x06source\x0e\x06targ\
+et\x0e\x04\x00\nconversion\x03\x00\x0f\x01k\x01\x01r\x04\x05tabley\x03key\x01\x06be\
+fore\x11\x05after\x11\x04\x00\x06change\x03\x00\x12\x01p\x0e\x01p\x10\x01k\x0e\x01p\x0c\x01r\x0b\x04\
+names\x07versions\x06layout\x0e\x05reads\x14\x08converts\x15\t\
+publishes\x16\x06caches\x7f\tdatabasesy\x0creports-ke\
+ys\x7f\x0elong-arguments\x7f\x08commands\x17\x04\x00\x08manifest\
+\x03\x00\x18\x01s\x04\x00\x0buser-limits\x03\x00\x1a\x03\x00\x1boutboard:engine\
+/types@0.6.0\x05\x00\x02\x03\x00\x00\x06moment\x01B\x0b\x02\x03\x02\x01\x01\x04\x00\x06mome\
+nt\x03\x00\x00\x01r\x02\x04names\x05valuex\x04\x00\x07setting\x03\x00\x02\x01p\x03\x01j\x01\
+\x04\x01s\x01@\x01\x02at\x01\x00\x05\x04\x00\x03get\x01\x06\x01j\x00\x01s\x01@\x02\x02at\x01\x08setting\
+s\x04\x00\x07\x04\x00\x03set\x01\x08\x04\x00\x1eoutboard:engine/settings@\
+0.6.0\x05\x02\x04\x00#outboard:engine/with-settings@\
+0.6.0\x04\x00\x0b\x13\x01\x00\rwith-settings\x03\x00\x00\x00/\tproducers\
+\x01\x0cprocessed-by\x01\rwit-component\x070.254.2";
+    pub const COUNTS: &[u8] = b"\
+\x00asm\r\x00\x01\x00\x00\x19\x16wit-component-encoding\x04\x00\x07\xc4\x06\x01A\
+\x02\x01A\x06\x01B\x1c\x01p}\x04\x00\x05bytes\x03\x00\x00\x01p}\x04\x00\x06packed\x03\x00\x02\x01r\x03\x05\
+indexw\x07time-msw\x04seedw\x04\x00\x06moment\x03\x00\x04\x01r\x05\x08dat\
+abasey\x08protocol}\x0bkeeps-going\x7f\x08may-wait\x7f\n\
+has-waited\x7f\x04\x00\x07context\x03\x00\x06\x01r\x03\x05firsty\x04lastz\
+\x04stepy\x04\x00\rkey-positions\x03\x00\x08\x01ky\x01r\x07\x04names\x07su\
+mmarys\x06writes\x7f\x05waits\x7f\rarguments-miny\rarg\
+uments-max\n\x04keys\t\x04\x00\x0ccommand-spec\x03\x00\x0b\x01r\x02\x04n\
+ames\x06numbery\x04\x00\x06layout\x03\x00\r\x01r\x02\x06source\x0e\x06targ\
+et\x0e\x04\x00\nconversion\x03\x00\x0f\x01k\x01\x01r\x04\x05tabley\x03key\x01\x06be\
+fore\x11\x05after\x11\x04\x00\x06change\x03\x00\x12\x01p\x0e\x01p\x10\x01k\x0e\x01p\x0c\x01r\x0b\x04\
+names\x07versions\x06layout\x0e\x05reads\x14\x08converts\x15\t\
+publishes\x16\x06caches\x7f\tdatabasesy\x0creports-ke\
+ys\x7f\x0elong-arguments\x7f\x08commands\x17\x04\x00\x08manifest\
+\x03\x00\x18\x01s\x04\x00\x0buser-limits\x03\x00\x1a\x03\x00\x1boutboard:engine\
+/types@0.6.0\x05\x00\x02\x03\x00\x00\x05bytes\x02\x03\x00\x00\x06moment\x01B\x0f\x02\x03\
+\x02\x01\x01\x04\x00\x05bytes\x03\x00\x00\x02\x03\x02\x01\x02\x04\x00\x06moment\x03\x00\x02\x01m\x02\x08expir\
+ies\x07scripts\x04\x00\x07counted\x03\x00\x04\x01k\x01\x01r\x02\x05countw\x04ne\
+xt\x06\x04\x00\x05tally\x03\x00\x07\x01p\x05\x01@\x00\x00\t\x04\x00\x07offered\x01\n\x01j\x01\x08\x01s\
+\x01@\x04\x02at\x03\x08databasey\x04what\x05\x06cursor\x06\x00\x0b\x04\x00\x05coun\
+t\x01\x0c\x04\x00\x1coutboard:engine/counts@0.6.0\x05\x03\x04\x00!o\
+utboard:engine/with-counts@0.6.0\x04\x00\x0b\x11\x01\x00\x0bw\
+ith-counts\x03\x00\x00\x00/\tproducers\x01\x0cprocessed-by\x01\
+\rwit-component\x070.254.2";
+    pub const KEY_EXPORT: &[u8] = b"\
+\x00asm\r\x00\x01\x00\x00\x19\x16wit-component-encoding\x04\x00\x07\xf5\x0f\x01A\
+\x02\x01A\t\x01B\x1c\x01p}\x04\x00\x05bytes\x03\x00\x00\x01p}\x04\x00\x06packed\x03\x00\x02\x01r\x03\x05\
+indexw\x07time-msw\x04seedw\x04\x00\x06moment\x03\x00\x04\x01r\x05\x08dat\
+abasey\x08protocol}\x0bkeeps-going\x7f\x08may-wait\x7f\n\
+has-waited\x7f\x04\x00\x07context\x03\x00\x06\x01r\x03\x05firsty\x04lastz\
+\x04stepy\x04\x00\rkey-positions\x03\x00\x08\x01ky\x01r\x07\x04names\x07su\
+mmarys\x06writes\x7f\x05waits\x7f\rarguments-miny\rarg\
+uments-max\n\x04keys\t\x04\x00\x0ccommand-spec\x03\x00\x0b\x01r\x02\x04n\
+ames\x06numbery\x04\x00\x06layout\x03\x00\r\x01r\x02\x06source\x0e\x06targ\
+et\x0e\x04\x00\nconversion\x03\x00\x0f\x01k\x01\x01r\x04\x05tabley\x03key\x01\x06be\
+fore\x11\x05after\x11\x04\x00\x06change\x03\x00\x12\x01p\x0e\x01p\x10\x01k\x0e\x01p\x0c\x01r\x0b\x04\
+names\x07versions\x06layout\x0e\x05reads\x14\x08converts\x15\t\
+publishes\x16\x06caches\x7f\tdatabasesy\x0creports-ke\
+ys\x7f\x0elong-arguments\x7f\x08commands\x17\x04\x00\x08manifest\
+\x03\x00\x18\x01s\x04\x00\x0buser-limits\x03\x00\x1a\x03\x00\x1boutboard:engine\
+/types@0.6.0\x05\x00\x02\x03\x00\x00\x05bytes\x01B4\x02\x03\x02\x01\x01\x04\x00\x05bytes\
+\x03\x00\x00\x01r\x02\x04name\x01\x05value\x01\x04\x00\x05field\x03\x00\x02\x01kw\x01r\x03\x04nam\
+e\x01\x05value\x01\nexpires-ms\x04\x04\x00\x0eexpiring-field\x03\x00\
+\x05\x01r\x02\x05scores\x06member\x01\x04\x00\rscored-member\x03\x00\x07\x01r\
+\x02\x06offsetw\x04data\x01\x04\x00\nbyte-range\x03\x00\t\x01p\n\x01r\x02\x06le\
+ngthw\x06ranges\x0b\x04\x00\x06bitmap\x03\x00\x0c\x01r\x02\x02msw\x08sequenc\
+ew\x04\x00\x08entry-id\x03\x00\x0e\x01p\x03\x01r\x02\x02id\x0f\x06fields\x10\x04\x00\x05ent\
+ry\x03\x00\x11\x01p\x12\x01r\x04\x07last-id\x0f\x0emax-deleted-id\x0f\x05add\
+edw\x07entries\x13\x04\x00\x0estream-entries\x03\x00\x14\x01r\x03\x04name\
+\x01\x07last-id\x0f\x0centries-read\x04\x04\x00\x05group\x03\x00\x16\x01r\x03\x04n\
+ame\x01\x07seen-msw\tactive-ms\x04\x04\x00\x08consumer\x03\x00\x18\x01r\
+\x04\x02id\x0f\x08consumer\x01\x0cdelivered-msw\ndeliveries\
+w\x04\x00\rpending-entry\x03\x00\x1a\x01p\x19\x01r\x02\x05group\x17\tconsum\
+ers\x1c\x04\x00\x0cstream-group\x03\x00\x1d\x01p\x1b\x01r\x02\x05group\x17\x07entr\
+ies\x1f\x04\x00\x0estream-pending\x03\x00\x20\x01r\x03\x08producer\x01\x04na\
+me\x01\x02id\x0f\x04\x00\x07message\x03\x00\"\x01p#\x01r\x05\nduration-sw\x08s\
+ize-maxw\x05addedw\nduplicatesw\x08messages$\x04\x00\x10\
+stream-producers\x03\x00%\x01r\x03\ttype-names\x08encodi\
+ngw\x0bfields-hashw\x04\x00\x0bmodule-form\x03\x00\'\x01r\x02\x04for\
+m(\x05value\x01\x04\x00\x0cmodule-value\x03\x00)\x01r\x02\x04form(\x05par\
+ts\x10\x04\x00\x0cmodule-parts\x03\x00+\x01r\x03\ttype-names\x07vers\
+ionw\x06fields\x01\x04\x00\trdb-value\x03\x00-\x01p\x01\x01p\x06\x01p\x08\x01q\x0f\x06\
+string\x01\x01\x00\x06bitmap\x01\r\x00\x04list\x01/\x00\x03set\x01/\x00\x04hash\x01\
+\x10\x00\rexpiring-hash\x010\x00\nsorted-set\x011\x00\x06stream\
+\x01\x15\x00\x0cstream-group\x01\x1e\x00\x0estream-pending\x01!\x00\x07li\
+brary\x01\x01\x00\x10stream-producers\x01&\x00\x0cmodule-valu\
+e\x01*\x00\x0cmodule-parts\x01,\x00\trdb-value\x01.\x00\x04\x00\x07cont\
+ent\x03\x002\x03\x00\x1coutboard:engine/values@0.6.0\x05\x02\x02\
+\x03\x00\x00\x06moment\x02\x03\x00\x01\x07content\x01B\x12\x02\x03\x02\x01\x01\x04\x00\x05bytes\x03\x00\
+\x00\x02\x03\x02\x01\x03\x04\x00\x06moment\x03\x00\x02\x02\x03\x02\x01\x04\x04\x00\x07content\x03\x00\x04\x01m\x03\x03\
+all\x08database\x03key\x04\x00\x05scope\x03\x00\x06\x01kw\x01r\x07\x08databa\
+sey\x03key\x01\nexpires-ms\x08\x06lengthw\x06numberw\x08has\
+-more\x7f\x07content\x05\x04\x00\x05piece\x03\x00\t\x01p\n\x01k\x01\x01r\x02\x06piec\
+es\x0b\x04next\x0c\x04\x00\x04page\x03\x00\r\x01j\x01\x0e\x01s\x01@\x05\x02at\x03\x08databas\
+ey\x05scope\x07\x06prefix\x01\x06cursor\x0c\x00\x0f\x04\x00\x04read\x01\x10\x04\x00\x20o\
+utboard:engine/key-export@0.6.0\x05\x05\x04\x00%outb\
+oard:engine/with-key-export@0.6.0\x04\x00\x0b\x15\x01\x00\x0f\
+with-key-export\x03\x00\x00\x00/\tproducers\x01\x0cprocesse\
+d-by\x01\rwit-component\x070.254.2";
+    pub const KEY_IMPORT: &[u8] = b"\
+\x00asm\r\x00\x01\x00\x00\x19\x16wit-component-encoding\x04\x00\x07\xdb\x0e\x01A\
+\x02\x01A\t\x01B\x1c\x01p}\x04\x00\x05bytes\x03\x00\x00\x01p}\x04\x00\x06packed\x03\x00\x02\x01r\x03\x05\
+indexw\x07time-msw\x04seedw\x04\x00\x06moment\x03\x00\x04\x01r\x05\x08dat\
+abasey\x08protocol}\x0bkeeps-going\x7f\x08may-wait\x7f\n\
+has-waited\x7f\x04\x00\x07context\x03\x00\x06\x01r\x03\x05firsty\x04lastz\
+\x04stepy\x04\x00\rkey-positions\x03\x00\x08\x01ky\x01r\x07\x04names\x07su\
+mmarys\x06writes\x7f\x05waits\x7f\rarguments-miny\rarg\
+uments-max\n\x04keys\t\x04\x00\x0ccommand-spec\x03\x00\x0b\x01r\x02\x04n\
+ames\x06numbery\x04\x00\x06layout\x03\x00\r\x01r\x02\x06source\x0e\x06targ\
+et\x0e\x04\x00\nconversion\x03\x00\x0f\x01k\x01\x01r\x04\x05tabley\x03key\x01\x06be\
+fore\x11\x05after\x11\x04\x00\x06change\x03\x00\x12\x01p\x0e\x01p\x10\x01k\x0e\x01p\x0c\x01r\x0b\x04\
+names\x07versions\x06layout\x0e\x05reads\x14\x08converts\x15\t\
+publishes\x16\x06caches\x7f\tdatabasesy\x0creports-ke\
+ys\x7f\x0elong-arguments\x7f\x08commands\x17\x04\x00\x08manifest\
+\x03\x00\x18\x01s\x04\x00\x0buser-limits\x03\x00\x1a\x03\x00\x1boutboard:engine\
+/types@0.6.0\x05\x00\x02\x03\x00\x00\x05bytes\x01B4\x02\x03\x02\x01\x01\x04\x00\x05bytes\
+\x03\x00\x00\x01r\x02\x04name\x01\x05value\x01\x04\x00\x05field\x03\x00\x02\x01kw\x01r\x03\x04nam\
+e\x01\x05value\x01\nexpires-ms\x04\x04\x00\x0eexpiring-field\x03\x00\
+\x05\x01r\x02\x05scores\x06member\x01\x04\x00\rscored-member\x03\x00\x07\x01r\
+\x02\x06offsetw\x04data\x01\x04\x00\nbyte-range\x03\x00\t\x01p\n\x01r\x02\x06le\
+ngthw\x06ranges\x0b\x04\x00\x06bitmap\x03\x00\x0c\x01r\x02\x02msw\x08sequenc\
+ew\x04\x00\x08entry-id\x03\x00\x0e\x01p\x03\x01r\x02\x02id\x0f\x06fields\x10\x04\x00\x05ent\
+ry\x03\x00\x11\x01p\x12\x01r\x04\x07last-id\x0f\x0emax-deleted-id\x0f\x05add\
+edw\x07entries\x13\x04\x00\x0estream-entries\x03\x00\x14\x01r\x03\x04name\
+\x01\x07last-id\x0f\x0centries-read\x04\x04\x00\x05group\x03\x00\x16\x01r\x03\x04n\
+ame\x01\x07seen-msw\tactive-ms\x04\x04\x00\x08consumer\x03\x00\x18\x01r\
+\x04\x02id\x0f\x08consumer\x01\x0cdelivered-msw\ndeliveries\
+w\x04\x00\rpending-entry\x03\x00\x1a\x01p\x19\x01r\x02\x05group\x17\tconsum\
+ers\x1c\x04\x00\x0cstream-group\x03\x00\x1d\x01p\x1b\x01r\x02\x05group\x17\x07entr\
+ies\x1f\x04\x00\x0estream-pending\x03\x00\x20\x01r\x03\x08producer\x01\x04na\
+me\x01\x02id\x0f\x04\x00\x07message\x03\x00\"\x01p#\x01r\x05\nduration-sw\x08s\
+ize-maxw\x05addedw\nduplicatesw\x08messages$\x04\x00\x10\
+stream-producers\x03\x00%\x01r\x03\ttype-names\x08encodi\
+ngw\x0bfields-hashw\x04\x00\x0bmodule-form\x03\x00\'\x01r\x02\x04for\
+m(\x05value\x01\x04\x00\x0cmodule-value\x03\x00)\x01r\x02\x04form(\x05par\
+ts\x10\x04\x00\x0cmodule-parts\x03\x00+\x01r\x03\ttype-names\x07vers\
+ionw\x06fields\x01\x04\x00\trdb-value\x03\x00-\x01p\x01\x01p\x06\x01p\x08\x01q\x0f\x06\
+string\x01\x01\x00\x06bitmap\x01\r\x00\x04list\x01/\x00\x03set\x01/\x00\x04hash\x01\
+\x10\x00\rexpiring-hash\x010\x00\nsorted-set\x011\x00\x06stream\
+\x01\x15\x00\x0cstream-group\x01\x1e\x00\x0estream-pending\x01!\x00\x07li\
+brary\x01\x01\x00\x10stream-producers\x01&\x00\x0cmodule-valu\
+e\x01*\x00\x0cmodule-parts\x01,\x00\trdb-value\x01.\x00\x04\x00\x07cont\
+ent\x03\x002\x03\x00\x1coutboard:engine/values@0.6.0\x05\x02\x02\
+\x03\x00\x00\x06moment\x02\x03\x00\x01\x07content\x01B\t\x02\x03\x02\x01\x01\x04\x00\x05bytes\x03\x00\
+\x00\x02\x03\x02\x01\x03\x04\x00\x06moment\x03\x00\x02\x02\x03\x02\x01\x04\x04\x00\x07content\x03\x00\x04\x01j\x00\x01\
+s\x01@\x04\x02at\x03\x08databasey\x03key\x01\x07content\x05\x00\x06\x04\x00\x03add\
+\x01\x07\x04\x00\x20outboard:engine/key-import@0.6.0\x05\x05\x04\
+\x00%outboard:engine/with-key-import@0.6.0\x04\
+\x00\x0b\x15\x01\x00\x0fwith-key-import\x03\x00\x00\x00/\tproducers\x01\x0cpr\
+ocessed-by\x01\rwit-component\x070.254.2";
+    pub const ROW_IMPORT: &[u8] = b"\
+\x00asm\r\x00\x01\x00\x00\x19\x16wit-component-encoding\x04\x00\x07\xb9\x06\x01A\
+\x02\x01A\x06\x01B\x1c\x01p}\x04\x00\x05bytes\x03\x00\x00\x01p}\x04\x00\x06packed\x03\x00\x02\x01r\x03\x05\
+indexw\x07time-msw\x04seedw\x04\x00\x06moment\x03\x00\x04\x01r\x05\x08dat\
+abasey\x08protocol}\x0bkeeps-going\x7f\x08may-wait\x7f\n\
+has-waited\x7f\x04\x00\x07context\x03\x00\x06\x01r\x03\x05firsty\x04lastz\
+\x04stepy\x04\x00\rkey-positions\x03\x00\x08\x01ky\x01r\x07\x04names\x07su\
+mmarys\x06writes\x7f\x05waits\x7f\rarguments-miny\rarg\
+uments-max\n\x04keys\t\x04\x00\x0ccommand-spec\x03\x00\x0b\x01r\x02\x04n\
+ames\x06numbery\x04\x00\x06layout\x03\x00\r\x01r\x02\x06source\x0e\x06targ\
+et\x0e\x04\x00\nconversion\x03\x00\x0f\x01k\x01\x01r\x04\x05tabley\x03key\x01\x06be\
+fore\x11\x05after\x11\x04\x00\x06change\x03\x00\x12\x01p\x0e\x01p\x10\x01k\x0e\x01p\x0c\x01r\x0b\x04\
+names\x07versions\x06layout\x0e\x05reads\x14\x08converts\x15\t\
+publishes\x16\x06caches\x7f\tdatabasesy\x0creports-ke\
+ys\x7f\x0elong-arguments\x7f\x08commands\x17\x04\x00\x08manifest\
+\x03\x00\x18\x01s\x04\x00\x0buser-limits\x03\x00\x1a\x03\x00\x1boutboard:engine\
+/types@0.6.0\x05\x00\x02\x03\x00\x00\x05bytes\x02\x03\x00\x00\x06moment\x01B\r\x02\x03\
+\x02\x01\x01\x04\x00\x05bytes\x03\x00\x00\x02\x03\x02\x01\x02\x04\x00\x06moment\x03\x00\x02\x01r\x03\x05table\
+s\x03key\x01\x05value\x01\x04\x00\x03row\x03\x00\x04\x01r\x02\x08positiony\x06reas\
+ons\x04\x00\x0brefused-row\x03\x00\x06\x01p\x05\x01p\x07\x01j\x01\t\x01s\x01@\x03\x02at\x03\x05\
+firsty\x04rows\x08\x00\n\x04\x00\x05write\x01\x0b\x04\x00\x20outboard:engi\
+ne/row-import@0.6.0\x05\x03\x04\x00%outboard:engine/\
+with-row-import@0.6.0\x04\x00\x0b\x15\x01\x00\x0fwith-row-imp\
+ort\x03\x00\x00\x00/\tproducers\x01\x0cprocessed-by\x01\rwit-co\
+mponent\x070.254.2";
 }

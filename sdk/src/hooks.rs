@@ -46,7 +46,7 @@
 //! Within an engine, a hook is a command with a reserved name, such as `HOUSEKEEPING-DUE`. A test can
 //! call it by this name, and a `#[command]` with the name serves the same interface. The interfaces
 //! `access`, `key-export` and `key-import` have only this form. An extension inherits them from
-//! `redis`, whose modules `patterns`, `scripts::rules` and `transfer` describe their words.
+//! `redis`, whose modules `limits` and `transfer` describe their words.
 
 use crate::{Key, OneOrMore, Result, Store, Value, View};
 
@@ -73,6 +73,11 @@ pub type GetSettings = fn(&View<'_>) -> Result<Vec<(String, i64)>>;
 /// or neither.
 pub type SetSettings = fn(&mut Store<'_>, OneOrMore<(String, i64)>) -> Result<()>;
 
+/// `check_access` answers `ACL DRYRUN` for a module of `redis` that refuses commands itself. It gets the
+/// words of any command, within the limits of the user, and returns the error beginning with `NOPERM`
+/// that this command would get.
+pub type CheckAccess = fn(&View<'_>, OneOrMore<Vec<u8>>) -> Result<()>;
+
 /// The names of the commands. All begin with that of the first.
 pub(crate) mod name {
     pub(crate) const RUN: &str = "HOUSEKEEPING";
@@ -91,6 +96,9 @@ pub(crate) mod name {
     pub(crate) const PATTERNS_RO: &str = "HOUSEKEEPING-PATTERNS_RO";
     pub(crate) const RULES: &str = "HOUSEKEEPING-RULES";
     pub(crate) const RULES_RO: &str = "HOUSEKEEPING-RULES_RO";
+    pub(crate) const LIMITS: &str = "HOUSEKEEPING-LIMITS";
+    pub(crate) const LIMITS_RO: &str = "HOUSEKEEPING-LIMITS_RO";
+    pub(crate) const CHECK: &str = "HOUSEKEEPING-CHECK";
     pub(crate) const EXPORT: &str = "HOUSEKEEPING-EXPORT";
     pub(crate) const IMPORT: &str = "HOUSEKEEPING-IMPORT";
 }

@@ -186,6 +186,8 @@ pub use outboard_sdk_macros::module;
 /// - `key_types: [BLOOM]` adds types of keys to `redis`: see `redis_commands::KeyType`.
 /// - `on_change: { "user:*" => function }` runs a function when keys of the base change: see
 ///   [`triggers`], also for `key_table`.
+/// - `categories: { "PURGE": [slow, dangerous] }` puts commands into ACL categories of Redis, besides
+///   `read` or `write`. Other commands are in `slow`.
 /// - `reads: ["visits/1"]` lists other layouts that the engine can use as they are.
 /// - `converts: ["visits/1" => (from_v1, to_v1)]` lists layouts that the engine can convert: with
 ///   the first function to its own layout, with the second one back. Each function converts one
@@ -376,17 +378,17 @@ macro_rules! export {
                     }
                 }
                 type Commands = optional::WithoutHooks<OutboardEngine, Component>;
-                $crate::export_interface!(Commands, commands, __export_outboard_engine_commands_0_5_0_cabi);
-                $crate::export_interface!(OutboardEngine, conversion, __export_outboard_engine_conversion_0_5_0_cabi);
-                $crate::export_interface!(Component, housekeeping, __export_outboard_engine_housekeeping_0_5_0_cabi);
-                $crate::export_interface!(Component, timers, __export_outboard_engine_timers_0_5_0_cabi);
-                $crate::export_interface!(Component, expiry, __export_outboard_engine_expiry_0_5_0_cabi);
-                $crate::export_interface!(Component, access, __export_outboard_engine_access_0_5_0_cabi);
-                $crate::export_interface!(Component, settings, __export_outboard_engine_settings_0_5_0_cabi);
-                $crate::export_interface!(Component, counts, __export_outboard_engine_counts_0_5_0_cabi);
-                $crate::export_interface!(Component, key_export, __export_outboard_engine_key_export_0_5_0_cabi);
-                $crate::export_interface!(Component, key_import, __export_outboard_engine_key_import_0_5_0_cabi);
-                $crate::export_interface!(Component, row_import, __export_outboard_engine_row_import_0_5_0_cabi);
+                $crate::export_interface!(Commands, commands, __export_outboard_engine_commands_0_6_0_cabi);
+                $crate::export_interface!(OutboardEngine, conversion, __export_outboard_engine_conversion_0_6_0_cabi);
+                $crate::export_interface!(Component, housekeeping, __export_outboard_engine_housekeeping_0_6_0_cabi);
+                $crate::export_interface!(Component, timers, __export_outboard_engine_timers_0_6_0_cabi);
+                $crate::export_interface!(Component, expiry, __export_outboard_engine_expiry_0_6_0_cabi);
+                $crate::export_interface!(Component, access, __export_outboard_engine_access_0_6_0_cabi);
+                $crate::export_interface!(Component, settings, __export_outboard_engine_settings_0_6_0_cabi);
+                $crate::export_interface!(Component, counts, __export_outboard_engine_counts_0_6_0_cabi);
+                $crate::export_interface!(Component, key_export, __export_outboard_engine_key_export_0_6_0_cabi);
+                $crate::export_interface!(Component, key_import, __export_outboard_engine_key_import_0_6_0_cabi);
+                $crate::export_interface!(Component, row_import, __export_outboard_engine_row_import_0_6_0_cabi);
         $crate::export_world!(REQUIRED if true);
         $crate::export_world!(HOUSEKEEPING if OFFERS.housekeeping);
         $crate::export_world!(TIMERS if OFFERS.timers);

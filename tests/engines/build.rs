@@ -6,7 +6,7 @@ use outboard_component::Build;
 use std::path::PathBuf;
 
 /// The packages of the engines, which are also their directories.
-const ENGINES: [&str; 12] = [
+const ENGINES: [&str; 13] = [
     "any-tables",
     "module-lists",
     "shop-versions",
@@ -17,16 +17,18 @@ const ENGINES: [&str; 12] = [
     "chores-kv",
     "notary",
     "notary-redis",
+    "relay",
     "stock",
     "stock-kv",
 ];
 /// What they depend on, from the top of the workspace.
-const SHARED: [&str; 13] = [
+const SHARED: [&str; 14] = [
     "Cargo.toml",
     "Cargo.lock",
     "rust-toolchain.toml",
     "sdk/Cargo.toml",
     "sdk/engine.wit",
+    "sdk/access",
     "sdk/macros",
     "sdk/src",
     "sdk/tables",

@@ -15,7 +15,7 @@ mod records;
 
 outboard_sdk::engine! {
     name: "redb",
-    version: "0.3.0",
+    version: "0.3.1",
     layout: "redb/1",
     storage: STORAGE,
     reports_keys: true,

@@ -30,7 +30,7 @@
 //!
 //! - `keyspace` finds, writes and removes keys, and frees what expired and deleted keys leave.
 //! - [`key_types`] lets a module define a type of key.
-//! - `patterns` keeps a user with key patterns away from other keys.
+//! - `limits` keeps a limited user away from other keys, channels and commands.
 //! - `tree` holds the elements of a collection, however many there are.
 //! - Each data type has a module with its encoding and its commands.
 //!
@@ -52,12 +52,12 @@ mod hyperloglog;
 pub mod key_types;
 mod keys;
 mod keyspace;
+mod limits;
 mod list;
 mod long_double;
 mod long_string;
 mod numbers;
 mod output;
-mod patterns;
 mod rest;
 mod scripts;
 mod set;
@@ -76,11 +76,11 @@ pub use expiry::{Expiries, expiries};
 pub use functions::*;
 pub use key_types::{KeyType, OldEncoding, Raw, rdb};
 pub use keyspace::DATABASES;
-pub use patterns::may_use_prefix;
+pub use limits::{may_change_prefix, may_read_key, may_use_prefix};
 
 outboard_sdk::engine! {
     name: "redis",
-    version: "0.3.0",
+    version: "0.4.0",
     layout: "redis/1",
     reads: ["redis/2", "redis/3"],
     converts: [
@@ -123,8 +123,7 @@ pub const COMMANDS: &[Command] = concat_commands![
     sort::COMMANDS,
     housekeeping::COMMANDS,
     transfer::COMMANDS,
-    patterns::COMMANDS,
-    scripts::rules::COMMANDS,
+    limits::COMMANDS,
     scripts::libraries::COMMANDS,
     settings::COMMANDS,
 ];

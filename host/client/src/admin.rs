@@ -6,8 +6,10 @@ use crate::call::{expect_response, unexpected_response};
 use crate::client::Client;
 use crate::error::ClientError;
 use crate::retry_decision::RetryPolicy;
+use bytes::Bytes;
 use outboard_wire::client::{AdminRequest, CommandInfo, EngineInfo, LocalRequest, RequestBody, Response};
 use outboard_wire::manifest::ModuleSpec;
+use outboard_wire::passwords::WithPassword;
 use outboard_wire::report::{NodeReport, ReportRequest};
 use outboard_wire::status::{ClusterStatus, NodeStatus};
 
@@ -84,6 +86,24 @@ impl Client {
         match self.engine_commands().await {
             Ok(commands) => !commands.iter().any(|command| command.name.eq_ignore_ascii_case(name)),
             Err(_) => error.unknown_command().is_some(),
+        }
+    }
+
+    /// Rejects a command of Redis that may contain a password, unless the engine has it.
+    pub(crate) async fn keep_passwords(&self, words: &[Bytes]) -> Result<(), ClientError> {
+        let Some(secret) = WithPassword::find(words) else { return Ok(()) };
+        let is_called = |command: &CommandInfo| {
+            let mut words = words.iter();
+            command
+                .name
+                .split('|')
+                .all(|own| words.next().is_some_and(|word| word.eq_ignore_ascii_case(own.as_bytes())))
+        };
+        match Box::pin(self.engine_commands()).await {
+            Ok(commands) if !commands.iter().any(is_called) => Err(ClientError::Rejected(secret.rejection())),
+            // The node is of a release that does not list them.
+            Ok(_) | Err(ClientError::Invalid(_)) => Ok(()),
+            Err(error) => Err(error),
         }
     }
 

@@ -76,6 +76,7 @@ impl<'a> Call<'a> {
 
     /// Sends the command and returns the reply as the bytes that the engine wrote.
     pub async fn send_raw(mut self) -> Result<Bytes, ClientError> {
+        self.client.keep_passwords(&self.arguments).await?;
         let command = self.context.attach(std::mem::take(&mut self.arguments));
         let response =
             if self.context.may_wait { Box::pin(self.wait(command)).await? } else { self.attempt(command).await? };

@@ -12,7 +12,7 @@ use crate::retry_decision::RetryPolicy;
 use bytes::Bytes;
 use outboard_resp::Reply;
 use outboard_wire::client::{RequestBody, Response, TransactionRequest, UpdateRequest};
-use outboard_wire::context::Context;
+use outboard_wire::context::{Context, words};
 
 /// Commands that are executed atomically. The transaction is sent when it is awaited, and returns
 /// one reply for each command.
@@ -119,6 +119,9 @@ impl<'a> Transaction<'a> {
 
     /// Sends the transaction. This does the same as awaiting it, but does not box the future.
     pub async fn send(self) -> Result<Vec<Reply>, ClientError> {
+        for command in &self.commands {
+            self.client.keep_passwords(words(command)).await?;
+        }
         let body =
             RequestBody::Transaction(TransactionRequest { commands: self.commands, watcher: self.watch, id: None });
         let repeat = self.client.retry_policy(false);

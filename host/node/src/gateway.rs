@@ -180,6 +180,14 @@ impl Gateway {
         (state.users, state.acl_requests) = (users, Some(acl_requests));
     }
 
+    /// Passes on the users of all changes that a listener can have got. The event loop does so a
+    /// moment later.
+    pub fn update_users(&self) {
+        let state = self.shared.state();
+        let changes = state.changes.as_deref().filter(|_| state.users.borrow().is_some());
+        changes.and_then(ChangeHistory::users).inspect(|users| publish_users(&state.users, users));
+    }
+
     /// The size of the node's tables with their write buffers, in bytes. It is measured twice a
     /// second. A node that has withdrawn returns the size of the leader's files.
     pub fn stored_bytes(&self) -> u64 {
@@ -301,10 +309,9 @@ impl GatewayReceiver {
         self.shared.manifest_version.fetch_add(1, Ordering::Release);
     }
 
-    /// Publishes the Redis users, if they have changed.
+    /// Publishes the Redis users, if they are newer.
     pub(crate) fn set_users(&self, users: &Arc<RedisUsers>) {
-        let is_new = |before: Option<Arc<RedisUsers>>| before.is_none_or(|before| before.revision != users.revision);
-        self.shared.state().users.send_if_modified(|published| is_new(published.replace(users.clone())));
+        publish_users(&self.shared.state().users, users);
     }
 
     /// Passes an admin's ACL command to the Redis listener.
@@ -374,6 +381,13 @@ impl Drop for GatewayReceiver {
         }
         self.deferred.drain(..).for_each(|request| request.reply.send(Response::NotDone("the node has ended".into())));
     }
+}
+
+fn publish_users(to: &watch::Sender<Option<Arc<RedisUsers>>>, users: &Arc<RedisUsers>) {
+    to.send_if_modified(|published| {
+        let is_newer = published.as_ref().is_none_or(|before| before.revision < users.revision);
+        is_newer.then(|| *published = Some(users.clone())).is_some()
+    });
 }
 
 #[cfg(test)]

@@ -430,7 +430,7 @@ impl EventLoop<'_> {
 
     /// Publishes the active engine's manifest, the limits and the users to the listeners on this node.
     fn publish_engine(&self) {
-        self.gateway.set_users(&self.core.control().redis_users);
+        self.core.redis_users().into_iter().for_each(|users| self.gateway.set_users(users));
         self.gateway.set_summary(self.core.node_summary());
         self.gateway.set_engine(self.core.component(), self.core.control().allowance.limits());
     }

@@ -32,7 +32,7 @@
 //! | `features` | transactions, blocking, subscriptions, tracking, monitors, discovery, statistics |
 //! | `replies` | the way of a reply: which commands overlap, and the order of their responses |
 //! | `options` | the options of the listener |
-//! | `access` | users, their key patterns and commands, logins, and clients without a login |
+//! | `access` | users, their valid rules, logins, and clients without a login |
 //! | `protocol` | bytes to commands and back, with or without TLS |
 //! | `backend` | the node, as the listener uses it |
 //! | `memory` | memory budgets, and the connections that wait for them |
@@ -70,8 +70,8 @@ mod testing;
 mod worker;
 
 pub use access::credentials::Reloads;
-pub use access::patterns::{Patterns, PatternsError};
-pub use access::rules::{Rules, RulesError};
+pub use access::patterns::{PatternsError, parse_channels, parse_keys};
+pub use access::rules::{RulesError, parse_rules};
 pub use access::user::Role;
 pub use access::users::{Users, UsersError, user_line};
 pub use backend::Backend;

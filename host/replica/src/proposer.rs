@@ -1,6 +1,7 @@
 //! What travels with a proposed entry until it is applied.
 
 use crate::reply::ReplyHandle;
+use bytes::Bytes;
 use outboard_state::awaited::AwaitedReply;
 use outboard_wire::client::Response;
 use outboard_wire::limits::SESSION_REPLY_BYTES_MAX;
@@ -15,6 +16,7 @@ pub struct Proposer {
     pub(crate) deadline_us: u64,
     pub(crate) maybe_applied: bool,
     pub(crate) awaited: Option<AwaitedReply>,
+    pub(crate) first_word: Option<Bytes>,
 }
 
 impl Proposer {

@@ -151,7 +151,7 @@ pub enum AdmissionError {
 
 /// The interfaces that an engine of the current contract can import, for messages.
 fn allowed_imports() -> String {
-    let contract = Contract::V0_5;
+    let contract = Contract::ALL[0];
     let mut names: Vec<String> = contract.imports().iter().map(|name| contract.interface(name)).collect();
     let last = names.pop().unwrap_or_default();
     format!("{} and {last}", names.join(", "))
@@ -249,13 +249,15 @@ fn check(
         query: exported("commands", "query")?,
         conversion: match contract {
             Contract::V0_1 => None,
-            Contract::V0_2 | Contract::V0_3 | Contract::V0_4 | Contract::V0_5 => {
+            Contract::V0_2 | Contract::V0_3 | Contract::V0_4 | Contract::V0_5 | Contract::V0_6 => {
                 Some([exported("conversion", "convert")?, exported("conversion", "records")?])
             }
         },
         exceptions: match contract {
             Contract::V0_1 | Contract::V0_2 => None,
-            Contract::V0_3 | Contract::V0_4 | Contract::V0_5 => exported("conversion", "exceptions").ok(),
+            Contract::V0_3 | Contract::V0_4 | Contract::V0_5 | Contract::V0_6 => {
+                exported("conversion", "exceptions").ok()
+            }
         },
         describe_tables: exported("commands", "describe-tables").ok().filter(|_| contract >= Contract::V0_4),
         wanted_callers: wanted_callers(compiled, contract),
@@ -306,7 +308,7 @@ fn check_foreign_imports(bytes: &[u8]) -> Result<(), AdmissionError> {
 /// reported for the newest version.
 fn contract(compiled: &component::Component) -> Contract {
     let fits = |contract: &Contract| compiled.get_export_index(None, contract.interface("commands")).is_some();
-    Contract::ALL.into_iter().find(fits).unwrap_or(Contract::V0_5)
+    Contract::ALL.into_iter().find(fits).unwrap_or(Contract::ALL[0])
 }
 
 fn check_imports(engine: &Engine, compiled: &component::Component) -> Result<(), AdmissionError> {
@@ -372,7 +374,7 @@ fn describe(
         match code.contract {
             Contract::V0_1 => check_type::<CommandParamsV1<'_>, CommandResults>(&mut store, instance, export, name)?,
             Contract::V0_2 => check_type::<CommandParamsV2<'_>, CommandResults>(&mut store, instance, export, name)?,
-            Contract::V0_3 | Contract::V0_4 | Contract::V0_5 => {
+            Contract::V0_3 | Contract::V0_4 | Contract::V0_5 | Contract::V0_6 => {
                 check_type::<CommandParams<'_>, CommandResults>(&mut store, instance, export, name)?
             }
         }
@@ -387,7 +389,7 @@ fn describe(
         Contract::V0_3 => {
             check_type::<DescribeParams, DescribeResultsV3>(&mut store, instance, code.describe, "describe")?;
         }
-        Contract::V0_4 | Contract::V0_5 => {
+        Contract::V0_4 | Contract::V0_5 | Contract::V0_6 => {
             check_type::<DescribeParams, DescribeResults>(&mut store, instance, code.describe, "describe")?;
         }
     }
@@ -501,7 +503,7 @@ fn call_describe(
                 .expect(checked);
             describe.call(&mut *store, ()).map(|(manifest,)| manifest.into())
         }
-        Contract::V0_4 | Contract::V0_5 => {
+        Contract::V0_4 | Contract::V0_5 | Contract::V0_6 => {
             let describe =
                 instance.get_typed_func::<DescribeParams, DescribeResults>(&mut *store, code.describe).expect(checked);
             describe.call(&mut *store, ()).map(|(manifest,)| manifest)

@@ -11,7 +11,7 @@ use crate::contract::{Contract, HookExports};
 use crate::host::Host;
 use outboard_tables::{Description, TriggerRecords};
 use outboard_wire::command::{Conversion, ENTRY_LIMITS_LEVEL};
-use outboard_wire::context::sender;
+use outboard_wire::context::{name, sender};
 use outboard_wire::hooks::Hook;
 use outboard_wire::manifest::{CommandSpec, KeyPositions, Manifest};
 use outboard_wire::sender::WantedCallers;
@@ -177,11 +177,10 @@ impl Component {
             || (limits.patterns.is_none() || self.checks_patterns()) && (limits.rules.is_none() || self.checks_rules())
     }
 
-    /// Whether the engine checks the key patterns and the rules of a command, if it has any.
+    /// Whether the engine enforces the limits of a command, if it has any.
     pub fn honours_sender<A: AsRef<[u8]>>(&self, command: &[A]) -> bool {
-        sender(command).is_none_or(|sender| {
-            (sender.patterns.is_none() || self.checks_patterns()) && (sender.rules.is_none() || self.checks_rules())
-        })
+        let limits = sender(command).and_then(|sender| sender.limits);
+        limits.is_none_or(|it| it.unchecked(name(command), self.checks_patterns(), self.checks_rules()).is_none())
     }
 
     /// Whether the engine can ask who has sent a command.

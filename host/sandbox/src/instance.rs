@@ -10,8 +10,7 @@ use wasmtime::{OutOfMemory, Store, Trap};
 use crate::component::Component;
 use crate::contract::{
     CommandParams, CommandParamsV1, CommandParamsV2, CommandResults, Contract, ConvertParams, ConvertResults,
-    HookFunctions, KnownCaller, Limited, OpenParams, OpenResults, RecordsParams, RecordsResults, WitChange,
-    WitChangeRef, pack,
+    HookFunctions, KnownCaller, OpenParams, OpenResults, RecordsParams, RecordsResults, WitChange, WitChangeRef, pack,
 };
 use crate::effects::Effects;
 use crate::engine_log::Lines;
@@ -25,11 +24,11 @@ use bytes::Bytes;
 use outboard_store::{Change, StoreError};
 use outboard_wire::adapter::is_reserved;
 use outboard_wire::command::Conversion;
-use outboard_wire::context::{Context, PATTERNS_UNCHECKED, RULES_UNCHECKED, sender};
+use outboard_wire::context::{Context, sender};
 use outboard_wire::engine_log::Level;
 use outboard_wire::hooks::Hook;
 use outboard_wire::key_stats::KeyStats;
-use outboard_wire::sender::Sender;
+use outboard_wire::sender::{Sender, SentLimits};
 
 /// It is boxed, because its owners move it for every command.
 pub(crate) struct Instance {
@@ -78,7 +77,7 @@ impl Instance {
         let mut command = |export| match code.contract {
             Contract::V0_1 => CommandFunction::V0_1(instance.get_typed_func(&mut store, export).expect(checked)),
             Contract::V0_2 => CommandFunction::V0_2(instance.get_typed_func(&mut store, export).expect(checked)),
-            Contract::V0_3 | Contract::V0_4 | Contract::V0_5 => {
+            Contract::V0_3 | Contract::V0_4 | Contract::V0_5 | Contract::V0_6 => {
                 CommandFunction::V0_3(instance.get_typed_func(&mut store, export).expect(checked))
             }
         };
@@ -287,14 +286,14 @@ impl Instance {
             let rejected = Outcome::Rejected("ERR DB index is out of range".to_owned());
             return (std::mem::take(&mut self.store.data_mut().tables), Ok(rejected));
         }
-        if let Some(Err(error)) = sender.map(|sender| self.pass_on(sender)) {
+        if let Some(Err(error)) = sender.map(|sender| self.pass_on(sender, command)) {
             return (std::mem::take(&mut self.store.data_mut().tables), Ok(Outcome::Rejected(error.to_owned())));
         }
         self.store.data_mut().context = context;
         self.store.data_mut().first_lookups.on_command(command);
-        let Sender { patterns, rules, .. } = sender.unwrap_or_default();
-        let called = if patterns.is_some() || rules.is_some() || command.first().is_some_and(|name| is_reserved(name)) {
-            self.call_hook(function, at, context, Limited { patterns, rules, writes: phase != Phase::Query }, command)
+        let limits = sender.and_then(|sender| sender.limits);
+        let called = if limits.is_some() || command.first().is_some_and(|name| is_reserved(name)) {
+            self.call_hook(function, at, context, (limits, phase != Phase::Query), command)
         } else {
             self.call(function, at, context, command)
         };
@@ -352,36 +351,43 @@ impl Instance {
         function: CommandFunction,
         at: Moment,
         context: Context,
-        mut limited: Limited<'a>,
+        (mut limits, mut writes): (Option<SentLimits<'a>>, bool),
         mut command: &'a [&'a [u8]],
     ) -> wasmtime::Result<CommandResults> {
         let typed = |name: &[u8]| Hook::of_command(name).filter(|hook| self.typed_hooks.contains(hook));
+        let no_words = SentLimits::Split { rules: None, patterns: None };
         // A client can limit its own command in the words of contract 0.4.
-        for (hooks, limit) in [(Hook::RULES, &mut limited.rules), (Hook::PATTERNS, &mut limited.patterns)] {
-            if let [name, given, rest @ ..] = command
-                && let Some(hook) = typed(name).filter(|hook| limit.is_none() && hooks.contains(hook))
-            {
-                (*limit, command) = (Some(*given), rest);
-                limited.writes &= hook == hooks[0];
+        if let SentLimits::Split { mut rules, mut patterns } = limits.unwrap_or(no_words) {
+            for (hooks, limit) in [(Hook::RULES, &mut rules), (Hook::PATTERNS, &mut patterns)] {
+                if let [name, given, rest @ ..] = command
+                    && let Some(hook) = typed(name).filter(|hook| limit.is_none() && hooks.contains(hook))
+                {
+                    (*limit, command) = (Some(*given), rest);
+                    writes &= hook == hooks[0];
+                }
             }
+            limits = SentLimits::of_words(rules, patterns);
         }
-        let limits = [(Hook::RULES, limited.rules), (Hook::PATTERNS, limited.patterns)];
-        let mut limits = limits
-            .into_iter()
-            .filter_map(|(hooks, limit)| Some((hooks[usize::from(!limited.writes)], limit?)))
-            .peekable();
-        match (limits.peek(), command.first().and_then(|name| typed(name))) {
+        let (name, hooks): (_, &HookFunctions<'_>) = (command.first().copied().unwrap_or_default(), &self.hooks);
+        let split = limits.filter(|_| !hooks.takes_whole_limits()).map(|limits| limits.split(name, writes));
+        let limits = split.as_ref().map_or(limits, SentLimits::of_split);
+        let wrappers = split.iter().flat_map(|split| [(Hook::RULES, &split.rules), (Hook::PATTERNS, &split.patterns)]);
+        let mut wrappers =
+            wrappers.filter_map(|(hooks, limit)| Some((hooks[usize::from(!writes)], limit.as_deref()?))).peekable();
+        match (limits, typed(name)) {
             (None, Some(hook)) => {
-                let hooks: &HookFunctions<'_> = &self.hooks;
                 hooks.call(&mut self.store, (at.into(), context.database.into()), hook, &command[1..])
             }
-            (Some((hook, _)), _) if self.typed_hooks.contains(hook) => {
+            (Some(limits), Some(Hook::CheckAccess)) => {
+                command[1..].iter().for_each(|part| pack(part, &mut self.packed));
+                hooks.check_access(&mut self.store, (at.into(), context.database.into()), limits, &self.packed)
+            }
+            (Some(limits), _) if wrappers.peek().is_none_or(|(hook, _)| self.typed_hooks.contains(hook)) => {
                 command.iter().for_each(|part| pack(part, &mut self.packed));
-                let hooks: &HookFunctions<'_> = &self.hooks;
-                hooks.run_limited(&mut self.store, (at.into(), context.into()), limited, &self.packed)
+                hooks.run_limited(&mut self.store, (at.into(), context.into()), (limits, writes), &self.packed)
             }
             _ => {
-                limits
+                wrappers
                     .flat_map(|(hook, limit)| [hook.command().as_bytes(), limit])
                     .for_each(|part| pack(part, &mut self.packed));
                 self.call(function, at, context, command)
@@ -391,15 +397,13 @@ impl Instance {
 
     /// Prepares what the engine learns about the sender of the next command. Returns the client's
     /// error if the engine would ignore its limits.
-    fn pass_on(&mut self, sender: Sender<'_>) -> Result<(), &'static str> {
-        if sender.patterns.is_some() && !self.checks_patterns {
-            return Err(PATTERNS_UNCHECKED);
-        }
-        if sender.rules.is_some() && !self.checks_rules {
-            return Err(RULES_UNCHECKED);
+    fn pass_on(&mut self, sender: Sender<'_>, command: &[&[u8]]) -> Result<(), &'static str> {
+        let name = command.first().copied().unwrap_or_default();
+        if let Some(error) = sender.limits.and_then(|it| it.unchecked(name, self.checks_patterns, self.checks_rules)) {
+            return Err(error);
         }
         if self.asks_for_callers {
-            self.store.data_mut().caller = KnownCaller::of(sender);
+            self.store.data_mut().caller = Some(KnownCaller::of(sender));
         }
         Ok(())
     }

@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use crate::component::{COMMAND_NAME_BYTES_MAX, Fate};
 use crate::contract::{Contract, WitCommandSpec, WitException, WitKeyPositions, WitManifest};
+use outboard_access::Categories;
 use outboard_tables::{DESCRIPTION_BYTES_MAX, Description, Malformed, Module, Part, range_of};
 use outboard_wire::command::{Conversion, Layout};
 use outboard_wire::hooks::Hook;
@@ -98,6 +99,7 @@ pub(crate) fn checked(manifest: WitManifest, contract: Contract) -> Result<Manif
         long_arguments,
         commands,
         modules: Vec::new(),
+        categories: Vec::new(),
     })
 }
 
@@ -118,8 +120,8 @@ pub(crate) fn checked_exceptions(
     Ok(exceptions)
 }
 
-/// Returns the description of the tables, or its first error. Adds the modules that it names to the
-/// manifest.
+/// Returns the description of the tables, or its first error. Adds the modules and the categories that
+/// it names to the manifest.
 pub(crate) fn checked_tables(text: &str, manifest: &mut Manifest) -> Result<Description, String> {
     check(text.len() <= DESCRIPTION_BYTES_MAX, || {
         format!("the description of its tables has more than {DESCRIPTION_BYTES_MAX} bytes")
@@ -137,6 +139,15 @@ pub(crate) fn checked_tables(text: &str, manifest: &mut Manifest) -> Result<Desc
         check(is_name(&name) && is_new, || format!("the name of its module {name} is not valid or not unique"))?;
         let commands = tables.part(range_of(&layout)).map(|part| part.commands.clone()).unwrap_or_default();
         manifest.modules.push(ModuleSpec { name, version, listed_name, listed_version, layout, commands });
+    }
+    for (command, names) in text.lines().filter_map(|line| line.strip_prefix("categories ")?.split_once(' ')) {
+        check(manifest.commands.iter().any(|spec| spec.name == command), || {
+            format!("it declares categories for {command}, which is not among its commands")
+        })?;
+        let add = |all, name| Categories::named(name).map(|one| all | one).ok_or(name);
+        let categories = names.split(' ').try_fold(Categories::NONE, add);
+        let categories = categories.map_err(|name| format!("@{name} of {command} is not an ACL category of Redis"))?;
+        manifest.categories.push((command.to_owned(), categories));
     }
     Ok(tables)
 }

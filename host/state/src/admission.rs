@@ -8,6 +8,7 @@ use outboard_wire::client::{RequestId, Response, TransactionRequest, in_transact
 use outboard_wire::context::words;
 use outboard_wire::entry_limits::{EntryLimits, Oversize, RequestLimits};
 use outboard_wire::limits::{KEY_BYTES_MAX, VALUE_BYTES_MAX, WATCHER_KEYS_MAX};
+use outboard_wire::passwords::WithPassword;
 
 /// Why a request does not reach the log.
 #[derive(Debug)]
@@ -48,6 +49,9 @@ pub fn admit(
     let Some(name) = arguments.first() else { return Err(Response::Invalid("the command is empty".into()).into()) };
     within_limits(&request_limits(component, limits), arguments)?;
     let Some(spec) = component.find(arguments) else {
+        if let Some(secret) = WithPassword::find(arguments) {
+            return Err(Response::Rejected(secret.rejection()).into());
+        }
         let text = if component.has_subcommands(name) { unknown_subcommand } else { unknown };
         return Ok(reject_without_id(id, || text(arguments))?);
     };

@@ -14,7 +14,7 @@ use std::str::FromStr;
 const PREFIX: &str = "HOUSEKEEPING";
 
 /// In the order of [`Hook`]: its command, whether that writes, and its least and most arguments.
-const COMMANDS: [(Hook, &str, bool, u32, Option<u32>); 19] = [
+const COMMANDS: [(Hook, &str, bool, u32, Option<u32>); 20] = [
     (Hook::Run, "HOUSEKEEPING", true, 0, Some(0)),
     (Hook::Due, "HOUSEKEEPING-DUE", false, 0, Some(0)),
     (Hook::RunPart, "HOUSEKEEPING-PART", true, 1, Some(1)),
@@ -34,6 +34,7 @@ const COMMANDS: [(Hook, &str, bool, u32, Option<u32>); 19] = [
     (Hook::ExportKeys, "HOUSEKEEPING-EXPORT", false, 3, Some(3)),
     (Hook::ImportKey, "HOUSEKEEPING-IMPORT", true, 2, None),
     (Hook::ImportRows, "HOUSEKEEPING-ROWS", true, 5, None),
+    (Hook::CheckAccess, "HOUSEKEEPING-CHECK", false, 1, None),
 ];
 
 const QUEUES: [(TimerQueue, &str); 2] = [(TimerQueue::Pending, "PENDING"), (TimerQueue::Failed, "FAILED")];
@@ -114,6 +115,7 @@ impl<'a> HookCall<'a> {
                 (Hook::PostponeTimer, vec![name(queue), copy(id), copy(reason)])
             }
             HookCall::BeforeWatch { keys } => (Hook::BeforeWatch, all(keys)),
+            HookCall::CheckAccess { command } => (Hook::CheckAccess, all(command)),
             HookCall::GetSettings => (Hook::GetSettings, Vec::new()),
             HookCall::SetSettings { settings } => {
                 let pairs = settings.iter().flat_map(|(name, value)| [copy(name.as_bytes()), value.to_string().into()]);
@@ -155,6 +157,7 @@ impl<'a> HookCall<'a> {
                 HookCall::PostponeTimer { queue: named(&QUEUES, queue)?, id, reason }
             }
             (Hook::BeforeWatch, keys) => HookCall::BeforeWatch { keys },
+            (Hook::CheckAccess, command) => HookCall::CheckAccess { command },
             (Hook::GetSettings, []) => HookCall::GetSettings,
             (Hook::SetSettings, words) => {
                 let (pairs, []) = words.as_chunks() else { return None };
@@ -220,6 +223,7 @@ mod tests {
             (HookCall::TimersDue { queue: TimerQueue::Pending }, "-TIMERS-DUE PENDING"),
             (HookCall::PostponeTimer { queue, id: b"id", reason: b"why" }, "-TIMERS-FAILED FAILED id why"),
             (HookCall::BeforeWatch { keys: &[b"a", b"b"] }, "-WATCH a b"),
+            (HookCall::CheckAccess { command: &[b"GET", b"k"] }, "-CHECK GET k"),
             (HookCall::GetSettings, "-CONFIG_RO"),
             (HookCall::SetSettings { settings: vec![("a", 1), ("b", -2)] }, "-CONFIG a 1 b -2"),
             (HookCall::CountExpiries { cursor: None }, "-EXPIRES"),

@@ -45,7 +45,13 @@ pub struct Digest(pub [u8; 32]);
 ///   cluster stores [`crate::redis_users`], and converts any [`crate::extension`] of a layout.
 ///   A leader can have a read lease ([`crate::peer::LeaseMessage`]). Long values enter the state
 ///   hashes as digests.
-pub const FORMAT_LEVEL: u8 = 6;
+/// - Level 7: a [`crate::sender`] has the limits of its user whole, and tells the leader by which
+///   users it was judged. Users can have read-only and write-only keys. Engines can have contract 0.6.
+pub const FORMAT_LEVEL: u8 = 7;
+
+/// The format level that engines of contract 0.6 need. From this level on, all nodes know
+/// [`crate::sender::SentLimits::Whole`] and [`crate::sender::Login`].
+pub const WHOLE_LIMITS_LEVEL: u8 = 7;
 
 /// The format level from which the limits of an entry can be set, and which engines of contract 0.4
 /// need.
@@ -317,6 +323,7 @@ pub(crate) mod number {
     pub(super) const FORMAT_LEVEL: u8 = 13;
     pub(super) const ENGINE_CONVERT: u8 = 14;
     pub(super) const GRANT: u8 = 24;
+    pub(super) const REDIS_USERS: u8 = 30;
 }
 
 impl Command<'_> {
@@ -577,6 +584,11 @@ impl TimestampedCommand<'_> {
     /// Whether an entry is a [`Command::Grant`].
     pub fn is_grant(payload: &[u8]) -> bool {
         matches!(payload, [level, number::GRANT, ..] if *level >= ENTRY_LIMITS_LEVEL) && !level_zero::is_entry(payload)
+    }
+
+    /// Whether an entry is a [`Command::RedisUsers`].
+    pub fn changes_users(payload: &[u8]) -> bool {
+        matches!(payload, [level, number::REDIS_USERS, ..] if *level >= USERS_LEVEL) && !level_zero::is_entry(payload)
     }
 
     /// Estimates the encoded size, in bytes.

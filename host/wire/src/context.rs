@@ -5,8 +5,7 @@
 //! entries carry the context of each command without another format. A cluster takes the word for
 //! an unknown command unless it has format level 4 or an engine of contract 0.3.
 //!
-//! The word can continue with a [`Sender`]. Only an engine that enforces key patterns runs a command
-//! with patterns, and only one that enforces rules a command with rules.
+//! The word can continue with a [`Sender`]. Only an engine that enforces its limits runs the command.
 
 use crate::sender::{Caller, Sender};
 use bytes::Bytes;
@@ -32,17 +31,10 @@ const FLAGS: usize = 16;
 /// Size of a context word without a sender, in bytes.
 const START_BYTES: usize = 3;
 
-/// The error for a command with key patterns, if the engine does not enforce them.
-pub const PATTERNS_UNCHECKED: &str =
-    "NOPERM the cluster has changed to an engine that does not check key patterns; nothing was changed";
-
-/// The error for a command with rules, if the engine does not enforce them.
-pub const RULES_UNCHECKED: &str =
-    "NOPERM the cluster has changed to an engine that does not check the commands of scripts; nothing was changed";
-
-/// The sender of the most common word, and that word in database 0 without flags.
-const DEFAULT_USER: Sender<'_> = Sender { patterns: None, rules: None, caller: Some(Caller::User(b"default")) };
-const DEFAULT_WORD: [u8; 12] = *b"\0\0\0\0udefault";
+/// The sender of the most common word, and that word in database 0 without flags. It is a client
+/// without a login, in a cluster that has never stored a user.
+const DEFAULT_USER: Sender<'_> = Sender { limits: None, caller: Some(Caller::Login(b"\0default")) };
+const DEFAULT_WORD: [u8; 13] = *b"\0\0\0\0j\0default";
 
 /// All context words of the default user. They begin with those without a sender, so none of these
 /// needs an allocation.
@@ -108,11 +100,6 @@ impl Context {
     }
 }
 
-/// The key patterns in the context word of a command, separated by spaces.
-pub fn patterns<A: AsRef<[u8]>>(command: &[A]) -> Option<&[u8]> {
-    sender(command)?.patterns
-}
-
 /// The sender in the context word of a command, if the word continues after its context.
 #[inline]
 pub fn sender<A: AsRef<[u8]>>(command: &[A]) -> Option<Sender<'_>> {
@@ -168,6 +155,7 @@ pub fn has_context<A: AsRef<[u8]>>(command: &[A]) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::sender::SentLimits;
 
     #[test]
     fn a_context_has_fixed_bytes_and_comes_back() {
@@ -183,35 +171,30 @@ mod tests {
     }
 
     #[test]
-    fn key_patterns_have_fixed_bytes_and_come_back() {
-        let (context, get) = (Context { database: 2, ..Context::default() }, vec![Bytes::from("GET")]);
-        let command = context.attach_from(Sender { patterns: Some(b"a:* b"), ..Sender::default() }, get.clone());
-        assert_eq!(command[0], b"\0\0\x02~a:* b"[..]);
-        assert_eq!((Context::split(&command), patterns(&command)), ((context, &get[..]), Some(&b"a:* b"[..])));
-        assert_eq!(patterns(&context.attach_from(Sender::default(), get)), None);
-        assert_eq!(patterns(&Context::default().attach(command)), None, "such a name stays a name");
-    }
-
-    #[test]
     fn a_sender_has_fixed_bytes_and_comes_back() {
         let (context, get) = (Context { database: 2, ..Context::default() }, || vec![Bytes::from("GET")]);
-        let all = Sender { patterns: Some(b"a*"), rules: Some(b"-@all +get"), caller: Some(Caller::User(b"ana")) };
+        let limited = |rules, patterns| Sender { limits: SentLimits::of_words(rules, patterns), caller: None };
+        let called = |caller| Sender { limits: None, caller: Some(caller) };
+        let all = Sender { caller: Some(Caller::User(b"ana")), ..limited(Some(b"-@all +get"), Some(b"a*")) };
         for (from, word) in [
             (all, &b"\0\0\x02~a*\x01-@all +get\0uana"[..]),
-            (Sender { patterns: None, caller: None, ..all }, b"\0\0\x02\x01-@all +get"),
-            (Sender { caller: Some(Caller::Client(b"~\x01")), ..Sender::default() }, b"\0\0\x02\0c~\x01"),
-            (Sender { caller: Some(Caller::Limited(b"~a*\0uana")), ..Sender::default() }, b"\0\0\x02\0l~a*\0uana"),
-            (DEFAULT_USER, b"\0\0\x02\0udefault"),
+            (limited(None, Some(b"a:* b")), b"\0\0\x02~a:* b"),
+            (limited(Some(b"-@all +get"), None), b"\0\0\x02\x01-@all +get"),
+            (Sender { limits: Some(SentLimits::Whole(b"~a* -@all")), ..all }, b"\0\0\x02\x02~a* -@all\0uana"),
+            (called(Caller::Client(b"~\x01")), b"\0\0\x02\0c~\x01"),
+            (called(Caller::Limited(b"~a*\0uana")), b"\0\0\x02\0l~a*\0uana"),
+            (DEFAULT_USER, b"\0\0\x02\0j\0default"),
         ] {
             let command = context.attach_from(from, get());
             assert_eq!(command[0], word);
             assert_eq!((Context::split(&command), sender(&command)), ((context, &get()[..]), Some(from)));
+            assert_eq!(sender(&Context::default().attach(command)), None, "such a name stays a name");
         }
     }
 
     #[test]
     fn a_caller_is_replaced_or_left_out_and_all_else_stays() {
-        let limited = Sender { patterns: Some(b"a*"), rules: Some(b"-@all"), caller: None };
+        let limited = Sender { limits: Some(SentLimits::Whole(b"~a* -@all")), caller: None };
         let resp2 = Context { is_resp2: true, ..Context::default() };
         let claim = Some(Caller::User(b"root"));
         for (context, from) in [(Context::default(), Sender::default()), (resp2, Sender::default()), (resp2, limited)] {

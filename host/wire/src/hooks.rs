@@ -45,6 +45,8 @@ pub enum Hook {
     ImportKey,
     /// Writes rows past the rules of the engine. Only admins may call it.
     ImportRows,
+    /// Tells whether the limits of a user allow a command, without running it.
+    CheckAccess,
 }
 
 impl Hook {
@@ -69,6 +71,7 @@ impl Hook {
             Hook::BeforeWatch => ("expiry", "before-watch"),
             Hook::ApplyInPatterns | Hook::ApplyInRules => ("access", "apply"),
             Hook::QueryInPatterns | Hook::QueryInRules => ("access", "query"),
+            Hook::CheckAccess => ("access", "check"),
             Hook::GetSettings => ("settings", "get"),
             Hook::SetSettings => ("settings", "set"),
             Hook::CountExpiries | Hook::CountScripts => ("counts", "count"),
@@ -171,6 +174,9 @@ pub enum HookCall<'a> {
     ImportRows {
         first: u32,
         rows: Vec<ImportedRow<'a>>,
+    },
+    CheckAccess {
+        command: &'a [&'a [u8]],
     },
 }
 

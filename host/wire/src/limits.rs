@@ -485,6 +485,7 @@ pub mod redis {
     /// Maximum length of a pattern of `PSUBSCRIBE` or `PUBSUB`, and of a prefix of `CLIENT
     /// TRACKING`, in bytes. A longer one is refused.
     pub const PATTERN_BYTES_MAX: usize = 256;
+    const _: () = assert!(PATTERN_BYTES_MAX == outboard_access::glob::PATTERN_BYTES_MAX);
     /// Maximum size of the key patterns of one user together, in bytes. They are part of each of
     /// its commands. Longer ones are refused.
     pub const USER_PATTERNS_BYTES_MAX: usize = 1_024;
@@ -496,6 +497,9 @@ pub mod redis {
     pub const USERS_MAX: usize = 10_000;
     /// Maximum number of passwords of one user. Further ones are refused.
     pub const USER_PASSWORDS_MAX: usize = 8;
+    /// Maximum length of a new password, in bytes. It must fit into a request before login, beside the
+    /// names of the user and the connection. A longer one is refused.
+    pub const PASSWORD_BYTES_MAX: usize = 800;
     /// Maximum size of the name and the definition of a user that the cluster stores, in bytes. A
     /// larger one is refused.
     pub const STORED_USER_BYTES_MAX: usize = 16 << 10;
@@ -578,8 +582,8 @@ pub mod redis {
     /// Maximum number of passwords that wait to be checked. At the limit, the oldest one from the
     /// source address with the most is answered with `-TRYAGAIN`.
     pub const LOGINS_WAITING_MAX: usize = 1_024;
-    /// Maximum factor of the delay after a wrong password. The source address waits for the
-    /// duration of the check, times the number of its failures in a row up to this factor.
+    /// Maximum factor of the delay after a wrong password. Its name and its connection wait
+    /// for the duration of the check, times the failures of their address up to this factor.
     pub const LOGIN_PAUSE_FACTOR_MAX: u32 = 32;
 }
 

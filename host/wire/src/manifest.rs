@@ -3,7 +3,11 @@
 
 use crate::command::{Conversion, Layout};
 use crate::hooks::Hook;
+use outboard_access::Categories;
 use serde::{Deserialize, Serialize};
+
+pub use outboard_access::keys::KeyPositions;
+pub use outboard_access::runs_script;
 
 /// The description of an engine, checked at admission. `wit/engine.wit` explains the fields.
 #[derive(Clone, Eq, PartialEq, Debug)]
@@ -34,6 +38,8 @@ pub struct Manifest {
     pub commands: Vec<CommandSpec>,
     /// The modules, which the description of the tables names.
     pub modules: Vec<ModuleSpec>,
+    /// The commands for which that description declares ACL categories.
+    pub categories: Vec<(String, Categories)>,
 }
 
 /// The description of a module.
@@ -91,21 +97,4 @@ impl CommandSpec {
     pub fn is_hook(&self) -> bool {
         Hook::of_listed(&self.name).is_some()
     }
-}
-
-/// Which arguments are keys, in the notation of Redis: the name of the command is argument 0.
-#[derive(Copy, Clone, Eq, PartialEq, Debug)]
-pub struct KeyPositions {
-    /// Position of the first key; 0 if there are no keys.
-    pub first: u32,
-    /// Position of the last key. Negative numbers count from the end: -1 is the last argument.
-    pub last: i32,
-    /// Distance from one key to the next.
-    pub step: u32,
-}
-
-/// Returns whether the engine's command with this name runs commands that its client chooses.
-pub fn runs_script(name: &[u8]) -> bool {
-    let scripts = ["EVAL", "EVALSHA", "EVAL_RO", "EVALSHA_RO", "FCALL", "FCALL_RO"];
-    scripts.iter().any(|script| script.as_bytes().eq_ignore_ascii_case(name))
 }

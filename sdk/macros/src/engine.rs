@@ -6,6 +6,7 @@ use syn::parse::{Parse, ParseStream};
 use syn::punctuated::Punctuated;
 use syn::{Error, Expr, Ident, LitBool, Path, Result, Token, bracketed, token};
 
+use crate::categories::Categories;
 use crate::conversion::{self, Conversion};
 use crate::deprecated::Schemas;
 use crate::extension::{self, Stack};
@@ -28,6 +29,7 @@ pub(crate) struct Engine {
     pub(crate) open: Option<Path>,
     pub(crate) storage: Option<Path>,
     pub(crate) commands: Option<Commands>,
+    pub(crate) categories: Option<Categories>,
     pub(crate) extends: Option<Path>,
     pub(crate) modules: Option<Vec<Path>>,
     /// Whether the macro is `module!`.
@@ -94,6 +96,7 @@ impl Engine {
                 "open" => once(&field, &mut engine.open, input.parse()?)?,
                 "storage" => once(&field, &mut engine.storage, input.parse()?)?,
                 "commands" => once(&field, &mut engine.commands, input.parse()?)?,
+                "categories" => once(&field, &mut engine.categories, input.parse()?)?,
                 "extends" => once(&field, &mut engine.extends, input.parse()?)?,
                 "modules" => once(&field, &mut engine.modules, list(input)?)?,
                 "listed_as" => once(&field, &mut engine.listed_as, input.parse()?)?,
@@ -105,9 +108,9 @@ impl Engine {
                 "schema" | "reads_schemas" | "migrate" => engine.schemas.parse_field(&field, input)?,
                 _ => {
                     let known = "unknown field: an engine has name, version, layout and commands, and optionally \
-                                 extends, modules, tables, key_types, on_change, reads, converts, databases, \
-                                 reports_keys, key_table, long_arguments, caches, open, storage, timers, library and \
-                                 replaceable";
+                                 extends, modules, tables, key_types, on_change, categories, reads, converts, \
+                                 databases, reports_keys, key_table, long_arguments, caches, open, storage, timers, \
+                                 library and replaceable";
                     return Err(Error::new(field.span(), known));
                 }
             }
@@ -117,6 +120,9 @@ impl Engine {
         }
         extension::complete(&mut engine)?;
         engine.refuse_missing()?;
+        if let (Some(storage), Some(_)) = (&engine.storage, &engine.categories) {
+            return Err(Error::new_spanned(storage, "an engine with a `storage` cannot declare `categories`"));
+        }
         Ok(engine)
     }
 }
@@ -151,11 +157,12 @@ impl Engine {
         }
     }
 
-    /// Statements that describe the engine's own tables and conversions.
+    /// Statements that describe the engine's own tables, conversions and categories.
     fn describe(&self) -> TokenStream {
         let tables = self.tables.as_ref().map(Tables::describe);
         let conversions = self.converts.as_deref().map(conversion::describe);
-        quote!(#tables #conversions)
+        let categories = self.categories.as_ref().map(Categories::describe);
+        quote!(#tables #conversions #categories)
     }
 
     /// Generates `ENGINE` and, for the Wasm target, the exports of the component.

@@ -14,6 +14,7 @@ pub(crate) fn has_own_part(engine: &Engine) -> bool {
         || engine.commands.as_ref().is_some_and(|commands| !matches!(commands, Commands::Listed(it) if it.is_empty()))
         || engine.tables.is_some()
         || engine.key_types.is_some()
+        || engine.categories.is_some()
         || engine.layout.is_some()
         || engine.reads.is_some()
         || engine.converts.is_some()

@@ -4,6 +4,7 @@
 //! command. (In Rust, functions and types have separate namespaces.) `engine!` collects these
 //! types. The derives list the fields of a type for the traits of `outboard_sdk`.
 
+mod categories;
 mod command;
 mod conversion;
 mod deprecated;

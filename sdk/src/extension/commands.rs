@@ -71,7 +71,10 @@ pub const fn commands<S: Stack, const N: usize>() -> Commands<N> {
                     Owner::Base if is_replaceable(S::Base::REPLACEABLE, &other) => owners[at] = Owner::Nobody,
                     _ if is_shared(command) => {
                         let is_alike = command.writes() == other.writes();
-                        assert!(is_alike, "HOUSEKEEPING-DUE reads, and the other two commands write");
+                        assert!(
+                            is_alike,
+                            "HOUSEKEEPING-DUE and HOUSEKEEPING-CHECK read, and the other two commands write"
+                        );
                         slots[at].run =
                             if other.writes() { Handler::Write(write_all::<S>) } else { Handler::Read(read_all::<S>) };
                         continue 'own;
@@ -114,6 +117,7 @@ const fn is_shared(command: &Command) -> bool {
     given.eq_ignore_ascii_case(name::RUN)
         || given.eq_ignore_ascii_case(name::DUE)
         || given.eq_ignore_ascii_case(name::WATCH)
+        || given.eq_ignore_ascii_case(name::CHECK)
 }
 
 const fn is_replaceable(mut names: &[&str], of_base: &Command) -> bool {
@@ -157,10 +161,14 @@ fn write_all<S: Stack>(store: &mut Store<'_>, args: Args) -> Result<Vec<u8>> {
 /// The handler of a shared hook that reads.
 fn read_all<S: Stack>(view: &View<'_>, args: Args) -> Result<Vec<u8>> {
     let handlers = handlers::<S>(args.command(), view.scope().only_part(), |module| Handler::Read(module.read));
-    earliest(handlers, |handler| {
+    let run = |handler| {
         let Handler::Read(run) = handler else { unreachable!("a hook reads in all parts or in none") };
         run(view, args.duplicate())
-    })
+    };
+    if args.command() == name::CHECK {
+        return handlers.into_iter().try_fold(Vec::new(), |_, handler| run(handler));
+    }
+    earliest(handlers, run)
 }
 
 /// Runs the handlers, and returns the earliest of their times.

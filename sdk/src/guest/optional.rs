@@ -37,6 +37,7 @@ pub struct Offers {
     pub expiry: bool,
     pub patterns: bool,
     pub rules: bool,
+    pub limits: bool,
     pub settings: bool,
     pub expiries: bool,
     pub scripts: bool,
@@ -68,6 +69,7 @@ impl<T: ExportedEngine> Guest for T {
         expiry: has(T::ENGINE, name::WATCH, true, 1),
         patterns: has(T::ENGINE, name::PATTERNS, true, 2) && has(T::ENGINE, name::PATTERNS_RO, false, 2),
         rules: has(T::ENGINE, name::RULES, true, 2) && has(T::ENGINE, name::RULES_RO, false, 2),
+        limits: has(T::ENGINE, name::LIMITS, true, 2) && has(T::ENGINE, name::LIMITS_RO, false, 2),
         settings: has(T::ENGINE, name::SET_SETTINGS, true, 2) && has(T::ENGINE, name::GET_SETTINGS, false, 0),
         expiries: has(T::ENGINE, name::EXPIRIES, false, 0),
         scripts: has(T::ENGINE, name::SCRIPTS, false, 0),
@@ -99,7 +101,7 @@ const fn has(engine: &Engine, name: &str, writes: bool, arguments: u32) -> bool 
 impl Offers {
     /// Whether the component exports `access`.
     pub const fn access(self) -> bool {
-        self.patterns || self.rules
+        self.patterns || self.rules || self.limits
     }
 
     /// Whether the component exports `counts`.
@@ -115,6 +117,8 @@ impl Offers {
             name::WATCH => self.expiry,
             name::PATTERNS | name::PATTERNS_RO => self.patterns,
             name::RULES | name::RULES_RO => self.rules,
+            name::LIMITS | name::LIMITS_RO => self.limits,
+            name::CHECK => true,
             name::SET_SETTINGS | name::GET_SETTINGS => self.settings,
             name::EXPIRIES => self.expiries,
             name::SCRIPTS => self.scripts,
@@ -255,7 +259,10 @@ impl<T: Guest> expiry::Guest for T {
 
 impl<T: Guest> access::Guest for T {
     fn enforces() -> access::Enforced {
-        access::Enforced { patterns: T::OFFERS.patterns, rules: T::OFFERS.rules }
+        access::Enforced {
+            patterns: T::OFFERS.patterns || T::OFFERS.limits,
+            rules: T::OFFERS.rules || T::OFFERS.limits,
+        }
     }
 
     fn apply(
@@ -266,13 +273,30 @@ impl<T: Guest> access::Guest for T {
         command: Vec<u8>,
     ) -> Answer<Vec<u8>> {
         let engine = serving::<T>(const { T::OFFERS.access() });
-        let limits = limits::Limits::from(user).refusing(refusal);
-        engine.run(at, context(chosen), limits.wrap(limits::WRITING, unpacked(&command)))
+        engine.run(at, context(chosen), limited::<T>(user, &limits::refusal_word(refusal), true, &command))
     }
 
     fn query(at: Moment, chosen: types::Context, user: UserLimits, command: Vec<u8>) -> Answer<Vec<u8>> {
         let engine = serving::<T>(const { T::OFFERS.access() });
-        engine.run(at, context(chosen), limits::Limits::from(user).wrap(limits::READING, unpacked(&command)))
+        engine.run(at, context(chosen), limited::<T>(user, "", false, &command))
+    }
+
+    fn check(at: Moment, database: u32, user: UserLimits, command: Vec<u8>) -> Answer<()> {
+        let engine = serving::<T>(const { T::OFFERS.access() });
+        if !T::OFFERS.limits || engine.engine.command(name::CHECK.as_bytes()).is_none() {
+            return Ok(());
+        }
+        let words = limits::wrap_whole(user, false, [name::CHECK.into()].into_iter().chain(unpacked(&command)));
+        engine.run(at, Context { database, ..Context::default() }, words).map(drop)
+    }
+}
+
+/// Returns the words that run a packed command within limits.
+fn limited<T: Guest>(text: String, refusal: &str, writes: bool, command: &[u8]) -> Vec<Vec<u8>> {
+    if T::OFFERS.limits {
+        limits::wrap_whole(text + refusal, writes, unpacked(command))
+    } else {
+        limits::wrap_split(&text, refusal, writes, unpacked(command).collect())
     }
 }
 

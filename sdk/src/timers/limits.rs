@@ -6,11 +6,13 @@
 
 use std::cell::{Cell, RefCell};
 
+use outboard_access::keys::KeyPositions;
+use outboard_access::{Described, Limits, Split};
+
 use crate::engine::{Command, Engine};
 use crate::error::{Error, Result};
 use crate::extension::{Scope, TableRange, keys};
-use crate::glob::Glob;
-use crate::guest::limits::{Limits, WRITING};
+use crate::guest::limits::{WRITING, wrap, wrap_whole};
 use crate::guest::optional::RUNNING;
 use crate::hooks::name;
 
@@ -20,7 +22,7 @@ pub type PatternCheck = fn(&Command, &[Vec<u8>]) -> Result<()>;
 thread_local! {
     /// The limits of the running timer. They are no part of its store, because a script creates
     /// stores of its own.
-    static OF_TIMER: RefCell<Option<Limits>> = const { RefCell::new(None) };
+    static OF_TIMER: RefCell<Option<Split>> = const { RefCell::new(None) };
     static PATTERN_CHECK: Cell<Option<PatternCheck>> = const { Cell::new(None) };
 }
 
@@ -35,20 +37,29 @@ pub fn is_running() -> bool {
 }
 
 #[cfg(target_family = "wasm")]
-fn of_caller() -> Limits {
-    let limits = Limits::from(crate::bindings::outboard::engine::callers::limits());
-    // Rules concern only scripts.
-    Limits { rules: limits.rules.filter(|_| RUNNING.get().is_some_and(|engine| engine.offers.rules)), ..limits }
+fn of_caller() -> Split {
+    use outboard_access::{Channels, Dialect};
+    let Some(text) = crate::bindings::outboard::engine::callers::limits() else { return Split::default() };
+    let limits = Limits::of_engine(text.as_bytes());
+    if RUNNING.get().is_some_and(|engine| engine.offers.rules || engine.offers.limits) {
+        return limits.stored();
+    }
+    // Rules and channels concern only scripts.
+    Limits { keys: limits.keys, channels: Channels::OfKeys, ..Limits::none(Dialect::Classes) }.stored()
 }
 
 #[cfg(not(target_family = "wasm"))]
-fn of_caller() -> Limits {
-    Limits::default()
+fn of_caller() -> Split {
+    Split::default()
+}
+
+fn whole(stored: &Split) -> Limits {
+    Limits::join(stored.rules.as_deref(), stored.patterns.as_deref())
 }
 
 /// Lets a function schedule timers without limits.
 pub(super) fn without<T>(schedule: impl FnOnce() -> T) -> T {
-    let own = OF_TIMER.replace(Some(Limits::default()));
+    let own = OF_TIMER.replace(Some(Split::default()));
     let result = schedule();
     OF_TIMER.set(own);
     result
@@ -57,9 +68,9 @@ pub(super) fn without<T>(schedule: impl FnOnce() -> T) -> T {
 /// Returns the words to store for a command that is scheduled now.
 pub(super) fn inherit(command: &Command, words: Vec<Vec<u8>>, scope: Scope<'_>) -> Result<Vec<Vec<u8>>> {
     // A trigger works for all users.
-    let limits = crate::triggers::is_running().then(Limits::default);
+    let limits = crate::triggers::is_running().then(Split::default);
     let limits = limits.or_else(|| OF_TIMER.with_borrow(Clone::clone)).unwrap_or_else(of_caller);
-    if limits != Limits::default() && command.name.starts_with(name::RUN) {
+    if limits != Split::default() && command.name.starts_with(name::RUN) {
         return Err(Error::constant("NOPERM a limited user cannot run a hook"));
     }
     let is_own = || scope.trace.is_some_and(|trace| trace.commands.iter().any(|own| own.name == command.name));
@@ -70,22 +81,22 @@ pub(super) fn inherit(command: &Command, words: Vec<Vec<u8>>, scope: Scope<'_>) 
             return Err(unlimitable(command));
         }
         (Some(_), Some(check)) => check(command, &words)?,
-        (Some(patterns), None) => check_keys(patterns, command, &words, scope.tables)?,
+        (Some(_), None) => check_keys(&whole(&limits), command, &words, scope.tables)?,
     }
-    Ok(limits.wrap(WRITING, words))
+    Ok(wrap(limits, WRITING, words))
 }
 
 /// Checks a command for an engine that enforces no patterns itself. A command without keys, such as
 /// one that ends a lease by its id, continues the work of the part that has scheduled it. That does
 /// not hold for a command of its base, such as FLUSHALL.
-fn check_keys(patterns: &[u8], command: &Command, words: &[Vec<u8>], tables: TableRange) -> Result<()> {
-    let keys = keys(command.arguments.keys, &words[1..]);
-    if keys.is_empty() && tables.is_extension() && is_of_base(command) {
+fn check_keys(limits: &Limits, command: &Command, words: &[Vec<u8>], tables: TableRange) -> Result<()> {
+    if keys(command.arguments.keys, &words[1..]).is_empty() && tables.is_extension() && is_of_base(command) {
         return Err(unlimitable(command));
     }
-    let globs: Vec<Glob> = patterns.split(|byte| *byte == b' ').map(Glob::new).collect();
-    let are_own = keys.iter().all(|key| globs.iter().any(|glob| glob.matches(key)));
-    if are_own { Ok(()) } else { Err(Error::constant("NOPERM No permissions to access a key")) }
+    let crate::KeyPositions { first, last, step } = command.arguments.keys;
+    let described =
+        Described::in_engine(command.name, command.writes(), KeyPositions { first, last, step }, command.summary);
+    limits.judge_names(&described, words).map_err(|_| Error::constant("NOPERM No permissions to access a key"))
 }
 
 fn unlimitable(command: &Command) -> Error {
@@ -111,17 +122,25 @@ impl Drop for Running {
 /// Begins a timer of the part with these tables. Returns the words that run it within its limits.
 pub(super) fn begin(
     engine: &Engine,
-    limits: Limits,
+    stored: Split,
     (command, words): (&Command, &[Vec<u8>]),
     tables: TableRange,
 ) -> Result<(Running, Vec<Vec<u8>>)> {
     let has = |hook: &str| engine.command(hook.as_bytes()).is_some();
-    // As in a direct call, the rules do not concern what a command of an extension calls.
-    let rules = limits.rules.clone().filter(|_| has(name::RULES) && is_of_base(command));
-    let patterns = match &limits.patterns {
-        Some(patterns) if !has(name::PATTERNS) => check_keys(patterns, command, words, tables).map(|()| None)?,
-        patterns => patterns.clone(),
+    let wrapped = if stored == Split::default() {
+        words.to_vec()
+    } else if has(name::LIMITS) {
+        wrap_whole(whole(&stored).to_string(), true, words.iter().cloned())
+    } else {
+        let limits = whole(&stored);
+        let mut split = limits.split(true);
+        // As in a direct call, the rules do not concern what a command of an extension calls.
+        split.rules.take_if(|_| !has(name::RULES) || !is_of_base(command));
+        if split.patterns.take_if(|_| !has(name::PATTERNS)).is_some() {
+            check_keys(&limits, command, words, tables)?;
+        }
+        wrap(split, WRITING, words.to_vec())
     };
-    OF_TIMER.set(Some(limits));
-    Ok((Running(()), Limits { rules, patterns }.wrap(WRITING, words.to_vec())))
+    OF_TIMER.set(Some(stored));
+    Ok((Running(()), wrapped))
 }

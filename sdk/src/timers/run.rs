@@ -12,7 +12,7 @@ use crate::dispatch::find;
 use crate::engine::Engine;
 use crate::error::{Error, Result};
 use crate::extension::{Scope, TableRange, Trace, keys};
-use crate::guest::limits::Limits;
+use crate::guest::limits::unwrap;
 use crate::housekeeping::running;
 use crate::reply::encode;
 use crate::store::{Moment, ReadAccess, Store, View};
@@ -46,7 +46,7 @@ impl Next {
     }
 
     fn command(&self) -> String {
-        let (_, words) = Limits::split(&self.timer.words);
+        let (_, words) = unwrap(&self.timer.words);
         words.first().map(|name| String::from_utf8_lossy(name).to_ascii_uppercase()).unwrap_or_default()
     }
 
@@ -155,7 +155,7 @@ fn run(
     seed: u64,
     reports_keys: bool,
 ) -> Ran {
-    let (limits, words) = Limits::split(&timer.words);
+    let (limits, words) = unwrap(&timer.words);
     let begun = find(engine.commands, words).and_then(|command| {
         let (running, wrapped) = limits::begin(engine, limits, (command, words), *tables)?;
         Ok((command, running, find(engine.commands, &wrapped)?, wrapped))

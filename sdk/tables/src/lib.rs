@@ -24,6 +24,7 @@
 //! | --- | --- |
 //! | `part NAME FIRST` | begins the tables of a layout. A base has `FIRST` 0, and an extension the first number of its range. The numbers below count from there |
 //! | `commands NAME…` | the commands that an extension adds |
+//! | `categories COMMAND NAME…` | the ACL categories of a command. A cluster does not keep this line |
 //! | `triggers KEY…` | an extension has triggers: see [`TriggerRecords`]. A cluster does not keep this line |
 //! | `module NAME VERSION LISTED NUMBER` | the extension is a [`Module`], which Redis clients see under the last two words |
 //! | `rows NAME NUMBER HASH FIELD…` | `#` marks the fields of the key, and `=` precedes a default, encoded and in hexadecimal |

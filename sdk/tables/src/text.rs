@@ -55,6 +55,7 @@ fn add(description: &mut Description, words: &[&str]) -> Option<()> {
     let stored = |number: &str| number.parse::<u32>().ok()?.checked_add(part.first);
     match words {
         ["commands", names @ ..] => part.commands = names.iter().map(|it| name(it)).collect::<Option<_>>()?,
+        ["categories", words @ ..] if words.len() > 1 => words.iter().try_for_each(|word| name(word).map(drop))?,
         ["module", words @ ..] => drop(Module::parse(&part.name, words).filter(|_| part.first != 0)?),
         [kind @ ("rows" | "counter" | "values"), table, number, rest @ ..] => {
             let table =

@@ -39,6 +39,9 @@ pub const CHORES: &[u8] = include_bytes!(concat!(env!("OUT_DIR"), "/chores.wasm"
 /// The same commands as an extension of an extension of `kv`.
 pub const CHORES_KV: &[u8] = include_bytes!(concat!(env!("OUT_DIR"), "/chores_kv.wasm"));
 
+/// The extension of `redis` that has timers, and does not ask for its callers.
+pub const RELAY: &[u8] = include_bytes!(concat!(env!("OUT_DIR"), "/relay.wasm"));
+
 /// The engine with every kind of declared table.
 pub const STOCK: &[u8] = include_bytes!(concat!(env!("OUT_DIR"), "/stock.wasm"));
 

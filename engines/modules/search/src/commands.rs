@@ -6,7 +6,7 @@
 use outboard_sdk::call::AnyReply;
 use outboard_sdk::reply::{Encoded, KeptError, encode};
 use outboard_sdk::triggers::{self, Change, Event, Status, Watch};
-use outboard_sdk::{Error, Key, ReadAccess, Result, Set, Store, Value, View, command};
+use outboard_sdk::{Args, Error, FromArgs, Key, OneOrMore, ReadAccess, Result, Set, Store, Value, View, command, hook};
 use redis_commands as redis;
 
 use crate::index::Index;
@@ -122,16 +122,17 @@ pub(crate) fn describe(store: &View, name: Key) -> Result<AnyReply> {
     info::reply(*store, &name, &index, &status)
 }
 
-/// FT._LIST -- the names of the indexes of the selected database.
+/// FT._LIST -- the names of the indexes of the selected database that the user may search.
 #[command(read, name = "FT._LIST")]
 pub(crate) fn list(store: &View) -> Result<Set<Vec<u8>>> {
-    Ok(catalog::names(store).collect())
+    Ok(catalog::names(store).filter(|name| redis::may_read_key(name) && open(store, name).is_ok()).collect())
 }
 
 /// FT.DROPINDEX index [DD] -- removes an index, and with DD also its documents.
 #[command(write, name = "FT.DROPINDEX")]
 pub(crate) fn drop_index(store: &mut Store, name: Key, option: Option<Value>) -> Result<()> {
     let (index, status) = open(&store.view(), &name)?.ok_or(UNKNOWN_INDEX)?;
+    check_deletion(&index, option.as_ref().map(|word| &word.0))?;
     let keys = match option.as_deref() {
         // Older versions of redis-py send an empty word.
         None | Some(b"") => Vec::new(),
@@ -143,6 +144,15 @@ pub(crate) fn drop_index(store: &mut Store, name: Key, option: Option<Value>) ->
     };
     remove(store, &name, &index);
     keys.chunks(1024).try_for_each(|keys| redis::ENGINE.call(store, ("DEL", keys)))
+}
+
+/// Fails if the option of FT.DROPINDEX would delete documents that the user may only read.
+fn check_deletion(index: &Index, option: Option<&Vec<u8>>) -> Result<()> {
+    let deletes = option.is_some_and(|word| word.eq_ignore_ascii_case(b"DD"));
+    if deletes && !index.schema.prefixes.iter().all(|prefix| redis::may_change_prefix(prefix)) {
+        return Err("NOPERM DD deletes keys that the user may only read; drop the index without DD".into());
+    }
+    Ok(())
 }
 
 fn documents_to_delete(view: View<'_>, index: &Index) -> Result<Vec<Vec<u8>>> {
@@ -158,6 +168,18 @@ fn remove(store: &mut Store<'_>, name: &[u8], index: &Index) {
     triggers::remove(store, name);
     catalog::remove(store, name);
     index.destroy(store);
+}
+
+/// Fails like a command about an index with keys that the user lacks.
+#[hook(check_access)]
+pub(crate) fn dry_run(store: &View, words: OneOrMore<Vec<u8>>) -> Result<()> {
+    let [command, name, options @ ..] = &words.0[..] else { return Ok(()) };
+    match &command.to_ascii_uppercase()[..] {
+        b"FT.CREATE" => check_access(&Schema::from_args(&mut Args::new("FT.CREATE", Vec::from(options).into_iter()))?),
+        b"FT.DROPINDEX" => open(store, name)?.map_or(Ok(()), |(index, _)| check_deletion(&index, options.first())),
+        b"FT.SEARCH" | b"FT.INFO" => open(store, name).map(drop),
+        _ => Ok(()),
+    }
 }
 
 /// The trigger of all watches.

@@ -34,11 +34,18 @@ use redis_commands as redis;
 
 outboard_sdk::module! {
     name: "search",
-    version: "0.1.0",
+    version: "0.2.0",
     extends: redis::ENGINE,
     // Clients check this version. It is the first with INDEXEMPTY and INDEXMISSING.
     listed_as: ("search", 21000),
     reports_keys: true,
-    commands: [commands::create, commands::search, commands::describe, commands::list, commands::drop_index],
+    commands: [
+        commands::create, commands::search, commands::describe, commands::list, commands::drop_index, commands::dry_run,
+    ],
+    // Those of Redis 8.
+    categories: {
+        "FT.CREATE": [write], "FT.SEARCH": [read], "FT.INFO": [read],
+        "FT._LIST": [admin, slow], "FT.DROPINDEX": [slow, dangerous],
+    },
     on_change: { watches => commands::follow },
 }

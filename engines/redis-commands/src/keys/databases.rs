@@ -5,8 +5,8 @@ use outboard_sdk::args::parse_i64;
 use outboard_sdk::{Args, Command, Error, ReadAccess, Result, Store, Value, command, commands, triggers};
 
 use crate::keyspace::{DATABASES, DatabaseTables};
+use crate::limits;
 use crate::numbers::integer;
-use crate::patterns;
 use crate::rest::Rest;
 
 pub(super) const COMMANDS: &[Command] = commands![flushdb, flushall, swapdb];
@@ -84,8 +84,8 @@ impl Listing {
 
 fn flush(store: &mut Store, listing: &mut Listing) {
     let database = store.context().database;
-    if patterns::are_set() {
-        return patterns::databases::flush(store);
+    if limits::has_patterns() {
+        return limits::databases::flush(store);
     }
     if has_keys(store, database) {
         listing.report(store);
@@ -98,7 +98,7 @@ fn flush(store: &mut Store, listing: &mut Listing) {
 /// SWAPDB index1 index2 -- exchanges the keys of two databases.
 #[command(write)]
 fn swapdb(store: &mut Store, one: Value, other: Value) -> Result<()> {
-    patterns::refuse("SWAPDB")?;
+    limits::refuse("SWAPDB")?;
     let parse = |text: &[u8]| i32::try_from(parse_i64(text)?).ok();
     let one = parse(&one).ok_or(Error::constant("ERR invalid first DB index"))?;
     let other = parse(&other).ok_or(Error::constant("ERR invalid second DB index"))?;

@@ -15,7 +15,7 @@ use outboard_sdk::{
 
 use crate::elements::Cursor;
 use crate::keyspace::{self, Database, DatabaseTables, Record};
-use crate::patterns;
+use crate::limits;
 use crate::rest::Rest;
 
 pub(crate) const COMMANDS: &[Command] = concat_commands![
@@ -80,8 +80,8 @@ fn r#type(store: &View, key: Key) -> Result<Encoded> {
 /// DBSIZE -- how many keys there are, including expired keys that are not removed yet.
 #[command(read)]
 fn dbsize(store: &View) -> Result<u64> {
-    if patterns::are_set() {
-        return Ok(patterns::databases::records(*store, b"").count() as u64);
+    if limits::has_patterns() {
+        return Ok(limits::databases::records(*store, b"").count() as u64);
     }
     Ok(store.count(keys_table(store)))
 }
@@ -92,8 +92,8 @@ fn keys(store: &View, pattern: Value) -> Result<LongArray> {
     let pattern = Glob::new(&pattern);
     let found =
         |(key, bytes): Pair| (pattern.matches(&key) && Record::decode(bytes).is_live(store.now_ms())).then_some(key);
-    if patterns::are_set() {
-        return Ok(patterns::databases::records(*store, pattern.literal_prefix()).filter_map(found).collect());
+    if limits::has_patterns() {
+        return Ok(limits::databases::records(*store, pattern.literal_prefix()).filter_map(found).collect());
     }
     Ok(store.prefixed(keys_table(store), pattern.literal_prefix()).filter_map(found).collect())
 }
@@ -119,8 +119,8 @@ fn scan(store: &View, cursor: Cursor, options: Rest<0>) -> Result<(String, LongA
         return Ok(("0".to_owned(), LongArray::default()));
     }
     let count = count.min(SCAN_COUNT_MAX) as u32;
-    let (keys, next) = if patterns::are_set() {
-        patterns::databases::list_keys(store, cursor.0, count)
+    let (keys, next) = if limits::has_patterns() {
+        limits::databases::list_keys(store, cursor.0, count)
     } else {
         store.list_keys(keys_table(store), cursor.0, count)
     };
@@ -136,8 +136,8 @@ fn scan(store: &View, cursor: Cursor, options: Rest<0>) -> Result<(String, LongA
 /// RANDOMKEY -- a random key, or nil if there is none.
 #[command(read)]
 fn randomkey(store: &View) -> Result<Option<Vec<u8>>> {
-    if patterns::are_set() {
-        return Ok(patterns::databases::random_key(store));
+    if limits::has_patterns() {
+        return Ok(limits::databases::random_key(store));
     }
     // The seed of a read changes only when something is written.
     let mut random = Random::new(store.random().next_u64() ^ store.now_ms());

@@ -15,7 +15,7 @@ pub(crate) mod sweep;
 use outboard_sdk::{Error, ReadAccess, Result, Store, View, triggers};
 
 use crate::codec::Reader;
-use crate::patterns;
+use crate::limits::{self, Access};
 pub(crate) use field_times::FieldTimes;
 pub use layout::DATABASES;
 pub(crate) use layout::{
@@ -47,7 +47,7 @@ pub(crate) fn check_value(value: &[u8]) -> Result<()> {
 
 /// Returns the record of a key that a client reads, unless it has expired. Counts a hit or a miss.
 pub(crate) fn live(store: &impl ReadAccess, key: &[u8]) -> Option<Record> {
-    if !patterns::admits(key) {
+    if !limits::admits(key, Access::READ) {
         return None;
     }
     let view = store.view();
@@ -57,7 +57,7 @@ pub(crate) fn live(store: &impl ReadAccess, key: &[u8]) -> Option<Record> {
 
 /// Like [`live`], without counting the lookup.
 pub(crate) fn peek(store: &impl ReadAccess, key: &[u8]) -> Option<Record> {
-    if !patterns::admits(key) {
+    if !limits::admits(key, Access::READ) {
         return None;
     }
     let view = store.view();
@@ -173,7 +173,7 @@ impl<'a, 's> Database<'a, 's> {
 
     /// Looks up a key that the command does not create. Removes it if it has expired.
     pub(crate) fn find_existing<'k>(&mut self, key: &'k [u8]) -> Slot<'k> {
-        if !patterns::admits(key) {
+        if !limits::admits(key, Access::BOTH) {
             return Slot { key, record: None };
         }
         self.find_any(key)
@@ -181,7 +181,7 @@ impl<'a, 's> Database<'a, 's> {
 
     /// Like [`Database::find_existing`], whatever key patterns the command has.
     #[inline(always)]
-    fn find_any<'k>(&mut self, key: &'k [u8]) -> Slot<'k> {
+    pub(crate) fn find_any<'k>(&mut self, key: &'k [u8]) -> Slot<'k> {
         let mut slot = Slot { key, record: self.store.get(self.tables.keys, key).map(Record::decode) };
         if slot.record.as_ref().is_some_and(|record| !record.is_live(self.store.now_ms())) {
             self.remove_expired(&mut slot);

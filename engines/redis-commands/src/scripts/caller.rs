@@ -6,12 +6,12 @@
 use outboard_sdk::reply::encode;
 use outboard_sdk::{Command, Context, Error, HostTables, Moment, Protocol, Random, SimpleString, Store, View};
 
-use super::rules::{self, Refusal};
+use super::refusal::Refusal;
 use super::shebang::Access;
 use crate::elements::at_least;
 use crate::keyspace::DATABASES;
+use crate::limits;
 use crate::numbers::integer;
-use crate::patterns;
 
 /// The version of Redis that scripts see.
 pub(super) const REDIS_VERSION: &str = "7.4.0";
@@ -162,7 +162,16 @@ impl Caller {
             _ if command.writes() && !self.may_write => return Err(READ_ONLY),
             _ => {}
         }
-        rules::check(command).and_then(|()| patterns::check(command, &words)).map_err(denied)?;
+        limits::check_call(command, &words).map_err(denied)?;
+        limits::note_judged(command, &words);
+        let reply = self.run(command, words);
+        limits::forget_judged();
+        reply
+    }
+
+    /// Runs a command of the engine that the script may call.
+    #[inline]
+    fn run(&mut self, command: &Command, words: Vec<Vec<u8>>) -> Result<Vec<u8>, Failure> {
         let moment = Moment { seed: self.next_seed(), ..self.moment };
         if command.writes() {
             if let Some(refusal) = &self.refusal {
@@ -175,8 +184,8 @@ impl Caller {
             }
             self.has_written = true;
             let reply = command.attempt(&mut Store::new(&mut HostTables, moment).with_context(self.context), words);
-            if patterns::has_strayed() {
-                return Err(self.incomplete.insert(patterns::NO_KEY).clone().into());
+            if limits::has_strayed() {
+                return Err(self.incomplete.insert(limits::NO_KEY).clone().into());
             }
             reply.map_err(|failure| {
                 self.incomplete = failure.is_incomplete.then(|| failure.error.clone());
@@ -184,7 +193,7 @@ impl Caller {
             })
         } else {
             let query = || Ok(command.query(&View::new(&HostTables, moment).with_context(self.context), words));
-            Ok(patterns::attempt(query).map_err(denied)??)
+            Ok(limits::attempt(query).map_err(denied)??)
         }
     }
 
@@ -218,11 +227,10 @@ impl Caller {
     /// Runs a command that normally belongs to the node.
     fn answer(&mut self, words: &[Vec<u8>]) -> Result<Vec<u8>, Failure> {
         let name = words[0].to_ascii_uppercase();
-        check_answered(&name).map_err(denied)?;
+        limits::check_call_of_node(&name, words).map_err(denied)?;
         Ok(match (&name[..], &words[1..]) {
             (b"PUBLISH" | b"SPUBLISH", [_, _]) if !self.may_write => return Err(READ_ONLY),
             (b"PUBLISH" | b"SPUBLISH", [channel, text]) => {
-                patterns::check_channel(channel).map_err(denied)?;
                 self.has_written = true;
                 let prefix = if name == b"SPUBLISH" { SHARD_PREFIX } else { b"" };
                 let (mut tables, channel) = (HostTables, [prefix, channel].concat());
@@ -259,13 +267,11 @@ impl Caller {
         self.named(words).is_some() || is_answered_here(&name) || is_forbidden(&name)
     }
 
-    /// Whether the rules and the key patterns of the user let a command with these words start.
+    /// Whether the limits of the user let a command with these words start.
     pub(super) fn is_permitted(&self, words: &[Vec<u8>]) -> bool {
-        match (self.named(words), &words[0].to_ascii_uppercase()[..], words.get(1)) {
-            (Some(command), ..) => rules::check(command).is_ok() && patterns::check(command, words).is_ok(),
-            (None, name, _) if check_answered(name).is_err() => false,
-            (None, b"PUBLISH" | b"SPUBLISH", Some(channel)) => patterns::check_channel(channel).is_ok(),
-            (None, ..) => true,
+        match self.named(words) {
+            Some(command) => limits::check_call(command, words).is_ok(),
+            None => limits::check_call_of_node(&words[0].to_ascii_uppercase(), words).is_ok(),
         }
     }
 
@@ -282,12 +288,7 @@ fn is_answered_here(name: &[u8]) -> bool {
         || matches!(name, b"WAITAOF" | b"LASTSAVE" | b"CLUSTER" | b"ASKING" | b"READONLY" | b"READWRITE")
 }
 
-/// Fails if the rules of the user do not allow a command that normally belongs to the node.
-fn check_answered(name: &[u8]) -> Result<(), Error> {
-    rules::check_name(name, if name.ends_with(b"PUBLISH") { "@pubsub" } else { rules::CONNECTION })
-}
-
-/// Returns the error of Redis for a call that the rules or the key patterns do not allow.
+/// Returns the error of Redis for a call that the limits of the user do not allow.
 fn denied(error: Error) -> Failure {
     Error::new(error.text().replacen("NOPERM", "ERR ACL failure in script:", 1)).into()
 }

@@ -6,14 +6,14 @@
 //! - `catalog` stores the scripts.
 //! - `libraries` has the commands of functions, and stores them.
 //! - `caller` runs the commands that a script calls.
-//! - `rules` keeps the script of a limited user to the commands that it may run.
+//! - `refusal` keeps a script from writing while its node refuses writes.
 //! - `lua` connects the interpreter to all this. No other module knows which interpreter it is.
 
 mod caller;
 mod catalog;
 pub(crate) mod libraries;
 mod lua;
-pub(crate) mod rules;
+pub(crate) mod refusal;
 mod shebang;
 
 use outboard_sdk::reply::{Encoded, KeptError, encode};
@@ -182,7 +182,7 @@ fn script_exists(store: &View, shas: OneOrMore<Value>) -> Result<Vec<i64>> {
 /// SCRIPT FLUSH [ASYNC | SYNC] -- removes all scripts.
 #[command(write, name = "SCRIPT|FLUSH")]
 fn script_flush(store: &mut Store, options: Vec<Value>) -> Result<()> {
-    crate::patterns::refuse("SCRIPT|FLUSH")?;
+    crate::limits::refuse("SCRIPT|FLUSH")?;
     match &options[..] {
         [] => {}
         [mode] if mode.eq_ignore_ascii_case(b"ASYNC") || mode.eq_ignore_ascii_case(b"SYNC") => {}

@@ -107,7 +107,7 @@ impl Page {
 /// piece, 1 if more follow, and the words.
 #[command(read, name = "HOUSEKEEPING-EXPORT")]
 fn export(store: &View, scope: Value, prefix: Value, cursor: Value) -> Result<Output> {
-    crate::patterns::refuse("HOUSEKEEPING-EXPORT")?;
+    crate::limits::refuse("HOUSEKEEPING-EXPORT")?;
     let mut start = Cursor::decode(&cursor).ok_or(Error::constant("ERR invalid cursor"))?;
     let mut context = store.context();
     let mut page = Page { out: Output::new(store), pieces: 0, items_left: PAGE_ITEMS, bytes: 0 };

@@ -110,7 +110,8 @@ fn only_these_commands_are_refused_whatever_their_arguments() {
     }
     let (of_node, others): (Vec<&str>, Vec<&str>) = refused.iter().partition(|name| name.starts_with("HOUSEKEEPING"));
     assert_eq!(others, ["SCRIPT|FLUSH", "SWAPDB"]);
-    assert_eq!(of_node.len(), ENGINE.commands.iter().filter(|it| it.name.starts_with("HOUSEKEEPING")).count());
+    let is_refused = |name: &str| name.starts_with("HOUSEKEEPING") && name != "HOUSEKEEPING-CHECK";
+    assert_eq!(of_node.len(), ENGINE.commands.iter().filter(|it| is_refused(it.name)).count());
     assert!(in_script(&mut engine, "SWAPDB 0 1").starts_with("ERR ACL failure in script: 'swapdb' cannot be"));
     assert!(in_script(&mut engine, "HOUSEKEEPING-PATTERNS * GET other:1").contains("not allowed from script"));
     continue_script(&mut engine, r#"GET other:1 => "1""#);
@@ -119,11 +120,12 @@ fn only_these_commands_are_refused_whatever_their_arguments() {
 #[test]
 fn a_script_can_catch_a_refusal_unless_something_was_written() {
     let mut engine = filled();
-    for line in ["SET other:1 2", "MSETEX 2 own:2 1 other:1 1", "SORT_RO own:l GET other:*"] {
+    for line in ["SET other:1 2", "MSETEX 2 own:2 1 other:1 1", "SORT_RO own:l GET other:*", "SORT own:l STORE other:l"]
+    {
         assert_eq!(in_script(&mut engine, line), "ERR ACL failure in script: No permissions to access a key");
     }
     engine.context_mut().keeps_going = true;
-    assert_eq!(in_script(&mut engine, "SORT own:l STORE other:l"), NO_KEY);
+    assert_eq!(in_script(&mut engine, "SORT own:l GET other:* STORE own:m"), NO_KEY);
     let checks = "local can = redis.acl_check_cmd \
         return can('get', 'exact') and can('publish', 'own:c', '') \
         and not can('get', 'exactly') and not can('publish', 'c', '')";

@@ -194,6 +194,7 @@ impl Backend for NodeBackend {
     }
 
     fn users(&self) -> Option<watch::Receiver<Option<Arc<RedisUsers>>>> {
+        self.gateway().inspect(|gateway| gateway.update_users());
         Some(self.0.users.subscribe())
     }
 

@@ -151,6 +151,7 @@ impl ApplyWorker {
         }
         self.sender.metrics.key_stats.add(applied.key_stats);
         let changes = applied.changes.take();
+        applied.control.iter().for_each(|control| self.changes.set_users(control.redis_users.clone()));
         // Before the replies, so that a client that subscribes after it has received one does not
         // get the changes that the reply confirms.
         self.changes.add(applied.index.0, changes);

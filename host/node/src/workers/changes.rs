@@ -17,6 +17,7 @@ use outboard_state::EncodedChanges;
 use outboard_wire::changes::{Change, Changes, Effect, KeyFilter};
 use outboard_wire::client::Response;
 use outboard_wire::limits::{CHANGES_REPLY_BYTES, CHANGES_WAIT_MAX, CHANGES_WAITING_MAX};
+use outboard_wire::redis_users::RedisUsers;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::{Arc, Condvar, LazyLock, Mutex, MutexGuard, PoisonError};
 use std::time::Instant;
@@ -49,6 +50,8 @@ struct State {
     /// Number of requests that the worker has not answered.
     waiting: usize,
     has_ended: bool,
+    /// The Redis users, once a batch may have changed them. They are never older than the changes.
+    users: Option<Arc<RedisUsers>>,
 }
 
 /// The changes of entries that were applied together.
@@ -90,6 +93,7 @@ impl ChangeHistory {
             requests: Vec::new(),
             waiting: 0,
             has_ended: false,
+            users: None,
         };
         ChangeHistory { state: Mutex::new(state), woken: Condvar::new(), bytes_max }
     }
@@ -110,6 +114,15 @@ impl ChangeHistory {
         state.requests.push(request);
         drop(state);
         self.woken.notify_one();
+    }
+
+    /// Notes the users of the batch that is added next.
+    pub(crate) fn set_users(&self, users: Arc<RedisUsers>) {
+        self.lock().users = Some(users);
+    }
+
+    pub(crate) fn users(&self) -> Option<Arc<RedisUsers>> {
+        self.lock().users.clone()
     }
 
     /// Adds the changes of the entries up to `index`. `None` means that they are not known.

@@ -1,4 +1,5 @@
 //! Who may use the listener, and the limits for clients that have not shown it yet.
+//! The crate `outboard-access` has what a user may do.
 //!
 //! | file | job |
 //! | --- | --- |
@@ -8,14 +9,12 @@
 //! | `directory` | the users of the cluster and of the file together |
 //! | `modifiers` `definition` | how ACL SETUSER changes a user, and how the cluster stores it |
 //! | `users` | the users file |
-//! | `user` | one user and its rights |
+//! | `user` | one user |
 //! | `passwords` | the hashes of passwords |
-//! | `patterns` | the keys and channels of a user |
-//! | `rules` | the commands of a user |
-//! | `categories` | the categories of commands |
+//! | `patterns` | which patterns of keys and channels are valid |
+//! | `rules` | which rules for commands are valid, and how one is added |
 //! | `source` | the address by which these limits are counted |
 
-pub(crate) mod categories;
 pub(crate) mod credentials;
 pub(crate) mod definition;
 pub(crate) mod directory;

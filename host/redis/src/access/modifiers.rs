@@ -3,15 +3,14 @@
 //! An error never repeats a word that may be a password.
 
 use super::passwords::{Password, Secret, fitting, random};
-use super::patterns::Patterns;
-use super::rules::{Rule, RulesError};
-use super::user::{Channels, Role, User};
+use super::patterns;
+use super::rules::{Rule, RulesError, with_rule};
+use super::user::User;
 use bytes::Bytes;
-use outboard_wire::limits::redis::USER_PASSWORDS_MAX;
+use outboard_access::{Access, Channels, Patterns};
+use outboard_wire::limits::redis::{PASSWORD_BYTES_MAX, USER_PASSWORDS_MAX};
 
 const SELECTORS: &str = "selectors are not supported; create a user for each set of rights";
-const KEY_PERMISSIONS: &str =
-    "keys that may only be read or only be written are not supported; use ~pattern, and limit the commands";
 const NOT_A_DIGEST: &str =
     "The password hash must be exactly 64 characters and contain only lowercase hexadecimal characters";
 const NO_SUCH_PASSWORD: &str = "The password you are trying to remove from the user does not exist";
@@ -30,8 +29,8 @@ enum Modifier {
         text: Bytes,
     },
     /// `None` removes all patterns.
-    Keys(Option<String>),
-    Channels(Option<String>),
+    Keys(Option<(Access, String)>),
+    Channels(Option<(Access, String)>),
     Command(Rule),
     Reset,
     Nothing,
@@ -42,10 +41,10 @@ enum Modifier {
 pub(crate) struct Modifiers(Vec<(String, Modifier)>);
 
 impl Modifiers {
-    /// `check_command` refuses the names in rules that could not be enforced.
+    /// `check_rule` refuses the rules for commands that could not be enforced.
     pub(crate) fn parse(
         words: &[Bytes],
-        check_command: impl Fn(&str) -> Result<(), &'static str>,
+        check_rule: impl Fn(&Rule) -> Result<(), &'static str>,
     ) -> Result<Modifiers, String> {
         let mut modifiers = Vec::new();
         for (place, word) in words.iter().enumerate() {
@@ -54,7 +53,7 @@ impl Modifiers {
                 if is_shown { format!("'{}'", String::from_utf8_lossy(word)) } else { format!("number {}", place + 1) };
             let modifier = parse(word).map_err(|why| error(&label, &why))?;
             if let Modifier::Command(rule) = &modifier {
-                rule.command().map_or(Ok(()), &check_command).map_err(|why| error(&label, why))?;
+                check_rule(rule).map_err(|why| error(&label, why))?;
             }
             modifiers.push((label, modifier));
         }
@@ -93,6 +92,9 @@ fn parse(word: &Bytes) -> Result<Modifier, String> {
         if is_digest && (text.len() != 64 || !text.iter().all(|byte| matches!(byte, b'0'..=b'9' | b'a'..=b'f'))) {
             return Err(NOT_A_DIGEST.into());
         }
+        if *sign == b'>' && text.len() > PASSWORD_BYTES_MAX {
+            return Err(format!("a client could not log in with a password of more than {PASSWORD_BYTES_MAX} bytes"));
+        }
         return Ok(Modifier::Password { adds, is_digest, text: word.slice(1..) });
     }
     let word = str::from_utf8(word).map_err(|_| "Syntax error")?;
@@ -105,9 +107,9 @@ fn parse(word: &Bytes) -> Result<Modifier, String> {
         "off" => Modifier::Switch(false),
         "nopass" => Modifier::NoPassword,
         "resetpass" => Modifier::ResetPasswords,
-        "allkeys" => Modifier::Keys(Some("*".into())),
+        "allkeys" => Modifier::Keys(Some((Access::BOTH, "*".into()))),
         "resetkeys" => Modifier::Keys(None),
-        "allchannels" => Modifier::Channels(Some("*".into())),
+        "allchannels" => Modifier::Channels(Some((Access::BOTH, "*".into()))),
         "resetchannels" => Modifier::Channels(None),
         "allcommands" => rule("+@all")?,
         "nocommands" => rule("-@all")?,
@@ -117,12 +119,10 @@ fn parse(word: &Bytes) -> Result<Modifier, String> {
         other if other.starts_with("db=") || other == "resetdbs" => {
             return Err("a user cannot be limited to databases; use key patterns".into());
         }
-        other if other.starts_with("%rw~") || other.starts_with("%wr~") => Modifier::Keys(Some(word[4..].into())),
+        _ if let Some((access, glob)) = Access::of_rule(word) => Modifier::Keys(Some((access, glob.into()))),
         _ => match word.as_bytes()[0] {
-            b'~' => Modifier::Keys(Some(word[1..].into())),
-            b'&' => Modifier::Channels(Some(word[1..].into())),
+            b'&' => Modifier::Channels(Some((Access::BOTH, word[1..].into()))),
             b'+' | b'-' => rule(word)?,
-            b'%' => return Err(KEY_PERMISSIONS.into()),
             b'(' => return Err(SELECTORS.into()),
             _ => return Err("Syntax error".into()),
         },
@@ -136,19 +136,18 @@ fn apply(modifier: Modifier, user: &mut User) -> Result<(), String> {
         Modifier::NoPassword => (user.needs_no_password, user.passwords) = (true, Vec::new()),
         Modifier::ResetPasswords => (user.needs_no_password, user.passwords) = (false, Vec::new()),
         Modifier::Password { adds, is_digest, text } => change_password(user, adds, is_digest, &text)?,
-        Modifier::Keys(pattern) => rights.keys = changed(rights.keys.as_ref(), pattern, "keys")?,
+        Modifier::Keys(pattern) => rights.keys = changed(rights.keys.take(), pattern, "keys")?,
         Modifier::Channels(pattern) => {
-            rights.channels =
-                changed(rights.channel_patterns(), pattern, "channels")?.map_or(Channels::All, Channels::Only);
+            let own = rights.channel_patterns().map(|own| own.globs(Access::BOTH).collect());
+            rights.channels = changed(own, pattern, "channels")?.map_or(Channels::All, Channels::Only);
         }
         Modifier::Command(rule) => {
             if rule.is_about_all() {
-                rights.role = Role::Writer;
-            } else if rule.allows && rights.role == Role::Reader {
+                rights.is_reader = false;
+            } else if rule.allows() && rights.is_reader {
                 return Err(READER.into());
             }
-            rights.rules.push(rule);
-            rights.rules = rights.rules.clone().within_limit().map_err(|error| error.to_string())?;
+            rights.rules = with_rule(&rights.rules, &rule).map_err(|error| error.to_string())?;
         }
         Modifier::Reset => *user = User { epoch: user.epoch, ..User::new(&user.name) },
         Modifier::Nothing => {}
@@ -173,18 +172,19 @@ fn change_password(user: &mut User, adds: bool, is_digest: bool, text: &[u8]) ->
 }
 
 /// Adds a pattern, or removes all. As patterns, `None` matches every name.
-fn changed(patterns: Option<&Patterns>, added: Option<String>, what: &str) -> Result<Option<Patterns>, String> {
-    match (patterns, added.as_deref()) {
-        (_, None) => Ok(Some(Patterns::none())),
-        (_, Some("*")) => Ok(None),
+fn changed(own: Option<Patterns>, added: Option<(Access, String)>, what: &str) -> Result<Option<Patterns>, String> {
+    match (own, added) {
+        (_, None) => Ok(Some(Patterns::default())),
+        (_, Some((Access::BOTH, glob))) if glob == "*" => Ok(None),
         (None, Some(_)) => Err(format!(
             "Adding a pattern after the * pattern (or the 'all{what}' flag) is not valid and does not have any effect. \
              Try 'reset{what}' to start with an empty list of {}",
             if what == "keys" { "patterns" } else { what }
         )),
-        (Some(patterns), Some(added)) if patterns.iter().any(|own| own == added) => Ok(Some(patterns.clone())),
-        (Some(patterns), Some(added)) => {
-            Patterns::new(&patterns.iter().chain([added]).collect::<Vec<_>>()).map_err(|error| error.to_string())
+        (Some(mut own), Some((access, glob))) => {
+            patterns::add(&mut own, access, &glob).map_err(|error| error.to_string())?;
+            let has_all = glob == "*" && own.globs(Access::BOTH).any(|own| own == "*");
+            Ok((!has_all).then_some(own))
         }
     }
 }

@@ -4,7 +4,7 @@
 //! # name   hashes in PHC format, as from `argon2`   role, or writer   patterns and rules
 //! default  $argon2id$v=19$m=19456,t=2,p=1$…$…
 //! ana      $argon2id$v=19$m=19456,t=2,p=1$…$…       reader
-//! app      $argon2id$v=19$m=19456,t=2,p=1$…$…                         ~app:* ~shared
+//! app      $argon2id$v=19$m=19456,t=2,p=1$…$…                         ~app:* %R~shared &news
 //! shop     $argon2id$v=19$m=19456,t=2,p=1$…$…                         +order +get
 //! ```
 //!
@@ -12,9 +12,10 @@
 //! rights. Errors, `Debug` output and log lines never contain a hash or a password.
 
 use super::passwords::{Password, hash_text};
-use super::patterns::Patterns;
-use super::rules::{Dialect, Rules};
-use super::user::{Channels, Rights, Role, User, check_name};
+use super::patterns::{parse_channels, parse_keys};
+use super::rules::parse_rules;
+use super::user::{Role, User, check_name};
+use outboard_access::{Access, Dialect, Limits, Rules};
 use outboard_wire::limits::redis::{USER_PASSWORDS_MAX, USERS_MAX};
 use std::collections::BTreeMap;
 use std::fmt;
@@ -107,23 +108,27 @@ fn user(line: &str) -> Result<User, String> {
     let mut words = line.split_whitespace().peekable();
     let (name, first) = (words.next(), words.next());
     let further: Vec<&str> = std::iter::from_fn(|| words.next_if(|word| word.starts_with('$'))).collect();
-    let role = words.next_if(|word| !word.starts_with(['~', '+', '-'])).map_or(Some(Role::Writer), Role::named);
+    let role =
+        words.next_if(|word| !word.starts_with(['~', '%', '&', '+', '-'])).map_or(Some(Role::Writer), Role::named);
+    let channels: Vec<&str> = words.clone().filter_map(|word| word.strip_prefix('&')).collect();
+    let words = words.filter(|word| !word.starts_with('&'));
     let (rules, patterns): (Vec<&str>, Vec<&str>) = words.partition(|word| word.starts_with(['+', '-']));
-    let patterns: Option<Vec<&str>> = patterns.iter().map(|word| word.strip_prefix('~')).collect();
+    let patterns = patterns.iter().all(|word| Access::of_rule(word).is_some()).then_some(patterns);
     let (Some(name), Some(first), Some(role), Some(patterns)) = (name, first, role, patterns) else {
         return Err(
             "expected a name and an argon2id hash, then reader, writer or nothing, then any key patterns such \
-                    as ~app:* and commands such as +get"
+                    as ~app:*, channels such as &news and commands such as +get"
                 .to_owned(),
         );
     };
-    let keys = Patterns::new(&patterns).map_err(|error| error.to_string())?;
+    let keys = parse_keys(&patterns).map_err(|error| error.to_string())?;
+    let channels = parse_channels(&channels).map_err(|error| error.to_string())?;
     let rules =
-        Rules::new(&rules).map_err(|error| error.to_string())?.unwrap_or_else(|| Rules::all(true, Dialect::File));
+        parse_rules(&rules).map_err(|error| error.to_string())?.unwrap_or_else(|| Rules::all(true, Dialect::Classes));
     check_name(name)?;
     let password = |hash| Password::parse(hash, false).map_err(|why| format!("the hash of {name} {why}"));
     let passwords = [first].into_iter().chain(further).map(password).collect::<Result<_, _>>()?;
-    let rights = Rights { role, keys, channels: Channels::OfKeys, rules };
+    let rights = Limits { is_reader: role == Role::Reader, keys, channels, rules };
     Ok(User { is_on: true, passwords, rights, ..User::new(name) })
 }
 
@@ -165,9 +170,10 @@ pub(super) mod tests {
             (format!("{good} reader x"), 1, "reader, writer or nothing"),
             (format!("{good} app:*"), 1, "such as ~app:*"),
             (format!("{good} ~app:* reader"), 1, "such as ~app:*"),
-            (format!("{good} ~"), 1, "a key pattern has 1 to"),
+            (format!("{good} ~"), 1, "or channels has 1 to"),
+            (format!("{good} &"), 1, "or channels has 1 to"),
             (format!("{good} +get set"), 1, "such as +get"),
-            (format!("{good} ~a* -@plaintext"), 1, "the categories of commands are"),
+            (format!("{good} ~a* +@plaintext"), 1, "the categories of commands are"),
             (format!("{good}\n{good}"), 2, "ana appears twice"),
             (format!("{good}\n{} reader", line("ana", "y")), 2, "the same rights"),
             (format!("{good} $plaintext"), 1, "not an argon2id hash"),

@@ -6,16 +6,18 @@
 //! | in a users file: other rights, or its password is gone | the connection is closed |
 //! | its password is gone, and no leader has confirmed the login | it is closed |
 //! | the user now needs a password | it is closed, or logged out if it has never logged in |
-//! | other rights | they apply to the next command, and to those in a transaction |
+//! | other rights | they apply to the next command, to those in a transaction, and to one that waits |
 //!
-//! In the last two cases, a connection that receives what it may no longer see is closed too.
+//! In the last two cases, a connection that may receive what is now hidden from it is closed too.
 
 use super::Connection;
 use crate::access::directory::{Directory, Proof};
 use crate::access::user::User;
 use crate::features::command_stats::CommandName;
+use crate::features::subscriptions::Topic;
 use crate::state::ListenerState;
 use crate::state::log_throttle::LogTopic;
+use outboard_access::Limits;
 use std::sync::Arc;
 
 const WHY: &str = "its user was changed or removed";
@@ -35,9 +37,7 @@ impl Connection {
             }
             return false;
         };
-        if !after.is_some_and(|after| Arc::ptr_eq(after, &before)) {
-            self.session.set_user(after.cloned(), &listener.shared.credentials);
-        }
+        self.session.set_user(after, &users, &listener.shared.credentials);
         true
     }
 
@@ -58,9 +58,19 @@ impl Connection {
         } else if after.is_of_file() {
             old == new && users.admit(name, session.proof).is_some()
         } else {
-            !(watches_all && old != new || receives && !new.show_all_of(old))
+            !(watches_all && old != new || !new.show_all_of(old) && self.may_miss_something(new))
         };
         stays.then_some(Some(after))
+    }
+
+    /// Returns whether the client may wait for something that narrower rights hide from it.
+    fn may_miss_something(&self, rights: &Limits) -> bool {
+        let session = &self.session;
+        let mut channels = [Topic::Channel, Topic::Shard].into_iter().flat_map(|topic| session.subscribed.names(topic));
+        session.tracking.is_some()
+            || session.subscribed.count_of(Topic::Pattern) > 0
+            || session.wait.as_ref().is_some_and(|wait| !wait.is_judged_again)
+            || channels.any(|channel| !rights.has_channel(&channel))
     }
 
     fn is_busy(&self) -> bool {

@@ -23,6 +23,8 @@ pub(super) struct Intake {
     pub(super) needs_input: bool,
     /// Whether the node has applied all writes that preceded the commands received so far.
     pub(super) has_caught_up: bool,
+    /// Whether a leader was asked for the users after these commands.
+    pub(super) has_current_users: bool,
     /// Whether nothing has been received yet.
     is_new: bool,
 }
@@ -38,7 +40,15 @@ pub(super) enum Fault {
 impl Intake {
     pub(super) fn new() -> Intake {
         let (input, received) = (InputBuffer::default(), Bytes::new());
-        Intake { input, waiting: None, received, needs_input: true, has_caught_up: false, is_new: true }
+        Intake {
+            input,
+            waiting: None,
+            received,
+            needs_input: true,
+            has_caught_up: false,
+            has_current_users: false,
+            is_new: true,
+        }
     }
 
     /// Parses the next command. Returns `None` if it has not been received completely.

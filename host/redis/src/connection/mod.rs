@@ -202,7 +202,7 @@ impl Connection {
                 count => {
                     self.now = Instant::now();
                     self.info.active = self.now;
-                    self.intake.has_caught_up = false;
+                    (self.intake.has_caught_up, self.intake.has_current_users) = (false, false);
                     self.standing.on_activity(&turn.listener.shared.newcomers);
                     turn.listener.counters.input_bytes.add(count as u64);
                     self.pump_now(turn)?;

@@ -127,8 +127,8 @@ impl Connection {
     /// Starts a command, or keeps it and returns why it can't start yet.
     fn start(&mut self, command: ParsedCommand, commands: &Commands, turn: &mut Turn<'_>) -> Option<Stall> {
         let mut call = self.call(turn, commands);
-        let concurrency = match prepare(&mut call, &command) {
-            Ok(concurrency) => concurrency,
+        let prepared = match prepare(&mut call, &command) {
+            Ok(prepared) => prepared,
             Err(delay) => {
                 self.intake.waiting = Some(command);
                 return Some(match delay {
@@ -138,7 +138,7 @@ impl Connection {
             }
         };
         let is_valid = matches!(command, ParsedCommand::Builtin { .. } | ParsedCommand::Engine { .. });
-        match execute(&mut call, command, concurrency) {
+        match execute(&mut call, command, prepared) {
             Then::Continue => {}
             Then::Watch => self.wake(),
             Then::Refuse(error, refused) => {
@@ -162,6 +162,7 @@ impl Connection {
             requests: turn.requests,
             received: &mut self.intake.received,
             has_caught_up: &mut self.intake.has_caught_up,
+            has_current_users: &mut self.intake.has_current_users,
             now: self.now,
             is_muted: false,
         }

@@ -78,6 +78,8 @@ pub(crate) struct Wait {
     bytes: usize,
     /// Whether an invalidation was sent in the meantime.
     pub(crate) is_overtaken: bool,
+    /// Whether the leader judges each attempt by the rights that the user has then.
+    pub(crate) is_judged_again: bool,
 }
 
 /// The waiting clients of all threads.
@@ -120,7 +122,7 @@ impl BlockedClients {
         let _claim = self.memory.claim(0, 2 * argument_bytes)?;
         let bytes = (2 * argument_bytes).saturating_sub(SMALL_BYTES);
         self.memory.change(0, bytes);
-        Some(Wait { signal: Arc::default(), bytes, is_overtaken: false })
+        Some(Wait { signal: Arc::default(), bytes, is_overtaken: false, is_judged_again: false })
     }
 
     /// Returns a number that no other waiter has.

@@ -5,8 +5,9 @@
 //! to skip lines.
 
 use super::subscriptions::message::Message;
-use crate::access::user::{Rights, User};
+use crate::access::user::User;
 use crate::lock::Lock;
+use outboard_access::{Access, Limits};
 use outboard_wire::limits::redis::{MONITOR_ARGUMENT_BYTES_MAX, MONITOR_BACKLOG_BYTES_MAX, MONITOR_LINE_BYTES_MAX};
 use std::cell::RefCell;
 use std::collections::{BTreeMap, VecDeque};
@@ -72,7 +73,7 @@ impl Line {
     }
 
     /// Returns whether a user with these rights may see the line.
-    pub(crate) fn is_within(&self, rights: &Rights) -> bool {
+    pub(crate) fn is_within(&self, rights: &Limits) -> bool {
         let sender = self.sender.as_ref().map(|user| &user.rights);
         let are_all = |is_own: &dyn Fn(&[u8]) -> bool| !self.names.is_empty() && self.names.iter().all(|it| is_own(it));
         if self.has_channels {
@@ -83,7 +84,8 @@ impl Line {
         let Some(patterns) = &rights.keys else { return true };
         // A user without keys may be one that sees all others.
         let sender = sender.and_then(|sender| sender.keys.as_ref()).filter(|own| !own.is_empty());
-        sender.is_some_and(|own| patterns.includes(own)) || are_all(&|key| patterns.has_key(key))
+        let reads = |glob| patterns.globs(Access::READ).any(|own| own == glob);
+        sender.is_some_and(|own| own.globs(Access::ANY).all(reads)) || are_all(&|key| patterns.has(key, Access::READ))
     }
 
     fn held_bytes(&self) -> usize {

@@ -43,8 +43,6 @@ pub(crate) struct Queue {
     pub(crate) selects: bool,
     /// Whether one of the commands writes or publishes.
     pub(crate) writes: bool,
-    /// Size of the key patterns and the name that EXEC adds to each command, in bytes.
-    pub(crate) sender_bytes: usize,
     /// Size of the commands, including the overhead of keeping them, in bytes.
     bytes: usize,
     /// Number of commands with long replies.
@@ -81,7 +79,6 @@ impl Queue {
             is_aborted: false,
             selects: false,
             writes: false,
-            sender_bytes: 0,
             bytes: 0,
             long: 0,
             about_client: 0,
@@ -129,7 +126,7 @@ impl Queue {
         let (QueuedCommand::Builtin(_, arguments)
         | QueuedCommand::Engine(arguments)
         | QueuedCommand::Publish(arguments, _)) = &command;
-        let bytes = argument_bytes(arguments) + self.sender_bytes;
+        let bytes = argument_bytes(arguments);
         if self.commands.len() >= limits.arguments() {
             return Err(QueueError::Limit(Oversize::Commands));
         }

@@ -17,6 +17,8 @@ pub(crate) struct LoginJob {
     /// Whether the client has given the name.
     pub(crate) has_name: bool,
     pub(crate) password: Vec<u8>,
+    /// How many logins of the connection have failed.
+    pub(crate) failures: u32,
 }
 
 /// A subcommand of ACL, which may contain passwords too.
@@ -24,6 +26,7 @@ pub(crate) struct AclJob {
     pub(crate) ticket: Ticket,
     pub(crate) user: Arc<User>,
     pub(crate) protocol: Protocol,
+    pub(crate) database: u8,
     pub(crate) arguments: Vec<Bytes>,
 }
 

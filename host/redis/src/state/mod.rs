@@ -56,8 +56,9 @@ pub(crate) struct ListenerState {
     pub(crate) reply_buffer: RefCell<Vec<u8>>,
     /// Whether the node can store users.
     pub(crate) has_stored_users: bool,
-    /// The commands that wait until a leader has confirmed the users, with their deadlines.
-    pub(crate) unconfirmed: Jobs<(Ticket, Instant)>,
+    /// The commands that wait until a leader has confirmed the users, with their deadlines: those that
+    /// go on without an answer, and those that would fail.
+    pub(crate) unconfirmed: [Jobs<(Ticket, Instant)>; 2],
     pub(crate) logins: Jobs<LoginJob>,
     pub(crate) acl_jobs: Jobs<AclJob>,
     pub(crate) client_lists: Jobs<(Ticket, Wanted)>,
@@ -96,7 +97,7 @@ impl ListenerState {
         ListenerState {
             thread,
             has_stored_users,
-            unconfirmed: Jobs::new(),
+            unconfirmed: [Jobs::new(), Jobs::new()],
             logins: Jobs::new(),
             acl_jobs: Jobs::new(),
             backend: Box::new(Erased(backend)),

@@ -14,8 +14,10 @@ use crate::replies::inbox::Completion;
 use crate::state::jobs::AclJob;
 use crate::worker::Worker;
 use bytes::Bytes;
+use outboard_access::Patterns;
 use outboard_resp::{Protocol, Writer};
-use outboard_wire::client::{RequestBody, Response, UpdateRequest};
+use outboard_wire::client::{CommandRequest, Consistency, RequestBody, Response, UpdateRequest};
+use outboard_wire::command::WHOLE_LIMITS_LEVEL;
 use outboard_wire::redis_users::{AclRequest, UserChange};
 use std::collections::BTreeSet;
 use std::convert::Infallible;
@@ -28,14 +30,8 @@ const ATTEMPTS_MAX: usize = 100;
 pub(crate) async fn run_acl_of_clients(worker: Rc<Worker>) -> Infallible {
     let listener = &worker.listener;
     loop {
-        for AclJob { ticket, user, protocol, arguments } in listener.acl_jobs.take().await {
-            // The command has waited for others, which may have taken the right away.
-            let users = listener.shared.credentials.users();
-            let reply = if users.get(user.name.as_bytes()).is_some_and(|it| it.is_on && it.rights == user.rights) {
-                run(&worker, Some(&user), protocol, &arguments).await
-            } else {
-                Bytes::from_static(b"-TRYAGAIN the rights of this user have just changed; nothing was changed\r\n")
-            };
+        for AclJob { ticket, user, protocol, database, arguments } in listener.acl_jobs.take().await {
+            let reply = run(&worker, Some(&user), (protocol, database), &arguments).await;
             listener.inbox.push(ticket, Completion::Answer(Response::Reply(reply)));
         }
     }
@@ -46,39 +42,83 @@ pub(crate) async fn run_acl_of_admins(worker: Rc<Worker>) -> Infallible {
     if let Some(mut requests) = worker.listener.backend.acl_requests() {
         while let Some(AclRequest { command, reply }) = requests.recv().await {
             let arguments: Vec<Bytes> = [Bytes::from_static(b"acl")].into_iter().chain(command.0).collect();
-            reply.send(Response::Reply(run(&worker, None, Protocol::Resp3, &arguments).await));
+            reply.send(Response::Reply(run(&worker, None, (Protocol::Resp3, 0), &arguments).await));
         }
     }
     std::future::pending().await
 }
 
-async fn run(worker: &Worker, user: Option<&User>, protocol: Protocol, arguments: &[Bytes]) -> Bytes {
+async fn run(worker: &Worker, user: Option<&User>, (protocol, database): (Protocol, u8), arguments: &[Bytes]) -> Bytes {
     let mut reply = Vec::new();
     let mut writer = Writer::new(&mut reply, protocol);
-    let done = match acl::plan(&worker.commands(), arguments) {
-        Ok(AclWork::Set(name, modifiers)) => set(worker, name, modifiers).await.map(|()| writer.ok()),
-        Ok(AclWork::Delete(names)) => delete(worker, &names).await.map(|count| writer.integer(count as i64)),
-        Ok(AclWork::Show) => {
-            refresh_briefly(worker).await;
-            let asker = Asker { listener: &worker.listener, commands: &worker.commands(), user, protocol };
-            acl::show(&asker, arguments, &mut writer);
-            Ok(())
+    let done = async {
+        match acl::plan(&worker.commands(), arguments).map_err(|error| String::from_utf8_lossy(&error).into_owned())? {
+            AclWork::Set(name, modifiers) => set(worker, user, name, modifiers).await.map(|()| writer.ok()),
+            AclWork::Delete(names) => delete(worker, user, &names).await.map(|count| writer.integer(count as i64)),
+            work @ (AclWork::DryRun | AclWork::Show) => {
+                let has_leader = refresh_briefly(worker).await;
+                check_unchanged(worker, user)?;
+                let asker = Asker { listener: &worker.listener, commands: &worker.commands(), user, protocol };
+                if let AclWork::Show = work {
+                    acl::show(&asker, arguments, &mut writer);
+                } else if let Some(question) = acl::dry_run(&asker, database, arguments, &mut writer) {
+                    match ask_engine(worker, question, has_leader).await? {
+                        Some(denial) => writer.bulk(denial),
+                        None => writer.ok(),
+                    }
+                }
+                Ok(())
+            }
         }
-        Err(error) => Err(String::from_utf8_lossy(&error).into_owned()),
     };
-    done.unwrap_or_else(|error| writer.error(error));
+    if let Err(error) = done.await {
+        writer.error(error);
+    }
     reply.into()
 }
 
+/// Fails if the client's own user has changed while its command was waiting.
+fn check_unchanged(worker: &Worker, user: Option<&User>) -> Result<(), String> {
+    let users = worker.listener.shared.credentials.users();
+    let is_same = |user: &User| {
+        users.get(user.name.as_bytes()).is_some_and(|it| it.is_on && it.epoch == user.epoch && it.rights == user.rights)
+    };
+    let error = || "TRYAGAIN the rights of this user have just changed; nothing was changed".into();
+    user.is_none_or(is_same).then_some(()).ok_or_else(error)
+}
+
+/// Returns why the engine would deny the command of ACL DRYRUN.
+async fn ask_engine(worker: &Worker, arguments: Vec<Bytes>, has_leader: bool) -> Result<Option<String>, String> {
+    let listener = &worker.listener;
+    let consistency = if has_leader { Consistency::Linearizable } else { Consistency::Stale };
+    let body = RequestBody::IncidentalRead(CommandRequest { arguments, consistency, id: None });
+    let response = listener.ask(body, listener.options.timeout_ms).await;
+    if let Response::Rejected(error) = &response {
+        Ok(error.strip_prefix("NOPERM ").map(str::to_owned))
+    } else if let Response::Reply(_) = response {
+        Ok(None)
+    } else {
+        Err(read_failure(&response, listener))
+    }
+}
+
 /// Changes a user. One that only the users file has keeps its passwords and rights.
-async fn set(worker: &Worker, name: String, modifiers: Modifiers) -> Result<(), String> {
+async fn set(worker: &Worker, by: Option<&User>, name: String, modifiers: Modifiers) -> Result<(), String> {
     for _ in 0..ATTEMPTS_MAX {
         read(worker).await?;
+        check_unchanged(worker, by)?;
         let users = worker.listener.shared.credentials.users();
         let user = users.get(name.as_bytes()).map_or_else(|| User::created(&name), |user| User::clone(user));
         let (before, modifiers) = (user.stored.clone(), modifiers.clone());
         let changed = tokio::task::spawn_blocking(|| modifiers.apply(user)).await;
         let changed = changed.map_err(|_| "TRYAGAIN the node is stopping; nothing was changed")??;
+        if changed.rights.keys.as_ref().is_some_and(Patterns::has_one_way)
+            && worker.listener.backend.summary().format_level < WHOLE_LIMITS_LEVEL
+        {
+            return Err(format!(
+                "ERR %R~ and %W~ need format level {WHOLE_LIMITS_LEVEL}; upgrade all members, then run the command again"
+            ));
+        }
         if store(worker, UserChange::Set { name: name.clone(), before, after: definition::write(&changed) }).await? {
             return Ok(());
         }
@@ -86,11 +126,12 @@ async fn set(worker: &Worker, name: String, modifiers: Modifiers) -> Result<(), 
     Err("TRYAGAIN other clients keep changing this user; nothing was changed".into())
 }
 
-async fn delete(worker: &Worker, names: &[Bytes]) -> Result<usize, String> {
+async fn delete(worker: &Worker, by: Option<&User>, names: &[Bytes]) -> Result<usize, String> {
     if names.iter().any(|name| name == DEFAULT) {
         return Err("ERR The 'default' user cannot be removed".into());
     }
     read(worker).await?;
+    check_unchanged(worker, by)?;
     let users = worker.listener.shared.credentials.users();
     let names: BTreeSet<String> = names.iter().filter_map(|name| Some(users.get(name)?.name.clone())).collect();
     // The line in the file would count again, with the passwords that it has.

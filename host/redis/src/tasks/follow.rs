@@ -1,6 +1,7 @@
 //! Follows the changes that the node applies, and decides which messages each of them causes.
 
 use super::sender::Sender;
+use super::users;
 use crate::features::subscriptions::events::event;
 use crate::features::subscriptions::{Audience, Topic};
 use crate::replies::inbox::Completion;
@@ -26,7 +27,7 @@ fn changes_from(index: u64) -> RequestBody {
 
 /// Follows the changes of the cluster while this thread has subscribers.
 pub(crate) async fn follow(worker: Rc<Worker>) -> Infallible {
-    let subscriptions = &worker.listener.subscriptions;
+    let (subscriptions, mut revision) = (&worker.listener.subscriptions, None);
     loop {
         let mut next = subscriptions.until_first().await;
         let mut was_answered = true;
@@ -41,6 +42,8 @@ pub(crate) async fn follow(worker: Rc<Worker>) -> Infallible {
                 sender.invalidate_all(u64::MAX).await;
             }
             if let Response::Changes(changes) = response {
+                // No message that follows a change of users is sent with the old rights.
+                users::catch_up(&worker, &mut revision);
                 next = changes.next;
                 if changes.changes.is_empty() {
                     note_silence(&worker, asked);

@@ -65,7 +65,7 @@ async fn check_again(worker: &Worker, mut received: UnboundedReceiver<Doubt>) ->
 
 /// Has a password checked. A failure goes to the doubts, if there are any.
 fn check(worker: &Worker, login: LoginJob, is_current: bool, doubts: Option<&UnboundedSender<Doubt>>) {
-    let (connection, source) = (login.ticket.connection, login.source);
+    let (connection, source, failures) = (login.ticket.connection, login.source, login.failures);
     if worker.connection(connection).is_none() {
         return;
     }
@@ -86,5 +86,5 @@ fn check(worker: &Worker, login: LoginJob, is_current: bool, doubts: Option<&Unb
             None => inbox.push(login.ticket, Completion::Login(outcome)),
         }
     });
-    shared.logins.check(source, Check { connection, name, password, users, answer });
+    shared.logins.check(source, Check { connection, failures, name, password, users, answer });
 }

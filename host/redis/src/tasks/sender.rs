@@ -9,6 +9,7 @@ use crate::features::subscriptions::message::Message;
 use crate::features::subscriptions::{Audience, SHARD_PREFIX, Search, Topic};
 use crate::worker::Worker;
 use bytes::Bytes;
+use outboard_access::Access;
 use outboard_wire::limits::redis::{MEMORY_WAIT_TIMEOUT, TURN_TIME};
 use std::cell::LazyCell;
 use std::collections::BTreeMap;
@@ -102,7 +103,7 @@ impl<'a> Sender<'a> {
             let message = LazyCell::new(|| Message::new(&worker.listener.shared.long_messages, &[key], true));
             let mut start = 0;
             while let Some((reader, id)) = worker.listener.tracking.next_reader(hash, start, index) {
-                if self.push(|| worker.push_changed_keys(id, &[key], &message)) {
+                if self.push(|| worker.push_changed_keys(id, &[key], Access::ANY, &message)) {
                     worker.listener.tracking.remove(hash, reader);
                     start = reader + 1;
                     self.end_long_turn().await;
@@ -116,7 +117,10 @@ impl<'a> Sender<'a> {
         }
         for (prefix, keys) in by_prefix {
             let message = Message::new(&worker.listener.shared.long_messages, &keys, true);
-            self.push_each(Topic::Prefix, &prefix, index, |id| worker.push_changed_keys(id, &keys, &message)).await;
+            self.push_each(Topic::Prefix, &prefix, index, |id| {
+                worker.push_changed_keys(id, &keys, Access::READ, &message)
+            })
+            .await;
         }
     }
 

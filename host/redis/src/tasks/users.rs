@@ -1,12 +1,14 @@
 //! Keeps the listener's users up to date with those of the cluster.
 //!
 //! A node hands over the users whenever it has applied a change. Where an older state would be
-//! noticed, the listener asks the leader instead: before logins, subcommands of ACL and the first
-//! command of a session that began without its answer, and while the node applies nothing.
+//! noticed, the listener asks the leader instead: before logins, subcommands of ACL and the commands
+//! that `dispatch/rights.rs` names. It also asks once a second, because its node may lag.
 
-use crate::replies::inbox::Completion;
+use crate::replies::inbox::{Completion, Ticket};
+use crate::state::jobs::Jobs;
 use crate::worker::Worker;
 use outboard_wire::client::{AdminRequest, RequestBody, Response};
+use outboard_wire::gateway::NodeSummary;
 use outboard_wire::redis_users::RedisUsers;
 use std::convert::Infallible;
 use std::rc::Rc;
@@ -16,40 +18,53 @@ use std::time::{Duration, Instant};
 const BRIEFLY_MS: u32 = 250;
 /// How often the users are asked for again at once, for example because the leader has changed.
 const RETRIES_MAX: usize = 3;
-/// Interval at which a node that applies no entries asks for the users.
+/// Interval at which a follower asks for the users.
 const ASK_EVERY: Duration = Duration::from_secs(1);
 
-/// Takes over the users that the node has applied. One thread does this for all.
+/// Takes over the users that the node has applied, or that the leader has. One thread does this for all.
 pub(crate) async fn follow_users(worker: Rc<Worker>) -> Infallible {
-    let backend = &worker.listener.backend;
-    if let Some(mut applied) = backend.users() {
-        loop {
+    let listener = &worker.listener;
+    if let Some(mut applied) = listener.backend.users() {
+        let follow = async {
             take_over_applied(&worker);
-            match tokio::time::timeout(ASK_EVERY, applied.changed()).await {
-                Ok(Ok(())) => {}
-                Ok(Err(_)) => break,
-                Err(_) if backend.summary().is_withdrawn => _ = refresh_briefly(&worker).await,
-                Err(_) => {}
+            while applied.changed().await.is_ok() {
+                take_over_applied(&worker);
             }
-        }
+        };
+        let ask = async {
+            loop {
+                tokio::time::sleep(ASK_EVERY).await;
+                let NodeSummary { leader, node, .. } = listener.backend.summary();
+                if leader.is_some_and(|leader| leader.node != node) {
+                    // After a failure, the users stay until the next attempt.
+                    _ = refresh(&worker, listener.options.timeout_ms).await;
+                }
+            }
+        };
+        tokio::join!(follow, ask);
     }
     std::future::pending().await
 }
 
-/// Asks the leader for the users whenever the command of an unconfirmed session waits for that.
+/// Asks the leader for the users whenever a command waits for that.
 pub(crate) async fn confirm_users(worker: Rc<Worker>) -> Infallible {
+    let [brief, patient] = &worker.listener.unconfirmed;
+    tokio::join!(confirm(&worker, brief), confirm(&worker, patient)).0
+}
+
+async fn confirm(worker: &Worker, jobs: &Jobs<(Ticket, Instant)>) -> Infallible {
     let listener = &worker.listener;
     loop {
-        let mut waiting = listener.unconfirmed.take().await;
+        let mut waiting = jobs.take().await;
         while let Some(deadline) = waiting.iter().map(|(_, deadline)| *deadline).min() {
-            let failure = refresh(&worker, ms_until(deadline)).await.err();
+            let failure = refresh(worker, ms_until(deadline)).await.err();
             let until = deadline.max(Instant::now());
             for (ticket, _) in waiting.extract_if(.., |(_, deadline)| failure.is_none() || *deadline <= until) {
                 // Another thread may have taken the users over, and not have reached this connection.
                 worker.connection(ticket.connection).inspect(|it| _ = it.lock().update_user(listener));
                 listener.inbox.push(ticket, Completion::Answer(failure.clone().unwrap_or(Response::Done)));
             }
-            waiting.extend(listener.unconfirmed.take_now());
+            waiting.extend(jobs.take_now());
         }
     }
 }
@@ -98,6 +113,16 @@ pub(super) async fn refresh_briefly(worker: &Worker) -> bool {
 
 fn ms_until(deadline: Instant) -> u32 {
     u32::try_from(deadline.saturating_duration_since(Instant::now()).as_micros().div_ceil(1_000)).unwrap_or(u32::MAX)
+}
+
+/// Gives the connections of this thread the users that the node has applied, unless they have this
+/// revision. Another thread may be doing the same, but not be through with it.
+pub(super) fn catch_up(worker: &Worker, revision: &mut Option<u64>) {
+    take_over_applied(worker);
+    let newest = worker.listener.shared.credentials.users().revision;
+    if std::mem::replace(revision, newest) != newest {
+        worker.connections().iter().for_each(|connection| _ = connection.lock().update_user(&worker.listener));
+    }
 }
 
 fn take_over_applied(worker: &Worker) {

@@ -14,6 +14,7 @@ use crate::replies::inbox::{Completion, Ticket};
 use crate::state::ListenerState;
 use crate::state::shared::SharedState;
 use connections::{AllConnections, ConnectionRef};
+use outboard_access::Access;
 use outboard_wire::client::Response;
 use std::cell::RefCell;
 use std::collections::BTreeMap;
@@ -137,14 +138,14 @@ impl Worker {
         self.limited_user(id).is_none_or(|user| user.rights.may_receive(channel, text))
     }
 
-    /// Tells a client of this thread about those changed keys that its patterns allow. The message
-    /// has all of them.
-    pub(crate) fn push_changed_keys(&self, id: u64, keys: &[&[u8]], message: &Message) -> Pushed {
+    /// Tells a client of this thread about those changed keys for which it has a permission.
+    /// The message has all of them.
+    pub(crate) fn push_changed_keys(&self, id: u64, keys: &[&[u8]], need: Access, message: &Message) -> Pushed {
         let user = self.limited_user(id);
         let Some(patterns) = user.as_ref().and_then(|user| user.rights.keys.as_ref()) else {
             return self.push_invalidation(id, Some(message));
         };
-        let own: Vec<&[u8]> = keys.iter().copied().filter(|key| patterns.has_key(key)).collect();
+        let own: Vec<&[u8]> = keys.iter().copied().filter(|key| patterns.has(key, need)).collect();
         if own.is_empty() {
             return Pushed::Done(None);
         }

@@ -465,6 +465,7 @@ pub(crate) fn manifest() -> Arc<Manifest> {
         has_context: false,
         long_arguments: false,
         modules: Vec::new(),
+        categories: Vec::new(),
         commands,
     })
 }

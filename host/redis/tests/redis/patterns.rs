@@ -8,7 +8,7 @@ use crate::operators::{id, shown};
 use crate::security::HASH;
 use outboard_redis::{Options, Users};
 use outboard_wire::client::{RequestBody, Response};
-use outboard_wire::context::patterns;
+use outboard_wire::context::sender;
 use outboard_wire::hooks::Hook;
 use outboard_wire::manifest::{CommandSpec, KeyPositions, Manifest};
 use outboard_wire::waiting::{Blocked, Queues};
@@ -63,7 +63,8 @@ fn patterns_sent(server: &Server, response: Response) -> Vec<Option<String>> {
         RequestBody::Transaction(transaction) => transaction.commands,
         body => panic!("{body:?} has no commands"),
     };
-    commands.iter().map(|command| patterns(command).map(|bytes| String::from_utf8_lossy(bytes).into())).collect()
+    let patterns = |command: &Vec<_>| sender(command)?.limits?.split_for_timers().patterns;
+    commands.iter().map(|command| patterns(command).map(|bytes| String::from_utf8_lossy(&bytes).into())).collect()
 }
 
 #[test]
@@ -95,11 +96,12 @@ fn with_an_engine_that_knows_no_patterns_only_commands_that_name_all_their_keys_
         "SORT a:1 STORE b:1 STORE a:2",
         "XREAD STREAMS a:1 b:1 0 0",
         "XREADGROUP NOACK GROUP g count STREAMS b:1 STREAMS a:1 0",
+        "SORT a:1 GET b:*",
         "WATCH a:1 b:1",
     ] {
         assert_eq!(client.ask(line), NO_KEY, "{line}");
     }
-    for line in ["KEYS *", "SCAN 0", "DBSIZE", "EVAL x 1 a:1", "SORT a:1 GET b:*", "SORT a:1 by b:*", "ZUNION 3 a:1"] {
+    for line in ["KEYS *", "SCAN 0", "DBSIZE", "EVAL x 1 a:1", "SORT a:1 GET *", "SORT a:1 by a:*", "ZUNION 3 a:1"] {
         assert!(client.ask(line).contains("the engine fake 0.0.1 does not check key patterns"), "{line}");
     }
     assert!(client.ask("HOUSEKEEPING-IMPORT a:1").starts_with("-NOPERM User a has no permissions"));

@@ -16,6 +16,7 @@
 //! | `upkeep` | calls the duties, and carries out what they return |
 //! | `shutdown` | hands over leadership, and ends the node |
 //! | `server` | proposes entries, and parks and answers requests |
+//! | `users` | judges a command again if its Redis user has changed |
 //! | `duties` | decide the work that no request causes |
 //! | `node` | Raft, the time and the control state, which all parts may read |
 //! | `format_levels`, `write_times` | the levels that the peers support; the latency of writes |
@@ -44,6 +45,7 @@ mod server;
 mod shutdown;
 mod status;
 mod upkeep;
+mod users;
 mod write_times;
 
 use crate::action::{Action, OwnerAction};
@@ -72,6 +74,7 @@ use outboard_wire::health::{FaultCause, MemberFault};
 use outboard_wire::listeners::{Advertised, FurtherPorts};
 use outboard_wire::metrics::NodeReport;
 use outboard_wire::peer::{PeerMessage, StateReport};
+use outboard_wire::redis_users::RedisUsers;
 use outboard_wire::status::NodeStatus;
 use router::Router;
 use server::Server;
@@ -527,6 +530,13 @@ impl Core {
     /// The control state as of the last applied entry.
     pub fn control(&self) -> &Control {
         &self.server.node.control
+    }
+
+    /// The Redis users, unless this node has never learnt them: it has applied nothing, or not even the
+    /// entry by which it has joined.
+    pub fn redis_users(&self) -> Option<&Arc<RedisUsers>> {
+        let NodeState { control, raft, .. } = &self.server.node;
+        (raft.applied() > Index(0) && control.directory.get(raft.id()).is_some()).then_some(&control.redis_users)
     }
 
     /// The component of the active engine, if this node has it.

@@ -1,6 +1,7 @@
 //! What every handler of requests may do: propose an entry, answer a request, or let it wait.
 
 use super::node::NodeState;
+use super::users::UserCheck;
 use super::write_times::WriteTimes;
 use crate::action::Action;
 use crate::jobs::Query;
@@ -12,7 +13,7 @@ use outboard_raft::{NodeId, Position, RaftError};
 use outboard_state::admission::NotAdmitted;
 use outboard_state::awaited::AwaitedReplies;
 use outboard_state::state_machine::StateMachine;
-use outboard_wire::client::{Owner, Request, RequestId};
+use outboard_wire::client::{Owner, Request, RequestId, Response};
 use outboard_wire::command::{Command, TimestampedCommand};
 use outboard_wire::entry_limits::Oversize;
 use outboard_wire::limits::PARKED_REQUESTS_MAX;
@@ -26,6 +27,7 @@ pub(crate) struct Server {
     /// The answers since the last flush.
     pub(super) replies: Replies,
     pub(super) write_times: WriteTimes,
+    pub(super) users: UserCheck,
     awaited: Arc<AwaitedReplies>,
 }
 
@@ -36,7 +38,7 @@ impl Server {
         pending.pipelines = Pipelines::new([node.raft.id().0, epoch, node.now.wall_ms]);
         pending.waiters.forget_wakes(machine.applied_state().position.index.0, node.now.mono_us, &mut replies);
         let write_times = WriteTimes::new(node.metrics.clone());
-        Server { node, pending, replies, write_times, awaited: machine.awaited_replies() }
+        Server { node, pending, replies, write_times, users: UserCheck::default(), awaited: machine.awaited_replies() }
     }
 
     /// Appends a command to the log, with the log's time. The reply is sent when the entry is
@@ -108,7 +110,7 @@ impl Server {
             self.node.metrics.count_refusal(limit, command());
         }
         if context.maybe_applied {
-            return context.end("the leader was lost, and the command no longer fits the limits", &mut self.replies);
+            return context.end("the leader was lost, and the command is no longer admitted", &mut self.replies);
         }
         self.replies.push(context.reply, refusal.response);
     }
@@ -157,8 +159,19 @@ impl Server {
         self.send_forward(to, self.node.as_owner(), &ReplyHandle::Discard, request.encode().into(), out)
     }
 
-    /// Lets the query worker run these reads.
-    pub(super) fn run_queries(&self, queries: Vec<Query>, out: &mut Vec<Action>) {
+    /// Lets the query worker run these reads, except for those that their users may no longer make.
+    pub(super) fn run_queries(&mut self, mut queries: Vec<Query>, out: &mut Vec<Action>) {
+        let mut errors = Vec::new();
+        let is_denied = |query: &mut Query| {
+            self.users.review(&self.node, &mut query.arguments).map_err(|error| errors.push(error)).is_err()
+        };
+        let denied: Vec<Query> = queries.extract_if(.., is_denied).collect();
+        for (query, error) in denied.into_iter().zip(errors) {
+            self.replies.push(query.reply, Response::Rejected(error));
+        }
+        if queries.is_empty() {
+            return;
+        }
         self.pending.reads.running.begin(queries.len());
         out.push(Action::Query(queries));
     }

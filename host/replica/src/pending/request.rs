@@ -30,6 +30,8 @@ pub(crate) struct RequestContext {
     pub(crate) awaited: Option<AwaitedReply>,
     /// The command has arrived as a [`RequestBody::IncidentalRead`].
     pub(crate) is_incidental: bool,
+    /// The first word of a write whose entry lacks the caller. Another leader has to judge that user.
+    pub(crate) first_word: Option<Bytes>,
 }
 
 impl RequestContext {
@@ -44,13 +46,14 @@ impl RequestContext {
             maybe_applied: false,
             awaited: None,
             is_incidental: false,
+            first_word: None,
         }
     }
 
     /// What has to stay of the request while its entry is in the log.
     pub(crate) fn into_proposer(self, has_id: bool) -> Proposer {
-        let RequestContext { reply, received_us, deadline_us, maybe_applied, awaited, .. } = self;
-        Proposer { reply, has_id, received_us, deadline_us, maybe_applied, awaited }
+        let RequestContext { reply, received_us, deadline_us, maybe_applied, awaited, first_word, .. } = self;
+        Proposer { reply, has_id, received_us, deadline_us, maybe_applied, awaited, first_word }
     }
 
     /// The context of a request whose entry had no effect.

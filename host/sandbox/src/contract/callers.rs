@@ -1,11 +1,11 @@
 //! The host functions of the interface `callers`.
 
-use super::user_limits::WitUserLimits;
+use super::user_limits::{WitSplitLimits, whole};
 use super::{Called, Contract, Guest, charge, stop};
 use crate::host::Host;
 use crate::limits::price;
 use crate::outcome::Failure;
-use outboard_wire::sender::{Caller, Sender, WantedCallers};
+use outboard_wire::sender::{Caller, Sender, SentLimits, WantedCallers};
 use wasmtime::component::types::ComponentItem;
 use wasmtime::component::{Component, ComponentType, Linker, Lower};
 
@@ -21,22 +21,20 @@ enum WitCaller {
     Client(String),
 }
 
-/// The caller of the running command, and its limits as a context word has them.
+/// The caller of the running command, and the limits that its timers inherit.
 pub(crate) struct KnownCaller {
-    caller: WitCaller,
-    patterns: Option<Vec<u8>>,
-    rules: Option<Vec<u8>>,
+    caller: Option<WitCaller>,
+    /// As an encoded sender. Few commands ask for them.
+    limits: Vec<u8>,
 }
 
 impl KnownCaller {
-    pub(crate) fn of(sender: Sender<'_>) -> Option<KnownCaller> {
-        let given = sender.caller?;
-        let name = String::from_utf8_lossy(given.name()).into();
-        let caller = if matches!(given, Caller::Client(_)) { WitCaller::Client(name) } else { WitCaller::User(name) };
-        // A context word does not repeat the limits that the engine enforces.
-        let Sender { patterns, rules, .. } = given.with_limits();
-        let [patterns, rules] = [patterns.or(sender.patterns), rules.or(sender.rules)].map(|it| it.map(<[u8]>::to_vec));
-        Some(KnownCaller { caller, patterns, rules })
+    pub(crate) fn of(sender: Sender<'_>) -> KnownCaller {
+        let caller = sender.caller.map(|given| {
+            let name = String::from_utf8_lossy(given.name()).into();
+            if matches!(given, Caller::Client(_)) { WitCaller::Client(name) } else { WitCaller::User(name) }
+        });
+        KnownCaller { caller, limits: Sender { limits: sender.inherited_limits(), caller: None }.encode() }
     }
 }
 
@@ -53,10 +51,12 @@ pub(crate) fn wanted_callers(component: &Component, contract: Contract) -> Wante
 }
 
 pub(super) fn link(linker: &mut Linker<Host>) -> wasmtime::Result<()> {
-    for contract in [Contract::V0_4, Contract::V0_5] {
+    for contract in Contract::V0_4.and_later() {
         let mut callers = linker.instance(&contract.interface(CALLERS))?;
         callers.func_wrap("current", |guest: Guest<'_>, (): ()| current(guest))?;
-        if contract >= Contract::V0_5 {
+        if contract == Contract::V0_5 {
+            callers.func_wrap("limits", |guest: Guest<'_>, (): ()| split_limits(guest))?;
+        } else if contract > Contract::V0_5 {
             callers.func_wrap("limits", |guest: Guest<'_>, (): ()| limits(guest))?;
         }
     }
@@ -64,17 +64,29 @@ pub(super) fn link(linker: &mut Linker<Host>) -> wasmtime::Result<()> {
 }
 
 fn current(mut guest: Guest<'_>) -> Called<(Option<WitCaller>,)> {
-    let caller = guest.data().caller.as_ref().map(|known| known.caller.clone());
+    let caller = guest.data().caller.as_ref().and_then(|known| known.caller.clone());
     let bytes = caller.as_ref().map_or(0, |(WitCaller::User(name) | WitCaller::Client(name))| name.len());
     charge(&mut guest, price::REPORT, bytes)?;
     Ok((caller,))
 }
 
-fn limits(mut guest: Guest<'_>) -> Called<(WitUserLimits,)> {
-    let known = guest.data().caller.as_ref();
-    let (patterns, rules) = known.map_or((None, None), |known| (known.patterns.as_deref(), known.rules.as_deref()));
-    let bytes = patterns.into_iter().chain(rules).map(<[u8]>::len).sum();
-    let Some(limits) = WitUserLimits::parse(patterns, rules) else { return stop(guest, Failure::Trapped) };
-    charge(&mut guest, price::REPORT, bytes)?;
+fn inherited<'a>(guest: &'a Guest<'_>) -> Option<SentLimits<'a>> {
+    Sender::decode(&guest.data().caller.as_ref()?.limits).limits
+}
+
+fn limits(mut guest: Guest<'_>) -> Called<(Option<String>,)> {
+    let text = inherited(&guest).map(whole);
+    if text == Some(None) {
+        return stop(guest, Failure::Trapped);
+    }
+    let text = text.flatten();
+    charge(&mut guest, price::REPORT, text.as_ref().map_or(0, String::len))?;
+    Ok((text,))
+}
+
+fn split_limits(mut guest: Guest<'_>) -> Called<(WitSplitLimits,)> {
+    let split = inherited(&guest).map(SentLimits::split_for_timers).unwrap_or_default();
+    let Some(limits) = WitSplitLimits::of(&split) else { return stop(guest, Failure::Trapped) };
+    charge(&mut guest, price::REPORT, SentLimits::of_split(&split).map_or(0, SentLimits::bytes))?;
     Ok((limits,))
 }

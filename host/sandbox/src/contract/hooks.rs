@@ -1,16 +1,17 @@
-//! The optional exports of contract 0.5: which of them a component has, and their calls.
+//! The optional exports from contract 0.5 on: which of them a component has, and their calls.
 //!
 //! A result becomes the reply that an engine of contract 0.4 gives to the same call
 //! (`outboard_wire::adapter`), so nothing outside of the sandbox can tell the two apart.
 
 use super::pieces::{Content, EarlyContent, PlainContent, SYNTAX, WitContent, WitPage, write_cursor, write_number};
-use super::user_limits::{WitRefusal, WitUserLimits};
+use super::user_limits::{WitRefusal, WitSplitLimits, whole};
 use super::{Called, CommandResults, Contract, WitContext, WitMoment};
 use crate::host::Host;
 use outboard_resp::{Protocol, Writer};
 use outboard_wire::adapter::part_spec;
 use outboard_wire::hooks::{ExportScope, Hook, HookCall, TimerQueue};
 use outboard_wire::manifest::CommandSpec;
+use outboard_wire::sender::SentLimits;
 use wasmtime::Store;
 use wasmtime::component::{
     Component, ComponentExportIndex, ComponentNamedList, ComponentType, Instance, Lift, Lower, TypedFunc,
@@ -129,7 +130,7 @@ macro_rules! functions {
                 if contract < Contract::V0_5 {
                     return Ok(HookExports::default());
                 }
-                Ok(HookExports { $($field: export(component, &contract.interface($interface), $name)?,)* })
+                Ok(HookExports { $($field: export(component, contract, $interface, $name)?,)* })
             }
 
             fn has(&self, function: (&str, &str)) -> bool {
@@ -165,8 +166,11 @@ functions! {
     postpone = "timers" "postpone": (WitMoment, WitQueue, Text<'a>, String) => Answer<WitQueueState>;
     before_watch = "expiry" "before-watch": (WitMoment, u32, &'a [Text<'a>]) => Answer<Option<u64>>;
     enforces = "access" "enforces": () => (WitEnforced,);
-    apply = "access" "apply": (WitMoment, WitContext, WitUserLimits, Option<WitRefusal>, Text<'a>) => CommandResults;
-    query = "access" "query": (WitMoment, WitContext, WitUserLimits, Text<'a>) => CommandResults;
+    apply = "access" "apply": (WitMoment, WitContext, String, Option<WitRefusal>, Text<'a>) => CommandResults
+        | apply_split: (WitMoment, WitContext, WitSplitLimits, Option<WitRefusal>, Text<'a>) => CommandResults;
+    query = "access" "query": (WitMoment, WitContext, String, Text<'a>) => CommandResults
+        | query_split: (WitMoment, WitContext, WitSplitLimits, Text<'a>) => CommandResults;
+    check = "access" "check": (WitMoment, u32, String, Text<'a>) => Answer<()>;
     get_settings = "settings" "get": (WitMoment,) => Answer<Vec<WitSetting>>;
     set_settings = "settings" "set": (WitMoment, Vec<WitSetting>) => Answer<()>;
     counted = "counts" "offered": () => (Vec<WitCounted>,);
@@ -181,18 +185,19 @@ functions! {
     import_rows = "row-import" "write": (WitMoment, u32, Vec<WitRow>) => Answer<Vec<WitRefusedRow>>;
 }
 
-fn export(component: &Component, interface: &str, function: &str) -> Result<Option<ComponentExportIndex>, String> {
+fn export(
+    component: &Component,
+    contract: Contract,
+    interface: &str,
+    function: &str,
+) -> Result<Option<ComponentExportIndex>, String> {
+    if (interface, function) == Hook::CheckAccess.function() && contract < Contract::V0_6 {
+        return Ok(None);
+    }
+    let interface = &contract.interface(interface);
     let find =
         |index| component.get_export_index(Some(&index), function).ok_or_else(|| format!("{interface}.{function}"));
     component.get_export_index(None, interface).map(find).transpose()
-}
-
-/// The limits of a command for the interface `access`, as a context word has them.
-#[derive(Copy, Clone)]
-pub(crate) struct Limited<'a> {
-    pub(crate) patterns: Option<&'a [u8]>,
-    pub(crate) rules: Option<&'a [u8]>,
-    pub(crate) writes: bool,
 }
 
 impl<'a> HookFunctions<'a> {
@@ -217,22 +222,43 @@ impl<'a> HookFunctions<'a> {
         Ok(hooks.map(Hook::spec).chain((0..parts).filter(|part| housekeepers.contains(part)).map(part_spec)).collect())
     }
 
-    /// Runs a command, which is packed, within limits.
+    /// Whether the interface `access` takes the limits of a user whole.
+    pub(crate) fn takes_whole_limits(&self) -> bool {
+        self.apply.is_some() && self.query.is_some() && self.check.is_some()
+    }
+
+    /// Runs a command, which is packed, within limits. They are split unless the engine takes them whole.
     pub(crate) fn run_limited(
         &self,
         store: &mut Store<Host>,
         (at, context): (WitMoment, WitContext),
-        Limited { patterns, rules, writes }: Limited<'_>,
+        (limits, writes): (SentLimits<'_>, bool),
         command: &'a [u8],
     ) -> Called<CommandResults> {
-        let Some(limits) = WitUserLimits::parse(patterns, rules) else {
-            return rejected("ERR the key patterns or the rules are too long");
+        let refusal = WitRefusal::of(limits);
+        let (text, split) = (|| whole(limits), || WitSplitLimits::of(&limits.split_for_timers()));
+        let called = match (writes, self.apply, self.query) {
+            (true, Some(apply), _) => text().map(|text| apply.call(store, (at, context, text, refusal, command))),
+            (false, _, Some(query)) => text().map(|text| query.call(store, (at, context, text, command))),
+            (true, None, _) => split()
+                .map(|split| self.apply_split.expect(OFFERED).call(store, (at, context, split, refusal, command))),
+            (false, _, None) => {
+                split().map(|split| self.query_split.expect(OFFERED).call(store, (at, context, split, command)))
+            }
         };
-        if writes {
-            self.apply.expect(OFFERED).call(store, (at, context, limits, rules.and_then(WitRefusal::parse), command))
-        } else {
-            self.query.expect(OFFERED).call(store, (at, context, limits, command))
-        }
+        called.unwrap_or_else(|| rejected(TOO_LONG))
+    }
+
+    /// Asks whether limits allow a command, which is packed.
+    pub(crate) fn check_access(
+        &self,
+        store: &mut Store<Host>,
+        (at, database): (WitMoment, u32),
+        limits: SentLimits<'_>,
+        command: &'a [u8],
+    ) -> Called<CommandResults> {
+        let Some(text) = whole(limits) else { return rejected(TOO_LONG) };
+        reply(store, self.check, (at, database, text, command), |(), out| out.ok())
     }
 
     /// Calls a hook that the engine offers, with the arguments of its command.
@@ -256,6 +282,8 @@ impl<'a> HookFunctions<'a> {
                 reply(store, self.postpone, (at, of(queue), id, String::from_utf8_lossy(reason).into()), write_queue)
             }
             HookCall::BeforeWatch { keys } => reply(store, self.before_watch, (at, database, keys), write_number),
+            // Without limits, everything is allowed.
+            HookCall::CheckAccess { .. } => Ok((Ok(b"+OK\r\n".to_vec()),)),
             HookCall::GetSettings => reply(store, self.get_settings, (at,), write_settings),
             HookCall::SetSettings { settings } => {
                 let settings = settings.into_iter().map(|(name, value)| WitSetting { name: name.to_owned(), value });
@@ -298,6 +326,7 @@ impl<'a> HookFunctions<'a> {
     }
 }
 
+const TOO_LONG: &str = "ERR the key patterns or the rules are too long";
 const OFFERED: &str = "only a hook that the engine offers is called";
 
 fn ask<T: Lift + Default + 'static>(store: &mut Store<Host>, function: Option<TypedFunc<(), (T,)>>) -> Called<T> {

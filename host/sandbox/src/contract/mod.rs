@@ -22,13 +22,13 @@ use crate::level_zero;
 use crate::limits::price;
 use crate::outcome::{CallError, Failure, NodeFault};
 use outboard_store::StoreError;
-use outboard_wire::command::{CONTEXT_LEVEL, ENTRY_LIMITS_LEVEL, HOOKS_LEVEL};
+use outboard_wire::command::{CONTEXT_LEVEL, ENTRY_LIMITS_LEVEL, HOOKS_LEVEL, WHOLE_LIMITS_LEVEL};
 use outboard_wire::engine_log::Level;
 use wasmtime::component::{Linker, WasmStr};
 use wasmtime::{AsContextMut, Engine, StoreContextMut};
 
 pub(crate) use callers::{KnownCaller, wanted_callers};
-pub(crate) use hooks::{HookExports, HookFunctions, Limited};
+pub(crate) use hooks::{HookExports, HookFunctions};
 pub(crate) use types::*;
 
 /// Prefix of the names of all our interfaces.
@@ -45,14 +45,21 @@ pub(crate) enum Contract {
     V0_3,
     /// Commands with reserved names took the place of the optional interfaces.
     V0_4,
-    /// The version in `wit/engine.wit`.
+    /// The limits of a user were rules and key patterns, without channels and permissions.
     V0_5,
+    /// The version in `wit/engine.wit`.
+    V0_6,
 }
 
 impl Contract {
     /// All versions, beginning with the newest.
-    pub(crate) const ALL: [Contract; 5] =
-        [Contract::V0_5, Contract::V0_4, Contract::V0_3, Contract::V0_2, Contract::V0_1];
+    pub(crate) const ALL: [Contract; 6] =
+        [Contract::V0_6, Contract::V0_5, Contract::V0_4, Contract::V0_3, Contract::V0_2, Contract::V0_1];
+
+    /// This version and all later ones.
+    fn and_later(self) -> impl Iterator<Item = Contract> {
+        Contract::ALL.into_iter().filter(move |contract| *contract >= self)
+    }
 
     /// The full name of an interface.
     pub(crate) fn interface(self, name: &str) -> String {
@@ -62,6 +69,7 @@ impl Contract {
             Contract::V0_3 => "0.3.0",
             Contract::V0_4 => "0.4.0",
             Contract::V0_5 => "0.5.0",
+            Contract::V0_6 => "0.6.0",
         };
         format!("{PACKAGE}{name}@{version}")
     }
@@ -73,6 +81,7 @@ impl Contract {
             Contract::V0_3 => CONTEXT_LEVEL,
             Contract::V0_4 => ENTRY_LIMITS_LEVEL,
             Contract::V0_5 => HOOKS_LEVEL,
+            Contract::V0_6 => WHOLE_LIMITS_LEVEL,
         }
     }
 
@@ -82,7 +91,9 @@ impl Contract {
             Contract::V0_1 => &["tables", "watch", "log"],
             Contract::V0_2 => &["tables", "changes", "log"],
             Contract::V0_3 => &["tables", "changes", "waiting", "log"],
-            Contract::V0_4 | Contract::V0_5 => &["tables", "changes", "waiting", callers::CALLERS, "log"],
+            Contract::V0_4 | Contract::V0_5 | Contract::V0_6 => {
+                &["tables", "changes", "waiting", callers::CALLERS, "log"]
+            }
         }
     }
 }

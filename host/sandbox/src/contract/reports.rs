@@ -18,7 +18,7 @@ type List = WasmList<u8>;
 pub(super) fn link(linker: &mut Linker<Host>) -> wasmtime::Result<()> {
     let mut watch = linker.instance(&Contract::V0_1.interface("watch"))?;
     watch.func_wrap("changed", |guest: Guest<'_>, (key,): (List,)| report_key(guest, &key))?;
-    for contract in [Contract::V0_2, Contract::V0_3, Contract::V0_4, Contract::V0_5] {
+    for contract in Contract::V0_2.and_later() {
         let mut changes = linker.instance(&contract.interface("changes"))?;
         changes.func_wrap("report-key", |guest: Guest<'_>, (key,): (List,)| report_key(guest, &key))?;
         changes.func_wrap("report-record", |guest: Guest<'_>, (change,): (WitChange,)| report_record(guest, change))?;
@@ -38,7 +38,7 @@ pub(super) fn link(linker: &mut Linker<Host>) -> wasmtime::Result<()> {
             changes.func_wrap("subscribers", |guest: Guest<'_>, (channel,): (List,)| subscribers(guest, &channel))?;
         }
     }
-    for contract in [Contract::V0_3, Contract::V0_4, Contract::V0_5] {
+    for contract in Contract::V0_3.and_later() {
         let mut waiting = linker.instance(&contract.interface("waiting"))?;
         waiting.func_wrap("wait", |guest: Guest<'_>, (keys, class, timeout_ms, retry): (List, List, u64, List)| {
             wait(guest, &keys, &class, timeout_ms, &retry)

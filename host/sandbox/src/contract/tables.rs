@@ -18,8 +18,7 @@ pub(super) fn link(linker: &mut Linker<Host>) -> wasmtime::Result<()> {
     link_v0_1(&mut linker.instance(&Contract::V0_1.interface("tables"))?)?;
     link_v0_2(&mut linker.instance(&Contract::V0_2.interface("tables"))?)?;
     link_v0_3(&mut linker.instance(&Contract::V0_3.interface("tables"))?)?;
-    link_v0_4(&mut linker.instance(&Contract::V0_4.interface("tables"))?)?;
-    link_v0_4(&mut linker.instance(&Contract::V0_5.interface("tables"))?)
+    Contract::V0_4.and_later().try_for_each(|contract| link_v0_4(&mut linker.instance(&contract.interface("tables"))?))
 }
 
 fn link_v0_4(tables: &mut LinkerInstance<'_, Host>) -> wasmtime::Result<()> {

@@ -1,8 +1,10 @@
 //! The limits of a user in the types of the contract, from their form in a context word.
 
+use outboard_access::Split;
+use outboard_wire::sender::SentLimits;
 use wasmtime::component::{ComponentType, Lower};
 
-/// Maximum size of the patterns, and of the rules, in bytes. A listener sends far less.
+/// Maximum size of the limits, or of each of their two words, in bytes. A listener sends far less.
 const BYTES_MAX: usize = 64 << 10;
 
 #[derive(Copy, Clone, ComponentType, Lower)]
@@ -43,9 +45,10 @@ pub(super) struct WitRule {
     subject: WitSubject,
 }
 
+/// The type `user-limits` of contract 0.5.
 #[derive(ComponentType, Lower)]
 #[component(record)]
-pub(super) struct WitUserLimits {
+pub(super) struct WitSplitLimits {
     patterns: Option<Vec<Vec<u8>>>,
     rules: Option<Vec<WitRule>>,
 }
@@ -59,9 +62,15 @@ pub(super) enum WitRefusal {
     OutOfMemory(Vec<String>),
 }
 
-impl WitUserLimits {
+/// Returns the type `user-limits` of the current contract, or `None` if the limits are too long.
+pub(super) fn whole(limits: SentLimits<'_>) -> Option<String> {
+    (limits.bytes() <= BYTES_MAX).then(|| text(&limits.whole()))
+}
+
+impl WitSplitLimits {
     /// Returns `None` if the limits are too long.
-    pub(super) fn parse(patterns: Option<&[u8]>, rules: Option<&[u8]>) -> Option<WitUserLimits> {
+    pub(super) fn of(split: &Split) -> Option<WitSplitLimits> {
+        let (patterns, rules) = (split.patterns.as_deref(), split.rules.as_deref());
         if patterns.into_iter().chain(rules).any(|text| text.len() > BYTES_MAX) {
             return None;
         }
@@ -69,14 +78,14 @@ impl WitUserLimits {
         let rules = rules.map(|text| items(text, b' ').filter_map(rule).collect::<Vec<_>>());
         // This rule precedes a refusal if the user has none.
         let rules = rules.filter(|rules| !matches!(rules[..], [WitRule { allows: true, subject: WitSubject::All }]));
-        Some(WitUserLimits { patterns, rules })
+        Some(WitSplitLimits { patterns, rules })
     }
 }
 
 impl WitRefusal {
-    /// Returns the refusal that these rules end with.
-    pub(super) fn parse(rules: &[u8]) -> Option<WitRefusal> {
-        match items(rules, b' ').last()? {
+    /// Returns the refusal that these limits end with.
+    pub(super) fn of(limits: SentLimits<'_>) -> Option<WitRefusal> {
+        match limits.refusal()? {
             b"!@noreplicas" => Some(WitRefusal::NoReplicas),
             last => Some(WitRefusal::OutOfMemory(items(last.strip_prefix(b"!@oom=")?, b',').map(text).collect())),
         }

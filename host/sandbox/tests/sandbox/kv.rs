@@ -4,7 +4,6 @@
 use crate::common::{admitted, at, reply};
 use outboard_sandbox::{Applier, Outcome};
 use outboard_store::{MemoryStore, Store, Transaction};
-use outboard_wire::context::PATTERNS_UNCHECKED;
 
 /// The maximum number of keys that FLUSHALL removes (`engines/kv-commands/src/keyspace.rs`).
 const FLUSHED_KEYS_MAX: usize = 15_000;
@@ -37,5 +36,5 @@ fn a_command_with_key_patterns_is_rejected_because_the_engine_would_ignore_them(
     let mut applier = Applier::new(&sandbox, admitted(&sandbox, outboard_embedded::KV), 1);
     let mut txn = Transaction::new(MemoryStore::new().view());
     let outcome = applier.apply(&mut txn, at(1), &[b"\0\0\0~a:*", b"FLUSHALL"]).expect("no fault");
-    assert_eq!(outcome, Outcome::Rejected(PATTERNS_UNCHECKED.to_owned()));
+    assert!(matches!(outcome, Outcome::Rejected(error) if error.contains("does not check key patterns")));
 }

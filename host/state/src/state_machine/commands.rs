@@ -15,10 +15,11 @@ use outboard_store::PREFETCHED_KEYS_MAX;
 use outboard_wire::Blob;
 use outboard_wire::changes::{Change, Effect};
 use outboard_wire::client::{Response, in_transaction};
-use outboard_wire::command::{CONTEXT_LEVEL, Owner, SENDER_LEVEL, TimestampedCommand};
-use outboard_wire::context::{Context, PATTERNS_UNCHECKED, RULES_UNCHECKED, has_context, sender, words};
+use outboard_wire::command::{CONTEXT_LEVEL, Owner, SENDER_LEVEL, TimestampedCommand, WHOLE_LIMITS_LEVEL};
+use outboard_wire::context::{Context, has_context, name, sender, words};
 use outboard_wire::entry_limits::Limit;
 use outboard_wire::limits::{LONG_TRANSACTION_COMMANDS_MAX, TRANSACTION_COMMANDS_MAX};
+use outboard_wire::sender::SentLimits;
 use std::collections::VecDeque;
 
 /// The kind of outcome for the hash chain, and the response.
@@ -200,20 +201,23 @@ impl StateMachine {
             || self.applier.as_ref().is_some_and(|applier| applier.component().manifest().has_context)
     }
 
-    /// Rejects a command whose sender has limits that the engine does not check. Before format
-    /// level 5 it rejects all senders: released programs take such a word for an unknown command.
+    /// Rejects a command whose sender has limits that the engine does not check. It also rejects a
+    /// sender of a later format level: released programs take such a word for an unknown command.
     #[inline]
     fn reject_sender(&self, command: &[&[u8]]) -> Option<Decided> {
-        let sender = sender(command)?;
-        let component = self.applier.as_ref().map(Applier::component);
-        let error = if sender.patterns.is_some() && !component.is_some_and(|it| it.checks_patterns()) {
-            PATTERNS_UNCHECKED
-        } else if sender.rules.is_some() && !component.is_some_and(|it| it.checks_rules()) {
-            RULES_UNCHECKED
-        } else if self.applied_state.format_level < SENDER_LEVEL {
-            "ERR unknown command: a caller needs format level 5"
-        } else {
-            return None;
+        let (limits, level) = (sender(command)?.limits, self.applied_state.format_level);
+        let engine = self.applier.as_ref().map(Applier::component);
+        let unchecked = |limits: SentLimits<'_>| {
+            let (patterns, rules) = engine.map_or((false, false), |it| (it.checks_patterns(), it.checks_rules()));
+            limits.unchecked(name(command), patterns, rules)
+        };
+        let error = match limits {
+            Some(SentLimits::Whole(_)) if level < WHOLE_LIMITS_LEVEL => {
+                "ERR unknown command: limits need format level 7"
+            }
+            Some(limits) if let Some(error) = unchecked(limits) => error,
+            _ if level < SENDER_LEVEL => "ERR unknown command: a caller needs format level 5",
+            Some(_) | None => return None,
         };
         Some((outcome::REJECTED, Response::Rejected(error.to_owned())))
     }

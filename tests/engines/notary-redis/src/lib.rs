@@ -2,9 +2,12 @@
 
 #[path = "../../notary/src/commands.rs"]
 mod commands;
+#[path = "../../relay/src/commands.rs"]
+mod relayed;
 
 use commands::*;
-use outboard_sdk::{Key, OneOrMore, Result, Store, Value, View, command};
+use outboard_sdk::{Key, Result, Store, View, command};
+use relayed::{after, relay};
 
 outboard_sdk::engine! {
     name: "notary-redis",
@@ -26,20 +29,8 @@ fn forge(_store: &View) -> Result<()> {
     panic!("a mistake")
 }
 
-/// AFTER key ms word [word ...] -- schedules a command, with the key as its name.
-#[command(write)]
-fn after(store: &mut Store, key: Key, delay_ms: u64, words: OneOrMore<Value>) -> Result<()> {
-    store.schedule_as(key, store.now_ms() + delay_ms, words)
-}
-
 /// SWEEP key -- schedules the removal of the key `swept`, for all users.
 #[command(write)]
 fn sweep(store: &mut Store, _key: Key) -> Result<()> {
     store.schedule_shared("sweep", 0, ("DEL", "swept"))
-}
-
-/// RELAY word [word ...] -- calls a command of `redis`, and declares no keys.
-#[command(write)]
-fn relay(store: &mut Store, words: OneOrMore<Value>) -> Result<()> {
-    redis_commands::ENGINE.call(store, words)
 }

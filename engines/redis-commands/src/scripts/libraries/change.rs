@@ -3,7 +3,7 @@
 use outboard_sdk::{Map, ReadAccess, Result, Set, Store, View};
 
 use super::stored::{self, Function, Library};
-use crate::patterns;
+use crate::limits;
 use crate::scripts::shebang::{self, shown};
 
 /// What happens to the libraries that are stored.
@@ -40,13 +40,14 @@ impl Change {
             return Err(format!("ERR Library '{}' already exists", shown(&name)).into());
         }
         // Programs load their libraries whenever they start, also those that an admin has loaded.
-        if self.policy == Policy::Replace && patterns::are_set() && exists && stored::source(store, &name) == source {
+        if self.policy == Policy::Replace && limits::has_patterns() && exists && stored::source(store, &name) == source
+        {
             self.unchanged.push(name.clone());
             return Ok(name);
         }
-        patterns::check_name(&name)?;
+        limits::check_name(&name)?;
         let library = Library::build(source)?;
-        library.function_names().try_for_each(patterns::check_name)?;
+        library.function_names().try_for_each(limits::check_name)?;
         self.libraries.insert(name.clone(), library);
         Ok(name)
     }
@@ -55,7 +56,7 @@ impl Change {
         self.check(&store.view())?;
         self.unchanged.iter().try_for_each(|name| stored::update(store, name))?;
         if self.policy == Policy::Flush {
-            stored::remove_visible(store);
+            stored::remove_own(store);
         }
         self.libraries.keys().for_each(|name| stored::remove(store, name));
         self.libraries.iter().for_each(|(name, library)| library.put(store, name));
@@ -69,7 +70,8 @@ impl Change {
         {
             return Err(format!("ERR Library {} already exists", shown(name)).into());
         }
-        let is_flushed = |library: &[u8]| self.policy == Policy::Flush && patterns::has_name(library);
+        let is_flushed =
+            |library: &[u8]| self.policy == Policy::Flush && limits::has_name(library, limits::Access::WRITE);
         let stays =
             |function: Function| !self.libraries.contains_key(&function.library) && !is_flushed(&function.library);
         let mut names = Set::new();

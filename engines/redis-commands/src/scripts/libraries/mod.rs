@@ -21,8 +21,8 @@ use outboard_sdk::{command, commands};
 use super::caller::Caller;
 use super::shebang::{Access, shown};
 use super::{Inputs, NOT_BUSY, WRITES_IN_READ, help, reply, reply_of_read};
+use crate::limits;
 use crate::output::Output;
-use crate::patterns;
 use crate::rest::Rest;
 use change::{Change, Policy};
 use payload::{function_dump, function_restore};
@@ -76,7 +76,14 @@ fn prepare(store: &View, name: &[u8], key_count: &[u8], words: Vec<Value>) -> Re
 /// FUNCTION LOAD [REPLACE] code -- stores a library of functions, and returns its name.
 #[command(write, name = "FUNCTION|LOAD")]
 fn function_load(store: &mut Store, words: Rest<1>) -> Result<Vec<u8>> {
-    let (mut words, mut policy) = (words.0, Policy::Create);
+    let (change, name) = loading(&store.view(), words.0)?;
+    change.apply(store)?;
+    Ok(name)
+}
+
+/// Returns the change that FUNCTION LOAD makes, and the name of its library.
+fn loading(store: &View, mut words: Args) -> Result<(Change, Vec<u8>)> {
+    let mut policy = Policy::Create;
     let mut source = words.take()?;
     while !words.is_empty() {
         if !source.eq_ignore_ascii_case(b"REPLACE") {
@@ -85,15 +92,14 @@ fn function_load(store: &mut Store, words: Rest<1>) -> Result<Vec<u8>> {
         (policy, source) = (Policy::Replace, words.take()?);
     }
     let mut change = Change::new(policy);
-    let name = change.add(&store.view(), source)?;
-    change.apply(store)?;
-    Ok(name)
+    let name = change.add(store, source)?;
+    Ok((change, name))
 }
 
 /// FUNCTION DELETE library -- removes a library with its functions.
 #[command(write, name = "FUNCTION|DELETE")]
 fn function_delete(store: &mut Store, name: Value) -> Result<()> {
-    patterns::check_name(&name)?;
+    limits::check_name(&name)?;
     if !stored::exists(&store.view(), &name) {
         return Err("ERR Library not found".into());
     }
@@ -110,8 +116,21 @@ fn function_flush(store: &mut Store, options: Vec<Value>) -> Result<()> {
         [_] => return Err("ERR FUNCTION FLUSH only supports SYNC|ASYNC option".into()),
         _ => return Err(too_many_arguments("flush")),
     }
-    stored::remove_visible(store);
+    stored::remove_own(store);
     Ok(())
+}
+
+/// Fails like a command that would change a library or a function whose name the user lacks.
+pub(crate) fn check_names(store: &View, command: &Command, mut words: Vec<Vec<u8>>) -> Result<()> {
+    let arguments = words.split_off(words.len().min(2));
+    match (command.name, &arguments[..]) {
+        ("FUNCTION|DELETE", [name]) => limits::check_name(name),
+        ("FUNCTION|LOAD", _) => loading(store, Args::new(command.name, arguments.into_iter())).map(drop),
+        ("FUNCTION|RESTORE", [dump, options @ ..]) => {
+            payload::restoring(store, dump, &options.iter().cloned().map(Value).collect::<Vec<_>>()).map(drop)
+        }
+        _ => Ok(()),
+    }
 }
 
 fn too_many_arguments(subcommand: &str) -> Error {

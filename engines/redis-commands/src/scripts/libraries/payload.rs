@@ -23,8 +23,13 @@ pub(super) fn function_dump(store: &View) -> Result<Vec<u8>> {
 /// FUNCTION RESTORE payload [FLUSH | APPEND | REPLACE] -- loads all libraries of a dump, or none.
 #[command(write, name = "FUNCTION|RESTORE")]
 pub(super) fn function_restore(store: &mut Store, dump: Value, options: Vec<Value>) -> Result<()> {
-    let mut change = Change::new(policy(&options)?);
-    let (mut body, _) = payload::open(&dump).ok_or("ERR DUMP payload version or checksum are wrong")?;
+    restoring(&store.view(), &dump, &options)?.apply(store)
+}
+
+/// Returns the change that FUNCTION RESTORE makes.
+pub(super) fn restoring(store: &View, dump: &[u8], options: &[Value]) -> Result<Change> {
+    let mut change = Change::new(policy(options)?);
+    let (mut body, _) = payload::open(dump).ok_or("ERR DUMP payload version or checksum are wrong")?;
     let length = body.len() as u64;
     let mut input = Input::of_payload(&mut body);
     while input.offset() < length {
@@ -32,9 +37,9 @@ pub(super) fn function_restore(store: &mut Store, dump: Value, options: Vec<Valu
             return Err("ERR given type is not a function".into());
         }
         let source = input.word().ok().and_then(|word| word.ok()).ok_or("ERR Failed loading library payload")?;
-        change.add(&store.view(), source)?;
+        change.add(store, source)?;
     }
-    change.apply(store)
+    Ok(change)
 }
 
 fn policy(options: &[Value]) -> Result<Policy> {

@@ -19,7 +19,7 @@ use outboard_sdk::{ReadAccess, Result, Store, View};
 
 use crate::codec::{Reader, put_bytes, put_number};
 use crate::keyspace::{self, FIRST_SHARED_TABLE};
-use crate::patterns;
+use crate::limits;
 use crate::scripts::Inputs;
 use crate::scripts::caller::Caller;
 use crate::scripts::lua::{self, Built, Bytecode, Ending, Entry, Registered, Stamp};
@@ -209,7 +209,7 @@ pub(crate) fn names<'a>(store: &View<'a>, first: &[u8]) -> impl Iterator<Item = 
 
 /// The names of the libraries that the user can see, in order.
 pub(super) fn visible<'a>(store: &View<'a>) -> impl Iterator<Item = Vec<u8>> + use<'a> {
-    names(store, b"").filter(|name| patterns::has_name(name))
+    names(store, b"").filter(|name| limits::may_read_key(name))
 }
 
 /// The numbers of libraries and of functions.
@@ -247,10 +247,11 @@ pub(super) fn remove(store: &mut Store, name: &[u8]) {
     keys.iter().for_each(|key| store.remove(CONTENTS, key));
 }
 
-/// Removes the libraries that the user can see. Without any, it writes nothing.
-pub(super) fn remove_visible(store: &mut Store) {
-    if patterns::are_set() {
-        let names: Vec<Vec<u8>> = visible(&store.view()).collect();
+/// Removes the libraries that the user may change. Without any, it writes nothing.
+pub(super) fn remove_own(store: &mut Store) {
+    if limits::has_patterns() {
+        let names: Vec<Vec<u8>> =
+            names(&store.view(), b"").filter(|name| limits::has_name(name, limits::Access::WRITE)).collect();
         names.iter().for_each(|name| remove(store, name));
     } else if names(&store.view(), b"").next().is_some() {
         [LIBRARIES, FUNCTIONS, CONTENTS].into_iter().for_each(|table| store.clear(table));

@@ -17,7 +17,8 @@ const PLACEHOLDER: &str = "my-engine";
 /// Maximum length of an engine's name, as in `wit/engine.wit`.
 const NAME_BYTES_MAX: usize = 64;
 /// Crates of the SDK and of Rust, whose names a project cannot have.
-const CRATES: [&str; 12] = [
+const CRATES: [&str; 13] = [
+    "outboard-access",
     "outboard-sdk",
     "outboard-sdk-macros",
     "outboard-tables",

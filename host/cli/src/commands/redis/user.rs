@@ -4,7 +4,7 @@ use super::input;
 use crate::error::{CliError, Code};
 use crate::output::Output;
 use clap::Args;
-use outboard_redis::{Patterns, Role, Rules};
+use outboard_redis::{Role, parse_channels, parse_keys, parse_rules};
 use serde_json::json;
 use std::io::Read;
 
@@ -18,9 +18,12 @@ pub(crate) struct UserArgs {
     /// What the user may do: reader runs only commands that change nothing, writer runs all
     #[arg(long, value_name = "ROLE", default_value = "writer", value_parser = role)]
     role: Role,
-    /// Limit the user to the keys and channels that match a pattern such as 'app1:*'; repeatable
+    /// Limit the user to the keys and channels that match a pattern such as 'app1:*', or '%R~app1:*' to only read; repeatable
     #[arg(long, value_name = "PATTERN")]
     keys: Vec<String>,
+    /// Give the user the channels that match a pattern, instead of those that match its keys; repeatable
+    #[arg(long, value_name = "PATTERN")]
+    channels: Vec<String>,
     /// Allow only some commands, as in order,get, or deny some, as in -flushall,-@admin
     #[arg(long, value_name = "RULES", allow_hyphen_values = true)]
     commands: Vec<String>,
@@ -31,18 +34,24 @@ fn role(name: &str) -> Result<Role, &'static str> {
 }
 
 /// Parses lists of rules, in which a name without a sign allows its command.
-fn rules(lists: &[String]) -> Result<Option<Rules>, CliError> {
+fn rules(lists: &[String]) -> Result<Option<String>, CliError> {
     let signed = |rule: &str| if rule.starts_with(['+', '-']) { rule.to_owned() } else { format!("+{rule}") };
     let rules: Vec<String> =
         lists.iter().flat_map(|list| list.split([',', ' '])).filter(|it| !it.is_empty()).map(signed).collect();
     if rules.is_empty() && !lists.is_empty() {
         return Err(CliError::new(Code::Input, "--commands names no command").help("for example: --commands order,get"));
     }
-    Rules::new(&rules).map_err(|error| CliError::new(Code::Input, error.to_string()))
+    let rules = parse_rules(&rules).map_err(|error| CliError::new(Code::Input, error.to_string()))?;
+    Ok(rules.map(|rules| rules.to_string()))
 }
 
 pub(super) fn run(args: &UserArgs, out: &mut Output) -> Result<(), CliError> {
-    let patterns = Patterns::new(&args.keys).map_err(|error| CliError::new(Code::Input, error.to_string()))?;
+    let rule = |glob: &String| {
+        if ["%R~", "%W~"].iter().any(|it| glob.starts_with(it)) { glob.clone() } else { format!("~{glob}") }
+    };
+    let patterns = parse_keys(&args.keys.iter().map(rule).collect::<Vec<_>>())
+        .map_err(|error| CliError::new(Code::Input, error.to_string()))?;
+    parse_channels(&args.channels).map_err(|error| CliError::new(Code::Input, error.to_string()))?;
     let rules = rules(&args.commands)?;
     if args.keys.iter().any(|pattern| pattern.contains(',') || pattern.starts_with('~')) {
         crate::hint::say("a comma or a leading ~ is part of the pattern; write --keys 'a:*' --keys 'b:*' for two");
@@ -58,6 +67,7 @@ pub(super) fn run(args: &UserArgs, out: &mut Output) -> Result<(), CliError> {
         Role::Writer => line,
     };
     let line = patterns.iter().fold(line, |line, patterns| format!("{line} {patterns}"));
+    let line = args.channels.iter().fold(line, |line, glob| format!("{line} &{glob}"));
     let line = rules.iter().fold(line, |line, rules| format!("{line} {rules}"));
     out.report([&line], json!({ "$type": "redis_user", "line": line }))
 }

@@ -94,7 +94,7 @@ impl Shell<'_> {
         let lines = script::split(script)
             .map_err(|what| CliError::new(Code::Usage, format!("the script is invalid: {what}")))?;
         for line in lines {
-            let failed = |error: CliError| error.with_context(&format!("`{}` failed", line.text));
+            let failed = |error: CliError| error.with_context(&format!("`{}` failed", line.shown()));
             if !self.run_line(&line, true, out).await.map_err(failed)? {
                 break;
             }
@@ -133,7 +133,7 @@ impl Shell<'_> {
     async fn run_line(&mut self, line: &Line, is_script: bool, out: &mut Output) -> Result<bool, CliError> {
         let is_json = out.format().is_json();
         if is_script && !is_json {
-            out.data(format!("{}{}", self.prompt.text, line.text))?;
+            out.data(format!("{}{}", self.prompt.text, line.shown()))?;
             out.flush()?;
         }
         let step = Step::parse(&line.words)?;
@@ -155,7 +155,7 @@ impl Shell<'_> {
         check(line, &output.text)?;
         if is_json {
             let us = took.as_micros() as u64;
-            out.item(&json!({ "$type": "step", "step": line.text, "elapsed_us": us, "answer": output.document }))?;
+            out.item(&json!({ "$type": "step", "step": line.shown(), "elapsed_us": us, "answer": output.document }))?;
         } else {
             out.data(timed(output.text, output.timed.then_some(took)))?;
         }

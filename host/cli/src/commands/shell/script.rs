@@ -10,6 +10,9 @@
 //!
 //! A command can end with the reply that it must have: `incr visits => 1`.
 
+use outboard_wire::passwords::WithPassword;
+use std::borrow::Cow;
+
 /// A command.
 #[derive(Clone, Eq, PartialEq, Debug)]
 pub(crate) struct Line {
@@ -22,6 +25,15 @@ pub(crate) struct Line {
 }
 
 impl Line {
+    /// Returns the text for the output, which is without the arguments if they may contain a password.
+    pub(crate) fn shown(&self) -> Cow<'_, str> {
+        let words = &self.words[usize::from(self.words[0].eq_ignore_ascii_case(b"call"))..];
+        match WithPassword::find(words).filter(|secret| words.len() > 1 || secret.name != words[0]) {
+            Some(secret) => format!("{} (redacted)", String::from_utf8_lossy(secret.name)).into(),
+            None => self.text.as_str().into(),
+        }
+    }
+
     /// Returns whether this is a `put` with more than a key and a value.
     pub(crate) fn is_long_put(&self) -> bool {
         self.words[0].eq_ignore_ascii_case(b"put") && self.words.len() > 3

@@ -13,6 +13,7 @@ use outboard_client::Client;
 use outboard_interchange::encoding::show;
 use outboard_interchange::parts::Part;
 use outboard_interchange::timers::Listed;
+use outboard_wire::sender::SentLimits;
 use outboard_wire::timers::Limits;
 use serde_json::Value;
 
@@ -113,8 +114,7 @@ fn cells(Listed { id, part, timer }: &Listed<'_>) -> [String; HEADER.len()] {
     let Limits { rules, patterns } = timer.limits();
     let remarks = [
         (!part.is_active).then(|| "paused".to_owned()),
-        patterns.map(|patterns| format!("keys {}", show(patterns))),
-        rules.map(|rules| format!("commands {}", show(rules))),
+        SentLimits::of_words(rules, patterns).map(|limits| format!("limits {}", show(&limits.whole()))),
         match timer.failures {
             0 => None,
             1 => Some(format!("failed once: {}", timer.reason.trim_end())),

@@ -1,12 +1,9 @@
 //! What a command works on, and the ways in which it replies.
 
 use super::errors::{failure, read_failure};
-use super::expected::{Expected, ReplyKind, Timed, with_word};
+use super::expected::{Expected, ReplyKind, Timed};
 use super::session::{ConnectionInfo, Session};
-use crate::access::patterns::Patterns;
 use crate::commands::engine::catalog::Commands;
-use crate::commands::engine::guards;
-use crate::features::guards::Refusal;
 use crate::replies::Replies;
 use crate::replies::admission::Concurrency;
 use crate::replies::inbox::Ticket;
@@ -17,8 +14,6 @@ use outboard_wire::client::{RequestBody, Response};
 use outboard_wire::context::Context;
 use outboard_wire::gateway::Submission;
 use outboard_wire::limits::redis::REPLY_BYTES_COPIED;
-use outboard_wire::manifest::runs_script;
-use outboard_wire::sender::{Caller, Sender};
 use std::time::Instant;
 
 /// The parts of a connection and of the listener that one command uses, when it starts and again
@@ -35,6 +30,8 @@ pub(crate) struct Call<'a> {
     pub(crate) received: &'a mut Bytes,
     /// Whether the node has applied all writes that preceded the commands received so far.
     pub(crate) has_caught_up: &'a mut bool,
+    /// Whether a leader was asked for the users after the commands received so far.
+    pub(crate) has_current_users: &'a mut bool,
     pub(crate) now: Instant,
     /// Whether the command that starts gets no reply, because of CLIENT REPLY.
     pub(crate) is_muted: bool,
@@ -126,67 +123,6 @@ impl Call<'_> {
         }
         let is_resp2 = self.session.protocol == Protocol::Resp2;
         Context { database, is_resp2, keeps_going: self.listener.options.keeps_going, ..Context::default() }
-    }
-
-    /// Returns the user as the caller of commands, if all nodes can take it.
-    pub(crate) fn caller(&self) -> Option<Caller<'_>> {
-        self.session.user_name().filter(|_| self.commands.has_callers).map(|name| Caller::User(name.as_bytes()))
-    }
-
-    /// Encodes the caller with the limits of the user that a sender lacks, if there are any. The
-    /// engine gives them to the timers that it schedules.
-    pub(crate) fn limited_caller(&self, sender: Sender<'_>) -> Option<Vec<u8>> {
-        let patterns = self.session.patterns().filter(|_| sender.patterns.is_none()).map(Patterns::as_bytes);
-        let rules = self.session.script_rules(self.commands).filter(|_| sender.rules.is_none());
-        let rules = rules.as_deref();
-        let is_needed = self.commands.has_limited_callers && patterns.or(rules).is_some();
-        is_needed.then(|| Sender { patterns, rules, caller: self.caller() }.encode())
-    }
-
-    /// Returns the context word of an engine's command, if it needs one.
-    ///
-    /// It has the key patterns of the user if the engine checks them. If it does not, the listener
-    /// admits only commands that it has checked completely. Only a script needs the rules.
-    #[inline]
-    pub(crate) fn word(&mut self, context: Context, arguments: &[Bytes]) -> Option<Bytes> {
-        let sender = Sender {
-            patterns: self.session.patterns().filter(|_| self.commands.checks_patterns).map(Patterns::as_bytes),
-            rules: None,
-            caller: self.caller(),
-        };
-        let catalog = self.session.has_script_rules().then_some(self.commands.number);
-        let has_rules = catalog.is_some() && runs_script(&arguments[0]);
-        let refusal = self.refusal_for(&arguments[0]);
-        let has_limits = self.commands.has_limited_callers;
-        let key =
-            (context, [sender.patterns.is_some(), has_rules, sender.caller.is_some(), has_limits], refusal, catalog);
-        match &self.session.last_word {
-            Some((last, word)) if *last == key => Some(word.clone()),
-            // No name of an engine's command looks like a context word.
-            _ if (key.0, key.1, key.2) == Default::default() => None,
-            _ => {
-                let own_rules = self.session.script_rules(self.commands).filter(|_| has_rules);
-                let sender = Sender { rules: own_rules.as_deref(), ..sender };
-                let rules = refusal.map(|refusal| guards::rules(refusal, sender.rules));
-                let limited = self.limited_caller(sender);
-                let caller = limited.as_deref().map(Caller::Limited).or(sender.caller);
-                let word = context.word(Sender { rules: rules.as_deref().or(sender.rules), caller, ..sender });
-                self.session.last_word = Some((key, word.clone()));
-                Some(word)
-            }
-        }
-    }
-
-    /// Returns the refusal of writes that a command with this name has to tell the engine.
-    #[inline]
-    pub(crate) fn refusal_for(&self, name: &[u8]) -> Option<Refusal> {
-        self.listener.refusal(self.now).filter(|_| runs_script(name) && self.commands.checks_rules)
-    }
-
-    /// Returns an engine's command with its context word.
-    #[inline]
-    pub(crate) fn attach(&mut self, context: Context, arguments: Vec<Bytes>) -> Vec<Bytes> {
-        with_word(self.word(context, &arguments), arguments)
     }
 
     // ---- A command whose response has arrived, and is the next in order

@@ -2,6 +2,7 @@
 //!
 //! | module | job |
 //! | --- | --- |
+//! | `sender` | what a command tells the leader and the engine about its user |
 //! | `call` | the parts of the connection and the listener, and the ways to reply |
 //! | `session` | the state of a connection that commands change |
 //! | `expected` | what a connection remembers about a command in progress |
@@ -10,4 +11,5 @@
 pub(crate) mod call;
 pub(crate) mod errors;
 pub(crate) mod expected;
+pub(crate) mod sender;
 pub(crate) mod session;

@@ -1,11 +1,8 @@
 //! What commands know about their connection: its description, and the session that they change.
 
 use crate::access::credentials::Credentials;
-use crate::access::directory::Proof;
-use crate::access::patterns::Patterns;
+use crate::access::directory::{Directory, Proof};
 use crate::access::user::{User, UserId};
-use crate::commands::engine::catalog::Commands;
-use crate::commands::engine::script_rules;
 use crate::features::blocking::Wait;
 use crate::features::client_counts::{Member, WatchedKeys};
 use crate::features::command_stats::CommandName;
@@ -16,17 +13,17 @@ use crate::features::tracking::TrackingOptions;
 use crate::features::transaction::{Queue, Watch};
 use crate::options::Options;
 use bytes::Bytes;
+use outboard_access::Patterns;
 use outboard_resp::Protocol;
 use outboard_wire::client::Consistency;
 use outboard_wire::context::Context;
-use std::cell::RefCell;
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Instant;
 
-/// A context; whether its word has the user's patterns, rules, name and other limits; the
-/// refusal in it; and the number of the catalog, if the user's rules depend on it.
-type WordContent = (Context, [bool; 4], Option<Refusal>, Option<u64>);
+/// What a context word depends on, besides the user: the context, the number of the catalog, the
+/// command for which the engine enforces the limits, and the refusal of writes.
+type WordContent = (Context, u64, Option<usize>, Option<Refusal>);
 
 /// Information about a connection for CLIENT LIST and other connections.
 #[derive(Clone, Debug)]
@@ -63,12 +60,16 @@ pub(crate) struct Session {
     pub(crate) is_confirmed: bool,
     /// Whether the user's rights have changed since MULTI.
     pub(crate) has_new_rights: bool,
-    /// Why the next command could not wait for a leader to confirm the users.
-    pub(crate) unconfirmed: Option<String>,
-    /// The rules for its scripts, with the number of the catalog for which they were made.
-    script_rules: RefCell<Option<(u64, Bytes)>>,
+    /// How the next command's wait for a leader to confirm the users has ended.
+    pub(crate) confirmation: Option<Result<(), String>>,
+    /// The revision of the stored users from which it has its user.
+    pub(crate) revision: u64,
+    /// The number of wrong passwords since its last login.
+    pub(crate) failed_logins: u32,
+    /// The user's limits for the engine, with the number of the catalog for which they were made.
+    pub(super) limits_text: Option<(u64, Option<String>)>,
     /// The last context word, with what it has. Most commands can share it.
-    pub(crate) last_word: Option<(WordContent, Bytes)>,
+    pub(super) last_word: Option<(WordContent, Option<Bytes>)>,
     /// Set by MONITOR.
     pub(crate) is_monitor: bool,
     /// Set by REPLCONF RDB-ONLY.
@@ -128,13 +129,18 @@ impl Session {
     /// Creates the state of a new connection, which is logged in if `default` needs no password.
     pub(crate) fn new(credentials: &Credentials) -> Session {
         let mut session = Session { is_confirmed: credentials.is_confirmed(), ..Session::default() };
-        session.set_user(credentials.users().anonymous().cloned(), credentials);
+        let users = credentials.users();
+        session.set_user(users.anonymous(), &users, credentials);
         session
     }
 
-    pub(crate) fn set_user(&mut self, user: Option<Arc<User>>, credentials: &Credentials) {
-        user.iter().for_each(|user| credentials.on_use(user));
-        (self.user, self.last_word, self.script_rules, self.has_new_rights) = (user, None, RefCell::default(), true);
+    /// Gives the session one of these users, or none.
+    pub(crate) fn set_user(&mut self, user: Option<&Arc<User>>, users: &Directory, credentials: &Credentials) {
+        (self.revision, self.last_word) = (users.revision.unwrap_or(0), None);
+        if user.map(Arc::as_ptr) != self.user.as_ref().map(Arc::as_ptr) {
+            user.iter().for_each(|user| credentials.on_use(user));
+            (self.user, self.limits_text, self.has_new_rights) = (user.cloned(), None, true);
+        }
     }
 
     pub(crate) fn user_name(&self) -> Option<&str> {
@@ -149,19 +155,6 @@ impl Session {
     #[inline]
     pub(crate) fn patterns(&self) -> Option<&Patterns> {
         self.user.as_ref()?.rights.keys.as_ref()
-    }
-
-    #[inline]
-    pub(crate) fn has_script_rules(&self) -> bool {
-        self.user.as_ref().is_some_and(|user| script_rules::are_needed(&user.rights))
-    }
-
-    /// Returns the rules that the engine enforces in the user's scripts, if it has any.
-    pub(crate) fn script_rules(&self, commands: &Commands) -> Option<Bytes> {
-        let user = self.user.as_ref().filter(|_| self.has_script_rules())?;
-        let mut known = self.script_rules.borrow_mut();
-        known.take_if(|(catalog, _)| *catalog != commands.number);
-        Some(known.get_or_insert_with(|| (commands.number, script_rules::translate(&user.rights, commands))).1.clone())
     }
 
     pub(crate) fn is_logged_in(&self) -> bool {

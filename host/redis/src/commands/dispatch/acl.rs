@@ -1,23 +1,28 @@
 //! Finds out what a subcommand of ACL has to do, for a Redis client or an admin of the cluster.
 
 use super::parse::{ParsedCommand, builtin_call, parse_command};
-use crate::access::categories::Categories;
 use crate::access::modifiers::Modifiers;
-use crate::access::rules::MODULE_PREFIX;
-use crate::access::user::check_name;
+use crate::access::rules::Rule;
+use crate::access::user::{User, check_name};
 use crate::commands::engine::catalog::{CommandRef, Commands};
 use crate::commands::handlers::acl::{self, Asker};
 use crate::commands::permission;
 use crate::commands::table::builtins::{BUILTINS, row};
-use crate::features::acl_log::Reason;
 use bytes::Bytes;
+use outboard_access::{Categories, MODULE_PREFIX};
 use outboard_resp::Writer;
+use outboard_wire::context::Context;
+use outboard_wire::hooks::{Hook, HookCall};
 use outboard_wire::limits::redis::USERS_DELETED_MAX;
+use outboard_wire::permission::Lack;
+use outboard_wire::sender::{Sender, SentLimits};
 
 /// What a subcommand does.
 pub(crate) enum AclWork {
     Set(String, Modifiers),
     Delete(Vec<Bytes>),
+    /// It begins with [`dry_run`].
+    DryRun,
     /// Only [`show`].
     Show,
 }
@@ -32,12 +37,13 @@ pub(crate) fn plan(commands: &Commands, arguments: &[Bytes]) -> Result<AclWork, 
             let name = String::from_utf8_lossy(name).into_owned();
             check_name(&name).map_err(|why| format!("ERR {why}"))?;
             let words: Vec<Bytes> = words.iter().map(|word| with_module_prefix(word, commands)).collect();
-            Ok(AclWork::Set(name, Modifiers::parse(&words, |named| check_command(named, commands))?))
+            Ok(AclWork::Set(name, Modifiers::parse(&words, |rule| check_rule(rule, commands))?))
         }
         (b"deluser", names) if names.len() > USERS_DELETED_MAX => {
             Err(format!("ERR ACL DELUSER takes at most {USERS_DELETED_MAX} names at once").into())
         }
         (b"deluser", names) => Ok(AclWork::Delete(names.to_vec())),
+        (b"dryrun", _) => Ok(AclWork::DryRun),
         _ => Ok(AclWork::Show),
     }
 }
@@ -52,9 +58,10 @@ fn with_module_prefix(word: &Bytes, commands: &Commands) -> Bytes {
     }
 }
 
-/// Refuses the name in a rule if it is misspelt, or if a client could run the command in spite of it.
-/// A command that only Redis has is harmless.
-fn check_command(name: &str, commands: &Commands) -> Result<(), &'static str> {
+/// Refuses a rule that allows a misspelt command, or in spite of which a client could run its command.
+/// A command that only Redis has is harmless, and so is forbidding one that nobody has.
+fn check_rule(rule: &Rule, commands: &Commands) -> Result<(), &'static str> {
+    let Some(name) = rule.command() else { return Ok(()) };
     let (first, second) = name.split_once('|').map_or((name, None), |(first, second)| (first, Some(second.as_bytes())));
     let exists = match (commands.find(first.as_bytes()), second) {
         (found, None) => found.is_some(),
@@ -67,7 +74,7 @@ fn check_command(name: &str, commands: &Commands) -> Result<(), &'static str> {
             return Err("this command has no subcommands, and a rule cannot depend on an argument");
         }
     };
-    if exists || Categories::of_command(name).is_some() {
+    if exists || !rule.allows() || Categories::of_command(name).is_some() {
         Ok(())
     } else {
         Err("Unknown command or category name in ACL")
@@ -78,38 +85,65 @@ fn check_command(name: &str, commands: &Commands) -> Result<(), &'static str> {
 pub(crate) fn show(asker: &Asker<'_>, arguments: &[Bytes], writer: &mut Writer<'_>) {
     match &arguments[1].to_ascii_lowercase()[..] {
         b"cat" => acl::categories(asker.commands, BUILTINS, arguments, writer),
-        b"dryrun" => dry_run(asker, &arguments[2], &arguments[3..], writer),
+        b"save" => writer.ok(),
         _ => acl::show(asker, arguments, writer),
     }
 }
 
-/// Checks a command as if the user had sent it.
-fn dry_run(asker: &Asker<'_>, name: &[u8], words: &[Bytes], writer: &mut Writer<'_>) {
+/// Checks a command as if the user had sent it in this database. Writes the reply, or returns the read
+/// that asks the engine for the rest of the check.
+pub(crate) fn dry_run(
+    asker: &Asker<'_>,
+    database: u8,
+    arguments: &[Bytes],
+    writer: &mut Writer<'_>,
+) -> Option<Vec<Bytes>> {
+    let (name, words, commands) = (&arguments[2], &arguments[3..], asker.commands);
     let short = |word: &[u8]| word[..word.len().min(128)].to_vec();
     let users = asker.listener.shared.credentials.users();
     let Some(user) = asker.find(&users, name) else {
-        return writer.error([b"ERR User '", &short(name)[..], b"' not found"].concat());
+        writer.error([b"ERR User '", &short(name)[..], b"' not found"].concat());
+        return None;
     };
-    let checked = match parse_command(asker.commands, words.to_vec()) {
-        ParsedCommand::Builtin { spec, .. } => permission::check_builtin(user, spec, words),
-        ParsedCommand::Engine { writes, .. } => permission::check_engine(user, asker.commands, writes, words),
-        ParsedCommand::Rejected { error, .. } if asker.commands.find(&words[0]).is_some() => {
-            return writer.error(error);
+    let checked = match parse_command(commands, words.to_vec()) {
+        ParsedCommand::Builtin { spec, .. } => permission::check_builtin(user, spec, words).map(|()| None),
+        ParsedCommand::Engine { .. } => {
+            permission::check_engine(user, commands, words).map(|()| question(user, commands, database, words))
+        }
+        ParsedCommand::Rejected { error, .. } if commands.find(&words[0]).is_some() => {
+            writer.error(error);
+            return None;
         }
         ParsedCommand::Rejected { .. }
         | ParsedCommand::NoEngineYet
         | ParsedCommand::Postponed { .. }
         | ParsedCommand::NoMemory
         | ParsedCommand::HttpRequest => {
-            return writer.error([b"ERR Command '", &short(&words[0])[..], b"' not found"].concat());
+            writer.error([b"ERR Command '", &short(&words[0])[..], b"' not found"].concat());
+            return None;
         }
     };
     match checked {
-        Ok(()) => writer.ok(),
-        Err(denial) if denial.reason == Reason::Command => writer.bulk(denial.error.trim_start_matches("NOPERM ")),
-        Err(denial) => {
-            let (name, what) = (user.name.as_bytes(), denial.reason.name().as_bytes());
-            writer.bulk([b"User ", name, b" has no permissions to access the '", &denial.object, b"' ", what].concat());
+        Ok(Some(question)) => return Some(question),
+        Ok(None) => writer.ok(),
+        Err(denied) if denied.lack == Lack::Command => writer.bulk(denied.error.trim_start_matches("NOPERM ")),
+        Err(denied) => {
+            let what: &[u8] = if denied.lack == Lack::Key { b"key" } else { b"channel" };
+            let name = user.name.as_bytes();
+            writer.bulk([b"User ", name, b" has no permissions to access the '", &denied.object, b"' ", what].concat());
         }
     }
+    None
+}
+
+/// Returns the read that asks the engine about a command, if the engine may refuse what the listener allows.
+fn question(user: &User, commands: &Commands, database: u8, words: &[Bytes]) -> Option<Vec<Bytes>> {
+    let judge = commands.judge.as_ref().filter(|_| user.rights.keys.is_some() && commands.offers(Hook::CheckAccess))?;
+    let text = judge.text_for_engine(&user.rights)?;
+    let sender = Sender { limits: Some(SentLimits::Whole(text.as_bytes())), caller: None };
+    let command: Vec<&[u8]> = words.iter().map(|word| &word[..]).collect();
+    Some(
+        Context { database, ..Context::default() }
+            .attach_from(sender, HookCall::CheckAccess { command: &command }.words()),
+    )
 }

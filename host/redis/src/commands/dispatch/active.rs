@@ -3,7 +3,6 @@
 use crate::commands::engine::catalog::Commands;
 use crate::commands::table::builtins::catalog;
 use crate::state::ListenerState;
-use outboard_wire::command::{HOOKS_LEVEL, SENDER_LEVEL};
 use outboard_wire::entry_limits::RequestLimits;
 use outboard_wire::manifest::Manifest;
 use std::cell::{Cell, RefCell};
@@ -50,8 +49,7 @@ fn build(is_starting: bool, manifest: Option<Arc<Manifest>>, listener: &Listener
     let summary = listener.backend.summary();
     commands.limits = RequestLimits { entry: summary.limits, long_arguments };
     commands.is_starting = is_starting;
-    commands.has_callers = summary.format_level >= SENDER_LEVEL;
-    commands.has_limited_callers = summary.format_level >= HOOKS_LEVEL;
+    commands.format_level = summary.format_level;
     *listener.shared.threads[listener.thread].command_stats.lock() = commands.stats.clone();
     Rc::new(commands)
 }

@@ -8,9 +8,17 @@ use bytes::Bytes;
 
 /// Returns whether this command need not wait for the start of the node.
 pub(crate) fn is_answered_early(arguments: &[Bytes], listener: &ListenerState) -> bool {
-    let is = |word: &Bytes, names: &[&str]| names.iter().any(|name| word.eq_ignore_ascii_case(name.as_bytes()));
     // Any other login is judged when the node has started.
-    let is_known = |user: &[u8]| listener.shared.credentials.users().get(user).is_some_and(|it| it.is_of_file());
+    is_greeting(arguments, |user| listener.shared.credentials.users().get(user).is_some_and(|it| it.is_of_file()))
+}
+
+/// Returns whether this is one of these commands, and has no login.
+pub(super) fn is_health_check(arguments: &[Bytes]) -> bool {
+    is_greeting(arguments, |_| false)
+}
+
+fn is_greeting(arguments: &[Bytes], is_known: impl Fn(&[u8]) -> bool) -> bool {
+    let is = |word: &Bytes, names: &[&str]| names.iter().any(|name| word.eq_ignore_ascii_case(name.as_bytes()));
     match arguments {
         [name, _] if is(name, &["auth"]) => is_known(DEFAULT.as_bytes()),
         [name, user, _] if is(name, &["auth"]) => is_known(user),

@@ -8,17 +8,18 @@
 use super::answer::{answer, write_deferred};
 use crate::commands::context::call::Call;
 use crate::commands::context::errors::failure;
-use crate::commands::context::expected::{Deferred, ReplyKind, Step};
+use crate::commands::context::expected::{Deferred, ReplyKind, Step, with_word};
+use crate::commands::context::sender;
 use crate::commands::engine::guards;
 use crate::commands::handlers::transaction::{abort, clear_watch};
 use crate::commands::handlers::{client, login, pubsub, tracking};
 use crate::commands::permission;
 use crate::commands::spec::Handler;
 use crate::commands::table::builtins::row;
-use crate::features::subscriptions::SHARD_PREFIX;
 use crate::features::transaction::{Queue, QueuedBuiltin, QueuedCommand, Watch};
 use bytes::Bytes;
 use outboard_wire::client::{RequestBody, Response, TransactionRequest};
+use outboard_wire::permission::check_message;
 
 const ABORTED: &[u8] = b"EXECABORT Transaction discarded because of previous errors.";
 
@@ -64,7 +65,7 @@ pub(super) fn exec(call: &mut Call<'_>) {
                 {
                     tracking::track(call, place, &arguments);
                 }
-                engine.push(call.attach(call.context(database), arguments));
+                engine.push(with_word(sender::word(call, call.context(database), &arguments), arguments));
                 Step::Engine
             }
         });
@@ -99,20 +100,11 @@ pub(super) fn exec(call: &mut Call<'_>) {
 /// begun.
 fn check_again(call: &Call<'_>, queue: &Queue) -> Result<(), String> {
     let (session, commands) = (&*call.session, call.commands);
-    let is_in_doubt = session.has_new_rights
-        || session.has_script_rules()
-        || session.patterns().is_some() && !commands.checks_patterns;
-    if let Some(user) = session.user.as_ref().filter(|_| is_in_doubt) {
+    if let Some(user) = session.user.as_ref().filter(|user| session.has_new_rights || !user.rights.are_none()) {
         let check = |command: &QueuedCommand| match command {
             QueuedCommand::Builtin(builtin, words) => permission::check_builtin(user, row(builtin.name), words),
-            QueuedCommand::Publish(words, _) if words[1].starts_with(SHARD_PREFIX) => {
-                permission::check_builtin(user, row("spublish"), &[Bytes::new(), words[1].slice(SHARD_PREFIX.len()..)])
-            }
-            QueuedCommand::Publish(words, _) => permission::check_builtin(user, row("publish"), words),
-            QueuedCommand::Engine(words) => {
-                let writes = commands.spec_of(words).is_some_and(|(_, spec)| spec.writes);
-                permission::check_engine(user, commands, writes, words)
-            }
+            QueuedCommand::Publish(words, _) => check_message(&user.name, &user.rights, &words[1]),
+            QueuedCommand::Engine(words) => permission::check_engine(user, commands, words),
         };
         queue.commands.iter().try_for_each(check).map_err(|denial| login::deny(call, *denial))?;
     }

@@ -4,14 +4,15 @@
 use super::answer::{answer, consult};
 use super::exec::exec;
 use super::parse::ParsedCommand;
-use super::prepare::needs_leader;
+use super::prepare::Prepared;
+use super::rights::needs_users;
 use crate::commands::context::call::Call;
 use crate::commands::context::errors::LOADING;
 use crate::commands::context::expected::{Deferred, ReplyKind, with_word};
+use crate::commands::context::sender;
 use crate::commands::context::session::ReplyMode;
 use crate::commands::engine::guards;
 use crate::commands::handlers::{login, monitor, pubsub, sentinel, tracking, transaction};
-use crate::commands::permission;
 use crate::commands::spec::{Handler, IfRefused, Spec, flag};
 use crate::commands::table::sentinel_port::PUBLIC;
 use crate::features::blocking::BlockingCommand;
@@ -21,7 +22,9 @@ use crate::replies::admission::Concurrency;
 use crate::state::log_throttle::LogTopic;
 use bytes::Bytes;
 use outboard_wire::client::{CommandRequest, RequestBody, TransactionRequest, argument_bytes};
+use outboard_wire::command::WHOLE_LIMITS_LEVEL;
 use outboard_wire::context::Context;
+use outboard_wire::permission::Denied;
 use std::time::Duration;
 
 const NO_MEMORY: &str = "TRYAGAIN this node currently has no memory for such a large command; nothing was changed";
@@ -37,10 +40,10 @@ pub(crate) enum Then {
 }
 
 /// Executes a command that `prepare` has admitted.
-pub(crate) fn execute(call: &mut Call<'_>, command: ParsedCommand, concurrency: Concurrency) -> Then {
+pub(crate) fn execute(call: &mut Call<'_>, command: ParsedCommand, Prepared { concurrency, denied }: Prepared) -> Then {
     call.listener.counters.commands.add(1);
-    if let Some(error) = call.session.unconfirmed.take()
-        && needs_leader(call, &command)
+    if let Some(Err(error)) = call.session.confirmation.take()
+        && needs_users(call, &command, denied.is_some())
     {
         return Then::Refuse(error, refuse(call, &command));
     }
@@ -50,9 +53,12 @@ pub(crate) fn execute(call: &mut Call<'_>, command: ParsedCommand, concurrency: 
     let mut then = Then::Continue;
     match command {
         ParsedCommand::Engine { place, writes, arguments, .. } => {
-            then = execute_engine(call, place, writes, arguments, concurrency);
+            match admit_engine(call, place, writes, &arguments, denied) {
+                Ok(()) => then = execute_engine(call, place, writes, arguments, concurrency),
+                Err(error) => call.reply_error(error.as_bytes()),
+            }
         }
-        ParsedCommand::Builtin { spec, arguments } => then = execute_builtin(call, spec, arguments),
+        ParsedCommand::Builtin { spec, arguments } => then = execute_builtin(call, spec, arguments, denied),
         ParsedCommand::Rejected { error, exec } => reject(call, &error, exec),
         ParsedCommand::NoEngineYet if !call.session.is_logged_in() => call.reply_error(login::NO_LOGIN.as_bytes()),
         ParsedCommand::NoEngineYet => then = fail_for_now(call, LOADING),
@@ -77,10 +83,6 @@ fn execute_engine(
     arguments: Vec<Bytes>,
     concurrency: Concurrency,
 ) -> Then {
-    if let Err(error) = admit_engine(call, place, writes, &arguments) {
-        call.reply_error(error.as_bytes());
-        return Then::Continue;
-    }
     monitor::show_engine(call, &arguments);
     if let Some(queue) = &mut call.session.transaction {
         queue.writes |= writes;
@@ -89,7 +91,7 @@ fn execute_engine(
     }
     tracking::track(call, place, &arguments);
     let context = Context { may_wait: concurrency == Concurrency::Blocking, ..call.context(call.session.database) };
-    let word = call.word(context, &arguments);
+    let word = sender::word(call, context, &arguments);
     let has_word = word.is_some();
     let arguments = with_word(word, arguments);
     let consistency = call.session.consistency();
@@ -113,15 +115,21 @@ fn execute_engine(
 
 /// Returns the error if the client may not run this command of the engine now.
 #[inline]
-fn admit_engine(call: &mut Call<'_>, place: usize, writes: bool, arguments: &[Bytes]) -> Result<(), String> {
+fn admit_engine(
+    call: &mut Call<'_>,
+    place: usize,
+    writes: bool,
+    arguments: &[Bytes],
+    denied: Option<Box<Denied>>,
+) -> Result<(), String> {
     if call.session.expects_only_messages() {
         return Err(pubsub::not_while_subscribed(&String::from_utf8_lossy(&arguments[0])));
     }
     if call.session.is_monitor {
         return Err(monitor::NO_KEYSPACE.into());
     }
-    if let Some(user) = &call.session.user {
-        permission::check_engine(user, call.commands, writes, arguments).map_err(|it| login::deny(call, *it))?;
+    if let Some(denied) = denied {
+        return Err(login::deny(call, *denied));
     }
     count(call, CommandName::Engine(place));
     if !call.session.is_logged_in() {
@@ -136,11 +144,12 @@ fn admit_engine(call: &mut Call<'_>, place: usize, writes: bool, arguments: &[By
 /// Hands a command that may let its client wait to a task of its own. It has its context word.
 fn start_blocking(call: &mut Call<'_>, arguments: Vec<Bytes>, writes: bool) -> Then {
     let bytes = argument_bytes(&arguments);
-    let Some(wait) = call.listener.shared.blocked.begin(bytes) else {
+    let Some(mut wait) = call.listener.shared.blocked.begin(bytes) else {
         call.reply_error(b"ERR this node has no memory for another blocking command of this size");
         return Then::Continue;
     };
     let ticket = call.expect(ReplyKind::Blocking { writes }, Concurrency::Blocking, bytes);
+    wait.is_judged_again = call.commands.format_level >= WHOLE_LIMITS_LEVEL;
     let signal = call.session.wait.insert(wait).signal.clone();
     let (consistency, client) = (call.session.consistency(), call.replies.client());
     let user = call.session.user_id();
@@ -148,16 +157,18 @@ fn start_blocking(call: &mut Call<'_>, arguments: Vec<Bytes>, writes: bool) -> T
     Then::Watch
 }
 
-fn execute_builtin(call: &mut Call<'_>, spec: &'static Spec, arguments: Vec<Bytes>) -> Then {
+fn execute_builtin(
+    call: &mut Call<'_>,
+    spec: &'static Spec,
+    arguments: Vec<Bytes>,
+    denied: Option<Box<Denied>>,
+) -> Then {
     if call.session.expects_only_messages() && !spec.has(flag::SUBSCRIBER) {
         call.reply_error(pubsub::not_while_subscribed(spec.name).as_bytes());
         return Then::Continue;
     }
-    // A Sentinel port has no data.
-    if let Some(user) = call.session.user.as_ref().filter(|_| !call.session.discovery.port.is_sentinel())
-        && let Err(denial) = permission::check_builtin(user, spec, &arguments)
-    {
-        let error = login::deny(call, *denial);
+    if let Some(denied) = denied {
+        let error = login::deny(call, *denied);
         call.reply_error(error.as_bytes());
         return Then::Continue;
     }

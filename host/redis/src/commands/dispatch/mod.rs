@@ -10,6 +10,7 @@
 //! | `respond` | turns a response into the reply |
 //! | `exec` | runs the commands of a transaction |
 //! | `answer` | calls a handler for its reply, if necessary after a command of the engine |
+//! | `rights` | judges a command by its user, if necessary after asking the leader for the users |
 //! | `early` | decides which commands need not wait for the start of the node |
 //! | `parse` | finds a command, and checks its number of arguments |
 
@@ -22,3 +23,4 @@ pub(crate) mod execute;
 pub(crate) mod parse;
 pub(crate) mod prepare;
 pub(crate) mod respond;
+mod rights;

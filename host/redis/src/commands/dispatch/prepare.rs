@@ -1,18 +1,22 @@
 //! Decides whether a command may start now, and does what has to precede it.
 
 use super::parse::ParsedCommand;
+use super::rights;
 use crate::commands::context::call::Call;
-use crate::commands::context::expected::ReplyKind;
 use crate::commands::handlers::{pubsub, tracking};
 use crate::commands::spec::flag;
 use crate::features::pause::Paused;
-use crate::features::transaction::QueuedCommand;
 use crate::replies::admission::Concurrency;
 use outboard_wire::client::Consistency;
-use std::time::Duration;
+use outboard_wire::permission::Denied;
 
-/// How long a command that needs no leader waits for one to confirm the users.
-const STALE_READ_PATIENCE: Duration = Duration::from_millis(250);
+/// A command that may start.
+pub(crate) struct Prepared {
+    /// Which other commands may be in progress beside it.
+    pub(super) concurrency: Concurrency,
+    /// Why its user may not run it.
+    pub(super) denied: Option<Box<Denied>>,
+}
 
 /// Why a command can't start yet.
 pub(crate) enum Delay {
@@ -24,8 +28,8 @@ pub(crate) enum Delay {
     Pause,
 }
 
-/// Does what has to precede a command. Returns which other commands may be in progress beside it.
-pub(crate) fn prepare(call: &mut Call<'_>, command: &ParsedCommand) -> Result<Concurrency, Delay> {
+/// Does what has to precede a command.
+pub(crate) fn prepare(call: &mut Call<'_>, command: &ParsedCommand) -> Result<Prepared, Delay> {
     let concurrency = concurrency_of(call, command);
     if !call.replies.admission.admits(concurrency) {
         return Err(Delay::EarlierCommands);
@@ -34,7 +38,8 @@ pub(crate) fn prepare(call: &mut Call<'_>, command: &ParsedCommand) -> Result<Co
         call.listener.paused.add(call.info.id);
         return Err(Delay::Pause);
     }
-    if !call.session.is_confirmed && awaits_confirmation(call, command) {
+    let denied = rights::judge(call, command);
+    if rights::awaits_users(call, command, denied.is_some()) {
         return Err(Delay::EarlierCommands);
     }
     if let ParsedCommand::Builtin { spec, arguments } = command
@@ -58,44 +63,7 @@ pub(crate) fn prepare(call: &mut Call<'_>, command: &ParsedCommand) -> Result<Co
         }
         return Err(Delay::EarlierCommands);
     }
-    Ok(concurrency)
-}
-
-/// Lets a command that uses data wait until a leader has confirmed the users, and returns whether it
-/// does. Otherwise a node that is behind could pass it on with rights that its client has lost.
-#[cold]
-fn awaits_confirmation(call: &mut Call<'_>, command: &ParsedCommand) -> bool {
-    let listener = call.listener;
-    let can_be_told =
-        || listener.backend.summary().leader.is_some() || listener.shared.credentials.users().revision.is_none();
-    if call.session.unconfirmed.is_some() || !call.session.is_logged_in() {
-        return false;
-    }
-    let is_local_use = matches!(command, ParsedCommand::Engine { .. } if call.session.transaction.is_none())
-        || matches!(command, ParsedCommand::Builtin { spec, .. } if spec.has(flag::ADMIN));
-    let timeout = if needs_leader(call, command) {
-        Duration::from_millis(listener.options.timeout_ms.into())
-    } else if is_local_use && can_be_told() {
-        STALE_READ_PATIENCE
-    } else {
-        return false;
-    };
-    if call.replies.admission.is_idle() {
-        listener.unconfirmed.push((call.expect(ReplyKind::Confirmation, Concurrency::Alone, 0), call.now + timeout));
-    }
-    true
-}
-
-/// Returns whether a command fails without a leader.
-pub(super) fn needs_leader(call: &Call<'_>, command: &ParsedCommand) -> bool {
-    match (command, &call.session.transaction) {
-        (ParsedCommand::Engine { writes, .. }, None) => *writes || call.session.consistency() != Consistency::Stale,
-        (ParsedCommand::Builtin { spec, .. }, None) => spec.has(flag::WRITE | flag::KEYS),
-        (ParsedCommand::Builtin { spec, .. }, Some(queue)) => {
-            spec.has(flag::EXEC) && queue.commands.iter().any(|it| !matches!(it, QueuedCommand::Builtin(..)))
-        }
-        _ => false,
-    }
+    Ok(Prepared { concurrency, denied })
 }
 
 fn concurrency_of(call: &Call<'_>, command: &ParsedCommand) -> Concurrency {

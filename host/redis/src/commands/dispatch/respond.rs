@@ -40,9 +40,12 @@ fn write_completion(call: &mut Call<'_>, kind: ReplyKind, completion: Completion
             call.write_published(receivers, value);
         }
         (ReplyKind::Ignored, _) => {}
-        (ReplyKind::Confirmation, Completion::Answer(Response::Done)) => call.session.is_confirmed = true,
+        (ReplyKind::Confirmation, Completion::Answer(Response::Done)) => {
+            (call.session.is_confirmed, call.session.confirmation) = (true, Some(Ok(())));
+        }
         (ReplyKind::Confirmation, Completion::Answer(response)) => {
-            call.session.unconfirmed = Some(read_failure(&response, call.listener));
+            *call.has_current_users = false;
+            call.session.confirmation = Some(Err(read_failure(&response, call.listener)));
         }
         (ReplyKind::ReadInLog, Completion::Answer(response)) => match only_reply(response) {
             Ok(value) => call.write_value(value),

@@ -1,17 +1,16 @@
 //! The catalog: which command each name refers to, and what the active engine can do.
 
-use super::keys::KeyRules;
-use crate::access::categories::Categories;
-use crate::access::rules::Described;
 use crate::features::command_stats::CommandStats;
 use crate::options::UpgradeHint;
 use crate::state::ListenerState;
 use bytes::Bytes;
 use hashbrown::HashMap;
+use outboard_access::Categories;
 use outboard_resp::{Protocol, Writer};
 use outboard_wire::entry_limits::{Oversize, RequestLimits};
 use outboard_wire::hooks::Hook;
-use outboard_wire::manifest::{CommandSpec, Manifest, ModuleSpec, runs_script};
+use outboard_wire::manifest::{CommandSpec, Manifest, ModuleSpec};
+use outboard_wire::permission::Judge;
 use std::cell::OnceCell;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -36,18 +35,10 @@ pub(crate) struct Commands {
     listings: [[OnceCell<Vec<u8>>; 2]; 2],
     /// Whether the node takes no commands yet.
     pub(crate) is_starting: bool,
-    /// Whether the engine keeps a command within the key patterns of its user.
-    pub(crate) checks_patterns: bool,
-    /// Whether the engine keeps a script within the commands that its user may run.
-    pub(crate) checks_rules: bool,
-    /// Whether the cluster's format level lets a command name its caller.
-    pub(crate) has_callers: bool,
-    /// Whether it lets that caller have limits.
-    pub(crate) has_limited_callers: bool,
-    /// For each command of the engine, whether the positions of its keys depend on its arguments.
-    movable_keys: OnceCell<Vec<bool>>,
-    /// For each command of the engine, its categories, its classes and the index of its module.
-    categories: OnceCell<Vec<(Categories, Categories, Option<usize>)>>,
+    /// Judges the commands of limited users, if there is an engine.
+    pub(crate) judge: Option<Judge>,
+    /// The cluster's format level, which decides what a command can say about its user.
+    pub(crate) format_level: u8,
     pub(crate) stats: Arc<CommandStats>,
     /// How large a command may be.
     pub(crate) limits: RequestLimits,
@@ -123,13 +114,9 @@ impl Commands {
         static CATALOGS: AtomicU64 = AtomicU64::new(0);
         Commands {
             number: CATALOGS.fetch_add(1, Ordering::Relaxed),
-            categories: OnceCell::new(),
-            checks_patterns: Hook::PATTERNS.iter().all(|hook| by_name.contains_key(hook.command().as_bytes())),
-            checks_rules: Hook::RULES.iter().all(|hook| by_name.contains_key(hook.command().as_bytes())),
+            judge: manifest.clone().map(Judge::new),
             is_starting: false,
-            has_callers: false,
-            has_limited_callers: false,
-            movable_keys: OnceCell::new(),
+            format_level: 0,
             manifest,
             by_name,
             containers,
@@ -155,22 +142,9 @@ impl Commands {
         self.by_name.contains_key(hook.command().as_bytes())
     }
 
-    /// Returns whether the command with this index in the manifest has keys at other than fixed
-    /// positions.
-    pub(crate) fn has_movable_keys(&self, place: usize) -> bool {
-        let specs = self.manifest.iter().flat_map(|manifest| &manifest.commands);
-        self.movable_keys.get_or_init(|| specs.map(|spec| KeyRules::of(spec).are_movable()).collect())[place]
-    }
-
-    /// Returns what rules can say about the command with this index in the manifest.
-    pub(crate) fn described(&self, place: usize) -> Described<'_> {
-        let specs = self.manifest.as_ref().map_or(&[][..], |manifest| &manifest.commands);
-        let module = |spec: &CommandSpec| self.modules().iter().position(|module| module.commands.contains(&spec.name));
-        let describe = |spec| (categories(spec), classes(spec), module(spec));
-        let all = self.categories.get_or_init(|| specs.iter().map(describe).collect());
-        let (categories, classes, module) = all[place];
-        let module = module.map(|module| self.modules()[module].name.as_str());
-        Described { name: &specs[place].name, categories, classes, module }
+    /// Returns whether the engine keeps a script within the commands that its user may run.
+    pub(crate) fn checks_rules(&self) -> bool {
+        self.judge.as_ref().is_some_and(|judge| judge.checks_rules)
     }
 
     /// Returns the modules of the engine.
@@ -182,12 +156,6 @@ impl Commands {
     pub(crate) fn module_category(&self, name: &[u8]) -> Option<&ModuleSpec> {
         let is_free = Categories::named(name).is_none() && !name.eq_ignore_ascii_case(b"all");
         self.modules().iter().find(|module| is_free && module.name.as_bytes().eq_ignore_ascii_case(name))
-    }
-
-    /// Describes all commands of the engine, except for its hooks.
-    pub(crate) fn all_described(&self) -> impl Iterator<Item = Described<'_>> {
-        let specs = self.manifest.iter().flat_map(|manifest| &manifest.commands).enumerate();
-        specs.filter(|(_, spec)| !spec.is_hook()).map(|(place, _)| self.described(place))
     }
 
     /// Returns the version of Redis to report. Some clients choose their commands based on it,
@@ -274,33 +242,5 @@ impl Commands {
         capitals.copy_from_slice(name);
         capitals.make_ascii_uppercase();
         self.by_name.get(&*capitals).copied()
-    }
-}
-
-/// Returns the classes of an engine's command, for the rules of a users file.
-fn classes(spec: &CommandSpec) -> Categories {
-    let is_of_libraries = spec.name.starts_with("FUNCTION|");
-    match spec.writes {
-        // Other users run the code of a library.
-        true if is_of_libraries => Categories::SCRIPTING | Categories::WRITE,
-        _ if runs_script(spec.name.as_bytes()) || is_of_libraries || spec.name.starts_with("SCRIPT|") => {
-            Categories::SCRIPTING
-        }
-        true => Categories::WRITE,
-        false => Categories::READ,
-    }
-}
-
-/// Returns the categories of a command. An engine may use the name of a Redis command for
-/// something else, so its manifest says whether it writes.
-pub(crate) fn categories(spec: &CommandSpec) -> Categories {
-    let access = if spec.writes { Categories::WRITE } else { Categories::READ };
-    match Categories::of_command(&spec.name.to_ascii_lowercase()) {
-        Some(known) if spec.writes && !known.overlaps(Categories::SCRIPTING) => {
-            known.without(Categories::READ) | access
-        }
-        Some(known) => known,
-        None if spec.waits => access | Categories::SLOW | Categories::BLOCKING,
-        None => access | Categories::SLOW,
     }
 }

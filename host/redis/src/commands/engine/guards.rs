@@ -1,7 +1,7 @@
 //! Which writes `maxmemory` and `min-replicas-to-write` refuse, as in Redis.
 //!
-//! Only the engine knows what a script does, so it gets the refusal as the last of the script's
-//! rules, from which the sandbox makes a `refusal`. With an engine that checks no rules, every
+//! Only the engine knows what a script does, so it gets the refusal as the last word of the
+//! script's limits, from which the sandbox makes a `refusal`. With an engine that checks no rules, every
 //! script that may write is refused.
 
 use super::catalog::Commands;
@@ -26,18 +26,17 @@ pub(crate) fn check(refusal: Refusal, commands: &Commands, words: &[Bytes]) -> R
     let Some((_, spec)) = commands.spec_of(words).filter(|(_, spec)| spec.writes) else { return Ok(()) };
     match refusal {
         // Programs load their scripts before they can read or remove anything.
-        _ if spec.name.starts_with("SCRIPT|") || runs_script(&words[0]) && commands.checks_rules => Ok(()),
+        _ if spec.name.starts_with("SCRIPT|") || runs_script(&words[0]) && commands.checks_rules() => Ok(()),
         Refusal::NoReplicas => Err(NO_REPLICAS),
         Refusal::Oom if FREEING.split(',').any(|name| name == spec.name) => Ok(()),
         Refusal::Oom => Err(OOM),
     }
 }
 
-/// Returns the rules of a script during a refusal. `own` are those of its user.
-pub(crate) fn rules(refusal: Refusal, own: Option<&[u8]>) -> Vec<u8> {
-    let own = own.unwrap_or(b"+@all");
+/// Returns the word that ends the limits of a script during a refusal.
+pub(crate) fn word(refusal: Refusal) -> Vec<u8> {
     match refusal {
-        Refusal::NoReplicas => [own, b" !@noreplicas"].concat(),
-        Refusal::Oom => [own, b" !@oom=", FREEING.as_bytes()].concat(),
+        Refusal::NoReplicas => b"!@noreplicas".to_vec(),
+        Refusal::Oom => [b"!@oom=", FREEING.as_bytes()].concat(),
     }
 }

@@ -42,15 +42,6 @@ pub(crate) fn parse(usage: &str) -> Option<Vec<Argument>> {
     rest.is_empty().then_some(arguments)
 }
 
-/// Splits the summary in a manifest into usage and description: `SET key value -- stores the
-/// value`.
-pub(crate) fn split<'a>(name: &str, summary: &'a str) -> (Option<&'a str>, &'a str) {
-    let Some((usage, description)) = summary.split_once(" -- ") else { return (None, summary) };
-    let usage = usage.trim();
-    let rest = usage.get(..name.len()).filter(|word| word.eq_ignore_ascii_case(name)).map(|_| &usage[name.len()..]);
-    (rest.filter(|rest| rest.is_empty() || rest.starts_with(' ')), description)
-}
-
 /// Parses arguments up to the end, a `|` or a closing bracket.
 fn sequence(rest: &mut &str, depth: usize) -> Option<Vec<Argument>> {
     let mut arguments: Vec<Argument> = Vec::new();
@@ -211,14 +202,5 @@ mod tests {
         for bad in ["[", "]", "a ] b", "[a", "[]", "[a|]", "a [b]]", &"[".repeat(10_000), &"[a ".repeat(10_000)] {
             assert_eq!(parse(bad), None, "{}", &bad[..bad.len().min(20)]);
         }
-    }
-
-    #[test]
-    fn a_summary_has_usage_and_description_or_only_the_latter() {
-        assert_eq!(split("GET", "GET key -- the value"), (Some(" key"), "the value"));
-        assert_eq!(split("DBSIZE", "DBSIZE -- how many"), (Some(""), "how many"));
-        assert_eq!(split("GET", "tells the value"), (None, "tells the value"));
-        assert_eq!(split("GET", "GETS key -- the value"), (None, "the value"));
-        assert_eq!(split("GET", "\u{e4}\u{e4} -- the value"), (None, "the value"));
     }
 }

@@ -2,11 +2,9 @@
 //! only itself. `tasks/acl.rs` changes users, and first asks the leader for the current ones.
 
 use super::{docs, fields};
-use crate::access::categories::Categories;
 use crate::access::directory::Directory;
 use crate::access::passwords::{hex, random};
-use crate::access::patterns::Patterns;
-use crate::access::user::{DEFAULT, Rights, Role, User};
+use crate::access::user::{DEFAULT, User};
 use crate::commands::context::call::Call;
 use crate::commands::context::errors::{NOT_AN_INTEGER, wrong_arguments};
 use crate::commands::context::expected::ReplyKind;
@@ -18,6 +16,7 @@ use crate::replies::admission::Concurrency;
 use crate::state::ListenerState;
 use crate::state::jobs::AclJob;
 use bytes::Bytes;
+use outboard_access::{Access, Categories, Dialect, Limits};
 use outboard_resp::{Protocol, Writer};
 use std::time::SystemTime;
 
@@ -48,7 +47,8 @@ impl Asker<'_> {
 pub(crate) fn start(call: &mut Call<'_>, arguments: Vec<Bytes>) {
     let ticket = call.expect(ReplyKind::Write, Concurrency::Alone, 0);
     let user = call.session.user.clone().expect("ACL needs a login");
-    call.listener.acl_jobs.push(AclJob { ticket, user, protocol: call.session.protocol, arguments });
+    let (protocol, database) = (call.session.protocol, call.session.database);
+    call.listener.acl_jobs.push(AclJob { ticket, user, protocol, database, arguments });
 }
 
 /// Answers with what this node knows.
@@ -117,27 +117,29 @@ fn flags(user: &User) -> Vec<&'static str> {
     [if user.is_on { "on" } else { "off" }].into_iter().chain(user.needs_no_password.then_some("nopass")).collect()
 }
 
-/// Shows patterns as rules. `None` matches every name.
-fn patterns(sign: char, patterns: Option<&Patterns>) -> String {
-    let each = |patterns: &Patterns| patterns.iter().map(|it| format!("{sign}{it}")).collect::<Vec<_>>().join(" ");
-    patterns.map_or_else(|| format!("{sign}*"), each)
+fn keys(rights: &Limits) -> String {
+    rights.keys.as_ref().map_or_else(|| "~*".to_owned(), ToString::to_string)
+}
+
+fn channels(rights: &Limits) -> String {
+    let globs = rights.channel_patterns().map_or_else(|| vec!["*"], |own| own.globs(Access::BOTH).collect());
+    globs.iter().map(|glob| format!("&{glob}")).collect::<Vec<_>>().join(" ")
 }
 
 /// Describes the commands of a user. One from a users file gets the nearest rules of Redis.
-fn commands(Rights { role, keys, rules, .. }: &Rights) -> String {
-    match role {
-        Role::Reader if rules.allow_all() => "-@all +@read".to_owned(),
-        Role::Reader => format!("{rules} -@write -@admin"),
-        Role::Writer if keys.is_some() && rules.are_of_file() => format!("{rules} -@admin"),
-        Role::Writer => rules.to_string(),
+fn commands(Limits { is_reader, keys, rules, .. }: &Limits) -> String {
+    match is_reader {
+        true if rules.allow_all() => "-@all +@read".to_owned(),
+        true => format!("{rules} -@write -@admin"),
+        false if keys.is_some() && rules.dialect() == Dialect::Classes => format!("{rules} -@admin"),
+        false => rules.to_string(),
     }
 }
 
 fn line(user: &User) -> String {
-    let (rights, channels) = (&user.rights, user.rights.channel_patterns());
-    let reset = if channels.is_some() { "resetchannels" } else { "" };
-    let (flags, keys) = (flags(user).join(" "), patterns('~', rights.keys.as_ref()));
-    let words = ["user", &user.name, &flags, &keys, reset, &patterns('&', channels), &commands(rights)];
+    let (rights, flags) = (&user.rights, flags(user).join(" "));
+    let reset = if rights.channel_patterns().is_some() { "resetchannels" } else { "" };
+    let words = ["user", &user.name, &flags, &keys(rights), reset, &channels(rights), &commands(rights)];
     words.into_iter().filter(|word| !word.is_empty()).collect::<Vec<_>>().join(" ")
 }
 
@@ -149,8 +151,7 @@ fn write_user(user: &User, writer: &mut Writer<'_>) {
     flags.iter().for_each(|flag| writer.bulk(flag));
     writer.bulk("passwords");
     write_all(user.passwords.iter().map(|password| password.id().to_string()).collect(), writer);
-    let (keys, channels) = (patterns('~', rights.keys.as_ref()), patterns('&', rights.channel_patterns()));
-    fields::texts(writer, &[("commands", commands(rights)), ("keys", keys), ("channels", channels)]);
+    fields::texts(writer, &[("commands", commands(rights)), ("keys", keys(rights)), ("channels", channels(rights))]);
     writer.bulk("selectors");
     writer.array(0);
 }

@@ -2,20 +2,21 @@
 //! descriptions of the engine's commands come from its manifest.
 
 use super::fields;
-use crate::access::categories::Categories;
 use crate::commands::context::call::Call;
 use crate::commands::context::errors::SYNTAX;
-use crate::commands::engine::catalog::{CommandRef, Commands, Container, Listing, REDIS_VERSION, categories};
-use crate::commands::engine::keys::{KeyRule, KeyRules, STREAMS};
+use crate::commands::engine::catalog::{CommandRef, Commands, Container, Listing, REDIS_VERSION};
 use crate::commands::engine::usage;
 use crate::commands::engine::usage::{Argument, Kind};
 use crate::commands::permission::categories_of;
 use crate::commands::spec::{Spec, added_to, flag};
 use crate::protocol::glob::fits;
 use bytes::Bytes;
+use outboard_access::Categories;
+use outboard_access::keys::{KeyRule, KeyRules, STREAMS, split_summary};
 use outboard_resp::Writer;
 use outboard_wire::limits::redis::NAMES_MAX;
 use outboard_wire::manifest::{CommandSpec, KeyPositions, ModuleSpec};
+use outboard_wire::permission::{categories, key_rules};
 
 const TOO_MANY_NAMES: &str = "ERR too many command names; request fewer at once, or omit the names to get all";
 
@@ -57,7 +58,7 @@ pub(crate) fn info(call: &Call<'_>, table: &'static [Spec], arguments: &[Bytes],
     if names.is_empty() {
         return writer.raw(commands.listing(Listing::Info, call.session.protocol, |writer| {
             writer.array(listed(commands, table).count());
-            listed(commands, table).for_each(|command| details(command, writer));
+            listed(commands, table).for_each(|command| details(command, commands, writer));
         }));
     }
     if names.len() > NAMES_MAX {
@@ -66,7 +67,7 @@ pub(crate) fn info(call: &Call<'_>, table: &'static [Spec], arguments: &[Bytes],
     writer.array(names.len());
     for name in names {
         match find(name, commands, table) {
-            Some(command) => details(command, writer),
+            Some(command) => details(command, commands, writer),
             None => writer.nil(),
         }
     }
@@ -144,7 +145,10 @@ pub(super) fn names_in(category: &[u8], commands: &Commands, table: &'static [Sp
     }
     let category = Categories::named(category)?;
     Some(
-        with_subcommands(commands, table).filter(|it| it.categories().overlaps(category)).map(|it| it.name()).collect(),
+        with_subcommands(commands, table)
+            .filter(|it| it.categories(commands).overlaps(category))
+            .map(|it| it.name())
+            .collect(),
     )
 }
 
@@ -204,10 +208,10 @@ impl<'a> Listed<'a> {
         }
     }
 
-    fn categories(&self) -> Categories {
+    fn categories(&self, commands: &Commands) -> Categories {
         match self {
             Listed::Builtin(spec) => categories_of(spec),
-            Listed::Engine(spec) => categories(spec),
+            Listed::Engine(spec) => commands.manifest().map_or(Categories::NONE, |engine| categories(engine, spec)),
             Listed::Container(..) => Categories::SLOW,
         }
     }
@@ -222,14 +226,14 @@ impl<'a> Listed<'a> {
 
     fn key_rules(self) -> KeyRules<'a> {
         match self {
-            Listed::Engine(spec) => KeyRules::of(spec),
+            Listed::Engine(spec) => key_rules(spec),
             Listed::Builtin(_) | Listed::Container(..) => KeyRules::fixed(self.keys()),
         }
     }
 }
 
 /// Writes the ten elements of COMMAND INFO.
-fn details(command: Listed<'_>, writer: &mut Writer<'_>) {
+fn details(command: Listed<'_>, commands: &Commands, writer: &mut Writer<'_>) {
     let KeyPositions { first, last, step } = command.keys();
     writer.array(10);
     writer.bulk(command.name());
@@ -240,7 +244,7 @@ fn details(command: Listed<'_>, writer: &mut Writer<'_>) {
     writer.integer(first.into());
     writer.integer(last.into());
     writer.integer(step.into());
-    let categories = command.categories();
+    let categories = command.categories(commands);
     writer.set(categories.names().count());
     categories.names().for_each(|name| writer.simple(&format!("@{name}")));
     writer.set(0);
@@ -250,7 +254,7 @@ fn details(command: Listed<'_>, writer: &mut Writer<'_>) {
         return writer.set(0);
     }
     writer.array(subcommands.len());
-    subcommands.into_iter().for_each(|sub| details(sub, writer));
+    subcommands.into_iter().for_each(|sub| details(sub, commands, writer));
 }
 
 /// Writes the rules for the keys in the newer format: where the search begins, and how it goes on.
@@ -315,7 +319,7 @@ fn documentation(command: Listed<'_>, commands: &Commands, writer: &mut Writer<'
     let (since, group, summary, usage) = match command {
         Listed::Builtin(spec) => (REDIS_VERSION, spec.group, spec.summary, Some(spec.usage)),
         Listed::Engine(spec) => {
-            let (usage, summary) = usage::split(&spec.name.replace('|', " "), &spec.summary);
+            let (usage, summary) = split_summary(&spec.name, &spec.summary);
             (version(), engine().name.as_str(), summary, usage)
         }
         Listed::Container(..) => (version(), engine().name.as_str(), "A container for subcommands.", None),

@@ -9,7 +9,6 @@ use crate::access::user::DEFAULT;
 use crate::commands::context::call::Call;
 use crate::commands::context::errors::{LOGINS_BUSY, SYNTAX};
 use crate::commands::context::expected::{Hello, ReplyKind};
-use crate::commands::permission::Denial;
 use crate::features::acl_log::{Denied, Reason};
 use crate::protocol::request::integer;
 use crate::replies::admission::Concurrency;
@@ -17,6 +16,7 @@ use crate::state::jobs::LoginJob;
 use crate::state::log_throttle::LogTopic;
 use bytes::Bytes;
 use outboard_resp::{Protocol, Writer};
+use outboard_wire::permission::{self, Lack};
 
 const WRONG: &str = "WRONGPASS invalid username-password pair or user is disabled.";
 pub(crate) const NO_LOGIN: &str = "NOAUTH Authentication required.";
@@ -55,7 +55,8 @@ fn log_in(call: &mut Call<'_>, Login { name, password }: Login, hello: Option<He
     let (user, source) = (name.as_deref().unwrap_or(DEFAULT.as_bytes()).to_vec(), call.info.peer.into());
     let has_name = name.is_some();
     let ticket = call.expect(ReplyKind::Login(name, hello), Concurrency::Alone, 0);
-    call.listener.logins.push(LoginJob { ticket, source, name: user, has_name, password: password.to_vec() });
+    let (failures, password) = (call.session.failed_logins, password.to_vec());
+    call.listener.logins.push(LoginJob { ticket, source, failures, name: user, has_name, password });
 }
 
 /// Logs the client in if its password was right and its user still has it, and writes the reply.
@@ -67,7 +68,8 @@ pub(crate) fn write_login(call: &mut Call<'_>, name: Option<Bytes>, outcome: Log
             call.write_error(NO_PASSWORDS)
         }
         LoginOutcome::Right(proof) | LoginOutcome::Unconfirmed(proof) if let Some(user) = users.admit(name, proof) => {
-            call.session.set_user(Some(user.clone()), credentials);
+            call.session.set_user(Some(user), &users, credentials);
+            call.session.failed_logins = 0;
             (call.session.proof, call.session.is_confirmed) = (proof, outcome == LoginOutcome::Right(proof));
             match hello {
                 None => call.write(|writer| writer.ok()),
@@ -79,6 +81,7 @@ pub(crate) fn write_login(call: &mut Call<'_>, name: Option<Bytes>, outcome: Log
             }
         }
         LoginOutcome::Right(_) | LoginOutcome::Unconfirmed(_) | LoginOutcome::Wrong => {
+            call.session.failed_logins = call.session.failed_logins.saturating_add(1);
             // What is no name may be a password.
             let user = users.get(name).map_or("(unknown)", |user| &user.name).to_owned();
             log(call, Denied { reason: Reason::Auth, context: "toplevel", object: b"AUTH".into(), user });
@@ -95,7 +98,12 @@ pub(crate) fn write_login(call: &mut Call<'_>, name: Option<Bytes>, outcome: Log
 
 /// Adds a denied command to ACL LOG, and returns its error.
 #[cold]
-pub(crate) fn deny(call: &Call<'_>, Denial { reason, object, error }: Denial) -> String {
+pub(crate) fn deny(call: &Call<'_>, permission::Denied { lack, object, error }: permission::Denied) -> String {
+    let reason = match lack {
+        Lack::Command => Reason::Command,
+        Lack::Key => Reason::Key,
+        Lack::Channel => Reason::Channel,
+    };
     let context = if call.session.transaction.is_some() { "multi" } else { "toplevel" };
     log(call, Denied { reason, context, object: object.into(), user: call.session.user_name().unwrap_or("").into() });
     error

@@ -2,11 +2,11 @@
 
 use crate::commands::context::call::Call;
 use crate::commands::context::errors::SYNTAX;
-use crate::commands::permission::all_keys;
 use crate::commands::spec::{Spec, flag};
 use crate::features::monitor::Line;
 use crate::protocol::request::integer;
 use bytes::Bytes;
+use outboard_wire::permission::all_keys;
 use std::time::SystemTime;
 
 pub(crate) const NO_KEYSPACE: &str =

@@ -7,7 +7,8 @@ use super::{client, server, transaction};
 use crate::access::user::User;
 use crate::commands::context::call::Call;
 use crate::commands::context::errors::{LOADING, wrong_number};
-use crate::commands::context::expected::ReplyKind;
+use crate::commands::context::expected::{ReplyKind, with_word};
+use crate::commands::context::sender;
 use crate::features::subscriptions::list::ChannelList;
 use crate::features::subscriptions::{SHARD_PREFIX, Subscribed, Subscriptions, Terms, Topic};
 use crate::features::transaction::QueuedCommand;
@@ -15,11 +16,11 @@ use crate::protocol::glob::check_pattern;
 use crate::replies::admission::Concurrency;
 use crate::replies::inbox::{Completion, Ticket};
 use bytes::Bytes;
+use outboard_access::Access;
 use outboard_resp::Writer;
 use outboard_wire::client::{CommandRequest, Consistency, RequestBody, Response};
-use outboard_wire::context::set_caller;
+use outboard_wire::context::Context;
 use outboard_wire::gateway::NodeSummary;
-use outboard_wire::sender::{Caller, Sender};
 use std::sync::Arc;
 
 /// Maximum number of steps of a list inside a transaction, where it can't pause.
@@ -76,7 +77,7 @@ pub(crate) fn subscribe(call: &mut Call<'_>, arguments: Vec<Bytes>) {
     for name in names {
         let mut terms = Terms::after(applied.max(call.replies.route.last_entry()));
         terms.beginning = Some(subscriptions.arrival.subscribe(call.now));
-        terms.is_counted = topic != Topic::Pattern || channels.as_ref().is_none_or(|own| own.cover(name));
+        terms.is_counted = topic != Topic::Pattern || channels.as_ref().is_none_or(|own| own.cover(name, Access::BOTH));
         claim.release(subscriptions.add(&mut call.session.subscribed, call.info.id, topic, name, terms));
         confirm(call, topic, &word, Some(name));
     }
@@ -179,11 +180,9 @@ pub(crate) fn publish(call: &mut Call<'_>, arguments: Vec<Bytes>) {
     call.send_request(body, ReplyKind::Publish(receivers), Concurrency::Write);
 }
 
-/// Returns a PUBLISH with its caller, for an engine that has this command itself.
-pub(crate) fn with_caller(call: &Call<'_>, mut arguments: Vec<Bytes>) -> Vec<Bytes> {
-    let limited = call.limited_caller(Sender::default());
-    set_caller(&mut arguments, limited.as_deref().map(Caller::Limited).or(call.caller()));
-    arguments
+/// Returns a PUBLISH with its caller, for the leader and for an engine that has this command itself.
+pub(crate) fn with_caller(call: &mut Call<'_>, arguments: Vec<Bytes>) -> Vec<Bytes> {
+    with_word(sender::word(call, Context::default(), &arguments), arguments)
 }
 
 pub(crate) fn count_patterns(call: &mut Call<'_>, _: &[Bytes], writer: &mut Writer<'_>) {

@@ -5,7 +5,8 @@
 
 use crate::commands::context::call::Call;
 use crate::commands::context::errors::{NOT_AN_INTEGER, SYNTAX};
-use crate::commands::context::expected::ReplyKind;
+use crate::commands::context::expected::{ReplyKind, with_word};
+use crate::commands::context::sender;
 use crate::commands::context::session::Session;
 use crate::features::subscriptions::{Terms, Topic};
 use crate::features::tracking::{TrackedKeys, TrackingOptions};
@@ -123,7 +124,7 @@ pub(crate) fn has_to_catch_up(call: &Call<'_>) -> bool {
 /// here. Those writes would otherwise invalidate the replies that already show them.
 pub(crate) fn catch_up(call: &mut Call<'_>, read: &[Bytes]) {
     *call.has_caught_up = true;
-    let arguments = call.attach(call.context(call.session.database), read.to_vec());
+    let arguments = with_word(sender::word(call, call.context(call.session.database), read), read.to_vec());
     let body = RequestBody::Command(CommandRequest { arguments, consistency: Consistency::Follower, id: None });
     call.send_request(body, ReplyKind::Ignored, Concurrency::Alone);
     let request = call.requests.last_mut().expect("the request was just added");

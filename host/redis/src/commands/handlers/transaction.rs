@@ -5,38 +5,31 @@
 
 use crate::commands::context::call::Call;
 use crate::commands::context::expected::ReplyKind;
-use crate::commands::engine::guards;
+use crate::commands::context::sender;
 use crate::features::transaction::{Queue, QueueError, QueuedCommand, Watch};
 use crate::replies::admission::Concurrency;
 use bytes::Bytes;
 use outboard_wire::client::{RequestBody, Response, UpdateRequest};
 use outboard_wire::limits::WATCHER_KEYS_MAX;
-use outboard_wire::manifest::runs_script;
 
 pub(crate) fn multi(call: &mut Call<'_>, _: Vec<Bytes>) {
     if call.session.transaction.is_some() {
         return call.reply_harmless_error(b"ERR MULTI calls can not be nested");
     }
-    let patterns_bytes = call.session.patterns().map_or(0, |patterns| patterns.as_bytes().len());
-    // A short name fits into what the queue counts for keeping each word.
-    let name_bytes = call.session.user_name().map_or(0, |name| name.len().saturating_sub(size_of::<Bytes>() / 2));
     call.session.has_new_rights = false;
-    call.session.transaction.insert(Queue::new()).sender_bytes = patterns_bytes + name_bytes;
+    call.session.transaction = Some(Queue::new());
     call.reply(|writer| writer.ok());
 }
 
 /// Adds a command between MULTI and EXEC.
 pub(crate) fn queue(call: &mut Call<'_>, command: QueuedCommand) {
-    let refusal = if let QueuedCommand::Engine(arguments) = &command { call.refusal_for(&arguments[0]) } else { None };
-    let is_script = matches!(&command, QueuedCommand::Engine(arguments) if runs_script(&arguments[0]));
-    let rules = if is_script { call.session.script_rules(call.commands) } else { None };
+    let word = match &command {
+        QueuedCommand::Engine(words) | QueuedCommand::Publish(words, _) => sender::word(call, call.context(0), words),
+        QueuedCommand::Builtin(..) => None,
+    };
     let queue = call.session.transaction.as_mut().expect("commands are queued only in a transaction");
-    if let Some(refusal) = refusal {
-        queue.add_bytes(guards::rules(refusal, None).len());
-    }
-    if let Some(rules) = rules {
-        queue.add_bytes(rules.len());
-    }
+    // A short word fits into what the queue counts for keeping each argument.
+    queue.add_bytes(word.map_or(0, |word| word.len().saturating_sub(size_of::<Bytes>() * 2 / 3)));
     match queue.push(command, &call.commands.limits) {
         Ok(()) => call.reply(|writer| writer.simple("QUEUED")),
         Err(QueueError::Limit(how)) => call.reply_error(call.commands.refusal(how, call.listener).as_bytes()),

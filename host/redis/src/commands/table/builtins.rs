@@ -31,7 +31,7 @@ pub(crate) static BUILTINS: &[Spec] = &[
         .doc("", "A container for commands about the users of the cluster and their rights.").with(&[
         command("acl|cat", -2, SERVER, READER, Describe(acl::cat))
             .doc("[category]", "Lists the categories of commands, or the commands in one."),
-        command("acl|deluser", -3, SERVER, NO_MULTI | ALONE, Start(acl::start))
+        command("acl|deluser", -3, SERVER, NO_MULTI | ALONE | OTHERS, Start(acl::start))
             .doc("username [username ...]", "Deletes users from the cluster, and closes their connections."),
         command("acl|dryrun", -4, SERVER, NO_MULTI | ALONE | SECRET, Start(acl::start))
             .doc("username command [arg ...]", "Checks whether a user may run a command, without running it."),
@@ -45,7 +45,9 @@ pub(crate) static BUILTINS: &[Spec] = &[
             .doc("", "Describes the users with their key patterns and commands, without passwords."),
         command("acl|log", -2, SERVER, ADMIN, Answer(acl::answer))
             .doc("[count|RESET]", "Returns the latest commands and logins that this node has denied."),
-        command("acl|setuser", -3, SERVER, NO_MULTI | ALONE | SECRET, Start(acl::start))
+        command("acl|save", 2, SERVER, SHORT, Answer(server::ok))
+            .doc("", "Has no effect, because every change of a user is already on disk."),
+        command("acl|setuser", -3, SERVER, NO_MULTI | ALONE | SECRET | OTHERS, Start(acl::start))
             .doc("username [rule ...]", "Creates or changes a user of the whole cluster."),
         command("acl|users", 2, SERVER, ALONE, Either(acl::start, acl::answer))
             .doc("", "Lists the names of the users."),
@@ -70,7 +72,7 @@ pub(crate) static BUILTINS: &[Spec] = &[
             .doc("", "Returns the ID of this connection."),
         command("client|info", 2, CONNECTION, READER | SHORT | NAMES, Answer(client::info))
             .doc("", "Returns information about this connection."),
-        command("client|kill", -3, CONNECTION, NO_MULTI | ALONE, Start(client::kill))
+        command("client|kill", -3, CONNECTION, NO_MULTI | ALONE | OTHERS, Start(client::kill))
             .doc("[ip:port] [ID client-id] [TYPE NORMAL|MASTER|REPLICA|PUBSUB] [USER username] [ADDR ip:port] \
                   [LADDR ip:port] [SKIPME YES|NO] [MAXAGE maxage]",
                  "Closes connections to this node."),
@@ -94,7 +96,7 @@ pub(crate) static BUILTINS: &[Spec] = &[
                  "Tells a client with a cache when its keys change on any node."),
         command("client|trackinginfo", 2, CONNECTION, READER, Answer(tracking::info))
             .doc("", "Returns the options of CLIENT TRACKING."),
-        command("client|unblock", -3, CONNECTION, SHORT, Answer(client::unblock))
+        command("client|unblock", -3, CONNECTION, SHORT | OTHERS, Answer(client::unblock))
             .doc("client-id [TIMEOUT|ERROR]", "Ends the waiting of a blocked client of this node."),
         command("client|unpause", 2, CONNECTION, ADMIN | SHORT | NO_PAUSE, Answer(pause::unpause))
             .doc("", "Ends CLIENT PAUSE on this node."),
@@ -192,7 +194,7 @@ pub(crate) static BUILTINS: &[Spec] = &[
         command("module|unload", 3, SERVER, ADMIN, Answer(module::refuse))
             .doc("name", "Not supported: use outboard engine upgrade."),
     ]),
-    command("monitor", -1, SERVER, NO_MULTI | ALONE | REPLACEABLE, Start(monitor::start))
+    command("monitor", -1, SERVER, NO_MULTI | ALONE | OTHERS | REPLACEABLE, Start(monitor::start))
         .doc("[CLUSTER]", "Shows the commands of this node's clients, or the changes of the whole cluster."),
     command("multi", 1, TRANSACTIONS, READER, Start(transaction::multi)).refused(OpensTransaction)
         .doc("", "Starts a transaction."),

@@ -26,8 +26,7 @@ pub(crate) struct NextEngines {
 impl NextEngines {
     /// On the leader: whether the next entry needs the callers of these commands.
     pub(crate) fn logs_callers(&mut self, node: &NodeState, commands: &[Vec<Bytes>]) -> bool {
-        let is_limited =
-            |command: &Vec<Bytes>| matches!(sender(command).and_then(|it| it.caller), Some(Caller::Limited(_)));
+        let is_limited = |command: &Vec<Bytes>| sender(command).and_then(|it| it.caller?.limits()).is_some();
         match wanted_by_active_engine(node).max(self.wanted_by_change(node)) {
             _ if node.control.format_level < SENDER_LEVEL => false,
             WantedCallers::All => true,

@@ -100,7 +100,8 @@ pub(crate) fn read_here(server: &mut Server, command: CommandRequest, context: R
     }
     if command.consistency == Consistency::Stale {
         let time_ms = server.node.clock.is_synchronized().then(|| server.node.log_time_ms());
-        return server.run_queries(vec![query(&server.node, command, context, time_ms)], out);
+        let query = query(&server.node, command, context, time_ms);
+        return server.run_queries(vec![query], out);
     }
     let id = server.pending.reads.next_id();
     match server.node.raft.read_local(id) {

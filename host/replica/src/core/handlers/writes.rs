@@ -21,14 +21,16 @@ use crate::pending::{PendingRequest, RequestContext};
 use crate::proposer::Proposer;
 use crate::reply::{ClientId, ReplyHandle};
 use outboard_raft::{Entry, Index, Payload, Term};
-use outboard_state::admission;
+use outboard_state::admission::{self, NotAdmitted};
 use outboard_state::command_costs::{CommandCosts, title};
 use outboard_state::dry_run::Verdict;
 use outboard_state::state_machine::{Cause, Deferred, StateMachine};
 use outboard_wire::client::{CommandRequest, RequestBody, RequestId, Response, TransactionRequest};
-use outboard_wire::command::{Command, Exceeded, TimestampedCommand};
+use outboard_wire::command::{Command, Exceeded, TimestampedCommand, WHOLE_LIMITS_LEVEL};
+use outboard_wire::context::{sender, set_caller};
 use outboard_wire::entry_limits::EntryLimits;
 use outboard_wire::peer::PeerMessage;
+use outboard_wire::sender::Caller;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
@@ -45,6 +47,8 @@ const OUT_OF_TURN: &str = "an earlier command of this connection was not execute
 pub(crate) struct Writes {
     /// The last entry that has a grant.
     granted: Index,
+    /// The last committed entry that changes Redis users.
+    users_changed: Index,
     /// The term of the last committed entry that the core has seen.
     seen_term: Term,
     /// Estimated costs of commands, which the state machine keeps up to date.
@@ -55,13 +59,22 @@ pub(crate) struct Writes {
 impl Writes {
     pub(crate) fn new(machine: &StateMachine) -> Writes {
         let (granted, command_costs) = (Index(machine.applied_state().allowance.granted), machine.command_costs());
-        Writes { granted, seen_term: Term(0), command_costs, next_engines: NextEngines::default() }
+        Writes {
+            granted,
+            users_changed: Index(0),
+            seen_term: Term(0),
+            command_costs,
+            next_engines: NextEngines::default(),
+        }
     }
 
     pub(crate) fn on_committed(&mut self, entry: &Entry) {
         self.seen_term = entry.term;
-        if matches!(&entry.payload, Payload::Command(payload) if TimestampedCommand::is_grant(payload)) {
+        let Payload::Command(payload) = &entry.payload else { return };
+        if TimestampedCommand::is_grant(payload) {
             self.granted = self.granted.max(entry.index.next());
+        } else if TimestampedCommand::changes_users(payload) {
+            self.users_changed = entry.index;
         }
     }
 
@@ -113,12 +126,14 @@ impl Writes {
         self.granted > server.node.raft.applied()
     }
 
-    /// Whether a new write could end up behind a long or a deferred one. A new leader knows that
-    /// only when it has seen the entries of earlier terms.
+    /// Whether a new write could end up behind a long or a deferred one, or be judged by outdated
+    /// users. A new leader knows that only when it has seen the entries of earlier terms.
     fn holds_writes(&self, server: &Server) -> bool {
         let allowance = &server.node.control.allowance;
         let is_new = self.seen_term != server.node.raft.term();
         allowance.setting.is_some() && (allowance.is_deferring || self.has_long_entry(server) || is_new)
+            || server.node.control.format_level >= WHOLE_LIMITS_LEVEL && is_new
+            || self.users_changed > server.node.raft.applied()
     }
 
     /// Proposes a write, or queues it.
@@ -165,9 +180,12 @@ impl Writes {
     }
 
     /// Proposes a write unless it may be long.
-    fn dispatch(&mut self, server: &mut Server, write: Write) {
+    fn dispatch(&mut self, server: &mut Server, mut write: Write) {
         if server.pending.pipelines.is_held_up(&write.context.reply) {
             return server.pending.pipelines.hold(write.into_request());
+        }
+        if let Err(refusal) = review_users(server, &mut write.commands) {
+            return server.refuse(refusal, || "EXEC".to_owned(), write.context);
         }
         let (last, now_us) = (server.node.raft.last().index, server.node.now.mono_us);
         let (client, bytes_before) = (write.context.reply.client(), server.pending.long_writes.bytes());
@@ -183,7 +201,7 @@ impl Writes {
 
     fn propose_write(&mut self, server: &mut Server, write: Write) {
         let fuel = write.fuel();
-        let Write { mut commands, context, .. } = write;
+        let Write { mut commands, mut context, .. } = write;
         let with_callers = self.next_engines.logs_callers(&server.node, commands.all_mut());
         // A change of the engine may have begun while the write was queued.
         if with_callers
@@ -192,6 +210,9 @@ impl Writes {
             && let Err(refusal) = admission::admit_all(component, server.node.control.allowance.limits(), transaction)
         {
             return server.refuse(refusal, || "EXEC".to_owned(), context);
+        }
+        if !with_callers {
+            context.first_word = commands.all().first().and_then(|command| command.first()).cloned();
         }
         match server.propose(commands.to_entry(&context.owner, with_callers), context) {
             Ok(position) => {
@@ -277,8 +298,7 @@ impl Writes {
         proposer: Proposer,
         length: Length,
     ) {
-        let (commands, owner) = WriteCommands::of_entry(payload, server.node.as_owner());
-        let context = RequestContext::of_proposer(owner, proposer);
+        let (commands, context) = write_of_entry(server, payload, proposer);
         // The entry of a refusal does not contain its write.
         let Some(commands) = commands else { return context.end(OUT_OF_TURN, &mut server.replies) };
         let write = Write { length, ..Write::new(commands, context, &self.command_costs) };
@@ -318,6 +338,22 @@ impl Writes {
     }
 }
 
+/// Judges the commands of a write by the present users.
+#[inline]
+fn review_users(server: &mut Server, commands: &mut WriteCommands) -> Result<(), NotAdmitted> {
+    let mut has_changed = false;
+    for command in commands.all_mut() {
+        has_changed |= server.users.review(&server.node, command).map_err(Response::Rejected)?;
+    }
+    match (commands, &server.node.component) {
+        // The limits count for the size of the transaction.
+        (WriteCommands::Transaction(transaction), Some(component)) if has_changed => {
+            admission::admit_all(component, server.node.control.allowance.limits(), transaction)
+        }
+        _ => Ok(()),
+    }
+}
+
 fn waiting_bytes_max(node: &NodeState) -> usize {
     node.control.allowance.limits().unwrap_or(EntryLimits::FIXED).waiting_bytes_max()
 }
@@ -346,11 +382,24 @@ pub(crate) fn on_dry_run_ended(server: &mut Server, ticket: (ClientId, u64), ver
     server.pending.writes.put_back(short, server.node.now.mono_us);
 }
 
+/// Takes a write back from an entry that had no effect, with the user that the entry has left out.
+fn write_of_entry(
+    server: &Server,
+    payload: Arc<[u8]>,
+    mut proposer: Proposer,
+) -> (Option<WriteCommands>, RequestContext) {
+    let (mut commands, owner) = WriteCommands::of_entry(payload, server.node.as_owner());
+    let word = proposer.first_word.take();
+    if let Some(login @ Caller::Login(_)) = sender(word.as_slice()).and_then(|sender| sender.caller) {
+        commands.iter_mut().flat_map(WriteCommands::all_mut).for_each(|command| _ = set_caller(command, Some(login)));
+    }
+    (commands, RequestContext::of_proposer(owner, proposer))
+}
+
 /// An entry had no effect. Retries it if it is a write of this node's listeners. All other
 /// senders are told why, and retry it themselves.
 pub(crate) fn send_again(server: &mut Server, payload: Arc<[u8]>, proposer: Proposer, why: &str) {
-    let (commands, owner) = WriteCommands::of_entry(payload, server.node.as_owner());
-    let context = RequestContext::of_proposer(owner, proposer);
+    let (commands, context) = write_of_entry(server, payload, proposer);
     match commands.filter(|_| context.reply.pipelined().is_some()) {
         Some(commands) => server.pending.pipelines.hold(PendingRequest { body: commands.into(), context }),
         None => context.end(why, &mut server.replies),

@@ -3,8 +3,12 @@
 use crate::stepped::harness::{SteppedCluster, command, ok, reply};
 use outboard_node::stepped::{ListenerClient, Waiting};
 use outboard_raft::NodeId;
-use outboard_wire::client::{AdminRequest, Request, RequestBody, Response};
+use outboard_wire::client::{AdminRequest, CommandRequest, Consistency, Request, RequestBody, Response, UpdateRequest};
+use outboard_wire::context::Context;
 use outboard_wire::entry_limits::Limit;
+use outboard_wire::permission;
+use outboard_wire::redis_users::UserChange;
+use outboard_wire::sender::Login;
 
 struct Connection {
     node: usize,
@@ -73,6 +77,31 @@ fn a_leader_that_was_cut_off_sends_its_overwritten_writes_to_its_successor() {
     cluster.disconnected = None;
     writes.into_iter().for_each(|write| assert_eq!(cluster.answer(write), ok()));
     connection.assert_reads(&mut cluster, "last");
+}
+
+#[test]
+fn the_successor_judges_an_overwritten_write_by_the_rights_that_its_user_has_now() {
+    let (mut cluster, leader, connection) = Connection::open(0);
+    cluster.disconnected = Some(leader);
+    let word = permission::word(Context::default(), Login { name: b"default", ..Login::default() }, None, false);
+    let arguments = vec![word, "SET".into(), "k".into(), "second".into()];
+    let body = RequestBody::Command(CommandRequest { arguments, consistency: Consistency::default(), id: None });
+    let now = cluster.now();
+    let write =
+        cluster.nodes[leader].on_listener_request(&connection.client, Request { timeout_ms: 60_000, body }, now);
+    let new = cluster.until("a new leader", |cluster| cluster.leader().filter(|new| *new != leader));
+    let change = UserChange::Set { name: "default".into(), before: None, after: "on nopass ~* &* +@all -set".into() };
+    let request =
+        Request { timeout_ms: 60_000, body: RequestBody::Update(UpdateRequest::RedisUsers(Box::new(change))) };
+    let now = cluster.now();
+    let changed = cluster.nodes[new].on_listener_request(&ListenerClient::new(2), request, now);
+    assert_eq!(cluster.answer(changed), Response::Done);
+    cluster.disconnected = None;
+    assert_eq!(
+        cluster.answer(write),
+        Response::Rejected("NOPERM User default has no permissions to run the 'set' command".into())
+    );
+    connection.assert_reads(&mut cluster, "first");
 }
 
 #[test]

@@ -8,7 +8,8 @@
 //! Log entries depend on [`fits_exactly`], [`literal_prefix`] and [`match_cost`] when they count
 //! subscribers, so another result needs a new format level.
 
-use crate::limits::redis::PATTERN_BYTES_MAX;
+/// Maximum length of a pattern, in bytes.
+pub const PATTERN_BYTES_MAX: usize = 256;
 
 /// Changes bytes before they are compared.
 type Fold = fn(u8) -> u8;

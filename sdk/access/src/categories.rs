@@ -1,6 +1,6 @@
 //! The categories of commands, as Redis has them.
 
-use hashbrown::HashMap;
+use std::collections::BTreeMap;
 use std::ops::BitOr;
 use std::sync::LazyLock;
 
@@ -30,8 +30,8 @@ const NAMES: [&str; 22] = [
     "scripting",
 ];
 
-static OF_COMMANDS: LazyLock<HashMap<&str, Categories>> = LazyLock::new(|| {
-    let mut table = HashMap::new();
+static OF_COMMANDS: LazyLock<BTreeMap<&str, Categories>> = LazyLock::new(|| {
+    let mut table = BTreeMap::new();
     let mut categories = Categories::NONE;
     for line in include_str!("categories.txt").lines().filter(|line| !line.starts_with('#')) {
         if !line.starts_with(' ') {
@@ -49,45 +49,69 @@ static OF_COMMANDS: LazyLock<HashMap<&str, Categories>> = LazyLock::new(|| {
 
 /// A set of categories.
 #[derive(Copy, Clone, Eq, PartialEq, Debug)]
-pub(crate) struct Categories(u32);
+pub struct Categories(u32);
 
 impl Categories {
-    pub(crate) const NONE: Categories = Categories(0);
-    pub(crate) const READ: Categories = Categories(1 << 1);
-    pub(crate) const WRITE: Categories = Categories(1 << 2);
-    pub(crate) const PUBSUB: Categories = Categories(1 << 13);
-    pub(crate) const ADMIN: Categories = Categories(1 << 14);
-    pub(crate) const SLOW: Categories = Categories(1 << 16);
-    pub(crate) const BLOCKING: Categories = Categories(1 << 17);
-    pub(crate) const CONNECTION: Categories = Categories(1 << 19);
-    pub(crate) const TRANSACTION: Categories = Categories(1 << 20);
-    pub(crate) const SCRIPTING: Categories = Categories(1 << 21);
-    pub(crate) const ALL: Categories = Categories((1 << NAMES.len()) - 1);
+    /// No category.
+    pub const NONE: Categories = Categories(0);
+    /// `@read`
+    pub const READ: Categories = Categories(1 << 1);
+    /// `@write`
+    pub const WRITE: Categories = Categories(1 << 2);
+    /// `@pubsub`
+    pub const PUBSUB: Categories = Categories(1 << 13);
+    /// `@admin`
+    pub const ADMIN: Categories = Categories(1 << 14);
+    /// `@slow`
+    pub const SLOW: Categories = Categories(1 << 16);
+    /// `@blocking`
+    pub const BLOCKING: Categories = Categories(1 << 17);
+    /// `@connection`
+    pub const CONNECTION: Categories = Categories(1 << 19);
+    /// `@transaction`
+    pub const TRANSACTION: Categories = Categories(1 << 20);
+    /// `@scripting`
+    pub const SCRIPTING: Categories = Categories(1 << 21);
+    /// All categories.
+    pub const ALL: Categories = Categories((1 << NAMES.len()) - 1);
 
     /// Returns the category with this name, which has no `@`. Case is ignored.
-    pub(crate) fn named(name: impl AsRef<[u8]>) -> Option<Categories> {
+    pub fn named(name: impl AsRef<[u8]>) -> Option<Categories> {
         NAMES.iter().position(|it| it.as_bytes().eq_ignore_ascii_case(name.as_ref())).map(|bit| Categories(1 << bit))
     }
 
     /// Returns the categories of the command with this name in lower case, if Redis or Valkey has it.
-    pub(crate) fn of_command(name: &str) -> Option<Categories> {
+    pub fn of_command(name: &str) -> Option<Categories> {
         OF_COMMANDS.get(name).copied()
     }
 
-    pub(crate) fn overlaps(self, other: Categories) -> bool {
+    /// Returns the categories that are in any of these sets.
+    pub(crate) const fn union(sets: &[Categories]) -> Categories {
+        if let [first, others @ ..] = sets {
+            Categories(first.0 | Categories::union(others).0)
+        } else {
+            Categories::NONE
+        }
+    }
+
+    /// Returns whether the sets have a category in common.
+    pub fn overlaps(self, other: Categories) -> bool {
         self.0 & other.0 != 0
     }
 
-    pub(crate) fn without(self, other: Categories) -> Categories {
+    /// Returns the categories that the other set lacks.
+    pub fn without(self, other: Categories) -> Categories {
         Categories(self.0 & !other.0)
     }
 
     /// Returns each category of the set alone.
-    pub(crate) fn each(self) -> impl Iterator<Item = Categories> {
-        (0..NAMES.len()).map(|bit| Categories(1 << bit)).filter(move |one| one.overlaps(self))
+    pub fn each(self) -> impl Iterator<Item = Categories> {
+        let rests = std::iter::successors(Some(self.0), |rest| Some(rest & rest.wrapping_sub(1)));
+        rests.take_while(|rest| *rest != 0).map(|rest| Categories(1 << rest.trailing_zeros()))
     }
 
-    pub(crate) fn names(self) -> impl Iterator<Item = &'static str> {
+    /// Returns the names, without `@`.
+    pub fn names(self) -> impl Iterator<Item = &'static str> {
         self.each().map(|one| NAMES[one.0.trailing_zeros() as usize])
     }
 }

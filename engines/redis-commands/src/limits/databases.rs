@@ -1,9 +1,10 @@
 //! The selected database as a user with key patterns sees it. Where it can, this reads only the
-//! ranges in which matching keys lie, so that the keys of others cost nothing.
+//! ranges in which matching keys lie, so that the keys of others cost nothing. The user sees the keys
+//! that it may read, and flushes those that it may write.
 
 use outboard_sdk::{Pair, Random, ReadAccess, Store, View};
 
-use super::current;
+use super::{Access, current};
 use crate::keyspace::{self, Database, DatabaseTables, Record};
 
 /// The number of positions that the keys of an indexed table can have.
@@ -17,16 +18,21 @@ fn keys_table(view: &View<'_>) -> u32 {
 
 /// Returns the matching keys that begin with `start` in order, with their records.
 pub(crate) fn records<'a>(view: View<'a>, start: &[u8]) -> impl Iterator<Item = Pair> + use<'a> {
-    let all = current::prefixes(start).into_iter().flat_map(move |prefix| view.prefixed(keys_table(&view), &prefix));
-    all.filter(|(key, _)| current::matches(key))
+    permitted(view, start, Access::READ)
+}
+
+fn permitted<'a>(view: View<'a>, start: &[u8], need: Access) -> impl Iterator<Item = Pair> + use<'a> {
+    let prefixes = current::prefixes(start, need).into_iter();
+    let all = prefixes.flat_map(move |prefix| view.prefixed(keys_table(&view), &prefix));
+    all.filter(move |(key, _)| current::has_name(key, need))
 }
 
 /// Removes the matching keys, one at a time.
 pub(crate) fn flush(store: &mut Store<'_>) {
-    let keys: Vec<Vec<u8>> = records(store.view(), b"").map(|(key, _)| key).collect();
+    let keys: Vec<Vec<u8>> = permitted(store.view(), b"", Access::WRITE).map(|(key, _)| key).collect();
     let mut database = Database::open(store);
     for key in keys {
-        let mut slot = database.find_existing(&key);
+        let mut slot = database.find_any(&key);
         if database.remove(&mut slot).is_some() {
             database.notify("del", &key);
         }
@@ -47,7 +53,7 @@ pub(crate) fn list_keys(view: &View<'_>, start: u64, count: u32) -> (Vec<Vec<u8>
         let (mut page, after) = view.list_keys(table, position, count);
         let beyond = page.iter().position(|key| Some(key) == first_beyond.as_ref());
         page.truncate(beyond.unwrap_or(page.len()));
-        keys.extend(page.into_iter().filter(|key| current::matches(key)));
+        keys.extend(page.into_iter().filter(|key| current::may_read_key(key)));
         next = after.filter(|_| beyond.is_none());
     }
     (keys, end)
@@ -57,7 +63,7 @@ pub(crate) fn list_keys(view: &View<'_>, start: u64, count: u32) -> (Vec<Vec<u8>
 pub(crate) fn random_key(view: &View<'_>) -> Option<Vec<u8>> {
     let mut random = Random::new(view.random().next_u64() ^ view.now_ms());
     let mut keys = view.list_keys(keys_table(view), random.below(POSITIONS), SAMPLE_KEYS).0;
-    keys.retain(|key| current::matches(key) && keyspace::peek(view, key).is_some());
+    keys.retain(|key| current::may_read_key(key) && keyspace::peek(view, key).is_some());
     if keys.is_empty() {
         let live = |(key, bytes)| Record::decode(bytes).is_live(view.now_ms()).then_some(key);
         keys.extend(records(*view, b"").filter_map(live).take(SAMPLE_KEYS as usize));
