@@ -3,6 +3,8 @@
 
 use crate::OUTBOARD;
 use crate::disks::noise;
+use crate::redis::acl::{boss, create_boss, log_in, ok};
+use crate::redis::engine::run;
 use crate::space::bytes_in;
 use outboard_tests::{Cluster, Reply, SickDisks, Sickness, TEST_TIMEOUT, Tmpfs, wait_for, write_file};
 use std::fs;
@@ -179,6 +181,42 @@ fn outside_the_logs_are_compacted_while_the_receiver_of_a_snapshot_hangs() {
     model.wait_for_warning("MiB, no progress for");
     disks.cure(3);
     model.assert_caught_up(2);
+}
+
+#[test]
+#[ignore = "needs outside programs"]
+fn outside_a_user_loses_its_rights_on_a_node_that_receives_a_snapshot() {
+    let mut cluster = three();
+    let disks = SickDisks::create(cluster.folder());
+    cluster.set_environment(3, disks.environment(3));
+    let mut model = Model::start(cluster, DISK_MIB);
+    create_boss(&model.cluster);
+    let mut boss = boss(&model.cluster, 1);
+    ["gone", "narrower"].iter().for_each(|name| ok(&mut boss, &format!("ACL SETUSER {name} on >p ~* &* +@all")));
+    model.write_without_third(0..64);
+    model.cluster.start_node(3);
+    model.pause_third_at(1);
+    disks.sicken(3, Sickness::Hung, "ws", "/tables/2.new/");
+    model.cluster.thaw(3);
+
+    let lines = ["GET k", "SET k v", "PUBLISH news x", "DEL k0", "WATCH k"];
+    let clients = ["gone", "narrower"].map(|name| {
+        lines.map(|line| {
+            let mut client = log_in(&model.cluster, 3, name, "p").expect("it is right");
+            assert_eq!(run(&mut client, "GET k"), Reply::Nil);
+            (line, client)
+        })
+    });
+    assert_eq!(run(&mut boss, "ACL DELUSER gone"), Reply::Integer(1));
+    ok(&mut boss, "ACL SETUSER narrower resetkeys ~own:* resetchannels");
+    for (line, mut client) in clients.into_iter().flatten() {
+        let reply = client.try_call(line.split(' '));
+        assert!(reply.as_ref().map_or(true, |reply| reply.is_error_of("NOPERM")), "{line}: {reply:?}");
+    }
+    assert!(!model.cluster.log(3).contains("caught up with the other nodes"));
+    disks.cure(3);
+    model.cluster.settled();
+    assert_eq!(["k", "k0"].map(|key| boss.call(["EXISTS", key])), [0, 1].map(Reply::Integer));
 }
 
 #[test]

@@ -17,12 +17,12 @@ use outboard_wire::sender::{Caller, Sender};
 use std::sync::atomic::{AtomicBool, Ordering};
 
 /// Returns a line of the users file. The password is the name.
-pub(super) fn user_line(cluster: &Cluster, name: &str, flags: &[&str]) -> String {
+pub(crate) fn user_line(cluster: &Cluster, name: &str, flags: &[&str]) -> String {
     let arguments = [&["redis", "user", name], flags].concat();
     format!("{}\n", cluster.program().run_with_input(arguments, name.as_bytes()).ok().text())
 }
 
-pub(super) fn log_in(cluster: &Cluster, n: usize, name: &str) -> Redis {
+pub(crate) fn log_in(cluster: &Cluster, n: usize, name: &str) -> Redis {
     let mut client = wait_for("the Redis listener", || Redis::connect(cluster.redis(n)).ok());
     assert_eq!(client.call(["AUTH", name, name]), Reply::ok());
     client

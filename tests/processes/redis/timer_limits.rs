@@ -6,7 +6,7 @@ use super::programs::follower_of;
 use super::users::start_with_users;
 use crate::OUTBOARD;
 use outboard_raft::SplitMix64;
-use outboard_test_engines::{CHORES, CHORES_KV, NOTARY_REDIS};
+use outboard_test_engines::{CHORES, CHORES_KV, NOTARY_REDIS, RELAY};
 use outboard_tests::{Cluster, Redis, Reply, wait_for};
 use outboard_wire::sender::WantedCallers;
 
@@ -56,7 +56,7 @@ pub(crate) fn await_failure(cluster: &Cluster, text: &str) {
 
 #[test]
 fn a_timer_for_another_key_is_refused_in_every_kind_of_engine() {
-    for (engine, write) in [(NOTARY_REDIS, "DEL"), (CHORES_KV, "DEL"), (CHORES, "NOTE")] {
+    for (engine, write) in [(RELAY, "DEL"), (NOTARY_REDIS, "DEL"), (CHORES_KV, "DEL"), (CHORES, "NOTE")] {
         let cluster = start(OUTBOARD, 1, engine);
         let [mut ana, mut app, mut root] = clients(&cluster, 1);
         assert_refused(&mut ana, &format!("AFTER a:t 0 {write} b:1"));

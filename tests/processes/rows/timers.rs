@@ -176,7 +176,7 @@ fn imported_timers_keep_their_limits_and_databases_under_the_released_engine_too
         import(&cluster, &(limited("SET b:1 x") + &limited("SET a:1 x"))).ok();
         await_text(&cluster, "get a:1 --database 3", |value| value == "x");
         run(&cluster, "get b:1 --database 3").assert_exit(3);
-        await_text(&cluster, "timer list --command SET", |it| it.contains("keys a:*; commands -@all +set; failed"));
+        await_text(&cluster, "timer list --command SET", |it| it.contains("limits ~a:* &a:* -@all +set; failed"));
         assert!(export(&cluster).contains(r#""patterns":{"utf8":"a:*"}"#));
         assert_eq!(text(&cluster, "timer cancel --command SET --yes"), "cancelled 1 timer");
     }

@@ -1,9 +1,11 @@
 //! `outboard redis acl`.
 
+use super::passwords::read;
 use super::{acl, connect, create_boss, fails, log_in, ok};
 use crate::OUTBOARD;
 use crate::redis::users::user_line;
-use outboard_tests::{Cluster, utf8, write_file};
+use outboard_client::Client;
+use outboard_tests::{Cluster, runtime, utf8, write_file};
 use serde_json::json;
 
 #[test]
@@ -38,7 +40,7 @@ fn an_admin_manages_users_through_whichever_node_has_a_listener() {
         ("setuser app >visible", 2, "--add-password"),
         ("setuser app --add-password", 2, "on stdin"),
         ("setuser app off -o json", 2, "put options before the rules"),
-        ("setuser app %R~*", 2, "not supported"),
+        ("setuser app (+get)", 2, "not supported"),
         ("getuser nobody", 3, "outboard redis acl list"),
         ("deluser default", 2, "cannot be removed"),
     ] {
@@ -59,15 +61,18 @@ fn the_users_of_a_redis_server_keep_their_passwords() {
         &file,
         format!(
             "\u{feff}user default on sanitize-payload {hello} ~* &* +@all\r\n\
-             user viewer on >p %R~* +@all\r\n\
-             user app on >p ~app:* resetchannels -@all +@string -debug +bgsave\r\n"
+             user viewer on >p ~a (~b +get) +@all\r\n\
+             user app on >p ~app:* resetchannels %R~* -@all +@string -debug +bgsave -@timeseries -flushal -acl|sve -get -@module:json\r\n"
         ),
     );
     let loaded = cluster.run(["redis".as_ref(), "acl".as_ref(), "load".as_ref(), file.as_os_str()]);
-    assert_eq!(loaded.assert_exit(2).assert_stderr(["line 2", "not supported"]).text(), "stored default\nstored app");
+    let loaded = loaded.assert_exit(2).assert_stderr(["line 2", "not supported"]);
+    assert_eq!(loaded.text(), "stored default\nstored app");
+    loaded.assert_stderr(["check their spelling: -@module:json -@timeseries -acl|sve -debug -flushal\n"]);
     let mut client = connect(&cluster, 1);
     fails(&mut client, "GET k", "NOAUTH");
     ok(&mut client, "AUTH hello");
+    ok(&mut client, "ACL SAVE");
     ok(&mut log_in(&cluster, 1, "app", "p").expect("it is right"), "SET app:1 v");
     assert!(log_in(&cluster, 1, "viewer", "p").is_none());
     let listed = acl(&cluster, "list", "").ok();
@@ -89,6 +94,34 @@ fn setuser_takes_a_user_over_from_the_only_node_whose_file_has_it() {
     for (name, password) in [("app", "old"), ("app", "new"), ("default", "secret")] {
         ok(&mut log_in(&cluster, 2, name, password).expect("it is right"), "SET k v");
     }
+}
+
+#[test]
+fn a_password_in_a_command_for_the_engine_stays_in_the_client() {
+    const SECRET: &str = "correct-horse";
+    let mut cluster = Cluster::start(OUTBOARD, 1);
+    let rule = format!(">{SECRET}");
+    let refused = [
+        (cluster.run(["call", "ACL", "SETUSER", "app", &rule]), "outboard redis acl setuser"),
+        (cluster.run(["call", "CONFIG", "SET", "requirepass", SECRET]), "outboard redis acl setuser"),
+        (cluster.run(["shell", "--exec", &format!("call hello 3 auth app {SECRET}")]), "redis-cli --user"),
+        (cluster.run_with_input(["shell"], format!("auth {SECRET}").as_bytes()), "redis-cli --user"),
+    ];
+    for (result, advice) in refused {
+        let result = result.assert_exit(7).assert_stderr([advice]);
+        assert!(!result.text().contains(SECRET) && !result.stderr.contains(SECRET), "{result}");
+    }
+    runtime().block_on(async {
+        let client = Client::connect_with(&cluster.client_context(), cluster.client_options()).await.expect("it runs");
+        let error = client.transaction().command(["SET", "k", "v"]).command(["AUTH", SECRET]).await;
+        assert_eq!(error.expect_err("there is no AUTH").unknown_command(), Some("AUTH"));
+        client.set("last", "in-the-log").await.expect("it is written");
+    });
+    cluster.kill(1);
+    let mut log = Vec::new();
+    read(&cluster.dir(1).join("log"), &mut log);
+    let log = String::from_utf8_lossy(&log);
+    assert!(log.contains("in-the-log") && !log.contains(SECRET));
 }
 
 #[test]

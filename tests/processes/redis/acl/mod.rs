@@ -4,11 +4,17 @@
 //! - `rights.rs`: who may manage users, and what a change does to connections.
 //! - `nodes.rs`: nodes that start with older users, or with an older program.
 //! - `command_line.rs`: `outboard redis acl`.
+//! - `releases.rs`: an engine of the last release.
+//! - `logins.rs`: right and wrong passwords from one address.
 //! - `versus.rs`: random rules, compared with redis-server.
+//! - `paths/`: generated users on every path, compared with a model and with redis-server.
 
 mod command_line;
+mod logins;
 mod nodes;
 mod passwords;
+mod paths;
+mod releases;
 mod rights;
 mod versus;
 

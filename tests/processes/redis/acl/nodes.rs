@@ -79,6 +79,24 @@ fn a_killed_node_has_its_users_without_a_leader() {
 }
 
 #[test]
+fn a_node_that_has_never_learnt_the_users_admits_nobody() {
+    let mut cluster = Cluster::create(OUTBOARD, 3).with_redis();
+    cluster.start_node(3);
+    let mut client = connect(&cluster, 3);
+    wait_for("PONG", || (run(&mut client, "PING") == Reply::Simple("PONG".into())).then_some(()));
+    assert!(!run(&mut client, "INFO persistence").is_error());
+    let lines = ["CONFIG SET maxmemory 1", "CLIENT PAUSE 100000", "CLIENT LIST", "MONITOR", "SUBSCRIBE news"];
+    std::thread::scope(|scope| {
+        for (line, mut client) in lines.map(|line| (line, connect(&cluster, 3))) {
+            scope.spawn(move || assert!(run(&mut client, line).is_error(), "{line}"));
+        }
+    });
+    cluster.start_all();
+    cluster.caught_up();
+    ok(&mut client, "SET k v");
+}
+
+#[test]
 fn users_wait_until_all_nodes_can_store_them() {
     let mut cluster = Cluster::create(OUTBOARD, 3).with_redis();
     cluster.set_environment(3, vec![("TEST_FORMAT_LEVEL".into(), "5".into())]);

@@ -180,7 +180,7 @@ fn flat(reply: &Reply) -> Vec<u8> {
 }
 
 /// Appends a file, or all files in a folder, without their zeros.
-fn read(path: &Path, into: &mut Vec<u8>) {
+pub(super) fn read(path: &Path, into: &mut Vec<u8>) {
     if let Ok(entries) = std::fs::read_dir(path) {
         entries.for_each(|entry| read(&entry.expect("the folder can be read").path(), into));
     } else {

@@ -26,10 +26,10 @@ fn only_a_user_with_the_express_right_manages_users() {
     }
     fails(&mut boss, "ACL DELUSER all", "NOPERM");
     for (rules, error) in [
-        ("%R~a:*", "not supported"),
+        ("%X~a:*", "Syntax error"),
         ("(~a:* +get)", "selectors are not supported"),
         ("+select|0", "cannot depend on an argument"),
-        ("-flushal", "Unknown command"),
+        ("+flushal", "Unknown command"),
         ("db=1", "cannot be limited to databases"),
         (">1 >2 >3 >4 >5 >6 >7 >8", "at most 8 passwords"),
     ] {
@@ -95,21 +95,61 @@ fn new_rights_reach_open_connections_on_every_node() {
     fails(&mut plain, "EVAL redis.call('hset','a:1','f','v') 0", "ACL failure in script");
     assert!(!is_closed(&mut subscriber), "it has lost nothing that it receives");
 
-    ok(&mut boss, "ACL SETUSER app resetkeys ~a:*");
-    assert!(blocked.reply().is_err() && subscriber.reply().is_err());
+    ok(&mut boss, "ACL SETUSER app resetkeys ~a:* resetchannels");
+    assert_eq!(run(&mut boss, "RPUSH b:list x"), Reply::Integer(1));
+    assert!(blocked.reply().expect("it stays open").is_error_of("NOPERM") && subscriber.reply().is_err());
     wait_for("the lost key", || run(&mut plain, "GET b:1").is_error_of("NOPERM").then_some(()));
     wait_for("the lost key", || run(&mut in_multi, "GET b:1").is_error_of("NOPERM").then_some(()));
     fails(&mut in_multi, "EXEC", "EXECABORT");
     let log = items(run(&mut anonymous, "ACL LOG"));
     let entries = log.iter().map(|it| ["reason", "context", "object"].map(|name| text(&field(it, name))).join(" "));
-    let expected = ["key multi b:1", "key toplevel b:1", "command lua hset", "command toplevel hset"];
-    assert_eq!(entries.take(4).collect::<Vec<_>>(), expected);
+    // The leader does not say which key the blocked client has lost.
+    let expected = ["key multi b:1", "key toplevel b:1", "key toplevel ", "command lua hset", "command toplevel hset"];
+    assert_eq!(entries.take(5).collect::<Vec<_>>(), expected);
 
     ok(&mut boss, "ACL SETUSER default >secret");
     wait_for("the logout", || run(&mut anonymous, "GET k").is_error_of("NOAUTH").then_some(()));
     ok(&mut anonymous, "AUTH secret");
     assert_eq!(run(&mut boss, "ACL DELUSER app nobody boss"), Reply::Integer(2));
     wait_for("closed connections", || (is_closed(&mut plain) && is_closed(&mut boss)).then_some(()));
+}
+
+#[test]
+fn a_script_publishes_on_the_channels_of_its_user() {
+    let cluster = start(1);
+    create_boss(&cluster);
+    let mut boss = boss(&cluster, 1);
+    for (patterns, others) in [("~* &laravel_*", false), ("~app:* &*", true)] {
+        ok(&mut boss, &format!("ACL SETUSER web reset on >p {patterns} +@all"));
+        let mut web = log_in(&cluster, 1, "web", "p").expect("it is right");
+        for command in ["publish", "spublish"] {
+            let script = format!("EVAL return(redis.call('{command}',ARGV[1],'x')) 0");
+            let replies = ["laravel_news", "other"].map(|channel| run(&mut web, &format!("{script} {channel}")));
+            assert_eq!(replies.each_ref().map(|reply| !reply.is_error()), [true, others], "{patterns}: {replies:?}");
+        }
+    }
+}
+
+#[test]
+fn the_commands_of_modules_have_the_categories_of_redis() {
+    let cluster = Cluster::create(OUTBOARD, 1).with_engine(crate::redis_stack()).with_redis().started();
+    create_boss(&cluster);
+    let mut boss = boss(&cluster, 1);
+    ok(&mut boss, "ACL SETUSER ops on >p ~* &* +@all -@dangerous +info");
+    let mut ops = log_in(&cluster, 1, "ops", "p").expect("it is right");
+    ok(&mut ops, "FT.CREATE i PREFIX 1 doc: SCHEMA t TAG");
+    assert_eq!(run(&mut ops, "HSET doc:1 t x"), Reply::Integer(1));
+    fails(&mut ops, "FT.DROPINDEX i DD", "NOPERM");
+    fails(&mut ops, "EVAL redis.call('FT.DROPINDEX','i','DD') 0", "ACL failure");
+    assert!(items(run(&mut boss, "ACL CAT dangerous")).contains(&Reply::bulk("ft.dropindex")));
+    assert_eq!(run(&mut ops, "EXISTS doc:1"), Reply::Integer(1));
+
+    // Only the module knows which keys an index has.
+    ok(&mut boss, "ACL SETUSER ops reset on >p ~i %R~doc:* +@all");
+    for (line, is_allowed) in [("FT.SEARCH i *", true), ("FT.DROPINDEX i DD", false), ("FT._LIST", true)] {
+        let (dry, real) = (run(&mut boss, &format!("ACL DRYRUN ops {line}")), run(&mut ops, line));
+        assert_eq!([dry == Reply::ok(), !real.is_error()], [is_allowed; 2], "{line}: {dry:?} {real:?}");
+    }
 }
 
 #[test]

@@ -6,12 +6,12 @@ use outboard_raft::SplitMix64;
 use outboard_tests::{Redis, RedisServer, Reply};
 use std::collections::BTreeSet;
 
-const WORDS: &str = "on on on off nopass resetpass >a >b <a <b reset ~a* ~b* ~* resetkeys allkeys &a* &news &* \
-    resetchannels +@all +@all -@all allcommands nocommands +@nothing -nothing nonsense #12 \
+const WORDS: &str = "on on on off nopass resetpass >a >b <a <b reset ~a* ~b* ~* %R~a* %W~a* %W~b* %R~* %RW~c resetkeys allkeys &a* &news &* \
+    resetchannels +@all +@all -@all allcommands nocommands +@nothing +nothing nonsense #12 \
     +get -get +config -config|get +xinfo|stream -xinfo +info -ping +publish +eval +client|id -client +object";
 
 /// Commands with keys or channels. Scripts can call those before the first blocking one.
-const LINES: &str = "GET a1,SET b1 v,MSET a1 v b1 v,HGET a2 f,SORT c,ZUNIONSTORE a3 1 b3,OBJECT ENCODING a1,\
+const LINES: &str = "GET a1,SET b1 v,MSET a1 v b1 v,HGET a2 f,SORT c,SET a1 v GET,STRLEN b1,COPY a1 b1,RENAME a1 b1,ZUNIONSTORE a3 1 b3,OBJECT ENCODING a1,\
     XINFO STREAM a4,PFCOUNT a5,TOUCH a1,PING,TIME,ECHO x,SELECT 0,BLPOP a6 b6 1,PUBLISH news x,SPUBLISH a1 x,\
     SUBSCRIBE a1 news,WATCH a1 b1,EVAL x 1 b1";
 
