@@ -59,6 +59,11 @@ fn a_message_reaches_the_subscribers_of_every_node_in_one_order() {
 #[test]
 fn a_subscriber_of_a_restarted_node_gets_no_message_from_before_the_restart() {
     let mut cluster = on_threads(2);
+    // Without durable tables, the node would not know the users, and would admit nobody.
+    cluster.settled();
+    cluster.terminate(1);
+    cluster.start_all();
+    cluster.settled();
     assert_eq!(cluster.redis_client(1).call(["PUBLISH", "news", "old"]), Reply::Integer(0));
     cluster.kill_all();
     // A follower's time can be behind by as much as a busy machine delays a packet.

@@ -225,7 +225,7 @@ fn the_cluster_returns_to_redis_if_the_step_after_kv_fails() {
     let file = cluster.folder().join("refusing.wasm");
     write_file(&file, outboard_test_engines::misbehaving(b"sticks"));
     let upgrade = ["engine", "upgrade", &file.display().to_string(), "--trial", "0s", "--timeout", "120s"];
-    cluster.run(upgrade).assert_exit(7).assert_stderr(["the cluster runs redis 0.3.0 again"]);
+    cluster.run(upgrade).assert_exit(7).assert_stderr(["the cluster runs redis 0.4.0 again"]);
     assert_eq!(cluster.run(["scan", "--values"]).ok().text(), "a\t1");
     cluster.run(["call", "RPUSH", "q", "job"]).ok();
 }
