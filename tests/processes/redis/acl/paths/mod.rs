@@ -91,7 +91,8 @@ fn check(cluster: Cluster, extras: &Extras, seed: u64) {
         let _shown = ShownAtPanic(&case);
         let change = |boss: &mut Redis, unknown| match is_deleted {
             true => assert_eq!(run(boss, &format!("ACL DELUSER u{user}")), Reply::Integer(1)),
-            false => changes.then(|| set_user(boss, user, after, unknown, false)).unwrap_or_default(),
+            false if changes => set_user(boss, user, after, unknown, false),
+            false => {}
         };
 
         if trial.command.name() != "psubscribe" {
@@ -105,7 +106,8 @@ fn check(cluster: Cluster, extras: &Extras, seed: u64) {
                 lags.then(|| cluster.freeze(node));
                 change(boss, &[]);
             }
-            Moment::Sent => lags.then(|| cluster.thaw(node)).unwrap_or_default(),
+            Moment::Sent if lags => cluster.thaw(node),
+            Moment::Sent => {}
         });
         let expected = trial.is_allowed(&before, after);
         // A follower waits only briefly for wider rights, and a lost name ends a subscription to patterns.
@@ -121,7 +123,9 @@ fn check(cluster: Cluster, extras: &Extras, seed: u64) {
             && !extras.commands.iter().any(|own| own.line == trial.command.line);
         if is_compared {
             let intervene = |moment, boss: &mut Redis| {
-                (moment == Moment::Begun).then(|| change(boss, extras.subjects)).unwrap_or_default()
+                if moment == Moment::Begun {
+                    change(boss, extras.subjects);
+                }
             };
             assert_eq!(trial.run(&mut connect(server.address(), user, &mut theirs), intervene), expected, "in Redis");
         } else if user >= FILE_USERS {
@@ -219,6 +223,7 @@ fn await_nodes(cluster: &Cluster, leader: &mut Redis) {
 struct ShownAtPanic<'a>(&'a str);
 
 impl Drop for ShownAtPanic<'_> {
+    #[expect(clippy::print_stderr, reason = "a failure has to name its trial")]
     fn drop(&mut self) {
         if std::thread::panicking() {
             eprintln!("{}", self.0);

@@ -106,10 +106,10 @@ impl Trial {
         let last = self.last_line(&line);
         // The server may have closed the connection.
         last.iter().for_each(|line| _ = user.send(&encode(line.split(' '))));
-        match self.path {
-            Path::Waiting => assert_eq!(run(boss, &self.line("RPUSH {0} x")), Reply::Integer(1)),
-            Path::Subscription => _ = run(boss, &self.line("PUBLISH {0} text")),
-            _ => {}
+        if self.path == Path::Waiting {
+            assert_eq!(run(boss, &self.line("RPUSH {0} x")), Reply::Integer(1));
+        } else if self.path == Path::Subscription {
+            run(boss, &self.line("PUBLISH {0} text"));
         }
         intervene(Moment::Sent, boss);
 
@@ -122,10 +122,12 @@ impl Trial {
         if self.is_of_timer() {
             return is_accepted;
         }
-        let has_effect = match self.path {
-            Path::Waiting => run(boss, &self.line("LLEN {0}")) == Reply::Integer(0),
-            _ if self.command.is_in("pubsub") => self.is_published(boss, neighbour),
-            _ => state(boss) != before,
+        let has_effect = if self.path == Path::Waiting {
+            run(boss, &self.line("LLEN {0}")) == Reply::Integer(0)
+        } else if self.command.is_in("pubsub") {
+            self.is_published(boss, neighbour)
+        } else {
+            state(boss) != before
         };
         if self.command.is_in("search") {
             run(boss, &self.line("FT.DROPINDEX {0}"));
