@@ -333,7 +333,9 @@ fn outside_a_node_with_the_format_level_of_the_last_release_gets_chunks() {
 fn snapshots_go_to_and_come_from_a_release_manually() {
     let released = std::env::var("RELEASED_PROGRAM").expect("RELEASED_PROGRAM is set");
     for old in [&[3][..], &[1, 2]] {
-        let mut cluster = three().with_engine("kv");
+        let cluster = three();
+        let engine = cluster.engine_file("released", &crate::releases::built_kv_basic("7c4f287"));
+        let mut cluster = cluster.with_engine(&engine);
         old.iter().for_each(|n| cluster.set_program(*n, &released));
         let mut model = Model::without_third(cluster, 40);
         model.cluster.start_node(3);
