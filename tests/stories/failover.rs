@@ -46,7 +46,7 @@ fn a_leader_transfers_leadership_at_sigterm_and_exits_0_while_clients_continue()
     let leader = cluster.leader();
     assert_eq!(cluster.terminate(leader), Some(0));
     let log = cluster.log(leader);
-    let (_, log) = log.split_once("stopping: transferring leadership").expect("the node hands over");
+    let (_, log) = log.split_once("transferring leadership").expect("the node hands over");
     assert!(log.contains("leader changed"), "the node did not wait for its successor: {log}");
     writer.wait_for_more(100);
     assert_ne!(cluster.leader(), leader);

@@ -45,6 +45,7 @@ pub(crate) fn readiness(state: Option<&NodeState>) -> Vec<Check> {
     let why = why.or(fault.map(|fault| fault.text.as_str()));
     check("disk", why.is_none(), &|| why.unwrap_or_default().into());
     check("data", !status.suspended, &|| "the node lost data that its peers have not restored yet".into());
+    check("shutdown", !report.is_leaving, &|| "the node is stopping, or about to be removed".into());
     checks
 }
 
@@ -94,7 +95,8 @@ mod tests {
     #[test]
     fn a_node_is_ready_if_it_has_a_leader_its_data_the_engine_and_room() {
         assert_eq!(ready(|_| ()), (200, "ok\n".into()));
-        let cases: [Case; 6] = [
+        let cases: [Case; 7] = [
+            ("[-]shutdown failed: the node is stopping", |report| report.is_leaving = true),
             ("[-]leader failed: the cluster has no leader", |report| report.status.leader = None),
             ("[-]caught-up failed: the node has not caught up", |report| report.behind_ms = None),
             ("[-]caught-up failed: the node has been behind the others for 12 s", |it| it.behind_ms = Some(12_345)),

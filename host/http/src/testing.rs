@@ -71,6 +71,7 @@ pub(crate) fn report() -> NodeReport {
         entries_bytes: 1 << 20,
         log_bytes: 2 << 20,
         tables_bytes: 3 << 20,
+        is_leaving: false,
     }
 }
 

@@ -13,7 +13,7 @@ use outboard_net::Counters;
 use outboard_sandbox::{Component, Digest, Manifest};
 use outboard_wire::client::Response;
 use outboard_wire::entry_limits::EntryLimits;
-use outboard_wire::gateway::{GatewayRequest, NodeSummary, RdbPart, Submission};
+use outboard_wire::gateway::{GatewayRequest, NodeSummary, RdbPart, Service, Submission};
 use outboard_wire::key_stats::KeyStats;
 use outboard_wire::limits::{BACKUPS_MAX, GATEWAY_TURN_BYTES, GATEWAY_TURN_REQUESTS, PENDING_REQUESTS_MAX};
 use outboard_wire::listeners::{Advertised, FurtherPorts};
@@ -71,6 +71,8 @@ struct GatewayState {
     ports: FurtherPorts,
     /// Whether a client of that listener has asked which node to use.
     has_lookups: bool,
+    /// Whether that listener admits clients, or has yet to answer some.
+    has_clients: bool,
     /// Takes the way back for each RDB file that is wanted.
     rdb_requests: Option<Sender<Sender<RdbPart>>>,
     /// The Redis users that the node has applied; `None` until it has opened its tables.
@@ -149,6 +151,12 @@ impl Gateway {
     /// [`Gateway::advertise`].
     pub fn advertise_ports(&self, ports: FurtherPorts) {
         self.shared.state().ports = ports;
+    }
+
+    /// Tells the node whether its listener admits clients, or has yet to answer some. The node waits
+    /// for the end of that before it stops or is removed: see [`NodeSummary::service`].
+    pub fn set_has_clients(&self, has_clients: bool) {
+        self.shared.state().has_clients = has_clients;
     }
 
     /// Tells all members that a Redis client has asked which node to use.
@@ -296,6 +304,25 @@ impl GatewayReceiver {
         (state.advertised.clone(), state.ports.clone(), state.has_lookups)
     }
 
+    pub(crate) fn has_clients(&self) -> bool {
+        self.shared.state().has_clients
+    }
+
+    /// The event loop has ended for good. Tells the listeners, and answers all requests that were not
+    /// processed, so that nobody waits for the last flush.
+    pub(crate) fn close(&mut self) {
+        {
+            let mut state = self.shared.state();
+            Arc::make_mut(&mut state.summary).service = Service::Closing;
+            state.report.iter_mut().for_each(|report| Arc::make_mut(report).is_leaving = true);
+        }
+        self.requests.close();
+        while let Ok(requests) = self.requests.try_recv() {
+            self.deferred.extend(requests);
+        }
+        self.deferred.drain(..).for_each(|request| request.reply.send(Response::NotDone("the node has ended".into())));
+    }
+
     /// Publishes the manifest and the limits, if one of them or the format level has changed.
     pub(crate) fn set_engine(&self, component: Option<&Arc<Component>>, limits: Option<EntryLimits>) {
         let mut state = self.shared.state();
@@ -373,13 +400,8 @@ impl GatewayReceiver {
 }
 
 impl Drop for GatewayReceiver {
-    /// The node has ended. Answers all requests that were not processed.
     fn drop(&mut self) {
-        self.requests.close();
-        while let Ok(requests) = self.requests.try_recv() {
-            self.deferred.extend(requests);
-        }
-        self.deferred.drain(..).for_each(|request| request.reply.send(Response::NotDone("the node has ended".into())));
+        self.close();
     }
 }
 

@@ -259,6 +259,7 @@ impl EventLoop<'_> {
         if let Some(wait) = self.disk_watch.on_tick() {
             self.core.on_event(Event::DiskWait(wait), now, actions);
         }
+        self.core.on_event(Event::HasClients(self.gateway.has_clients()), now, actions);
         self.core.on_event(Event::Tick { refused }, now, actions);
         let (address, ports, has_lookups) = self.gateway.listener();
         self.core.announce_listener(address, ports, has_lookups, actions);

@@ -43,6 +43,7 @@ use outboard_wire::client::{Owner, Request, Response};
 use outboard_wire::command::{Digest, EngineRecord};
 use outboard_wire::engine_change::EngineChange;
 use outboard_wire::gateway::ReplyTo;
+use outboard_wire::gateway::Service;
 use outboard_wire::health::MemberFault;
 use outboard_wire::limits::MemoryBudget;
 use outboard_wire::metrics::Metrics;
@@ -434,6 +435,16 @@ impl SteppedNode {
     /// Stores a component on the node's disk, as a push does before the engine is staged.
     pub fn insert_component(&mut self, component: &Arc<Component>) {
         self.component_store.insert_admitted(component);
+    }
+
+    /// Reports whether a listener on this node admits clients, or has yet to answer some.
+    pub fn set_has_clients(&mut self, has_clients: bool, now: Now) {
+        self.on_event(Event::HasClients(has_clients), now);
+    }
+
+    /// Whether the node wants the clients of its listener.
+    pub fn service(&self) -> Service {
+        self.core.node_summary().service
     }
 
     /// Asks the node to stop.

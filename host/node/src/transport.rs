@@ -66,6 +66,7 @@ pub(crate) fn send_other(transport: &dyn PeerTransport, to: NodeId, message: &Pe
         | PeerMessage::Ports(_)
         | PeerMessage::Health(_)
         | PeerMessage::ReadLease(_)
+        | PeerMessage::Succession(_)
         | PeerMessage::Capacity(_) => Lane::Control,
     };
     transport.send(to, lane, message.encode_in_parts())

@@ -109,7 +109,8 @@ impl Leader {
     /// step.
     pub(crate) fn maybe_promote(&mut self, shared: &mut Shared) {
         let ready = |id: &&NodeId| self.trusted_peer(**id).is_some_and(Progress::is_caught_up);
-        let steps = shared.membership().joining.keys().filter(ready).map(|id| MembershipStep::Promote(*id));
+        let due = shared.membership().joining.keys().filter(|id| !shared.postponed.contains(id));
+        let steps = due.filter(ready).map(|id| MembershipStep::Promote(*id));
         let change = MembershipChange { steps: steps.collect() };
         if !change.steps.is_empty() {
             // If the change is refused now, the next `Ready` tries it again.
@@ -150,6 +151,7 @@ impl Leader {
         let timeout = shared.config.election_timeout_ticks;
         let voters = shared.membership().voters.iter();
         let able = voters.filter_map(|id| Some((id, self.trusted_peer(*id)?)).filter(|(_, peer)| peer.matched >= at));
-        able.max_by_key(|(_, peer)| (peer.is_live(timeout), peer.matched)).map(|(id, _)| *id)
+        able.max_by_key(|(id, peer)| (peer.is_live(timeout), !shared.avoided.contains(id), peer.matched))
+            .map(|(id, _)| *id)
     }
 }

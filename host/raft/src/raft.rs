@@ -239,8 +239,15 @@ impl Raft {
         self.shared.paused = peers;
     }
 
+    /// Sets the joining learners that this leader does not promote by itself, even if they have
+    /// caught up with its log. The voters that they replace stay for as long.
+    pub fn postpone_promotions(&mut self, learners: BTreeSet<NodeId>) {
+        self.shared.postponed = learners;
+    }
+
     /// Sets the peers that should not lead. [`Raft::transfer`] without a target prefers the other
-    /// live voters, and a leader whose disk stalls does not count on these peers.
+    /// live voters, as does a leader that loses its vote. A leader whose disk stalls does not count
+    /// on these peers.
     pub fn avoid_as_successors(&mut self, peers: BTreeSet<NodeId>) {
         self.shared.avoided = peers;
     }

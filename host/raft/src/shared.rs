@@ -43,6 +43,8 @@ pub(crate) struct Shared {
     pub(crate) paused: BTreeSet<NodeId>,
     /// The peers that this node does not choose as its successor if it has a choice.
     pub(crate) avoided: BTreeSet<NodeId>,
+    /// The learners that this node does not promote yet, although they may have caught up.
+    pub(crate) postponed: BTreeSet<NodeId>,
     next_ticket: u64,
     /// The work that the next call of [`Raft::ready`](crate::Raft::ready) returns.
     pub(crate) next_ready: Ready,
@@ -189,6 +191,7 @@ impl Shared {
             log_unreadable: false,
             paused: BTreeSet::new(),
             avoided: BTreeSet::new(),
+            postponed: BTreeSet::new(),
             next_ticket,
             next_ready: Ready::default(),
             after_persist: Vec::new(),

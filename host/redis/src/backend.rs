@@ -64,6 +64,8 @@ pub trait Backend: Clone + 'static {
     }
     /// Reports the size above which the listener refuses writes that add data; 0 if there is none.
     fn bound_stored_bytes(&self, _bound: u64) {}
+    /// Reports whether the listener admits clients, or has yet to answer some.
+    fn set_has_clients(&self, _has_clients: bool) {}
     /// Reports that a client has asked which node to use.
     fn on_lookup(&self) {}
     /// Reports that the listener has refused a command because it exceeds this limit.
@@ -89,6 +91,7 @@ pub(crate) trait DynBackend {
     fn acl_requests(&self) -> Option<Receiver<AclRequest>>;
     fn stored_bytes(&self) -> u64;
     fn bound_stored_bytes(&self, bound: u64);
+    fn set_has_clients(&self, has_clients: bool);
     fn on_lookup(&self);
     fn on_refusal(&self, limit: Limit);
     fn report(&self, report: RedisReport);
@@ -144,6 +147,10 @@ impl<B: Backend> DynBackend for Erased<B> {
 
     fn bound_stored_bytes(&self, bound: u64) {
         self.0.bound_stored_bytes(bound);
+    }
+
+    fn set_has_clients(&self, has_clients: bool) {
+        self.0.set_has_clients(has_clients);
     }
 
     fn on_lookup(&self) {

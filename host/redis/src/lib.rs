@@ -23,7 +23,7 @@
 //!
 //! | module | job |
 //! | --- | --- |
-//! | `server` | starts the threads and their tasks, and accepts connections |
+//! | `server` | starts the threads and their tasks, accepts connections, and ends them when the node leaves |
 //! | `tasks` | work beside the connections: waiting clients, messages, long lists, users |
 //! | `worker` | the connections of one thread, and the delivery of their responses |
 //! | `connection` | one client: reads, starts commands in order, writes, and ends |
@@ -81,4 +81,4 @@ pub use features::discovery::is_master_name;
 pub use options::{InsecureListener, Options, TlsConfig, TlsError, UpgradeHint, check_exposure, tls_from_pem};
 pub use outboard_wire::limits::redis as limits;
 pub use protocol::input::fuzz_requests;
-pub use server::{default_threads, serve, serve_on_ports, serve_on_threads};
+pub use server::{Sockets, default_threads, serve, serve_on_sockets, serve_on_threads};

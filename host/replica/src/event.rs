@@ -102,6 +102,8 @@ pub enum Event {
     DryRunEnded { ticket: (ClientId, u64), verdict: Box<Verdict> },
     /// The response to a request that the core has made itself.
     Answered { request: OwnRequest, response: Response },
+    /// Whether the node's Redis listener admits clients, or has yet to answer some.
+    HasClients(bool),
     /// The operator asked the node to stop.
     Stop,
 }

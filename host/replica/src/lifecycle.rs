@@ -2,12 +2,15 @@
 //!
 //! In both cases the node first completes pending client requests, but takes no longer than
 //! [`TRANSFER_TIMEOUT`]. A leader that stops also stays until its successor has won, because the
-//! successor may need its vote.
+//! successor may need its vote. Only then does it send its Redis clients away, so that they find the
+//! successor. They have [`DRAIN_TIMEOUT`] to get their last replies.
 
 use crate::action::StopReason;
 use crate::event::Now;
-use crate::settings::TRANSFER_TIMEOUT;
+use crate::settings::{DRAIN_TIMEOUT, SUCCESSOR_TIMEOUT, TRANSFER_TIMEOUT};
 use outboard_raft::{Index, Term};
+use outboard_wire::gateway::Service;
+use std::time::Duration;
 
 /// Whether the node is about to end, and why.
 #[derive(Default)]
@@ -18,6 +21,12 @@ pub(crate) struct Lifecycle {
     led: Option<Term>,
     /// The log index at which this node was removed from the cluster, and when it detected that.
     removed: Option<(Index, Now)>,
+    /// When the node, which is stopping, began to send its clients away.
+    closing: Option<Now>,
+    /// When the leader last said that this node is about to be removed.
+    retired: Option<Now>,
+    /// Whether the Redis listener admits clients, or has yet to answer some.
+    pub(crate) has_clients: bool,
     has_ended: bool,
 }
 
@@ -28,7 +37,7 @@ pub(crate) struct RemainingWork {
     pub(crate) applied: Index,
     /// Index up to which it can apply the log.
     pub(crate) commit: Index,
-    /// It leads, and another node is about to take over.
+    /// It leads, and another node can take over.
     pub(crate) is_transferring: bool,
     /// The term for which an election is in progress, if a peer that may need this node's vote is
     /// connected.
@@ -44,14 +53,34 @@ impl Lifecycle {
         self.stopping.get_or_insert(now);
     }
 
-    /// The node is stopping, and has begun to transfer the leadership of this term.
-    pub(crate) fn on_transfer(&mut self, term: Term) {
+    /// The node is stopping, and still leads in this term.
+    pub(crate) fn on_leading(&mut self, term: Term) {
         self.led = Some(term);
     }
 
-    /// Whether the node has begun a transfer since it was asked to stop.
-    pub(crate) fn has_tried_transfer(&self) -> bool {
-        self.led.is_some()
+    /// Whether the node is stopping, and can wait no longer for a successor that is ready.
+    pub(crate) fn takes_any_successor(&self, now: Now) -> bool {
+        self.stopping.is_some_and(|since| has_passed(SUCCESSOR_TIMEOUT, since, now))
+    }
+
+    /// The node is about to be removed. It serves again if that is not repeated and does not happen.
+    pub(crate) fn retire(&mut self, now: Now) {
+        self.retired = Some(now);
+    }
+
+    pub(crate) fn service(&self, now: Now) -> Service {
+        if self.closing.is_some() || self.removed.is_some() {
+            Service::Closing
+        } else if self.retired.is_some_and(|since| !has_passed(DRAIN_TIMEOUT, since, now)) {
+            Service::Draining
+        } else {
+            Service::Open
+        }
+    }
+
+    /// Whether the node is stopping, or about to be removed.
+    pub(crate) fn is_leaving(&self, now: Now) -> bool {
+        self.is_stopping() || self.service(now) != Service::Open
     }
 
     pub(crate) fn is_stopping(&self) -> bool {
@@ -77,19 +106,28 @@ impl Lifecycle {
         if self.has_ended {
             return None;
         }
-        let is_late = |since: Now| now.mono_us - since.mono_us >= TRANSFER_TIMEOUT.as_micros() as u64;
+        let is_late = |since| has_passed(TRANSFER_TIMEOUT, since, now);
         let removed = self.removed.filter(|(at, since)| {
             // The request that removed this node is answered when its entry is applied.
             let has_applied = work.applied >= (*at).min(work.commit);
             has_applied && !work.has_proposals || is_late(*since)
         });
         let awaits_successor = self.led.is_some_and(|led| work.election.is_some_and(|term| term > led));
-        let is_idle = !work.is_transferring && !awaits_successor && !work.has_proposals && !work.has_forwarded;
-        let stopped = self.stopping.filter(|since| is_idle || is_late(*since));
+        let has_handed_over = !work.is_transferring && !awaits_successor;
+        if self.stopping.is_some_and(|since| has_handed_over || is_late(since)) {
+            self.closing.get_or_insert(now);
+        }
+        let is_drained = self.closing.is_some_and(|since| !self.has_clients || has_passed(DRAIN_TIMEOUT, since, now));
+        let is_idle = has_handed_over && !work.has_proposals && !work.has_forwarded;
+        let stopped = self.stopping.filter(|since| is_drained && (is_idle || is_late(*since)));
         let ending = removed.map(|(at, _)| StopReason::Removed(at)).or(stopped.map(|_| StopReason::Stopped));
         self.has_ended = ending.is_some();
         ending
     }
+}
+
+fn has_passed(time: Duration, since: Now, now: Now) -> bool {
+    now.mono_us - since.mono_us >= time.as_micros() as u64
 }
 
 #[cfg(test)]
@@ -139,9 +177,26 @@ mod tests {
         assert_eq!(follower.poll(at(0), electing), Some(StopReason::Stopped));
         let mut leader = Lifecycle::default();
         leader.stop(at(0));
-        leader.on_transfer(Term(2));
+        leader.on_leading(Term(2));
         assert_eq!(leader.poll(at(2_999), electing), None);
         assert_eq!(leader.poll(at(3_000), electing), Some(StopReason::Stopped));
+    }
+
+    #[test]
+    fn clients_are_sent_away_after_the_hand_over_and_are_not_awaited_for_ever() {
+        let mut lifecycle = Lifecycle { has_clients: true, ..Lifecycle::default() };
+        lifecycle.stop(at(0));
+        assert_eq!(lifecycle.poll(at(0), RemainingWork { is_transferring: true, ..IDLE }), None);
+        assert!(lifecycle.is_leaving(at(0)) && lifecycle.service(at(0)) == Service::Open);
+        assert_eq!((lifecycle.poll(at(500), IDLE), lifecycle.service(at(500))), (None, Service::Closing));
+        assert_eq!([3_499, 3_500].map(|ms| lifecycle.poll(at(ms), IDLE)), [None, Some(StopReason::Stopped)]);
+    }
+
+    #[test]
+    fn a_node_serves_again_if_its_removal_does_not_happen() {
+        let mut lifecycle = Lifecycle::default();
+        lifecycle.retire(at(0));
+        assert_eq!([2_999, 3_000].map(|ms| lifecycle.service(at(ms))), [Service::Draining, Service::Open]);
     }
 
     #[test]

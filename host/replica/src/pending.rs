@@ -78,9 +78,26 @@ pub(crate) struct ForwardedRequest {
     pub(crate) context: RequestContext,
 }
 
-/// An operator is waiting until the node `to` leads.
+/// What a request that waits for a hand-over is for.
+#[derive(Copy, Clone, Eq, PartialEq)]
+pub(crate) enum TransferGoal {
+    AnyVoter,
+    Voter(NodeId),
+    /// The leader is to lose its vote. The client repeats its request at the successor.
+    MemberChange,
+}
+
+impl TransferGoal {
+    pub(crate) fn named(self) -> Option<NodeId> {
+        if let TransferGoal::Voter(named) = self { Some(named) } else { None }
+    }
+}
+
+/// An operator is waiting until another node leads.
 pub(crate) struct Transfer {
-    pub(crate) to: NodeId,
+    pub(crate) goal: TransferGoal,
+    /// The successor, once one is ready and the transfer has begun.
+    pub(crate) to: Option<NodeId>,
     pub(crate) reply: ReplyHandle,
     pub(crate) deadline_us: u64,
 }
@@ -204,6 +221,10 @@ impl PendingRequests {
     /// The node is stopping. Tells the clients whose requests were never proposed that nothing was
     /// changed.
     pub(crate) fn end(&mut self, why: &str, replies: &mut Replies) {
+        self.transfer
+            .take()
+            .into_iter()
+            .for_each(|transfer| replies.push(transfer.reply, Response::NotDone(why.into())));
         self.positions.end_due(u64::MAX, why, replies);
         self.pipelines.end_due(u64::MAX, why, replies);
         for query in self.reads.drain() {

@@ -119,5 +119,11 @@ pub(crate) const STATE_HASH_TICKS: u32 = 20;
 /// takes longer either.
 pub(crate) const TRANSFER_TIMEOUT: Duration = Duration::from_secs(3);
 
+/// How long a leader that is stopping waits for a voter that could serve at once. It then takes any.
+pub(crate) const SUCCESSOR_TIMEOUT: Duration = Duration::from_millis(2_500);
+
+/// How long a node that stops or is removed has to finish the commands of its Redis clients.
+pub(crate) const DRAIN_TIMEOUT: Duration = Duration::from_secs(3);
+
 /// How long `status` waits for the answers of other nodes, in milliseconds.
 pub(crate) const STATUS_TIMEOUT_MS: u64 = 1_000;

@@ -119,6 +119,19 @@ impl Drop for Tagged {
     }
 }
 
+/// Whether a node wants the clients of its listener.
+#[derive(Copy, Clone, Eq, PartialEq, Debug, Default)]
+pub enum Service {
+    /// It serves them.
+    #[default]
+    Open,
+    /// It is about to be removed. The listener finishes the commands that it has begun, and closes
+    /// all connections. If the removal does not happen, the service opens again.
+    Draining,
+    /// Like `Draining`, but the node is going to end, so the listener closes its ports too.
+    Closing,
+}
+
 /// A summary of a node's state. It may be a moment old.
 #[derive(Clone, Eq, PartialEq, Debug, Default)]
 pub struct NodeSummary {
@@ -170,4 +183,6 @@ pub struct NodeSummary {
     pub is_withdrawn: bool,
     /// Whether an operation on the node's disk does not end, and requests may be stuck behind it.
     pub is_hung: bool,
+    /// Whether the node wants clients.
+    pub service: Service,
 }

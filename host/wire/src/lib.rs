@@ -50,6 +50,7 @@ pub mod report;
 pub mod sender;
 pub mod status;
 pub mod subscribers;
+pub mod succession;
 pub mod table_change;
 pub mod tables;
 pub mod timers;

@@ -11,6 +11,9 @@ pub const ANNOUNCEMENT_LEVEL: u8 = 4;
 /// The format level from which a program understands [`FurtherPorts`].
 pub const PORTS_LEVEL: u8 = 5;
 
+/// The format level from which a program understands [`Advertised::NO_PORT`].
+pub const NO_PORT_LEVEL: u8 = 7;
+
 /// What a port of a Redis listener is for.
 #[derive(Copy, Clone, Eq, PartialEq, Ord, PartialOrd, Debug, Default, Serialize, Deserialize)]
 pub enum Port {
@@ -91,6 +94,9 @@ pub enum Advertised {
 }
 
 impl Advertised {
+    /// A listener that has only a Unix socket, so that no client can be sent to it.
+    pub const NO_PORT: Advertised = Advertised::Port(0);
+
     /// Returns the default for a listener that is bound to this address.
     pub fn of_listener(address: SocketAddr) -> Advertised {
         match address.ip().to_canonical() {

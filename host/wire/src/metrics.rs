@@ -429,6 +429,8 @@ pub struct NodeReport {
     pub log_bytes: u64,
     /// Size of the tables on disk, in bytes.
     pub tables_bytes: u64,
+    /// Whether the node is stopping, or about to be removed.
+    pub is_leaving: bool,
 }
 
 /// Number of requests that wait on a node, by what they wait for.

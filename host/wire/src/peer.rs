@@ -10,6 +10,7 @@ use crate::health::NodeHealth;
 use crate::listeners::{Announcement, FurtherPorts};
 use crate::pipeline::WriteOrder;
 use crate::status::{DiskSpace, StateHash};
+use crate::succession::SuccessionMessage;
 use bytes::Bytes;
 use outboard_raft::{Entry, Envelope, Index, Membership, Message, NodeId, Payload, Position, SnapshotMeta, Term};
 use serde::{Deserialize, Serialize};
@@ -88,6 +89,8 @@ pub enum PeerMessage {
     Health(NodeHealth),
     /// A step of the leader's read lease, from format level 6 on.
     ReadLease(LeaseMessage),
+    /// A step before a planned change. Sent only to programs that support format level 7.
+    Succession(SuccessionMessage),
 }
 
 /// The format level from which nodes understand a [`LeaseMessage`], and keep their promises across
@@ -214,6 +217,7 @@ impl PeerMessage {
                 body.len() + 48
             }
             PeerMessage::ReadLocally { .. } | PeerMessage::ReceivingSnapshot(_) | PeerMessage::ReadLease(_) => 32,
+            PeerMessage::Succession(_) => 16,
             PeerMessage::Health(health) => health.faults.len() * 100 + 24,
             PeerMessage::StateHashes(marks) => marks.len() * 40 + 8,
             PeerMessage::StateReport(report) => (report.chain.len() + report.content.len()) * 40 + 16,
@@ -265,6 +269,7 @@ impl PeerMessage {
             Frame::Ports(ports) => PeerMessage::Ports(ports),
             Frame::Health(health) => PeerMessage::Health(health),
             Frame::ReadLease(message) => PeerMessage::ReadLease(message),
+            Frame::Succession(message) => PeerMessage::Succession(message),
         })
     }
 }
@@ -324,6 +329,7 @@ enum Frame<'a> {
     ReceivingSnapshot(u64),
     Health(NodeHealth),
     ReadLease(LeaseMessage),
+    Succession(SuccessionMessage),
 }
 
 impl<'a> From<&'a PeerMessage> for Frame<'a> {
@@ -361,6 +367,7 @@ impl<'a> From<&'a PeerMessage> for Frame<'a> {
             PeerMessage::Ports(ports) => Frame::Ports(ports.clone()),
             PeerMessage::Health(health) => Frame::Health(health.clone()),
             PeerMessage::ReadLease(message) => Frame::ReadLease(*message),
+            PeerMessage::Succession(message) => Frame::Succession(*message),
         }
     }
 }

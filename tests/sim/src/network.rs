@@ -131,6 +131,7 @@ impl Simulation<'_> {
             | PeerMessage::ReceivingSnapshot(_)
             | PeerMessage::Health(_)
             | PeerMessage::ReadLease(_)
+            | PeerMessage::Succession(_)
             | PeerMessage::Listener(_) => Ok(()),
         }
     }

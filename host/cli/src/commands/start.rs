@@ -169,7 +169,7 @@ impl StartArgs {
             (self.disk_reserve.is_some(), "--disk-reserve"),
             (self.read_threads.is_some(), "--read-threads"),
             (self.http.http.is_some(), "--http"),
-            (self.redis.redis.is_some(), "--redis"),
+            (!self.redis.redis.is_empty(), "--redis"),
         ];
         set.into_iter().find_map(|(is_set, flag)| is_set.then_some(flag))
     }

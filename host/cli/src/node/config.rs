@@ -31,7 +31,7 @@ pub(crate) struct Key {
 }
 
 /// All settings.
-pub(crate) const KEYS: [Key; 35] = [
+pub(crate) const KEYS: [Key; 36] = [
     Key { name: "data-dir", environment: "OUTBOARD_DATA_DIR", default: "" },
     Key { name: "cluster-file", environment: "OUTBOARD_CLUSTER_FILE", default: "" },
     Key { name: "engine", environment: "OUTBOARD_ENGINE", default: DEFAULT_ENGINE },
@@ -54,6 +54,7 @@ pub(crate) const KEYS: [Key; 35] = [
     Key { name: "http", environment: "OUTBOARD_HTTP", default: "127.0.0.1:9410" },
     Key { name: "http-public", environment: "OUTBOARD_HTTP_PUBLIC", default: "false" },
     Key { name: "redis", environment: "OUTBOARD_REDIS", default: "" },
+    Key { name: "redis-unixsocketperm", environment: "OUTBOARD_REDIS_UNIXSOCKETPERM", default: "700" },
     Key { name: "redis-advertise", environment: "OUTBOARD_REDIS_ADVERTISE", default: "" },
     Key { name: "redis-sentinel", environment: "OUTBOARD_REDIS_SENTINEL", default: "" },
     Key { name: "redis-sentinel-advertise", environment: "OUTBOARD_REDIS_SENTINEL_ADVERTISE", default: "" },

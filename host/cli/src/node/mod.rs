@@ -10,5 +10,6 @@ pub(crate) mod new_node;
 pub(crate) mod owner;
 pub(crate) mod redis;
 pub(crate) mod redis_serving;
+mod redis_sockets;
 pub(crate) mod reload;
 pub(crate) mod supervisor;

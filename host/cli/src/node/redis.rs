@@ -2,27 +2,33 @@
 //! and `redis_serving` runs it.
 
 use std::net::{IpAddr, SocketAddr, TcpListener};
+use std::os::unix::net::UnixListener;
 use std::path::PathBuf;
 
 use crate::error::{CliError, Code};
 use crate::input::address;
 use crate::node::config::Config;
 use crate::node::redis_serving::Serving;
+use crate::node::redis_sockets::{self, DEFAULT_PERMISSIONS, Places, SocketFile};
 use crate::node::reload::CredentialFiles;
 use crate::units::{self, parse_size};
 use clap::Args;
 use outboard_node::Node;
 use outboard_redis::limits::{MASTER_NAME_BYTES_MAX, MASTER_NAMES_MAX, THREADS_MAX};
-use outboard_redis::{Options, UpgradeHint};
+use outboard_redis::{Options, Sockets, UpgradeHint};
 use outboard_wire::limits::MemoryBudget;
 use outboard_wire::listeners::{Advertised, Endpoint, Port};
 
 /// Flags of the Redis listener.
 #[derive(Args, Clone, Debug, Default)]
 pub(crate) struct RedisArgs {
-    /// Serve Redis clients at this address; requires TLS or logins unless it is a loopback address
-    #[arg(long, env = "OUTBOARD_REDIS", value_name = "IP:PORT", value_parser = address::listener)]
-    pub(crate) redis: Option<SocketAddr>,
+    /// Serve Redis clients at this address, on this Unix socket, or on both with a comma between
+    /// them; an address requires TLS or logins unless it is a loopback address
+    #[arg(long, env = "OUTBOARD_REDIS", value_name = "IP:PORT|PATH", value_parser = Places::parse)]
+    pub(crate) redis: Vec<Places>,
+    /// Permissions of the Unix socket, in octal; 770 also admits the node's group [default: 700]
+    #[arg(long, env = "OUTBOARD_REDIS_UNIXSOCKETPERM", value_name = "MODE", value_parser = redis_sockets::permissions)]
+    pub(crate) redis_unixsocketperm: Option<u32>,
     /// Address to which clients of Sentinel and Redis Cluster are sent [default: that of --redis;
     /// for 0.0.0.0, the node's host]
     #[arg(long, env = "OUTBOARD_REDIS_ADVERTISE", value_name = "HOST:PORT", value_parser = advertised)]
@@ -88,7 +94,16 @@ impl RedisArgs {
     pub(crate) fn resolve(self, file: &Config) -> Result<RedisArgs, CliError> {
         let endpoint = |flag, key| file.or(flag, key, advertised);
         Ok(RedisArgs {
-            redis: file.or(self.redis, "redis", address::listener)?,
+            redis: if self.redis.is_empty() {
+                Vec::from_iter(file.or(None, "redis", Places::parse)?)
+            } else {
+                self.redis
+            },
+            redis_unixsocketperm: file.or(
+                self.redis_unixsocketperm,
+                "redis-unixsocketperm",
+                redis_sockets::permissions,
+            )?,
             redis_advertise: endpoint(self.redis_advertise, "redis-advertise")?,
             redis_sentinel: file.or(self.redis_sentinel, "redis-sentinel", address::listener)?,
             redis_sentinel_advertise: endpoint(self.redis_sentinel_advertise, "redis-sentinel-advertise")?,
@@ -111,6 +126,37 @@ impl RedisArgs {
                 replicas,
             )?,
         })
+    }
+
+    /// Returns where to listen, unless a setting lacks the port or socket that it belongs to.
+    fn places(&self) -> Result<Places, CliError> {
+        let places = self.redis.iter().try_fold(Places::default(), Places::and);
+        let places = places.map_err(|why| CliError::new(Code::Usage, format!("--redis: {why}")))?;
+        let of_sentinel = self.redis_sentinel_advertise.is_some()
+            || self.redis_sentinel_forwarded.is_some()
+            || self.redis_sentinel_public;
+        let of_port = self.redis_cert.is_some() || self.redis_key.is_some() || self.redis_advertise.is_some();
+        let of_port = of_port || self.redis_cluster || self.redis_sentinel_replicas;
+        let of_port = of_port || self.redis_sentinel.is_some() || self.redis_forwarded.is_some();
+        let of_any = self.redis_users.is_some() || self.redis_require_login;
+        let of_any = of_any || self.redis_master_names.is_some() || self.redis_threads.is_some();
+        let of_any = of_any || self.redis_maxmemory.is_some() || self.redis_min_replicas_to_write.is_some();
+        let (text, help) = if of_sentinel && self.redis_sentinel.is_none() {
+            ("the settings of the Sentinel port need its address", "use --redis-sentinel IP:PORT")
+        } else if self.redis_sentinel_forwarded.is_some() && self.redis_forwarded.is_none() {
+            ("a forwarded Sentinel port sends its clients to a forwarded Redis port", "use --redis-forwarded HOST:PORT")
+        } else if self.redis_unixsocketperm.is_some() && places.path.is_none() {
+            ("the permissions of the Unix socket need its path", "use --redis PATH")
+        } else if (of_port || of_any) && self.redis.is_empty() {
+            ("the settings of the Redis listener need its address", "use --redis IP:PORT")
+        } else if of_port && places.address.is_none() {
+            ("TLS, Sentinel and cluster mode need an address beside the Unix socket", "use --redis IP:PORT,PATH")
+        } else if self.redis_cert.is_some() != self.redis_key.is_some() {
+            ("TLS needs a certificate and its key", PROTECT)
+        } else {
+            return Ok(places);
+        };
+        Err(CliError::new(Code::Usage, text).help(help))
     }
 }
 
@@ -171,8 +217,7 @@ impl Socket {
             CliError::new(Code::AddressInUse, format!("cannot listen for Redis clients on {address}: {error}"))
                 .help(format!("find the program with ss -ltnp, or use {flag}"))
         };
-        let socket = TcpListener::bind(address).map_err(taken)?;
-        socket.set_nonblocking(true).map_err(taken)?;
+        let socket = redis_sockets::listen_at(address).map_err(taken)?;
         Ok(Socket { port, address: socket.local_addr().map_err(taken)?, socket, advertised })
     }
 
@@ -203,7 +248,8 @@ impl Socket {
 
 /// A listener that is bound to its address but does not serve clients yet.
 pub(crate) struct Listener {
-    redis: Socket,
+    redis: Option<Socket>,
+    unix: Option<(UnixListener, SocketFile)>,
     further: Vec<Socket>,
     files: CredentialFiles,
     options: Options,
@@ -215,30 +261,9 @@ impl Listener {
     /// Binds the listener that the flags describe, for a node with this memory budget. Returns
     /// `None` without `--redis`.
     pub(crate) fn prepare(args: &RedisArgs, memory: MemoryBudget) -> Result<Option<Listener>, CliError> {
-        if args.redis_sentinel.is_none()
-            && (args.redis_sentinel_advertise.is_some()
-                || args.redis_sentinel_forwarded.is_some()
-                || args.redis_sentinel_public)
-        {
-            let text = "the settings of the Sentinel port need its address";
-            return Err(CliError::new(Code::Usage, text).help("use --redis-sentinel IP:PORT"));
-        }
-        if args.redis_sentinel_forwarded.is_some() && args.redis_forwarded.is_none() {
-            let text = "a forwarded Sentinel port sends its clients to a forwarded Redis port";
-            return Err(CliError::new(Code::Usage, text).help("use --redis-forwarded HOST:PORT"));
-        }
-        let Some(address) = args.redis else {
-            let stray = [&args.redis_users, &args.redis_cert, &args.redis_key].into_iter().any(Option::is_some);
-            let stray = stray || args.redis_advertise.is_some() || args.redis_cluster || args.redis_sentinel_replicas;
-            let stray = stray || args.redis_master_names.is_some() || args.redis_threads.is_some();
-            let stray = stray || args.redis_require_login;
-            let stray = stray || args.redis_sentinel.is_some() || args.redis_forwarded.is_some();
-            let stray = stray || args.redis_maxmemory.is_some() || args.redis_min_replicas_to_write.is_some();
-            let without = || CliError::new(Code::Usage, "the settings of the Redis listener need its address");
-            return if stray { Err(without().help("use --redis IP:PORT")) } else { Ok(None) };
-        };
-        if args.redis_cert.is_some() != args.redis_key.is_some() {
-            return Err(CliError::new(Code::Usage, "TLS needs a certificate and its key").help(PROTECT));
+        let Places { address, path } = args.places()?;
+        if args.redis.is_empty() {
+            return Ok(None);
         }
         let files = CredentialFiles::new(args.redis_cert.clone().zip(args.redis_key.clone()), args.redis_users.clone());
         let usual = files.read_into(usual_options(memory))?;
@@ -254,9 +279,12 @@ impl Listener {
             replicas_min: args.redis_min_replicas_to_write.unwrap_or(0),
             ..usual
         };
-        let redis = Socket::bind(Port::Redis, address, args.redis_advertise.clone(), &options)?;
-        let further = Socket::bind_further(args, address, &options)?;
-        Ok(Some(Listener { redis, further, files, options, threads: args.redis_threads }))
+        let redis =
+            address.map(|at| Socket::bind(Port::Redis, at, args.redis_advertise.clone(), &options)).transpose()?;
+        let further = address.map_or(Ok(Vec::new()), |address| Socket::bind_further(args, address, &options))?;
+        let permissions = args.redis_unixsocketperm.unwrap_or(DEFAULT_PERMISSIONS);
+        let unix = path.map(|path| SocketFile::listen(&path, permissions)).transpose()?;
+        Ok(Some(Listener { redis, unix, further, files, options, threads: args.redis_threads }))
     }
 
     /// Binds a listener without TLS and users to a loopback address, for a node with the smallest
@@ -264,24 +292,32 @@ impl Listener {
     pub(crate) fn on_loopback(address: SocketAddr) -> Result<Listener, CliError> {
         assert!(address.ip().is_loopback(), "a listener without TLS and users must be on loopback");
         let options = usual_options(MemoryBudget::new(MemoryBudget::MIN));
-        let redis = Socket::bind(Port::Redis, address, None, &options)?;
-        Ok(Listener { redis, further: Vec::new(), files: CredentialFiles::default(), options, threads: None })
+        let redis = Some(Socket::bind(Port::Redis, address, None, &options)?);
+        Ok(Listener {
+            redis,
+            unix: None,
+            further: Vec::new(),
+            files: CredentialFiles::default(),
+            options,
+            threads: None,
+        })
     }
 
-    /// Returns the address that the Redis port is bound to.
+    /// Returns the address of a listener from [`Listener::on_loopback`].
     pub(crate) fn address(&self) -> SocketAddr {
-        self.redis.address
+        self.redis.as_ref().expect("the listener has a Redis port").address
     }
 
-    /// Returns the address of each port, with the clients that it is for.
-    pub(crate) fn addresses(&self) -> Vec<(&'static str, SocketAddr)> {
+    /// Returns the address of each socket, with the clients that it is for.
+    pub(crate) fn addresses(&self) -> Vec<(&'static str, String)> {
         let clients = |port| match port {
             Port::Redis => "Redis clients",
             Port::Sentinel => "Sentinel clients",
             Port::ForwardedRedis => "forwarded Redis clients",
             Port::ForwardedSentinel => "forwarded Sentinel clients",
         };
-        [&self.redis].into_iter().chain(&self.further).map(|socket| (clients(socket.port), socket.address)).collect()
+        let ports = self.redis.iter().chain(&self.further).map(|it| (clients(it.port), it.address.to_string()));
+        ports.chain(self.unix.iter().map(|(_, file)| ("local Redis clients", file.0.display().to_string()))).collect()
     }
 
     /// Returns the files that SIGHUP reloads.
@@ -291,15 +327,23 @@ impl Listener {
 
     /// Begins to accept clients on separate threads, for a node that has yet to start.
     pub(crate) fn open(self) -> Serving {
-        let Listener { redis, further, options, threads, .. } = self;
+        let Listener { redis, unix, further, options, threads, .. } = self;
         let cores = || std::thread::available_parallelism().map_or(1, usize::from);
         let threads = threads.unwrap_or_else(|| outboard_redis::default_threads(cores()));
         let ports = further.iter().map(|it| (it.port, it.advertised())).collect();
-        Serving::start(redis.advertised(), ports, async move |backend| {
-            let listener = tokio::net::TcpListener::from_std(redis.socket)?;
-            let further = further.into_iter().map(|it| Ok((it.port, tokio::net::TcpListener::from_std(it.socket)?)));
-            let further = further.collect::<std::io::Result<_>>()?;
-            outboard_redis::serve_on_ports(listener, further, options, backend, threads).await
+        let advertised = redis.as_ref().map_or(Advertised::NO_PORT, Socket::advertised);
+        Serving::start(advertised, ports, async move |backend| {
+            let (unix, file) = unix.unzip();
+            let mut sockets = Sockets::default();
+            for Socket { port, socket, .. } in redis.into_iter().chain(further) {
+                sockets = sockets.with_port(port, tokio::net::TcpListener::from_std(socket)?);
+            }
+            if let Some((socket, file)) = unix.zip(file.as_ref()) {
+                // A process has one such socket, and every connection refers to its path.
+                sockets =
+                    sockets.with_unix(file.0.display().to_string().leak(), tokio::net::UnixListener::from_std(socket)?);
+            }
+            outboard_redis::serve_on_sockets(sockets, options, backend, threads).await
         })
     }
 
@@ -321,21 +365,25 @@ fn usual_options(memory: MemoryBudget) -> Options {
 mod tests {
     use super::*;
 
+    fn places(text: &str) -> Vec<Places> {
+        vec![Places::parse(text).expect("valid")]
+    }
+
     fn options_error(args: RedisArgs) -> CliError {
         Listener::prepare(&args, MemoryBudget::default()).map(drop).expect_err("refused")
     }
 
     #[test]
     fn off_loopback_it_wants_tls_or_users_and_says_so() {
-        let error = options_error(RedisArgs { redis: Some(([0, 0, 0, 0], 0).into()), ..RedisArgs::default() });
+        let error = options_error(RedisArgs { redis: places("0.0.0.0:0"), ..RedisArgs::default() });
         assert_eq!(error.code, Code::Usage);
         assert!(error.message.contains("0.0.0.0:0") && error.help.is_some_and(|help| help.contains("--redis-users")));
     }
 
     #[test]
     fn half_of_what_tls_needs_and_settings_without_an_address_are_refused() {
-        let loopback = Some(([127, 0, 0, 1], 0).into());
-        let half = RedisArgs { redis: loopback, redis_cert: Some("x.pem".into()), ..RedisArgs::default() };
+        let loopback = places("127.0.0.1:0");
+        let half = RedisArgs { redis: loopback.clone(), redis_cert: Some("x.pem".into()), ..RedisArgs::default() };
         assert_eq!(options_error(half).code, Code::Usage);
         let stray = RedisArgs { redis_users: Some("users".into()), ..RedisArgs::default() };
         assert_eq!(options_error(stray).code, Code::Usage);
@@ -353,7 +401,7 @@ mod tests {
     }
 
     fn with_sentinel(address: [u8; 4]) -> RedisArgs {
-        let (redis, redis_sentinel) = (Some(([127, 0, 0, 1], 0).into()), Some((address, 0).into()));
+        let (redis, redis_sentinel) = (places("127.0.0.1:0"), Some((address, 0).into()));
         RedisArgs { redis, redis_sentinel, ..RedisArgs::default() }
     }
 
@@ -362,7 +410,9 @@ mod tests {
         let (at, usual) = (Endpoint::parse("db1:1"), with_sentinel([127, 0, 0, 1]));
         for (args, advice) in [
             (with_sentinel([0, 0, 0, 0]), "--redis-users"),
-            (RedisArgs { redis: None, ..usual.clone() }, "--redis IP:PORT"),
+            (RedisArgs { redis: places("/no/socket"), ..usual.clone() }, "--redis IP:PORT,PATH"),
+            (RedisArgs { redis_unixsocketperm: Some(0o770), ..usual.clone() }, "--redis PATH"),
+            (RedisArgs { redis: Vec::new(), ..usual.clone() }, "--redis IP:PORT"),
             (RedisArgs { redis_forwarded: at.clone(), ..RedisArgs::default() }, "--redis IP:PORT"),
             (RedisArgs { redis_sentinel_advertise: at.clone(), ..RedisArgs::default() }, "--redis-sentinel IP:PORT"),
             (
@@ -393,7 +443,7 @@ mod tests {
     #[test]
     fn a_taken_port_is_named() {
         let first = Listener::on_loopback(([127, 0, 0, 1], 0).into()).expect("free");
-        let error = options_error(RedisArgs { redis: Some(first.address()), ..RedisArgs::default() });
+        let error = options_error(RedisArgs { redis: places(&first.address().to_string()), ..RedisArgs::default() });
         assert_eq!(error.code, Code::AddressInUse);
         assert!(error.message.contains(&first.address().to_string()), "{}", error.message);
     }

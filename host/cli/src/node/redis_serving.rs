@@ -210,6 +210,10 @@ impl Backend for NodeBackend {
         self.tell(move |gateway| gateway.bound_stored_bytes(bound));
     }
 
+    fn set_has_clients(&self, has_clients: bool) {
+        self.tell(move |gateway| gateway.set_has_clients(has_clients));
+    }
+
     fn on_lookup(&self) {
         self.gateway().into_iter().for_each(Gateway::on_lookup);
     }

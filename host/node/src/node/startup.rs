@@ -178,6 +178,9 @@ impl NodeParts {
             LoopExit::Damaged(what) => (Next::Restart, DamagedTables::in_dir(&folder.dir).record(what)),
             LoopExit::Stopped | LoopExit::Removed(_) | LoopExit::Killed | LoopExit::Halted(_) => (Next::Ended, Ok(())),
         };
+        if let Next::Ended = next {
+            inputs.gateway.close();
+        }
         if let LoopExit::Removed(reason) = &ending {
             mark_removed(&folder.dir, reason).unwrap_or_else(
                 |error| tracing::warn!(%error, "cannot record in the data directory that this node was removed"),

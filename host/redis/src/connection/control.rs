@@ -251,11 +251,34 @@ impl Connection {
         let was_open = self.stage == Stage::Open;
         if was_open {
             listener.log_event(LogTopic::Moved, self.info.peer, format_args!("closing the connection: {why}"));
-            self.close();
-            self.stop_waiting();
-            self.wake();
+            self.close_after_replies();
         }
         was_open
+    }
+
+    /// Takes a step towards the end of the connection, because the node is leaving. Returns whether
+    /// the node has to stay for it.
+    ///
+    /// Some libraries repeat a whole pipeline if a part of it gets no replies. So the connection ends
+    /// between two pipelines, unless it `is_urgent`.
+    pub(crate) fn drain(&mut self, is_urgent: bool) -> bool {
+        let is_between =
+            || self.intake.is_empty() && !self.socket.transport.has_input() && self.session.transaction.is_none();
+        if self.stage == Stage::Open && (is_urgent || self.session.wait.is_some() || is_between()) {
+            self.close_after_replies();
+        }
+        match self.stage {
+            Stage::Open | Stage::Ending { .. } => true,
+            // If a busy client sent more after the end of the process, it might lose its last replies.
+            Stage::Lingering { since } => since.duration_since(self.info.active) < LINGER && since.elapsed() < LINGER,
+            Stage::Over => false,
+        }
+    }
+
+    fn close_after_replies(&mut self) {
+        self.close();
+        self.session.wait.iter().for_each(|wait| wait.signal.send(Stop::Dismissed));
+        self.wake();
     }
 
     /// Closes the connection at once and logs the reason. Any thread may call this.

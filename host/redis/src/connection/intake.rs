@@ -85,6 +85,11 @@ impl Intake {
         }))
     }
 
+    /// Returns whether all that was received has started.
+    pub(super) fn is_empty(&self) -> bool {
+        self.waiting.is_none() && self.input.unused().is_empty() && !self.input.has_backlog()
+    }
+
     /// Returns the memory of the received bytes and of the waiting command, in bytes.
     pub(super) fn held_bytes(&self) -> usize {
         self.input.held_bytes() + self.waiting.as_ref().map_or(0, ParsedCommand::held_bytes)

@@ -41,6 +41,7 @@ use crate::commands::dispatch::active::ActiveCommands;
 use crate::commands::handlers::client::end_session;
 use crate::features::blocking::Stop;
 use crate::features::subscriptions::unread::UnreadMessages;
+use crate::protocol::stream::Address;
 use crate::protocol::transport::Transport;
 use crate::replies::Replies;
 use crate::replies::route::ReplyRoute;
@@ -54,7 +55,6 @@ use outboard_wire::listeners::Port;
 use refusal::Refusal;
 use socket::Socket;
 use std::io;
-use std::net::SocketAddr;
 use std::pin::pin;
 use std::sync::Arc;
 use std::task::{Context, Poll, Waker};
@@ -108,8 +108,8 @@ impl Connection {
     pub(crate) fn new(
         transport: Transport,
         route: Arc<ReplyRoute>,
-        peer: SocketAddr,
-        local: SocketAddr,
+        peer: Address,
+        local: Address,
         listener: &ListenerState,
     ) -> Connection {
         let now = Instant::now();

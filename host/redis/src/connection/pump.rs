@@ -251,7 +251,7 @@ impl Connection {
             if expected.kind.describes_engine() {
                 commands = tables.current(listener);
             }
-            if matches!(completion, Completion::Abandoned) {
+            if matches!(completion, Completion::Abandoned) && self.stage == Stage::Open {
                 self.stop_reading(Stage::Ending { by_client: true });
             }
             respond(&mut self.call(turn, &commands), expected, completion);

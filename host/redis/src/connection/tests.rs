@@ -3,6 +3,7 @@
 use super::Stage;
 use crate::backend::Backend;
 use crate::options::{Options, tls_from_pem};
+use crate::protocol::stream::{Address, Stream};
 use crate::protocol::transport::Transport;
 use crate::server::accept::register;
 use crate::testing::{certificate, manifest};
@@ -54,6 +55,7 @@ impl Pair {
         let address = listener.local_addr().expect("the listener is bound");
         let client = TcpStream::connect(address).await.expect("the listener accepts connections");
         let (stream, peer) = listener.accept().await.expect("the client has connected");
+        let stream = Stream::Tcp(stream);
         let transport = if tls {
             let (certificate, key) = certificate();
             let config = tls_from_pem(certificate.as_bytes(), key.as_bytes()).expect("a pair");
@@ -62,7 +64,7 @@ impl Pair {
             Transport::plain(stream)
         };
         let worker = Worker::new(Common::new(Options::default(), address, 1, 0), 0, Large);
-        let shared = register(&worker, 0, 1, transport, peer, address);
+        let shared = register(&worker, 0, 1, transport, Address::Tcp(peer), Address::Tcp(address));
         worker.adopt(1, shared.clone());
         Pair { worker, shared, client, created }
     }

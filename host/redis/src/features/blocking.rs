@@ -19,6 +19,8 @@ use tokio::sync::Notify;
 pub(crate) enum Stop {
     /// It has closed the connection.
     Left,
+    /// The listener closes the connection, after the reply to an attempt that is in progress.
+    Dismissed,
     /// CLIENT UNBLOCK, with the reply of a timeout.
     Timeout,
     /// CLIENT UNBLOCK, with an error.

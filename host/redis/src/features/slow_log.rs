@@ -3,10 +3,10 @@
 
 use crate::lock::Lock;
 use crate::protocol::input;
+use crate::protocol::stream::Address;
 use bytes::Bytes;
 use outboard_resp::{Protocol, Writer};
 use std::collections::VecDeque;
-use std::net::SocketAddr;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicI64, Ordering};
 use std::time::{Duration, SystemTime};
@@ -37,7 +37,7 @@ struct Entry {
     at: SystemTime,
     time_us: i64,
     words: Words,
-    peer: SocketAddr,
+    peer: Address,
     client_name: String,
 }
 
@@ -57,7 +57,7 @@ impl Default for SlowLog {
 
 impl SlowLog {
     /// Adds a command, given as the bytes that were received, if it was slow.
-    pub(crate) fn add(&self, command: Bytes, time: Duration, peer: SocketAddr, client_name: &str) {
+    pub(crate) fn add(&self, command: Bytes, time: Duration, peer: Address, client_name: &str) {
         let time_us = i64::try_from(time.as_micros()).unwrap_or(i64::MAX);
         if !(0..=time_us).contains(&self.threshold_us()) {
             return;

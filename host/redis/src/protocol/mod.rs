@@ -2,7 +2,7 @@
 //!
 //! | file | job |
 //! | --- | --- |
-//! | `transport` | the socket, with or without TLS |
+//! | `transport` `stream` | the socket, for TCP or Unix, and with or without TLS |
 //! | `input` | received bytes, and the requests in them |
 //! | `request` `inline` `http` | the parsers of arrays, of inline commands, and of stray HTTP |
 //! | `output` | replies that the socket has not accepted; `outboard_resp` encodes them |
@@ -12,6 +12,7 @@ mod inline;
 pub(crate) mod input;
 pub(crate) mod output;
 pub(crate) mod request;
+pub(crate) mod stream;
 pub(crate) mod transport;
 
 pub(crate) use outboard_wire::glob;

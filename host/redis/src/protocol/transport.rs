@@ -1,14 +1,12 @@
 //! The byte stream of a connection, with or without TLS. No method blocks: an operation that is not
 //! possible now is repeated when the socket is ready.
 
+use super::stream::Stream;
 use bytes::{BufMut, BytesMut};
 use outboard_wire::limits::redis::READ_BYTES;
 use rustls::ServerConnection;
 use std::io::{self, BufRead, ErrorKind, IoSlice, Write};
-use std::pin::{Pin, pin};
 use std::task::{Context, Poll, Waker, ready};
-use tokio::io::{AsyncReadExt, AsyncWrite, Interest};
-use tokio::net::TcpStream;
 
 /// Maximum number of bytes that one read takes from a TLS socket: about one TLS record.
 const TLS_READ_BYTES: usize = 17 << 10;
@@ -16,23 +14,23 @@ const TLS_READ_BYTES: usize = 17 << 10;
 /// A plain or encrypted connection.
 pub(crate) enum Transport {
     /// Without TLS.
-    Plain(TcpStream),
+    Plain(Stream),
     /// With TLS.
     Tls(Box<Tls>),
 }
 
 /// A socket with its TLS session.
 pub(crate) struct Tls {
-    stream: TcpStream,
+    stream: Stream,
     session: ServerConnection,
 }
 
 impl Transport {
-    pub(crate) fn plain(stream: TcpStream) -> Transport {
+    pub(crate) fn plain(stream: Stream) -> Transport {
         Transport::Plain(stream)
     }
 
-    pub(crate) fn tls(stream: TcpStream, session: ServerConnection) -> Transport {
+    pub(crate) fn tls(stream: Stream, session: ServerConnection) -> Transport {
         Transport::Tls(Box::new(Tls { stream, session }))
     }
 
@@ -45,7 +43,7 @@ impl Transport {
         bytes_max: usize,
     ) -> Poll<io::Result<usize>> {
         match self {
-            Transport::Plain(stream) => pin!(stream.read_buf(&mut into.limit(bytes_max))).poll(cx),
+            Transport::Plain(stream) => stream.poll_read(cx, &mut into.limit(bytes_max)),
             Transport::Tls(tls) => tls.poll_read(cx, into),
         }
     }
@@ -54,8 +52,8 @@ impl Transport {
     pub(crate) fn write(&mut self, buffers: &[IoSlice<'_>]) -> io::Result<usize> {
         match self {
             Transport::Plain(stream) => match buffers {
-                [one] => stream.try_write(one),
-                several => stream.try_write_vectored(several),
+                [one] => stream.write(one),
+                several => stream.write_vectored(several),
             },
             Transport::Tls(tls) => tls.write(buffers),
         }
@@ -96,12 +94,12 @@ impl Transport {
                 Ok(()) => {}
             }
         }
-        Pin::new(self.stream_mut()).poll_shutdown(cx)
+        self.stream_mut().poll_shutdown(cx)
     }
 
     /// Returns whether the end of the stream has arrived, even if data before it is still unread.
     pub(crate) fn is_closed_by_peer(&self) -> bool {
-        match pin!(self.stream().ready(Interest::READABLE)).poll(&mut Context::from_waker(Waker::noop())) {
+        match self.stream().poll_readable(&mut Context::from_waker(Waker::noop())) {
             Poll::Ready(Ok(ready)) => ready.is_read_closed(),
             Poll::Ready(Err(_)) => true,
             Poll::Pending => false,
@@ -121,14 +119,14 @@ impl Transport {
         }
     }
 
-    fn stream(&self) -> &TcpStream {
+    fn stream(&self) -> &Stream {
         match self {
             Transport::Plain(stream) => stream,
             Transport::Tls(tls) => &tls.stream,
         }
     }
 
-    fn stream_mut(&mut self) -> &mut TcpStream {
+    fn stream_mut(&mut self) -> &mut Stream {
         match self {
             Transport::Plain(stream) => stream,
             Transport::Tls(tls) => &mut tls.stream,
@@ -145,7 +143,7 @@ impl Tls {
                 return Poll::Ready(Ok(into.len() - before));
             }
             let mut encrypted = BytesMut::with_capacity(TLS_READ_BYTES);
-            if ready!(pin!(self.stream.read_buf(&mut encrypted)).poll(cx))? == 0 {
+            if ready!(self.stream.poll_read(cx, &mut encrypted))? == 0 {
                 return Poll::Ready(Ok(0));
             }
             self.decrypt(&encrypted, into)?;
@@ -200,25 +198,8 @@ impl Tls {
 
     fn flush(&mut self) -> io::Result<()> {
         while self.session.wants_write() {
-            self.session.write_tls(&mut Socket(&self.stream))?;
+            self.session.write_tls(&mut self.stream)?;
         }
-        Ok(())
-    }
-}
-
-/// Writes to the socket on behalf of rustls.
-struct Socket<'a>(&'a TcpStream);
-
-impl Write for Socket<'_> {
-    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
-        self.0.try_write(bytes)
-    }
-
-    fn write_vectored(&mut self, buffers: &[IoSlice<'_>]) -> io::Result<usize> {
-        self.0.try_write_vectored(buffers)
-    }
-
-    fn flush(&mut self) -> io::Result<()> {
         Ok(())
     }
 }

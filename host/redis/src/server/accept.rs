@@ -1,10 +1,12 @@
 //! Accepts connections, and hands each to the thread that has the fewest. One thread does this for
 //! all, so the IDs and the limits on connections need no agreement between threads.
 
+use super::sockets::Sockets;
 use crate::access::newcomers::Newcomers;
 use crate::access::source::Source;
 use crate::connection::Connection;
 use crate::lock::FairLock;
+use crate::protocol::stream::{Address, Stream};
 use crate::protocol::transport::Transport;
 use crate::replies::route::ReplyRoute;
 use crate::state::clients::Clients;
@@ -12,16 +14,12 @@ use crate::state::log_throttle::LogTopic;
 use crate::worker::Worker;
 use crate::worker::connections::ConnectionRef;
 use outboard_wire::limits::redis::{ACCEPT_PAUSE, FILES_RESERVED, KEEPALIVE, NEWCOMERS_PER_SOURCE_MAX};
-use outboard_wire::listeners::Port;
 use rustls::ServerConnection;
 use std::convert::Infallible;
 use std::future::poll_fn;
-use std::io;
-use std::net::SocketAddr;
-use std::rc::Rc;
+use std::io::Write;
 use std::sync::Arc;
-use std::task::{Context, Poll};
-use tokio::net::{TcpListener, TcpStream};
+use tokio::net::TcpStream;
 use tokio::runtime::Handle;
 use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
 
@@ -39,28 +37,6 @@ impl Entrance {
     pub(crate) fn open() -> (Entrance, Arrivals) {
         let (connections, arrivals) = unbounded_channel();
         (Entrance { runtime: Handle::current(), connections }, arrivals)
-    }
-}
-
-/// The sockets of all ports.
-pub(crate) struct Sockets(Vec<(Port, TcpListener)>);
-
-impl Sockets {
-    pub(crate) fn new(redis: TcpListener, mut further: Vec<(Port, TcpListener)>) -> Sockets {
-        further.push((Port::Redis, redis));
-        Sockets(further)
-    }
-
-    /// Accepts a connection. The ports take turns, so that a busy one does not delay the others.
-    fn poll_accept(&mut self, cx: &mut Context<'_>) -> Poll<io::Result<(Port, TcpStream, SocketAddr)>> {
-        for _ in 0..self.0.len() {
-            self.0.rotate_left(1);
-            let (port, socket) = &self.0[0];
-            if let Poll::Ready(accepted) = socket.poll_accept(cx) {
-                return Poll::Ready(accepted.map(|(stream, peer)| (*port, stream, peer)));
-            }
-        }
-        Poll::Pending
     }
 }
 
@@ -85,42 +61,55 @@ pub(crate) fn allow_files(connections_max: usize) -> usize {
 }
 
 /// Accepts connections for the threads with these entrances.
-pub(crate) async fn accept(worker: Rc<Worker>, mut sockets: Sockets, entrances: Vec<Entrance>) -> Infallible {
-    let mut last_id = 0;
-    loop {
-        let (thread, accepted) = poll_fn(|cx| {
-            let thread = worker.clients.next_thread();
-            // A socket reports its events to the runtime that is current when it is accepted.
-            let _runtime = entrances[thread].runtime.enter();
-            sockets.poll_accept(cx).map(|accepted| (thread, accepted))
-        })
-        .await;
-        match accepted {
-            Ok((port, stream, peer)) => {
-                let Some((transport, local)) = welcome(&worker, stream, peer) else { continue };
-                last_id += 1;
-                let connection = register(&worker, thread, last_id, transport, peer, local);
-                connection.lock().set_port(port);
-                // An error means that the thread has ended, which ends the listener.
-                entrances[thread].connections.send((last_id, connection)).ok();
-            }
-            Err(error) => {
-                let address = worker.listener.shared.address;
-                worker.listener.log_event(
-                    LogTopic::Accept,
-                    address,
-                    format_args!("cannot accept a connection: {error}"),
-                );
-                // The most likely cause is that too many files are open.
-                close_newcomer(&worker, Newcomers::busiest);
-                tokio::time::sleep(ACCEPT_PAUSE).await;
+pub(crate) struct Acceptor {
+    pub(super) sockets: Sockets,
+    entrances: Vec<Entrance>,
+    last_id: u64,
+}
+
+impl Acceptor {
+    pub(super) fn new(sockets: Sockets, entrances: Vec<Entrance>) -> Acceptor {
+        Acceptor { sockets, entrances, last_id: 0 }
+    }
+
+    /// Accepts connections until the future is dropped.
+    pub(super) async fn accept(&mut self, worker: &Worker) -> Infallible {
+        let Acceptor { sockets, entrances, last_id } = self;
+        loop {
+            let (thread, accepted) = poll_fn(|cx| {
+                let thread = worker.clients.next_thread();
+                // A socket reports its events to the runtime that is current when it is accepted.
+                let _runtime = entrances[thread].runtime.enter();
+                sockets.poll_accept(cx).map(|accepted| (thread, accepted))
+            })
+            .await;
+            match accepted {
+                Ok((port, stream, peer)) => {
+                    let Some((transport, local)) = welcome(worker, stream, peer) else { continue };
+                    *last_id += 1;
+                    let connection = register(worker, thread, *last_id, transport, peer, local);
+                    connection.lock().set_port(port);
+                    // An error means that the thread has ended, which ends the listener.
+                    entrances[thread].connections.send((*last_id, connection)).ok();
+                }
+                Err(error) => {
+                    let address = Address::Tcp(worker.listener.shared.address);
+                    worker.listener.log_event(
+                        LogTopic::Accept,
+                        address,
+                        format_args!("cannot accept a connection: {error}"),
+                    );
+                    // The most likely cause is that too many files are open.
+                    close_newcomer(worker, Newcomers::busiest);
+                    tokio::time::sleep(ACCEPT_PAUSE).await;
+                }
             }
         }
     }
 }
 
 /// Prepares the socket of a client that can be served, and returns it with its local address.
-fn welcome(worker: &Worker, stream: TcpStream, peer: SocketAddr) -> Option<(Transport, SocketAddr)> {
+fn welcome(worker: &Worker, mut stream: Stream, peer: Address) -> Option<(Transport, Address)> {
     if !make_room(worker, peer.into()) {
         worker.listener.counters.rejected.add(1);
         let limit = worker.listener.options.connections_max;
@@ -129,16 +118,17 @@ fn welcome(worker: &Worker, stream: TcpStream, peer: SocketAddr) -> Option<(Tran
             peer,
             format_args!("connection refused: the limit of {limit} connections is reached"),
         );
-        if worker.listener.options.tls.is_none() {
+        if worker.listener.options.tls.is_none() || peer.tcp().is_none() {
             // The connection is closed even if the client does not get the reason.
-            stream.try_write(b"-ERR max number of clients reached\r\n").ok();
+            stream.write_all(b"-ERR max number of clients reached\r\n").ok();
         }
         return None;
     }
+    let Stream::Tcp(tcp) = &stream else { return Some((Transport::plain(stream), peer)) };
     // These options are not essential, so errors are ignored.
-    stream.set_nodelay(true).ok();
-    keep_alive(&stream).ok();
-    let local = stream.local_addr().unwrap_or(worker.listener.shared.address);
+    tcp.set_nodelay(true).ok();
+    keep_alive(tcp).ok();
+    let local = Address::Tcp(tcp.local_addr().unwrap_or(worker.listener.shared.address));
     match worker.listener.shared.credentials.tls().map(ServerConnection::new) {
         None => Some((Transport::plain(stream), local)),
         Some(Ok(session)) => Some((Transport::tls(stream, session), local)),
@@ -155,8 +145,8 @@ pub(crate) fn register(
     thread: usize,
     id: u64,
     transport: Transport,
-    peer: SocketAddr,
-    local: SocketAddr,
+    peer: Address,
+    local: Address,
 ) -> ConnectionRef {
     let route = ReplyRoute::new(&worker.listener.shared.threads[thread].inbox, id);
     let connection = Arc::new(FairLock::new(Connection::new(transport, route, peer, local, &worker.listener)));

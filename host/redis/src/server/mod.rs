@@ -1,19 +1,22 @@
-//! Starts and stops the threads of a listener. The first one accepts connections (`accept`), and
-//! each runs the same tasks (`run`).
+//! Starts and stops the threads of a listener. The first one accepts connections (`sockets`,
+//! `accept`) until the node leaves (`drain`), and each runs the same tasks (`run`).
 
 pub(crate) mod accept;
+mod drain;
 mod run;
+mod sockets;
+
+pub use sockets::Sockets;
 
 use crate::backend::Backend;
 use crate::options::Options;
 use crate::worker::{Common, Worker};
-use accept::{Entrance, Sockets, allow_files};
+use accept::{Acceptor, Entrance, allow_files};
 use outboard_wire::limits::redis::{THREADS_DEFAULT_MAX, THREADS_MAX};
 use outboard_wire::listeners::Port;
 use std::convert::Infallible;
 use std::future::poll_fn;
 use std::io;
-use std::net::SocketAddr;
 use std::task::Poll;
 use std::thread::JoinHandle;
 use tokio::net::TcpListener;
@@ -26,8 +29,9 @@ use tokio::sync::oneshot;
 /// delay the event loop of the node. Call [`check_exposure`](crate::check_exposure) first to check
 /// that the options are safe for the address of the listener.
 pub async fn serve(listener: TcpListener, options: Options, backend: impl Backend) -> Infallible {
-    let common = share(&listener, options, &backend, 1);
-    run_first(common, Sockets::new(listener, Vec::new()), backend, Vec::new()).await
+    let sockets = Sockets::default().with_port(Port::Redis, listener);
+    let common = share(&sockets, options, &backend, 1);
+    run_first(common, sockets, backend, Vec::new()).await
 }
 
 /// Like [`serve`], on this many threads: the current one, and others whose names are its name with
@@ -41,14 +45,12 @@ pub async fn serve_on_threads(
     backend: impl Backend + Send,
     threads: usize,
 ) -> io::Result<Infallible> {
-    serve_on_ports(listener, Vec::new(), options, backend, threads).await
+    serve_on_sockets(Sockets::default().with_port(Port::Redis, listener), options, backend, threads).await
 }
 
-/// Like [`serve_on_threads`], with further ports. All ports share the threads, the certificate, the
-/// users and the limits. Call [`check_exposure`](crate::check_exposure) for each of them.
-pub async fn serve_on_ports(
-    listener: TcpListener,
-    further: Vec<(Port, TcpListener)>,
+/// Like [`serve_on_threads`], on any number of sockets.
+pub async fn serve_on_sockets(
+    sockets: Sockets,
     options: Options,
     backend: impl Backend + Send,
     threads: usize,
@@ -57,14 +59,14 @@ pub async fn serve_on_ports(
         let text = format!("a listener has 1 to {THREADS_MAX} threads, not {threads}");
         return Err(io::Error::new(io::ErrorKind::InvalidInput, text));
     }
-    let common = share(&listener, options, &backend, threads);
+    let common = share(&sockets, options, &backend, threads);
     let mut others = OtherThreads::default();
     let mut entrances = Vec::new();
     for thread in 1..threads {
         entrances.push(others.start(common.clone(), thread, backend.clone()).await?);
     }
     tokio::select! {
-        never = run_first(common, Sockets::new(listener, further), backend, entrances) => Ok(never),
+        never = run_first(common, sockets, backend, entrances) => Ok(never),
         () = others.until_one_ends() => panic!("a thread of the Redis listener has panicked"),
     }
 }
@@ -75,10 +77,9 @@ pub fn default_threads(cores: usize) -> usize {
     (cores / 2).clamp(1, THREADS_DEFAULT_MAX)
 }
 
-fn share(listener: &TcpListener, mut options: Options, backend: &impl Backend, threads: usize) -> Common {
-    let address = listener.local_addr().unwrap_or_else(|_| SocketAddr::from(([0, 0, 0, 0], 0)));
+fn share(sockets: &Sockets, mut options: Options, backend: &impl Backend, threads: usize) -> Common {
     options.connections_max = allow_files(options.connections_max);
-    let common = Common::new(options, address, threads, backend.summary().time_us);
+    let common = Common::new(options, sockets.address(), threads, backend.summary().time_us);
     let replies = common.shared.threads[0].inbox.quota.clone();
     backend.watch_unread_replies(Box::new(move || replies.overdraft()));
     common
@@ -93,7 +94,7 @@ async fn run_first(
 ) -> Infallible {
     let (own, arrivals) = Entrance::open();
     entrances.insert(0, own);
-    run::run(Worker::new(common, 0, backend), arrivals, Some((sockets, entrances))).await
+    run::run(Worker::new(common, 0, backend), arrivals, Some(Acceptor::new(sockets, entrances))).await
 }
 
 /// The threads after the first. They end when this is dropped.

@@ -1,7 +1,8 @@
 //! The tasks of one thread: serving its connections, submitting their requests, delivering the
 //! responses, and closing connections that time out.
 
-use super::accept::{Arrivals, Entrance, Sockets, accept};
+use super::accept::{Acceptor, Arrivals};
+use super::drain::admit_or_drain;
 use crate::replies::inbox::{Completion, Ticket};
 use crate::tasks::acl::{run_acl_of_admins, run_acl_of_clients};
 use crate::tasks::blocking::run_blocking;
@@ -30,14 +31,14 @@ use std::task::{Context, Poll};
 use std::time::Instant;
 use tokio::task::{JoinSet, LocalSet, spawn_local};
 
-/// Runs the tasks of a thread until the future is dropped. The first thread has the sockets and the
-/// entrances of all threads, and also runs the tasks that the listener has only once.
-pub(crate) async fn run(worker: Worker, arrivals: Arrivals, sockets: Option<(Sockets, Vec<Entrance>)>) -> Infallible {
+/// Runs the tasks of a thread until the future is dropped. The first thread accepts the connections
+/// of all threads, and also runs the tasks that the listener has only once.
+pub(crate) async fn run(worker: Worker, arrivals: Arrivals, acceptor: Option<Acceptor>) -> Infallible {
     let worker = Rc::new(worker);
     let tasks = LocalSet::new();
     let mut running = JoinSet::new();
-    if let Some((sockets, entrances)) = sockets {
-        running.spawn_local_on(accept(worker.clone(), sockets, entrances), &tasks);
+    if let Some(acceptor) = acceptor {
+        running.spawn_local_on(admit_or_drain(worker.clone(), acceptor), &tasks);
         running.spawn_local_on(count_all_pages(worker.clone()), &tasks);
         running.spawn_local_on(reload(worker.clone()), &tasks);
         running.spawn_local_on(follow_users(worker.clone()), &tasks);

@@ -1,8 +1,8 @@
 //! What commands can learn about the connections of all threads.
 
 use crate::access::user::UserId;
+use crate::protocol::stream::Address;
 use std::collections::BTreeSet;
-use std::net::SocketAddr;
 use std::time::Duration;
 
 /// The open connections, without a way to lock one: a command runs while its own is locked.
@@ -28,8 +28,8 @@ pub(crate) struct ClientFacts {
     pub(crate) id: u64,
     pub(crate) kind: ClientType,
     pub(crate) user: Option<UserId>,
-    pub(crate) peer: SocketAddr,
-    pub(crate) local: SocketAddr,
+    pub(crate) peer: Address,
+    pub(crate) local: Address,
     pub(crate) age: Duration,
 }
 
@@ -48,7 +48,7 @@ pub(crate) struct Wanted {
 
 impl Wanted {
     pub(crate) fn has(&self, client: &ClientFacts) -> bool {
-        let is_at = |wanted: &Option<String>, address| wanted.as_ref().is_none_or(|text| text.parse() == Ok(address));
+        let is_at = |wanted: &Option<String>, address: Address| wanted.as_ref().is_none_or(|text| address.is(text));
         self.ids.as_ref().is_none_or(|ids| ids.contains(&client.id))
             && self.except_id != Some(client.id)
             && self.kind.is_none_or(|kind| kind == client.kind)

@@ -18,6 +18,7 @@ use crate::features::subscriptions::list::ChannelList;
 use crate::features::tracking::Tracking;
 use crate::memory::MemoryQuota;
 use crate::options::Options;
+use crate::protocol::stream::Address;
 use crate::replies::inbox::{Inbox, Ticket};
 use bytes::BytesMut;
 use clients::{KillReply, Wanted};
@@ -30,7 +31,6 @@ use outboard_wire::listeners::{Endpoint, Port};
 use shared::SharedState;
 use std::cell::RefCell;
 use std::fmt;
-use std::net::SocketAddr;
 use std::sync::{Arc, Weak};
 use std::time::{Duration, Instant};
 use tokio::sync::{Notify, oneshot};
@@ -211,7 +211,7 @@ impl ListenerState {
     }
 
     /// Logs a warning about a client, unless there was one on the same topic a moment ago.
-    pub(crate) fn log_event(&self, topic: LogTopic, peer: SocketAddr, what: fmt::Arguments<'_>) {
+    pub(crate) fn log_event(&self, topic: LogTopic, peer: Address, what: fmt::Arguments<'_>) {
         let allowed = self.shared.log_throttle.lock().allow(topic, Instant::now());
         if let Some(unsaid) = allowed {
             tracing::warn!(%peer, suppressed = unsaid, "Redis client: {what}");

@@ -274,7 +274,9 @@ impl Task {
     /// Ends the command without a result: with `at_timeout`, unless it was stopped otherwise.
     fn give_up(&self, at_timeout: Response) {
         match self.command.signal.get() {
-            Some(Stop::Left) => self.worker.listener.inbox.push(self.command.ticket, Completion::Abandoned),
+            Some(Stop::Left | Stop::Dismissed) => {
+                self.worker.listener.inbox.push(self.command.ticket, Completion::Abandoned)
+            }
             Some(Stop::Error) => self.answer(Response::Rejected(UNBLOCKED.into())),
             Some(Stop::Timeout) | None => self.answer(at_timeout),
         }

@@ -2,7 +2,7 @@
 //! `redis-server` for comparison.
 
 use crate::fake::{Fake, Order};
-use outboard_redis::{Options, serve_on_ports};
+use outboard_redis::{Options, Sockets, serve_on_sockets};
 use outboard_test_support::{RedisServer, Value};
 use outboard_wire::listeners::Port;
 use std::collections::BTreeMap;
@@ -58,8 +58,10 @@ impl Server {
                 }
                 let addresses = further.iter().map(|(port, socket)| (*port, address(socket))).collect();
                 tell.send((address(&listener), addresses)).expect("the test is waiting");
+                let sockets = Sockets::default().with_port(Port::Redis, listener);
+                let sockets = further.into_iter().fold(sockets, |all, (port, socket)| all.with_port(port, socket));
                 tokio::select! {
-                    ended = serve_on_ports(listener, further, options, backend, threads) => panic!("{ended:?}"),
+                    ended = serve_on_sockets(sockets, options, backend, threads) => panic!("{ended:?}"),
                     _ = stopped => {}
                 }
             });

@@ -14,7 +14,8 @@
 //! | `handlers` | process the requests, and propose their entries |
 //! | `status` | reads all state for reports |
 //! | `upkeep` | calls the duties, and carries out what they return |
-//! | `shutdown` | hands over leadership, and ends the node |
+//! | `shutdown` | ends the node |
+//! | `planned` | hands over leadership, and prepares the removal of a member |
 //! | `server` | proposes entries, and parks and answers requests |
 //! | `users` | judges a command again if its Redis user has changed |
 //! | `duties` | decide the work that no request causes |
@@ -40,6 +41,7 @@ mod duties;
 mod format_levels;
 mod handlers;
 mod node;
+mod planned;
 mod router;
 mod server;
 mod shutdown;
@@ -57,10 +59,11 @@ use crate::settings::{CoreSettings, STATE_HASH_TICKS};
 use duties::Duties;
 use duties::observations::note_control_change;
 use duties::snapshots::cluster_state;
+use duties::succession;
 use handlers::forwarding::{self, Forwarder};
 use handlers::local::LocalRequests;
 use handlers::writes::{self, Writes};
-use handlers::{Handlers, admin, members, positions, reads, time_step};
+use handlers::{Handlers, members, positions, reads, time_step};
 use node::NodeState;
 use outboard_raft::{Envelope, Index, NodeId, Raft, Ready};
 use outboard_sandbox::Component;
@@ -69,13 +72,14 @@ use outboard_state::state_machine::StateMachine;
 use outboard_wire::catch_up::ClusterState;
 use outboard_wire::client::{NodeAddress, Response};
 use outboard_wire::command::ENTRY_LIMITS_LEVEL;
-use outboard_wire::gateway::NodeSummary;
+use outboard_wire::gateway::{NodeSummary, Service};
 use outboard_wire::health::{FaultCause, MemberFault};
 use outboard_wire::listeners::{Advertised, FurtherPorts};
 use outboard_wire::metrics::NodeReport;
 use outboard_wire::peer::{PeerMessage, StateReport};
 use outboard_wire::redis_users::RedisUsers;
 use outboard_wire::status::NodeStatus;
+use outboard_wire::succession::SuccessionMessage;
 use router::Router;
 use server::Server;
 use status::StatusFacts;
@@ -191,10 +195,8 @@ impl Core {
             Event::Answered { request: OwnRequest::ChangeStep(step), .. } => {
                 duties.engine_change.on_step_ended(step, now)
             }
-            Event::Stop => {
-                node.lifecycle.stop(now);
-                shutdown::hand_over(&mut server.node);
-            }
+            Event::HasClients(has_clients) => node.lifecycle.has_clients = has_clients,
+            Event::Stop => node.lifecycle.stop(now),
         }
     }
 
@@ -233,11 +235,11 @@ impl Core {
         } else {
             node.clock.on_follower()
         }
-        shutdown::hand_over(&mut self.server.node);
         upkeep::on_flush(&mut self.server, &mut self.duties, out);
         self.router(out).release();
         let steps = self.duties.housekeeping.resume(&self.server.node);
         upkeep::run_housekeeping(&mut self.server, steps, &mut self.duties.housekeeping, out);
+        planned::advance(&mut self.server, &mut self.duties, out);
         loop {
             // The end of earlier reads, in the last turn, can be what others wait for.
             let lost = reads::start_reads(&mut self.server);
@@ -250,7 +252,7 @@ impl Core {
         }
         self.router(out).on_leader_change();
         self.duties.snapshots.discard_unneeded(out);
-        admin::finish_transfer(&mut self.server);
+        planned::finish_transfer(&mut self.server);
         shutdown::maybe_end(&mut self.server, out);
     }
 
@@ -370,6 +372,16 @@ impl Core {
             }
             PeerMessage::ReadLease(message) => {
                 out.extend(node.read_lease.on_message(&node.raft, from, message, node.now.mono_us))
+            }
+            PeerMessage::Succession(SuccessionMessage::Ask { applied, is_retired }) => {
+                if is_retired && node.raft.leader() == Some(from) {
+                    node.lifecycle.retire(node.now);
+                }
+                let answer = succession::answer(node, Index(applied), duties.state_check.is_isolated());
+                out.push(Action::SendPeer { to: from, message: PeerMessage::Succession(answer) });
+            }
+            PeerMessage::Succession(SuccessionMessage::Answer { obstacle, has_clients }) => {
+                duties.succession.on_answer(from, obstacle, has_clients)
             }
             PeerMessage::ReadLocally { ticket, index, time_ms } => {
                 forwarding::on_read_locally(server, ticket, index, time_ms, out)
@@ -510,8 +522,9 @@ impl Core {
         out: &mut Vec<Action>,
     ) {
         let (node, duties) = (&self.server.node, &mut self.duties);
-        let takes_clients =
-            !node.lifecycle.is_stopping() && !duties.state_check.is_isolated() && !duties.health.own().is_withdrawn;
+        let takes_clients = node.lifecycle.service(node.now) == Service::Open
+            && !duties.state_check.is_isolated()
+            && !duties.health.own().is_withdrawn;
         if !node.lifecycle.has_ended() {
             duties.listeners.announce(node, address.filter(|_| takes_clients), ports, has_lookups, out);
         }

@@ -8,7 +8,7 @@ use crate::lifecycle::Lifecycle;
 use crate::read_lease::ReadLease;
 use crate::reply::ReplyHandle;
 use crate::settings::CoreSettings;
-use outboard_raft::{Index, NodeId, Position, Raft, RoleKind};
+use outboard_raft::{Index, NodeId, PeerProgress, Position, Raft, RoleKind};
 use outboard_sandbox::Component;
 use outboard_state::component_store::ComponentStore;
 use outboard_state::control::Control;
@@ -168,6 +168,17 @@ impl NodeState {
     /// Whether this leader has applied all entries of earlier leaders.
     pub(super) fn has_applied_earlier_terms(&self) -> bool {
         self.raft.term_at(self.raft.applied()) == Some(self.raft.term())
+    }
+
+    /// What this leader knows about another member.
+    pub(super) fn progress_of(&self, peer: NodeId) -> Option<PeerProgress> {
+        self.raft.progress().into_iter().find(|progress| progress.id == peer)
+    }
+
+    /// Whether this leader takes no more entries, because another node is about to lead. After the
+    /// entry that ends its vote, it would not learn their outcome, and its successor might lack them.
+    pub(super) fn is_handing_over(&self) -> bool {
+        self.raft.is_transferring() || self.is_leader() && !self.raft.membership().is_voter(self.raft.id())
     }
 
     /// All other nodes in the directory.

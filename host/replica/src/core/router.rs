@@ -169,7 +169,7 @@ impl Router<'_> {
             }
             (RequestBody::Transaction(request), Leader::Here) => writes.process_transaction(server, request, context),
             (RequestBody::Update(update), Leader::Here) => updates::process_update(server, update, context),
-            (RequestBody::Admin(request), Leader::Here) => admin::process(server, duties, request, context),
+            (RequestBody::Admin(request), Leader::Here) => admin::process(server, duties, request, context, out),
             (RequestBody::Wait(request), Leader::Here) => waiting::process_wait(server, request, context),
         }
     }
@@ -178,7 +178,7 @@ impl Router<'_> {
     /// them.
     fn retry_parked(&mut self) {
         let is_possible = match self.server.node.locate_leader() {
-            Leader::Here => !self.server.node.raft.is_transferring() && self.server.node.component.is_some(),
+            Leader::Here => !self.server.node.is_handing_over() && self.server.node.component.is_some(),
             Leader::Peer(_) => !self.handlers.forwarder.awaits_session(self.server.node.now),
             Leader::Unavailable => false,
         };

@@ -49,7 +49,7 @@ impl Server {
         command: Command<'_>,
         context: RequestContext,
     ) -> Result<Position, (RaftError, RequestContext)> {
-        if self.node.awaits_time_step() {
+        if self.node.awaits_time_step() || self.node.is_handing_over() {
             // As during a transfer, the request waits until a leader can process it.
             return Err((RaftError::Transferring, context));
         }

@@ -1,36 +1,19 @@
 //! Ends a node that its operator stops, that was removed, or whose state is wrong.
 
 use super::duties::state_check::{ISOLATED, Remedy};
-use super::node::NodeState;
+use super::planned;
 use super::server::Server;
 use crate::action::{Action, OwnerAction, StopReason};
 use crate::lifecycle::RemainingWork;
 use outboard_raft::Ready;
 use outboard_wire::client::Response;
 
-/// Transfers the leadership of a node that is stopping. Raft gives up a transfer that takes
-/// long. Another one follows as long as a voter responds.
-pub(super) fn hand_over(node: &mut NodeState) {
-    if !node.lifecycle.is_stopping() || !node.is_leader() {
-        return;
-    }
-    let has_candidate = || node.raft.progress().iter().any(|peer| peer.voter && peer.is_live && !peer.suspended);
-    if node.lifecycle.has_tried_transfer() && (node.raft.is_transferring() || !has_candidate()) {
-        return;
-    }
-    node.lifecycle.on_transfer(node.raft.term());
-    match node.raft.transfer(None) {
-        Ok(to) => tracing::info!(to = %node.name_of(to), "stopping: transferring leadership"),
-        Err(refusal) => tracing::debug!(?refusal, "stopping: no other node can take over leadership"),
-    }
-}
-
 /// Ends a node that is stopping or was removed, once it has finished its work.
 pub(super) fn maybe_end(server: &mut Server, out: &mut Vec<Action>) {
     let work = RemainingWork {
         applied: server.node.raft.applied(),
         commit: server.node.raft.commit(),
-        is_transferring: server.node.is_leader() && server.node.raft.is_transferring(),
+        is_transferring: server.node.lifecycle.is_stopping() && planned::has_live_candidate(&server.node),
         election: (server.node.raft.leader().is_none() && !server.node.connected_peers.is_empty())
             .then(|| server.node.raft.term()),
         has_proposals: !server.pending.proposals.are_answered(server.node.raft.applied()),

@@ -146,6 +146,7 @@ impl Status<'_> {
             format_level: node.control.format_level,
             subscribers: own_subscriber_list(node),
             is_withdrawn: duties.health.own().is_withdrawn,
+            service: node.lifecycle.service(node.now),
             is_hung: duties.health.own().worst() == Some(FaultCause::DiskHung),
         }
     }
@@ -183,6 +184,7 @@ impl Status<'_> {
             write_queue_bytes: pending.writes.bytes() + pending.long_writes.bytes(),
             entries_bytes: node.raft.cached_bytes(),
             log_bytes: duties.disks.log_bytes,
+            is_leaving: node.lifecycle.is_leaving(node.now),
             tables_bytes: duties.disks.tables_bytes,
         }
     }

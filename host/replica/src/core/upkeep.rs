@@ -43,6 +43,7 @@ pub(super) fn on_tick(server: &mut Server, duties: &mut Duties, is_pulse: bool, 
         server.node.raft.transfer(measures.successor).expect("a leader can transfer to a voter");
     }
     duties.observations.on_tick(&server.node);
+    duties.succession.on_tick(&server.node, out);
     if duties.housekeeping.update_parts(&server.node) {
         let tasks = duties.housekeeping.on_tick(server.node.now, server.node.log_time_ms());
         run_housekeeping(server, tasks, &mut duties.housekeeping, out);

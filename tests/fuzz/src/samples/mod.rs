@@ -28,6 +28,7 @@ use outboard_wire::listeners::{Advertised, Announcement, Endpoint, Port};
 use outboard_wire::peer::{ClockReading, ForwardOutcome, LeaseMessage, LeaseStamp, PeerMessage, Program, StateReport};
 use outboard_wire::pipeline::WriteOrder;
 use outboard_wire::status::{DiskSpace, StateHash};
+use outboard_wire::succession::SuccessionMessage;
 use outboard_wire::waiting::{Blocked, Queues, Waiter};
 use outboard_wire::{Blob, FORMAT_LEVEL};
 use std::sync::Arc;
@@ -127,6 +128,7 @@ fn peer() -> Vec<Sample> {
             .encode(),
         ),
         ("ports", PeerMessage::Ports([(Port::Sentinel, Advertised::Port(26_379))].into()).encode()),
+        ("succession", PeerMessage::Succession(SuccessionMessage::Ask { applied: 9, is_retired: true }).encode()),
         ("read-lease", PeerMessage::ReadLease(LeaseMessage::Ask(LeaseStamp { term: 2, asked_us: 5 })).encode()),
         ("read-locally", PeerMessage::ReadLocally { ticket: 3, index: Index(7), time_ms: 1 }.encode()),
         ("state-report", PeerMessage::StateReport(state_report).encode()),

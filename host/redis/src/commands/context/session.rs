@@ -12,12 +12,12 @@ use crate::features::subscriptions::{ReceiverCount, Subscribed};
 use crate::features::tracking::TrackingOptions;
 use crate::features::transaction::{Queue, Watch};
 use crate::options::Options;
+use crate::protocol::stream::Address;
 use bytes::Bytes;
 use outboard_access::Patterns;
 use outboard_resp::Protocol;
 use outboard_wire::client::Consistency;
 use outboard_wire::context::Context;
-use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Instant;
 
@@ -29,8 +29,8 @@ type WordContent = (Context, u64, Option<usize>, Option<Refusal>);
 #[derive(Clone, Debug)]
 pub(crate) struct ConnectionInfo {
     pub(crate) id: u64,
-    pub(crate) peer: SocketAddr,
-    pub(crate) local: SocketAddr,
+    pub(crate) peer: Address,
+    pub(crate) local: Address,
     pub(crate) opened: Instant,
     /// When data was last received.
     pub(crate) active: Instant,

@@ -287,8 +287,10 @@ pub(crate) fn line(info: &ConnectionInfo, session: &Session, commands: &Commands
         None if session.is_monitor => ("O", -1),
         None if is_subscriber(session) => ("P", -1),
         None if session.tracking.is_some() => ("t", -1),
+        None if info.peer.tcp().is_none() => ("", -1),
         None => ("N", -1),
     };
+    let unix = if info.peer.tcp().is_none() { "U" } else { "" };
     let last = match session.last {
         CommandName::None => "NULL".to_owned(),
         CommandName::Builtin(name) => name.to_owned(),
@@ -299,7 +301,7 @@ pub(crate) fn line(info: &ConnectionInfo, session: &Session, commands: &Commands
     let mut line = String::with_capacity(320);
     writeln!(
         line,
-        "id={} addr={} laddr={} fd=-1 name={} age={} idle={} flags={flags} db={} sub={} psub={} ssub={} \
+        "id={} addr={} laddr={} fd=-1 name={} age={} idle={} flags={flags}{unix} db={} sub={} psub={} ssub={} \
          multi={queued} watch={} qbuf={} qbuf-free=0 argv-mem=0 multi-mem={} rbs=0 rbp=0 obl=0 oll=0 omem={} \
          tot-mem={} events=r cmd={last} user={} redir={} resp={} lib-name={} lib-ver={}",
         info.id,

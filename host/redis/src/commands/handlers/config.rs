@@ -49,7 +49,7 @@ fn tuning_value(setting: Tuning, call: &Call<'_>, of_engine: Option<&Bytes>) -> 
 }
 
 fn value(name: &str, call: &Call<'_>) -> String {
-    let local = call.info.local;
+    let local = call.info.local.tcp().unwrap_or(call.listener.shared.address);
     let tls = call.listener.options.tls.is_some();
     let number = |number: usize| number.to_string();
     let of = |text: &str| text.to_owned();

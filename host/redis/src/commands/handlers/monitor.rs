@@ -64,7 +64,7 @@ pub(crate) fn show_builtin(call: &Call<'_>, spec: &Spec, arguments: &[Bytes]) {
 
 fn show(call: &Call<'_>, words: &[Bytes], names: &[impl AsRef<[u8]>], has_channels: bool) {
     let time_us = SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default().as_micros() as u64;
-    let mut line = Line::new(time_us, call.session.database, call.info.peer, words).about(names);
+    let mut line = Line::new(time_us, call.session.database, format_args!("{:#}", call.info.peer), words).about(names);
     (line.sender, line.has_channels) = (call.session.user.clone(), has_channels);
     call.listener.shared.monitored.add(line);
 }

@@ -30,7 +30,7 @@ pub(crate) fn info(call: &mut Call<'_>, arguments: &[Bytes], writer: &mut Writer
         format!("redis_version:{}", call.commands.redis_version()),
         "redis_mode:sentinel".to_owned(),
         format!("run_id:{}", member_id(&summary, summary.node)),
-        format!("tcp_port:{}", call.info.local.port()),
+        format!("tcp_port:{}", call.info.local.tcp().map_or(0, |local| local.port())),
     ];
     let mut clients = Vec::new();
     if !call.session.is_guest(&listener.options) {

@@ -109,9 +109,15 @@ impl Health {
         self.reports.of(peer).is_some_and(|health| health.is_withdrawn)
     }
 
-    /// The fault that makes a peer less fit to lead than this node.
+    /// The fault that makes a peer less fit to lead than this node, even once it has caught up.
     pub(crate) fn objection_to(&self, peer: NodeId) -> Option<&MemberFault> {
-        self.reports.of(peer)?.faults.first().filter(|fault| Some(fault.cause) > self.own().worst())
+        let mut lasting = self.reports.of(peer)?.faults.iter().filter(|fault| fault.cause != FaultCause::Behind);
+        lasting.find(|fault| Some(fault.cause) > self.own().worst())
+    }
+
+    /// The worst fault that a peer has reported.
+    pub(crate) fn worst_of(&self, peer: NodeId) -> Option<FaultCause> {
+        self.reports.of(peer)?.worst()
     }
 
     /// Whether Raft gets the next tick.

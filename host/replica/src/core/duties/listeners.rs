@@ -15,7 +15,8 @@ use crate::action::Action;
 use crate::core::node::NodeState;
 use outboard_raft::NodeId;
 use outboard_wire::listeners::{
-    ANNOUNCEMENT_LEVEL, Advertised, Announcement, Endpoint, FurtherPorts, Listener, Listeners, PORTS_LEVEL, Port,
+    ANNOUNCEMENT_LEVEL, Advertised, Announcement, Endpoint, FurtherPorts, Listener, Listeners, NO_PORT_LEVEL,
+    PORTS_LEVEL, Port,
 };
 use outboard_wire::peer::{PeerMessage, Program};
 use std::collections::{BTreeMap, BTreeSet};
@@ -129,7 +130,8 @@ impl Announcements {
             if *level >= PORTS_LEVEL && !self.own_ports.is_empty() {
                 out.push(Action::SendPeer { to: *to, message: PeerMessage::Ports(self.own_ports.clone()) });
             }
-            out.push(Action::SendPeer { to: *to, message: PeerMessage::Listener(own.clone()) });
+            let address = own.address.clone().filter(|it| *it != Advertised::NO_PORT || *level >= NO_PORT_LEVEL);
+            out.push(Action::SendPeer { to: *to, message: PeerMessage::Listener(Announcement { address, ..own }) });
         }
         self.own = own;
         self.sent_us = Some(now_us);
@@ -207,9 +209,10 @@ pub(crate) enum Presence {
 }
 
 /// Returns where the clients of the member at `own` reach the listener of the member at `member`.
-/// `None` if that listener is on the loopback address of another machine.
+/// `None` if that listener has no port, or is on the loopback address of another machine.
 fn endpoint(advertised: &Advertised, member: &str, own: &str) -> Option<Endpoint> {
     match advertised {
+        &Advertised::NO_PORT => None,
         Advertised::At(endpoint) => Some(endpoint.clone()),
         Advertised::Port(port) => Some(Endpoint { host: host(member).to_owned(), port: *port }),
         Advertised::Loopback(endpoint) => {

@@ -10,6 +10,7 @@
 //! | `housekeeping` | runs the engine's background work: removing expired keys, and timers |
 //! | `limits` | fits the limits of entries to the members' memory, and reports what they refuse |
 //! | `subscribers` | stops counting the subscribers of listeners that are gone |
+//! | `succession` | asks the peers before a planned change whether they could lead, and have clients |
 //! | `listeners` | knows which members serve Redis clients, and which of them clients should use |
 //! | `health` | keeps members with sick disks from stopping the others |
 //! | `log_retention` | decides how much of the log this node keeps |
@@ -36,6 +37,7 @@ pub(crate) mod observations;
 pub(crate) mod snapshots;
 pub(crate) mod state_check;
 pub(crate) mod subscribers;
+pub(crate) mod succession;
 
 use super::node::NodeState;
 use crate::action::Action;
@@ -56,6 +58,7 @@ use outboard_wire::peer::{PeerMessage, StateReport};
 use snapshots::Snapshots;
 use state_check::{Remedy, StateCheck};
 use subscribers::Absences;
+use succession::Succession;
 
 /// All duties of a node.
 pub(crate) struct Duties {
@@ -64,6 +67,7 @@ pub(crate) struct Duties {
     pub(crate) housekeeping: Housekeeping,
     pub(crate) limits: Capacities,
     pub(crate) subscribers: Absences,
+    pub(crate) succession: Succession,
     pub(crate) listeners: Announcements,
     pub(crate) health: Health,
     pub(crate) log: LogRetention,
@@ -82,6 +86,7 @@ impl Duties {
             housekeeping: Housekeeping::new(machine.housekeeping_steps()),
             limits: Capacities::new(settings.memory.total(), settings.default_fuel),
             subscribers: Absences::default(),
+            succession: Succession::default(),
             listeners: Announcements::default(),
             health: Health::default(),
             log: LogRetention::new(settings.log_keep_bytes, settings.log_unpersisted_bytes),

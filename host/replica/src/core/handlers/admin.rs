@@ -1,23 +1,31 @@
 //! Requests that manage the cluster. The leader processes them.
 
 use super::{members, reads, time_step, upgrades};
+use crate::action::Action;
 use crate::core::duties::Duties;
 use crate::core::duties::health::Health;
+use crate::core::planned;
 use crate::core::server::Server;
-use crate::pending::{PendingRequest, RequestContext, Transfer};
-use outboard_raft::{NodeId, RaftError};
+use crate::pending::{PendingRequest, RequestContext, TransferGoal};
+use outboard_raft::NodeId;
 use outboard_wire::client::{AdminRequest, RequestBody, Response};
 use outboard_wire::command::Command;
 
 /// Answers a request, or proposes its entry. Any answer without an entry is an `Err` here.
-pub(crate) fn process(server: &mut Server, duties: &mut Duties, mut request: AdminRequest, context: RequestContext) {
+pub(crate) fn process(
+    server: &mut Server,
+    duties: &mut Duties,
+    mut request: AdminRequest,
+    context: RequestContext,
+    out: &mut Vec<Action>,
+) {
     if depends_on_the_state(&request) && !server.node.has_applied_earlier_terms() {
         return server.postpone(PendingRequest { body: RequestBody::Admin(request), context });
     }
     let node = &mut server.node;
     let decision = match request {
         AdminRequest::MemberChange { change, forced, dry_run } => {
-            return members::change_members(server, change, (forced, dry_run), context);
+            return members::change_members(server, &mut duties.succession, change, (forced, dry_run), context, out);
         }
         AdminRequest::LeaderTransfer { to } => {
             return transfer_leadership(server, &duties.health, to.map(NodeId), context);
@@ -83,50 +91,22 @@ fn depends_on_the_state(request: &AdminRequest) -> bool {
     )
 }
 
-/// Starts a leadership transfer. `finish_transfer` answers it.
+/// Lets a request for a leadership transfer wait for its outcome, unless that is known already.
 fn transfer_leadership(server: &mut Server, health: &Health, to: Option<NodeId>, context: RequestContext) {
-    let RequestContext { reply, deadline_us, .. } = context;
-    if to == Some(server.node.raft.id()) && server.node.lifecycle.is_stopping() {
-        return server.replies.push(reply, Response::NotDone("the node is stopping".into()));
-    }
-    if let Some(fault) = to.and_then(|to| health.objection_to(to)) {
-        let reason = format!("{} cannot lead: {}", server.node.name_of(NodeId(fault.node)), fault.text);
-        return server.replies.push(reply, Response::ChangeRefused { reason, can_be_forced: false });
-    }
-    match server.node.raft.transfer(to) {
-        // A transfer in progress has ended.
-        Ok(to) if to == server.node.raft.id() => {
-            server.replies.push(reply, Response::Transferred { to: to.0, term: server.node.raft.term().0 });
-        }
-        Ok(to) => {
-            if let Some(before) = server.pending.transfer.replace(Transfer { to, reply, deadline_us }) {
-                server
-                    .replies
-                    .push(before.reply, Response::NotDone("another leadership transfer was requested".into()));
-            }
-        }
-        // Another attempt would fail, too.
-        Err(RaftError::Rejected(reason)) => {
-            server.replies.push(reply, Response::ChangeRefused { reason: reason.to_owned(), can_be_forced: false });
-        }
-        Err(error) => server.replies.push(reply, Response::NotDone(error.to_string())),
-    }
-}
-
-/// Answers a pending request for a leadership transfer once its outcome is known.
-pub(crate) fn finish_transfer(server: &mut Server) {
-    let Some(transfer) = &server.pending.transfer else { return };
-    let to = transfer.to;
-    let leader = server.node.raft.leader();
-    let term = server.node.raft.term();
-    let response = if leader == Some(to) {
-        Response::Transferred { to: to.0, term: term.0 }
-    } else if leader.is_some() && !server.node.raft.is_transferring() {
-        Response::NotDone(format!("{} did not take over leadership", server.node.name_of(to)))
+    let (own, node) = (server.node.raft.id(), &mut server.node);
+    let refused = |reason| Response::ChangeRefused { reason, can_be_forced: false };
+    let response = if to == Some(own) && node.lifecycle.is_stopping() {
+        Response::NotDone("the node is stopping".into())
+    } else if to == Some(own) {
+        node.raft.transfer(to).expect("a leader can end its transfer");
+        planned::cancel_transfer(server);
+        Response::Transferred { to: own.0, term: server.node.raft.term().0 }
+    } else if let Some(fault) = to.and_then(|to| health.objection_to(to)) {
+        refused(format!("{} cannot lead: {}", node.name_of(NodeId(fault.node)), fault.text))
+    } else if planned::candidates(node).any(|peer| to.is_none_or(|to| to == peer.id)) {
+        return planned::request_transfer(server, to.map_or(TransferGoal::AnyVoter, TransferGoal::Voter), context);
     } else {
-        return;
+        refused("leadership can only be transferred to another voter".to_owned())
     };
-    if let Some(transfer) = server.pending.transfer.take() {
-        server.replies.push(transfer.reply, response);
-    }
+    server.replies.push(context.reply, response);
 }

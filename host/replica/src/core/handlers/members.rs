@@ -9,9 +9,12 @@
 //! directory or the membership. A leader whose tables are behind would otherwise re-add a node
 //! that has been removed, or is being removed.
 
+use crate::action::Action;
+use crate::core::duties::succession::Succession;
 use crate::core::node::{NodeState, Tracked};
+use crate::core::planned;
 use crate::core::server::Server;
-use crate::pending::{PendingRequest, RequestContext};
+use crate::pending::{PendingRequest, RequestContext, TransferGoal};
 use outboard_raft::{Membership, MembershipChange, MembershipStep, NodeId, RaftError};
 use outboard_wire::access::{AccessCommand, MemberChange, MemberInfo, MemberState, NodeRole};
 use outboard_wire::client::{AdminRequest, RequestBody, Response};
@@ -72,9 +75,11 @@ pub(crate) fn members(server: &Server) -> Vec<MemberInfo> {
 /// is set.
 pub(crate) fn change_members(
     server: &mut Server,
+    succession: &mut Succession,
     change: MemberChange,
     (forced, dry_run): (bool, bool),
     context: RequestContext,
+    out: &mut Vec<Action>,
 ) {
     let request = AdminRequest::MemberChange { change, forced, dry_run };
     if let Some(reason) = unknown_member(server, change) {
@@ -95,6 +100,17 @@ pub(crate) fn change_members(
             Ok(_) => server.replies.push(context.reply, Response::Done),
             Err(error) => on_change_refused(server, error, change, request, context),
         };
+    }
+    if let MemberChange::Remove { node } | MemberChange::Demote { node } = change
+        && !forced
+        && server.node.raft.preview_membership(&steps, false).is_ok()
+    {
+        if NodeId(node) == server.node.raft.id() {
+            return planned::request_transfer(server, TransferGoal::MemberChange, context);
+        }
+        if matches!(change, MemberChange::Remove { .. }) && !succession.retire(&server.node, NodeId(node), out) {
+            return server.postpone(PendingRequest { body: RequestBody::Admin(request), context });
+        }
     }
     let proposed =
         if forced { server.node.raft.force_membership(steps) } else { server.node.raft.propose_membership(steps) };

@@ -1,0 +1,165 @@
+//! Planned changes, which no client should notice: a transfer, the stop of the leader, and the
+//! removal or replacement of a member.
+//!
+//! - The leader keeps serving until a voter could serve at once (`duties/succession.rs`), and hands
+//!   over only then. A leader that is to lose its vote hands over first, and its successor makes the
+//!   change.
+//! - The other nodes close their connections to a member as soon as it is removed. So a member that
+//!   runs sends its clients away before that.
+
+use super::duties::Duties;
+use super::node::NodeState;
+use super::server::Server;
+use crate::action::Action;
+use crate::pending::{RequestContext, Transfer, TransferGoal};
+use crate::reply::Answer;
+use outboard_raft::{MembershipChange, MembershipStep, NodeId, PeerProgress};
+use outboard_wire::client::Response;
+use std::cmp::Reverse;
+
+/// A request that finds no ready voter is answered this long before its deadline, so that its client
+/// learns the reason. In microseconds.
+const REASON_US: u64 = 250_000;
+
+/// Takes the next steps of all planned changes.
+pub(super) fn advance(server: &mut Server, duties: &mut Duties, out: &mut Vec<Action>) {
+    if !server.node.is_leader() {
+        return;
+    }
+    begin_requested_transfer(server, duties, out);
+    let node = &mut server.node;
+    if node.lifecycle.is_stopping() {
+        hand_over_before_stop(node, duties, out);
+    }
+    if !node.raft.membership().joining.is_empty() {
+        let mut joining = node.raft.membership().joining.clone();
+        joining.retain(|new, old| old.is_some_and(|old| !prepare_replacement(node, duties, [old, *new], out)));
+        node.raft.postpone_promotions(joining.into_keys().collect());
+    }
+}
+
+/// The voters other than this leader.
+pub(super) fn candidates(node: &NodeState) -> impl Iterator<Item = PeerProgress> {
+    node.raft.progress().into_iter().filter(|peer| node.raft.membership().voters.contains(&peer.id))
+}
+
+/// Whether this leader may find a successor.
+pub(super) fn has_live_candidate(node: &NodeState) -> bool {
+    candidates(node).any(|peer| peer.is_live && !peer.suspended && node.connected_peers.contains(&peer.id))
+}
+
+/// Begins a transfer to the best voter that is ready, or only to `named`. Returns the successor.
+fn hand_over(
+    node: &mut NodeState,
+    duties: &mut Duties,
+    named: Option<NodeId>,
+    out: &mut Vec<Action>,
+) -> Option<NodeId> {
+    duties.succession.ask(node, out);
+    if node.raft.is_transferring() && named.is_none() {
+        return node.raft.transfer(None).ok();
+    }
+    let is_replaced = |id| node.raft.membership().joining.values().any(|old| *old == Some(id));
+    let drawbacks = |id| (duties.health.worst_of(id), is_replaced(id));
+    let wanted = || candidates(node).filter(|peer| named.is_none_or(|named| named == peer.id));
+    let ready = wanted().filter(|peer| duties.succession.obstacle_of(node, peer).is_none());
+    let to = ready.min_by_key(|peer| (drawbacks(peer.id), Reverse(peer.matched)))?.id;
+    if !duties.succession.is_past_head_start() && wanted().any(|peer| drawbacks(peer.id) < drawbacks(to)) {
+        return None;
+    }
+    tracing::info!(to = %node.name_of(to), "transferring leadership");
+    Some(node.raft.transfer(Some(to)).expect("a leader can transfer to a voter"))
+}
+
+/// Raft gives up a transfer that takes long. Another one follows as long as a voter responds.
+fn hand_over_before_stop(node: &mut NodeState, duties: &mut Duties, out: &mut Vec<Action>) {
+    node.lifecycle.on_leading(node.raft.term());
+    if hand_over(node, duties, None, out).is_none()
+        && node.lifecycle.takes_any_successor(node.now)
+        && has_live_candidate(node)
+    {
+        let to = node.raft.transfer(None).expect("there is another voter");
+        tracing::warn!(to = %node.name_of(to), "stopping: transferring leadership although no voter is ready");
+    }
+}
+
+/// Returns whether `new` may take the vote of `old` as soon as it has the log.
+fn prepare_replacement(
+    node: &mut NodeState,
+    duties: &mut Duties,
+    [old, new]: [NodeId; 2],
+    out: &mut Vec<Action>,
+) -> bool {
+    let is_own = old == node.raft.id();
+    // A node that only stores the log is of more use than a dead one.
+    if !is_own && node.progress_of(old).is_none_or(|peer| !peer.is_live || peer.suspended) {
+        return true;
+    }
+    let promotion = MembershipChange { steps: vec![MembershipStep::Promote(new)] };
+    if node.raft.preview_membership(&promotion, false).is_err() {
+        return false;
+    }
+    duties.succession.ask(node, out);
+    let is_ready = node.progress_of(new).is_some_and(|peer| duties.succession.obstacle_of(node, &peer).is_none());
+    if !is_ready && !duties.succession.is_retiring(old) {
+        return false;
+    }
+    if is_own && has_live_candidate(node) {
+        hand_over(node, duties, None, out);
+        return false;
+    }
+    if is_own {
+        node.lifecycle.retire(node.now);
+    }
+    duties.succession.retire(node, old, out)
+}
+
+/// Lets a request wait for a hand-over. [`finish_transfer`] answers it.
+pub(super) fn request_transfer(server: &mut Server, goal: TransferGoal, context: RequestContext) {
+    cancel_transfer(server);
+    let RequestContext { reply, deadline_us, .. } = context;
+    server.pending.transfer = Some(Transfer { goal, to: None, reply, deadline_us });
+}
+
+/// Answers the request that waits for a hand-over, because a later one takes its place.
+pub(super) fn cancel_transfer(server: &mut Server) {
+    if let Some(before) = server.pending.transfer.take() {
+        server.replies.push(before.reply, Response::NotDone("another leadership transfer was requested".into()));
+    }
+}
+
+fn begin_requested_transfer(
+    Server { node, pending, replies, .. }: &mut Server,
+    duties: &mut Duties,
+    out: &mut Vec<Action>,
+) {
+    let Some(transfer) = pending.transfer.as_mut().filter(|transfer| transfer.to.is_none()) else { return };
+    let named = transfer.goal.named();
+    transfer.to = hand_over(node, duties, named, out);
+    let is_late = |it: &mut Transfer| it.to.is_none() && node.now.mono_us + REASON_US >= it.deadline_us;
+    if let Some(transfer) = pending.transfer.take_if(is_late) {
+        let wanted = candidates(node).filter(|peer| named.is_none_or(|named| named == peer.id));
+        let reason = |peer: PeerProgress| {
+            Some(format!("; {} {}", node.name_of(peer.id), duties.succession.obstacle_of(node, &peer)?))
+        };
+        let reasons: String = wanted.filter_map(reason).collect();
+        replies.push(transfer.reply, Response::NotDone(format!("no successor of the leader is ready{reasons}")));
+    }
+}
+
+/// Answers the request that waits for a hand-over, once its outcome is known.
+pub(super) fn finish_transfer(Server { node, pending, replies, .. }: &mut Server) {
+    let Some(leader) = node.raft.leader() else { return };
+    let has_ended = |it: &mut Transfer| !node.is_leader() || it.to.is_some() && !node.raft.is_transferring();
+    let Some(Transfer { goal, to, reply, .. }) = pending.transfer.take_if(has_ended) else { return };
+    match to.or(goal.named()) {
+        Some(to) if to != leader => {
+            replies.push(reply, Response::NotDone(format!("{} did not take over leadership", node.name_of(to))));
+        }
+        _ if goal == TransferGoal::MemberChange => {
+            let response = Response::NotDone("the leader has handed over, and its successor makes the change".into());
+            replies.push_answer(reply, Answer::Redirect(response, node.leader_hint()));
+        }
+        _ => replies.push(reply, Response::Transferred { to: leader.0, term: node.raft.term().0 }),
+    }
+}
