@@ -19,15 +19,19 @@ use outboard_wire::limits::{BACKUPS_MAX, GATEWAY_TURN_BYTES, GATEWAY_TURN_REQUES
 use outboard_wire::listeners::{Advertised, FurtherPorts};
 use outboard_wire::metrics::{Metrics, NodeReport};
 use outboard_wire::redis_users::{AclRequest, NO_LISTENER, RedisUsers};
+use outboard_wire::subscribers::CurrentLists;
 use std::collections::VecDeque;
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
 use tokio::sync::mpsc::{Receiver, Sender, UnboundedReceiver, UnboundedSender, channel, unbounded_channel};
-use tokio::sync::watch;
+use tokio::sync::{oneshot, watch};
 
 /// Age at which a summary no longer tells which listeners are running.
 const LISTENERS_AGE_MAX: Duration = Duration::from_secs(3);
+
+/// A call of [`Gateway::other_subscribers`]: its timeout, and the way back.
+pub(crate) type ListsRequest = (Duration, oneshot::Sender<CurrentLists>);
 
 /// A handle to send requests to one node. Clones refer to the same node. When the node has ended,
 /// all requests are answered with [`Response::NotDone`].
@@ -75,6 +79,7 @@ struct GatewayState {
     has_clients: bool,
     /// Takes the way back for each RDB file that is wanted.
     rdb_requests: Option<Sender<Sender<RdbPart>>>,
+    lists_requests: Option<UnboundedSender<ListsRequest>>,
     /// The Redis users that the node has applied; `None` until it has opened its tables.
     users: watch::Sender<Option<Arc<RedisUsers>>>,
     /// Takes the ACL commands of admins to the Redis listener.
@@ -178,6 +183,17 @@ impl Gateway {
             requests.try_send(parts).ok();
         }
         received
+    }
+
+    /// Asks for the subscribers of the other nodes. There is no answer if the node is starting or has
+    /// ended.
+    pub fn other_subscribers(&self, timeout: Duration) -> oneshot::Receiver<CurrentLists> {
+        let (reply, lists) = oneshot::channel();
+        if let Some(requests) = &self.shared.state().lists_requests {
+            // After an error, the receiver sees that there is no answer.
+            drop(requests.send((timeout, reply)));
+        }
+        lists
     }
 
     /// From now on, passes the Redis users that the node has applied and the ACL commands of admins
@@ -358,6 +374,13 @@ impl GatewayReceiver {
     pub(crate) fn rdb_requests(&self) -> Receiver<Sender<RdbPart>> {
         let (requests, received) = channel(BACKUPS_MAX);
         self.shared.state().rdb_requests = Some(requests);
+        received
+    }
+
+    /// The requests of [`Gateway::other_subscribers`] from now on.
+    pub(crate) fn lists_requests(&self) -> UnboundedReceiver<ListsRequest> {
+        let (requests, received) = unbounded_channel();
+        self.shared.state().lists_requests = Some(requests);
         received
     }
 

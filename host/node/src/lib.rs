@@ -20,6 +20,7 @@
 //! | `run` | the event loop: passes all input to the core, and carries out what it decides |
 //! | `assembly` | creates the core and the workers, and the queues between them |
 //! | `transfer` | what is too long for one message: snapshots, components, backups, exports |
+//! | `subscribers` | hands the Redis listener the subscribers of the other nodes |
 //! | `opening` | checks for `status` that the engine can open its tables |
 //! | [`enrolment`] | joining with a token, and issuing and renewing certificates |
 //! | `peers` | connections to the other nodes |
@@ -77,6 +78,7 @@ mod settings;
 mod signer;
 #[doc(hidden)]
 pub mod stepped;
+mod subscribers;
 mod task_context;
 mod threads;
 mod transfer;

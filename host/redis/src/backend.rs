@@ -6,9 +6,11 @@ use outboard_wire::key_stats::KeyStats;
 use outboard_wire::manifest::Manifest;
 use outboard_wire::metrics::RedisReport;
 use outboard_wire::redis_users::{AclRequest, RedisUsers};
+use outboard_wire::subscribers::CurrentLists;
 use std::sync::Arc;
+use std::time::Duration;
 use tokio::sync::mpsc::Receiver;
-use tokio::sync::watch;
+use tokio::sync::{oneshot, watch};
 
 /// The node, as the listener uses it. The methods are called on the listener's threads and must
 /// never block.
@@ -47,6 +49,10 @@ pub trait Backend: Clone + 'static {
     }
     /// Asks for an RDB file with all keys, if the node can make one.
     fn rdb_file(&self) -> Option<Receiver<RdbPart>> {
+        None
+    }
+    /// Asks for the subscribers of the other nodes, if there can be any.
+    fn other_subscribers(&self, _timeout: Duration) -> Option<oneshot::Receiver<CurrentLists>> {
         None
     }
     /// Returns the users as the node has applied them, if it can store any. They are `None` until it
@@ -92,6 +98,7 @@ pub(crate) trait DynBackend {
     fn stored_bytes(&self) -> u64;
     fn bound_stored_bytes(&self, bound: u64);
     fn set_has_clients(&self, has_clients: bool);
+    fn other_subscribers(&self, timeout: Duration) -> Option<oneshot::Receiver<CurrentLists>>;
     fn on_lookup(&self);
     fn on_refusal(&self, limit: Limit);
     fn report(&self, report: RedisReport);
@@ -151,6 +158,10 @@ impl<B: Backend> DynBackend for Erased<B> {
 
     fn set_has_clients(&self, has_clients: bool) {
         self.0.set_has_clients(has_clients);
+    }
+
+    fn other_subscribers(&self, timeout: Duration) -> Option<oneshot::Receiver<CurrentLists>> {
+        self.0.other_subscribers(timeout)
     }
 
     fn on_lookup(&self) {

@@ -84,5 +84,5 @@ pub use outboard_wire::manifest::{CommandSpec, KeyPositions, Manifest};
 pub use outcome::{Done, Failure, Moment, NodeFault, Outcome, Part, TransactionOutcome};
 pub use querier::{Querier, processor_time};
 pub use sandbox::{Sandbox, SandboxError};
-pub use subscribers::SubscriberList;
+pub use subscribers::{OtherLists, SubscriberList, count_receivers};
 pub use table_map::{TableMap, merged};

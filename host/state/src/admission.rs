@@ -9,6 +9,7 @@ use outboard_wire::context::words;
 use outboard_wire::entry_limits::{EntryLimits, Oversize, RequestLimits};
 use outboard_wire::limits::{KEY_BYTES_MAX, VALUE_BYTES_MAX, WATCHER_KEYS_MAX};
 use outboard_wire::passwords::WithPassword;
+use outboard_wire::subscribers::Publish;
 
 /// Why a request does not reach the log.
 #[derive(Debug)]
@@ -56,7 +57,9 @@ pub fn admit(
         return Ok(reject_without_id(id, || text(arguments))?);
     };
     let count = u32::try_from(arguments.len() - 1).expect("bounded above");
-    if count < spec.arguments_min || spec.arguments_max.is_some_and(|max| count > max) {
+    // A listener's PUBLISH has one more word.
+    let is_message = || Publish::of(arguments).is_some() && component.find_in_engine(arguments).is_none();
+    if count < spec.arguments_min || spec.arguments_max.is_some_and(|max| count > max) && !is_message() {
         let name = spec.name.to_ascii_lowercase();
         return Ok(reject_without_id(id, || format!("ERR wrong number of arguments for '{name}' command"))?);
     }

@@ -12,7 +12,7 @@ use crate::conversion_check::{CONVERSION_CHECK_LEVEL, Census, Losses, NAMED_LOSS
 use crate::entry_limits::{Limit, LimitChange};
 use crate::pipeline::{PIPELINE_LEVEL, WriteOrder};
 use crate::redis_users::{USERS_LEVEL, UserChange};
-use crate::subscribers::{ListUpdate, SUBSCRIBERS_LEVEL};
+use crate::subscribers::ListUpdate;
 use crate::timers::{self, TimerEdit};
 use crate::{level_zero, numbered};
 use serde::{Deserialize, Serialize};
@@ -47,6 +47,7 @@ pub struct Digest(pub [u8; 32]);
 ///   hashes as digests.
 /// - Level 7: a [`crate::sender`] has the limits of its user whole, and tells the leader by which
 ///   users it was judged. Users can have read-only and write-only keys. Engines can have contract 0.6.
+///   The lists of [`crate::subscribers`] have the names of channels, and every PUBLISH counts them.
 pub const FORMAT_LEVEL: u8 = 7;
 
 /// The format level that engines of contract 0.6 need. From this level on, all nodes know
@@ -380,7 +381,7 @@ impl Command<'_> {
             Command::Limits(_) | Command::Grant | Command::Resume | Command::Refusal { .. } => ENTRY_LIMITS_LEVEL,
             Command::EditTimers { .. } => timers::EDIT_LEVEL,
             Command::WatchIn { .. } => CONTEXT_LEVEL,
-            Command::Subscribers { .. } => SUBSCRIBERS_LEVEL,
+            Command::Subscribers { update, .. } => update.format_level(),
             Command::RedisUsers(_) => USERS_LEVEL,
             Command::EngineReturn(_) => NAMED_LOSS_LEVEL,
             Command::EngineChecked { .. } | Command::EngineAllowLoss { .. } => CONVERSION_CHECK_LEVEL,

@@ -13,6 +13,7 @@ use outboard_wire::key_stats::KeyStats;
 use outboard_wire::listeners::{Advertised, FurtherPorts};
 use outboard_wire::metrics::RedisReport;
 use outboard_wire::redis_users::{AclRequest, RedisUsers};
+use outboard_wire::subscribers::CurrentLists;
 use std::convert::Infallible;
 use std::io;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -191,6 +192,10 @@ impl Backend for NodeBackend {
 
     fn rdb_file(&self) -> Option<mpsc::Receiver<RdbPart>> {
         self.gateway().map(Gateway::rdb_file)
+    }
+
+    fn other_subscribers(&self, timeout: Duration) -> Option<oneshot::Receiver<CurrentLists>> {
+        self.gateway().map(|gateway| gateway.other_subscribers(timeout))
     }
 
     fn users(&self) -> Option<watch::Receiver<Option<Arc<RedisUsers>>>> {

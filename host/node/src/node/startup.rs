@@ -17,6 +17,7 @@ use crate::peers::{connections, own_address, rivals};
 use crate::run::{EventLoop, LoopExit};
 use crate::settings::NodeSettings;
 use crate::signer::Signer;
+use crate::subscribers;
 use crate::task_context::TaskContext;
 use crate::transfer::{rdb, snapshot};
 use crate::transport::PeerTransport;
@@ -139,6 +140,7 @@ impl NodeParts {
         context.metrics.set_time(Moment::Backup, last_backup::load(&folder.dir));
         begin_tasks(&context, folder, net_inputs.joins);
         begin_task(&context, "RDB files", rdb::serve(context.clone(), inputs.gateway.rdb_requests()));
+        begin_task(&context, "subscribers", subscribers::serve(context.clone(), inputs.gateway.lists_requests()));
         let Member { name, address } = folder.own.clone();
         let last = addresses::last_listen(&folder.dir);
         let new = addresses::changed_address(&address, last, settings.listen, settings.advertise.as_deref());

@@ -3,6 +3,7 @@
 use super::context::call::Call;
 use super::context::expected::Need;
 use super::engine::catalog::Container;
+use crate::features::subscriptions::survey::Survey;
 use bytes::Bytes;
 use outboard_resp::Writer;
 
@@ -54,6 +55,8 @@ pub(super) enum Handler {
     Either(StartFn, AnswerFn),
     /// Like `Answer`, but the engine may have to run a command first. It needs [`flag::ALONE`].
     Consult(AskFn, ConsultedFn),
+    /// The command asks about the subscribers of all nodes. It needs [`flag::ALONE`].
+    Survey(fn(&Call<'_>, &[Bytes]) -> Survey),
     /// Like `Answer`, for a command that describes other commands.
     Describe(DescribeFn),
     /// The command is EXEC. It runs other commands, so it is a part of the dispatch.

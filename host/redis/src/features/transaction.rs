@@ -43,6 +43,8 @@ pub(crate) struct Queue {
     pub(crate) selects: bool,
     /// Whether one of the commands writes or publishes.
     pub(crate) writes: bool,
+    /// The replies to its PUBSUB commands, or why there are none. They are fetched just before EXEC.
+    pub(crate) surveyed: Option<Result<Vec<Bytes>, String>>,
     /// Size of the commands, including the overhead of keeping them, in bytes.
     bytes: usize,
     /// Number of commands with long replies.
@@ -79,6 +81,7 @@ impl Queue {
             is_aborted: false,
             selects: false,
             writes: false,
+            surveyed: None,
             bytes: 0,
             long: 0,
             about_client: 0,

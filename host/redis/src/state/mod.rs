@@ -14,7 +14,7 @@ use crate::features::guards::{LastCount, Refusal};
 use crate::features::monitor::Monitors;
 use crate::features::pause::PausedClients;
 use crate::features::subscriptions::Subscriptions;
-use crate::features::subscriptions::list::ChannelList;
+use crate::features::subscriptions::survey::Surveys;
 use crate::features::tracking::Tracking;
 use crate::memory::MemoryQuota;
 use crate::options::Options;
@@ -68,7 +68,7 @@ pub(crate) struct ListenerState {
     /// The clients of MONITOR, and those of MONITOR CLUSTER.
     pub(crate) command_monitors: Monitors,
     pub(crate) change_monitors: Monitors,
-    pub(crate) channel_lists: Jobs<(Ticket, ChannelList)>,
+    pub(crate) surveys: Jobs<(Ticket, Surveys)>,
     /// The SYNC commands whose files have not begun.
     pub(crate) rdb_files: Jobs<Ticket>,
     /// The INFO commands that wait for the numbers of keys.
@@ -112,7 +112,7 @@ impl ListenerState {
             replicas: LastCount::default(),
             command_monitors: Monitors::default(),
             change_monitors: Monitors::default(),
-            channel_lists: Jobs::new(),
+            surveys: Jobs::new(),
             rdb_files: Jobs::new(),
             key_counts: Jobs::new(),
             awaited_messages: Jobs::new(),

@@ -1,11 +1,9 @@
-//! Creates the replies to CLIENT LIST and PUBSUB CHANNELS, which may be too long for one turn.
+//! Creates the replies to CLIENT LIST, which may be too long for one turn.
 
 use crate::commands::handlers::client;
 use crate::replies::inbox::Completion;
 use crate::worker::Worker;
 use bytes::Bytes;
-use outboard_resp::{Protocol, Writer};
-use outboard_wire::client::Response;
 use std::convert::Infallible;
 use std::rc::Rc;
 
@@ -45,22 +43,6 @@ pub(crate) async fn list_clients(worker: Rc<Worker>) -> Infallible {
                 }
             };
             listener.inbox.push(ticket, Completion::Text(shown));
-        }
-    }
-}
-
-/// Creates one list after the other, in steps.
-pub(crate) async fn list_channels(worker: Rc<Worker>) -> Infallible {
-    let listener = &worker.listener;
-    loop {
-        for (ticket, mut list) in listener.channel_lists.take().await {
-            while worker.connection(ticket.connection).is_some() && !list.step(&listener.subscriptions) {
-                tokio::task::yield_now().await;
-            }
-            let mut reply = Vec::new();
-            list.write(&mut Writer::new(&mut reply, Protocol::Resp2));
-            listener.inbox.answer_once(ticket, Response::Reply(reply.into()));
-            tokio::task::yield_now().await;
         }
     }
 }

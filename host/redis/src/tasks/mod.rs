@@ -3,7 +3,7 @@
 //! | file | job |
 //! | --- | --- |
 //! | `blocking` | runs the commands whose clients wait for data |
-//! | `lists` `key_counts` | creates the replies to CLIENT LIST, PUBSUB CHANNELS and INFO |
+//! | `lists` `surveys` `key_counts` | creates the replies to CLIENT LIST, PUBSUB and INFO |
 //! | `rdb` | sends RDB files |
 //! | `follow` `sender` | turns the node's changes into messages, and hands them to subscribers |
 //! | `monitor` | hands commands and changes to the clients of MONITOR |
@@ -33,4 +33,5 @@ pub(crate) mod reload;
 pub(crate) mod report;
 mod sender;
 pub(crate) mod subscribers;
+pub(crate) mod surveys;
 pub(crate) mod users;

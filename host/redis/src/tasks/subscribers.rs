@@ -1,5 +1,5 @@
 //! Keeps the cluster's list of this node's subscribers up to date (`outboard_wire::subscribers`),
-//! so that PUBLISH in a script counts them.
+//! so that scripts and the other nodes count them.
 //!
 //! One report is in progress at a time. It has all changes since the last one, and each of its
 //! updates is repeated until it has an outcome.
@@ -11,7 +11,7 @@ use crate::state::ListenerState;
 use crate::worker::Worker;
 use bytes::Bytes;
 use outboard_wire::client::{RequestBody, Response, UpdateRequest};
-use outboard_wire::subscribers::{ListUpdate, OwnList, UPDATE_COUNTS_MAX};
+use outboard_wire::subscribers::{CLUSTER_COUNTS_LEVEL, ListUpdate, OwnList, Subject, UPDATE_COUNTS_MAX};
 use std::cell::RefCell;
 use std::convert::Infallible;
 use std::pin::pin;
@@ -30,8 +30,8 @@ const RETRY_PAUSE: Duration = Duration::from_millis(100);
 /// A turn comes back after this many times the duration of a report. So a client that does nothing
 /// but subscribe waits for a tenth of its time.
 const TURN_FACTOR: u32 = 10;
-/// Turns that come back for each message whose subscribers a script counts: one to subscribe, and
-/// one to unsubscribe.
+/// Turns that come back for each message that is counted from the lists: one to subscribe, and one to
+/// unsubscribe.
 const TURNS_PER_MESSAGE: u64 = 2;
 
 /// The list that this listener has opened.
@@ -39,6 +39,8 @@ struct List {
     number: u64,
     /// The sequence of its next update.
     sequence: u64,
+    /// Whether it has the names of the channels.
+    has_names: bool,
 }
 
 /// Reports the changes of the subscriptions of all threads.
@@ -74,20 +76,23 @@ fn confirm(listener: &ListenerState, waiting: impl IntoIterator<Item = Waiting>)
 async fn report(listener: &ListenerState, list: &mut Option<List>, waiting: &RefCell<Vec<Waiting>>) {
     let (subscriptions, summary) = (&listener.subscriptions, listener.backend.summary());
     let has_subscribers = || Topic::OF_MESSAGES.into_iter().any(|topic| subscriptions.count(topic) > 0);
+    let has_names = summary.format_level >= CLUSTER_COUNTS_LEVEL;
     // The list of an earlier run of this node has to go, even if there are no subscribers now.
     let mut is_stale = false;
     if let Some(OwnList { number, applied }) = summary.subscribers {
         list.take_if(|list| applied >= list.number && number != Some(list.number));
         is_stale = number.is_some();
     }
+    is_stale |= list.take_if(|list| list.has_names != has_names).is_some();
     loop {
         if list.is_none() && summary.subscribers.is_some() && (is_stale || has_subscribers()) {
-            *list = Some(open(listener, summary.node).await);
+            *list = Some(open(listener, summary.node, has_names).await);
         }
         let (counts, more) = subscriptions.unreported().take();
         waiting.borrow_mut().extend(more);
-        let mut counts = counts.into_iter().map(|(subject, count)| (subject, count.now)).peekable();
-        while let (Some(List { number, sequence }), Some(_)) = (list.as_mut(), counts.peek()) {
+        let stored = |subject| if has_names { subject } else { without_name(subject) };
+        let mut counts = counts.into_iter().map(|(subject, count)| (stored(subject), count.now)).peekable();
+        while let (Some(List { number, sequence, .. }), Some(_)) = (list.as_mut(), counts.peek()) {
             let counts = counts.by_ref().take(UPDATE_COUNTS_MAX).collect();
             let update = ListUpdate::Counts { list: *number, sequence: *sequence, counts };
             *sequence += 1;
@@ -101,8 +106,12 @@ async fn report(listener: &ListenerState, list: &mut Option<List>, waiting: &Ref
     }
 }
 
+fn without_name(subject: Subject) -> Subject {
+    if let Subject::NamedChannel(name) = &subject { Subject::Channel(blake3::hash(name).into()) } else { subject }
+}
+
 /// Opens an empty list, and notes all subscribers as unreported.
-async fn open(listener: &ListenerState, node: u64) -> List {
+async fn open(listener: &ListenerState, node: u64, has_names: bool) -> List {
     let number = loop {
         if let Response::SessionOpened { session } = send(listener, node, ListUpdate::Open).await {
             break session;
@@ -116,7 +125,7 @@ async fn open(listener: &ListenerState, node: u64) -> List {
             tokio::task::yield_now().await;
         }
     }
-    List { number, sequence: 0 }
+    List { number, sequence: 0, has_names }
 }
 
 /// Repeats an update until it is applied.

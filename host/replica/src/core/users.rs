@@ -14,6 +14,7 @@ use outboard_wire::context::{Context, sender};
 use outboard_wire::permission::{self, Judge};
 use outboard_wire::redis_users::Account;
 use outboard_wire::sender::{Caller, Login, SentLimits};
+use outboard_wire::subscribers::Publish;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
@@ -72,8 +73,8 @@ impl UserCheck {
         let (context, words) = Context::split(command);
         let place =
             engine.find(words).and_then(|spec| engine.manifest().commands.iter().position(|it| it.name == spec.name));
-        let is_enforced = match (words, place) {
-            ([publish, channel, _], _) if publish.eq_ignore_ascii_case(b"PUBLISH") => {
+        let is_enforced = match (Publish::of(words), place) {
+            (Some(Publish { channel, .. }), _) => {
                 permission::check_message(&name, &account.limits, channel).map(|()| false)
             }
             (_, Some(place)) => {

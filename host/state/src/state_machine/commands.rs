@@ -10,7 +10,7 @@ use crate::halt::Halt;
 use crate::reuse::emptied;
 use bytes::Bytes;
 use outboard_raft::{Entry, Payload, SplitMix64};
-use outboard_sandbox::{Applier, Call, Done, Moment, TransactionOutcome};
+use outboard_sandbox::{Applier, Call, Done, Moment, TransactionOutcome, count_receivers};
 use outboard_store::PREFETCHED_KEYS_MAX;
 use outboard_wire::Blob;
 use outboard_wire::changes::{Change, Effect};
@@ -20,7 +20,11 @@ use outboard_wire::context::{Context, has_context, name, sender, words};
 use outboard_wire::entry_limits::Limit;
 use outboard_wire::limits::{LONG_TRANSACTION_COMMANDS_MAX, TRANSACTION_COMMANDS_MAX};
 use outboard_wire::sender::SentLimits;
+use outboard_wire::subscribers::{CLUSTER_COUNTS_LEVEL, Publish};
 use std::collections::VecDeque;
+
+/// The fuel with which the messages of one entry try patterns to count their receivers.
+const PATTERNS_FUEL: u64 = 2_000_000_000;
 
 /// The kind of outcome for the hash chain, and the response.
 pub(super) type Decided = (u8, Response);
@@ -50,9 +54,8 @@ impl StateMachine {
             return Ok(rejected);
         }
         if self.is_message(command) {
-            self.command_costs.record(command, 0);
-            batch.add_change(message(at, command));
-            return Ok((outcome::REPLY, Response::Reply(NO_SUBSCRIBERS)));
+            let mut fuel = PATTERNS_FUEL;
+            return Ok((outcome::REPLY, Response::Reply(self.send_message(at, command, &mut fuel, batch)?)));
         }
         let Some(ended) = self.run(&[Call { at, command }], batch)? else { return Ok(no_engine()) };
         Ok(match ended {
@@ -150,11 +153,10 @@ impl StateMachine {
                 }
                 let mut done = done.into_iter().enumerate();
                 let mut replies = Vec::with_capacity(commands.len());
+                let mut fuel = PATTERNS_FUEL;
                 for (command, is_message) in commands.iter().zip(are_messages) {
                     if is_message {
-                        self.command_costs.record(command, 0);
-                        batch.add_change(message(at, command));
-                        replies.push(NO_SUBSCRIBERS);
+                        replies.push(self.send_message(at, command, &mut fuel, batch)?);
                         continue;
                     }
                     let (number, done) = done.next().expect("each command of the engine has a reply");
@@ -225,9 +227,29 @@ impl StateMachine {
     /// Whether this is a message for subscribers, which changes no data.
     fn is_message(&self, command: &[&[u8]]) -> bool {
         // With an older format level, there may be nodes that run every command on the engine.
-        self.applied_state.format_level >= 3
-            && matches!(words(command), [name, _, _] if name.eq_ignore_ascii_case(b"PUBLISH"))
+        let level = |message: Publish<'_>| if message.except.is_some() { CLUSTER_COUNTS_LEVEL } else { 3 };
+        Publish::of(words(command)).is_some_and(|message| self.applied_state.format_level >= level(message))
             && self.applier.as_ref().is_none_or(|applier| applier.component().engine_command(b"PUBLISH").is_none())
+    }
+
+    /// Sends a message, and returns the reply with the number of its receivers. That is 0 at earlier
+    /// format levels, where a listener counts only its own subscribers.
+    fn send_message(
+        &mut self,
+        at: Moment,
+        command: &[&[u8]],
+        fuel: &mut u64,
+        batch: &mut Batch,
+    ) -> Result<Bytes, Halt> {
+        let (message, before) = (Publish::of(words(command)).expect("the command is a message"), *fuel);
+        let counts = self.applied_state.format_level >= CLUSTER_COUNTS_LEVEL
+            && self.control.subscriber_lists.keys().any(|node| Some(node.0) != message.except);
+        let receivers = if counts { count_receivers(&message, &batch.txn, fuel)? } else { 0 };
+        self.command_costs.record(command, before - *fuel);
+        batch.key_stats.counted_messages += u64::from(receivers > 0);
+        let effect = Effect::Message { channel: Blob(message.channel), text: Blob(message.text) };
+        batch.add_change(Change { index: at.index, time_ms: at.time_ms, command: Blob(b"PUBLISH"), effect });
+        Ok(format!(":{receivers}\r\n").into())
     }
 }
 
@@ -239,17 +261,6 @@ pub(crate) fn rejection_by_reply(ended: &TransactionOutcome, calls: &[Call<'_>])
         |(done, call): (&Done, &Call<'_>)| done.reply.starts_with(b"-") && !Context::split(call.command).0.keeps_going;
     let place = done.iter().zip(calls).position(fails)?;
     Some(TransactionOutcome::Rejected(place, String::from_utf8_lossy(done[place].reply[1..].trim_ascii_end()).into()))
-}
-
-/// The reply to PUBLISH. The node does not know the subscribers; a listener on it replaces the
-/// number with that of its own subscribers.
-const NO_SUBSCRIBERS: Bytes = Bytes::from_static(b":0\r\n");
-
-/// The message that a PUBLISH sends.
-fn message<'a>(at: Moment, command: &[&'a [u8]]) -> Change<Blob<'a>> {
-    let [channel, text] = [1, 2].map(|place| Blob(words(command)[place]));
-    let command = Blob(b"PUBLISH");
-    Change { index: at.index, time_ms: at.time_ms, command, effect: Effect::Message { channel, text } }
 }
 
 fn unknown_command() -> Decided {

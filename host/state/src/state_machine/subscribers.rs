@@ -9,7 +9,7 @@ use outboard_raft::NodeId;
 use outboard_sandbox::SubscriberList;
 use outboard_wire::client::Response;
 use outboard_wire::glob::check_pattern;
-use outboard_wire::subscribers::{ListUpdate, Subject, UPDATE_COUNTS_MAX};
+use outboard_wire::subscribers::{LISTED_NAME_BYTES_MAX, ListUpdate, Subject, UPDATE_COUNTS_MAX};
 
 /// Maximum number of records of a closed list that one entry deletes.
 const DELETED_RECORDS_MAX: usize = 4_096;
@@ -65,6 +65,7 @@ impl StateMachine {
 fn are_valid(counts: &[(Subject, u32)]) -> bool {
     let is_valid = |(subject, _): &(Subject, u32)| match subject {
         Subject::Channel(_) => true,
+        Subject::NamedChannel(name) => name.len() <= LISTED_NAME_BYTES_MAX,
         Subject::Pattern(pattern) => check_pattern(pattern).is_ok(),
     };
     counts.len() <= UPDATE_COUNTS_MAX && counts.iter().all(is_valid)

@@ -123,6 +123,8 @@ fn entries_are_stored_as_fixed_bytes() {
     let subscribers = |update| Command::Subscribers { node: 3, update };
     check("subscribers-open", subscribers(ListUpdate::Open));
     check("subscribers-counts", subscribers(ListUpdate::Counts { list: 300, sequence: 5, counts }));
+    let counts = vec![(Subject::NamedChannel("news".into()), 2)];
+    check("subscribers-names", subscribers(ListUpdate::Counts { list: 300, sequence: 5, counts }));
     check("subscribers-close", subscribers(ListUpdate::Close));
     let edit = |edit| Command::EditTimers { id: Some(id), owner: ana(), edit };
     let (table, at_ms) = (timers::TABLE, 300);

@@ -1,7 +1,7 @@
 //! What a command works on, and the ways in which it replies.
 
 use super::errors::{failure, read_failure};
-use super::expected::{Expected, ReplyKind, Timed};
+use super::expected::{Expected, Receivers, ReplyKind, Timed};
 use super::session::{ConnectionInfo, Session};
 use crate::commands::engine::catalog::Commands;
 use crate::replies::Replies;
@@ -153,13 +153,14 @@ impl Call<'_> {
         }
     }
 
-    /// Writes the reply to PUBLISH: the number of subscribers on this node, which the node does not
-    /// know. An engine with its own PUBLISH gives its own reply.
-    pub(crate) fn write_published(&mut self, receivers: usize, value: Bytes) {
-        if value == ":0\r\n" {
-            return self.write(|writer| writer.integer(receivers as i64));
+    /// Writes the reply to PUBLISH, with the subscribers on this node, which the node has not counted.
+    /// An engine with its own PUBLISH gives its own reply.
+    pub(crate) fn write_published(&mut self, receivers: Receivers, value: Bytes) {
+        let counted = str::from_utf8(&value).ok().and_then(|text| text.strip_prefix(':')?.trim_end().parse().ok());
+        match counted.filter(|others: &i64| receivers.has_others || *others == 0) {
+            Some(others) => self.write(|writer| writer.integer(others + receivers.own as i64)),
+            None => self.write_value(value),
         }
-        self.write_value(value);
     }
 
     pub(crate) fn write_failure(&mut self, response: &Response) {

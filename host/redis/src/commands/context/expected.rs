@@ -32,10 +32,12 @@ pub(crate) enum ReplyKind {
     /// The reply to a command that reads, which is repeated with this context word if there was no
     /// memory for its reply, or if it has overtaken an earlier one.
     Read(Option<Bytes>, Consistency),
-    /// The reply to PUBLISH, which has this many receivers on this node.
-    Publish(usize),
-    /// A list of channels that the listener has created.
-    Channels,
+    /// The reply to PUBLISH.
+    Publish(Receivers),
+    /// The reply to PUBSUB, which the listener has created.
+    Survey,
+    /// The same for the transaction whose EXEC is next. It has no reply yet.
+    Surveys,
     /// The response to a request that the client has not made.
     Ignored,
     /// The reply to a command that reads, from a transaction with only this command.
@@ -65,6 +67,15 @@ pub(crate) enum ReplyKind {
     Muted(Box<ReplyKind>),
 }
 
+/// What the listener knows about the receivers of a PUBLISH.
+#[derive(Copy, Clone, Debug)]
+pub(crate) struct Receivers {
+    /// Those on this node.
+    pub(crate) own: usize,
+    /// Whether the node's reply counts those on the other nodes.
+    pub(crate) has_others: bool,
+}
+
 /// A command of the listener that is answered when the node has responded.
 #[derive(Debug)]
 pub(crate) struct Deferred {
@@ -88,10 +99,12 @@ pub(crate) enum Need {
 pub(crate) enum Step {
     /// The next reply of the engine.
     Engine,
-    /// The next reply of the engine, which is to a PUBLISH with this many receivers.
-    Publish(usize),
+    /// The next reply of the engine, which is to a PUBLISH.
+    Publish(Receivers),
     /// A command that the listener answers with the next reply of the engine.
     Consulted(Deferred),
+    /// The reply to PUBSUB.
+    Surveyed(Bytes),
     /// A command that the listener answers.
     Builtin(Deferred),
 }

@@ -5,6 +5,7 @@ use crate::commands::table::builtins::catalog;
 use crate::state::ListenerState;
 use outboard_wire::entry_limits::RequestLimits;
 use outboard_wire::manifest::Manifest;
+use outboard_wire::subscribers::{CLUSTER_COUNTS_LEVEL, Publish};
 use std::cell::{Cell, RefCell};
 use std::rc::Rc;
 use std::sync::Arc;
@@ -45,11 +46,14 @@ impl ActiveCommands {
 /// Builds a catalog with the cluster's limits, and lets the other threads see its counts.
 fn build(is_starting: bool, manifest: Option<Arc<Manifest>>, listener: &ListenerState) -> Rc<Commands> {
     let long_arguments = manifest.as_ref().is_some_and(|manifest| manifest.long_arguments);
+    let has_publish = manifest.iter().flat_map(|it| &it.commands).any(|command| command.name == "PUBLISH");
     let mut commands = catalog(manifest, listener.options.upgrade_hint);
     let summary = listener.backend.summary();
     commands.limits = RequestLimits { entry: summary.limits, long_arguments };
     commands.is_starting = is_starting;
     commands.format_level = summary.format_level;
+    let counts_others = summary.format_level >= CLUSTER_COUNTS_LEVEL && !has_publish;
+    commands.except_own = counts_others.then(|| Publish::except_word(summary.node));
     *listener.shared.threads[listener.thread].command_stats.lock() = commands.stats.clone();
     Rc::new(commands)
 }

@@ -28,7 +28,9 @@ pub(super) fn answer(
             Some(Handler::Answer(handler) | Handler::Either(_, handler)) => handler(call, arguments, writer),
             Some(Handler::Consult(_, handler)) => handler(call, arguments, of_engine, writer),
             Some(Handler::Describe(handler)) => handler(call, BUILTINS, arguments, writer),
-            Some(Handler::Start(_) | Handler::Exec) | None => unreachable!("{} is never answered at once", spec.name),
+            Some(Handler::Start(_) | Handler::Survey(_) | Handler::Exec) | None => {
+                unreachable!("{} is never answered at once", spec.name)
+            }
         }
     }
 }

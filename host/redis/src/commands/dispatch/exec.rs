@@ -12,10 +12,11 @@ use crate::commands::context::expected::{Deferred, ReplyKind, Step, with_word};
 use crate::commands::context::sender;
 use crate::commands::engine::guards;
 use crate::commands::handlers::transaction::{abort, clear_watch};
-use crate::commands::handlers::{client, login, pubsub, tracking};
+use crate::commands::handlers::{client, login, pubsub, surveys, tracking};
 use crate::commands::permission;
 use crate::commands::spec::Handler;
 use crate::commands::table::builtins::row;
+use crate::features::subscriptions::survey::Surveys;
 use crate::features::transaction::{Queue, QueuedBuiltin, QueuedCommand, Watch};
 use bytes::Bytes;
 use outboard_wire::client::{RequestBody, Response, TransactionRequest};
@@ -23,18 +24,37 @@ use outboard_wire::permission::check_message;
 
 const ABORTED: &[u8] = b"EXECABORT Transaction discarded because of previous errors.";
 
+/// Returns whether EXEC has to wait for the replies to the transaction's PUBSUB commands, and asks for
+/// them.
+pub(super) fn awaits_surveys(call: &mut Call<'_>) -> bool {
+    let queued = call.session.transaction.iter().filter(|it| it.surveyed.is_none()).flat_map(|it| &it.commands);
+    let survey = |command: &QueuedCommand| {
+        let QueuedCommand::Builtin(builtin, words) = command else { return None };
+        if let Some(Handler::Survey(parse)) = row(builtin.name).handler { Some(parse(call, words)) } else { None }
+    };
+    let all: Vec<_> = queued.filter_map(survey).collect();
+    let is_due = !all.is_empty();
+    if is_due && call.replies.admission.is_idle() {
+        surveys::start(call, Surveys::OfTransaction(all), 0);
+    }
+    is_due
+}
+
 pub(super) fn exec(call: &mut Call<'_>) {
-    let Some(queue) = call.session.transaction.take() else {
+    let Some(mut queue) = call.session.transaction.take() else {
         return call.reply_error(b"ERR EXEC without MULTI");
     };
     if queue.is_aborted {
         clear_watch(call);
         return call.reply_error(ABORTED);
     }
-    if let Err(error) = check_again(call, &queue) {
-        clear_watch(call);
-        return abort(call, error.as_bytes());
-    }
+    let mut surveyed = match check_again(call, &queue).and(queue.surveyed.take().transpose()) {
+        Ok(replies) => replies.into_iter().flatten(),
+        Err(error) => {
+            clear_watch(call);
+            return abort(call, error.as_bytes());
+        }
+    };
     let concurrency = queue.concurrency();
     // The session changes its database only if the transaction succeeds.
     let mut database = call.session.database;
@@ -51,12 +71,15 @@ pub(super) fn exec(call: &mut Call<'_>) {
                 {
                     engine.push(question.command);
                     Step::Consulted(Deferred { name, arguments })
+                } else if let Some(Handler::Survey(_)) = row(name).handler {
+                    Step::Surveyed(surveyed.next().expect("EXEC has waited for a reply to each PUBSUB"))
                 } else {
                     Step::Builtin(Deferred { name, arguments })
                 }
             }
             QueuedCommand::Publish(arguments, receivers) => {
-                engine.push(pubsub::with_caller(call, arguments));
+                let (arguments, receivers) = pubsub::for_node(call, arguments, receivers);
+                engine.push(arguments);
                 Step::Publish(receivers)
             }
             QueuedCommand::Engine(arguments) => {
@@ -82,6 +105,8 @@ pub(super) fn exec(call: &mut Call<'_>) {
             for step in steps {
                 if let Step::Builtin(Deferred { name, arguments }) = step {
                     answer(call, row(name), &arguments, None, writer);
+                } else if let Step::Surveyed(reply) = step {
+                    writer.raw(&reply);
                 }
             }
         });
@@ -129,7 +154,7 @@ pub(super) fn write_exec(call: &mut Call<'_>, steps: Vec<Step>, response: Respon
 }
 
 fn write_replies(call: &mut Call<'_>, steps: Vec<Step>, replies: Vec<Bytes>) {
-    let asked = steps.iter().filter(|step| !matches!(step, Step::Builtin(..))).count();
+    let asked = steps.iter().filter(|step| !matches!(step, Step::Builtin(..) | Step::Surveyed(_))).count();
     if asked != replies.len() {
         tracing::error!(asked, answered = replies.len(), "the replies of a transaction do not match its commands");
         let error = "UNKNOWN the transaction was executed, but its replies do not match its commands";
@@ -142,6 +167,7 @@ fn write_replies(call: &mut Call<'_>, steps: Vec<Step>, replies: Vec<Bytes>) {
         match step {
             Step::Engine => call.write_value(next()),
             Step::Publish(receivers) => call.write_published(receivers, next()),
+            Step::Surveyed(reply) => call.write_value(reply),
             Step::Consulted(command) => write_deferred(call, &command, Some(next())),
             Step::Builtin(command) => write_deferred(call, &command, None),
         }

@@ -12,11 +12,12 @@ use crate::commands::context::expected::{Deferred, ReplyKind, with_word};
 use crate::commands::context::sender;
 use crate::commands::context::session::ReplyMode;
 use crate::commands::engine::guards;
-use crate::commands::handlers::{login, monitor, pubsub, sentinel, tracking, transaction};
+use crate::commands::handlers::{login, monitor, pubsub, sentinel, surveys, tracking, transaction};
 use crate::commands::spec::{Handler, IfRefused, Spec, flag};
 use crate::commands::table::sentinel_port::PUBLIC;
 use crate::features::blocking::BlockingCommand;
 use crate::features::command_stats::CommandName;
+use crate::features::subscriptions::survey::Surveys;
 use crate::features::transaction::{QueuedBuiltin, QueuedCommand};
 use crate::replies::admission::Concurrency;
 use crate::state::log_throttle::LogTopic;
@@ -194,6 +195,9 @@ fn execute_builtin(
             transaction::queue(call, QueuedCommand::Builtin(builtin, arguments));
         }
         Handler::Either(start, _) => start(call, arguments),
+        Handler::Survey(parse) => {
+            surveys::start(call, Surveys::One(parse(call, &arguments)), argument_bytes(&arguments))
+        }
         Handler::Consult(ask, _) if let Some(question) = ask(call, &arguments) => {
             consult(call, question, Deferred { name: spec.name, arguments });
         }

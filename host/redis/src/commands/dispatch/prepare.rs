@@ -1,7 +1,7 @@
 //! Decides whether a command may start now, and does what has to precede it.
 
 use super::parse::ParsedCommand;
-use super::rights;
+use super::{exec, rights};
 use crate::commands::context::call::Call;
 use crate::commands::handlers::{pubsub, tracking};
 use crate::commands::spec::flag;
@@ -53,6 +53,9 @@ pub(crate) fn prepare(call: &mut Call<'_>, command: &ParsedCommand) -> Result<Pr
         && (spec.has(flag::SUBSCRIBES) || spec.has(flag::UNSUBSCRIBES))
         && !pubsub::catch_up(call, spec.has(flag::UNSUBSCRIBES))
     {
+        return Err(Delay::EarlierCommands);
+    }
+    if matches!(command, ParsedCommand::Builtin { spec, .. } if spec.has(flag::EXEC)) && exec::awaits_surveys(call) {
         return Err(Delay::EarlierCommands);
     }
     if let ParsedCommand::Engine { writes: false, arguments, .. } = command

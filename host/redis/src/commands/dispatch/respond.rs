@@ -6,7 +6,7 @@ use crate::access::logins::LoginOutcome;
 use crate::commands::context::call::Call;
 use crate::commands::context::errors::{LOGINS_BUSY, read_failure};
 use crate::commands::context::expected::{Expected, Need, ReplyKind, Timed};
-use crate::commands::handlers::{info, login, memory, transaction};
+use crate::commands::handlers::{info, login, memory, surveys, transaction};
 use crate::features::tracking::write_invalidation;
 use crate::replies::inbox::Completion;
 use crate::state::ListenerState;
@@ -33,13 +33,14 @@ pub(crate) fn respond(call: &mut Call<'_>, Expected { kind, timed }: Expected, c
 
 fn write_completion(call: &mut Call<'_>, kind: ReplyKind, completion: Completion) {
     match (kind, completion) {
-        (ReplyKind::Write | ReplyKind::Read(..) | ReplyKind::Channels, Completion::Answer(Response::Reply(value))) => {
+        (ReplyKind::Write | ReplyKind::Read(..) | ReplyKind::Survey, Completion::Answer(Response::Reply(value))) => {
             call.write_value(value)
         }
         (ReplyKind::Publish(receivers), Completion::Answer(Response::Reply(value))) => {
             call.write_published(receivers, value);
         }
         (ReplyKind::Ignored, _) => {}
+        (ReplyKind::Surveys, Completion::Answer(response)) => surveys::keep_replies(call, response),
         (ReplyKind::Confirmation, Completion::Answer(Response::Done)) => {
             (call.session.is_confirmed, call.session.confirmation) = (true, Some(Ok(())));
         }
@@ -51,7 +52,7 @@ fn write_completion(call: &mut Call<'_>, kind: ReplyKind, completion: Completion
             Ok(value) => call.write_value(value),
             Err(response) => call.write_read_failure(&response),
         },
-        (ReplyKind::Read(..) | ReplyKind::Channels, Completion::Answer(response)) => call.write_read_failure(&response),
+        (ReplyKind::Read(..) | ReplyKind::Survey, Completion::Answer(response)) => call.write_read_failure(&response),
         (ReplyKind::Write | ReplyKind::Publish(_), Completion::Answer(response)) => call.write_failure(&response),
         (ReplyKind::Transaction(steps), Completion::Answer(response)) => write_exec(call, steps, response),
         (ReplyKind::Watch, Completion::Answer(response)) => transaction::write_watch(call, &response),
@@ -133,7 +134,7 @@ fn only_reply(mut response: Response) -> Result<Bytes, Response> {
 /// Returns the client's error if it says that nothing was changed, and that a retry may succeed.
 pub(crate) fn retryable_error(kind: &ReplyKind, completion: &Completion, listener: &ListenerState) -> Option<String> {
     let reads = match kind {
-        ReplyKind::Read(..) | ReplyKind::ReadInLog | ReplyKind::Watch | ReplyKind::Channels => true,
+        ReplyKind::Read(..) | ReplyKind::ReadInLog | ReplyKind::Watch | ReplyKind::Survey => true,
         ReplyKind::Write | ReplyKind::Publish(_) | ReplyKind::Transaction(_) => false,
         ReplyKind::Consulted(_, need) if *need != Need::Glance => *need == Need::Read,
         ReplyKind::Blocking { writes } => !writes,
@@ -147,6 +148,7 @@ pub(crate) fn retryable_error(kind: &ReplyKind, completion: &Completion, listene
         | ReplyKind::RdbFile
         | ReplyKind::Muted(_)
         | ReplyKind::Confirmation
+        | ReplyKind::Surveys
         | ReplyKind::Ignored => return None,
     };
     let (Completion::Answer(response) | Completion::Read(response, _)) = completion else { return None };

@@ -39,6 +39,8 @@ pub(crate) struct Commands {
     pub(crate) judge: Option<Judge>,
     /// The cluster's format level, which decides what a command can say about its user.
     pub(crate) format_level: u8,
+    /// The word that lets a PUBLISH count the subscribers of the other nodes, if the cluster can.
+    pub(crate) except_own: Option<Bytes>,
     pub(crate) stats: Arc<CommandStats>,
     /// How large a command may be.
     pub(crate) limits: RequestLimits,
@@ -117,6 +119,7 @@ impl Commands {
             judge: manifest.clone().map(Judge::new),
             is_starting: false,
             format_level: 0,
+            except_own: None,
             manifest,
             by_name,
             containers,

@@ -4,7 +4,7 @@
 //! | module | job |
 //! | --- | --- |
 //! | `acl` | the users and their rights |
-//! | `cluster`, `docs`, `help`, `pause`, `rdb`, `slowlog` | families that stand alone |
+//! | `cluster`, `docs`, `help`, `pause`, `rdb`, `slowlog`, `surveys` | families that stand alone |
 //! | `config`, `login`, `memory`, `sentinel_port` | families that build on those below |
 //! | `pubsub` | the subscriptions of a session |
 //! | `client` | the session |
@@ -31,6 +31,7 @@ pub(super) mod sentinel;
 pub(super) mod sentinel_port;
 pub(super) mod server;
 pub(super) mod slowlog;
+pub(super) mod surveys;
 pub(super) mod tracking;
 pub(super) mod transaction;
 mod tuning;

@@ -1,30 +1,23 @@
-//! SUBSCRIBE, PUBLISH, PUBSUB and their relatives.
+//! SUBSCRIBE, PUBLISH and their relatives.
 //!
 //! As in Redis, a subscribed connection with RESP2 accepts only a few commands, because its client
 //! could not tell their replies from messages.
 
 use super::{client, server, transaction};
-use crate::access::user::User;
 use crate::commands::context::call::Call;
-use crate::commands::context::errors::{LOADING, wrong_number};
-use crate::commands::context::expected::{ReplyKind, with_word};
+use crate::commands::context::errors::LOADING;
+use crate::commands::context::expected::{Receivers, ReplyKind, with_word};
 use crate::commands::context::sender;
-use crate::features::subscriptions::list::ChannelList;
-use crate::features::subscriptions::{SHARD_PREFIX, Subscribed, Subscriptions, Terms, Topic};
+use crate::features::subscriptions::{SHARD_PREFIX, Subscribed, Terms, Topic};
 use crate::features::transaction::QueuedCommand;
 use crate::protocol::glob::check_pattern;
 use crate::replies::admission::Concurrency;
 use crate::replies::inbox::{Completion, Ticket};
 use bytes::Bytes;
 use outboard_access::Access;
-use outboard_resp::Writer;
 use outboard_wire::client::{CommandRequest, Consistency, RequestBody, Response};
 use outboard_wire::context::Context;
 use outboard_wire::gateway::NodeSummary;
-use std::sync::Arc;
-
-/// Maximum number of steps of a list inside a transaction, where it can't pause.
-const STEPS_AT_ONCE_MAX: usize = 16;
 
 /// Splits `(P|S)(UN)SUBSCRIBE` into its topic, the first word of its confirmations, and its names.
 pub(super) fn parse_subscriptions(arguments: &[Bytes]) -> (Topic, String, &[Bytes]) {
@@ -175,81 +168,17 @@ pub(crate) fn publish(call: &mut Call<'_>, arguments: Vec<Bytes>) {
     if call.session.transaction.is_some() {
         return transaction::queue(call, QueuedCommand::Publish(arguments, receivers));
     }
-    let arguments = with_caller(call, arguments);
+    let (arguments, receivers) = for_node(call, arguments, receivers);
     let body = RequestBody::Command(CommandRequest { arguments, consistency: Consistency::Linearizable, id: None });
     call.send_request(body, ReplyKind::Publish(receivers), Concurrency::Write);
 }
 
-/// Returns a PUBLISH with its caller, for the leader and for an engine that has this command itself.
-pub(crate) fn with_caller(call: &mut Call<'_>, arguments: Vec<Bytes>) -> Vec<Bytes> {
-    with_word(sender::word(call, Context::default(), &arguments), arguments)
-}
-
-pub(crate) fn count_patterns(call: &mut Call<'_>, _: &[Bytes], writer: &mut Writer<'_>) {
-    writer.integer(call.listener.subscriptions.count(Topic::Pattern) as i64);
-}
-
-pub(crate) fn count_subscribers(call: &mut Call<'_>, arguments: &[Bytes], writer: &mut Writer<'_>) {
-    count(Topic::Channel, &arguments[2..], &call.listener.subscriptions, writer);
-}
-
-pub(crate) fn count_shard_subscribers(call: &mut Call<'_>, arguments: &[Bytes], writer: &mut Writer<'_>) {
-    count(Topic::Shard, &arguments[2..], &call.listener.subscriptions, writer);
-}
-
-/// Answers PUBSUB NUMSUB and SHARDNUMSUB.
-fn count(topic: Topic, channels: &[Bytes], subscriptions: &Subscriptions, writer: &mut Writer<'_>) {
-    writer.array(2 * channels.len());
-    for channel in channels {
-        writer.bulk(channel);
-        writer.integer(subscriptions.subscribers(topic, channel) as i64);
-    }
-}
-
-pub(crate) fn start_channels(call: &mut Call<'_>, arguments: Vec<Bytes>) {
-    start_list(call, Topic::Channel, &arguments[2..]);
-}
-
-pub(crate) fn channels(call: &mut Call<'_>, arguments: &[Bytes], writer: &mut Writer<'_>) {
-    list_at_once(call, Topic::Channel, &arguments[2..], writer);
-}
-
-pub(crate) fn start_shards(call: &mut Call<'_>, arguments: Vec<Bytes>) {
-    start_list(call, Topic::Shard, &arguments[2..]);
-}
-
-pub(crate) fn shards(call: &mut Call<'_>, arguments: &[Bytes], writer: &mut Writer<'_>) {
-    list_at_once(call, Topic::Shard, &arguments[2..], writer);
-}
-
-/// Answers PUBSUB CHANNELS and SHARDCHANNELS. Another task creates the list, which may be long.
-fn start_list(call: &mut Call<'_>, topic: Topic, options: &[Bytes]) {
-    match parse_list(topic, options, call.session.user.clone()) {
-        Ok(list) => call.listener.channel_lists.push((call.expect(ReplyKind::Channels, Concurrency::Alone, 0), list)),
-        Err(error) => call.reply_error(&error),
-    }
-}
-
-/// Answers PUBSUB CHANNELS and SHARDCHANNELS inside a transaction.
-fn list_at_once(call: &Call<'_>, topic: Topic, options: &[Bytes], writer: &mut Writer<'_>) {
-    let mut list = match parse_list(topic, options, call.session.user.clone()) {
-        Ok(list) => list,
-        Err(error) => return writer.error(error),
-    };
-    if (0..STEPS_AT_ONCE_MAX).any(|_| list.step(&call.listener.subscriptions)) {
-        list.write(writer);
-    } else {
-        writer.error("ERR there are too many channels to list them inside a transaction");
-    }
-}
-
-fn parse_list(topic: Topic, options: &[Bytes], within: Option<Arc<User>>) -> Result<ChannelList, Vec<u8>> {
-    let pattern = match options {
-        [] => &b"*"[..],
-        [pattern] => pattern,
-        _ if topic == Topic::Shard => return Err(wrong_number("pubsub|shardchannels")),
-        _ => return Err(wrong_number("pubsub|channels")),
-    };
-    check_pattern(pattern)?;
-    Ok(ChannelList::new(topic, pattern, within))
+/// Returns a PUBLISH that has `own` receivers on this node as the node gets it. It has its caller, for
+/// the leader and for an engine that has this command itself.
+pub(crate) fn for_node(call: &mut Call<'_>, mut arguments: Vec<Bytes>, own: usize) -> (Vec<Bytes>, Receivers) {
+    let word = sender::word(call, Context::default(), &arguments);
+    let except = call.commands.except_own.clone();
+    let receivers = Receivers { own, has_others: except.is_some() };
+    arguments.extend(except);
+    (with_word(word, arguments), receivers)
 }

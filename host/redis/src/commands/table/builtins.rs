@@ -4,9 +4,9 @@
 use crate::commands::engine::catalog::Commands;
 use crate::commands::handlers::{
     acl, client, cluster, config, docs, help, info, login, memory, module, monitor, pause, pubsub, rdb, sentinel,
-    server, slowlog, tracking, transaction,
+    server, slowlog, surveys, tracking, transaction,
 };
-use crate::commands::spec::Handler::{Answer, Consult, Describe, Either, Exec, Start};
+use crate::commands::spec::Handler::{Answer, Consult, Describe, Either, Exec, Start, Survey};
 use crate::commands::spec::IfRefused::{
     BreaksWatch, ChoosesReplies, EndsConnection, EndsTransaction, OpensTransaction,
 };
@@ -204,20 +204,20 @@ pub(crate) static BUILTINS: &[Spec] = &[
         .doc("pattern [pattern ...]", "Receives the messages of all channels that match a pattern."),
     command("publish", 3, PUBSUB, WRITE | RECEIVERS | PUBLISHES, Start(pubsub::publish))
         .doc("channel message",
-             "Sends a message to the subscribers of a channel on all nodes. Returns how many there are on this node."),
+             "Sends a message to the subscribers of a channel on all nodes. Returns how many there are."),
     container("pubsub", PUBSUB, 0)
-        .doc("", "A container for commands about the subscriptions on this node.").with(&[
-        command("pubsub|channels", -2, PUBSUB, READER | ALONE, Either(pubsub::start_channels, pubsub::channels))
+        .doc("", "A container for commands about the subscriptions on all nodes.").with(&[
+        command("pubsub|channels", -2, PUBSUB, READER | ALONE, Survey(surveys::channels))
             .doc("[pattern]", "Lists the channels with subscribers."),
         command("pubsub|help", 2, PUBSUB, READER, Describe(help::help))
             .doc("", "Lists the subcommands of PUBSUB."),
-        command("pubsub|numpat", 2, PUBSUB, READER | SHORT, Answer(pubsub::count_patterns))
+        command("pubsub|numpat", 2, PUBSUB, READER | SHORT | ALONE, Survey(surveys::patterns))
             .doc("", "Returns the number of patterns with subscribers."),
-        command("pubsub|numsub", -2, PUBSUB, READER | CHANNELS, Answer(pubsub::count_subscribers))
+        command("pubsub|numsub", -2, PUBSUB, READER | CHANNELS | ALONE, Survey(surveys::counts))
             .doc("[channel ...]", "Returns the number of subscribers of channels."),
-        command("pubsub|shardchannels", -2, PUBSUB, READER | ALONE, Either(pubsub::start_shards, pubsub::shards))
+        command("pubsub|shardchannels", -2, PUBSUB, READER | ALONE, Survey(surveys::channels))
             .doc("[pattern]", "Lists the shard channels with subscribers."),
-        command("pubsub|shardnumsub", -2, PUBSUB, READER | CHANNELS, Answer(pubsub::count_shard_subscribers))
+        command("pubsub|shardnumsub", -2, PUBSUB, READER | CHANNELS | ALONE, Survey(surveys::counts))
             .doc("[shardchannel ...]", "Returns the number of subscribers of shard channels."),
     ]),
     command("punsubscribe", -1, PUBSUB, READER | SUBSCRIBER | UNSUBSCRIBES | NO_MULTI, Start(pubsub::unsubscribe))

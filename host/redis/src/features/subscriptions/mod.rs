@@ -14,8 +14,8 @@
 pub(crate) mod arrival;
 pub(crate) mod event_mask;
 pub(crate) mod events;
-pub(crate) mod list;
 pub(crate) mod message;
+pub(crate) mod survey;
 pub(crate) mod unread;
 pub(crate) mod unreported;
 
@@ -26,7 +26,7 @@ use arrival::Arrival;
 use bytes::Bytes;
 use event_mask::EventMask;
 use outboard_wire::limits::redis::SUBSCRIPTION_BYTES_MAX;
-use outboard_wire::subscribers::{KEY_CHANNELS, Subject};
+use outboard_wire::subscribers::{KEY_CHANNELS, LISTED_NAME_BYTES_MAX, Subject};
 use std::cell::Cell;
 use std::cmp::Ordering;
 use std::collections::{BTreeMap, BTreeSet};
@@ -75,13 +75,21 @@ impl Topic {
 
     /// Returns what the cluster counts the subscribers of a name under, if they get messages.
     fn subject(self, name: &[u8]) -> Option<Subject> {
-        let channel = |prefix| Subject::Channel(blake3::Hasher::new().update(prefix).update(name).finalize().into());
         match self {
-            Topic::Channel => Some(channel(b"")),
-            Topic::Shard => Some(channel(SHARD_PREFIX)),
+            Topic::Channel | Topic::Shard if self.prefix().len() + name.len() <= LISTED_NAME_BYTES_MAX => {
+                Some(Subject::NamedChannel([self.prefix(), name].concat().into()))
+            }
+            Topic::Channel | Topic::Shard => {
+                Some(Subject::Channel(blake3::Hasher::new().update(self.prefix()).update(name).finalize().into()))
+            }
             Topic::Pattern => Some(Subject::Pattern(Bytes::copy_from_slice(name))),
             Topic::Prefix | Topic::Flush => None,
         }
+    }
+
+    /// Returns what precedes the name of a channel in the log.
+    fn prefix(self) -> &'static [u8] {
+        if self == Topic::Shard { SHARD_PREFIX } else { b"" }
     }
 
     /// The opposite of [`Topic::key`].

@@ -4,7 +4,7 @@
 //! A script that starts after the confirmation of SUBSCRIBE or UNSUBSCRIBE should count
 //! accordingly, so the confirmation waits for a log entry. That would slow a program that
 //! subscribes all the time and needs no counts. So each wait takes a *turn*, and without one the
-//! confirmation is immediate. Turns come back with time, and when scripts count subscribers.
+//! confirmation is immediate. Turns come back with time, and when the cluster counts subscribers.
 //!
 //! Memory: a count is here only while its subject has subscribers, or had some at the last report.
 
