@@ -268,6 +268,7 @@ impl TestCluster {
             log,
             disk_reserve,
             // More than a small machine has by default.
+            seed: None,
             read_threads: Some(3),
             compiles_apart: false,
             format_level: outboard_wire::FORMAT_LEVEL,

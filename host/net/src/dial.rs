@@ -13,7 +13,8 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::{Duration, Instant, SystemTime};
 
-use outboard_identity::{date, node_server_name};
+use outboard_identity::{Principal, cluster_server_name, date, node_server_name};
+use outboard_raft::NodeId;
 use quinn::{Connection, SendStream};
 use tokio::time::timeout;
 
@@ -170,6 +171,23 @@ async fn dial(shared: &Shared, link: &Link, address: SocketAddr) -> Result<Diall
             Err(connect_error(address, DIAL_TIMEOUT, &error))
         }
         Err(_) => Err(NetError::NoAnswer { address, seconds: DIAL_TIMEOUT.as_secs() }),
+    }
+}
+
+/// Returns the node of this cluster that proves its identity at an address. It is asked as by a
+/// client, because a second connection of a peer would replace the first.
+pub(crate) async fn identify(shared: &Shared, address: SocketAddr) -> Result<NodeId, NetError> {
+    let connecting = shared
+        .endpoint
+        .connect_with(shared.config_as_client()?, address, &cluster_server_name(shared.cluster))
+        .map_err(|error| NetError::lost(format!("cannot connect to {address}: {error}")))?;
+    let connected = timeout(DIAL_TIMEOUT, connecting).await.unwrap_or(Err(quinn::ConnectionError::TimedOut));
+    let connection = connected.map_err(|error| connect_error(address, DIAL_TIMEOUT, &error))?;
+    let identity = tls::peer_identity(&connection);
+    CloseCode::Done.close(&connection, None);
+    match identity.map(|identity| identity.principal) {
+        Ok(Principal::Node(node)) => Ok(node),
+        Ok(Principal::Client { .. }) | Err(_) => Err(refused_by_us(address, RejectReason::BadCertificate)),
     }
 }
 

@@ -168,6 +168,13 @@ impl Links {
         }
     }
 
+    /// The peers that are connected, each with the address at which it has answered.
+    pub(crate) fn reached(&self) -> BTreeMap<NodeId, SocketAddr> {
+        let links = self.links.read().expect(UNPOISONED);
+        let reached = links.values().filter_map(|link| Some((link.node, link.connection()?.remote_address())));
+        reached.map(|(node, at)| (node, SocketAddr::new(at.ip().to_canonical(), at.port()))).collect()
+    }
+
     pub(crate) fn status(&self) -> Vec<LinkStatus> {
         let links = self.links.read().expect(UNPOISONED);
         links

@@ -84,6 +84,17 @@ impl Net {
         tasks.extend(new.into_iter().map(|link| tokio::spawn(dial::run(self.shared.clone(), link)).abort_handle()));
     }
 
+    /// Returns the connected peers, each with the address at which it has answered. That differs from
+    /// the one in [`Net::links`] if the peer has moved.
+    pub fn reached_peers(&self) -> BTreeMap<NodeId, SocketAddr> {
+        self.shared.links.reached()
+    }
+
+    /// Returns which node of the cluster listens at an address, according to its certificate.
+    pub async fn identify(&self, address: SocketAddr) -> Result<NodeId, NetError> {
+        dial::identify(&self.shared, address).await
+    }
+
     /// Uses these credentials for all further incoming and outgoing connections. Open connections
     /// and requests in flight are not affected. The new credentials must have the same node,
     /// cluster and authority's key as the old ones.

@@ -149,6 +149,11 @@ impl Shared {
         self.identity.read().expect("no thread panics while it holds this lock").client_config.clone()
     }
 
+    /// The configuration for a connection on which this node is a client of another one.
+    pub(crate) fn config_as_client(&self) -> Result<ClientConfig, NetError> {
+        Ok(Identity::new(self.credentials(), tls::ALPN_CLIENT, &self.time)?.client_config)
+    }
+
     pub(crate) fn set_names(&self, names: BTreeMap<NodeId, String>) {
         *self.names.write().expect("no thread panics while it holds this lock") = names;
     }

@@ -263,6 +263,7 @@ impl EventLoop<'_> {
         self.core.on_event(Event::Tick { refused }, now, actions);
         let (address, ports, has_lookups) = self.gateway.listener();
         self.core.announce_listener(address, ports, has_lookups, actions);
+        self.context.raft.has_leader.store(self.core.raft().leader().is_some(), Ordering::Relaxed);
         self.context.raft.follows.store(self.core.raft().leader().is_some_and(|it| it != self.id), Ordering::Relaxed);
         self.context.raft.redirects.store(self.core.redirection().is_some(), Ordering::Relaxed);
         self.gateway.set_leader_bytes(self.core.leader_tables_bytes());

@@ -29,6 +29,9 @@ pub struct NodeSettings {
     /// The address as `host:port` at which others reach the node, if it is not the one that it
     /// listens on. If it is not the registered one, the node tells the cluster.
     pub advertise: Option<String>,
+    /// The current address of some member as `host:port`, from which the node finds peers that are
+    /// not at their registered addresses.
+    pub seed: Option<String>,
     /// The memory budget of the node.
     pub memory: MemoryBudget,
     /// Segment size of the log, and how the log and the tables are checked for damage.

@@ -71,6 +71,8 @@ pub(crate) struct TaskContext {
 pub(crate) struct RaftFacts {
     /// The log has the entries after this index.
     pub(crate) log_base: AtomicU64,
+    /// Whether this node knows a leader.
+    pub(crate) has_leader: AtomicBool,
     /// Whether this node knows a leader other than itself.
     pub(crate) follows: AtomicBool,
     /// Whether this node has withdrawn, and knows a leader that serves its clients.

@@ -9,6 +9,7 @@ use crate::table_change::TablePlan;
 use crate::tables::TablesInfo;
 use serde::{Deserialize, Serialize};
 use std::fmt;
+use std::net::SocketAddr;
 
 /// The first message on a bulk stream: the operation.
 #[derive(Clone, Eq, PartialEq, Debug, Serialize, Deserialize)]
@@ -84,6 +85,8 @@ pub enum BulkHeader {
     /// A node offers a snapshot. The response is [`BulkReply::Snapshot`]. [`BulkReply::Refused`]
     /// means that the receiver does not know this header.
     SnapshotOffer(SnapshotOffer),
+    /// A node asks where the receiver reaches its peers. The response is [`BulkReply::Addresses`].
+    Addresses,
 }
 
 /// A committed entry of the log, and with it the state after that entry. Archives store it.
@@ -185,6 +188,8 @@ pub enum BulkReply {
     OtherHistory,
     /// The answer to the offer of a snapshot, or to one of its parts.
     Snapshot(SnapshotReply),
+    /// The nodes to which the sender is connected, each with the address of that connection.
+    Addresses(Vec<(u64, SocketAddr)>),
 }
 
 /// A private key in PEM. Its `Debug` output does not contain the key.
@@ -258,6 +263,7 @@ impl BulkReply {
             | BulkReply::Compacted
             | BulkReply::OtherHistory
             | BulkReply::Snapshot(_)
+            | BulkReply::Addresses(_)
             | BulkReply::Backup => "it sent an unexpected response".to_owned(),
         }
     }

@@ -164,9 +164,10 @@ fn no_plan(error: RecoverError) -> CliError {
         RecoverError::Mixed(_) => {
             CliError::new(Code::Usage, message).help("use each directory once, and only those of one cluster")
         }
-        RecoverError::NotNeeded(_) => {
-            CliError::new(Code::QuorumAvailable, message).help("start each node: outboard start --data-dir DIR")
-        }
+        RecoverError::NotNeeded(_) => CliError::new(Code::QuorumAvailable, message).help(
+            "start each node: outboard start --data-dir DIR; if their addresses have changed, add --listen and \
+             --advertise with the new one, and --join with the new address of one of them",
+        ),
     }
 }
 

@@ -70,7 +70,8 @@ pub(crate) struct StartArgs {
     /// Name of the new node or client
     #[arg(long, env = "OUTBOARD_NAME", value_name = "NAME")]
     pub(crate) name: Option<String>,
-    /// Join the cluster at this address instead of creating one
+    /// Join the cluster at this address instead of creating one; a node that is a member already looks
+    /// there for peers that have moved
     #[arg(long, env = "OUTBOARD_JOIN", value_name = "HOST:PORT", value_parser = address::node)]
     pub(crate) join: Option<String>,
     /// File with the join token
@@ -279,6 +280,7 @@ pub(crate) fn run(args: StartArgs, token: Option<Token>, global: &Global) -> Res
         read_lease: args.read_lease,
         listen: args.listen,
         advertise,
+        seed: args.join,
         memory,
         log: Default::default(),
         disk_reserve: args.disk_reserve,

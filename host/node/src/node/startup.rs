@@ -138,7 +138,7 @@ impl NodeParts {
         }
         tracing::info!(node = %folder.own.name, address = %net.local_addr(), cluster = %folder.cluster, "listening");
         context.metrics.set_time(Moment::Backup, last_backup::load(&folder.dir));
-        begin_tasks(&context, folder, net_inputs.joins);
+        begin_tasks(&context, folder, settings.seed.clone(), net_inputs.joins);
         begin_task(&context, "RDB files", rdb::serve(context.clone(), inputs.gateway.rdb_requests()));
         begin_task(&context, "subscribers", subscribers::serve(context.clone(), inputs.gateway.lists_requests()));
         let Member { name, address } = folder.own.clone();
@@ -236,8 +236,8 @@ fn start_maintenance(
 }
 
 /// Starts the async tasks that run beside the event loop until the node ends.
-fn begin_tasks(context: &TaskContext, folder: &DataFolder, joins: mpsc::Receiver<JoinRequest>) {
-    begin_task(context, "connections", connections::maintain_connections(context.clone(), folder.known.clone()));
+fn begin_tasks(context: &TaskContext, folder: &DataFolder, seed: Option<String>, joins: mpsc::Receiver<JoinRequest>) {
+    begin_task(context, "connections", connections::maintain_connections(context.clone(), folder.known.clone(), seed));
     begin_task(context, "removal", connections::watch_for_removal(context.clone()));
     begin_task(context, "rivals", rivals::watch_for_rivals(context.clone()));
     begin_task(context, "voters", last_voters::maintain(folder.dir.clone(), context.control.clone()));

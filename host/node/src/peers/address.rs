@@ -25,6 +25,8 @@ pub(crate) struct PeerAddress {
     lookup: Lookup,
     /// Why the last lookup has failed.
     error: Option<String>,
+    /// Where the peer was found although its name leads elsewhere or nowhere. It is dialled first.
+    found: Option<SocketAddr>,
 }
 
 #[derive(Copy, Clone)]
@@ -40,7 +42,7 @@ impl PeerAddress {
     pub(crate) fn new(name: String, now: Instant) -> PeerAddress {
         let literal: Option<SocketAddr> = name.parse().ok();
         let lookup = if literal.is_some() { Lookup::Unneeded } else { Lookup::Due };
-        PeerAddress { name, addresses: Vec::from_iter(literal), good_at: now, lookup, error: None }
+        PeerAddress { name, addresses: Vec::from_iter(literal), good_at: now, lookup, error: None, found: None }
     }
 
     pub(crate) fn name(&self) -> &str {
@@ -56,15 +58,24 @@ impl PeerAddress {
     }
 
     pub(crate) fn to_dial(&self) -> Option<SocketAddr> {
-        self.addresses.first().copied()
+        self.found.or(self.addresses.first().copied())
+    }
+
+    /// The peer, which is not connected, seems to have moved here.
+    pub(crate) fn on_found(&mut self, address: SocketAddr, now: Instant) {
+        if self.to_dial() != Some(address) {
+            (self.found, self.good_at) = (Some(address), now);
+        }
     }
 
     /// Moves on to the next address if this one does not work. Call it several times a second.
     pub(crate) fn on_tick(&mut self, is_connected: bool, now: Instant) {
         if is_connected {
             self.good_at = now;
-        } else if self.addresses.len() > 1 && now >= self.good_at + ADDRESS_TIMEOUT {
-            self.addresses.rotate_left(1);
+        } else if now >= self.good_at + ADDRESS_TIMEOUT {
+            if self.found.take().is_none() && self.addresses.len() > 1 {
+                self.addresses.rotate_left(1);
+            }
             self.good_at = now;
         }
     }

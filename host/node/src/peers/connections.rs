@@ -9,6 +9,7 @@
 use crate::data_dir::addresses::resolve;
 use crate::loop_sender::LoopMessage;
 use crate::peers::address::PeerAddress;
+use crate::peers::search::Search;
 use crate::task_context::TaskContext;
 use outboard_net::{RejectReason, RevocationList};
 use outboard_raft::NodeId;
@@ -41,8 +42,12 @@ fn peers_to_dial(control: &Control, known: &InitialMembers, own: NodeId) -> BTre
     all
 }
 
-/// Keeps the network layer's list of peers up to date as long as the node runs.
-pub(crate) async fn maintain_connections(context: TaskContext, known: InitialMembers) {
+/// Keeps the network layer's list of peers up to date as long as the node runs. `seed` is the
+/// current address of some member.
+pub(crate) async fn maintain_connections(context: TaskContext, known: InitialMembers, seed: Option<String>) {
+    let mut search = Search::new(seed);
+    // Members that this node has not heard of yet, but which others are connected to.
+    let mut strangers = BTreeMap::new();
     let mut control = context.control.clone();
     let mut peers: BTreeMap<NodeId, PeerAddress> = BTreeMap::new();
     let mut dialled: BTreeMap<NodeId, SocketAddr> = BTreeMap::new();
@@ -51,20 +56,23 @@ pub(crate) async fn maintain_connections(context: TaskContext, known: InitialMem
         let now = Instant::now();
         let members = peers_to_dial(&control.borrow_and_update(), &known, context.id);
         context.net.set_names(members.iter().map(|(node, member)| (*node, member.name.clone())).collect());
-        let links = context.net.links();
+        let reached = context.net.reached_peers();
+        search.on_tick(&context, members.keys().all(|node| reached.contains_key(node)), now);
+        strangers.retain(|node, _| !members.contains_key(node) && !control.borrow().directory.is_removed(*node));
         peers.retain(|node, _| members.contains_key(node));
         for (node, Member { address: name, .. }) in members {
             let peer = peers.entry(node).or_insert_with(|| PeerAddress::new(name.clone(), now));
             if peer.name() != name {
                 peer.rename(name, now);
             }
-            let is_connected = links.iter().any(|link| link.peer == node && link.round_trip.is_some());
+            let is_connected = reached.contains_key(&node);
             peer.on_tick(is_connected, now);
             if let Some(name) = peer.begin_lookup(is_connected, now) {
                 lookups.spawn_blocking(move || (node, resolve(&name), name));
             }
         }
-        let wanted: BTreeMap<_, _> = peers.iter().filter_map(|(node, peer)| Some((*node, peer.to_dial()?))).collect();
+        let mut wanted = strangers.clone();
+        wanted.extend(peers.iter().filter_map(|(node, peer)| Some((*node, peer.to_dial()?))));
         if wanted != dialled {
             context.net.set_peers(wanted.clone());
             dialled = wanted;
@@ -76,6 +84,14 @@ pub(crate) async fn maintain_connections(context: TaskContext, known: InitialMem
                     && let Some(why) = peer.on_resolved(found, context.net.local_addr(), Instant::now())
                 {
                     tracing::warn!(node = %context.name_of(node), why, "cannot find the address of a node; trying again");
+                }
+            }
+            Some(found) = search.next(&context) => {
+                for (node, address) in found {
+                    match peers.get_mut(&node) {
+                        Some(peer) => peer.on_found(address, Instant::now()),
+                        None => _ = strangers.insert(node, address),
+                    }
                 }
             }
             () = tokio::time::sleep(CHECK_INTERVAL) => {}

@@ -5,10 +5,10 @@
 //! the address from which it has dialled them (`dial.rs` of `outboard_net`). So it learns who
 //! leads, and can send the request.
 
-use crate::data_dir::addresses::{MOVING_FILE, save_listen};
+use crate::data_dir::addresses::{MOVING_FILE, resolve, save_listen};
 use crate::data_dir::folder;
 use crate::files::remove_leftover;
-use crate::task_context::TaskContext;
+use crate::task_context::{Stopping, TaskContext};
 use crate::threads::blocking;
 use outboard_state::control::Member;
 use outboard_wire::access::AccessCommand;
@@ -33,10 +33,15 @@ pub(crate) async fn register(context: TaskContext, dir: PathBuf, own: Member, li
     }
     let mut last_error = String::new();
     loop {
-        let command = AccessCommand::MemberAddress { node: context.id.0, address: address.clone() };
-        let body = RequestBody::Update(UpdateRequest::Access(command));
-        let error = match context.request(body, REQUEST_TIMEOUT).await {
+        let error = match request(&context, address.clone()).await {
             Ok(Response::Done) => break,
+            // Nodes that have swapped their addresses would wait for each other. So this one gives up
+            // its old address first. Its peers keep their connections, since that name has no address.
+            Ok(Response::ChangeRefused { reason, .. }) if has_holder_moved(&context, &address).await => {
+                // The next turn repeats this, whatever the outcome is.
+                drop(request(&context, format!("moving-{}.invalid:1", context.id.0)).await);
+                reason
+            }
             Ok(
                 Response::ChangeRefused { reason: why, .. }
                 | Response::NotDone(why)
@@ -64,4 +69,17 @@ pub(crate) async fn register(context: TaskContext, dir: PathBuf, own: Member, li
     if let Err(error) = blocking(save).await {
         tracing::warn!(%error, "cannot save the new address; start the node with the same flags again");
     }
+}
+
+async fn request(context: &TaskContext, address: String) -> Result<Response, Stopping> {
+    let command = AccessCommand::MemberAddress { node: context.id.0, address };
+    context.request(RequestBody::Update(UpdateRequest::Access(command)), REQUEST_TIMEOUT).await
+}
+
+/// Whether the member that has registered this address answers at another one.
+async fn has_holder_moved(context: &TaskContext, address: &str) -> bool {
+    let holder = context.control.borrow().directory.iter().find(|(_, it)| it.address == address).map(|(id, _)| id);
+    let Some(reached) = holder.and_then(|holder| context.net.reached_peers().remove(&holder)) else { return false };
+    let address = address.to_owned();
+    blocking(move || resolve(&address)).await.is_ok_and(|registered| !registered.contains(&reached))
 }

@@ -125,7 +125,8 @@ impl RecoveryPlan {
             let here = membership.voters.intersection(&left).count();
             let all = membership.voters.len();
             return Err(RecoverError::NotNeeded(format!(
-                "{here} of {all} voters are available and can elect a leader: start them, no recovery is needed"
+                "{here} of {all} voters are available and can elect a leader, also at new addresses: start them, \
+                 no recovery is needed"
             )));
         }
         let voters: BTreeSet<NodeId> = membership.voters.union(&membership.outgoing).copied().collect();

@@ -60,6 +60,10 @@ pub(crate) async fn serve(context: TaskContext, mut stream: BulkStream) {
             let reply = enrolment::on_authority(&context, *node);
             answer(&mut stream, reply).await
         }
+        (Ok(BulkHeader::Addresses), Principal::Node(_)) => {
+            let reached = context.net.reached_peers().into_iter().map(|(node, address)| (node.0, address));
+            answer(&mut stream, BulkReply::Addresses(reached.collect())).await
+        }
         (Ok(BulkHeader::Fetch { digest }), Principal::Node(_)) => {
             component::on_fetch(&context, &mut stream, digest).await
         }
@@ -78,6 +82,7 @@ pub(crate) async fn serve(context: TaskContext, mut stream: BulkStream) {
                 | BulkHeader::Snapshot { .. }
                 | BulkHeader::SnapshotOffer(_)
                 | BulkHeader::Certify(_)
+                | BulkHeader::Addresses
                 | BulkHeader::Authority,
             ),
             Principal::Client { .. },

@@ -193,6 +193,7 @@ fn spawn_start(dir: PathBuf, settings: Settings) -> tokio::task::JoinHandle<Resu
         memory,
         log: Default::default(),
         disk_reserve: Some(DISK_RESERVE),
+        seed: None,
         read_threads: None,
         compiles_apart: true,
         format_level: outboard_wire::FORMAT_LEVEL,
