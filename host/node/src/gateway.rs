@@ -212,8 +212,8 @@ impl Gateway {
         changes.and_then(ChangeHistory::users).inspect(|users| publish_users(&state.users, users));
     }
 
-    /// The size of the node's tables with their write buffers, in bytes. It is measured twice a
-    /// second. A node that has withdrawn returns the size of the leader's files.
+    /// The size of the node's tables without their dead records, in bytes. It is measured twice a
+    /// second. A node that has withdrawn returns the leader's size.
     pub fn stored_bytes(&self) -> u64 {
         match self.shared.stored.leader_bytes.load(Ordering::Relaxed) {
             0 => self.shared.stored.bytes.load(Ordering::Relaxed),

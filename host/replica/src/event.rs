@@ -64,6 +64,8 @@ pub enum Event {
     Applied(ApplyReport),
     /// The tables are durable up to `index`. They take `bytes` on disk.
     TablesDurable { index: Index, bytes: u64 },
+    /// Size of the tables on disk without their dead records, in bytes.
+    LiveBytes(u64),
     /// Size of the log on disk, in bytes.
     LogBytes(u64),
     /// Free space above the reserve on the disk of the log, in bytes.

@@ -380,6 +380,15 @@ impl Store for DiskStore {
         self.latest().tables().tree().bytes_on_disk()
     }
 
+    fn live_bytes(&self, samples: u64) -> Result<u64, StoreError> {
+        const OPERATION: &str = "measuring the tables";
+        // Tables that an install replaces meanwhile keep their files for as long.
+        let tables = self.latest().tables().clone();
+        error::catch_panic(|| compaction::live_bytes(&tables.tree().runs(), samples))
+            .map_err(|what| error::corrupt(&self.folder, OPERATION, &what))?
+            .map_err(|error| error::classify(&self.folder, OPERATION, error))
+    }
+
     fn buffered_bytes(&self) -> u64 {
         let latest = self.latest();
         let tree = latest.tables().tree();

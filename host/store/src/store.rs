@@ -184,6 +184,13 @@ pub trait Store: Send + Sync {
     /// Returns the size of the compressed files, in bytes. 0 for a store in memory.
     fn bytes_on_disk(&self) -> u64;
 
+    /// Estimates [`Store::bytes_on_disk`] without the records that newer ones in the files have deleted
+    /// or overwritten. It reads a block for each sample. The standard error is at most the size of the
+    /// files, divided by twice the square root of `samples`.
+    fn live_bytes(&self, _samples: u64) -> Result<u64, StoreError> {
+        Ok(self.bytes_on_disk())
+    }
+
     /// Returns the size of the writes that are not in files yet, in bytes.
     fn buffered_bytes(&self) -> u64 {
         0

@@ -99,8 +99,8 @@ pub struct NodeHealth {
     pub wait_ms: u32,
     /// Whether the node wants new entries.
     pub intake: Intake,
-    /// The size of the node's tables, in bytes, while it lacks space or leads a node that has
-    /// withdrawn. Otherwise 0.
+    /// The size of the node's tables, in bytes, while it lacks space. While it leads a node that has
+    /// withdrawn, their size without dead records. Otherwise 0.
     pub tables_bytes: u64,
     /// Whether the node answers nothing from its own tables, and sends its clients elsewhere.
     pub is_withdrawn: bool,

@@ -15,6 +15,7 @@ pub(crate) mod census;
 pub(crate) mod changes;
 pub(crate) mod content;
 pub(crate) mod dry_run;
+mod live_size;
 pub(crate) mod persist;
 pub(crate) mod probe;
 pub(crate) mod query;

@@ -3,6 +3,7 @@
 //!
 //! Invariant: the log is never compacted beyond the durable state of the tables.
 
+use super::live_size::LiveSize;
 use crate::loop_sender::LoopSender;
 use crate::settings::{PERSIST_ENTRIES_MIN, PERSIST_EVERY, PERSIST_FEW_EVERY, REPLAY_TIME_MAX};
 use outboard_raft::Index;
@@ -28,7 +29,7 @@ pub(crate) enum PersistJob {
     Last,
 }
 
-/// The size of the tables with their write buffers, and a bound that a listener compares it with.
+/// The size of the tables without their dead records, and a bound that a listener compares it with.
 /// Both are in bytes.
 #[derive(Default)]
 pub(crate) struct StoredSize {
@@ -37,6 +38,18 @@ pub(crate) struct StoredSize {
     pub(crate) leader_bytes: AtomicU64,
     /// 0 if there is none.
     pub(crate) bound: AtomicU64,
+}
+
+impl StoredSize {
+    /// Updates the size, and returns the part of it that is in files. A write buffer is not compressed
+    /// and may only replace other records, so it never lifts the size above the bound.
+    fn measure(&self, store: &dyn Store, live: &mut LiveSize) -> u64 {
+        let bound = self.bound.load(Ordering::Relaxed);
+        let files = live.of_files(store, bound);
+        let most = if bound > 0 { bound.max(files) } else { u64::MAX };
+        self.bytes.store((files + store.buffered_bytes()).min(most), Ordering::Relaxed);
+        files
+    }
 }
 
 /// Estimates how long it would take to reapply the entries that are not yet durable in the tables.
@@ -65,8 +78,8 @@ impl ReplayTime {
 pub(crate) fn run(store: &Arc<dyn Store>, loop_sender: &LoopSender, jobs: &Receiver<PersistJob>, size: &StoredSize) {
     let mut told = None;
     let mut persisted = Instant::now();
-    let measure = || store.bytes_on_disk() + store.buffered_bytes();
-    size.bytes.store(measure(), Ordering::Relaxed);
+    let mut live = LiveSize::default();
+    size.measure(&**store, &mut live);
     loop {
         let job = match jobs.recv_timeout(CHECK_INTERVAL) {
             Ok(job) => Some(job),
@@ -75,10 +88,10 @@ pub(crate) fn run(store: &Arc<dyn Store>, loop_sender: &LoopSender, jobs: &Recei
         };
         let waiting = store.applied().saturating_sub(store.durable());
         let every = if waiting >= PERSIST_ENTRIES_MIN { PERSIST_EVERY } else { PERSIST_FEW_EVERY };
-        // A write buffer is not compressed and keeps deleted data, so it must not be the reason why
-        // writes are refused.
+        // Only the files show what a write buffer adds.
         let bound = size.bound.load(Ordering::Relaxed);
-        let is_above_bound = bound > 0 && measure() > bound;
+        let is_above_bound =
+            bound > 0 && job.is_none() && live.of_files(&**store, bound) + store.buffered_bytes() > bound;
         if waiting > 0 && (job.is_some() || is_above_bound || persisted.elapsed() >= every) {
             match store.persist() {
                 Ok(_) => {}
@@ -90,7 +103,6 @@ pub(crate) fn run(store: &Arc<dyn Store>, loop_sender: &LoopSender, jobs: &Recei
             }
             persisted = Instant::now();
         }
-        size.bytes.store(measure(), Ordering::Relaxed);
         let durable = store.durable();
         // Compactions change the size after the last write, too.
         let news = (durable, store.bytes_on_disk() >> 20);
@@ -100,6 +112,7 @@ pub(crate) fn run(store: &Arc<dyn Store>, loop_sender: &LoopSender, jobs: &Recei
         if job == Some(PersistJob::Last) {
             return;
         }
+        loop_sender.event(Event::LiveBytes(size.measure(&**store, &mut live)));
     }
 }
 

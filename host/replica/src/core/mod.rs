@@ -147,6 +147,7 @@ impl Core {
                 node.read_lease.on_tables_durable(index);
                 upkeep::compact_log(node, duties, out);
             }
+            Event::LiveBytes(bytes) => duties.disks.live_bytes = bytes,
             Event::LogBytes(bytes) => duties.disks.log_bytes = bytes,
             Event::LogRoom(bytes) => duties.log.on_room(bytes),
             Event::DiskSpace(space) => duties.disks.on_disk_space(node, space, out),

@@ -30,6 +30,7 @@ mod sweep;
 mod tests;
 
 pub(super) use discard::Discarded;
+pub(super) use garbage::live_bytes;
 pub(super) use step::{Context, Space};
 
 use std::{

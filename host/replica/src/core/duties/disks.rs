@@ -14,6 +14,8 @@ pub(crate) struct Disks {
     id: NodeId,
     /// Size of this node's tables, in bytes.
     pub(crate) tables_bytes: u64,
+    /// The same without dead records.
+    pub(crate) live_bytes: u64,
     /// Size of this node's log, in bytes.
     pub(crate) log_bytes: u64,
     /// The last report of each node, including this one, and whether its disk counts as full.
@@ -22,7 +24,7 @@ pub(crate) struct Disks {
 
 impl Disks {
     pub(crate) fn new(id: NodeId) -> Disks {
-        Disks { id, tables_bytes: 0, log_bytes: 0, reports: BTreeMap::new() }
+        Disks { id, tables_bytes: 0, live_bytes: 0, log_bytes: 0, reports: BTreeMap::new() }
     }
 
     /// This node's disk space, or `None` before the first measurement.

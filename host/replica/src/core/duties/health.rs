@@ -200,7 +200,7 @@ impl Health {
             health.faults.insert(worse, MemberFault::catching_up(id.0, catch_up));
         }
         if node.is_leader() && node.connected_peers.iter().any(|peer| self.has_withdrawn(*peer)) {
-            health.tables_bytes = disks.tables_bytes.max(1);
+            health.tables_bytes = disks.live_bytes.max(1);
         }
         let before = &self.own().faults;
         for fault in health.faults.iter().filter(|fault| before.iter().all(|known| known.cause != fault.cause)) {

@@ -14,8 +14,8 @@ use lsm_tree::{
 
 use crate::disk::{runs::Runs, sorted_file::SortedFile};
 
-/// Number of bytes that are checked. The estimate is then within about 3 % of the size of the files.
-const SAMPLES: u64 = 256;
+/// Number of bytes that compaction checks. Its estimate is within about 3 % of the size of the files.
+pub(super) const SAMPLES: u64 = 256;
 /// A block ends with the record that brings it to 4 or 8 KiB. One of this size consists mostly of
 /// that record, whose key is in the index, so it is not read. In bytes.
 const LARGE_BLOCK_BYTES: u32 = 32 << 10;
@@ -31,10 +31,14 @@ pub(super) struct Garbage {
 
 impl Garbage {
     /// `is_buffered` returns whether a write buffer has a newer write of an encoded key.
-    pub(super) fn estimate(runs: &Runs, is_buffered: impl Fn(&[u8]) -> bool) -> lsm_tree::Result<Garbage> {
-        let step = runs.totals.block_bytes.div_ceil(SAMPLES).max(1);
+    pub(super) fn estimate(
+        runs: &Runs,
+        samples: u64,
+        is_buffered: impl Fn(&[u8]) -> bool,
+    ) -> lsm_tree::Result<Garbage> {
+        let step = runs.totals.block_bytes.div_ceil(samples).max(1);
         // Equal distances could always hit the same kind of record in a regular pattern.
-        let mut positions = (0..SAMPLES).map(|sample| sample * step + scatter(sample, runs.version) % step).peekable();
+        let mut positions = (0..samples).map(|sample| sample * step + scatter(sample, runs.version) % step).peekable();
         let mut garbage = Garbage::default();
         let mut end = 0;
         for (number, run) in runs.runs.iter().enumerate() {
@@ -60,6 +64,12 @@ impl Garbage {
         }
         Ok(garbage)
     }
+}
+
+/// Estimates the size that the files would have without their garbage, in bytes.
+pub(crate) fn live_bytes(runs: &Runs, samples: u64) -> lsm_tree::Result<u64> {
+    let dead_share = Garbage::estimate(runs, samples, |_| false)?.bytes as f64 / runs.totals.block_bytes.max(1) as f64;
+    Ok((runs.totals.disk_bytes as f64 * (1.0 - dead_share)) as u64)
 }
 
 /// Returns a number that looks random.

@@ -11,7 +11,7 @@ use std::time::{Duration, Instant};
 use lsm_tree::SeqNo;
 
 use super::{
-    garbage::Garbage,
+    garbage::{Garbage, SAMPLES},
     pass::Pass,
     step::{Context, Progress},
 };
@@ -134,7 +134,8 @@ impl Reclaimer {
         if self.estimate.1 != state {
             let is_small = file_bytes < GARBAGE_BYTES_MIN;
             let is_buffered = |encoded: &[u8]| buffers.has_unwritten(encoded);
-            let garbage = if is_small { Garbage::default() } else { Garbage::estimate(&buffers.runs, is_buffered)? };
+            let garbage =
+                if is_small { Garbage::default() } else { Garbage::estimate(&buffers.runs, SAMPLES, is_buffered)? };
             self.estimate = (garbage, state);
             self.check_after = now + (CHECK_PAUSE_FACTOR * now.elapsed()).clamp(CHECK_PAUSE, CHECK_PAUSE_MAX);
         }
