@@ -18,8 +18,8 @@ use std::time::{Duration, Instant};
 const SETTINGS: [&str; 2] = ["OUTBOARD_", "REDISCLI_"];
 
 /// The timeout of commands without `--timeout`. The default of ten seconds can pass on a busy
-/// machine.
-const COMMAND_TIMEOUT: &str = "60s";
+/// machine, and this also bounds the compiling of engines.
+const COMMAND_TIMEOUT: &str = "115s";
 
 /// The engine of nodes for which a test selects none. The default one takes five times as long
 /// to load and to compile.

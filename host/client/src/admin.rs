@@ -119,8 +119,8 @@ impl Client {
         }
     }
 
-    /// Transfers leadership to the given voter, or to the most up-to-date one if `to` is `None`.
-    /// Returns the new leader and its term.
+    /// Transfers leadership to the given voter, or to any if `to` is `None`, as soon as that voter
+    /// could serve. Returns the new leader and its term.
     pub async fn transfer(&self, to: Option<u64>) -> Result<(u64, u64), ClientError> {
         let response =
             self.call_admin(RequestBody::Admin(AdminRequest::LeaderTransfer { to }), RetryPolicy::Never).await?;

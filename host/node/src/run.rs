@@ -266,6 +266,7 @@ impl EventLoop<'_> {
         self.context.raft.has_leader.store(self.core.raft().leader().is_some(), Ordering::Relaxed);
         self.context.raft.follows.store(self.core.raft().leader().is_some_and(|it| it != self.id), Ordering::Relaxed);
         self.context.raft.redirects.store(self.core.redirection().is_some(), Ordering::Relaxed);
+        self.context.raft.withdrawn.send_replace(self.core.withdrawn_peers());
         self.gateway.set_leader_bytes(self.core.leader_tables_bytes());
         self.context.raft.log_base.store(self.core.raft().base().index.0, Ordering::Relaxed);
         self.context.real_time.set(self.core.real_us(), now.mono_us);

@@ -77,6 +77,8 @@ pub(crate) struct RaftFacts {
     pub(crate) follows: AtomicBool,
     /// Whether this node has withdrawn, and knows a leader that serves its clients.
     pub(crate) redirects: AtomicBool,
+    /// The peers that have withdrawn, and so apply no entries.
+    pub(crate) withdrawn: watch::Sender<Vec<NodeId>>,
 }
 
 /// Permits that are held while a whole component is in memory, because it can be large: one that a

@@ -15,7 +15,7 @@ use serde_json::{Value, json};
 /// Subcommands of `leader`.
 #[derive(Subcommand, Debug)]
 pub(crate) enum LeaderCommand {
-    /// Transfer leadership to a node, or to the most up-to-date voter if no node is given
+    /// Transfer leadership to a node once it is ready, or without a node to any voter that is ready
     Transfer {
         /// Name or number of the new leader
         node: Option<String>,
@@ -35,7 +35,7 @@ pub(crate) async fn run(global: &Global, command: LeaderCommand, out: &mut Outpu
         client.check_permission(RequestBody::Admin(request)).await?;
         check_transfer(&status, to)?;
         let name = to.map(|member| member.name.as_str());
-        let text = format!("would transfer leadership to {}", name.unwrap_or("the most up-to-date voter"));
+        let text = format!("would transfer leadership to {}", name.unwrap_or("a voter that is ready"));
         return out.plan([text], json!({ "$type": "transferred", "leader": name, "term": null }));
     }
     let (line, document) = transfer(&client, node.as_deref()).await?;

@@ -28,9 +28,13 @@ pub(crate) struct Global {
     /// and watch]
     #[arg(long, global = true, env = "OUTBOARD_DATABASE", value_name = "NUMBER")]
     pub(crate) database: Option<u8>,
-    /// Maximum time to wait, including retries (500ms, 3s, 1m)
+    /// Maximum time to wait, including retries (500ms, 3s, 1m); unless you set it, nodes get 2m to
+    /// compile an engine
     #[arg(long, global = true, env = "OUTBOARD_TIMEOUT", value_parser = units::parse_duration, default_value = "10s")]
     pub(crate) timeout: Duration,
+    /// Whether the user has set the timeout.
+    #[arg(skip)]
+    pub(crate) has_chosen_timeout: bool,
     /// Log more to stderr; repeat the flag for more detail
     #[arg(short, long, global = true, action = clap::ArgAction::Count)]
     pub(crate) verbose: u8,

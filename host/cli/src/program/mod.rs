@@ -71,6 +71,9 @@ fn run(cli: Cli) -> Result<(), CliError> {
         rustix::process::umask(rustix::fs::Mode::RWXG | rustix::fs::Mode::RWXO);
     }
     hint::set_quiet(global.quiet);
+    if global.has_chosen_timeout {
+        crate::remote::patience::choose_timeout(global.timeout);
+    }
     let log_format = node.map(|args| args.log_format());
     hint::set_json(log_format == Some(LogFormat::Json));
     logging::start(log_format, is_dev, global.verbose, global.quiet);

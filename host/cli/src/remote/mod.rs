@@ -4,6 +4,7 @@
 pub(crate) mod contexts;
 pub(crate) mod download;
 pub(crate) mod enrol;
+pub(crate) mod patience;
 pub(crate) mod session;
 pub(crate) mod tables;
 pub(crate) mod value;

@@ -21,7 +21,7 @@ use tokio::time::{Instant, timeout_at};
 
 /// How long to wait before staging an engine is tried again.
 const STAGE_RETRY_INTERVAL: Duration = Duration::from_millis(50);
-/// How long a push waits for the reports of voters that are not connected.
+/// How long a push waits for the reports of voters that are not connected, or have withdrawn.
 const UNREACHABLE_TIMEOUT: Duration = Duration::from_secs(3);
 /// How long a push waits for the format level. It rises within a second after the last member has
 /// been upgraded.
@@ -105,7 +105,7 @@ async fn await_level(context: &TaskContext, needed: u8, deadline: Instant) -> Re
 
 /// Waits until all voters have reported whether they can run an engine. Returns their reports.
 /// Connected voters have until the deadline, because compiling can take long. Voters that are not
-/// connected are only waited for briefly.
+/// connected, or have withdrawn, are only waited for briefly.
 async fn wait_for_readiness(
     context: &TaskContext,
     digest: Digest,
@@ -118,7 +118,8 @@ async fn wait_for_readiness(
         let waiting: Vec<u64> =
             nodes.iter().filter(|(_, readiness)| *readiness == Readiness::Waiting).map(|(node, _)| *node).collect();
         let now = Instant::now();
-        if waiting.iter().any(|node| context.is_connected(NodeId(*node))) {
+        let may_report = |node| context.is_connected(node) && !context.raft.withdrawn.borrow().contains(&node);
+        if waiting.iter().copied().map(NodeId).any(may_report) {
             give_up = deadline;
         } else if !nodes.is_empty() {
             give_up = give_up.min(now + UNREACHABLE_TIMEOUT);

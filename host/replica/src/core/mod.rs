@@ -600,6 +600,11 @@ impl Core {
         self.duties.health.member_faults(&self.server.node)
     }
 
+    /// The peers that have withdrawn.
+    pub fn withdrawn_peers(&self) -> Vec<NodeId> {
+        self.server.node.connected_peers.iter().copied().filter(|it| self.duties.health.has_withdrawn(*it)).collect()
+    }
+
     /// The size of the leader's tables in bytes, while this node has withdrawn and its own are stale.
     pub fn leader_tables_bytes(&self) -> Option<u64> {
         self.duties.health.leader_tables_bytes(&self.server.node)

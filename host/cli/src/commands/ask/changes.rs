@@ -1,10 +1,12 @@
 //! Asks about a change of the engine, waits for its steps, and cancels it.
 
+use super::engines::LOAD_TIMEOUT;
 use crate::commands::decide::checks::{self, Findings, Options, Pending};
 use crate::commands::decide::names::Names;
 use crate::commands::decide::rollback::Price;
 use crate::commands::decide::{self, cluster};
 use crate::error::CliError;
+use crate::remote::patience::Patience;
 use outboard_client::{Client, ClientError};
 use outboard_wire::client::Upgraded;
 use outboard_wire::command::EngineRecord;
@@ -68,7 +70,7 @@ pub(crate) async fn await_checks(
     findings: &mut Findings,
     on_progress: impl Fn(Pending),
 ) -> Result<(), CliError> {
-    let (began, mut has_allowed) = (Instant::now(), false);
+    let (began, mut has_allowed, mut patience) = (Instant::now(), false, None);
     loop {
         // This fails if the change was cancelled, or if the cluster has no leader for too long.
         client.prepare_engine(&new.digest.to_string(), Some(change)).await?;
@@ -87,6 +89,10 @@ pub(crate) async fn await_checks(
             }
             let reports = client.reports(ReportRequest { with_keys: true, engine: None }).await?;
             match findings.observe(change, (&status, &reports), began.elapsed(), options) {
+                Some(Pending::Nodes(late)) => {
+                    let patience = patience.get_or_insert_with(|| Patience::needed("finish the trial", LOAD_TIMEOUT));
+                    patience.insist(client, &status, &late).await?;
+                }
                 Some(pending) => on_progress(pending),
                 None => return Ok(()),
             }
@@ -98,13 +104,14 @@ pub(crate) async fn await_checks(
 /// Waits until every node has switched and the nodes have compared their states at or after the
 /// index of the upgrade. Meanwhile the new engine may have failed and the old one be back.
 pub(crate) async fn settle(client: &Client, upgraded: &Upgraded) -> Option<ClusterStatus> {
-    let deadline = Instant::now() + SETTLE_TIMEOUT;
-    let mut last = None;
-    while Instant::now() < deadline {
-        if let Ok(status) = client.status_within(deadline - Instant::now()).await
-            && decide::upgrade::is_settled(last.insert(status), upgraded)
-        {
-            break;
+    let (mut patience, mut last) = (Patience::at_most("switch", SETTLE_TIMEOUT), None);
+    while !patience.left().is_zero() {
+        if let Ok(status) = client.status_within(patience.left()).await {
+            let status = last.insert(status);
+            let late = decide::upgrade::unswitched(status, upgraded);
+            if decide::upgrade::is_settled(status, upgraded) || !patience.goes_on(client, status, &late).await {
+                break;
+            }
         }
         sleep(SETTLE_EVERY).await;
     }

@@ -1,5 +1,5 @@
-//! Asks the cluster whatever takes several requests, waiting, or care for earlier releases. It
-//! prints nothing: answers are returned as the types of `decide`, and progress goes to a callback.
+//! Asks the cluster whatever takes several requests, waiting, or care for earlier releases. Answers
+//! are returned as the types of `decide`, and progress goes to a callback or to `remote::patience`.
 //!
 //! | module | job |
 //! | --- | --- |

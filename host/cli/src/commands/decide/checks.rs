@@ -67,6 +67,8 @@ pub(crate) enum Pending {
     /// With the number of records that were read so far.
     Records(u64),
     Trial,
+    /// The time of the trial is over, and these nodes still run one of its commands.
+    Nodes(Vec<u64>),
 }
 
 impl Findings {
@@ -113,8 +115,11 @@ impl Findings {
             let TrialReport { commands, failed: 0, different, .. } = trial.total() else { return None };
             // Without any client, there is nothing to try.
             let time = if commands == 0 { options.trial.min(IDLE_TRIAL) } else { options.trial };
-            let is_over = elapsed >= time && !trial.is_running(status, reports) || options.strict && different > 0;
-            pending = (!is_over).then_some(Pending::Trial);
+            pending = match elapsed >= time {
+                _ if options.strict && different > 0 => None,
+                true => Some(trial.running(status, reports)).filter(|nodes| !nodes.is_empty()).map(Pending::Nodes),
+                false => Some(Pending::Trial),
+            };
         }
         if self.has_census(status) && self.checks.is_none() {
             pending = Some(Pending::Records(reports.iter().map(|report| report.checked_records).max().unwrap_or(0)));
@@ -177,15 +182,16 @@ impl Findings {
 }
 
 impl TrialFindings {
-    /// Whether a node still runs a command that it had begun at the first call.
-    fn is_running(&mut self, status: &ClusterStatus, reports: &[NodeReport]) -> bool {
+    /// The nodes that still run a command that they had begun at the first call.
+    fn running(&mut self, status: &ClusterStatus, reports: &[NodeReport]) -> Vec<u64> {
         let now = || reports.iter().filter_map(|report| Some((report.node, report.trial?.commands)));
         let begun = self.begun.get_or_insert_with(|| now().collect());
-        cluster::nodes(status).any(|node| {
+        let running = cluster::nodes(status).filter(|node| {
             let ended = node.trial.as_ref().map_or(0, |report| report.commands);
             // A command that ends without a result is no longer counted.
             now().any(|(id, now)| id == node.node && ended < begun.get(&id).map_or(0, |begun| now.min(*begun)))
-        })
+        });
+        running.map(|node| node.node).collect()
     }
 
     pub(crate) fn total(&self) -> TrialReport {

@@ -64,6 +64,11 @@ pub(crate) fn find_staged(text: &str, staged: &[EngineInfo]) -> Result<Option<En
     }
 }
 
+/// The nodes that have this readiness.
+pub(crate) fn nodes_with(nodes: &[(u64, Readiness)], wanted: &Readiness) -> Vec<u64> {
+    nodes.iter().filter(|(_, readiness)| readiness == wanted).map(|(node, _)| *node).collect()
+}
+
 /// Fails if a node has refused an engine.
 pub(crate) fn check_readiness(status: &ClusterStatus, nodes: &[(u64, Readiness)]) -> Result<(), CliError> {
     let refusal = |(node, readiness): &(u64, Readiness)| {

@@ -1,7 +1,6 @@
 //! Whether an upgrade has succeeded, and what to tell the operator if it has not.
 
 use super::checks::Findings;
-use super::cluster;
 use super::commands::CommandChanges;
 use super::route::{self, ONLY_STRINGS};
 use crate::error::{CliError, Code};
@@ -36,11 +35,19 @@ impl Switch {
     }
 }
 
+/// The members that are not known to have switched.
+pub(crate) fn unswitched(status: &ClusterStatus, upgraded: &Upgraded) -> Vec<u64> {
+    let members = status.members.iter();
+    members
+        .filter(|it| it.status.as_ref().is_none_or(|node| node.engine_since < upgraded.index))
+        .map(|it| it.node)
+        .collect()
+}
+
 /// Whether all nodes have switched, and have compared their states since.
 pub(crate) fn is_settled(status: &ClusterStatus, upgraded: &Upgraded) -> bool {
-    let arrived = cluster::nodes(status).filter(|node| node.engine_since >= upgraded.index).count();
     match status.comparison() {
-        StateComparison::Equal(index) => arrived == status.members.len() && index >= upgraded.index,
+        StateComparison::Equal(index) => unswitched(status, upgraded).is_empty() && index >= upgraded.index,
         StateComparison::Differs(_) => true,
         StateComparison::NoCommonIndex => false,
     }

@@ -13,11 +13,6 @@ use outboard_node::Inspection;
 use outboard_wire::bulk::Pushed;
 use outboard_wire::client::engine_title;
 use serde_json::json;
-use std::time::Duration;
-
-/// Minimum timeout of a push. Copying and compiling a component takes longer than a command,
-/// especially on a busy machine. The push does not wait for unreachable nodes.
-const TIMEOUT_MIN: Duration = Duration::from_secs(120);
 
 pub(crate) async fn list(client: &Client, out: &mut Output) -> Result<(), CliError> {
     show::engines::list(&client.engines().await?, &client.status().await?, out)
@@ -74,12 +69,12 @@ pub(crate) async fn upload(client: &Client, Component { bytes, source }: Compone
             bar.set_message("checking and compiling on all nodes");
         }
     };
-    let pushed = client.push(bytes, client.options().timeout.max(TIMEOUT_MIN), on_progress).await;
+    let pushed = ask::engines::push(client, bytes, on_progress).await;
     bar.finish_and_clear();
     // The reason can also be a temporary problem of a node.
-    let Err(ClientError::Refused(why)) = pushed else { return Ok(pushed?) };
-    Err(CliError::new(Code::NotAnEngine, format!("the cluster refused {source}: {why}"))
-        .help("outboard explain OB7003"))
+    pushed?.map_err(|why| {
+        CliError::new(Code::NotAnEngine, format!("the cluster refused {source}: {why}")).help("outboard explain OB7003")
+    })
 }
 
 /// Removes an engine from the cluster.

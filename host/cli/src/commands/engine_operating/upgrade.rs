@@ -40,7 +40,11 @@ pub(crate) async fn run(client: &Client, target: &str, options: &Options, out: &
 pub(crate) async fn switch(client: &Client, target: &str, options: &Options) -> Result<Switch, CliError> {
     ask::engines::await_replay(client).await?;
     let new = &match find(target, &client.engines().await?)? {
-        Target::File(component) => upload(client, component).await?.engine,
+        Target::File(component) => {
+            let pushed = upload(client, component).await?;
+            ask::engines::check_compiled(client, &pushed.nodes).await?;
+            pushed.engine
+        }
         Target::Staged(engine) => engine,
     };
     let old = &ask::engines::running(client).await?;

@@ -48,7 +48,7 @@ pub(crate) fn converting(bar: &ProgressBar, now: ConversionProgress) {
 pub(crate) fn checking(bar: &ProgressBar, pending: Pending) {
     bar.set_message(match pending {
         Pending::Records(read) => format!("checking: {} records read", units::thousands(read)),
-        Pending::Trial => "trial".to_owned(),
+        Pending::Trial | Pending::Nodes(_) => "trial".to_owned(),
     });
 }
 
