@@ -29,6 +29,7 @@ mod fixtures;
 mod foreign_text;
 mod guarantees;
 mod import;
+mod maintenance;
 mod membership;
 mod mistakes;
 mod modules;

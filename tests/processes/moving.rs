@@ -88,3 +88,44 @@ fn a_node_that_returns_before_its_move_was_confirmed_registers_its_old_address_a
     cluster.start_node(3);
     wait_for("the old address", || (registered(&cluster, 3) == old).then_some(()));
 }
+
+#[test]
+fn nodes_that_all_have_new_addresses_find_each_other_from_one_of_them() {
+    let mut cluster = Cluster::start(OUTBOARD, 5);
+    cluster.run(["put", "k", "v"]).ok();
+    let new = free_addresses(5);
+    // As with containers, nodes may also come back with each other's addresses.
+    for (seed, places) in [(4, [0, 1, 2, 3, 4]), (1, [1, 0, 3, 4, 2])] {
+        cluster.kill_all();
+        let dirs = cluster.all().into_iter().map(|n| cluster.dir(n).display().to_string());
+        cluster.run(["recover".into(), "plan".into()].into_iter().chain(dirs)).assert_stderr(["--join"]);
+        let seed = new[seed].to_string();
+        for (n, place) in (1..).zip(places) {
+            cluster.set_listen(n, Some(new[place]));
+            cluster.set_environment(n, vec![("OUTBOARD_JOIN".into(), seed.clone())]);
+        }
+        cluster.start_all();
+        wait_for("all new addresses", || {
+            let listed =
+                Some(cluster.run(["member", "list", "-e", &seed, "-o", "json"])).filter(|it| it.code == Some(0))?;
+            (0..5).all(|n| listed.document()["members"][n]["address"] == new[places[n]].to_string()).then_some(())
+        });
+        cluster.settled();
+    }
+    // The nodes remember the addresses, and so does the context.
+    cluster.all().into_iter().for_each(|n| cluster.set_environment(n, Vec::new()));
+    cluster.crash_and_restart_all();
+    cluster.settled();
+    assert_eq!(cluster.run(["get", "k"]).ok().text(), "v");
+}
+
+#[test]
+fn a_member_does_not_follow_the_address_of_another_cluster() {
+    let (mut cluster, other) = (Cluster::start(OUTBOARD, 2), Cluster::start(OUTBOARD, 1));
+    cluster.kill_all();
+    cluster.set_environment(2, vec![("OUTBOARD_JOIN".into(), other.address(1).to_string())]);
+    cluster.start_node(2);
+    cluster.wait_for_log(2, "found no member of this cluster at the address to join");
+    cluster.start_all();
+    assert_eq!([&cluster, &other].map(|cluster| cluster.settled().nodes().len()), [2, 1]);
+}

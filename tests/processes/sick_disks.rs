@@ -13,11 +13,11 @@ use std::net::SocketAddr;
 use std::path::Path;
 
 /// Parts of the paths of the real files, which leave out those of the probes.
-const TABLE_FILES: &str = "/tables/1/";
-const LOG_FILES: &str = ".wal";
+pub(crate) const TABLE_FILES: &str = "/tables/1/";
+pub(crate) const LOG_FILES: &str = ".wal";
 
 /// Starts nodes that n1 leads. Returns their disks and the addresses of their status pages too.
-fn start(count: usize) -> (Cluster, SickDisks, Vec<SocketAddr>) {
+pub(crate) fn start(count: usize) -> (Cluster, SickDisks, Vec<SocketAddr>) {
     let mut cluster = Cluster::create(OUTBOARD, count).with_redis().with_arguments(["--memory", "512MiB"]);
     let (disks, pages) = (SickDisks::create(cluster.folder()), free_addresses(count));
     for (n, page) in (1..).zip(&pages) {
@@ -36,7 +36,7 @@ fn fault(cluster: &Cluster, n: usize, cause: &str) -> Option<String> {
     Some(fault["text"].as_str()?.to_owned())
 }
 
-fn await_fault(cluster: &Cluster, n: usize, cause: &str, text: &str) {
+pub(crate) fn await_fault(cluster: &Cluster, n: usize, cause: &str, text: &str) {
     wait_for(&format!("{cause} on n{n}: {text}"), || fault(cluster, n, cause).filter(|found| found.contains(text)));
 }
 

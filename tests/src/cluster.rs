@@ -52,6 +52,23 @@ struct Node {
     process: Option<Child>,
 }
 
+impl Node {
+    fn new(n: usize, address: SocketAddr, folder: &Path) -> Node {
+        Node {
+            name: format!("n{n}"),
+            address,
+            listen: None,
+            dir: folder.join(format!("cluster/n{n}")),
+            log: folder.join(format!("n{n}.log")),
+            redis: None,
+            arguments: Vec::new(),
+            environment: Vec::new(),
+            program: None,
+            process: None,
+        }
+    }
+}
+
 impl Cluster {
     /// Creates the data directories of `count` nodes without starting them.
     pub fn create(program: &str, count: usize) -> Cluster {
@@ -75,24 +92,9 @@ impl Cluster {
         let plan: Vec<String> = (1..=listen_addresses.len()).map(|n| format!("n{n}={}", address(n))).collect();
         let out_text = out.to_str().expect("the path is valid UTF-8");
         program.run(["cluster", "init", "--nodes", &plan.join(","), "--out", out_text]).ok();
-        let node = |n: usize| {
-            let name = format!("n{n}");
-            let log = folder.path().join(format!("{name}.log"));
-            let listen = proxy.is_some().then(|| listen_addresses[n - 1]);
-            let dir = out.join(&name);
-            let address = address(n);
-            Node {
-                dir,
-                name,
-                address,
-                listen,
-                log,
-                redis: None,
-                arguments: Vec::new(),
-                environment: Vec::new(),
-                program: None,
-                process: None,
-            }
+        let node = |n| Node {
+            listen: proxy.is_some().then(|| listen_addresses[n - 1]),
+            ..Node::new(n, address(n), folder.path())
         };
         let nodes = (1..=listen_addresses.len()).map(node).collect();
         Cluster {
@@ -172,6 +174,16 @@ impl Cluster {
     /// Makes a node run another program from its next start on. Clients keep using the cluster's.
     pub fn set_program(&mut self, n: usize, program: &str) {
         self.node_mut(n).program = Some(Program::new(program, self.folder.path()));
+    }
+
+    /// Enrols a learner without starting it, and returns its number.
+    pub fn add_learner(&mut self) -> usize {
+        let n = self.nodes.len() + 1;
+        let node = Node::new(n, free_addresses(1)[0], self.folder.path());
+        self.run(["member", "add", &format!("n{n}={}", node.address), "--learner", "--out", crate::utf8(&node.dir)])
+            .ok();
+        self.nodes.push(node);
+        n
     }
 
     /// Returns the numbers of all nodes.
@@ -272,8 +284,13 @@ impl Cluster {
 
     /// Stops a node with SIGTERM and returns its exit code.
     pub fn terminate(&mut self, n: usize) -> Option<i32> {
-        program::signal(self.node(n).process.as_ref().expect("the node is running"), "TERM");
+        self.ask_to_stop(n);
         self.wait_for_end(n)
+    }
+
+    /// Sends SIGTERM to a node.
+    pub fn ask_to_stop(&self, n: usize) {
+        program::signal(self.node(n).process.as_ref().expect("the node is running"), "TERM");
     }
 
     /// Pauses a node with SIGSTOP.

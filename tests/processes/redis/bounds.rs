@@ -6,6 +6,7 @@ use super::engine::{self, fields, run};
 use super::programs::follower_of;
 use super::users::start_with_users;
 use crate::OUTBOARD;
+use crate::disks::noise;
 use outboard_raft::SplitMix64;
 use outboard_tests::{Cluster, Redis, Reply, command, wait_for};
 
@@ -49,6 +50,20 @@ fn a_node_refuses_writes_above_maxmemory_and_without_enough_replicas_until_that_
     await_outcome(&mut root, "");
     cluster.settled();
     cluster.run(["status"]).ok();
+}
+
+#[test]
+fn overwritten_values_do_not_count_towards_maxmemory() {
+    let cluster = Cluster::create(OUTBOARD, 1).with_engine("redis").with_redis();
+    let cluster = cluster.with_arguments(["--redis-maxmemory", "14mb"]).started();
+    let (mut client, mut random) = (cluster.redis_client(1), SplitMix64::new(1));
+    let mut set = |key: u64, seed| client.call([&b"SET"[..], key.to_string().as_bytes(), &noise(seed, 20 << 10)]);
+    for write in 0..5_000 {
+        assert_eq!(set(random.number() % 512, write), Reply::ok(), "write {write}");
+    }
+    // Values that are alive do count.
+    (512..800).for_each(|key| drop(set(key, key)));
+    await_outcome(&mut client, "OOM");
 }
 
 #[test]

@@ -8,6 +8,18 @@ const BUSY: usize = 500;
 const IDLE: usize = 10_000;
 
 #[test]
+#[cfg(target_os = "linux")]
+fn five_hundred_clients_connect_before_the_node_accepts_one_of_them() {
+    let cluster = on_threads(1);
+    cluster.redis_client(1);
+    cluster.freeze(1);
+    // An attempt that the backlog has no room for cannot succeed while the node is stopped.
+    let clients = Vec::from_iter((0..BUSY).map(|_| Redis::connect(cluster.redis(1)).expect("the backlog has room")));
+    cluster.thaw(1);
+    assert!(clients.into_iter().all(|mut client| client.call(["ECHO", "x"]) == Reply::bulk("x")));
+}
+
+#[test]
 #[ignore = "needs outside programs"]
 fn outside_hundreds_of_idle_connections_do_not_affect_other_clients() {
     let tools = RedisTools::find();

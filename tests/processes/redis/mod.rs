@@ -7,6 +7,7 @@
 //! - `transactions.rs`: MULTI and WATCH across nodes.
 //! - `subscriptions.rs`, `tracking.rs`: publish and subscribe, and clients with a cache.
 //! - `subscriber_counts.rs`: scripts that act on the reply of PUBLISH, as those of Redisson do.
+//! - `cluster_counts.rs`: PUBLISH and PUBSUB cover the subscribers of all nodes.
 //! - `engine.rs`, `blocking.rs`: the engine `redis`, and its commands that wait.
 //! - `functions.rs`: libraries of functions on several nodes, for limited users, and in files.
 //! - `bounds.rs`: `maxmemory` and `min-replicas-to-write`, and the number of scripts.
@@ -16,6 +17,7 @@
 //! - `streams.rs`: the stream commands of Redis 8, with waiting, a rollback, exports and imports.
 //! - `settings.rs`: the settings that the engine stores, and the order of fields.
 //! - `listeners.rs`: passwords, TLS, and listeners that would be open to everyone.
+//! - `unix_socket.rs`: the listener on a Unix socket.
 //! - `users.rs`: users that only read, and the reloading of users and certificates.
 //! - `patterns.rs`: applications that share a cluster, each within its key patterns.
 //! - `callers.rs`, `command_rules.rs`: commands know their callers, and users are limited to some.
@@ -45,6 +47,7 @@ mod backlogs;
 mod blocking;
 mod bounds;
 mod callers;
+mod cluster_counts;
 mod command_rules;
 mod compiled_scripts;
 mod conditions;
@@ -80,6 +83,7 @@ mod tracking;
 mod transactions;
 mod transcripts;
 pub(crate) mod transfer;
+mod unix_socket;
 pub(crate) mod users;
 
 use outboard_tests::Cluster;

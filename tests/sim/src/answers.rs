@@ -55,6 +55,8 @@ impl Simulation<'_> {
                 self.on_probe_response(node, operation)?;
             }
             Purpose::Service { asked_us } => self.on_service_response(asked_us, &response)?,
+            Purpose::Application { node } => self.on_application_response(node, &response)?,
+            Purpose::PlannedTransfer { to } => self.on_planned_transfer_response(to, &response)?,
             Purpose::Stale { client, key } => {
                 self.check_stale(key, &response)?;
                 self.schedule_next_request(client, !matches!(response, Response::Reply(_)));

@@ -105,6 +105,14 @@ pub(crate) enum Purpose {
     Service {
         asked_us: u64,
     },
+    /// A command on a listener during planned changes.
+    Application {
+        node: usize,
+    },
+    /// A transfer that must succeed.
+    PlannedTransfer {
+        to: Option<u64>,
+    },
     /// A read that may return a stale value.
     Stale {
         client: usize,
@@ -168,9 +176,12 @@ impl Purpose {
             | Purpose::TimedRead { client, .. }
             | Purpose::Trap { client } => Owner::Client(format!("client-{client}")),
             Purpose::Queue { client, .. } => Owner::Client(format!("queue-client-{client}")),
-            Purpose::Pipelined { .. } => unreachable!("the node owns the requests of its listener"),
+            Purpose::Application { .. } | Purpose::Pipelined { .. } => {
+                unreachable!("the node owns the requests of its listener")
+            }
             Purpose::Probe { .. }
             | Purpose::Service { .. }
+            | Purpose::PlannedTransfer { .. }
             | Purpose::QueueContents { .. }
             | Purpose::Stage(_)
             | Purpose::Upgrade { .. }
@@ -390,7 +401,11 @@ impl Simulation<'_> {
     /// Sends a response to the client; `None` means that the connection broke.
     pub(crate) fn send_response(&mut self, ticket: Ticket, response: Option<Response>) {
         // A listener is part of the node's process.
-        if self.tickets.get(&ticket).is_some_and(|pending| matches!(pending.purpose, Purpose::Pipelined { .. })) {
+        if self
+            .tickets
+            .get(&ticket)
+            .is_some_and(|pending| matches!(pending.purpose, Purpose::Pipelined { .. } | Purpose::Application { .. }))
+        {
             return self.plan_in(0, Step::ResponseArrive { ticket, response: response.map(Box::new) });
         }
         if self.should_inject(Fault::Loss) {

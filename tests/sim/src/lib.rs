@@ -14,6 +14,7 @@
 //!             ├─ pipelines                    connections that do not wait for replies
 //!             ├─ faults, clocks               injected faults
 //!             ├─ sickness                     sick disks: the other nodes must keep serving
+//!             ├─ maintenance                  planned changes: no client may notice them
 //!             ├─ read_leases                  changing settings; no lease outlasts an election
 //!             └─ heal                         after the faults: every node must serve requests
 //!   │
@@ -44,6 +45,7 @@ mod heal;
 pub mod history;
 mod lifecycle;
 pub mod linear;
+mod maintenance;
 mod members;
 pub mod mutation;
 mod network;

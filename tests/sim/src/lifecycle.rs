@@ -80,6 +80,7 @@ impl Simulation<'_> {
         let (read_lease, election_timeout) = self.draw_lease_settings(number);
         let node = &self.nodes[number];
         let components = node.components.iter().filter_map(|digest| self.engines.find(digest)).cloned();
+        let lacks_engine = self.maintenance.lacks_engine(number);
         Settings {
             node: node.id,
             voters: (1..=self.plan.nodes).map(NodeId).collect(),
@@ -100,8 +101,8 @@ impl Simulation<'_> {
             // Some seeds treat every read as a long one.
             short_read_fuel: if self.plan.seed.is_multiple_of(4) { 1 } else { SHORT_READ_FUEL_MAX },
             sandbox: self.engines.sandbox.clone(),
-            engine: self.engines.all()[self.plan.engine].clone(),
-            components: components.collect(),
+            engine: self.engines.all()[if lacks_engine { 0 } else { self.plan.engine }].clone(),
+            components: components.filter(|_| !lacks_engine).collect(),
         }
     }
 

@@ -34,6 +34,9 @@ struct Arguments {
     /// Inject only sick disks on a minority, and check that the other nodes keep serving.
     #[arg(long)]
     sick_minority: bool,
+    /// Make only planned changes while one node is slow, and check that no client notices them.
+    #[arg(long, conflicts_with = "sick_minority")]
+    maintenance: bool,
     /// Disable these faults (separated by commas).
     #[arg(long, value_delimiter = ',')]
     without: Vec<String>,
@@ -85,7 +88,13 @@ impl Arguments {
     fn plan(&self, seed: u64) -> Result<Plan> {
         let named = |name: &String| Fault::named(name).with_context(|| format!("unknown fault {name}"));
         let without: BTreeSet<Fault> = self.without.iter().map(named).collect::<Result<_>>()?;
-        let drawn = if self.sick_minority { Plan::with_sick_minority(seed) } else { Plan::of(seed) };
+        let drawn = if self.sick_minority {
+            Plan::with_sick_minority(seed)
+        } else if self.maintenance {
+            Plan::with_maintenance(seed)
+        } else {
+            Plan::of(seed)
+        };
         let mut plan = drawn.without(&without);
         plan.faults_us = self.faults_ms.map_or(plan.faults_us, |ms| ms * MILLI);
         plan.operations_max = self.operations.unwrap_or(u64::MAX);

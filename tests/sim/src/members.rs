@@ -54,6 +54,12 @@ pub(crate) struct OperatorState {
     late_change_until: u64,
 }
 
+impl OperatorState {
+    pub(crate) fn is_idle(&self) -> bool {
+        self.task.is_none()
+    }
+}
+
 impl Simulation<'_> {
     /// Starts another task. Returns false if one is pending or none is possible.
     pub(crate) fn begin_task(&mut self) -> bool {
@@ -96,7 +102,7 @@ impl Simulation<'_> {
         Some(OperatorTask::Change { change, forced, attempts: 0 })
     }
 
-    fn start_task(&mut self, task: OperatorTask, after_us: u64) {
+    pub(crate) fn start_task(&mut self, task: OperatorTask, after_us: u64) {
         self.operator.task = Some(task);
         self.plan_in(after_us, Step::OperatorTask);
     }

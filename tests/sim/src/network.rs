@@ -219,6 +219,11 @@ impl Simulation<'_> {
         }
     }
 
+    /// Returns whether a node has a connection to the current process of a peer.
+    pub(crate) fn is_linked(&self, node: usize, peer: usize) -> bool {
+        self.links.up[self.links.at(node, peer)] == Some(self.nodes[peer].epoch)
+    }
+
     pub(crate) fn schedule_link_check(&mut self, one: usize, other: usize, at_most_us: u64) {
         for (node, peer) in [(one, other), (other, one)] {
             let after = self.streams.times.scale(MILLI, at_most_us);

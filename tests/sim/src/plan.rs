@@ -248,6 +248,8 @@ pub struct Plan {
     pub read_leases: bool,
     /// Sick disks are the only fault, and the other nodes must keep serving.
     pub checks_service: bool,
+    /// There are only planned changes and a slow node, and no client may notice them.
+    pub is_maintenance: bool,
     /// Nodes learn the state of their disks. Without that, the check of the service must fail.
     pub watches_disks: bool,
     /// Rate of each fault.
@@ -296,6 +298,7 @@ impl Plan {
             read_leases: seed % 3 == 1,
             rates: rates(&mut random),
             checks_service: false,
+            is_maintenance: false,
             watches_disks: true,
             mutation: None,
         };
@@ -323,6 +326,22 @@ impl Plan {
         }
     }
 
+    /// Draws a plan of planned changes, in which all but one node are fast and sound.
+    pub fn with_maintenance(seed: u64) -> Plan {
+        Plan {
+            joins_max: JOINS_MAX,
+            clients: 0,
+            engine: 1,
+            queues: false,
+            pipelines: 0,
+            narrow: false,
+            checks_service: false,
+            is_maintenance: true,
+            rates: Vec::new(),
+            ..Plan::with_sick_minority(seed)
+        }
+    }
+
     /// Returns the highest format level that the nodes support.
     pub fn format_level(&self) -> u8 {
         if self.mutation == Some(Mutation::OrderIgnored) { PIPELINE_LEVEL - 1 } else { outboard_wire::FORMAT_LEVEL }
@@ -341,7 +360,7 @@ impl Plan {
 
     /// Returns whether the membership may change.
     pub fn churns(&self) -> bool {
-        self.rate(Fault::Membership).or(self.rate(Fault::Wipe)).is_some()
+        self.is_maintenance || self.rate(Fault::Membership).or(self.rate(Fault::Wipe)).is_some()
     }
 
     /// Returns the rate of this fault, if it is enabled.
@@ -365,11 +384,12 @@ impl Plan {
 
     /// Returns the command line that repeats this plan.
     pub fn line(&self) -> String {
-        let drawn = if self.checks_service { Plan::with_sick_minority(self.seed) } else { Plan::of(self.seed) };
-        let mut line = format!("cargo run --release -p outboard-sim -- --seed {}", self.seed);
-        if self.checks_service {
-            line += " --sick-minority";
-        }
+        let (drawn, kind) = match self {
+            Plan { checks_service: true, .. } => (Plan::with_sick_minority(self.seed), " --sick-minority"),
+            Plan { is_maintenance: true, .. } => (Plan::with_maintenance(self.seed), " --maintenance"),
+            _ => (Plan::of(self.seed), ""),
+        };
+        let mut line = format!("cargo run --release -p outboard-sim -- --seed {}{kind}", self.seed);
         if self.faults_us != drawn.faults_us {
             line += &format!(" --faults-ms {}", self.faults_us.div_ceil(MILLI));
         }

@@ -14,6 +14,7 @@ use crate::faults::FaultEnd;
 use crate::heal::Heal;
 use crate::history::Operation;
 use crate::linear;
+use crate::maintenance::Maintenance;
 use crate::members::OperatorState;
 use crate::network::Links;
 use crate::node::SimNode;
@@ -134,6 +135,8 @@ pub(crate) enum Step {
     FaultEnd(FaultEnd),
     /// Checks that the nodes with healthy disks serve.
     ServiceCheck,
+    /// Advances the planned changes, and checks them.
+    Maintenance,
     Heal,
     /// Checks whether the cluster has recovered.
     Probe,
@@ -202,6 +205,7 @@ pub(crate) struct Simulation<'a> {
     pub(crate) queues: Queues,
     pub(crate) pipelines: Pipelines,
     pub(crate) sick_disks: SickDisks,
+    pub(crate) maintenance: Maintenance,
     pub(crate) real_time: RealTime,
     pub(crate) operations: Vec<Operation>,
     /// Number of timestamps that the history has used.
@@ -263,6 +267,7 @@ impl<'a> Simulation<'a> {
             queues: Queues::new(plan),
             pipelines: Pipelines::new(plan),
             sick_disks: SickDisks::default(),
+            maintenance: Maintenance::default(),
             real_time: RealTime::default(),
             operations: Vec::new(),
             timestamps: 0,
@@ -293,6 +298,9 @@ impl<'a> Simulation<'a> {
         }
         self.start_queue_clients();
         self.start_pipelines();
+        if self.plan.is_maintenance {
+            self.plan_in(0, Step::Maintenance);
+        }
         for (fault, rate) in &self.plan.rates {
             if let Rate::EveryUs(mean) = rate {
                 self.plan_fault(*fault, *mean);
@@ -329,7 +337,7 @@ impl<'a> Simulation<'a> {
 
     fn step(&mut self, step: Step) -> Checked {
         let Some(step) = self.postpone_if_paused(step) else { return Ok(()) };
-        if self.sick_disks.holds_up(&step) {
+        if self.sick_disks.holds_up(&step) || self.maintenance.holds_up(&step) {
             self.plan_in(100 * MILLI, step);
             return Ok(());
         }
@@ -364,6 +372,7 @@ impl<'a> Simulation<'a> {
             Step::Fault(fault) => self.on_fault(fault),
             Step::FaultEnd(end) => self.on_fault_end(end),
             Step::ServiceCheck => self.check_service(),
+            Step::Maintenance => self.on_maintenance(),
             Step::Heal => self.on_heal(),
             Step::Probe => self.on_probe(),
         }
@@ -400,6 +409,7 @@ impl<'a> Simulation<'a> {
             | Step::Fault(_)
             | Step::FaultEnd(_)
             | Step::ServiceCheck
+            | Step::Maintenance
             | Step::Heal
             | Step::Probe => return Some(step),
         };

@@ -122,8 +122,9 @@ pub(crate) fn parse(arguments: impl IntoIterator<Item = OsString>) -> Result<Cli
     let mut command = command();
     let mut matches = command.try_get_matches_from_mut(arguments)?;
     let has_chosen_timeout = matches.value_source("timeout") != Some(clap::parser::ValueSource::DefaultValue);
-    let cli = Cli::from_arg_matches_mut(&mut matches).map_err(|error| error.format(&mut command))?;
-    Ok(Cli { global: Global { has_chosen_timeout, ..cli.global }, ..cli })
+    let mut cli = Cli::from_arg_matches_mut(&mut matches).map_err(|error| error.format(&mut command))?;
+    cli.global.has_chosen_timeout = has_chosen_timeout;
+    Ok(cli)
 }
 
 /// Returns the command tree, with the parsers that all paths and all switches share.

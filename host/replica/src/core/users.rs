@@ -74,9 +74,7 @@ impl UserCheck {
         let place =
             engine.find(words).and_then(|spec| engine.manifest().commands.iter().position(|it| it.name == spec.name));
         let is_enforced = match (Publish::of(words), place) {
-            (Some(Publish { channel, .. }), _) => {
-                permission::check_message(&name, &account.limits, channel).map(|()| false)
-            }
+            (Some(_), _) => permission::check_message(&name, &account.limits, &words[1]).map(|()| false),
             (_, Some(place)) => {
                 judge.check(&name, &account.limits, place, words).map(|()| judge.must_enforce(&account.limits, place))
             }

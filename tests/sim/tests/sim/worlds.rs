@@ -68,6 +68,15 @@ fn a_sick_disk_that_its_node_does_not_notice_stops_the_others() {
     assert_eq!(outcome.failures.first().map(|(_, failure)| failure.violation.check), Some("service"));
 }
 
+fn no_client_notices_planned_changes_and_no_node_that_is_behind_gets_the_lead(tier: Tier) {
+    let Outcome { failures, figures, .. } = campaign(0..tier.pick(2, 40), 1, Plan::with_maintenance);
+    let failures: Vec<_> = failures.iter().map(|(plan, failure)| (plan.line(), failure)).collect();
+    assert!(failures.is_empty(), "{failures:#?}");
+    let each = |count: u64| count / figures.schedules;
+    assert!(each(figures.answered) > 400 && each(figures.terms) > 3 && each(figures.changes) > 0, "{figures}");
+}
+both_tiers!(no_client_notices_planned_changes_and_no_node_that_is_behind_gets_the_lead);
+
 /// A schedule with many pipelines, and only these faults.
 fn with_pipelines(seed: u64, faults: &[Fault]) -> Plan {
     let rate = |fault| if fault == Fault::Trap { Rate::PerMillion(50_000) } else { Rate::EveryUs(700_000) };

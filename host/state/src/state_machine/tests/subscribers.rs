@@ -78,6 +78,19 @@ fn a_long_list_is_searched_in_part_closed_at_once_and_deleted_in_steps() {
 }
 
 #[test]
+fn a_message_counts_the_lists_of_all_nodes_but_the_one_that_it_names() {
+    let machine = &mut TestMachine::new();
+    let [one, other] = [1, 2].map(|node| (node, open_list(machine, node)));
+    set(machine, one, 0, &[("news", 1), ("/n*", 10)]);
+    let counts = vec![(Subject::NamedChannel("news".into()), 100)];
+    update(machine, 2, ListUpdate::Counts { list: other.1, sequence: 0, counts });
+    assert_eq!(records(machine).pop().expect("the last record").1, &b"\0\0\0\x64news"[..]);
+    assert_eq!(machine.call(&["PUBLISH", "news", "x"]), Response::Reply(":111\r\n".into()));
+    let except = "\0except\0\0\0\0\0\0\0\0\x02";
+    assert_eq!(machine.call(&["PUBLISH", "news", "x", except]), Response::Reply(":11\r\n".into()));
+}
+
+#[test]
 fn a_list_is_stored_as_fixed_bytes() {
     let machine = &mut TestMachine::new();
     let list = (3, open_list(machine, 3));
