@@ -25,7 +25,9 @@ fn with_slow_learner() -> (Cluster, SickDisks) {
     withhold(&disks, new, outboard_embedded::KV);
     cluster.start_node(new);
     wait_for("the log on n4", || {
-        cluster.try_status().filter(|status| status.0["nodes"][3]["durable"].as_u64() >= Some(status.commit()))
+        cluster
+            .try_status()
+            .filter(|status| status.0["nodes"][3]["status"]["log_last"].as_u64() >= Some(status.commit()))
     });
     (cluster, disks)
 }
@@ -127,7 +129,7 @@ fn engine_commands_name_the_node_that_they_wait_for_and_honour_their_timeout() {
     withhold(&disks, 3, outboard_test_engines::CHAOS);
     for (action, code) in [("push", 0), ("upgrade", 7)] {
         // On a busy machine, the other nodes may be late too.
-        let is_named = |stderr: &str| stderr.contains("waiting up to 2s for n3 to compile the engine");
+        let is_named = |stderr: &str| stderr.contains("waiting up to 2.00 s for n3 to compile the engine");
         wait_for("n3 alone", || {
             Some(run(&[action, &engine], "2s")).filter(|it| is_named(&it.stderr) && it.code == Some(code))
         });
@@ -138,7 +140,8 @@ fn engine_commands_name_the_node_that_they_wait_for_and_honour_their_timeout() {
     disks.sicken(3, Sickness::Hung, "s", LOG_FILES);
     cluster.run(["put", "k", "v"]).ok();
     await_fault(&cluster, 3, "disk_hung", "");
-    run(&["rollback"], "100s").ok().assert_stderr(["for n3 (", "to switch"]);
+    let rollback = cluster.run(["engine", "rollback", "-e", &cluster.address(3).to_string()]);
+    rollback.ok().assert_stderr(["for n3 ", "to catch up"]);
     // Waiting for a node that has withdrawn would outlast the test.
     run(&["upgrade", "kv-basic"], "10m").assert_exit(7).assert_stderr(["n3 (", "does not have the engine ready"]);
 }

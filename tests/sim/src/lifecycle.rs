@@ -101,7 +101,7 @@ impl Simulation<'_> {
             // Some seeds treat every read as a long one.
             short_read_fuel: if self.plan.seed.is_multiple_of(4) { 1 } else { SHORT_READ_FUEL_MAX },
             sandbox: self.engines.sandbox.clone(),
-            engine: self.engines.all()[if lacks_engine { 0 } else { self.plan.engine }].clone(),
+            engine: self.engines.all()[self.plan.engine + usize::from(lacks_engine)].clone(),
             components: components.filter(|_| !lacks_engine).collect(),
         }
     }

@@ -66,15 +66,19 @@ impl Maintenance {
         self.slow.is_some_and(|slow| (slow.0, slow.1) == (node, work))
     }
 
+    fn is_busy(&self, node: usize) -> bool {
+        self.applications.get(&node).is_some_and(|it| it.asked.is_some())
+    }
+
     /// Whether this node has to get the cluster's engine after its start.
     pub(crate) fn lacks_engine(&self, node: usize) -> bool {
         self.is_slow(node, Work::Compiling)
     }
 
-    /// Whether this step has to wait because its node is slow.
+    /// Whether this step has to wait because its node is slow. Such a node has no clients.
     pub(crate) fn holds_up(&self, step: &Step) -> bool {
         matches!(step, Step::Fetch { node, .. } if self.is_slow(*node, Work::Compiling))
-            || matches!(step, Step::Tables { node, .. } if self.is_slow(*node, Work::Applying))
+            || matches!(step, Step::Tables { node, .. } if self.is_slow(*node, Work::Applying) && !self.is_busy(*node))
     }
 }
 
@@ -196,7 +200,7 @@ impl Simulation<'_> {
             let status = live.status();
             status.format_level == self.plan.format_level() && status.missing_engine.is_none()
         };
-        let is_busy = self.maintenance.applications.get(&node).is_some_and(|it| it.asked.is_some());
+        let is_busy = self.maintenance.is_busy(node);
         let now = self.nodes[node].clock(self.now);
         self.nodes[node].live.as_mut().expect("the node runs").set_has_clients(is_open || is_busy, now);
         if !is_ready || is_busy || self.maintenance.is_slow(node, Work::Applying) {

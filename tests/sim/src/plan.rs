@@ -331,7 +331,7 @@ impl Plan {
         Plan {
             joins_max: JOINS_MAX,
             clients: 0,
-            engine: 1,
+            engine: 0,
             queues: false,
             pipelines: 0,
             narrow: false,

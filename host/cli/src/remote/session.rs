@@ -109,15 +109,19 @@ fn not_renewed(until: SystemTime, why: &ClientError) -> String {
 }
 
 /// Saves the current addresses of the members in the context, so that the context still works after
-/// the original nodes have left the cluster.
+/// the original nodes have left the cluster. With `--endpoint`, it does so only if that names a member
+/// and the context names none.
 pub(crate) fn save_endpoints(global: &Global, members: &[MemberInfo]) {
     let endpoints: Vec<String> = members.iter().map(|member| member.address.clone()).collect();
-    if !global.endpoints().is_empty() || endpoints.is_empty() {
+    if endpoints.is_empty() {
         return;
     }
     let saved = path_of(global).and_then(|path| {
         let context = contexts::load_file(&path)?;
-        if context.endpoints != endpoints {
+        let has_member = |some: &[String]| some.iter().any(|address| endpoints.contains(address));
+        let given = global.endpoints();
+        if context.endpoints != endpoints && (given.is_empty() || has_member(&given) && !has_member(&context.endpoints))
+        {
             Context { endpoints, ..context }.save(&path)?;
         }
         Ok(())

@@ -22,7 +22,7 @@ const CHECK_INTERVAL: Duration = Duration::from_millis(500);
 #[derive(Copy, Clone, Eq, PartialEq, Debug)]
 pub(crate) enum PersistJob {
     /// Make the tables durable now, because they hold back the compaction of too much log, a
-    /// restart would take too long, or the Redis users have changed.
+    /// restart would take too long, or the Redis users or the addresses of the members have changed.
     Now,
     /// Make the tables durable one last time before the node stops, so that the next start has no
     /// entries to apply.

@@ -475,8 +475,11 @@ impl Core {
             if component.as_ref().map(|new| new.digest()) != server.node.component.as_ref().map(|old| old.digest()) {
                 server.pending.waiters.forget_wakes(report.index.0, server.node.now.mono_us, &mut server.replies);
             }
-            // A node that restarts without a leader has only the users in its tables.
-            if control.redis_users.revision != server.node.control.redis_users.revision {
+            // A node that restarts without a leader has only the users and the addresses in its tables.
+            let known = server.node.control.directory.iter().map(|it| &it.1.address);
+            if control.redis_users.revision != server.node.control.redis_users.revision
+                || !control.directory.iter().map(|it| &it.1.address).eq(known)
+            {
                 out.push(Action::PersistTables);
             }
             if server.node.read_lease.on_format_level(control.format_level, report.index) {

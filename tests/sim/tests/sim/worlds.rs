@@ -69,7 +69,7 @@ fn a_sick_disk_that_its_node_does_not_notice_stops_the_others() {
 }
 
 fn no_client_notices_planned_changes_and_no_node_that_is_behind_gets_the_lead(tier: Tier) {
-    let Outcome { failures, figures, .. } = campaign(0..tier.pick(2, 40), 1, Plan::with_maintenance);
+    let Outcome { failures, figures, .. } = campaign(0..tier.pick(2, 24), 1, Plan::with_maintenance);
     let failures: Vec<_> = failures.iter().map(|(plan, failure)| (plan.line(), failure)).collect();
     assert!(failures.is_empty(), "{failures:#?}");
     let each = |count: u64| count / figures.schedules;

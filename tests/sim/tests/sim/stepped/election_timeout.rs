@@ -3,7 +3,7 @@
 use crate::stepped::harness::{SteppedCluster, ok};
 use outboard_raft::{NodeId, SplitMix64};
 use outboard_test_support::{Tier, both_tiers};
-use outboard_wire::client::{AdminRequest, RequestBody, Response};
+use outboard_wire::client::Response;
 use std::time::Duration;
 
 const TIMEOUT: Duration = Duration::from_secs(14);
@@ -77,8 +77,7 @@ fn no_start_crash_or_failed_transfer_waits_for_the_timeout(tier: Tier) {
                 3 => lose_majority(&mut cluster, leader, follower),
                 _ => {
                     cluster.disconnected = Some(follower);
-                    let transfer = AdminRequest::LeaderTransfer { to: Some(id(follower).0) };
-                    let mut answer = cluster.request(leader, RequestBody::Admin(transfer));
+                    let mut answer = cluster.force_transfer(leader, follower);
                     cluster.pass_ticks(61);
                     assert!(
                         matches!(answer.poll(), Ok(Some(Response::NotDone(_) | Response::ChangeRefused { .. }))),

@@ -8,11 +8,12 @@ use outboard_sandbox::{Component, Sandbox};
 use outboard_store::{Batch, MemoryStore, Store, Table};
 use outboard_wal::{MemDisk, Options};
 use outboard_wire::client::{
-    CommandRequest, Consistency, Owner, Request, RequestBody, RequestId, Response, UpdateRequest,
+    AdminRequest, CommandRequest, Consistency, Owner, Request, RequestBody, RequestId, Response, UpdateRequest,
 };
 use outboard_wire::limits::reads::SHORT_READ_FUEL_MAX;
 use outboard_wire::peer::PeerMessage;
 use outboard_wire::status::Divergence;
+use outboard_wire::succession::SuccessionMessage;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
@@ -376,6 +377,17 @@ impl SteppedCluster {
     pub(crate) fn request(&mut self, number: usize, body: RequestBody) -> Waiting {
         let now = self.now();
         self.nodes[number].on_request(Owner::Client("admin".into()), Request { timeout_ms: 60_000, body }, now)
+    }
+
+    /// Begins a transfer to a node as if that had just said that it is ready.
+    pub(crate) fn force_transfer(&mut self, leader: usize, to: usize) -> Waiting {
+        let (to, now) = (NodeId(to as u64 + 1), self.now());
+        let waiting = self.request(leader, RequestBody::Admin(AdminRequest::LeaderTransfer { to: Some(to.0) }));
+        self.flush(leader);
+        let ready = PeerMessage::Succession(SuccessionMessage::Answer { obstacle: None, has_clients: false });
+        assert!(self.nodes[leader].on_frame(to, &ready.encode(), now));
+        self.flush(leader);
+        waiting
     }
 
     pub(crate) fn answer(&mut self, mut waiting: Waiting) -> Response {

@@ -67,7 +67,7 @@ fn a_read_renews_a_lease_that_has_ended() {
 fn a_transfer_does_not_wait_for_the_promises_and_the_lease_returns_if_it_fails() {
     let (mut cluster, leader, [next, away]) = leased();
     cluster.disconnected = Some(away);
-    transfer(&mut cluster, leader, away);
+    let _failed = cluster.force_transfer(leader, away);
     assert!(!has_lease(&cluster, leader));
     until_lease(&mut cluster, leader);
     transfer(&mut cluster, leader, next);

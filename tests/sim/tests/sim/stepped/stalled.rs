@@ -86,8 +86,7 @@ fn a_new_leader_lists_and_changes_members_only_after_it_has_applied_earlier_term
         let waiting = cluster.request(first, body);
         assert!(matches!(cluster.answer(waiting), Response::Done | Response::Enrolled(_)));
     }
-    let transfer = AdminRequest::LeaderTransfer { to: Some(next as u64 + 1) };
-    let _moved = cluster.request(first, RequestBody::Admin(transfer));
+    let _moved = cluster.force_transfer(first, next);
     assert_eq!(cluster.until_leader_other_than(first), next);
 
     let removal = AdminRequest::MemberChange { change: MemberChange::Remove { node: 4 }, forced: false, dry_run: true };

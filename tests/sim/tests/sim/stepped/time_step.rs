@@ -61,8 +61,7 @@ fn assert_time_is_right(cluster: &mut SteppedCluster) {
 
 /// Disconnects the leader, and makes this node the next one.
 fn fail_over(cluster: &mut SteppedCluster, leader: usize, to: usize) {
-    let _unanswered =
-        cluster.request(leader, RequestBody::Admin(AdminRequest::LeaderTransfer { to: Some(to as u64 + 1) }));
+    let _unanswered = cluster.force_transfer(leader, to);
     cluster.until("the next leader", |cluster| cluster.leader().filter(|leader| *leader == to));
     cluster.disconnected = Some(leader);
 }
