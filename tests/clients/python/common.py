@@ -47,17 +47,22 @@ def wait_for(what: str, condition: Callable[[], object]) -> None:
         time.sleep(0.05)
 
 
-@contextmanager
-def worker(*arguments: str) -> Iterator[None]:
-    """Runs `python ARGUMENTS`. At the end it gets SIGTERM, and must exit with code 0."""
-    with subprocess.Popen(
-        ["sh", "-c", GUARD, "sh", sys.executable, *arguments],
+def start_guarded(*command: str, **environment: str) -> subprocess.Popen[bytes]:
+    """Starts a command that is killed, with its children, at the end of the `with` block."""
+    return subprocess.Popen(
+        ["sh", "-c", GUARD, "sh", *command],
         cwd=Path(__file__).parent,
-        env={**os.environ, "PROGRAM_URL": url()},
+        env={**os.environ, **environment},
         stdin=subprocess.PIPE,
         stdout=sys.stderr,
         start_new_session=True,
-    ) as process:
+    )
+
+
+@contextmanager
+def worker(*arguments: str) -> Iterator[None]:
+    """Runs `python ARGUMENTS`. At the end it gets SIGTERM, and must exit with code 0."""
+    with start_guarded(sys.executable, *arguments, PROGRAM_URL=url()) as process:
         yield
         expect(process.poll(), None, "the worker's exit code before it is stopped")
         process.send_signal(signal.SIGTERM)

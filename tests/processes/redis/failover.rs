@@ -1,129 +1,176 @@
-//! The Sentinel and cluster clients of real libraries, while the node that they use is killed. The
-//! programs are in `tests/clients/`, and the README.md there describes them.
+//! The manual's recipes for Sentinel and cluster mode, while the master is killed, stopped or
+//! silent. All recipes of a mode run at the same time. The programs are in `tests/clients/`, and
+//! the README.md there describes them.
 
-use super::engine;
-use super::finding::{wait_for_master, wait_for_members, without};
-use super::installation::{self, Client};
-use super::libraries::{wait_for_acknowledged, wait_for_further};
-use crate::OUTBOARD;
-use outboard_tests::{Cluster, Program, Reply, wait_for};
+use super::finding::{text, without};
+use super::recipes::Language::{Go, LaravelConfig, Node, Php, Python, Ruby};
+use super::recipes::{self, Recipe};
+use outboard_tests::{Cluster, Running};
+use std::time::{Duration, Instant};
 
-/// Number of writes that must be acknowledged before each kill, and after the last one.
-const ACKNOWLEDGED: u64 = 100;
+/// Number of steps that each program must complete before and after a fault.
+const STEPS: usize = 4;
+/// The workers of Celery and RQ wait for several of their own timeouts in a row.
+const PROGRESS_TIMEOUT: Duration = Duration::from_secs(300);
+/// As with the default, an election ends before the recipes' timeouts. These tests tolerate
+/// further elections, so they need not run alone.
+const ELECTION_TIMEOUT: &str = "--election-timeout=3s";
+/// Beginnings of the commands with which the programs write, or wait for jobs.
+const DATA_COMMANDS: [&str; 9] = ["sadd", "publish", "lpush", "exec", "eval", "bl", "brpop", "bzpop", "xread"];
 
-#[test]
-#[ignore = "needs outside programs"]
-fn outside_redis_py_keeps_writing_through_sentinel() {
-    let python = installation::python();
-    test_failover(sentinels(), &python, &["failover.py"], "sentinel");
+/// A way to find the master, with the arguments that the nodes need for it.
+struct Mode {
+    arguments: &'static [&'static str],
+    recipes: &'static [Recipe],
 }
 
-#[test]
-#[ignore = "needs outside programs"]
-fn outside_redis_py_keeps_writing_in_cluster_mode() {
-    let python = installation::python();
-    test_failover(one_shard(), &python, &["failover.py"], "cluster");
-}
+const SENTINEL: Mode = Mode {
+    arguments: &[ELECTION_TIMEOUT],
+    recipes: &[
+        Recipe { heading: "go-redis", language: Go, program: "steps.go" },
+        Recipe { heading: "Celery", language: Python, program: "recipe_celery.py" },
+        Recipe { heading: "Sidekiq", language: Ruby, program: "recipe_sidekiq.rb" },
+        Recipe { heading: "redis-py and RQ", language: Python, program: "recipe_rq.py" },
+        Recipe { heading: "redis-py and RQ", language: Python, program: "recipe_redis_py.py" },
+        Recipe { heading: "ioredis and BullMQ", language: Node("connection"), program: "recipe_bullmq.mjs" },
+        Recipe { heading: "ioredis and BullMQ", language: Node("client, subscriber"), program: "recipe_ioredis.mjs" },
+        Recipe { heading: "node-redis", language: Node("client"), program: "recipe_node_redis.mjs" },
+        Recipe { heading: "Laravel", language: LaravelConfig, program: "recipe_laravel.php" },
+    ],
+};
+
+const CLUSTER: Mode = Mode {
+    arguments: &[ELECTION_TIMEOUT, "--redis-cluster"],
+    recipes: &[
+        Recipe { heading: "redis-py in cluster mode", language: Python, program: "recipe_redis_py.py" },
+        Recipe { heading: "ioredis in cluster mode", language: Node("client"), program: "recipe_ioredis.mjs" },
+        Recipe { heading: "Valkey GLIDE", language: Node("withClient"), program: "recipe_glide.mjs" },
+        Recipe { heading: "phpredis", language: Php, program: "recipe_phpredis.php" },
+        Recipe { heading: "Laravel with phpredis", language: LaravelConfig, program: "recipe_laravel.php" },
+    ],
+};
 
 #[test]
 #[ignore = "needs outside programs"]
-fn outside_ioredis_keeps_writing_through_sentinel() {
-    let node = installation::node();
-    test_failover(sentinels(), &node, &["failover.mjs"], "sentinel");
-}
-
-#[test]
-#[ignore = "needs outside programs"]
-fn outside_ioredis_keeps_writing_in_cluster_mode() {
-    let node = installation::node();
-    test_failover(one_shard(), &node, &["failover.mjs"], "cluster");
-}
-
-#[test]
-#[ignore = "needs outside programs"]
-fn outside_the_subscriber_of_node_redis_moves_to_each_new_master() {
-    let node = installation::node();
-    let mut cluster = sentinels();
-    wait_for_members(&cluster, &cluster.all());
-    let leader = wait_for_master(&cluster, &cluster.all());
-    // The library asks its first Sentinel, and would also notice if that one failed.
-    let (sentinel, last) = (without(&cluster, leader)[0], without(&cluster, leader)[1]);
-    let addresses = [sentinel, last, leader].map(|n| cluster.redis(n).to_string().into());
-    let arguments = [node.folder.join("subscriber.mjs").into_os_string(), "sentinel".into()];
-    let mut subscriber = Program::new(&node.program, cluster.folder()).spawn(arguments.into_iter().chain(addresses));
-    let mut wait_for_message = |cluster: &Cluster, text: &str| {
-        wait_for(&format!("the message {text}"), || {
-            assert!(subscriber.is_running(), "{}", subscriber.stderr_text());
-            cluster.redis_client(sentinel).call(["PUBLISH", "news", text]);
-            subscriber.stdout_text().contains(text).then_some(())
-        });
-    };
-    wait_for_message(&cluster, "before");
-    cluster.kill(leader);
-    wait_for_message(&cluster, "after");
+fn outside_the_sentinel_recipes_survive_a_killed_master() {
+    test_killed_master(&SENTINEL);
 }
 
 #[test]
 #[ignore = "needs outside programs"]
-fn outside_go_redis_keeps_writing_through_sentinel() {
-    let go = installation::go();
-    test_failover(sentinels(), &go, &[], "sentinel");
+fn outside_the_sentinel_recipes_survive_a_stopped_master() {
+    test_stopped_master(&SENTINEL);
 }
 
 #[test]
 #[ignore = "needs outside programs"]
-fn outside_go_redis_keeps_writing_in_cluster_mode() {
-    let go = installation::go();
-    test_failover(one_shard(), &go, &[], "cluster");
+fn outside_the_sentinel_recipes_survive_a_silent_master() {
+    test_silent_master(&SENTINEL);
 }
 
 #[test]
 #[ignore = "needs outside programs"]
-fn outside_bullmq_completes_every_acknowledged_job_through_sentinel() {
-    let node = installation::node();
-    test_failover(engine::cluster(3), &node, &["bullmq_failover.mjs"], "sentinel");
+fn outside_the_cluster_recipes_survive_a_killed_master() {
+    test_killed_master(&CLUSTER);
 }
 
-fn sentinels() -> Cluster {
-    Cluster::start_with_redis(OUTBOARD, 3)
+#[test]
+#[ignore = "needs outside programs"]
+fn outside_the_cluster_recipes_survive_a_stopped_master() {
+    test_stopped_master(&CLUSTER);
 }
 
-fn one_shard() -> Cluster {
-    Cluster::create(OUTBOARD, 3).with_redis().with_arguments(["--redis-cluster"]).started()
+#[test]
+#[ignore = "needs outside programs"]
+fn outside_the_cluster_recipes_survive_a_silent_master() {
+    test_silent_master(&CLUSTER);
 }
 
-/// Kills the node that the program uses. Then restarts it, and does the same with the next node.
-fn test_failover(mut cluster: Cluster, client: &Client, script: &[&str], mode: &str) {
-    wait_for_members(&cluster, &cluster.all());
-    wait_for_master(&cluster, &cluster.all());
-    let scripts = script.iter().map(|name| client.folder.join(name).into_os_string());
-    let addresses = cluster.all().into_iter().map(|n| cluster.redis(n).to_string().into());
-    let arguments = scripts.chain([mode.into()]).chain(addresses);
-    let mut load = Program::new(&client.program, cluster.folder()).spawn(arguments);
-    wait_for_acknowledged(&mut load, ACKNOWLEDGED);
-    let mut killed = None;
-    for _ in 0..2 {
-        if let Some(n) = killed {
-            cluster.start_node(n);
-            wait_for_members(&cluster, &cluster.all());
-        }
-        let used = used_node(&cluster);
-        cluster.kill(used);
-        killed = Some(used);
-        wait_for_further(&mut load, ACKNOWLEDGED);
+/// Kills the master, and then each other node, so that every client loses its node at least twice.
+fn test_killed_master(mode: &Mode) {
+    let (mut cluster, mut killed, mut programs) = start(mode);
+    cluster.kill(killed);
+    programs.wait_for_steps("after the master was killed");
+    for next in without(&cluster, killed) {
+        cluster.start_node(killed);
+        recipes::wait_until_ready(&cluster);
+        cluster.kill(next);
+        killed = next;
+        programs.wait_for_steps("after another node was killed");
     }
-    load.type_line("stop");
-    let result = load.finish().ok();
-    assert!(result.text().lines().any(|line| line.starts_with("verified ")), "{result}");
+    programs.verify();
 }
 
-/// Returns a node through which a client writes. It is the leader if possible.
-fn used_node(cluster: &Cluster) -> usize {
-    let has_writer = |n: &usize| {
-        let Reply::Bulk(list) = cluster.redis_client(*n).call(["CLIENT", "LIST"]) else { panic!("a text") };
-        String::from_utf8_lossy(&list).split(' ').any(|field| ["cmd=set", "cmd=evalsha"].contains(&field))
-    };
-    wait_for("a node with a client that writes", || {
-        [cluster.leader()].into_iter().chain(cluster.all()).find(has_writer)
-    })
+fn test_stopped_master(mode: &Mode) {
+    let (mut cluster, master, mut programs) = start(mode);
+    assert_eq!(cluster.terminate(master), Some(0));
+    programs.wait_for_steps("after the master has stopped");
+    programs.verify();
+}
+
+fn test_silent_master(mode: &Mode) {
+    let (cluster, master, mut programs) = start(mode);
+    cluster.freeze(master);
+    programs.wait_for_steps("while the master is silent");
+    programs.verify();
+}
+
+/// Returns a cluster, its master, and programs that all write through the master. The master is
+/// also the first node that they ask, which is the hardest case.
+fn start(mode: &Mode) -> (Cluster, usize, Programs) {
+    // An election on a busy machine can spread the clients over the nodes.
+    for _ in 0..3 {
+        let cluster = recipes::start_cluster(mode.arguments);
+        let master = cluster.leader();
+        let spawn =
+            |recipe: &Recipe| (recipe.program, recipe.spawn(&cluster, master, &recipe.program.replace('.', "-")));
+        let mut programs = Programs(mode.recipes.iter().map(spawn).collect());
+        programs.wait_for_steps("before the fault");
+        if cluster.leader() == master && cluster.all().into_iter().all(|n| serves_data(&cluster, n) == (n == master)) {
+            return (cluster, master, programs);
+        }
+        eprintln!("some clients do not use the master");
+    }
+    panic!("the clients never all used the master");
+}
+
+fn serves_data(cluster: &Cluster, n: usize) -> bool {
+    let connections = text(&cluster.redis_client(n).call(["CLIENT", "LIST"]));
+    DATA_COMMANDS.iter().any(|command| connections.contains(&format!(" cmd={command}")))
+}
+
+/// The running programs with their names.
+struct Programs(Vec<(&'static str, Running)>);
+
+impl Programs {
+    /// Waits until each program has completed further steps. A failure names all that have not.
+    fn wait_for_steps(&mut self, when: &str) {
+        let steps = |program: &Running| program.stdout_text().matches("progress ").count();
+        let mut waiting: Vec<_> = self.0.iter_mut().map(|(name, it)| (*name, steps(it) + STEPS, it)).collect();
+        let began = Instant::now();
+        while !waiting.is_empty() {
+            let names: Vec<_> = waiting.iter().map(|(name, ..)| name).collect();
+            assert!(began.elapsed() < PROGRESS_TIMEOUT, "{names:?} make no progress {when}");
+            std::thread::sleep(Duration::from_millis(50));
+            waiting.retain_mut(|(name, goal, program)| {
+                assert!(program.is_running(), "{name} exited {when}");
+                let is_done = steps(program) >= *goal;
+                if is_done {
+                    eprintln!("{name}: {STEPS} steps in {:.1?} {when}", began.elapsed());
+                }
+                !is_done
+            });
+        }
+    }
+
+    /// Lets each program check its acknowledged writes.
+    fn verify(mut self) {
+        for (_, program) in &mut self.0 {
+            program.type_line("stop");
+        }
+        for (_, program) in self.0 {
+            let result = program.finish().ok();
+            assert!(result.text().lines().any(|line| line.starts_with("verified ")), "{result}");
+        }
+    }
 }

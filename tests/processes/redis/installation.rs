@@ -36,10 +36,18 @@ pub(super) fn rust() -> Client {
     client
 }
 
-pub(super) fn go() -> Client {
+/// Compiles a program together with a generated file, in the directory of that file.
+pub(super) fn go(program: &str, generated: &Path) -> PathBuf {
     let is_present = is_installed("go") && Path::new(GO_LIBRARIES).join("src/gopkg.in/redis.v5").exists();
     require(is_present, "go with go-redis (apt-get install golang-go golang-gopkg-redis.v5-dev)");
-    Client { program: build_go(), folder: sources("go") }
+    let (copy, binary) = (generated.with_file_name(program), generated.with_extension(""));
+    write_file(&copy, read_bytes(sources("go").join(program)));
+    let cache = Path::new(env!("CARGO_TARGET_TMPDIR")).join("clients/go");
+    let _lock = lock(&cache);
+    let mut build = Command::new("go");
+    build.envs([("GO111MODULE", "off"), ("GOPATH", GO_LIBRARIES), ("CGO_ENABLED", "0")]).env("GOCACHE", cache);
+    run(build.args(["build", "-o"]).arg(&binary).arg(copy).arg(generated)).expect("the client compiles");
+    binary
 }
 
 pub(super) fn ruby() -> Client {
@@ -51,8 +59,9 @@ pub(super) fn php() -> Client {
 }
 
 pub(super) fn laravel() -> Client {
-    let probe = "require 'Illuminate/Queue/autoload.php'; require 'Illuminate/Redis/autoload.php'; new Redis();";
-    find_packages("php", &["-r", probe], "php-cli php-redis php-illuminate-queue php-illuminate-redis")
+    let probe = "foreach (['Illuminate/Queue', 'Illuminate/Redis', 'Predis'] as $it) require $it . '/autoload.php'; \
+                 new Redis();";
+    find_packages("php", &["-r", probe], "php-cli php-redis php-predis php-illuminate-queue php-illuminate-redis")
 }
 
 /// Checks that an interpreter finds its library, by running it with the arguments `probe`.
@@ -135,21 +144,6 @@ fn build_crate(folder: &Path) {
     let mut build = cargo();
     build.args(["build", "--quiet", "--locked", "--offline", "--target-dir", "target"]).current_dir(folder);
     run(&mut build).expect("the client compiles");
-}
-
-fn build_go() -> PathBuf {
-    let folder = Path::new(env!("CARGO_TARGET_TMPDIR")).join("clients/go");
-    let _lock = lock(&folder);
-    let program = folder.join("failover");
-    let mut build = Command::new("go");
-    build.envs([("GO111MODULE", "off"), ("GOPATH", GO_LIBRARIES), ("CGO_ENABLED", "0")]);
-    build
-        .env("GOCACHE", folder.join("cache"))
-        .args(["build", "-o"])
-        .arg(&program)
-        .arg(sources("go").join("failover.go"));
-    run(&mut build).expect("the client compiles");
-    program
 }
 
 fn cargo() -> Command {

@@ -51,13 +51,13 @@ fn test_leader_failure(client: &Client, script: &[&str]) {
 
 /// Waits for `count` commands that are acknowledged from now on. The last report lags, so the next
 /// one still adds earlier commands.
-pub(super) fn wait_for_further(load: &mut Running, count: u64) {
+fn wait_for_further(load: &mut Running, count: u64) {
     let last = wait_for_acknowledged(load, 0);
     let next = wait_for_acknowledged(load, last + 1);
     wait_for_acknowledged(load, next + count);
 }
 
-pub(super) fn wait_for_acknowledged(load: &mut Running, count: u64) -> u64 {
+fn wait_for_acknowledged(load: &mut Running, count: u64) -> u64 {
     wait_for(&format!("{count} acknowledged commands"), || {
         let printed = load.stdout_text();
         assert!(load.is_running(), "the client program exited: {printed}{}", load.stderr_text());

@@ -31,10 +31,11 @@
 //! - `foreign_protocols.rs`: clients that violate the protocol.
 //! - `many_connections.rs`: thousands of connections.
 //! - `libraries.rs`: three client libraries while the leader fails.
-//! - `failover.rs`: Sentinel and cluster clients while the node that they use is killed.
+//! - `recipes.rs`, `failover.rs`: the manual's recipes with a killed, stopped or silent master.
+//! - `glide.rs`, `socket_io.rs`: the standalone client of Valkey GLIDE, and Socket.IO's adapter.
 //! - `programs.rs`: job queues, a lock, a rate limiter and PHP's sessions.
 //! - `backlogs/`: job queues with large backlogs, and commands on large collections.
-//! - `installation.rs` installs the libraries for those four.
+//! - `installation.rs` installs the libraries for those tests.
 //! - `limits.rs`, `long_commands.rs`, `long_values.rs`: the limits of a command, and commands and
 //!   values that come near them.
 //! - `pops.rs`: large replies while the leader is killed.
@@ -57,6 +58,7 @@ mod field_expiry;
 pub(crate) mod finding;
 mod foreign_protocols;
 mod functions;
+mod glide;
 mod hooks;
 pub(crate) mod installation;
 mod libraries;
@@ -69,11 +71,13 @@ mod many_connections;
 mod patterns;
 mod pops;
 mod programs;
+mod recipes;
 mod rolling;
 mod scripts_of_releases;
 mod sentinel_options;
 mod sentinels;
 pub(crate) mod settings;
+mod socket_io;
 pub(crate) mod streams;
 mod subscriber_counts;
 mod subscriptions;
