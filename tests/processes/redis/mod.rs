@@ -34,6 +34,7 @@
 //! - `recipes.rs`, `failover.rs`: the manual's recipes with a killed, stopped or silent master.
 //! - `glide.rs`, `socket_io.rs`: the standalone client of Valkey GLIDE, and Socket.IO's adapter.
 //! - `programs.rs`: job queues, a lock, a rate limiter and PHP's sessions.
+//! - `queue_maintenance.rs`: BullMQ and Sidekiq while nodes are restarted, replaced or upgraded.
 //! - `backlogs/`: job queues with large backlogs, and commands on large collections.
 //! - `installation.rs` installs the libraries for those tests.
 //! - `limits.rs`, `long_commands.rs`, `long_values.rs`: the limits of a command, and commands and
@@ -71,6 +72,7 @@ mod many_connections;
 mod patterns;
 mod pops;
 mod programs;
+mod queue_maintenance;
 mod recipes;
 mod rolling;
 mod scripts_of_releases;

@@ -28,14 +28,18 @@ pub(super) enum Language {
     LaravelConfig,
 }
 
-/// Starts three nodes whose Redis addresses differ only in the host, as in the recipes.
-pub(super) fn start_cluster(arguments: &[&str]) -> Cluster {
-    let mut cluster = Cluster::create(OUTBOARD, 3).with_engine("redis").with_arguments(arguments);
+/// Creates three nodes whose Redis addresses differ only in the host, as in the recipes.
+pub(super) fn create_cluster(program: &str) -> Cluster {
+    let mut cluster = Cluster::create(program, 3).with_engine("redis");
     let port = free_addresses(1)[0].port();
     for host in 1..=3 {
         cluster.set_redis(host.into(), Some(SocketAddr::from(([127, 0, 0, host], port))));
     }
-    let cluster = cluster.started();
+    cluster
+}
+
+pub(super) fn start_cluster(arguments: &[&str]) -> Cluster {
+    let cluster = create_cluster(OUTBOARD).with_arguments(arguments).started();
     wait_until_ready(&cluster);
     cluster
 }

@@ -477,9 +477,8 @@ impl Core {
             }
             // A node that restarts without a leader has only the users and the addresses in its tables.
             let known = server.node.control.directory.iter().map(|it| &it.1.address);
-            if control.redis_users.revision != server.node.control.redis_users.revision
-                || !control.directory.iter().map(|it| &it.1.address).eq(known)
-            {
+            let has_moved = control.directory.iter().map(|it| &it.1.address).ne(known);
+            if has_moved || control.redis_users.revision != server.node.control.redis_users.revision {
                 out.push(Action::PersistTables);
             }
             if server.node.read_lease.on_format_level(control.format_level, report.index) {
