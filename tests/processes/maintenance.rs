@@ -55,6 +55,19 @@ fn the_leader_is_replaced_with_one_election_once_the_new_node_is_ready() {
 }
 
 #[test]
+fn all_voters_can_be_replaced_at_once() {
+    let mut cluster = Cluster::start(crate::OUTBOARD, 2);
+    let replacements = [1, 2].map(|old| {
+        let new = cluster.add_learner();
+        cluster.spawn(["member", "replace", &format!("n{old}"), &format!("n{new}")])
+    });
+    cluster.start_all();
+    assert_eq!(replacements.map(|replace| replace.finish().code), [Some(0); 2]);
+    assert_eq!([1, 2].map(|old| cluster.wait_for_end(old)), [Some(6); 2]);
+    assert_eq!(cluster.settled().nodes().len(), 2);
+}
+
+#[test]
 fn a_transfer_waits_until_the_named_node_is_ready() {
     let (cluster, disks) = with_slow_learner();
     cluster.run(["member", "promote", "n4"]).ok();

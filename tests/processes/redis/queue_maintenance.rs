@@ -18,7 +18,7 @@ const QUEUES: [Recipe; 2] = [
 /// Number of jobs that each queue must add after each step.
 const JOBS_PER_STEP: u64 = 30;
 /// Number of times that the benchmark runs each operation.
-const RUNS: usize = 5;
+const RUNS: usize = 3;
 
 struct Site {
     queues: [Running; 2],

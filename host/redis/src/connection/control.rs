@@ -17,8 +17,8 @@ use crate::state::log_throttle::LogTopic;
 use bytes::Bytes;
 use outboard_resp::{Protocol, Writer};
 use outboard_wire::limits::redis::{
-    HALF_COMMAND_TIMEOUT, HANDSHAKE_TIMEOUT, LINGER, MEMORY_WAIT_TIMEOUT, STUCK_READER_TIMEOUT, UNFINISHED_TIMEOUT,
-    UNREAD_PIPELINE_TIMEOUT,
+    HALF_COMMAND_TIMEOUT, HANDSHAKE_TIMEOUT, LINGER, MEMORY_WAIT_TIMEOUT, REFUSAL_QUIET_TIME, REFUSAL_TIME_MAX,
+    STUCK_READER_TIMEOUT, UNFINISHED_TIMEOUT, UNREAD_PIPELINE_TIMEOUT,
 };
 use std::task::Waker;
 use std::time::{Duration, Instant};
@@ -33,6 +33,9 @@ pub(crate) enum Pushed {
     /// There is no room for it now.
     Later,
 }
+
+/// Time that a client gets to finish sending its pipeline or transaction when the node leaves.
+const PIPELINE_TIME: Duration = Duration::from_secs(1);
 
 impl Connection {
     // ---- Messages
@@ -256,15 +259,16 @@ impl Connection {
         was_open
     }
 
-    /// Takes a step towards the end of the connection, because the node is leaving. Returns whether
-    /// the node has to stay for it.
+    /// Takes a step towards the end of the connection, because the node has been leaving for some time.
+    /// Returns whether the node has to stay for it.
     ///
     /// Some libraries repeat a whole pipeline if a part of it gets no replies. So the connection ends
-    /// between two pipelines, unless it `is_urgent`.
-    pub(crate) fn drain(&mut self, is_urgent: bool) -> bool {
+    /// between two pipelines if it can: at first only in a pause, and then whenever its input is used up.
+    pub(crate) fn drain(&mut self, leaving_for: Duration) -> bool {
+        let has_paused = self.info.active.elapsed() >= REFUSAL_QUIET_TIME || leaving_for >= REFUSAL_TIME_MAX;
         let is_between =
             || self.intake.is_empty() && !self.socket.transport.has_input() && self.session.transaction.is_none();
-        if self.stage == Stage::Open && (is_urgent || self.session.wait.is_some() || is_between()) {
+        if self.stage == Stage::Open && (leaving_for >= PIPELINE_TIME || has_paused && is_between()) {
             self.close_after_replies();
         }
         match self.stage {

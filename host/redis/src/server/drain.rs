@@ -16,8 +16,6 @@ use tokio::time::sleep;
 const CHECK_EVERY: Duration = Duration::from_millis(50);
 /// Interval at which it then looks at the connections.
 const DRAIN_EVERY: Duration = Duration::from_millis(5);
-/// Time that a client gets to finish sending its pipeline or transaction.
-const PIPELINE_TIME: Duration = Duration::from_secs(1);
 /// Number of connections that one turn looks at.
 const CONNECTIONS_PER_TURN: usize = 64;
 
@@ -52,8 +50,7 @@ async fn drain(worker: &Worker) {
     tracing::info!("the node is leaving, and closes the connections of Redis clients after their last replies");
     while std::mem::take(&mut has_clients) {
         for some in worker.clients.all().chunks(CONNECTIONS_PER_TURN) {
-            let is_urgent = began.elapsed() >= PIPELINE_TIME;
-            some.iter().for_each(|connection| has_clients |= connection.lock().drain(is_urgent));
+            some.iter().for_each(|connection| has_clients |= connection.lock().drain(began.elapsed()));
             tokio::task::yield_now().await;
         }
         sleep(DRAIN_EVERY).await;

@@ -83,7 +83,10 @@ async fn report(listener: &ListenerState, list: &mut Option<List>, waiting: &Ref
         list.take_if(|list| applied >= list.number && number != Some(list.number));
         is_stale = number.is_some();
     }
-    is_stale |= list.take_if(|list| list.has_names != has_names).is_some();
+    if let Some(list) = list.as_mut().filter(|list| has_names && !list.has_names) {
+        list.has_names = true;
+        report_all_again(listener).await;
+    }
     loop {
         if list.is_none() && summary.subscribers.is_some() && (is_stale || has_subscribers()) {
             *list = Some(open(listener, summary.node, has_names).await);
@@ -117,6 +120,11 @@ async fn open(listener: &ListenerState, node: u64, has_names: bool) -> List {
             break session;
         }
     };
+    report_all_again(listener).await;
+    List { number, sequence: 0, has_names }
+}
+
+async fn report_all_again(listener: &ListenerState) {
     listener.subscriptions.unreported().start_over();
     for topic in Topic::OF_MESSAGES {
         let mut start = Bytes::new();
@@ -125,7 +133,6 @@ async fn open(listener: &ListenerState, node: u64, has_names: bool) -> List {
             tokio::task::yield_now().await;
         }
     }
-    List { number, sequence: 0, has_names }
 }
 
 /// Repeats an update until it is applied.

@@ -7,7 +7,7 @@
 //! - The other nodes close their connections to a member as soon as it is removed. So a member that
 //!   runs sends its clients away before that.
 
-use super::duties::Duties;
+use super::duties::{Duties, succession};
 use super::node::NodeState;
 use super::server::Server;
 use crate::action::Action;
@@ -15,6 +15,8 @@ use crate::pending::{RequestContext, Transfer, TransferGoal};
 use crate::reply::Answer;
 use outboard_raft::{MembershipChange, MembershipStep, NodeId, PeerProgress};
 use outboard_wire::client::Response;
+use outboard_wire::health::FaultCause;
+use outboard_wire::succession::Obstacle;
 use std::cmp::Reverse;
 
 /// A request that finds no ready voter is answered this long before its deadline, so that its client
@@ -45,7 +47,18 @@ pub(super) fn candidates(node: &NodeState) -> impl Iterator<Item = PeerProgress>
 
 /// Whether this leader may find a successor.
 pub(super) fn has_live_candidate(node: &NodeState) -> bool {
-    candidates(node).any(|peer| peer.is_live && !peer.suspended && node.connected_peers.contains(&peer.id))
+    live_candidates(node).next().is_some()
+}
+
+fn live_candidates(node: &NodeState) -> impl Iterator<Item = PeerProgress> {
+    candidates(node).filter(|peer| peer.is_live && !peer.suspended && node.connected_peers.contains(&peer.id))
+}
+
+/// Why a peer could not serve at once. For a peer of an earlier release, its reports have to do.
+fn obstacle_of(node: &NodeState, duties: &Duties, peer: &PeerProgress) -> Option<Obstacle> {
+    let lags = (duties.health.worst_of(peer.id) == Some(FaultCause::Behind)).then_some(Obstacle::AppliesLog);
+    let reported = lags.or(duties.listeners.is_starting(peer.id).then_some(Obstacle::LoadsEngine));
+    duties.succession.obstacle_of(node, peer).or(reported.filter(|_| !succession::can_be_asked(node, peer.id)))
 }
 
 /// Begins a transfer to the best voter that is ready, or only to `named`. Returns the successor.
@@ -62,7 +75,7 @@ fn hand_over(
     let is_replaced = |id| node.raft.membership().joining.values().any(|old| *old == Some(id));
     let drawbacks = |id| (duties.health.worst_of(id), is_replaced(id));
     let wanted = || candidates(node).filter(|peer| named.is_none_or(|named| named == peer.id));
-    let ready = wanted().filter(|peer| duties.succession.obstacle_of(node, peer).is_none());
+    let ready = wanted().filter(|peer| obstacle_of(node, duties, peer).is_none());
     let to = ready.min_by_key(|peer| (drawbacks(peer.id), Reverse(peer.matched)))?.id;
     if !duties.succession.is_past_head_start() && wanted().any(|peer| drawbacks(peer.id) < drawbacks(to)) {
         return None;
@@ -100,15 +113,21 @@ fn prepare_replacement(
         return false;
     }
     duties.succession.ask(node, out);
-    let is_ready = node.progress_of(new).is_some_and(|peer| duties.succession.obstacle_of(node, &peer).is_none());
+    let is_ready = node.progress_of(new).is_some_and(|peer| obstacle_of(node, duties, &peer).is_none());
     if !is_ready && !duties.succession.is_retiring(old) {
         return false;
     }
-    if is_own && has_live_candidate(node) {
-        hand_over(node, duties, None, out);
-        return false;
-    }
     if is_own {
+        // The other replacements go first. Otherwise each leader would pass them on to the next.
+        let mut others = node.raft.membership().joining.values().flatten().filter(|other| **other != old);
+        if others.any(|other| !duties.succession.is_past_head_start() || duties.succession.is_retiring(*other)) {
+            return false;
+        }
+        // A voter that stays behind reports a fault in the end. Then the new node takes over.
+        let may_get_ready = live_candidates(node).any(|peer| duties.health.worst_of(peer.id).is_none());
+        if hand_over(node, duties, None, out).is_some() || may_get_ready {
+            return false;
+        }
         node.lifecycle.retire(node.now);
     }
     duties.succession.retire(node, old, out)
@@ -124,7 +143,13 @@ pub(super) fn request_transfer(server: &mut Server, goal: TransferGoal, context:
 /// Answers the request that waits for a hand-over, because a later one takes its place.
 pub(super) fn cancel_transfer(server: &mut Server) {
     if let Some(before) = server.pending.transfer.take() {
-        server.replies.push(before.reply, Response::NotDone("another leadership transfer was requested".into()));
+        let reason = "another leadership transfer was requested".to_owned();
+        // A client repeats a request that was not done.
+        let response = match before.goal {
+            TransferGoal::MemberChange => Response::NotDone(reason),
+            TransferGoal::AnyVoter | TransferGoal::Voter(_) => Response::ChangeRefused { reason, can_be_forced: false },
+        };
+        server.replies.push(before.reply, response);
     }
 }
 
@@ -139,9 +164,8 @@ fn begin_requested_transfer(
     let is_late = |it: &mut Transfer| it.to.is_none() && node.now.mono_us + REASON_US >= it.deadline_us;
     if let Some(transfer) = pending.transfer.take_if(is_late) {
         let wanted = candidates(node).filter(|peer| named.is_none_or(|named| named == peer.id));
-        let reason = |peer: PeerProgress| {
-            Some(format!("; {} {}", node.name_of(peer.id), duties.succession.obstacle_of(node, &peer)?))
-        };
+        let reason =
+            |peer: PeerProgress| Some(format!("; {} {}", node.name_of(peer.id), obstacle_of(node, duties, &peer)?));
         let reasons: String = wanted.filter_map(reason).collect();
         replies.push(transfer.reply, Response::NotDone(format!("no successor of the leader is ready{reasons}")));
     }

@@ -35,7 +35,7 @@ pub(super) fn on_flush(server: &mut Server, duties: &mut Duties, out: &mut Vec<A
 /// The work of every tick (50 ms). `is_pulse` is set once a second.
 pub(super) fn on_tick(server: &mut Server, duties: &mut Duties, is_pulse: bool, out: &mut Vec<Action>) {
     let catch_up = duties.snapshots.catching_up.report(server.node.now.mono_us);
-    let measures = duties.health.on_tick(&server.node, &duties.disks, catch_up, out);
+    let measures = duties.health.on_tick(&server.node, &duties.disks, &duties.listeners, catch_up, out);
     server.node.raft.avoid_as_successors(measures.unfit);
     server.node.raft.pause_replication(measures.paused);
     server.propose_all(measures.full_disks);

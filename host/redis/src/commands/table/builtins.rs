@@ -211,7 +211,7 @@ pub(crate) static BUILTINS: &[Spec] = &[
             .doc("[pattern]", "Lists the channels with subscribers."),
         command("pubsub|help", 2, PUBSUB, READER, Describe(help::help))
             .doc("", "Lists the subcommands of PUBSUB."),
-        command("pubsub|numpat", 2, PUBSUB, READER | SHORT | ALONE, Survey(surveys::patterns))
+        command("pubsub|numpat", 2, PUBSUB, READER | ALONE, Survey(surveys::patterns))
             .doc("", "Returns the number of patterns with subscribers."),
         command("pubsub|numsub", -2, PUBSUB, READER | CHANNELS | ALONE, Survey(surveys::counts))
             .doc("[channel ...]", "Returns the number of subscribers of channels."),

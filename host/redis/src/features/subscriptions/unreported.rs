@@ -29,7 +29,7 @@ pub(crate) struct Unreported {
 #[derive(Default)]
 struct State {
     counts: BTreeMap<Subject, Count>,
-    /// Whether the cluster has a new, empty list, for which all counts are being collected.
+    /// Whether all counts are being collected, as for a new list.
     is_starting_over: bool,
     waiting: Vec<Waiting>,
     turns_used: u64,
@@ -96,10 +96,11 @@ impl Unreported {
         if is_late { std::mem::take(&mut state.waiting) } else { Vec::new() }
     }
 
-    /// Forgets what the cluster had, because it has a new list.
+    /// Forgets what the cluster had, because all counts are reported again.
     pub(crate) fn start_over(&self) {
         let mut state = self.state.lock();
-        (state.counts, state.is_starting_over) = (BTreeMap::new(), true);
+        state.counts.values_mut().for_each(|count| count.reported = None);
+        state.is_starting_over = true;
     }
 
     /// Takes the counts for a report, and the confirmations that wait for it.

@@ -18,6 +18,7 @@ mod reports;
 mod roster;
 
 use super::disks::Disks;
+use super::listeners::Announcements;
 use crate::action::Action;
 use crate::core::node::{NodeState, Tracked};
 use crate::event::DiskWait;
@@ -146,6 +147,7 @@ impl Health {
         &mut self,
         node: &NodeState,
         disks: &Disks,
+        listeners: &Announcements,
         catch_up: Option<CatchUp>,
         out: &mut Vec<Action>,
     ) -> Measures {
@@ -158,7 +160,7 @@ impl Health {
         if !node.is_leader() || self.own().intake == Intake::Open && node.control.full_disks.is_empty() {
             self.spared_at = tick;
         }
-        let roster = self.roster(node, disks);
+        let roster = self.roster(node, disks, listeners);
         self.yields = tick - self.led_at < HEAD_START_TICKS && roster.fitter().next().is_some();
         // A vote may have to wait for an earlier sync.
         let timeout_ms = node.raft.config().election_timeout_ticks * TICK_MS;
@@ -238,7 +240,7 @@ impl Health {
         self.send_health(node, &NodeHealth { faults, is_final: true, ..NodeHealth::default() }).collect()
     }
 
-    fn roster(&self, node: &NodeState, disks: &Disks) -> Roster {
+    fn roster(&self, node: &NodeState, disks: &Disks, listeners: &Announcements) -> Roster {
         let (progress, healthy) = (node.raft.progress(), NodeHealth::default());
         let standing = |id, health: &NodeHealth| {
             let is_full = disks.is_full(id, &node.control);
@@ -252,6 +254,7 @@ impl Health {
                 cannot_pause: node.control.format_level < HEALTH_LEVEL
                     && !node.format_levels.may_support(id, HEALTH_LEVEL),
                 would_shrink: disks.is_much_larger(id, health.tables_bytes),
+                is_starting: listeners.is_starting(id),
                 is_restoring: progress.is_some_and(|peer| peer.suspended || peer.state == PeerState::Snapshot),
                 is_live: progress.is_some_and(|peer| peer.is_live),
                 matched: progress.map_or(Index(0), |peer| peer.matched),

@@ -91,6 +91,11 @@ impl Announcements {
         }
     }
 
+    /// Returns whether a peer has announced that it lacks its engine or a leader.
+    pub(crate) fn is_starting(&self, peer: NodeId) -> bool {
+        self.heard.get(&peer).is_some_and(|heard| !heard.announcement.is_serving)
+    }
+
     /// Returns whether a peer has stopped announcing. A peer of an older version never begins.
     fn is_silent(&self, peer: NodeId, now_us: u64) -> bool {
         let is_recent = |at_us: u64| now_us.saturating_sub(at_us) <= SILENCE_US_MAX;

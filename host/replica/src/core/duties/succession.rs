@@ -5,7 +5,7 @@
 //! engine, and has applied what the leader had applied a quarter of a second ago. In the first
 //! quarter of a second, it must have applied all that was committed at the beginning, so that the
 //! best peer is the first to be ready. A peer of an earlier release cannot be asked, and counts as
-//! ready after that head start.
+//! ready after that head start, unless its own reports say otherwise (`core/planned.rs`).
 
 use crate::action::Action;
 use crate::core::node::NodeState;
@@ -115,7 +115,7 @@ impl Succession {
     }
 }
 
-fn can_be_asked(node: &NodeState, peer: NodeId) -> bool {
+pub(crate) fn can_be_asked(node: &NodeState, peer: NodeId) -> bool {
     node.control.format_level.max(node.format_levels.reported(peer)) >= SUCCESSION_LEVEL
 }
 

@@ -1,6 +1,7 @@
-//! A leader that stops stays until its successor has won.
+//! A leader that hands over stays until its successor has won.
 
 use crate::stepped::harness::{SteppedCluster, ok};
+use outboard_wire::client::{AdminRequest, RequestBody, Response};
 
 /// Returns a cluster in which one follower is away, its leader, and the other follower. That one
 /// can only win with the leader's vote.
@@ -44,4 +45,20 @@ fn a_stopping_leader_tries_again_if_the_successor_catches_up_late() {
     assert_eq!(cluster.answer(written), ok());
     cluster.until("the end of the leader", |cluster| cluster.stopped.first().copied());
     assert_eq!(cluster.leader(), Some(successor));
+}
+
+#[test]
+fn a_transfer_that_waits_for_its_node_ends_for_good_when_another_is_requested() {
+    let (mut cluster, leader, slow) = two_of_three();
+    cluster.behind = Some(slow);
+    cluster.set(leader, "k", "later");
+    let [first, second] = [slow, leader].map(|to| {
+        cluster.pass_ticks(20);
+        cluster.request(leader, RequestBody::Admin(AdminRequest::LeaderTransfer { to: Some(to as u64 + 1) }))
+    });
+    assert!(matches!(cluster.answer(first), Response::ChangeRefused { .. }));
+    assert!(matches!(cluster.answer(second), Response::Transferred { .. }));
+    cluster.behind = None;
+    cluster.pass_ticks(20);
+    assert_eq!(cluster.leader(), Some(leader));
 }

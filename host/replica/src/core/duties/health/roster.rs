@@ -23,6 +23,8 @@ pub(super) struct Standing {
     pub(super) cannot_pause: bool,
     /// Whether the leader has much less data, so that the entries that it lacks free space.
     pub(super) would_shrink: bool,
+    /// Whether it has yet to compile the engine.
+    pub(super) is_starting: bool,
     /// Whether it needs a snapshot, or has lost data. Only a leader knows the last three fields.
     pub(super) is_restoring: bool,
     pub(super) is_live: bool,
@@ -99,7 +101,10 @@ impl Roster {
 
     /// The voter to which this leader should hand over, if enough others can record a vote for it.
     pub(super) fn successor(&self, can_vote: bool) -> Option<NodeId> {
-        let best = self.fitter().filter(|it| it.acknowledges()).min_by_key(|it| (it.worst, Reverse(it.matched)))?;
+        let best = self
+            .fitter()
+            .filter(|it| it.acknowledges())
+            .min_by_key(|it| (it.worst, it.is_starting, Reverse(it.matched)))?;
         self.has_quorum(|it| if it.id == self.own.id { can_vote } else { it.is_live }).then_some(best.id)
     }
 
