@@ -95,7 +95,7 @@ fn ask(address: SocketAddr, line: &str) -> String {
 fn the_listener_answers_get_and_head_and_nothing_else() {
     let address = start(report());
     assert!(ask(address, "GET /metrics").contains("\noutboard_has_leader 1\n"));
-    assert!(ask(address, "GET /readyz?verbose").ends_with("[+]data ok\nreadyz check passed\n"));
+    assert!(ask(address, "GET /readyz?verbose").ends_with("[+]shutdown ok\nreadyz check passed\n"));
     assert!(ask(address, "GET /livez").ends_with("\r\n\r\nok\n"));
     assert!(ask(address, "GET /status").contains("\"$type\":\"node_view\""));
     let head = ask(address, "HEAD /");

@@ -1,7 +1,7 @@
 //! The listener on a Unix socket, alone and beside a port.
 
 use crate::OUTBOARD;
-use outboard_tests::{Cluster, Reply, utf8, wait_for};
+use outboard_tests::{Cluster, Program, Reply, free_addresses, temp_dir, utf8, wait_for};
 use std::io::{Read, Write};
 use std::os::unix::fs::PermissionsExt;
 use std::os::unix::net::UnixStream;
@@ -37,6 +37,15 @@ fn a_socket_serves_like_the_port_and_its_file_comes_and_goes_with_the_node() {
 
     let _cluster = cluster.with_arguments(["--redis-require-login"]).started();
     assert!(talk(&socket, "INCR k").starts_with("-NOAUTH"));
+}
+
+#[test]
+fn the_socket_may_be_in_the_empty_directory_of_a_new_node() {
+    let (home, dir) = (temp_dir(), temp_dir());
+    let (socket, listen) = (dir.path().join("redis.sock"), free_addresses(1)[0].to_string());
+    let line = ["start", "--data-dir", utf8(dir.path()), "--listen", &listen, "--redis", utf8(&socket)];
+    let _node = Program::new(OUTBOARD, home.path()).spawn(line);
+    wait_for("a write", || (talk(&socket, "SET k v") == "+OK\r\n+OK\r\n").then_some(()));
 }
 
 #[test]

@@ -9,11 +9,14 @@ use crate::members::OperatorTask;
 use crate::node::Input;
 use crate::plan::{Fault, MILLI, SECOND};
 use crate::simulation::{Simulation, Step};
+use bytes::Bytes;
 use outboard_node::stepped::ListenerClient;
 use outboard_raft::{Index, NodeId, Term};
 use outboard_wire::access::{MemberChange, NodeRole};
 use outboard_wire::client::{AdminRequest, Consistency, Request, RequestBody, Response};
 use outboard_wire::gateway::Service;
+use outboard_wire::peer::PeerMessage::{self, Succession};
+use outboard_wire::succession::SuccessionMessage::Answer;
 use std::collections::{BTreeMap, VecDeque};
 
 /// A node is behind if it has not applied what was committed this long ago, in microseconds.
@@ -80,6 +83,12 @@ impl Maintenance {
         matches!(step, Step::Fetch { node, .. } if self.is_slow(*node, Work::Compiling))
             || matches!(step, Step::Tables { node, .. } if self.is_slow(*node, Work::Applying) && !self.is_busy(*node))
     }
+}
+
+/// Takes the obstacle out of a node's answer to the question whether it is ready.
+pub(crate) fn feign_readiness(frame: Bytes, from: NodeId, to: NodeId) -> Bytes {
+    let Ok(Succession(Answer { has_clients, .. })) = PeerMessage::decode(&frame, from, to) else { return frame };
+    Succession(Answer { obstacle: None, has_clients }).encode().into()
 }
 
 impl Simulation<'_> {

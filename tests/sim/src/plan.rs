@@ -250,6 +250,8 @@ pub struct Plan {
     pub checks_service: bool,
     /// There are only planned changes and a slow node, and no client may notice them.
     pub is_maintenance: bool,
+    /// Every node tells its leader that it is ready. The checks of planned changes must then fail.
+    pub feigns_readiness: bool,
     /// Nodes learn the state of their disks. Without that, the check of the service must fail.
     pub watches_disks: bool,
     /// Rate of each fault.
@@ -299,6 +301,7 @@ impl Plan {
             rates: rates(&mut random),
             checks_service: false,
             is_maintenance: false,
+            feigns_readiness: false,
             watches_disks: true,
             mutation: None,
         };

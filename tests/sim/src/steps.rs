@@ -3,6 +3,7 @@
 //! simulated time.
 
 use crate::checks::{Checked, violation};
+use crate::maintenance::feign_readiness;
 use crate::mutation::Mutation;
 use crate::node::{Damage, Input, Misdirecting};
 use crate::plan::{Fault, MILLI, SECOND};
@@ -165,6 +166,7 @@ impl Simulation<'_> {
                     let late = now.mono_us + patience_us + RESPONSE_LATE_US;
                     node.waiting.iter_mut().for_each(|(.., late_at)| *late_at = late.max(*late_at));
                 }
+                let bytes = if self.plan.feigns_readiness { feign_readiness(bytes, sender, node.id) } else { bytes };
                 if !live.on_frame(sender, &bytes, now) {
                     return violation("frames", format!("{} can't decode a frame from n{}", node.id, from + 1));
                 }

@@ -14,6 +14,8 @@ use std::sync::OnceLock;
 use std::time::Duration;
 use tokio::time::{Instant, timeout};
 
+/// How long a node may take by default to compile an engine, or to apply its log.
+pub(crate) const LOAD_TIMEOUT: Duration = Duration::from_secs(120);
 /// A shorter wait is not worth a word.
 const QUIET_TIME: Duration = Duration::from_secs(2);
 /// Time for the question why a node is late.

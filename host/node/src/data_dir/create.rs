@@ -10,6 +10,7 @@ use outboard_state::control::{InitialMembers, Member, is_name};
 use outboard_wire::limits::MEMBERS_MAX;
 use std::collections::BTreeSet;
 use std::io;
+use std::os::unix::fs::FileTypeExt;
 use std::path::{Path, PathBuf};
 
 /// Files that a directory may contain before a node is created in it.
@@ -106,7 +107,7 @@ pub fn temporary_dir() -> io::Result<tempfile::TempDir> {
 }
 
 /// Whether a node can be created in this directory: it does not exist, is empty, or contains only
-/// the files of an interrupted creation and empty disks.
+/// the files of an interrupted creation, empty disks, and the Unix socket of a listener.
 pub fn is_vacant(dir: &Path) -> Result<bool, FormError> {
     let entries = match std::fs::read_dir(dir) {
         Ok(entries) => entries,
@@ -114,9 +115,11 @@ pub fn is_vacant(dir: &Path) -> Result<bool, FormError> {
         Err(error) => return Err(wrote(dir)(error)),
     };
     for entry in entries {
-        let name = entry.map_err(wrote(dir))?.file_name();
+        let entry = entry.map_err(wrote(dir))?;
+        let name = entry.file_name();
         let is_empty_disk = || DISKS.iter().any(|disk| name == *disk) && is_empty(&dir.join(&name)).unwrap_or(false);
-        let is_temporary = name.to_string_lossy().starts_with(TEMPORARY);
+        let is_temporary =
+            name.to_string_lossy().starts_with(TEMPORARY) || entry.file_type().is_ok_and(|kind| kind.is_socket());
         if !BEGINNINGS.iter().any(|known| name == *known) && !is_temporary && !is_empty_disk() {
             return Ok(false);
         }

@@ -77,6 +77,14 @@ fn no_client_notices_planned_changes_and_no_node_that_is_behind_gets_the_lead(ti
 }
 both_tiers!(no_client_notices_planned_changes_and_no_node_that_is_behind_gets_the_lead);
 
+#[test]
+#[ignore = "slow"]
+fn a_hand_over_that_looks_only_at_the_logs_goes_to_a_node_that_is_behind() {
+    let outcome = campaign(0..24, 1, |seed| Plan { feigns_readiness: true, ..Plan::with_maintenance(seed) });
+    let found = outcome.failures.first().map(|(_, failure)| failure.violation.check);
+    assert!(matches!(found, Some("hand-over" | "service")), "{found:?}");
+}
+
 /// A schedule with many pipelines, and only these faults.
 fn with_pipelines(seed: u64, faults: &[Fault]) -> Plan {
     let rate = |fault| if fault == Fault::Trap { Rate::PerMillion(50_000) } else { Rate::EveryUs(700_000) };

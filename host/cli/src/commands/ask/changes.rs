@@ -1,12 +1,11 @@
 //! Asks about a change of the engine, waits for its steps, and cancels it.
 
-use super::engines::LOAD_TIMEOUT;
 use crate::commands::decide::checks::{self, Findings, Options, Pending};
 use crate::commands::decide::names::Names;
 use crate::commands::decide::rollback::Price;
 use crate::commands::decide::{self, cluster};
 use crate::error::CliError;
-use crate::remote::patience::Patience;
+use crate::remote::patience::{LOAD_TIMEOUT, Patience};
 use outboard_client::{Client, ClientError};
 use outboard_wire::client::Upgraded;
 use outboard_wire::command::EngineRecord;

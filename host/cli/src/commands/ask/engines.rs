@@ -4,7 +4,7 @@ use crate::commands::decide::cluster;
 use crate::commands::decide::commands::CommandChanges;
 use crate::commands::decide::messages::{self, Follower, Item};
 use crate::error::{CliError, Code};
-use crate::remote::patience::{self, Patience};
+use crate::remote::patience::{self, LOAD_TIMEOUT, Patience};
 use crate::remote::session::poll;
 use bytes::Bytes;
 use outboard_client::{Client, ClientError};
@@ -19,8 +19,6 @@ use std::convert::Infallible;
 use std::time::Duration;
 use tokio::time::sleep;
 
-/// How long a node may take by default to compile an engine, or to apply its log.
-pub(super) const LOAD_TIMEOUT: Duration = Duration::from_secs(120);
 /// Interval at which a push asks which nodes it waits for.
 const PUSH_POLL_INTERVAL: Duration = Duration::from_millis(250);
 /// How long to wait for a leader after a restart, and for a follower to catch up.

@@ -11,8 +11,8 @@
 //! | `limits` | fits the limits of entries to the members' memory, and reports what they refuse |
 //! | `subscribers` | stops counting the subscribers of listeners that are gone |
 //! | `succession` | asks the peers before a planned change whether they could lead, and have clients |
-//! | `listeners` | knows which members serve Redis clients, and which of them clients should use |
 //! | `health` | keeps members with sick disks from stopping the others |
+//! | `listeners` | knows which members serve Redis clients, and which of them clients should use |
 //! | `log_retention` | decides how much of the log this node keeps |
 //! | `log_holds` | decides for which members it keeps more |
 //! | `snapshots` | answers offers of snapshots, and has them installed |
