@@ -63,7 +63,10 @@ impl Succession {
         let has_clients = if member == node.raft.id() {
             node.lifecycle.has_clients
         } else {
-            let responds = can_be_asked(node, member) && node.progress_of(member).is_some_and(|peer| peer.is_live);
+            // A leader that has just been elected may not have heard from it yet.
+            let may_respond = self.tick < LAG_TICKS && node.connected_peers.contains(&member);
+            let is_live = node.progress_of(member).is_some_and(|peer| peer.is_live);
+            let responds = can_be_asked(node, member) && (is_live || may_respond);
             responds && self.answers.get(&member).is_none_or(|answer| answer.has_clients)
         };
         !has_clients || self.tick - retirement.since >= ticks(DRAIN_TIMEOUT).into()
