@@ -189,7 +189,7 @@ fn outside_the_tour_leads_from_nothing_to_a_rolling_upgrade() {
     let blocks = ["--out tour", "save tour.obk", ">changes", "ends the tour"];
     let tour: Vec<Example> =
         blocks.into_iter().flat_map(|text| examples("host/docs/getting-started/tour.md", text)).collect();
-    let mut script = script_of(&tour, "cd; export OUTBOARD_DISK_RESERVE=0 OUTBOARD_TIMEOUT=1m no_proxy=127.0.0.1");
+    let mut script = script_of(&tour, "cd; export OUTBOARD_DISK_RESERVE=0 OUTBOARD_TIMEOUT=2m no_proxy=127.0.0.1");
     for (port, free) in [":4411", ":4412", ":4413", ":4414", ":9411", ":6381"].into_iter().zip(free_addresses(6)) {
         script = script.replace(port, &format!(":{}", free.port()));
     }

@@ -19,22 +19,29 @@ pub(super) fn subscriber(cluster: &Cluster, node: usize, command: &str, names: &
     client
 }
 
+/// On a busy machine, a node may confirm a subscription before the others know of it.
+fn await_subscribers(client: &mut Redis, subcommand: &str, channel: &str, count: i64) {
+    let expected = Reply::Array(vec![Reply::bulk(channel), Reply::Integer(count)]);
+    wait_for("the subscribers", || (client.call(["PUBSUB", subcommand, channel]) == expected).then_some(()));
+}
+
 #[test]
 fn a_message_reaches_the_subscribers_of_every_node_in_one_order() {
     let mut cluster = on_threads(3);
     let mut subscribers: Vec<Redis> =
         cluster.all().into_iter().map(|node| subscriber(&cluster, node, "SUBSCRIBE", &["news", "results/1"])).collect();
     let [mut first, mut third] = [1, 3].map(|node| cluster.redis_client(node));
+    [&mut first, &mut third].into_iter().for_each(|client| await_subscribers(client, "NUMSUB", "results/1", 3));
     assert_eq!(first.call(["PUBLISH", "nobody", "x"]), Reply::Integer(0));
     for number in 0..20 {
         let publisher = if number % 2 == 0 { &mut first } else { &mut third };
-        assert_eq!(publisher.call(["PUBLISH", "news", &number.to_string()]), Reply::Integer(1));
+        assert_eq!(publisher.call(["PUBLISH", "news", &number.to_string()]), Reply::Integer(3));
     }
     // Task queues store a result and announce it in one transaction.
     assert_eq!(first.call(["MULTI"]), Reply::ok());
     first.call(["SET", "results/1", "done"]);
     first.call(["PUBLISH", "results/1", "done"]);
-    assert_eq!(first.call(["EXEC"]), Reply::Array(vec![Reply::ok(), Reply::Integer(1)]));
+    assert_eq!(first.call(["EXEC"]), Reply::Array(vec![Reply::ok(), Reply::Integer(3)]));
     for client in &mut subscribers {
         for number in 0..20 {
             assert_eq!(client.reply().expect("a message"), bulks(&["message", "news", &number.to_string()]));
@@ -50,7 +57,7 @@ fn a_message_reaches_the_subscribers_of_every_node_in_one_order() {
     let others: Vec<usize> = cluster.all().into_iter().filter(|node| *node != leader).collect();
     wait_for("a new leader", || {
         let reply = cluster.redis_client(others[0]).call(["PUBLISH", "news", "after"]);
-        (reply == Reply::Integer(1)).then_some(())
+        (reply == Reply::Integer(2)).then_some(())
     });
     assert_eq!(subscribers[others[1] - 1].reply().expect("a message"), bulks(&["message", "news", "after"]));
 }
@@ -109,7 +116,8 @@ fn shard_channels_are_apart_from_the_others() {
     let mut others =
         [("SUBSCRIBE", "room"), ("PSUBSCRIBE", "*")].map(|(command, name)| subscriber(&cluster, 1, command, &[name]));
     let [mut here, mut there] = [1, 2].map(|node| cluster.redis_client(node));
-    assert_eq!(there.call(["SPUBLISH", "room", "one"]), Reply::Integer(0));
+    await_subscribers(&mut there, "SHARDNUMSUB", "room", 1);
+    assert_eq!(there.call(["SPUBLISH", "room", "one"]), Reply::Integer(1));
     assert_eq!(here.call(["PUBLISH", "room", "two"]), Reply::Integer(2));
     [&["MULTI"][..], &["SPUBLISH", "room", "three"]].iter().for_each(|command| drop(here.call(*command)));
     assert_eq!(here.call(["EXEC"]), Reply::Array(vec![Reply::Integer(1)]));

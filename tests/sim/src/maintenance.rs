@@ -140,7 +140,10 @@ impl Simulation<'_> {
     /// Draws the next change, and makes a node slow early enough for it to be behind by then.
     fn plan_change(&mut self, leader: usize) {
         let (members, new) = (self.members(), self.nodes.len());
-        if self.maintenance.applications.len() < self.plan.nodes as usize {
+        // While a node still waits for a snapshot, a restart could cost the quorum.
+        let mut nodes = members.iter().filter_map(|node| self.nodes[*node].live.as_ref());
+        let lacks_log = nodes.any(|live| live.raft().last().index < self.checks.last_committed());
+        if lacks_log || self.maintenance.applications.len() < self.plan.nodes as usize {
             return;
         }
         let followers: Vec<usize> = members.iter().copied().filter(|node| *node != leader).collect();
