@@ -129,7 +129,6 @@ fn start(mode: &Mode) -> (Cluster, usize, Programs) {
         if cluster.leader() == master && cluster.all().into_iter().all(|n| serves_data(&cluster, n) == (n == master)) {
             return (cluster, master, programs);
         }
-        eprintln!("some clients do not use the master");
     }
     panic!("the clients never all used the master");
 }
@@ -154,11 +153,7 @@ impl Programs {
             std::thread::sleep(Duration::from_millis(50));
             waiting.retain_mut(|(name, goal, program)| {
                 assert!(program.is_running(), "{name} exited {when}");
-                let is_done = steps(program) >= *goal;
-                if is_done {
-                    eprintln!("{name}: {STEPS} steps in {:.1?} {when}", began.elapsed());
-                }
-                !is_done
+                steps(program) < *goal
             });
         }
     }
