@@ -11,9 +11,9 @@ use outboard_replica::reply::{
 };
 use outboard_wire::client::{NodeAddress, Response, ResponseFrame};
 use outboard_wire::engine_change::LogMoment;
+use outboard_wire::level::Feature;
 use outboard_wire::metrics::{Metrics, ResponseKind};
 use outboard_wire::peer::{ForwardOutcome, PeerMessage};
-use outboard_wire::pipeline::PIPELINE_LEVEL;
 use outboard_wire::wakeups;
 use std::any::Any;
 use std::sync::Arc;
@@ -131,7 +131,7 @@ impl ReplySender {
 
 /// Whether the receiver of a response can be told its state, in a cluster with this format level.
 pub(crate) fn accepts_seen(to: &ReplyHandle, format_level: u8) -> bool {
-    format_level >= PIPELINE_LEVEL || !matches!(to, ReplyHandle::Peer(_))
+    Feature::Pipelines.is_in(format_level) || !matches!(to, ReplyHandle::Peer(_))
 }
 
 /// The connection of a QUIC client.

@@ -24,7 +24,8 @@
 use crate::action::Action;
 use crate::settings::LeaseSetting;
 use outboard_raft::{Envelope, Index, Message, NodeId, Raft, RoleKind};
-use outboard_wire::peer::{LeaseMessage, LeaseStamp, PeerMessage, READ_LEASE_LEVEL};
+use outboard_wire::level::Feature;
+use outboard_wire::peer::{LeaseMessage, LeaseStamp, PeerMessage};
 use std::collections::BTreeMap;
 
 /// How long a node keeps a promise, in microseconds. Peers rely on it, so it must never shrink.
@@ -51,7 +52,7 @@ pub(crate) struct ReadLease {
     forgotten_until_us: u64,
     /// The last message of each peer that waits for the end of the promises, and when it arrived.
     held: BTreeMap<NodeId, (Envelope, u64)>,
-    /// An index at which the tables have [`READ_LEASE_LEVEL`].
+    /// An index at which the tables have [`Feature::ReadLease`].
     level_index: Option<Index>,
     /// The index up to which the tables are known to be durable.
     durable: Index,
@@ -81,14 +82,14 @@ impl ReadLease {
             promise: None,
             forgotten_until_us: if setting == LeaseSetting::NeverOn { 0 } else { now_us + PROMISE_US },
             held: BTreeMap::new(),
-            level_index: (format_level >= READ_LEASE_LEVEL).then_some(Index(0)),
+            level_index: Feature::ReadLease.is_in(format_level).then_some(Index(0)),
             durable: Index(0),
         }
     }
 
     /// The tables have this format level at `index`. Returns whether to make them durable now.
     pub(crate) fn on_format_level(&mut self, format_level: u8, index: Index) -> bool {
-        let is_reached = self.is_on && self.level_index.is_none() && format_level >= READ_LEASE_LEVEL;
+        let is_reached = self.is_on && self.level_index.is_none() && Feature::ReadLease.is_in(format_level);
         if is_reached {
             self.level_index = Some(index);
         }

@@ -1,6 +1,7 @@
 //! An admitted component: its digest, its manifest, and its compiled code.
 
 use hashbrown::HashTable;
+use outboard_wire::level::Feature;
 use std::collections::BTreeMap;
 use std::fmt;
 use std::sync::{Arc, LazyLock};
@@ -10,7 +11,7 @@ use wasmtime::component::{ComponentExportIndex, InstancePre};
 use crate::contract::{Contract, HookExports};
 use crate::host::Host;
 use outboard_tables::{Description, TriggerRecords};
-use outboard_wire::command::{Conversion, ENTRY_LIMITS_LEVEL};
+use outboard_wire::command::Conversion;
 use outboard_wire::context::{name, sender};
 use outboard_wire::hooks::Hook;
 use outboard_wire::manifest::{CommandSpec, KeyPositions, Manifest};
@@ -158,7 +159,7 @@ impl Component {
     }
 
     fn has_wrappers(&self, hooks: [Hook; 2]) -> bool {
-        self.format_level() >= ENTRY_LIMITS_LEVEL && hooks.iter().all(|hook| self.hook(*hook).is_some())
+        Feature::EntryLimits.is_in(self.format_level()) && hooks.iter().all(|hook| self.hook(*hook).is_some())
     }
 
     /// The command that encodes the calls of a hook, if the engine offers it.

@@ -74,10 +74,10 @@ use outboard_sandbox::{Applier, Component, Moment};
 use outboard_store::{PREFETCHED_KEYS_MAX, RecordIter, Store, StoreError, Table, View};
 use outboard_wire::client::Response;
 use outboard_wire::command::{Command, EngineRecord, TimestampedCommand};
-use outboard_wire::conversion_check::NAMED_LOSS_LEVEL;
 use outboard_wire::engine_change::LogMoment;
 use outboard_wire::entry_limits::EntryLimits;
 use outboard_wire::key_stats::KeyStats;
+use outboard_wire::level::Feature;
 use outboard_wire::status::StateHash;
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -371,7 +371,7 @@ impl StateMachine {
         let moment = LogMoment { index: index.0, time_ms: self.applied_state.time_ms };
         self.after_command(moment, chain, batch)?;
         // `control/level_zero.rs` explains why level 0 has no hash chain.
-        self.applied_state.chain = if self.applied_state.format_level == 0 { [0; 32] } else { chain.end() };
+        self.applied_state.chain = if self.applied_state.has(Feature::Levels) { chain.end() } else { [0; 32] };
         batch.state_hashes.push(StateHash { index: index.0, hash: self.applied_state.chain });
         batch.responses.push(response);
         Ok(())
@@ -406,7 +406,7 @@ impl StateMachine {
     ) -> Result<(u8, Response), Halt> {
         if level > self.applied_state.format_level {
             let before = std::mem::replace(&mut self.applied_state.format_level, level);
-            if (before + 1..=level).contains(&NAMED_LOSS_LEVEL) {
+            if !Feature::NamedLoss.is_in(before) && Feature::NamedLoss.is_in(level) {
                 self.on_naming_losses(batch)?;
             }
             self.control.format_level = level;

@@ -9,8 +9,9 @@ use outboard_sandbox::{CommandSpec, Component, TableMap};
 use outboard_store::{StoreError, Table, Transaction, View};
 use outboard_tables::{Description, first_of, range_of};
 use outboard_wire::command::Layout;
-use outboard_wire::conversion_check::{Loss, LossKind, Losses, NAMED_LOSS_LEVEL, TableName};
+use outboard_wire::conversion_check::{Loss, LossKind, Losses, TableName};
 use outboard_wire::hooks::Hook;
+use outboard_wire::level::Feature;
 use outboard_wire::manifest::runs_script;
 use outboard_wire::table_change::TimerCommands;
 use outboard_wire::timers::{self, Limits, Timer};
@@ -26,7 +27,7 @@ pub fn timer_commands(engine: &Component) -> TimerCommands {
     // Before contract 0.5, it takes them only for what the user could send.
     let is_limited = |spec: &CommandSpec| {
         takes_limits
-            && (engine.format_level() >= NAMED_LOSS_LEVEL || spec.keys.first > 0 || runs_script(spec.name.as_bytes()))
+            && (Feature::Hooks.is_in(engine.format_level()) || spec.keys.first > 0 || runs_script(spec.name.as_bytes()))
     };
     TimerCommands {
         arguments: writes()

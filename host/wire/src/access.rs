@@ -65,8 +65,7 @@ impl FromStr for Role {
     }
 }
 
-/// The format level from which a client can have the role [`AnyRole::Backup`].
-pub const BACKUP_ROLE_LEVEL: u8 = 5;
+crate::deprecated::level!(BACKUP_ROLE_LEVEL = BackupRole);
 
 /// Any role of a client.
 #[derive(Copy, Clone, Eq, PartialEq, Debug)]

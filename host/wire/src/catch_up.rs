@@ -6,8 +6,7 @@ use serde::{Deserialize, Serialize};
 use std::fmt;
 use std::time::Duration;
 
-/// The format level of the first program that knows these messages.
-pub const SNAPSHOT_OFFER_LEVEL: u8 = 6;
+crate::deprecated::level!(SNAPSHOT_OFFER_LEVEL = SnapshotOffers);
 /// The longest [`stall_timeout`].
 pub const STALL_TIMEOUT_MAX: Duration = Duration::from_secs(600);
 

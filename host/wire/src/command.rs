@@ -6,14 +6,15 @@
 //! ([`numbered!`](crate::numbered)). `tests/wire/formats.rs` compares every kind of entry with
 //! fixed bytes.
 
-use crate::access::{AccessCommand, BACKUP_ROLE_LEVEL};
+use crate::access::AccessCommand;
 use crate::codec::{self, Blob, CodecError};
-use crate::conversion_check::{CONVERSION_CHECK_LEVEL, Census, Losses, NAMED_LOSS_LEVEL, Return, TableName};
+use crate::conversion_check::{Census, Losses, Return, TableName};
 use crate::entry_limits::{Limit, LimitChange};
-use crate::pipeline::{PIPELINE_LEVEL, WriteOrder};
-use crate::redis_users::{USERS_LEVEL, UserChange};
+use crate::level::Feature;
+use crate::pipeline::WriteOrder;
+use crate::redis_users::UserChange;
 use crate::subscribers::ListUpdate;
-use crate::timers::{self, TimerEdit};
+use crate::timers::TimerEdit;
 use crate::{level_zero, numbered};
 use serde::{Deserialize, Serialize};
 use std::fmt;
@@ -23,54 +24,13 @@ use std::sync::Arc;
 #[derive(Copy, Clone, Eq, PartialEq, Ord, PartialOrd, Hash, Serialize, Deserialize)]
 pub struct Digest(pub [u8; 32]);
 
-/// The highest format level that this program reads and writes. A cluster uses the highest level
-/// that all of its members support.
-///
-/// Every change to the meaning or the encoding of stored data gets a new level, and takes effect
-/// only when the cluster uses that level.
-///
-/// - Level 0: the first release ([`crate::level_zero`]). Its entries are only read.
-/// - Level 2: engines have named layouts ([`Layout`]), and a change of the engine can be reversed
-///   ([`crate::engine_change`]).
-/// - Level 3: the address of a node can change ([`AccessCommand::MemberAddress`]), and nodes run
-///   the command PUBLISH themselves, if the engine has no command of that name.
-/// - Level 4: nodes compare the content of their tables, and an admin can step the log's time back.
-///   Commands have a [`crate::context`], transactions can be longer, and a watcher ends when one of
-///   its keys expires. Conversions are checked ([`crate::conversion_check`]).
-/// - Level 5: the limits of an entry are a replicated setting ([`crate::entry_limits`]), and engines
-///   can have contract 0.4. Commands can have a [`crate::sender`].
-///   Listeners report their [`crate::subscribers`]. Clients can have the role `backup`.
-/// - Level 6: the writes of a connection run only in their order ([`crate::pipeline`]). An admin can
-///   edit [`crate::timers`]. Engines can have contract 0.5, and a caller can have limits. The
-///   cluster stores [`crate::redis_users`], and converts any [`crate::extension`] of a layout.
-///   A leader can have a read lease ([`crate::peer::LeaseMessage`]). Long values enter the state
-///   hashes as digests.
-/// - Level 7: a [`crate::sender`] has the limits of its user whole, and tells the leader by which
-///   users it was judged. Users can have read-only and write-only keys. Engines can have contract 0.6.
-///   The lists of [`crate::subscribers`] have the names of channels, and every PUBLISH counts them.
-pub const FORMAT_LEVEL: u8 = 7;
+pub use crate::level::FORMAT_LEVEL;
 
-/// The format level that engines of contract 0.6 need. From this level on, all nodes know
-/// [`crate::sender::SentLimits::Whole`] and [`crate::sender::Login`].
-pub const WHOLE_LIMITS_LEVEL: u8 = 7;
-
-/// The format level from which the limits of an entry can be set, and which engines of contract 0.4
-/// need.
-pub const ENTRY_LIMITS_LEVEL: u8 = 5;
-
-/// The format level that engines of contract 0.5 need. From this level on, all nodes know
-/// [`crate::sender::Caller::Limited`] and [`crate::client::RequestBody::IncidentalRead`].
-pub const HOOKS_LEVEL: u8 = 6;
-
-/// The format level from which a command can have a [`crate::sender`].
-pub const SENDER_LEVEL: u8 = 5;
-
-/// The format level from which nodes compare the content of their tables.
-pub const CONTENT_CHECK_LEVEL: u8 = 4;
-
-/// The format level that engines of contract 0.3 need, and with them contexts and long
-/// transactions.
-pub const CONTEXT_LEVEL: u8 = 4;
+crate::deprecated::level!(ENTRY_LIMITS_LEVEL = EntryLimits);
+crate::deprecated::level!(HOOKS_LEVEL = Hooks);
+crate::deprecated::level!(SENDER_LEVEL = Senders);
+crate::deprecated::level!(CONTENT_CHECK_LEVEL = ContentCheck);
+crate::deprecated::level!(CONTEXT_LEVEL = Contexts);
 
 /// A command with the time at which the leader proposed it: the payload of one log entry.
 #[derive(Clone, Eq, PartialEq, Debug, Serialize, Deserialize)]
@@ -368,23 +328,25 @@ impl Command<'_> {
 
     /// The lowest format level in which the command can be written.
     pub fn format_level(&self) -> u8 {
-        match self {
-            Command::InitEngine(engine) | Command::EngineStage(engine) if engine.to_v1().is_none() => 2,
+        let feature = match self {
+            Command::InitEngine(engine) | Command::EngineStage(engine) if engine.to_v1().is_none() => {
+                Feature::NamedLayouts
+            }
             Command::EngineConvert(_)
             | Command::EngineConvertStep { .. }
             | Command::EngineChangeEnd { .. }
-            | Command::EngineRemove(_) => 2,
-            Command::Access(AccessCommand::MemberAddress { .. }) => 3,
-            Command::Access(AccessCommand::BackupToken(_) | AccessCommand::BackupRole { .. }) => BACKUP_ROLE_LEVEL,
-            Command::CheckContent { .. } => CONTENT_CHECK_LEVEL,
-            Command::StepTimeBack { .. } => 4,
-            Command::Limits(_) | Command::Grant | Command::Resume | Command::Refusal { .. } => ENTRY_LIMITS_LEVEL,
-            Command::EditTimers { .. } => timers::EDIT_LEVEL,
-            Command::WatchIn { .. } => CONTEXT_LEVEL,
-            Command::Subscribers { update, .. } => update.format_level(),
-            Command::RedisUsers(_) => USERS_LEVEL,
-            Command::EngineReturn(_) => NAMED_LOSS_LEVEL,
-            Command::EngineChecked { .. } | Command::EngineAllowLoss { .. } => CONVERSION_CHECK_LEVEL,
+            | Command::EngineRemove(_) => Feature::EngineChanges,
+            Command::Access(AccessCommand::MemberAddress { .. }) => Feature::MemberAddresses,
+            Command::Access(AccessCommand::BackupToken(_) | AccessCommand::BackupRole { .. }) => Feature::BackupRole,
+            Command::CheckContent { .. } => Feature::ContentCheck,
+            Command::StepTimeBack { .. } => Feature::TimeStep,
+            Command::Limits(_) | Command::Grant | Command::Resume | Command::Refusal { .. } => Feature::EntryLimits,
+            Command::EditTimers { .. } => Feature::TimerEdits,
+            Command::WatchIn { .. } => Feature::Contexts,
+            Command::Subscribers { update, .. } => return update.format_level(),
+            Command::RedisUsers(_) => Feature::StoredUsers,
+            Command::EngineReturn(_) => Feature::NamedLoss,
+            Command::EngineChecked { .. } | Command::EngineAllowLoss { .. } => Feature::ConversionCheck,
             Command::Engine(_)
             | Command::InitEngine(_)
             | Command::EngineStage(_)
@@ -398,8 +360,9 @@ impl Command<'_> {
             | Command::SessionClose { .. }
             | Command::Access(_)
             | Command::FullDisks { .. }
-            | Command::FormatLevel(_) => 1,
-        }
+            | Command::FormatLevel(_) => Feature::Levels,
+        };
+        feature.level()
     }
 }
 
@@ -541,7 +504,7 @@ impl TimestampedCommand<'_> {
     /// Encodes the entry for a cluster that uses this format level. A long entry is written
     /// directly to its final buffer, because each copy of it takes milliseconds.
     pub fn to_payload(&self, level: u8) -> Arc<[u8]> {
-        if level == 1
+        if !Feature::NamedLayouts.is_in(level)
             && let Command::InitEngine(engine) | Command::EngineStage(engine) = &self.command
             && let Some(engine) = engine.to_v1()
         {
@@ -550,7 +513,7 @@ impl TimestampedCommand<'_> {
             let entry = EngineEntryV1 { number, engine, time_ms: self.time_ms, behind_ms: self.behind_ms };
             return codec::encode_version(level, &entry, Vec::new()).into();
         }
-        if level >= PIPELINE_LEVEL {
+        if Feature::Pipelines.is_in(level) {
             return encode_entry(level, &(self, self.order), self.size_hint() + size_of::<WriteOrder>());
         }
         assert!(self.order.is_none(), "an entry has the format level that it needs");
@@ -559,7 +522,7 @@ impl TimestampedCommand<'_> {
 
     /// The lowest format level in which the entry can be written.
     pub fn format_level(&self) -> u8 {
-        self.command.format_level().max(self.order.map_or(0, |_| PIPELINE_LEVEL))
+        self.command.format_level().max(self.order.map_or(0, |_| Feature::Pipelines.level()))
     }
 
     /// Returns the format level that a node must support to apply an entry: the level that the
@@ -584,12 +547,14 @@ impl TimestampedCommand<'_> {
 
     /// Whether an entry is a [`Command::Grant`].
     pub fn is_grant(payload: &[u8]) -> bool {
-        matches!(payload, [level, number::GRANT, ..] if *level >= ENTRY_LIMITS_LEVEL) && !level_zero::is_entry(payload)
+        matches!(payload, [level, number::GRANT, ..] if Feature::EntryLimits.is_in(*level))
+            && !level_zero::is_entry(payload)
     }
 
     /// Whether an entry is a [`Command::RedisUsers`].
     pub fn changes_users(payload: &[u8]) -> bool {
-        matches!(payload, [level, number::REDIS_USERS, ..] if *level >= USERS_LEVEL) && !level_zero::is_entry(payload)
+        matches!(payload, [level, number::REDIS_USERS, ..] if Feature::StoredUsers.is_in(*level))
+            && !level_zero::is_entry(payload)
     }
 
     /// Estimates the encoded size, in bytes.
@@ -622,7 +587,7 @@ impl TimestampedCommand<'_> {
             return Ok(TimestampedCommand { command: command(engine.into()), time_ms, behind_ms, order: None });
         }
         let (level, body) = payload.split_first().ok_or(CodecError::Empty)?;
-        if *level < PIPELINE_LEVEL {
+        if !Feature::Pipelines.is_in(*level) {
             return codec::decode_body(body);
         }
         codec::decode_body(body).map(|(stamped, order)| TimestampedCommand { order, ..stamped })

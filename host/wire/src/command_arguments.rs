@@ -2,7 +2,7 @@
 
 use crate::codec::{Blob, CodecError};
 use crate::command::{Command, TimestampedCommand, number};
-use crate::pipeline::PIPELINE_LEVEL;
+use crate::level::Feature;
 
 impl<'a> TimestampedCommand<'a> {
     /// Works like [`TimestampedCommand::decode`]. A [`Command::Engine`] takes the memory of `spare`
@@ -11,7 +11,7 @@ impl<'a> TimestampedCommand<'a> {
         if let Some(mut arguments) = Arguments::of(payload) {
             spare.clear();
             spare.extend(&mut arguments);
-            let end = if payload[0] >= PIPELINE_LEVEL {
+            let end = if Feature::Pipelines.is_in(payload[0]) {
                 postcard::take_from_bytes(arguments.rest)
             } else {
                 postcard::take_from_bytes(arguments.rest).map(|(times, rest)| ((times, None), rest))

@@ -13,12 +13,9 @@ use std::fmt;
 use std::ops::Range;
 use std::str::FromStr;
 
-/// The format level from which conversions are checked.
-pub const CONVERSION_CHECK_LEVEL: u8 = 4;
+crate::deprecated::level!(CONVERSION_CHECK_LEVEL = ConversionCheck);
 
-/// The format level from which every loss has a name, also that of a field or of timers, and the
-/// cluster returns to the old engine by itself only if there is none.
-pub const NAMED_LOSS_LEVEL: u8 = 6;
+crate::deprecated::level!(NAMED_LOSS_LEVEL = NamedLoss);
 
 /// The explanation of a loss that an engine has declared.
 const DECLARED: &str = "as the engine declares";

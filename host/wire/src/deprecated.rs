@@ -1,4 +1,4 @@
-//! The names of release cf07655 for the types that the client library takes and returns.
+//! Names that earlier releases have, and that programs may still use.
 
 use crate::command::EngineRecord;
 use crate::status::{ClusterStatus, StateComparison};
@@ -39,3 +39,13 @@ impl EngineRecord {
         self.layout.number == schema || self.reads.iter().any(|layout| layout.number == schema)
     }
 }
+
+/// Defines a constant for the level of a [`Feature`](crate::level::Feature).
+macro_rules! level {
+    ($name:ident = $feature:ident) => {
+        #[doc = concat!("The format level of [`crate::level::Feature::", stringify!($feature), "`].")]
+        #[deprecated(note = "use `level::Feature`")]
+        pub const $name: u8 = crate::level::Feature::$feature.level();
+    };
+}
+pub(crate) use level;

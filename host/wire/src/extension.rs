@@ -13,8 +13,7 @@ use std::collections::BTreeSet;
 use crate::command::{Conversion, EngineRecord, Layout};
 use crate::engine_change::ChangeSide;
 
-/// The format level from which a cluster converts an extension at any position of a layout.
-pub const MODULES_LEVEL: u8 = 6;
+crate::deprecated::level!(MODULES_LEVEL = Modules);
 
 impl Conversion {
     /// The name of the extension that it converts, unless it converts a base.

@@ -6,8 +6,7 @@
 use crate::catch_up::CatchUp;
 use serde::{Deserialize, Serialize};
 
-/// The format level from which a program understands [`NodeHealth`].
-pub const HEALTH_LEVEL: u8 = 6;
+crate::deprecated::level!(HEALTH_LEVEL = Health);
 
 /// The kind of a fault. A later variant makes a node less fit to lead.
 #[derive(Copy, Clone, Eq, PartialEq, Ord, PartialOrd, Debug, Serialize, Deserialize)]

@@ -34,6 +34,7 @@ pub mod health;
 pub mod hooks;
 pub mod housekeeping;
 pub mod key_stats;
+pub mod level;
 pub mod level_zero;
 pub mod limits;
 pub mod listeners;
@@ -59,5 +60,5 @@ pub mod wakeups;
 pub mod window;
 
 pub use codec::{Blob, CodecError, PROGRAM_VERSION, Parts, VERSION, version_text};
-pub use command::FORMAT_LEVEL;
+pub use level::FORMAT_LEVEL;
 pub use outboard_access::glob;

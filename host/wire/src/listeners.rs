@@ -6,13 +6,8 @@ use std::collections::BTreeMap;
 use std::fmt;
 use std::net::{IpAddr, Ipv6Addr, SocketAddr};
 
-/// The format level from which a program understands an [`Announcement`].
-pub const ANNOUNCEMENT_LEVEL: u8 = 4;
-/// The format level from which a program understands [`FurtherPorts`].
-pub const PORTS_LEVEL: u8 = 5;
-
-/// The format level from which a program understands [`Advertised::NO_PORT`].
-pub const NO_PORT_LEVEL: u8 = 7;
+crate::deprecated::level!(ANNOUNCEMENT_LEVEL = Announcements);
+crate::deprecated::level!(PORTS_LEVEL = FurtherPorts);
 
 /// What a port of a Redis listener is for.
 #[derive(Copy, Clone, Eq, PartialEq, Ord, PartialOrd, Debug, Default, Serialize, Deserialize)]

@@ -93,9 +93,7 @@ pub enum PeerMessage {
     Succession(SuccessionMessage),
 }
 
-/// The format level from which nodes understand a [`LeaseMessage`], and keep their promises across
-/// a restart.
-pub const READ_LEASE_LEVEL: u8 = 6;
+crate::deprecated::level!(READ_LEASE_LEVEL = ReadLease);
 
 /// A message about the promises that let a leader serve reads without a round of heartbeats.
 #[derive(Copy, Clone, Eq, PartialEq, Debug, Serialize, Deserialize)]

@@ -6,9 +6,7 @@
 
 use serde::{Deserialize, Serialize};
 
-/// The format level from which a write can have a [`WriteOrder`], and the reply to a forwarded
-/// command says at which point of the log it has run.
-pub const PIPELINE_LEVEL: u8 = 6;
+crate::deprecated::level!(PIPELINE_LEVEL = Pipelines);
 
 /// The position of a write among those of its connection.
 #[derive(Copy, Clone, Eq, PartialEq, Debug, Serialize, Deserialize)]

@@ -26,8 +26,7 @@ use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::fmt;
 
-/// The format level from which a cluster can store users.
-pub const USERS_LEVEL: u8 = 6;
+crate::deprecated::level!(USERS_LEVEL = StoredUsers);
 
 /// What a node without a Redis listener answers to an [`AclCommand`].
 pub const NO_LISTENER: &str = "this node has no Redis listener";

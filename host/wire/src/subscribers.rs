@@ -8,16 +8,12 @@
 //! For its own clients, a listener adds the lists of the other nodes to its own subscribers, which
 //! it knows exactly. PUBLISH counts them when its entry is applied, and PUBSUB reads them.
 
+use crate::level::Feature;
 use crate::numbered;
 use bytes::Bytes;
 use std::sync::Arc;
 
-/// The format level from which listeners have lists.
-pub const SUBSCRIBERS_LEVEL: u8 = 5;
-
-/// The format level from which the lists have the names of channels, and a PUBLISH that the nodes run
-/// themselves counts them.
-pub const CLUSTER_COUNTS_LEVEL: u8 = 7;
+crate::deprecated::level!(SUBSCRIBERS_LEVEL = Subscribers);
 
 /// Maximum length of a channel's name in a list, in bytes. A longer one is counted, but not listed.
 pub const LISTED_NAME_BYTES_MAX: usize = 1_024;
@@ -81,7 +77,7 @@ impl ListUpdate {
     pub fn format_level(&self) -> u8 {
         let has_name = |(subject, _): &(Subject, u32)| matches!(subject, Subject::NamedChannel(_));
         let has_names = matches!(self, ListUpdate::Counts { counts, .. } if counts.iter().any(has_name));
-        if has_names { CLUSTER_COUNTS_LEVEL } else { SUBSCRIBERS_LEVEL }
+        if has_names { Feature::ClusterCounts.level() } else { Feature::Subscribers.level() }
     }
 }
 

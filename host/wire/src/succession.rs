@@ -5,9 +5,6 @@
 
 use serde::{Deserialize, Serialize};
 
-/// The format level from which a program understands a [`SuccessionMessage`].
-pub const SUCCESSION_LEVEL: u8 = 7;
-
 /// A question of the leader, which repeats it at every tick until the change is made, or its answer.
 #[derive(Copy, Clone, Eq, PartialEq, Debug, Serialize, Deserialize)]
 pub enum SuccessionMessage {

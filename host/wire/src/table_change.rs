@@ -7,9 +7,7 @@ use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::RangeInclusive;
 
-/// The format level from which a cluster keeps and compares descriptions, and converts only the
-/// tables of an extension.
-pub const DESCRIPTION_LEVEL: u8 = 5;
+crate::deprecated::level!(DESCRIPTION_LEVEL = Descriptions);
 
 /// The tables of both sides of a conversion. It is part of the replicated state.
 #[derive(Clone, Eq, PartialEq, Debug, Default, Serialize, Deserialize)]

@@ -12,7 +12,9 @@
 
 mod edit;
 
-pub use edit::{EDIT_BYTES, EDIT_LEVEL, EDIT_TIMERS_MAX, NewTimer, TimerEdit, TimerId};
+pub use edit::{EDIT_BYTES, EDIT_TIMERS_MAX, NewTimer, TimerEdit, TimerId};
+
+crate::deprecated::level!(EDIT_LEVEL = TimerEdits);
 
 use crate::hooks::Hook;
 

@@ -17,7 +17,8 @@ use outboard_wire::client::{
     UpdateRequest,
 };
 use outboard_wire::command::Digest;
-use outboard_wire::conversion_check::{CONVERSION_CHECK_LEVEL, TableName};
+use outboard_wire::conversion_check::TableName;
+use outboard_wire::level::Feature;
 
 /// The operator's pause before the next attempt, at least and at most, in microseconds.
 const PAUSE_US: (u64, u64) = (200 * MILLI, 900 * MILLI);
@@ -35,7 +36,7 @@ impl Simulation<'_> {
         // Below this level, the cluster checks no conversion, and a real node refuses these engines
         // when they are pushed. The level rises only while all members are connected.
         let level = self.nodes[node].live.as_ref().map_or(0, |live| live.status().format_level);
-        let offers_faulty = self.plan.faulty_conversions && level >= CONVERSION_CHECK_LEVEL;
+        let offers_faulty = self.plan.faulty_conversions && Feature::ConversionCheck.is_in(level);
         let engines = engines.chain(self.engines.faulty.iter().filter(|_| offers_faulty));
         let others: Vec<Digest> =
             engines.map(|engine| Digest(engine.digest().0)).filter(|digest| Some(*digest) != running).collect();

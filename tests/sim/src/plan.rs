@@ -4,7 +4,7 @@
 
 use crate::mutation::Mutation;
 use crate::random::Random;
-use outboard_wire::pipeline::PIPELINE_LEVEL;
+use outboard_wire::level::Feature;
 use std::collections::BTreeSet;
 
 /// One second, in microseconds of simulated time.
@@ -347,7 +347,11 @@ impl Plan {
 
     /// Returns the highest format level that the nodes support.
     pub fn format_level(&self) -> u8 {
-        if self.mutation == Some(Mutation::OrderIgnored) { PIPELINE_LEVEL - 1 } else { outboard_wire::FORMAT_LEVEL }
+        if self.mutation == Some(Mutation::OrderIgnored) {
+            Feature::Pipelines.level() - 1
+        } else {
+            outboard_wire::FORMAT_LEVEL
+        }
     }
 
     /// Returns whether nodes use read leases. No mutation concerns them, and they would hide lost

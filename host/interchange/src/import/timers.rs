@@ -4,6 +4,7 @@
 //! An export has its timers first, so a timer that the engine cannot run stops the import before it
 //! has written anything.
 
+use outboard_wire::level::Feature;
 use std::fs::File;
 use std::io::{self, BufReader, BufWriter, Read, Seek, Write};
 
@@ -20,7 +21,7 @@ use crate::timers::Listed;
 use outboard_client::{Client, ClientError, TablesView};
 use outboard_wire::command::EngineRecord;
 use outboard_wire::tables::{TablesDetails, TimerScan};
-use outboard_wire::timers::{EDIT_BYTES, EDIT_LEVEL, EDIT_TIMERS_MAX, NewTimer, Timer, TimerEdit};
+use outboard_wire::timers::{EDIT_BYTES, EDIT_TIMERS_MAX, NewTimer, Timer, TimerEdit};
 use xxhash_rust::xxh3::xxh3_128_with_seed;
 
 const EARLIER_RELEASE: &str = "timers need format level 6; upgrade the program of all nodes";
@@ -183,7 +184,7 @@ fn read(file: &mut impl Read) -> io::Result<(u64, NewTimer)> {
 impl Engine {
     async fn of(client: &Client, target: &Target) -> Result<Result<Engine, &'static str>, ClientError> {
         let read = |mut view: TablesView| async move {
-            let details = view.details().await?.filter(|details| details.format_level >= EDIT_LEVEL);
+            let details = view.details().await?.filter(|details| Feature::TimerEdits.is_in(details.format_level));
             Ok(details.map(|details| (view.info().engine.clone(), details)))
         };
         let Some((record, details)) = with_view(client, target.timeout, read).await?.flatten() else {

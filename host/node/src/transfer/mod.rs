@@ -22,7 +22,7 @@ use outboard_identity::Principal;
 use outboard_net::{BulkStream, NetError};
 use outboard_replica::permission;
 use outboard_wire::bulk::{BulkHeader, BulkReply};
-use outboard_wire::catch_up::SNAPSHOT_OFFER_LEVEL;
+use outboard_wire::level::Feature;
 use outboard_wire::{CodecError, protocol_1};
 use std::sync::atomic::Ordering;
 
@@ -70,7 +70,7 @@ pub(crate) async fn serve(context: TaskContext, mut stream: BulkStream) {
         (Ok(BulkHeader::Snapshot { term, meta }), Principal::Node(node)) => {
             snapshot::on_chunks(&context, &mut stream, *node, term, meta.into()).await
         }
-        (Ok(BulkHeader::SnapshotOffer(_)), _) if context.format_level < SNAPSHOT_OFFER_LEVEL => {
+        (Ok(BulkHeader::SnapshotOffer(_)), _) if !Feature::SnapshotOffers.is_in(context.format_level) => {
             answer(&mut stream, BulkReply::Refused("the format level of this node is too low".into())).await
         }
         (Ok(BulkHeader::SnapshotOffer(offer)), Principal::Node(node)) => {

@@ -17,7 +17,7 @@ use bytes::Bytes;
 use outboard_access::Patterns;
 use outboard_resp::{Protocol, Writer};
 use outboard_wire::client::{CommandRequest, Consistency, RequestBody, Response, UpdateRequest};
-use outboard_wire::command::WHOLE_LIMITS_LEVEL;
+use outboard_wire::level::Feature;
 use outboard_wire::redis_users::{AclRequest, UserChange};
 use std::collections::BTreeSet;
 use std::convert::Infallible;
@@ -113,10 +113,11 @@ async fn set(worker: &Worker, by: Option<&User>, name: String, modifiers: Modifi
         let changed = tokio::task::spawn_blocking(|| modifiers.apply(user)).await;
         let changed = changed.map_err(|_| "TRYAGAIN the node is stopping; nothing was changed")??;
         if changed.rights.keys.as_ref().is_some_and(Patterns::has_one_way)
-            && worker.listener.backend.summary().format_level < WHOLE_LIMITS_LEVEL
+            && !Feature::WholeLimits.is_in(worker.listener.backend.summary().format_level)
         {
             return Err(format!(
-                "ERR %R~ and %W~ need format level {WHOLE_LIMITS_LEVEL}; upgrade all members, then run the command again"
+                "ERR %R~ and %W~ need format level {}; upgrade all members, then run the command again",
+                Feature::WholeLimits.level()
             ));
         }
         if store(worker, UserChange::Set { name: name.clone(), before, after: definition::write(&changed) }).await? {

@@ -11,7 +11,8 @@ use crate::state::ListenerState;
 use crate::worker::Worker;
 use bytes::Bytes;
 use outboard_wire::client::{RequestBody, Response, UpdateRequest};
-use outboard_wire::subscribers::{CLUSTER_COUNTS_LEVEL, ListUpdate, OwnList, Subject, UPDATE_COUNTS_MAX};
+use outboard_wire::level::Feature;
+use outboard_wire::subscribers::{ListUpdate, OwnList, Subject, UPDATE_COUNTS_MAX};
 use std::cell::RefCell;
 use std::convert::Infallible;
 use std::pin::pin;
@@ -76,7 +77,7 @@ fn confirm(listener: &ListenerState, waiting: impl IntoIterator<Item = Waiting>)
 async fn report(listener: &ListenerState, list: &mut Option<List>, waiting: &RefCell<Vec<Waiting>>) {
     let (subscriptions, summary) = (&listener.subscriptions, listener.backend.summary());
     let has_subscribers = || Topic::OF_MESSAGES.into_iter().any(|topic| subscriptions.count(topic) > 0);
-    let has_names = summary.format_level >= CLUSTER_COUNTS_LEVEL;
+    let has_names = Feature::ClusterCounts.is_in(summary.format_level);
     // The list of an earlier run of this node has to go, even if there are no subscribers now.
     let mut is_stale = false;
     if let Some(OwnList { number, applied }) = summary.subscribers {

@@ -8,6 +8,7 @@
 
 use crate::settings::RELEASED_LEVEL_MIN;
 use outboard_raft::NodeId;
+use outboard_wire::level::Feature;
 use outboard_wire::peer::Program;
 use std::collections::BTreeMap;
 
@@ -47,14 +48,15 @@ impl FormatLevels {
         Some(format!("this node runs {own} and the peer runs {other}, which may be the cause"))
     }
 
-    /// Whether a peer is connected and supports this level.
-    pub(super) fn supports(&self, peer: NodeId, level: u8) -> bool {
-        self.peers.get(&peer).is_some_and(|supported| *supported >= level) && self.own >= level
+    /// Whether a peer is connected and supports this feature, as this node does.
+    pub(super) fn supports(&self, peer: NodeId, feature: Feature) -> bool {
+        self.peers.get(&peer).is_some_and(|supported| feature.is_in(*supported)) && feature.is_in(self.own)
     }
 
     /// Like [`FormatLevels::supports`], but also true if the peer has not told its level.
-    pub(super) fn may_support(&self, peer: NodeId, level: u8) -> bool {
-        self.peers.get(&peer).is_none_or(|known| self.reported(peer).max(*known) >= level) && self.own >= level
+    pub(super) fn may_support(&self, peer: NodeId, feature: Feature) -> bool {
+        self.peers.get(&peer).is_none_or(|known| feature.is_in(self.reported(peer).max(*known)))
+            && feature.is_in(self.own)
     }
 
     /// The level that a peer has reported last, or 0.
@@ -62,10 +64,10 @@ impl FormatLevels {
         self.programs.get(&peer).map_or(0, |program| program.format_level)
     }
 
-    /// A peer has sent a message that needs this level. It does not repeat its level if only this
+    /// A peer has sent a message that needs this feature. It does not repeat its level if only this
     /// node's connection to it was lost.
-    pub(super) fn on_message_of_level(&mut self, peer: NodeId, level: u8) {
-        self.peers.entry(peer).or_insert(level);
+    pub(super) fn on_message_with(&mut self, peer: NodeId, feature: Feature) {
+        self.peers.entry(peer).or_insert(feature.level());
     }
 
     pub(super) fn on_peer_down(&mut self, peer: NodeId) {

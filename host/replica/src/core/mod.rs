@@ -71,9 +71,9 @@ use outboard_state::control::Control;
 use outboard_state::state_machine::StateMachine;
 use outboard_wire::catch_up::ClusterState;
 use outboard_wire::client::{NodeAddress, Response};
-use outboard_wire::command::ENTRY_LIMITS_LEVEL;
 use outboard_wire::gateway::{NodeSummary, Service};
 use outboard_wire::health::{FaultCause, MemberFault};
+use outboard_wire::level::Feature;
 use outboard_wire::listeners::{Advertised, FurtherPorts};
 use outboard_wire::metrics::NodeReport;
 use outboard_wire::peer::{PeerMessage, StateReport};
@@ -403,7 +403,7 @@ impl Core {
             }
             PeerMessage::Capacity(capacity) => {
                 if node.connected_peers.contains(&from) {
-                    node.format_levels.on_message_of_level(from, ENTRY_LIMITS_LEVEL);
+                    node.format_levels.on_message_with(from, Feature::EntryLimits);
                 }
                 if let Some(reason) = duties.limits.on_capacity(node, from, capacity) {
                     shutdown::end(server, reason, out);

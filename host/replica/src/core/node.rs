@@ -16,9 +16,10 @@ use outboard_state::state_machine::StateMachine;
 use outboard_state::trial::Trial;
 use outboard_wire::client::{NodeAddress, Owner, Response};
 use outboard_wire::command::Command;
+use outboard_wire::level::Feature;
 use outboard_wire::metrics::Metrics;
 use outboard_wire::peer::PeerMessage;
-use outboard_wire::pipeline::{PIPELINE_LEVEL, WriteOrder};
+use outboard_wire::pipeline::WriteOrder;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
@@ -287,7 +288,7 @@ impl NodeState {
         if let ReplyHandle::Peer(peer) = reply {
             return peer.order;
         }
-        reply.pipelined().filter(|_| self.control.format_level >= PIPELINE_LEVEL).map(|(_, write)| write.order())
+        reply.pipelined().filter(|_| self.control.has(Feature::Pipelines)).map(|(_, write)| write.order())
     }
 
     /// Takes over this node's address from the directory, once that lists the node.

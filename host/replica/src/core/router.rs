@@ -25,8 +25,8 @@ use outboard_wire::client::{
 };
 use outboard_wire::context::words;
 use outboard_wire::gateway::ReplyTo;
+use outboard_wire::level::Feature;
 use outboard_wire::limits::{PENDING_REQUESTS_MAX, REQUEST_TIMEOUT_MS_MAX};
-use outboard_wire::pipeline::PIPELINE_LEVEL;
 use std::sync::Weak;
 
 /// A transaction without commands, whose watcher never exists.
@@ -191,7 +191,7 @@ impl Router<'_> {
     /// Routes the held requests of the connections that have no write under way any more.
     fn resume_pipelines(&mut self) {
         if self.server.node.reaches_leader() {
-            let is_enforced = self.server.node.control.format_level >= PIPELINE_LEVEL;
+            let is_enforced = self.server.node.control.has(Feature::Pipelines);
             for request in self.server.pending.pipelines.resume(is_enforced, &mut self.server.replies) {
                 self.route_in_order(request);
             }

@@ -7,6 +7,7 @@ use outboard_raft::{
     Config, Entry, HardState, InitialState, Membership, MembershipChange, MembershipStep, Position, ReadId, SplitMix64,
     Suspension, Term,
 };
+use outboard_wire::level::Feature;
 
 const STEP_US: u64 = 5_000;
 const TICK_US: u64 = 50_000;
@@ -61,7 +62,7 @@ impl Cluster {
         let first_members = Membership::of_voters((1..=count).map(NodeId));
         let node = |id| Node {
             raft: start(id, &first_members, HardState::default(), &[], &mut random),
-            lease: ReadLease::new(LeaseSetting::On, READ_LEASE_LEVEL, 0),
+            lease: ReadLease::new(LeaseSetting::On, Feature::ReadLease.level(), 0),
             hard_state: HardState::default(),
             log: Vec::new(),
             now_us: 0,
@@ -179,7 +180,7 @@ impl Cluster {
         let node = self.nodes.get_mut(&id).expect("a node");
         let setting = LeaseSetting::new(self.random.below(3) > 0, true);
         node.raft = start(id, &self.first_members, node.hard_state, &node.log, &mut self.random);
-        (node.lease, node.now_us, node.next_tick_us) = (ReadLease::new(setting, READ_LEASE_LEVEL, 0), 0, 0);
+        (node.lease, node.now_us, node.next_tick_us) = (ReadLease::new(setting, Feature::ReadLease.level(), 0), 0, 0);
     }
 
     /// Disturbs the leader, and then lets the other nodes try to replace it as early as they can.
@@ -270,7 +271,7 @@ fn promises(lease: &mut ReadLease, term: u64, suspended: Option<Suspension>) -> 
 
 #[test]
 fn a_node_promises_only_with_the_lease_on_in_its_own_term_and_with_all_its_data() {
-    let lease = |setting| ReadLease::new(setting, READ_LEASE_LEVEL, 0);
+    let lease = |setting| ReadLease::new(setting, Feature::ReadLease.level(), 0);
     assert!(promises(&mut lease(LeaseSetting::On), 5, None));
     assert!(!promises(&mut lease(LeaseSetting::NeverOn), 5, None));
     assert!(!promises(&mut lease(LeaseSetting::On), 4, None));
@@ -280,11 +281,11 @@ fn a_node_promises_only_with_the_lease_on_in_its_own_term_and_with_all_its_data(
 
 #[test]
 fn a_node_promises_only_when_an_older_binary_cannot_start_on_its_tables() {
-    let mut lease = ReadLease::new(LeaseSetting::On, READ_LEASE_LEVEL - 1, 0);
-    assert!(!lease.on_format_level(READ_LEASE_LEVEL - 1, Index(3)));
+    let mut lease = ReadLease::new(LeaseSetting::On, Feature::ReadLease.level() - 1, 0);
+    assert!(!lease.on_format_level(Feature::ReadLease.level() - 1, Index(3)));
     lease.on_tables_durable(Index(6));
     assert!(!promises(&mut lease, 5, None));
-    assert!(lease.on_format_level(READ_LEASE_LEVEL, Index(7)));
+    assert!(lease.on_format_level(Feature::ReadLease.level(), Index(7)));
     assert!(!promises(&mut lease, 5, None));
     lease.on_tables_durable(Index(7));
     assert!(promises(&mut lease, 5, None));
@@ -339,7 +340,7 @@ fn a_held_request_gets_the_vote_before_a_later_one_unless_it_has_waited_for_many
     for (asks_until_us, winner) in [(0, 3), (100_000, 3), (10 * PROMISE_US, 2)] {
         let (members, hard_state) = (Membership::of_voters((1..=5).map(NodeId)), HardState::default());
         let mut raft = start(NodeId(1), &members, hard_state, &[], &mut SplitMix64::new(0));
-        let mut lease = ReadLease::new(LeaseSetting::On, READ_LEASE_LEVEL, 0);
+        let mut lease = ReadLease::new(LeaseSetting::On, Feature::ReadLease.level(), 0);
         let message = Message::Vote { last: Position::default(), transfer: false };
         let request = |from| Envelope { from: NodeId(from), to: NodeId(1), term: Term(1), message: message.clone() };
         lease.step(&mut raft, request(3), 1);

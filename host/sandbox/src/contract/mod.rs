@@ -22,8 +22,8 @@ use crate::level_zero;
 use crate::limits::price;
 use crate::outcome::{CallError, Failure, NodeFault};
 use outboard_store::StoreError;
-use outboard_wire::command::{CONTEXT_LEVEL, ENTRY_LIMITS_LEVEL, HOOKS_LEVEL, WHOLE_LIMITS_LEVEL};
 use outboard_wire::engine_log::Level;
+use outboard_wire::level::Feature;
 use wasmtime::component::{Linker, WasmStr};
 use wasmtime::{AsContextMut, Engine, StoreContextMut};
 
@@ -78,10 +78,10 @@ impl Contract {
     pub(crate) fn format_level(self) -> u8 {
         match self {
             Contract::V0_1 | Contract::V0_2 => 0,
-            Contract::V0_3 => CONTEXT_LEVEL,
-            Contract::V0_4 => ENTRY_LIMITS_LEVEL,
-            Contract::V0_5 => HOOKS_LEVEL,
-            Contract::V0_6 => WHOLE_LIMITS_LEVEL,
+            Contract::V0_3 => Feature::Contexts.level(),
+            Contract::V0_4 => Feature::EntryLimits.level(),
+            Contract::V0_5 => Feature::Hooks.level(),
+            Contract::V0_6 => Feature::WholeLimits.level(),
         }
     }
 

@@ -5,6 +5,7 @@ use super::{Allowance, FullDisks, HEAD, decode_versions, encode_record, encode_v
 use outboard_raft::{Membership, NodeId, Position, SnapshotMeta};
 use outboard_store::{StoreError, Transaction, View};
 use outboard_wire::command::{EngineRecord, EngineRecordV1, Layout};
+use outboard_wire::level::Feature;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
 
@@ -119,6 +120,12 @@ impl From<Stored<ActiveEngineV1>> for Stored {
 }
 
 impl AppliedState {
+    /// Whether the format level of the tables has this feature.
+    #[inline]
+    pub fn has(&self, feature: Feature) -> bool {
+        feature.is_in(self.format_level)
+    }
+
     /// The state before the first entry of a cluster with these members.
     pub fn genesis(membership: Membership) -> AppliedState {
         AppliedState {
@@ -177,9 +184,10 @@ impl AppliedState {
         };
         // Until the cluster has the new format level, an older release must be able to read the
         // head.
+        let is_v1 = self.has(Feature::Levels) && !self.has(Feature::NamedLayouts);
         let record = match self.active.as_ref().map(ActiveEngine::to_v1) {
-            None if self.format_level == 1 => encode_record(&stored.with_active(None::<ActiveEngineV1>)),
-            Some(Some(active)) if self.format_level == 1 => encode_record(&stored.with_active(Some(active))),
+            None if is_v1 => encode_record(&stored.with_active(None::<ActiveEngineV1>)),
+            Some(Some(active)) if is_v1 => encode_record(&stored.with_active(Some(active))),
             None | Some(_) => encode_version(2, &stored),
         };
         put_record(txn, HEAD, KEY, record)?;

@@ -7,13 +7,13 @@
 
 use super::engine_changes::CHANGES;
 use outboard_store::Transaction;
+use outboard_wire::level::Feature;
 use xxhash_rust::xxh3::xxh3_128;
 
 /// The input is hashed in pieces of this size, in bytes. BLAKE3 works on the KiB of one piece in
 /// parallel, which is several times as fast.
 const PIECE_BYTES: usize = 16 << 10;
-/// The format level from which a value of at least this many bytes enters as its digest.
-const DIGEST_LEVEL: u8 = 6;
+/// With [`Feature::ValueDigests`], a value of at least this many bytes enters as its digest.
 const DIGESTED_BYTES_MIN: usize = 256;
 
 /// The hash of one entry while it is being computed. It has 2 KB, so it is not moved.
@@ -63,7 +63,7 @@ impl Chain {
             head[16] = u8::from(value.is_some());
             head[17..].copy_from_slice(&(value.map_or(0, <[u8]>::len) as u64).to_le_bytes());
             let value = value.unwrap_or_default();
-            if self.format_level >= DIGEST_LEVEL && value.len() >= DIGESTED_BYTES_MIN {
+            if Feature::ValueDigests.is_in(self.format_level) && value.len() >= DIGESTED_BYTES_MIN {
                 self.add(&head).add(key).add(&xxh3_128(value).to_le_bytes());
             } else {
                 self.add(&head).add(key).add(value);

@@ -80,6 +80,7 @@ use outboard_store::{StoreError, Table, Transaction, View};
 use outboard_wire::bulk::Readiness;
 use outboard_wire::client::EngineInfo;
 use outboard_wire::command::{Digest, EngineReadiness, EngineRecord, EngineRecordV1};
+use outboard_wire::level::Feature;
 use outboard_wire::limits::{ENGINE_REFUSAL_BYTES_MAX, ENGINES_MAX, RECORD_BYTES_MAX};
 use outboard_wire::redis_users::RedisUsers;
 use serde::Serialize;
@@ -154,6 +155,12 @@ impl Control {
         }
         control.set_subscriber_lists(&SubscriberList::decode_all(view.get(SubscriberList::TABLE, b"")?)?);
         Ok(control)
+    }
+
+    /// Whether the format level of the cluster has this feature.
+    #[inline]
+    pub fn has(&self, feature: Feature) -> bool {
+        feature.is_in(self.format_level)
     }
 
     pub(crate) fn set_subscriber_lists(&mut self, lists: &[SubscriberList]) {

@@ -5,10 +5,9 @@
 
 use super::{ActiveEngine, Control};
 use outboard_wire::client::engine_title;
-use outboard_wire::command::{Conversion, Digest, ENTRY_LIMITS_LEVEL, EngineRecord, Layout, Upgrade};
-use outboard_wire::conversion_check::{CONVERSION_CHECK_LEVEL, NAMED_LOSS_LEVEL};
+use outboard_wire::command::{Conversion, Digest, EngineRecord, Layout, Upgrade};
 use outboard_wire::engine_change::EngineChange;
-use outboard_wire::extension::MODULES_LEVEL;
+use outboard_wire::level::Feature;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
@@ -56,10 +55,10 @@ impl Control {
             let is_ready = change.is_copied() && !self.awaits_check(change);
             return Ok((to, if is_ready { UpgradeStep::Switch } else { UpgradeStep::Wait }));
         }
-        if self.format_level < 2 {
+        if !self.has(Feature::NamedLayouts) {
             return takeover_by_number(active, to).map(|()| (to, UpgradeStep::Switch));
         }
-        let mut layouts = active.layouts.iter().filter(|_| self.format_level >= ENTRY_LIMITS_LEVEL);
+        let mut layouts = active.layouts.iter().filter(|_| self.has(Feature::LayoutHistory));
         let conversion = Conversion { source: active.engine.layout.clone(), target: to.layout.clone() };
         let is_converted_by_active = active.engine.converts.contains(&conversion);
         let is_misread = |layout: &&Layout| !can_receive(to, layout, is_converted_by_active);
@@ -78,8 +77,8 @@ impl Control {
     pub fn awaits_check(&self, change: &EngineChange) -> bool {
         let checks = self.changes.checks(change.id);
         let is_needed = match change.shares_tables() {
-            true => self.format_level >= NAMED_LOSS_LEVEL && checks.is_some(),
-            false => self.format_level >= CONVERSION_CHECK_LEVEL && change.is_copied(),
+            true => self.has(Feature::NamedLoss) && checks.is_some(),
+            false => self.has(Feature::ConversionCheck) && change.is_copied(),
         };
         is_needed && change.switched.is_none() && checks.is_none_or(|checks| checks.census.is_none())
     }
@@ -87,9 +86,9 @@ impl Control {
     /// The change in progress, if the cluster may return to the old engine without an operator.
     pub fn lossless_way_back(&self) -> Option<&Arc<EngineChange>> {
         let change = self.changes.current().filter(|change| change.is_reversible())?;
-        let is_lossless = self.changes.checks(change.id).is_none_or(|checks| match self.format_level {
-            ..NAMED_LOSS_LEVEL => checks.rollback.forbidden().next().is_none(),
-            NAMED_LOSS_LEVEL.. => checks.rollback.tables.is_empty(),
+        let is_lossless = self.changes.checks(change.id).is_none_or(|checks| match self.has(Feature::NamedLoss) {
+            false => checks.rollback.forbidden().next().is_none(),
+            true => checks.rollback.tables.is_empty(),
         });
         is_lossless.then_some(change)
     }
@@ -142,7 +141,7 @@ pub(crate) fn takeover(active: &ActiveEngine, to: &EngineRecord, level: u8) -> R
         return Ok(UpgradeStep::Convert);
     }
     let (old, new) = (active.engine.on(active.layouts.clone()), to.on(BTreeSet::new()));
-    let has_modules = level >= MODULES_LEVEL && active.layouts.iter().all(|layout| to.can_use(&layout.base()));
+    let has_modules = Feature::Modules.is_in(level) && active.layouts.iter().all(|layout| to.can_use(&layout.base()));
     if has_modules && old.extension_conversion(&new).is_some() {
         return Ok(UpgradeStep::Convert);
     }

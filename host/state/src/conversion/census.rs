@@ -16,8 +16,9 @@ use crate::described;
 use crate::halt::Halt;
 use crate::stranded::{TimerCheck, TimerRunner};
 use outboard_store::{Change, Store, Transaction, View};
-use outboard_wire::conversion_check::{Census, Loss, LossKind, Losses, NAMED_LOSS_LEVEL, TableName};
+use outboard_wire::conversion_check::{Census, Loss, LossKind, Losses, TableName};
 use outboard_wire::engine_change::EngineChange;
+use outboard_wire::level::Feature;
 use outboard_wire::limits::{CONVERT_BYTES_MAX, CONVERT_RECORDS_MAX};
 use std::cmp::Ordering;
 use std::collections::BTreeMap;
@@ -67,7 +68,7 @@ pub fn check(
     is_wanted: &mut dyn FnMut(u64) -> bool,
 ) -> Checked {
     let state = AppliedState::load(&**view).map_err(|error| error.to_string())?;
-    let names_all = state.is_some_and(|state| state.format_level >= NAMED_LOSS_LEVEL);
+    let names_all = state.is_some_and(|state| state.has(Feature::NamedLoss));
     let losses = if names_all { stranded_timers(components, change, view, is_wanted)? } else { Losses::default() };
     if change.shares_tables() {
         return Ok((Census::default(), losses));

@@ -11,8 +11,9 @@ use outboard_sandbox::Moment;
 use outboard_store::Transaction;
 use outboard_wire::client::Response;
 use outboard_wire::command::EngineRecord;
-use outboard_wire::conversion_check::{Census, Loss, LossKind, Losses, NAMED_LOSS_LEVEL, Return, TableName};
+use outboard_wire::conversion_check::{Census, Loss, LossKind, Losses, Return, TableName};
 use outboard_wire::engine_change::EngineChange;
+use outboard_wire::level::Feature;
 use outboard_wire::limits::CHECKED_TABLES_MAX;
 use std::sync::Arc;
 
@@ -115,7 +116,7 @@ impl StateMachine {
     /// Whether there are timers that an engine may be unable to run.
     pub(super) fn endangers_timers(&self, to: &EngineRecord, txn: &Transaction) -> Result<bool, Halt> {
         let engines = self.applier.as_ref().zip(self.component_store.load(&to.digest));
-        let Some((old, new)) = engines.filter(|_| self.applied_state.format_level >= NAMED_LOSS_LEVEL) else {
+        let Some((old, new)) = engines.filter(|_| self.applied_state.has(Feature::NamedLoss)) else {
             return Ok(false);
         };
         let (old, generation) = (old.component(), self.applied_state.generation);
@@ -126,9 +127,12 @@ impl StateMachine {
 
     /// Counts the timers of the running entry that the standby engine would not run.
     pub(super) fn check_timers(&mut self, batch: &mut Batch) -> Result<(), Halt> {
-        let (Some(standby), Some(change), Some(active), NAMED_LOSS_LEVEL..) =
-            (&mut self.standby, self.control.changes.current(), &self.applier, self.applied_state.format_level)
-        else {
+        let (Some(standby), Some(change), Some(active), true) = (
+            &mut self.standby,
+            self.control.changes.current(),
+            &self.applier,
+            self.applied_state.has(Feature::NamedLoss),
+        ) else {
             return Ok(());
         };
         let check = standby.timers.get_or_insert_with(|| {

@@ -15,12 +15,13 @@ use outboard_store::PREFETCHED_KEYS_MAX;
 use outboard_wire::Blob;
 use outboard_wire::changes::{Change, Effect};
 use outboard_wire::client::{Response, in_transaction};
-use outboard_wire::command::{CONTEXT_LEVEL, Owner, SENDER_LEVEL, TimestampedCommand, WHOLE_LIMITS_LEVEL};
+use outboard_wire::command::{Owner, TimestampedCommand};
 use outboard_wire::context::{Context, has_context, name, sender, words};
 use outboard_wire::entry_limits::Limit;
+use outboard_wire::level::Feature;
 use outboard_wire::limits::{LONG_TRANSACTION_COMMANDS_MAX, TRANSACTION_COMMANDS_MAX};
 use outboard_wire::sender::SentLimits;
-use outboard_wire::subscribers::{CLUSTER_COUNTS_LEVEL, Publish};
+use outboard_wire::subscribers::Publish;
 use std::collections::VecDeque;
 
 /// The fuel with which the messages of one entry try patterns to count their receivers.
@@ -199,7 +200,7 @@ impl StateMachine {
     /// Whether commands can have a context, and transactions can be long. Released programs know
     /// neither, and run no engine that has a context.
     fn has_contexts(&self) -> bool {
-        self.applied_state.format_level >= CONTEXT_LEVEL
+        self.applied_state.has(Feature::Contexts)
             || self.applier.as_ref().is_some_and(|applier| applier.component().manifest().has_context)
     }
 
@@ -214,11 +215,11 @@ impl StateMachine {
             limits.unchecked(name(command), patterns, rules)
         };
         let error = match limits {
-            Some(SentLimits::Whole(_)) if level < WHOLE_LIMITS_LEVEL => {
+            Some(SentLimits::Whole(_)) if !Feature::WholeLimits.is_in(level) => {
                 "ERR unknown command: limits need format level 7"
             }
             Some(limits) if let Some(error) = unchecked(limits) => error,
-            _ if level < SENDER_LEVEL => "ERR unknown command: a caller needs format level 5",
+            _ if !Feature::Senders.is_in(level) => "ERR unknown command: a caller needs format level 5",
             Some(_) | None => return None,
         };
         Some((outcome::REJECTED, Response::Rejected(error.to_owned())))
@@ -227,8 +228,8 @@ impl StateMachine {
     /// Whether this is a message for subscribers, which changes no data.
     fn is_message(&self, command: &[&[u8]]) -> bool {
         // With an older format level, there may be nodes that run every command on the engine.
-        let level = |message: Publish<'_>| if message.except.is_some() { CLUSTER_COUNTS_LEVEL } else { 3 };
-        Publish::of(words(command)).is_some_and(|message| self.applied_state.format_level >= level(message))
+        let needed = |message: Publish<'_>| message.except.map_or(Feature::HostPublish, |_| Feature::ClusterCounts);
+        Publish::of(words(command)).is_some_and(|message| self.applied_state.has(needed(message)))
             && self.applier.as_ref().is_none_or(|applier| applier.component().engine_command(b"PUBLISH").is_none())
     }
 
@@ -242,7 +243,7 @@ impl StateMachine {
         batch: &mut Batch,
     ) -> Result<Bytes, Halt> {
         let (message, before) = (Publish::of(words(command)).expect("the command is a message"), *fuel);
-        let counts = self.applied_state.format_level >= CLUSTER_COUNTS_LEVEL
+        let counts = self.applied_state.has(Feature::ClusterCounts)
             && self.control.subscriber_lists.keys().any(|node| Some(node.0) != message.except);
         let receivers = if counts { count_receivers(&message, &batch.txn, fuel)? } else { 0 };
         self.command_costs.record(command, before - *fuel);

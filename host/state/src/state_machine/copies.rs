@@ -9,7 +9,7 @@ use bytes::Bytes;
 use outboard_raft::{Index, NodeId};
 use outboard_sandbox::TableMap;
 use outboard_store::{Batch, RecordIter, StoreError, Table, View};
-use outboard_wire::command::CONTENT_CHECK_LEVEL;
+use outboard_wire::level::Feature;
 use std::ops::Range;
 use std::sync::Arc;
 
@@ -39,7 +39,7 @@ impl Published {
         Ok(SnapshotSource {
             view: self.view.starting_at(Table::control(0), b"").unwrap_or_else(|| self.view.clone()),
             tables,
-            origin: (self.state.format_level >= CONTENT_CHECK_LEVEL).then_some(sender),
+            origin: self.state.has(Feature::ContentCheck).then_some(sender),
             after: None,
         })
     }

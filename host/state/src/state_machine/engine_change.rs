@@ -24,10 +24,10 @@ use crate::stranded::TimerCheck;
 use outboard_sandbox::{Applier, Component, Moment};
 use outboard_store::Transaction;
 use outboard_wire::client::{Response, Upgraded, engine_title};
-use outboard_wire::command::{ENTRY_LIMITS_LEVEL, EngineRecord, Upgrade};
-use outboard_wire::conversion_check::NAMED_LOSS_LEVEL;
+use outboard_wire::command::{EngineRecord, Upgrade};
 use outboard_wire::engine_change::{ChangeEnd, ChangeSide, CopyProgress, EngineChange, LogMoment};
-use outboard_wire::extension::{MODULES_LEVEL, share_unconverted};
+use outboard_wire::extension::share_unconverted;
+use outboard_wire::level::Feature;
 use outboard_wire::limits::CONVERT_RECORDS_MAX;
 use outboard_wire::table_change::ChangeTables;
 use std::sync::Arc;
@@ -94,7 +94,7 @@ impl StateMachine {
                 Ok(_) | Err(_) => self.change_in_place(moment, to),
             },
         };
-        if self.applied_state.format_level < 2 {
+        if !self.applied_state.has(Feature::EngineChanges) {
             // At that level, a change was not recorded, the engine was not opened first, and the
             // applied state had only the layout of the engine.
             let component = self.component_store.load(&change.to.engine.digest);
@@ -177,14 +177,14 @@ impl StateMachine {
             change.from = self.active_side();
             let (old, new) = (&change.from.layouts, &change.to.engine);
             let mut layouts = new.layouts_after_conversion(old);
-            if self.applied_state.format_level >= ENTRY_LIMITS_LEVEL {
+            if self.applied_state.has(Feature::LayoutHistory) {
                 // The conversion of an extension keeps the records of its base. A conversion back to
                 // an earlier layout leaves no record that the new engine cannot use.
-                let remains = |layout| self.applied_state.format_level < NAMED_LOSS_LEVEL || new.can_use(layout);
+                let remains = |layout| !self.applied_state.has(Feature::NamedLoss) || new.can_use(layout);
                 layouts.extend(old.iter().filter(|it| it.is_later_than(&new.layout) && remains(it)).cloned());
             }
             change.to.layouts = layouts;
-            if self.applied_state.format_level >= MODULES_LEVEL {
+            if self.applied_state.has(Feature::Modules) {
                 share_unconverted(&mut change.from, &mut change.to);
             }
         }

@@ -13,6 +13,7 @@ use outboard_sandbox::{Call, Done, Failure, Moment, Part, TransactionOutcome};
 use outboard_wire::Blob;
 use outboard_wire::client::Response;
 use outboard_wire::command::{Command, RequestId};
+use outboard_wire::level::Feature;
 
 const TRANSACTION_COMMANDS_MAX: usize = 1_024;
 const TRANSACTION_REPLY_BYTES_MAX: usize = 8 << 20;
@@ -35,14 +36,14 @@ impl StateMachine {
         batch: &mut Batch,
     ) -> Result<bool, Halt> {
         if let Some(applier) = &mut self.applier {
-            applier.set_level_zero(level == 0);
+            applier.set_level_zero(!Feature::Levels.is_in(level));
         }
-        if level > 0 {
+        if Feature::Levels.is_in(level) {
             self.level_zero.end(&mut self.sessions);
             return Ok(false);
         }
         // A node without tables learns only here that the log begins at level 0.
-        batch.control_changed |= self.control.format_level != 0;
+        batch.control_changed |= self.control.has(Feature::Levels);
         self.applied_state.format_level = 0;
         self.control.format_level = 0;
         if let Command::Engine(arguments) = command {

@@ -15,8 +15,9 @@ use bytes::Bytes;
 use outboard_sandbox::{Applier, Moment, TableMap};
 use outboard_store::{Change, Table, Transaction};
 use outboard_wire::client::{Response, engine_title};
-use outboard_wire::conversion_check::{CONVERSION_CHECK_LEVEL, Losses, NAMED_LOSS_LEVEL};
+use outboard_wire::conversion_check::Losses;
 use outboard_wire::engine_change::{ChangeEnd, CopyProgress, EngineChange, LogMoment};
+use outboard_wire::level::Feature;
 use outboard_wire::limits::{CONVERT_BYTES_MAX, CONVERT_RECORDS_MAX};
 
 /// The highest number of a table without an index. Tables with an index follow after the indexes.
@@ -145,7 +146,7 @@ impl StateMachine {
         let sides @ [active, _] = [change.active().generation, change.standby().generation];
         if TableMap::is_changed(txn, active) {
             // Tables that both engines share need no conversion, whatever happens to them.
-            match mirror.range.filter(|_| self.applied_state.format_level >= NAMED_LOSS_LEVEL) {
+            match mirror.range.filter(|_| self.applied_state.has(Feature::NamedLoss)) {
                 Some(first) if TableMap::share_change(txn, sides, first)? => {}
                 Some(_) | None => return Ok(None),
             }
@@ -159,9 +160,8 @@ impl StateMachine {
         let change = self.control.changes.current().cloned().expect("only a change has a mirror");
         let standby = self.standby.as_mut().expect("there are changes to mirror");
         // If both engines describe their records in the same layout, the records stay as they are.
-        let is_checked = self.applied_state.format_level >= CONVERSION_CHECK_LEVEL
-            && change.is_copied()
-            && standby.converts(&change);
+        let is_checked =
+            self.applied_state.has(Feature::ConversionCheck) && change.is_copied() && standby.converts(&change);
         let (mirror, reverse) = standby.directions(&self.component_store, &change).expect("the tables differ");
         let reverse = reverse.filter(|_| is_checked);
         // Only some nodes have run the trial, which also converts.
@@ -178,7 +178,7 @@ impl StateMachine {
             Err(too_many) => return Ok(Err(too_many.into_text())),
         }
         let is_rollback = change.switched.is_some();
-        let names_all = self.applied_state.format_level >= NAMED_LOSS_LEVEL;
+        let names_all = self.applied_state.has(Feature::NamedLoss);
         let mut is_stuck = false;
         let mut found = match reverse.zip(effect) {
             Some((reverse, effect)) => {

@@ -9,8 +9,8 @@ use crate::halt::Halt;
 use crate::housekeeping::Steps;
 use outboard_sandbox::{Applier, Call, Failure, TransactionOutcome};
 use outboard_wire::context::name;
-use outboard_wire::conversion_check::NAMED_LOSS_LEVEL;
 use outboard_wire::entry_limits::Limit;
+use outboard_wire::level::Feature;
 
 /// A write that exceeds a limit without a grant is a failure of the new engine if the old one
 /// needs less than this fraction of the fuel. Otherwise the write may just be long.
@@ -71,7 +71,7 @@ impl StateMachine {
         else {
             return Ok(None);
         };
-        let is_strict = self.applied_state.format_level >= NAMED_LOSS_LEVEL;
+        let is_strict = self.applied_state.has(Feature::NamedLoss);
         let knows = |Call { command, .. }: &Call<'_>| {
             can_run(&standby.component, command)
                 && (!is_strict || fallback::is_understood(&standby.component, applier.component(), command))

@@ -11,9 +11,10 @@ use outboard_sandbox::TableMap;
 use outboard_store::{StoreError, Transaction};
 use outboard_tables::{Description, Plan};
 use outboard_wire::command::EngineRecord;
-use outboard_wire::conversion_check::{LossKind, NAMED_LOSS_LEVEL, TableName};
+use outboard_wire::conversion_check::{LossKind, TableName};
 use outboard_wire::engine_change::EngineChange;
-use outboard_wire::table_change::{ChangeTables, DESCRIPTION_LEVEL, TablePlan};
+use outboard_wire::level::Feature;
+use outboard_wire::table_change::{ChangeTables, TablePlan};
 
 /// A plan looks at so many records of timers, so that it is quick. The check before the switch looks
 /// at all.
@@ -25,7 +26,7 @@ pub(super) type Planned = Result<(Plan, ChangeTables), String>;
 impl StateMachine {
     /// Plans an upgrade. `converts` says whether the layouts need a conversion.
     pub(super) fn plan_tables(&self, to: &EngineRecord, converts: bool, txn: &Transaction) -> Result<Planned, Halt> {
-        if self.applied_state.format_level < DESCRIPTION_LEVEL {
+        if !self.applied_state.has(Feature::Descriptions) {
             return Ok(Ok(Default::default()));
         }
         let active = self.applied_state.active.as_ref().expect("a change is valid only if an engine is active");
@@ -43,7 +44,7 @@ impl StateMachine {
             let map = TableMap::load(self.applied_state.generation, |table, key| txn.get(table, key))?;
             tables.range = map.branch(txn, generation, first)?.then_some(first);
         }
-        if self.applied_state.format_level >= DESCRIPTION_LEVEL {
+        if self.applied_state.has(Feature::Descriptions) {
             self.control.changes.save_tables(tables, txn)?;
         }
         Ok(generation)
@@ -73,7 +74,7 @@ impl StateMachine {
 
     /// Stores the descriptions of both sides at the switch.
     pub(super) fn keep_tables(&self, change: &EngineChange, plan: &Plan, txn: &mut Transaction) -> Result<(), Halt> {
-        if self.applied_state.format_level >= DESCRIPTION_LEVEL {
+        if self.applied_state.has(Feature::Descriptions) {
             // If both have the same generation, the second one stays.
             described::keep(txn, change.from.generation, &plan.returned)?;
             described::keep(txn, change.to.generation, &plan.new)?;
@@ -95,7 +96,7 @@ impl Published {
     pub fn plan_tables(&self, to: &EngineRecord, new: &Description) -> Result<TablePlan, String> {
         let (active, old) =
             self.state.active.as_ref().zip(self.component.as_ref()).ok_or("the node has no engine yet")?;
-        if self.state.format_level < DESCRIPTION_LEVEL {
+        if !self.state.has(Feature::Descriptions) {
             return Ok(TablePlan::default());
         }
         let converts = takeover(active, to, self.state.format_level)? == UpgradeStep::Convert;
@@ -110,7 +111,7 @@ impl Published {
 
     /// Adds to a plan the timers that the new engine would not run.
     pub fn plan_timers(&self, new: TimerRunner, plan: &mut TablePlan) -> Result<(), StoreError> {
-        let Some(old) = self.component.as_ref().filter(|_| self.state.format_level >= NAMED_LOSS_LEVEL) else {
+        let Some(old) = self.component.as_ref().filter(|_| self.state.has(Feature::NamedLoss)) else {
             return Ok(());
         };
         let mut left = 0..PLANNED_RECORDS_MAX;

@@ -8,8 +8,6 @@ use serde::{Deserialize, Serialize};
 use std::fmt;
 use std::str::FromStr;
 
-/// The format level from which the host edits timers.
-pub const EDIT_LEVEL: u8 = 6;
 /// Maximum number of timers in one edit.
 pub const EDIT_TIMERS_MAX: usize = 512;
 /// Maximum size of the records that one edit adds, in bytes.

@@ -9,8 +9,9 @@ use crate::remote::patience::{LOAD_TIMEOUT, Patience};
 use outboard_client::{Client, ClientError};
 use outboard_wire::client::Upgraded;
 use outboard_wire::command::EngineRecord;
-use outboard_wire::conversion_check::{ConversionChecks, NAMED_LOSS_LEVEL};
+use outboard_wire::conversion_check::ConversionChecks;
 use outboard_wire::engine_change::EngineChange;
+use outboard_wire::level::Feature;
 use outboard_wire::report::ReportRequest;
 use outboard_wire::status::ClusterStatus;
 use outboard_wire::table_change::TablePlanRequest;
@@ -49,7 +50,7 @@ pub(crate) async fn price(client: &Client, change: u64) -> Result<Price, CliErro
 
 /// Whether the cluster also knows which fields and timers a return would lose.
 async fn names_every_loss(client: &Client) -> Result<bool, CliError> {
-    Ok(cluster::format_level(&client.status().await?) >= NAMED_LOSS_LEVEL)
+    Ok(Feature::NamedLoss.is_in(cluster::format_level(&client.status().await?)))
 }
 
 /// Cancels a change, or else the current one. If the cluster has switched, it returns to the old

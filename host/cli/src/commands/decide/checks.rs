@@ -7,7 +7,8 @@ use crate::error::{CliError, Code};
 use crate::units;
 use clap::Args;
 use outboard_wire::command::EngineRecord;
-use outboard_wire::conversion_check::{CONVERSION_CHECK_LEVEL, ConversionChecks};
+use outboard_wire::conversion_check::ConversionChecks;
+use outboard_wire::level::Feature;
 use outboard_wire::report::{NodeReport, TrialCounts};
 use outboard_wire::status::{ClusterStatus, TrialReport};
 use std::collections::BTreeMap;
@@ -88,7 +89,7 @@ impl Findings {
 
     /// Whether the leader checks all records.
     pub(crate) fn has_census(&self, status: &ClusterStatus) -> bool {
-        self.is_converted && cluster::nodes(status).any(|node| node.format_level >= CONVERSION_CHECK_LEVEL)
+        self.is_converted && cluster::nodes(status).any(|node| Feature::ConversionCheck.is_in(node.format_level))
     }
 
     /// Takes in what the nodes report, `elapsed` after the end of the conversion. Returns `None`

@@ -1,8 +1,8 @@
 //! Where the limits of a command come from, and which of them deserve a warning.
 
 use crate::units;
-use outboard_wire::command::ENTRY_LIMITS_LEVEL;
 use outboard_wire::entry_limits::{EntryLimits, Limit, LimitSetting, LimitsReport, Refusals, memory_flag};
+use outboard_wire::level::Feature;
 
 pub(crate) fn limits_of(report: &LimitsReport) -> EntryLimits {
     report.setting.as_ref().map_or(EntryLimits::FIXED, |setting| setting.limits)
@@ -37,7 +37,10 @@ pub(crate) fn warnings(report: &LimitsReport) -> Vec<String> {
     let refused = |Refusals { limit, count, command, ago_ms }: Refusals| {
         let way_out = match report.setting {
             Some(_) => limit.explain(limits.get(limit)),
-            None => format!("the limit '{limit}' is fixed until all nodes support format level {ENTRY_LIMITS_LEVEL}"),
+            None => format!(
+                "the limit '{limit}' is fixed until all nodes support format level {}",
+                Feature::EntryLimits.level()
+            ),
         };
         let times = if count == 1 { String::new() } else { format!(" ({} so far)", units::thousands(count)) };
         format!("{command} exceeded a limit {} ago{times}: {way_out}", units::age(ago_ms))

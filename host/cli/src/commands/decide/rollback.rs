@@ -4,8 +4,9 @@
 use super::names::Names;
 use crate::error::{CliError, Code};
 use clap::Args;
-use outboard_wire::conversion_check::{Losses, NAMED_LOSS_LEVEL, TableName};
+use outboard_wire::conversion_check::{Losses, TableName};
 use outboard_wire::engine_change::EngineChange;
+use outboard_wire::level::Feature;
 
 /// Which losses a return accepts.
 #[derive(Args, Clone, Debug, Default)]
@@ -77,7 +78,8 @@ impl Price {
             }));
         }
         if is_strict && !self.is_complete && change.switched.is_some() {
-            let message = format!("--strict needs format level {NAMED_LOSS_LEVEL}, which checks fields and timers");
+            let message =
+                format!("--strict needs format level {}, which checks fields and timers", Feature::NamedLoss.level());
             return Err(CliError::new(Code::UpgradeRefused, message).help("leave out --strict"));
         }
         match &self.warnings(&self.losses)[..] {

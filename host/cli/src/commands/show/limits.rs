@@ -3,8 +3,8 @@
 use crate::commands::decide::limits::{limits_of, refusals, source, warnings};
 use crate::output::table;
 use crate::units;
-use outboard_wire::command::ENTRY_LIMITS_LEVEL;
 use outboard_wire::entry_limits::{Limit, LimitsReport, memory_flag};
+use outboard_wire::level::Feature;
 use serde_json::{Value, json};
 
 fn meaning(limit: Limit) -> &'static str {
@@ -25,7 +25,7 @@ pub(crate) fn text(report: &LimitsReport) -> Vec<String> {
     let value = units::size(report.request_limits().value_bytes() as u64);
     lines.push(match report.setting {
         Some(_) => format!("an argument has at most {value}; every node needs {}", memory_flag(limits.memory_needed())),
-        None => format!("the limits are fixed until all nodes support format level {ENTRY_LIMITS_LEVEL}"),
+        None => format!("the limits are fixed until all nodes support format level {}", Feature::EntryLimits.level()),
     });
     lines.extend(warnings(report));
     lines

@@ -7,8 +7,8 @@ use crate::commands::engine::catalog::Commands;
 use crate::commands::engine::guards;
 use crate::features::guards::Refusal;
 use bytes::Bytes;
-use outboard_wire::command::{HOOKS_LEVEL, SENDER_LEVEL, WHOLE_LIMITS_LEVEL};
 use outboard_wire::context::Context;
+use outboard_wire::level::Feature;
 use outboard_wire::manifest::runs_script;
 use outboard_wire::permission::{self, with_refusal};
 use outboard_wire::sender::{Caller, Login, Sender, SentLimits};
@@ -20,7 +20,7 @@ pub(crate) fn word(call: &mut Call<'_>, context: Context, arguments: &[Bytes]) -
     let refusal = call.listener.refusal(call.now).filter(|_| runs_script(&arguments[0]) && commands.checks_rules());
     let enforced = enforced_command(call.session, commands, arguments, refusal);
     // Only the forms of earlier levels depend on the command.
-    let place = enforced.map(|place| if commands.format_level < WHOLE_LIMITS_LEVEL { place } else { 0 });
+    let place = enforced.map(|place| if Feature::WholeLimits.is_in(commands.format_level) { 0 } else { place });
     let content = (context, commands.number, place, refusal);
     match &call.session.last_word {
         Some((last, word)) if *last == content => word.clone(),
@@ -63,7 +63,7 @@ fn build(
     let own = session.limits_text.as_ref().and_then(|(_, text)| text.as_deref());
     let text = with_refusal(own, refusal.map(guards::word).as_deref());
     let name = user.name.as_bytes();
-    if commands.format_level >= WHOLE_LIMITS_LEVEL {
+    if Feature::WholeLimits.is_in(commands.format_level) {
         let login = Login {
             name,
             revision: session.revision,
@@ -79,9 +79,9 @@ fn build(
     let mut split =
         text.zip(spec).map(|(text, spec)| SentLimits::Whole(&text).split(spec.name.as_bytes(), spec.writes));
     split.iter_mut().filter(|_| !commands.checks_rules()).for_each(|split| split.rules = None);
-    let of_timers = own.filter(|_| commands.format_level >= HOOKS_LEVEL);
+    let of_timers = own.filter(|_| Feature::LimitedCallers.is_in(commands.format_level));
     let of_timers = of_timers.map(|own| SentLimits::Whole(own.as_bytes()).split_for_timers());
-    let user = (commands.format_level >= SENDER_LEVEL).then_some(Caller::User(name));
+    let user = Feature::Senders.is_in(commands.format_level).then_some(Caller::User(name));
     let limited =
         of_timers.as_ref().and_then(SentLimits::of_split).map(|it| Sender { limits: Some(it), caller: user }.encode());
     let caller = limited.as_deref().map(Caller::Limited).or(user);

@@ -4,8 +4,9 @@ use crate::commands::engine::catalog::Commands;
 use crate::commands::table::builtins::catalog;
 use crate::state::ListenerState;
 use outboard_wire::entry_limits::RequestLimits;
+use outboard_wire::level::Feature;
 use outboard_wire::manifest::Manifest;
-use outboard_wire::subscribers::{CLUSTER_COUNTS_LEVEL, Publish};
+use outboard_wire::subscribers::Publish;
 use std::cell::{Cell, RefCell};
 use std::rc::Rc;
 use std::sync::Arc;
@@ -52,7 +53,7 @@ fn build(is_starting: bool, manifest: Option<Arc<Manifest>>, listener: &Listener
     commands.limits = RequestLimits { entry: summary.limits, long_arguments };
     commands.is_starting = is_starting;
     commands.format_level = summary.format_level;
-    let counts_others = summary.format_level >= CLUSTER_COUNTS_LEVEL && !has_publish;
+    let counts_others = Feature::ClusterCounts.is_in(summary.format_level) && !has_publish;
     commands.except_own = counts_others.then(|| Publish::except_word(summary.node));
     *listener.shared.threads[listener.thread].command_stats.lock() = commands.stats.clone();
     Rc::new(commands)

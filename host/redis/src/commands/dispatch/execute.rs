@@ -23,8 +23,8 @@ use crate::replies::admission::Concurrency;
 use crate::state::log_throttle::LogTopic;
 use bytes::Bytes;
 use outboard_wire::client::{CommandRequest, RequestBody, TransactionRequest, argument_bytes};
-use outboard_wire::command::WHOLE_LIMITS_LEVEL;
 use outboard_wire::context::Context;
+use outboard_wire::level::Feature;
 use outboard_wire::permission::Denied;
 use std::time::Duration;
 
@@ -150,7 +150,7 @@ fn start_blocking(call: &mut Call<'_>, arguments: Vec<Bytes>, writes: bool) -> T
         return Then::Continue;
     };
     let ticket = call.expect(ReplyKind::Blocking { writes }, Concurrency::Blocking, bytes);
-    wait.is_judged_again = call.commands.format_level >= WHOLE_LIMITS_LEVEL;
+    wait.is_judged_again = Feature::WholeLimits.is_in(call.commands.format_level);
     let signal = call.session.wait.insert(wait).signal.clone();
     let (consistency, client) = (call.session.consistency(), call.replies.client());
     let user = call.session.user_id();

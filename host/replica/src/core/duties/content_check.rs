@@ -13,7 +13,7 @@ use crate::core::node::NodeState;
 use outboard_raft::{Index, NodeId};
 use outboard_state::control::content::{HashedSlice, RecordPosition};
 use outboard_state::control::{Comparison, StateHashes};
-use outboard_wire::command::CONTENT_CHECK_LEVEL;
+use outboard_wire::level::Feature;
 use outboard_wire::status::StateHash;
 use std::collections::VecDeque;
 use std::time::Duration;
@@ -144,7 +144,7 @@ impl ContentCheck {
 
     /// On the leader: returns the start of the next slice when it is due. Called at every tick.
     pub(crate) fn next_slice(&mut self, node: &NodeState, tables_bytes: u64) -> Option<RecordPosition> {
-        if !node.is_ready_leader() || node.control.format_level < CONTENT_CHECK_LEVEL {
+        if !node.is_ready_leader() || !node.control.has(Feature::ContentCheck) {
             return None;
         }
         let peers = node.peers();

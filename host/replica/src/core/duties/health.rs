@@ -27,7 +27,8 @@ use hand_over::Attempts;
 use outboard_raft::{Entry, Envelope, Index, Message, NodeId, PeerState, RoleKind};
 use outboard_wire::catch_up::CatchUp;
 use outboard_wire::command::Command;
-use outboard_wire::health::{FaultCause, HEALTH_LEVEL, Intake, MemberFault, NodeHealth};
+use outboard_wire::health::{FaultCause, Intake, MemberFault, NodeHealth};
+use outboard_wire::level::Feature;
 use outboard_wire::peer::PeerMessage;
 use own::{Facts, HUNG_MS, SECOND, Symptoms};
 use reports::Reports;
@@ -225,9 +226,8 @@ impl Health {
     }
 
     fn send_health(&self, node: &NodeState, health: &NodeHealth) -> impl Iterator<Item = Action> {
-        let understands = |peer: &&NodeId| {
-            node.control.format_level >= HEALTH_LEVEL || node.format_levels.supports(**peer, HEALTH_LEVEL)
-        };
+        let understands =
+            |peer: &&NodeId| node.control.has(Feature::Health) || node.format_levels.supports(**peer, Feature::Health);
         let peers = node.connected_peers.iter().filter(understands);
         peers.map(|&to| Action::SendPeer { to, message: PeerMessage::Health(health.clone()) })
     }
@@ -251,8 +251,8 @@ impl Health {
                 wait_ms: health.wait_ms,
                 intake: health.intake,
                 is_full,
-                cannot_pause: node.control.format_level < HEALTH_LEVEL
-                    && !node.format_levels.may_support(id, HEALTH_LEVEL),
+                cannot_pause: !node.control.has(Feature::Health)
+                    && !node.format_levels.may_support(id, Feature::Health),
                 would_shrink: disks.is_much_larger(id, health.tables_bytes),
                 is_starting: listeners.is_starting(id),
                 is_restoring: progress.is_some_and(|peer| peer.suspended || peer.state == PeerState::Snapshot),

@@ -6,8 +6,9 @@ use crate::core::node::NodeState;
 use outboard_raft::NodeId;
 use outboard_state::control::Control;
 use outboard_wire::client::Response;
-use outboard_wire::command::{Command, ENTRY_LIMITS_LEVEL};
+use outboard_wire::command::Command;
 use outboard_wire::entry_limits::{Capacity, EntryLimits, Limit, LimitChange, LimitsReport, Refusals, memory_flag};
+use outboard_wire::level::Feature;
 use outboard_wire::limits::MemoryBudget;
 use outboard_wire::peer::PeerMessage;
 use std::collections::BTreeMap;
@@ -72,7 +73,7 @@ impl Capacities {
         let (fitting, now_us) = (self.fitting_limits(node), node.now.mono_us);
         let (change, setting) = (LimitChange::Fit(fitting), node.control.allowance.setting.as_ref());
         let is_proposed = self.proposed.is_some_and(|(it, at_us)| it == fitting && now_us - at_us < PROPOSE_AGAIN_US);
-        let has_level = node.control.format_level.max(first) >= ENTRY_LIMITS_LEVEL;
+        let has_level = Feature::EntryLimits.is_in(node.control.format_level.max(first));
         if has_level && !is_proposed && setting != Some(&change.applied_to(setting)) {
             self.proposed = Some((fitting, now_us));
             return Some(Command::Limits(change));
@@ -161,7 +162,8 @@ impl Capacities {
                 let way_out = limits.map_or_else(
                     || {
                         format!(
-                            "the limit '{limit}' is fixed until all nodes support format level {ENTRY_LIMITS_LEVEL}"
+                            "the limit '{limit}' is fixed until all nodes support format level {}",
+                            Feature::EntryLimits.level()
                         )
                     },
                     |limits| limit.explain(limits.get(limit)),
@@ -194,7 +196,7 @@ impl Capacities {
     }
 
     pub(crate) fn send_capacity(&self, node: &NodeState, to: NodeId, out: &mut Vec<Action>) {
-        if node.format_levels.supports(to, ENTRY_LIMITS_LEVEL) {
+        if node.format_levels.supports(to, Feature::EntryLimits) {
             out.push(Action::SendPeer { to, message: PeerMessage::Capacity(self.capacity(node)) });
         }
     }

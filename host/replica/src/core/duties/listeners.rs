@@ -14,10 +14,8 @@
 use crate::action::Action;
 use crate::core::node::NodeState;
 use outboard_raft::NodeId;
-use outboard_wire::listeners::{
-    ANNOUNCEMENT_LEVEL, Advertised, Announcement, Endpoint, FurtherPorts, Listener, Listeners, NO_PORT_LEVEL,
-    PORTS_LEVEL, Port,
-};
+use outboard_wire::level::Feature;
+use outboard_wire::listeners::{Advertised, Announcement, Endpoint, FurtherPorts, Listener, Listeners, Port};
 use outboard_wire::peer::{PeerMessage, Program};
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
@@ -58,7 +56,7 @@ impl Announcements {
     pub(crate) fn on_program(&mut self, from: NodeId, program: &Program) {
         self.heard.remove(&from);
         self.ports.remove(&from);
-        if program.format_level >= ANNOUNCEMENT_LEVEL {
+        if Feature::Announcements.is_in(program.format_level) {
             self.receivers.insert(from, program.format_level);
         } else {
             self.receivers.remove(&from);
@@ -132,10 +130,10 @@ impl Announcements {
             return;
         }
         for (to, level) in self.receivers.iter().filter(|(to, _)| node.connected_peers.contains(to)) {
-            if *level >= PORTS_LEVEL && !self.own_ports.is_empty() {
+            if Feature::FurtherPorts.is_in(*level) && !self.own_ports.is_empty() {
                 out.push(Action::SendPeer { to: *to, message: PeerMessage::Ports(self.own_ports.clone()) });
             }
-            let address = own.address.clone().filter(|it| *it != Advertised::NO_PORT || *level >= NO_PORT_LEVEL);
+            let address = own.address.clone().filter(|it| *it != Advertised::NO_PORT || Feature::NoPort.is_in(*level));
             out.push(Action::SendPeer { to: *to, message: PeerMessage::Listener(Announcement { address, ..own }) });
         }
         self.own = own;
@@ -284,10 +282,10 @@ mod tests {
     fn a_peer_of_an_older_version_gets_no_announcements_and_loses_its_address() {
         let mut state = Announcements::default();
         let program = |format_level| Program { version: String::new(), format_level };
-        state.on_program(NodeId(2), &program(ANNOUNCEMENT_LEVEL));
+        state.on_program(NodeId(2), &program(Feature::Announcements.level()));
         state.on_announcement(NodeId(2), Announcement::default(), 0);
         assert!(state.receivers.contains_key(&NodeId(2)));
-        state.on_program(NodeId(2), &program(ANNOUNCEMENT_LEVEL - 1));
+        state.on_program(NodeId(2), &program(Feature::Announcements.level() - 1));
         assert!(state.receivers.is_empty() && state.heard.is_empty());
     }
 }

@@ -53,7 +53,7 @@ use log_retention::LogRetention;
 use observations::Observations;
 use outboard_raft::{Index, NodeId};
 use outboard_state::state_machine::StateMachine;
-use outboard_wire::command::ENTRY_LIMITS_LEVEL;
+use outboard_wire::level::Feature;
 use outboard_wire::peer::{PeerMessage, StateReport};
 use snapshots::Snapshots;
 use state_check::{Remedy, StateCheck};
@@ -118,8 +118,8 @@ impl Duties {
     /// it can notice the loss of an old connection after this node has reported on a new one.
     pub(crate) fn repeat_program(&mut self, node: &NodeState, out: &mut Vec<Action>) {
         for &peer in &node.connected_peers {
-            let is_missed =
-                self.limits.memory_of(node, peer).is_none() && node.format_levels.may_support(peer, ENTRY_LIMITS_LEVEL);
+            let is_missed = self.limits.memory_of(node, peer).is_none()
+                && node.format_levels.may_support(peer, Feature::EntryLimits);
             if is_missed || node.raft.leader() == Some(peer) && node.expects_higher_level() {
                 let message = PeerMessage::Program(node.format_levels.own_program());
                 out.push(Action::SendPeer { to: peer, message });

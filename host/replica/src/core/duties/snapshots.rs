@@ -5,7 +5,8 @@ use crate::action::{Action, OwnerAction};
 use crate::core::node::NodeState;
 use crate::offer::{Offer, OfferAnswer, Reception};
 use outboard_raft::{Index, Membership, NodeId, PeerProgress, PeerState, Position, Raft, SnapshotMeta, Term};
-use outboard_wire::catch_up::{ClusterState, SNAPSHOT_OFFER_LEVEL};
+use outboard_wire::catch_up::ClusterState;
+use outboard_wire::level::Feature;
 use outboard_wire::peer::PeerMessage;
 use std::collections::BTreeSet;
 
@@ -55,7 +56,8 @@ impl Snapshots {
     /// Tells all nodes of any progress, because each may lead when the snapshot is complete.
     pub(crate) fn on_reception(&mut self, node: &NodeState, reception: Reception, out: &mut Vec<Action>) {
         let Some(index) = self.catching_up.on_reception(reception, node.now.mono_us) else { return };
-        let peers = node.connected_peers.iter().filter(|to| node.format_levels.may_support(**to, SNAPSHOT_OFFER_LEVEL));
+        let peers =
+            node.connected_peers.iter().filter(|to| node.format_levels.may_support(**to, Feature::SnapshotOffers));
         out.extend(peers.map(|to| Action::SendPeer { to: *to, message: PeerMessage::ReceivingSnapshot(index) }));
     }
 

@@ -25,7 +25,8 @@ use outboard_state::control::content::HashedSlice;
 use outboard_state::control::{Comparison, Difference, StateHashes};
 use outboard_state::state_machine::StateMachine;
 use outboard_wire::client::engine_title;
-use outboard_wire::command::{CONTENT_CHECK_LEVEL, EngineRecord};
+use outboard_wire::command::EngineRecord;
+use outboard_wire::level::Feature;
 use outboard_wire::peer::{PeerMessage, StateReport};
 use outboard_wire::report::Repair;
 use outboard_wire::status::{Divergence, DivergenceStage, StateHash};
@@ -145,7 +146,7 @@ impl StateCheck {
 
     /// The message with these hashes of the chain, in a form that all members can decode.
     fn state_report(&self, node: &NodeState, chain: Vec<StateHash>) -> PeerMessage {
-        if node.control.format_level < CONTENT_CHECK_LEVEL {
+        if !node.control.has(Feature::ContentCheck) {
             return PeerMessage::StateHashes(chain);
         }
         let copied_from = self.content.copied_from().map(|id| id.0);

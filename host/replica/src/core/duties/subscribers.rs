@@ -9,7 +9,8 @@ use super::listeners::{Announcements, Presence};
 use crate::core::node::{NodeState, Tracked};
 use outboard_raft::{NodeId, Term};
 use outboard_wire::command::Command;
-use outboard_wire::subscribers::{ListUpdate, OwnList, SUBSCRIBERS_LEVEL};
+use outboard_wire::level::Feature;
+use outboard_wire::subscribers::{ListUpdate, OwnList};
 use std::collections::BTreeMap;
 
 /// Time in which a node with a list has to announce its listener, in microseconds.
@@ -74,5 +75,5 @@ impl Absences {
 /// The list of this node, for its listener.
 pub(crate) fn own_subscriber_list(node: &NodeState) -> Option<OwnList> {
     let number = node.control.subscriber_lists.get(&node.raft.id()).copied().flatten();
-    (node.control.format_level >= SUBSCRIBERS_LEVEL).then(|| OwnList { number, applied: node.raft.applied().0 })
+    node.control.has(Feature::Subscribers).then(|| OwnList { number, applied: node.raft.applied().0 })
 }

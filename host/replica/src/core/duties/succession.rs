@@ -11,8 +11,9 @@ use crate::action::Action;
 use crate::core::node::NodeState;
 use crate::settings::{DRAIN_TIMEOUT, ticks};
 use outboard_raft::{Index, NodeId, PeerProgress, Term};
+use outboard_wire::level::Feature;
 use outboard_wire::peer::PeerMessage;
-use outboard_wire::succession::{Obstacle, SUCCESSION_LEVEL, SuccessionMessage};
+use outboard_wire::succession::{Obstacle, SuccessionMessage};
 use std::collections::{BTreeMap, VecDeque};
 
 /// Ticks by which a ready peer may lag, and for which an answer counts.
@@ -119,7 +120,7 @@ impl Succession {
 }
 
 pub(crate) fn can_be_asked(node: &NodeState, peer: NodeId) -> bool {
-    node.control.format_level.max(node.format_levels.reported(peer)) >= SUCCESSION_LEVEL
+    Feature::Succession.is_in(node.control.format_level.max(node.format_levels.reported(peer)))
 }
 
 /// This node's answer to a leader that expects it to have applied the log up to `due`.

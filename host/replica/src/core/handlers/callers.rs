@@ -10,8 +10,9 @@
 use crate::core::node::{NodeState, Tracked};
 use bytes::Bytes;
 use outboard_raft::Term;
-use outboard_wire::command::{Owner, SENDER_LEVEL};
+use outboard_wire::command::Owner;
 use outboard_wire::context::{sender, set_caller};
+use outboard_wire::level::Feature;
 use outboard_wire::sender::{Caller, WantedCallers};
 
 /// What the leader knows about the engines that may run its next entries.
@@ -28,7 +29,7 @@ impl NextEngines {
     pub(crate) fn logs_callers(&mut self, node: &NodeState, commands: &[Vec<Bytes>]) -> bool {
         let is_limited = |command: &Vec<Bytes>| sender(command).and_then(|it| it.caller?.limits()).is_some();
         match wanted_by_active_engine(node).max(self.wanted_by_change(node)) {
-            _ if node.control.format_level < SENDER_LEVEL => false,
+            _ if !node.control.has(Feature::Senders) => false,
             WantedCallers::All => true,
             WantedCallers::Limited if commands.iter().any(is_limited) => true,
             WantedCallers::Limited | WantedCallers::None => self.may_change_engine(node),
@@ -66,7 +67,7 @@ pub(crate) fn name_client(commands: &mut [Vec<Bytes>], owner: &Owner, is_needed:
 
 /// Whether a read that starts now needs its caller. It may run after an upgrade.
 pub(crate) fn reads_need_callers(node: &NodeState) -> bool {
-    node.control.format_level >= SENDER_LEVEL
+    node.control.has(Feature::Senders)
         && (wanted_by_active_engine(node) == WantedCallers::All || node.control.has_other_engines())
 }
 

@@ -25,7 +25,7 @@ use outboard_raft::{Index, NodeId};
 use outboard_wire::access::AccessCommand;
 use outboard_wire::adapter::spell_as_incidental;
 use outboard_wire::client::{Owner, Request, RequestBody, Response, ResponseFrame, UpdateRequest};
-use outboard_wire::command::HOOKS_LEVEL;
+use outboard_wire::level::Feature;
 use outboard_wire::limits::{REQUEST_TIMEOUT_MS_MAX, SESSION_REPLY_BYTES_MAX};
 use outboard_wire::peer::ForwardOutcome;
 use outboard_wire::waiting::WaitRequest;
@@ -268,7 +268,7 @@ pub(crate) fn is_own_address(body: &RequestBody, owner: &Owner) -> bool {
 /// Marks a command as an incidental read, in a way that every node of this format level knows.
 fn incidental(body: RequestBody, format_level: u8) -> RequestBody {
     let RequestBody::Command(mut command) = body else { return body };
-    if format_level >= HOOKS_LEVEL {
+    if Feature::IncidentalReads.is_in(format_level) {
         return RequestBody::IncidentalRead(command);
     }
     spell_as_incidental(&mut command.arguments);

@@ -5,7 +5,8 @@ use crate::core::node::NodeState;
 use outboard_state::control::{DISK_IS_FULL, UpgradeStep};
 use outboard_wire::client::Response;
 use outboard_wire::command::{Command, Upgrade};
-use outboard_wire::conversion_check::{NAMED_LOSS_LEVEL, Return, TableName};
+use outboard_wire::conversion_check::{Return, TableName};
+use outboard_wire::level::Feature;
 use outboard_wire::limits::{CHECKED_TABLES_MAX, ENGINE_REFUSAL_BYTES_MAX};
 
 /// The entry to propose for a request, or else the answer to it.
@@ -84,9 +85,9 @@ pub(crate) fn on_failure(node: &NodeState, change: u64, reason: String) -> Decis
     if node.control.lossless_way_back().is_none_or(|current| current.id != change) {
         return Err(Response::Done);
     }
-    let command = match node.control.format_level {
-        ..NAMED_LOSS_LEVEL => Command::EngineChangeEnd { change, keeps_new: false, reason },
-        NAMED_LOSS_LEVEL.. => Command::EngineReturn(Return { change, seen: [].into(), reason }.into()),
+    let command = match node.control.has(Feature::NamedLoss) {
+        false => Command::EngineChangeEnd { change, keeps_new: false, reason },
+        true => Command::EngineReturn(Return { change, seen: [].into(), reason }.into()),
     };
     with_level(node, command)
 }
@@ -97,7 +98,7 @@ fn current_change(node: &NodeState) -> Result<u64, Response> {
 }
 
 fn with_level(node: &NodeState, command: Command<'static>) -> Decision {
-    let (level, needed) = (node.control.format_level, command.format_level().max(2));
+    let (level, needed) = (node.control.format_level, command.format_level().max(Feature::EngineChanges.level()));
     if level >= needed {
         return Ok(command);
     }

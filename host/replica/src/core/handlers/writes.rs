@@ -26,9 +26,10 @@ use outboard_state::command_costs::{CommandCosts, title};
 use outboard_state::dry_run::Verdict;
 use outboard_state::state_machine::{Cause, Deferred, StateMachine};
 use outboard_wire::client::{CommandRequest, RequestBody, RequestId, Response, TransactionRequest};
-use outboard_wire::command::{Command, Exceeded, TimestampedCommand, WHOLE_LIMITS_LEVEL};
+use outboard_wire::command::{Command, Exceeded, TimestampedCommand};
 use outboard_wire::context::{sender, set_caller};
 use outboard_wire::entry_limits::EntryLimits;
+use outboard_wire::level::Feature;
 use outboard_wire::peer::PeerMessage;
 use outboard_wire::sender::Caller;
 use std::collections::BTreeSet;
@@ -132,7 +133,7 @@ impl Writes {
         let allowance = &server.node.control.allowance;
         let is_new = self.seen_term != server.node.raft.term();
         allowance.setting.is_some() && (allowance.is_deferring || self.has_long_entry(server) || is_new)
-            || server.node.control.format_level >= WHOLE_LIMITS_LEVEL && is_new
+            || server.node.control.has(Feature::WholeLimits) && is_new
             || self.users_changed > server.node.raft.applied()
     }
 
