@@ -1,9 +1,11 @@
-//! Numbers and byte strings in bytecode and images. A number takes 7 bits per byte, lowest first.
+//! Numbers and byte strings in bytecode, in images, and in the records of the engine `redis`. A
+//! number takes 7 bits per byte, lowest first.
 //!
-//! This crate reads only what it has written, so missing bytes cause a panic.
+//! A program reads only what it has written, so missing bytes cause a panic.
 
 /// Appends a number.
-pub(crate) fn put_number(out: &mut Vec<u8>, mut number: u64) {
+#[inline]
+pub fn put_number(out: &mut Vec<u8>, mut number: u64) {
     while number >= 0x80 {
         out.push(number as u8 | 0x80);
         number >>= 7;
@@ -12,20 +14,21 @@ pub(crate) fn put_number(out: &mut Vec<u8>, mut number: u64) {
 }
 
 /// Appends a byte string after its length.
-pub(crate) fn put_bytes(out: &mut Vec<u8>, bytes: &[u8]) {
+#[inline]
+pub fn put_bytes(out: &mut Vec<u8>, bytes: &[u8]) {
     put_number(out, bytes.len() as u64);
     out.extend_from_slice(bytes);
 }
 
 /// The bytes that have not been read yet.
 #[derive(Copy, Clone)]
-pub(crate) struct Reader<'a>(pub(crate) &'a [u8]);
+pub struct Reader<'a>(pub &'a [u8]);
 
 impl<'a> Reader<'a> {
-    /// Most numbers have one byte, and in the sandbox every call and every round of a loop is
-    /// metered.
+    /// Reads a number. Most have one byte, and in the sandbox every call and every round of a loop
+    /// is metered.
     #[inline(always)]
-    pub(crate) fn number(&mut self) -> u64 {
+    pub fn number(&mut self) -> u64 {
         match self.0 {
             [byte @ ..0x80, rest @ ..] => {
                 self.0 = rest;
@@ -50,24 +53,28 @@ impl<'a> Reader<'a> {
 
     /// Reads what [`put_bytes`] has written.
     #[inline]
-    pub(crate) fn bytes(&mut self) -> &'a [u8] {
+    pub fn bytes(&mut self) -> &'a [u8] {
         let length = self.number() as usize;
         self.take(length)
     }
 
+    /// Reads this many bytes.
     #[inline]
-    pub(crate) fn take(&mut self, length: usize) -> &'a [u8] {
-        self.0.split_off(..length).expect("the bytes are complete")
+    pub fn take(&mut self, length: usize) -> &'a [u8] {
+        self.0.split_off(..length).expect("a record is complete")
     }
 
+    /// Reads `N` bytes.
     #[inline]
-    pub(crate) fn array<const N: usize>(&mut self) -> [u8; N] {
-        let (array, rest) = self.0.split_first_chunk().expect("the bytes are complete");
+    pub fn array<const N: usize>(&mut self) -> [u8; N] {
+        let (array, rest) = self.0.split_first_chunk().expect("a record is complete");
         self.0 = rest;
         *array
     }
 
-    pub(crate) fn is_empty(&self) -> bool {
+    /// Whether all bytes were read.
+    #[inline]
+    pub fn is_empty(&self) -> bool {
         self.0.is_empty()
     }
 }

@@ -11,7 +11,7 @@
 
 mod api;
 pub mod bytecode;
-mod codec;
+pub mod codec;
 mod compiler;
 pub mod libraries;
 mod machine;

@@ -38,7 +38,6 @@
 //! continue after its error.
 
 mod bitmap;
-mod codec;
 mod compare;
 mod conversion;
 mod elements;

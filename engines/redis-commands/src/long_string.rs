@@ -9,8 +9,8 @@ use std::ops::Range;
 
 use outboard_sdk::{Error, ReadAccess, Result, View};
 
-use crate::codec::{Reader, put_number};
 use crate::keyspace::{self, Database, Kind, Owner, Parts, PartsMut, Record, Slot};
+use outboard_lua::codec::{Reader, put_number};
 
 /// Maximum length of a string, in bytes.
 pub(crate) const BYTES_MAX: u64 = 512 << 20;

@@ -18,8 +18,8 @@ use outboard_sdk::Pair;
 use sha2::{Digest, Sha256};
 
 use super::position;
-use crate::codec::{Reader, put_number};
 use crate::keyspace::{Parts, PartsMut, RECORD_BYTES_MAX};
+use outboard_lua::codec::{Reader, put_number};
 
 const INLINE_BYTES_MAX: usize = 2048;
 const FIRST_BYTE: u8 = 1;

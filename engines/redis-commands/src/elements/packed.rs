@@ -5,7 +5,7 @@
 use std::collections::BTreeSet;
 use std::ops::Range;
 
-use crate::codec::{Reader, put_bytes, put_number};
+use outboard_lua::codec::{Reader, put_bytes, put_number};
 
 const ELEMENTS_MAX: u64 = 128;
 const BYTES_MAX: usize = 4096;

@@ -15,10 +15,10 @@ use outboard_sdk::{Random, Result};
 
 use super::expiries::{Alongside, Expiries, is_live};
 use super::small;
-use crate::codec::{Reader, put_number};
 use crate::elements::dictionary::{self, Stored, Values};
 use crate::elements::{Packed, Sample, pick};
 use crate::keyspace::{Collection, FieldTimes, Kind, Parts, PartsMut, sweep};
+use outboard_lua::codec::{Reader, put_number};
 
 /// A random field of a large hash is one of this many after a random position. The first alone
 /// would be as likely as the gap before it is wide.

@@ -9,11 +9,11 @@ use std::iter::Peekable;
 
 use outboard_sdk::{Map, Pair};
 
-use crate::codec::Reader;
 use crate::compare::equal;
 use crate::elements::dictionary::{self, Stored};
 use crate::keyspace::{FieldTimes, Parts, PartsMut};
 use crate::tree::Tree;
+use outboard_lua::codec::Reader;
 
 const TIME_BYTES: usize = 8;
 

@@ -3,7 +3,6 @@
 use outboard_sdk::args::parse_i64;
 use outboard_sdk::{Command, Error, Key, Result, SimpleString, View, command, commands, concat_commands};
 
-use crate::codec::Reader;
 use crate::hash::Hash;
 use crate::keyspace::custom::Custom;
 use crate::keyspace::{self, Collection, Kind, Record};
@@ -12,6 +11,7 @@ use crate::long_string;
 use crate::rest::Rest;
 use crate::set::Set;
 use crate::sorted_set::SortedSet;
+use outboard_lua::codec::Reader;
 
 pub(super) const COMMANDS: &[Command] = concat_commands![OBJECT, MEMORY];
 const OBJECT: &[Command] = commands![encoding, refcount, idletime, freq, object_help];

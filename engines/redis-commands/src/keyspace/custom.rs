@@ -21,7 +21,7 @@ use outboard_sdk::{Error, Result, Store, View};
 
 use super::layout::{DatabaseTables, Kind, Record, VALUE_BYTES_MAX, report_third_layout};
 use super::{Database, Owner, Parts, Slot};
-use crate::codec::{Reader, put_bytes, put_number};
+use outboard_lua::codec::{Reader, put_bytes, put_number};
 
 /// Maximum length of the name of a type, in bytes.
 const NAME_BYTES_MAX: usize = 64;

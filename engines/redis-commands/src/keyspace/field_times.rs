@@ -8,7 +8,7 @@ use outboard_sdk::{Store, View};
 
 use super::layout::{DatabaseTables, Kind, Record, split_expiry_key};
 use super::sweep;
-use crate::codec::Reader;
+use outboard_lua::codec::Reader;
 
 /// No position of the queue of garbage begins with this byte.
 const FIRST_BYTE: u8 = 255;

@@ -11,7 +11,7 @@
 //! | state            | see `sweep.rs`               | counters, garbage, hashes with expiries    |
 //!
 //! An expiry is the last millisecond in which the key exists, since 1970. It has 8 bytes, which are
-//! big-endian in keys and little-endian in a [`Record`]. Other numbers are those of `codec.rs`,
+//! big-endian in keys and little-endian in a [`Record`]. Other numbers are those of Lua's `codec`,
 //! unless a width is given. The tables from [`FIRST_SHARED_TABLE`] on belong to no database
 //! (`scripts/catalog.rs`, `settings.rs`).
 //!
@@ -40,7 +40,7 @@ use outboard_sdk::{Error, Layout, Result, Store, indexed};
 use super::custom::Form;
 use super::field_times::FieldTimes;
 use super::parts::Owner;
-use crate::codec::Reader;
+use outboard_lua::codec::Reader;
 
 /// The number of databases.
 pub const DATABASES: u32 = 16;

@@ -14,7 +14,6 @@ pub(crate) mod sweep;
 
 use outboard_sdk::{Error, ReadAccess, Result, Store, View, triggers};
 
-use crate::codec::Reader;
 use crate::limits::{self, Access};
 pub(crate) use field_times::FieldTimes;
 pub use layout::DATABASES;
@@ -22,6 +21,7 @@ pub(crate) use layout::{
     DatabaseTables, FIRST_SHARED_TABLE, KEY_BYTES_MAX, Kind, RECORD_BYTES_MAX, Record, VALUE_BYTES_MAX, expiry_key,
     report_second_layout,
 };
+use outboard_lua::codec::Reader;
 pub(crate) use parts::{Owner, Parts, PartsMut};
 pub(crate) use read_ahead::ReadAhead;
 

@@ -18,8 +18,8 @@ use outboard_sdk::{Pair, ReadAccess, Store, View};
 
 use super::layout::{DatabaseTables, RECORD_BYTES_MAX, report_second_layout, report_third_layout};
 use super::sweep;
-use crate::codec::{Reader, put_number};
 use crate::compare::compare;
+use outboard_lua::codec::{Reader, put_number};
 
 /// Identifies the parts of a value.
 #[derive(Copy, Clone, Eq, PartialEq, Debug, Default)]

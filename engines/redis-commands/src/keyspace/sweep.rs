@@ -12,7 +12,7 @@ use outboard_sdk::{ReadAccess, Store, View, triggers};
 use super::layout::{DatabaseTables, Record, split_expiry_key};
 use super::parts::{OWNER_BYTES, part_key};
 use super::{Database, Slot, field_times};
-use crate::codec::{Reader, put_number};
+use outboard_lua::codec::{Reader, put_number};
 
 /// One in this many commands that write also sweeps. The command's seed decides which. Even a
 /// search that finds nothing costs more than most commands.

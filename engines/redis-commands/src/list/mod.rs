@@ -11,12 +11,12 @@ use outboard_sdk::{
     Args, ArgumentSpec, Command, Error, FromArgs, Key, Result, Store, Value, View, command, commands, concat_commands,
 };
 
-use crate::codec::Reader;
 use crate::keyspace::{self, Collection, Database, Kind, Open, Parts, PartsMut, Slot};
 use crate::numbers::integer;
 use crate::output::Output;
 use crate::tree::{CopyBudget, Deque, End};
 pub(crate) use ends::wait;
+use outboard_lua::codec::Reader;
 
 pub(crate) const COMMANDS: &[Command] =
     concat_commands![ends::COMMANDS, commands![llen, lrange, lindex, lrem, ltrim, lpos, lset, linsert]];

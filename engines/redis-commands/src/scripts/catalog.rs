@@ -21,8 +21,8 @@ use super::caller::Caller;
 use super::lua::{self, Bytecode, Ending, Stamp};
 use super::shebang::{self, Access, Flags};
 use super::{Inputs, Sha};
-use crate::codec::Reader;
 use crate::keyspace::FIRST_SHARED_TABLE;
+use outboard_lua::codec::Reader;
 
 const PROGRAMS: u32 = FIRST_SHARED_TABLE;
 const SOURCES: u32 = FIRST_SHARED_TABLE + 1;

@@ -20,11 +20,11 @@ use std::ops::Deref;
 use outboard_sdk::Value;
 use outboard_sdk::args::parse_i64;
 
-use crate::codec::{Reader, put_number};
 use crate::compare::{ByWords, compare, equal};
 use crate::elements::{BATCH_MIN, Packed, pick, position, reads_all};
 use crate::keyspace::{Collection, Kind, Parts, PartsMut};
 use crate::tree::{Elements, Finder, Tree};
+use outboard_lua::codec::{Reader, put_number};
 
 const INTEGERS_MAX: usize = 512;
 const POSITION_BYTES: usize = 8;

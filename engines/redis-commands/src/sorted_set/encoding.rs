@@ -9,12 +9,12 @@ use std::ops::Range;
 
 use outboard_sdk::{Map, Pair, Result, Value};
 
-use crate::codec::Reader;
 use crate::compare::{ByWords, compare, equal};
 use crate::elements::BATCH_MIN;
 use crate::elements::dictionary::{self, Lookup, Values};
 use crate::keyspace::{Collection, Kind, Owner, Parts, PartsMut};
 use crate::tree::Tree;
+use outboard_lua::codec::Reader;
 
 /// A set without a dictionary has at most this many members.
 const SMALL_MEMBERS_MAX: u64 = 24;

@@ -8,11 +8,11 @@ use super::order::Order;
 use super::producers::Producers;
 use super::trim::Trim;
 use super::{Stream, existing};
-use crate::codec::{put_bytes, put_number};
 use crate::keyspace::{self, Database, VALUE_BYTES_MAX};
 use crate::output::Output;
 use crate::rest::Rest;
 use crate::tree::End;
+use outboard_lua::codec::{put_bytes, put_number};
 
 pub(super) const COMMANDS: &[Command] = commands![xadd, xlen, xrange, xrevrange, xsetid];
 

@@ -21,9 +21,9 @@ use super::Stream;
 use super::id::Id;
 use super::order::Order;
 use super::pending::{Change, Changes, Pending, PendingFinder};
-use crate::codec::{Reader, put_bytes, put_number};
 use crate::keyspace::{Owner, Parts, PartsMut};
 use crate::tree::{Finder, Tree};
+use outboard_lua::codec::{Reader, put_bytes, put_number};
 
 const GROUPS: &[u8] = b"g";
 

@@ -5,7 +5,7 @@ use std::ops::RangeInclusive;
 
 use outboard_sdk::{Args, ArgumentSpec, Error, FromArgs, Reply, Result};
 
-use crate::codec::{Reader, put_number};
+use outboard_lua::codec::{Reader, put_number};
 
 const INVALID: Error = Error::constant("ERR Invalid stream ID specified as stream command argument");
 const TEXT_BYTES_MAX: usize = 127;

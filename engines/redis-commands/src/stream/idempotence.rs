@@ -6,9 +6,9 @@ use xxhash_rust::xxh3::Xxh3Default;
 use super::existing;
 use super::id::Id;
 use super::producers::{DURATIONS_S, Message, Producers, SIZES, Settings};
-use crate::codec::Reader;
 use crate::keyspace::Database;
 use crate::rest::Rest;
+use outboard_lua::codec::Reader;
 
 pub(super) const COMMANDS: &[Command] = commands![xcfgset, xidmprecord];
 

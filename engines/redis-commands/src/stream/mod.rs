@@ -27,11 +27,11 @@ use std::ops::{Range, RangeInclusive};
 
 use outboard_sdk::{Command, Error, Result, concat_commands};
 
-use crate::codec::{Reader, put_number};
 use crate::keyspace::{Collection, Database, Kind, Open, Parts};
 use crate::output::Output;
 use crate::tree::{Deque, End};
 use id::Id;
+use outboard_lua::codec::{Reader, put_number};
 pub(crate) use restore::RestoredStream;
 pub(crate) use transfer::{
     export, import_consumers, import_entries, import_pending, import_producers, needs_redis_8_8,

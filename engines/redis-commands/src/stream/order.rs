@@ -15,9 +15,9 @@ use super::Stream;
 use super::group::Group;
 use super::id::Id;
 use super::pending::{Change, Pending};
-use crate::codec::Reader;
 use crate::keyspace::{Parts, PartsMut};
 use crate::tree::{DequeFinder, Tree};
+use outboard_lua::codec::Reader;
 
 /// A search adds this many keys to an incomplete index, and removes this many obsolete ones at most.
 const STEP_KEYS: usize = 16_384;

@@ -6,9 +6,9 @@ use outboard_sdk::Map;
 
 use super::group::Consumer;
 use super::id::Id;
-use crate::codec::{Reader, put_number};
 use crate::keyspace::Parts;
 use crate::tree::Finder;
+use outboard_lua::codec::{Reader, put_number};
 
 /// The consumer of a released entry. No part has this number, and only `redis/3` has such entries.
 const NOBODY: u64 = 0;

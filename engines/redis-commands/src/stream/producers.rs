@@ -16,9 +16,9 @@ use std::ops::{Range, RangeInclusive};
 use outboard_sdk::Result;
 
 use super::id::Id;
-use crate::codec::{Reader, put_bytes, put_number};
 use crate::keyspace::{Owner, Parts, PartsMut};
 use crate::tree::Tree;
+use outboard_lua::codec::{Reader, put_bytes, put_number};
 
 const PRODUCERS: &[u8] = b"p";
 

@@ -14,10 +14,10 @@ use super::group::{Consumer, Group};
 use super::id::Id;
 use super::pending::{Changes, Names, Pending};
 use super::producers::{DURATIONS_S, Message, Producers, SIZES, Settings};
-use crate::codec::Reader;
 use crate::keyspace::{Collection, Database, Parts, PartsMut};
 use crate::transfer::{Piece, Place, number, optional_number};
 use crate::tree::End;
+use outboard_lua::codec::Reader;
 
 /// Writes the piece that begins at a place, and returns the place of the next one.
 pub(crate) fn export(piece: &mut Piece, body: &mut Reader<'_>, parts: Parts<'_>, place: Place) -> Option<Place> {

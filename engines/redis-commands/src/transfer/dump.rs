@@ -6,9 +6,9 @@ use redis_rdb::{Version, payload, spool_in_memory};
 
 use super::export::fill;
 use super::{Piece, Place, modules};
-use crate::codec::Reader;
 use crate::keyspace::{self, Kind, Parts};
 use crate::stream;
+use outboard_lua::codec::Reader;
 
 pub(super) const COMMANDS: &[Command] = commands![dump];
 

@@ -3,7 +3,6 @@
 use outboard_sdk::{Command, Error, Result, Value, View, command, commands};
 
 use super::{Piece, Place, modules};
-use crate::codec::Reader;
 use crate::hash::{self, Hash};
 use crate::keyspace::{Collection, DATABASES, DatabaseTables, Kind, Parts, Record};
 use crate::list::List;
@@ -13,6 +12,7 @@ use crate::scripts::libraries;
 use crate::set::Set;
 use crate::sorted_set::SortedSet;
 use crate::{long_string, stream};
+use outboard_lua::codec::Reader;
 
 pub(super) const COMMANDS: &[Command] = commands![export];
 

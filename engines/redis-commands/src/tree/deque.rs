@@ -12,8 +12,8 @@ use outboard_sdk::Pair;
 use super::page::{Cell, Entry, INLINE_BYTES_MAX};
 use super::search::nth_start;
 use super::{Target, Tree};
-use crate::codec::{Reader, put_number};
 use crate::keyspace::{Parts, PartsMut};
+use outboard_lua::codec::{Reader, put_number};
 
 const MIDDLE: &[u8] = b"m";
 

@@ -25,11 +25,11 @@ use std::borrow::Cow;
 
 use outboard_sdk::Pair;
 
-use crate::codec::{Reader, put_bytes, put_number};
 use crate::keyspace::{Parts, PartsMut, ReadAhead};
 use balance::Growth;
 pub(crate) use deque::{Deque, End};
 pub(crate) use finder::{DequeFinder, Finder};
+use outboard_lua::codec::{Reader, put_bytes, put_number};
 use page::{Cell, Entry, entries};
 use search::{child_with_key, child_with_rank, nth_start, place_of_key, starts};
 pub(crate) use trim::CopyBudget;

@@ -8,9 +8,9 @@ use std::borrow::Cow;
 use std::cmp::Ordering;
 use std::ops::Range;
 
-use crate::codec::{Reader, put_number};
 use crate::compare::{common_prefix, compare};
 use crate::keyspace::{Parts, PartsMut, ReadAhead};
+use outboard_lua::codec::{Reader, put_number};
 
 /// A key or value above this length, in bytes, has a part of its own.
 pub(super) const INLINE_BYTES_MAX: usize = 256;

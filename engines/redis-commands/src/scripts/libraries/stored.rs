@@ -17,13 +17,13 @@
 
 use outboard_sdk::{ReadAccess, Result, Store, View};
 
-use crate::codec::{Reader, put_bytes, put_number};
 use crate::keyspace::{self, FIRST_SHARED_TABLE};
 use crate::limits;
 use crate::scripts::Inputs;
 use crate::scripts::caller::Caller;
 use crate::scripts::lua::{self, Built, Bytecode, Ending, Entry, Registered, Stamp};
 use crate::scripts::shebang::{self, Flags, NAME_BYTES_MAX};
+use outboard_lua::codec::{Reader, put_bytes, put_number};
 
 pub(crate) const LIBRARIES: u32 = FIRST_SHARED_TABLE + 3;
 const FUNCTIONS: u32 = FIRST_SHARED_TABLE + 4;

@@ -14,7 +14,7 @@ use outboard_sdk::{Error, Result};
 use super::registration::{self, Registered, Registry};
 use super::stamp::CACHED_BYTES_MAX;
 use super::{LIBRARY_CHUNK_NAME, compile_chunk, replies};
-use crate::codec::put_bytes;
+use outboard_lua::codec::put_bytes;
 
 /// Maximum size of all programs of a library, in bytes.
 const PROGRAMS_BYTES_MAX: usize = 16 << 20;

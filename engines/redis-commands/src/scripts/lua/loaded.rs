@@ -18,7 +18,7 @@ use outboard_lua::{Image, Prototype, Strings};
 
 use super::stamp::{CACHED_BYTES_MAX, Digest, Stamp};
 use super::{Bytecode, CHUNK_NAME, LIBRARY_CHUNK_NAME};
-use crate::codec::Reader;
+use outboard_lua::codec::Reader;
 
 /// The cache holds at most this many scripts, with this many bytes of bytecode in all.
 const SCRIPTS_MAX: usize = 64;
