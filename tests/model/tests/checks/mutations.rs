@@ -23,9 +23,7 @@ struct Row {
 
 fn row(mutation: &Mutation) -> Row {
     let start = format!("| `{}` | {} |", mutation.name, mutation.effect);
-    let row = include_str!("../../../../host/docs/internals/mutation-tests.md")
-        .lines()
-        .find_map(|line| line.strip_prefix(&start));
+    let row = include_str!("mutation-tests.md").lines().find_map(|line| line.strip_prefix(&start));
     let row = row.unwrap_or_else(|| panic!("{}: run the mutations again and update mutation-tests.md", mutation.name));
     let [models, tests, scripts, ""] = row.split('|').map(str::trim).collect::<Vec<_>>()[..] else { panic!("{row}") };
     let quoted = |cell: &'static str| cell.split('`').skip(1).step_by(2);
