@@ -9,6 +9,17 @@
 //! | `distant` | the same servers with a slower network and disk | `latency.md`, `distant/` |
 //! | `large` | Kvrocks, with more data than memory | `large-data.md`, `large/` |
 //! | a flag, or none | etcd | `etcd/` |
+//!
+//! An unknown flag prints the flags of a benchmark. These need an explanation:
+//!
+//! - `--outboard` measures a given binary, and each `--against` adds another build.
+//! - `--peers` limits the other servers to `lease`, `valkey`, `kvrocks`, `raft-kv`, `redis`,
+//!   `redis-sync` or the names of builds. An unnamed build is `earlier`; `outboard` selects none.
+//! - `--valkey` also makes `valkey-benchmark` the client, which `redis --kvrocks` requires.
+//! - `--tests set:1,get:16` selects loads and the lengths of their pipelines.
+//! - `--other-seconds` shortens the measurements without a goal, and marks them with †.
+//! - `--requests` runs a number of requests, scaled to each load and server, instead of a time.
+//! - `--publish` writes the results into the manual, under the commit or the name from `--build`.
 
 #[cfg(feature = "etcd")]
 mod baseline;
