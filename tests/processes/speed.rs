@@ -6,7 +6,6 @@
 //!
 //! `SPEED_PROGRAM` names another program to measure.
 
-mod additive;
 mod baseline;
 mod collections;
 mod conversions;

@@ -27,7 +27,7 @@
 //! - An unread lane, a slow snapshot or a large append never delays the control lane, because each
 //!   lane is a stream of its own with a priority and a flow-control window.
 //! - All queued frames are written together, and all received frames are handed over together.
-//!   Batching determines the throughput.
+//!   Batching determines the throughput. That is why requests share a stream.
 //! - Untrusted bytes cause errors, never panics. A peer or client that violates the format loses
 //!   its connection and nothing else.
 //! - No client can use up the memory, the connection slots or the time of a node ([`Limits`]). The

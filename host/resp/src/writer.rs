@@ -60,11 +60,6 @@ impl<'a> Writer<'a> {
         self.out.extend_from_slice(b"\r\n");
     }
 
-    /// Writes the header of a string. `bytes` bytes and a line end must follow.
-    pub fn bulk_head(&mut self, bytes: usize) {
-        self.head(b'$', length(bytes));
-    }
-
     /// Writes the header of a push message with `count` elements, which is an array in RESP2.
     pub fn push(&mut self, count: usize) {
         self.head(if self.protocol == Protocol::Resp3 { b'>' } else { b'*' }, length(count));

@@ -33,7 +33,7 @@
 //! nothing and prints nothing.
 //!
 //! The tests in `tests/` use the engine `chaos` and hand-written components.
-//! `examples/call_cost.rs` measures the speed.
+//! `examples/entry_cost.rs` measures the time that a unit of fuel buys.
 
 mod admit;
 mod applier;

@@ -177,37 +177,3 @@ fn endless_scripts_do_not_stop_the_others_even_if_they_were_cheap_or_are_all_dif
     assert_eq!(client.call(["EVAL", SOMETIMES_ENDLESS, "0"]), Reply::Integer(1), "a script is not banned");
     assert_eq!(cluster.settled().term(), term, "the leader has stayed");
 }
-
-/// Prints the rate of a short script before and beside endless ones, with the default limits.
-#[test]
-#[ignore = "a benchmark"]
-#[allow(clippy::print_stdout, reason = "it prints its figures")]
-fn rate_beside_endless_scripts_manually() {
-    let cluster = engine::cluster(3);
-    let mut client = cluster.redis_client(follower_of(cluster.leader()));
-    (0..200).for_each(|_| drop(client.call(["EVAL", SOMETIMES_ENDLESS, "0"])));
-    run(&mut client, "SET stuck 1");
-    // Returns the calls per second, and the longest one.
-    let mut measure = |seconds: u64| {
-        let (began, mut calls, mut longest) = (std::time::Instant::now(), 0, Duration::ZERO);
-        while began.elapsed().as_secs() < seconds {
-            let call = std::time::Instant::now();
-            calls += u64::from(!client.call(["EVAL", "return redis.call('incr', 'n')", "0"]).is_error());
-            longest = longest.max(call.elapsed());
-        }
-        (calls / seconds, longest)
-    };
-    for (count, are_different) in [(50, false), (500, false), (50, true), (500, true)].repeat(3) {
-        let (alone, _) = measure(3);
-        let script = |number| {
-            format!("{SOMETIMES_ENDLESS}{}", if are_different { format!(" -- {number}") } else { String::new() })
-        };
-        with_endless_scripts(&cluster, count, script, || {
-            let (rate, longest) = measure(12);
-            let share = rate as f64 / alone as f64;
-            println!(
-                "{count} clients, different scripts: {are_different}: {share:.2} of {alone}/s, longest call {longest:.2?}"
-            );
-        });
-    }
-}

@@ -93,8 +93,7 @@ impl Fake {
         Fake { jobs, state }
     }
 
-    /// Stops recording requests, for benchmarks.
-    #[allow(dead_code, reason = "only the example is a benchmark")]
+    /// Stops recording requests, for a test that sends very many.
     pub(crate) fn forgetful(self) -> Fake {
         self.state.keeps_requests.store(false, Ordering::Relaxed);
         self
