@@ -75,7 +75,8 @@ const LAYERED_CRATES: &[&str] =
     &["host/state", "host/replica", "host/node", "host/redis", "host/interchange", "host/cli"];
 
 /// The folders whose files form no cycle of imports, and whose headers list their modules likewise.
-const LAYERED_FOLDERS: [&str; 3] = ["host/replica/src/core", "host/cli/src/commands", "host/redis/src/commands"];
+const LAYERED_FOLDERS: [&str; 4] =
+    ["host/state/src/state_machine", "host/replica/src/core", "host/cli/src/commands", "host/redis/src/commands"];
 
 /// What the code of a folder must not name, outside its tests.
 const NEVER: &[(&str, &str)] = &[
@@ -89,6 +90,25 @@ const NEVER: &[(&str, &str)] = &[
     ("host/cli/src/commands/show", "Client, async, tokio, crate::remote, confirm"),
 ];
 const PRINTING: &str = "crate::output, hint, confirm, eprint, println, indicatif, serde_json";
+
+/// Words that only some files below a folder name, outside their tests.
+const ONLY: &[(&str, &str, &str)] = &[
+    ("host", "HOUSEKEEPING, housekeeping-, +housekeeping, sCAN", "wire/src/adapter.rs"),
+    // Other code gets a decoded command, and does not know its hidden first word.
+    (
+        "host",
+        "Invocation::decode, Context::split, Context::is_word, attach_from(, }.attach(, context.attach(",
+        "cli/src/commands/backup/log.rs, node/src/data_dir/repairs.rs, replica/src/core/handlers/reads.rs, \
+         replica/src/pending/write.rs, state/src/state_machine/commands.rs, wire/",
+    ),
+    ("host", "_LEVEL: u8", "wire/src/command.rs, wire/src/level.rs"),
+    ("host/state/src/state_machine", "StateMachine", "mod.rs"),
+    ("host/state/src/state_machine", "Standby, WriteTrial, Direction", "engines/"),
+    ("host/replica/src/core/handlers", "Server", "admin.rs, members.rs, mod.rs, updates.rs, writes.rs"),
+    ("host/replica/src/core", "WriteQueue, LongWrites", "handlers/writes.rs"),
+    ("host/replica/src/core", "ReadQueue", "handlers/reads.rs"),
+    ("host/replica/src/core", ".forwarded.", "handlers/forwarding.rs, handlers/mod.rs"),
+];
 
 #[test]
 fn a_crate_depends_on_lower_layers_only() {
@@ -132,7 +152,7 @@ fn a_module_uses_only_those_below_it() {
 }
 
 #[test]
-fn the_core_and_the_commands_have_no_cycles_and_keep_methods_with_their_types() {
+fn the_layered_folders_have_no_cycles_and_keep_methods_with_their_types() {
     for folder in LAYERED_FOLDERS {
         let mut left = imports(&root().join(folder));
         while let Some((lowest, _)) = left.iter().find(|(_, used)| !used.iter().any(|it| left.contains_key(it))) {
@@ -160,15 +180,26 @@ fn code_names_nothing_that_it_may_not_touch() {
 }
 
 #[test]
-fn only_the_adapter_knows_the_commands_of_hooks() {
-    let knows =
-        |code: &str| ["HOUSEKEEPING", "housekeeping-", "+housekeeping", "sCAN"].iter().any(|it| code.contains(it));
-    let mut found = Vec::new();
-    for name in documented_layers().concat() {
-        let files = sources(&root().join(&name).join("src")).into_iter().filter(|(_, code)| knows(code));
-        found.extend(files.map(|(path, _)| format!("{name}/src/{}", path.display())));
+fn only_its_owners_name_a_thing() {
+    for (folder, words, owners) in ONLY {
+        let mut files = sources(&root().join(folder));
+        files.retain(|(_, code)| words.split(", ").any(|word| code.contains(word)));
+        let is_below = |path: &PathBuf, owner: &str| path.starts_with(owner);
+        let unused = owners.split(", ").find(|owner| !files.iter().any(|(path, _)| is_below(path, owner)));
+        let other = files.iter().map(|it| &it.0).find(|path| !owners.split(", ").any(|owner| is_below(path, owner)));
+        assert_eq!((other, unused), (None, None), "the files below {folder} that name {words}");
     }
-    assert_eq!(found, ["host/wire/src/adapter.rs"]);
+}
+
+/// `outboard_wire::level` says what each format level does, and other code asks it for a feature.
+#[test]
+fn no_code_compares_a_format_level_with_a_number() {
+    for (path, code) in sources(&root().join("host")) {
+        let has_number =
+            |rest: &str| rest.trim_start_matches(['(', ')', ' ', '<', '>', '=', '!']).starts_with(char::is_numeric);
+        let found = code.split("format_level").skip(1).find(|rest| has_number(rest) && !rest.starts_with(" = "));
+        assert_eq!(found.and_then(|rest| rest.lines().next()), None, "host/{}", path.display());
+    }
 }
 
 /// The files below `src`, each with its code, without tests and comments.

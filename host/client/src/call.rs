@@ -1,5 +1,6 @@
 //! One engine command: its options, sending it, and its reply.
 
+use outboard_wire::invocation::OwnedInvocation;
 use std::future::IntoFuture;
 use std::pin::Pin;
 use std::time::Duration;
@@ -77,9 +78,12 @@ impl<'a> Call<'a> {
     /// Sends the command and returns the reply as the bytes that the engine wrote.
     pub async fn send_raw(mut self) -> Result<Bytes, ClientError> {
         self.client.keep_passwords(&self.arguments).await?;
-        let command = self.context.attach(std::mem::take(&mut self.arguments));
-        let response =
-            if self.context.may_wait { Box::pin(self.wait(command)).await? } else { self.attempt(command).await? };
+        let command = OwnedInvocation::new(self.context, std::mem::take(&mut self.arguments));
+        let response = if self.context.may_wait {
+            Box::pin(self.wait(command)).await?
+        } else {
+            self.attempt(command.encode()).await?
+        };
         expect_response!(response, "a command", Response::Reply(bytes) => bytes)
     }
 
@@ -98,17 +102,17 @@ impl<'a> Call<'a> {
     }
 
     /// Repeats a command at each of its turns, until it is not blocked or its time is up.
-    async fn wait(&self, command: Vec<Bytes>) -> Result<Response, ClientError> {
-        let blocked = match self.attempt(command.clone()).await {
+    async fn wait(&self, command: OwnedInvocation) -> Result<Response, ClientError> {
+        let blocked = match self.attempt(command.clone().encode()).await {
             Ok(Response::Blocked(blocked)) => blocked,
             // A cluster before format level 4 has taken the context for the name. No command can
             // wait there.
             Err(error) if self.context.database == 0 && error.unknown_command().is_some() => {
-                return self.attempt(Context::default().attach(command[1..].to_vec())).await;
+                return self.attempt(OwnedInvocation::from(command.words).encode()).await;
             }
             other => return other,
         };
-        let mut waiting = Waiting::new(self.client.inner.clone(), &command, *blocked);
+        let mut waiting = Waiting::new(self.client.inner.clone(), &command.encode(), *blocked);
         while waiting.next_turn().await? {
             let response = self.attempt(waiting.waiter.retry()).await?;
             let Response::Blocked(blocked) = response else { return Ok(response) };

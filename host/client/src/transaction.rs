@@ -12,7 +12,8 @@ use crate::retry_decision::RetryPolicy;
 use bytes::Bytes;
 use outboard_resp::Reply;
 use outboard_wire::client::{RequestBody, Response, TransactionRequest, UpdateRequest};
-use outboard_wire::context::{Context, words};
+use outboard_wire::context::Context;
+use outboard_wire::invocation::OwnedInvocation;
 
 /// Commands that are executed atomically. The transaction is sent when it is awaited, and returns
 /// one reply for each command.
@@ -23,7 +24,7 @@ use outboard_wire::context::{Context, words};
 #[derive(Debug)]
 pub struct Transaction<'a> {
     client: &'a Client,
-    commands: Vec<Vec<Bytes>>,
+    commands: Vec<OwnedInvocation>,
     database: u8,
     watch: Option<u64>,
     timeout: Duration,
@@ -94,7 +95,7 @@ impl<'a> Transaction<'a> {
 
     /// Like [`Transaction::command`], without copying the arguments.
     pub fn command_bytes(mut self, arguments: Vec<Bytes>) -> Self {
-        self.commands.push(Context { database: self.database, ..Context::default() }.attach(arguments));
+        self.commands.push(OwnedInvocation::new(Context { database: self.database, ..Context::default() }, arguments));
         self
     }
 
@@ -120,10 +121,9 @@ impl<'a> Transaction<'a> {
     /// Sends the transaction. This does the same as awaiting it, but does not box the future.
     pub async fn send(self) -> Result<Vec<Reply>, ClientError> {
         for command in &self.commands {
-            self.client.keep_passwords(words(command)).await?;
+            self.client.keep_passwords(&command.words).await?;
         }
-        let body =
-            RequestBody::Transaction(TransactionRequest { commands: self.commands, watcher: self.watch, id: None });
+        let body = RequestBody::Transaction(TransactionRequest::new(self.commands, self.watch));
         let repeat = self.client.retry_policy(false);
         let response = self.client.inner.call(body, repeat, self.timeout).await?;
         let Response::Replies(replies) = response else { return Err(unexpected_response("a transaction", &response)) };

@@ -4,6 +4,7 @@ use crate::backend::Backend;
 use outboard_wire::client::{CommandRequest, Consistency, RequestBody, Response};
 use outboard_wire::context::Context;
 use outboard_wire::gateway::GatewayRequest;
+use outboard_wire::invocation::OwnedInvocation;
 use outboard_wire::limits::http::STATUS_AGE_MAX;
 use std::sync::Weak;
 use std::time::{Duration, Instant};
@@ -39,9 +40,9 @@ async fn count(backend: &impl Backend) -> Option<Vec<u64>> {
     manifest.commands.iter().find(|command| command.name == DBSIZE && !command.writes)?;
     let ask = |database| {
         let (reply, answer) = oneshot::channel();
-        let arguments = Context { database, ..Context::default() }.attach(vec![DBSIZE.into()]);
+        let command = OwnedInvocation::new(Context { database, ..Context::default() }, vec![DBSIZE.into()]);
         backend.submit(GatewayRequest {
-            body: RequestBody::IncidentalRead(CommandRequest { arguments, consistency: Consistency::Stale, id: None }),
+            body: RequestBody::IncidentalRead(CommandRequest::new(command, Consistency::Stale)),
             timeout_ms: TIMEOUT.as_millis() as u32,
             client: Weak::new(),
             // An error means that the scrape has ended.

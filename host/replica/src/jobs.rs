@@ -3,10 +3,10 @@
 use crate::event::Event;
 use crate::proposer::Proposer;
 use crate::reply::{ClientId, ReplyHandle};
-use bytes::Bytes;
 use outboard_raft::{Entry, Index, LogRequest, Persist, Position, SnapshotMeta};
 use outboard_state::dry_run::DryRun;
 use outboard_wire::changes::{Change, ChangeFilter};
+use outboard_wire::invocation::OwnedInvocation;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
@@ -92,8 +92,8 @@ pub struct DryRunJob {
 
 /// A read that the query worker runs on the tables.
 pub struct Query {
-    /// The command. If it is empty, nothing runs, and the answer is `Done` (`Event::ReadBarrier`).
-    pub arguments: Vec<Bytes>,
+    /// The command. Without words, nothing runs, and the answer is `Done` (`Event::ReadBarrier`).
+    pub command: OwnedInvocation,
     /// The log's time for this read, in milliseconds since 1970. If the node does not know it, this
     /// is `None`, and the time of the last applied entry is used.
     pub time_ms: Option<u64>,

@@ -11,7 +11,7 @@
 //! | module | job |
 //! | --- | --- |
 //! | [`core`] | routes requests, drives Raft, and does the periodic work of a node |
-//! | `pending` | all requests that wait, and their deadlines |
+//! | `pending` | the queues in which requests wait, and their deadlines |
 //! | `node_session` | the session that makes writes of this node's own listeners safe to retry |
 //! | `lifecycle` | stopping, and leaving the cluster |
 //! | `elections` | early elections, if the election timeout is long |

@@ -1,9 +1,9 @@
 //! What travels with a proposed entry until it is applied.
 
 use crate::reply::ReplyHandle;
-use bytes::Bytes;
 use outboard_state::awaited::AwaitedReply;
 use outboard_wire::client::Response;
+use outboard_wire::invocation::Preamble;
 use outboard_wire::limits::SESSION_REPLY_BYTES_MAX;
 
 /// Who waits on this node for the outcome of an entry.
@@ -16,7 +16,7 @@ pub struct Proposer {
     pub(crate) deadline_us: u64,
     pub(crate) maybe_applied: bool,
     pub(crate) awaited: Option<AwaitedReply>,
-    pub(crate) first_word: Option<Bytes>,
+    pub(crate) preamble: Preamble,
 }
 
 impl Proposer {

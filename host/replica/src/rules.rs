@@ -5,7 +5,6 @@ use outboard_wire::access::{AccessCommand, Role};
 use outboard_wire::client::{
     AdminRequest, CommandRequest, LocalRequest, RequestBody, TransactionRequest, UpdateRequest,
 };
-use outboard_wire::context::{name, words};
 use outboard_wire::hooks::Hook;
 use outboard_wire::waiting::{Queues, WaitRequest};
 
@@ -79,11 +78,11 @@ pub(crate) fn rule(body: &RequestBody, component: Option<&Component>) -> Rule {
 }
 
 /// What an engine command requires.
-fn command_rule(command: &CommandRequest, component: Option<&Component>) -> Rule {
-    let spec = component.and_then(|component| component.find(words(&command.arguments)));
-    let retry = if command.id.is_some() { RetryPolicy::Deduplicated } else { RetryPolicy::IfNotDone };
+fn command_rule(request: &CommandRequest, component: Option<&Component>) -> Rule {
+    let spec = component.and_then(|component| component.find(request.command().words));
+    let retry = if request.id.is_some() { RetryPolicy::Deduplicated } else { RetryPolicy::IfNotDone };
     match spec {
-        _ if imports_rows(&command.arguments) => Rule::new(ADMINISTER, "import rows", retry),
+        _ if imports_rows(request.command().name()) => Rule::new(ADMINISTER, "import rows", retry),
         Some(spec) if !spec.writes => Rule::new(READ, "run a command that reads", RetryPolicy::Idempotent),
         Some(_) => Rule::new(WRITE, "run a command that writes", retry),
         // A command that this node does not know may be a write on a node with a newer engine.
@@ -94,15 +93,15 @@ fn command_rule(command: &CommandRequest, component: Option<&Component>) -> Rule
 /// What a transaction requires.
 fn transaction_rule(transaction: &TransactionRequest) -> Rule {
     let retry = if transaction.id.is_some() { RetryPolicy::Deduplicated } else { RetryPolicy::IfNotDone };
-    if transaction.commands.iter().any(|command| imports_rows(command)) {
+    if transaction.commands().any(|command| imports_rows(command.name())) {
         return Rule::new(ADMINISTER, "import rows", retry);
     }
     Rule::new(WRITE, "run transactions", retry)
 }
 
-/// Whether a command writes rows past the rules of the engine.
-fn imports_rows(command: &[impl AsRef<[u8]>]) -> bool {
-    Hook::ImportRows.is_called_by(name(command))
+/// Whether the command with this name writes rows past the rules of the engine.
+fn imports_rows(name: &[u8]) -> bool {
+    Hook::ImportRows.is_called_by(name)
 }
 
 /// What a request that becomes one entry requires.

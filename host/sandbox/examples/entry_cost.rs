@@ -9,6 +9,7 @@
 //! multiplies them by `PRICE_FACTOR`.
 #![allow(clippy::print_stdout, reason = "a program that prints")]
 
+use outboard_wire::invocation::Invocation;
 use std::time::Duration;
 
 use outboard_sandbox::{Applier, Call, Limits, Moment, Sandbox, TransactionOutcome};
@@ -91,7 +92,8 @@ impl Fixture {
         self.index += 1;
         let at = Moment { index: self.index, time_ms: 1_700_000_000_000, seed: self.index };
         let entry: Vec<Vec<&[u8]>> = entry.iter().map(|words| words.iter().map(Vec::as_slice).collect()).collect();
-        let calls: Vec<Call<'_>> = entry.iter().map(|command| Call { at, command }).collect();
+        let calls: Vec<Call<'_>> =
+            entry.iter().map(|command| Call { at, command: Invocation::plain(command) }).collect();
         let began = spent();
         let mut txn = Transaction::new(self.store.view());
         let outcome = self.applier.transaction(&mut txn, &calls).expect("no fault");

@@ -31,9 +31,9 @@ use crate::sandbox::Sandbox;
 use crate::spares::{Spare, Spares};
 use bytes::Bytes;
 use outboard_store::{Change, RangeIter, RecordIter, StoreError, Table, Transaction, View};
-use outboard_wire::context::{Context, words};
 use outboard_wire::engine_log::Source;
 use outboard_wire::entry_limits::{EntryLimits, Limit};
+use outboard_wire::invocation::Invocation;
 use outboard_wire::manifest::CommandSpec;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -70,13 +70,13 @@ pub struct Applier {
     detail: Option<String>,
 }
 
-/// A command, and the context in which it runs.
+/// A command, and the moment at which it runs.
 #[derive(Copy, Clone, Debug)]
 pub struct Call<'a> {
     /// Index, timestamp and random seed for the engine.
     pub at: Moment,
-    /// Name of the command, followed by its arguments. A context word may come first.
-    pub command: &'a [&'a [u8]],
+    /// The command.
+    pub command: Invocation<'a>,
 }
 
 impl Applier {
@@ -200,10 +200,10 @@ impl Applier {
         }
     }
 
-    /// Runs one command. If it returns [`Outcome::Reply`], its writes are in `txn` and have to be
-    /// kept. Otherwise it leaves no writes.
-    pub fn apply(&mut self, txn: &mut Transaction, at: Moment, command: &[&[u8]]) -> Result<Outcome, NodeFault> {
-        Ok(match self.transaction(txn, &[Call { at, command }])? {
+    /// Runs one command in the default context. If it returns [`Outcome::Reply`], its writes are in
+    /// `txn` and have to be kept. Otherwise it leaves no writes.
+    pub fn apply(&mut self, txn: &mut Transaction, at: Moment, words: &[&[u8]]) -> Result<Outcome, NodeFault> {
+        Ok(match self.transaction(txn, &[Call { at, command: Invocation::plain(words) }])? {
             TransactionOutcome::Done(done) => {
                 let Done { reply, blocked, .. } = done.into_iter().next().expect("one command has one reply");
                 blocked.map_or(Outcome::Reply(reply), Outcome::Blocked)
@@ -323,10 +323,10 @@ impl Applier {
         self.fuel_by_command.clear();
         self.places.clear();
         self.places.shrink_to(REUSED_BYTES_MAX / size_of::<Option<usize>>());
-        self.places.extend(calls.iter().map(|call| self.component.place_of(words(call.command))));
+        self.places.extend(calls.iter().map(|call| self.component.place_of(call.command.words)));
         self.reported = Some(Vec::new());
         // Copying a long value uses up the fuel of a warm instance.
-        let is_short = |call: &Call<'_>| call.command.iter().all(|word| word.len() <= 2 * VALUE_BYTES_MAX);
+        let is_short = |call: &Call<'_>| call.command.words.iter().all(|word| word.len() <= 2 * VALUE_BYTES_MAX);
         if let Some(warm) = self.warm.take().filter(|_| calls.iter().all(is_short)) {
             let run = self.run(warm, txn, self.warm_fuel(), calls)?;
             if run.is_conclusive() {
@@ -342,7 +342,7 @@ impl Applier {
                 self.detail.get_or_insert_with(|| failure.short().to_owned());
                 self.messages = Messages::default();
                 if let Some(Call { at, command }) = calls.first() {
-                    self.messages.add(&self.component, (Source::Write, *at, command), failure_line(Failure::Open));
+                    self.messages.add(&self.component, (Source::Write, *at, *command), failure_line(Failure::Open));
                 }
                 Ok(TransactionOutcome::Failed(0, Failure::Open))
             }
@@ -392,7 +392,7 @@ impl Applier {
         instance.begin_entry();
         for (place, call) in calls.iter().enumerate() {
             let changes = txn.changes();
-            let keeps_going = self.component.manifest.can_keep_going() && Context::split(call.command).0.keeps_going;
+            let keeps_going = self.component.manifest.can_keep_going() && call.command.context().keeps_going;
             if keeps_going {
                 txn.set_savepoint();
             }

@@ -12,8 +12,8 @@ use crate::contract::{Contract, HookExports};
 use crate::host::Host;
 use outboard_tables::{Description, TriggerRecords};
 use outboard_wire::command::Conversion;
-use outboard_wire::context::{name, sender};
 use outboard_wire::hooks::Hook;
+use outboard_wire::invocation::Invocation;
 use outboard_wire::manifest::{CommandSpec, KeyPositions, Manifest};
 use outboard_wire::sender::WantedCallers;
 
@@ -179,9 +179,9 @@ impl Component {
     }
 
     /// Whether the engine enforces the limits of a command, if it has any.
-    pub fn honours_sender<A: AsRef<[u8]>>(&self, command: &[A]) -> bool {
-        let limits = sender(command).and_then(|sender| sender.limits);
-        limits.is_none_or(|it| it.unchecked(name(command), self.checks_patterns(), self.checks_rules()).is_none())
+    pub fn honours_sender<A: AsRef<[u8]>>(&self, command: Invocation<'_, A>) -> bool {
+        let limits = command.sender().and_then(|sender| sender.limits);
+        limits.is_none_or(|it| it.unchecked(command.name(), self.checks_patterns(), self.checks_rules()).is_none())
     }
 
     /// Whether the engine can ask who has sent a command.

@@ -9,10 +9,10 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, SystemTime};
 
 use outboard_wire::command::Digest;
-use outboard_wire::context::words;
 use outboard_wire::engine_log::{
     Cursor, KEPT_BYTES_MAX, Level, LogPage, LogRequest, Message, PAGE_BYTES_MAX, Position, Source,
 };
+use outboard_wire::invocation::Invocation;
 
 use crate::component::Component;
 use crate::outcome::{Failure, Moment};
@@ -39,14 +39,14 @@ impl Messages {
     pub(crate) fn add(
         &mut self,
         component: &Component,
-        (source, at, command): (SourceOf, Moment, &[&[u8]]),
+        (source, at, command): (SourceOf, Moment, Invocation<'_>),
         lines: Lines,
     ) {
         for line in lines {
             if self.bytes > ENTRY_BYTES_MAX && line.0 < Level::Error || self.bytes > 2 * ENTRY_BYTES_MAX {
                 continue;
             }
-            let name = component.find_in_engine(words(command)).map(|spec| spec.name.replace('|', " "));
+            let name = component.find_in_engine(command.words).map(|spec| spec.name.replace('|', " "));
             let message = message(component, source(name.unwrap_or_default()), (at.index, at.time_ms), line);
             let fills = (ENTRY_BYTES_MAX + 1).saturating_sub(message.bytes())..=ENTRY_BYTES_MAX;
             let notice = fills.contains(&self.bytes).then(|| Message {

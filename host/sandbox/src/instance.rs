@@ -24,9 +24,10 @@ use bytes::Bytes;
 use outboard_store::{Change, StoreError};
 use outboard_wire::adapter::is_reserved;
 use outboard_wire::command::Conversion;
-use outboard_wire::context::{Context, sender};
+use outboard_wire::context::Context;
 use outboard_wire::engine_log::Level;
 use outboard_wire::hooks::Hook;
+use outboard_wire::invocation::Invocation;
 use outboard_wire::key_stats::KeyStats;
 use outboard_wire::sender::{Sender, SentLimits};
 
@@ -132,7 +133,7 @@ impl Instance {
         tables: Tables,
         fuel: u64,
         at: Moment,
-        command: &[&[u8]],
+        command: Invocation<'_>,
     ) -> (Tables, Result<Outcome, CallError>) {
         self.command(Phase::Apply, self.apply, tables, fuel, at, command)
     }
@@ -143,7 +144,7 @@ impl Instance {
         tables: Tables,
         fuel: u64,
         at: Moment,
-        command: &[&[u8]],
+        command: Invocation<'_>,
     ) -> (Tables, Result<Outcome, CallError>) {
         self.command(Phase::Query, self.query, tables, fuel, at, command)
     }
@@ -277,11 +278,10 @@ impl Instance {
         tables: Tables,
         fuel: u64,
         at: Moment,
-        command: &[&[u8]],
+        command: Invocation<'_>,
     ) -> (Tables, Result<Outcome, CallError>) {
         self.begin(phase, tables, fuel);
-        let sender = sender(command);
-        let (context, command) = Context::split(command);
+        let (sender, context, command) = (command.sender(), command.context(), command.words);
         if u32::from(context.database) >= self.store.data().databases {
             let rejected = Outcome::Rejected("ERR DB index is out of range".to_owned());
             return (std::mem::take(&mut self.store.data_mut().tables), Ok(rejected));
@@ -527,9 +527,9 @@ fn unexplained(error: &wasmtime::Error, refused_memory: bool) -> CallError {
         Some(Trap::Interrupt) => Failure::TimedOut.into(),
         // Rust, C and other languages trap if an allocation fails.
         Some(_) | None if refused_memory => Failure::OutOfMemory.into(),
-        // Wasmtime has no error type for data over the limit of `set_hostcall_fuel`. A test checks
-        // this text.
-        None if error.root_cause().to_string().contains("fuel allocated for hostcalls") => {
+        // Data over the limit of `set_hostcall_fuel`. Wasmtime does not export the type of this error,
+        // so only its name can be compared. A test checks that name.
+        None if format!("{:?}", error.root_cause()) == "HostcallFuelExhausted" => {
             Failure::TooLarge(Part::Replies).into()
         }
         // All kinds of traps are reported in the same way, including a stack overflow. A string or

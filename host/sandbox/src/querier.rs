@@ -11,6 +11,7 @@
 //! engine needs a fresh instance and a call of `open` for each index. The tests are in
 //! `tests/sandbox/queries.rs`.
 
+use outboard_wire::invocation::Invocation;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -134,7 +135,7 @@ impl Querier {
     }
 
     /// Runs one command on `view`. It can use [`Limits::query_timeout`] of processor time.
-    pub fn query(&mut self, view: Arc<dyn View>, at: Moment, command: &[&[u8]]) -> Result<Outcome, NodeFault> {
+    pub fn query(&mut self, view: Arc<dyn View>, at: Moment, command: Invocation<'_>) -> Result<Outcome, NodeFault> {
         self.query_while(view, at, command, || true)
     }
 
@@ -144,7 +145,7 @@ impl Querier {
         &mut self,
         view: Arc<dyn View>,
         at: Moment,
-        command: &[&[u8]],
+        command: Invocation<'_>,
         wanted: impl Fn() -> bool + Clone + Send + Sync + 'static,
     ) -> Result<Outcome, NodeFault> {
         let limit = self.limits.query_timeout;
@@ -166,7 +167,7 @@ impl Querier {
         &mut self,
         view: Arc<dyn View>,
         at: Moment,
-        command: &[&[u8]],
+        command: Invocation<'_>,
         limit: Duration,
     ) -> Result<Option<Outcome>, NodeFault> {
         let cost = || {
@@ -189,7 +190,7 @@ impl Querier {
         &mut self,
         view: Arc<dyn View>,
         at: Moment,
-        command: &[&[u8]],
+        command: Invocation<'_>,
         fuel: u64,
     ) -> Result<Option<Outcome>, NodeFault> {
         match self.run_twice(&view, at, command, || Cost::Fuel(fuel)) {
@@ -206,7 +207,7 @@ impl Querier {
         &mut self,
         view: &Arc<dyn View>,
         at: Moment,
-        command: &[&[u8]],
+        command: Invocation<'_>,
         cost: impl Fn() -> Cost,
     ) -> Result<Outcome, CallError> {
         if let Some(warm) = self.warm_for(view) {
@@ -261,7 +262,7 @@ impl Querier {
         view: &Arc<dyn View>,
         cost: Cost,
         at: Moment,
-        command: &[&[u8]],
+        command: Invocation<'_>,
     ) -> (Result<Outcome, CallError>, bool) {
         let (fuel, is_watched) = match cost {
             Cost::Fuel(fuel) => (fuel, false),

@@ -4,9 +4,9 @@
 use crate::keys::keys;
 use bytes::Bytes;
 use outboard_sandbox::{CommandSpec, Component};
-use outboard_wire::client::{RequestId, Response, TransactionRequest, in_transaction};
-use outboard_wire::context::words;
+use outboard_wire::client::{RequestId, Response, in_transaction};
 use outboard_wire::entry_limits::{EntryLimits, Oversize, RequestLimits};
+use outboard_wire::invocation::{Invocation, OwnedInvocation};
 use outboard_wire::limits::{KEY_BYTES_MAX, VALUE_BYTES_MAX, WATCHER_KEYS_MAX};
 use outboard_wire::passwords::WithPassword;
 use outboard_wire::subscribers::Publish;
@@ -32,21 +32,29 @@ pub fn request_limits(component: &Component, entry: Option<EntryLimits>) -> Requ
 }
 
 /// Whether an engine has a command, and accepts its sender and the length of its arguments.
-pub fn can_run<A: AsRef<[u8]>>(component: &Component, command: &[A]) -> bool {
-    let fits = || command.iter().all(|word| word.as_ref().len() <= VALUE_BYTES_MAX);
-    component.find_in_engine(words(command)).is_some()
+pub fn can_run<A: AsRef<[u8]>>(component: &Component, command: Invocation<'_, A>) -> bool {
+    let fits = || command.lengths().all(|length| length <= VALUE_BYTES_MAX);
+    component.find_in_engine(command.words).is_some()
         && component.honours_sender(command)
         && (component.manifest().long_arguments || fits())
 }
 
-/// Checks one command, in a cluster with these limits. Returns whether it writes.
+/// How an admitted command runs.
+#[derive(Copy, Clone, Eq, PartialEq, Debug)]
+pub enum Access {
+    /// On a view of the tables.
+    Read,
+    /// As an entry of the log.
+    Write,
+}
+
+/// Checks the words of one command, in a cluster with these limits.
 pub fn admit(
     component: &Component,
     limits: Option<EntryLimits>,
     arguments: &[Bytes],
     id: Option<RequestId>,
-) -> Result<bool, NotAdmitted> {
-    let arguments = words(arguments);
+) -> Result<Access, NotAdmitted> {
     let Some(name) = arguments.first() else { return Err(Response::Invalid("the command is empty".into()).into()) };
     within_limits(&request_limits(component, limits), arguments)?;
     let Some(spec) = component.find(arguments) else {
@@ -64,7 +72,7 @@ pub fn admit(
         return Ok(reject_without_id(id, || format!("ERR wrong number of arguments for '{name}' command"))?);
     }
     keys_within_limits(spec, arguments)?;
-    Ok(spec.writes)
+    Ok(if spec.writes { Access::Write } else { Access::Read })
 }
 
 /// Checks all commands of a transaction. The error says which command is wrong. A transaction
@@ -72,9 +80,10 @@ pub fn admit(
 pub fn admit_all(
     component: &Component,
     limits: Option<EntryLimits>,
-    transaction: &TransactionRequest,
+    commands: &[OwnedInvocation],
+    watcher: Option<u64>,
+    id: Option<RequestId>,
 ) -> Result<(), NotAdmitted> {
-    let TransactionRequest { commands, watcher, id } = transaction;
     let request = request_limits(component, limits);
     if commands.is_empty() && watcher.is_none() {
         let text = format!("ERR a transaction has 1 to {} commands, or a watcher to check", request.arguments());
@@ -84,13 +93,13 @@ pub fn admit_all(
         return Err(too_large(&request, Oversize::Commands));
     }
     // An entry also has a length for each argument.
-    let words = commands.iter().map(Vec::len).sum::<usize>();
-    let lengths = limits.map_or(0, |_| words.saturating_sub(request.arguments()));
-    if commands.iter().flatten().map(Bytes::len).sum::<usize>() + lengths > request.command_bytes() {
+    let lengths = || commands.iter().flat_map(|command| command.view().lengths());
+    let length_bytes = limits.map_or(0, |_| lengths().count().saturating_sub(request.arguments()));
+    if lengths().sum::<usize>() + length_bytes > request.command_bytes() {
         return Err(too_large(&request, Oversize::Transaction));
     }
     for (place, command) in commands.iter().enumerate() {
-        admit(component, limits, command, *id).map_err(|mut refusal| {
+        admit(component, limits, &command.words, id).map_err(|mut refusal| {
             if let Response::Rejected(text) = &mut refusal.response {
                 text.push_str(&in_transaction(place));
             }
@@ -116,9 +125,9 @@ pub fn admit_keys(keys: &[Bytes]) -> Result<(), Response> {
 /// A request without a request id is rejected. One with a request id may have been applied earlier,
 /// by another engine. Only its entry's place in the log can show that, so the leader proposes it as
 /// a write.
-fn reject_without_id(id: Option<RequestId>, text: impl FnOnce() -> String) -> Result<bool, Response> {
+fn reject_without_id(id: Option<RequestId>, text: impl FnOnce() -> String) -> Result<Access, Response> {
     let was_never_done = id.is_none_or(|id| id == RequestId::READ_ONLY);
-    if was_never_done { Err(Response::Rejected(text())) } else { Ok(true) }
+    if was_never_done { Err(Response::Rejected(text())) } else { Ok(Access::Write) }
 }
 
 fn within_limits(limits: &RequestLimits, arguments: &[Bytes]) -> Result<(), NotAdmitted> {

@@ -4,9 +4,8 @@
 //! before it proposes a write. The estimates differ between nodes. They influence when a write is
 //! proposed, but never its result.
 
-use bytes::Bytes;
 use outboard_raft::SplitMix64;
-use outboard_wire::context::{name, words};
+use outboard_wire::invocation::{Invocation, OwnedInvocation};
 use outboard_wire::limits::ENTRY_FUEL_MAX;
 use outboard_wire::limits::writes::FUEL_PER_ARGUMENT_BYTE;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -31,14 +30,15 @@ pub enum CostKey {
 
 impl CostKey {
     /// The key of a command.
-    pub fn of<A: AsRef<[u8]>>(command: &[A]) -> CostKey {
-        script(command).map_or_else(|| CostKey::Command(hash(name(command))), |script| CostKey::Script(hash(script)))
+    pub fn of<A: AsRef<[u8]>>(command: Invocation<'_, A>) -> CostKey {
+        script(command.words)
+            .map_or_else(|| CostKey::Command(hash(command.name())), |script| CostKey::Script(hash(script)))
     }
 
     /// The key of a transaction: that of its last script, because a script that may never end
     /// matters most.
-    pub fn of_transaction<A: AsRef<[u8]>>(commands: &[Vec<A>]) -> CostKey {
-        let last = commands.iter().rev().find_map(|command| script(command));
+    pub fn of_transaction(commands: &[OwnedInvocation]) -> CostKey {
+        let last = commands.iter().rev().find_map(|command| script(&command.words));
         last.map_or(CostKey::Command(hash(b"EXEC")), |script| CostKey::Script(hash(script)))
     }
 }
@@ -64,14 +64,14 @@ impl Default for CommandCosts {
 impl CommandCosts {
     /// Records the fuel that a command has used. The estimate rises to a higher value at once, and
     /// falls to a lower one over a few dozen commands.
-    pub fn record(&self, command: &[&[u8]], fuel: u64) {
+    pub fn record(&self, command: Invocation<'_>, fuel: u64) {
         let fuel = fuel.saturating_sub(argument_fuel(command)).max(UNKNOWN + 1);
         // Only the apply thread writes to the slots.
         let learn = |slot: &AtomicU64| {
             let before = slot.load(Ordering::Relaxed);
             slot.store(fuel.max(before - before / 16), Ordering::Relaxed);
         };
-        if let Some(hash) = script(command).map(hash) {
+        if let Some(hash) = script(command.words).map(hash) {
             let [owner, cost] = &self.scripts[slot(hash, SCRIPT_SLOTS)];
             if owner.load(Ordering::Relaxed) == hash {
                 return learn(cost);
@@ -79,14 +79,14 @@ impl CommandCosts {
             cost.store(fuel, Ordering::Relaxed);
             owner.store(hash, Ordering::Relaxed);
         }
-        learn(&self.commands[slot(hash(name(command)), SLOTS)]);
+        learn(&self.commands[slot(hash(command.name()), SLOTS)]);
     }
 
     /// Estimates the fuel that a command will use. A new script counts as much as other new ones.
     /// Returns `None` for a command that was never applied here.
-    pub fn expected(&self, command: &[Bytes]) -> Option<u64> {
-        let of_script = script(command).and_then(|script| self.learned(CostKey::Script(hash(script))));
-        let learned = of_script.or_else(|| self.learned(CostKey::Command(hash(name(command)))))?;
+    pub fn expected<A: AsRef<[u8]>>(&self, command: Invocation<'_, A>) -> Option<u64> {
+        let of_script = script(command.words).and_then(|script| self.learned(CostKey::Script(hash(script))));
+        let learned = of_script.or_else(|| self.learned(CostKey::Command(hash(command.name()))))?;
         Some(learned.saturating_add(argument_fuel(command)).min(ENTRY_FUEL_MAX))
     }
 
@@ -105,10 +105,10 @@ impl CommandCosts {
 
 /// Names a command for an operator, with the SHA of its script or the name of its function, but
 /// without any of its data.
-pub fn title<A: AsRef<[u8]>>(command: &[A]) -> String {
+pub fn title<A: AsRef<[u8]>>(command: Invocation<'_, A>) -> String {
     let shown = |word: &[u8]| word[..word.len().min(TITLE_WORD_BYTES)].escape_ascii().to_string();
-    let name = shown(&name(command).to_ascii_uppercase());
-    match (name.strip_suffix("_RO").unwrap_or(&name), words(command).get(1)) {
+    let name = shown(&command.name().to_ascii_uppercase());
+    match (name.strip_suffix("_RO").unwrap_or(&name), command.words.get(1)) {
         ("EVAL", Some(source)) => format!("{name} {}", sha1_smol::Sha1::from(source).digest()),
         ("EVALSHA" | "FCALL", Some(script)) => format!("{name} {}", shown(script.as_ref())),
         _ => name,
@@ -116,9 +116,9 @@ pub fn title<A: AsRef<[u8]>>(command: &[A]) -> String {
 }
 
 /// The word that tells which Lua code a write runs. Loading a library runs its code.
-fn script<A: AsRef<[u8]>>(command: &[A]) -> Option<&[u8]> {
+fn script<A: AsRef<[u8]>>(words: &[A]) -> Option<&[u8]> {
     let is = |word: &A, wanted: &[u8]| word.as_ref().eq_ignore_ascii_case(wanted);
-    let script = match words(command) {
+    let script = match words {
         [name, script, ..] if is(name, b"EVALSHA") || is(name, b"EVAL") || is(name, b"FCALL") => script,
         [name, verb, .., code] if is(name, b"FUNCTION") && is(verb, b"LOAD") => code,
         [name, verb, payload, ..] if is(name, b"FUNCTION") && is(verb, b"RESTORE") => payload,
@@ -140,8 +140,8 @@ fn slot(hash: u64, slots: usize) -> usize {
     (hash >> 32) as usize % slots
 }
 
-fn argument_fuel<A: AsRef<[u8]>>(command: &[A]) -> u64 {
-    command.iter().map(|argument| argument.as_ref().len() as u64).sum::<u64>() * FUEL_PER_ARGUMENT_BYTE
+fn argument_fuel<A: AsRef<[u8]>>(command: Invocation<'_, A>) -> u64 {
+    command.lengths().sum::<usize>() as u64 * FUEL_PER_ARGUMENT_BYTE
 }
 
 #[cfg(test)]
@@ -151,46 +151,43 @@ mod tests {
     #[test]
     fn the_expected_cost_of_a_command_depends_on_its_recent_costs_and_its_length() {
         let costs = CommandCosts::default();
-        let expected = |words: &[&'static [u8]]| {
-            costs
-                .expected(&words.iter().map(|word| Bytes::from_static(word)).collect::<Vec<Bytes>>())
-                .expect("an estimate")
-        };
-        assert_eq!(costs.expected(&["KEYS".into()]), None, "there is no estimate yet");
-        costs.record(&[b"keys", b"*"], 5_000_000);
+        let expected = |words: &[&[u8]]| costs.expected(Invocation::plain(words)).expect("an estimate");
+        assert_eq!(costs.expected(Invocation::plain(&["KEYS"])), None, "there is no estimate yet");
+        costs.record(Invocation::plain(&[b"keys", b"*"]), 5_000_000);
         assert!((5_000_000..5_001_000).contains(&expected(&[b"KEYS", b"*"])));
-        (0..200).for_each(|_| costs.record(&[b"KEYS", b"*"], 1_000));
+        (0..200).for_each(|_| costs.record(Invocation::plain(&[b"KEYS", b"*"]), 1_000));
         assert!(expected(&[b"KEYS", b"*"]) < 2_000, "the estimate falls");
         let long = vec![b'x'; 1 << 20];
-        costs.record(&[b"SET", b"k", &long], 4_000_000);
+        costs.record(Invocation::plain(&[b"SET", b"k", &long]), 4_000_000);
         assert!(expected(&[b"SET", b"k", b"x"]) < 1_000, "a long value makes only itself expensive");
     }
 
     #[test]
     fn each_script_has_its_own_estimate() {
         let costs = CommandCosts::default();
-        let expected = |sha: &'static str| costs.expected(&["EVALSHA".into(), sha.into()]).expect("an estimate");
-        costs.record(&[b"EVALSHA", b"cheap"], 1_000);
-        costs.record(&[b"evalsha", b"heavy"], 2_000);
-        costs.record(&[b"EVALSHA", b"heavy"], 50_000_000);
+        let expected = |sha: &'static str| costs.expected(Invocation::plain(&["EVALSHA", sha])).expect("an estimate");
+        costs.record(Invocation::plain(&[b"EVALSHA", b"cheap"]), 1_000);
+        costs.record(Invocation::plain(&[b"evalsha", b"heavy"]), 2_000);
+        costs.record(Invocation::plain(&[b"EVALSHA", b"heavy"]), 50_000_000);
         assert!(expected("cheap") < 2_000 && expected("heavy") > 40_000_000);
         assert!(expected("new") < 3_000, "like other scripts at their first run");
-        assert_eq!(costs.learned(CostKey::of(&["EVALSHA", "new"])), None);
+        assert_eq!(costs.learned(CostKey::of(Invocation::plain(&["EVALSHA", "new"]))), None);
     }
 
     #[test]
     fn calling_a_function_and_loading_a_library_count_as_scripts() {
-        let key = |line: &str| CostKey::of(&line.split(' ').collect::<Vec<_>>());
+        let key = |line: &str| CostKey::of(Invocation::plain(&Vec::from_iter(line.split(' '))));
         for line in ["fcall code 0", "FUNCTION LOAD code", "function load replace code", "FUNCTION RESTORE code FLUSH"]
         {
             assert_eq!(key(line), CostKey::Script(hash(b"code")), "{line}");
         }
         assert_eq!(key("FUNCTION DELETE code"), CostKey::Command(hash(b"FUNCTION")));
-        assert_eq!(title(&["fcall", "order", "1", "secret"]), "FCALL order");
+        assert_eq!(title(Invocation::plain(&["fcall", "order", "1", "secret"])), "FCALL order");
     }
 
     #[test]
     fn a_title_has_the_sha_of_a_script_and_no_data() {
+        let title = |words: &[&str]| title(Invocation::plain(words));
         assert_eq!(title(&["eval", "return 1", "1", "secret"]), "EVAL e0e1f9fabfc9d4800c877a703b823ac0578ff8db");
         assert_eq!(title(&["EVALSHA_RO", "ab\n", "0"]), "EVALSHA_RO ab\\n");
         assert_eq!(title(&["del", "secret"]), "DEL");

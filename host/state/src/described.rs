@@ -4,7 +4,7 @@
 //! The description is a record of the generation, so snapshots and backups have it. It is written
 //! at each switch, and always read together with the description of the active engine.
 
-use crate::control::ActiveEngine;
+use crate::control::{ActiveEngine, ChangeRefusal};
 use outboard_sandbox::TableMap;
 use outboard_store::{StoreError, Table, Transaction};
 use outboard_tables::{DESCRIPTION_BYTES_MAX, Description, Extension, Plan, Route, Stock, Upgrade, first_of, range_of};
@@ -72,7 +72,7 @@ pub fn plan(
     Running { active, manifest, tables, generation }: Running<'_>,
     (to, new): (&EngineRecord, &Description),
     converts: bool,
-) -> Result<Result<(Plan, ChangeTables), String>, StoreError> {
+) -> Result<Result<(Plan, ChangeTables), ChangeRefusal>, StoreError> {
     let kept = kept(txn, generation, tables)?;
     let conversion = active.engine.on(active.layouts.clone()).conversion_to(&to.on(BTreeSet::new()));
     let route = if converts { route(&conversion, [new, tables]) } else { Route::Automatic };
@@ -107,9 +107,7 @@ pub fn plan(
         range: only_part.filter(|first| *first != 0),
     };
     if plan.new.to_string().len() > KEPT_BYTES_MAX || tables.old.len() > KEPT_BYTES_MAX + DESCRIPTION_BYTES_MAX {
-        return Ok(Err(format!(
-            "the cluster would have to keep a description of more than {KEPT_BYTES_MAX} bytes; declare fewer tables"
-        )));
+        return Ok(Err(ChangeRefusal::LongDescription { bytes_max: KEPT_BYTES_MAX }));
     }
     Ok(Ok((plan, tables)))
 }

@@ -5,21 +5,20 @@ use crate::admission::can_run;
 use crate::command_costs::title;
 use crate::fallback;
 use crate::state_machine::Published;
-use bytes::Bytes;
 use outboard_raft::SplitMix64;
 use outboard_sandbox::{Applier, Call, Failure, Moment, NodeFault, Sandbox, TransactionOutcome};
 use outboard_store::Transaction;
 use outboard_wire::client::in_transaction;
 use outboard_wire::command::Exceeded;
-use outboard_wire::context::words;
 use outboard_wire::entry_limits::Limit;
+use outboard_wire::invocation::OwnedInvocation;
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 
 /// A write to try.
 pub struct DryRun {
     /// Its commands.
-    pub commands: Vec<Vec<Bytes>>,
+    pub commands: Vec<OwnedInvocation>,
     /// Whether they are a transaction.
     pub is_transaction: bool,
     /// The log's time, in milliseconds since 1970.
@@ -68,14 +67,12 @@ impl DryRunner {
         let index = published.state.position.index.0 + 1;
         let time_ms = write.time_ms.max(published.state.time_ms);
         // The node runs PUBLISH itself if the engine does not.
-        let commands = write.commands.iter().enumerate();
-        let (places, commands): (Vec<usize>, Vec<Vec<&[u8]>>) = commands
-            .filter(|(_, command)| component.find_for_leader(words(command)).is_some())
-            .map(|(place, command)| (place, command.iter().map(|word| &word[..]).collect()))
-            .unzip();
         let at = |place: usize| Moment { index, time_ms, seed: SplitMix64::mix(index ^ place as u64) };
-        let calls: Vec<Call<'_>> =
-            places.iter().zip(&commands).map(|(place, it)| Call { at: at(*place), command: it }).collect();
+        let mut slices = vec![Vec::new(); write.commands.len()];
+        let (places, calls): (Vec<usize>, Vec<Call<'_>>) = (write.commands.iter().zip(&mut slices).enumerate())
+            .filter(|(_, (command, _))| component.find_for_leader(&command.words).is_some())
+            .map(|(place, (it, slices))| (place, Call { at: at(place), command: it.view().as_slices(slices) }))
+            .unzip();
         let attempt = |applier: &mut Applier| {
             applier.set_limits(Some(write.fuel.map_or(limits, |fuel| limits.with(Limit::Fuel, fuel))));
             applier.cancel_on(write.cancel.clone());
@@ -105,6 +102,6 @@ impl DryRunner {
         }
         let location = if write.is_transaction { in_transaction(places[place]) } else { String::new() };
         let error = failure.error(Some(limits)) + &location;
-        Ok(Verdict::Exceeded(Exceeded { limit, command: title(&commands[place]), error }))
+        Ok(Verdict::Exceeded(Exceeded { limit, command: title(calls[place].command), error }))
     }
 }

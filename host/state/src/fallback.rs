@@ -3,13 +3,13 @@
 //! for. An error may merely mean that it lacks a command, an argument or an option.
 
 use outboard_sandbox::{CommandSpec, Component, Outcome, TransactionOutcome};
-use outboard_wire::context::name;
+use outboard_wire::invocation::Invocation;
 use outboard_wire::manifest::runs_script;
 
 /// Whether a command means the same to both engines. A script can call any command and hide its
 /// error, so the old engine has to have them all.
-pub fn is_understood(old: &Component, new: &Component, command: &[&[u8]]) -> bool {
-    !runs_script(name(command)) || new.manifest().listed_commands().all(|spec| accepts_all_calls(old, spec))
+pub fn is_understood(old: &Component, new: &Component, command: Invocation<'_>) -> bool {
+    !runs_script(command.name()) || new.manifest().listed_commands().all(|spec| accepts_all_calls(old, spec))
 }
 
 /// Whether an engine has a command of another one, and takes the same numbers of arguments.

@@ -54,7 +54,7 @@ impl Steps {
     #[inline]
     pub(crate) fn begin(calls: &[Call<'_>], txn: &mut Transaction) -> Option<Vec<u8>> {
         let [call] = calls else { return None };
-        work(call.command).inspect(|_| txn.begin_hashing_reads())
+        work(call.command.words).filter(|_| !call.command.has_context()).inspect(|_| txn.begin_hashing_reads())
     }
 
     /// Records a step whose writes are still those of the current command of `txn`.

@@ -11,8 +11,9 @@ use std::sync::Arc;
 use bytes::Bytes;
 use outboard_sandbox::{Applier, Call, Component, Moment, NodeFault, Outcome, Querier, Sandbox, TransactionOutcome};
 use outboard_store::{MemoryStore, Store, Transaction};
-use outboard_wire::client::{Response, TransactionRequest};
+use outboard_wire::client::Response;
 use outboard_wire::entry_limits::EntryLimits;
+use outboard_wire::invocation::{Invocation, OwnedInvocation};
 
 use crate::admission::{self, NotAdmitted};
 use crate::inspect::{AdmittedEngine, FIRST_GENERATION};
@@ -92,19 +93,24 @@ impl Rehearsal {
         self.limits
     }
 
-    /// Checks a command as a leader does. The error is the client's.
-    pub fn admit(&self, command: &[Bytes]) -> Result<(), String> {
-        admission::admit(&self.component, self.limits, command, None).map(drop).map_err(refusal)
+    /// Checks the words of a command as a leader does. The error is the client's.
+    pub fn admit(&self, words: &[Bytes]) -> Result<(), String> {
+        admission::admit(&self.component, self.limits, words, None).map(drop).map_err(|refusal| self.error(refusal))
     }
 
     /// The same for the commands of a transaction.
-    pub fn admit_all(&self, commands: Vec<Vec<Bytes>>) -> Result<(), String> {
-        admission::admit_all(&self.component, self.limits, &TransactionRequest { commands, watcher: None, id: None })
-            .map_err(refusal)
+    pub fn admit_all(&self, commands: &[OwnedInvocation]) -> Result<(), String> {
+        admission::admit_all(&self.component, self.limits, commands, None, None).map_err(|refusal| self.error(refusal))
+    }
+
+    /// The error of a client, without the advice for an admin.
+    fn error(&self, NotAdmitted { response, oversize }: NotAdmitted) -> String {
+        let (Response::Rejected(text) | Response::Invalid(text)) = response else { return format!("{response:?}") };
+        oversize.map_or(text, |oversize| admission::request_limits(&self.component, self.limits).excess(oversize))
     }
 
     /// Runs a command that reads.
-    pub fn read(&mut self, at: Moment, command: &[&[u8]]) -> Result<Run<Outcome>, NodeFault> {
+    pub fn read(&mut self, at: Moment, command: Invocation<'_>) -> Result<Run<Outcome>, NodeFault> {
         let view = self.store.view();
         let mut fresh = Querier::new(&self.sandbox, self.component.clone(), FIRST_GENERATION).with_limits(self.limits);
         let (outcome, log, trap) = self.recorder.record(|| fresh.query(view.clone(), at, command));
@@ -152,10 +158,4 @@ fn other_write<T>(one: &Transaction, other: &Transaction) -> Option<Difference<T
     let mut pairs = std::iter::repeat_with(|| [one.next(), other.next()]).take_while(|pair| *pair != [None, None]);
     let (table, key, _) = pairs.find(|[one, other]| one != other)?.into_iter().flatten().min()?;
     Some(Difference::Record { table: table.number(), key: key.to_vec() })
-}
-
-/// The error of a client, without the advice for an admin.
-fn refusal(NotAdmitted { response, oversize }: NotAdmitted) -> String {
-    let (Response::Rejected(text) | Response::Invalid(text)) = response else { return format!("{response:?}") };
-    text.split_once("; ").filter(|_| oversize.is_some()).map_or(text.as_str(), |(what, _)| what).to_owned()
 }

@@ -7,7 +7,7 @@
 use outboard_raft::SplitMix64;
 use outboard_sandbox::Component;
 use outboard_wire::adapter::is_spelled_as_incidental;
-use outboard_wire::context::{name, words};
+use outboard_wire::invocation::Invocation;
 use std::sync::OnceLock;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 
@@ -70,14 +70,14 @@ impl Usage {
 
     /// Records a read, unless the engine does not have the command, or an earlier release has marked
     /// it as incidental.
-    pub fn record(&self, component: &Component, command: &[&[u8]], time_ms: u64) {
+    pub fn record(&self, component: &Component, command: Invocation<'_>, time_ms: u64) {
         if let Some(name) = recorded_name(component, command) {
             self.record_name(name, time_ms);
         }
     }
 
     /// Like [`Usage::record`], but does nothing and returns false if the call would have to be saved.
-    pub fn try_record(&self, component: &Component, command: &[&[u8]], time_ms: u64) -> bool {
+    pub fn try_record(&self, component: &Component, command: Invocation<'_>, time_ms: u64) -> bool {
         recorded_name(component, command).is_none_or(|name| self.try_record_name(name, time_ms))
     }
 
@@ -129,8 +129,8 @@ impl Usage {
     }
 }
 
-fn recorded_name<'a>(component: &'a Component, command: &[&[u8]]) -> Option<&'a str> {
-    let spec = component.find_in_engine(words(command)).filter(|_| !is_spelled_as_incidental(name(command)))?;
+fn recorded_name<'a>(component: &'a Component, command: Invocation<'_>) -> Option<&'a str> {
+    let spec = component.find_in_engine(command.words).filter(|_| !is_spelled_as_incidental(command.name()))?;
     Some(&spec.name)
 }
 

@@ -193,7 +193,7 @@ fn named<T: Copy>(names: &[(T, &str)], word: &[u8]) -> Option<T> {
 /// Marks a command as a [`crate::client::RequestBody::IncidentalRead`] for a node that lacks this
 /// request. Its name then begins with one small letter and continues in capitals: `sCAN`.
 pub fn spell_as_incidental(command: &mut [Bytes]) {
-    if let Some(name) = command.get_mut(usize::from(crate::context::has_context(command))) {
+    if let Some(name) = command.get_mut(usize::from(crate::invocation::Invocation::decode(command).has_context())) {
         let mut spelled = name.to_ascii_uppercase();
         spelled.iter_mut().take(1).for_each(u8::make_ascii_lowercase);
         *name = spelled.into();

@@ -14,6 +14,7 @@ use crate::engine_log::{LogPage, LogRequest};
 use crate::entry_limits::{Limit, LimitsReport};
 use crate::health::MemberFault;
 use crate::housekeeping::HousekeepingFault;
+use crate::invocation::{Invocation, OwnedInvocation};
 use crate::manifest::ModuleSpec;
 use crate::redis_users::{AclCommand, RedisUsers, UserChange};
 use crate::report::{NodeReport, ReportRequest};
@@ -602,7 +603,31 @@ impl RequestBody {
     }
 }
 
+impl CommandRequest {
+    /// A request without an id.
+    #[inline]
+    pub fn new(command: OwnedInvocation, consistency: Consistency) -> CommandRequest {
+        CommandRequest { arguments: command.encode(), consistency, id: None }
+    }
+
+    /// The command.
+    #[inline]
+    pub fn command(&self) -> Invocation<'_, Bytes> {
+        Invocation::decode(&self.arguments)
+    }
+}
+
 impl TransactionRequest {
+    /// A request without an id.
+    pub fn new(commands: Vec<OwnedInvocation>, watcher: Option<u64>) -> TransactionRequest {
+        TransactionRequest { commands: commands.into_iter().map(OwnedInvocation::encode).collect(), watcher, id: None }
+    }
+
+    /// The commands, in order.
+    pub fn commands(&self) -> impl Iterator<Item = Invocation<'_, Bytes>> {
+        self.commands.iter().map(|command| Invocation::decode(command))
+    }
+
     /// Returns the memory that the arguments of all commands occupy, in bytes.
     pub fn argument_bytes(&self) -> usize {
         self.commands.iter().map(|command| argument_bytes(command)).sum()

@@ -2,6 +2,7 @@
 
 use crate::codec::{Blob, CodecError};
 use crate::command::{Command, TimestampedCommand, number};
+use crate::context::Context;
 use crate::level::Feature;
 
 impl<'a> TimestampedCommand<'a> {
@@ -21,6 +22,14 @@ impl<'a> TimestampedCommand<'a> {
             }
         }
         TimestampedCommand::decode(payload)
+    }
+
+    /// The word after the name in an entry with a [`Command::Engine`], which is usually a key.
+    #[inline]
+    pub fn first_argument(payload: &'a [u8]) -> Option<&'a [u8]> {
+        let mut words = TimestampedCommand::engine_arguments(payload);
+        let has_context = Context::is_word(words.next()?.0);
+        words.nth(usize::from(has_context)).map(|word| word.0)
     }
 
     /// The arguments of an entry with a [`Command::Engine`], as far as they are intact. Other

@@ -6,9 +6,14 @@
 //! an unknown command unless it has format level 4 or an engine of contract 0.3.
 //!
 //! The word can continue with a [`Sender`]. Only an engine that enforces its limits runs the command.
+//! [`crate::invocation`] has the decoded form of such a command.
 
+use crate::invocation::Invocation;
 use crate::sender::{Caller, Sender};
 use bytes::Bytes;
+
+#[allow(deprecated, reason = "released programs may use them")]
+pub use crate::deprecated::{has_context, name, sender, set_caller, without_caller, words};
 
 /// What a client has chosen for a command. `wit/engine.wit` explains the fields. The default needs
 /// no context word.
@@ -29,7 +34,7 @@ pub struct Context {
 const FLAGS: usize = 16;
 
 /// Size of a context word without a sender, in bytes.
-const START_BYTES: usize = 3;
+pub(crate) const START_BYTES: usize = 3;
 
 /// The sender of the most common word, and that word in database 0 without flags. It is a client
 /// without a login, in a cluster that has never stored a user.
@@ -52,21 +57,28 @@ static WORDS: [[u8; DEFAULT_WORD.len()]; 256 * FLAGS] = {
 impl Context {
     /// Separates a command into its context and its name with the arguments.
     pub fn split<A: AsRef<[u8]>>(command: &[A]) -> (Context, &[A]) {
-        match command.first().map(AsRef::as_ref) {
-            Some(&[0, flags, database, ref sender @ ..])
-                if usize::from(flags) < FLAGS && Sender::can_decode(sender) =>
-            {
-                let [is_resp2, keeps_going, may_wait, has_waited] = [1, 2, 4, 8].map(|flag| flags & flag != 0);
-                (Context { database, is_resp2, keeps_going, may_wait, has_waited }, &command[1..])
-            }
-            Some(_) | None => (Context::default(), command),
-        }
+        let command = Invocation::decode(command);
+        (command.context(), command.words)
+    }
+
+    /// Whether the first word of a command is a context word.
+    #[inline]
+    pub(crate) fn is_word(word: &[u8]) -> bool {
+        matches!(word, [0, flags, _, sender @ ..] if usize::from(*flags) < FLAGS && Sender::can_decode(sender))
+    }
+
+    /// Reads a context word. An empty one has the default.
+    #[inline]
+    pub(crate) fn of_word(word: &[u8]) -> Context {
+        let &[_, flags, database, ..] = word else { return Context::default() };
+        let [is_resp2, keeps_going, may_wait, has_waited] = [1, 2, 4, 8].map(|flag| flags & flag != 0);
+        Context { database, is_resp2, keeps_going, may_wait, has_waited }
     }
 
     /// Returns a command that has no context word yet, with this context.
     pub fn attach(self, mut command: Vec<Bytes>) -> Vec<Bytes> {
         // A name that looks like a context word must stay a name.
-        if self != Context::default() || has_context(&command) {
+        if self != Context::default() || Invocation::decode(&command).has_context() {
             command.insert(0, Bytes::from_static(&self.default_word()[..START_BYTES]));
         }
         command
@@ -98,58 +110,6 @@ impl Context {
         let flags = flags.into_iter().fold(0, |flags, flag| 2 * flags + usize::from(flag));
         &WORDS[usize::from(self.database) * FLAGS + flags]
     }
-}
-
-/// The sender in the context word of a command, if the word continues after its context.
-#[inline]
-pub fn sender<A: AsRef<[u8]>>(command: &[A]) -> Option<Sender<'_>> {
-    match command.first()?.as_ref() {
-        word @ [0, _, _, _, ..] if has_context(command) => Some(Sender::decode(&word[START_BYTES..])),
-        _ => None,
-    }
-}
-
-/// Gives a command this caller in place of any that it has. Returns whether that has changed it.
-#[inline]
-pub fn set_caller(command: &mut Vec<Bytes>, caller: Option<Caller<'_>>) -> bool {
-    let old = sender(command).unwrap_or_default();
-    if old.caller == caller {
-        return false;
-    }
-    let word = Context::split(command).0.word(Sender { caller, ..old });
-    if has_context(command) {
-        command[0] = word;
-    } else {
-        command.insert(0, word);
-    }
-    true
-}
-
-/// Splits a command into the context word that it needs without its caller, and the other words.
-#[inline]
-pub fn without_caller<A: AsRef<[u8]>>(command: &[A]) -> (Option<&[u8]>, &[A]) {
-    let words = words(command);
-    if words.len() == command.len() {
-        return (None, command);
-    }
-    let word = command[0].as_ref();
-    let word = &word[..START_BYTES + Sender::bytes_before_caller(&word[START_BYTES..])];
-    ((word != [0; START_BYTES] || has_context(words)).then_some(word), words)
-}
-
-/// The name and the arguments of a command that may begin with a context word.
-pub fn words<A: AsRef<[u8]>>(command: &[A]) -> &[A] {
-    Context::split(command).1
-}
-
-/// The name of a command that may begin with a context word; empty if it has none.
-pub fn name<A: AsRef<[u8]>>(command: &[A]) -> &[u8] {
-    words(command).first().map_or(&[], AsRef::as_ref)
-}
-
-/// Whether a command begins with a context word.
-pub fn has_context<A: AsRef<[u8]>>(command: &[A]) -> bool {
-    words(command).len() < command.len()
 }
 
 #[cfg(test)]
@@ -187,39 +147,8 @@ mod tests {
         ] {
             let command = context.attach_from(from, get());
             assert_eq!(command[0], word);
-            assert_eq!((Context::split(&command), sender(&command)), ((context, &get()[..]), Some(from)));
-            assert_eq!(sender(&Context::default().attach(command)), None, "such a name stays a name");
+            let decoded = Invocation::decode(&command);
+            assert_eq!((decoded.context(), decoded.words, decoded.sender()), (context, &get()[..], Some(from)));
         }
-    }
-
-    #[test]
-    fn a_caller_is_replaced_or_left_out_and_all_else_stays() {
-        let limited = Sender { limits: Some(SentLimits::Whole(b"~a* -@all")), caller: None };
-        let resp2 = Context { is_resp2: true, ..Context::default() };
-        let claim = Some(Caller::User(b"root"));
-        for (context, from) in [(Context::default(), Sender::default()), (resp2, Sender::default()), (resp2, limited)] {
-            for words in [vec![Bytes::from("GET")], vec![Bytes::from_static(b"\0\0\0\0uroot"), "GET".into()]] {
-                let anonymous = context.attach_from(from, words.clone());
-                let real = Sender { caller: Some(Caller::Client(b"ana")), ..from };
-                for mut command in
-                    [anonymous.clone(), context.attach_from(Sender { caller: claim, ..from }, words.clone())]
-                {
-                    assert!(set_caller(&mut command, real.caller) && !set_caller(&mut command, real.caller));
-                    assert_eq!(command, context.attach_from(real, words.clone()));
-                    let (word, rest) = without_caller(&command);
-                    assert!(
-                        word.into_iter()
-                            .chain(rest.iter().map(|word| &word[..]))
-                            .eq(anonymous.iter().map(|word| &word[..]))
-                    );
-                }
-            }
-        }
-    }
-
-    #[test]
-    fn a_name_that_looks_like_a_context_word_selects_nothing() {
-        let command = Context::default().attach(vec![Bytes::from_static(&[0, 0, 3]), Bytes::from("FLUSHDB")]);
-        assert_eq!((Context::split(&command).0, name(&command)), (Context::default(), &[0, 0, 3][..]));
     }
 }

@@ -310,24 +310,28 @@ impl RequestLimits {
         self.entry.unwrap_or(EntryLimits::FIXED).size(Limit::Command)
     }
 
+    /// The error for the client, without the way out.
+    pub fn excess(&self, oversize: Oversize) -> String {
+        match oversize {
+            Oversize::Value => format!("ERR a value is longer than {} bytes", self.value_bytes()),
+            Oversize::Arguments => format!("ERR a command has at most {} arguments", self.arguments()),
+            Oversize::Command => format!("ERR a command is longer than {} bytes", self.command_bytes()),
+            Oversize::Commands => format!("ERR a transaction has at most {} commands", self.arguments()),
+            Oversize::Transaction => format!("ERR a transaction is longer than {} bytes", self.command_bytes()),
+        }
+    }
+
     /// The error for the client.
     pub fn refusal(&self, oversize: Oversize) -> String {
-        let what = match oversize {
-            Oversize::Value => format!("a value is longer than {} bytes", self.value_bytes()),
-            Oversize::Arguments => format!("a command has at most {} arguments", self.arguments()),
-            Oversize::Command => format!("a command is longer than {} bytes", self.command_bytes()),
-            Oversize::Commands => format!("a transaction has at most {} commands", self.arguments()),
-            Oversize::Transaction => format!("a transaction is longer than {} bytes", self.command_bytes()),
-        };
         let way_out = match (self.entry, oversize.limit()) {
-            (None, _) => return format!("ERR {what}"),
+            (None, _) => return self.excess(oversize),
             (Some(limits), Some(limit)) => limit.explain(limits.get(limit)),
             (Some(_), None) if self.long_arguments => "this limit is fixed, so divide the value".to_owned(),
             (Some(_), None) => "the running engine takes no more; `outboard engine upgrade redis` installs one \
                                 that takes 16 MiB, as do extensions that are built on it"
                 .to_owned(),
         };
-        format!("ERR {what}; {way_out}")
+        format!("{}; {way_out}", self.excess(oversize))
     }
 }
 

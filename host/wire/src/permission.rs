@@ -8,6 +8,7 @@
 use crate::adapter::is_reserved;
 use crate::context::Context;
 use crate::hooks::Hook;
+use crate::invocation::Preamble;
 use crate::manifest::{CommandSpec, Manifest, runs_script};
 use crate::sender::{Caller, Login, Sender, SentLimits};
 use crate::subscribers::SHARD_PREFIX;
@@ -191,14 +192,30 @@ pub fn with_refusal(text: Option<&str>, refusal: Option<&[u8]>) -> Option<Vec<u8
     }
 }
 
-/// Returns the context word of a user's command. `text` has its limits, if there are any.
-pub fn word(context: Context, login: Login<'_>, text: Option<&[u8]>, is_enforced: bool) -> Bytes {
+/// Returns the preamble of a user's command. `text` has its limits, if there are any.
+pub fn preamble(context: Context, login: Login<'_>, text: Option<&[u8]>, is_enforced: bool) -> Preamble {
     let login = Login { limits: text.filter(|_| !is_enforced), ..login }.encode();
     let limits = text.filter(|_| is_enforced).map(SentLimits::Whole);
-    context.word(Sender { limits, caller: Some(Caller::Login(&login)) })
+    Preamble::new(context, Sender { limits, caller: Some(Caller::Login(&login)) })
 }
 
 impl Denied {
+    /// Decodes the error of an engine that has denied a user something, and whether a script has met it.
+    /// The contract carries only the text of an error, so these are the forms that Redis defines.
+    pub fn of_engine(error: &str) -> Option<(Denied, bool)> {
+        let in_script = error.starts_with("ERR ACL failure in script");
+        if !in_script && !error.starts_with("NOPERM ") {
+            return None;
+        }
+        let named = error.split_once("to run the '").or(error.split_once("NOPERM '"));
+        let (lack, object) = match named.and_then(|(_, rest)| rest.split_once('\'')) {
+            Some((command, _)) => (Lack::Command, command),
+            None if error.contains("a channel") => (Lack::Channel, ""),
+            None => (Lack::Key, ""),
+        };
+        Some((Denied { lack, object: object.to_owned().into(), error: error.to_owned() }, in_script))
+    }
+
     /// Denies a command. `more` continues the error.
     pub fn command(user: &str, command: &str, more: &str) -> Box<Denied> {
         let command = command.to_ascii_lowercase();

@@ -96,7 +96,7 @@ pub struct Publish<'a> {
 }
 
 impl<'a> Publish<'a> {
-    /// Parses a command without its context word. `None` if it is another command.
+    /// Parses the words of a command. `None` if it is another command.
     #[inline]
     pub fn of<A: AsRef<[u8]>>(words: &'a [A]) -> Option<Publish<'a>> {
         let [name, channel, text, rest @ ..] = words else { return None };

@@ -17,6 +17,7 @@ pub use edit::{EDIT_BYTES, EDIT_TIMERS_MAX, NewTimer, TimerEdit, TimerId};
 crate::deprecated::level!(EDIT_LEVEL = TimerEdits);
 
 use crate::hooks::Hook;
+use crate::packed::{pack, unpack};
 
 /// The table of timers, by the number that an engine gives it. See [`table_of`].
 pub const TABLE: u32 = 999_999_950;
@@ -113,29 +114,31 @@ impl Timer {
         let (counts, rest) = value.split_at_checked(16)?;
         let [database, failures] = numbers(counts)?.map(|number| u32::try_from(number).ok());
         let mut parts = unpack(rest)?.into_iter();
-        let name = match &parts.next()?[..] {
+        let name = match parts.next()? {
             [] => None,
-            key @ [NAME, _, _, _, _, words @ ..] if key.len() <= NAME_BYTES_MAX => Some(unpack(words)?),
+            key @ [NAME, _, _, _, _, words @ ..] if key.len() <= NAME_BYTES_MAX => {
+                Some(unpack(words)?.into_iter().map(Vec::from).collect())
+            }
             _ => return None,
         };
-        let reason = String::from_utf8(parts.next()?).ok()?;
-        let words = parts.collect();
+        let reason = String::from_utf8(parts.next()?.to_vec()).ok()?;
+        let words = parts.map(Vec::from).collect();
         Some(Timer { at_ms, sequence: 0, database: database?, failures: failures?, name, reason, words })
     }
 
     /// The value of its record.
     pub fn encode(&self) -> Vec<u8> {
         let mut value = [self.database, self.failures].map(|number| u64::from(number).to_be_bytes()).concat();
-        pack(&mut value, &self.name_key().unwrap_or_default());
-        pack(&mut value, self.reason.as_bytes());
-        self.words.iter().for_each(|word| pack(&mut value, word));
+        pack(&self.name_key().unwrap_or_default(), &mut value);
+        pack(self.reason.as_bytes(), &mut value);
+        self.words.iter().for_each(|word| pack(word, &mut value));
         value
     }
 
     /// The key of the record that finds it by its name.
     pub fn name_key(&self) -> Option<Vec<u8>> {
         let (words, mut key) = (self.name.as_ref()?, [&[NAME][..], &self.database.to_be_bytes()].concat());
-        words.iter().for_each(|word| pack(&mut key, word));
+        words.iter().for_each(|word| pack(word, &mut key));
         Some(key)
     }
 
@@ -182,20 +185,4 @@ fn unwrap<'a>(wrapper: &str, words: &'a [Vec<u8>]) -> (Option<&'a [u8]>, &'a [Ve
 fn numbers<const N: usize>(bytes: &[u8]) -> Option<[u64; N]> {
     let (chunks, []) = bytes.as_chunks() else { return None };
     Some(<[[u8; 8]; N]>::try_from(chunks).ok()?.map(u64::from_be_bytes))
-}
-
-fn pack(out: &mut Vec<u8>, part: &[u8]) {
-    out.extend((part.len() as u32).to_le_bytes());
-    out.extend(part);
-}
-
-fn unpack(mut bytes: &[u8]) -> Option<Vec<Vec<u8>>> {
-    let mut parts = Vec::new();
-    while !bytes.is_empty() {
-        let (length, rest) = bytes.split_first_chunk()?;
-        let (part, rest) = rest.split_at_checked(u32::from_le_bytes(*length) as usize)?;
-        parts.push(part.to_vec());
-        bytes = rest;
-    }
-    Some(parts)
 }

@@ -15,7 +15,8 @@
 //! [`Waiter`] keeps the state of these steps.
 
 use crate::client::RequestBody;
-use crate::context::{Context, sender, words};
+use crate::context::Context;
+use crate::invocation::{Invocation, OwnedInvocation, Preamble};
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 use std::time::Duration;
@@ -79,8 +80,8 @@ pub enum WaitRequest {
 #[derive(Clone, Debug)]
 pub struct Waiter {
     place: Place,
-    /// The context word of further attempts.
-    word: Bytes,
+    /// The context and the sender of further attempts.
+    preamble: Preamble,
     last: Blocked,
 }
 
@@ -88,12 +89,13 @@ impl Waiter {
     /// Begins to wait after the first attempt at `command`, which includes its context word.
     /// `number` must be unique among the waiting clients of the same owner.
     pub fn new(command: &[Bytes], mut blocked: Blocked, number: u64) -> Waiter {
+        let command = Invocation::decode(command);
         if blocked.retry.is_empty() {
-            blocked.retry = words(command).to_vec();
+            blocked.retry = command.words.to_vec();
         }
-        let context = Context { has_waited: true, ..Context::split(command).0 };
-        let word = context.word(sender(command).unwrap_or_default());
-        Waiter { place: Place { index: blocked.index, number }, word, last: blocked }
+        let context = Context { has_waited: true, ..command.context() };
+        let preamble = Preamble::new(context, command.sender().unwrap_or_default());
+        Waiter { place: Place { index: blocked.index, number }, preamble, last: blocked }
     }
 
     /// Another attempt has found nothing.
@@ -123,7 +125,7 @@ impl Waiter {
 
     /// The command of the next attempt, with its context word.
     pub fn retry(&self) -> Vec<Bytes> {
-        std::iter::once(&self.word).chain(&self.last.retry).cloned().collect()
+        OwnedInvocation { preamble: self.preamble.clone(), words: self.last.retry.clone() }.encode()
     }
 
     /// The request that waits for the next turn.

@@ -13,6 +13,7 @@ use bytes::Bytes;
 use clap::Args;
 use outboard_client::{Client, ClientError, Reply};
 use outboard_interchange::encoding::show;
+use outboard_wire::limits::VALUE_BYTES_MAX;
 use serde_json::{Value, json};
 
 /// Flags of `get`.
@@ -113,11 +114,12 @@ pub(crate) async fn put(global: &Global, args: PutArgs, out: &mut Output) -> Res
     };
     let client = session::client(global).await?;
     let is_conditional = expected.is_some() || args.if_absent;
+    let longest = command.iter().map(Bytes::len).max().unwrap_or(0);
     let answer = client.command_bytes(command).await;
     client.close().await;
     let answer = match answer {
         Ok(answer) => answer,
-        Err(error) => return Err(not_put(&client, is_conditional, error).await),
+        Err(error) => return Err(not_put(&client, longest, is_conditional, error).await),
     };
     check_written(&key, expected.is_some(), args.if_absent, &answer)?;
     out.report(["OK"], json!({ "$type": "written", "key": json::bytes(&key) }))
@@ -174,11 +176,10 @@ fn print(reply: &Reply, document: impl FnOnce() -> Value, out: &mut Output) -> R
     }
 }
 
-/// Converts the error of a `put`.
-async fn not_put(client: &Client, is_conditional: bool, error: ClientError) -> CliError {
+/// Converts the error of a `put` whose longest argument has this many bytes.
+async fn not_put(client: &Client, longest: usize, is_conditional: bool, error: ClientError) -> CliError {
     match (&error, is_conditional) {
-        // Only the node knows how long a value its engine takes.
-        (ClientError::Rejected(text), _) if text.starts_with("ERR a value is longer than") => {
+        (ClientError::Rejected(text), _) if is_too_long(client, longest).await => {
             CliError::new(Code::InvalidRequest, text.trim_start_matches("ERR ")).help("outboard explain OB2006")
         }
         (ClientError::Rejected(text), true) if !text.starts_with("WRONGTYPE") && upgrade_help(&error).is_none() => {
@@ -187,6 +188,12 @@ async fn not_put(client: &Client, is_conditional: bool, error: ClientError) -> C
         (_, true) => error.into(),
         (_, false) => engine_error(client, "put", "SET", error).await,
     }
+}
+
+/// Whether the running engine refuses an argument of this many bytes. A node that cannot report its
+/// limits has the fixed ones.
+async fn is_too_long(client: &Client, bytes: usize) -> bool {
+    bytes > VALUE_BYTES_MAX && !client.limits().await.is_ok_and(|report| bytes <= report.request_limits().value_bytes())
 }
 
 /// Converts an error of the engine. `get`, `put` and `del` need the commands of the kv engines,

@@ -12,7 +12,7 @@ use outboard_sandbox::Component;
 use outboard_state::component_store::ComponentStore;
 use outboard_wal::{Inspection, IntactLog};
 use outboard_wire::command::{Command, TimestampedCommand};
-use outboard_wire::context::words;
+use outboard_wire::invocation::Invocation;
 use outboard_wire::report::{REPAIRS_KEPT_MAX, Repair};
 use outboard_wire::status::{Divergence, DivergenceStage};
 use serde::{Deserialize, Serialize};
@@ -93,10 +93,7 @@ fn names_in<'a>(entry: &Entry, engine: &'a Component) -> Vec<&'a str> {
         Ok(Command::Transaction { commands, .. }) => commands,
         Ok(_) | Err(_) => Vec::new(),
     };
-    let specs = commands.iter().filter_map(|arguments| {
-        let arguments: Vec<&[u8]> = arguments.iter().map(|argument| argument.0).collect();
-        engine.find(words(&arguments))
-    });
+    let specs = commands.iter().filter_map(|command| engine.find(Invocation::decode(command).words));
     specs.map(|spec| spec.name.as_str()).collect()
 }
 

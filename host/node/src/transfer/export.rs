@@ -8,6 +8,7 @@ use outboard_state::state_machine::Published;
 use outboard_store::{RecordIter, StoreError, Table, View};
 use outboard_wire::context::Context;
 use outboard_wire::hooks::{ExportScope, Hook, HookCall};
+use outboard_wire::invocation::OwnedInvocation;
 use std::io;
 use std::sync::Arc;
 
@@ -89,9 +90,8 @@ impl Pages {
 
     fn read(&mut self, cursor: &[u8]) -> Result<Page, StoreError> {
         let call = HookCall::ExportKeys { scope: self.scope, prefix: &self.prefix, cursor };
-        let command = self.context.attach(call.words());
-        let command: Vec<&[u8]> = command.iter().map(AsRef::as_ref).collect();
-        let reply = match self.querier.query(self.view.clone(), self.at, &command) {
+        let command = OwnedInvocation::new(self.context, call.words());
+        let reply = match self.querier.query(self.view.clone(), self.at, command.view().as_slices(&mut Vec::new())) {
             Ok(Outcome::Reply(reply)) => Bytes::from(reply),
             Ok(Outcome::Blocked(_)) => return Err(failed("the command waits")),
             Ok(Outcome::Rejected(reason)) | Err(NodeFault::Memory(reason)) => return Err(failed(&reason)),

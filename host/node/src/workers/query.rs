@@ -39,7 +39,6 @@ use outboard_state::Halt;
 use outboard_state::state_machine::Published;
 use outboard_store::{PREFETCHED_KEYS_MAX, View};
 use outboard_wire::client::Response;
-use outboard_wire::context::{self};
 use outboard_wire::engine_change::LogMoment;
 use outboard_wire::limits::reads::FORWARDED_REPLY_BYTES_MAX;
 use outboard_wire::metrics::ReadDurations;
@@ -208,7 +207,7 @@ impl QueryWorker {
         if mono_us >= query.deadline_us {
             return Ok(Attempt::NotRun(too_late()));
         }
-        if query.arguments.is_empty() {
+        if query.command.words.is_empty() {
             return Ok(Attempt::NotRun(Response::Done));
         }
         if self.recently_long.contains(query, mono_us) {
@@ -217,7 +216,7 @@ impl QueryWorker {
         let fuel = self.fuel;
         let outcome = self
             .reader
-            .read(published, query, |querier, at, arguments| querier.try_query(view.clone(), at, arguments, fuel))?;
+            .read(published, query, |querier, at, command| querier.try_query(view.clone(), at, command, fuel))?;
         Ok(match outcome {
             None => {
                 self.recently_long.insert(query, mono_us);
@@ -287,7 +286,6 @@ impl RecentlyLong {
     }
 
     fn key(query: &Query) -> (ClientId, Bytes) {
-        let name = context::name(&query.arguments);
-        (query.reply.client(), name.to_ascii_uppercase().into())
+        (query.reply.client(), query.command.view().name().to_ascii_uppercase().into())
     }
 }

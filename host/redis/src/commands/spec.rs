@@ -6,6 +6,7 @@ use super::engine::catalog::Container;
 use crate::features::subscriptions::survey::Survey;
 use bytes::Bytes;
 use outboard_resp::Writer;
+use outboard_wire::invocation::OwnedInvocation;
 
 /// The description of a command.
 #[derive(Debug)]
@@ -40,7 +41,7 @@ pub(super) type ConsultedFn = fn(&mut Call<'_>, &[Bytes], Option<Bytes>, &mut Wr
 
 /// A command of the engine that the listener runs on behalf of one of its own.
 pub(super) struct Question {
-    pub(super) command: Vec<Bytes>,
+    pub(super) command: OwnedInvocation,
     pub(super) need: Need,
 }
 

@@ -6,8 +6,8 @@ use crate::access::user::UserId;
 use crate::lock::Lock;
 use crate::memory::MemoryQuota;
 use crate::replies::inbox::Ticket;
-use bytes::Bytes;
 use outboard_wire::client::Consistency;
+use outboard_wire::invocation::OwnedInvocation;
 use outboard_wire::limits::redis::SMALL_BYTES;
 use std::collections::HashMap;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -62,8 +62,7 @@ impl StopSignal {
 /// A command that may let its client wait.
 pub(crate) struct BlockingCommand {
     pub(crate) ticket: Ticket,
-    /// The command, with its context word.
-    pub(crate) arguments: Vec<Bytes>,
+    pub(crate) invocation: OwnedInvocation,
     pub(crate) writes: bool,
     /// The consistency of the first attempt.
     pub(crate) consistency: Consistency,

@@ -17,6 +17,7 @@ use bytes::Bytes;
 use outboard_access::Patterns;
 use outboard_resp::{Protocol, Writer};
 use outboard_wire::client::{CommandRequest, Consistency, RequestBody, Response, UpdateRequest};
+use outboard_wire::invocation::OwnedInvocation;
 use outboard_wire::level::Feature;
 use outboard_wire::redis_users::{AclRequest, UserChange};
 use std::collections::BTreeSet;
@@ -88,10 +89,10 @@ fn check_unchanged(worker: &Worker, user: Option<&User>) -> Result<(), String> {
 }
 
 /// Returns why the engine would deny the command of ACL DRYRUN.
-async fn ask_engine(worker: &Worker, arguments: Vec<Bytes>, has_leader: bool) -> Result<Option<String>, String> {
+async fn ask_engine(worker: &Worker, command: OwnedInvocation, has_leader: bool) -> Result<Option<String>, String> {
     let listener = &worker.listener;
     let consistency = if has_leader { Consistency::Linearizable } else { Consistency::Stale };
-    let body = RequestBody::IncidentalRead(CommandRequest { arguments, consistency, id: None });
+    let body = RequestBody::IncidentalRead(CommandRequest::new(command, consistency));
     let response = listener.ask(body, listener.options.timeout_ms).await;
     if let Response::Rejected(error) = &response {
         Ok(error.strip_prefix("NOPERM ").map(str::to_owned))

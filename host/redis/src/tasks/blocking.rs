@@ -14,7 +14,6 @@ use crate::features::request_ids::HeldId;
 use crate::replies::inbox::Completion;
 use crate::worker::Worker;
 use outboard_wire::client::{CommandRequest, Consistency, RequestBody, Response, UpdateRequest};
-use outboard_wire::context::words;
 use outboard_wire::gateway::{ReplyTo, Submission};
 use outboard_wire::limits::REQUEST_TIMEOUT_MS_MAX;
 use outboard_wire::waiting::{Blocked, Waiter};
@@ -85,12 +84,12 @@ impl Task {
             Outcome::Failed(response) => return self.answer(response),
             Outcome::GivenUp(response) => return self.give_up(response),
             Outcome::Blocked(blocked) => {
-                (blocked.queues.keys.clone(), Waiter::new(&self.command.arguments, blocked, number))
+                (blocked.queues.keys.clone(), Waiter::new(&self.command.invocation.clone().encode(), blocked, number))
             }
         };
         let deadline = waiter.timeout_ms().and_then(|timeout_ms| began.checked_add(Duration::from_millis(timeout_ms)));
         if !self.has_left() {
-            let needs_keys = words(&self.command.arguments)[0].eq_ignore_ascii_case(b"XREADGROUP");
+            let needs_keys = self.command.invocation.words[0].eq_ignore_ascii_case(b"XREADGROUP");
             let client =
                 BlockedClient { signal: self.command.signal.clone(), user: self.command.user, keys, needs_keys };
             self.worker.listener.shared.blocked.add(self.command.ticket.connection, client);
@@ -202,7 +201,7 @@ impl Task {
     /// connection, so that a listener that is stopping still writes it.
     async fn send(&self, waiter: Option<&Waiter>, id: Option<&HeldId<'_>>) -> Option<Response> {
         let (arguments, consistency) = match waiter {
-            None => (self.command.arguments.clone(), self.command.consistency),
+            None => (self.command.invocation.clone().encode(), self.command.consistency),
             // A stale read could miss what has woken the client.
             Some(waiter) => (waiter.retry(), Consistency::Linearizable),
         };

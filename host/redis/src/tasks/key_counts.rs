@@ -13,6 +13,7 @@ use outboard_resp::Reply;
 use outboard_wire::client::{CommandRequest, Consistency, RequestBody, Response};
 use outboard_wire::context::Context;
 use outboard_wire::hooks::HookCall;
+use outboard_wire::invocation::OwnedInvocation;
 use std::convert::Infallible;
 use std::rc::Rc;
 use std::time::Instant;
@@ -84,8 +85,8 @@ fn read(worker: &Worker, database: u8, command: Vec<Bytes>) -> impl Future<Outpu
     let listener = &worker.listener;
     let response =
         if let ParsedCommand::Engine { writes: false, arguments, .. } = parse_command(&worker.commands(), command) {
-            let arguments = Context { database, ..Context::default() }.attach(arguments);
-            let request = CommandRequest { arguments, consistency: Consistency::Stale, id: None };
+            let command = OwnedInvocation::new(Context { database, ..Context::default() }, arguments);
+            let request = CommandRequest::new(command, Consistency::Stale);
             Some(listener.ask(RequestBody::IncidentalRead(request), listener.options.timeout_ms.min(TIMEOUT_MS)))
         } else {
             None

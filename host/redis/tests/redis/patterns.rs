@@ -8,8 +8,8 @@ use crate::operators::{id, shown};
 use crate::security::HASH;
 use outboard_redis::{Options, Users};
 use outboard_wire::client::{RequestBody, Response};
-use outboard_wire::context::sender;
 use outboard_wire::hooks::Hook;
+use outboard_wire::invocation::Invocation;
 use outboard_wire::manifest::{CommandSpec, KeyPositions, Manifest};
 use outboard_wire::waiting::{Blocked, Queues};
 use std::net::TcpStream;
@@ -63,7 +63,8 @@ fn patterns_sent(server: &Server, response: Response) -> Vec<Option<String>> {
         RequestBody::Transaction(transaction) => transaction.commands,
         body => panic!("{body:?} has no commands"),
     };
-    let patterns = |command: &Vec<_>| sender(command)?.limits?.split_for_timers().patterns;
+    let patterns =
+        |command: &Vec<_>| Invocation::<bytes::Bytes>::decode(command).sender()?.limits?.split_for_timers().patterns;
     commands.iter().map(|command| patterns(command).map(|bytes| String::from_utf8_lossy(&bytes).into())).collect()
 }
 

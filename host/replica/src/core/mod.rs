@@ -11,10 +11,10 @@
 //! | module | job |
 //! | --- | --- |
 //! | `router` | decides whether a request is processed here, forwarded or parked |
-//! | `handlers` | process the requests, and propose their entries |
-//! | `status` | reads all state for reports |
 //! | `upkeep` | calls the duties, and carries out what they return |
 //! | `shutdown` | ends the node |
+//! | `handlers` | process the requests, and keep those that wait |
+//! | `status` | reads the node and its duties for reports |
 //! | `planned` | hands over leadership, and prepares the removal of a member |
 //! | `server` | proposes entries, and parks and answers requests |
 //! | `users` | judges a command again if its Redis user has changed |
@@ -60,10 +60,7 @@ use duties::Duties;
 use duties::observations::note_control_change;
 use duties::snapshots::cluster_state;
 use duties::succession;
-use handlers::forwarding::{self, Forwarder};
-use handlers::local::LocalRequests;
-use handlers::writes::{self, Writes};
-use handlers::{Handlers, members, positions, reads, time_step};
+use handlers::{Handlers, members, time_step, writes};
 use node::NodeState;
 use outboard_raft::{Envelope, Index, NodeId, Raft, Ready};
 use outboard_sandbox::Component;
@@ -102,14 +99,15 @@ impl Core {
         let node = NodeState::new(raft, machine, &settings);
         let duties = Duties::new(&node, machine, &settings);
         let CoreSettings { cluster, durability, .. } = settings;
-        let local = LocalRequests::new(StatusFacts { cluster, durability, usage: machine.usage(), rejected: 0 });
-        let handlers = Handlers { writes: Writes::new(machine), forwarder: Forwarder::default(), local };
-        Core { server: Server::new(node, machine, epoch), handlers, duties, elections, ticks: 0 }
+        let facts = StatusFacts { cluster, durability, usage: machine.usage(), rejected: 0 };
+        let mut server = Server::new(node, machine, epoch);
+        let handlers = Handlers::new(&mut server, machine, epoch, facts);
+        Core { server, handlers, duties, elections, ticks: 0 }
     }
 
     /// Processes one event. Most of the resulting actions are returned by the next [`Core::flush`].
     pub fn on_event(&mut self, event: Event, now: Now, out: &mut Vec<Action>) {
-        let Core { server, duties, .. } = self;
+        let Core { server, duties, handlers, .. } = self;
         let node = &mut server.node;
         node.now = now;
         if node.lifecycle.has_ended() {
@@ -134,7 +132,9 @@ impl Core {
             Event::ReadBarrier { reply, .. } if duties.health.own().is_withdrawn => {
                 server.replies.push(reply, Response::NotDone(duties.health.withdrawal()))
             }
-            Event::ReadBarrier { timeout_ms, reply } => reads::await_read_index(server, timeout_ms, reply),
+            Event::ReadBarrier { timeout_ms, reply } => {
+                handlers.reads.await_read_index(node, timeout_ms, reply, &mut server.replies)
+            }
             Event::Persisted(id) => {
                 server.write_times.on_persisted(id, now);
                 node.raft.on_persisted(id);
@@ -159,16 +159,16 @@ impl Core {
                 upkeep::compact_log(node, duties, out);
             }
             Event::TablesDamaged(what) => {
-                shutdown::remedy(server, duties.state_check.on_tables_damaged(&server.node, what), out)
+                shutdown::remedy(server, handlers, duties.state_check.on_tables_damaged(&server.node, what), out)
             }
             Event::SliceHashed(slice) => {
-                shutdown::remedy(server, duties.state_check.on_slice_hashed(&server.node, slice, out), out)
+                shutdown::remedy(server, handlers, duties.state_check.on_slice_hashed(&server.node, slice, out), out)
             }
             Event::SnapshotSent { to, at, ok } => {
                 duties.log.holds.on_sent(to, at.index, ok, now.mono_us);
                 node.raft.on_snapshot_sent(to, at, ok);
             }
-            Event::SnapshotOffered(offer) => upkeep::answer_offer(server, duties, offer, out),
+            Event::SnapshotOffered(offer) => upkeep::answer_offer(server, handlers, duties, offer, out),
             Event::SnapshotArriving(reception) => duties.snapshots.on_reception(node, reception, out),
             Event::SnapshotStaged { from, term, meta } => duties.snapshots.on_staged(from, term, meta, out),
             Event::SnapshotInstalled { meta, report } => {
@@ -189,7 +189,7 @@ impl Core {
                 self.send_readiness(out);
             }
             Event::ConversionChecked { change, result } => duties.engine_change.on_conversion_checked(change, result),
-            Event::DryRunEnded { ticket, verdict } => writes::on_dry_run_ended(server, ticket, *verdict),
+            Event::DryRunEnded { ticket, verdict } => handlers.writes.on_dry_run_ended(ticket, *verdict, now.mono_us),
             Event::Answered { request: OwnRequest::Housekeeping(id), response } => {
                 duties.housekeeping.on_answer(node, id, response)
             }
@@ -238,14 +238,15 @@ impl Core {
         }
         upkeep::on_flush(&mut self.server, &mut self.duties, out);
         self.router(out).release();
-        let steps = self.duties.housekeeping.resume(&self.server.node);
-        upkeep::run_housekeeping(&mut self.server, steps, &mut self.duties.housekeeping, out);
-        planned::advance(&mut self.server, &mut self.duties, out);
+        let Core { server, duties, handlers, .. } = self;
+        let steps = duties.housekeeping.resume(&server.node);
+        upkeep::run_housekeeping(server, &mut handlers.reads, steps, &mut duties.housekeeping, out);
+        planned::advance(&mut server.node, duties, &mut handlers.transfer, &mut server.replies, out);
         loop {
             // The end of earlier reads, in the last turn, can be what others wait for.
-            let lost = reads::start_reads(&mut self.server);
+            let lost = self.handlers.reads.start_group(&mut self.server.node, &mut self.server.replies);
             self.router(out).route(lost);
-            let ready = reads::next_ready(&mut self.server, out);
+            let ready = self.handlers.reads.next_ready(&mut self.server.node, out);
             if ready.is_empty() {
                 break;
             }
@@ -253,8 +254,8 @@ impl Core {
         }
         self.router(out).on_leader_change();
         self.duties.snapshots.discard_unneeded(out);
-        planned::finish_transfer(&mut self.server);
-        shutdown::maybe_end(&mut self.server, out);
+        self.handlers.transfer.finish(&self.server.node, &mut self.server.replies);
+        shutdown::maybe_end(&mut self.server, &mut self.handlers, out);
     }
 
     /// Turns the output of Raft into actions. Committed entries and confirmed reads are matched
@@ -262,7 +263,7 @@ impl Core {
     fn on_ready(&mut self, mut ready: Ready, out: &mut Vec<Action>) {
         let Core { server, duties, handlers, .. } = self;
         if duties.state_check.is_isolated() {
-            ready = shutdown::without_state(server, ready);
+            ready = shutdown::without_state(server, handlers, ready);
         }
         // Messages go first, so that the followers write to their disks while this node writes to
         // its own.
@@ -282,22 +283,20 @@ impl Core {
                 duties.log.on_committed(entry.bytes());
                 handlers.writes.on_committed(entry);
                 server.write_times.on_committed(entry.position(), server.node.now);
-                let reply = server.pending.proposals.take_reply(entry.position(), &mut server.replies);
+                let reply = server.proposals.take_reply(entry.position(), &mut server.replies);
                 replies.extend(reply.map(|reply| (entry.index, reply)));
             }
             out.push(Action::Tables(ApplyJob::Entries { entries: ready.apply, replies }));
-            for (payload, proposer) in server.pending.proposals.take_overwritten() {
+            for (payload, proposer) in server.proposals.take_overwritten() {
                 writes::send_again(server, payload, proposer, "a new leader overwrote the entry before it committed");
             }
         }
         out.extend(ready.reads.into_iter().map(|request| Action::Log(AppendJob::Read(request))));
         for barrier in ready.barriers {
-            positions::on_log_end_known(server, &barrier, out);
-            reads::on_barrier(server, barrier, out);
+            handlers.reads.on_barrier(&mut server.node, barrier, &mut server.replies, out);
         }
         for id in ready.barriers_lost {
-            server.pending.positions.on_lost(id, &mut server.replies);
-            let lost = reads::on_reads_lost(server, id);
+            let lost = handlers.reads.on_lost(&server.node, id, &mut server.replies);
             Router { server, handlers, duties, out }.route(lost);
         }
         for request in ready.snapshots {
@@ -335,23 +334,22 @@ impl Core {
         out.extend(node.raft.silent_leader().map(|leader| Action::Owner(OwnerAction::ProbePeer(leader))));
         node.clock.on_tick(&node.raft.membership().voters, node.now);
         upkeep::check_log_readable(node, duties);
-        handlers.writes.on_tick(server, is_pulse, out);
-        server.pending.expire(server.node.now, server.node.raft.leader().is_some(), &mut server.replies);
-        handlers.local.finish(server, duties, true);
+        handlers.on_tick(server, is_pulse, out);
+        handlers.local.finish(&server.node, duties, true, &mut server.replies);
         Router { server, handlers, duties, out }.resume_postponed();
         members::admit_enrolled_nodes(server);
-        upkeep::on_tick(server, duties, is_pulse, out);
+        upkeep::on_tick(server, &mut handlers.reads, duties, is_pulse, out);
         if is_pulse {
-            upkeep::on_pulse(server, duties, out);
+            upkeep::on_pulse(server, handlers, duties, out);
             self.send_readiness(out);
         }
         let remedy = self.duties.state_check.maybe_discard_state(&self.server.node);
-        shutdown::remedy(&mut self.server, remedy, out);
+        shutdown::remedy(&mut self.server, &mut self.handlers, remedy, out);
     }
 
     /// Passes a message of a peer to the module that processes it.
     fn on_peer(&mut self, from: NodeId, message: PeerMessage, out: &mut Vec<Action>) {
-        let Core { server, duties, .. } = self;
+        let Core { server, duties, handlers, .. } = self;
         let node = &mut server.node;
         match message {
             PeerMessage::Raft(_) if duties.limits.may_be_too_small_to_join(node, from) => {}
@@ -385,13 +383,13 @@ impl Core {
                 duties.succession.on_answer(from, obstacle, has_clients)
             }
             PeerMessage::ReadLocally { ticket, index, time_ms } => {
-                forwarding::on_read_locally(server, ticket, index, time_ms, out)
+                handlers.on_read_locally(server, ticket, (index, time_ms), out)
             }
             PeerMessage::StateHashes(chain) => {
                 self.on_peer(from, PeerMessage::StateReport(StateReport { chain, ..StateReport::default() }), out);
             }
             PeerMessage::StateReport(report) => {
-                shutdown::remedy(server, duties.on_state_report(&server.node, from, report, out), out)
+                shutdown::remedy(server, handlers, duties.on_state_report(&server.node, from, report, out), out)
             }
             PeerMessage::Clock(reading) => {
                 node.clock.on_reading(from, reading, node.raft.leader() == Some(from), node.now);
@@ -406,11 +404,11 @@ impl Core {
                     node.format_levels.on_message_with(from, Feature::EntryLimits);
                 }
                 if let Some(reason) = duties.limits.on_capacity(node, from, capacity) {
-                    shutdown::end(server, reason, out);
+                    shutdown::end(server, handlers, reason, out);
                 }
             }
             PeerMessage::ReceivingSnapshot(index) => duties.log.holds.on_receiving(from, index, node.now.mono_us),
-            PeerMessage::StillWorking { client } => forwarding::on_still_working(server, client),
+            PeerMessage::StillWorking { client } => handlers.on_still_working(server, client),
             PeerMessage::Ports(ports) => duties.listeners.on_ports(from, ports),
             PeerMessage::Listener(announcement) => {
                 duties.listeners.on_announcement(from, announcement, node.now.mono_us)
@@ -438,7 +436,7 @@ impl Core {
     /// The connection to a peer was lost. Retries or answers the requests that were forwarded to
     /// it.
     fn on_peer_down(&mut self, peer: NodeId, out: &mut Vec<Action>) {
-        let Core { server, duties, .. } = self;
+        let Core { server, duties, handlers, .. } = self;
         let node = &mut server.node;
         if node.connected_peers.remove(&peer) {
             node.add_event(format!("lost the connection to {}", node.name_of(peer)));
@@ -447,8 +445,7 @@ impl Core {
         duties.limits.on_peer_down(peer);
         node.raft.on_unreachable(peer);
         elections::notice_disconnection(&mut node.raft, peer);
-        server.pending.on_peer_lost(peer, &mut server.replies);
-        server.pending.waiters.on_peer_lost(peer, node.now.mono_us, &mut server.replies);
+        handlers.on_peer_lost(server, peer);
         self.router(out).reroute_forwarded();
     }
 
@@ -460,20 +457,20 @@ impl Core {
         server.write_times.on_applied(report.index, server.node.now);
         handlers.writes.on_applied(server, &duties.housekeeping, &mut report);
         if report.has_awaited {
-            forwarding::answer_awaited(server);
+            handlers.forwarder.answer_awaited(&server.node, &mut server.replies);
         }
         server.node.clock.on_applied(report.time_ms, report.behind_ms, server.node.now);
         if report.may_have_stepped_back {
-            time_step::on_time_step(server, out);
+            time_step::on_time_step(&mut server.node, &mut handlers.reads, out);
         }
         duties.state_check.on_applied(&report.state_hashes);
         if duties.log.on_applied(report.index) {
             out.push(Action::PersistTables);
         }
-        server.pending.waiters.on_applied(report.index.0, &report.wakes, server.node.now.mono_us, &mut server.replies);
+        handlers.waiters.on_applied(report.index.0, &report.wakes, server.node.now.mono_us, &mut server.replies);
         if let Some((control, component)) = report.control {
             if component.as_ref().map(|new| new.digest()) != server.node.component.as_ref().map(|old| old.digest()) {
-                server.pending.waiters.forget_wakes(report.index.0, server.node.now.mono_us, &mut server.replies);
+                handlers.waiters.forget_wakes(report.index.0, server.node.now.mono_us, &mut server.replies);
             }
             // A node that restarts without a leader has only the users and the addresses in its tables.
             let known = server.node.control.directory.iter().map(|it| &it.1.address);
@@ -486,7 +483,7 @@ impl Core {
             }
             note_control_change(&server.node, &control);
             if duties.limits.note_limits_change(&server.node, &control) {
-                server.pending.long_writes.on_limits_changed();
+                handlers.writes.on_limits_changed();
             }
             server.node.control = control;
             server.node.component = component;
@@ -498,10 +495,7 @@ impl Core {
             self.send_readiness(out);
         }
         self.duties.engines.on_applied(report.missing_engine.map(|engine| *engine), out);
-        let due = self.server.pending.reads.due(report.index);
-        if !due.is_empty() {
-            self.server.run_queries(due, out);
-        }
+        self.handlers.reads.on_applied(&self.server.node, report.index, &mut self.server.replies, out);
     }
 
     /// Tells the leader which of the staged engines this node can run.
@@ -568,7 +562,7 @@ impl Core {
 
     /// The reads that the query worker is running.
     pub fn running_reads(&self) -> RunningReads {
-        self.server.pending.reads.running.clone()
+        self.handlers.reads.running()
     }
 
     /// Real time according to the wall clocks of a majority, in microseconds since 1970.
@@ -584,17 +578,18 @@ impl Core {
 
     /// The status of this node. The reasons why an engine has failed can contain keys and values.
     pub fn node_status(&self, with_reasons: bool) -> NodeStatus {
-        self.handlers.local.facts.with(&self.server, &self.duties).node_status(with_reasons)
+        self.handlers.local.facts.with(&self.server.node, &self.duties).node_status(with_reasons)
     }
 
     /// A summary of this node for the listeners of other protocols.
     pub fn node_summary(&self) -> NodeSummary {
-        self.handlers.local.facts.with(&self.server, &self.duties).node_summary()
+        self.handlers.local.facts.with(&self.server.node, &self.duties).node_summary()
     }
 
     /// The state of this node, for the listeners that show it.
     pub fn node_report(&self) -> NodeReport {
-        self.handlers.local.facts.with(&self.server, &self.duties).node_report()
+        let status = self.handlers.local.facts.with(&self.server.node, &self.duties);
+        status.node_report(self.handlers.counts(&self.server), self.handlers.writes.bytes())
     }
 
     /// The faults of this node and of the other members.

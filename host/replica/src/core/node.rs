@@ -5,6 +5,7 @@ use crate::action::Action;
 use crate::clock::LogClock;
 use crate::event::Now;
 use crate::lifecycle::Lifecycle;
+use crate::pending::entry_times::EntryTimes;
 use crate::read_lease::ReadLease;
 use crate::reply::ReplyHandle;
 use crate::settings::CoreSettings;
@@ -30,6 +31,7 @@ pub(crate) struct NodeState {
     pub(super) now: Now,
     pub(super) clock: LogClock,
     pub(super) read_lease: ReadLease,
+    pub(super) entry_times: EntryTimes,
     /// The control state as of the last applied entry.
     pub(super) control: Arc<Control>,
     /// The component of the active engine, if this node has it.
@@ -80,6 +82,7 @@ impl NodeState {
         let mut node = NodeState {
             clock: LogClock::new(id, raft.membership().voters.clone(), (applied.time_ms, applied.behind_ms), now),
             read_lease: ReadLease::new(settings.read_lease, machine.control().format_level, now.mono_us),
+            entry_times: EntryTimes::default(),
             stored_end: raft.last(),
             raft,
             now,

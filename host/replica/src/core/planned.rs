@@ -9,10 +9,9 @@
 
 use super::duties::{Duties, succession};
 use super::node::NodeState;
-use super::server::Server;
 use crate::action::Action;
-use crate::pending::{RequestContext, Transfer, TransferGoal};
-use crate::reply::Answer;
+use crate::pending::RequestContext;
+use crate::reply::{Answer, Replies, ReplyHandle};
 use outboard_raft::{MembershipChange, MembershipStep, NodeId, PeerProgress};
 use outboard_wire::client::Response;
 use outboard_wire::health::FaultCause;
@@ -24,12 +23,17 @@ use std::cmp::Reverse;
 const REASON_US: u64 = 250_000;
 
 /// Takes the next steps of all planned changes.
-pub(super) fn advance(server: &mut Server, duties: &mut Duties, out: &mut Vec<Action>) {
-    if !server.node.is_leader() {
+pub(super) fn advance(
+    node: &mut NodeState,
+    duties: &mut Duties,
+    requested: &mut RequestedTransfer,
+    replies: &mut Replies,
+    out: &mut Vec<Action>,
+) {
+    if !node.is_leader() {
         return;
     }
-    begin_requested_transfer(server, duties, out);
-    let node = &mut server.node;
+    requested.begin(node, duties, replies, out);
     if node.lifecycle.is_stopping() {
         hand_over_before_stop(node, duties, out);
     }
@@ -133,57 +137,93 @@ fn prepare_replacement(
     duties.succession.retire(node, old, out)
 }
 
-/// Lets a request wait for a hand-over. [`finish_transfer`] answers it.
-pub(super) fn request_transfer(server: &mut Server, goal: TransferGoal, context: RequestContext) {
-    cancel_transfer(server);
-    let RequestContext { reply, deadline_us, .. } = context;
-    server.pending.transfer = Some(Transfer { goal, to: None, reply, deadline_us });
+/// What a request that waits for a hand-over is for.
+#[derive(Copy, Clone, Eq, PartialEq)]
+pub(crate) enum TransferGoal {
+    AnyVoter,
+    Voter(NodeId),
+    /// The leader is to lose its vote. The client repeats its request at the successor.
+    MemberChange,
 }
 
-/// Answers the request that waits for a hand-over, because a later one takes its place.
-pub(super) fn cancel_transfer(server: &mut Server) {
-    if let Some(before) = server.pending.transfer.take() {
-        let reason = "another leadership transfer was requested".to_owned();
-        // A client repeats a request that was not done.
-        let response = match before.goal {
-            TransferGoal::MemberChange => Response::NotDone(reason),
-            TransferGoal::AnyVoter | TransferGoal::Voter(_) => Response::ChangeRefused { reason, can_be_forced: false },
-        };
-        server.replies.push(before.reply, response);
+impl TransferGoal {
+    fn named(self) -> Option<NodeId> {
+        if let TransferGoal::Voter(named) = self { Some(named) } else { None }
     }
 }
 
-fn begin_requested_transfer(
-    Server { node, pending, replies, .. }: &mut Server,
-    duties: &mut Duties,
-    out: &mut Vec<Action>,
-) {
-    let Some(transfer) = pending.transfer.as_mut().filter(|transfer| transfer.to.is_none()) else { return };
-    let named = transfer.goal.named();
-    transfer.to = hand_over(node, duties, named, out);
-    let is_late = |it: &mut Transfer| it.to.is_none() && node.now.mono_us + REASON_US >= it.deadline_us;
-    if let Some(transfer) = pending.transfer.take_if(is_late) {
-        let wanted = candidates(node).filter(|peer| named.is_none_or(|named| named == peer.id));
-        let reason =
-            |peer: PeerProgress| Some(format!("; {} {}", node.name_of(peer.id), obstacle_of(node, duties, &peer)?));
-        let reasons: String = wanted.filter_map(reason).collect();
-        replies.push(transfer.reply, Response::NotDone(format!("no successor of the leader is ready{reasons}")));
-    }
+/// An operator is waiting until another node leads.
+struct Transfer {
+    goal: TransferGoal,
+    /// The successor, once one is ready and the transfer has begun.
+    to: Option<NodeId>,
+    reply: ReplyHandle,
+    deadline_us: u64,
 }
 
-/// Answers the request that waits for a hand-over, once its outcome is known.
-pub(super) fn finish_transfer(Server { node, pending, replies, .. }: &mut Server) {
-    let Some(leader) = node.raft.leader() else { return };
-    let has_ended = |it: &mut Transfer| !node.is_leader() || it.to.is_some() && !node.raft.is_transferring();
-    let Some(Transfer { goal, to, reply, .. }) = pending.transfer.take_if(has_ended) else { return };
-    match to.or(goal.named()) {
-        Some(to) if to != leader => {
-            replies.push(reply, Response::NotDone(format!("{} did not take over leadership", node.name_of(to))));
+/// The request that waits for a hand-over, if there is one.
+#[derive(Default)]
+pub(crate) struct RequestedTransfer(Option<Transfer>);
+
+impl RequestedTransfer {
+    /// Lets a request wait for a hand-over. [`RequestedTransfer::finish`] answers it.
+    pub(super) fn request(&mut self, goal: TransferGoal, context: RequestContext, replies: &mut Replies) {
+        self.cancel(replies);
+        let RequestContext { reply, deadline_us, .. } = context;
+        self.0 = Some(Transfer { goal, to: None, reply, deadline_us });
+    }
+
+    /// Answers the request that waits for a hand-over, because a later one takes its place.
+    pub(super) fn cancel(&mut self, replies: &mut Replies) {
+        if let Some(before) = self.0.take() {
+            let reason = "another leadership transfer was requested".to_owned();
+            // A client repeats a request that was not done.
+            let response = match before.goal {
+                TransferGoal::MemberChange => Response::NotDone(reason),
+                TransferGoal::AnyVoter | TransferGoal::Voter(_) => {
+                    Response::ChangeRefused { reason, can_be_forced: false }
+                }
+            };
+            replies.push(before.reply, response);
         }
-        _ if goal == TransferGoal::MemberChange => {
-            let response = Response::NotDone("the leader has handed over, and its successor makes the change".into());
-            replies.push_answer(reply, Answer::Redirect(response, node.leader_hint()));
+    }
+
+    fn begin(&mut self, node: &mut NodeState, duties: &mut Duties, replies: &mut Replies, out: &mut Vec<Action>) {
+        let Some(transfer) = self.0.as_mut().filter(|transfer| transfer.to.is_none()) else { return };
+        let named = transfer.goal.named();
+        transfer.to = hand_over(node, duties, named, out);
+        let is_late = |it: &mut Transfer| it.to.is_none() && node.now.mono_us + REASON_US >= it.deadline_us;
+        if let Some(transfer) = self.0.take_if(is_late) {
+            let wanted = candidates(node).filter(|peer| named.is_none_or(|named| named == peer.id));
+            let reason =
+                |peer: PeerProgress| Some(format!("; {} {}", node.name_of(peer.id), obstacle_of(node, duties, &peer)?));
+            let reasons: String = wanted.filter_map(reason).collect();
+            replies.push(transfer.reply, Response::NotDone(format!("no successor of the leader is ready{reasons}")));
         }
-        _ => replies.push(reply, Response::Transferred { to: leader.0, term: node.raft.term().0 }),
+    }
+
+    /// Answers the request that waits for a hand-over, once its outcome is known.
+    pub(super) fn finish(&mut self, node: &NodeState, replies: &mut Replies) {
+        let Some(leader) = node.raft.leader() else { return };
+        let has_ended = |it: &mut Transfer| !node.is_leader() || it.to.is_some() && !node.raft.is_transferring();
+        let Some(Transfer { goal, to, reply, .. }) = self.0.take_if(has_ended) else { return };
+        match to.or(goal.named()) {
+            Some(to) if to != leader => {
+                replies.push(reply, Response::NotDone(format!("{} did not take over leadership", node.name_of(to))));
+            }
+            _ if goal == TransferGoal::MemberChange => {
+                let response =
+                    Response::NotDone("the leader has handed over, and its successor makes the change".into());
+                replies.push_answer(reply, Answer::Redirect(response, node.leader_hint()));
+            }
+            _ => replies.push(reply, Response::Transferred { to: leader.0, term: node.raft.term().0 }),
+        }
+    }
+
+    /// Answers the request if its deadline is not after `now_us`.
+    pub(super) fn end_due(&mut self, now_us: u64, why: &str, replies: &mut Replies) {
+        if let Some(transfer) = self.0.take_if(|transfer| now_us >= transfer.deadline_us) {
+            replies.push(transfer.reply, Response::NotDone(why.into()));
+        }
     }
 }

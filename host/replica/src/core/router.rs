@@ -23,7 +23,6 @@ use outboard_raft::NodeId;
 use outboard_wire::client::{
     CommandRequest, Consistency, LocalRequest, Owner, Request, RequestBody, Response, TransactionRequest,
 };
-use outboard_wire::context::words;
 use outboard_wire::gateway::ReplyTo;
 use outboard_wire::level::Feature;
 use outboard_wire::limits::{PENDING_REQUESTS_MAX, REQUEST_TIMEOUT_MS_MAX};
@@ -45,9 +44,9 @@ impl Router<'_> {
     /// Accepts a request from a client of this node, from another node, or from this node itself.
     /// `encoded` is the request as it was received, if it came over the network.
     pub(super) fn on_request(&mut self, request: Request, encoded: Option<Bytes>, owner: Owner, reply: ReplyHandle) {
-        forwarding::relay_own_address(self.server, &request, &owner, self.out);
+        self.handlers.forwarder.relay_own_address(&self.server.node, &request, &owner, self.out);
         let Request { timeout_ms, body } = request;
-        if self.server.pending.len() >= PENDING_REQUESTS_MAX {
+        if self.handlers.len(self.server) >= PENDING_REQUESTS_MAX {
             return self.server.replies.push(reply, Response::Overloaded);
         }
         let is_status = matches!(&body, RequestBody::Local(request) if request.is_status());
@@ -101,7 +100,7 @@ impl Router<'_> {
         if self.take_turn(&mut request) {
             self.route_now(request);
         } else {
-            self.server.pending.pipelines.hold(request);
+            self.server.parked.pipelines.hold(request);
         }
     }
 
@@ -109,13 +108,13 @@ impl Router<'_> {
     fn take_turn(&mut self, PendingRequest { body, context }: &mut PendingRequest) -> bool {
         let ReplyHandle::Gateway(reply) = &mut context.reply else { return true };
         if reply.pipelined.is_none() && !reply.client.ptr_eq(&Weak::new()) && self.may_write(body) {
-            self.server.pending.pipelines.number(reply);
+            self.server.parked.pipelines.number(reply);
         }
         if reply.pipelined.is_some() {
-            return !self.server.pending.pipelines.is_held_up(&context.reply);
+            return !self.server.parked.pipelines.is_held_up(&context.reply);
         }
         let in_doubt =
-            self.server.pending.pipelines.progress(reply.id).filter(|it| it.is_in_doubt() && !may_be_stale(body));
+            self.server.parked.pipelines.progress(reply.id).filter(|it| it.is_in_doubt() && !may_be_stale(body));
         let Some(progress) = in_doubt else { return true };
         if progress.unanswered() == 0 {
             let nobody = GatewayReply::with_id(reply.id, reply.client.clone(), ReplyTo::callback(Box::new(drop)));
@@ -132,7 +131,7 @@ impl Router<'_> {
             return body.can_have_id();
         };
         let component = self.server.node.component.as_ref();
-        component.and_then(|it| it.find(words(&command.arguments))).is_none_or(|spec| spec.writes)
+        component.and_then(|it| it.find(command.command().words)).is_none_or(|spec| spec.writes)
     }
 
     /// Processes a request on this node, forwards it to the leader, or parks it until there is one.
@@ -141,36 +140,50 @@ impl Router<'_> {
         if context.outcome().is_some() {
             return context.answer(Response::ReplyEvicted, &mut self.server.replies);
         }
-        let Router { server, handlers: Handlers { writes, forwarder, local }, duties, out } = self;
-        match (body, server.node.locate_leader()) {
-            (RequestBody::Local(request), _) => local.process(server, duties, request, context, out),
+        let Router { server, handlers, duties, out } = self;
+        let Handlers { reads, waiters, forwarder, local, transfer, .. } = handlers;
+        let Server { node, replies, parked, .. } = server;
+        match (body, node.locate_leader()) {
+            (RequestBody::Local(request), _) => {
+                local.process((node, duties), (forwarder, reads), request, context, replies, out)
+            }
             (RequestBody::IncidentalRead(command), _) => {
                 let context = RequestContext { is_incidental: true, encoded: None, ..context };
                 self.route_now(PendingRequest { body: RequestBody::Command(command), context });
             }
             (RequestBody::Command(command), _)
-                if !duties.health.own().is_withdrawn && reads::can_read_here(&server.node, &command) =>
+                if !duties.health.own().is_withdrawn && reads::can_read_here(node, &command) =>
             {
-                reads::read_here(server, command, context, out);
-            }
-            // Waiting clients must not take the places of other requests.
-            (body @ RequestBody::Wait(_), Leader::Unavailable) => server.postpone(PendingRequest { body, context }),
-            (body, Leader::Unavailable) => server.queue_until_leader(PendingRequest { body, context }),
-            // Only the node that holds the client knows in which order its commands have to go.
-            (body, Leader::Peer(_)) if body.can_have_id() && matches!(context.reply, ReplyHandle::Peer(_)) => {
-                context.end("the leader has changed", &mut server.replies);
-            }
-            (body, Leader::Peer(leader)) => forwarder.forward(server, leader, body, context, out),
-            (RequestBody::Command(command), Leader::Here) => {
-                // The command may have to let waiting clients go first.
-                if let Some((command, context)) = server.pending.waiters.hold(command, context) {
-                    writes.process_command(server, command, context);
+                if let Some((error, request)) = reads.read_here(node, command, context, replies, out) {
+                    parked.on_refused(error, request, replies);
                 }
             }
-            (RequestBody::Transaction(request), Leader::Here) => writes.process_transaction(server, request, context),
+            // Waiting clients must not take the places of other requests.
+            (body @ RequestBody::Wait(_), Leader::Unavailable) => parked.postpone(PendingRequest { body, context }),
+            (body, Leader::Unavailable) => server.queue_until_leader(body, context),
+            // Only the node that holds the client knows in which order its commands have to go.
+            (body, Leader::Peer(_)) if body.can_have_id() && matches!(context.reply, ReplyHandle::Peer(_)) => {
+                context.end("the leader has changed", replies);
+            }
+            (body, Leader::Peer(leader)) => {
+                if let Some(request) = forwarder.forward(node, parked, leader, PendingRequest { body, context }, out) {
+                    parked.queue_until_leader(request, replies);
+                }
+            }
+            (RequestBody::Command(command), Leader::Here) => {
+                // The command may have to let waiting clients go first.
+                if let Some((command, context)) = waiters.hold(command, context) {
+                    handlers.process_command(server, command, context);
+                }
+            }
+            (RequestBody::Transaction(request), Leader::Here) => handlers.process_transaction(server, request, context),
             (RequestBody::Update(update), Leader::Here) => updates::process_update(server, update, context),
-            (RequestBody::Admin(request), Leader::Here) => admin::process(server, duties, request, context, out),
-            (RequestBody::Wait(request), Leader::Here) => waiting::process_wait(server, request, context),
+            (RequestBody::Admin(request), Leader::Here) => {
+                admin::process(server, duties, (reads, transfer), request, context, out)
+            }
+            (RequestBody::Wait(request), Leader::Here) => {
+                waiting::process_wait(node, waiters, request, context, replies)
+            }
         }
     }
 
@@ -182,8 +195,8 @@ impl Router<'_> {
             Leader::Peer(_) => !self.handlers.forwarder.awaits_session(self.server.node.now),
             Leader::Unavailable => false,
         };
-        if is_possible && !self.server.pending.awaiting_leader.is_empty() {
-            let parked = std::mem::take(&mut self.server.pending.awaiting_leader);
+        if is_possible && self.server.parked.awaits_leader() {
+            let parked = self.server.parked.take_awaiting_leader();
             self.route(parked);
         }
     }
@@ -192,7 +205,7 @@ impl Router<'_> {
     fn resume_pipelines(&mut self) {
         if self.server.node.reaches_leader() {
             let is_enforced = self.server.node.control.has(Feature::Pipelines);
-            for request in self.server.pending.pipelines.resume(is_enforced, &mut self.server.replies) {
+            for request in self.server.parked.pipelines.resume(is_enforced, &mut self.server.replies) {
                 self.route_in_order(request);
             }
         }
@@ -211,7 +224,7 @@ impl Router<'_> {
     pub(super) fn route(&mut self, requests: impl IntoIterator<Item = PendingRequest>) {
         for request in requests {
             match request.context.reply.pipelined() {
-                Some(_) => self.server.pending.pipelines.hold(request),
+                Some(_) => self.server.parked.pipelines.hold(request),
                 None => self.route_now(request),
             }
         }
@@ -221,18 +234,19 @@ impl Router<'_> {
     pub(super) fn release(&mut self) {
         self.on_leader_change();
         self.retry_parked();
-        let writes = self.handlers.writes.release(self.server, self.out);
+        let writes = self.handlers.writes.release(self.server, &mut self.handlers.waiters, self.out);
         self.route(writes);
-        let waiters = waiting::release(self.server, &mut self.handlers.writes);
+        let waiters = self.handlers.release_waiters(self.server);
         self.route(waiters);
         self.resume_pipelines();
     }
 
     /// Another node has answered the request with this ticket.
     pub(super) fn on_forward_reply(&mut self, from: NodeId, ticket: u64, answer: ForwardedAnswer) {
-        if self.handlers.local.on_answer(self.server.node.now, from, ticket, &answer.encoded) {
-            self.handlers.local.finish(self.server, self.duties, false);
-        } else if let Some(request) = self.handlers.forwarder.on_forward_reply(self.server, ticket, answer) {
+        let Server { node, replies, parked, .. } = self.server;
+        if self.handlers.local.on_answer(node.now, from, ticket, &answer.encoded) {
+            self.handlers.local.finish(node, self.duties, false, replies);
+        } else if let Some(request) = self.handlers.forwarder.on_forward_reply(node, parked, ticket, answer, replies) {
             self.route([request]);
         }
     }
@@ -240,7 +254,7 @@ impl Router<'_> {
     /// If the leader has changed, resends the requests that were waiting for the previous one.
     pub(super) fn on_leader_change(&mut self) {
         if self.duties.observations.notice_leader(&self.server.node) {
-            self.server.pending.pipelines.interrupt_all();
+            self.server.parked.pipelines.interrupt_all();
             if self.server.node.raft.leader().is_some() {
                 self.reroute_forwarded();
                 self.resume_postponed();
@@ -249,13 +263,13 @@ impl Router<'_> {
     }
 
     pub(super) fn reroute_forwarded(&mut self) {
-        let stale = forwarding::take_stale(self.server);
+        let stale = self.handlers.forwarder.take_stale(self.server.node.raft.leader(), &mut self.server.replies);
         self.route(stale);
         self.handlers.forwarder.on_leader(self.server.node.raft.leader());
     }
 
     pub(super) fn resume_postponed(&mut self) {
-        let postponed = std::mem::take(&mut self.server.pending.postponed);
+        let postponed = self.server.parked.take_postponed();
         self.route(postponed);
     }
 }

@@ -1,44 +1,34 @@
-//! What every handler of requests may do: propose an entry, answer a request, or let it wait.
+//! What a handler that writes to the log may do: propose an entry, answer a request, or park it.
 
 use super::node::NodeState;
-use super::users::UserCheck;
 use super::write_times::WriteTimes;
-use crate::action::Action;
-use crate::jobs::Query;
+use crate::pending::parked::Parked;
 use crate::pending::pipelines::Pipelines;
-use crate::pending::{PendingRequest, PendingRequests, RequestContext};
+use crate::pending::proposals::Proposals;
+use crate::pending::{PendingRequest, RequestContext};
 use crate::reply::{Replies, ReplyHandle};
-use bytes::Bytes;
-use outboard_raft::{NodeId, Position, RaftError};
-use outboard_state::admission::NotAdmitted;
-use outboard_state::awaited::AwaitedReplies;
+use outboard_raft::{Position, RaftError};
 use outboard_state::state_machine::StateMachine;
-use outboard_wire::client::{Owner, Request, RequestId, Response};
+use outboard_wire::client::RequestBody;
 use outboard_wire::command::{Command, TimestampedCommand};
-use outboard_wire::entry_limits::Oversize;
-use outboard_wire::limits::PARKED_REQUESTS_MAX;
-use outboard_wire::peer::PeerMessage;
-use std::sync::Arc;
 
-/// A node and the requests that it serves.
+/// A node with its proposals and its parked requests. All other requests belong to their handlers.
 pub(crate) struct Server {
     pub(super) node: NodeState,
-    pub(super) pending: PendingRequests,
     /// The answers since the last flush.
     pub(super) replies: Replies,
+    pub(super) parked: Parked,
+    pub(super) proposals: Proposals,
     pub(super) write_times: WriteTimes,
-    pub(super) users: UserCheck,
-    awaited: Arc<AwaitedReplies>,
 }
 
 impl Server {
     pub(super) fn new(node: NodeState, machine: &StateMachine, epoch: u64) -> Server {
-        let (mut pending, mut replies) = (PendingRequests::for_epoch(epoch), Replies::default());
         // An older copy of a data directory repeats its epochs, but not at the same time.
-        pending.pipelines = Pipelines::new([node.raft.id().0, epoch, node.now.wall_ms]);
-        pending.waiters.forget_wakes(machine.applied_state().position.index.0, node.now.mono_us, &mut replies);
-        let write_times = WriteTimes::new(node.metrics.clone());
-        Server { node, pending, replies, write_times, users: UserCheck::default(), awaited: machine.awaited_replies() }
+        let pipelines = Pipelines::new([node.raft.id().0, epoch, node.now.wall_ms]);
+        let (parked, write_times) =
+            (Parked::new(pipelines, machine.awaited_replies()), WriteTimes::new(node.metrics.clone()));
+        Server { node, replies: Replies::default(), parked, proposals: Proposals::default(), write_times }
     }
 
     /// Appends a command to the log, with the log's time. The reply is sent when the entry is
@@ -72,9 +62,9 @@ impl Server {
         };
         let has_id = stamped.command.request_id().is_some();
         self.node.on_proposed(position, &stamped.command, &context.reply);
-        self.pending.reads.entry_times.on_proposed(position, stamped.time_ms, self.node.raft.applied());
+        self.node.entry_times.on_proposed(position, stamped.time_ms, self.node.raft.applied());
         self.write_times.on_proposed(position, context.received_us, &context.reply, self.node.now);
-        self.pending.proposals.push(position, payload, context.into_proposer(has_id), &mut self.replies);
+        self.proposals.push(position, payload, context.into_proposer(has_id), &mut self.replies);
         Ok(position)
     }
 
@@ -92,87 +82,13 @@ impl Server {
         }
     }
 
-    /// Raft refused a request. Queues it if another attempt can succeed, and otherwise answers it.
-    pub(super) fn on_refused(&mut self, error: RaftError, request: PendingRequest) {
-        match error {
-            RaftError::NotLeader { .. } | RaftError::Transferring => self.queue_until_leader(request),
-            RaftError::Overloaded if request.context.maybe_applied => self.postpone(request),
-            RaftError::Overloaded => request.context.end_overloaded(&mut self.replies),
-            RaftError::MembershipBusy | RaftError::AtRisk(_) | RaftError::Rejected(_) => {
-                request.context.end(&error.to_string(), &mut self.replies);
-            }
-        }
+    /// Raft refused a request. Parks it if another attempt can succeed, and otherwise answers it.
+    pub(super) fn on_refused(&mut self, error: RaftError, body: RequestBody, context: RequestContext) {
+        self.parked.on_refused(error, PendingRequest { body, context }, &mut self.replies);
     }
 
-    /// Answers a request that does not reach the log, and counts it if a limit is the reason.
-    pub(super) fn refuse(&mut self, refusal: NotAdmitted, command: impl FnOnce() -> String, context: RequestContext) {
-        if let Some(limit) = refusal.oversize.and_then(Oversize::limit) {
-            self.node.metrics.count_refusal(limit, command());
-        }
-        if context.maybe_applied {
-            return context.end("the leader was lost, and the command is no longer admitted", &mut self.replies);
-        }
-        self.replies.push(context.reply, refusal.response);
-    }
-
-    /// Queues a request until there is a leader that can process it.
-    pub(super) fn queue_until_leader(&mut self, mut request: PendingRequest) {
-        self.await_reply(request.body.id(), &mut request.context);
-        if self.pending.awaiting_leader.len() >= PARKED_REQUESTS_MAX {
-            return request.context.end_overloaded(&mut self.replies);
-        }
-        self.pending.pipelines.interrupt(&request.context.reply);
-        self.pending.awaiting_leader.push_back(request);
-    }
-
-    /// Routes the request again at the next tick or leader change.
-    pub(super) fn postpone(&mut self, request: PendingRequest) {
-        self.pending.pipelines.interrupt(&request.context.reply);
-        self.pending.postponed.push(request);
-    }
-
-    /// Lets this node keep the outcome of a request with this id when it applies its entry.
-    pub(super) fn await_reply(&self, id: Option<RequestId>, context: &mut RequestContext) {
-        if let Some(id) = id.filter(|id| *id != RequestId::READ_ONLY && context.awaited.is_none()) {
-            context.awaited = Some(self.awaited.expect(id, &context.owner));
-        }
-    }
-
-    /// Sends a request to another node and returns its ticket, by which the answer is recognized.
-    pub(super) fn send_forward(
-        &mut self,
-        to: NodeId,
-        owner: Owner,
-        reply: &ReplyHandle,
-        request: Bytes,
-        out: &mut Vec<Action>,
-    ) -> u64 {
-        let ticket = self.pending.new_ticket();
-        let (client, order) = (reply.client().number(), self.node.order_of(reply));
-        let message = PeerMessage::Forward { ticket, owner, client, order, request };
-        out.push(Action::SendPeer { to, message });
-        ticket
-    }
-
-    /// Sends a request of this node itself to another node, and returns its ticket.
-    pub(super) fn ask(&mut self, to: NodeId, request: &Request, out: &mut Vec<Action>) -> u64 {
-        self.send_forward(to, self.node.as_owner(), &ReplyHandle::Discard, request.encode().into(), out)
-    }
-
-    /// Lets the query worker run these reads, except for those that their users may no longer make.
-    pub(super) fn run_queries(&mut self, mut queries: Vec<Query>, out: &mut Vec<Action>) {
-        let mut errors = Vec::new();
-        let is_denied = |query: &mut Query| {
-            self.users.review(&self.node, &mut query.arguments).map_err(|error| errors.push(error)).is_err()
-        };
-        let denied: Vec<Query> = queries.extract_if(.., is_denied).collect();
-        for (query, error) in denied.into_iter().zip(errors) {
-            self.replies.push(query.reply, Response::Rejected(error));
-        }
-        if queries.is_empty() {
-            return;
-        }
-        self.pending.reads.running.begin(queries.len());
-        out.push(Action::Query(queries));
+    /// Parks a request until there is a leader that can process it.
+    pub(super) fn queue_until_leader(&mut self, body: RequestBody, context: RequestContext) {
+        self.parked.queue_until_leader(PendingRequest { body, context }, &mut self.replies);
     }
 }

@@ -1,6 +1,7 @@
 //! Ends a node that its operator stops, that was removed, or whose state is wrong.
 
 use super::duties::state_check::{ISOLATED, Remedy};
+use super::handlers::Handlers;
 use super::planned;
 use super::server::Server;
 use crate::action::{Action, OwnerAction, StopReason};
@@ -9,43 +10,41 @@ use outboard_raft::Ready;
 use outboard_wire::client::Response;
 
 /// Ends a node that is stopping or was removed, once it has finished its work.
-pub(super) fn maybe_end(server: &mut Server, out: &mut Vec<Action>) {
+pub(super) fn maybe_end(server: &mut Server, handlers: &mut Handlers, out: &mut Vec<Action>) {
     let work = RemainingWork {
         applied: server.node.raft.applied(),
         commit: server.node.raft.commit(),
         is_transferring: server.node.lifecycle.is_stopping() && planned::has_live_candidate(&server.node),
         election: (server.node.raft.leader().is_none() && !server.node.connected_peers.is_empty())
             .then(|| server.node.raft.term()),
-        has_proposals: !server.pending.proposals.are_answered(server.node.raft.applied()),
-        has_forwarded: !server.pending.forwarded.is_empty()
-            || server.pending.pipelines.len() > 0 && server.node.reaches_leader(),
+        has_proposals: !server.proposals.are_answered(server.node.raft.applied()),
+        has_forwarded: handlers.counts(server).forwarded > 0
+            || server.parked.pipelines.len() > 0 && server.node.reaches_leader(),
     };
     if let Some(reason) = server.node.lifecycle.poll(server.node.now, work) {
-        end(server, reason, out);
+        end(server, handlers, reason, out);
     }
 }
 
 /// Reduces the output of Raft to what an isolated node may do: take part in consensus, so that
 /// another node can lead. Requests that wait for the state are answered with an error.
-pub(super) fn without_state(server: &mut Server, ready: Ready) -> Ready {
+pub(super) fn without_state(server: &mut Server, handlers: &mut Handlers, ready: Ready) -> Ready {
     for entry in ready.apply {
-        if let Some(proposer) = server.pending.proposals.take_reply(entry.position(), &mut server.replies) {
+        if let Some(proposer) = server.proposals.take_reply(entry.position(), &mut server.replies) {
             server.replies.push(proposer.reply, Response::Unknown(ISOLATED.into()));
         }
     }
     for id in ready.barriers.into_iter().flat_map(|barrier| barrier.ids).chain(ready.barriers_lost) {
-        for query in server.pending.reads.take(id) {
-            server.replies.push(query.reply, Response::NotDone(ISOLATED.into()));
-        }
+        handlers.reads.give_up(id, ISOLATED, &mut server.replies);
     }
     Ready { persist: ready.persist, send: ready.send, reads: ready.reads, removed: ready.removed, ..Ready::default() }
 }
 
 /// Carries out what the check of the state has decided.
-pub(super) fn remedy(server: &mut Server, remedy: Option<Remedy>, out: &mut Vec<Action>) {
+pub(super) fn remedy(server: &mut Server, handlers: &mut Handlers, remedy: Option<Remedy>, out: &mut Vec<Action>) {
     match remedy {
         None => {}
-        Some(Remedy::End(reason)) => end(server, reason, out),
+        Some(Remedy::End(reason)) => end(server, handlers, reason, out),
         Some(Remedy::HandOver(right)) => {
             // If no node can take over, this node steps down at the next tick.
             let to = server.node.raft.transfer(right).or_else(|_| server.node.raft.transfer(None));
@@ -55,13 +54,13 @@ pub(super) fn remedy(server: &mut Server, remedy: Option<Remedy>, out: &mut Vec<
 }
 
 /// Ends the node now, and answers the requests that it has not proposed.
-pub(super) fn end(server: &mut Server, reason: StopReason, out: &mut Vec<Action>) {
+pub(super) fn end(server: &mut Server, handlers: &mut Handlers, reason: StopReason, out: &mut Vec<Action>) {
     let why = match reason {
         StopReason::Removed(_) => "this node was removed from the cluster",
         StopReason::Stopped | StopReason::TooLittleMemory(_) => "the node is stopping",
         StopReason::Diverged(_) | StopReason::Damaged(_) | StopReason::LastCopyDamaged(_) => ISOLATED,
     };
     server.node.lifecycle.end();
-    server.pending.end(why, &mut server.replies);
+    handlers.end(server, why);
     out.push(Action::Owner(OwnerAction::End(reason)));
 }

@@ -3,8 +3,6 @@
 use super::duties::Duties;
 use super::duties::subscribers::own_subscriber_list;
 use super::node::NodeState;
-use super::server::Server;
-use crate::pending::PendingRequests;
 use crate::settings::Durability;
 use outboard_raft::RoleKind;
 use outboard_sandbox::{CommandSpec, Component};
@@ -16,7 +14,7 @@ use outboard_wire::engine_log::LogRequest;
 use outboard_wire::entry_limits::EntryLimits;
 use outboard_wire::gateway::NodeSummary;
 use outboard_wire::health::FaultCause;
-use outboard_wire::metrics::NodeReport;
+use outboard_wire::metrics::{NodeReport, PendingCounts};
 use outboard_wire::report::{self, ReportRequest};
 use outboard_wire::status::NodeStatus;
 use std::sync::Arc;
@@ -33,17 +31,16 @@ pub(crate) struct StatusFacts {
     pub(super) rejected: u64,
 }
 
-/// A read-only view of the whole core.
+/// A read-only view of the node and its duties.
 pub(crate) struct Status<'a> {
     node: &'a NodeState,
-    pending: &'a PendingRequests,
     duties: &'a Duties,
     facts: &'a StatusFacts,
 }
 
 impl StatusFacts {
-    pub(super) fn with<'a>(&'a self, server: &'a Server, duties: &'a Duties) -> Status<'a> {
-        Status { node: &server.node, pending: &server.pending, duties, facts: self }
+    pub(super) fn with<'a>(&'a self, node: &'a NodeState, duties: &'a Duties) -> Status<'a> {
+        Status { node, duties, facts: self }
     }
 }
 
@@ -160,8 +157,8 @@ impl Status<'_> {
     }
 
     /// The state of this node, for the listeners that show it.
-    pub(super) fn node_report(&self) -> NodeReport {
-        let Status { node, pending, duties, .. } = *self;
+    pub(super) fn node_report(&self, pending: PendingCounts, write_queue_bytes: usize) -> NodeReport {
+        let Status { node, duties, .. } = *self;
         let observations = &duties.observations;
         let membership = node.raft.membership();
         NodeReport {
@@ -180,8 +177,8 @@ impl Status<'_> {
             faults: duties.health.member_faults(node),
             members: node.control.directory.iter().map(|(node, member)| (node.0, member.name.clone())).collect(),
             disk_wait_ms: duties.health.own().wait_ms,
-            pending: pending.counts(),
-            write_queue_bytes: pending.writes.bytes() + pending.long_writes.bytes(),
+            pending,
+            write_queue_bytes,
             entries_bytes: node.raft.cached_bytes(),
             log_bytes: duties.disks.log_bytes,
             is_leaving: node.lifecycle.is_leaving(node.now),

@@ -3,6 +3,8 @@
 use super::duties::Duties;
 use super::duties::housekeeping::{Housekeeping, Task};
 use super::duties::snapshots::STALE;
+use super::handlers::Handlers;
+use super::handlers::reads::Reads;
 use super::node::NodeState;
 use super::server::Server;
 use super::shutdown;
@@ -23,7 +25,7 @@ pub(super) fn on_flush(server: &mut Server, duties: &mut Duties, out: &mut Vec<A
     if duties.engines.first(&server.node).is_some_and(|first| server.propose_own(first, ReplyHandle::Discard)) {
         duties.engines.on_first_proposed(server.node.raft.term());
     }
-    let is_idle = server.pending.proposals.are_answered(server.node.raft.applied());
+    let is_idle = server.proposals.are_answered(server.node.raft.applied());
     if let Some(step) = duties.engine_change.next_step(&server.node, &duties.disks, is_idle, out)
         && server.propose_own(step, duties.engine_change.number_step())
     {
@@ -33,7 +35,13 @@ pub(super) fn on_flush(server: &mut Server, duties: &mut Duties, out: &mut Vec<A
 }
 
 /// The work of every tick (50 ms). `is_pulse` is set once a second.
-pub(super) fn on_tick(server: &mut Server, duties: &mut Duties, is_pulse: bool, out: &mut Vec<Action>) {
+pub(super) fn on_tick(
+    server: &mut Server,
+    reads: &mut Reads,
+    duties: &mut Duties,
+    is_pulse: bool,
+    out: &mut Vec<Action>,
+) {
     let catch_up = duties.snapshots.catching_up.report(server.node.now.mono_us);
     let measures = duties.health.on_tick(&server.node, &duties.disks, &duties.listeners, catch_up, out);
     server.node.raft.avoid_as_successors(measures.unfit);
@@ -46,7 +54,7 @@ pub(super) fn on_tick(server: &mut Server, duties: &mut Duties, is_pulse: bool, 
     duties.succession.on_tick(&server.node, out);
     if duties.housekeeping.update_parts(&server.node) {
         let tasks = duties.housekeeping.on_tick(server.node.now, server.node.log_time_ms());
-        run_housekeeping(server, tasks, &mut duties.housekeeping, out);
+        run_housekeeping(server, reads, tasks, &mut duties.housekeeping, out);
     }
     duties.snapshots.on_tick(&server.node, duties.observations.peers_applied());
     server.propose_all(duties.subscribers.on_tick(&server.node, &duties.listeners));
@@ -59,10 +67,10 @@ pub(super) fn on_tick(server: &mut Server, duties: &mut Duties, is_pulse: bool, 
 }
 
 /// The work of every second.
-pub(super) fn on_pulse(server: &mut Server, duties: &mut Duties, out: &mut Vec<Action>) {
+pub(super) fn on_pulse(server: &mut Server, handlers: &mut Handlers, duties: &mut Duties, out: &mut Vec<Action>) {
     duties.repeat_program(&server.node, out);
     duties.state_check.send_state_hashes(&server.node, out);
-    shutdown::remedy(server, duties.state_check.check_state(&server.node, out), out);
+    shutdown::remedy(server, handlers, duties.state_check.check_state(&server.node, out), out);
     let node = &mut server.node;
     compact_log(node, duties, out);
     out.extend(node.peers().into_iter().map(|to| node.send_clock(to)));
@@ -74,10 +82,16 @@ pub(super) fn on_pulse(server: &mut Server, duties: &mut Duties, out: &mut Vec<A
     duties.engines.check(node, out);
 }
 
-pub(super) fn run_housekeeping(server: &mut Server, tasks: Vec<Task>, duty: &mut Housekeeping, out: &mut Vec<Action>) {
+pub(super) fn run_housekeeping(
+    server: &mut Server,
+    reads: &mut Reads,
+    tasks: Vec<Task>,
+    duty: &mut Housekeeping,
+    out: &mut Vec<Action>,
+) {
     for task in tasks {
         match task {
-            Task::Ask(query) => server.run_queries(vec![*query], out),
+            Task::Ask(query) => reads.run(&server.node, vec![*query], &mut server.replies, out),
             Task::Step { id, command } => {
                 let reply = ReplyHandle::Core(OwnRequest::Housekeeping(id));
                 if server.propose_own(Command::Engine(blobs(&command)), reply) {
@@ -98,7 +112,13 @@ pub(super) fn compact_log(node: &mut NodeState, duties: &mut Duties, out: &mut V
     }
 }
 
-pub(super) fn answer_offer(server: &mut Server, duties: &mut Duties, offer: Offer, out: &mut Vec<Action>) {
+pub(super) fn answer_offer(
+    server: &mut Server,
+    handlers: &mut Handlers,
+    duties: &mut Duties,
+    offer: Offer,
+    out: &mut Vec<Action>,
+) {
     let Offer { from, term, .. } = offer;
     let answer = duties.snapshots.on_offer(&server.node, offer, duties.state_check.is_isolated());
     if answer == OfferAnswer::NotNeeded {
@@ -106,7 +126,7 @@ pub(super) fn answer_offer(server: &mut Server, duties: &mut Duties, offer: Offe
         let empty = SnapshotMeta { position: Position::ZERO, membership: Membership::default() };
         server.node.raft.on_snapshot_received(from, term, empty);
     } else if answer == OfferAnswer::SetTablesAside {
-        shutdown::remedy(server, duties.state_check.give_up_tables(&server.node, STALE.into()), out);
+        shutdown::remedy(server, handlers, duties.state_check.give_up_tables(&server.node, STALE.into()), out);
     }
     out.push(Action::Owner(OwnerAction::AnswerOffer(answer)));
 }

@@ -10,8 +10,8 @@
 use super::node::NodeState;
 use bytes::Bytes;
 use outboard_sandbox::Digest;
-use outboard_wire::context::{Context, sender};
-use outboard_wire::permission::{self, Judge};
+use outboard_wire::invocation::{Invocation, OwnedInvocation, Preamble};
+use outboard_wire::permission::{self, Denied, Judge};
 use outboard_wire::redis_users::Account;
 use outboard_wire::sender::{Caller, Login, SentLimits};
 use outboard_wire::subscribers::Publish;
@@ -20,6 +20,19 @@ use std::sync::Arc;
 
 /// Maximum number of users whose definitions stay parsed.
 const USERS_KEPT_MAX: usize = 64;
+
+/// Why a user may no longer run a command. The message is the client's error.
+#[derive(Debug, thiserror::Error)]
+pub(super) enum Revoked {
+    #[error("NOPERM User {0} was deleted or turned off; nothing was changed")]
+    User(String),
+    #[error("NOAUTH Authentication required.")]
+    Login,
+    #[error("{}", .0.error)]
+    Right(Box<Denied>),
+    #[error("TRYAGAIN this node has no engine; nothing was changed")]
+    Unknown,
+}
 
 /// What takes long to find out, for one engine and one revision of the users.
 #[derive(Default)]
@@ -30,30 +43,34 @@ pub(super) struct UserCheck {
 }
 
 impl UserCheck {
-    /// Returns the client's error, or else whether the command has got other limits.
+    /// Returns whether the command has got other limits.
     #[inline]
-    pub(super) fn review(&mut self, node: &NodeState, command: &mut [Bytes]) -> Result<bool, String> {
+    pub(super) fn review(&mut self, node: &NodeState, command: &mut OwnedInvocation) -> Result<bool, Revoked> {
         let revision = node.control.redis_users.revision;
-        let caller = (revision > 0).then(|| sender(command)?.caller).flatten();
+        let caller = (revision > 0).then(|| command.preamble.caller()).flatten();
         let Some(Caller::Login(encoded)) = caller else { return Ok(false) };
         let login = Login::decode(encoded);
         if login.revision >= revision {
             return Ok(false);
         }
-        Ok(self.judge_again(node, login, command)?.map(|word| command[0] = word).is_some())
+        let preamble = self.judge_again(node, login, command.view())?.filter(|new| *new != command.preamble);
+        Ok(preamble.map(|preamble| command.preamble = preamble).is_some())
     }
 
-    /// Returns the new context word, if the command needs one.
+    /// Returns the preamble with the present limits of the user, unless nobody has to judge it.
     #[cold]
-    fn judge_again(&mut self, node: &NodeState, login: Login<'_>, command: &[Bytes]) -> Result<Option<Bytes>, String> {
+    fn judge_again(
+        &mut self,
+        node: &NodeState,
+        login: Login<'_>,
+        command: Invocation<'_, Bytes>,
+    ) -> Result<Option<Preamble>, Revoked> {
         let (stored, name) = (&node.control.redis_users, String::from_utf8_lossy(login.name));
-        let gone = || format!("NOPERM User {name} was deleted or turned off; nothing was changed");
+        let gone = || Revoked::User(name.to_string());
         let Some(definition) = stored.definitions.get(&*name) else {
             return if login.is_stored { Err(gone()) } else { Ok(None) };
         };
-        let Some(engine) = &node.component else {
-            return Err("TRYAGAIN this node has no engine; nothing was changed".into());
-        };
+        let engine = node.component.as_ref().ok_or(Revoked::Unknown)?;
         let key = (engine.digest(), stored.revision);
         if self.judge.take_if(|(known, _)| *known != key).is_some() || self.users.len() >= USERS_KEPT_MAX {
             self.users.clear();
@@ -68,9 +85,9 @@ impl UserCheck {
             return Err(gone());
         }
         if !account.is_on || !login.has_password && !account.needs_no_password {
-            return Err("NOAUTH Authentication required.".into());
+            return Err(Revoked::Login);
         }
-        let (context, words) = Context::split(command);
+        let words = command.words;
         let place =
             engine.find(words).and_then(|spec| engine.manifest().commands.iter().position(|it| it.name == spec.name));
         let is_enforced = match (Publish::of(words), place) {
@@ -81,10 +98,9 @@ impl UserCheck {
             // The engine rejects it.
             (_, None) => return Ok(None),
         };
-        let is_enforced = is_enforced.map_err(|denied| denied.error)?;
-        let refusal = sender(command).and_then(|sender| sender.limits).and_then(SentLimits::refusal);
+        let is_enforced = is_enforced.map_err(Revoked::Right)?;
+        let refusal = command.sender().and_then(|sender| sender.limits).and_then(SentLimits::refusal);
         let text = permission::with_refusal(text.as_deref(), refusal);
-        let word = permission::word(context, login, text.as_deref(), is_enforced || refusal.is_some());
-        Ok((word != command[0]).then_some(word))
+        Ok(Some(permission::preamble(command.context(), login, text.as_deref(), is_enforced || refusal.is_some())))
     }
 }

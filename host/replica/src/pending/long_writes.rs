@@ -286,7 +286,7 @@ impl LongWrites {
         let commands = &self.held[&client].write.commands;
         let write = DryRun {
             commands: commands.all().to_vec(),
-            is_transaction: matches!(commands, WriteCommands::Transaction(_)),
+            is_transaction: matches!(commands, WriteCommands::Transaction { .. }),
             time_ms: around.time_ms,
             fuel,
             cancel: running.cancel.clone(),
@@ -419,8 +419,8 @@ impl LongWrites {
 /// The refusal of a suspect write that has not run to its end.
 fn held_back(write: &Write, limit: Limit, limits: EntryLimits) -> Exceeded {
     let key = write.commands.key();
-    let command = write.commands.all().iter().find(|command| CostKey::of(command) == key);
-    let command = command.map_or_else(|| "EXEC".to_owned(), |command| title(command));
+    let command = write.commands.all().iter().find(|command| CostKey::of(command.view()) == key);
+    let command = command.map_or_else(|| "EXEC".to_owned(), |command| title(command.view()));
     let explained = limit.explain(limits.get(limit));
     let error =
         format!("ENGINE held back {command}, which has just exceeded a limit, and changed nothing: {explained}");

@@ -1,11 +1,11 @@
 //! Reads, from their arrival until they may run.
 
-use super::entry_times::EntryTimes;
 use super::read_rounds::ReadRounds;
 use super::request::is_due;
-use crate::event::Now;
 use crate::jobs::{Query, RunningReads};
+use crate::reply::Replies;
 use outboard_raft::{Index, ReadId};
+use outboard_wire::client::Response;
 use std::collections::BTreeMap;
 
 /// Reads that wait for their read index, and reads whose read index is not applied yet.
@@ -14,7 +14,7 @@ use std::collections::BTreeMap;
 /// group starts when the reads of the previous one have run, or sooner if the nodes are distant. A
 /// single read therefore starts at once, and many clients share the messages to the other nodes.
 #[derive(Default)]
-pub(crate) struct Reads {
+pub(crate) struct ReadQueue {
     next: u64,
     /// The reads of the next group.
     collected: Vec<Query>,
@@ -25,10 +25,9 @@ pub(crate) struct Reads {
     /// The reads that the query worker is running.
     pub(crate) running: RunningReads,
     pub(crate) rounds: ReadRounds,
-    pub(crate) entry_times: EntryTimes,
 }
 
-impl Reads {
+impl ReadQueue {
     pub(crate) fn len(&self) -> usize {
         self.collected.len() + self.waiting_count + self.released.len()
     }
@@ -101,22 +100,19 @@ impl Reads {
         self.take_collected().into_iter().chain(confirmed.flatten())
     }
 
-    pub(crate) fn take_expired(&mut self, now: Now) -> Vec<Query> {
-        let late = |query: &mut Query| now.mono_us >= query.deadline_us;
-        let mut taken: Vec<Query> = self.collected.extract_if(.., late).collect();
-        for queries in self.waiting.values_mut() {
-            let before = taken.len();
-            taken.extend(queries.extract_if(.., late));
-            self.waiting_count -= taken.len() - before;
+    /// Answers the reads that were not confirmed in time, or for which the tables have not caught up.
+    pub(crate) fn expire(&mut self, now_us: u64, replies: &mut Replies) {
+        let is_late = |query: &mut Query| now_us >= query.deadline_us;
+        let mut unconfirmed: Vec<Query> = self.collected.extract_if(.., is_late).collect();
+        let collected = unconfirmed.len();
+        unconfirmed.extend(self.waiting.values_mut().flat_map(|queries| queries.extract_if(.., is_late)));
+        self.waiting_count -= unconfirmed.len() - collected;
+        for query in unconfirmed {
+            replies.push(query.reply, Response::NotDone("no majority confirmed the read before the timeout".into()));
         }
-        taken
-    }
-
-    /// Removes and returns the confirmed reads for which the tables have not caught up in time.
-    pub(crate) fn take_blocked(&mut self, now: Now) -> Vec<Query> {
-        let late = |query: &mut Query| is_due(query.received_us, query.deadline_us, now.mono_us);
-        let taken = self.released.values_mut().flat_map(|queries| queries.extract_if(.., late)).collect();
+        let is_blocked = |query: &mut Query| is_due(query.received_us, query.deadline_us, now_us);
+        let blocked = self.released.values_mut().flat_map(|queries| queries.extract_if(.., is_blocked));
+        blocked.for_each(|query| replies.push(query.reply, Response::Overloaded));
         self.released.retain(|_, queries| !queries.is_empty());
-        taken
     }
 }

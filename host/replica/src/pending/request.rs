@@ -5,6 +5,7 @@ use crate::reply::{Replies, ReplyHandle};
 use bytes::Bytes;
 use outboard_state::awaited::AwaitedReply;
 use outboard_wire::client::{Owner, RequestBody, Response};
+use outboard_wire::invocation::Preamble;
 
 /// A request that has not been proposed or forwarded yet, or has to be routed again.
 pub(crate) struct PendingRequest {
@@ -30,8 +31,9 @@ pub(crate) struct RequestContext {
     pub(crate) awaited: Option<AwaitedReply>,
     /// The command has arrived as a [`RequestBody::IncidentalRead`].
     pub(crate) is_incidental: bool,
-    /// The first word of a write whose entry lacks the caller. Another leader has to judge that user.
-    pub(crate) first_word: Option<Bytes>,
+    /// That of the first command of a write whose entry lacks the caller. Another leader has to
+    /// judge that user.
+    pub(crate) preamble: Preamble,
 }
 
 impl RequestContext {
@@ -46,14 +48,14 @@ impl RequestContext {
             maybe_applied: false,
             awaited: None,
             is_incidental: false,
-            first_word: None,
+            preamble: Preamble::default(),
         }
     }
 
     /// What has to stay of the request while its entry is in the log.
     pub(crate) fn into_proposer(self, has_id: bool) -> Proposer {
-        let RequestContext { reply, received_us, deadline_us, maybe_applied, awaited, first_word, .. } = self;
-        Proposer { reply, has_id, received_us, deadline_us, maybe_applied, awaited, first_word }
+        let RequestContext { reply, received_us, deadline_us, maybe_applied, awaited, preamble, .. } = self;
+        Proposer { reply, has_id, received_us, deadline_us, maybe_applied, awaited, preamble }
     }
 
     /// The context of a request whose entry had no effect.

@@ -1,9 +1,16 @@
 //! Every pending request is answered once, and the answer says whether it may have been applied.
 
+use super::forwarded::{Forwarded, ForwardedRequest};
+use super::parked::Parked;
+use super::proposals::Proposals;
+use super::reads::ReadQueue;
 use super::*;
 use crate::jobs::Query;
-use outboard_raft::{Index, Position};
-use outboard_wire::client::{Owner, RequestBody, UpdateRequest};
+use crate::reply::{Replies, ReplyHandle};
+use crate::rules::RetryPolicy;
+use bytes::Bytes;
+use outboard_raft::{Index, NodeId, Position};
+use outboard_wire::client::{Owner, RequestBody, Response, UpdateRequest};
 
 const NEVER: u64 = u64::MAX;
 
@@ -12,23 +19,17 @@ fn handle(ticket: u64) -> ReplyHandle {
 }
 
 fn query(ticket: u64, deadline_us: u64) -> Query {
-    Query {
-        arguments: Vec::new(),
-        time_ms: None,
-        reply: handle(ticket),
-        received_us: 0,
-        deadline_us,
-        is_incidental: false,
-    }
+    let (command, reply) = (Default::default(), handle(ticket));
+    Query { command, time_ms: None, reply, received_us: 0, deadline_us, is_incidental: false }
 }
 
 fn context(ticket: u64, deadline_us: u64) -> RequestContext {
     RequestContext::new(Owner::Node(1), handle(ticket), 0, deadline_us)
 }
 
-fn forward(all: &mut PendingRequests, ticket: u64, to: u64, retry: RetryPolicy, deadline_us: u64) {
+fn forward(all: &mut Forwarded, ticket: u64, to: u64, retry: RetryPolicy, deadline_us: u64) {
     let context = context(ticket, deadline_us);
-    all.forwarded.insert(ticket, ForwardedRequest { to: NodeId(to), retry, encoded: Bytes::new(), context });
+    all.requests.insert(ticket, ForwardedRequest { to: NodeId(to), retry, encoded: Bytes::new(), context });
 }
 
 /// Proposals, whose tickets are 1, 2 and so on.
@@ -87,36 +88,40 @@ fn a_write_whose_entry_is_replaced_by_a_snapshot_has_an_unknown_outcome() {
 
 #[test]
 fn tickets_are_not_reused_after_a_restart() {
-    let mut before = PendingRequests::for_epoch(7);
-    let mut after = PendingRequests::for_epoch(8);
+    let mut before = Forwarded::for_epoch(7);
+    let mut after = Forwarded::for_epoch(8);
     assert!((0..1_000).map(|_| before.new_ticket()).max() < Some(after.new_ticket()));
 }
 
 #[test]
 fn d6_after_a_timeout_the_outcome_is_unknown_only_if_the_request_may_have_been_applied() {
     let replies = &mut Replies::default();
-    let mut all = PendingRequests::default();
-    all.proposals.push(Position::new(1, 1), [].into(), context(1, 10).into_proposer(false), replies);
-    let id = all.reads.next_id();
-    all.reads.wait(id, vec![query(2, 10)]);
+    let (mut proposals, mut reads) = (Proposals::default(), ReadQueue::default());
+    let (mut all, mut parked) = (Forwarded::default(), Parked::default());
+    proposals.push(Position::new(1, 1), [].into(), context(1, 10).into_proposer(false), replies);
+    let id = reads.next_id();
+    reads.wait(id, vec![query(2, 10)]);
     forward(&mut all, 3, 2, RetryPolicy::Deduplicated, 10);
     forward(&mut all, 4, 2, RetryPolicy::Idempotent, 10);
     for (ticket, maybe_applied) in [(5, false), (6, true)] {
         let body = RequestBody::Update(UpdateRequest::SessionOpen);
         let context = RequestContext { maybe_applied, ..context(ticket, 10) };
-        all.awaiting_leader.push_back(PendingRequest { body, context });
+        parked.queue_until_leader(PendingRequest { body, context }, replies);
     }
-    all.expire(Now { wall_ms: 0, mono_us: 9 }, false, replies);
-    assert_eq!(answers(replies), "");
-    all.expire(Now { wall_ms: 0, mono_us: 10 }, false, replies);
-    assert_eq!(answers(replies), "1 unknown, 2 not done, 3 unknown, 4 not done, 5 not done, 6 unknown");
-    let late = all.proposals.take_reply(Position::new(1, 1), replies);
+    for (now_us, expected) in [(9, ""), (10, "1 unknown, 2 not done, 3 unknown, 4 not done, 5 not done, 6 unknown")] {
+        proposals.expire(now_us, replies);
+        reads.expire(now_us, replies);
+        all.expire(now_us, replies);
+        parked.expire(now_us, false, replies);
+        assert_eq!(answers(replies), expected);
+    }
+    let late = proposals.take_reply(Position::new(1, 1), replies);
     assert!(matches!(late.map(|it| it.reply), Some(ReplyHandle::Discard)), "every request is answered only once");
 }
 
 #[test]
 fn reads_wait_for_the_previous_group_and_start_together() {
-    let mut reads = Reads::default();
+    let mut reads = ReadQueue::default();
     assert!(reads.next_group().is_none());
     reads.collect(query(1, NEVER));
     let first = reads.next_group().expect("nothing else is in progress");
@@ -136,7 +141,7 @@ fn reads_wait_for_the_previous_group_and_start_together() {
 
 #[test]
 fn a_read_is_due_when_the_tables_have_come_to_its_barrier() {
-    let mut reads = Reads::default();
+    let mut reads = ReadQueue::default();
     reads.release_at(Index(5), vec![query(1, NEVER)]);
     reads.release_at(Index(7), vec![query(1, NEVER), query(1, NEVER)]);
     assert_eq!(reads.due(Index(4)).len(), 0);
@@ -148,13 +153,13 @@ fn a_read_is_due_when_the_tables_have_come_to_its_barrier() {
 #[test]
 fn d6_r8_if_a_peer_is_lost_forwarded_writes_are_unknown_and_retryable_requests_are_kept() {
     let replies = &mut Replies::default();
-    let mut all = PendingRequests::default();
+    let mut all = Forwarded::default();
     forward(&mut all, 1, 2, RetryPolicy::IfNotDone, NEVER);
     forward(&mut all, 2, 3, RetryPolicy::IfNotDone, NEVER);
     forward(&mut all, 3, 2, RetryPolicy::Idempotent, NEVER);
     forward(&mut all, 4, 2, RetryPolicy::Deduplicated, NEVER);
     all.on_peer_lost(NodeId(2), replies);
     assert_eq!(answers(replies), "1 unknown");
-    let kept: Vec<(u64, u64)> = all.forwarded.iter().map(|(ticket, request)| (*ticket, request.to.0)).collect();
+    let kept: Vec<(u64, u64)> = all.requests.iter().map(|(ticket, request)| (*ticket, request.to.0)).collect();
     assert_eq!(kept, [(2, 3), (3, 0), (4, 0)], "n3 is still connected, and the others may be sent again");
 }

@@ -24,7 +24,6 @@ use outboard_raft::NodeId;
 use outboard_sandbox::queue_key;
 use outboard_state::state_machine::Wake;
 use outboard_wire::client::{CommandRequest, RequestBody, Response};
-use outboard_wire::context::Context;
 use outboard_wire::limits::{TURN_TIME, WAIT_KEYS_MAX, WAITED_KEYS_MAX};
 use outboard_wire::waiting::{Place, Queues, WaitRequest};
 use std::collections::{BTreeMap, BTreeSet};
@@ -136,10 +135,8 @@ impl Waiters {
         if self.queues.is_empty() {
             return;
         }
-        let commands = write.all().iter().map(|command| Context::split(command));
-        let arguments = commands
-            .filter(|(context, _)| !context.may_wait)
-            .flat_map(|(context, words)| words.iter().skip(1).map(move |word| (context.database, word)));
+        let commands = write.all().iter().map(|command| command.view()).filter(|it| !it.context().may_wait);
+        let arguments = commands.flat_map(|it| it.words.iter().skip(1).map(move |word| (it.context().database, word)));
         let mut keys = arguments.take(GUESSED_KEYS_MAX).filter(|(_, word)| word.len() <= GUESSED_KEY_BYTES_MAX);
         let named = keys.find_map(|(database, word)| {
             let key = queue_key(database, word);
@@ -347,7 +344,7 @@ impl Waiters {
 
     /// Keeps a command if it is a first attempt and other clients wait. Returns any other one.
     pub(crate) fn hold(&mut self, command: CommandRequest, request: RequestContext) -> Option<Newcomer> {
-        let context = Context::split(&command.arguments).0;
+        let context = command.command().context();
         if !context.may_wait || context.has_waited || self.by_id.is_empty() {
             return Some((command, request));
         }
@@ -361,7 +358,7 @@ impl Waiters {
         let mut ready = Vec::new();
         for newcomer in std::mem::take(&mut self.arrived) {
             // Any argument counts as a key, because only the engine knows which are.
-            let (context, words) = Context::split(&newcomer.0.arguments);
+            let (context, words) = (newcomer.0.command().context(), newcomer.0.command().words);
             let mut keys = words.iter().skip(1).take(WAIT_KEYS_MAX).map(|word| queue_key(context.database, word));
             let new = Newcomers { until_us: now_us.saturating_add(TURN_TIME.as_micros() as u64), requests: Vec::new() };
             match keys.find(|key| self.has_turns(*key)) {

@@ -4,11 +4,9 @@ use super::request::{PendingRequest, RequestContext};
 use bytes::Bytes;
 use outboard_state::command_costs::{CommandCosts, CostKey};
 use outboard_wire::Blob;
-use outboard_wire::client::{
-    CommandRequest, Consistency, Owner, RequestBody, RequestId, TransactionRequest, argument_bytes,
-};
+use outboard_wire::client::{CommandRequest, Consistency, Owner, RequestBody, RequestId, TransactionRequest};
 use outboard_wire::command::{Command, TimestampedCommand};
-use outboard_wire::context::without_caller;
+use outboard_wire::invocation::OwnedInvocation;
 use outboard_wire::limits::ENTRY_FUEL_MAX;
 use std::sync::Arc;
 
@@ -48,90 +46,95 @@ impl Write {
 
 /// The commands of a write, which become one log entry.
 pub(crate) enum WriteCommands {
-    One(CommandRequest),
-    Transaction(TransactionRequest),
+    One { command: OwnedInvocation, consistency: Consistency, id: Option<RequestId> },
+    Transaction { commands: Vec<OwnedInvocation>, watcher: Option<u64>, id: Option<RequestId> },
 }
 
 impl WriteCommands {
     /// Takes a write back from its entry, with its owner. A command without an id belongs to `own`.
     pub(crate) fn of_entry(payload: Arc<[u8]>, own: Owner) -> (Option<WriteCommands>, Owner) {
         let payload = Bytes::from_owner(payload);
-        let words = |blobs: &[Blob<'_>]| blobs.iter().map(|blob| payload.slice_ref(blob.0)).collect();
-        let one = |arguments, id| {
-            Some(WriteCommands::One(CommandRequest { arguments, consistency: Consistency::default(), id }))
-        };
+        let decode =
+            |blobs: &Vec<Blob<'_>>| OwnedInvocation::decode(blobs.iter().map(|it| payload.slice_ref(it.0)).collect());
+        let one =
+            |blobs, id| Some(WriteCommands::One { command: decode(&blobs), consistency: Consistency::default(), id });
         match TimestampedCommand::decode(&payload).map(|stamped| stamped.command) {
-            Ok(Command::Engine(arguments)) => (one(words(&arguments), None), own),
-            Ok(Command::SessionCommand { id, owner, arguments }) => (one(words(&arguments), Some(id)), owner),
-            Ok(Command::Transaction { commands, watcher, id, owner }) => {
-                let commands = commands.iter().map(|command| words(command)).collect();
-                (Some(WriteCommands::Transaction(TransactionRequest { commands, watcher, id })), owner)
-            }
+            Ok(Command::Engine(arguments)) => (one(arguments, None), own),
+            Ok(Command::SessionCommand { id, owner, arguments }) => (one(arguments, Some(id)), owner),
+            Ok(Command::Transaction { commands, watcher, id, owner }) => (
+                Some(WriteCommands::Transaction { commands: commands.iter().map(decode).collect(), watcher, id }),
+                owner,
+            ),
             Ok(_) | Err(_) => (None, own),
         }
     }
 
     /// Estimates the fuel, if this node has applied each of the commands before.
     pub(crate) fn estimate(&self, costs: &CommandCosts) -> Option<u64> {
-        match self {
-            WriteCommands::One(command) => costs.expected(&command.arguments),
-            WriteCommands::Transaction(transaction) => {
-                let fuel: Option<u64> = transaction.commands.iter().map(|command| costs.expected(command)).sum();
-                Some(fuel?.min(ENTRY_FUEL_MAX))
-            }
-        }
+        let fuel: Option<u64> = self.all().iter().map(|command| costs.expected(command.view())).sum();
+        Some(fuel?.min(ENTRY_FUEL_MAX))
     }
 
     /// The content of the log entry.
     pub(crate) fn to_entry<'a>(&'a self, owner: &Owner, with_callers: bool) -> Command<'a> {
-        let blobs = |command: &'a [Bytes]| -> Vec<Blob<'a>> {
-            let (word, others) = if with_callers { (None, command) } else { without_caller(command) };
-            word.into_iter().chain(others.iter().map(|word| &word[..])).map(Blob).collect()
-        };
-        match self {
-            WriteCommands::One(CommandRequest { arguments, id: None, .. }) => Command::Engine(blobs(arguments)),
-            WriteCommands::One(CommandRequest { arguments, id: Some(id), .. }) => {
-                Command::SessionCommand { id: *id, owner: owner.clone(), arguments: blobs(arguments) }
+        let encode = |command: &'a OwnedInvocation| command.view().to_entry(with_callers);
+        match *self {
+            WriteCommands::One { ref command, id: None, .. } => Command::Engine(encode(command)),
+            WriteCommands::One { ref command, id: Some(id), .. } => {
+                Command::SessionCommand { id, owner: owner.clone(), arguments: encode(command) }
             }
-            WriteCommands::Transaction(TransactionRequest { commands, watcher, id }) => {
-                let commands = commands.iter().map(|command| blobs(command)).collect();
-                Command::Transaction { commands, watcher: *watcher, id: *id, owner: owner.clone() }
-            }
+            WriteCommands::Transaction { ref commands, watcher, id } => Command::Transaction {
+                commands: commands.iter().map(encode).collect(),
+                watcher,
+                id,
+                owner: owner.clone(),
+            },
         }
     }
 
     pub(crate) fn id(&self) -> Option<RequestId> {
+        let (WriteCommands::One { id, .. } | WriteCommands::Transaction { id, .. }) = self;
+        *id
+    }
+
+    pub(crate) fn all(&self) -> &[OwnedInvocation] {
         match self {
-            WriteCommands::One(command) => command.id,
-            WriteCommands::Transaction(transaction) => transaction.id,
+            WriteCommands::One { command, .. } => std::slice::from_ref(command),
+            WriteCommands::Transaction { commands, .. } => commands,
         }
     }
 
-    pub(crate) fn all(&self) -> &[Vec<Bytes>] {
+    pub(crate) fn all_mut(&mut self) -> &mut [OwnedInvocation] {
         match self {
-            WriteCommands::One(command) => std::slice::from_ref(&command.arguments),
-            WriteCommands::Transaction(transaction) => &transaction.commands,
-        }
-    }
-
-    pub(crate) fn all_mut(&mut self) -> &mut [Vec<Bytes>] {
-        match self {
-            WriteCommands::One(command) => std::slice::from_mut(&mut command.arguments),
-            WriteCommands::Transaction(transaction) => &mut transaction.commands,
+            WriteCommands::One { command, .. } => std::slice::from_mut(command),
+            WriteCommands::Transaction { commands, .. } => commands,
         }
     }
 
     pub(crate) fn key(&self) -> CostKey {
         match self {
-            WriteCommands::One(command) => CostKey::of(&command.arguments),
-            WriteCommands::Transaction(transaction) => CostKey::of_transaction(&transaction.commands),
+            WriteCommands::One { command, .. } => CostKey::of(command.view()),
+            WriteCommands::Transaction { commands, .. } => CostKey::of_transaction(commands),
         }
     }
 
     pub(crate) fn argument_bytes(&self) -> usize {
-        match self {
-            WriteCommands::One(command) => argument_bytes(&command.arguments),
-            WriteCommands::Transaction(transaction) => transaction.argument_bytes(),
+        self.all().iter().map(OwnedInvocation::argument_bytes).sum()
+    }
+}
+
+impl From<CommandRequest> for WriteCommands {
+    fn from(CommandRequest { arguments, consistency, id }: CommandRequest) -> WriteCommands {
+        WriteCommands::One { command: OwnedInvocation::decode(arguments), consistency, id }
+    }
+}
+
+impl From<TransactionRequest> for WriteCommands {
+    fn from(TransactionRequest { commands, watcher, id }: TransactionRequest) -> WriteCommands {
+        WriteCommands::Transaction {
+            commands: commands.into_iter().map(OwnedInvocation::decode).collect(),
+            watcher,
+            id,
         }
     }
 }
@@ -139,8 +142,12 @@ impl WriteCommands {
 impl From<WriteCommands> for RequestBody {
     fn from(commands: WriteCommands) -> RequestBody {
         match commands {
-            WriteCommands::One(command) => RequestBody::Command(command),
-            WriteCommands::Transaction(transaction) => RequestBody::Transaction(transaction),
+            WriteCommands::One { command, consistency, id } => {
+                RequestBody::Command(CommandRequest { id, ..CommandRequest::new(command, consistency) })
+            }
+            WriteCommands::Transaction { commands, watcher, id } => {
+                RequestBody::Transaction(TransactionRequest { id, ..TransactionRequest::new(commands, watcher) })
+            }
         }
     }
 }

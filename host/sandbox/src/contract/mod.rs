@@ -24,6 +24,7 @@ use crate::outcome::{CallError, Failure, NodeFault};
 use outboard_store::StoreError;
 use outboard_wire::engine_log::Level;
 use outboard_wire::level::Feature;
+pub(crate) use outboard_wire::packed::{pack, unpack};
 use wasmtime::component::{Linker, WasmStr};
 use wasmtime::{AsContextMut, Engine, StoreContextMut};
 
@@ -96,25 +97,6 @@ impl Contract {
             }
         }
     }
-}
-
-/// Appends a byte string to a buffer of the type `packed`.
-pub(crate) fn pack(part: &[u8], out: &mut Vec<u8>) {
-    let length = u32::try_from(part.len()).expect("the limits keep every string below 4 GiB");
-    out.extend_from_slice(&length.to_le_bytes());
-    out.extend_from_slice(part);
-}
-
-/// Splits a buffer of the type `packed`, if it is one.
-fn unpack(mut packed: &[u8]) -> Option<Vec<&[u8]>> {
-    let mut parts = Vec::new();
-    while !packed.is_empty() {
-        let (length, rest) = packed.split_first_chunk()?;
-        let (part, rest) = rest.split_at_checked(u32::from_le_bytes(*length) as usize)?;
-        parts.push(part);
-        packed = rest;
-    }
-    Some(parts)
 }
 
 /// The result of a host function. An error ends the guest; its reason is in [`Host::error`].

@@ -4,6 +4,7 @@ use crate::common;
 use crate::common::{admitted, at, sandbox};
 use outboard_sandbox::{Applier, Outcome, Querier};
 use outboard_store::{MemoryStore, Store, Transaction};
+use outboard_wire::invocation::Invocation;
 use std::collections::BTreeSet;
 
 /// Runs a command and returns the lines of its reply.
@@ -61,7 +62,9 @@ fn an_index_has_every_key_once_in_an_order_that_does_not_depend_on_other_keys() 
     }
     let mut querier = Querier::new(&sandbox, component, 1);
     let view = store.view();
-    let mut all = |limit| listed(limit, |command| querier.query(view.clone(), at(1), command).expect("no fault"));
+    let mut all = |limit| {
+        listed(limit, |command| querier.query(view.clone(), at(1), Invocation::plain(command)).expect("no fault"))
+    };
     let order = all("1000");
     assert_eq!(order.len(), expected.len());
     assert_eq!(all("1"), order, "the order does not depend on the size of the pages");

@@ -2,8 +2,9 @@
 //! patterns.
 
 use crate::common::{admitted, at, reply};
-use outboard_sandbox::{Applier, Outcome};
+use outboard_sandbox::{Applier, Call, TransactionOutcome};
 use outboard_store::{MemoryStore, Store, Transaction};
+use outboard_wire::invocation::Invocation;
 
 /// The maximum number of keys that FLUSHALL removes (`engines/kv-commands/src/keyspace.rs`).
 const FLUSHED_KEYS_MAX: usize = 15_000;
@@ -35,6 +36,7 @@ fn a_command_with_key_patterns_is_rejected_because_the_engine_would_ignore_them(
     let sandbox = outboard_test_engines::sandbox();
     let mut applier = Applier::new(&sandbox, admitted(&sandbox, outboard_embedded::KV), 1);
     let mut txn = Transaction::new(MemoryStore::new().view());
-    let outcome = applier.apply(&mut txn, at(1), &[b"\0\0\0~a:*", b"FLUSHALL"]).expect("no fault");
-    assert!(matches!(outcome, Outcome::Rejected(error) if error.contains("does not check key patterns")));
+    let command: Invocation<'_> = Invocation::decode(&[b"\0\0\0~a:*", b"FLUSHALL"]);
+    let outcome = applier.transaction(&mut txn, &[Call { at: at(1), command }]).expect("no fault");
+    assert!(matches!(outcome, TransactionOutcome::Rejected(_, error) if error.contains("does not check key patterns")));
 }

@@ -1,6 +1,7 @@
 //! The engine `redis` in the sandbox, which uses all of contract 0.3.
 
 use crate::{common, redis_costs};
+use outboard_wire::invocation::Invocation;
 
 use bytes::Bytes;
 use outboard_sandbox::{Applier, Call, Done, Failure, Limits, Report, TableMap, TransactionOutcome, queue_key};
@@ -19,7 +20,8 @@ impl Bench {
         let words = |words: &&[&str]| words.iter().map(|word| Bytes::copy_from_slice(word.as_bytes())).collect();
         let commands: Vec<Vec<Bytes>> = commands.iter().map(|command| self.context.attach(words(command))).collect();
         let commands: Vec<Vec<&[u8]>> = commands.iter().map(|words| words.iter().map(|it| &it[..]).collect()).collect();
-        let calls: Vec<Call<'_>> = commands.iter().map(|command| Call { at: common::at(1), command }).collect();
+        let calls: Vec<Call<'_>> =
+            commands.iter().map(|command| Call { at: common::at(1), command: Invocation::decode(command) }).collect();
         let outcome = self.applier.transaction(&mut self.txn, &calls).expect("no fault");
         self.txn.commit_command();
         outcome

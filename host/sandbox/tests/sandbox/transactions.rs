@@ -4,6 +4,7 @@ use crate::common::component_builder::{ANSWER, ComponentBuilder};
 use crate::common::{admitted, at, limits, reply, sandbox, transaction, words, writes};
 use outboard_sandbox::{Applier, Call, Failure, Limits, Part, Sandbox, TransactionOutcome};
 use outboard_store::Transaction;
+use outboard_wire::invocation::Invocation;
 use outboard_wire::limits::ENTRY_REPLY_BYTES_MAX;
 
 const TABLES: &str = r#"
@@ -37,7 +38,8 @@ fn applier(sandbox: &Sandbox, builder: ComponentBuilder) -> Applier {
 /// Runs these commands as one transaction.
 fn run(applier: &mut Applier, txn: &mut Transaction, lines: &[&str]) -> TransactionOutcome {
     let commands: Vec<Vec<&[u8]>> = lines.iter().map(|line| words(line)).collect();
-    let calls: Vec<Call<'_>> = commands.iter().map(|command| Call { at: at(1), command }).collect();
+    let calls: Vec<Call<'_>> =
+        commands.iter().map(|command| Call { at: at(1), command: Invocation::plain(command) }).collect();
     applier.transaction(txn, &calls).expect("no fault of the node")
 }
 

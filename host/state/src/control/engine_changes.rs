@@ -1,5 +1,5 @@
 //! The changes of the engine: the one in progress, and the latest ones that have ended.
-//! `outboard_wire::engine_change` describes a change, `state_machine/engine_change.rs` carries it
+//! `outboard_wire::engine_change` describes a change, `state_machine/engines` carries it
 //! out.
 
 use super::{damaged, decode_record, encode_record, key_of, put_record, read_all};

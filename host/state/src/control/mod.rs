@@ -55,6 +55,7 @@ pub mod level_zero;
 pub(crate) mod origin;
 mod pipelines;
 pub mod redis_users;
+mod refusal;
 mod sessions;
 mod state_hashes;
 mod upgrade;
@@ -68,9 +69,10 @@ pub use directory::{Directory, DirectoryEntry, InitialMembers, Member, is_name};
 pub use engine_changes::EngineChanges;
 pub use full_disks::FullDisks;
 pub(crate) use pipelines::Pipelines;
+pub use refusal::ChangeRefusal;
 pub(crate) use sessions::{Lookup, Sessions};
 pub use state_hashes::{Comparison, Difference, StateHashes};
-pub use upgrade::{DISK_IS_FULL, UpgradeStep};
+pub use upgrade::UpgradeStep;
 pub(crate) use upgrade::{can_receive, takeover};
 pub(crate) use watchers::Watchers;
 
@@ -191,7 +193,7 @@ impl Control {
             return Ok(Err("the engine is in use".into()));
         }
         if self.engines.remove(digest).is_none() {
-            return Ok(Err(format!("no engine has a digest that begins with {}", digest.short())));
+            return Ok(Err(ChangeRefusal::UnknownEngine(*digest).to_string()));
         }
         txn.delete(ENGINES, &digest.0)?;
         let reported = self.readiness.extract_if(.., |(engine, _), _| engine == digest);

@@ -3,20 +3,13 @@
 //! immediately. Every node checks them again when it applies the entry; that result is decisive,
 //! and the same on all nodes.
 
-use super::{ActiveEngine, Control};
+use super::{ActiveEngine, ChangeRefusal, Control};
 use outboard_wire::client::engine_title;
 use outboard_wire::command::{Conversion, Digest, EngineRecord, Layout, Upgrade};
 use outboard_wire::engine_change::EngineChange;
 use outboard_wire::level::Feature;
 use std::collections::BTreeSet;
 use std::sync::Arc;
-
-/// Why a conversion does not begin.
-pub const DISK_IS_FULL: &str = "a disk is almost full, and the tables need space for converted records";
-
-/// The way forward for an engine that now extends another.
-const GAINED_BASE: &str = "; an engine cannot gain a base in place, so start a new cluster with it, and move the rows of its \
-                           declared tables with `outboard export` and `outboard import`";
 
 /// What has to happen next to replace the active engine.
 #[derive(Copy, Clone, Eq, PartialEq, Debug)]
@@ -32,25 +25,19 @@ pub enum UpgradeStep {
 impl Control {
     /// Returns the engine to upgrade to and the next step, or the reason why the upgrade is not
     /// possible.
-    pub fn plan_upgrade(&self, upgrade: &Upgrade) -> Result<(&EngineRecord, UpgradeStep), String> {
-        let Some(active) = &self.active else { return Err("the cluster has no engine yet".into()) };
+    pub fn plan_upgrade(&self, upgrade: &Upgrade) -> Result<(&EngineRecord, UpgradeStep), ChangeRefusal> {
+        let active = self.active.as_ref().ok_or(ChangeRefusal::NoEngine)?;
         if active.engine.digest != upgrade.from {
-            let now = engine_title(&active.engine);
-            return Err(format!("the running engine is now {now}: another upgrade came first"));
+            return Err(ChangeRefusal::Replaced { engine: engine_title(&active.engine) });
         }
-        let Some(to) = self.engine(&upgrade.to) else {
-            return Err(format!("no engine has a digest that begins with {}", upgrade.to.short()));
-        };
+        let to = self.engine(&upgrade.to).ok_or(ChangeRefusal::UnknownEngine(upgrade.to))?;
         if to.digest == active.engine.digest {
-            return Err(format!("{} is already running", engine_title(to)));
+            return Err(ChangeRefusal::AlreadyRunning { engine: engine_title(to) });
         }
         self.all_voters_ready(&upgrade.to)?;
         if let Some(change) = self.changes.current().filter(|change| change.switched.is_none()) {
             if change.to.engine.digest != to.digest {
-                let other = engine_title(&change.to.engine);
-                return Err(format!(
-                    "a change to {other} is in progress; complete it, or cancel it with `outboard engine rollback`"
-                ));
+                return Err(ChangeRefusal::OtherChange { engine: engine_title(&change.to.engine) });
             }
             let is_ready = change.is_copied() && !self.awaits_check(change);
             return Ok((to, if is_ready { UpgradeStep::Switch } else { UpgradeStep::Wait }));
@@ -63,11 +50,7 @@ impl Control {
         let is_converted_by_active = active.engine.converts.contains(&conversion);
         let is_misread = |layout: &&Layout| !can_receive(to, layout, is_converted_by_active);
         if let Some(later) = layouts.find(|layout| layout.is_later_than(&active.engine.layout) && is_misread(layout)) {
-            return Err(format!(
-                "{} can neither read nor convert {later}, of which the tables have records; build it again with the \
-                 SDK of this version",
-                engine_title(to)
-            ));
+            return Err(ChangeRefusal::UnknownLaterLayout { engine: engine_title(to), later: later.clone() });
         }
         takeover(active, to, self.format_level).map(|step| (to, step))
     }
@@ -93,17 +76,15 @@ impl Control {
         is_lossless.then_some(change)
     }
 
-    fn all_voters_ready(&self, digest: &Digest) -> Result<(), String> {
+    fn all_voters_ready(&self, digest: &Digest) -> Result<(), ChangeRefusal> {
         let mut environment = None;
         for node in &self.voters {
-            let Some(readiness) = self.readiness_of(digest, *node) else {
-                return Err(format!("{node} does not have the engine ready yet"));
-            };
+            let readiness = self.readiness_of(digest, *node).ok_or(ChangeRefusal::NotReady(*node))?;
             if let Some(reason) = &readiness.refusal {
-                return Err(format!("{node} cannot run the engine: {reason}"));
+                return Err(ChangeRefusal::CannotRun { node: *node, reason: reason.clone() });
             }
             if *environment.get_or_insert(readiness.environment) != readiness.environment {
-                return Err(format!("{node} runs another version of the sandbox than the other voters"));
+                return Err(ChangeRefusal::OtherSandbox(*node));
             }
         }
         Ok(())
@@ -118,16 +99,16 @@ pub(crate) fn can_receive(engine: &EngineRecord, later: &Layout, is_converted_by
 
 /// The condition before format level 2, when layouts had only numbers. A log can still have such
 /// entries.
-fn takeover_by_number(active: &ActiveEngine, to: &EngineRecord) -> Result<(), String> {
+fn takeover_by_number(active: &ActiveEngine, to: &EngineRecord) -> Result<(), ChangeRefusal> {
     let number = active.engine.layout.number;
     let reads = [&to.layout].into_iter().chain(&to.reads).any(|layout| layout.number == number);
-    reads.then_some(()).ok_or_else(|| format!("{} does not read version {number} of the tables", engine_title(to)))
+    reads.then_some(()).ok_or_else(|| ChangeRefusal::UnknownVersion { engine: engine_title(to), number })
 }
 
 /// Whether the new engine can use the tables of the active one as they are, or needs converted
 /// ones. A conversion is preferred if the active engine could not use the tables any more after the
 /// new one has changed them.
-pub(crate) fn takeover(active: &ActiveEngine, to: &EngineRecord, level: u8) -> Result<UpgradeStep, String> {
+pub(crate) fn takeover(active: &ActiveEngine, to: &EngineRecord, level: u8) -> Result<UpgradeStep, ChangeRefusal> {
     let unknown = active.layouts.iter().find(|layout| !to.can_use(layout));
     if unknown.is_none() && active.engine.can_use(&to.layout) {
         return Ok(UpgradeStep::Switch);
@@ -147,17 +128,12 @@ pub(crate) fn takeover(active: &ActiveEngine, to: &EngineRecord, level: u8) -> R
     }
     match unknown {
         None => Ok(UpgradeStep::Switch),
-        Some(_) if has_modules && let Some(why) = old.too_many_changes(&new) => Err(why),
-        Some(unknown) => {
-            let title = engine_title(to);
-            let writes = &to.layout;
-            let has_gained_base = writes.parts().skip(1).any(|own| own.name == unknown.name);
-            let way_forward = if has_gained_base { GAINED_BASE } else { "" };
-            Err(format!(
-                "{title} has the layout {writes}; it can neither read nor convert {unknown}, of which the tables have \
-                 records{way_forward}"
-            ))
-        }
+        Some(_) if has_modules && let Some(why) = old.too_many_changes(&new) => Err(ChangeRefusal::SeveralModules(why)),
+        Some(unknown) => Err(ChangeRefusal::UnknownLayout {
+            engine: engine_title(to),
+            writes: to.layout.clone(),
+            unknown: unknown.clone(),
+        }),
     }
 }
 
@@ -203,7 +179,8 @@ mod tests {
     }
 
     fn asked(control: &Control, from: u8, to: u8) -> Result<UpgradeStep, String> {
-        control.plan_upgrade(&Upgrade { from: Digest([from; 32]), to: Digest([to; 32]) }).map(|(_, step)| step)
+        let planned = control.plan_upgrade(&Upgrade { from: Digest([from; 32]), to: Digest([to; 32]) });
+        planned.map(|(_, step)| step).map_err(|refusal| refusal.to_string())
     }
 
     #[test]

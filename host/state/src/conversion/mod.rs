@@ -77,7 +77,7 @@ impl Unconverted {
     pub(crate) fn into_text(self) -> String {
         match self {
             Unconverted::Change(_, error) => error,
-            Unconverted::TooMany => "one command has changed too many records to convert them at once".to_owned(),
+            Unconverted::TooMany => crate::control::ChangeRefusal::TooManyRecords.to_string(),
         }
     }
 }

@@ -1,7 +1,7 @@
 //! The results that a batch of entries collects until it is committed, and the part of an outcome
 //! that enters the hash chain.
 
-use super::{Deferred, Refused, Wake};
+use super::deferral::{Deferred, Refused};
 use crate::awaited::AwaitedReply;
 use crate::changes::EncodedChanges;
 use crate::control::content::RecordPosition;
@@ -37,6 +37,26 @@ pub(super) mod outcome {
     pub(crate) const OUT_OF_TURN: u8 = 10;
 }
 
+/// The kind of outcome for the hash chain, and the response.
+pub(super) type Decided = (u8, Response);
+
+/// The outcome of a write behind a deferred one. If the response reaches a client, it is true.
+pub(super) const SKIPPED: Decided = (outcome::SKIPPED, Response::Overloaded);
+
+/// What an entry tells waiting clients.
+#[derive(Copy, Clone, Eq, PartialEq, Debug)]
+pub enum Wake {
+    /// This many clients can find something at the key with this hash.
+    Key {
+        /// The hash of the database and the key.
+        key: u64,
+        /// How many clients can find something there.
+        count: u32,
+    },
+    /// Clients may find something at any key of this database, or of all.
+    All(Option<u8>),
+}
+
 /// A batch ends after this much fuel, so that the replies to its first entries are not delayed
 /// further.
 const BATCH_FUEL_MAX: u64 = ENTRY_FUEL_MAX / 8;
@@ -61,7 +81,7 @@ pub(super) struct Spare {
 }
 
 /// The results of the entries that were applied since the last commit.
-pub(super) struct Batch {
+pub(crate) struct Batch {
     pub(super) txn: Transaction,
     pub(super) state_hashes: Vec<StateHash>,
     pub(super) responses: Vec<Response>,
@@ -120,6 +140,12 @@ impl Batch {
             slice_start: None,
             spare: Spare::default(),
         }
+    }
+
+    /// The outcome of an entry that has changed the control state, which is then published.
+    pub(super) fn changes_control(&mut self, response: Response) -> Decided {
+        self.control_changed = true;
+        (outcome::CONTROL, response)
     }
 
     /// Records what a command has changed.

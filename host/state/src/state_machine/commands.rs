@@ -1,108 +1,102 @@
-//! Engine commands: single ones, and transactions.
+//! Entries that run the engine for a client: single commands, transactions, and WATCH.
 //!
 //! Invariant: after an entry, the batch's transaction contains the writes of all its commands if
 //! all succeeded, and none otherwise.
 
-use super::StateMachine;
-use super::batch::{Batch, outcome};
-use super::deferral::SKIPPED;
+use super::batch::{Batch, Decided, SKIPPED, outcome};
+use super::deferral::Refused;
+use super::effects::{on_done, watched_hashes};
+use super::engines::{Engines, Runner};
+use super::full_disks::refuse_growth;
+use super::replicated::Replicated;
+use crate::command_costs::title;
+use crate::control::Watchers;
 use crate::halt::Halt;
 use crate::reuse::emptied;
 use bytes::Bytes;
-use outboard_raft::{Entry, Payload, SplitMix64};
-use outboard_sandbox::{Applier, Call, Done, Moment, TransactionOutcome, count_receivers};
-use outboard_store::PREFETCHED_KEYS_MAX;
+use outboard_raft::SplitMix64;
+use outboard_sandbox::{Call, Done, Failure, Moment, TransactionOutcome, count_receivers};
 use outboard_wire::Blob;
 use outboard_wire::changes::{Change, Effect};
 use outboard_wire::client::{Response, in_transaction};
-use outboard_wire::command::{Owner, TimestampedCommand};
-use outboard_wire::context::{Context, has_context, name, sender, words};
+use outboard_wire::command::{Exceeded, Owner};
+use outboard_wire::context::Context;
 use outboard_wire::entry_limits::Limit;
+use outboard_wire::hooks::{Hook, HookCall};
+use outboard_wire::invocation::{Invocation, OwnedInvocation};
 use outboard_wire::level::Feature;
 use outboard_wire::limits::{LONG_TRANSACTION_COMMANDS_MAX, TRANSACTION_COMMANDS_MAX};
 use outboard_wire::sender::SentLimits;
 use outboard_wire::subscribers::Publish;
-use std::collections::VecDeque;
 
 /// The fuel with which the messages of one entry try patterns to count their receivers.
 const PATTERNS_FUEL: u64 = 2_000_000_000;
 
-/// The kind of outcome for the hash chain, and the response.
-pub(super) type Decided = (u8, Response);
+const NO_CONTEXTS: &str = "ERR unknown command: a context needs format level 4";
+pub(super) const NO_ENGINE: &str = "the cluster has no engine yet";
 
-impl StateMachine {
-    pub(super) fn engine_command(
-        &mut self,
-        at: Moment,
-        arguments: &[Blob<'_>],
-        batch: &mut Batch,
-    ) -> Result<Decided, Halt> {
-        if self.applied_state.allowance.is_deferring {
+/// One such entry, with what it may change.
+pub(super) struct CommandEntry<'a> {
+    pub(super) at: Moment,
+    pub(super) state: &'a mut Replicated,
+    pub(super) engines: &'a mut Engines,
+    pub(super) runner: &'a mut Runner,
+    pub(super) watchers: &'a mut Watchers,
+    pub(super) batch: &'a mut Batch,
+}
+
+impl CommandEntry<'_> {
+    pub(super) fn command(&mut self, encoded: &[Blob<'_>]) -> Result<Decided, Halt> {
+        if self.state.applied.allowance.is_deferring {
             return Ok(SKIPPED);
         }
-        let mut slices: Vec<&[u8]> = std::mem::take(&mut batch.spare.slices);
-        slices.extend(arguments.iter().map(|blob| blob.0));
-        let decided = self.single_command(at, &slices, batch);
-        batch.spare.slices = emptied(slices);
+        let mut slices: Vec<&[u8]> = std::mem::take(&mut self.batch.spare.slices);
+        let decided =
+            self.run_single(Call { at: self.at, command: Invocation::decode(encoded).as_slices(&mut slices) });
+        self.batch.spare.slices = emptied(slices);
         decided
     }
 
-    fn single_command(&mut self, at: Moment, command: &[&[u8]], batch: &mut Batch) -> Result<Decided, Halt> {
-        if has_context(command) && !self.has_contexts() {
-            return Ok(unknown_command());
+    fn run_single(&mut self, call: Call<'_>) -> Result<Decided, Halt> {
+        if call.command.has_context() && !self.has_contexts() {
+            return Ok(rejected(NO_CONTEXTS));
         }
-        if let Some(rejected) = self.reject_sender(command) {
-            return Ok(rejected);
+        if let Some(error) = self.reject_sender(call.command) {
+            return Ok(rejected(error));
         }
-        if self.is_message(command) {
+        if self.is_message(call.command) {
             let mut fuel = PATTERNS_FUEL;
-            return Ok((outcome::REPLY, Response::Reply(self.send_message(at, command, &mut fuel, batch)?)));
+            return Ok((outcome::REPLY, Response::Reply(self.send_message(call.command, &mut fuel)?)));
         }
-        let Some(ended) = self.run(&[Call { at, command }], batch)? else { return Ok(no_engine()) };
+        let Some(ended) = self.run(&[call])? else { return Ok(rejected(NO_ENGINE)) };
         Ok(match ended {
             TransactionOutcome::Done(mut all) => {
-                if let Some(refused) = self.refuse_growth(batch)? {
+                if let Some(refused) = refuse_growth(self.state, self.engines, self.batch)? {
                     return Ok(refused);
                 }
                 let done = all.first_mut().expect("one command has one reply");
-                self.on_done(at, (0, command), done, batch);
+                self.on_done(0, &call, done);
                 let reply = || Response::Reply(std::mem::take(&mut done.reply).into());
                 let response = done.blocked.take().map_or_else(reply, Response::Blocked);
-                self.applier.as_mut().expect("an engine ran the command").reuse(all);
+                self.engines.active().expect("an engine ran the command").reuse(all);
                 (outcome::REPLY, response)
             }
-            TransactionOutcome::Rejected(_, text) => (outcome::REJECTED, Response::Rejected(text)),
-            TransactionOutcome::Failed(_, failure) => self.on_failure(at, (failure, ""), command, batch)?,
+            TransactionOutcome::Rejected(_, text) => rejected(text),
+            TransactionOutcome::Failed(_, failure) => self.on_failure(failure, call.command, "")?,
         })
-    }
-
-    /// Prepares the lookups of the single commands among the next entries.
-    pub(super) fn prefetch(&self, entries: &VecDeque<Entry>, batch: &Batch) {
-        let Some(applier) = self.applier.as_ref().filter(|_| entries.len() > 1) else { return };
-        let first_arguments = entries.iter().take(PREFETCHED_KEYS_MAX).filter_map(|entry| {
-            let Payload::Command(bytes) = &entry.payload else { return None };
-            let mut arguments = TimestampedCommand::engine_arguments(bytes);
-            if has_context(&[arguments.next()?]) {
-                arguments.next();
-            }
-            arguments.next().map(|argument| argument.0)
-        });
-        applier.prefetch(&**batch.txn.base(), first_arguments);
     }
 
     /// Executes all commands with the same timestamp, or none.
     pub(super) fn transaction(
         &mut self,
-        at: Moment,
         commands: &[Vec<Blob<'_>>],
         watcher: Option<u64>,
         owner: &Owner,
-        batch: &mut Batch,
     ) -> Result<Decided, Halt> {
-        if self.applied_state.allowance.is_deferring {
+        if self.state.applied.allowance.is_deferring {
             return Ok(SKIPPED);
         }
-        let commands_max = match self.applied_state.allowance.limits() {
+        let commands_max = match self.state.applied.allowance.limits() {
             Some(limits) => limits.size(Limit::Arguments),
             None if self.has_contexts() => LONG_TRANSACTION_COMMANDS_MAX,
             None => TRANSACTION_COMMANDS_MAX,
@@ -111,167 +105,207 @@ impl StateMachine {
             let text = format!("a transaction has 1 to {commands_max} commands, or a watcher to check");
             return Ok((outcome::REJECTED, Response::Invalid(text)));
         }
-        if watcher.is_some_and(|watcher| !self.watchers.is_intact(watcher, owner, at.time_ms)) {
+        if watcher.is_some_and(|watcher| !self.watchers.is_intact(watcher, owner, self.at.time_ms)) {
             return Ok((outcome::WATCH_BROKEN, Response::WatchFailed));
         }
-        let decided = self.run_transaction(at, commands, batch)?;
+        let decided = self.run_transaction(&calls_of(self.at, commands, &mut Vec::new()))?;
         if let Some(watcher) = watcher.filter(|_| decided.0 != outcome::DEFERRED) {
-            self.watchers.consume(watcher, owner, at.time_ms);
+            self.watchers.consume(watcher, owner, self.at.time_ms);
         }
         Ok(decided)
     }
 
-    fn run_transaction(&mut self, at: Moment, commands: &[Vec<Blob<'_>>], batch: &mut Batch) -> Result<Decided, Halt> {
-        let commands: Vec<Vec<&[u8]>> = commands.iter().map(|command| slices(command)).collect();
-        if !self.has_contexts() && commands.iter().any(|command| has_context(command)) {
-            return Ok(unknown_command());
+    fn run_transaction(&mut self, all: &[Call<'_>]) -> Result<Decided, Halt> {
+        if !self.has_contexts() && all.iter().any(|call| call.command.has_context()) {
+            return Ok(rejected(NO_CONTEXTS));
         }
-        if let Some(rejected) = commands.iter().find_map(|command| self.reject_sender(command)) {
-            return Ok(rejected);
+        if let Some(error) = all.iter().find_map(|call| self.reject_sender(call.command)) {
+            return Ok(rejected(error));
         }
-        let call = |(place, command)| {
-            // Each command has its own random seed. The first has the same as a single command.
-            let seed = if place == 0 { at.seed } else { SplitMix64::mix(at.seed ^ place as u64) };
-            Call { at: Moment { seed, ..at }, command }
-        };
         // The engine does not know messages. If it fails, another engine may run the commands, so
         // this is decided only once.
-        let are_messages: Vec<bool> = commands.iter().map(|command| self.is_message(command)).collect();
-        let calls = commands.iter().map(Vec::as_slice).enumerate();
+        let are_messages: Vec<bool> = all.iter().map(|call| self.is_message(call.command)).collect();
         let (places, calls): (Vec<usize>, Vec<Call<'_>>) =
-            calls.filter(|(place, _)| !are_messages[*place]).map(|numbered| (numbered.0, call(numbered))).unzip();
-        let ended = if calls.is_empty() && !commands.is_empty() {
-            TransactionOutcome::Done(Vec::new())
-        } else {
-            let Some(ended) = self.run(&calls, batch)? else { return Ok(no_engine()) };
-            self.reject_on_error(ended, &calls, batch)
-        };
-        let place_of = |place: usize| places.get(place).copied().unwrap_or(place);
+            all.iter().copied().enumerate().filter(|(place, _)| !are_messages[*place]).unzip();
+        let mut ended = TransactionOutcome::Done(Vec::new());
+        if !calls.is_empty() || all.is_empty() {
+            let Some(ran) = self.run(&calls)? else { return Ok(rejected(NO_ENGINE)) };
+            ended = rejection_by_reply(&ran, &calls)
+                .inspect(|_| self.engines.discard_writes(&mut self.batch.txn))
+                .unwrap_or(ran);
+        }
+        let location = |place: usize| in_transaction(places.get(place).copied().unwrap_or(place));
         Ok(match ended {
             TransactionOutcome::Done(done) => {
-                if let Some(refused) = self.refuse_growth(batch)? {
+                if let Some(refused) = refuse_growth(self.state, self.engines, self.batch)? {
                     return Ok(refused);
                 }
                 let mut done = done.into_iter().enumerate();
-                let mut replies = Vec::with_capacity(commands.len());
+                let mut replies = Vec::with_capacity(all.len());
                 let mut fuel = PATTERNS_FUEL;
-                for (command, is_message) in commands.iter().zip(are_messages) {
+                for (call, is_message) in all.iter().zip(are_messages) {
                     if is_message {
-                        replies.push(self.send_message(at, command, &mut fuel, batch)?);
+                        replies.push(self.send_message(call.command, &mut fuel)?);
                         continue;
                     }
                     let (number, done) = done.next().expect("each command of the engine has a reply");
-                    self.on_done(at, (number, command), &done, batch);
+                    self.on_done(number, call, &done);
                     replies.push(done.reply.into());
                 }
                 (outcome::REPLIES, Response::Replies(replies))
             }
-            TransactionOutcome::Rejected(place, text) => {
-                (outcome::REJECTED, Response::Rejected(format!("{text}{}", in_transaction(place_of(place)))))
-            }
+            TransactionOutcome::Rejected(place, text) => rejected(text + &location(place)),
             TransactionOutcome::Failed(place, failure) => {
-                let command = calls.get(place).map_or(&[][..], |call| call.command);
-                self.on_failure(at, (failure, &in_transaction(place_of(place))), command, batch)?
+                let command = calls.get(place).map_or(Invocation::plain(&[]), |call| call.command);
+                self.on_failure(failure, command, &location(place))?
             }
         })
     }
 
-    /// Discards a transaction in which a command has replied with an error, unless its client
-    /// expects the transaction to keep going.
-    fn reject_on_error(
-        &mut self,
-        ended: TransactionOutcome,
-        calls: &[Call<'_>],
-        batch: &mut Batch,
-    ) -> TransactionOutcome {
-        let Some(rejection) = rejection_by_reply(&ended, calls) else { return ended };
-        self.discard_writes(batch);
-        rejection
+    /// Takes the place of a write that the leader has refused.
+    pub(super) fn refusal(&mut self, watcher: Option<u64>, owner: &Owner, exceeded: &Exceeded) -> Decided {
+        if let Some(watcher) = watcher {
+            self.watchers.consume(watcher, owner, self.at.time_ms);
+        }
+        let Exceeded { limit, command, error } = exceeded.clone();
+        self.batch.refused.push(Refused { index: self.at.index, limit, command });
+        (outcome::FAILED, Response::Failed(error))
     }
 
-    /// Discards the writes of commands that have succeeded.
-    pub(super) fn discard_writes(&mut self, batch: &mut Batch) {
-        batch.txn.rollback_command();
-        if let Some(applier) = &mut self.applier {
-            applier.on_discarded();
+    /// Begins to watch keys. If the engine can tell when one of them expires, the watcher ends then.
+    pub(super) fn watch(
+        &mut self,
+        watcher: Option<u64>,
+        owner: &Owner,
+        database: u8,
+        keys: &[Blob<'_>],
+    ) -> Result<Decided, Halt> {
+        let mut until_ms = None;
+        if self.engines.component().is_some_and(|it| it.manifest().has_context && it.hook(Hook::BeforeWatch).is_some())
+        {
+            let words = HookCall::BeforeWatch { keys: &Vec::from_iter(keys.iter().map(|key| key.0)) }.words();
+            let (command, mut slices) =
+                (OwnedInvocation::new(Context { database, ..Context::default() }, words), Vec::new());
+            let call = Call { at: self.at, command: command.view().as_slices(&mut slices) };
+            // If the engine can't tell, the transaction must not succeed.
+            until_ms = Some(0);
+            if let Some(TransactionOutcome::Done(done)) = self.run(&[call])? {
+                let reply = str::from_utf8(&done[0].reply).ok().and_then(|reply| reply.strip_prefix(':'));
+                until_ms = Some(reply.and_then(|number| number.trim_end().parse().ok()).unwrap_or(u64::MAX));
+                self.on_done(0, &call, &done[0]);
+            }
         }
+        let (Moment { index, time_ms, .. }, hashes) = (self.at, watched_hashes(self.watchers, watcher, database, keys));
+        Ok((outcome::CONTROL, self.watchers.watch_until(index, watcher, owner, hashes.into_iter(), time_ms, until_ms)))
+    }
+
+    fn run(&mut self, calls: &[Call<'_>]) -> Result<Option<TransactionOutcome>, Halt> {
+        self.runner.run(self.engines, self.state, calls, self.batch)
+    }
+
+    fn on_done(&mut self, number: usize, call: &Call<'_>, done: &Done) {
+        on_done(
+            self.engines.active().expect("an engine ran the command"),
+            self.watchers,
+            number,
+            call,
+            done,
+            self.batch,
+        );
+    }
+
+    /// The outcome of an entry in which the engine has failed to run `command`. `location` is the
+    /// end of the error.
+    fn on_failure(&mut self, failure: Failure, command: Invocation<'_>, location: &str) -> Result<Decided, Halt> {
+        if self.state.defers(failure) {
+            self.state.change_allowance(self.batch, |allowance| allowance.is_deferring = true)?;
+            return Ok((outcome::DEFERRED, Response::Overloaded));
+        }
+        let index = self.at.index;
+        self.batch.refused.extend(failure.limit().map(|limit| Refused { index, limit, command: title(command) }));
+        Ok((outcome::FAILED, Response::Failed(failure.error(self.state.applied.allowance.limits()) + location)))
     }
 
     /// Whether commands can have a context, and transactions can be long. Released programs know
     /// neither, and run no engine that has a context.
     fn has_contexts(&self) -> bool {
-        self.applied_state.has(Feature::Contexts)
-            || self.applier.as_ref().is_some_and(|applier| applier.component().manifest().has_context)
+        self.state.applied.has(Feature::Contexts)
+            || self.engines.component().is_some_and(|it| it.manifest().has_context)
     }
 
-    /// Rejects a command whose sender has limits that the engine does not check. It also rejects a
-    /// sender of a later format level: released programs take such a word for an unknown command.
+    /// Returns the error for a sender with limits that the engine does not check, or for a sender of
+    /// a later format level: released programs take its word for an unknown command.
     #[inline]
-    fn reject_sender(&self, command: &[&[u8]]) -> Option<Decided> {
-        let (limits, level) = (sender(command)?.limits, self.applied_state.format_level);
-        let engine = self.applier.as_ref().map(Applier::component);
+    fn reject_sender(&self, command: Invocation<'_>) -> Option<&'static str> {
         let unchecked = |limits: SentLimits<'_>| {
+            let engine = self.engines.component();
             let (patterns, rules) = engine.map_or((false, false), |it| (it.checks_patterns(), it.checks_rules()));
-            limits.unchecked(name(command), patterns, rules)
+            limits.unchecked(command.name(), patterns, rules)
         };
-        let error = match limits {
-            Some(SentLimits::Whole(_)) if !Feature::WholeLimits.is_in(level) => {
-                "ERR unknown command: limits need format level 7"
+        match command.sender()?.limits {
+            Some(SentLimits::Whole(_)) if !self.state.applied.has(Feature::WholeLimits) => {
+                Some("ERR unknown command: limits need format level 7")
             }
-            Some(limits) if let Some(error) = unchecked(limits) => error,
-            _ if !Feature::Senders.is_in(level) => "ERR unknown command: a caller needs format level 5",
-            Some(_) | None => return None,
-        };
-        Some((outcome::REJECTED, Response::Rejected(error.to_owned())))
+            Some(limits) if let Some(error) = unchecked(limits) => Some(error),
+            _ if !self.state.applied.has(Feature::Senders) => {
+                Some("ERR unknown command: a caller needs format level 5")
+            }
+            Some(_) | None => None,
+        }
     }
 
     /// Whether this is a message for subscribers, which changes no data.
-    fn is_message(&self, command: &[&[u8]]) -> bool {
+    fn is_message(&self, command: Invocation<'_>) -> bool {
         // With an older format level, there may be nodes that run every command on the engine.
         let needed = |message: Publish<'_>| message.except.map_or(Feature::HostPublish, |_| Feature::ClusterCounts);
-        Publish::of(words(command)).is_some_and(|message| self.applied_state.has(needed(message)))
-            && self.applier.as_ref().is_none_or(|applier| applier.component().engine_command(b"PUBLISH").is_none())
+        Publish::of(command.words).is_some_and(|message| self.state.applied.has(needed(message)))
+            && self.engines.component().is_none_or(|engine| engine.engine_command(b"PUBLISH").is_none())
     }
 
     /// Sends a message, and returns the reply with the number of its receivers. That is 0 at earlier
     /// format levels, where a listener counts only its own subscribers.
-    fn send_message(
-        &mut self,
-        at: Moment,
-        command: &[&[u8]],
-        fuel: &mut u64,
-        batch: &mut Batch,
-    ) -> Result<Bytes, Halt> {
-        let (message, before) = (Publish::of(words(command)).expect("the command is a message"), *fuel);
-        let counts = self.applied_state.has(Feature::ClusterCounts)
-            && self.control.subscriber_lists.keys().any(|node| Some(node.0) != message.except);
-        let receivers = if counts { count_receivers(&message, &batch.txn, fuel)? } else { 0 };
-        self.command_costs.record(command, before - *fuel);
-        batch.key_stats.counted_messages += u64::from(receivers > 0);
+    fn send_message(&mut self, command: Invocation<'_>, fuel: &mut u64) -> Result<Bytes, Halt> {
+        let (message, before) = (Publish::of(command.words).expect("the command is a message"), *fuel);
+        let counts = self.state.applied.has(Feature::ClusterCounts)
+            && self.state.control.subscriber_lists.keys().any(|node| Some(node.0) != message.except);
+        let receivers = if counts { count_receivers(&message, &self.batch.txn, fuel)? } else { 0 };
+        self.runner.costs.record(command, before - *fuel);
+        self.batch.key_stats.counted_messages += u64::from(receivers > 0);
         let effect = Effect::Message { channel: Blob(message.channel), text: Blob(message.text) };
-        batch.add_change(Change { index: at.index, time_ms: at.time_ms, command: Blob(b"PUBLISH"), effect });
+        self.batch.add_change(Change {
+            index: self.at.index,
+            time_ms: self.at.time_ms,
+            command: Blob(b"PUBLISH"),
+            effect,
+        });
         Ok(format!(":{receivers}\r\n").into())
     }
+}
+
+/// Decodes the commands of a transaction. `slices` stores their words.
+pub(super) fn calls_of<'a, 'b>(
+    at: Moment,
+    commands: &'a [Vec<Blob<'_>>],
+    slices: &'b mut Vec<Vec<&'a [u8]>>,
+) -> Vec<Call<'b>> {
+    slices.resize(commands.len(), Vec::new());
+    let call = |((place, encoded), slices): ((u64, &'a Vec<Blob<'_>>), &'b mut Vec<&'a [u8]>)| {
+        // Each command has its own random seed. The first has the same as a single command.
+        let seed = if place == 0 { at.seed } else { SplitMix64::mix(at.seed ^ place) };
+        Call { at: Moment { seed, ..at }, command: Invocation::decode(encoded).as_slices(slices) }
+    };
+    (0..).zip(commands).zip(slices).map(call).collect()
 }
 
 /// The rejection of a transaction by its first command that has replied with an error and whose
 /// client does not expect it to keep going.
 pub(crate) fn rejection_by_reply(ended: &TransactionOutcome, calls: &[Call<'_>]) -> Option<TransactionOutcome> {
     let TransactionOutcome::Done(done) = ended else { return None };
-    let fails =
-        |(done, call): (&Done, &Call<'_>)| done.reply.starts_with(b"-") && !Context::split(call.command).0.keeps_going;
+    let fails = |(done, call): (&Done, &Call<'_>)| done.reply.starts_with(b"-") && !call.command.context().keeps_going;
     let place = done.iter().zip(calls).position(fails)?;
     Some(TransactionOutcome::Rejected(place, String::from_utf8_lossy(done[place].reply[1..].trim_ascii_end()).into()))
 }
 
-fn unknown_command() -> Decided {
-    (outcome::REJECTED, Response::Rejected("ERR unknown command: a context needs format level 4".to_owned()))
-}
-
-fn no_engine() -> Decided {
-    (outcome::REJECTED, Response::Rejected("the cluster has no engine yet".to_owned()))
-}
-
-fn slices<'a>(blobs: &[Blob<'a>]) -> Vec<&'a [u8]> {
-    blobs.iter().map(|blob| blob.0).collect()
+fn rejected(error: impl Into<String>) -> Decided {
+    (outcome::REJECTED, Response::Rejected(error.into()))
 }

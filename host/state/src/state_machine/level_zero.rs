@@ -4,16 +4,16 @@
 //! No client waits for the response to such an entry, but a session keeps it for a repeated
 //! request. The texts of errors are therefore those of the first release.
 
-use super::StateMachine;
 use super::batch::Batch;
+use super::clients::Clients;
+use super::commands::{NO_ENGINE, calls_of};
+use super::effects::on_done;
 use crate::halt::Halt;
 use crate::keys::keys;
-use outboard_raft::SplitMix64;
-use outboard_sandbox::{Call, Done, Failure, Moment, Part, TransactionOutcome};
+use outboard_sandbox::{Applier, Done, Failure, Moment, Part, TransactionOutcome};
 use outboard_wire::Blob;
 use outboard_wire::client::Response;
 use outboard_wire::command::{Command, RequestId};
-use outboard_wire::level::Feature;
 
 const TRANSACTION_COMMANDS_MAX: usize = 1_024;
 const TRANSACTION_REPLY_BYTES_MAX: usize = 8 << 20;
@@ -25,41 +25,32 @@ enum Request<'a, 'b> {
     Transaction { commands: &'a [Vec<Blob<'b>>], watcher: Option<u64> },
 }
 
-impl StateMachine {
-    /// Selects the rules for an entry of this level, and applies the entry if level 0 has rules of
-    /// its own for it. Returns whether it was applied.
-    pub(super) fn apply_level_zero(
-        &mut self,
-        level: u8,
-        at: Moment,
-        command: &Command<'_>,
-        batch: &mut Batch,
-    ) -> Result<bool, Halt> {
-        if let Some(applier) = &mut self.applier {
-            applier.set_level_zero(!Feature::Levels.is_in(level));
-        }
-        if Feature::Levels.is_in(level) {
-            self.level_zero.end(&mut self.sessions);
-            return Ok(false);
-        }
-        // A node without tables learns only here that the log begins at level 0.
-        batch.control_changed |= self.control.has(Feature::Levels);
-        self.applied_state.format_level = 0;
-        self.control.format_level = 0;
+/// An entry of level 0, with what it may change.
+pub(super) struct FirstReleaseEntry<'a> {
+    pub(super) at: Moment,
+    pub(super) clients: &'a mut Clients,
+    pub(super) applier: Option<&'a mut Applier>,
+    pub(super) batch: &'a mut Batch,
+}
+
+impl FirstReleaseEntry<'_> {
+    /// Applies an entry of level 0 if that level has rules of its own for it. Returns whether it has.
+    pub(super) fn apply(&mut self, command: &Command<'_>) -> Result<bool, Halt> {
+        let (at, first) = (self.at, &mut self.clients.level_zero);
         if let Command::Engine(arguments) = command {
-            self.run_once(at, None, Request::Command(arguments), batch)?;
+            self.run_once(None, Request::Command(arguments))?;
         } else if let Command::SessionCommand { id, arguments, .. } = command {
-            self.run_once(at, Some(*id), Request::Command(arguments), batch)?;
+            self.run_once(Some(*id), Request::Command(arguments))?;
         } else if let Command::Transaction { commands, watcher, id, .. } = command {
-            self.run_once(at, *id, Request::Transaction { commands, watcher: *watcher }, batch)?;
+            self.run_once(*id, Request::Transaction { commands, watcher: *watcher })?;
         } else if let Command::Watch { watcher, keys, .. } = command {
-            self.level_zero.watchers.watch(at.index, *watcher, keys, at.time_ms);
+            first.watchers.watch(at.index, *watcher, keys, at.time_ms);
         } else if let Command::Unwatch { watcher, .. } = command {
-            self.level_zero.watchers.remove(*watcher);
+            first.watchers.remove(*watcher);
         } else if let Command::SessionOpen { .. } = command {
-            self.level_zero.sessions.open(at.index, at.time_ms);
+            first.sessions.open(at.index, at.time_ms);
         } else if let Command::SessionClose { session, .. } = command {
-            self.level_zero.sessions.close(*session);
+            first.sessions.close(*session);
         } else {
             return Ok(false);
         }
@@ -67,51 +58,35 @@ impl StateMachine {
     }
 
     /// Runs a request, unless its session knows it already or refuses it.
-    fn run_once(
-        &mut self,
-        at: Moment,
-        id: Option<RequestId>,
-        request: Request<'_, '_>,
-        batch: &mut Batch,
-    ) -> Result<(), Halt> {
-        if id.is_some_and(|id| !self.level_zero.sessions.admits(id, at.time_ms)) {
+    fn run_once(&mut self, id: Option<RequestId>, request: Request<'_, '_>) -> Result<(), Halt> {
+        if id.is_some_and(|id| !self.clients.level_zero.sessions.admits(id, self.at.time_ms)) {
             return Ok(());
         }
         let response = match request {
-            Request::Command(arguments) => self.run_commands(at, std::slice::from_ref(arguments), false, batch)?,
+            Request::Command(arguments) => self.run_commands(std::slice::from_ref(arguments), false)?,
             Request::Transaction { commands, .. } if !(1..=TRANSACTION_COMMANDS_MAX).contains(&commands.len()) => {
                 Response::Invalid(format!("a transaction has 1 to {TRANSACTION_COMMANDS_MAX} commands"))
             }
             Request::Transaction { commands, watcher } => {
-                if watcher.is_none_or(|watcher| self.level_zero.watchers.consume(watcher, at.time_ms)) {
-                    self.run_commands(at, commands, true, batch)?
+                if watcher.is_none_or(|watcher| self.clients.level_zero.watchers.consume(watcher, self.at.time_ms)) {
+                    self.run_commands(commands, true)?
                 } else {
                     Response::WatchFailed
                 }
             }
         };
         if let Some(id) = id {
-            self.level_zero.sessions.store_reply(id, &response);
+            self.clients.level_zero.sessions.store_reply(id, &response);
         }
         Ok(())
     }
 
     /// Runs all commands or none, and breaks the watchers of the keys among their arguments.
-    fn run_commands(
-        &mut self,
-        at: Moment,
-        commands: &[Vec<Blob<'_>>],
-        is_transaction: bool,
-        batch: &mut Batch,
-    ) -> Result<Response, Halt> {
-        let Some(applier) = &mut self.applier else {
-            return Ok(Response::Rejected("the cluster has no engine yet".to_owned()));
-        };
-        let commands: Vec<Vec<&[u8]>> =
-            commands.iter().map(|blobs| blobs.iter().map(|blob| blob.0).collect()).collect();
-        let seed = |place: usize| if place == 0 { at.seed } else { SplitMix64::mix(at.seed ^ place as u64) };
-        let call = |(place, command)| Call { at: Moment { seed: seed(place), ..at }, command };
-        let calls: Vec<Call<'_>> = commands.iter().map(Vec::as_slice).enumerate().map(call).collect();
+    fn run_commands(&mut self, commands: &[Vec<Blob<'_>>], is_transaction: bool) -> Result<Response, Halt> {
+        let FirstReleaseEntry { at, clients, applier, batch } = self;
+        let Some(applier) = applier else { return Ok(Response::Rejected(NO_ENGINE.to_owned())) };
+        let mut slices = Vec::new();
+        let calls = calls_of(*at, commands, &mut slices);
         let ended = applier.transaction(&mut batch.txn, &calls)?;
         batch.fuel += applier.fuel_spent();
         let located = |text: &str, place: usize| match is_transaction {
@@ -134,16 +109,17 @@ impl StateMachine {
             return Ok(Response::Failed(located(text(Failure::TooLarge(Part::Replies)), place)));
         }
         batch.bytes += reply_bytes;
-        let component = applier.component().clone();
-        for ((number, command), done) in
-            commands.iter().map(Vec::as_slice).enumerate().zip(&done).filter(|(_, done)| done.wrote)
-        {
-            let watchers = &mut self.level_zero.watchers;
-            match command.first().and_then(|name| component.engine_command(name)).filter(|spec| spec.keys.first != 0) {
-                Some(spec) => keys(&spec.keys, command).for_each(|key| watchers.on_write(key)),
+        for ((number, call), done) in calls.iter().enumerate().zip(&done).filter(|(_, done)| done.wrote) {
+            let (watchers, command) = (&mut clients.level_zero.watchers, call.command);
+            match applier
+                .component()
+                .engine_command(command.name())
+                .filter(|it| it.keys.first != 0 && !command.has_context())
+            {
+                Some(spec) => keys(&spec.keys, command.words).for_each(|key| watchers.on_write(key)),
                 None => watchers.on_write_anywhere(),
             }
-            self.on_done(at, (number, command), &Done { changed: None, ..done.clone() }, batch);
+            on_done(applier, &mut clients.watchers, number, call, &Done { changed: None, ..done.clone() }, batch);
         }
         let mut replies: Vec<_> = done.into_iter().map(|done| done.reply.into()).collect();
         Ok(if is_transaction { Response::Replies(replies) } else { Response::Reply(replies.remove(0)) })

@@ -52,7 +52,7 @@ impl TestMachine {
 
     /// Adds a component to this node's library and returns its record.
     fn insert(&self, component: &[u8]) -> EngineRecord {
-        record(&self.machine.component_store.insert(component).expect("an engine"))
+        record(&self.machine.component_store().insert(component).expect("an engine"))
     }
 
     /// Appends a command without applying it. The receiver gets the response later.

@@ -5,25 +5,29 @@
 //! time that they have left, and those that have expired stay so. The engine's tables do not
 //! change, because only the engine knows which of its numbers are times.
 
-use super::StateMachine;
 use super::batch::Batch;
+use super::clients::Clients;
+use super::replicated::Replicated;
 use crate::halt::Halt;
 use outboard_wire::client::Response;
 use outboard_wire::status::LogTime;
 use std::sync::Arc;
 
-impl StateMachine {
-    /// Sets the log's time to `to_ms`, unless that is later. Returns the times before the step.
-    pub(super) fn step_back(&mut self, to_ms: u64, batch: &mut Batch) -> Result<Response, Halt> {
-        let before = LogTime { log_ms: self.applied_state.time_ms, real_ms: to_ms };
-        let by_ms = before.ahead_ms();
-        self.applied_state.time_ms -= by_ms;
-        self.sessions.step_back(by_ms);
-        self.watchers.step_back(by_ms);
-        Arc::make_mut(&mut self.control.access_state).step_back(by_ms, &mut batch.txn)?;
-        self.control.changes.step_back(before, &mut batch.txn)?;
-        batch.has_stepped_back = true;
-        tracing::info!(by_ms, "the log's time was stepped back");
-        Ok(Response::LogTime(before))
-    }
+/// Sets the log's time to `to_ms`, unless that is later. Returns the times before the step.
+pub(super) fn step_back(
+    state: &mut Replicated,
+    clients: &mut Clients,
+    to_ms: u64,
+    batch: &mut Batch,
+) -> Result<Response, Halt> {
+    let before = LogTime { log_ms: state.applied.time_ms, real_ms: to_ms };
+    let by_ms = before.ahead_ms();
+    state.applied.time_ms -= by_ms;
+    clients.sessions.step_back(by_ms);
+    clients.watchers.step_back(by_ms);
+    Arc::make_mut(&mut state.control.access_state).step_back(by_ms, &mut batch.txn)?;
+    state.control.changes.step_back(before, &mut batch.txn)?;
+    batch.has_stepped_back = true;
+    tracing::info!(by_ms, "the log's time was stepped back");
+    Ok(Response::LogTime(before))
 }

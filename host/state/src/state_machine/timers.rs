@@ -4,9 +4,9 @@
 //! Its writes are mirrored like those of any entry. The leader notices them when it next asks the
 //! engine what is due.
 
-use super::StateMachine;
-use super::batch::{Batch, outcome};
-use super::commands::Decided;
+use super::batch::{Decided, outcome};
+use super::commands::CommandEntry;
+use super::full_disks::refuse_growth;
 use crate::halt::Halt;
 use outboard_sandbox::TableMap;
 use outboard_store::{StoreError, Transaction};
@@ -22,43 +22,43 @@ pub fn timer_tables<'a>(layouts: impl IntoIterator<Item = &'a Layout>) -> BTreeS
     extensions.map(|extension| range_of(&extension.name)).chain([0]).map(timers::table_of).collect()
 }
 
-impl StateMachine {
-    pub(super) fn edit_timers(&mut self, index: u64, edit: &TimerEdit, batch: &mut Batch) -> Result<Decided, Halt> {
-        let invalid = |why: &str| Ok((outcome::REJECTED, Response::Rejected(format!("ERR {why}"))));
-        let Some(active) = self.applied_state.active.as_ref().filter(|active| active.engine.publishes.is_none()) else {
-            return invalid("the engine does not keep timers in the tables of the host");
-        };
-        let map = TableMap::load(self.applied_state.generation, |table, key| batch.txn.get(table, key))?;
-        let next_sequence = index.wrapping_mul(SEQUENCES_PER_ENTRY);
-        let mut queues = Queues { txn: &mut batch.txn, map, next_sequence, shortened: BTreeMap::new() };
-        let mut count = 0;
-        match edit {
-            TimerEdit::Cancel(ids) => {
-                let tables = timer_tables(&active.layouts);
-                for id in ids.iter().filter(|id| tables.contains(&id.table)) {
-                    count += u64::from(queues.remove(*id)?);
-                }
-            }
-            TimerEdit::Add { engine, .. } if *engine != active.engine.digest => {
-                return invalid("the cluster has changed its engine since the timers were checked");
-            }
-            TimerEdit::Add { timers, .. } => {
-                let tables = timer_tables([&active.engine.layout]);
-                let decode = |NewTimer { table, at_ms, value }: &NewTimer| {
-                    let timer = Timer::from_value(*at_ms, value).filter(|timer| timer.check_size().is_ok())?;
-                    tables.contains(table).then_some((*table, timer))
-                };
-                let Some(timers) = timers.iter().map(decode).collect::<Option<Vec<_>>>() else {
-                    return invalid("a timer is malformed, or belongs to no part of the engine");
-                };
-                for (table, timer) in timers {
-                    count += u64::from(queues.add(table, timer)?);
-                }
+pub(super) fn edit(entry: &mut CommandEntry<'_>, edit: &TimerEdit) -> Result<Decided, Halt> {
+    let CommandEntry { state, engines, batch, .. } = entry;
+    let invalid = |why: &str| Ok((outcome::REJECTED, Response::Rejected(format!("ERR {why}"))));
+    let Some(active) = state.applied.active.as_ref().filter(|active| active.engine.publishes.is_none()) else {
+        return invalid("the engine does not keep timers in the tables of the host");
+    };
+    let map = TableMap::load(state.applied.generation, |table, key| batch.txn.get(table, key))?;
+    let next_sequence = state.index().wrapping_mul(SEQUENCES_PER_ENTRY);
+    let mut queues = Queues { txn: &mut batch.txn, map, next_sequence, shortened: BTreeMap::new() };
+    let mut count = 0;
+    match edit {
+        TimerEdit::Cancel(ids) => {
+            let tables = timer_tables(&active.layouts);
+            for id in ids.iter().filter(|id| tables.contains(&id.table)) {
+                count += u64::from(queues.remove(*id)?);
             }
         }
-        queues.skip_removed()?;
-        Ok(self.refuse_growth(batch)?.unwrap_or((outcome::REPLY, Response::Reply(format!(":{count}\r\n").into()))))
+        TimerEdit::Add { engine, .. } if *engine != active.engine.digest => {
+            return invalid("the cluster has changed its engine since the timers were checked");
+        }
+        TimerEdit::Add { timers, .. } => {
+            let tables = timer_tables([&active.engine.layout]);
+            let decode = |NewTimer { table, at_ms, value }: &NewTimer| {
+                let timer = Timer::from_value(*at_ms, value).filter(|timer| timer.check_size().is_ok())?;
+                tables.contains(table).then_some((*table, timer))
+            };
+            let Some(timers) = timers.iter().map(decode).collect::<Option<Vec<_>>>() else {
+                return invalid("a timer is malformed, or belongs to no part of the engine");
+            };
+            for (table, timer) in timers {
+                count += u64::from(queues.add(table, timer)?);
+            }
+        }
     }
+    queues.skip_removed()?;
+    let refused = refuse_growth(state, engines, batch)?;
+    Ok(refused.unwrap_or((outcome::REPLY, Response::Reply(format!(":{count}\r\n").into()))))
 }
 
 /// The queues of all parts during one entry.

@@ -11,7 +11,7 @@ use outboard_node::backup::archive::{Archive, Flaw, Logged};
 use outboard_wire::Blob;
 use outboard_wire::bulk::LogPoint;
 use outboard_wire::command::{Command, Owner, TimestampedCommand};
-use outboard_wire::context::{self, Context};
+use outboard_wire::invocation::Invocation;
 use outboard_wire::sender::Caller;
 use serde_json::{Value, json};
 use std::collections::VecDeque;
@@ -132,12 +132,13 @@ impl Row {
             Some(Err(_)) => ("unknown", &[][..], None),
             None => ("raft", &[][..], None),
         };
-        let mut listed = commands.iter().filter(|command| is_wanted(context::name(command))).peekable();
+        let decoded = || commands.iter().map(|command| Invocation::decode(command));
+        let mut listed = decoded().filter(|command| is_wanted(command.name())).peekable();
         if listed.peek().is_none() && !(commands.is_empty() && is_wanted(kind.as_bytes())) {
             return None;
         }
-        let shown: Vec<Shortened> = listed.by_ref().take(COMMANDS_MAX).map(|words| Shortened::of(words)).collect();
-        let named = commands.iter().find_map(|command| context::sender(command)?.caller);
+        let shown: Vec<Shortened> = listed.by_ref().take(COMMANDS_MAX).map(Shortened::of).collect();
+        let named = decoded().find_map(|command| command.sender()?.caller);
         let caller = match (named, owner) {
             (Some(caller), _) => Some(Caller::name(caller).to_vec()),
             (None, Some(Owner::Client(name))) => Some(name.clone().into_bytes()),
@@ -171,17 +172,14 @@ impl Row {
 
 /// Formats the first words of a command for one line.
 pub(crate) fn show_words(words: &[Vec<u8>]) -> String {
-    Shortened::in_database(0, &words.iter().map(|word| Blob(word)).collect::<Vec<_>>()).text()
+    Shortened::of(Invocation::plain(words)).text()
 }
 
 impl Shortened {
-    fn of(command: &[Blob<'_>]) -> Shortened {
-        let (Context { database, .. }, words) = Context::split(command);
-        Shortened::in_database(database, words)
-    }
-
-    fn in_database(database: u8, words: &[Blob<'_>]) -> Shortened {
-        let shorten = |Blob(word): &Blob<'_>| {
+    fn of<W: AsRef<[u8]>>(command: Invocation<'_, W>) -> Shortened {
+        let (database, words) = (command.context().database, command.words);
+        let shorten = |word: &W| {
+            let word = word.as_ref();
             let end = str::from_utf8(word).map_or(WORD_BYTES_MAX, |text| text.floor_char_boundary(WORD_BYTES_MAX));
             (word[..end.min(word.len())].to_vec(), word.len())
         };
@@ -264,6 +262,6 @@ mod tests {
         let words =
             [b"\0\0\x03", &b"MSET"[..], b"a b", b"\x1b[2J\n", b"", long.as_bytes(), b"1", b"2", b"3", b"4", b"5"];
         let text = format!(r#"MSET "a b" "\x1b[2J\n" "" {}… (80 bytes) 1 2 3 4 … (1 more)  (database 3)"#, &long[..64]);
-        assert_eq!(Shortened::of(&words.map(Blob)).text(), text);
+        assert_eq!(Shortened::of(Invocation::decode(&words)).text(), text);
     }
 }

@@ -10,7 +10,6 @@ use crate::clock::Clock;
 use crate::published::PublishedState;
 use crate::reply_sender::{ReplySender, watch_client};
 use crate::threads::lower_priority;
-use bytes::Bytes;
 use outboard_replica::jobs::Query;
 use outboard_replica::reply::{ClientId, ReplyHandle};
 use outboard_sandbox::{Failure, Outcome, Sandbox};
@@ -42,10 +41,7 @@ impl LongReads {
     /// Adds a read. If the limit is exceeded, the newest reads of the client with the largest share
     /// are refused.
     pub(crate) fn push(&self, mut query: Query) {
-        // A received argument keeps the whole receive buffer alive, so it is copied.
-        for argument in &mut query.arguments {
-            *argument = Bytes::copy_from_slice(argument);
-        }
+        query.command.detach();
         let mut state = self.lock();
         if state.closed {
             drop(state);
@@ -191,7 +187,7 @@ impl FairQueue {
 
 /// Size of a waiting read for the limit, in bytes. A few reads always fit, however long they are.
 fn bytes(query: &Query) -> usize {
-    (LONG_READ_BYTES_MIN + query.arguments.iter().map(Bytes::len).sum::<usize>()).min(LONG_READS_BYTES_MAX / 4)
+    (LONG_READ_BYTES_MIN + query.command.view().lengths().sum::<usize>()).min(LONG_READS_BYTES_MAX / 4)
 }
 
 /// A thread that runs long reads. A node has several.
@@ -248,8 +244,8 @@ impl LongWorker {
             self.reads.sender.metrics.observe_read(received_us, started_us, stopwatch());
             return Ok(());
         }
-        let response = self.reader.read(&published, &query, |querier, at, arguments| {
-            let outcome = querier.query_while(published.view.clone(), at, arguments, wanted.clone())?;
+        let response = self.reader.read(&published, &query, |querier, at, command| {
+            let outcome = querier.query_while(published.view.clone(), at, command, wanted.clone())?;
             Ok(Some(outcome).filter(|outcome| *outcome != Outcome::Failed(Failure::TimedOut) || wanted()))
         })?;
         self.reader.publish_stats();
@@ -264,6 +260,7 @@ impl LongWorker {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use bytes::Bytes;
     use outboard_replica::reply::GatewayReply;
     use outboard_wire::gateway::ReplyTo;
     use std::sync::mpsc::{Receiver, Sender, channel};
@@ -287,7 +284,7 @@ mod tests {
                 ReplyTo::callback(Box::new(move |response| answers.send((client, response)).expect("the test waits")));
             Query {
                 is_incidental: false,
-                arguments: vec![argument.into()],
+                command: vec![argument.into()].into(),
                 time_ms: None,
                 reply: ReplyHandle::Gateway(GatewayReply::new(Arc::downgrade(&self.alive[client]), answer)),
                 received_us: 0,
@@ -302,7 +299,7 @@ mod tests {
 
     /// The first arguments of all waiting reads, in the order in which they will run.
     fn order(reads: &LongReads) -> Vec<Bytes> {
-        std::iter::from_fn(|| reads.try_next()).map(|query| query.arguments[0].clone()).collect()
+        std::iter::from_fn(|| reads.try_next()).map(|query| query.command.words[0].clone()).collect()
     }
 
     #[test]

@@ -72,7 +72,7 @@ mod tests {
                 own_address,
             });
             Query {
-                arguments: Vec::new(),
+                command: Default::default(),
                 time_ms: None,
                 reply,
                 received_us: round,

@@ -13,9 +13,9 @@ use outboard_state::state_machine::Published;
 use outboard_state::trial::{Comparison, FreshRuns};
 use outboard_store::{PREFETCHED_KEYS_MAX, StoreError, View};
 use outboard_wire::client::Response;
-use outboard_wire::context::{self, words};
 use outboard_wire::engine_change::LogMoment;
 use outboard_wire::entry_limits::Limit;
+use outboard_wire::invocation::Invocation;
 use outboard_wire::key_stats::KeyStats;
 use outboard_wire::limits::reads::SHORT_READ_FUEL_MAX;
 use std::sync::Arc;
@@ -74,7 +74,7 @@ impl Reader {
 
     /// Prepares the lookups of the next reads.
     pub(super) fn prefetch<'a>(&self, published: &Published, queries: impl Iterator<Item = &'a Query>) {
-        let first_arguments = queries.take(PREFETCHED_KEYS_MAX).filter_map(|query| words(&query.arguments).get(1));
+        let first_arguments = queries.take(PREFETCHED_KEYS_MAX).filter_map(|query| query.command.words.get(1));
         if let Some(querier) = &self.querier {
             querier.prefetch(&*published.view, first_arguments.map(|argument| &argument[..]));
         }
@@ -82,7 +82,7 @@ impl Reader {
 
     /// Guesses whether a read needs a record that `view` cannot read.
     pub(super) fn would_miss(&self, view: &dyn View, query: &Query) -> bool {
-        let first_argument = words(&query.arguments).get(1);
+        let first_argument = query.command.words.get(1);
         self.querier.as_ref().zip(first_argument).is_some_and(|(querier, key)| querier.would_miss(view, key))
     }
 
@@ -92,7 +92,7 @@ impl Reader {
         &mut self,
         published: &Published,
         query: &Query,
-        run: impl Fn(&mut Querier, Moment, &[&[u8]]) -> Result<Option<Outcome>, NodeFault>,
+        run: impl Fn(&mut Querier, Moment, Invocation<'_>) -> Result<Option<Outcome>, NodeFault>,
     ) -> Result<Option<Response>, NodeFault> {
         let Some(component) = &published.component else {
             return Ok(Some(Response::NotDone("this node does not have its engine yet".into())));
@@ -112,28 +112,28 @@ impl Reader {
         let seed = self.seed(query);
         let querier = self.querier.insert(querier);
         querier.set_limits(published.limits());
-        let spare = std::mem::take(&mut self.spare);
-        let (at, arguments) = moment_and_arguments(published, query, seed, spare);
-        if !query.is_incidental && !published.usage.try_record(component, &arguments, at.time_ms) {
+        let mut slices: Vec<&[u8]> = std::mem::take(&mut self.spare);
+        let (at, command) = (moment(published, query, seed), query.command.view().as_slices(&mut slices));
+        if !query.is_incidental && !published.usage.try_record(component, command, at.time_ms) {
             if self.avoids_disk {
                 return Err(StoreError::NotInMemory.into());
             }
-            published.usage.record(component, &arguments, at.time_ms);
+            published.usage.record(component, command, at.time_ms);
         }
-        let mut outcome = run(querier, at, &arguments)?;
+        let mut outcome = run(querier, at, command)?;
         let mut messages = [Some(querier.take_messages()), None];
         if matches!(outcome, Some(Outcome::Reply(_) | Outcome::Blocked(_))) {
             self.stats.add(querier.stats());
         }
         if let Some(Outcome::Failed(failure)) = &outcome
             && *failure != Failure::TimedOut
-            && let Some((change, component, generation)) = old_engine(published, &arguments)
+            && let Some((change, component, generation)) = old_engine(published, command)
         {
             let failure = querier.describe(*failure);
             let mut old = Querier::new(&self.sandbox, component.clone(), *generation).with_limits(published.limits());
-            let instead = run(&mut old, at, &arguments)?;
+            let instead = run(&mut old, at, command)?;
             if instead.as_ref().is_some_and(is_answered) {
-                self.report_failure(*change, &arguments, &failure);
+                self.report_failure(*change, command, &failure);
             }
             if instead.as_ref().is_none_or(is_answered) {
                 outcome = instead;
@@ -145,13 +145,13 @@ impl Reader {
             messages.into_iter().flatten().for_each(|messages| self.sandbox.engine_log().add_read(messages));
         }
         if let (Some(outcome), Some(candidate)) = (&outcome, &published.candidate) {
-            self.try_new_engine(published, candidate, outcome, (at, &arguments), run);
+            self.try_new_engine(published, candidate, outcome, (at, command), run);
         }
-        self.spare = emptied(arguments);
+        self.spare = emptied(slices);
         if let Some(Outcome::Failed(failure)) = &outcome
             && let Some(limit) = failure.limit()
         {
-            self.sender.metrics.count_refusal(limit, title(&query.arguments));
+            self.sender.metrics.count_refusal(limit, title(query.command.view()));
         }
         Ok(outcome.map(|outcome| response_to(outcome, published)))
     }
@@ -160,27 +160,28 @@ impl Reader {
     /// is not enough, but the read is a short one for the old engine, the new engine has failed,
     /// for example in a loop without end. Returns `None` if the read is long for both.
     pub(super) fn read_watched(&mut self, published: &Published, query: &Query) -> Result<Option<Response>, Halt> {
-        let (at, arguments) = moment_and_arguments(published, query, self.seed(query), Vec::new());
-        let Some((change, component, generation)) = old_engine(published, &arguments) else { return Ok(None) };
+        let mut slices = Vec::new();
+        let (at, command) = (moment(published, query, self.seed(query)), query.command.view().as_slices(&mut slices));
+        let Some((change, component, generation)) = old_engine(published, command) else { return Ok(None) };
         let limit = self.sandbox.limits().query_timeout / WATCHED_READ_TIME_PART;
-        let response = self.read(published, query, |querier, at, arguments| {
-            querier.query_within(published.view.clone(), at, arguments, limit)
+        let response = self.read(published, query, |querier, at, command| {
+            querier.query_within(published.view.clone(), at, command, limit)
         })?;
         if response.is_some() {
             return Ok(response);
         }
         let mut old = Querier::new(&self.sandbox, component.clone(), *generation).with_limits(published.limits());
-        let answered = old.try_query(published.view.clone(), at, &arguments, SHORT_READ_FUEL_MAX)?;
+        let answered = old.try_query(published.view.clone(), at, command, SHORT_READ_FUEL_MAX)?;
         let Some(outcome) = answered.filter(is_answered) else {
             return Ok(None);
         };
         let failure = format!("it took more than {limit:?}, and the old engine answers it at once");
-        self.report_failure(*change, &arguments, &failure);
+        self.report_failure(*change, command, &failure);
         Ok(Some(response_to(outcome, published)))
     }
 
-    fn report_failure(&self, change: u64, arguments: &[&[u8]], failure: &str) {
-        let name = String::from_utf8_lossy(context::name(arguments)).to_ascii_uppercase();
+    fn report_failure(&self, change: u64, command: Invocation<'_>, failure: &str) {
+        let name = String::from_utf8_lossy(command.name()).to_ascii_uppercase();
         self.sender.loop_sender.event(Event::ReadFailed { change, reason: format!("{name} failed: {failure}") });
     }
 
@@ -190,10 +191,10 @@ impl Reader {
         published: &Published,
         (change, component, generation): &(u64, Arc<Component>, u32),
         outcome: &Outcome,
-        (at, arguments): (Moment, &[&[u8]]),
-        run: impl Fn(&mut Querier, Moment, &[&[u8]]) -> Result<Option<Outcome>, NodeFault>,
+        (at, command): (Moment, Invocation<'_>),
+        run: impl Fn(&mut Querier, Moment, Invocation<'_>) -> Result<Option<Outcome>, NodeFault>,
     ) {
-        let Some(name) = can_read(component, arguments).then(|| context::name(arguments)) else { return };
+        let Some(name) = can_read(component, command).then(|| command.name()) else { return };
         let new_querier =
             || Querier::new(&self.sandbox, component.clone(), *generation).with_limits(published.limits());
         let candidate = self.candidate.take().filter(|candidate| candidate.change == *change).unwrap_or_else(|| {
@@ -207,13 +208,13 @@ impl Reader {
             return;
         }
         let _running = published.trial.begin(name);
-        let mut tried = run(querier, at, arguments);
+        let mut tried = run(querier, at, command);
         if matches!(tried, Ok(None)) {
             // A short read is a long one on the new engine. If it is too long for a command that
             // writes, this counts as a failure.
             *too_slow = Some(name.to_vec());
             let fuel = published.limits().map_or(self.sandbox.limits().apply_fuel, |it| it.short().get(Limit::Fuel));
-            let again = querier.try_query(published.view.clone(), at, arguments, fuel);
+            let again = querier.try_query(published.view.clone(), at, command, fuel);
             tried = again.map(|outcome| outcome.or(Some(Outcome::Failed(Failure::OutOfFuel))));
         }
         // A fault of this machine says nothing about the engine.
@@ -221,7 +222,7 @@ impl Reader {
         let comparison = match (outcome, tried) {
             (Outcome::Failed(_), _) | (_, Outcome::Failed(Failure::TimedOut)) => return,
             (_, Outcome::Failed(failure)) => Comparison::Failed(querier.describe(failure)),
-            (_, tried) => match fresh_runs.is_due(name).then(|| run(&mut new_querier(), at, arguments)) {
+            (_, tried) => match fresh_runs.is_due(name).then(|| run(&mut new_querier(), at, command)) {
                 Some(Ok(Some(fresh))) if fresh != tried && !matches!(fresh, Outcome::Failed(_)) => {
                     Comparison::ReplyDependsOnMemory
                 }
@@ -233,16 +234,9 @@ impl Reader {
     }
 }
 
-fn moment_and_arguments<'a>(
-    published: &Published,
-    query: &'a Query,
-    random: u64,
-    mut arguments: Vec<&'a [u8]>,
-) -> (Moment, Vec<&'a [u8]>) {
+fn moment(published: &Published, query: &Query, random: u64) -> Moment {
     let index = published.state.position.index.0;
-    let at = Moment { index, time_ms: time_ms(published, query), seed: index ^ random };
-    arguments.extend(query.arguments.iter().map(|argument| &argument[..]));
-    (at, arguments)
+    Moment { index, time_ms: time_ms(published, query), seed: index ^ random }
 }
 
 fn response_to(outcome: Outcome, published: &Published) -> Response {
@@ -266,12 +260,12 @@ pub(super) fn seen(published: &Published, query: &Query) -> Option<LogMoment> {
 }
 
 /// The old engine of a change, if it may answer a read in place of the new one.
-fn old_engine<'a>(published: &'a Published, arguments: &[&[u8]]) -> Option<&'a (u64, Arc<Component>, u32)> {
+fn old_engine<'a>(published: &'a Published, command: Invocation<'_>) -> Option<&'a (u64, Arc<Component>, u32)> {
     let new = published.component.as_ref()?;
-    published.fallback.as_ref().filter(|(_, old, _)| can_read(old, arguments) && is_understood(old, new, arguments))
+    published.fallback.as_ref().filter(|(_, old, _)| can_read(old, command) && is_understood(old, new, command))
 }
 
 /// Whether the other engine of a change can run a read.
-fn can_read(component: &Component, arguments: &[&[u8]]) -> bool {
-    component.find(words(arguments)).is_some() && component.honours_sender(arguments)
+fn can_read(component: &Component, command: Invocation<'_>) -> bool {
+    component.find(command.words).is_some() && component.honours_sender(command)
 }

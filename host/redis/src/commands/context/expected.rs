@@ -5,6 +5,7 @@ use crate::protocol::input;
 use bytes::Bytes;
 use outboard_resp::Protocol;
 use outboard_wire::client::{CommandRequest, Consistency, RequestBody};
+use outboard_wire::invocation::{OwnedInvocation, Preamble};
 use std::time::Instant;
 
 /// A command in progress.
@@ -29,9 +30,9 @@ pub(crate) struct Timed {
 pub(crate) enum ReplyKind {
     /// The reply to a command that writes.
     Write,
-    /// The reply to a command that reads, which is repeated with this context word if there was no
+    /// The reply to a command that reads, which is repeated with this preamble if there was no
     /// memory for its reply, or if it has overtaken an earlier one.
-    Read(Option<Bytes>, Consistency),
+    Read(Preamble, Consistency),
     /// The reply to PUBLISH.
     Publish(Receivers),
     /// The reply to PUBSUB, which the listener has created.
@@ -133,19 +134,10 @@ impl ReplyKind {
 impl Expected {
     /// Returns the request that repeats this read.
     pub(crate) fn repeated_read(&self) -> RequestBody {
-        let Expected { kind: ReplyKind::Read(word, consistency), timed: Some(timed) } = self else {
+        let Expected { kind: ReplyKind::Read(preamble, consistency), timed: Some(timed) } = self else {
             unreachable!("only reads are asked again")
         };
-        let arguments = with_word(word.clone(), input::parse(timed.command.clone()));
-        RequestBody::Command(CommandRequest { arguments, consistency: *consistency, id: None })
+        let command = OwnedInvocation { preamble: preamble.clone(), words: input::parse(timed.command.clone()) };
+        RequestBody::Command(CommandRequest::new(command, *consistency))
     }
-}
-
-/// Puts a context word, if there is one, before a command.
-#[inline]
-pub(crate) fn with_word(word: Option<Bytes>, mut command: Vec<Bytes>) -> Vec<Bytes> {
-    if let Some(word) = word {
-        command.insert(0, word);
-    }
-    command
 }

@@ -1,4 +1,4 @@
-//! What a command says about its user: the context word, with the user's name and limits.
+//! What a command says about its user: the user's name and limits.
 
 use super::call::Call;
 use super::session::Session;
@@ -8,25 +8,32 @@ use crate::commands::engine::guards;
 use crate::features::guards::Refusal;
 use bytes::Bytes;
 use outboard_wire::context::Context;
+use outboard_wire::invocation::{OwnedInvocation, Preamble};
 use outboard_wire::level::Feature;
 use outboard_wire::manifest::runs_script;
 use outboard_wire::permission::{self, with_refusal};
 use outboard_wire::sender::{Caller, Login, Sender, SentLimits};
 
-/// Returns the context word of an engine's command or of PUBLISH, if it needs one.
+/// Returns a command of the engine or a PUBLISH, with its context and its sender.
 #[inline]
-pub(crate) fn word(call: &mut Call<'_>, context: Context, arguments: &[Bytes]) -> Option<Bytes> {
+pub(crate) fn invocation(call: &mut Call<'_>, context: Context, words: Vec<Bytes>) -> OwnedInvocation {
+    OwnedInvocation { preamble: preamble(call, context, &words), words }
+}
+
+/// Returns the context and the sender of such a command.
+#[inline]
+pub(crate) fn preamble(call: &mut Call<'_>, context: Context, words: &[Bytes]) -> Preamble {
     let commands = call.commands;
-    let refusal = call.listener.refusal(call.now).filter(|_| runs_script(&arguments[0]) && commands.checks_rules());
-    let enforced = enforced_command(call.session, commands, arguments, refusal);
+    let refusal = call.listener.refusal(call.now).filter(|_| runs_script(&words[0]) && commands.checks_rules());
+    let enforced = enforced_command(call.session, commands, words, refusal);
     // Only the forms of earlier levels depend on the command.
     let place = enforced.map(|place| if Feature::WholeLimits.is_in(commands.format_level) { 0 } else { place });
     let content = (context, commands.number, place, refusal);
-    match &call.session.last_word {
-        Some((last, word)) if *last == content => word.clone(),
+    match &call.session.last_preamble {
+        Some((last, preamble)) if *last == content => preamble.clone(),
         _ => {
-            let word = build(call.session, commands, context, enforced, refusal);
-            call.session.last_word.insert((content, word)).1.clone()
+            let preamble = build(call.session, commands, context, enforced, refusal);
+            call.session.last_preamble.insert((content, preamble)).1.clone()
         }
     }
 }
@@ -54,7 +61,7 @@ fn build(
     context: Context,
     enforced: Option<usize>,
     refusal: Option<Refusal>,
-) -> Option<Bytes> {
+) -> Preamble {
     let user = session.user.clone().expect("a command for the engine needs a login");
     if session.limits_text.as_ref().is_none_or(|(catalog, _)| *catalog != commands.number) {
         let judge = commands.judge.as_ref().filter(|_| !user.rights.are_none());
@@ -73,7 +80,7 @@ fn build(
             has_password: matches!(session.proof, Proof::Password(_)),
             limits: None,
         };
-        return Some(permission::word(context, login, text.as_deref(), enforced.is_some()));
+        return permission::preamble(context, login, text.as_deref(), enforced.is_some());
     }
     let spec = enforced.and_then(|place| commands.engine_command(place));
     let mut split =
@@ -85,7 +92,5 @@ fn build(
     let limited =
         of_timers.as_ref().and_then(SentLimits::of_split).map(|it| Sender { limits: Some(it), caller: user }.encode());
     let caller = limited.as_deref().map(Caller::Limited).or(user);
-    let sender = Sender { limits: split.as_ref().and_then(SentLimits::of_split), caller };
-    // No name of an engine's command looks like a context word.
-    ((context, sender) != Default::default()).then(|| context.word(sender))
+    Preamble::new(context, Sender { limits: split.as_ref().and_then(SentLimits::of_split), caller })
 }

@@ -13,17 +13,17 @@ use crate::features::tracking::TrackingOptions;
 use crate::features::transaction::{Queue, Watch};
 use crate::options::Options;
 use crate::protocol::stream::Address;
-use bytes::Bytes;
 use outboard_access::Patterns;
 use outboard_resp::Protocol;
 use outboard_wire::client::Consistency;
 use outboard_wire::context::Context;
+use outboard_wire::invocation::Preamble;
 use std::sync::Arc;
 use std::time::Instant;
 
-/// What a context word depends on, besides the user: the context, the number of the catalog, the
+/// What a preamble depends on, besides the user: the context, the number of the catalog, the
 /// command for which the engine enforces the limits, and the refusal of writes.
-type WordContent = (Context, u64, Option<usize>, Option<Refusal>);
+type PreambleContent = (Context, u64, Option<usize>, Option<Refusal>);
 
 /// Information about a connection for CLIENT LIST and other connections.
 #[derive(Clone, Debug)]
@@ -68,8 +68,8 @@ pub(crate) struct Session {
     pub(crate) failed_logins: u32,
     /// The user's limits for the engine, with the number of the catalog for which they were made.
     pub(super) limits_text: Option<(u64, Option<String>)>,
-    /// The last context word, with what it has. Most commands can share it.
-    pub(super) last_word: Option<(WordContent, Option<Bytes>)>,
+    /// The last preamble, with what it has. Most commands can share it.
+    pub(super) last_preamble: Option<(PreambleContent, Preamble)>,
     /// Set by MONITOR.
     pub(crate) is_monitor: bool,
     /// Set by REPLCONF RDB-ONLY.
@@ -136,7 +136,7 @@ impl Session {
 
     /// Gives the session one of these users, or none.
     pub(crate) fn set_user(&mut self, user: Option<&Arc<User>>, users: &Directory, credentials: &Credentials) {
-        (self.revision, self.last_word) = (users.revision.unwrap_or(0), None);
+        (self.revision, self.last_preamble) = (users.revision.unwrap_or(0), None);
         if user.map(Arc::as_ptr) != self.user.as_ref().map(Arc::as_ptr) {
             user.iter().for_each(|user| credentials.on_use(user));
             (self.user, self.limits_text, self.has_new_rights) = (user.cloned(), None, true);

@@ -13,6 +13,7 @@ use outboard_access::{Categories, MODULE_PREFIX};
 use outboard_resp::Writer;
 use outboard_wire::context::Context;
 use outboard_wire::hooks::{Hook, HookCall};
+use outboard_wire::invocation::{OwnedInvocation, Preamble};
 use outboard_wire::limits::redis::USERS_DELETED_MAX;
 use outboard_wire::permission::Lack;
 use outboard_wire::sender::{Sender, SentLimits};
@@ -97,7 +98,7 @@ pub(crate) fn dry_run(
     database: u8,
     arguments: &[Bytes],
     writer: &mut Writer<'_>,
-) -> Option<Vec<Bytes>> {
+) -> Option<OwnedInvocation> {
     let (name, words, commands) = (&arguments[2], &arguments[3..], asker.commands);
     let short = |word: &[u8]| word[..word.len().min(128)].to_vec();
     let users = asker.listener.shared.credentials.users();
@@ -137,13 +138,11 @@ pub(crate) fn dry_run(
 }
 
 /// Returns the read that asks the engine about a command, if the engine may refuse what the listener allows.
-fn question(user: &User, commands: &Commands, database: u8, words: &[Bytes]) -> Option<Vec<Bytes>> {
+fn question(user: &User, commands: &Commands, database: u8, words: &[Bytes]) -> Option<OwnedInvocation> {
     let judge = commands.judge.as_ref().filter(|_| user.rights.keys.is_some() && commands.offers(Hook::CheckAccess))?;
     let text = judge.text_for_engine(&user.rights)?;
     let sender = Sender { limits: Some(SentLimits::Whole(text.as_bytes())), caller: None };
     let command: Vec<&[u8]> = words.iter().map(|word| &word[..]).collect();
-    Some(
-        Context { database, ..Context::default() }
-            .attach_from(sender, HookCall::CheckAccess { command: &command }.words()),
-    )
+    let preamble = Preamble::new(Context { database, ..Context::default() }, sender);
+    Some(OwnedInvocation { preamble, words: HookCall::CheckAccess { command: &command }.words() })
 }

@@ -49,6 +49,6 @@ pub(super) fn consult(call: &mut Call<'_>, question: Question, command: Deferred
         Need::Read if call.listener.backend.summary().leader.is_some() => call.session.consistency(),
         Need::Read | Need::Glance => Consistency::Stale,
     };
-    let body = RequestBody::Command(CommandRequest { arguments: question.command, consistency, id: None });
+    let body = RequestBody::Command(CommandRequest::new(question.command, consistency));
     call.send_request(body, ReplyKind::Consulted(Box::new(command), question.need), Concurrency::Alone);
 }

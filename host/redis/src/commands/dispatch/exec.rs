@@ -8,7 +8,7 @@
 use super::answer::{answer, write_deferred};
 use crate::commands::context::call::Call;
 use crate::commands::context::errors::failure;
-use crate::commands::context::expected::{Deferred, ReplyKind, Step, with_word};
+use crate::commands::context::expected::{Deferred, ReplyKind, Step};
 use crate::commands::context::sender;
 use crate::commands::engine::guards;
 use crate::commands::handlers::transaction::{abort, clear_watch};
@@ -78,8 +78,8 @@ pub(super) fn exec(call: &mut Call<'_>) {
                 }
             }
             QueuedCommand::Publish(arguments, receivers) => {
-                let (arguments, receivers) = pubsub::for_node(call, arguments, receivers);
-                engine.push(arguments);
+                let (command, receivers) = pubsub::for_node(call, arguments, receivers);
+                engine.push(command);
                 Step::Publish(receivers)
             }
             QueuedCommand::Engine(arguments) => {
@@ -88,7 +88,7 @@ pub(super) fn exec(call: &mut Call<'_>) {
                 {
                     tracking::track(call, place, &arguments);
                 }
-                engine.push(with_word(sender::word(call, call.context(database), &arguments), arguments));
+                engine.push(sender::invocation(call, call.context(database), arguments));
                 Step::Engine
             }
         });
@@ -116,7 +116,7 @@ pub(super) fn exec(call: &mut Call<'_>) {
         Watch::By(watcher) => Some(watcher),
         Watch::None | Watch::Broken => None,
     };
-    let body = RequestBody::Transaction(TransactionRequest { commands: engine, watcher, id: None });
+    let body = RequestBody::Transaction(TransactionRequest::new(engine, watcher));
     call.send_request(body, ReplyKind::Transaction(steps), concurrency);
 }
 

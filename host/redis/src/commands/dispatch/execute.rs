@@ -8,7 +8,7 @@ use super::prepare::Prepared;
 use super::rights::needs_users;
 use crate::commands::context::call::Call;
 use crate::commands::context::errors::LOADING;
-use crate::commands::context::expected::{Deferred, ReplyKind, with_word};
+use crate::commands::context::expected::{Deferred, ReplyKind};
 use crate::commands::context::sender;
 use crate::commands::context::session::ReplyMode;
 use crate::commands::engine::guards;
@@ -24,6 +24,7 @@ use crate::state::log_throttle::LogTopic;
 use bytes::Bytes;
 use outboard_wire::client::{CommandRequest, RequestBody, TransactionRequest, argument_bytes};
 use outboard_wire::context::Context;
+use outboard_wire::invocation::OwnedInvocation;
 use outboard_wire::level::Feature;
 use outboard_wire::permission::Denied;
 use std::time::Duration;
@@ -92,23 +93,15 @@ fn execute_engine(
     }
     tracking::track(call, place, &arguments);
     let context = Context { may_wait: concurrency == Concurrency::Blocking, ..call.context(call.session.database) };
-    let word = sender::word(call, context, &arguments);
-    let has_word = word.is_some();
-    let arguments = with_word(word, arguments);
-    let consistency = call.session.consistency();
-    let command = |arguments| RequestBody::Command(CommandRequest { arguments, consistency, id: None });
-    let (body, kind) = match concurrency {
-        Concurrency::Blocking => return start_blocking(call, arguments, writes),
-        Concurrency::Read => {
-            let word = has_word.then(|| arguments[0].clone());
-            (command(arguments), ReplyKind::Read(word, consistency))
-        }
+    let (command, consistency) = (sender::invocation(call, context, arguments), call.session.consistency());
+    let single = |command| RequestBody::Command(CommandRequest::new(command, consistency));
+    let (kind, body) = match concurrency {
+        Concurrency::Blocking => return start_blocking(call, command, writes),
+        Concurrency::Read => (ReplyKind::Read(command.preamble.clone(), consistency), single(command)),
         Concurrency::ReadInLog => {
-            let commands = vec![arguments];
-            let transaction = TransactionRequest { commands, watcher: None, id: None };
-            (RequestBody::Transaction(transaction), ReplyKind::ReadInLog)
+            (ReplyKind::ReadInLog, RequestBody::Transaction(TransactionRequest::new(vec![command], None)))
         }
-        Concurrency::Write | Concurrency::Any | Concurrency::Alone => (command(arguments), ReplyKind::Write),
+        Concurrency::Write | Concurrency::Any | Concurrency::Alone => (ReplyKind::Write, single(command)),
     };
     call.send_request(body, kind, concurrency);
     Then::Continue
@@ -142,9 +135,9 @@ fn admit_engine(
     Ok(())
 }
 
-/// Hands a command that may let its client wait to a task of its own. It has its context word.
-fn start_blocking(call: &mut Call<'_>, arguments: Vec<Bytes>, writes: bool) -> Then {
-    let bytes = argument_bytes(&arguments);
+/// Hands a command that may let its client wait to a task of its own.
+fn start_blocking(call: &mut Call<'_>, command: OwnedInvocation, writes: bool) -> Then {
+    let bytes = command.argument_bytes();
     let Some(mut wait) = call.listener.shared.blocked.begin(bytes) else {
         call.reply_error(b"ERR this node has no memory for another blocking command of this size");
         return Then::Continue;
@@ -154,7 +147,15 @@ fn start_blocking(call: &mut Call<'_>, arguments: Vec<Bytes>, writes: bool) -> T
     let signal = call.session.wait.insert(wait).signal.clone();
     let (consistency, client) = (call.session.consistency(), call.replies.client());
     let user = call.session.user_id();
-    call.listener.blocking.push(BlockingCommand { ticket, arguments, writes, consistency, client, user, signal });
+    call.listener.blocking.push(BlockingCommand {
+        ticket,
+        invocation: command,
+        writes,
+        consistency,
+        client,
+        user,
+        signal,
+    });
     Then::Watch
 }
 

@@ -98,31 +98,29 @@ pub(crate) fn write_login(call: &mut Call<'_>, name: Option<Bytes>, outcome: Log
 
 /// Adds a denied command to ACL LOG, and returns its error.
 #[cold]
-pub(crate) fn deny(call: &Call<'_>, permission::Denied { lack, object, error }: permission::Denied) -> String {
+pub(crate) fn deny(call: &Call<'_>, denied: permission::Denied) -> String {
+    log_lack(call, denied, if call.session.transaction.is_some() { "multi" } else { "toplevel" })
+}
+
+/// Adds an error of the engine to ACL LOG, if it is a denial.
+pub(crate) fn log_denial_of_engine(call: &Call<'_>, error: &str) {
+    if let Some((denied, in_script)) = permission::Denied::of_engine(error) {
+        log_lack(call, denied, if in_script { "lua" } else { "toplevel" });
+    }
+}
+
+fn log_lack(
+    call: &Call<'_>,
+    permission::Denied { lack, object, error }: permission::Denied,
+    context: &'static str,
+) -> String {
     let reason = match lack {
         Lack::Command => Reason::Command,
         Lack::Key => Reason::Key,
         Lack::Channel => Reason::Channel,
     };
-    let context = if call.session.transaction.is_some() { "multi" } else { "toplevel" };
     log(call, Denied { reason, context, object: object.into(), user: call.session.user_name().unwrap_or("").into() });
     error
-}
-
-/// Adds an error of the engine to ACL LOG, if it says that the user lacks a right.
-pub(crate) fn log_denial_of_engine(call: &Call<'_>, error: &str) {
-    let context = match error {
-        _ if error.starts_with("NOPERM ") => "toplevel",
-        _ if error.starts_with("ERR ACL failure in script") => "lua",
-        _ => return,
-    };
-    let (reason, object) =
-        match error.split_once("to run the '").or(error.split_once("NOPERM '")).and_then(|it| it.1.split_once('\'')) {
-            Some((command, _)) => (Reason::Command, command),
-            None if error.contains("a channel") => (Reason::Channel, ""),
-            None => (Reason::Key, ""),
-        };
-    log(call, Denied { reason, context, object: object.into(), user: call.session.user_name().unwrap_or("").into() });
 }
 
 fn log(call: &Call<'_>, denied: Denied) {

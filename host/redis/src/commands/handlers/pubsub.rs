@@ -6,7 +6,7 @@
 use super::{client, server, transaction};
 use crate::commands::context::call::Call;
 use crate::commands::context::errors::LOADING;
-use crate::commands::context::expected::{Receivers, ReplyKind, with_word};
+use crate::commands::context::expected::{Receivers, ReplyKind};
 use crate::commands::context::sender;
 use crate::features::subscriptions::{SHARD_PREFIX, Subscribed, Terms, Topic};
 use crate::features::transaction::QueuedCommand;
@@ -18,6 +18,7 @@ use outboard_access::Access;
 use outboard_wire::client::{CommandRequest, Consistency, RequestBody, Response};
 use outboard_wire::context::Context;
 use outboard_wire::gateway::NodeSummary;
+use outboard_wire::invocation::OwnedInvocation;
 
 /// Splits `(P|S)(UN)SUBSCRIBE` into its topic, the first word of its confirmations, and its names.
 pub(super) fn parse_subscriptions(arguments: &[Bytes]) -> (Topic, String, &[Bytes]) {
@@ -168,17 +169,17 @@ pub(crate) fn publish(call: &mut Call<'_>, arguments: Vec<Bytes>) {
     if call.session.transaction.is_some() {
         return transaction::queue(call, QueuedCommand::Publish(arguments, receivers));
     }
-    let (arguments, receivers) = for_node(call, arguments, receivers);
-    let body = RequestBody::Command(CommandRequest { arguments, consistency: Consistency::Linearizable, id: None });
+    let (command, receivers) = for_node(call, arguments, receivers);
+    let body = RequestBody::Command(CommandRequest::new(command, Consistency::Linearizable));
     call.send_request(body, ReplyKind::Publish(receivers), Concurrency::Write);
 }
 
 /// Returns a PUBLISH that has `own` receivers on this node as the node gets it. It has its caller, for
 /// the leader and for an engine that has this command itself.
-pub(crate) fn for_node(call: &mut Call<'_>, mut arguments: Vec<Bytes>, own: usize) -> (Vec<Bytes>, Receivers) {
-    let word = sender::word(call, Context::default(), &arguments);
+pub(crate) fn for_node(call: &mut Call<'_>, arguments: Vec<Bytes>, own: usize) -> (OwnedInvocation, Receivers) {
+    let mut command = sender::invocation(call, Context::default(), arguments);
     let except = call.commands.except_own.clone();
     let receivers = Receivers { own, has_others: except.is_some() };
-    arguments.extend(except);
-    (with_word(word, arguments), receivers)
+    command.words.extend(except);
+    (command, receivers)
 }

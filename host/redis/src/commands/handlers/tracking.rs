@@ -5,7 +5,7 @@
 
 use crate::commands::context::call::Call;
 use crate::commands::context::errors::{NOT_AN_INTEGER, SYNTAX};
-use crate::commands::context::expected::{ReplyKind, with_word};
+use crate::commands::context::expected::ReplyKind;
 use crate::commands::context::sender;
 use crate::commands::context::session::Session;
 use crate::features::subscriptions::{Terms, Topic};
@@ -124,8 +124,8 @@ pub(crate) fn has_to_catch_up(call: &Call<'_>) -> bool {
 /// here. Those writes would otherwise invalidate the replies that already show them.
 pub(crate) fn catch_up(call: &mut Call<'_>, read: &[Bytes]) {
     *call.has_caught_up = true;
-    let arguments = with_word(sender::word(call, call.context(call.session.database), read), read.to_vec());
-    let body = RequestBody::Command(CommandRequest { arguments, consistency: Consistency::Follower, id: None });
+    let command = sender::invocation(call, call.context(call.session.database), read.to_vec());
+    let body = RequestBody::Command(CommandRequest::new(command, Consistency::Follower));
     call.send_request(body, ReplyKind::Ignored, Concurrency::Alone);
     let request = call.requests.last_mut().expect("the request was just added");
     request.timeout_ms = request.timeout_ms.min(CATCH_UP_TIMEOUT_MS);

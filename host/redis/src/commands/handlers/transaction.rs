@@ -23,13 +23,15 @@ pub(crate) fn multi(call: &mut Call<'_>, _: Vec<Bytes>) {
 
 /// Adds a command between MULTI and EXEC.
 pub(crate) fn queue(call: &mut Call<'_>, command: QueuedCommand) {
-    let word = match &command {
-        QueuedCommand::Engine(words) | QueuedCommand::Publish(words, _) => sender::word(call, call.context(0), words),
-        QueuedCommand::Builtin(..) => None,
+    let preamble_bytes = match &command {
+        QueuedCommand::Engine(words) | QueuedCommand::Publish(words, _) => {
+            sender::preamble(call, call.context(0), words).bytes()
+        }
+        QueuedCommand::Builtin(..) => 0,
     };
     let queue = call.session.transaction.as_mut().expect("commands are queued only in a transaction");
-    // A short word fits into what the queue counts for keeping each argument.
-    queue.add_bytes(word.map_or(0, |word| word.len().saturating_sub(size_of::<Bytes>() * 2 / 3)));
+    // A short preamble fits into what the queue counts for keeping each argument.
+    queue.add_bytes(preamble_bytes.saturating_sub(size_of::<Bytes>() * 2 / 3));
     match queue.push(command, &call.commands.limits) {
         Ok(()) => call.reply(|writer| writer.simple("QUEUED")),
         Err(QueueError::Limit(how)) => call.reply_error(call.commands.refusal(how, call.listener).as_bytes()),

@@ -103,12 +103,13 @@ pub(super) fn size(text: &[u8]) -> Option<u64> {
 
 /// Returns the command that asks the engine for its settings.
 pub(super) fn read(need: Need) -> Question {
-    Question { command: HookCall::GetSettings.words(), need }
+    Question { command: HookCall::GetSettings.words().into(), need }
 }
 
 /// Returns the command that stores these settings of the engine, unless there are none.
 pub(super) fn write(settings: impl Iterator<Item = (Tuning, String)>) -> Option<Question> {
     let number = |value: String| value.parse().expect("the settings of an engine were parsed as integers");
     let settings: Vec<(&str, i64)> = settings.map(|(setting, value)| (setting.name(), number(value))).collect();
-    (!settings.is_empty()).then(|| Question { command: HookCall::SetSettings { settings }.words(), need: Need::Write })
+    (!settings.is_empty())
+        .then(|| Question { command: HookCall::SetSettings { settings }.words().into(), need: Need::Write })
 }

@@ -2,7 +2,7 @@
 //! step, checks them, cancels a conversion when a disk becomes full, and completes a change some
 //! time after the switch.
 //!
-//! `state/src/state_machine/engine_change.rs` carries out the entries that are returned here.
+//! `state/src/state_machine/engines` carries out the entries that are returned here.
 
 use super::disks::Disks;
 use crate::action::Action;

@@ -130,7 +130,7 @@ impl Housekeeping {
             Next::Ask => {
                 slot.running = Some(Running::Query);
                 Some(Task::Ask(Box::new(Query {
-                    arguments: slot.part.question().words(),
+                    command: slot.part.question().words().into(),
                     time_ms: Some(time_ms),
                     reply: ReplyHandle::Core(OwnRequest::Housekeeping(slot.id)),
                     received_us: now.mono_us,

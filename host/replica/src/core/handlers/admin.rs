@@ -1,12 +1,15 @@
 //! Requests that manage the cluster. The leader processes them.
 
-use super::{members, reads, time_step, upgrades};
+use super::reads::Reads;
+use super::{members, time_step, upgrades};
 use crate::action::Action;
 use crate::core::duties::Duties;
 use crate::core::duties::health::Health;
-use crate::core::planned;
+use crate::core::node::NodeState;
+use crate::core::planned::{self, RequestedTransfer, TransferGoal};
 use crate::core::server::Server;
-use crate::pending::{PendingRequest, RequestContext, TransferGoal};
+use crate::pending::{PendingRequest, RequestContext};
+use crate::reply::Replies;
 use outboard_raft::NodeId;
 use outboard_wire::client::{AdminRequest, RequestBody, Response};
 use outboard_wire::command::Command;
@@ -15,22 +18,24 @@ use outboard_wire::command::Command;
 pub(crate) fn process(
     server: &mut Server,
     duties: &mut Duties,
+    (reads, transfer): (&mut Reads, &mut RequestedTransfer),
     mut request: AdminRequest,
     context: RequestContext,
     out: &mut Vec<Action>,
 ) {
     if depends_on_the_state(&request) && !server.node.has_applied_earlier_terms() {
-        return server.postpone(PendingRequest { body: RequestBody::Admin(request), context });
+        return server.parked.postpone(PendingRequest { body: RequestBody::Admin(request), context });
     }
     let node = &mut server.node;
     let decision = match request {
         AdminRequest::MemberChange { change, forced, dry_run } => {
-            return members::change_members(server, &mut duties.succession, change, (forced, dry_run), context, out);
+            let succession = &mut duties.succession;
+            return members::change_members(server, succession, transfer, change, (forced, dry_run), context, out);
         }
         AdminRequest::LeaderTransfer { to } => {
-            return transfer_leadership(server, &duties.health, to.map(NodeId), context);
+            return transfer_leadership(node, &duties.health, transfer, to.map(NodeId), context, &mut server.replies);
         }
-        AdminRequest::MemberList => Err(Response::Members(members::members(server))),
+        AdminRequest::MemberList => Err(Response::Members(members::members(node))),
         AdminRequest::AccessLists => {
             let now_ms = node.log_time_ms();
             Err(Response::AccessLists(Box::new(node.control.access_state.lists(now_ms))))
@@ -59,8 +64,13 @@ pub(crate) fn process(
         // A later leader may have other users.
         AdminRequest::RedisUsers { known } if known >= node.control.redis_users.revision => {
             let timeout_ms = context.deadline_us.saturating_sub(node.now.mono_us) / 1_000;
-            reads::await_read_index(server, u32::try_from(timeout_ms).unwrap_or(u32::MAX), context.reply);
-            return server.node.raft.hurry_reads();
+            reads.await_read_index(
+                node,
+                u32::try_from(timeout_ms).unwrap_or(u32::MAX),
+                context.reply,
+                &mut server.replies,
+            );
+            return node.raft.hurry_reads();
         }
         AdminRequest::RedisUsers { .. } => Err(Response::RedisUsers(Box::new((*node.control.redis_users).clone()))),
         AdminRequest::LogTime => Err(time_step::report(node)),
@@ -73,9 +83,7 @@ pub(crate) fn process(
     match (server.propose(command, context), request) {
         (Ok(position), AdminRequest::EngineReadiness(report)) => duties.engines.on_proposed(position, report),
         (Ok(_), _) => {}
-        (Err((error, context)), request) => {
-            server.on_refused(error, PendingRequest { body: RequestBody::Admin(request), context })
-        }
+        (Err((error, context)), request) => server.on_refused(error, RequestBody::Admin(request), context),
     }
 }
 
@@ -92,21 +100,28 @@ fn depends_on_the_state(request: &AdminRequest) -> bool {
 }
 
 /// Lets a request for a leadership transfer wait for its outcome, unless that is known already.
-fn transfer_leadership(server: &mut Server, health: &Health, to: Option<NodeId>, context: RequestContext) {
-    let (own, node) = (server.node.raft.id(), &mut server.node);
+fn transfer_leadership(
+    node: &mut NodeState,
+    health: &Health,
+    transfer: &mut RequestedTransfer,
+    to: Option<NodeId>,
+    context: RequestContext,
+    replies: &mut Replies,
+) {
+    let own = node.raft.id();
     let refused = |reason| Response::ChangeRefused { reason, can_be_forced: false };
     let response = if to == Some(own) && node.lifecycle.is_stopping() {
         Response::NotDone("the node is stopping".into())
     } else if to == Some(own) {
         node.raft.transfer(to).expect("a leader can end its transfer");
-        planned::cancel_transfer(server);
-        Response::Transferred { to: own.0, term: server.node.raft.term().0 }
+        transfer.cancel(replies);
+        Response::Transferred { to: own.0, term: node.raft.term().0 }
     } else if let Some(fault) = to.and_then(|to| health.objection_to(to)) {
         refused(format!("{} cannot lead: {}", node.name_of(NodeId(fault.node)), fault.text))
     } else if planned::candidates(node).any(|peer| to.is_none_or(|to| to == peer.id)) {
-        return planned::request_transfer(server, to.map_or(TransferGoal::AnyVoter, TransferGoal::Voter), context);
+        return transfer.request(to.map_or(TransferGoal::AnyVoter, TransferGoal::Voter), context, replies);
     } else {
         refused("leadership can only be transferred to another voter".to_owned())
     };
-    server.replies.push(context.reply, response);
+    replies.push(context.reply, response);
 }

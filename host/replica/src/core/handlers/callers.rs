@@ -1,6 +1,6 @@
 //! The callers of commands.
 //!
-//! A listener names its user in the context word of each command. For a native client, the node
+//! A listener names its user in each command. For a native client, the node
 //! that runs the read or proposes the write names the owner of the request, in place of any caller
 //! that the client has put there.
 //!
@@ -8,10 +8,9 @@
 //! the same as without them, so other engines pay nothing.
 
 use crate::core::node::{NodeState, Tracked};
-use bytes::Bytes;
 use outboard_raft::Term;
 use outboard_wire::command::Owner;
-use outboard_wire::context::{sender, set_caller};
+use outboard_wire::invocation::OwnedInvocation;
 use outboard_wire::level::Feature;
 use outboard_wire::sender::{Caller, WantedCallers};
 
@@ -26,8 +25,8 @@ pub(crate) struct NextEngines {
 
 impl NextEngines {
     /// On the leader: whether the next entry needs the callers of these commands.
-    pub(crate) fn logs_callers(&mut self, node: &NodeState, commands: &[Vec<Bytes>]) -> bool {
-        let is_limited = |command: &Vec<Bytes>| sender(command).and_then(|it| it.caller?.limits()).is_some();
+    pub(crate) fn logs_callers(&mut self, node: &NodeState, commands: &[OwnedInvocation]) -> bool {
+        let is_limited = |command: &OwnedInvocation| command.preamble.caller().and_then(Caller::limits).is_some();
         match wanted_by_active_engine(node).max(self.wanted_by_change(node)) {
             _ if !node.control.has(Feature::Senders) => false,
             WantedCallers::All => true,
@@ -59,10 +58,10 @@ impl NextEngines {
 
 /// Makes a native client the caller of its commands, or nobody unless a caller `is_needed`. Returns
 /// whether that has changed them.
-pub(crate) fn name_client(commands: &mut [Vec<Bytes>], owner: &Owner, is_needed: bool) -> bool {
+pub(crate) fn name_client(commands: &mut [OwnedInvocation], owner: &Owner, is_needed: bool) -> bool {
     let Owner::Client(name) = owner else { return false };
     let caller = is_needed.then_some(Caller::Client(name.as_bytes()));
-    commands.iter_mut().map(|command| set_caller(command, caller)).filter(|has_changed| *has_changed).count() > 0
+    commands.iter_mut().map(|command| command.set_caller(caller)).filter(|has_changed| *has_changed).count() > 0
 }
 
 /// Whether a read that starts now needs its caller. It may run after an upgrade.

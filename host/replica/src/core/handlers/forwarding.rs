@@ -11,23 +11,23 @@
 //! - A request with an id gets its reply even if the leader cannot give it: this node applies the
 //!   entry too, and keeps the reply (`state/src/awaited.rs`).
 
-use super::reads;
-use super::writes::FORWARDER_PATIENCE_US;
 use crate::action::Action;
 use crate::core::node::NodeState;
-use crate::core::server::Server;
 use crate::event::Now;
 use crate::node_session::{NodeSession, OPEN_TIMEOUT_MS, OpenResult};
-use crate::pending::{ForwardedRequest, PendingRequest, RequestContext, outcome_unknown};
+use crate::pending::forwarded::{Forwarded, ForwardedRequest};
+use crate::pending::parked::Parked;
+use crate::pending::{PendingRequest, RequestContext, outcome_unknown};
 use crate::reply::{Answer, ForwardedAnswer, Replies, ReplyHandle};
 use crate::rules::{self, RetryPolicy};
-use outboard_raft::{Index, NodeId};
+use bytes::Bytes;
+use outboard_raft::NodeId;
 use outboard_wire::access::AccessCommand;
 use outboard_wire::adapter::spell_as_incidental;
-use outboard_wire::client::{Owner, Request, RequestBody, Response, ResponseFrame, UpdateRequest};
+use outboard_wire::client::{CommandRequest, Owner, Request, RequestBody, Response, ResponseFrame, UpdateRequest};
 use outboard_wire::level::Feature;
 use outboard_wire::limits::{REQUEST_TIMEOUT_MS_MAX, SESSION_REPLY_BYTES_MAX};
-use outboard_wire::peer::ForwardOutcome;
+use outboard_wire::peer::{ForwardOutcome, PeerMessage};
 use outboard_wire::waiting::WaitRequest;
 
 /// How long a node waits to apply a request whose reply the leader has not sent, in microseconds.
@@ -35,64 +35,91 @@ use outboard_wire::waiting::WaitRequest;
 const OWN_REPLY_PATIENCE_US: u64 = 30_000_000;
 
 /// Forwards requests, and gives the writes of this node's listeners their ids.
-#[derive(Default)]
 pub(crate) struct Forwarder {
     session: NodeSession,
+    pub(super) forwarded: Forwarded,
 }
 
 impl Forwarder {
-    /// Sends a request to the leader `to`, and remembers it until the answer arrives.
+    /// `epoch` is the number of this run of the node.
+    pub(crate) fn new(epoch: u64) -> Forwarder {
+        Forwarder { session: NodeSession::default(), forwarded: Forwarded::for_epoch(epoch) }
+    }
+
+    /// Sends a request to the leader `to`, and remembers it until the answer arrives. Returns it if
+    /// it has to wait for a session.
+    #[must_use]
     pub(crate) fn forward(
         &mut self,
-        server: &mut Server,
+        node: &NodeState,
+        parked: &Parked,
         to: NodeId,
-        mut body: RequestBody,
-        mut context: RequestContext,
+        PendingRequest { mut body, mut context }: PendingRequest,
         out: &mut Vec<Action>,
-    ) {
-        if !self.assign_request_id(server, to, &mut body, &mut context, out) {
-            return server.queue_until_leader(PendingRequest { body, context });
+    ) -> Option<PendingRequest> {
+        if !self.assign_request_id(node, to, &mut body, &mut context, out) {
+            return Some(PendingRequest { body, context });
         }
-        server.await_reply(body.id(), &mut context);
-        let retry = retry_policy(&server.node, &body);
+        parked.await_reply(body.id(), &mut context);
+        let retry = retry_policy(node, &body);
         if context.is_incidental {
-            body = incidental(body, server.node.control.format_level);
+            body = incidental(body, node.control.format_level);
         }
         let is_wait = matches!(body, RequestBody::Wait(WaitRequest::Turn { .. }));
-        let left_ms = context.deadline_us.saturating_sub(server.node.now.mono_us) / 1_000;
+        let left_ms = context.deadline_us.saturating_sub(node.now.mono_us) / 1_000;
         let timeout_ms = u32::try_from(left_ms).unwrap_or(REQUEST_TIMEOUT_MS_MAX);
         let encoded = context.encoded.take().unwrap_or_else(|| Request { timeout_ms, body }.encode().into());
-        let ticket = server.send_forward(to, context.owner.clone(), &context.reply, encoded.clone(), out);
-        let forwarded = if is_wait { &mut server.pending.forwarded_waits } else { &mut server.pending.forwarded };
+        let ticket = self.send(node, to, (context.owner.clone(), &context.reply), encoded.clone(), out);
+        let forwarded = if is_wait { &mut self.forwarded.waits } else { &mut self.forwarded.requests };
         forwarded.insert(ticket, ForwardedRequest { to, retry, encoded, context });
+        None
+    }
+
+    /// Sends a request to another node and returns its ticket, by which the answer is recognized.
+    fn send(
+        &mut self,
+        node: &NodeState,
+        to: NodeId,
+        (owner, reply): (Owner, &ReplyHandle),
+        request: Bytes,
+        out: &mut Vec<Action>,
+    ) -> u64 {
+        let (ticket, client, order) = (self.forwarded.new_ticket(), reply.client().number(), node.order_of(reply));
+        out.push(Action::SendPeer { to, message: PeerMessage::Forward { ticket, owner, client, order, request } });
+        ticket
+    }
+
+    /// Sends a request of this node itself to another node, and returns its ticket.
+    pub(super) fn ask(&mut self, node: &NodeState, to: NodeId, request: &Request, out: &mut Vec<Action>) -> u64 {
+        self.send(node, to, (node.as_owner(), &ReplyHandle::Discard), request.encode().into(), out)
     }
 
     /// Assigns a request id to a write from this node's own listeners, so that it can be retried if
     /// the leader is lost. Returns false if the request has to wait until a session is open.
     fn assign_request_id(
         &mut self,
-        server: &mut Server,
+        node: &NodeState,
         leader: NodeId,
         body: &mut RequestBody,
         context: &mut RequestContext,
         out: &mut Vec<Action>,
     ) -> bool {
         let ReplyHandle::Gateway(reply) = &mut context.reply else { return true };
-        if retry_policy(&server.node, body) != RetryPolicy::IfNotDone || context.maybe_applied || !body.can_have_id() {
+        if retry_policy(node, body) != RetryPolicy::IfNotDone || context.maybe_applied || !body.can_have_id() {
             return true;
         }
-        if self.session.wants_to_open(server.node.now) {
+        if self.session.wants_to_open(node.now) {
             let body = RequestBody::Update(UpdateRequest::SessionOpen);
             let request = Request { timeout_ms: OPEN_TIMEOUT_MS, body };
-            let ticket = server.ask(leader, &request, out);
-            self.session.on_opening(leader, ticket, server.node.now);
+            let ticket = self.ask(node, leader, &request, out);
+            self.session.on_opening(leader, ticket, node.now);
         }
-        if let Some((id, guard)) = self.session.next_request_id(server.node.now) {
+        if let Some((id, guard)) = self.session.next_request_id(node.now) {
             body.set_id(Some(id));
             context.encoded = None;
             reply.attach_id(guard);
         }
-        body.id().is_some() || !self.session.is_awaited(server.node.now)
+        body.id().is_some() || !self.session.is_awaited(node.now)
     }
 
     /// The leader has answered a forwarded request. Passes the answer to the client, postpones the
@@ -100,55 +127,57 @@ impl Forwarder {
     #[must_use]
     pub(crate) fn on_forward_reply(
         &mut self,
-        server: &mut Server,
+        node: &NodeState,
+        parked: &mut Parked,
         ticket: u64,
         answer: ForwardedAnswer,
+        replies: &mut Replies,
     ) -> Option<PendingRequest> {
         if self.session.is_opening(ticket) {
             let opened = match ResponseFrame::decode(&answer.encoded) {
                 Ok(ResponseFrame { response: Response::SessionOpened { session }, .. }) => OpenResult::Yes(session),
                 Ok(_) | Err(_) => OpenResult::No,
             };
-            self.session.on_opened(opened, server.node.now);
+            self.session.on_opened(opened, node.now);
             return None;
         }
-        if let Some(wait) = server.pending.forwarded_waits.remove(&ticket) {
+        if let Some(wait) = self.forwarded.waits.remove(&ticket) {
             match answer.outcome {
-                ForwardOutcome::NotDone | ForwardOutcome::Unknown => retry_later(server, wait),
+                ForwardOutcome::NotDone | ForwardOutcome::Unknown => retry_later(parked, wait, replies),
                 ForwardOutcome::Decided | ForwardOutcome::Overloaded | ForwardOutcome::SessionGone => {
-                    server.replies.push_answer(wait.context.reply, Answer::Forwarded(answer))
+                    replies.push_answer(wait.context.reply, Answer::Forwarded(answer))
                 }
             }
             return None;
         }
         // If the request is unknown, its deadline has passed and it was already answered.
-        let mut forwarded = server.pending.forwarded.remove(&ticket)?;
+        let mut forwarded = self.forwarded.requests.remove(&ticket)?;
         match answer.outcome {
             ForwardOutcome::Decided if let Some(missing) = missing_reply(&forwarded.context, &answer) => {
                 if forwarded.context.outcome().is_some() {
-                    forwarded.context.answer(Response::ReplyEvicted, &mut server.replies);
+                    forwarded.context.answer(Response::ReplyEvicted, replies);
                     return None;
                 }
                 if missing == MissingReply::Evicted {
                     forwarded.context.maybe_applied = true;
-                    forwarded.context.extend(server.node.now.mono_us + OWN_REPLY_PATIENCE_US);
+                    forwarded.context.extend(node.now.mono_us + OWN_REPLY_PATIENCE_US);
                 }
-                server.pending.forwarded.insert(ticket, forwarded);
+                self.forwarded.requests.insert(ticket, forwarded);
             }
-            ForwardOutcome::NotDone if forwarded.retry != RetryPolicy::Never => retry_later(server, forwarded),
-            ForwardOutcome::Overloaded if forwarded.context.maybe_applied => retry_later(server, forwarded),
+            ForwardOutcome::NotDone if forwarded.retry != RetryPolicy::Never => retry_later(parked, forwarded, replies),
+            ForwardOutcome::Overloaded if forwarded.context.maybe_applied => retry_later(parked, forwarded, replies),
             ForwardOutcome::Unknown if forwarded.retry.always() => {
                 forwarded.context.maybe_applied = true;
-                retry_later(server, forwarded);
+                retry_later(parked, forwarded, replies);
             }
-            ForwardOutcome::SessionGone => return self.on_session_expired(server, forwarded, answer),
+            ForwardOutcome::SessionGone => return self.on_session_expired(forwarded, answer, replies),
             ForwardOutcome::Decided
             | ForwardOutcome::NotDone
             | ForwardOutcome::Overloaded
             | ForwardOutcome::Unknown => {
-                let waited_us = server.node.now.mono_us.saturating_sub(forwarded.context.received_us);
-                server.node.metrics.forwards.observe_us(waited_us);
-                server.replies.push_answer(forwarded.context.reply, Answer::Forwarded(answer));
+                let waited_us = node.now.mono_us.saturating_sub(forwarded.context.received_us);
+                node.metrics.forwards.observe_us(waited_us);
+                replies.push_answer(forwarded.context.reply, Answer::Forwarded(answer));
             }
         }
         None
@@ -158,23 +187,23 @@ impl Forwarder {
     /// attempt may have.
     fn on_session_expired(
         &mut self,
-        server: &mut Server,
         forwarded: ForwardedRequest,
         answer: ForwardedAnswer,
+        replies: &mut Replies,
     ) -> Option<PendingRequest> {
-        let PendingRequest { mut body, mut context } = into_pending(forwarded, &mut server.replies)?;
+        let PendingRequest { mut body, mut context } = into_pending(forwarded, replies)?;
         if let Some(id) = body.id() {
             self.session.on_expired(id.session);
         }
         if context.maybe_applied {
-            context.end("the session expired after an attempt that may have succeeded", &mut server.replies);
+            context.end("the session expired after an attempt that may have succeeded", replies);
         } else if context.reply.has_node_request_id() {
             // The client did not use a session itself, so the request can get another id.
             body.set_id(None);
             (context.encoded, context.awaited) = (None, None);
             return Some(PendingRequest { body, context });
         } else {
-            server.replies.push_answer(context.reply, Answer::Forwarded(answer));
+            replies.push_answer(context.reply, Answer::Forwarded(answer));
         }
         None
     }
@@ -187,62 +216,57 @@ impl Forwarder {
     pub(crate) fn on_leader(&mut self, leader: Option<NodeId>) {
         self.session.on_leader(leader);
     }
-}
 
-/// Asks all connected nodes to tell the leader the new address of this node, which does not
-/// know any leader. The request itself waits for one.
-pub(crate) fn relay_own_address(server: &mut Server, request: &Request, owner: &Owner, out: &mut Vec<Action>) {
-    if server.node.raft.leader().is_none() && *owner == server.node.as_owner() && is_own_address(&request.body, owner) {
-        for peer in server.node.connected_peers.clone() {
-            server.ask(peer, request, out);
+    /// Asks all connected nodes to tell the leader the new address of this node, which does not
+    /// know any leader. The request itself waits for one.
+    pub(crate) fn relay_own_address(
+        &mut self,
+        node: &NodeState,
+        request: &Request,
+        owner: &Owner,
+        out: &mut Vec<Action>,
+    ) {
+        if node.raft.leader().is_none() && *owner == node.as_owner() && is_own_address(&request.body, owner) {
+            for peer in &node.connected_peers {
+                self.ask(node, *peer, request, out);
+            }
         }
     }
-}
 
-/// Answers the forwarded requests that this node has applied, unless the leader's answer is
-/// about to come.
-pub(crate) fn answer_awaited(server: &mut Server) {
-    let is_due = |context: &RequestContext| {
-        let outcome = context.outcome();
-        outcome.is_some_and(|outcome| context.maybe_applied || outcome.reply_bytes() > SESSION_REPLY_BYTES_MAX)
-    };
-    for (_, ForwardedRequest { context, .. }) in server.pending.forwarded.extract_if(.., |_, it| is_due(&it.context)) {
-        server.node.metrics.forwards.observe_us(server.node.now.mono_us.saturating_sub(context.received_us));
-        context.answer(Response::ReplyEvicted, &mut server.replies);
+    /// Answers the forwarded requests that this node has applied, unless the leader's answer is
+    /// about to come.
+    pub(crate) fn answer_awaited(&mut self, node: &NodeState, replies: &mut Replies) {
+        let is_due = |context: &RequestContext| {
+            let outcome = context.outcome();
+            outcome.is_some_and(|outcome| context.maybe_applied || outcome.reply_bytes() > SESSION_REPLY_BYTES_MAX)
+        };
+        for (_, ForwardedRequest { context, .. }) in self.forwarded.requests.extract_if(.., |_, it| is_due(&it.context))
+        {
+            node.metrics.forwards.observe_us(node.now.mono_us.saturating_sub(context.received_us));
+            context.answer(Response::ReplyEvicted, replies);
+        }
     }
-}
 
-/// The leader works on a long write of the client with this number.
-pub(crate) fn on_still_working(server: &mut Server, client: u64) {
-    server.pending.extend(server.node.now.mono_us + FORWARDER_PATIENCE_US, |it| it.reply.client().number() == client);
-}
-
-/// The leader has confirmed a read that takes long, and leaves it to this node to run it.
-pub(crate) fn on_read_locally(server: &mut Server, ticket: u64, index: Index, time_ms: u64, out: &mut Vec<Action>) {
-    let Some(forwarded) = server.pending.forwarded.remove(&ticket) else { return };
-    let request = into_pending(forwarded, &mut server.replies);
-    if let Some(PendingRequest {
-        body: RequestBody::Command(command) | RequestBody::IncidentalRead(command),
-        context,
-    }) = request
-    {
-        reads::read_at(server, index, vec![reads::query(&server.node, command, context, Some(time_ms))], out);
+    /// Takes back a read that the leader has confirmed, and leaves to this node because it takes long.
+    pub(super) fn take_read(&mut self, ticket: u64, replies: &mut Replies) -> Option<(CommandRequest, RequestContext)> {
+        let PendingRequest { body, context } = into_pending(self.forwarded.requests.remove(&ticket)?, replies)?;
+        let (RequestBody::Command(command) | RequestBody::IncidentalRead(command)) = body else { return None };
+        Some((command, context))
     }
-}
 
-/// Returns the requests that were sent to a node that no longer leads or is no longer connected, if
-/// a retry is safe. The other requests wait for their answer or their deadline.
-#[must_use]
-pub(crate) fn take_stale(server: &mut Server) -> Vec<PendingRequest> {
-    let leader = server.node.raft.leader();
-    let is_stale = |forwarded: &mut ForwardedRequest| forwarded.retry.always() && Some(forwarded.to) != leader;
-    let stale = server.pending.forwarded.extract_if(.., |_, forwarded| is_stale(forwarded));
-    let waits = server.pending.forwarded_waits.extract_if(.., |_, forwarded| is_stale(forwarded));
-    let again = stale.chain(waits).filter_map(|(_, mut forwarded)| {
-        forwarded.context.maybe_applied |= forwarded.retry == RetryPolicy::Deduplicated;
-        into_pending(forwarded, &mut server.replies)
-    });
-    again.collect()
+    /// Returns the requests that were sent to a node that no longer leads or is no longer connected, if
+    /// a retry is safe. The other requests wait for their answer or their deadline.
+    #[must_use]
+    pub(crate) fn take_stale(&mut self, leader: Option<NodeId>, replies: &mut Replies) -> Vec<PendingRequest> {
+        let is_stale = |forwarded: &mut ForwardedRequest| forwarded.retry.always() && Some(forwarded.to) != leader;
+        let stale = self.forwarded.requests.extract_if(.., |_, forwarded| is_stale(forwarded));
+        let waits = self.forwarded.waits.extract_if(.., |_, forwarded| is_stale(forwarded));
+        let again = stale.chain(waits).filter_map(|(_, mut forwarded)| {
+            forwarded.context.maybe_applied |= forwarded.retry == RetryPolicy::Deduplicated;
+            into_pending(forwarded, replies)
+        });
+        again.collect()
+    }
 }
 
 fn retry_policy(node: &NodeState, body: &RequestBody) -> RetryPolicy {
@@ -251,9 +275,9 @@ fn retry_policy(node: &NodeState, body: &RequestBody) -> RetryPolicy {
 
 /// Retries the request at the next tick or leader change. An immediate retry would get the same
 /// answer.
-fn retry_later(server: &mut Server, forwarded: ForwardedRequest) {
-    if let Some(request) = into_pending(forwarded, &mut server.replies) {
-        server.postpone(request);
+fn retry_later(parked: &mut Parked, forwarded: ForwardedRequest, replies: &mut Replies) {
+    if let Some(request) = into_pending(forwarded, replies) {
+        parked.postpone(request);
     }
 }
 

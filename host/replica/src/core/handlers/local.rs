@@ -3,15 +3,16 @@
 //! For a request about the whole cluster, the node asks all other nodes, waits up to a second, and
 //! combines the answers.
 
-use super::positions;
+use super::forwarding::Forwarder;
+use super::reads::Reads;
 use crate::action::Action;
 use crate::core::duties::Duties;
-use crate::core::server::Server;
+use crate::core::node::NodeState;
 use crate::core::status::StatusFacts;
 use crate::event::Now;
 use crate::jobs::{ChangesRequest, Selection};
 use crate::pending::RequestContext;
-use crate::reply::ReplyHandle;
+use crate::reply::{Replies, ReplyHandle};
 use crate::settings::STATUS_TIMEOUT_MS;
 use outboard_raft::NodeId;
 use outboard_wire::client::{LocalRequest, Request, RequestBody, Response, ResponseFrame};
@@ -56,21 +57,23 @@ impl LocalRequests {
 
     pub(crate) fn process(
         &mut self,
-        server: &mut Server,
-        duties: &mut Duties,
+        (node, duties): (&mut NodeState, &mut Duties),
+        (forwarder, reads): (&mut Forwarder, &mut Reads),
         request: LocalRequest,
         context: RequestContext,
+        replies: &mut Replies,
         out: &mut Vec<Action>,
     ) {
         let RequestContext { reply, deadline_us, .. } = context;
-        let (node, own) = (&server.node, self.facts.with(server, duties));
+        let own = self.facts.with(node, duties);
         let response = match request {
             LocalRequest::Status | LocalRequest::StatusWithReasons => {
                 let with_reasons = matches!(request, LocalRequest::StatusWithReasons);
                 let question =
                     if with_reasons { LocalRequest::NodeStatusWithReasons } else { LocalRequest::NodeStatus };
                 let answers = Answers::Status { with_reasons, peers: BTreeMap::new() };
-                return self.gather(server, duties, question, answers, reply, out);
+                self.gather(node, forwarder, question, answers, reply, out);
+                return self.finish(node, duties, false, replies);
             }
             LocalRequest::Reports(request) => {
                 let answers = Answers::Joined(Response::Reports(vec![own.engine_report(request)]));
@@ -81,13 +84,15 @@ impl LocalRequests {
                 if let Some(engine) = unloaded.and_then(|digest| node.control.engine(&digest)) {
                     duties.engines.prepare(engine, out);
                 }
-                return self.gather(server, duties, LocalRequest::NodeReport(request), answers, reply, out);
+                self.gather(node, forwarder, LocalRequest::NodeReport(request), answers, reply, out);
+                return self.finish(node, duties, false, replies);
             }
             LocalRequest::EngineLogs(mut request) => {
                 let is_member = |id| node.control.directory.get(id).is_some() || id == node.raft.id();
                 request.cursors.retain(|cursor| is_member(NodeId(cursor.node)));
                 let answers = Answers::Joined(own.engine_log(&request));
-                return self.gather(server, duties, LocalRequest::NodeEngineLog(request), answers, reply, out);
+                self.gather(node, forwarder, LocalRequest::NodeEngineLog(request), answers, reply, out);
+                return self.finish(node, duties, false, replies);
             }
             LocalRequest::NodeStatus => Response::NodeStatus(Box::new(own.node_status(false))),
             LocalRequest::NodeStatusWithReasons => Response::NodeStatus(Box::new(own.node_status(true))),
@@ -108,7 +113,7 @@ impl LocalRequests {
                     Selection { filter: filter.clone(), has_events: matches!(request, LocalRequest::Events { .. }) };
                 let wait = Duration::from_micros(deadline_us.saturating_sub(node.now.mono_us));
                 let request = ChangesRequest { from, is_beyond_log: false, filter, wait, reply };
-                return positions::request_changes(server, request, deadline_us, out);
+                return reads.request_changes(node, (request, deadline_us), replies, out);
             }
             // The event loop processes requests of connected clients.
             LocalRequest::Renew { .. }
@@ -118,25 +123,24 @@ impl LocalRequests {
                 Response::Invalid("only a connected client can make this request for itself".into())
             }
         };
-        server.replies.push(reply, response);
+        replies.push(reply, response);
     }
 
     /// Sends a question to all members that are connected.
     fn gather(
         &mut self,
-        server: &mut Server,
-        duties: &Duties,
+        node: &NodeState,
+        forwarder: &mut Forwarder,
         question: LocalRequest,
         answers: Answers,
         reply: ReplyHandle,
         out: &mut Vec<Action>,
     ) {
         let request = Request { timeout_ms: STATUS_TIMEOUT_MS as u32, body: RequestBody::Local(question) };
-        let mut peers = server.node.peers();
-        peers.retain(|peer| server.node.connected_peers.contains(peer));
-        let waiting = peers.into_iter().map(|to| (server.ask(to, &request, out), to)).collect();
-        self.gatherings.push(Gathering { reply, started_us: server.node.now.mono_us, waiting, answers });
-        self.finish(server, duties, false);
+        let mut peers = node.peers();
+        peers.retain(|peer| node.connected_peers.contains(peer));
+        let waiting = peers.into_iter().map(|to| (forwarder.ask(node, to, &request, out), to)).collect();
+        self.gatherings.push(Gathering { reply, started_us: node.now.mono_us, waiting, answers });
     }
 
     /// Takes an answer from another node. Returns false if no request here waits for it.
@@ -161,18 +165,17 @@ impl LocalRequests {
 
     /// Answers the requests for which all nodes have answered and, if `with_late` is set, those
     /// that have timed out.
-    pub(crate) fn finish(&mut self, server: &mut Server, duties: &Duties, with_late: bool) {
-        let is_late =
-            |it: &Gathering| with_late && server.node.now.mono_us - it.started_us >= STATUS_TIMEOUT_MS * 1_000;
+    pub(crate) fn finish(&mut self, node: &NodeState, duties: &Duties, with_late: bool, replies: &mut Replies) {
+        let is_late = |it: &Gathering| with_late && node.now.mono_us - it.started_us >= STATUS_TIMEOUT_MS * 1_000;
         let done: Vec<_> = self.gatherings.extract_if(.., |it| it.waiting.is_empty() || is_late(it)).collect();
         for Gathering { reply, answers, .. } in done {
             let response = match answers {
                 Answers::Status { with_reasons, peers } => {
-                    Response::Status(Box::new(self.cluster_status(server, duties, with_reasons, peers)))
+                    Response::Status(Box::new(self.cluster_status(node, duties, with_reasons, peers)))
                 }
                 Answers::Joined(response) => response,
             };
-            server.replies.push(reply, response);
+            replies.push(reply, response);
         }
     }
 
@@ -180,29 +183,29 @@ impl LocalRequests {
     /// voters' clocks.
     fn cluster_status(
         &self,
-        server: &Server,
+        node: &NodeState,
         duties: &Duties,
         with_reasons: bool,
         mut reports: BTreeMap<NodeId, PeerStatus>,
     ) -> ClusterStatus {
-        let me = server.node.raft.id();
-        let voters = &server.node.raft.membership().voters;
+        let me = node.raft.id();
+        let voters = &node.raft.membership().voters;
         let clocks = reports.iter().map(|(node, reports)| (*node, reports.ahead_ms)).chain([(me, 0)]);
         let middle_ms = middle(clocks.filter(|(node, _)| voters.contains(node)).map(|(_, ahead_ms)| ahead_ms));
-        let members = server.node.control.directory.iter().map(|(node, member)| {
+        let members = node.control.directory.iter().map(|(id, member)| {
             let mut status = MemberStatus {
-                node: node.0,
+                node: id.0,
                 name: member.name.clone(),
                 address: member.address.clone(),
-                voter: voters.contains(&node),
+                voter: voters.contains(&id),
                 rtt_us: None,
                 clock_ahead_ms: None,
                 status: None,
             };
-            if node == me {
+            if id == me {
                 status.clock_ahead_ms = Some(0_i64.saturating_sub(middle_ms));
-                status.status = Some(self.facts.with(server, duties).node_status(with_reasons));
-            } else if let Some(reports) = reports.remove(&node) {
+                status.status = Some(self.facts.with(node, duties).node_status(with_reasons));
+            } else if let Some(reports) = reports.remove(&id) {
                 status.rtt_us = Some(reports.rtt_us);
                 status.clock_ahead_ms = Some(reports.ahead_ms.saturating_sub(middle_ms));
                 status.status = Some(reports.status);

@@ -12,9 +12,9 @@
 use crate::action::Action;
 use crate::core::duties::succession::Succession;
 use crate::core::node::{NodeState, Tracked};
-use crate::core::planned;
+use crate::core::planned::{RequestedTransfer, TransferGoal};
 use crate::core::server::Server;
-use crate::pending::{PendingRequest, RequestContext, TransferGoal};
+use crate::pending::{PendingRequest, RequestContext};
 use outboard_raft::{Membership, MembershipChange, MembershipStep, NodeId, RaftError};
 use outboard_wire::access::{AccessCommand, MemberChange, MemberInfo, MemberState, NodeRole};
 use outboard_wire::client::{AdminRequest, RequestBody, Response};
@@ -50,11 +50,11 @@ fn has_applied_membership(node: &NodeState) -> bool {
 }
 
 /// The members and their progress, as this leader knows them.
-pub(crate) fn members(server: &Server) -> Vec<MemberInfo> {
-    let me = server.node.raft.id();
-    let membership = server.node.raft.membership();
-    let last = server.node.raft.last().index;
-    let progress = server.node.raft.progress();
+pub(crate) fn members(state: &NodeState) -> Vec<MemberInfo> {
+    let me = state.raft.id();
+    let membership = state.raft.membership();
+    let last = state.raft.last().index;
+    let progress = state.raft.progress();
     let member = |(node, listed): (NodeId, &outboard_state::control::DirectoryEntry)| {
         let peer = progress.iter().find(|peer| peer.id == node);
         let matched = if node == me { Some(last) } else { peer.map(|peer| peer.matched) };
@@ -68,7 +68,7 @@ pub(crate) fn members(server: &Server) -> Vec<MemberInfo> {
             lag: last.0 - matched.map_or(0, |matched| matched.0.min(last.0)),
         }
     };
-    server.node.control.directory.iter().map(member).collect()
+    state.control.directory.iter().map(member).collect()
 }
 
 /// Performs a membership change that an operator has requested, or only checks it if `dry_run`
@@ -76,21 +76,22 @@ pub(crate) fn members(server: &Server) -> Vec<MemberInfo> {
 pub(crate) fn change_members(
     server: &mut Server,
     succession: &mut Succession,
+    transfer: &mut RequestedTransfer,
     change: MemberChange,
     (forced, dry_run): (bool, bool),
     context: RequestContext,
     out: &mut Vec<Action>,
 ) {
     let request = AdminRequest::MemberChange { change, forced, dry_run };
-    if let Some(reason) = unknown_member(server, change) {
+    if let Some(reason) = unknown_member(&server.node, change) {
         return server.replies.push(context.reply, Response::ChangeRefused { reason, can_be_forced: false });
     }
-    if let Some(node) = enrolled_nonmember(server, change) {
+    if let Some(node) = enrolled_nonmember(&server.node, change) {
         let command = Command::Access(AccessCommand::MemberForget { node: node.0 });
         if dry_run {
             server.replies.push(context.reply, Response::Done);
         } else if let Err((error, context)) = server.propose(command, context) {
-            server.on_refused(error, PendingRequest { body: RequestBody::Admin(request), context });
+            server.on_refused(error, RequestBody::Admin(request), context);
         }
         return;
     }
@@ -106,25 +107,25 @@ pub(crate) fn change_members(
         && server.node.raft.preview_membership(&steps, false).is_ok()
     {
         if NodeId(node) == server.node.raft.id() {
-            return planned::request_transfer(server, TransferGoal::MemberChange, context);
+            return transfer.request(TransferGoal::MemberChange, context, &mut server.replies);
         }
         if matches!(change, MemberChange::Remove { .. }) && !succession.retire(&server.node, NodeId(node), out) {
-            return server.postpone(PendingRequest { body: RequestBody::Admin(request), context });
+            return server.parked.postpone(PendingRequest { body: RequestBody::Admin(request), context });
         }
     }
     let proposed =
         if forced { server.node.raft.force_membership(steps) } else { server.node.raft.propose_membership(steps) };
     match proposed {
         Ok(position) => {
-            tracing::info!(change = describe_change(server, change), %position, "proposed a membership change");
-            server.pending.proposals.push(position, [].into(), context.into_proposer(false), &mut server.replies);
+            tracing::info!(change = describe_change(&server.node, change), %position, "proposed a membership change");
+            server.proposals.push(position, [].into(), context.into_proposer(false), &mut server.replies);
         }
         Err(error) => on_change_refused(server, error, change, request, context),
     }
 }
 
-fn describe_change(server: &Server, change: MemberChange) -> String {
-    let name = |node| server.node.name_of(NodeId(node));
+fn describe_change(state: &NodeState, change: MemberChange) -> String {
+    let name = |node| state.name_of(NodeId(node));
     match change {
         MemberChange::Promote { node } => format!("promote {}", name(node)),
         MemberChange::Demote { node } => format!("demote {}", name(node)),
@@ -145,10 +146,10 @@ fn on_change_refused(
     match error {
         // An earlier change is still in progress. The next tick tries again.
         RaftError::MembershipBusy | RaftError::Transferring => {
-            server.postpone(PendingRequest { body: RequestBody::Admin(request), context });
+            server.parked.postpone(PendingRequest { body: RequestBody::Admin(request), context });
         }
         RaftError::AtRisk(reason) => {
-            let reason = format!("{reason}{}", unreachable_voters(server, change));
+            let reason = format!("{reason}{}", unreachable_voters(&server.node, change));
             server.replies.push(context.reply, Response::ChangeRefused { reason, can_be_forced: true });
         }
         RaftError::Rejected(reason) => {
@@ -156,48 +157,48 @@ fn on_change_refused(
             server.replies.push(context.reply, Response::ChangeRefused { reason, can_be_forced: false });
         }
         RaftError::NotLeader { .. } | RaftError::Overloaded => {
-            server.on_refused(error, PendingRequest { body: RequestBody::Admin(request), context });
+            server.on_refused(error, RequestBody::Admin(request), context);
         }
     }
 }
 
 /// Returns an error text if the change names a node that does not exist.
-fn unknown_member(server: &Server, change: MemberChange) -> Option<String> {
+fn unknown_member(state: &NodeState, change: MemberChange) -> Option<String> {
     let nodes = match change {
         MemberChange::Promote { node } | MemberChange::Demote { node } | MemberChange::Remove { node } => {
             vec![node]
         }
         MemberChange::Replace { old, new } => vec![old, new],
     };
-    let stranger = nodes.into_iter().map(NodeId).find(|node| server.node.control.directory.get(*node).is_none())?;
-    Some(match server.node.control.directory.is_removed(stranger) {
+    let stranger = nodes.into_iter().map(NodeId).find(|node| state.control.directory.get(*node).is_none())?;
+    Some(match state.control.directory.is_removed(stranger) {
         true => format!("{stranger} was removed"),
         false => format!("there is no node {stranger}"),
     })
 }
 
 /// Returns the node to remove if it was enrolled but never became a member.
-fn enrolled_nonmember(server: &Server, change: MemberChange) -> Option<NodeId> {
+fn enrolled_nonmember(state: &NodeState, change: MemberChange) -> Option<NodeId> {
     match change {
         MemberChange::Remove { node } => {
             let node = NodeId(node);
-            let settled = has_applied_membership(&server.node);
-            (settled && !server.node.raft.membership().members().contains(&node)).then_some(node)
+            let settled = has_applied_membership(state);
+            (settled && !state.raft.membership().members().contains(&node)).then_some(node)
         }
         MemberChange::Promote { .. } | MemberChange::Demote { .. } | MemberChange::Replace { .. } => None,
     }
 }
 
 /// Lists the voters that do not respond, as a suffix for an error text.
-fn unreachable_voters(server: &Server, change: MemberChange) -> String {
+fn unreachable_voters(state: &NodeState, change: MemberChange) -> String {
     let leaves = match change {
         MemberChange::Demote { node } | MemberChange::Remove { node } => Some(NodeId(node)),
         MemberChange::Replace { old, .. } => Some(NodeId(old)),
         MemberChange::Promote { .. } => None,
     };
-    let unreachable = server.node.raft.progress().into_iter().filter(|peer| peer.voter && !peer.is_live);
+    let unreachable = state.raft.progress().into_iter().filter(|peer| peer.voter && !peer.is_live);
     let staying = unreachable.filter(|peer| Some(peer.id) != leaves);
-    let names: Vec<String> = staying.map(|peer| server.node.name_of(peer.id)).collect();
+    let names: Vec<String> = staying.map(|peer| state.name_of(peer.id)).collect();
     if names.is_empty() { String::new() } else { format!(" (unreachable: {})", names.join(", ")) }
 }
 

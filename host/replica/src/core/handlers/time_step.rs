@@ -7,9 +7,9 @@
 //! leader whose time is ahead therefore proposes nothing while its log may contain a step that it
 //! has not applied: its own, or one of an earlier leader. A leader whose time is right never waits.
 
+use super::reads::Reads;
 use crate::action::Action;
 use crate::core::node::NodeState;
-use crate::core::server::Server;
 use outboard_wire::client::Response;
 use outboard_wire::command::Command;
 
@@ -30,16 +30,14 @@ pub(crate) fn step_back(node: &NodeState) -> Result<Command<'static>, Response> 
 }
 
 /// This node has applied a step, or a snapshot that may contain one.
-pub(crate) fn on_time_step(server: &mut Server, out: &mut Vec<Action>) {
-    if !server.node.clock.may_be_ahead(server.node.now) {
+pub(crate) fn on_time_step(node: &mut NodeState, reads: &mut Reads, out: &mut Vec<Action>) {
+    if !node.clock.may_be_ahead(node.now) {
         return;
     }
-    server.node.clock.start_over(server.node.now);
-    if server.node.is_leader() {
-        server.node.clock.on_leader(server.node.now);
-        out.extend(server.node.connected_peers.iter().map(|peer| server.node.send_clock(*peer)));
+    node.clock.start_over(node.now);
+    if node.is_leader() {
+        node.clock.on_leader(node.now);
+        out.extend(node.connected_peers.iter().map(|peer| node.send_clock(*peer)));
     }
-    // These reads will see writes from after the step.
-    let limit_ms = server.node.clock.compare(server.node.now).map_or(0, |time| time.real_ms);
-    server.pending.reads.limit_times(limit_ms);
+    reads.on_time_step(node.clock.compare(node.now).map_or(0, |time| time.real_ms));
 }

@@ -3,8 +3,8 @@
 
 use crate::core::node::NodeState;
 use crate::core::server::Server;
+use crate::pending::RequestContext;
 use crate::pending::write::blobs;
-use crate::pending::{PendingRequest, RequestContext};
 use outboard_state::admission;
 use outboard_wire::access::AccessCommand;
 use outboard_wire::client::{Owner, RequestBody, Response, UpdateRequest};
@@ -27,7 +27,7 @@ pub(crate) fn process_update(server: &mut Server, update: UpdateRequest, context
         return server.replies.push(context.reply, Response::Invalid(why));
     }
     if let Err((error, context)) = server.propose(to_entry(&update, &context.owner), context) {
-        server.on_refused(error, PendingRequest { body: RequestBody::Update(update), context });
+        server.on_refused(error, RequestBody::Update(update), context);
     }
 }
 

@@ -2,7 +2,7 @@
 
 use crate::core::duties::disks::Disks;
 use crate::core::node::NodeState;
-use outboard_state::control::{DISK_IS_FULL, UpgradeStep};
+use outboard_state::control::{ChangeRefusal, UpgradeStep};
 use outboard_wire::client::Response;
 use outboard_wire::command::{Command, Upgrade};
 use outboard_wire::conversion_check::{Return, TableName};
@@ -32,9 +32,9 @@ pub(crate) fn upgrade(node: &NodeState, disks: &Disks, prefix: &str, change: Opt
             return Err(Response::EngineConverting(progress));
         }
         Ok((_, UpgradeStep::Convert)) if disks.has_full_voter(node) => {
-            return Err(Response::UpgradeRefused(DISK_IS_FULL.into()));
+            return Err(Response::UpgradeRefused(ChangeRefusal::DiskFull.to_string()));
         }
-        Err(reason) if !is_behind => return Err(Response::UpgradeRefused(reason)),
+        Err(refusal) if !is_behind => return Err(Response::UpgradeRefused(refusal.to_string())),
         Ok(_) | Err(_) if !switches => Command::EngineConvert(upgrade),
         Ok(_) | Err(_) => Command::Upgrade(upgrade),
     };

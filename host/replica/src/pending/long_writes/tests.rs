@@ -2,6 +2,7 @@ use super::*;
 use crate::reply::ReplyHandle;
 use outboard_raft::NodeId;
 use outboard_wire::client::{CommandRequest, Consistency, Owner, RequestId};
+use outboard_wire::invocation::Invocation;
 
 const SECOND_US: u64 = 1_000_000;
 
@@ -22,7 +23,7 @@ impl Leader {
 
     fn send_with(&mut self, client: u64, line: &'static str, length: Length, id: Option<RequestId>) -> bool {
         let arguments = line.split(' ').map(Into::into).collect();
-        let commands = WriteCommands::One(CommandRequest { arguments, consistency: Consistency::default(), id });
+        let commands = WriteCommands::from(CommandRequest { arguments, consistency: Consistency::default(), id });
         let (reply, deadline_us) = (ReplyHandle::of_peer(client, client), self.now_us + 5 * SECOND_US);
         let context = RequestContext::new(Owner::Node(2), reply, self.now_us, deadline_us);
         self.now_us += 1;
@@ -80,8 +81,8 @@ fn a_long_command_gets_its_grant_at_once_until_it_has_exceeded_a_limit() {
 #[test]
 fn an_endless_script_never_reaches_the_log_and_its_short_calls_go_on() {
     let mut leader = Leader::default();
-    leader.costs.record(&[b"EVALSHA", b"a"], 1_000);
-    leader.costs.record(&[b"EVALSHA", b"b"], 1_000);
+    leader.costs.record(Invocation::plain(&[b"EVALSHA", b"a"]), 1_000);
+    leader.costs.record(Invocation::plain(&[b"EVALSHA", b"b"]), 1_000);
     leader.send(1, "EVALSHA a", Length::Long);
     assert!(leader.send(2, "EVALSHA b", Length::Unknown), "another script that is known");
     for (client, line) in [(3, "EVALSHA a"), (4, "EVALSHA a"), (5, "EVAL new")] {
@@ -118,7 +119,7 @@ fn a_script_that_fails_in_the_log_after_its_dry_run_is_held_back_for_a_while() {
 #[test]
 fn only_writes_that_are_likely_to_succeed_wait_beyond_their_deadline() {
     let mut leader = Leader::default();
-    leader.costs.record(&[b"EVAL", b"known"], 1_000);
+    leader.costs.record(Invocation::plain(&[b"EVAL", b"known"]), 1_000);
     leader.send(1, "EVAL endless", Length::Long);
     leader.steps();
     for (client, line) in [(2, "EVAL endless"), (3, "EVAL new"), (4, "EVAL known"), (5, "EVAL known")] {

@@ -1,6 +1,7 @@
 use super::*;
 use crate::reply::ReplyHandle;
 use outboard_wire::client::{Consistency, Owner};
+use outboard_wire::context::Context;
 
 const MINUTE_US: u64 = 60_000_000;
 
@@ -39,7 +40,7 @@ impl Bench {
     /// Returns the places that get a turn when this write is proposed.
     fn propose(&mut self, index: u64, line: &'static str) -> Vec<u64> {
         let arguments = line.split(' ').map(Into::into).collect();
-        let write = WriteCommands::One(CommandRequest { arguments, consistency: Consistency::default(), id: None });
+        let write = WriteCommands::from(CommandRequest { arguments, consistency: Consistency::default(), id: None });
         self.waiters.on_proposed(index, &write, self.now_us, &mut self.replies);
         self.turns()
     }

@@ -2,6 +2,7 @@ use super::*;
 use crate::pending::write::{Length, WriteCommands};
 use crate::reply::ReplyHandle;
 use outboard_wire::client::{CommandRequest, Consistency, Owner};
+use outboard_wire::invocation::Invocation;
 use outboard_wire::limits::ENTRY_FUEL_MAX;
 
 /// A write from a client of another node. The ticket identifies it.
@@ -10,7 +11,7 @@ fn write(client: u64, ticket: u64, fuel: u64) -> Write {
     let command = CommandRequest { arguments: Vec::new(), consistency: Consistency::Linearizable, id: None };
     let owner = Owner::Node(2);
     let context = RequestContext::new(owner, reply, 0, 1_000);
-    Write { commands: WriteCommands::One(command), context, estimate: Some(fuel), length: Length::Unknown }
+    Write { commands: WriteCommands::from(command), context, estimate: Some(fuel), length: Length::Unknown }
 }
 
 /// Removes the writes that may be proposed now, and returns their tickets.
@@ -51,12 +52,12 @@ fn writes_with_a_new_command_wait_only_until_the_first_one_has_shown_that_it_is_
     for (client, name) in (1..).zip(["SET", "SET", "SET", "SPIN", "SPIN"]) {
         let arguments = vec![name.into()];
         let commands =
-            WriteCommands::One(CommandRequest { arguments, consistency: Consistency::Linearizable, id: None });
+            WriteCommands::from(CommandRequest { arguments, consistency: Consistency::Linearizable, id: None });
         let write = Write { estimate: commands.estimate(&costs), commands, ..write(client, client, 0) };
         assert!(queue.enter(write, 0).is_none());
     }
     assert!(queue.next(&costs).is_none());
-    costs.record(&[b"SET"], 1_000);
+    costs.record(Invocation::plain(&[b"SET"]), 1_000);
     queue.on_applied(Index(1));
     while let Some(write) = queue.next(&costs) {
         queue.on_proposed(Index(1 + write.context.reply.ticket()), write.fuel());
@@ -72,7 +73,7 @@ fn order_of(commands: &[(u64, &'static str)], costs: &CommandCosts) -> Vec<u64> 
     for (ticket, (client, name)) in (0..).zip(commands) {
         let arguments = vec![(*name).into()];
         let commands =
-            WriteCommands::One(CommandRequest { arguments, consistency: Consistency::Linearizable, id: None });
+            WriteCommands::from(CommandRequest { arguments, consistency: Consistency::Linearizable, id: None });
         let write = Write { estimate: commands.estimate(costs), commands, ..write(*client, ticket, 0) };
         assert!(queue.enter(write, ticket).is_none());
     }
@@ -82,7 +83,7 @@ fn order_of(commands: &[(u64, &'static str)], costs: &CommandCosts) -> Vec<u64> 
         queue.on_proposed(Index(1), write.fuel());
         let ticket = write.context.reply.ticket();
         let name = commands[ticket as usize].1;
-        costs.record(&[name.as_bytes()], if name == "SPIN" { ENTRY_FUEL_MAX } else { 1_000 });
+        costs.record(Invocation::plain(&[name.as_bytes()]), if name == "SPIN" { ENTRY_FUEL_MAX } else { 1_000 });
         Some(ticket)
     };
     std::iter::from_fn(apply_next).collect()
@@ -92,7 +93,7 @@ fn order_of(commands: &[(u64, &'static str)], costs: &CommandCosts) -> Vec<u64> 
 fn a_new_command_does_not_wait_for_the_expensive_writes_ahead_of_it() {
     let commands = [(1, "SPIN"), (2, "SPIN"), (3, "SPIN"), (4, "SET"), (5, "INCR"), (6, "SET")];
     let costs = CommandCosts::default();
-    costs.record(&[b"SPIN"], ENTRY_FUEL_MAX);
+    costs.record(Invocation::plain(&[b"SPIN"]), ENTRY_FUEL_MAX);
     assert_eq!(order_of(&commands, &costs), [3, 4, 5, 0, 1, 2]);
     assert_eq!(order_of(&commands, &CommandCosts::default()), [0, 3, 4, 5, 1, 2], "SPIN is new too");
 }

@@ -3,6 +3,7 @@
 
 pub mod component_builder;
 
+use outboard_wire::invocation::Invocation;
 use std::sync::Arc;
 
 use outboard_sandbox::{Component, Limits, Moment, Outcome, Sandbox};
@@ -27,6 +28,11 @@ pub fn at(index: u64) -> Moment {
 
 pub fn words(line: &str) -> Vec<&[u8]> {
     line.split(' ').map(str::as_bytes).collect()
+}
+
+/// Such a line as a command in the default context.
+pub fn plain(line: &str) -> Invocation<'_> {
+    Invocation::plain(words(line).leak())
 }
 
 /// A transaction on empty tables in memory.

@@ -9,7 +9,7 @@ use outboard_test_engines::{CHAOS_2, misbehaving};
 use outboard_wire::conversion_check::{ConversionChecks, LossKind, Losses, TableName};
 
 fn checks(machine: &TestMachine) -> ConversionChecks {
-    machine.machine.control.changes.checks(current(machine).id).expect("the records were checked").clone()
+    machine.machine.state.control.changes.checks(current(machine).id).expect("the records were checked").clone()
 }
 
 fn kinds(losses: &Losses) -> Vec<(u32, LossKind, u64)> {
@@ -140,7 +140,7 @@ fn a_conversion_back_that_loops_ends_the_change_at_the_first_record() {
         machine.apply(Command::EngineConvertStep { change: current(&machine).id });
     }
     let (change, view) = (current(&machine), machine.store.view());
-    let checked = census::check(&machine.machine.component_store, &Scratch::Memory, &change, &view, &mut |_| true);
+    let checked = census::check(machine.machine.component_store(), &Scratch::Memory, &change, &view, &mut |_| true);
     assert!(matches!(&checked, Err(Unchecked::Failed(why)) if why.contains("\"late\"")), "{checked:?}");
 }
 

@@ -27,7 +27,7 @@ pub(super) fn begin(machine: &mut TestMachine, from: &[u8], to: &[u8]) -> Upgrad
 }
 
 pub(super) fn current(machine: &TestMachine) -> EngineChange {
-    machine.machine.control.changes.list().pop().expect("a change has begun")
+    machine.machine.state.control.changes.list().pop().expect("a change has begun")
 }
 
 fn step(machine: &mut TestMachine) {
@@ -41,7 +41,7 @@ pub(super) fn convert_all(machine: &mut TestMachine) {
         step(machine);
     }
     let (change, view) = (current(machine), machine.store.view());
-    let checked = census::check(&machine.machine.component_store, &Scratch::Memory, &change, &view, &mut |_| true);
+    let checked = census::check(machine.machine.component_store(), &Scratch::Memory, &change, &view, &mut |_| true);
     let (census, losses) = checked.expect("memory");
     machine.apply(Command::EngineChecked { change: change.id, census: census.into(), losses: losses.into() });
 }
@@ -186,7 +186,8 @@ fn the_progress_of_a_conversion_rises_steadily_and_is_known_after_a_restart() {
     let mut percents = Vec::new();
     while !current(&machine).is_copied() {
         step(&mut machine);
-        let Response::EngineConverting(progress) = machine.machine.current_change() else { panic!("it converts") };
+        let change = current(&machine);
+        let progress = change.progress(machine.machine.trial().records_total(change.id));
         percents.push(progress.percent().expect("an estimate"));
     }
     assert!(percents.is_sorted() && percents.iter().any(|percent| (40..60).contains(percent)), "{percents:?}");
@@ -310,7 +311,7 @@ fn a_cluster_can_change_its_engine_five_times_and_return_five_times() {
         assert!(matches!(end(&mut machine, false), Response::Upgraded(_)));
         assert_eq!(machine.call(&["DBSIZE"]), Response::Reply(format!(":{}\r\n", round + 1).into()));
     }
-    assert_eq!(machine.machine.control.changes.list().len(), 5);
+    assert_eq!(machine.machine.state.control.changes.list().len(), 5);
 }
 
 #[test]

@@ -49,7 +49,7 @@ fn an_engine_counts_the_channels_and_patterns_of_all_open_lists() {
     assert!(matches!(set(machine, other, 3, &[("news", 2)]), Response::Invalid(_)));
     assert!(matches!(set(machine, other, 2, &[(&"/".repeat(300), 2)]), Response::Invalid(_)));
     machine.reopen();
-    assert_eq!(machine.machine.control.subscriber_lists.len(), 2);
+    assert_eq!(machine.machine.state.control.subscriber_lists.len(), 2);
     assert_count(machine, "news", 111);
 
     // The first node restarts.
@@ -72,9 +72,9 @@ fn a_long_list_is_searched_in_part_closed_at_once_and_deleted_in_steps() {
     assert_count(machine, "bb", 1_000);
     assert_eq!(update(machine, 1, ListUpdate::Open), Response::Done, "the old list is not deleted yet");
     assert_count(machine, "bb", 0);
-    assert_eq!(machine.machine.control.subscriber_lists, [(NodeId(1), None)].into());
+    assert_eq!(machine.machine.state.control.subscriber_lists, [(NodeId(1), None)].into());
     update(machine, 1, ListUpdate::Close);
-    assert!(machine.machine.control.subscriber_lists.is_empty() && records(machine).len() == 1);
+    assert!(machine.machine.state.control.subscriber_lists.is_empty() && records(machine).len() == 1);
 }
 
 #[test]

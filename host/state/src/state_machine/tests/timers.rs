@@ -26,7 +26,7 @@ fn count(count: usize) -> Response {
 }
 
 fn addition(machine: &TestMachine, timers: &[Modelled]) -> TimerEdit {
-    let engine = machine.machine.applied_state.active.as_ref().unwrap().engine.digest;
+    let engine = machine.machine.applied_state().active.as_ref().unwrap().engine.digest;
     let new = |(table, timer): &Modelled| NewTimer { table: *table, at_ms: timer.at_ms, value: timer.encode().into() };
     TimerEdit::Add { engine, timers: timers.iter().map(new).collect() }
 }
@@ -35,7 +35,7 @@ fn addition(machine: &TestMachine, timers: &[Modelled]) -> TimerEdit {
 fn stored(machine: &TestMachine, tables: &[u32]) -> BTreeMap<TimerId, Modelled> {
     let mut all = BTreeMap::new();
     for &table in tables {
-        let place = Table::engine(machine.machine.applied_state.generation, table);
+        let place = Table::engine(machine.machine.applied_state().generation, table);
         let mut rest: BTreeMap<_, _> =
             machine.store.view().range(place, b"", None, false).map(Result::unwrap).collect();
         let ids: Vec<_> = rest.keys().filter_map(|key| TimerId::of(table, key)).collect();

@@ -6,6 +6,7 @@ use outboard_raft::NodeId;
 use outboard_wire::client::{AdminRequest, CommandRequest, Consistency, Request, RequestBody, Response, UpdateRequest};
 use outboard_wire::context::Context;
 use outboard_wire::entry_limits::Limit;
+use outboard_wire::invocation::OwnedInvocation;
 use outboard_wire::permission;
 use outboard_wire::redis_users::UserChange;
 use outboard_wire::sender::Login;
@@ -83,9 +84,10 @@ fn a_leader_that_was_cut_off_sends_its_overwritten_writes_to_its_successor() {
 fn the_successor_judges_an_overwritten_write_by_the_rights_that_its_user_has_now() {
     let (mut cluster, leader, connection) = Connection::open(0);
     cluster.disconnected = Some(leader);
-    let word = permission::word(Context::default(), Login { name: b"default", ..Login::default() }, None, false);
-    let arguments = vec![word, "SET".into(), "k".into(), "second".into()];
-    let body = RequestBody::Command(CommandRequest { arguments, consistency: Consistency::default(), id: None });
+    let preamble =
+        permission::preamble(Context::default(), Login { name: b"default", ..Login::default() }, None, false);
+    let command = OwnedInvocation { preamble, words: vec!["SET".into(), "k".into(), "second".into()] };
+    let body = RequestBody::Command(CommandRequest::new(command, Consistency::default()));
     let now = cluster.now();
     let write =
         cluster.nodes[leader].on_listener_request(&connection.client, Request { timeout_ms: 60_000, body }, now);

@@ -8,8 +8,9 @@ use outboard_sandbox::{self as sandbox, Effects, Limits, Moment, NodeFault, Outc
 use outboard_sdk::testing::backend::{Backend, Blocked, Call, Done, Failure, Kind, Stop, Wake};
 use outboard_sdk::testing::show;
 use outboard_sdk::{Caller, Protocol};
-use outboard_wire::context::{Context, words};
+use outboard_wire::context::Context;
 use outboard_wire::entry_limits::{EntryLimits, Limit};
+use outboard_wire::invocation::{OwnedInvocation, Preamble};
 use outboard_wire::sender::{self, Sender};
 use outboard_wire::waiting;
 use tracing::Level;
@@ -37,7 +38,7 @@ impl<'a> Sandboxed<'a> {
     }
 
     /// Returns a command as a client sends it, if a leader admits it.
-    fn request(&self, call: Call) -> Result<(Moment, Vec<Bytes>), Stop> {
+    fn request(&self, call: Call) -> Result<(Moment, OwnedInvocation), Stop> {
         let Call { at, context, caller, words } = call;
         let out_of_range = |_| Stop::Rejected("ERR DB index is out of range".to_owned());
         let context = Context {
@@ -51,23 +52,24 @@ impl<'a> Sandboxed<'a> {
             let name = caller.name().as_bytes();
             if matches!(caller, Caller::User(_)) { sender::Caller::User(name) } else { sender::Caller::Client(name) }
         });
-        let command =
-            context.attach_from(Sender { caller, ..Sender::default() }, words.into_iter().map(Bytes::from).collect());
-        if self.rehearsal.component().leader_command(outboard_wire::context::words(&command)).is_none() {
-            self.rehearsal.admit(&command).map_err(Stop::Rejected)?;
+        let preamble = Preamble::new(context, Sender { caller, ..Sender::default() });
+        let command = OwnedInvocation { preamble, words: words.into_iter().map(Bytes::from).collect() };
+        if self.rehearsal.component().leader_command(&command.words).is_none() {
+            self.rehearsal.admit(&command.words).map_err(Stop::Rejected)?;
         }
         Ok((Moment { index: at.index, time_ms: at.time_ms, seed: at.seed }, command))
     }
 
     fn entry(&mut self, calls: Vec<Call>, is_transaction: bool) -> Result<Vec<Done>, (usize, Stop)> {
         let requests = calls.into_iter().enumerate().map(|(at, call)| self.request(call).map_err(|stop| (at, stop)));
-        let (moments, commands): (Vec<Moment>, Vec<Vec<Bytes>>) = requests.collect::<Result<_, _>>()?;
+        let (moments, commands): (Vec<Moment>, Vec<OwnedInvocation>) = requests.collect::<Result<_, _>>()?;
         if is_transaction {
-            self.rehearsal.admit_all(commands.clone()).map_err(|error| (0, Stop::Rejected(error)))?;
+            self.rehearsal.admit_all(&commands).map_err(|error| (0, Stop::Rejected(error)))?;
         }
-        let slices: Vec<Vec<&[u8]>> = commands.iter().map(|command| slices(command)).collect();
+        let mut slices = vec![Vec::new(); commands.len()];
+        let borrowed = commands.iter().zip(&mut slices).map(|(command, slices)| command.view().as_slices(slices));
         let calls: Vec<_> =
-            moments.iter().zip(&slices).map(|(at, command)| sandbox::Call { at: *at, command }).collect();
+            moments.iter().zip(borrowed).map(|(at, command)| sandbox::Call { at: *at, command }).collect();
         let run = self.rehearsal.entry(moments[0].index, &calls, is_transaction).map_err(|it| (0, fault(&it)))?;
         self.record(&run, &commands);
         if is_transaction {
@@ -83,9 +85,9 @@ impl<'a> Sandboxed<'a> {
         }
     }
 
-    fn record<T>(&mut self, run: &Run<T>, commands: &[Vec<Bytes>]) {
+    fn record<T>(&mut self, run: &Run<T>, commands: &[OwnedInvocation]) {
         for (command, fuel) in commands.iter().zip(&run.fuel) {
-            let (component, words) = (self.rehearsal.component(), words(command));
+            let (component, words) = (self.rehearsal.component(), &command.words);
             if let Some(spec) =
                 component.find_in_engine(words).or(component.leader_command(words).filter(|it| it.writes))
             {
@@ -104,12 +106,12 @@ impl Backend for Sandboxed<'_> {
     }
 
     fn admit(&self, words: &[Vec<u8>]) -> Result<(), String> {
-        self.rehearsal.admit(&Context::default().attach(words.iter().cloned().map(Bytes::from).collect()))
+        self.rehearsal.admit(&Vec::from_iter(words.iter().cloned().map(Bytes::from)))
     }
 
     fn read(&mut self, call: Call) -> Result<Done, Stop> {
         let (at, command) = self.request(call)?;
-        let mut run = self.rehearsal.read(at, &slices(&command)).map_err(|it| fault(&it))?;
+        let mut run = self.rehearsal.read(at, command.view().as_slices(&mut Vec::new())).map_err(|it| fault(&it))?;
         if run.outcome == Outcome::Failed(sandbox::Failure::TimedOut) {
             // An interrupted instance does not tell how much it has used.
             run.fuel.clear();
@@ -140,10 +142,6 @@ impl Backend for Sandboxed<'_> {
     fn on_line(&mut self, number: usize) {
         self.place.line = number;
     }
-}
-
-fn slices(command: &[Bytes]) -> Vec<&[u8]> {
-    command.iter().map(|word| &word[..]).collect()
 }
 
 fn replied(reply: Vec<u8>, effects: &Effects, blocked: Option<Box<waiting::Blocked>>) -> Done {

@@ -12,6 +12,7 @@ use outboard_state::state_machine::StateMachine;
 use outboard_store::{DiskStore, Options, Store};
 use outboard_wire::client::Response;
 use outboard_wire::command::{Command, TimestampedCommand};
+use outboard_wire::invocation::OwnedInvocation;
 use outboard_wire::limits::reads::SHORT_READ_FUEL_MAX;
 use outboard_wire::{Blob, FORMAT_LEVEL};
 use std::cell::Cell;
@@ -70,7 +71,14 @@ fn inline_reads(published: PublishedState, running: &RunningReads) -> InlineRead
 /// A read of a key, which is also its time of arrival.
 fn get(key: u64, time_ms: u64, reply: ReplyHandle) -> Query {
     let (arguments, time_ms) = (vec!["GET".into(), key.to_string().into()], Some(time_ms));
-    Query { arguments, time_ms, reply, received_us: key, deadline_us: u64::MAX, is_incidental: false }
+    Query {
+        command: OwnedInvocation::from(arguments),
+        time_ms,
+        reply,
+        received_us: key,
+        deadline_us: u64::MAX,
+        is_incidental: false,
+    }
 }
 
 #[test]

@@ -1,0 +1,119 @@
+//! The state that other threads read: queries, snapshots, exports, and plans of upgrades.
+
+use super::garbage::used_tables;
+use super::snapshot_source::SnapshotSource;
+use crate::control::{AppliedState, UpgradeStep, takeover};
+use crate::described::{self, Running};
+use crate::stranded::{TimerCheck, TimerRunner};
+use crate::trial::Trial;
+use crate::usage::Usage;
+use outboard_raft::NodeId;
+use outboard_sandbox::{Component, TableMap};
+use outboard_store::{RecordIter, StoreError, Transaction, View};
+use outboard_tables::{Description, Plan};
+use outboard_wire::command::EngineRecord;
+use outboard_wire::conversion_check::{LossKind, TableName};
+use outboard_wire::entry_limits::EntryLimits;
+use outboard_wire::level::Feature;
+use outboard_wire::table_change::TablePlan;
+use std::sync::Arc;
+
+/// A plan looks at so many records of timers, so that it is quick. The check before the switch looks
+/// at all.
+const PLANNED_RECORDS_MAX: u32 = 1_000_000;
+
+/// The tables and the matching engine as of one commit, for queries and snapshots.
+#[derive(Clone)]
+pub struct Published {
+    /// The tables.
+    pub view: Arc<dyn View>,
+    /// The position, time and engine of the last applied entry.
+    pub state: AppliedState,
+    /// The active engine, if this node has it.
+    pub component: Option<Arc<Component>>,
+    /// The old engine, if the cluster can return to it: the change, the component, and the
+    /// generation of its tables.
+    pub fallback: Option<(u64, Arc<Component>, u32)>,
+    /// The new engine of a change, if it can be tried: the change, the component, and the
+    /// generation of its tables.
+    pub candidate: Option<(u64, Arc<Component>, u32)>,
+    /// Where reads record how the new engine has done.
+    pub trial: Arc<Trial>,
+    /// Where reads record which commands were called.
+    pub usage: Arc<Usage>,
+    /// The generations of the tables that are in use.
+    pub(super) generations: Vec<u32>,
+}
+
+impl Published {
+    /// The limits of entries and reads; `None` until an entry has set them.
+    pub fn limits(&self) -> Option<EntryLimits> {
+        self.state.allowance.limits()
+    }
+
+    /// The records of the active engine, without those of tables that it has cleared.
+    pub fn engine_records(&self) -> Result<RecordIter, StoreError> {
+        let map = TableMap::of(&*self.view, self.state.generation)?;
+        let ranges = map.data_ranges().into_iter();
+        // The iterators are created now, so that they do not keep the view.
+        let records: Vec<_> =
+            ranges.map(|used| self.view.clone().records_between((used.start, b""), used.end)).collect();
+        Ok(Box::new(records.into_iter().flatten().chain(map.own_records(&*self.view)?.into_iter().map(Ok))))
+    }
+
+    /// All records that belong into a snapshot that the node `sender` sends.
+    pub fn snapshot_records(&self, sender: NodeId) -> RecordIter {
+        match self.snapshot_source(sender) {
+            Ok(source) => source.records(),
+            Err(error) => Box::new(std::iter::once(Err(error))),
+        }
+    }
+
+    /// The same records, for a sender that reads them in parts.
+    pub fn snapshot_source(&self, sender: NodeId) -> Result<SnapshotSource, StoreError> {
+        let origin = self.state.has(Feature::ContentCheck).then_some(sender);
+        Ok(SnapshotSource::new(&self.view, used_tables(&*self.view, &self.generations)?, origin))
+    }
+
+    /// The described tables: those of the active engine, and those that others have left.
+    pub fn tables(&self) -> Result<Description, StoreError> {
+        let none = Description::default();
+        let engine = self.component.as_ref().map_or(&none, |component| component.tables());
+        described::kept(&Transaction::new(self.view.clone()), self.state.generation, engine)
+    }
+
+    /// What an upgrade to an engine with this description would do with the tables. The error says
+    /// why that is not known.
+    pub fn plan_tables(&self, to: &EngineRecord, new: &Description) -> Result<TablePlan, String> {
+        let (active, old) =
+            self.state.active.as_ref().zip(self.component.as_ref()).ok_or("the node has no engine yet")?;
+        if !self.state.has(Feature::Descriptions) {
+            return Ok(TablePlan::default());
+        }
+        let converts =
+            takeover(active, to, self.state.format_level).map_err(|it| it.to_string())? == UpgradeStep::Convert;
+        let generation = self.state.generation;
+        let running = Running { active, manifest: old.manifest(), tables: old.tables(), generation };
+        let planned = described::plan(&Transaction::new(self.view.clone()), running, (to, new), converts);
+        let (Plan { findings, doubts, unchecked, changes, .. }, tables) =
+            planned.map_err(|error| error.to_string())?.map_err(|refusal| refusal.to_string())?;
+        let findings = findings.into_iter().map(|finding| (finding.table, finding.text)).collect();
+        Ok(TablePlan { tables, findings, doubts, unchecked, changes })
+    }
+
+    /// Adds to a plan the timers that the new engine would not run.
+    pub fn plan_timers(&self, new: TimerRunner, plan: &mut TablePlan) -> Result<(), StoreError> {
+        let Some(old) = self.component.as_ref().filter(|_| self.state.has(Feature::NamedLoss)) else {
+            return Ok(());
+        };
+        let mut left = 0..PLANNED_RECORDS_MAX;
+        let check = TimerCheck::new(old, new, &self.tables()?, false);
+        for (name, loss) in check.scan(&self.view, self.state.generation, || left.next().is_some())?.tables {
+            match loss.kind == LossKind::Unexplained {
+                true => plan.doubts.push(loss.describe(name)),
+                false => plan.findings.push((TableName::TIMERS.0, loss.describe(name))),
+            }
+        }
+        Ok(())
+    }
+}
