@@ -47,7 +47,10 @@ fn state(folder: &std::path::Path) -> PublishedState {
         while !entries.is_empty() {
             machine.apply(&mut entries, usize::MAX).expect("applies");
         }
-        store.persist().expect("persists");
+        // After a flush, the cache takes no record until another thread has moved the view forward.
+        if keys.len() as u64 > BUFFERED {
+            store.persist().expect("persists");
+        }
         published = Some(machine.publish());
     }
     // What a read thread leaves behind: a known command, and the map of the tables in the cache.
@@ -70,15 +73,8 @@ fn inline_reads(published: PublishedState, running: &RunningReads) -> InlineRead
 
 /// A read of a key, which is also its time of arrival.
 fn get(key: u64, time_ms: u64, reply: ReplyHandle) -> Query {
-    let (arguments, time_ms) = (vec!["GET".into(), key.to_string().into()], Some(time_ms));
-    Query {
-        command: OwnedInvocation::from(arguments),
-        time_ms,
-        reply,
-        received_us: key,
-        deadline_us: u64::MAX,
-        is_incidental: false,
-    }
+    let (command, time_ms) = (OwnedInvocation::from(vec!["GET".into(), key.to_string().into()]), Some(time_ms));
+    Query { command, time_ms, reply, received_us: key, deadline_us: u64::MAX, is_incidental: false }
 }
 
 #[test]
