@@ -110,6 +110,35 @@ pub struct Settings {
     pub components: Vec<Arc<Component>>,
 }
 
+impl Settings {
+    /// Returns the settings of the first start of `node` in a cluster of the nodes 1 to `voters`.
+    /// Its log has small segments, and it never compares its tables.
+    pub fn new(node: u64, voters: u64, sandbox: &Sandbox, engine: &Arc<Component>) -> Settings {
+        Settings {
+            node: NodeId(node),
+            voters: (1..=voters).map(NodeId).collect(),
+            cluster: 7,
+            begun: false,
+            diverged: false,
+            compare_pause: Duration::MAX,
+            last_loss: 0,
+            election_timeout: crate::ELECTION_TIMEOUT,
+            read_lease: LeaseSetting::NeverOn,
+            seed: node,
+            limits: |config| config,
+            wal: outboard_wal::Options { segment_bytes: 4 << 10, sync: true },
+            log_keep_bytes: 1 << 20,
+            format_level: outboard_wire::FORMAT_LEVEL,
+            durability: Durability::Sync,
+            short_read_fuel: outboard_wire::limits::reads::SHORT_READ_FUEL_MAX,
+            entry_fuel: 16_000_000,
+            sandbox: sandbox.clone(),
+            engine: engine.clone(),
+            components: Vec::new(),
+        }
+    }
+}
+
 /// A message for a peer.
 #[derive(Clone, Debug)]
 pub struct Frame {

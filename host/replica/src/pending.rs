@@ -1,4 +1,5 @@
-//! The queues in which requests wait, each with its deadline. Every queue has one owner in the core.
+//! The queues in which requests wait, each with its deadline. Every queue has one owner in the
+//! core.
 //!
 //! | a request waits in | for |
 //! | --- | --- |

@@ -326,7 +326,7 @@ impl Applier {
         self.places.extend(calls.iter().map(|call| self.component.place_of(call.command.words)));
         self.reported = Some(Vec::new());
         // Copying a long value uses up the fuel of a warm instance.
-        let is_short = |call: &Call<'_>| call.command.words.iter().all(|word| word.len() <= 2 * VALUE_BYTES_MAX);
+        let is_short = |call: &Call<'_>| call.command.lengths().all(|length| length <= 2 * VALUE_BYTES_MAX);
         if let Some(warm) = self.warm.take().filter(|_| calls.iter().all(is_short)) {
             let run = self.run(warm, txn, self.warm_fuel(), calls)?;
             if run.is_conclusive() {

@@ -527,8 +527,8 @@ fn unexplained(error: &wasmtime::Error, refused_memory: bool) -> CallError {
         Some(Trap::Interrupt) => Failure::TimedOut.into(),
         // Rust, C and other languages trap if an allocation fails.
         Some(_) | None if refused_memory => Failure::OutOfMemory.into(),
-        // Data over the limit of `set_hostcall_fuel`. Wasmtime does not export the type of this error,
-        // so only its name can be compared. A test checks that name.
+        // Data over the limit of `set_hostcall_fuel`. Wasmtime does not export the type of this
+        // error, so only its name can be compared. A test checks that name.
         None if format!("{:?}", error.root_cause()) == "HostcallFuelExhausted" => {
             Failure::TooLarge(Part::Replies).into()
         }

@@ -11,7 +11,6 @@
 //! engine needs a fresh instance and a call of `open` for each index. The tests are in
 //! `tests/sandbox/queries.rs`.
 
-use outboard_wire::invocation::Invocation;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -21,12 +20,13 @@ use outboard_wire::entry_limits::EntryLimits;
 use outboard_wire::key_stats::KeyStats;
 use rustix::time::{ClockId, clock_gettime};
 
+use crate::applier::Call;
 use crate::component::Component;
 use crate::engine_log::{Messages, failure_line};
 use crate::host::Tables;
 use crate::instance::Instance;
 use crate::limits::{Limits, WARM_MEMORY_BYTES_MAX};
-use crate::outcome::{CallError, Failure, Moment, NodeFault, Outcome};
+use crate::outcome::{CallError, Failure, NodeFault, Outcome};
 use crate::sandbox::Sandbox;
 use crate::watch::ContinueCheck;
 
@@ -135,8 +135,8 @@ impl Querier {
     }
 
     /// Runs one command on `view`. It can use [`Limits::query_timeout`] of processor time.
-    pub fn query(&mut self, view: Arc<dyn View>, at: Moment, command: Invocation<'_>) -> Result<Outcome, NodeFault> {
-        self.query_while(view, at, command, || true)
+    pub fn query(&mut self, view: Arc<dyn View>, call: Call<'_>) -> Result<Outcome, NodeFault> {
+        self.query_while(view, call, || true)
     }
 
     /// Like [`Querier::query`], but also calls `wanted` every few milliseconds. If it returns
@@ -144,8 +144,7 @@ impl Querier {
     pub fn query_while(
         &mut self,
         view: Arc<dyn View>,
-        at: Moment,
-        command: Invocation<'_>,
+        call: Call<'_>,
         wanted: impl Fn() -> bool + Clone + Send + Sync + 'static,
     ) -> Result<Outcome, NodeFault> {
         let limit = self.limits.query_timeout;
@@ -154,7 +153,7 @@ impl Querier {
             let wanted = wanted.clone();
             Cost::Time(Box::new(move || processor_time().saturating_sub(started) < limit && wanted()))
         };
-        match self.run_twice(&view, at, command, cost) {
+        match self.run_twice(&view, call, cost) {
             Ok(outcome) => Ok(outcome),
             Err(CallError::Failure(failure)) => Ok(Outcome::Failed(failure)),
             Err(CallError::Fault(fault)) => Err(fault),
@@ -166,8 +165,7 @@ impl Querier {
     pub fn query_within(
         &mut self,
         view: Arc<dyn View>,
-        at: Moment,
-        command: Invocation<'_>,
+        call: Call<'_>,
         limit: Duration,
     ) -> Result<Option<Outcome>, NodeFault> {
         let cost = || {
@@ -177,7 +175,7 @@ impl Querier {
                 began.elapsed() < limit || processor_time().saturating_sub(started) < limit / 10
             }))
         };
-        match self.run_twice(&view, at, command, cost) {
+        match self.run_twice(&view, call, cost) {
             Ok(outcome) => Ok(Some(outcome)),
             Err(CallError::Failure(Failure::TimedOut)) => Ok(None),
             Err(CallError::Failure(failure)) => Ok(Some(Outcome::Failed(failure))),
@@ -186,14 +184,8 @@ impl Querier {
     }
 
     /// Runs one command on `view` with a limit of fuel. Returns `None` if that was not enough.
-    pub fn try_query(
-        &mut self,
-        view: Arc<dyn View>,
-        at: Moment,
-        command: Invocation<'_>,
-        fuel: u64,
-    ) -> Result<Option<Outcome>, NodeFault> {
-        match self.run_twice(&view, at, command, || Cost::Fuel(fuel)) {
+    pub fn try_query(&mut self, view: Arc<dyn View>, call: Call<'_>, fuel: u64) -> Result<Option<Outcome>, NodeFault> {
+        match self.run_twice(&view, call, || Cost::Fuel(fuel)) {
             Ok(outcome) => Ok(Some(outcome)),
             Err(CallError::Failure(Failure::OutOfFuel)) => Ok(None),
             Err(CallError::Failure(failure)) => Ok(Some(Outcome::Failed(failure))),
@@ -206,12 +198,11 @@ impl Querier {
     fn run_twice(
         &mut self,
         view: &Arc<dyn View>,
-        at: Moment,
-        command: Invocation<'_>,
+        call: Call<'_>,
         cost: impl Fn() -> Cost,
     ) -> Result<Outcome, CallError> {
         if let Some(warm) = self.warm_for(view) {
-            match self.run(warm, view, cost(), at, command) {
+            match self.run(warm, view, cost(), call) {
                 (Ok(outcome), false) => return Ok(outcome),
                 // A second attempt would only take as long again.
                 (Err(stop @ (CallError::Fault(_) | CallError::Failure(Failure::TimedOut | Failure::OutOfFuel))), _) => {
@@ -222,7 +213,7 @@ impl Querier {
         }
         self.messages = Messages::default();
         let fresh = self.fresh(view, cost())?;
-        self.run(fresh, view, cost(), at, command).0
+        self.run(fresh, view, cost(), call).0
     }
 
     fn warm_for(&mut self, view: &Arc<dyn View>) -> Option<Warm> {
@@ -261,8 +252,7 @@ impl Querier {
         mut warm: Warm,
         view: &Arc<dyn View>,
         cost: Cost,
-        at: Moment,
-        command: Invocation<'_>,
+        Call { at, command }: Call<'_>,
     ) -> (Result<Outcome, CallError>, bool) {
         let (fuel, is_watched) = match cost {
             Cost::Fuel(fuel) => (fuel, false),

@@ -113,12 +113,12 @@ impl Rehearsal {
     pub fn read(&mut self, at: Moment, command: Invocation<'_>) -> Result<Run<Outcome>, NodeFault> {
         let view = self.store.view();
         let mut fresh = Querier::new(&self.sandbox, self.component.clone(), FIRST_GENERATION).with_limits(self.limits);
-        let (outcome, log, trap) = self.recorder.record(|| fresh.query(view.clone(), at, command));
+        let (outcome, log, trap) = self.recorder.record(|| fresh.query(view.clone(), Call { at, command }));
         let outcome = outcome?;
         let mut difference = None;
         // A failure may have taken all the time of a read.
         if !matches!(outcome, Outcome::Failed(_)) {
-            let used = self.recorder.record(|| self.used_querier.query(view, at, command)).0?;
+            let used = self.recorder.record(|| self.used_querier.query(view, Call { at, command })).0?;
             difference = (used != outcome).then_some(Difference::Outcome(used));
         }
         Ok(Run { outcome, fuel: vec![fresh.fuel_spent()], log, trap, difference })

@@ -1,8 +1,8 @@
 //! A command of the engine as the host passes it around: its words, its context and its sender.
 //!
-//! Requests and log entries have the last two in a hidden first word ([`crate::context`]). Code that
-//! receives them decodes that word, and code that sends them encodes it. All other code uses the
-//! types of this module, whose first word is always the name of the command.
+//! Requests and log entries have the last two in a hidden first word ([`crate::context`]). Code
+//! that receives them decodes that word, and code that sends them encodes it. All other code uses
+//! the types of this module, whose first word is always the name of the command.
 
 use crate::Blob;
 use crate::context::{Context, START_BYTES};
@@ -83,14 +83,14 @@ impl<'a, W: AsRef<[u8]>> Invocation<'a, W> {
     /// Encodes the command for a log entry, with or without its caller.
     #[inline]
     pub fn to_entry(self, with_caller: bool) -> Vec<Blob<'a>> {
-        let mut word = self.preamble;
-        if self.has_context() && !with_caller {
-            word = &word[..START_BYTES + Sender::bytes_before_caller(&word[START_BYTES..])];
-            if word == [0; START_BYTES] && !Context::is_word(self.name()) {
-                word = &[];
-            }
-        }
-        let word = (!word.is_empty()).then_some(word);
+        let word = match self.preamble {
+            [] => &[0; START_BYTES],
+            word if with_caller => word,
+            word => &word[..START_BYTES + Sender::bytes_before_caller(&word[START_BYTES..])],
+        };
+        // A name that looks like a context word must stay a name.
+        let is_needed = with_caller && self.has_context() || word != [0; START_BYTES] || Context::is_word(self.name());
+        let word = is_needed.then_some(word);
         word.into_iter().chain(self.words.iter().map(AsRef::as_ref)).map(Blob).collect()
     }
 }
@@ -158,14 +158,16 @@ impl OwnedInvocation {
         self.preamble.with(&self.words)
     }
 
-    /// Gives the command this caller in place of any that it has. Returns whether that has changed it.
+    /// Gives the command this caller in place of any that it has. Returns whether that has changed
+    /// it.
     pub fn set_caller(&mut self, caller: Option<Caller<'_>>) -> bool {
         let old = self.view().sender().unwrap_or_default();
         let word = (old.caller != caller).then(|| self.view().context().word(Sender { caller, ..old }));
         word.map(|word| self.preamble = Preamble(Some(word))).is_some()
     }
 
-    /// The memory that the command occupies, in bytes, counted like [`crate::client::argument_bytes`].
+    /// The memory that the command occupies, in bytes, counted like
+    /// [`crate::client::argument_bytes`].
     pub fn argument_bytes(&self) -> usize {
         self.view().lengths().map(|length| length + size_of::<Bytes>()).sum()
     }
@@ -208,6 +210,7 @@ mod tests {
                     assert_eq!(command.encode(), encoded(real));
                 }
                 let built = OwnedInvocation { preamble: Preamble::new(context, from), words: words.clone() };
+                assert!(built.view().to_entry(true).iter().map(|it| it.0).eq(&encoded(None)));
                 assert_eq!(built.encode(), encoded(None));
             }
         }

@@ -61,8 +61,8 @@ features! {
     5 => {
         /// Engines can have contract 0.4, and the [`crate::entry_limits`] can be set.
         EntryLimits,
-        /// The cluster remembers each layout of which the tables have records, and refuses an engine
-        /// that would misread a later one.
+        /// The cluster remembers each layout of which the tables have records, and refuses an
+        /// engine that would misread a later one.
         LayoutHistory,
         /// Commands can have a [`crate::sender`].
         Senders,
@@ -70,8 +70,8 @@ features! {
         Subscribers,
         /// Clients can have the role `backup`.
         BackupRole,
-        /// The cluster keeps and compares descriptions of tables, and converts only the tables of an
-        /// extension.
+        /// The cluster keeps and compares descriptions of tables, and converts only the tables of
+        /// an extension.
         Descriptions,
         /// Nodes understand [`FurtherPorts`](crate::listeners::FurtherPorts).
         FurtherPorts,

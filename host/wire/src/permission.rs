@@ -200,8 +200,9 @@ pub fn preamble(context: Context, login: Login<'_>, text: Option<&[u8]>, is_enfo
 }
 
 impl Denied {
-    /// Decodes the error of an engine that has denied a user something, and whether a script has met it.
-    /// The contract carries only the text of an error, so these are the forms that Redis defines.
+    /// Decodes the error of an engine that has denied a user something, and whether a script has
+    /// met it. The contract carries only the text of an error, so these are the forms that Redis
+    /// defines.
     pub fn of_engine(error: &str) -> Option<(Denied, bool)> {
         let in_script = error.starts_with("ERR ACL failure in script");
         if !in_script && !error.starts_with("NOPERM ") {

@@ -8,13 +8,11 @@
 //! - Odd, from 128 on: chunks. A matching manifest is generated.
 
 use bytes::Bytes;
-use outboard_node::Durability;
 use outboard_node::stepped::{Now, Settings, SteppedNode, receive_snapshot};
 use outboard_raft::{Membership, NodeId, Position, SnapshotMeta, Term};
 use outboard_sandbox::{Limits, Sandbox};
 use outboard_store::MemoryStore;
-use outboard_wal::{MemDisk, Options};
-use outboard_wire::limits::reads::SHORT_READ_FUEL_MAX;
+use outboard_wal::MemDisk;
 use std::cell::RefCell;
 use std::sync::Arc;
 
@@ -89,28 +87,7 @@ pub fn last_frame(frames: &[Bytes], records: u64) -> Bytes {
 fn node() -> SteppedNode {
     let sandbox = Sandbox::new(Limits::default(), None).expect("the sandbox can be created");
     let engine = sandbox.admit(outboard_embedded::KV_BASIC).expect("the embedded engine is valid");
-    let settings = Settings {
-        node: NodeId(1),
-        voters: vec![NodeId(1), NodeId(2)],
-        cluster: 1,
-        begun: false,
-        diverged: false,
-        compare_pause: std::time::Duration::MAX,
-        last_loss: 0,
-        election_timeout: outboard_node::ELECTION_TIMEOUT,
-        read_lease: outboard_node::stepped::LeaseSetting::NeverOn,
-        seed: 1,
-        limits: |config| config,
-        wal: Options { segment_bytes: 4096, sync: true },
-        log_keep_bytes: 1 << 20,
-        format_level: outboard_wire::FORMAT_LEVEL,
-        entry_fuel: 16_000_000,
-        durability: Durability::Sync,
-        short_read_fuel: SHORT_READ_FUEL_MAX,
-        sandbox,
-        engine,
-        components: Vec::new(),
-    };
+    let settings = Settings { cluster: 1, ..Settings::new(1, 2, &sandbox, &engine) };
     SteppedNode::open(settings, Box::new(MemDisk::new()), Arc::new(MemoryStore::new()), NOW)
         .expect("a node starts on empty disks")
 }

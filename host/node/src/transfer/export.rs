@@ -3,7 +3,7 @@
 
 use bytes::Bytes;
 use outboard_resp::Reply;
-use outboard_sandbox::{Moment, NodeFault, Outcome, Querier, Sandbox};
+use outboard_sandbox::{Call, Moment, NodeFault, Outcome, Querier, Sandbox};
 use outboard_state::state_machine::Published;
 use outboard_store::{RecordIter, StoreError, Table, View};
 use outboard_wire::context::Context;
@@ -91,7 +91,9 @@ impl Pages {
     fn read(&mut self, cursor: &[u8]) -> Result<Page, StoreError> {
         let call = HookCall::ExportKeys { scope: self.scope, prefix: &self.prefix, cursor };
         let command = OwnedInvocation::new(self.context, call.words());
-        let reply = match self.querier.query(self.view.clone(), self.at, command.view().as_slices(&mut Vec::new())) {
+        let mut slices = Vec::new();
+        let call = Call { at: self.at, command: command.view().as_slices(&mut slices) };
+        let reply = match self.querier.query(self.view.clone(), call) {
             Ok(Outcome::Reply(reply)) => Bytes::from(reply),
             Ok(Outcome::Blocked(_)) => return Err(failed("the command waits")),
             Ok(Outcome::Rejected(reason)) | Err(NodeFault::Memory(reason)) => return Err(failed(&reason)),

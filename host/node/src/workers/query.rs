@@ -214,9 +214,8 @@ impl QueryWorker {
             return Ok(Attempt::TooLong);
         }
         let fuel = self.fuel;
-        let outcome = self
-            .reader
-            .read(published, query, |querier, at, command| querier.try_query(view.clone(), at, command, fuel))?;
+        let outcome =
+            self.reader.read(published, query, |querier, call| querier.try_query(view.clone(), call, fuel))?;
         Ok(match outcome {
             None => {
                 self.recently_long.insert(query, mono_us);

@@ -23,7 +23,7 @@ const USERS_KEPT_MAX: usize = 64;
 
 /// Why a user may no longer run a command. The message is the client's error.
 #[derive(Debug, thiserror::Error)]
-pub(super) enum Revoked {
+pub(super) enum Unauthorized {
     #[error("NOPERM User {0} was deleted or turned off; nothing was changed")]
     User(String),
     #[error("NOAUTH Authentication required.")]
@@ -31,7 +31,7 @@ pub(super) enum Revoked {
     #[error("{}", .0.error)]
     Right(Box<Denied>),
     #[error("TRYAGAIN this node has no engine; nothing was changed")]
-    Unknown,
+    NoEngine,
 }
 
 /// What takes long to find out, for one engine and one revision of the users.
@@ -45,7 +45,7 @@ pub(super) struct UserCheck {
 impl UserCheck {
     /// Returns whether the command has got other limits.
     #[inline]
-    pub(super) fn review(&mut self, node: &NodeState, command: &mut OwnedInvocation) -> Result<bool, Revoked> {
+    pub(super) fn review(&mut self, node: &NodeState, command: &mut OwnedInvocation) -> Result<bool, Unauthorized> {
         let revision = node.control.redis_users.revision;
         let caller = (revision > 0).then(|| command.preamble.caller()).flatten();
         let Some(Caller::Login(encoded)) = caller else { return Ok(false) };
@@ -57,20 +57,20 @@ impl UserCheck {
         Ok(preamble.map(|preamble| command.preamble = preamble).is_some())
     }
 
-    /// Returns the preamble with the present limits of the user, unless nobody has to judge it.
+    /// Returns the preamble with the present limits, if the user is stored and the command exists.
     #[cold]
     fn judge_again(
         &mut self,
         node: &NodeState,
         login: Login<'_>,
         command: Invocation<'_, Bytes>,
-    ) -> Result<Option<Preamble>, Revoked> {
+    ) -> Result<Option<Preamble>, Unauthorized> {
         let (stored, name) = (&node.control.redis_users, String::from_utf8_lossy(login.name));
-        let gone = || Revoked::User(name.to_string());
+        let gone = || Unauthorized::User(name.to_string());
         let Some(definition) = stored.definitions.get(&*name) else {
             return if login.is_stored { Err(gone()) } else { Ok(None) };
         };
-        let engine = node.component.as_ref().ok_or(Revoked::Unknown)?;
+        let engine = node.component.as_ref().ok_or(Unauthorized::NoEngine)?;
         let key = (engine.digest(), stored.revision);
         if self.judge.take_if(|(known, _)| *known != key).is_some() || self.users.len() >= USERS_KEPT_MAX {
             self.users.clear();
@@ -85,7 +85,7 @@ impl UserCheck {
             return Err(gone());
         }
         if !account.is_on || !login.has_password && !account.needs_no_password {
-            return Err(Revoked::Login);
+            return Err(Unauthorized::Login);
         }
         let words = command.words;
         let place =
@@ -98,7 +98,7 @@ impl UserCheck {
             // The engine rejects it.
             (_, None) => return Ok(None),
         };
-        let is_enforced = is_enforced.map_err(Revoked::Right)?;
+        let is_enforced = is_enforced.map_err(Unauthorized::Right)?;
         let refusal = command.sender().and_then(|sender| sender.limits).and_then(SentLimits::refusal);
         let text = permission::with_refusal(text.as_deref(), refusal);
         Ok(Some(permission::preamble(command.context(), login, text.as_deref(), is_enforced || refusal.is_some())))

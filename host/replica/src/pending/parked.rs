@@ -83,7 +83,8 @@ impl Parked {
         requests.map(|request| &mut request.context).chain(self.pipelines.contexts())
     }
 
-    /// Answers the requests whose deadline has passed. `has_leader` says whether the cluster has one.
+    /// Answers the requests whose deadline has passed. `has_leader` says whether the cluster has
+    /// one.
     pub(crate) fn expire(&mut self, now_us: u64, has_leader: bool, replies: &mut Replies) {
         let why = match has_leader {
             true => "the leader was not reachable or not ready before the timeout",

@@ -100,7 +100,8 @@ impl ReadQueue {
         self.take_collected().into_iter().chain(confirmed.flatten())
     }
 
-    /// Answers the reads that were not confirmed in time, or for which the tables have not caught up.
+    /// Answers the reads that were not confirmed in time, or for which the tables have not caught
+    /// up.
     pub(crate) fn expire(&mut self, now_us: u64, replies: &mut Replies) {
         let is_late = |query: &mut Query| now_us >= query.deadline_us;
         let mut unconfirmed: Vec<Query> = self.collected.extract_if(.., is_late).collect();

@@ -31,8 +31,7 @@ pub(crate) struct RequestContext {
     pub(crate) awaited: Option<AwaitedReply>,
     /// The command has arrived as a [`RequestBody::IncidentalRead`].
     pub(crate) is_incidental: bool,
-    /// That of the first command of a write whose entry lacks the caller. Another leader has to
-    /// judge that user.
+    /// The preamble of a write whose entry lacks the caller. Another leader has to judge that user.
     pub(crate) preamble: Preamble,
 }
 

@@ -4,7 +4,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use crate::common::{admitted, at, limits, plain, reply, transaction, words, writes};
+use crate::common::{admitted, at, call, limits, reply, transaction, words, writes};
 use outboard_sandbox::{Applier, Component, Failure, Limits, Outcome, Part, Querier, Sandbox};
 use outboard_store::{MemoryStore, Store, Transaction};
 
@@ -91,9 +91,9 @@ fn a_misbehaving_query_fails_and_the_next_query_runs() {
         ("WRITEQ key other", Failure::ReadOnly),
     ];
     for (line, failure) in cases {
-        let outcome = querier.query(store.view(), at(1), plain(line)).unwrap();
+        let outcome = querier.query(store.view(), call(line)).unwrap();
         assert_eq!(outcome, Outcome::Failed(failure), "{line}");
-        let outcome = querier.query(store.view(), at(1), plain("GET key")).unwrap();
+        let outcome = querier.query(store.view(), call("GET key")).unwrap();
         assert_eq!(outcome, reply("$5\r\nvalue\r\n"), "after {line}");
     }
 }
@@ -114,6 +114,6 @@ fn a_failure_is_described_with_the_message_of_a_panic() {
         assert!(description.starts_with(&failure.to_string()) && description.ends_with(end), "{line}: {description}");
     }
     let mut querier = Querier::new(&sandbox, component, 1);
-    querier.query(MemoryStore::new().view(), at(1), plain("TRAPQ")).unwrap();
+    querier.query(MemoryStore::new().view(), call("TRAPQ")).unwrap();
     assert!(querier.describe(Failure::Trapped).ends_with(": chaos was asked to trap)"));
 }

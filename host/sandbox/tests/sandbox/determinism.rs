@@ -4,7 +4,7 @@
 use std::sync::Arc;
 
 use crate::common;
-use crate::common::{Write, admitted, at, limits, plain, words, writes};
+use crate::common::{Write, admitted, at, call, limits, words, writes};
 use outboard_raft::SplitMix64;
 use outboard_sandbox::{Applier, Component, Limits, Outcome, Querier, Sandbox};
 use outboard_store::{MemoryStore, Store, Transaction};
@@ -51,7 +51,7 @@ impl Node {
     }
 
     fn query(&mut self, line: &str) {
-        self.querier.query(self.store.view(), at(1), plain(line)).expect("no fault");
+        self.querier.query(self.store.view(), call(line)).expect("no fault");
     }
 }
 

@@ -2,7 +2,7 @@
 
 use crate::common;
 use crate::common::{admitted, at, sandbox};
-use outboard_sandbox::{Applier, Outcome, Querier};
+use outboard_sandbox::{Applier, Call, Outcome, Querier};
 use outboard_store::{MemoryStore, Store, Transaction};
 use outboard_wire::invocation::Invocation;
 use std::collections::BTreeSet;
@@ -63,7 +63,9 @@ fn an_index_has_every_key_once_in_an_order_that_does_not_depend_on_other_keys() 
     let mut querier = Querier::new(&sandbox, component, 1);
     let view = store.view();
     let mut all = |limit| {
-        listed(limit, |command| querier.query(view.clone(), at(1), Invocation::plain(command)).expect("no fault"))
+        listed(limit, |command| {
+            querier.query(view.clone(), Call { at: at(1), command: Invocation::plain(command) }).expect("no fault")
+        })
     };
     let order = all("1000");
     assert_eq!(order.len(), expected.len());

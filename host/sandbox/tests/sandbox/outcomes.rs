@@ -3,11 +3,10 @@
 use std::sync::Arc;
 
 use crate::common::component_builder::{ANSWER, ComponentBuilder};
-use crate::common::{admitted, at, limits, plain, reply, sandbox, transaction, words, writes};
+use crate::common::{admitted, at, call, limits, reply, sandbox, transaction, words, writes};
 use bytes::Bytes;
 use outboard_sandbox::{
-    Applier, Call, Failure, KEY_BYTES_MAX, Limits, NodeFault, Outcome, Part, Sandbox, TransactionOutcome,
-    VALUE_BYTES_MAX,
+    Applier, Failure, KEY_BYTES_MAX, Limits, NodeFault, Outcome, Part, Sandbox, TransactionOutcome, VALUE_BYTES_MAX,
 };
 use outboard_store::{RangeIter, RecordIter, StoreError, Table, Transaction, View};
 use outboard_wire::limits::ENTRY_WRITE_BYTES_MAX;
@@ -273,7 +272,7 @@ fn changed_keys_are_reported_once() {
     );
     let mut applier = applier(&sandbox, &ComponentBuilder { fields: RUNS.into(), ..with_reports(&apply) });
     for _ in 0..3 {
-        let calls = [Call { at: at(1), command: plain("DO") }];
+        let calls = [call("DO")];
         let TransactionOutcome::Done(done) = applier.transaction(&mut transaction(), &calls).unwrap() else {
             panic!("not done")
         };

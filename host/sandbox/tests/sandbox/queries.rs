@@ -5,7 +5,7 @@ use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::time::Duration;
 
 use crate::common::component_builder::{ANSWER, ComponentBuilder};
-use crate::common::{admitted, at, limits, plain, reply, sandbox, words};
+use crate::common::{admitted, at, call, limits, reply, sandbox, words};
 use bytes::Bytes;
 use outboard_sandbox::{Applier, Failure, Limits, NodeFault, Outcome, Querier, Sandbox};
 use outboard_store::{DiskStore, MemoryStore, Options, Store, StoreError, Table, Transaction, View};
@@ -47,8 +47,8 @@ fn views() -> (Arc<dyn View>, Arc<dyn View>) {
 fn assert_sees_each_view(querier: &mut Querier) {
     let (before, after) = views();
     for _ in 0..2 {
-        assert_eq!(querier.query(before.clone(), at(1), plain("ASK")).expect("it runs"), reply(":0\r\n"));
-        assert_eq!(querier.query(after.clone(), at(2), plain("ASK")).expect("it runs"), reply(":1\r\n"));
+        assert_eq!(querier.query(before.clone(), call("ASK")).expect("it runs"), reply(":0\r\n"));
+        assert_eq!(querier.query(after.clone(), call("ASK")).expect("it runs"), reply(":1\r\n"));
     }
 }
 
@@ -67,11 +67,11 @@ fn an_endless_query_ends_after_its_processor_time_and_the_next_one_runs() {
     let mut querier = querier(&sandbox, &with_query(&spin));
     let view = views().0;
     for _ in 0..2 {
-        let outcome = querier.query(view.clone(), at(1), plain("ASK forever")).unwrap();
+        let outcome = querier.query(view.clone(), call("ASK forever")).unwrap();
         assert_eq!(outcome, Outcome::Failed(Failure::TimedOut));
         let limit = Duration::from_millis(30);
-        assert_eq!(querier.query_within(view.clone(), at(1), plain("ASK forever"), limit).unwrap(), None);
-        assert_eq!(querier.query(view.clone(), at(1), plain("ASK")).unwrap(), reply("+OK\r\n"));
+        assert_eq!(querier.query_within(view.clone(), call("ASK forever"), limit).unwrap(), None);
+        assert_eq!(querier.query(view.clone(), call("ASK")).unwrap(), reply("+OK\r\n"));
     }
 }
 
@@ -82,7 +82,7 @@ fn a_query_is_stopped_when_its_client_no_longer_waits() {
     let asked = Arc::new(AtomicUsize::new(0));
     let count = asked.clone();
     let wanted = move || count.fetch_add(1, Ordering::Relaxed) < 3;
-    let outcome = querier.query_while(views().0, at(1), plain("ASK"), wanted).unwrap();
+    let outcome = querier.query_while(views().0, call("ASK"), wanted).unwrap();
     assert_eq!(outcome, Outcome::Failed(Failure::TimedOut));
     assert_eq!(asked.load(Ordering::Relaxed), 4);
 }
@@ -94,8 +94,8 @@ fn try_query_returns_no_outcome_if_the_query_needs_more_fuel() {
     let mut querier = querier(&sandbox, &with_query(&spin));
     let view = views().0;
     for _ in 0..2 {
-        assert_eq!(querier.try_query(view.clone(), at(1), plain("ASK forever"), 100_000).unwrap(), None);
-        assert_eq!(querier.try_query(view.clone(), at(1), plain("ASK"), 100_000).unwrap(), Some(reply("+OK\r\n")));
+        assert_eq!(querier.try_query(view.clone(), call("ASK forever"), 100_000).unwrap(), None);
+        assert_eq!(querier.try_query(view.clone(), call("ASK"), 100_000).unwrap(), Some(reply("+OK\r\n")));
     }
 }
 
@@ -108,8 +108,8 @@ fn the_fuel_limit_of_try_query_includes_filling_caches() {
     let mut builder = ComponentBuilder { open: fill.into(), ..with_query(OK) };
     builder.manifest.caches = true;
     let mut querier = querier(&sandbox, &builder);
-    assert_eq!(querier.try_query(views().0, at(1), plain("ASK"), 100_000).unwrap(), None);
-    assert_eq!(querier.query(views().0, at(1), plain("ASK")).unwrap(), reply("+OK\r\n"));
+    assert_eq!(querier.try_query(views().0, call("ASK"), 100_000).unwrap(), None);
+    assert_eq!(querier.query(views().0, call("ASK")).unwrap(), reply("+OK\r\n"));
 }
 
 #[test]
@@ -120,7 +120,7 @@ fn a_query_may_use_more_fuel_than_a_command() {
     );
     let mut builder = with_query(&loops);
     builder.apply = loops;
-    assert_eq!(querier(&sandbox, &builder).query(views().0, at(1), plain("ASK")).unwrap(), reply("+OK\r\n"));
+    assert_eq!(querier(&sandbox, &builder).query(views().0, call("ASK")).unwrap(), reply("+OK\r\n"));
     let mut applier = outboard_sandbox::Applier::new(&sandbox, admitted(&sandbox, &builder.build()), 1);
     let outcome = applier.apply(&mut Transaction::new(views().0), at(1), &words("DO")).unwrap();
     assert_eq!(outcome, Outcome::Failed(Failure::OutOfFuel));
@@ -135,7 +135,7 @@ fn a_query_that_writes_fails() {
         let sandbox = sandbox();
         let mut querier = querier(&sandbox, &with_query(&format!("{write} {OK}")));
         let (_, after) = views();
-        let outcome = querier.query(after.clone(), at(1), plain("ASK")).unwrap();
+        let outcome = querier.query(after.clone(), call("ASK")).unwrap();
         assert_eq!(outcome, Outcome::Failed(Failure::ReadOnly));
         assert!(after.get(Table::engine(1, 0), b"+").unwrap().is_some());
     }
@@ -147,9 +147,9 @@ fn a_query_that_breaks_fails_and_the_next_one_runs() {
     let mut querier =
         querier(&sandbox, &with_query(&format!("(if (i32.gt_u (local.get 4) (i32.const 1)) (then unreachable)) {OK}")));
     for _ in 0..3 {
-        let outcome = querier.query(views().0, at(1), plain("ASK badly")).unwrap();
+        let outcome = querier.query(views().0, call("ASK badly")).unwrap();
         assert_eq!(outcome, Outcome::Failed(Failure::Trapped));
-        assert_eq!(querier.query(views().0, at(1), plain("ASK")).unwrap(), reply("+OK\r\n"));
+        assert_eq!(querier.query(views().0, call("ASK")).unwrap(), reply("+OK\r\n"));
     }
 }
 
@@ -159,7 +159,7 @@ fn a_query_that_only_breaks_on_a_used_instance_runs_on_a_fresh_one() {
     let once = format!("(if (global.get $seen) (then unreachable)) (global.set $seen (i32.const 1)) {OK}");
     let mut querier = querier(&sandbox, &with_query(&once));
     for _ in 0..3 {
-        assert_eq!(querier.query(views().0, at(1), plain("ASK")).unwrap(), reply("+OK\r\n"));
+        assert_eq!(querier.query(views().0, call("ASK")).unwrap(), reply("+OK\r\n"));
     }
 }
 
@@ -184,11 +184,11 @@ fn watching_a_query_hardly_changes_its_fuel_and_ends_with_it() {
     let mut querier = querier(&sandbox, &with_query(&format!("{turns} {LOOK} {again} {OK}")));
     let (view, is_wanted) = (views().0, Arc::new(AtomicBool::new(true)));
     let flag = is_wanted.clone();
-    let watched = querier.query_while(view.clone(), at(1), plain("ASK"), move || flag.load(Ordering::Relaxed));
+    let watched = querier.query_while(view.clone(), call("ASK"), move || flag.load(Ordering::Relaxed));
     assert_eq!(watched.unwrap(), reply("+OK\r\n"));
     let fuel = querier.fuel_spent();
     is_wanted.store(false, Ordering::Relaxed);
-    assert_eq!(querier.try_query(view, at(1), plain("ASK"), 2 * fuel).unwrap(), Some(reply("+OK\r\n")));
+    assert_eq!(querier.try_query(view, call("ASK"), 2 * fuel).unwrap(), Some(reply("+OK\r\n")));
     assert!(fuel > 50_000_000 && fuel.abs_diff(querier.fuel_spent()) < 1_000, "{fuel}, {}", querier.fuel_spent());
 }
 
@@ -210,7 +210,7 @@ fn a_query_that_must_not_wait_for_a_disk_ends_before_it_writes_a_log_line() {
     let mut querier = Querier::new(&sandbox, admitted(&sandbox, outboard_test_engines::CHAOS), 1);
     let store = DiskStore::open(folder.path(), Options::default()).expect("opens");
     let in_memory = store.view().in_memory().expect("a store on disk has such a view");
-    let mut log = |view, lines| querier.query(view, at(1), plain(&format!("LOGSPAMQ {lines} 10")));
+    let mut log = |view, lines| querier.query(view, call(&format!("LOGSPAMQ {lines} 10")));
     assert_eq!(log(in_memory.clone(), 0).expect("it runs"), reply("+OK\r\n"));
     let refused = log(in_memory, 1);
     assert!(matches!(refused, Err(NodeFault::Store(StoreError::NotInMemory))), "{refused:?}");

@@ -40,7 +40,7 @@ pub(super) mod outcome {
 /// The kind of outcome for the hash chain, and the response.
 pub(super) type Decided = (u8, Response);
 
-/// The outcome of a write behind a deferred one. If the response reaches a client, it is true.
+/// The outcome of a write behind a deferred one. The response says that it was not executed.
 pub(super) const SKIPPED: Decided = (outcome::SKIPPED, Response::Overloaded);
 
 /// What an entry tells waiting clients.

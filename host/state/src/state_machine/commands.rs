@@ -35,7 +35,7 @@ const PATTERNS_FUEL: u64 = 2_000_000_000;
 const NO_CONTEXTS: &str = "ERR unknown command: a context needs format level 4";
 pub(super) const NO_ENGINE: &str = "the cluster has no engine yet";
 
-/// One such entry, with what it may change.
+/// An entry of a client, with what it may change.
 pub(super) struct CommandEntry<'a> {
     pub(super) at: Moment,
     pub(super) state: &'a mut Replicated,
@@ -172,7 +172,8 @@ impl CommandEntry<'_> {
         (outcome::FAILED, Response::Failed(error))
     }
 
-    /// Begins to watch keys. If the engine can tell when one of them expires, the watcher ends then.
+    /// Begins to watch keys. If the engine can tell when one of them expires, the watcher ends
+    /// then.
     pub(super) fn watch(
         &mut self,
         watcher: Option<u64>,
@@ -233,8 +234,8 @@ impl CommandEntry<'_> {
             || self.engines.component().is_some_and(|it| it.manifest().has_context)
     }
 
-    /// Returns the error for a sender with limits that the engine does not check, or for a sender of
-    /// a later format level: released programs take its word for an unknown command.
+    /// Returns the error for a sender with limits that the engine does not check, or for a sender
+    /// of a later format level: released programs take its word for an unknown command.
     #[inline]
     fn reject_sender(&self, command: Invocation<'_>) -> Option<&'static str> {
         let unchecked = |limits: SentLimits<'_>| {

@@ -34,7 +34,7 @@ pub(super) struct FirstReleaseEntry<'a> {
 }
 
 impl FirstReleaseEntry<'_> {
-    /// Applies an entry of level 0 if that level has rules of its own for it. Returns whether it has.
+    /// Applies the entry if level 0 has rules of its own for it. Returns whether it was applied.
     pub(super) fn apply(&mut self, command: &Command<'_>) -> Result<bool, Halt> {
         let (at, first) = (self.at, &mut self.clients.level_zero);
         if let Command::Engine(arguments) = command {

@@ -9,8 +9,9 @@
 //! The state machine never reads a clock, sends messages or syncs files. Timestamps come with the
 //! entries; the stopwatch only measures durations.
 //!
-//! Only this file knows [`StateMachine`]. It passes each entry to the part that applies it, and that
-//! part takes what it may touch as arguments. Each module uses only those below it in this table.
+//! Only this file knows [`StateMachine`]. It passes each entry to the part that applies it, and
+//! that part takes what it may touch as arguments. Each module uses only those below it in this
+//! table.
 //!
 //! | module | job |
 //! | --- | --- |
@@ -317,7 +318,7 @@ impl StateMachine {
         chain.announced(&batch.announced);
         batch.announced.clear();
         let failure = self.runner.take_failure();
-        mirror::after_entry(&mut self.engine_entry(batch), failure, chain)?;
+        mirror::keep_writes(&mut self.engine_entry(batch), failure, chain)?;
         // `control/level_zero.rs` explains why level 0 has no hash chain.
         self.state.applied.chain = if self.state.applied.has(Feature::Levels) { chain.end() } else { [0; 32] };
         batch.state_hashes.push(self.state_hash());
@@ -557,8 +558,8 @@ impl StateMachine {
         kept.unwrap_or_else(unknown)
     }
 
-    /// Lets the next entry have this index, however far ahead it is. This begins a new history, as after
-    /// a restore.
+    /// Lets the next entry have this index, however far ahead it is. This begins a new history, as
+    /// after a restore.
     pub fn continue_at(&mut self, index: Index) {
         assert!(index > self.state.applied.position.index, "indexes never decrease");
         self.state.applied.position.index = Index(index.0 - 1);

@@ -18,8 +18,8 @@ use outboard_wire::level::Feature;
 use outboard_wire::table_change::TablePlan;
 use std::sync::Arc;
 
-/// A plan looks at so many records of timers, so that it is quick. The check before the switch looks
-/// at all.
+/// A plan looks at so many records of timers, so that it is quick. The check before the switch
+/// looks at all.
 const PLANNED_RECORDS_MAX: u32 = 1_000_000;
 
 /// The tables and the matching engine as of one commit, for queries and snapshots.

@@ -20,7 +20,8 @@ pub(crate) struct Replicated {
 }
 
 impl Replicated {
-    /// Loads the control state that belongs to `applied`, unless its format level is above `level_max`.
+    /// Loads the control state that belongs to `applied`, unless its format level is above
+    /// `level_max`.
     pub(super) fn load(
         view: &dyn View,
         applied: AppliedState,

@@ -20,7 +20,8 @@ pub struct SnapshotSource {
 }
 
 impl SnapshotSource {
-    /// The control state and these tables of engines. If there is an `origin`, the first record names it.
+    /// The control state and these tables of engines. If there is an `origin`, the first record
+    /// names it.
     pub(super) fn new(view: &Arc<dyn View>, mut tables: Vec<Range<Table>>, origin: Option<NodeId>) -> SnapshotSource {
         tables.insert(0, Table::control(0)..Table::engine(1, 0));
         let view = view.starting_at(Table::control(0), b"").unwrap_or_else(|| view.clone());

@@ -3,15 +3,13 @@
 #![allow(clippy::unwrap_used, reason = "a test may panic")]
 
 use bytes::Bytes;
+use outboard_node::StartError;
 use outboard_node::stepped::{Now, Settings, SteppedNode};
-use outboard_node::{Durability, StartError};
-use outboard_raft::NodeId;
 use outboard_sim::engines::Engines;
 use outboard_sim::store::SimStore;
 use outboard_store::{Store, View};
-use outboard_wal::{CrashOutcome, MemDisk, Options};
+use outboard_wal::{CrashOutcome, MemDisk};
 use outboard_wire::client::{CommandRequest, Consistency, Owner, Request, RequestBody, Response};
-use outboard_wire::limits::reads::SHORT_READ_FUEL_MAX;
 use std::sync::{Arc, LazyLock};
 
 static ENGINES: LazyLock<Engines> = LazyLock::new(|| Engines::compile().expect("the engines are valid"));
@@ -24,28 +22,7 @@ struct SingleNode {
 
 impl SingleNode {
     fn open(log: &MemDisk, store: &Arc<SimStore>) -> Result<SingleNode, StartError> {
-        let settings = Settings {
-            node: NodeId(1),
-            voters: vec![NodeId(1)],
-            cluster: 7,
-            begun: false,
-            diverged: false,
-            compare_pause: std::time::Duration::MAX,
-            last_loss: 0,
-            election_timeout: outboard_node::ELECTION_TIMEOUT,
-            read_lease: outboard_node::stepped::LeaseSetting::NeverOn,
-            seed: 1,
-            limits: |config| config,
-            wal: Options { segment_bytes: 4096, sync: true },
-            log_keep_bytes: 1 << 20,
-            format_level: outboard_wire::FORMAT_LEVEL,
-            entry_fuel: 16_000_000,
-            durability: Durability::Sync,
-            short_read_fuel: SHORT_READ_FUEL_MAX,
-            sandbox: ENGINES.sandbox.clone(),
-            engine: ENGINES.kv.clone(),
-            components: Vec::new(),
-        };
+        let settings = Settings::new(1, 1, &ENGINES.sandbox, &ENGINES.kv);
         let now = Now { wall_ms: 1_700_000_000_000, mono_us: 0 };
         let node = SteppedNode::open(settings, Box::new(log.clone()), store.clone(), now)?;
         Ok(SingleNode { node, now })

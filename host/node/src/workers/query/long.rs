@@ -244,8 +244,8 @@ impl LongWorker {
             self.reads.sender.metrics.observe_read(received_us, started_us, stopwatch());
             return Ok(());
         }
-        let response = self.reader.read(&published, &query, |querier, at, command| {
-            let outcome = querier.query_while(published.view.clone(), at, command, wanted.clone())?;
+        let response = self.reader.read(&published, &query, |querier, call| {
+            let outcome = querier.query_while(published.view.clone(), call, wanted.clone())?;
             Ok(Some(outcome).filter(|outcome| *outcome != Outcome::Failed(Failure::TimedOut) || wanted()))
         })?;
         self.reader.publish_stats();

@@ -4,7 +4,7 @@ use crate::reply_sender::{ReplySender, accepts_seen};
 use outboard_raft::SplitMix64;
 use outboard_replica::event::Event;
 use outboard_replica::jobs::Query;
-use outboard_sandbox::{Component, Failure, Moment, NodeFault, Outcome, Querier, Sandbox};
+use outboard_sandbox::{Call, Component, Failure, Moment, NodeFault, Outcome, Querier, Sandbox};
 use outboard_state::Halt;
 use outboard_state::command_costs::title;
 use outboard_state::fallback::{is_answered, is_understood};
@@ -92,7 +92,7 @@ impl Reader {
         &mut self,
         published: &Published,
         query: &Query,
-        run: impl Fn(&mut Querier, Moment, Invocation<'_>) -> Result<Option<Outcome>, NodeFault>,
+        run: impl Fn(&mut Querier, Call<'_>) -> Result<Option<Outcome>, NodeFault>,
     ) -> Result<Option<Response>, NodeFault> {
         let Some(component) = &published.component else {
             return Ok(Some(Response::NotDone("this node does not have its engine yet".into())));
@@ -113,14 +113,15 @@ impl Reader {
         let querier = self.querier.insert(querier);
         querier.set_limits(published.limits());
         let mut slices: Vec<&[u8]> = std::mem::take(&mut self.spare);
-        let (at, command) = (moment(published, query, seed), query.command.view().as_slices(&mut slices));
+        let command = query.command.view().as_slices(&mut slices);
+        let call @ Call { at, .. } = Call { at: moment(published, query, seed), command };
         if !query.is_incidental && !published.usage.try_record(component, command, at.time_ms) {
             if self.avoids_disk {
                 return Err(StoreError::NotInMemory.into());
             }
             published.usage.record(component, command, at.time_ms);
         }
-        let mut outcome = run(querier, at, command)?;
+        let mut outcome = run(querier, call)?;
         let mut messages = [Some(querier.take_messages()), None];
         if matches!(outcome, Some(Outcome::Reply(_) | Outcome::Blocked(_))) {
             self.stats.add(querier.stats());
@@ -131,7 +132,7 @@ impl Reader {
         {
             let failure = querier.describe(*failure);
             let mut old = Querier::new(&self.sandbox, component.clone(), *generation).with_limits(published.limits());
-            let instead = run(&mut old, at, command)?;
+            let instead = run(&mut old, call)?;
             if instead.as_ref().is_some_and(is_answered) {
                 self.report_failure(*change, command, &failure);
             }
@@ -145,7 +146,7 @@ impl Reader {
             messages.into_iter().flatten().for_each(|messages| self.sandbox.engine_log().add_read(messages));
         }
         if let (Some(outcome), Some(candidate)) = (&outcome, &published.candidate) {
-            self.try_new_engine(published, candidate, outcome, (at, command), run);
+            self.try_new_engine(published, candidate, outcome, call, run);
         }
         self.spare = emptied(slices);
         if let Some(Outcome::Failed(failure)) = &outcome
@@ -161,17 +162,16 @@ impl Reader {
     /// for example in a loop without end. Returns `None` if the read is long for both.
     pub(super) fn read_watched(&mut self, published: &Published, query: &Query) -> Result<Option<Response>, Halt> {
         let mut slices = Vec::new();
-        let (at, command) = (moment(published, query, self.seed(query)), query.command.view().as_slices(&mut slices));
+        let command = query.command.view().as_slices(&mut slices);
+        let call = Call { at: moment(published, query, self.seed(query)), command };
         let Some((change, component, generation)) = old_engine(published, command) else { return Ok(None) };
         let limit = self.sandbox.limits().query_timeout / WATCHED_READ_TIME_PART;
-        let response = self.read(published, query, |querier, at, command| {
-            querier.query_within(published.view.clone(), at, command, limit)
-        })?;
+        let response = self.read(published, query, |it, call| it.query_within(published.view.clone(), call, limit))?;
         if response.is_some() {
             return Ok(response);
         }
         let mut old = Querier::new(&self.sandbox, component.clone(), *generation).with_limits(published.limits());
-        let answered = old.try_query(published.view.clone(), at, command, SHORT_READ_FUEL_MAX)?;
+        let answered = old.try_query(published.view.clone(), call, SHORT_READ_FUEL_MAX)?;
         let Some(outcome) = answered.filter(is_answered) else {
             return Ok(None);
         };
@@ -191,10 +191,10 @@ impl Reader {
         published: &Published,
         (change, component, generation): &(u64, Arc<Component>, u32),
         outcome: &Outcome,
-        (at, command): (Moment, Invocation<'_>),
-        run: impl Fn(&mut Querier, Moment, Invocation<'_>) -> Result<Option<Outcome>, NodeFault>,
+        call: Call<'_>,
+        run: impl Fn(&mut Querier, Call<'_>) -> Result<Option<Outcome>, NodeFault>,
     ) {
-        let Some(name) = can_read(component, command).then(|| command.name()) else { return };
+        let Some(name) = can_read(component, call.command).then(|| call.command.name()) else { return };
         let new_querier =
             || Querier::new(&self.sandbox, component.clone(), *generation).with_limits(published.limits());
         let candidate = self.candidate.take().filter(|candidate| candidate.change == *change).unwrap_or_else(|| {
@@ -208,13 +208,13 @@ impl Reader {
             return;
         }
         let _running = published.trial.begin(name);
-        let mut tried = run(querier, at, command);
+        let mut tried = run(querier, call);
         if matches!(tried, Ok(None)) {
             // A short read is a long one on the new engine. If it is too long for a command that
             // writes, this counts as a failure.
             *too_slow = Some(name.to_vec());
             let fuel = published.limits().map_or(self.sandbox.limits().apply_fuel, |it| it.short().get(Limit::Fuel));
-            let again = querier.try_query(published.view.clone(), at, command, fuel);
+            let again = querier.try_query(published.view.clone(), call, fuel);
             tried = again.map(|outcome| outcome.or(Some(Outcome::Failed(Failure::OutOfFuel))));
         }
         // A fault of this machine says nothing about the engine.
@@ -222,7 +222,7 @@ impl Reader {
         let comparison = match (outcome, tried) {
             (Outcome::Failed(_), _) | (_, Outcome::Failed(Failure::TimedOut)) => return,
             (_, Outcome::Failed(failure)) => Comparison::Failed(querier.describe(failure)),
-            (_, tried) => match fresh_runs.is_due(name).then(|| run(&mut new_querier(), at, command)) {
+            (_, tried) => match fresh_runs.is_due(name).then(|| run(&mut new_querier(), call)) {
                 Some(Ok(Some(fresh))) if fresh != tried && !matches!(fresh, Outcome::Failed(_)) => {
                     Comparison::ReplyDependsOnMemory
                 }

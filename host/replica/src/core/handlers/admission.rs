@@ -7,7 +7,8 @@ use crate::reply::Replies;
 use outboard_state::admission::{self, NotAdmitted};
 use outboard_wire::entry_limits::Oversize;
 
-/// Checks a transaction, whose size depends on its callers and their limits. A single command passes.
+/// Checks a transaction, whose size depends on its callers and their limits. A single command
+/// passes.
 pub(super) fn admit_transaction(node: &NodeState, write: &WriteCommands) -> Result<(), NotAdmitted> {
     let (WriteCommands::Transaction { commands, watcher, id }, Some(component)) = (write, &node.component) else {
         return Ok(());

@@ -247,15 +247,16 @@ impl Forwarder {
         }
     }
 
-    /// Takes back a read that the leader has confirmed, and leaves to this node because it takes long.
+    /// Takes back a read that the leader has confirmed, and leaves to this node because it takes
+    /// long.
     pub(super) fn take_read(&mut self, ticket: u64, replies: &mut Replies) -> Option<(CommandRequest, RequestContext)> {
         let PendingRequest { body, context } = into_pending(self.forwarded.requests.remove(&ticket)?, replies)?;
         let (RequestBody::Command(command) | RequestBody::IncidentalRead(command)) = body else { return None };
         Some((command, context))
     }
 
-    /// Returns the requests that were sent to a node that no longer leads or is no longer connected, if
-    /// a retry is safe. The other requests wait for their answer or their deadline.
+    /// Returns the requests that were sent to a node that no longer leads or is no longer
+    /// connected, if a retry is safe. The other requests wait for their answer or their deadline.
     #[must_use]
     pub(crate) fn take_stale(&mut self, leader: Option<NodeId>, replies: &mut Replies) -> Vec<PendingRequest> {
         let is_stale = |forwarded: &mut ForwardedRequest| forwarded.retry.always() && Some(forwarded.to) != leader;

@@ -1,7 +1,8 @@
 //! The handlers of requests, one for each class. Each owns the requests that wait for it.
 //!
-//! A handler takes what it needs of the others as arguments, and only one that proposes entries gets
-//! the `Server`. It never calls the router: if requests have to be routed again, it returns them.
+//! A handler takes what it needs of the others as arguments. Only this file, and handlers that
+//! propose entries, get the `Server`. A handler never calls the router: if requests have to be
+//! routed again, it returns them.
 //!
 //! | module | requests |
 //! | --- | --- |
@@ -50,7 +51,7 @@ use outboard_wire::metrics::PendingCounts;
 use reads::Reads;
 use writes::{FORWARDER_PATIENCE_US, LEADER_PATIENCE_US, Writes};
 
-/// The handlers that have state of their own. Its methods are those that concern several of them.
+/// The handlers that have state of their own, and the steps that concern several handlers.
 pub(crate) struct Handlers {
     pub(crate) writes: Writes,
     pub(crate) reads: Reads,
@@ -119,8 +120,8 @@ impl Handlers {
         }
     }
 
-    /// Continues with the first attempts that have let waiting clients go first. Returns the requests
-    /// that need another leader.
+    /// Continues with the first attempts that have let waiting clients go first. Returns the
+    /// requests that need another leader.
     #[must_use]
     pub(crate) fn release_waiters(&mut self, server: &mut Server) -> Vec<PendingRequest> {
         let (mut again, is_leader) = (Vec::new(), server.node.is_leader());
@@ -158,10 +159,11 @@ impl Handlers {
         self.extend(server, FORWARDER_PATIENCE_US, |context| context.reply.client().number() == client);
     }
 
-    /// Lets the requests that were passed on, or wait to be, wait this much longer if `applies` says so.
-    fn extend(&mut self, server: &mut Server, by_us: u64, applies: impl Fn(&RequestContext) -> bool) {
+    /// Lets the requests that were passed on, or wait to be, wait at least `patience_us` from now
+    /// if `applies` says so.
+    fn extend(&mut self, server: &mut Server, patience_us: u64, applies: impl Fn(&RequestContext) -> bool) {
         let all = self.forwarder.forwarded.contexts().chain(server.parked.contexts());
-        all.filter(|context| applies(context)).for_each(|context| context.extend(server.node.now.mono_us + by_us));
+        all.filter(|it| applies(it)).for_each(|it| it.extend(server.node.now.mono_us + patience_us));
     }
 
     /// The connection to this peer was lost. The router then retries what may be sent again.
@@ -170,7 +172,8 @@ impl Handlers {
         self.waiters.on_peer_lost(peer, node.now.mono_us, replies);
     }
 
-    /// Answers all requests whose deadline has passed. `is_pulse` is set once a second.
+    /// Extends the deadlines of clients that wait for a long write, and answers all requests whose
+    /// deadline has passed. `is_pulse` is set once a second.
     pub(crate) fn on_tick(&mut self, server: &mut Server, is_pulse: bool, out: &mut Vec<Action>) {
         if let Some(awaits_long_write) = self.writes.on_tick(&server.node, is_pulse, &mut server.replies, out) {
             self.extend(server, LEADER_PATIENCE_US, awaits_long_write);

@@ -23,7 +23,7 @@ impl UncheckedPositions {
     }
 
     /// Passes a request to the changes worker, once it is known whether its index is in the log.
-    /// `id` is an unused one.
+    /// `id` is a new read id.
     pub(crate) fn check(
         &mut self,
         raft: &mut Raft,

@@ -220,7 +220,8 @@ impl Reads {
         self.queue.take(id).into_iter().for_each(|query| replies.push(query.reply, Response::NotDone(why.into())));
     }
 
-    /// The log's time was stepped back to this time. The waiting reads will see writes from after that.
+    /// The log's time was stepped back to this time. The waiting reads will see writes from after
+    /// that.
     pub(crate) fn on_time_step(&mut self, time_ms: u64) {
         self.queue.limit_times(time_ms);
     }

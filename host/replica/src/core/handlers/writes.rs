@@ -106,8 +106,8 @@ impl Writes {
             || self.users_changed > node.raft.applied()
     }
 
-    /// Makes a native client the caller of a write, if an engine needs that. A dry run has the caller
-    /// too, and it counts for the size of a transaction.
+    /// Makes a native client the caller of a write, if an engine needs that. A dry run has the
+    /// caller too, and it counts for the size of a transaction.
     pub(super) fn name_caller(&mut self, node: &NodeState, commands: &mut WriteCommands, context: &RequestContext) {
         name_client(commands.all_mut(), &context.owner, self.next_engines.logs_callers(node, &[]));
     }
@@ -326,8 +326,8 @@ impl Writes {
     }
 
     /// Extends the time of the clients that wait for a long write, and ends that of the others.
-    /// `tells_peers` is set once a second. Returns which requests in other queues get
-    /// [`LEADER_PATIENCE_US`] too, if any do.
+    /// `tells_peers` is set once a second. The returned predicate selects the requests in other
+    /// queues whose time has to be extended too.
     #[must_use]
     pub(super) fn on_tick(
         &mut self,

@@ -6,7 +6,7 @@ pub mod component_builder;
 use outboard_wire::invocation::Invocation;
 use std::sync::Arc;
 
-use outboard_sandbox::{Component, Limits, Moment, Outcome, Sandbox};
+use outboard_sandbox::{Call, Component, Limits, Moment, Outcome, Sandbox};
 use outboard_store::{MemoryStore, Store, Transaction};
 
 /// Limits that tests can reach quickly.
@@ -30,9 +30,9 @@ pub fn words(line: &str) -> Vec<&[u8]> {
     line.split(' ').map(str::as_bytes).collect()
 }
 
-/// Such a line as a command in the default context.
-pub fn plain(line: &str) -> Invocation<'_> {
-    Invocation::plain(words(line).leak())
+/// Such a line as a command in the default context, at the first index.
+pub fn call(line: &str) -> Call<'_> {
+    Call { at: at(1), command: Invocation::plain(words(line).leak()) }
 }
 
 /// A transaction on empty tables in memory.

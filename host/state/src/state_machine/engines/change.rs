@@ -43,7 +43,7 @@ pub(crate) fn remove(entry: &mut EngineEntry<'_>, digest: &Digest) -> Answer {
 /// Switches to another engine if all conditions are met when the entry is applied, or begins to
 /// convert the tables for it.
 pub(crate) fn upgrade(entry: &mut EngineEntry<'_>, upgrade: &Upgrade) -> Answer {
-    // Otherwise the sender repeats the request until the cluster can switch.
+    // If the tables are not ready, the sender repeats the request until the cluster can switch.
     let (to, UpgradeStep::Switch) = entry.state.control.plan_upgrade(upgrade)? else { return begin(entry, upgrade) };
     let began_us = (entry.engines.stopwatch)();
     let change = match entry.state.change().filter(|change| change.switched.is_none()) {

@@ -18,7 +18,7 @@ use outboard_wire::command::{Command, EngineRecord, TimestampedCommand};
 use outboard_wire::engine_change::{ChangeSide, EngineChange};
 use std::sync::Arc;
 
-/// The engines that are in use. Only this folder knows that there can be two.
+/// The engines that are in use.
 pub(crate) struct Engines {
     components: ComponentStore,
     store: Arc<dyn Store>,

@@ -15,7 +15,7 @@ use outboard_wire::level::Feature;
 
 /// Hashes and keeps the writes of the entry, and mirrors them. `failure` says how the new engine
 /// has failed, if the old one has run the entry in its place.
-pub(crate) fn after_entry(entry: &mut EngineEntry<'_>, failure: Option<String>, chain: &mut Chain) -> Result<(), Halt> {
+pub(crate) fn keep_writes(entry: &mut EngineEntry<'_>, failure: Option<String>, chain: &mut Chain) -> Result<(), Halt> {
     if let Some(reason) = failure {
         tracing::warn!(reason, "the new engine failed; returning to the old one");
         let change = entry.state.change().cloned().expect("a change is in progress");
@@ -72,8 +72,8 @@ fn keep_and_mirror(entry: &mut EngineEntry<'_>, chain: &mut Chain) -> Result<(),
     Ok(())
 }
 
-/// The entry has stored a record of a later layout, which an engine reports when it first needs one.
-/// Until then, an engine that does not know the layout can take over the tables.
+/// The entry has stored a record of a later layout, which an engine reports when it first needs
+/// one. Until then, an engine that does not know the layout can take over the tables.
 fn on_later_layout(entry: &mut EngineEntry<'_>, layout: Layout) -> Result<(), Halt> {
     let (at, state) = (entry.at, &mut *entry.state);
     let active = state.applied.active.as_mut().expect("an engine has reported the layout");

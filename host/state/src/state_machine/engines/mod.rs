@@ -17,7 +17,7 @@
 //! | module | job |
 //! | --- | --- |
 //! | `running` | runs commands on the active engine, and on the old one if that fails |
-//! | `mirror`, `copy` | what follows from each entry during a change; converts the existing records |
+//! | `mirror`, `copy` | keeps and mirrors the writes of each entry; converts the existing records |
 //! | `change` | the entries that begin a change, switch, and end it |
 //! | `checks`, `tables` | what the next step would lose; compares the described tables |
 //! | `entry` | the steps that these entries share |

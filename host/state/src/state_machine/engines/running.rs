@@ -19,7 +19,7 @@ use std::sync::Arc;
 /// needs less than this fraction of the fuel. Otherwise the write may just be long.
 const EASY_FUEL_PART: u64 = 16;
 
-/// Runs commands, and records what this node learns from that. None of it is replicated.
+/// Runs commands, and records their costs and their use on this node.
 #[derive(Default)]
 pub(crate) struct Runner {
     pub(crate) costs: Arc<CommandCosts>,
@@ -31,7 +31,7 @@ pub(crate) struct Runner {
 
 impl Runner {
     /// How the new engine has failed in the current entry, if it has. The cluster must then return
-    /// to the old one: see `mirror::after_entry`.
+    /// to the old one: see `mirror::keep_writes`.
     pub(crate) fn take_failure(&mut self) -> Option<String> {
         self.failure.take()
     }

@@ -61,7 +61,8 @@ impl Standby {
         &self.component
     }
 
-    /// The conversion into the tables of the standby engine, unless both engines use the same tables.
+    /// The conversion into the tables of the standby engine, unless both engines use the same
+    /// tables.
     pub(super) fn forward(&mut self) -> Option<&mut Direction> {
         self.forward.as_mut()
     }

@@ -100,7 +100,7 @@ impl WriteTrial {
         let running = self.results.begin(first_name(calls));
         let limits = state.limits();
         let new_applier = || Applier::new(&self.sandbox, component.clone(), generation).with_limits(limits);
-        // A fault of this machine says nothing about the engine, here and below. The entry itself meets it.
+        // A fault of this machine says nothing about the engine, so it only ends this trial.
         let remembered = triggers::remembered(&component, generation, txn).ok()?;
         let is_current = |instance: &TrialInstance| instance.change == id && instance.remembered == remembered;
         let mut instance = self.instance.take().filter(is_current).unwrap_or_else(|| {

@@ -1,16 +1,15 @@
 //! A cluster of three nodes that run step by step in one thread.
 
 use bytes::Bytes;
+use outboard_node::ELECTION_TIMEOUT;
 use outboard_node::stepped::{LeaseSetting, Now, Settings, SteppedNode, Waiting, record};
-use outboard_node::{Durability, ELECTION_TIMEOUT};
-use outboard_raft::{Config, NodeId, RoleKind, SnapshotMeta, SnapshotRequest};
+use outboard_raft::{NodeId, RoleKind, SnapshotMeta, SnapshotRequest};
 use outboard_sandbox::{Component, Sandbox};
 use outboard_store::{Batch, MemoryStore, Store, Table};
-use outboard_wal::{MemDisk, Options};
+use outboard_wal::MemDisk;
 use outboard_wire::client::{
     AdminRequest, CommandRequest, Consistency, Owner, Request, RequestBody, RequestId, Response, UpdateRequest,
 };
-use outboard_wire::limits::reads::SHORT_READ_FUEL_MAX;
 use outboard_wire::peer::PeerMessage;
 use outboard_wire::status::Divergence;
 use outboard_wire::succession::SuccessionMessage;
@@ -396,31 +395,8 @@ impl SteppedCluster {
 }
 
 pub(crate) fn settings(id: u64, sandbox: &Sandbox, engine: &Arc<Component>) -> Settings {
-    fn same(config: Config) -> Config {
-        config
-    }
-    Settings {
-        node: NodeId(id),
-        voters: (1..=3).map(NodeId).collect(),
-        cluster: 7,
-        begun: false,
-        diverged: false,
-        compare_pause: COMPARE_PAUSE,
-        last_loss: 0,
-        election_timeout: ELECTION_TIMEOUT,
-        read_lease: LeaseSetting::NeverOn,
-        seed: id,
-        limits: same,
-        wal: Options { segment_bytes: 4 << 10, sync: true },
-        log_keep_bytes: LOG_KEEP_BYTES,
-        format_level: outboard_wire::FORMAT_LEVEL,
-        entry_fuel: 800_000_000,
-        durability: Durability::Sync,
-        short_read_fuel: SHORT_READ_FUEL_MAX,
-        sandbox: sandbox.clone(),
-        engine: engine.clone(),
-        components: Vec::new(),
-    }
+    let settings = Settings::new(id, 3, sandbox, engine);
+    Settings { compare_pause: COMPARE_PAUSE, log_keep_bytes: LOG_KEEP_BYTES, entry_fuel: 800_000_000, ..settings }
 }
 
 pub(crate) fn ok() -> Response {
