@@ -122,7 +122,7 @@ impl Settings {
             diverged: false,
             compare_pause: Duration::MAX,
             last_loss: 0,
-            election_timeout: crate::ELECTION_TIMEOUT,
+            election_timeout: outboard_replica::settings::ELECTION_TIMEOUT,
             read_lease: LeaseSetting::NeverOn,
             seed: node,
             limits: |config| config,

@@ -26,7 +26,7 @@ use crate::host::Tables;
 use crate::instance::Instance;
 use crate::level_zero;
 use crate::limits::{Limits, REUSED_BYTES_MAX, VALUE_BYTES_MAX, WARM_FUEL_MAX, WARM_FUEL_PART, WARM_MEMORY_BYTES_MAX};
-use crate::outcome::{CallError, Done, Failure, Moment, NodeFault, Outcome, Part, TransactionOutcome};
+use crate::outcome::{Call, CallError, Done, Failure, Moment, NodeFault, Outcome, Part, TransactionOutcome};
 use crate::sandbox::Sandbox;
 use crate::spares::{Spare, Spares};
 use bytes::Bytes;
@@ -68,15 +68,6 @@ pub struct Applier {
     reported: Option<Vec<Change>>,
     /// More about the last failure: the message of the engine's panic, or why it could not open.
     detail: Option<String>,
-}
-
-/// A command, and the moment at which it runs.
-#[derive(Copy, Clone, Debug)]
-pub struct Call<'a> {
-    /// Index, timestamp and random seed for the engine.
-    pub at: Moment,
-    /// The command.
-    pub command: Invocation<'a>,
 }
 
 impl Applier {

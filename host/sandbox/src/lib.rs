@@ -66,7 +66,7 @@ mod table_map;
 mod watch;
 
 pub use admit::AdmissionError;
-pub use applier::{Applier, Call};
+pub use applier::Applier;
 pub use compile::{Offer, run_as_compiler};
 pub use component::{Component, Digest, Fate};
 pub use container::Container;
@@ -81,7 +81,7 @@ pub use limits::{
     THREAD_STACK_BYTES_MIN, VALUE_BYTES_MAX,
 };
 pub use outboard_wire::manifest::{CommandSpec, KeyPositions, Manifest};
-pub use outcome::{Done, Failure, Moment, NodeFault, Outcome, Part, TransactionOutcome};
+pub use outcome::{Call, Done, Failure, Moment, NodeFault, Outcome, Part, TransactionOutcome};
 pub use querier::{Querier, processor_time};
 pub use sandbox::{Sandbox, SandboxError};
 pub use subscribers::{OtherLists, SubscriberList, count_receivers};

@@ -4,6 +4,7 @@
 use crate::effects::Effects;
 use bytes::Bytes;
 use outboard_store::StoreError;
+use outboard_wire::invocation::Invocation;
 use outboard_wire::waiting::Blocked;
 
 /// The context of a command in the replicated log.
@@ -15,6 +16,15 @@ pub struct Moment {
     pub time_ms: u64,
     /// Random seed derived from the index. It is the same on every node.
     pub seed: u64,
+}
+
+/// A command, and the moment at which it runs.
+#[derive(Copy, Clone, Debug)]
+pub struct Call<'a> {
+    /// Index, timestamp and random seed for the engine.
+    pub at: Moment,
+    /// The command.
+    pub command: Invocation<'a>,
 }
 
 /// The outcome of a command.

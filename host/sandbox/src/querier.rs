@@ -20,13 +20,12 @@ use outboard_wire::entry_limits::EntryLimits;
 use outboard_wire::key_stats::KeyStats;
 use rustix::time::{ClockId, clock_gettime};
 
-use crate::applier::Call;
 use crate::component::Component;
 use crate::engine_log::{Messages, failure_line};
 use crate::host::Tables;
 use crate::instance::Instance;
 use crate::limits::{Limits, WARM_MEMORY_BYTES_MAX};
-use crate::outcome::{CallError, Failure, NodeFault, Outcome};
+use crate::outcome::{Call, CallError, Failure, NodeFault, Outcome};
 use crate::sandbox::Sandbox;
 use crate::watch::ContinueCheck;
 
