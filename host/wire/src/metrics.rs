@@ -49,7 +49,8 @@ impl Histogram {
         self.sum_us.fetch_add(duration_us.saturating_mul(count), Ordering::Relaxed);
     }
 
-    fn add(&self, durations: &Durations) {
+    /// Adds durations that one thread has collected, which is cheaper than adding each.
+    pub fn add(&self, durations: &Durations) {
         for (total, count) in self.counts.iter().zip(durations.counts).filter(|(_, count)| *count > 0) {
             total.fetch_add(count, Ordering::Relaxed);
         }
@@ -75,7 +76,8 @@ pub struct Durations {
 }
 
 impl Durations {
-    fn observe_us(&mut self, duration_us: u64) {
+    /// Adds a duration in microseconds.
+    pub fn observe_us(&mut self, duration_us: u64) {
         self.counts[range_of(duration_us)] += 1;
         self.sum_us += duration_us;
     }

@@ -136,7 +136,7 @@ impl Core {
                 handlers.reads.await_read_index(node, timeout_ms, reply, &mut server.replies)
             }
             Event::Persisted(id) => {
-                server.write_times.on_persisted(id, now);
+                server.write_times.on_persisted(id, now, &node.metrics);
                 node.raft.on_persisted(id);
             }
             Event::LogRead(answer) => node.raft.on_log_read(answer),
@@ -209,6 +209,7 @@ impl Core {
         if !self.server.node.lifecycle.has_ended() {
             self.advance(out);
         }
+        self.server.write_times.publish(&self.server.node.metrics);
         if !self.server.replies.is_empty() {
             // The owner carries out nothing after the end.
             let end = out.iter().position(|action| matches!(action, Action::Owner(OwnerAction::End(_))));
@@ -278,7 +279,7 @@ impl Core {
             out.push(Action::Log(AppendJob::Persist(persist)));
         }
         if !ready.apply.is_empty() {
-            let mut replies = Vec::new();
+            let mut replies = Vec::with_capacity(ready.apply.len().min(server.proposals.len()));
             for entry in &ready.apply {
                 duties.log.on_committed(entry.bytes());
                 handlers.writes.on_committed(entry);

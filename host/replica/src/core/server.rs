@@ -26,8 +26,7 @@ impl Server {
     pub(super) fn new(node: NodeState, machine: &StateMachine, epoch: u64) -> Server {
         // An older copy of a data directory repeats its epochs, but not at the same time.
         let pipelines = Pipelines::new([node.raft.id().0, epoch, node.now.wall_ms]);
-        let (parked, write_times) =
-            (Parked::new(pipelines, machine.awaited_replies()), WriteTimes::new(node.metrics.clone()));
+        let (parked, write_times) = (Parked::new(pipelines, machine.awaited_replies()), WriteTimes::default());
         Server { node, replies: Replies::default(), parked, proposals: Proposals::default(), write_times }
     }
 

@@ -4,19 +4,27 @@
 use crate::event::Now;
 use crate::reply::ReplyHandle;
 use outboard_raft::{Index, PersistId, Position};
-use outboard_wire::metrics::Metrics;
+use outboard_wire::metrics::{Durations, Metrics};
 use std::collections::VecDeque;
-use std::sync::Arc;
 
 /// The writes that are under way.
+#[derive(Default)]
 pub(crate) struct WriteTimes {
-    metrics: Arc<Metrics>,
     /// Requests whose entries this leader has appended and that are not committed yet.
     proposed: VecDeque<Proposed>,
     /// Batches that this leader has passed to the log: the id, the time, and the number of entries.
     persisting: VecDeque<(PersistId, u64, usize)>,
     /// Committed requests that are not applied yet.
     committed: VecDeque<Committed>,
+    unpublished: StageDurations,
+}
+
+#[derive(Default)]
+struct StageDurations {
+    queue: Durations,
+    commit: Durations,
+    apply: Durations,
+    whole: Durations,
 }
 
 struct Proposed {
@@ -32,8 +40,15 @@ struct Committed {
 }
 
 impl WriteTimes {
-    pub(super) fn new(metrics: Arc<Metrics>) -> WriteTimes {
-        WriteTimes { metrics, proposed: VecDeque::new(), persisting: VecDeque::new(), committed: VecDeque::new() }
+    /// Adds the durations since the last call to the metrics, whose atomic counters are too slow to
+    /// update for each write.
+    pub(super) fn publish(&mut self, metrics: &Metrics) {
+        let StageDurations { queue, commit, apply, whole } = &mut self.unpublished;
+        let Metrics { write_queue, write_commit, write_apply, writes, .. } = metrics;
+        let stages = [(write_queue, queue), (write_commit, commit), (write_apply, apply), (writes, whole)];
+        for (histogram, durations) in stages.into_iter().filter(|(_, durations)| durations.count() > 0) {
+            histogram.add(&std::mem::take(durations));
+        }
     }
 
     /// The request that `reply` belongs to was appended to the log.
@@ -43,7 +58,7 @@ impl WriteTimes {
         }
         // A new leader has overwritten these entries.
         while self.proposed.pop_back_if(|last| last.position.index >= position.index).is_some() {}
-        self.metrics.write_queue.observe_us(now.mono_us.saturating_sub(received_us));
+        self.unpublished.queue.observe_us(now.mono_us.saturating_sub(received_us));
         self.proposed.push_back(Proposed { position, received_us, proposed_us: now.mono_us });
     }
 
@@ -54,16 +69,16 @@ impl WriteTimes {
         }
     }
 
-    pub(super) fn on_persisted(&mut self, id: PersistId, now: Now) {
+    pub(super) fn on_persisted(&mut self, id: PersistId, now: Now, metrics: &Metrics) {
         while let Some((_, since_us, entries)) = self.persisting.pop_front_if(|(batch, ..)| *batch <= id) {
-            self.metrics.write_log.observe_many_us(now.mono_us.saturating_sub(since_us), entries as u64);
+            metrics.write_log.observe_many_us(now.mono_us.saturating_sub(since_us), entries as u64);
         }
     }
 
     pub(super) fn on_committed(&mut self, position: Position, now: Now) {
         while let Some(front) = self.proposed.pop_front_if(|front| front.position.index <= position.index) {
             if front.position == position {
-                self.metrics.write_commit.observe_us(now.mono_us.saturating_sub(front.proposed_us));
+                self.unpublished.commit.observe_us(now.mono_us.saturating_sub(front.proposed_us));
                 let Proposed { received_us, .. } = front;
                 self.committed.push_back(Committed { index: position.index, received_us, committed_us: now.mono_us });
             }
@@ -72,8 +87,8 @@ impl WriteTimes {
 
     pub(super) fn on_applied(&mut self, applied: Index, now: Now) {
         while let Some(write) = self.committed.pop_front_if(|write| write.index <= applied) {
-            self.metrics.write_apply.observe_us(now.mono_us.saturating_sub(write.committed_us));
-            self.metrics.writes.observe_us(now.mono_us.saturating_sub(write.received_us));
+            self.unpublished.apply.observe_us(now.mono_us.saturating_sub(write.committed_us));
+            self.unpublished.whole.observe_us(now.mono_us.saturating_sub(write.received_us));
         }
     }
 }
@@ -92,13 +107,14 @@ mod tests {
 
     #[test]
     fn the_stages_of_a_write_add_up_to_the_whole() {
-        let mut times = WriteTimes::new(Arc::default());
+        let (mut times, metrics) = (WriteTimes::default(), Metrics::default());
         times.on_proposed(Position::new(1, 1), 100, &client(), at(150));
         times.on_persisting(PersistId(1), 1, at(150));
-        times.on_persisted(PersistId(1), at(1_000));
+        times.on_persisted(PersistId(1), at(1_000), &metrics);
+        times.publish(&metrics);
         times.on_committed(Position::new(1, 1), at(2_000));
         times.on_applied(Index(1), at(2_600));
-        let metrics = &times.metrics;
+        times.publish(&metrics);
         let sums = [&metrics.write_queue, &metrics.write_commit, &metrics.write_apply, &metrics.writes];
         assert_eq!(sums.map(|histogram| histogram.read().sum_us), [50, 1_850, 600, 2_500]);
         assert_eq!(metrics.write_log.read().sum_us, 850);
@@ -106,11 +122,12 @@ mod tests {
 
     #[test]
     fn an_entry_that_a_new_leader_overwrites_is_not_measured() {
-        let mut times = WriteTimes::new(Arc::default());
+        let (mut times, metrics) = (WriteTimes::default(), Metrics::default());
         times.on_proposed(Position::new(5, 1), 0, &client(), at(0));
         times.on_committed(Position::new(5, 2), at(9));
         times.on_applied(Index(5), at(9));
-        assert_eq!(times.metrics.writes.read().count(), 0);
+        times.publish(&metrics);
+        assert_eq!([metrics.write_queue, metrics.writes].map(|histogram| histogram.read().count()), [1, 0]);
         assert!(times.proposed.is_empty() && times.committed.is_empty());
     }
 }
