@@ -125,6 +125,11 @@ impl ApplyWorker {
 
     pub(crate) fn on_job(&mut self, job: ApplyInput) -> Result<(), Halt> {
         match job {
+            // No handle waits without an entry, so an idle worker takes both lists without a copy.
+            ApplyInput::Job(ApplyJob::Entries { entries, replies }) if self.queue.is_empty() => {
+                debug_assert!(self.waiting.is_empty(), "a handle waits only for an entry in the queue");
+                (self.queue, self.waiting) = (entries.into(), replies.into());
+            }
             ApplyInput::Job(ApplyJob::Entries { entries, replies }) => {
                 self.queue.extend(entries);
                 self.waiting.extend(replies);

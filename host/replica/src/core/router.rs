@@ -170,12 +170,10 @@ impl Router<'_> {
                     parked.queue_until_leader(request, replies);
                 }
             }
-            (RequestBody::Command(command), Leader::Here) => {
-                // The command may have to let waiting clients go first.
-                if let Some((command, context)) = waiters.hold(command, context) {
-                    handlers.process_command(server, command, context);
-                }
+            (RequestBody::Command(command), Leader::Here) if waiters.must_hold(&command) => {
+                waiters.hold(command, context)
             }
+            (RequestBody::Command(command), Leader::Here) => handlers.process_command(server, command, context),
             (RequestBody::Transaction(request), Leader::Here) => handlers.process_transaction(server, request, context),
             (RequestBody::Update(update), Leader::Here) => updates::process_update(server, update, context),
             (RequestBody::Admin(request), Leader::Here) => {

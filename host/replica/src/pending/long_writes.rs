@@ -152,9 +152,6 @@ impl LongWrites {
         last: Index,
         now_us: u64,
     ) -> Option<Write> {
-        if self.is_idle() && write.length != Length::Long {
-            return Some(write);
-        }
         let (client, bytes) = (write.context.reply.client(), write.commands.argument_bytes());
         let id = write.commands.id().map(|id| (id.session, id.sequence));
         let original = id.and_then(|id| self.by_id.get(&id));

@@ -342,15 +342,16 @@ impl Waiters {
         self.queues.range((key, None)..=(key, Some(u64::MAX))).any(|(_, queue)| queue.turns > 0)
     }
 
-    /// Keeps a command if it is a first attempt and other clients wait. Returns any other one.
-    pub(crate) fn hold(&mut self, command: CommandRequest, request: RequestContext) -> Option<Newcomer> {
+    /// Whether a command is a first attempt, and other clients wait who may have to go first.
+    pub(crate) fn must_hold(&self, command: &CommandRequest) -> bool {
         let context = command.command().context();
-        if !context.may_wait || context.has_waited || self.by_id.is_empty() {
-            return Some((command, request));
-        }
+        context.may_wait && !context.has_waited && !self.by_id.is_empty()
+    }
+
+    /// Keeps a first attempt until [`Waiters::take_newcomers`] returns it.
+    pub(crate) fn hold(&mut self, command: CommandRequest, request: RequestContext) {
         self.arrived.push((command, request));
         self.held += 1;
-        None
     }
 
     /// Returns the first attempts that need not be held back any longer.

@@ -63,19 +63,10 @@ impl WriteQueue {
         self.bytes
     }
 
-    /// Returns the write if it may be proposed now, and queues it otherwise.
-    pub(crate) fn enter(&mut self, write: Write, now_us: u64) -> Option<Write> {
-        let fuel = write.fuel();
-        let may_pass = fuel <= CHEAP_FUEL_MAX || self.waiting.is_empty() && self.has_room(fuel);
-        if may_pass && self.clients.is_empty() {
-            return Some(write);
-        }
-        let client = write.context.reply.client();
-        if may_pass && !self.clients.contains_key(&client) {
-            return Some(write);
-        }
-        self.push(write, now_us);
-        None
+    /// Whether a new write may be proposed now. Any other write has to be queued.
+    pub(crate) fn lets_pass(&self, write: &Write) -> bool {
+        let fits = write.fuel() <= CHEAP_FUEL_MAX || self.waiting.is_empty() && self.has_room(write.fuel());
+        fits && !self.clients.contains_key(&write.context.reply.client())
     }
 
     /// Queues a write.

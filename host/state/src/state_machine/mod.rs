@@ -457,6 +457,7 @@ impl StateMachine {
     }
 
     /// Applies the write of a client, if its session and its pipeline let it run now.
+    #[inline(never)] // Its code stays together, apart from that of the rare entries.
     fn write(
         &mut self,
         at: Moment,

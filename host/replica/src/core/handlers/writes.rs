@@ -126,9 +126,9 @@ impl Writes {
             server.parked.await_reply(commands.id(), &mut context);
         }
         let write = Write::new(commands, context, &self.command_costs);
-        if is_held {
+        if is_held || !self.queue.lets_pass(&write) {
             self.queue.push(write, server.node.now.mono_us);
-        } else if let Some(write) = self.queue.enter(write, server.node.now.mono_us) {
+        } else {
             self.dispatch(server, waiters, write);
         }
     }
@@ -195,6 +195,9 @@ impl Writes {
         }
         if let Err(refusal) = self.review_users(&server.node, &mut write.commands) {
             return refuse(&server.node, refusal, || "EXEC".to_owned(), write.context, &mut server.replies);
+        }
+        if self.long.is_idle() && write.length != Length::Long {
+            return self.propose_write(server, waiters, write);
         }
         let (last, now_us) = (server.node.raft.last().index, server.node.now.mono_us);
         let (client, bytes_before) = (write.context.reply.client(), self.long.bytes());

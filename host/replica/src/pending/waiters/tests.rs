@@ -167,7 +167,7 @@ fn a_first_attempt_is_held_back_while_others_have_turns_but_not_for_long() {
         let arguments = context.attach(vec!["BLPOP".into(), "other".into(), "q".into(), "0".into()]);
         let command = CommandRequest { arguments, consistency: Consistency::Linearizable, id: None };
         let request = bench.request(0);
-        bench.waiters.hold(command, request).is_none()
+        bench.waiters.must_hold(&command).then(|| bench.waiters.hold(command, request)).is_some()
     };
     assert!(!is_kept(&mut bench, first), "nobody waits");
     (1..=2).for_each(|place| bench.wait(place, place, &[key]));

@@ -14,6 +14,12 @@ fn write(client: u64, ticket: u64, fuel: u64) -> Write {
     Write { commands: WriteCommands::from(command), context, estimate: Some(fuel), length: Length::Unknown }
 }
 
+#[track_caller]
+fn must_wait(queue: &mut WriteQueue, write: Write, now_us: u64) {
+    assert!(!queue.lets_pass(&write));
+    queue.push(write, now_us);
+}
+
 /// Removes the writes that may be proposed now, and returns their tickets.
 fn released(queue: &mut WriteQueue) -> Vec<u64> {
     std::iter::from_fn(|| queue.next(&CommandCosts::default())).map(|write| write.context.reply.ticket()).collect()
@@ -22,16 +28,16 @@ fn released(queue: &mut WriteQueue) -> Vec<u64> {
 #[test]
 fn cheap_writes_overtake_expensive_ones_which_are_proposed_one_at_a_time() {
     let mut queue = WriteQueue::default();
-    let first = queue.enter(write(1, 1, ENTRY_FUEL_MAX), 0).expect("the queue is empty");
-    queue.on_proposed(Index(7), first.fuel());
+    assert!(queue.lets_pass(&write(1, 1, ENTRY_FUEL_MAX)), "the queue is empty");
+    queue.on_proposed(Index(7), ENTRY_FUEL_MAX);
     for client in 2..=50 {
-        assert!(queue.enter(write(client, client, ENTRY_FUEL_MAX), 0).is_none());
+        must_wait(&mut queue, write(client, client, ENTRY_FUEL_MAX), 0);
     }
     assert!(
-        queue.enter(write(99, 99, CHEAP_FUEL_MAX), 0).is_some(),
+        queue.lets_pass(&write(99, 99, CHEAP_FUEL_MAX)),
         "a cheap write is never queued behind those of other clients"
     );
-    assert!(queue.enter(write(98, 98, 2 * CHEAP_FUEL_MAX), 0).is_none());
+    must_wait(&mut queue, write(98, 98, 2 * CHEAP_FUEL_MAX), 0);
     assert_eq!(released(&mut queue), [], "the first write is not applied yet");
     queue.on_applied(Index(7));
     assert_eq!(
@@ -54,7 +60,7 @@ fn writes_with_a_new_command_wait_only_until_the_first_one_has_shown_that_it_is_
         let commands =
             WriteCommands::from(CommandRequest { arguments, consistency: Consistency::Linearizable, id: None });
         let write = Write { estimate: commands.estimate(&costs), commands, ..write(client, client, 0) };
-        assert!(queue.enter(write, 0).is_none());
+        must_wait(&mut queue, write, 0);
     }
     assert!(queue.next(&costs).is_none());
     costs.record(Invocation::plain(&[b"SET"]), 1_000);
@@ -75,7 +81,7 @@ fn order_of(commands: &[(u64, &'static str)], costs: &CommandCosts) -> Vec<u64> 
         let commands =
             WriteCommands::from(CommandRequest { arguments, consistency: Consistency::Linearizable, id: None });
         let write = Write { estimate: commands.estimate(costs), commands, ..write(*client, ticket, 0) };
-        assert!(queue.enter(write, ticket).is_none());
+        must_wait(&mut queue, write, ticket);
     }
     let apply_next = || {
         queue.on_applied(Index(1));
@@ -109,11 +115,11 @@ fn the_writes_of_one_client_keep_their_order() {
     let mut queue = WriteQueue::default();
     queue.on_proposed(Index(1), ENTRY_FUEL_MAX);
     for (ticket, fuel) in [(1, ENTRY_FUEL_MAX), (2, 1), (3, 1), (4, 2 * CHEAP_FUEL_MAX), (5, 1)] {
-        assert!(queue.enter(write(1, ticket, fuel), ticket).is_none(), "an earlier write of this client waits");
+        must_wait(&mut queue, write(1, ticket, fuel), ticket);
     }
     queue.on_applied(Index(1));
     assert_eq!(released(&mut queue), [1, 2, 3, 4, 5]);
-    assert!(queue.enter(write(1, 6, 1), 6).is_some(), "the client has no queued writes");
+    assert!(queue.lets_pass(&write(1, 6, 1)), "the client has no queued writes");
 }
 
 #[test]
@@ -132,10 +138,10 @@ fn writes_that_come_back_go_before_the_later_ones_of_their_client() {
 fn writes_that_wait_end_with_their_time_or_when_this_node_does_not_lead_any_more() {
     let mut queue = WriteQueue::default();
     queue.on_proposed(Index(1), ENTRY_FUEL_MAX);
-    (1..=3).for_each(|client| assert!(queue.enter(write(client, client, ENTRY_FUEL_MAX), 0).is_none()));
+    (1..=3).for_each(|client| must_wait(&mut queue, write(client, client, ENTRY_FUEL_MAX), 0));
     assert!(queue.take_late(900).is_empty());
     assert_eq!(queue.take_late(1_000).len(), 3);
-    assert!(queue.enter(write(4, 4, ENTRY_FUEL_MAX), 0).is_none());
+    must_wait(&mut queue, write(4, 4, ENTRY_FUEL_MAX), 0);
     assert_eq!(queue.drain().map(|request| request.context.reply.ticket()).collect::<Vec<_>>(), [4]);
-    assert!(queue.enter(write(5, 5, ENTRY_FUEL_MAX), 0).is_some(), "entries of the old term no longer count");
+    assert!(queue.lets_pass(&write(5, 5, ENTRY_FUEL_MAX)), "entries of the old term no longer count");
 }

@@ -86,6 +86,7 @@ impl Runner {
 
     /// Returns the outcome on the old engine, if the cluster can return to it and the failure of
     /// the command at this place is the fault of the new one.
+    #[cold]
     fn run_on_old_engine(
         &mut self,
         engines: &mut Engines,
