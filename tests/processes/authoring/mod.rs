@@ -1,5 +1,6 @@
 //! `engine new`, `build` and `dev`, as an author uses them, far from the checkout.
 
+mod modules;
 mod speed;
 
 use crate::OUTBOARD;
@@ -199,8 +200,16 @@ fn a_project_that_extends_kv_passes_its_script_and_is_told_about_undeclared_tabl
 
 /// Optimizing and compiling all of `redis` would take minutes, so this runs natively.
 #[test]
-fn a_project_that_extends_redis_passes_its_script() {
+fn a_project_that_extends_redis_passes_its_script_with_added_modules() {
     let project = Project::reusing_builds("rate-limiter", &["--extends", "redis"]);
+    let (new, old) = (Project::new("time-series", &["--module"]), Project::old_module("pages"));
+    let add = ["engine", "add", "--git", &new.commit(), "--tag", "v1", "-o", "json"];
+    assert_eq!(project.run(&add).ok().document()["name"], "time-series");
+    assert_eq!(project.run(&add).ok().document()["changed"], serde_json::json!([]));
+    assert!(!read(project.folder.join("Cargo.toml")).contains("crates-io"));
+    fs::rename(&old.folder, project.folder.join("old pages")).expect("the module can be moved");
+    project.run(&["engine", "add", "old pages"]).ok().assert_stderr(["WARNING", "crates.io"]);
+    project.edit("tests/commands.txt", |text| text + "HIT a => (integer) 1\nOLDHIT b => (integer) 1\n");
     let tested = project.spawn("cargo", &["test", "--lib"]).finish_within(BUILD_TIMEOUT).ok();
     assert!(tested.text().contains("1 passed") && !tested.stderr.contains("warning"), "{tested}");
 }

@@ -3,7 +3,7 @@
 use std::path::PathBuf;
 
 use crate::commands::decide;
-use crate::commands::engine_authoring::{build, dev, new, test};
+use crate::commands::engine_authoring::{add, build, dev, new, test};
 use crate::commands::engine_operating::{changes, engines, logs, plan, rollback, upgrade};
 use crate::component::file;
 use crate::error::CliError;
@@ -17,6 +17,8 @@ use clap::Subcommand;
 pub(crate) enum EngineCommand {
     /// Create the project of a new engine, with commands, tests and a README
     New(new::NewArgs),
+    /// Add a module from a directory or a git repository to the project in the current directory
+    Add(add::AddArgs),
     /// Build the project in the current directory or redis-stack, and check it as a node does
     Build(build::BuildArgs),
     /// Run the project in the current directory on three nodes, and upgrade them at each save
@@ -90,6 +92,7 @@ pub(crate) async fn run(global: &Global, command: EngineCommand, out: &mut Outpu
     let client = session::connect(global);
     match command {
         EngineCommand::New(args) => new::run(&args, out),
+        EngineCommand::Add(args) => add::run(&args, out),
         EngineCommand::Build(args) => build::run(&args, out),
         EngineCommand::Dev(args) => dev::run(global, &args, out).await,
         EngineCommand::Test(options) => test::run(&options, out),

@@ -5,7 +5,7 @@
 //! | module | job |
 //! | --- | --- |
 //! | `engine` | lists the subcommands of `engine` |
-//! | `engine_authoring` | for authors: `engine new`, `build`, `test` and `dev` |
+//! | `engine_authoring` | for authors: `engine new`, `add`, `build`, `test` and `dev` |
 //! | `demo` | a cluster in this process, with a shell |
 //! | `shell` | runs commands from a terminal or a script |
 //! | `engine_operating` | for operators: `engine upgrade`, `rollback`, `push` and the others |

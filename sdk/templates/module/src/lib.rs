@@ -8,7 +8,7 @@ outboard_sdk::module! {
     version: "0.1.0",
     extends: redis::ENGINE,
     tables: { LAST_VISITS: Rows<LastVisit> = 0 },
-    commands: [visit, idle],
+    commands: [hit, since],
 }
 
 /// A row in a table of this module, which the commands of `redis` cannot see.
@@ -19,18 +19,18 @@ struct LastVisit {
     time_ms: u64,
 }
 
-/// VISIT page -- counts a visit in the hash `visits` and returns the new total.
+/// HIT page -- counts a visit in the hash `visits` and returns the new total.
 #[command(write)]
-fn visit(store: &mut Store, page: String) -> Result<i64> {
+fn hit(store: &mut Store, page: String) -> Result<i64> {
     let total = redis::hincr_by(store, "visits", &page, 1)?;
     let time_ms = store.now_ms();
     LAST_VISITS.put(store, &LastVisit { page, time_ms })?;
     Ok(total)
 }
 
-/// IDLE page -- the seconds since its last visit, or nil.
+/// SINCE page -- the seconds since its last visit, or nil.
 #[command(read)]
-fn idle(store: &View, page: String) -> Result<Option<u64>> {
+fn since(store: &View, page: String) -> Result<Option<u64>> {
     let last = LAST_VISITS.get(store, &page);
     Ok(last.map(|last| store.now_ms().saturating_sub(last.time_ms) / 1000))
 }

@@ -2,9 +2,11 @@
 
 use std::path::{Path, PathBuf};
 
+use super::declaration::Declaration;
 use super::language::Language;
-use super::sdk;
+use super::{manifest, sdk};
 use crate::component::file::built_in_names;
+use crate::component::shipped;
 use crate::error::{CliError, Code, unreadable};
 use crate::hint::hint;
 use crate::output::Output;
@@ -40,7 +42,7 @@ pub(crate) struct NewArgs {
     #[arg(value_name = "NAME|DIR")]
     folder: PathBuf,
     /// Keep all commands and the data of this engine, and add to them; only in Rust
-    #[arg(long, value_name = "ENGINE", value_parser = ["redis", "kv"])]
+    #[arg(long, value_name = "ENGINE", value_parser = ["redis", shipped::NAME, "kv"])]
     extends: Option<String>,
     /// Create a module for redis, which an engine can list beside other modules
     #[arg(long, conflicts_with_all = ["extends", "lang"])]
@@ -51,9 +53,11 @@ pub(crate) struct NewArgs {
 }
 
 pub(crate) fn run(args: &NewArgs, out: &mut Output) -> Result<(), CliError> {
+    let is_stack = args.extends.as_deref() == Some(shipped::NAME);
     let template = match (args.lang, &args.extends) {
         _ if args.module => "module".to_owned(),
         (Language::Rust, None) => "rust".to_owned(),
+        (Language::Rust, _) if is_stack => "extends-redis".to_owned(),
         (Language::Rust, Some(base)) => format!("extends-{base}"),
         (Language::Js, None) => "js".to_owned(),
         (Language::Python, None) => "python".to_owned(),
@@ -68,8 +72,14 @@ pub(crate) fn run(args: &NewArgs, out: &mut Output) -> Result<(), CliError> {
     let prefix = format!("{}{template}/", sdk::TEMPLATES);
     for (path, text) in SOURCES.iter().filter_map(|(path, text)| Some((path.strip_prefix(&prefix)?, text))) {
         // Under their real names, git and cargo would use these files in the checkout.
-        let path = if path == "gitignore" { ".gitignore" } else { path.trim_end_matches(".in") };
-        sdk::write(&folder.join(path), &text.replace(PLACEHOLDER, &name))?;
+        let path = match path {
+            "gitignore" => ".gitignore",
+            "cargo/config.toml" => ".cargo/config.toml",
+            _ => path.trim_end_matches(".in"),
+        };
+        let text = text.replace(PLACEHOLDER, &name);
+        let text = if is_stack { with_stack_modules(path, text) } else { text };
+        sdk::write(&folder.join(path), &text)?;
     }
     if args.lang == Language::Rust {
         // The versions with which the SDK was tested. Cargo removes the crates that it doesn't need.
@@ -82,6 +92,21 @@ pub(crate) fn run(args: &NewArgs, out: &mut Output) -> Result<(), CliError> {
         return out.document(&json!({ "$type": "engine_project", "name": name, "path": folder.to_string_lossy() }));
     }
     Ok(())
+}
+
+/// Adds the modules of `redis-stack` to a file of the template for `redis`. The base stays `redis`,
+/// because further modules must have the same base as the engine.
+fn with_stack_modules(path: &str, text: String) -> String {
+    let edited = sdk::MODULES.iter().try_fold(text, |text, module| match path {
+        "Cargo.toml" => {
+            let source = manifest::at_path(&format!("{}/engines/modules/{module}", sdk::FOLDER));
+            manifest::set_source(&text, "dependencies", &format!("outboard-{module}"), &source).ok()
+        }
+        "src/lib.rs" => Declaration::all(&text, "engine").first()?.with_module(&format!("outboard_{module}")),
+        "README.md" => Some(text.replace("`redis`", "`redis-stack`").replace("runs redis ", "runs redis-stack ")),
+        _ => Some(text),
+    });
+    edited.expect("the template has dependencies and an `engine!`")
 }
 
 /// The name of the engine in a folder. It must suit a crate and a layout as well.

@@ -5,7 +5,7 @@ use std::io::Write;
 use std::path::{Path, PathBuf};
 
 use super::language::Language;
-use super::sdk;
+use super::{cargo, sdk};
 use crate::component::file::{Component, not_an_engine};
 use crate::component::sources::Sources;
 use crate::component::undeclared;
@@ -37,9 +37,17 @@ impl Project {
         })
     }
 
+    /// Restores the SDK, which a fresh clone lacks.
+    pub(super) fn unpack_sdk(&self) -> Result<(), CliError> {
+        self.sdk_users().into_iter().try_for_each(sdk::unpack)
+    }
+
     /// Builds the component and returns its path. The compiler's messages go to stderr.
     pub(super) fn build(&self, linking: Linking) -> Result<PathBuf, CliError> {
-        self.sdk_users().into_iter().try_for_each(sdk::unpack)?;
+        self.unpack_sdk()?;
+        if self.language == Language::Rust {
+            cargo::resolve(&self.folder)?;
+        }
         let target = self.folder.join("target");
         let component = self.language.build(&self.folder, &target, linking)?;
         undeclared::check(&component, Some(&self.folder))?;

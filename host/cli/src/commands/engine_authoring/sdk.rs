@@ -20,6 +20,24 @@ const PARTS: [&str; 3] = ["sdk", "engines", "host"];
 static MANUAL: &[(&str, &[u8])] = include!(concat!(env!("OUT_DIR"), "/manual.rs"));
 /// The place of the templates among the carried files.
 pub(super) const TEMPLATES: &str = "sdk/templates/";
+/// The carried modules. Each is the crate `outboard-NAME` in `engines/modules/NAME`.
+pub(super) const MODULES: [&str; 2] = ["json", "search"];
+
+/// The names of the carried crates, and their folders below [`FOLDER`].
+pub(super) fn crates() -> BTreeMap<String, &'static str> {
+    let named = SOURCES.iter().filter_map(|(path, text)| {
+        let folder = path.strip_suffix("/Cargo.toml")?;
+        let manifest: Table = text.parse().expect("cargo has read this manifest");
+        Some((manifest["package"]["name"].as_str()?.to_owned(), folder))
+    });
+    named.collect()
+}
+
+/// The version of the carried crates.
+pub(super) fn version() -> String {
+    let root: Table = carried("Cargo.toml").parse().expect("cargo has read this manifest");
+    root["workspace"]["package"]["version"].as_str().expect("a version is a string").to_owned()
+}
 
 /// The text of a carried file.
 pub(super) fn carried(path: &str) -> &'static str {
