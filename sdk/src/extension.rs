@@ -127,7 +127,8 @@
 //!
 //! The tables of an extension have the numbers 0 to 9,899, and are separate from those of every
 //! other engine: the node stores them in a range between 500,000,000 and 990,000,000 that follows
-//! from the name of the layout. A base must not use such numbers itself.
+//! from the name of the layout. The numbers from 1,060,000,000 on are reserved for derived tables
+//! and key types. A base must not use such numbers itself.
 //!
 //! The base does not know these tables. They belong to no database, and `FLUSHALL`, `SWAPDB` and
 //! expiry leave them alone. Backups have them, and `outboard export` has those that `tables`
@@ -180,5 +181,5 @@ mod text;
 pub(crate) mod version;
 
 pub use module::Module;
-pub(crate) use range::TableRange;
+pub(crate) use range::{DERIVED_TABLES, TableRange};
 pub(crate) use run::{Scope, Trace, keys};

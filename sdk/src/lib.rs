@@ -184,8 +184,8 @@ pub use outboard_sdk_macros::module;
 ///   number whenever existing records would be misread.
 /// - `tables: { ORDERS: Rows<Order> = 0, IDS: Counter = 1 }` declares tables: see below.
 /// - `key_types: [BLOOM]` adds types of keys to `redis`: see `redis_commands::KeyType`.
-/// - `on_change: { "user:*" => function }` runs a function when keys of the base change: see
-///   [`triggers`], also for `key_table`.
+/// - `on_change: { function: { keys: ["user:*"], derives: { TOTALS: Table<i64> } } }` runs a function
+///   when keys of the base change: see [`triggers`], also for `key_table`.
 /// - `categories: { "PURGE": [slow, dangerous] }` puts commands into ACL categories of Redis, besides
 ///   `read` or `write`. Other commands are in `slow`.
 /// - `reads: ["visits/1"]` lists other layouts that the engine can use as they are.

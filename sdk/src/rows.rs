@@ -149,7 +149,7 @@ pub struct Index {
 /// the same value in a unique index, and with `ERR …` if a key exceeds 64 KiB or a row 1 MiB.
 pub struct Rows<R> {
     pub(crate) number: u32,
-    rows: PhantomData<fn() -> R>,
+    pub(crate) rows: PhantomData<fn() -> R>,
 }
 
 impl<R: Row> Rows<R> {

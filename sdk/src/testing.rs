@@ -256,7 +256,7 @@ impl TestEngine {
             "upgrades of an engine with a storage run only in a cluster: see `outboard demo`"
         );
         checks::assert_timers_can_run(&self.tables, engine);
-        checks::assert_keys_can_be_read(&self.tables, engine, "the upgrade is refused");
+        self.assert_keys_can_be_read(engine, false);
         let old = self.engine;
         let conversion = find(engine, old, from, to).or_else(|| self.stored.conversion(old, engine));
         let unusable = self.stored.unusable(engine);
@@ -320,7 +320,7 @@ impl TestEngine {
         let Previous { engine, converted, described, stored } =
             previous.unwrap_or_else(|reason| panic!("a rollback is not possible: {reason}"));
         checks::assert_timers_can_run(&self.tables, engine);
-        checks::assert_keys_can_be_read(&self.tables, engine, "a rollback is not possible");
+        self.assert_keys_can_be_read(engine, true);
         if let Some(later) =
             self.tables.reported_layouts().iter().find(|it| converted.is_none() && !engine.can_use(**it))
         {

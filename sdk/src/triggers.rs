@@ -1,14 +1,21 @@
 //! Triggers: functions of an extension that run when keys of its base change.
 //!
-//! `on_change` in `engine!` or `module!` names the keys and the functions:
+//! `on_change` in `engine!` or `module!` names each function, its keys, and what it derives from them:
 //!
 //! ```text
-//! on_change: { "user:*" => count_users, watches => reindex },
+//! on_change: {
+//!     count_user: { keys: ["user:*", "admin:*"], derives: { TOTALS: Table<i64> }, revision: 1 },
+//!     reindex: { keys: watches, derives: { WORDS: Rows<Word> } },
+//!     "order:*" => validate,
+//! },
 //! ```
 //!
-//! A pattern is a *fixed watch* in every database. `watches` stands for the *named watches*, which
-//! commands [`add`] and [`remove`]. A trigger has the type [`Trigger`]. It runs after the command, in
-//! the same transaction, once for each watch and changed key. An `Err` rejects the command.
+//! The patterns of a function are a *fixed watch* in every database. `watches` stands for the *named
+//! watches*, which commands [`add`] and [`remove`]. A trigger has the type [`Trigger`]. It runs after
+//! the command, in the same transaction, once for each watch and changed key. In the *short form*
+//! with `=>`, it runs once for each matching pattern. An `Err` rejects the command.
+//!
+//! Invariant: a [`Derived`] table equals a rebuild from the keys, or says that it is behind.
 //!
 //! A trigger should read the key, compare it with what the extension has stored about it, and store
 //! the difference. Several changes can arrive as one [`Event`], and one change can arrive twice.
@@ -24,23 +31,28 @@
 //! catch-up it has either a command `SCAN` like that of Redis, or the field `key_table` in `engine!`:
 //! a function from the number of a database to the table that has one record under each key.
 
+mod blocks;
 mod call;
 mod catch_up;
 #[doc(hidden)]
 pub mod definition;
 mod deliver;
+mod derived;
 pub(crate) mod journal;
 mod pace;
 mod stored;
 pub(crate) mod watches;
 
 use crate::error::{Error, Result};
-use crate::store::{ReadAccess, Store};
+use crate::extension::TableRange;
+use crate::store::{ReadAccess, Store, View};
 use crate::waiting::Wait;
 use definition::Part;
 use journal::Report;
 use stored::{Progress, Queue, Stage};
+use watches::Watched;
 
+pub use derived::{Derivable, Derived};
 pub(crate) use stored::TABLE;
 
 /// The function of a trigger. Its store has the tables of the extension and the database of the
@@ -51,7 +63,7 @@ pub type Trigger = fn(&mut Store<'_>, &Change<'_>) -> Result<()>;
 #[derive(Copy, Clone, Eq, PartialEq, Debug)]
 #[non_exhaustive]
 pub struct Change<'a> {
-    /// The name of the watch that matches. A fixed watch has its pattern as its name.
+    /// The name of the watch that matches. For a fixed watch, it is the pattern.
     pub watch: &'a [u8],
     /// The database of the watch and of the key.
     pub database: u32,
@@ -59,12 +71,17 @@ pub struct Change<'a> {
     pub key: &'a [u8],
     /// What has happened.
     pub event: Event<'a>,
+    /// The module of the trigger, and its position in `on_change`.
+    trigger: (TableRange, usize),
+    /// The number of the watch's first derived table.
+    first_table: u32,
 }
 
 /// What has happened to a key, or to all keys of a watch.
 ///
 /// After `Reset`, `Swapped` and `Flushed`, a trigger forgets what it knows about the watch in this
 /// database. That should take constant time, for example by starting a new generation of records.
+/// A trigger with [`Derived`] tables never gets these events, because the SDK empties its tables.
 #[derive(Copy, Clone, Eq, PartialEq, Debug)]
 pub enum Event<'a> {
     /// A command has changed or removed the key. This is the last event that it has reported for
@@ -118,7 +135,7 @@ impl Watch {
 /// names and prefixes.
 pub fn add(store: &mut Store<'_>, watch: Watch) -> Result<()> {
     const UNDECLARED: Error =
-        Error::constant("ERR only an extension that has `watches => function` in `on_change` can add a watch");
+        Error::constant("ERR only an extension that has `watches` in `on_change` can add a watch");
     let part = Part::of(store.scope()).filter(|part| part.named().is_some()).ok_or(UNDECLARED)?;
     let added = watches::add(store, part, watch.name, watch.prefixes)?;
     Progress::begin(store, &added, if watch.has_existing { Stage::Reset } else { Stage::Done });
@@ -132,22 +149,19 @@ pub fn remove(store: &mut Store<'_>, name: impl AsRef<[u8]>) -> bool {
     removed.inspect(|watch| Progress::remove(store, watch)).is_some()
 }
 
-/// Returns how far a named or fixed watch of the selected database is, or `None` if there is none.
+/// Returns how far a watch of the selected database is, or `None` if there is none. A fixed watch
+/// goes by any of its patterns.
 pub fn status(store: &impl ReadAccess, name: impl AsRef<[u8]>) -> Option<Status> {
     let view = store.view();
-    let part = Part::of(view.scope())?;
-    let watch = watches::find(&view, part, name.as_ref())?;
-    let progress = Progress::load(&view, &watch).filter(|it| it.is_current(&view, &watch)).unwrap_or_default();
-    let failed = progress.queued(Queue::Failed) + u64::from(progress.has_failed_reset());
-    let is_catching_up = progress.is_catching_up();
-    Some(Status {
-        scanned: progress.scanned,
-        failed,
-        error: (failed > 0).then_some(progress.error),
-        is_catching_up,
-        keys: if is_catching_up { part.count_keys(&view) } else { 0 },
-        signal: watch.signal(),
-    })
+    watches::find(&view, Part::of(view.scope())?, name.as_ref()).map(|watch| Status::of(&view, &watch))
+}
+
+/// An import has written to the tables of the store's extension. Triggers of the short form may have
+/// derived those rows from other keys, so they start again.
+pub(crate) fn on_imported_rows(store: &mut Store<'_>) {
+    for declared in Part::of(store.scope()).iter().flat_map(|part| part.declared()).filter(|it| it.is_short()) {
+        store.delete(TABLE, declared.visit_key().as_bytes());
+    }
 }
 
 /// How far a watch is: see [`status`].
@@ -163,9 +177,26 @@ pub struct Status {
     /// The number of keys in the database.
     keys: u64,
     signal: Vec<u8>,
+    /// The number of the watch's first derived table.
+    first_table: u32,
 }
 
 impl Status {
+    fn of(view: &View<'_>, watch: &Watched) -> Status {
+        let progress = Progress::load(view, watch).filter(|it| it.is_current(view, watch)).unwrap_or_default();
+        let failed = progress.queued(Queue::Failed) + u64::from(progress.has_failed_reset());
+        let is_catching_up = progress.is_catching_up();
+        Status {
+            scanned: progress.scanned,
+            failed,
+            error: (failed > 0).then_some(progress.error),
+            is_catching_up,
+            keys: if is_catching_up { watch.part.count_keys(view) } else { 0 },
+            signal: watch.signal(),
+            first_table: progress.block.0,
+        }
+    }
+
     /// Whether the trigger has seen all changes. Keys and fields that have expired do not count:
     /// they are gone for readers at once, but [`Event::Expired`] follows up to a few seconds later.
     pub fn is_caught_up(&self) -> bool {

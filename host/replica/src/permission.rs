@@ -58,6 +58,11 @@ pub fn tables_denial_reason(control: &Control, principal: &Principal) -> Option<
     check(control, principal, READ, "read tables")
 }
 
+/// Returns an error text if `principal` may not see how far the triggers are.
+pub fn triggers_denial_reason(control: &Control, principal: &Principal) -> Option<String> {
+    check(control, principal, RequiredRole::Any, "list triggers")
+}
+
 /// Returns an error text if `principal` does not have the required role.
 fn check(control: &Control, principal: &Principal, required: RequiredRole, action: &str) -> Option<String> {
     let (name, role) = match principal {

@@ -133,6 +133,7 @@ fn update_rule(update: &UpdateRequest) -> Rule {
             let retry = if id.is_some() { RetryPolicy::Deduplicated } else { RetryPolicy::IfNotDone };
             Rule::new(ADMINISTER, "cancel or import timers", retry)
         }
+        UpdateRequest::Rebuild(_) => Rule::new(ADMINISTER, "rebuild what triggers derive", RetryPolicy::Idempotent),
         UpdateRequest::Subscribers { .. } => Rule::new(NODE, "report subscribers", RetryPolicy::Idempotent),
         UpdateRequest::RedisUsers(_) => Rule::new(NODE, "store Redis users", RetryPolicy::Idempotent),
         UpdateRequest::EngineStage(_) => Rule::new(NODE, "register engines", RetryPolicy::Never),

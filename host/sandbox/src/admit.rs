@@ -9,7 +9,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use outboard_tables::{Description, TriggerRecords};
+use outboard_tables::{Description, Trigger};
 use outboard_wire::command::Conversion;
 use wasmparser::{Parser, Payload};
 use wasmtime::component::types::ComponentItem;
@@ -355,12 +355,12 @@ fn export(
     compiled.get_export_index(Some(&interface), function).ok_or_else(missing)
 }
 
+/// The tables and the triggers of an engine.
+type Described = (Description, Vec<Trigger>);
+
 /// Checks the types of the exports, and calls `describe` twice and then `exceptions` and
 /// `describe-tables` on a temporary instance.
-fn describe(
-    code: &mut Code,
-    limits: &Limits,
-) -> Result<(Manifest, Exceptions, (Description, TriggerRecords)), AdmissionError> {
+fn describe(code: &mut Code, limits: &Limits) -> Result<(Manifest, Exceptions, Described), AdmissionError> {
     let mut store = instance::store(code.pre.engine(), Arc::from("(unnamed)"), 1, limits);
     store.set_fuel(limits.open_fuel).expect("fuel is configured");
     let instance = match code.pre.instantiate(&mut store) {
@@ -417,7 +417,8 @@ fn describe(
     let text = text.transpose()?.unwrap_or_default();
     let tables =
         manifest::checked_tables(&text, &mut manifest).map_err(|detail| AdmissionError::Manifest { detail })?;
-    Ok((manifest, exceptions, (tables, TriggerRecords::of(&text))))
+    let triggers = tables.triggers_with(&text, &manifest.version);
+    Ok((manifest, exceptions, (tables, triggers)))
 }
 
 /// Checks the optional exports, and adds the commands that encode their calls to the manifest.

@@ -10,7 +10,7 @@ use wasmtime::component::{ComponentExportIndex, InstancePre};
 
 use crate::contract::{Contract, HookExports};
 use crate::host::Host;
-use outboard_tables::{Description, TriggerRecords};
+use outboard_tables::{Description, Trigger};
 use outboard_wire::command::Conversion;
 use outboard_wire::hooks::Hook;
 use outboard_wire::invocation::Invocation;
@@ -69,7 +69,7 @@ pub struct Component {
     for_leader: Vec<CommandSpec>,
     exceptions: Exceptions,
     tables: Description,
-    triggers: TriggerRecords,
+    triggers: Vec<Trigger>,
     /// Name of the engine, which every instance uses for its log lines.
     pub(crate) name: Arc<str>,
     /// Index of each command in the manifest, by the [`name_hash`] of its name.
@@ -119,7 +119,7 @@ impl Component {
         bytes_len: usize,
         mut manifest: Manifest,
         exceptions: Exceptions,
-        (tables, triggers): (Description, TriggerRecords),
+        (tables, triggers): (Description, Vec<Trigger>),
         code: Code,
     ) -> Component {
         let is_hidden = |spec: &mut CommandSpec| code.contract.is_for_leader(&spec.name);
@@ -209,8 +209,8 @@ impl Component {
         &self.tables
     }
 
-    /// The records by which its triggers learn that they have missed writes.
-    pub fn triggers(&self) -> &TriggerRecords {
+    /// The triggers of its extensions.
+    pub fn triggers(&self) -> &[Trigger] {
         &self.triggers
     }
 

@@ -4,6 +4,7 @@ use outboard_sandbox::{Applier, Component, Limits, Offer, Sandbox, SandboxError}
 use outboard_store::{MemoryStore, Store, Transaction};
 use outboard_wire::command::{Digest, EngineRecord};
 use outboard_wire::manifest::ModuleSpec;
+use outboard_wire::modules::ModuleReport;
 use std::path::Path;
 use std::sync::Arc;
 
@@ -81,6 +82,13 @@ impl AdmittedEngine {
     /// The description of the engine's tables.
     pub fn tables(&self) -> &outboard_tables::Description {
         self.component.tables()
+    }
+
+    /// The same, with the forms of keys that the engine reads among those of a cluster.
+    pub fn tables_for(&self, cluster: ModuleReport) -> Result<outboard_tables::Description, String> {
+        let form = |(name, encoding, hash)| outboard_tables::KeyForm { name, encoding, hash };
+        let forms = Vec::from_iter(cluster.key_forms.into_iter().map(form));
+        crate::key_types::completed(self.tables(), (&self.sandbox, &self.component), &forms).map_err(|halt| halt.reason)
     }
 
     /// The commands that the engine can run as timers.

@@ -17,6 +17,8 @@
 //! | [`inspect`] | checks a component without a node |
 //! | [`conversion`] | checks that a conversion of the tables loses no record |
 //! | [`losses`] | names what a change of the engine would lose |
+//! | `key_types` | finds the keys of modules' types that the other engine of a change would not read |
+//! | `triggers` | reads how far the triggers of modules are, and lets them start again |
 //! | [`stranded`] | finds the timers that the other engine of a change would not run |
 //! | [`fallback`] | decides when the old engine answers in place of the new one |
 //! | [`described`] | keeps the description of the tables, and compares it with a new engine's |
@@ -51,6 +53,7 @@ pub mod fallback;
 mod halt;
 pub mod housekeeping;
 pub mod inspect;
+mod key_types;
 mod keys;
 pub mod losses;
 pub mod rehearsal;
@@ -59,6 +62,7 @@ pub mod snapshot;
 pub mod state_machine;
 pub mod stranded;
 pub mod trial;
+mod triggers;
 pub mod usage;
 
 pub use changes::EncodedChanges;

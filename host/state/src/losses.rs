@@ -6,7 +6,7 @@
 
 use crate::control::Control;
 use crate::described;
-use outboard_tables::{Description, INDEX_TABLES, Table};
+use outboard_tables::{Description, INDEX_TABLES, Table, first_of};
 use outboard_wire::conversion_check::{Loss, LossKind, Losses, TableName};
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -56,16 +56,25 @@ impl LossNames {
         }
         match self.tables.show_table(name.0).zip(self.tables.show_record(name.0, &loss.key)) {
             Some((table, record)) => loss.describe_as(&table, &record),
+            None if self.is_of_extension(name) => loss.describe_in(&self.tables.show_number(name.0)),
             None => loss.describe(name),
         }
     }
 
-    /// Lists some losses without any key or value.
-    pub fn list(&self, names: impl Iterator<Item = TableName>) -> String {
+    fn is_of_extension(&self, name: TableName) -> bool {
+        self.tables.part(first_of(name.0)).is_some_and(|part| part.first != 0)
+    }
+
+    /// Lists some of these losses without any key or value.
+    pub fn list(&self, losses: &Losses, names: impl Iterator<Item = TableName>) -> String {
         let phrase = |name: TableName| match self.owner(name) {
             Some(_) if name.is_field() => self.word(name),
             Some(_) => format!("data in {}", self.word(name)),
             None if name.is_timers() => "pending timers".to_owned(),
+            None if let Some(loss) = losses.tables.get(&name).filter(|_| name.is_keys()) => {
+                format!("keys of {}", String::from_utf8_lossy(&loss.key))
+            }
+            None if self.is_of_extension(name) => format!("data in {}", self.tables.show_number(name.0)),
             None if name == TableName::OTHERS => "unchecked data".to_owned(),
             None => format!("data in table {name}"),
         };
@@ -111,5 +120,5 @@ impl LossNames {
 pub fn against_return(control: &Control) -> Option<String> {
     let change = control.changes.current().filter(|it| it.is_reversible() && control.lossless_way_back().is_none())?;
     let (names, losses) = (LossNames::after_switch(control, change.id), &control.changes.checks(change.id)?.rollback);
-    Some(names.list(losses.tables.keys().flat_map(|name| names.least(losses, *name))))
+    Some(names.list(losses, losses.tables.keys().flat_map(|name| names.least(losses, *name))))
 }

@@ -5,6 +5,7 @@
 //! extension. That stops the step. A timer *rests* if the other engine lacks its extension, or
 //! timers at all. It runs when its engine is back, so that may be intended.
 
+use crate::control::FirstTimers;
 use outboard_sandbox::{CommandSpec, Component, TableMap};
 use outboard_store::{StoreError, Table, Transaction, View};
 use outboard_tables::{Description, first_of, range_of};
@@ -178,7 +179,13 @@ impl TimerCheck {
 
     /// Judges the timers that the current command has added, and those that it has removed among
     /// the ones scheduled after the entry `since`.
-    pub(crate) fn of_command(&self, txn: &Transaction, generation: u32, since: u64) -> Result<Judged, StoreError> {
+    pub(crate) fn of_command(
+        &self,
+        txn: &Transaction,
+        generation: u32,
+        since: u64,
+        firsts: Option<&FirstTimers>,
+    ) -> Result<Judged, StoreError> {
         let mut judged = Judged::default();
         // This spares most commands a look at the map.
         let may_be_timer = |key: &[u8]| matches!(key, [b'p' | b'f', place @ ..] if place.len() == 16);
@@ -189,9 +196,23 @@ impl TimerCheck {
         for (table, key, after) in txn.command_writes() {
             let Some(number) = tables.get(&table).filter(|_| may_be_timer(key)) else { continue };
             let removed = txn.before_command(table, key)?.and_then(|before| Timer::decode(key, &before));
-            let removed = removed.filter(|timer| timer.sequence / timers::SEQUENCES_PER_ENTRY > since);
-            judged.removed.extend(removed.and_then(|timer| self.judge(*number, &timer)).map(|(name, _)| name));
-            judged.added.extend(after.and_then(|after| self.judge(*number, &Timer::decode(key, after)?)));
+            // The numbers of a queue rise for as long as it has a timer from before the switch.
+            let queue = (*number, key[0]);
+            let is_new = |timer: &Timer| {
+                timer.sequence / timers::SEQUENCES_PER_ENTRY > since
+                    || firsts.and_then(|firsts| firsts.get(&queue)).is_some_and(|first| timer.sequence >= *first)
+            };
+            let removed = removed.filter(is_new).and_then(|timer| self.judge(*number, &timer));
+            judged.removed.extend(removed.map(|(name, _)| name));
+            if let Some(timer) = after.and_then(|after| Timer::decode(key, after))
+                && let Some(loss) = self.judge(*number, &timer)
+            {
+                judged.added.push(loss);
+                if !is_new(&timer) {
+                    let first = judged.firsts.entry(queue).or_insert(u64::MAX);
+                    *first = timer.sequence.min(*first);
+                }
+            }
         }
         Ok(judged)
     }
@@ -219,4 +240,6 @@ impl TimerCheck {
 pub(crate) struct Judged {
     pub(crate) added: Vec<(TableName, Loss)>,
     pub(crate) removed: Vec<TableName>,
+    /// Those that are lower than the known ones.
+    pub(crate) firsts: FirstTimers,
 }

@@ -8,6 +8,7 @@
 //!
 //! The progress of a conversion and of its check is here, too, because it is not replicated either.
 
+use outboard_sandbox::Component;
 use outboard_wire::adapter::is_reserved;
 use outboard_wire::report::TrialCounts;
 use outboard_wire::status::TrialReport;
@@ -105,6 +106,12 @@ impl Comparison {
     pub const SAME: Comparison = Comparison::Ran { is_same_reply: true, writes: None };
     /// A read has got different replies.
     pub const OTHER_REPLY: Comparison = Comparison::Ran { is_same_reply: false, writes: None };
+}
+
+/// Whether an error of the new engine only says that a trigger has not caught up, which it can do
+/// only after the switch.
+pub fn awaits_rebuild([old, new]: [&Component; 2], error: &[u8]) -> bool {
+    error.starts_with(b"TRYAGAIN ") && new.triggers().iter().any(|trigger| !trigger.continues(old.triggers()))
 }
 
 impl FreshRuns {

@@ -4,6 +4,7 @@
 use crate::catch_up::{SnapshotOffer, SnapshotReply};
 use crate::codec::{self, CodecError};
 use crate::command::{Digest, EngineRecord};
+use crate::modules::ModuleReport;
 use crate::peer::WireSnapshotMeta;
 use crate::table_change::TablePlan;
 use crate::tables::TablesInfo;
@@ -87,6 +88,12 @@ pub enum BulkHeader {
     SnapshotOffer(SnapshotOffer),
     /// A node asks where the receiver reaches its peers. The response is [`BulkReply::Addresses`].
     Addresses,
+    /// A client asks about triggers and key types. The response is [`BulkReply::Modules`].
+    /// [`BulkReply::Refused`] means that the node does not know this header.
+    Modules {
+        /// As for a backup.
+        may_be_stale: bool,
+    },
 }
 
 /// A committed entry of the log, and with it the state after that entry. Archives store it.
@@ -190,6 +197,8 @@ pub enum BulkReply {
     Snapshot(SnapshotReply),
     /// The nodes to which the sender is connected, each with the address of that connection.
     Addresses(Vec<(u64, SocketAddr)>),
+    /// The report, or why the node has none.
+    Modules(Result<ModuleReport, String>),
 }
 
 /// A private key in PEM. Its `Debug` output does not contain the key.
@@ -264,6 +273,7 @@ impl BulkReply {
             | BulkReply::OtherHistory
             | BulkReply::Snapshot(_)
             | BulkReply::Addresses(_)
+            | BulkReply::Modules(_)
             | BulkReply::Backup => "it sent an unexpected response".to_owned(),
         }
     }

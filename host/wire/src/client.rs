@@ -16,6 +16,7 @@ use crate::health::MemberFault;
 use crate::housekeeping::HousekeepingFault;
 use crate::invocation::{Invocation, OwnedInvocation};
 use crate::manifest::ModuleSpec;
+use crate::modules::Rebuild;
 use crate::redis_users::{AclCommand, RedisUsers, UserChange};
 use crate::report::{NodeReport, ReportRequest};
 use crate::status::{ClusterStatus, LogTime, NodeStatus};
@@ -143,6 +144,8 @@ pub enum UpdateRequest {
     },
     /// Changes the users of the Redis listeners. Only listeners send this. Safe to retry.
     RedisUsers(Box<UserChange>),
+    /// Lets triggers start again from the keys. Safe to retry.
+    Rebuild(Box<Rebuild>),
 }
 
 /// A request to manage the cluster.

@@ -11,6 +11,7 @@ use crate::codec::{self, Blob, CodecError};
 use crate::conversion_check::{Census, Losses, Return, TableName};
 use crate::entry_limits::{Limit, LimitChange};
 use crate::level::Feature;
+use crate::modules::Rebuild;
 use crate::pipeline::WriteOrder;
 use crate::redis_users::UserChange;
 use crate::subscribers::ListUpdate;
@@ -228,6 +229,8 @@ pub enum Command<'a> {
     EngineReturn(Box<Return>),
     /// Changes the users of the Redis listeners.
     RedisUsers(Box<UserChange>),
+    /// Lets triggers start again from the keys.
+    Rebuild(Box<Rebuild>),
 }
 
 /// A command has exceeded a limit that an admin can raise.
@@ -273,6 +276,7 @@ numbered!(Command<'a> {
     28 => EditTimers { id, owner, edit },
     29 => EngineReturn(request),
     30 => RedisUsers(change),
+    31 => Rebuild(selection),
 });
 
 /// Command numbers that are recognized in an entry without decoding it.
@@ -322,6 +326,7 @@ impl Command<'_> {
             | Command::Resume
             | Command::Subscribers { .. }
             | Command::RedisUsers(_)
+            | Command::Rebuild(_)
             | Command::StepTimeBack { .. } => None,
         }
     }
@@ -345,6 +350,7 @@ impl Command<'_> {
             Command::WatchIn { .. } => Feature::Contexts,
             Command::Subscribers { update, .. } => return update.format_level(),
             Command::RedisUsers(_) => Feature::StoredUsers,
+            Command::Rebuild(_) => Feature::ModuleData,
             Command::EngineReturn(_) => Feature::NamedLoss,
             Command::EngineChecked { .. } | Command::EngineAllowLoss { .. } => Feature::ConversionCheck,
             Command::Engine(_)
@@ -567,6 +573,7 @@ impl TimestampedCommand<'_> {
             Command::Transaction { commands, .. } => commands.iter().map(|c| bytes(c) + 4).sum::<usize>() + 64,
             Command::Watch { keys, .. } | Command::WatchIn { keys, .. } => bytes(keys) + 32,
             Command::EditTimers { edit, .. } => edit.bytes() + 96,
+            Command::Rebuild(it) => it.module.len() + it.name.as_ref().map_or(0, |name| name.len()) + 16,
             Command::CheckContent { key, .. } => key.0.len() + 32,
             Command::Unwatch { .. } | Command::SessionOpen { .. } | Command::SessionClose { .. } => 32,
             _ => 128,

@@ -110,11 +110,13 @@ numbered!(LossKind {
 
 /// The number of an engine's table. Users see it as `3` or `indexed-3`.
 ///
-/// Numbers that no table can have stand for a field, or for the timers of one command.
+/// Numbers that no table can have stand for a field, for the timers of one command, or for the keys of
+/// one type.
 #[derive(Copy, Clone, Eq, PartialEq, Ord, PartialOrd, Debug, Serialize, Deserialize)]
 pub struct TableName(pub u32);
 
 const INDEXED: u32 = 1 << 31;
+const KEYS: Range<u32> = 1_070_000_000..1 << 30;
 const FIELDS: Range<u32> = 1 << 30..INDEXED;
 const TIMERS: Range<u32> = 3 << 30..u32::MAX;
 
@@ -133,6 +135,17 @@ impl TableName {
     /// Stands for the timers of a command in one table of timers.
     pub fn of_timers(table: u32, command: &str) -> TableName {
         TableName::hashed(TIMERS, table, command)
+    }
+
+    /// Stands for the keys of a module's type. Users can name only those that they may give up, as in
+    /// `type:bloom`.
+    pub fn of_keys(key_type: &str, may_be_given_up: bool) -> TableName {
+        TableName::hashed(KEYS, may_be_given_up.into(), key_type)
+    }
+
+    /// Whether it stands for the keys of a type.
+    pub fn is_keys(self) -> bool {
+        KEYS.contains(&self.0)
     }
 
     /// These numbers are stored, so the hash (FNV-1a) never changes.
@@ -163,6 +176,7 @@ impl fmt::Display for TableName {
         match *self {
             TableName::OTHERS => f.write_str("others"),
             timers if timers.is_timers() => f.write_str("pending-timers"),
+            keys if keys.is_keys() => f.write_str("keys"),
             TableName(number @ INDEXED..) => write!(f, "indexed-{}", number - INDEXED),
             TableName(number) => write!(f, "{number}"),
         }
@@ -177,6 +191,7 @@ impl FromStr for TableName {
             Some(number) => number.parse().ok().and_then(|number| INDEXED.checked_add(number)),
             None if text == "others" => Some(u32::MAX),
             None if text == "pending-timers" => Some(TIMERS.start),
+            None if let Some(name) = text.strip_prefix("type:") => Some(TableName::of_keys(name, true).0),
             None => text.parse().ok(),
         };
         table.map(TableName).ok_or_else(|| "name a table as the refusal does, such as 3 or indexed-0".to_owned())
@@ -201,9 +216,13 @@ impl Loss {
         self.kind == LossKind::Unexplained && self.error.as_deref() == Some(DECLARED)
     }
 
-    /// Describes the loss on one line, with a key. The key of timers is their command.
+    /// Describes the loss on one line, with a key. The key of timers is their command. For the keys
+    /// of a type, the key names the type, and the explanation is the whole description.
     pub fn describe(&self, table: TableName) -> String {
         let why = self.error.as_deref().unwrap_or_default();
+        if table.is_keys() {
+            return why.to_owned();
+        }
         if table.is_timers() {
             let timers = if self.records == 1 { "timer" } else { "timers" };
             return format!("{} pending {timers} of {} would not run: {why}", self.records, self.key.escape_ascii());
@@ -211,8 +230,13 @@ impl Loss {
         if (table, self.kind) == (TableName::OTHERS, LossKind::Unexplained) {
             return format!("more may be lost ({why})");
         }
-        let (table, key) = (format!("table {table}"), quote(&self.key));
-        self.describe_as(&table, &if self.records == 1 { format!("the record {key} of {table}") } else { key })
+        self.describe_in(&format!("table {table}"))
+    }
+
+    /// Like [`Loss::describe`], with these words for the table.
+    pub fn describe_in(&self, table: &str) -> String {
+        let key = quote(&self.key);
+        self.describe_as(table, &if self.records == 1 { format!("the record {key} of {table}") } else { key })
     }
 
     /// Like [`Loss::describe`], with these words for the table and for the record with the key.

@@ -116,6 +116,9 @@ features! {
         NoPort,
         /// Nodes understand the messages of a planned [`crate::succession`].
         Succession,
+        /// A change of the engine checks the key types and triggers of [`crate::modules`], and entries
+        /// of maps that would merge. An admin can rebuild what a trigger derives.
+        ModuleData,
     }
 }
 

@@ -41,6 +41,7 @@ pub mod limits;
 pub mod listeners;
 pub mod manifest;
 pub mod metrics;
+pub mod modules;
 mod numbered;
 pub mod packed;
 pub mod passwords;

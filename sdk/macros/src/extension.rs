@@ -81,7 +81,7 @@ fn own_part(engine: &Engine, base: &Path, layout: &TokenStream, described: &Toke
     let reads = engine.reads.iter().flatten();
     let declared = quote!(#sdk::extension::key_types::Declared);
     let key_types = engine.key_types.iter().flatten();
-    let key_types = key_types.map(|it| quote!(#declared { name: #it.name(), definition: &(&#it).definition() }));
+    let key_types = key_types.map(|it| quote!(#declared { names: #it.names(), definition: &(&#it).definition() }));
     let triggers: Vec<TokenStream> = engine.on_change.iter().map(|_| quote!(OUTBOARD_TRIGGERS)).collect();
     let imports = crate::import::tables(engine.tables.as_ref());
     let (definition, name) = match is_module {
@@ -110,7 +110,6 @@ fn own_part(engine: &Engine, base: &Path, layout: &TokenStream, described: &Toke
 
             fn describe(out: &mut ::std::string::String) {
                 #sdk::describe::part(out, Self::LAYOUT, Self::COMMANDS);
-                #(#triggers.describe(out);)*
                 #described
             }
         }

@@ -19,19 +19,9 @@ pub(crate) fn expand(input: &DeriveInput) -> Result<TokenStream> {
             return Err(Error::new(name.span(), "a field is a struct, or an enum with 1 to 256 variants"));
         }
     };
-    // The description is hashed and stored, so it must not change between versions of the SDK.
-    let (mut description, mut hashes) = (String::new(), Vec::new());
     let (mut writes, mut reads) = (Vec::new(), Vec::new());
     for ((variant, fields), position) in variants.iter().zip(0..=u8::MAX) {
-        description += &format!("|{}", variant.map(|variant| variant.unraw().to_string()).unwrap_or_default());
         let members: Vec<Member> = fields.members().collect();
-        for member in &members {
-            description += &match member {
-                Member::Named(name) => format!(" {}", name.unraw()),
-                Member::Unnamed(place) => format!(" {}", place.index),
-            };
-        }
-        hashes.extend(fields.iter().map(|syn::Field { ty, .. }| quote!(<#ty as #sdk::Field>::HASH)));
         let path = variant.map_or_else(|| quote!(Self), |variant| quote!(Self::#variant));
         let values: Vec<Ident> = (0..members.len()).map(|place| format_ident!("field_{place}")).collect();
         let tag = variant.map(|_| quote!(out.push(#position);));
@@ -55,6 +45,7 @@ pub(crate) fn expand(input: &DeriveInput) -> Result<TokenStream> {
             quote!(match <u8 as #sdk::Field>::read(input, encoding)? { #(#reads)* _ => ::core::option::Option::None })
         }
     };
+    let [hash, first_hash] = [false, true].map(|is_first| hash(&input.data, is_first));
     let mut generics = input.generics.clone();
     generics.type_params_mut().for_each(|parameter| parameter.bounds.push(parse_quote!(#sdk::Field)));
     let (parameters, arguments, conditions) = generics.split_for_impl();
@@ -62,7 +53,8 @@ pub(crate) fn expand(input: &DeriveInput) -> Result<TokenStream> {
         #[automatically_derived]
         #[allow(unused_variables, unreachable_patterns)]
         impl #parameters #sdk::Field for #name #arguments #conditions {
-            const HASH: u64 = #sdk::type_hash(#description, &[#(#hashes),*]);
+            const HASH: u64 = #hash;
+            const FIRST_HASH: u64 = #first_hash;
 
             fn describe(out: &mut ::std::string::String) { #notation }
 
@@ -73,6 +65,29 @@ pub(crate) fn expand(input: &DeriveInput) -> Result<TokenStream> {
             fn read(input: &mut &[u8], encoding: #sdk::Encoding) -> ::core::option::Option<Self> { #read }
         }
     })
+}
+
+/// The hash of a type with its present names, or with its first ones. It is stored, so it must not
+/// change between versions of the SDK.
+fn hash(data: &Data, is_first: bool) -> TokenStream {
+    let name = |own: &Ident, attributes| {
+        renamed::first_name(attributes).filter(|_| is_first).as_ref().unwrap_or(own).unraw().to_string()
+    };
+    let variants = match data {
+        Data::Struct(data) => vec![(String::new(), &data.fields)],
+        Data::Enum(data) => data.variants.iter().map(|it| (name(&it.ident, &it.attrs), &it.fields)).collect(),
+        Data::Union(_) => Vec::new(),
+    };
+    let (sdk, constant) = (quote!(::outboard_sdk::rows), if is_first { quote!(FIRST_HASH) } else { quote!(HASH) });
+    let (mut description, mut hashes) = (String::new(), Vec::new());
+    for (variant, fields) in variants {
+        description += &format!("|{variant}");
+        for (position, syn::Field { ident, attrs, ty, .. }) in fields.iter().enumerate() {
+            description += &format!(" {}", ident.as_ref().map_or(position.to_string(), |own| name(own, attrs)));
+            hashes.push(quote!(<#ty as #sdk::Field>::#constant));
+        }
+    }
+    quote!(#sdk::type_hash(#description, &[#(#hashes),*]))
 }
 
 /// Statements that append `struct{a:u64}` or `enum{Open,Paid{0:u64}}`.

@@ -7,6 +7,15 @@ use syn::{Attribute, Error, Fields, Ident, LitStr, Result};
 
 const FORM: &str = "expected #[renamed_from(\"old_name\")] before a named field or a variant";
 
+/// The name in the first of these attributes.
+pub(crate) fn first_name(attributes: &[Attribute]) -> Option<Ident> {
+    old_name(attributes.iter().find(|attribute| attribute.path().is_ident("renamed_from"))?).ok()
+}
+
+fn old_name(attribute: &Attribute) -> Result<Ident> {
+    attribute.parse_args::<LitStr>()?.parse_with(Ident::parse_any)
+}
+
 /// Statements that describe the renames among the fields of a struct or of a variant.
 pub(crate) fn of_fields(fields: &Fields) -> Result<TokenStream> {
     among(&fields.iter().map(|field| (field.ident.as_ref(), &field.attrs[..])).collect::<Vec<_>>())
@@ -18,7 +27,7 @@ pub(crate) fn among(names: &[(Option<&Ident>, &[Attribute])]) -> Result<TokenStr
     let mut statements = TokenStream::new();
     for (name, attributes) in names {
         for attribute in attributes.iter().filter(|attribute| attribute.path().is_ident("renamed_from")) {
-            let old = attribute.parse_args::<LitStr>().and_then(|text| text.parse_with(Ident::parse_any));
+            let old = old_name(attribute);
             let (Ok(old), Some(new)) = (old, name) else { return Err(Error::new_spanned(attribute, FORM)) };
             let [old, new] = [&old, *new].map(|name| name.unraw().to_string());
             if taken.contains(&old) {

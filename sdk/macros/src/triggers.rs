@@ -1,31 +1,108 @@
-//! Implements `on_change: { "pattern" => function, watches => function }`.
+//! Implements `on_change: { function: { keys: […], derives: {…}, revision: 1 }, "pattern" => function }`.
+
+use std::collections::{BTreeMap, BTreeSet};
 
 use proc_macro2::TokenStream;
-use quote::quote;
+use quote::{ToTokens, quote};
 use syn::parse::{Parse, ParseStream};
 use syn::punctuated::Punctuated;
-use syn::{Error, Ident, LitStr, Path, Result, Token, braced};
+use syn::{Error, Expr, Field, FieldsNamed, Ident, LitStr, Path, Result, Token, braced, bracketed, token};
 
 use crate::engine::Commands;
+
+const FORMS: &str = "expected `function: { keys: [\"user:*\"], derives: { TOTALS: Table<i64> } }`, \
+                     `\"user:*\" => function` or `watches => function`";
 
 /// The triggers of an extension.
 pub(crate) struct Triggers(Vec<Trigger>);
 
 struct Trigger {
-    /// `None` for the named watches.
-    pattern: Option<LitStr>,
     function: Path,
+    /// Empty for the named watches.
+    patterns: BTreeSet<String>,
+    /// `None` in the short form.
+    revision: Option<Expr>,
+    /// By name, so that their order has no effect.
+    tables: BTreeMap<String, Field>,
+    own_tables: Option<Expr>,
+    definitions: Option<Path>,
 }
 
 impl Parse for Trigger {
     fn parse(input: ParseStream<'_>) -> Result<Trigger> {
-        let span = input.span();
-        let pattern: Option<LitStr> = input.parse()?;
-        if pattern.is_none() && !input.parse::<Ident>().is_ok_and(|word| word == "watches") {
-            return Err(Error::new(span, "expected a pattern such as \"user:*\", or `watches`"));
+        let short = if input.peek2(Token![=>]) { Some((keys(input)?, input.parse::<Token![=>]>()?).0) } else { None };
+        let function = input.parse().map_err(|error| Error::new(error.span(), FORMS))?;
+        let (patterns, tables) = (short.clone().unwrap_or_default(), BTreeMap::new());
+        let trigger = Trigger { function, patterns, revision: None, tables, own_tables: None, definitions: None };
+        if short.is_some() { Ok(trigger) } else { trigger.with_fields(input) }
+    }
+}
+
+/// Parses a pattern, a list of patterns, or `watches`.
+fn keys(input: ParseStream<'_>) -> Result<BTreeSet<String>> {
+    let error = input.error("expected patterns such as [\"user:*\"], or `watches`");
+    if input.peek(token::Bracket) {
+        let list;
+        bracketed!(list in input);
+        let patterns = Punctuated::<LitStr, Token![,]>::parse_terminated(&list)?;
+        return if patterns.is_empty() { Err(error) } else { Ok(patterns.iter().map(LitStr::value).collect()) };
+    }
+    match input.parse::<Option<LitStr>>()? {
+        Some(pattern) => Ok([pattern.value()].into()),
+        None if input.parse::<Ident>().is_ok_and(|word| word == "watches") => Ok(BTreeSet::new()),
+        None => Err(error),
+    }
+}
+
+fn last_name(path: &Path) -> String {
+    path.segments.last().map(|segment| segment.ident.to_string()).unwrap_or_default()
+}
+
+impl Trigger {
+    fn with_fields(mut self, input: ParseStream<'_>) -> Result<Trigger> {
+        input.parse::<Token![:]>().map_err(|error| Error::new(error.span(), FORMS))?;
+        let fields;
+        braced!(fields in input);
+        let mut given = BTreeSet::new();
+        while !fields.is_empty() {
+            let (name, _) = (fields.parse::<Ident>()?, fields.parse::<Token![:]>()?);
+            match &*name.to_string() {
+                twice if !given.insert(twice.to_owned()) => return Err(Error::new(name.span(), "duplicate field")),
+                "keys" => self.patterns = keys(&fields)?,
+                "derives" if fields.peek(token::Brace) => {
+                    let form = "expected tables with a name and a type, but no number: `{ TOTALS: Table<i64> }`";
+                    for table in fields.parse::<FieldsNamed>().map_err(|error| Error::new(error.span(), form))?.named {
+                        if let Some(twice) = self.tables.insert(table.ident.to_token_stream().to_string(), table) {
+                            return Err(Error::new_spanned(twice, "two tables have this name"));
+                        }
+                    }
+                }
+                "derives" => self.own_tables = Some(fields.parse()?),
+                "definitions" => self.definitions = Some(fields.parse()?),
+                "revision" => self.revision = Some(fields.parse()?),
+                _ => return Err(Error::new(name.span(), "expected `keys`, `derives`, `definitions` or `revision`")),
+            }
+            if !fields.is_empty() {
+                fields.parse::<Token![,]>()?;
+            }
         }
-        input.parse::<Token![=>]>()?;
-        Ok(Trigger { pattern, function: input.parse()? })
+        self.revision.get_or_insert_with(|| syn::parse_quote!(1));
+        if self.definitions.is_some() && !self.patterns.is_empty() {
+            return Err(Error::new_spanned(self.definitions, "only `keys: watches` have definitions"));
+        }
+        if given.contains("keys") { Ok(self) } else { Err(Error::new_spanned(self.function, "missing field `keys`")) }
+    }
+
+    /// Whether the same function has further patterns in the short form.
+    fn is_continued_by(&self, other: &Trigger) -> bool {
+        [self, other].iter().all(|it| it.revision.is_none() && !it.patterns.is_empty())
+            && self.function.to_token_stream().to_string() == other.function.to_token_stream().to_string()
+    }
+
+    /// Whether `triggers::status` would have to tell the two apart, and could not.
+    fn clashes_with(&self, other: &Trigger) -> bool {
+        self.patterns.is_empty() && other.patterns.is_empty()
+            || self.tables.is_empty() && other.tables.is_empty() && !self.patterns.is_disjoint(&other.patterns)
     }
 }
 
@@ -33,35 +110,80 @@ impl Parse for Triggers {
     fn parse(input: ParseStream<'_>) -> Result<Triggers> {
         let list;
         let braces = braced!(list in input);
-        let all: Vec<Trigger> = Punctuated::<Trigger, Token![,]>::parse_terminated(&list)?.into_iter().collect();
-        let pattern = |trigger: &Trigger| trigger.pattern.as_ref().map(LitStr::value);
-        for (position, trigger) in all.iter().enumerate() {
-            if all[..position].iter().any(|earlier| pattern(earlier) == pattern(trigger)) {
+        let mut all: Vec<Trigger> = Vec::new();
+        for trigger in Punctuated::<Trigger, Token![,]>::parse_terminated(&list)? {
+            if all.iter().any(|earlier| earlier.clashes_with(&trigger)) {
                 return Err(Error::new_spanned(&trigger.function, "these keys already have a trigger"));
             }
+            match all.iter_mut().find(|earlier| earlier.is_continued_by(&trigger)) {
+                Some(earlier) => earlier.patterns.extend(trigger.patterns),
+                None => all.push(trigger),
+            }
         }
-        if all.is_empty() {
-            return Err(Error::new(braces.span.join(), "expected `\"pattern\" => function` or `watches => function`"));
-        }
-        Ok(Triggers(all))
+        // A pattern means the first trigger that has it. Derived tables have a status of their own.
+        all.sort_by_key(|trigger| !trigger.tables.is_empty());
+        if all.is_empty() { Err(Error::new(braces.span.join(), FORMS)) } else { Ok(Triggers(all)) }
     }
 }
 
 impl Triggers {
-    /// Returns the items that define the triggers as `OUTBOARD_TRIGGERS`, and replaces the commands
-    /// with those that also run the catch-up.
+    /// Returns the items that define the triggers as `OUTBOARD_TRIGGERS` and their tables, and replaces
+    /// the commands with those that also run the catch-up.
     pub(crate) fn expand(&self, base: &Path, commands: &mut Option<Commands>) -> TokenStream {
-        let (definition, option) = (quote!(::outboard_sdk::triggers::definition), quote!(::core::option::Option));
+        let (sdk, option) = (quote!(::outboard_sdk::triggers), quote!(::core::option::Option));
+        let optional =
+            |value: Option<TokenStream>| value.map_or(quote!(#option::None), |it| quote!(#option::Some(#it)));
+        let layout = quote!(<OutboardExtension as ::outboard_sdk::extension::definition::Extension>::LAYOUT);
         let own = commands.replace(Commands::Shared(syn::parse_quote!(OUTBOARD_WITH_CATCH_UP)));
-        let declared = self.0.iter().map(|Trigger { pattern, function }| {
-            let pattern = pattern.as_ref().map_or(quote!(#option::None), |pattern| quote!(#option::Some(#pattern)));
-            quote!(#definition::Declared { pattern: #pattern, run: #function })
-        });
+        let (mut constants, mut declared) = (Vec::new(), Vec::new());
+        for (trigger, Trigger { function, patterns, revision, tables, own_tables, definitions }) in
+            self.0.iter().enumerate()
+        {
+            constants.extend(tables.values().zip(0_u32..).map(|(Field { attrs, vis, ident, ty, .. }, position)| {
+                let value = quote!(#sdk::Derived::declared(#layout, #trigger, #position));
+                quote!(#(#attrs)* #vis const #ident: #sdk::Derived<#ty> = #value;)
+            }));
+            let (name, revision) = (last_name(function), optional(revision.as_ref().map(Expr::to_token_stream)));
+            let tables = tables.iter().map(|(name, Field { ty, .. })| quote!((#name, <#ty as #sdk::Derivable>::HASH)));
+            let own_tables = own_tables.as_ref().map_or(quote!(0..0), Expr::to_token_stream);
+            let definitions = definitions.as_ref().map(|table| (last_name(table), table));
+            let definitions = optional(definitions.map(|(name, number)| quote!((#name, #number))));
+            declared.push(quote! {
+                #sdk::definition::Declared {
+                    name: #name, patterns: &[#(#patterns),*], run: #function, revision: #revision,
+                    tables: &[#(#tables),*], own_tables: #own_tables, definitions: #definitions,
+                }
+            });
+        }
         quote! {
-            const OUTBOARD_TRIGGERS: &#definition::Triggers =
-                &#definition::Triggers::new::<#base>(&[#(#declared),*], #own);
+            #(#constants)*
+            const OUTBOARD_TRIGGERS: &#sdk::definition::Triggers =
+                &#sdk::definition::Triggers::new::<#base>(&[#(#declared),*], #own);
             const OUTBOARD_WITH_CATCH_UP: &[::outboard_sdk::Command] =
                 &OUTBOARD_TRIGGERS.commands::<{ OUTBOARD_TRIGGERS.command_count() }>();
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    #[test]
+    fn a_malformed_trigger_is_explained() {
+        for (written, expected) in [
+            ("{}", "expected `function: {"),
+            ("{ f }", "expected `function: {"),
+            ("{ watch => f }", "or `watches`"),
+            ("{ f: { keys: [] } }", "expected patterns"),
+            ("{ f: { revision: 2 } }", "missing field `keys`"),
+            ("{ f: { keys: watches, keys: watches } }", "duplicate"),
+            ("{ f: { keys: watches, version: 2 } }", "or `revision`"),
+            ("{ f: { keys: watches, derives: { A: Counter = 0 } } }", "but no number"),
+            ("{ f: { keys: watches, derives: { A: Counter, A: Counter } } }", "two tables"),
+            ("{ f: { keys: watches, derives: { A: Counter } }, watches => g }", "already have a trigger"),
+            (r#"{ "a" => f, g: { keys: ["b", "a"] } }"#, "already have a trigger"),
+        ] {
+            let error = syn::parse_str::<super::Triggers>(written).err().expect(written).to_string();
+            assert!(error.contains(expected), "{written}: {error}");
         }
     }
 }

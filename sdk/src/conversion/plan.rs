@@ -70,6 +70,7 @@ impl Plan {
                 Piece::new(record, merge, tables, self.opposite).map(|piece| converted.pieces.push(piece))
             }
             None if matches!(record.table, crate::timers::TIMERS | crate::triggers::TABLE) => copy(record, converted),
+            None if crate::extension::DERIVED_TABLES.contains(&record.table) => copy(record, converted),
             // An earlier conversion may have left notes, which the engine's functions don't know.
             None if record.table == merge::NOTES && self.merges => Ok(()),
             None if record.table == merge::NOTES => copy(record, converted),

@@ -108,9 +108,11 @@ impl Module {
         EngineMark { base, ..*self.mark }
     }
 
-    /// Appends the description of its tables, and the line that tells the node about a module.
+    /// Appends the description of its tables, triggers and key types, and the line for a module.
     pub(super) fn describe(&self, out: &mut String) {
         (self.describe)(out);
+        self.triggers.inspect(|triggers| triggers.describe(out, self.version()));
+        self.key_types.iter().for_each(|declared| declared.definition.describe(out));
         if self.is_module {
             let (name, version) = (self.name(), self.version());
             let (listed, number) = self.listed_as.unwrap_or_else(|| (name, version_number(version)));

@@ -13,6 +13,8 @@ const RANGE_TABLES: u32 = 10_000;
 const OWN_TABLES: u32 = 9_900;
 /// The SDK's own tables are the last ones below 1,000,000,000.
 const SDK_TABLES: std::ops::Range<u32> = 999_999_900..1_000_000_000;
+/// The tables that triggers derive. They have the same numbers in all parts of an engine.
+pub(crate) const DERIVED_TABLES: std::ops::Range<u32> = 1_060_000_000..1_070_000_000;
 const INDEXED: u32 = crate::indexed(0);
 
 /// Translates between the numbers by which an engine names its tables and those of the node.
@@ -67,6 +69,9 @@ impl TableRange {
     }
 
     fn moved(self, table: u32) -> u32 {
+        if DERIVED_TABLES.contains(&table) {
+            return table;
+        }
         let number = table & !INDEXED;
         assert!(
             number < OWN_TABLES || SDK_TABLES.contains(&number),

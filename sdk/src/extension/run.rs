@@ -9,8 +9,10 @@ use crate::dispatch::find;
 use crate::engine::{Command, Engine, Handler};
 use crate::error::Result;
 use crate::guest::ExportedEngine;
+use crate::reply::{KeptError, encode};
 use crate::shape::KeyPositions;
 use crate::store::{Store, View};
+use crate::waiting::Wait;
 
 /// On whose behalf a store or view accesses the tables.
 #[derive(Copy, Clone, Default)]
@@ -40,6 +42,8 @@ pub(crate) struct Trace {
     pub(crate) find: Option<Find>,
     /// The commands of the extension that runs.
     pub(crate) commands: &'static [Command],
+    /// The wait for a derived table that it has asked for in vain.
+    pub(crate) rebuild: Cell<Option<Box<Wait>>>,
 }
 
 type Find = fn(&[Vec<u8>]) -> Result<&'static Command>;
@@ -132,7 +136,14 @@ pub(super) fn write<E: Extension>(store: &mut Store<'_>, args: Args) -> Result<V
 
 /// The handler of all commands of an extension that read.
 pub(super) fn read<E: Extension>(view: &View<'_>, args: Args) -> Result<Vec<u8>> {
-    query(named(E::COMMANDS, &args), &view.within(scope::<E>(view.scope(), &Trace::default())), args)
+    let (command, trace) = (named(E::COMMANDS, &args), Trace::default());
+    query(command, &view.within(scope::<E>(view.scope(), &trace)), args).or_else(|error| {
+        let Some(wait) = trace.rebuild.take().filter(|_| command.waits() && view.context().may_wait) else {
+            return Err(error);
+        };
+        view.wait(*wait);
+        Ok(encode(&KeptError(error)))
+    })
 }
 
 /// Checks the keys of an extension's types, and fills its caches.

@@ -23,16 +23,6 @@ pub(crate) fn modules() -> &'static [&'static Module] {
 }
 
 impl Engine {
-    /// The modules and extensions of this engine, which must be the running one.
-    #[allow(dead_code)]
-    #[inline]
-    pub(crate) fn modules(&self) -> &'static [&'static Module] {
-        #[cfg(target_family = "wasm")]
-        return modules();
-        #[cfg(not(target_family = "wasm"))]
-        native::ask(native::open_of(self))
-    }
-
     /// Notes that this engine runs. A component has only one, but a native test can have several.
     #[inline]
     pub(crate) fn enter(&self) {

@@ -33,6 +33,10 @@ pub trait Field: Sized {
     /// Changes whenever stored values would be misread: see [`type_hash`].
     const HASH: u64;
 
+    /// The hash with the names that fields and variants had before any `#[renamed_from]`.
+    #[doc(hidden)]
+    const FIRST_HASH: u64 = Self::HASH;
+
     /// Appends the value. Equal values have equal bytes, and no encoding begins with another one.
     fn write(&self, out: &mut Vec<u8>, encoding: Encoding);
 
@@ -292,6 +296,7 @@ strings! {
 
 impl<T: Field> Field for Option<T> {
     const HASH: u64 = type_hash("option", &[T::HASH]);
+    const FIRST_HASH: u64 = type_hash("option", &[T::FIRST_HASH]);
 
     fn describe(out: &mut String) {
         generic(out, "option", &[T::describe]);
@@ -311,6 +316,7 @@ impl<T: Field> Field for Option<T> {
 
 impl<T: Field> Field for Vec<T> {
     const HASH: u64 = type_hash("list", &[T::HASH]);
+    const FIRST_HASH: u64 = type_hash("list", &[T::FIRST_HASH]);
 
     fn describe(out: &mut String) {
         generic(out, "list", &[T::describe]);
@@ -327,6 +333,7 @@ impl<T: Field> Field for Vec<T> {
 
 impl<T: Field + Ord> Field for Set<T> {
     const HASH: u64 = type_hash("set", &[T::HASH]);
+    const FIRST_HASH: u64 = type_hash("set", &[T::FIRST_HASH]);
 
     fn describe(out: &mut String) {
         generic(out, "set", &[T::describe]);
@@ -343,6 +350,7 @@ impl<T: Field + Ord> Field for Set<T> {
 
 impl<K: Field + Ord, V: Field> Field for Map<K, V> {
     const HASH: u64 = type_hash("map", &[K::HASH, V::HASH]);
+    const FIRST_HASH: u64 = type_hash("map", &[K::FIRST_HASH, V::FIRST_HASH]);
 
     fn describe(out: &mut String) {
         generic(out, "map", &[K::describe, V::describe]);
@@ -362,6 +370,7 @@ impl<K: Field + Ord, V: Field> Field for Map<K, V> {
 
 impl<T: Field, const N: usize> Field for [T; N] {
     const HASH: u64 = type_hash("array", &[T::HASH, N as u64]);
+    const FIRST_HASH: u64 = type_hash("array", &[T::FIRST_HASH, N as u64]);
 
     fn describe(out: &mut String) {
         generic(out, "array", &[T::describe, |out| text(out, format_args!("{N}"))]);
@@ -380,6 +389,7 @@ macro_rules! tuples {
     ($(($($name:ident $place:tt),*))*) => {$(
         impl<$($name: Field),*> Field for ($($name,)*) {
             const HASH: u64 = type_hash("tuple", &[$($name::HASH),*]);
+            const FIRST_HASH: u64 = type_hash("tuple", &[$($name::FIRST_HASH),*]);
 
             fn describe(out: &mut String) {
                 generic(out, "tuple", &[$($name::describe),*]);

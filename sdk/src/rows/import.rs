@@ -74,6 +74,7 @@ impl Part {
                     refused.push(RefusedRow { position, reason: error.into_text() });
                 }
             }
+            crate::triggers::on_imported_rows(&mut store);
             Ok(Vec::new())
         };
         match &engine.storage {

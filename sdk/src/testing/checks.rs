@@ -254,13 +254,3 @@ impl Exceptions {
 fn is_empty_counter(conversion: &Conversion, (table, key, value): RecordRef<'_>) -> bool {
     value == [0; 8] && convert_alone(conversion, (table, key, &1_u64.to_le_bytes())).0.is_empty()
 }
-
-/// Panics if an engine has a key type, and cannot read all keys of that type.
-pub(super) fn assert_keys_can_be_read(tables: &MemoryTables, engine: &Engine, consequence: &str) {
-    let view = crate::View::new(tables, crate::Moment::default());
-    for module in engine.modules() {
-        if let Some(reason) = crate::extension::key_types::refusal(module.key_types, &view) {
-            panic!("{consequence}: {reason}");
-        }
-    }
-}

@@ -1,13 +1,13 @@
 //! What a cluster does with the tables that engines describe, on tables in memory.
 
-use outboard_tables::{Description, Extension, Passage, Plan, Route, Stock, TriggerRecords, Upgrade};
+use outboard_tables::{Description, Extension, KeyFate, KeyForm, Passage, Plan, Route, Stock, Upgrade};
 
 use super::{MemoryTables, TestEngine};
 use crate::conversion::{Change, Conversion};
 use crate::describe::QUESTION;
 use crate::engine::Engine;
 use crate::extension::TableRange;
-use crate::store::{ReadTables, Tables};
+use crate::store::{Moment, ReadTables, Tables, View};
 
 /// The described tables during a change.
 pub(super) struct Described {
@@ -34,13 +34,34 @@ impl TestEngine {
 
     /// Lets the triggers that only one of these engines has find out that they miss writes.
     pub(super) fn interrupt_triggers(&mut self, engines: [&Engine; 2]) {
-        let [one, other] = engines.map(|engine| TriggerRecords::of(&self.description_text(engine)));
+        let [one, other] = engines.map(|engine| self.description(engine).triggers());
         self.watches = Default::default();
         self.tables.begin();
-        for (table, key) in one.not_shared_with(&other) {
-            self.tables.delete(table, key);
+        for trigger in one.iter().chain(&other).filter(|it| !it.continues(&one) || !it.continues(&other)) {
+            self.tables.delete(trigger.table, trigger.key.as_bytes());
         }
         self.keep();
+    }
+
+    /// Panics if a cluster would refuse this engine because of the keys of a module's type.
+    pub(super) fn assert_keys_can_be_read(&mut self, engine: &Engine, is_back: bool) {
+        let [running, target] = [self.engine, engine].map(|engine| self.description(engine));
+        let (kept, target) = (self.described.used_by(&running), target.with_key_types(&[]));
+        let view = View::new(&self.tables, Moment::default());
+        for (database, keys, counts) in KeyForm::databases() {
+            let counts = view.prefixed(counts, KeyForm::COUNTS.start);
+            for (form, count) in counts.filter_map(|(key, value)| KeyForm::of_count(&key, &value)) {
+                let Some(finding) = kept.judge_keys(&form, &target, is_back).filter(|it| it.fate >= KeyFate::Unseen)
+                else {
+                    continue;
+                };
+                let key =
+                    view.prefixed(keys, b"").find(|(_, record)| KeyForm::of_record(record).as_ref() == Some(&form));
+                let key = key.map(|(key, _)| format!("\"{}\"", key.escape_ascii()));
+                let consequence = if is_back { "a rollback is not possible" } else { "the upgrade is refused" };
+                panic!("{consequence}: {}", finding.describe(count, database, key.as_deref()));
+            }
+        }
     }
 
     /// Compares the tables with those of a new engine. Panics if it would lose or misread records.
@@ -73,12 +94,9 @@ impl TestEngine {
             panic!("the upgrade would lose data: {reason}{}", advice.map(|it| format!("; {it}")).unwrap_or_default());
         }
         self.described = plan.new;
-        Described {
-            forward,
-            back: Passage::back(&plan.old, &of_new, &back, &there),
-            is_automatic: !plan.reshaped.is_empty(),
-            returned: plan.returned,
-        }
+        let mut back = Passage::back(&plan.old, &of_new, &back, &there);
+        back.merge_entries();
+        Described { forward, back, is_automatic: !plan.reshaped.is_empty(), returned: plan.returned }
     }
 }
 
@@ -87,6 +105,9 @@ pub(super) fn reshaped(passage: &Passage, tables: &mut MemoryTables) -> Result<(
     let mut changed = Vec::new();
     for (table, key, value) in tables.records() {
         let failed = move |reason: String| format!("{} cannot be converted: {reason}", name(passage, table, key));
+        if let Some((path, entry)) = passage.merged_entries(table, key, value).first() {
+            return Err(failed(format!("entries of {path} would merge, so that {entry} is lost")));
+        }
         if let Some(records) = passage.convert(table, key, value).transpose().map_err(failed)? {
             changed.push((table, key.to_vec(), records));
         }

@@ -2,11 +2,12 @@
 
 use std::cell::Cell;
 
+use super::stored::{Progress, Stage};
 use super::watches::{self, Watched};
 use super::{Change, Event, deliver, journal};
 use crate::engine::Layout;
 use crate::error::{Error, Result};
-use crate::store::{Pair, ReadTables, Store, Tables};
+use crate::store::{Pair, ReadAccess, ReadTables, Store, Tables};
 
 /// An access counts as one more for each this many bytes, which a trigger usually parses.
 const ACCESS_BYTES: usize = 256;
@@ -34,10 +35,18 @@ impl Budget {
     }
 }
 
-/// Calls a trigger, and then those of other extensions for the keys that it has written. `depth` is
-/// the number of triggers that have led to this call.
-pub(super) fn call(store: &mut Store<'_>, watch: &Watched, key: &[u8], event: Event<'_>, depth: u32) -> Result<()> {
-    call_through(store, watch, (key, event), depth, None).0
+/// The triggers that have led to a call.
+#[derive(Copy, Clone, Default)]
+pub(super) struct Cause<'a> {
+    /// Their modules: see [`Chain`](super::stored::Chain).
+    pub(super) chain: &'a [u32],
+    /// How many of them are still running.
+    pub(super) depth: u32,
+}
+
+/// Calls a trigger, and then other triggers for the keys that it has written.
+pub(super) fn call(store: &mut Store<'_>, watch: &Watched, change: (&[u8], Event<'_>), cause: Cause<'_>) -> Result<()> {
+    call_through(store, watch, change, cause, None).0
 }
 
 /// Like [`call`], but returns the trigger's error as `Some`, after undoing all that the call has done.
@@ -46,10 +55,11 @@ pub(super) fn attempt(
     store: &mut Store<'_>,
     watch: &Watched,
     (key, event): (&[u8], Event<'_>),
+    chain: &[u32],
     budget: &mut Budget,
 ) -> Result<Option<Error>> {
     let mut undo = Undo::default();
-    let (result, accesses) = call_through(store, watch, (key, event), 0, Some(&mut undo));
+    let (result, accesses) = call_through(store, watch, (key, event), Cause { chain, depth: 0 }, Some(&mut undo));
     budget.spend(1, accesses);
     let tables = store.tables();
     match result {
@@ -75,14 +85,27 @@ fn call_through(
     store: &mut Store<'_>,
     watch: &Watched,
     (key, event): (&[u8], Event<'_>),
-    depth: u32,
+    cause: Cause<'_>,
     undo: Option<&mut Undo>,
 ) -> (Result<()>, usize) {
+    let mut first_table = 0;
+    if !watch.declared().tables.is_empty() {
+        let Some(mut progress) = Progress::load(&store.view(), watch).filter(|_| event.is_about_key()) else {
+            return (Ok(()), 0);
+        };
+        // The function must never see what another version of it has derived.
+        if !progress.is_current(&store.view(), watch) {
+            progress = Progress::begin(store, watch, Stage::Scan);
+        }
+        first_table = progress.block.0;
+    }
     let (moment, context, scope) = (store.moment(), store.context(), store.scope());
     let mut tables = Observed { tables: store.tables(), accesses: Cell::new(0), undo };
     let store = &mut Store::scoped(&mut tables, moment, context, scope);
-    let change = Change { watch: &watch.name, database: watch.database, key, event };
-    let result = (watch.declared.run)(store, &change).and_then(|()| deliver::after_trigger(store, watch, depth + 1));
+    let (database, trigger) = (watch.database, (watch.part.tables, watch.trigger));
+    let run = |name| (watch.declared().run)(store, &Change { watch: name, database, key, event, trigger, first_table });
+    let result = watch.names(event.is_about_key().then_some(key)).try_for_each(run);
+    let result = result.and_then(|()| deliver::after_trigger(store, (watch, key), cause));
     (result, tables.accesses.get())
 }
 

@@ -7,7 +7,7 @@ use std::collections::VecDeque;
 
 use super::Event;
 use super::call::{self, Budget};
-use super::stored::{Progress, Queue, Stage, StoredEvent};
+use super::stored::{Chain, Progress, Queue, Stage, StoredEvent};
 use super::watches::Watched;
 use crate::error::{Error, Result};
 use crate::log;
@@ -23,7 +23,7 @@ pub(super) enum Call {
 
 /// What a watch has for a step.
 enum Next {
-    Call(Call),
+    Call(Call, Chain),
     /// Its progress has changed without a call.
     Advanced,
     Nothing,
@@ -47,7 +47,7 @@ pub(super) fn advance(store: &mut Store<'_>, watch: &Watched, budget: &mut Budge
     let mut page = Page::default();
     while budget.is_left() {
         match take(store, watch, &mut page)? {
-            Next::Call(call) => attempt(store, watch, &call, budget)?,
+            Next::Call(call, cause) => attempt(store, watch, &call, &cause, budget)?,
             Next::Advanced => budget.spend(0, 4),
             Next::Nothing => break,
         }
@@ -60,7 +60,7 @@ pub(super) fn skip(store: &mut Store<'_>, watch: &Watched, reason: &str) -> Resu
     let mut page = Page::default();
     for _ in 0..Budget::STEP.accesses {
         match take(store, watch, &mut page)? {
-            Next::Call(call) => {
+            Next::Call(call, _) => {
                 on_failure(store, watch, &call, reason);
                 break;
             }
@@ -71,13 +71,19 @@ pub(super) fn skip(store: &mut Store<'_>, watch: &Watched, reason: &str) -> Resu
     Ok(true)
 }
 
-/// Makes a call, and queues it if it fails.
-pub(super) fn attempt(store: &mut Store<'_>, watch: &Watched, call: &Call, budget: &mut Budget) -> Result<()> {
-    let change = match call {
-        Call::Reset => (&b""[..], Event::Reset),
+/// Makes a call, and queues it if it fails. `cause` is the chain that has started the catch-up.
+pub(super) fn attempt(
+    store: &mut Store<'_>,
+    watch: &Watched,
+    call: &Call,
+    cause: &[u32],
+    budget: &mut Budget,
+) -> Result<()> {
+    let (key, (event, chain)) = match call {
+        Call::Reset => (&b""[..], (Event::Reset, None)),
         Call::Key(key, event) => (&key[..], event.get()),
     };
-    if let Some(error) = call::attempt(store, watch, change, budget)? {
+    if let Some(error) = call::attempt(store, watch, (key, event), chain.as_deref().unwrap_or(cause), budget)? {
         on_failure(store, watch, call, error.text());
     }
     Ok(())
@@ -86,8 +92,8 @@ pub(super) fn attempt(store: &mut Store<'_>, watch: &Watched, call: &Call, budge
 fn on_failure(store: &mut Store<'_>, watch: &Watched, call: &Call, reason: &str) {
     let Some(mut progress) = Progress::load(&store.view(), watch) else { return };
     if progress.queued(Queue::Failed) == 0 || matches!(call, Call::Reset) {
-        let name = Error::quote(&watch.name);
-        log::warn(&format!("the trigger of the watch '{name}' has failed, and will run again: {reason}"));
+        let (name, module) = (watch.declared().name, watch.part.name());
+        log::warn(&format!("the trigger {name} of {module} has failed, and will run again: {reason}"));
         progress.postpone(store.now_ms());
     }
     match call {
@@ -96,7 +102,7 @@ fn on_failure(store: &mut Store<'_>, watch: &Watched, call: &Call, reason: &str)
             progress.set_error(reason);
         }
         Call::Key(key, event) => {
-            progress.push(store, Queue::Failed, key, event.get());
+            progress.push(store, Queue::Failed, key, event);
             progress.set_error(&format!("key '{}': {reason}", Error::quote(&key[..key.len().min(100)])));
         }
     }
@@ -134,7 +140,7 @@ fn take(store: &mut Store<'_>, watch: &Watched, page: &mut Page) -> Result<Next>
         }
         (Stage::Scan, None) => {
             progress.recover();
-            scan(store, watch, &mut progress, page)?.map(|key| Call::Key(key, StoredEvent::new(Event::Existing)))
+            scan(store, watch, &mut progress, page)?.map(|key| Call::Key(key, StoredEvent::new(Event::Existing, &[])))
         }
         (Stage::Done, None) => {
             let next = progress.next(&store.view(), Queue::Failed);
@@ -147,8 +153,12 @@ fn take(store: &mut Store<'_>, watch: &Watched, page: &mut Page) -> Result<Next>
     if let Some(Call::Key(key, _)) = &call {
         progress.forget(store, key);
     }
+    let next = call.map_or(Next::Advanced, |call| Next::Call(call, progress.chain.clone()));
+    if progress.due_ms(now_ms).is_none() {
+        progress.chain.clear();
+    }
     save(store, watch, progress);
-    Ok(call.map_or(Next::Advanced, Next::Call))
+    Ok(next)
 }
 
 /// Moves the scan on, and returns the key that it has passed if that matches.
@@ -182,7 +192,8 @@ fn scan_by_command(store: &mut Store<'_>, watch: &Watched, progress: &mut Progre
     let (cursor, keys): (Vec<u8>, Vec<Vec<u8>>) = watch.part.base().read(store, ("SCAN", cursor, "COUNT", 4))?;
     progress.scanned += keys.len() as u64;
     let matches = |key: &&Vec<u8>| watch.prefixes.iter().any(|prefix| key.starts_with(prefix)) && watch.accepts(key);
-    keys.iter().filter(matches).for_each(|key| progress.push(store, Queue::Waiting, key, Event::Existing));
+    let event = &StoredEvent::new(Event::Existing, &[]);
+    keys.iter().filter(matches).for_each(|key| progress.push(store, Queue::Waiting, key, event));
     (progress.stage, progress.cursor) = if cursor == b"0" { (Stage::Done, Vec::new()) } else { (Stage::Scan, cursor) };
     Ok(())
 }

@@ -1,13 +1,15 @@
 //! What `on_change` declares, and how that becomes a part of an extension.
 
-use std::fmt::Write;
+use std::ops::Range;
 
+use super::blocks::BLOCK_TABLES;
 use super::journal::{self, Runtime};
 use super::watches::Watched;
 use super::{Trigger, deliver, pace};
 use crate::args::Args;
 use crate::call::{AnyReply, FromReply};
 use crate::context::Context;
+use crate::describe::{line, text};
 use crate::engine::{Command, Engine, Handler, name_code};
 use crate::error::{Error, Result};
 use crate::extension::definition::{first_base, has};
@@ -22,18 +24,56 @@ use crate::store::{ReadAccess, Store, View, indexed};
 /// Returns the table of a base that has one record under each key of a database.
 pub type KeyTable = fn(u32) -> u32;
 
-/// An entry of `on_change`.
+/// A function in `on_change`, with its patterns or with the named watches.
 pub struct Declared {
-    /// `None` for the named watches.
-    pub pattern: Option<&'static str>,
+    /// The name of the function.
+    pub name: &'static str,
+    /// In order. There are none for the named watches.
+    pub patterns: &'static [&'static str],
     /// The function.
     pub run: Trigger,
+    /// `None` in the short form.
+    pub revision: Option<u32>,
+    /// The name and the hash of each table that the SDK keeps for it, in order.
+    pub tables: &'static [(&'static str, u64)],
+    /// The derived tables that the function places and clears itself.
+    pub own_tables: Range<u32>,
+    /// The name and number of the table that says what each named watch is for.
+    pub definitions: Option<(&'static str, u32)>,
 }
 
 impl Declared {
-    /// The key of the record that the node removes when this trigger leaves or returns.
+    pub(super) fn is_short(&self) -> bool {
+        self.revision.is_none()
+    }
+
+    pub(super) fn is_fixed(&self) -> bool {
+        !self.patterns.is_empty()
+    }
+
+    pub(super) fn derives(&self) -> bool {
+        !self.tables.is_empty() || !self.own_tables.is_empty()
+    }
+
+    /// Whether its pattern alone identifies it, as in engines of contract 0.5. Those engines and
+    /// later ones continue each other's progress.
+    pub(super) fn is_plain(&self) -> bool {
+        self.patterns.len() <= 1 && self.tables.is_empty() && self.revision.is_none_or(|revision| revision == 1)
+    }
+
+    /// The key of the record that the node removes when this trigger leaves or returns. It differs
+    /// for other patterns, other tables and another revision.
     pub(super) fn visit_key(&self) -> String {
-        self.pattern.map_or_else(|| "@watches".to_owned(), |it| format!("@{:016x}", stable_hash(it.as_bytes())))
+        let mut identity = self.patterns.join("\0");
+        if !self.is_plain() {
+            text(&mut identity, format_args!("\0{} {}", self.patterns.len(), self.revision.unwrap_or(1)));
+            self.tables.iter().for_each(|(name, hash)| text(&mut identity, format_args!(" {name} {hash}")));
+        }
+        match (self.is_fixed(), self.is_plain()) {
+            (true, _) => format!("@{:016x}", stable_hash(identity.as_bytes())),
+            (false, true) => "@watches".to_owned(),
+            (false, false) => format!("@watches-{:016x}", stable_hash(identity.as_bytes())),
+        }
     }
 }
 
@@ -61,6 +101,11 @@ impl Triggers {
             has(commands, name::RUN) == has(commands, name::DUE),
             "an extension defines both HOUSEKEEPING and HOUSEKEEPING-DUE, or none of them"
         );
+        let mut rest = declared;
+        while let [Declared { tables, .. }, later @ ..] = rest {
+            assert!(tables.len() <= BLOCK_TABLES as usize, "a trigger derives at most 20 tables");
+            rest = later;
+        }
         let runtime = Runtime { note: journal::note, deliver: deliver::after_command };
         Triggers { declared, commands, base, databases: B::DATABASES, key_table: B::KEY_TABLE, runtime }
     }
@@ -85,10 +130,17 @@ impl Triggers {
         all
     }
 
-    /// Appends their line to the description of the extension's tables.
-    pub fn describe(&self, out: &mut String) {
-        let keys: Vec<String> = self.declared.iter().map(Declared::visit_key).collect();
-        writeln!(out, "triggers {}", keys.join(" ")).expect("a string takes any text");
+    /// Appends their lines to the description of an extension with this version.
+    pub(crate) fn describe(&self, out: &mut String, version: &str) {
+        for declared @ Declared { name, revision, tables, own_tables, definitions, .. } in self.declared {
+            let (key, edition) = (declared.visit_key(), revision.map_or(format!("v{version}"), |it| it.to_string()));
+            let tables: String = tables.iter().flat_map(|(name, _)| [" ", name]).collect();
+            line(out, format_args!("trigger {key} {name} {edition}{tables}"));
+            if !own_tables.is_empty() {
+                line(out, format_args!("derives {} {}", own_tables.start, own_tables.end));
+            }
+            definitions.inspect(|(name, number)| line(out, format_args!("definitions {name} {number}")));
+        }
     }
 }
 
@@ -144,13 +196,18 @@ impl Part {
         self.triggers.declared
     }
 
-    /// The trigger of the named watches.
-    pub(super) fn named(self) -> Option<&'static Declared> {
-        self.declared().iter().find(|declared| declared.pattern.is_none())
+    pub(super) fn name(self) -> &'static str {
+        self.module.name()
     }
 
-    pub(super) fn fixed(self, pattern: &[u8]) -> Option<&'static Declared> {
-        self.declared().iter().find(|declared| declared.pattern.map(str::as_bytes) == Some(pattern))
+    /// The position of the trigger of the named watches.
+    pub(super) fn named(self) -> Option<usize> {
+        self.declared().iter().position(|declared| !declared.is_fixed())
+    }
+
+    /// The position of the first trigger with this pattern.
+    pub(super) fn fixed(self, pattern: &[u8]) -> Option<usize> {
+        self.declared().iter().position(|declared| declared.patterns.iter().any(|own| own.as_bytes() == pattern))
     }
 
     pub(super) fn has_caches(self) -> bool {

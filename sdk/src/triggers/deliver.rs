@@ -1,11 +1,12 @@
 //! Runs the triggers for the changes in the journal, or queues their keys for the catch-up.
 //!
 //! Invariant: a change of a matching key reaches the trigger or a queue in the same transaction,
-//! unless a trigger of the same extension has made it.
+//! unless the watch [ignores](Delivery::is_ignored) it.
 
 use super::Event;
-use super::call::{Budget, call};
+use super::call::{Budget, Cause, call};
 use super::catch_up::{self, Call};
+use super::definition::Part;
 use super::journal::{self, DatabaseChange, IS_DELIVERING, IS_HOUSEKEEPING, Journal, KeyChange};
 use super::stored::{Progress, Queue, Stage, StoredEvent};
 use super::watches::{self, Watched};
@@ -13,8 +14,10 @@ use crate::error::Result;
 use crate::store::{ReadAccess, Store};
 
 /// The changes of a command have the depth 0, and those of its triggers 1. Deeper ones are queued,
-/// so that extensions which react to each other come to an end.
+/// so that a command comes to an end.
 const DEPTH_MAX: u32 = 1;
+/// How often the triggers of one module can run as a consequence of one change.
+const ROUNDS_MAX: usize = 8;
 
 /// Runs a function as a part of the delivery: see [`is_running`](super::is_running).
 pub(super) fn delivering<T>(run: impl FnOnce() -> T) -> T {
@@ -26,24 +29,26 @@ pub(super) fn delivering<T>(run: impl FnOnce() -> T) -> T {
 
 pub(super) fn after_command(store: &mut Store<'_>) -> Result<()> {
     let budget = if IS_HOUSEKEEPING.get() { Budget::STEP } else { Budget::COMMAND };
-    delivering(|| Delivery { writer: None, depth: 0, budget }.run(store))
+    let Some(journal) = journal::take() else { return Ok(()) };
+    delivering(|| Delivery { writer: None, cause: Cause::default(), budget }.run(store, journal))
 }
 
-pub(super) fn after_trigger(store: &mut Store<'_>, writer: &Watched, depth: u32) -> Result<()> {
-    Delivery { writer: Some(writer), depth, budget: Budget { keys: 0, accesses: 0 } }.run(store)
+pub(super) fn after_trigger(store: &mut Store<'_>, writer: (&Watched, &[u8]), cause: Cause<'_>) -> Result<()> {
+    let Some(journal) = journal::take() else { return Ok(()) };
+    let cause = Cause { chain: &[cause.chain, &[writer.0.part.tables.stored(0)]].concat(), depth: cause.depth + 1 };
+    Delivery { writer: Some(writer), cause, budget: Budget { keys: 0, accesses: 0 } }.run(store, journal)
 }
 
 struct Delivery<'a> {
-    /// The watch whose trigger has made the changes.
-    writer: Option<&'a Watched>,
-    depth: u32,
+    /// The watch whose trigger has made the changes, and the key for which it has run.
+    writer: Option<(&'a Watched, &'a [u8])>,
+    cause: Cause<'a>,
     /// For calls that could also wait for the background.
     budget: Budget,
 }
 
 impl Delivery<'_> {
-    fn run(&mut self, store: &mut Store<'_>) -> Result<()> {
-        let Some(Journal { keys, databases, mut added, is_late }) = journal::take() else { return Ok(()) };
+    fn run(&mut self, store: &mut Store<'_>, Journal { keys, databases, mut added, is_late }: Journal) -> Result<()> {
         for (database, change) in databases {
             for watch in watches::current(&store.view()).all.iter().filter(|watch| watch.database == database) {
                 watch.enter(store, |store| self.on_database(store, watch, change))?;
@@ -70,21 +75,44 @@ impl Delivery<'_> {
         Ok(())
     }
 
-    fn is_own(&self, watch: &Watched) -> bool {
-        self.writer.is_some_and(|writer| writer.part.tables == watch.part.tables)
+    /// A trigger that declares no derived tables ignores what triggers of its own module write. The
+    /// others ignore only their own write to the key for which they run.
+    fn is_ignored(&self, watch: &Watched, key: Option<&[u8]>) -> bool {
+        self.writer.is_some_and(|(writer, own_key)| {
+            let is_same =
+                (writer.trigger, writer.database, &writer.name) == (watch.trigger, watch.database, &watch.name);
+            writer.part.tables == watch.part.tables && (!watch.declared().derives() || is_same && key == Some(own_key))
+        })
+    }
+
+    /// Fails if a further call for this watch would continue a cycle. The call that has led here is
+    /// then undone, and counts as failed until a write or an upgrade ends the cycle.
+    fn check_rounds(&self, watch: &Watched) -> Result<()> {
+        let rounds = |part: Part| self.cause.chain.iter().filter(|first| **first == part.tables.stored(0)).count();
+        if rounds(watch.part) < ROUNDS_MAX {
+            return Ok(());
+        }
+        let names: Vec<&str> = Part::all().filter(|part| rounds(*part) > 1).map(Part::name).collect();
+        Err(format!("ERR the triggers of {} still cause each other after {ROUNDS_MAX} rounds", names.join(" and "))
+            .into())
     }
 
     fn on_database(&self, store: &mut Store<'_>, watch: &Watched, change: DatabaseChange) -> Result<()> {
         let events =
             [(change.is_flushed, Event::Flushed, Stage::Done), (change.is_swapped, Event::Swapped, Stage::Scan)];
         for (_, event, stage) in events.into_iter().filter(|(has_happened, ..)| *has_happened) {
-            if self.is_own(watch) || Progress::load(&store.view(), watch).is_none() {
+            if self.is_ignored(watch, None) || Progress::load(&store.view(), watch).is_none() {
                 break;
-            } else if self.depth > DEPTH_MAX {
-                Progress::begin(store, watch, Stage::Reset);
-            } else {
-                Progress::begin(store, watch, stage);
-                call(store, watch, b"", event, self.depth)?;
+            }
+            self.check_rounds(watch)?;
+            let is_deep = self.cause.depth > DEPTH_MAX;
+            let mut progress = Progress::begin(store, watch, if is_deep { Stage::Reset } else { stage });
+            if progress.is_catching_up() && !self.cause.chain.is_empty() {
+                progress.chain = self.cause.chain.to_vec();
+                progress.save(store, watch);
+            }
+            if !is_deep {
+                call(store, watch, (b"", event), self.cause)?;
             }
         }
         Ok(())
@@ -92,28 +120,29 @@ impl Delivery<'_> {
 
     fn on_change(&self, store: &mut Store<'_>, watch: &Watched, key: &[u8], event: Event<'_>) -> Result<()> {
         let Some(mut progress) = Progress::load(&store.view(), watch) else { return Ok(()) };
-        if self.is_own(watch) {
+        if self.is_ignored(watch, Some(key)) {
             return Ok(());
         }
-        if self.depth > DEPTH_MAX {
-            progress.push(store, Queue::Waiting, key, event);
+        if self.cause.depth > DEPTH_MAX {
+            self.check_rounds(watch)?;
+            progress.push(store, Queue::Waiting, key, &StoredEvent::new(event, self.cause.chain));
             progress.save(store, watch);
             return Ok(());
         }
         if progress.forget(store, key) {
             catch_up::save(store, watch, progress);
         }
-        call(store, watch, key, event, self.depth)
+        call(store, watch, (key, event), self.cause)
     }
 
     fn on_expiry(&mut self, store: &mut Store<'_>, watch: &Watched, key: &[u8]) -> Result<()> {
         let Some(mut progress) = Progress::load(&store.view(), watch) else { return Ok(()) };
+        let event = StoredEvent::new(Event::Expired, &[]);
         // A trigger that is failing gets no chance to hold up the base.
         if self.budget.is_left() && !progress.has_queued() {
-            let call = Call::Key(key.to_vec(), StoredEvent::new(Event::Expired));
-            return catch_up::attempt(store, watch, &call, &mut self.budget);
+            return catch_up::attempt(store, watch, &Call::Key(key.to_vec(), event), &[], &mut self.budget);
         }
-        progress.push(store, Queue::Expired, key, Event::Expired);
+        progress.push(store, Queue::Expired, key, &event);
         progress.save(store, watch);
         Ok(())
     }

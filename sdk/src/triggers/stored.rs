@@ -5,17 +5,21 @@
 //! | empty | the named watches: a list of database, name and prefixes |
 //! | `@` and a name | the *visit* of a trigger, which the node removes when the trigger leaves or returns |
 //! | `g`, id | the queue with this id is garbage, and has been removed up to this key |
+//! | `l` | the keys of the visits of the fixed triggers, once no other one has a progress |
 //! | `n` | the last id of a visit or a queue |
 //! | `p`, database, `f` or `n`, name | the [`Progress`] of a fixed or a named watch |
-//! | `q`, id, a client's key | an event that waits: empty for `Existing`, 1 for `Expired`, or 2 and a name |
+//! | `q`, id, a client's key | an event that waits: empty for `Existing`, 1 for `Expired`, or 2, a name, 255 and a [`Chain`] |
 //! | `s` | see `pace.rs` |
 //!
-//! Numbers in keys are big-endian. Values have the compact encoding of [`Field`].
+//! Numbers in keys are big-endian. Values have the compact encoding of [`Field`]. The node reads
+//! the progress too (`sdk/tables/src/progress.rs`).
 //!
 //! The progress of a watch counts only if it has the present visit of its trigger. A queue gets a
 //! new id whenever it was empty, because a store on disk is slow to skip removed records.
 
 use super::Event;
+use super::blocks::{self, Block};
+use super::definition::Part;
 use super::watches::Watched;
 use crate::rows::{Encoding::Compact, Field};
 use crate::store::{ReadAccess, Store, View, after_prefix};
@@ -33,6 +37,9 @@ const GARBAGE_RECORDS: u32 = 512;
 
 /// The database, the name and the prefixes of a named watch.
 pub(super) type Named = (u32, Vec<u8>, Vec<Vec<u8>>);
+
+/// The modules whose triggers have led to a change, in order, each as its first table number.
+pub(super) type Chain = Vec<u32>;
 
 pub(super) fn encode(value: &impl Field) -> Vec<u8> {
     let mut bytes = Vec::with_capacity(128);
@@ -76,26 +83,31 @@ pub(super) enum Queue {
     Failed = 2,
 }
 
-/// An event with its own text.
+/// An event with its own text, and with the chain that has caused it.
 #[derive(Clone, Eq, PartialEq, Debug)]
 pub(super) struct StoredEvent(Vec<u8>);
 
 impl StoredEvent {
-    pub(super) fn new(event: Event<'_>) -> StoredEvent {
+    /// No text has this byte.
+    const BEFORE_CHAIN: u8 = 255;
+
+    pub(super) fn new(event: Event<'_>, chain: &[u32]) -> StoredEvent {
         StoredEvent(match event {
             Event::Existing => Vec::new(),
             Event::Expired => vec![1],
-            Event::Changed(name) => [&[2], name.as_bytes()].concat(),
+            Event::Changed(name) => [&[2], name.as_bytes(), &[Self::BEFORE_CHAIN], &encode(&chain.to_vec())].concat(),
             Event::Reset | Event::Swapped | Event::Flushed => unreachable!("only the events of keys wait"),
         })
     }
 
-    pub(super) fn get(&self) -> Event<'_> {
-        match &self.0[..] {
+    pub(super) fn get(&self) -> (Event<'_>, Option<Chain>) {
+        let mut halves = self.0.splitn(2, |byte| *byte == Self::BEFORE_CHAIN);
+        let event = match halves.next().unwrap_or_default() {
             [] => Event::Existing,
             [1] => Event::Expired,
             [_, name @ ..] => Event::Changed(str::from_utf8(name).unwrap_or_default()),
-        }
+        };
+        (event, halves.next().and_then(|mut chain| Chain::read(&mut chain, Compact)))
     }
 }
 
@@ -115,56 +127,77 @@ pub(super) struct Progress {
     postponed: u8,
     retry_ms: u64,
     pub(super) error: String,
+    /// Its derived tables. The record ends before this field if it and the next one are empty.
+    pub(super) block: Block,
+    /// What has caused the catch-up, if triggers have.
+    pub(super) chain: Chain,
 }
 
 type Fields = ((u64, u8, Vec<u8>, u64), [Head; 3], (u8, u64, String));
 
 impl Progress {
     fn key(watch: &Watched) -> Vec<u8> {
-        let kind = if watch.glob.is_some() { b"f" } else { b"n" };
+        let kind = if watch.declared().is_fixed() { b"f" } else { b"n" };
         [b"p", &watch.database.to_be_bytes()[..], kind, &watch.name].concat()
     }
 
     /// Returns `None` for a named watch that has been removed.
     pub(super) fn load(view: &View<'_>, watch: &Watched) -> Option<Progress> {
-        let Some(fields) = load::<Fields>(view, &Progress::key(watch)) else {
-            return watch.glob.is_some().then(Progress::default);
-        };
+        let stored = view.get(TABLE, &Progress::key(watch)).map(|record| Progress::decode(&record));
+        stored.or_else(|| watch.declared().is_fixed().then(Progress::default))
+    }
+
+    fn decode(mut record: &[u8]) -> Progress {
+        let fields = Fields::read(&mut record, Compact).expect("the SDK has written this record");
         let ((visit, stage, cursor, scanned), heads, (postponed, retry_ms, error)) = fields;
         let stage = [Stage::Reset, Stage::Scan, Stage::Done][usize::from(stage)];
-        Some(Progress { visit, stage, cursor, scanned, heads, postponed, retry_ms, error })
+        let (block, chain) = Field::read(&mut record, Compact).unwrap_or_default();
+        Progress { visit, stage, cursor, scanned, heads, postponed, retry_ms, error, block, chain }
     }
 
     pub(super) fn save(self, store: &mut Store<'_>, watch: &Watched) {
-        let Progress { visit, stage, cursor, scanned, heads, postponed, retry_ms, error } = self;
+        let Progress { visit, stage, cursor, scanned, heads, postponed, retry_ms, error, block, chain } = self;
         let fields: Fields = ((visit, stage as u8, cursor, scanned), heads, (postponed, retry_ms, error));
-        store.put(TABLE, &Progress::key(watch), &encode(&fields));
+        let record = if block.1 == 0 && chain.is_empty() { encode(&fields) } else { encode(&(fields, block, chain)) };
+        store.put(TABLE, &Progress::key(watch), &record);
     }
 
-    /// Replaces the progress of a watch with one at this stage.
-    pub(super) fn begin(store: &mut Store<'_>, watch: &Watched, stage: Stage) {
-        Progress::remove(store, watch);
-        let key = watch.declared.visit_key();
-        let visit = load(&store.view(), key.as_bytes()).unwrap_or_else(|| {
+    /// Replaces the progress of a watch with one at this stage, and empties its derived tables.
+    pub(super) fn begin(store: &mut Store<'_>, watch: &Watched, stage: Stage) -> Progress {
+        let old = Progress::load(&store.view(), watch).inspect(|_| store.wake(&watch.signal(), u64::MAX));
+        let block = old.unwrap_or_default().release(store, watch.declared().tables.len() as u8);
+        let visit = load(&store.view(), watch.visit_key.as_bytes()).unwrap_or_else(|| {
             let visit = new_id(store);
-            store.put(TABLE, key.as_bytes(), &encode(&visit));
+            store.put(TABLE, watch.visit_key.as_bytes(), &encode(&visit));
+            if watch.declared().is_fixed() {
+                // A rollback may come before the next step of housekeeping.
+                store.put(TABLE, b"l", b"?");
+            }
             visit
         });
-        Progress { visit, stage, ..Progress::default() }.save(store, watch);
+        let progress = Progress { visit, stage, block, ..Progress::default() };
+        progress.clone().save(store, watch);
+        progress
     }
 
     pub(super) fn remove(store: &mut Store<'_>, watch: &Watched) {
         let Some(old) = Progress::load(&store.view(), watch) else { return };
-        for (id, ..) in old.heads.iter().filter(|(_, count, _)| *count > 0) {
-            store.put(TABLE, &with_id(b'g', *id, b""), b"");
-        }
+        old.release(store, 0);
         store.delete(TABLE, &Progress::key(watch));
         store.wake(&watch.signal(), u64::MAX);
     }
 
+    /// Gives up its queues and its derived tables, in exchange for this many empty tables.
+    fn release(self, store: &mut Store<'_>, tables: u8) -> Block {
+        for (id, ..) in self.heads.iter().filter(|(_, count, _)| *count > 0) {
+            store.put(TABLE, &with_id(b'g', *id, b""), b"");
+        }
+        blocks::renew(store, self.block, tables)
+    }
+
     /// Whether the trigger has been installed ever since this progress began.
     pub(super) fn is_current(&self, view: &View<'_>, watch: &Watched) -> bool {
-        load(view, watch.declared.visit_key().as_bytes()) == Some(self.visit)
+        load(view, watch.visit_key.as_bytes()) == Some(self.visit)
     }
 
     pub(super) fn queued(&self, queue: Queue) -> u64 {
@@ -214,14 +247,14 @@ impl Progress {
     }
 
     /// Adds a key to a queue, or replaces its event there.
-    pub(super) fn push(&mut self, store: &mut Store<'_>, queue: Queue, key: &[u8], event: Event<'_>) {
+    pub(super) fn push(&mut self, store: &mut Store<'_>, queue: Queue, key: &[u8], event: &StoredEvent) {
         let head = &mut self.heads[queue as usize];
         if head.1 == 0 {
             *head = (new_id(store), 0, Vec::new());
         }
         let place = with_id(b'q', head.0, key);
         head.1 += u64::from(store.get(TABLE, &place).is_none());
-        store.put(TABLE, &place, &StoredEvent::new(event).0);
+        store.put(TABLE, &place, &event.0);
     }
 
     /// Returns the next key of a round through a queue. After `None`, the next round begins.
@@ -251,12 +284,35 @@ fn first_garbage(view: &View<'_>) -> Option<(Vec<u8>, Vec<u8>)> {
     view.scan(TABLE, b"g", Some(b"h"), 1).pop()
 }
 
-pub(super) fn has_garbage(view: &View<'_>) -> bool {
-    first_garbage(view).is_some()
+/// The new value of the record `l`, if the extension has other fixed triggers than before.
+fn changed_list(view: &View<'_>, part: Part) -> Option<String> {
+    let list: String = part.declared().iter().filter(|it| it.is_fixed()).map(|it| it.visit_key()).collect();
+    (view.get(TABLE, b"l").unwrap_or_default() != list.as_bytes()).then_some(list)
 }
 
-/// Removes some records of the queues that no watch has any more.
-pub(super) fn remove_garbage(store: &mut Store<'_>) {
+/// Removes the progress and the derived tables of the fixed triggers that the extension has lost.
+fn remove_former(store: &mut Store<'_>, part: Part) {
+    let Some(list) = changed_list(&store.view(), part) else { return };
+    let present: Vec<_> = (0..part.declared().len()).filter_map(|trigger| Watched::fixed(part, trigger, 0)).collect();
+    for database in 0..part.databases() {
+        let prefix = [b"p", &database.to_be_bytes()[..], b"f"].concat();
+        for (key, record) in store.view().prefixed(TABLE, &prefix).collect::<Vec<_>>() {
+            if present.iter().all(|watch| watch.name != key[prefix.len()..]) {
+                Progress::decode(&record).release(store, 0);
+                store.remove(TABLE, &key);
+            }
+        }
+    }
+    store.put(TABLE, b"l", list.as_bytes());
+}
+
+pub(super) fn has_garbage(view: &View<'_>, part: Part) -> bool {
+    first_garbage(view).is_some() || changed_list(view, part).is_some()
+}
+
+/// Removes some records that no watch has any more.
+pub(super) fn remove_garbage(store: &mut Store<'_>, part: Part) {
+    remove_former(store, part);
     let Some((marker, last)) = first_garbage(&store.view()) else { return };
     let prefix = [b"q", &marker[1..]].concat();
     let page = store.scan(TABLE, (&prefix).max(&last), after_prefix(&prefix).as_deref(), GARBAGE_RECORDS);

@@ -24,36 +24,64 @@ const RECORD_BYTES_MAX: usize = 512 << 10;
 /// A named or fixed watch in one database.
 pub(super) struct Watched {
     pub(super) part: Part,
-    pub(super) declared: &'static Declared,
+    /// The position of its trigger in `on_change`.
+    pub(super) trigger: usize,
+    /// See [`Declared::visit_key`].
+    pub(super) visit_key: String,
     pub(super) database: u32,
+    /// A fixed watch has its pattern as its name if [that identifies it](Declared::is_plain), and
+    /// otherwise the key of its visit.
     pub(super) name: Vec<u8>,
     /// In order. None of them begins with another one.
     pub(super) prefixes: Vec<Vec<u8>>,
-    /// The pattern of a fixed watch.
-    pub(super) glob: Option<Glob>,
+    /// The patterns of a fixed watch.
+    globs: Vec<Glob>,
 }
 
 impl Watched {
     fn named(part: Part, (database, name, prefixes): stored::Named) -> Option<Rc<Watched>> {
-        Some(Rc::new(Watched { part, declared: part.named()?, database, name, prefixes, glob: None }))
+        let trigger = part.named()?;
+        let visit_key = part.declared()[trigger].visit_key();
+        Some(Rc::new(Watched { part, trigger, visit_key, database, name, prefixes, globs: Vec::new() }))
     }
 
-    fn fixed(part: Part, declared: &'static Declared, database: u32) -> Option<Rc<Watched>> {
-        let name = declared.pattern?.as_bytes().to_vec();
-        let glob = Glob::new(&name);
-        let prefixes = vec![glob.literal_prefix().to_vec()];
-        Some(Rc::new(Watched { part, declared, database, name, prefixes, glob: Some(glob) }))
+    pub(super) fn fixed(part: Part, trigger: usize, database: u32) -> Option<Rc<Watched>> {
+        let declared = &part.declared()[trigger];
+        let (first, visit_key) = (*declared.patterns.first()?, declared.visit_key());
+        let name = if declared.is_plain() { first } else { &visit_key }.into();
+        let globs: Vec<Glob> = declared.patterns.iter().map(|pattern| Glob::new(pattern.as_bytes())).collect();
+        let prefixes = disjoint(globs.iter().map(|glob| glob.literal_prefix().to_vec()).collect());
+        Some(Rc::new(Watched { part, trigger, visit_key, database, name, prefixes, globs }))
+    }
+
+    pub(super) fn declared(&self) -> &'static Declared {
+        &self.part.declared()[self.trigger]
     }
 
     /// Whether a key that begins with one of the prefixes matches.
     pub(super) fn accepts(&self, key: &[u8]) -> bool {
-        self.glob.as_ref().is_none_or(|glob| glob.matches(key))
+        self.globs.is_empty() || self.globs.iter().any(|glob| glob.matches(key))
+    }
+
+    /// The names under which the function is called for a matching key, or for all keys.
+    pub(super) fn names(&self, key: Option<&[u8]>) -> impl Iterator<Item = &[u8]> {
+        let matches = move |glob: &Glob| self.globs.len() == 1 || key.is_none_or(|key| glob.matches(key));
+        let patterns = self.globs.iter().zip(self.declared().patterns).filter(move |(glob, _)| matches(glob));
+        let names = patterns.map(|(_, it)| it.as_bytes()).chain(self.globs.is_empty().then_some(&self.name[..]));
+        names.take(if self.declared().is_short() { usize::MAX } else { 1 })
     }
 
     /// The key at which clients wait for the catch-up.
     pub(super) fn signal(&self) -> Vec<u8> {
         [b"\0watch\0", &self.part.tables.stored(0).to_be_bytes()[..], &self.name].concat()
     }
+}
+
+/// Sorts prefixes, and removes those that begin with another one.
+fn disjoint(mut prefixes: Vec<Vec<u8>>) -> Vec<Vec<u8>> {
+    prefixes.sort_unstable();
+    prefixes.dedup_by(|later, earlier| later.starts_with(earlier));
+    prefixes
 }
 
 /// The watches of all extensions.
@@ -167,32 +195,30 @@ pub(super) fn is_watched(view: &View<'_>, key: &[u8]) -> bool {
 }
 
 fn of_part(view: &View<'_>, part: Part) -> impl Iterator<Item = Rc<Watched>> + use<> {
-    let in_all = move |declared| (0..part.databases()).filter_map(move |it| Watched::fixed(part, declared, it));
+    let in_all = move |trigger| (0..part.databases()).filter_map(move |it| Watched::fixed(part, trigger, it));
     let named = stored::named(&part.view(view)).into_iter().filter_map(move |named| Watched::named(part, named));
-    part.declared().iter().flat_map(in_all).chain(named)
+    (0..part.declared().len()).flat_map(in_all).chain(named)
 }
 
 /// Finds a watch of the selected database, without reading the others.
 pub(super) fn find(view: &View<'_>, part: Part, name: &[u8]) -> Option<Rc<Watched>> {
     let database = view.context().database;
-    if let Some(declared) = part.fixed(name) {
-        return Watched::fixed(part, declared, database);
+    if let Some(trigger) = part.fixed(name) {
+        return Watched::fixed(part, trigger, database);
     }
     let watch = Watched::named(part, (database, name.to_vec(), Vec::new())).filter(|_| name.len() <= NAME_BYTES_MAX)?;
     stored::Progress::load(view, &watch).map(|_| watch)
 }
 
 /// Stores a named watch of the selected database.
-pub(super) fn add(store: &mut Store<'_>, part: Part, name: Vec<u8>, mut prefixes: Vec<Vec<u8>>) -> Result<Rc<Watched>> {
+pub(super) fn add(store: &mut Store<'_>, part: Part, name: Vec<u8>, prefixes: Vec<Vec<u8>>) -> Result<Rc<Watched>> {
     if prefixes.iter().chain([&name]).any(|word| word.len() > NAME_BYTES_MAX) {
         return Err(Error::constant("ERR a name or prefix of a watch has at most 4 KiB; choose a shorter one"));
     }
     if part.fixed(&name).is_some() {
         return Err(format!("ERR '{}' is the name of a fixed watch; choose another one", Error::quote(&name)).into());
     }
-    prefixes.sort_unstable();
-    prefixes.dedup_by(|later, earlier| later.starts_with(earlier));
-    let watch = (store.context().database, name, prefixes);
+    let watch = (store.context().database, name, disjoint(prefixes));
     let mut all = stored::named(&store.view());
     all.retain(|(database, name, _)| (*database, name) != (watch.0, &watch.1));
     all.push(watch.clone());

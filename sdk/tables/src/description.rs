@@ -30,7 +30,8 @@ pub struct Part {
     pub commands: Vec<String>,
     /// The declared tables.
     pub tables: Vec<Table>,
-    /// The conversions of an engine. A cluster keeps only the one that stands for [`Part::renames`].
+    /// The conversions of an engine. A cluster keeps only those that stand for renames, triggers
+    /// and key types.
     pub converts: Vec<Converts>,
 }
 
@@ -188,6 +189,17 @@ impl Description {
         }
     }
 
+    /// `table 3`, or `table 3 of pages` in an extension: a table by the number that its author knows.
+    pub fn show_number(&self, table: u32) -> String {
+        let part = self.part(first_of(table)).filter(|part| part.first != 0);
+        let (number, owner) = part.map_or((table, String::new()), |it| (table - it.first, format!(" of {}", it.name)));
+        if table & INDEXED == 0 {
+            format!("table {number}{owner}")
+        } else {
+            format!("table indexed({}){owner}", number ^ INDEXED)
+        }
+    }
+
     /// What the tables hold while `engine` runs on tables that had this description. Tables of its
     /// parts that it lacks are [left](Table::is_left), unless it uses their name or number.
     pub fn used_by(&self, engine: &Description) -> Description {
@@ -198,7 +210,7 @@ impl Description {
             let left = before.filter(is_free).map(|table| Table { is_left: true, ..table.clone() });
             let tables = own.tables.iter().cloned().chain(left).collect();
             used.parts.retain(|part| part.first != own.first);
-            let converts = own.converts.iter().filter(|it| it.has_renames()).cloned().collect();
+            let converts = own.converts.iter().filter(|it| it.has_renames() || it.has_notes()).cloned().collect();
             used.parts.push(Part { tables, converts, ..own.clone() });
         }
         used.parts.sort_by_key(|part| part.first);

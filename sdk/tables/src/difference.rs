@@ -148,7 +148,7 @@ fn compare(
 
 /// The names and types of the [`children`] of a value, to be repeated as needed. Elements have no
 /// names.
-fn parts(kind: &Type, variant: usize) -> Vec<(&str, Cow<'_, Type>)> {
+pub(crate) fn parts(kind: &Type, variant: usize) -> Vec<(&str, Cow<'_, Type>)> {
     let members = if let Type::Struct(members) = kind {
         members
     } else if let Type::Enum(variants) = kind {
@@ -161,22 +161,22 @@ fn parts(kind: &Type, variant: usize) -> Vec<(&str, Cow<'_, Type>)> {
     members.iter().map(|(name, kind)| (name.as_str(), Cow::Borrowed(kind))).collect()
 }
 
-fn variant(value: &Value) -> usize {
+pub(crate) fn variant(value: &Value) -> usize {
     if let Value::Variant(at, _) = value { usize::from(*at) } else { 0 }
 }
 
-fn joined(path: &str, name: &str) -> String {
+pub(crate) fn joined(path: &str, name: &str) -> String {
     if name.is_empty() { path.to_owned() } else { format!("{path}.{name}") }
 }
 
-fn children(value: &Value) -> &[Value] {
+pub(crate) fn children(value: &Value) -> &[Value] {
     if let Value::Option(Some(inner)) = value {
         return std::slice::from_ref(inner);
     }
     if let Value::List(values) | Value::Variant(_, values) = value { values } else { &[] }
 }
 
-fn children_mut(value: &mut Value) -> &mut [Value] {
+pub(crate) fn children_mut(value: &mut Value) -> &mut [Value] {
     if let Value::Option(Some(inner)) = value {
         return std::slice::from_mut(inner);
     }

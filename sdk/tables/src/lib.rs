@@ -25,7 +25,10 @@
 //! | `part NAME FIRST` | begins the tables of a layout. A base has `FIRST` 0, and an extension the first number of its range. The numbers below count from there |
 //! | `commands NAME…` | the commands that an extension adds |
 //! | `categories COMMAND NAME…` | the ACL categories of a command. A cluster does not keep this line |
-//! | `triggers KEY…` | an extension has triggers: see [`TriggerRecords`]. A cluster does not keep this line |
+//! | `trigger KEY FUNCTION REVISION TABLE…` | a [`Trigger`] and its derived tables. The short form has `v` and the extension's version as its revision |
+//! | `derives START END`, `definitions NAME NUMBER` | tables of the extension that the trigger above derives, and the table that defines its named watches |
+//! | `triggers KEY…` | the triggers of an engine of contract 0.5. A cluster does not keep this line |
+//! | `keytype NAME ENCODING HASH HOW TYPE` | a [`KeyForm`] that the extension reads: the `current` one first, then those with a `checked` or `unchecked` conversion. `TYPE` can be `raw` |
 //! | `module NAME VERSION LISTED NUMBER` | the extension is a [`Module`], which Redis clients see under the last two words |
 //! | `rows NAME NUMBER HASH FIELD…` | `#` marks the fields of the key, and `=` precedes a default, encoded and in hexadecimal |
 //! | `index NAME FIELD…`, `unique …` | an index of the rows above. It omits rows in which a field with `?` is none |
@@ -42,9 +45,13 @@ mod description;
 mod difference;
 mod encoding;
 mod infer;
+mod key_form;
+mod key_types;
 mod module;
+mod notes;
 mod passage;
 mod plan;
+mod progress;
 mod rename;
 mod reshape;
 mod text;
@@ -56,10 +63,13 @@ pub use description::{Action, Converts, Description, Field, Index, Part, Rows, R
 pub use description::{INDEX_TABLES, RANGE_TABLES, first_of, range_of};
 pub use difference::Spot;
 pub use encoding::{Encoding, Record};
+pub use key_form::KeyForm;
+pub use key_types::{KeyFate, KeyFinding};
 pub use module::Module;
 pub use passage::{Passage, Route};
 pub use plan::{Extension, Finding, Plan, Stock, Upgrade};
+pub use progress::WatchProgress;
 pub use text::{DESCRIPTION_BYTES_MAX, Malformed};
-pub use triggers::TriggerRecords;
+pub use triggers::{DERIVED_TABLES, Trigger, TriggerRecords};
 pub use types::{Member, Type};
 pub use value::Value;

@@ -60,6 +60,8 @@ pub struct Passage {
     /// The fields that an undescribed target has, by table.
     assumed: BTreeMap<u32, Vec<String>>,
     is_back: bool,
+    /// See [`Passage::merge_entries`].
+    merges: bool,
 }
 
 impl Route {
@@ -112,7 +114,7 @@ impl Passage {
                 pairs.insert(table.number, Pair { source: table.clone(), target: found, renames, outcome });
             }
         }
-        Passage { pairs, source: source.clone(), assumed: BTreeMap::new(), is_back }
+        Passage { pairs, source: source.clone(), assumed: BTreeMap::new(), is_back, merges: false }
     }
 
     /// The tables from which the records come.
@@ -171,11 +173,38 @@ impl Passage {
         let Pair { source, target, outcome, .. } = self.owner(table)?;
         match (outcome, target) {
             (Outcome::Reshaped, Some(target)) if table == source.number => {
-                Some(reshape::convert(source, target, key, value))
+                Some(reshape::convert([source, target], key, value, self.merges.then_some(&mut Vec::new())))
             }
             (Outcome::Reshaped | Outcome::Lost(_), _) => Some(Ok(Vec::new())),
             (Outcome::Kept | Outcome::Converted | Outcome::Unseen, _) => None,
         }
+    }
+
+    /// Lets a rollback merge the entries of a map or a set whose keys differ only in members that the
+    /// old engine lacks. A cluster does that from format level 7 on.
+    pub fn merge_entries(&mut self) {
+        self.merges = self.is_back;
+    }
+
+    /// The tables between which the cluster converts these rows, if it merges entries.
+    fn merging(&self, table: u32) -> Option<[&Table; 2]> {
+        let pair = self.pairs.get(&table).filter(|pair| self.merges && pair.outcome == Outcome::Reshaped)?;
+        Some([&pair.source, pair.target.as_ref()?])
+    }
+
+    /// The entries that a row loses by that, each after the path of its map or set.
+    pub fn merged_entries(&self, table: u32, key: &[u8], value: &[u8]) -> Vec<(String, String)> {
+        let mut merged = Vec::new();
+        // A row that cannot be converted is reported by `convert`.
+        _ = self.merging(table).map(|tables| reshape::convert(tables, key, value, Some(&mut merged)));
+        merged
+    }
+
+    /// The value with which a row would come back if its entries were neither merged nor reordered.
+    pub fn unmerged(&self, table: u32, key: &[u8], value: &[u8]) -> Option<Vec<u8>> {
+        let [source, target] = self.merging(table)?;
+        let (_, key, value) = reshape::convert([source, target], key, value, None).ok()?.into_iter().next()?;
+        Some(reshape::convert([target, source], &key, &value, None).ok()?.into_iter().next()?.2)
     }
 
     /// The records of a row that the other engine has stored, with its entries in the indexes.

@@ -102,6 +102,7 @@ impl Plan {
 
     fn judge(&mut self, Pair { source, target, renames, outcome }: &Pair, upgrade: &Upgrade<'_>) {
         let (name, table, first) = (&source.name, source.number, first_of(source.number));
+        let of = owner(upgrade.new, first);
         let has_records = upgrade.stock.contains_key(&table);
         if let Outcome::Lost(reason) = outcome {
             match has_records {
@@ -120,12 +121,13 @@ impl Plan {
                 && !source.is_left
                 && (*outcome == Outcome::Unseen || first == 0 && *outcome == Outcome::Kept)
             {
-                self.unchecked.push(format!("the new engine does not describe {name}, so it is not checked"));
+                self.unchecked.push(format!("the new engine does not describe {name}{of}, so it is not checked"));
             }
             return;
         };
         if has_records && target.name != *name && *outcome != Outcome::Converted {
-            self.doubts.push(format!("the records of {name} become those of {}, which has its number", target.name));
+            self.doubts
+                .push(format!("the records of {name}{of} become those of {}, which has its number", target.name));
         }
         match (&source.shape, &target.shape) {
             (Shape::Rows(from), Shape::Rows(to)) if *outcome == Outcome::Reshaped => {
@@ -142,7 +144,7 @@ impl Plan {
             }
             (Shape::Values(from), Shape::Values(to)) if *outcome == Outcome::Kept && has_records && from != to => {
                 debug_assert!(is_opaque(from) || is_opaque(to), "other changes of the type are losses");
-                self.doubts.push(format!("the values of {name} change from {from} to {to}"));
+                self.doubts.push(format!("the values of {name}{of} change from {from} to {to}"));
             }
             _ => {}
         }
@@ -153,8 +155,10 @@ impl Plan {
         if part.first == 0 && part.tables.is_empty() {
             return;
         }
+        let of = owner(upgrade.new, part.first);
         let is_first = upgrade.kept.part(part.first).is_none();
         let counter = Table { name: String::new(), number: 0, shape: Shape::Counter, is_left: false }.hash();
+        let triggers = [old.triggers(), upgrade.new.triggers()].concat();
         for (table, hash) in own_stock(upgrade.stock, part.first) {
             if old.table(table).is_some() || upgrade.route.action(table) != Action::Copies {
                 continue;
@@ -169,15 +173,22 @@ impl Plan {
                     let text = format!("table {number} has {what}, but the new engine does not declare it as such");
                     self.findings.push(Finding { table, text });
                 }
-                Some(Table { name, .. }) => self
-                    .unchecked
-                    .push(format!("no earlier engine has described {name}, so its type is checked only from now on")),
+                Some(Table { name, .. }) => self.unchecked.push(format!(
+                    "no earlier engine has described {name}{of}, so its type is checked only from now on"
+                )),
+                None if triggers.iter().any(|trigger| trigger.declares(table)) => {}
                 None => self.unchecked.push(format!(
-                    "table {number} has records and is not among the engine's `tables`, so it is not checked"
+                    "{} has records and is not among the engine's `tables`, so it is not checked",
+                    upgrade.new.show_number(table)
                 )),
             }
         }
     }
+}
+
+/// ` of pages` for an extension, to follow the name of a table in a warning.
+fn owner(engine: &Description, first: u32) -> String {
+    engine.part(first).filter(|_| first != 0).map(|part| format!(" of {}", part.name)).unwrap_or_default()
 }
 
 /// The tables of a part that have records, without indexes and the SDK's own.

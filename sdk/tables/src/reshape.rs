@@ -2,10 +2,12 @@
 //! an enum, another order of the fields, and other indexes.
 
 use crate::description::{Field, Rows, Table};
+use crate::difference::{children, children_mut, joined, parts, variant};
 use crate::encoding::{Encoding, KEY_BYTES_MAX, Record, VALUES_MAX};
 use crate::types::{Member, Type};
 use crate::value::{Value, brief};
 use std::cell::Cell;
+use std::collections::BTreeMap;
 
 /// The longest value that a node stores, in bytes.
 const VALUE_BYTES_MAX: usize = (1 << 20) + 256;
@@ -127,8 +129,13 @@ fn adapted(value: Value, from: &Type, to: &Type, room: &Cell<usize>) -> Option<V
 }
 
 /// Converts a row of `source` to the records of `target`: its own, and its entries in the indexes.
-/// [`check`] must have accepted their types.
-pub(crate) fn convert(source: &Table, target: &Table, key: &[u8], value: &[u8]) -> Result<Vec<Record>, String> {
+/// [`check`] must have accepted their types. With `merged`, it also [settles](settle) sets and maps.
+pub(crate) fn convert(
+    [source, target]: [&Table; 2],
+    key: &[u8],
+    value: &[u8],
+    merged: Option<&mut Vec<(String, String)>>,
+) -> Result<Vec<Record>, String> {
     let unknown = || format!("it was not written with the type that {} declares", source.name);
     let (from, to) = source.rows().zip(target.rows()).ok_or_else(unknown)?;
     let mut old: Vec<Option<Value>> = from.decode(key, value).ok_or_else(unknown)?.into_iter().map(Some).collect();
@@ -145,6 +152,12 @@ pub(crate) fn convert(source: &Table, target: &Table, key: &[u8], value: &[u8]) 
             None => field.default_value().ok_or_else(|| format!("its field {name} has no default"))?,
         });
     }
+    if let Some(merged) = merged {
+        let old = from.decode(key, value).ok_or_else(unknown)?;
+        for (Field { name, kind, .. }, new) in to.fields.iter().zip(&mut row) {
+            from.position(name).inspect(|at| settle(name, (&old[*at], &from.fields[*at].kind), (new, kind), merged));
+        }
+    }
     let records = to.encode(target.number, &row).ok_or_else(unknown)?;
     for (table, key, value) in &records {
         if key.len() > KEY_BYTES_MAX {
@@ -159,6 +172,38 @@ pub(crate) fn convert(source: &Table, target: &Table, key: &[u8], value: &[u8]) 
         }
     }
     Ok(records)
+}
+
+/// Puts the sets and maps within an adapted value in order, and keeps the last of the entries whose
+/// keys have become equal, as an engine does when it reads them. `lost` gets each other entry as it
+/// was in the `old` value, with the path of its collection.
+fn settle(path: &str, (old, from): (&Value, &Type), (new, to): (&mut Value, &Type), lost: &mut Vec<(String, String)>) {
+    if from == to {
+        return;
+    }
+    let (olds, [sources, targets]) = (children(old), [from, to].map(|kind| parts(kind, variant(old))));
+    for (at, (inner, (name, kind))) in children_mut(new).iter_mut().zip(targets.iter().cycle()).enumerate() {
+        let source = if name.is_empty() { Some(at) } else { sources.iter().position(|(known, _)| known == name) };
+        source.inspect(|at| {
+            settle(&joined(path, name), (&olds[*at], &sources[at % sources.len()].1), (inner, kind), lost)
+        });
+    }
+    let (Type::Set(_) | Type::Map(_), Value::List(entries)) = (to, new) else { return };
+    let sort_key = |kind: &Type, entry: &Value| {
+        let (mut bytes, key) = (Vec::new(), if let Type::Map(_) = kind { &children(entry)[0] } else { entry });
+        kind.inner()[0].encode(key, Encoding::Sorted, &mut bytes).map(|()| bytes)
+    };
+    let mut kept = BTreeMap::new();
+    for (at, entry) in entries.drain(..).enumerate() {
+        let replaced = kept.insert(sort_key(to, &entry), (at, entry));
+        lost.extend(replaced.map(|(at, _)| (path.to_owned(), brief(sources[0].1.show(&olds[at])))));
+    }
+    let mut kept: Vec<_> = kept.into_values().collect();
+    // A type with an order of its own keeps that order.
+    if !olds.iter().map(|entry| sort_key(from, entry)).is_sorted() {
+        kept.sort_by_key(|(at, _)| *at);
+    }
+    entries.extend(kept.into_iter().map(|(_, entry)| entry));
 }
 
 /// Whether two values of the type `own` are equal in all that the type `other` has too.

@@ -4,6 +4,7 @@ use crate::description::{
     Action, Converts, Description, Field, INDEX_TABLES, INDEXED, Index, Part, Rows, Rule, Shape, Table, ValueType,
     first_of, range_of,
 };
+use crate::key_types::Readable;
 use crate::module::Module;
 use crate::types::{Member, Type};
 use std::fmt;
@@ -75,6 +76,12 @@ fn add(description: &mut Description, words: &[&str]) -> Option<()> {
         }
         ["renamed", number, old, new] => part.add_rename(stored(number)?, &name(old)?, &name(new)?),
         ["triggers", keys @ ..] if part.first != 0 => keys.iter().try_for_each(|key| name(key).map(drop))?,
+        ["trigger", _, _, _, ..] | ["derives" | "definitions", _, _] if part.first != 0 => {
+            words.iter().all(|word| name(word).is_some()).then(|| part.add_note(words))?;
+        }
+        ["keytype", .., kind] if part.first != 0 && words.len() == 6 => {
+            Readable::parse(words).and(word(kind, DESCRIPTION_BYTES_MAX)).map(|_| part.add_note(words))?;
+        }
         ["left"] => part.tables.last_mut()?.is_left = true,
         ["converts", source, target, others] => {
             let (source, target) = (word(source, LAYOUT_BYTES_MAX)?, word(target, LAYOUT_BYTES_MAX)?);
@@ -153,7 +160,7 @@ fn index_field(rows: &Rows, word: &str) -> Option<(usize, bool)> {
     (!is_optional || matches!(rows.fields[position].kind, Type::Option(_))).then_some((position, is_optional))
 }
 
-fn whole_type(text: &str) -> Option<Type> {
+pub(crate) fn whole_type(text: &str) -> Option<Type> {
     let mut parser = Parser(text);
     parser.kind(0).filter(|_| parser.0.is_empty())
 }
@@ -310,6 +317,8 @@ mod tests {
         unique by_größe größe?\nindex by_both state id\ncounter IDS 1\nleft\nvalues TOTALS 2147483650 i64\n\
         converts shop/1 shop/2 copies\nrule 0 keeps id state\npart limiter 874670000\ncommands LIMIT\n\
         values SEEN 7 unit\n";
+    const NOTES: &str = "part limiter 874670000\ntrigger @watches follow 2 A B\nderives 10 20\ndefinitions ALL 3\n\
+        keytype point 1 000000ff current struct{x:u8}\nrenamed 3 a b\n";
 
     #[test]
     fn a_description_is_written_as_it_was_read() {
@@ -328,10 +337,11 @@ mod tests {
 
     #[test]
     fn no_cut_or_changed_text_panics() {
-        for (at, _) in TEXT.char_indices() {
+        for (whole, at) in [TEXT, NOTES].into_iter().flat_map(|it| it.char_indices().map(move |(at, _)| (it, at))) {
             for inserted in ["", " ", "\n", "<", "}", "=", "9999999999", "?"] {
-                for text in [[&TEXT[..at], inserted].concat(), [&TEXT[..at], inserted, &TEXT[at..]].concat()] {
+                for text in [[&whole[..at], inserted].concat(), [&whole[..at], inserted, &whole[at..]].concat()] {
                     let Ok(description) = text.parse::<Description>() else { continue };
+                    assert!(description.triggers().iter().all(|it| it.own_tables.end <= 874_680_000));
                     assert_eq!(description.to_string().parse(), Ok(description), "{text}");
                 }
             }

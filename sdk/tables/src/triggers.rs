@@ -1,14 +1,142 @@
-//! The line `triggers KEY…` of a description, by which an extension learns that it has missed writes.
+//! The triggers in a description, and which of them start again at a change of the engine.
 //!
-//! Each word is the key of a record in the extension's table 9,940. A cluster removes that record
-//! when it switches between an engine that names it and one that does not.
+//! Each trigger has a record in table 9,940 of its extension, which is called its *visit*. A cluster
+//! removes that record to tell the trigger that it has missed writes.
 
+use crate::description::{Description, Part, RANGE_TABLES};
+use crate::module::Module;
 use std::collections::BTreeSet;
+use std::fmt;
+use std::ops::Range;
 
 /// The position of the table of triggers in the range of an extension.
 const TABLE: u32 = 9_940;
+/// The key of the visit of the named watches begins with this.
+const WATCHES: &str = "@watches";
 
-/// The records that the lines `triggers` of a description name, each as its table and key.
+/// The tables that the SDK keeps for `derives`, in all modules. The first one says which are in use.
+pub const DERIVED_TABLES: Range<u32> = 1_060_000_000..1_070_000_000;
+
+/// What the module `search` of contract 0.5 would declare if it could.
+const RELEASED_SEARCH: [&[&str]; 3] =
+    [&["trigger", WATCHES, "follow", "1"], &["derives", "2000", "3024"], &["definitions", "INDEXES", "0"]];
+
+/// A trigger of an extension.
+#[derive(Clone, Eq, PartialEq, Debug, Default)]
+#[non_exhaustive]
+pub struct Trigger {
+    /// The name of the extension's layout.
+    pub module: String,
+    /// The name of its function, or its key if the engine does not tell that name.
+    pub name: String,
+    /// The table that has its visit and its progress.
+    pub table: u32,
+    /// The key of its visit. It changes with the patterns, the derived tables and the revision.
+    pub key: String,
+    /// The names of the derived tables that the SDK keeps for it.
+    pub tables: Vec<String>,
+    /// The derived tables that its function places itself.
+    pub own_tables: Range<u32>,
+    /// The name and the number of the table that says what each named watch is for.
+    pub definitions: Option<(String, u32)>,
+    /// A trigger of the short form has no revision. In its place stand the tables that its extension
+    /// declares or, if there are none, the extension's version.
+    substitute: Option<BTreeSet<String>>,
+}
+
+impl Trigger {
+    /// Whether it serves the watches that commands add.
+    pub fn has_named_watches(&self) -> bool {
+        self.key.starts_with(WATCHES)
+    }
+
+    /// Whether it does not declare what it derives, which can then be in any table of its extension.
+    pub fn is_short(&self) -> bool {
+        self.substitute.is_some()
+    }
+
+    /// Whether this table of its extension is declared as derived, or as the definitions of watches.
+    pub fn declares(&self, table: u32) -> bool {
+        self.own_tables.contains(&table) || self.definitions.as_ref().is_some_and(|(_, number)| *number == table)
+    }
+
+    /// Whether both have the same visit.
+    pub fn has_visit_of(&self, other: &Trigger) -> bool {
+        (self.table, &self.key) == (other.table, &other.key)
+    }
+
+    /// Whether it can continue with what one of these triggers has derived.
+    pub fn continues(&self, others: &[Trigger]) -> bool {
+        let is_alike = |other: &Trigger| !self.is_short() || !other.is_short() || self.substitute == other.substitute;
+        others.iter().any(|other| self.has_visit_of(other) && is_alike(other))
+    }
+}
+
+impl fmt::Display for Trigger {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self.name == self.key {
+            true => write!(f, "a trigger of {}", self.module),
+            false => write!(f, "the trigger {} of {}", self.name, self.module),
+        }
+    }
+}
+
+impl Description {
+    /// The triggers of all parts. Engines of contract 0.5 need [`Description::triggers_with`].
+    pub fn triggers(&self) -> Vec<Trigger> {
+        self.parts.iter().flat_map(Part::triggers).collect()
+    }
+
+    /// The triggers of an engine with this version, whose description was read from this text.
+    pub fn triggers_with(&self, text: &str, version: &str) -> Vec<Trigger> {
+        let (mut whole, TriggerRecords(records), modules) = (self.clone(), TriggerRecords::of(text), Module::all(text));
+        for part in whole.parts.iter_mut().filter(|part| part.triggers().is_empty()) {
+            let version = modules.iter().find(|it| it.layout == part.name).map_or(version, |it| &it.version);
+            let own = part.first + TABLE;
+            for (_, key) in records.iter().filter(|(table, _)| *table == own) {
+                part.add_note(&["trigger", key, key, &format!("v{version}")]);
+            }
+        }
+        whole.triggers()
+    }
+}
+
+impl Part {
+    fn triggers(&self) -> Vec<Trigger> {
+        let (mut notes, mut all): (Vec<Vec<&str>>, Vec<Trigger>) = (self.notes().collect(), Vec::new());
+        if notes.is_empty() && self.name == "search" && self.commands.iter().any(|name| name == "FT._LIST") {
+            notes.extend(RELEASED_SEARCH.map(Vec::from));
+        }
+        let stored =
+            |number: &str| number.parse::<u32>().ok().filter(|it| *it < RANGE_TABLES).map(|it| self.first + it);
+        for words in notes {
+            match (&words[..], all.last_mut()) {
+                (["trigger", key, name, edition, tables @ ..], _) => all.push(Trigger {
+                    module: self.name.clone(),
+                    name: (*name).to_owned(),
+                    table: self.first + TABLE,
+                    key: (*key).to_owned(),
+                    tables: tables.iter().copied().map(str::to_owned).collect(),
+                    substitute: edition.strip_prefix('v').map(|version| match &self.tables[..] {
+                        [] => version.split('+').take(1).map(str::to_owned).collect(),
+                        tables => tables.iter().map(ToString::to_string).collect(),
+                    }),
+                    ..Trigger::default()
+                }),
+                (["derives", start, end], Some(last)) => {
+                    last.own_tables = stored(start).zip(stored(end)).map_or(0..0, |(start, end)| start..end);
+                }
+                (["definitions", name, number], Some(last)) => {
+                    last.definitions = stored(number).map(|number| ((*name).to_owned(), number));
+                }
+                _ => {}
+            }
+        }
+        all
+    }
+}
+
+/// The records that the lines `triggers` and `trigger` of a description name, each as its table and key.
 #[derive(Clone, Eq, PartialEq, Debug, Default)]
 pub struct TriggerRecords(BTreeSet<(u32, String)>);
 
@@ -20,6 +148,7 @@ impl TriggerRecords {
             match line.split(' ').collect::<Vec<_>>()[..] {
                 ["part", _, first] => table = first.parse().map_or(TABLE, |first: u32| first.saturating_add(TABLE)),
                 ["triggers", ref keys @ ..] => records.extend(keys.iter().map(|key| (table, (*key).to_owned()))),
+                ["trigger", key, ..] => drop(records.insert((table, key.to_owned()))),
                 _ => {}
             }
         }

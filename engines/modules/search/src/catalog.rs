@@ -5,9 +5,8 @@ use outboard_sdk::{Field, ReadAccess, Store, View};
 
 use crate::index::Index;
 
-/// The number of a database (4 bytes, big-endian) and a name -> an [`Index`]. The table is not
-/// declared, so exports leave it out: an imported definition would have no index and no watch.
-const INDEXES: u32 = 0;
+/// The number of a database (4 bytes, big-endian) and a name -> an [`Index`].
+pub(crate) const INDEXES: u32 = 0;
 
 fn key(view: &View<'_>, name: &[u8]) -> Vec<u8> {
     [&view.context().database.to_be_bytes(), name].concat()

@@ -47,5 +47,8 @@ outboard_sdk::module! {
         "FT.CREATE": [write], "FT.SEARCH": [read], "FT.INFO": [read],
         "FT._LIST": [admin, slow], "FT.DROPINDEX": [slow, dangerous],
     },
-    on_change: { watches => commands::follow },
+    // The layout places the table of each index, so the trigger clears it.
+    on_change: {
+        commands::follow: { keys: watches, definitions: catalog::INDEXES, derives: index::TABLES, revision: 1 },
+    },
 }

@@ -1,12 +1,13 @@
 //! The key types of the running engine, for code that does not know the types of their values.
 
 use std::any::Any;
+use std::fmt::Write;
 
 use outboard_sdk::extension::key_types::{self, Definition};
-use outboard_sdk::{Result, View};
+use outboard_sdk::{Result, Set, View};
 use redis_rdb::module::TypeId;
 
-use super::{KeyType, KeyValue, Raw};
+use super::{KeyType, KeyValue, OldEncoding, Raw};
 use crate::keyspace::DATABASES;
 use crate::keyspace::custom::{self, Form};
 
@@ -15,13 +16,22 @@ pub(crate) trait AnyKeyType: Sync {
     /// The form that it writes.
     fn form(&self) -> Form<'static>;
 
-    /// The hash of the fields with which it reads an encoding, if it reads that.
-    fn hash_of(&self, encoding: u32) -> Option<u32>;
+    /// The names under which it finds keys.
+    fn all_names(&self) -> Set<&'static str>;
+
+    /// The hashes of the fields with which it reads an encoding, if it reads that.
+    fn hashes_of(&self, encoding: u32) -> Option<[u32; 2]>;
+
+    /// See [`Definition::describe`].
+    fn describe(&self, out: &mut String);
+
+    /// Returns a stored value in the current encoding.
+    fn converted(&self, form: Form<'_>, value: Raw) -> Option<Vec<u8>>;
 
     /// Its name and its version in Redis, if it has a form there.
     fn rdb_id(&self) -> Option<TypeId>;
 
-    /// Returns a stored value as Redis saves it, unless it has no such form or cannot be read.
+    /// Returns a stored value as Redis saves it, unless that form lacks a part of it.
     fn save_rdb(&self, form: Form<'_>, value: Raw) -> Option<(TypeId, Vec<u8>)>;
 
     /// Returns the value to store for what Redis has saved, unless it has no such form.
@@ -36,8 +46,30 @@ impl<T: KeyValue> AnyKeyType for KeyType<T> {
         self.form
     }
 
-    fn hash_of(&self, encoding: u32) -> Option<u32> {
-        self.decoder(encoding).map(|(hash, _)| hash)
+    fn all_names(&self) -> Set<&'static str> {
+        self.names().into()
+    }
+
+    fn hashes_of(&self, encoding: u32) -> Option<[u32; 2]> {
+        self.encodings().find(|known| known.encoding == encoding).map(|known| known.hashes)
+    }
+
+    fn describe(&self, out: &mut String) {
+        for OldEncoding { encoding, hashes, notation, comes_back, .. } in self.encodings() {
+            let old = if comes_back.is_some() { "checked" } else { "unchecked" };
+            let (how, mut kind) = (if encoding == self.form.encoding { "current" } else { old }, String::new());
+            notation.unwrap_or(|kind| kind.push_str("raw"))(&mut kind);
+            for name in self.all_names() {
+                for hash in Set::from(hashes) {
+                    writeln!(out, "keytype {name} {encoding} {hash:08x} {how} {kind}")
+                        .expect("a string takes any text");
+                }
+            }
+        }
+    }
+
+    fn converted(&self, form: Form<'_>, value: Raw) -> Option<Vec<u8>> {
+        Some(self.decode(form, value).ok()?.encode().into_owned())
     }
 
     fn rdb_id(&self) -> Option<TypeId> {
@@ -46,7 +78,7 @@ impl<T: KeyValue> AnyKeyType for KeyType<T> {
 
     fn save_rdb(&self, form: Form<'_>, value: Raw) -> Option<(TypeId, Vec<u8>)> {
         let saving = self.saving?;
-        Some((saving.id, saving.save(&self.decode(form, value).ok()?)))
+        Some((saving.id, saving.save_whole(&self.decode(form, value).ok()?)?))
     }
 
     fn load_rdb(&self, version: u16, fields: &[u8]) -> Option<Result<Raw>> {
@@ -55,23 +87,24 @@ impl<T: KeyValue> AnyKeyType for KeyType<T> {
 
     fn check(&self, form: Form<'_>, value: Raw) -> Result<()> {
         let value = self.decode(form, value)?;
-        // Only `load` knows what a raw value must look like.
         let Some(saving) = self.saving else { return Ok(()) };
-        let is_same = saving.load(saving.id.version(), &saving.save(&value))?.encode() == value.encode();
-        if is_same { Ok(()) } else { Err(format!("ERR the value is not a valid {}", form.name).into()) }
+        let loaded = saving.load(saving.id.version(), &saving.save(&value))?;
+        // Only `load` knows what a raw value must look like. Fields may be more than `save` writes.
+        let is_valid = T::NOTATION.is_some() || loaded.encode() == value.encode();
+        if is_valid { Ok(()) } else { Err(format!("ERR the value is not a valid {}", form.name).into()) }
     }
 }
 
 /// The types of the running engine that have a form in Redis.
 pub(crate) fn rdb_types() -> impl Iterator<Item = &'static str> {
     key_types::declared()
-        .map(|declared| declared.name)
+        .flat_map(|declared| Set::from(declared.names))
         .filter(|name| declared(name).is_some_and(|it| it.rdb_id().is_some()))
 }
 
 /// Finds a type of the running engine.
 pub(crate) fn declared(name: &str) -> Option<&'static dyn AnyKeyType> {
-    let definition: &dyn Any = key_types::find(name)?;
+    let definition: &dyn Any = key_types::find(name)?.definition;
     definition.downcast_ref().map(|Erased(key_type)| *key_type)
 }
 
@@ -88,7 +121,11 @@ impl<T: KeyValue> KeyType<T> {
 
 impl Definition for Erased {
     fn reads(&self, encoding: u32, hash: u32) -> bool {
-        self.0.hash_of(encoding) == Some(hash)
+        self.0.hashes_of(encoding).is_some_and(|hashes| hashes.contains(&hash))
+    }
+
+    fn describe(&self, out: &mut String) {
+        self.0.describe(out);
     }
 
     fn refusal(&self, view: &View<'_>) -> Option<String> {
@@ -96,9 +133,10 @@ impl Definition for Erased {
         (0..DATABASES).find_map(|database| {
             let mut context = view.context();
             context.database = database;
-            let mut counts = custom::counts(view.with_context(context), own.name);
+            let mut counts =
+                self.0.all_names().into_iter().flat_map(|name| custom::counts(view.with_context(context), name));
             let (encoding, _, count) = counts.find(|(encoding, hash, _)| !self.reads(*encoding, *hash))?;
-            let reason = if self.0.hash_of(encoding).is_some() {
+            let reason = if self.0.hashes_of(encoding).is_some() {
                 "for which the engine has other fields; undo that change, or make it in a new encoding"
             } else if encoding < own.encoding {
                 "which the engine does not read; add it to `reading`, or first write or delete these keys"

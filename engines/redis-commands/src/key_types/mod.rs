@@ -46,6 +46,7 @@
 //! ```
 
 mod declared;
+mod encodings;
 mod entry;
 mod parts;
 pub mod rdb;
@@ -61,6 +62,7 @@ use crate::keyspace::custom::{self, Custom, Form, Write};
 use crate::keyspace::{self, Database, Record, Slot};
 pub use declared::Erased;
 pub(crate) use declared::{declared, rdb_types};
+pub use encodings::OldEncoding;
 pub use entry::Entry;
 pub use parts::{Parts, PartsMut};
 pub use value::{KeyValue, Raw};
@@ -70,6 +72,8 @@ pub use value::{KeyValue, Raw};
 /// Its functions take the store of any command, and use the selected database. They return
 /// `WRONGTYPE` for a key of another type, and an error for a value that they cannot read.
 pub struct KeyType<T: KeyValue> {
+    name: &'static str,
+    /// What it stores. A rename does not change that, so earlier versions can read all keys.
     form: Form<'static>,
     old: &'static [OldEncoding<T>],
     saving: Option<rdb::Saving<T>>,
@@ -83,40 +87,23 @@ impl<T: KeyValue> Clone for KeyType<T> {
     }
 }
 
-type Decode<T> = fn(Raw) -> Option<T>;
-
-/// An encoding that a [`KeyType`] still reads.
-pub struct OldEncoding<T> {
-    encoding: u32,
-    hash: u32,
-    convert: Decode<T>,
-}
-
-impl<T> OldEncoding<T> {
-    /// Declares that the values with this encoding are `Old`, which `From` converts.
-    pub const fn new<Old: KeyValue + Into<T>>(encoding: u32) -> OldEncoding<T> {
-        OldEncoding { encoding, hash: Old::HASH as u32, convert: |bytes| Old::decode(bytes).map(Old::into) }
-    }
-}
-
-impl OldEncoding<Raw> {
-    /// Declares an old format of bytes. The function returns `None` if they are not valid.
-    pub const fn raw(encoding: u32, convert: fn(Raw) -> Option<Raw>) -> OldEncoding<Raw> {
-        OldEncoding { encoding, hash: Raw::HASH as u32, convert }
-    }
-}
-
 impl<T: KeyValue> KeyType<T> {
     /// Defines a type. TYPE returns its name, which has 1 to 64 letters, digits, dashes and
     /// underscores. The encoding is a number that you raise whenever `T` or the parts change.
     pub const fn new(name: &'static str, encoding: u32) -> KeyType<T> {
-        let form = Form { name, encoding, hash: T::HASH as u32 };
+        let form = Form { name, encoding, hash: T::FIRST_HASH as u32 };
         assert!(
             form.is_valid(),
             "the name of a key type has 1 to 64 letters, digits, dashes and underscores, and is not that of a built-in \
              type or `module`"
         );
-        KeyType { form, old: &[], saving: None }
+        KeyType { name, form, old: &[], saving: None }
+    }
+
+    /// Declares the name that the type had at first. Keys are still stored and exported under that
+    /// name, so keep this call in all later versions.
+    pub const fn renamed_from(self, first: &'static str) -> KeyType<T> {
+        KeyType { form: KeyType::<T>::new(first, self.form.encoding).form, ..self }
     }
 
     /// Lets the type read keys with earlier encodings. A key gets the current one when it is next
@@ -135,7 +122,12 @@ impl<T: KeyValue> KeyType<T> {
 
     /// The name that TYPE returns.
     pub const fn name(&self) -> &'static str {
-        self.form.name
+        self.name
+    }
+
+    #[doc(hidden)]
+    pub const fn names(&self) -> [&'static str; 2] {
+        [self.name, self.form.name]
     }
 
     /// Whether a key exists. Its value is not decoded.
@@ -194,13 +186,13 @@ impl<T: KeyValue> KeyType<T> {
     /// Returns the body of a record, or an error if it has another type.
     fn expect<'r>(&self, record: &'r Record) -> Result<Custom<'r>> {
         let custom = (record.kind == keyspace::Kind::Custom).then(|| Custom::of(record));
-        custom.filter(|custom| custom.form.name == self.form.name).ok_or(Error::WRONG_TYPE)
+        custom.filter(|custom| self.names().contains(&custom.form.name)).ok_or(Error::WRONG_TYPE)
     }
 
     /// Decodes the value of a record, which keeps only what precedes the value.
     fn take_value(&self, view: View<'_>, record: &mut Record) -> Result<T> {
         let custom = self.expect(record)?;
-        let form = Form { name: self.form.name, ..custom.form };
+        let form = Form { name: self.name, ..custom.form };
         let bytes = match custom.value(view) {
             Cow::Owned(bytes) => bytes.into(),
             Cow::Borrowed(end) => {
@@ -213,17 +205,13 @@ impl<T: KeyValue> KeyType<T> {
 
     /// Decodes a value of this type with any encoding that it reads.
     fn decode(&self, form: Form<'_>, bytes: Raw) -> Result<T> {
-        let known = self.decoder(form.encoding).filter(|(hash, _)| *hash == form.hash);
-        let (_, decode) = known.ok_or_else(|| form.unreadable())?;
-        decode(bytes).ok_or_else(|| format!("ERR the value is not a valid {}", form.name).into())
+        let known = self.encodings().find(|it| it.encoding == form.encoding && it.hashes.contains(&form.hash));
+        known.ok_or_else(|| form.unreadable())?.decode(self.name, bytes)
     }
 
-    /// The hash of the fields in an encoding, and the function that reads it.
-    fn decoder(&self, encoding: u32) -> Option<(u32, Decode<T>)> {
-        if encoding == self.form.encoding {
-            return Some((self.form.hash, T::decode));
-        }
-        self.old.iter().find(|old| old.encoding == encoding).map(|old| (old.hash, old.convert))
+    /// The current encoding, and then the old ones.
+    fn encodings(&self) -> impl Iterator<Item = OldEncoding<T>> {
+        std::iter::once(OldEncoding::new::<T>(self.form.encoding)).chain(self.old.iter().copied())
     }
 
     /// Stores a value and reports the event. Without `parts` to change, the key loses all of them.
@@ -235,7 +223,7 @@ impl<T: KeyValue> KeyType<T> {
         parts: Option<Vec<custom::PartChange>>,
         event: &str,
     ) -> Result<()> {
-        let name = self.form.name;
+        let name = self.name;
         if declared(name).is_none() {
             return Err(format!("ERR the engine does not declare the type {name}; add it to `key_types`").into());
         }

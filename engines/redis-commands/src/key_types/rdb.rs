@@ -116,9 +116,21 @@ impl<T> Saving<T> {
     }
 }
 
+impl<T: KeyValue> Saving<T> {
+    /// Returns the fields of a value, unless `save` or `load` would lose a part of it.
+    pub(super) fn save_whole(self, value: &T) -> Option<Vec<u8>> {
+        let (fields, stored) = (self.save(value), value.encode());
+        // An exact copy is whole, and parsing a long document would take much longer than the export.
+        let is_copy = T::NOTATION.is_none() && Reader(&fields).string().is_ok_and(|first| *first == *stored);
+        (is_copy || self.load(self.id.version(), &fields).is_ok_and(|again| again.encode() == stored)).then_some(fields)
+    }
+}
+
 impl<T: KeyValue> KeyType<T> {
     /// Gives the type the form that a module of Redis has for it. DUMP and exports then write that
     /// form for each key without parts, and RESTORE and imports accept it.
+    ///
+    /// A value that `load` would not restore exactly travels in Outboard's own form instead.
     ///
     /// `save` writes all of a value, in the given `version`. `load` gets the version of its input,
     /// which any client can have made up, so it must check everything that commands rely on.
@@ -128,7 +140,7 @@ impl<T: KeyValue> KeyType<T> {
         save: fn(&T, &mut Writer),
         load: fn(u16, &mut Reader<'_>) -> Result<T>,
     ) -> KeyType<T> {
-        let Some(id) = TypeId::new(self.form.name.as_bytes(), version as u64) else {
+        let Some(id) = TypeId::new(self.name.as_bytes(), version as u64) else {
             panic!("in Redis, the name of a module's type has nine characters, and its version is below 1,024")
         };
         KeyType { saving: Some(Saving { id, save, load }), ..self }

@@ -16,6 +16,14 @@ pub trait KeyValue: Sized + 'static {
     /// Changes whenever stored values would be misread.
     const HASH: u64;
 
+    /// The hash before any field was renamed. New values are stored with it.
+    #[doc(hidden)]
+    const FIRST_HASH: u64 = Self::HASH;
+
+    /// Writes its type for the description of an engine, unless only the module knows the format.
+    #[doc(hidden)]
+    const NOTATION: Option<fn(&mut String)> = None;
+
     /// Returns the bytes to store.
     fn encode(&self) -> Cow<'_, [u8]>;
 
@@ -25,6 +33,8 @@ pub trait KeyValue: Sized + 'static {
 
 impl<T: Field + 'static> KeyValue for T {
     const HASH: u64 = <T as Field>::HASH;
+    const FIRST_HASH: u64 = <T as Field>::FIRST_HASH;
+    const NOTATION: Option<fn(&mut String)> = Some(T::describe);
 
     fn encode(&self) -> Cow<'_, [u8]> {
         let mut bytes = Vec::with_capacity(64);

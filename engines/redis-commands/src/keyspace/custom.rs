@@ -13,6 +13,7 @@
 //!
 //! Each database counts its keys by form, so that a new engine can tell at once whether it reads
 //! all of them. The counts are in the table of its state, under the byte 254 and the form. None is 0.
+//! The node reads the counts and the forms of records too (`sdk/tables/src/key_form.rs`).
 
 use std::borrow::Cow;
 
@@ -40,7 +41,7 @@ const COUNTS: u8 = 254;
 /// What a module must know to read a value.
 #[derive(Copy, Clone, Eq, PartialEq, Debug)]
 pub(crate) struct Form<'a> {
-    /// The name that TYPE returns.
+    /// The name that TYPE returns, unless the module has renamed the type.
     pub(crate) name: &'a str,
     pub(crate) encoding: u32,
     /// A hash of the fields.
@@ -144,7 +145,7 @@ impl Write<'_> {
     fn check(&self) -> Result<()> {
         let Form { name, encoding, hash } = self.form;
         // The engine could not open its tables again with such a key.
-        if key_types::find(name).is_some_and(|declared| !declared.reads(encoding, hash)) {
+        if key_types::find(name).is_some_and(|declared| !declared.definition.reads(encoding, hash)) {
             return Err(self.form.unreadable());
         }
         if self.value.is_some_and(|value| value.len() > VALUE_BYTES_MAX) {

@@ -35,6 +35,7 @@
 //! The order of pending entries needs no layout, because earlier engines can drop it
 //! (`stream/order.rs`).
 
+use outboard_sdk::extension::key_types;
 use outboard_sdk::{Error, Layout, Result, Store, indexed};
 
 use super::custom::Form;
@@ -200,7 +201,7 @@ impl Record {
 
     /// The name that TYPE returns.
     pub(crate) fn type_name(&self) -> &str {
-        Form::of(self).map_or(self.kind.name(), |form| form.name)
+        Form::of(self).map_or(self.kind.name(), |form| key_types::find(form.name).map_or(form.name, |it| it.names[0]))
     }
 
     /// Whether the key exists at this time. As in Redis, it still does in the millisecond of its

@@ -1,6 +1,6 @@
 //! The keys of modules' types in exports, imports and payloads.
 //!
-//! A key travels as Redis saves it if the engine has a module that can write that form. Otherwise
+//! A key travels as Redis saves it if the engine has a module that can write all of it so. Otherwise
 //! it travels as it is stored, which needs no module. The payload of DUMP is then a value of the
 //! type [`STORED`], with these fields: name, encoding, hash, value, and each part's name and bytes.
 
@@ -33,8 +33,11 @@ fn equals(store: &View, key: Key, payload: Value) -> Result<u64> {
     let is_same = if ours.form == theirs.form() {
         *ours.value(*store) == *theirs.value
     } else {
-        let saved = || key_types::declared(ours.form.name)?.save_rdb(theirs.form(), theirs.value.clone());
-        ours.form.name == theirs.name && saved().is_some_and(|saved| as_in_redis(*store, &record) == Some(saved))
+        let current = |form: Form<'_>, value| {
+            key_types::declared(form.name).and_then(|it| Some((it.form(), it.converted(form, value)?)))
+        };
+        let theirs = current(theirs.form(), theirs.value.clone());
+        theirs.is_some() && theirs == current(ours.form, ours.value(*store).into_owned().into())
     };
     Ok(u64::from(is_same && parts.eq(theirs.parts)))
 }

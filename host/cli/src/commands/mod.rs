@@ -9,7 +9,7 @@
 //! | `demo` | a cluster in this process, with a shell |
 //! | `shell` | runs commands from a terminal or a script |
 //! | `engine_operating` | for operators: `engine upgrade`, `rollback`, `push` and the others |
-//! | `data`, `scan`, `watch`, `table`, `timer`, `import`, `export`, `bench` | work with data |
+//! | `data`, `scan`, `watch`, `table`, `timer`, `trigger`, `import`, `export`, `bench` | work with data |
 //! | `status`, `top`, `debug`, `limits`, `time`, `leader`, `member`, `client` | manage a cluster |
 //! | `join`, `cluster`, `recover`, `config`, `redis` | set up nodes |
 //! | `start`, `token`, `backup` | commands of which those above use parts |
@@ -51,4 +51,5 @@ pub(crate) mod time;
 pub(crate) mod timer;
 pub(crate) mod token;
 pub(crate) mod top;
+pub(crate) mod trigger;
 pub(crate) mod watch;

@@ -3,7 +3,7 @@
 
 use crate::commands::{
     backup, bench, client, cluster, config, data, debug, demo, engine, explain, export, import, join, leader, limits,
-    manual, member, recover, redis, scan, shell, start, table, time, timer, token, top, watch,
+    manual, member, recover, redis, scan, shell, start, table, time, timer, token, top, trigger, watch,
 };
 use crate::input::global::Global;
 use crate::input::home;
@@ -56,6 +56,9 @@ pub(crate) enum Command {
     /// Manage the commands that the engine has scheduled: list, cancel
     #[command(subcommand)]
     Timer(timer::TimerCommand),
+    /// Show how far the triggers of modules are, or rebuild what they derive
+    #[command(subcommand)]
+    Trigger(trigger::TriggerCommand),
     /// Import keys, values, rows and timers from a file, or keys from a Redis server
     Import(import::ImportArgs),
     /// Export keys, values, expiries, rows and timers to a file

@@ -108,6 +108,9 @@ async fn dispatch(global: &Global, command: Command, out: &mut Output) -> Result
         Command::Scan(args) => commands::scan::run(global, args, out).await,
         Command::Watch(args) => commands::watch::run(global, args, out).await,
         Command::Table(command) => commands::table::run(global, command, out).await,
+        Command::Trigger(command) => {
+            commands::trigger::run(global, command, out).await.map_err(shown_by("trigger list"))
+        }
         Command::Timer(command) => commands::timer::run(global, command, out).await.map_err(shown_by("timer list")),
         Command::Export(args) => commands::export::run(global, &args, out).await,
         Command::Backup(command) => commands::backup::run(global, command, out).await,

@@ -1,7 +1,7 @@
 //! Decides which tables an export carries, and names all others that have records.
 
 use super::NamedTable;
-use outboard_tables::{INDEX_TABLES, RANGE_TABLES, Shape, range_of};
+use outboard_tables::{DERIVED_TABLES, Description, INDEX_TABLES, RANGE_TABLES, Shape, range_of};
 use outboard_wire::tables::TablesInfo;
 use outboard_wire::timers;
 use std::collections::{BTreeMap, BTreeSet};
@@ -61,6 +61,15 @@ impl Carried {
         let has_timers = firsts.filter(|first| rest.remove(&timers::table_of(*first))).count() > 0;
         left_out
             .extend(filter.filter(|_| has_timers).map(|flag| format!("the timers, because {flag} selects only keys")));
+        // An import derives these tables again, but it lacks the watches that commands have added.
+        rest.retain(|number| !DERIVED_TABLES.contains(number));
+        for trigger in info.description.parse::<Description>().iter().flat_map(Description::triggers) {
+            let (what, table) = trigger.definitions.clone().unwrap_or(("watches".to_owned(), trigger.table));
+            if trigger.has_named_watches() && used.contains(&table) {
+                left_out.push(format!("the {what} of {}; create them again after an import", trigger.module));
+            }
+            rest.retain(|number| *number != trigger.table && !trigger.declares(*number));
+        }
         let (mut undeclared, mut of_sdk) = (BTreeMap::<String, Vec<String>>::new(), BTreeSet::new());
         for number in rest.into_iter().map(|number| number & !INDEXED) {
             let extension = info.extensions.iter().find(|name| range_of(name) == number - number % RANGE_TABLES);

@@ -14,6 +14,7 @@ use outboard_store::Transaction;
 use outboard_wire::bulk::{BulkHeader, BulkReply, Pushed, Readiness};
 use outboard_wire::client::{RequestBody, Response, UpdateRequest};
 use outboard_wire::command::{Digest, EngineRecord};
+use outboard_wire::conversion_check::TableName;
 use outboard_wire::limits::{COMPONENT_BYTES_MAX, REQUEST_TIMEOUT_MS_MAX};
 use std::time::Duration;
 use tokio::sync::SemaphorePermit;
@@ -195,8 +196,9 @@ fn try_open(published: &Published, store: &ComponentStore, engine: &EngineRecord
     if active.engine.digest == engine.digest || !active.layouts.iter().all(|layout| engine.can_use(layout)) {
         return EngineCheck::Ready;
     }
-    // The engine would log an error for rows that the upgrade converts first.
-    if published.plan_tables(engine, component.tables()).is_ok_and(|plan| plan.tables.is_automatic) {
+    // The engine would log an error for rows that the upgrade converts first, and for keys that it names.
+    let plan = published.plan_tables((engine, component.tables()), (store.sandbox(), Some(&component)), || false);
+    if plan.is_ok_and(|it| it.tables.is_automatic || it.findings.iter().any(|(name, _)| TableName(*name).is_keys())) {
         return EngineCheck::Ready;
     }
     let mut applier =

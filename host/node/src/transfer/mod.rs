@@ -7,6 +7,7 @@ mod backup;
 pub(crate) mod component;
 mod export;
 mod frames;
+mod modules;
 mod pace;
 pub(crate) mod rdb;
 pub(crate) mod snapshot;
@@ -50,6 +51,7 @@ pub(crate) async fn serve(context: TaskContext, mut stream: BulkStream) {
         }
         (Ok(BulkHeader::Base), _) => backup::on_backup(&context, &mut stream, false, Wanted::Base).await,
         (Ok(BulkHeader::Log { after }), _) => archive::on_log(&context, &mut stream, after).await,
+        (Ok(BulkHeader::Modules { may_be_stale }), _) => modules::on_request(&context, &mut stream, may_be_stale).await,
         (Ok(BulkHeader::TablePlan), _) => table_plan::on_request(&context, &mut stream).await,
         (Ok(BulkHeader::Tables { may_be_stale }), _) => tables::on_tables(&context, &mut stream, may_be_stale).await,
         (Ok(BulkHeader::Certify(certify)), Principal::Node(node)) => {

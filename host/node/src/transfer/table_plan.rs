@@ -1,4 +1,4 @@
-//! Tells an admin what an upgrade would do with the described tables and the timers.
+//! Tells an admin what an upgrade would do with the described tables, typed keys and timers.
 
 use super::answer;
 use crate::task_context::TaskContext;
@@ -8,11 +8,13 @@ use outboard_state::described;
 use outboard_state::stranded::{TimerRunner, timer_commands};
 use outboard_wire::bulk::BulkReply;
 use outboard_wire::table_change::{TablePlan, TablePlanRequest, TimerCommands};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 use tokio::time::timeout;
 
 /// Maximum time to wait for the request, and until this node has every acknowledged write.
 const WAIT_MAX: Duration = Duration::from_secs(3);
+/// Maximum time to search for a key of a type that the plan names.
+const SEARCH_MAX: Duration = Duration::from_secs(1);
 
 pub(super) async fn on_request(context: &TaskContext, stream: &mut BulkStream) -> Result<(), NetError> {
     let denial = permission::push_denial_reason(&context.control.borrow(), stream.from());
@@ -39,14 +41,15 @@ async fn plan(
     context.await_read_index(WAIT_MAX).await.map_err(|reason| reason.to_string())?;
     let (published, components) = (context.published.get(), context.component_store.clone());
     let planned = tokio::task::spawn_blocking(move || {
-        let (tables, commands) = match request.description {
-            Some(text) => (described::parse(&text), commands),
+        let (tables, commands, staged) = match request.description {
+            Some(text) => (described::parse(&text), commands, None),
             None => {
                 let staged = components.load(&engine.digest).ok_or("the node lacks the engine")?;
-                (staged.tables().clone(), Some(timer_commands(&staged)))
+                (staged.tables().clone(), Some(timer_commands(&staged)), Some(staged))
             }
         };
-        let mut plan = published.plan_tables(&engine, &tables)?;
+        let (began, staged) = (Instant::now(), (components.sandbox(), staged.as_ref()));
+        let mut plan = published.plan_tables((&engine, &tables), staged, || began.elapsed() < SEARCH_MAX)?;
         if let Some(commands) = commands {
             let new = TimerRunner::new(&engine.layout, tables, commands);
             published.plan_timers(new, &mut plan).map_err(|error| error.to_string())?;

@@ -9,6 +9,7 @@ use outboard_wire::engine_change::EngineChange;
 use outboard_wire::limits::ENGINE_CHANGES_MAX;
 use outboard_wire::status::LogTime;
 use outboard_wire::table_change::ChangeTables;
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 pub(super) const CHANGES: Table = Table::control(8);
@@ -18,6 +19,13 @@ const GENERATION: &[u8] = b"generation";
 const CHECKS: &[u8] = b"checks";
 /// Key of the tables of the latest conversion.
 const TABLES: &[u8] = b"tables";
+/// Key of the latest change that has [`FirstTimers`], and of these.
+const TIMERS: &[u8] = b"timers";
+
+/// By the table and the byte of a queue of timers: the lowest sequence number that was counted against
+/// a rollback. It is noted only where that number does not tell the index of its entry, because it
+/// wraps at the high indexes of a restored cluster.
+pub(crate) type FirstTimers = BTreeMap<(u32, u8), u64>;
 
 /// The changes of the engine.
 #[derive(Clone, Debug)]
@@ -30,11 +38,19 @@ pub struct EngineChanges {
     last_generation: u32,
     checks: Option<Arc<ConversionChecks>>,
     tables: Option<Arc<ChangeTables>>,
+    timers: Option<(u64, FirstTimers)>,
 }
 
 impl Default for EngineChanges {
     fn default() -> EngineChanges {
-        EngineChanges { current: None, ended: Arc::default(), last_generation: 1, checks: None, tables: None }
+        EngineChanges {
+            current: None,
+            ended: Arc::default(),
+            last_generation: 1,
+            checks: None,
+            tables: None,
+            timers: None,
+        }
     }
 }
 
@@ -55,6 +71,10 @@ impl EngineChanges {
             }
             if key == TABLES {
                 changes.tables = Some(Arc::new(decode_record("tables of a conversion", &value)?));
+                continue;
+            }
+            if key == TIMERS {
+                changes.timers = Some(decode_record("timers of a change", &value)?);
                 continue;
             }
             let change: EngineChange = decode_record("list of engine changes", &value)?;
@@ -113,6 +133,21 @@ impl EngineChanges {
         let mut checks = known.unwrap_or_else(|| Arc::new(ConversionChecks { change, ..ConversionChecks::default() }));
         update(Arc::make_mut(&mut checks));
         put_record(txn, CHANGES, CHECKS, encode_record(self.checks.insert(checks).as_ref()))
+    }
+
+    pub(crate) fn first_timers(&self, change: u64) -> Option<&FirstTimers> {
+        self.timers.as_ref().filter(|(own, _)| *own == change).map(|(_, firsts)| firsts)
+    }
+
+    pub(crate) fn add_first_timers(
+        &mut self,
+        change: u64,
+        lower: FirstTimers,
+        txn: &mut Transaction,
+    ) -> Result<(), StoreError> {
+        let mut firsts = self.first_timers(change).cloned().unwrap_or_default();
+        firsts.extend(lower);
+        put_record(txn, CHANGES, TIMERS, encode_record(self.timers.insert((change, firsts))))
     }
 
     /// The latest change that has ended.

@@ -124,6 +124,7 @@ fn the_checks_of_a_conversion_are_stored_as_fixed_bytes() {
 fn the_tables_of_a_change_are_stored_as_fixed_bytes() {
     let tables = ChangeTables { change: 200, old: "a".into(), new: "b".into(), is_automatic: true, range: Some(300) };
     check("change-tables", &tables);
+    check("change-timers", &(200_u64, super::FirstTimers::from([((300, b'p'), 5)])));
 }
 
 #[test]

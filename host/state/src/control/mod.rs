@@ -67,6 +67,7 @@ pub use applied_state::{ActiveEngine, AppliedState};
 pub(crate) use chain::Chain;
 pub use directory::{Directory, DirectoryEntry, InitialMembers, Member, is_name};
 pub use engine_changes::EngineChanges;
+pub(crate) use engine_changes::FirstTimers;
 pub use full_disks::FullDisks;
 pub(crate) use pipelines::Pipelines;
 pub use refusal::ChangeRefusal;

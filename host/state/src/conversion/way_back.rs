@@ -53,7 +53,8 @@ pub(crate) fn after_switch(
             (None, _) => Some(intended("it does not exist, and would after another upgrade")),
             (Some(_), None) => trip.judge(place, value, None)?,
             (Some(value), Some(returned)) => {
-                let spots = trip.there.differences(table, key, [value, returned]);
+                let unmerged = trip.there.passage.unmerged(table, key, value);
+                let spots = trip.there.differences(table, key, [value, unmerged.as_deref().unwrap_or(returned)]);
                 if spots.is_empty() || is_declared {
                     opaque.get_or_insert(place);
                     Some(intended(NO_PLACE))
@@ -101,9 +102,16 @@ impl Fields<'_> {
         for (name, loss) in spots.iter().filter_map(|(spot, _)| field_loss(table, key, spot)) {
             self.found.entry(name).or_insert(Loss { records: 0, ..loss });
         }
-        // The cluster's own conversion damages nothing.
+        // The cluster's own conversion damages only maps and sets whose keys become equal.
         if trip.there.converter.is_none() {
-            return Ok(None);
+            let merged = trip.there.passage.merged_entries(table, key, value);
+            for (path, entry) in &merged {
+                let loss = Loss { records: 0, ..Loss::of(LossKind::Unexplained, key, Some(entry)) };
+                self.found.entry(TableName::of_field(table, path)).or_insert(loss);
+            }
+            let how =
+                merged.first().map(|(path, entry)| format!("entries of {path} would merge, so that {entry} is lost"));
+            return Ok(how.map(|how| Loss::of(LossKind::Changed, key, Some(&how))));
         }
         let mut damage = trip.there.passage.changed_field(table, key, values);
         let is_refused = self.damaged.contains(&table) || self.known.has(TableName(table), LossKind::Changed);

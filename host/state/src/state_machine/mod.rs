@@ -55,6 +55,7 @@ use crate::halt::Halt;
 use crate::housekeeping::Steps;
 use crate::reuse::emptied;
 use crate::trial::Trial;
+use crate::triggers;
 use crate::usage::Usage;
 use batch::{Batch, Decided, chained, outcome};
 use bytes::Bytes;
@@ -389,6 +390,12 @@ impl StateMachine {
                 self.write(at, stamped, batch, |entry| entry.transaction(commands, *watcher, owner))
             }
             Command::EditTimers { edit, .. } => self.write(at, stamped, batch, |entry| timers::edit(entry, edit)),
+            Command::Rebuild(selection) => {
+                if let Some(engine) = engines.component() {
+                    triggers::rebuild(&mut batch.txn, engine, state.applied.generation, selection)?;
+                }
+                control(Response::Done)
+            }
             Command::Refusal { watcher, owner, exceeded, .. } => {
                 self.write(at, stamped, batch, |entry| Ok(entry.refusal(*watcher, owner, exceeded)))
             }

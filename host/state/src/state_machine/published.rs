@@ -4,17 +4,21 @@ use super::garbage::used_tables;
 use super::snapshot_source::SnapshotSource;
 use crate::control::{AppliedState, UpgradeStep, takeover};
 use crate::described::{self, Running};
+use crate::halt::Halt;
+use crate::key_types::{TypedKeys, completed};
 use crate::stranded::{TimerCheck, TimerRunner};
 use crate::trial::Trial;
+use crate::triggers;
 use crate::usage::Usage;
 use outboard_raft::NodeId;
-use outboard_sandbox::{Component, TableMap};
+use outboard_sandbox::{Component, Sandbox, TableMap};
 use outboard_store::{RecordIter, StoreError, Transaction, View};
-use outboard_tables::{Description, Plan};
+use outboard_tables::{Description, KeyForm, Plan, first_of};
 use outboard_wire::command::EngineRecord;
 use outboard_wire::conversion_check::{LossKind, TableName};
 use outboard_wire::entry_limits::EntryLimits;
 use outboard_wire::level::Feature;
+use outboard_wire::modules::ModuleReport;
 use outboard_wire::table_change::TablePlan;
 use std::sync::Arc;
 
@@ -82,9 +86,24 @@ impl Published {
         described::kept(&Transaction::new(self.view.clone()), self.state.generation, engine)
     }
 
-    /// What an upgrade to an engine with this description would do with the tables. The error says
-    /// why that is not known.
-    pub fn plan_tables(&self, to: &EngineRecord, new: &Description) -> Result<TablePlan, String> {
+    /// The triggers of the active engine, and the forms of the keys of modules' types.
+    pub fn modules(&self) -> Result<ModuleReport, StoreError> {
+        let Some(engine) = &self.component else { return Ok(ModuleReport::default()) };
+        let (txn, generation) = (Transaction::new(self.view.clone()), self.state.generation);
+        let forms = TypedKeys::of(&txn, engine, generation)?.forms().into_iter();
+        let key_forms = forms.map(|KeyForm { name, encoding, hash }| (name, encoding, hash)).collect();
+        Ok(ModuleReport { triggers: triggers::reports(&txn, engine, generation)?, key_forms })
+    }
+
+    /// What an upgrade to an engine with this description would do with the tables. If the engine is
+    /// not staged, the description has to list its key types. The search for keys to name continues
+    /// while `goes_on` returns true. The error says why there is no plan.
+    pub fn plan_tables(
+        &self,
+        (to, new): (&EngineRecord, &Description),
+        (sandbox, staged): (&Sandbox, Option<&Arc<Component>>),
+        goes_on: impl Fn() -> bool,
+    ) -> Result<TablePlan, String> {
         let (active, old) =
             self.state.active.as_ref().zip(self.component.as_ref()).ok_or("the node has no engine yet")?;
         if !self.state.has(Feature::Descriptions) {
@@ -94,9 +113,24 @@ impl Published {
             takeover(active, to, self.state.format_level).map_err(|it| it.to_string())? == UpgradeStep::Convert;
         let generation = self.state.generation;
         let running = Running { active, manifest: old.manifest(), tables: old.tables(), generation };
-        let planned = described::plan(&Transaction::new(self.view.clone()), running, (to, new), converts);
-        let (Plan { findings, doubts, unchecked, changes, .. }, tables) =
-            planned.map_err(|error| error.to_string())?.map_err(|refusal| refusal.to_string())?;
+        let txn = Transaction::new(self.view.clone());
+        let planned = described::plan(&txn, running, (to, new), converts);
+        let (mut plan, tables) = planned.map_err(|error| error.to_string())?.map_err(|refusal| refusal.to_string())?;
+        let mut judge_modules = || -> Result<(), Halt> {
+            let keys = TypedKeys::of(&txn, old, generation)?;
+            let kept = completed(&plan.old, (sandbox, old), &keys.forms())?;
+            let whole = staged.map(|engine| completed(new, (sandbox, engine), &keys.forms())).transpose()?;
+            let triggers = staged.map_or_else(|| new.triggers(), |engine| engine.triggers().to_vec());
+            let fresh = triggers.iter().filter(|trigger| !trigger.continues(old.triggers()));
+            // A new module has no named watches yet.
+            let fresh = fresh.filter(|it| !it.has_named_watches() || kept.part(first_of(it.table)).is_some());
+            plan.changes.extend(fresh.map(|trigger| format!("{trigger} catches up with all keys")));
+            Ok(keys.judge([&kept, whole.as_ref().unwrap_or(new)], &mut plan, &goes_on)?)
+        };
+        if self.state.has(Feature::ModuleData) {
+            judge_modules().map_err(|halt| halt.reason)?;
+        }
+        let Plan { findings, doubts, unchecked, changes, .. } = plan;
         let findings = findings.into_iter().map(|finding| (finding.table, finding.text)).collect();
         Ok(TablePlan { tables, findings, doubts, unchecked, changes })
     }

@@ -10,6 +10,7 @@ use outboard_wire::command::{
 use outboard_wire::context::Context;
 use outboard_wire::conversion_check::{Census, Loss, LossKind, Losses, Return, TableName};
 use outboard_wire::entry_limits::{EntryLimits, Limit, LimitChange};
+use outboard_wire::modules::Rebuild;
 use outboard_wire::pipeline::WriteOrder;
 use outboard_wire::redis_users::UserChange;
 use outboard_wire::subscribers::{ListUpdate, Subject};
@@ -131,6 +132,7 @@ fn entries_are_stored_as_fixed_bytes() {
     check("timers-cancel", edit(TimerEdit::Cancel(vec![TimerId { at_ms, sequence: 5, table, is_failed: true }])));
     let timers = vec![NewTimer { table, at_ms, value: "v".into() }];
     check("timers-add", edit(TimerEdit::Add { engine: digest, timers }));
+    check("rebuild", Command::Rebuild(Box::new(Rebuild { module: "search".into(), name: Some("i".into()) })));
     let set = UserChange::Set { name: "ana".into(), before: Some("-@all".into()), after: "on -@all".into() };
     check("users-set", Command::RedisUsers(Box::new(set)));
     check("users-delete", Command::RedisUsers(Box::new(UserChange::Delete { names: vec!["ana".into()] })));

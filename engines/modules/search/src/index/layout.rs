@@ -24,4 +24,4 @@ pub(super) const EXPIRIES: u8 = 5;
 pub(super) const FIELD_EXPIRIES: u8 = 6;
 
 /// The tables for indexes. There are as many as a module can have watches.
-pub(super) const TABLES: Range<u32> = 2_000..3_024;
+pub(crate) const TABLES: Range<u32> = 2_000..3_024;

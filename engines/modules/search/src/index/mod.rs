@@ -15,7 +15,8 @@ use crate::schema::Schema;
 use crate::term::Span;
 pub(crate) use entry::Entry;
 pub(crate) use expiries::Expiring;
-use layout::{ENTRIES, IDS, STATE, TABLES};
+pub(crate) use layout::TABLES;
+use layout::{ENTRIES, IDS, STATE};
 pub(crate) use postings::List;
 
 /// How much is kept of a failure's reason and key, in bytes. Every new document rewrites them.

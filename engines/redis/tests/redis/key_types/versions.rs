@@ -60,14 +60,14 @@ fn with_points() -> TestEngine {
 
 #[test]
 #[should_panic(
-    expected = "database 9 has 2 keys of the type point in encoding 1, for which the engine has other fields"
+    expected = "(such as \"a\" in database 9) would be unreadable in encoding 1, for which the new engine has other"
 )]
 fn other_fields_under_the_same_encoding_are_refused() {
     with_points().upgrade(&careless::ENGINE);
 }
 
 #[test]
-#[should_panic(expected = "database 3 has 3 keys of the type point in encoding 1, which the engine does not read")]
+#[should_panic(expected = "in database 3) would be unreadable in encoding 1, which the new engine does not read")]
 fn a_dropped_encoding_is_refused_also_after_the_module_was_away() {
     let mut engine = with_points();
     engine.upgrade(&redis_engine::ENGINE);
@@ -98,7 +98,7 @@ fn an_old_encoding_is_converted_when_read_and_can_go_once_all_keys_are_written()
 
 #[test]
 #[should_panic(
-    expected = "a rollback is not possible: database 9 has 1 key of the type point in encoding 2, which is newer"
+    expected = "a rollback is not possible: 1 key of the type point of points (\"a\" in database 9) would be unreadable"
 )]
 fn a_key_in_a_new_encoding_ends_the_way_back() {
     let mut engine = with_points();

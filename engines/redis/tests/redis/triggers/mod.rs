@@ -7,6 +7,8 @@ mod engines;
 #[allow(unreachable_pub, missing_docs, reason = "an engine is a crate of its own")]
 mod mirror;
 mod model;
+#[allow(unreachable_pub, missing_docs, reason = "an engine is a crate of its own")]
+mod rebuilds;
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
@@ -30,8 +32,7 @@ fn lead(engine: &mut TestEngine, modules: u32, for_ms: u64) {
     for _ in 0..for_ms / 1_000 {
         engine.advance_ms(1_000);
         for part in 0..=modules {
-            // Modules that react to each other never end.
-            for _ in 0..if modules > 1 { 3 } else { 1_000 } {
+            for _ in 0..1_000 {
                 let due = engine.run(&format!("HOUSEKEEPING-PART-DUE {part}"));
                 let due_ms = due.strip_prefix("(integer) ").map(|ms| ms.parse::<u64>().expect("a time"));
                 if due_ms.is_none_or(|due_ms| due_ms > engine.now_ms())
@@ -70,7 +71,7 @@ fn the_example_of_the_manual_works() {
         "
         @ana RESIDENTS Oslo   => (waits)
         .sleep 0
-        @ana                  => (error) ERR 1 users are not counted: key 'user:2': ERR a city has at most 100 bytes
+        @ana => (error) ERR TOTALS of cities is wrong for 1 key: key 'user:2': ERR a city has at most 100 bytes
         RENAME user:2 user:3  => (error) ERR a city has at most 100 bytes
         HSET user:2 city Oslo => (integer) 0
         RESIDENTS Oslo        => (integer) 2

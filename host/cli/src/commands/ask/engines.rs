@@ -7,7 +7,7 @@ use crate::error::{CliError, Code};
 use crate::remote::patience::{self, LOAD_TIMEOUT, Patience};
 use crate::remote::session::poll;
 use bytes::Bytes;
-use outboard_client::{Client, ClientError};
+use outboard_client::{Client, ClientError, Consistency};
 use outboard_node::AdmittedEngine;
 use outboard_wire::bulk::{Pushed, Readiness};
 use outboard_wire::command::EngineRecord;
@@ -129,10 +129,14 @@ pub(crate) async fn tables(
     new: &EngineRecord,
     unstaged: Option<&AdmittedEngine>,
 ) -> Result<TablePlan, CliError> {
-    let request =
-        TablePlanRequest { engine: Some(new.clone()), description: unstaged.map(|it| it.tables().to_string()) };
+    let mut request = TablePlanRequest { engine: Some(new.clone()), description: None };
     let plan = match unstaged {
-        Some(engine) => client.table_plan_with(&request, &engine.timer_commands()).await?,
+        Some(engine) => {
+            let stored = client.module_report(Consistency::Linearizable).await?.unwrap_or_default();
+            let tables = engine.tables_for(stored).map_err(|reason| CliError::new(Code::EngineFailed, reason))?;
+            request.description = Some(tables.to_string());
+            client.table_plan_with(&request, &engine.timer_commands()).await?
+        }
         None => client.table_plan(&request).await?,
     };
     Ok(plan.unwrap_or_default())

@@ -4,7 +4,7 @@
 use crate::commands::decide::cluster;
 use crate::commands::decide::health::{Details, Health};
 use crate::commands::decide::repairs::Repairs;
-use outboard_client::Client;
+use outboard_client::{Client, Consistency};
 use outboard_wire::report::ReportRequest;
 use outboard_wire::status::ClusterStatus;
 use std::time::Duration;
@@ -28,14 +28,16 @@ pub(crate) async fn details(client: &Client, status: &ClusterStatus) -> Details 
 async fn besides_faults(client: &Client, status: &ClusterStatus) -> Details {
     let patience = |usual| if Health::of(status) == Health::Healthy { usual } else { UNHEALTHY_TIMEOUT };
     let of_leader = status.leader().map(|_| patience(Duration::MAX));
-    let (housekeeping, time, unopened, repairs, limits) = tokio::join!(
+    let (housekeeping, time, unopened, repairs, limits, modules) = tokio::join!(
         answer(of_leader, client.housekeeping_faults()),
         answer(of_leader, client.log_time()),
         answer(cluster::engine(status).map(|_| patience(client.options().timeout)), client.engine_open_failure()),
         repairs(client, status),
-        answer(Some(patience(Duration::MAX)), client.limits())
+        answer(Some(patience(Duration::MAX)), client.limits()),
+        answer(Some(patience(Duration::MAX)), client.module_report(Consistency::Stale))
     );
-    Details { faults: None, housekeeping, time, unopened: unopened.flatten(), repairs, limits }
+    let triggers = modules.flatten().map(|report| report.triggers);
+    Details { faults: None, housekeeping, time, unopened: unopened.flatten(), repairs, limits, triggers }
 }
 
 /// The answer, if it comes within a time. Without a time, the request is not sent.

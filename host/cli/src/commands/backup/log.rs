@@ -238,6 +238,7 @@ fn parts<'a>(command: &'a Command<'a>) -> (&'static str, &'a [Vec<Blob<'a>>], Op
         | Command::EngineChecked { .. }
         | Command::EngineAllowLoss { .. }
         | Command::EngineRemove(_) => ("engine", None),
+        Command::Rebuild(_) => ("rebuild", None),
         Command::RedisUsers(_) => ("users", None),
         Command::Limits(_) => ("limits", None),
         Command::Grant => ("grant", None),

@@ -2,10 +2,10 @@
 
 use super::cluster::{self, name_of};
 use super::repairs::Repairs;
-use super::{limits, time};
+use super::{limits, time, triggers};
 use crate::error::{CliError, Code};
 use crate::units;
-use outboard_client::{HousekeepingFault, MemberFault};
+use outboard_client::{HousekeepingFault, MemberFault, TriggerReport};
 use outboard_wire::entry_limits::LimitsReport;
 use outboard_wire::status::{
     ClusterStatus, DiskSpace, Divergence, DivergenceStage, LogTime, MemberStatus, NodeStatus, StateComparison,
@@ -23,6 +23,7 @@ pub(crate) struct Details {
     pub(crate) unopened: Option<String>,
     pub(crate) repairs: Repairs,
     pub(crate) limits: Option<LimitsReport>,
+    pub(crate) triggers: Option<Vec<TriggerReport>>,
 }
 
 impl Details {
@@ -47,7 +48,12 @@ impl Details {
             format!("{} cannot open its tables, so commands fail: {reason}; {advice}", engine.title())
         });
         let repairs = self.repairs.repeated(status).map(|repeated| repeated.warning());
-        faults.chain(unopened).chain(time::warning(self.time)).chain(repairs).collect()
+        faults
+            .chain(unopened)
+            .chain(time::warning(self.time))
+            .chain(repairs)
+            .chain(self.triggers.iter().flat_map(|all| triggers::failures(all)))
+            .collect()
     }
 
     /// The health of a cluster with these details.
@@ -64,7 +70,8 @@ pub(crate) enum Health {
     /// The cluster serves requests, but a node does not respond, lacks its engine, or is restoring
     /// data that its disk has lost; or a disk is so full that the cluster refuses writes that add
     /// data; or the log's time is ahead of the voters' clocks; or nodes diverge again and again; or
-    /// the engine cannot open its tables; or a member has a sick disk or does not keep up.
+    /// the engine cannot open its tables; or a member has a sick disk or does not keep up; or a
+    /// trigger keeps failing.
     Degraded,
     /// There is no leader, so the cluster does not accept writes.
     NoLeader,

@@ -6,7 +6,7 @@
 //! | `health`, `plan`, `upgrade`, `rollback` | the verdict of `status`, and of each change |
 //! | `checks` | whether the trial and the check of all records permit a switch |
 //! | `tables`, `commands`, `route`, `versions` | how two engines differ |
-//! | `repairs`, `limits`, `time` | the findings of `status` beyond the state of the nodes |
+//! | `repairs`, `limits`, `time`, `triggers` | the findings of `status` beyond the state of the nodes |
 //! | `messages` | which messages of the engine are new |
 //! | `cluster`, `names` | facts in the status of the nodes, and the names of tables |
 
@@ -23,5 +23,6 @@ pub(crate) mod rollback;
 pub(crate) mod route;
 pub(crate) mod tables;
 pub(crate) mod time;
+pub(crate) mod triggers;
 pub(crate) mod upgrade;
 pub(crate) mod versions;

@@ -56,7 +56,11 @@ impl Names {
 
     /// Says what `--allow-loss` with these names gives up. `records` says which ones a table loses.
     pub(crate) fn advise(&self, names: impl Iterator<Item = TableName>, records: &str) -> String {
-        let names: Vec<TableName> = names.collect();
+        // The description of such keys has their remedies.
+        let (keys, names): (Vec<TableName>, Vec<TableName>) = names.partition(|name| name.is_keys());
+        if names.is_empty() && !keys.is_empty() {
+            return "host/docs/engines/key-types.md says how a type can change".to_owned();
+        }
         let is_covered = |name| self.0.owner(name).is_some_and(|table| names.contains(&TableName(table.number)));
         let words = |is_wanted: &dyn Fn(TableName) -> bool| {
             let mut words: Vec<String> = Vec::new();

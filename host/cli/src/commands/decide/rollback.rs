@@ -4,14 +4,15 @@
 use super::names::Names;
 use crate::error::{CliError, Code};
 use clap::Args;
-use outboard_wire::conversion_check::{Losses, TableName};
+use outboard_wire::conversion_check::{Loss, LossKind, Losses, TableName};
 use outboard_wire::engine_change::EngineChange;
 use outboard_wire::level::Feature;
 
 /// Which losses a return accepts.
 #[derive(Args, Clone, Debug, Default)]
 pub(crate) struct Options {
-    /// Accept data loss in these tables, fields (ORDERS.note) or pending-timers, separated by commas
+    /// Accept data loss in these tables, fields (ORDERS.note), key types (type:bloom) or
+    /// pending-timers, separated by commas
     #[arg(long, value_name = "TABLE", value_delimiter = ',', value_parser = crate::input::words::item::<String>)]
     pub(crate) allow_loss: Vec<String>,
     /// Don't roll back if values would be lost, even in a field that the old engine lacks
@@ -55,7 +56,7 @@ impl Price {
         let numbers = options.allow_loss.iter().filter_map(|word| word.parse::<TableName>().ok());
         let allowed = match change.shares_tables() {
             // No table can lose anything, and their names are not known.
-            true => numbers.filter(|name| name.is_timers()).collect(),
+            true => numbers.filter(|name| name.is_timers() || name.is_keys()).collect(),
             false => self.names.resolve(&options.allow_loss)?.into_iter().collect(),
         };
         self.changes_allowance = allowed != self.losses.allowed;
@@ -72,7 +73,12 @@ impl Price {
         let give_up = self.names.give_up(&self.losses);
         if let Some(reason) = self.names.0.refusal(&self.losses) {
             let back = format!("outboard engine upgrade {}", change.from.engine.digest.short());
-            return Err(refused(reason).help(match self.losses.forbidden().all(|(name, _)| name.is_timers()) {
+            // Within one layout, rows change only if entries of their maps merge.
+            let is_automatic = change.from.engine.layout == change.to.engine.layout;
+            let is_no_mistake = |(name, loss): (TableName, &Loss)| {
+                name.is_timers() || name.is_keys() || is_automatic && loss.kind == LossKind::Changed
+            };
+            return Err(refused(reason).help(match self.losses.forbidden().all(is_no_mistake) {
                 true => give_up,
                 false => format!("upgrade to {new} with a correct conversion, then run {back}; {give_up}"),
             }));

@@ -6,7 +6,7 @@
 //! | `status`, `upgrade` | the output of `status`, and of `engine upgrade` |
 //! | `acl` | the Redis users, and what they were denied |
 //! | `changes` | a change of the engine, its history and its end |
-//! | `checks`, `engines`, `messages`, `limits` | parts that several commands show |
+//! | `checks`, `engines`, `messages`, `limits`, `triggers` | parts that several commands show |
 
 pub(crate) mod acl;
 pub(crate) mod changes;
@@ -15,4 +15,5 @@ pub(crate) mod engines;
 pub(crate) mod limits;
 pub(crate) mod messages;
 pub(crate) mod status;
+pub(crate) mod triggers;
 pub(crate) mod upgrade;

@@ -1,9 +1,9 @@
 //! The output of `status`.
 
-use super::{changes, engines, limits};
-use crate::commands::decide::cluster;
+use super::{changes, engines, limits, triggers};
 use crate::commands::decide::health::{self, Details, Health};
 use crate::commands::decide::repairs::Repeated;
+use crate::commands::decide::{self, cluster};
 use crate::output::{json, table};
 use crate::units;
 use outboard_client::{CatchUpStage, HousekeepingFault, MemberFault};
@@ -40,6 +40,7 @@ pub(crate) fn text(status: &ClusterStatus, details: &Details) -> Vec<String> {
     lines.extend(details.alarms(status));
     lines.extend(details.repairs.repeated(status).map(|_| ADVICE.to_owned()));
     lines.extend(details.warnings(status));
+    lines.extend(details.triggers.iter().flat_map(|all| decide::triggers::progress(all)));
     let titles = ["NODE", "ROLE", "ADDRESS", "RTT", ">APPLIED", ">LAG", ">DISK", ">FREE", ">CLOCK", "VERSION", "UP"];
     lines.extend(table::titled(titles, status.members.iter().map(|member| row(member, commit))));
     lines
@@ -99,6 +100,7 @@ pub(crate) fn document(status: &ClusterStatus, details: &Details) -> Value {
         "state": { "comparison": state, "index": index },
         "refuses_writes_that_add_data": health::refused_writes(status).is_some(),
         "housekeeping_faults": details.housekeeping.as_ref().map(|all| Value::from_iter(all.iter().map(stuck_work))),
+        "triggers": details.triggers.as_deref().map(triggers::documents),
         "log_time_ahead_ms": details.time.map(|time| time.ahead_ms()),
         "repeated_repairs": details.repairs.repeated(status).map(repeated_repairs),
         "warnings": details.alarms(status).into_iter().chain(details.warnings(status)).collect::<Vec<_>>(),

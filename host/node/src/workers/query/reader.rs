@@ -10,7 +10,7 @@ use outboard_state::command_costs::title;
 use outboard_state::fallback::{is_answered, is_understood};
 use outboard_state::reuse::emptied;
 use outboard_state::state_machine::Published;
-use outboard_state::trial::{Comparison, FreshRuns};
+use outboard_state::trial::{Comparison, FreshRuns, awaits_rebuild};
 use outboard_store::{PREFETCHED_KEYS_MAX, StoreError, View};
 use outboard_wire::client::Response;
 use outboard_wire::engine_change::LogMoment;
@@ -219,7 +219,11 @@ impl Reader {
         }
         // A fault of this machine says nothing about the engine.
         let Ok(Some(tried)) = tried else { return };
+        let engines = published.component.as_deref().zip(published.candidate.as_ref());
+        let is_behind = |error: &[u8]| engines.is_some_and(|(old, (_, new, _))| awaits_rebuild([old, new], error));
         let comparison = match (outcome, tried) {
+            (_, Outcome::Rejected(error)) if is_behind(error.as_bytes()) => return,
+            (_, Outcome::Blocked(blocked)) if blocked.reply.strip_prefix(b"-").is_some_and(is_behind) => return,
             (Outcome::Failed(_), _) | (_, Outcome::Failed(Failure::TimedOut)) => return,
             (_, Outcome::Failed(failure)) => Comparison::Failed(querier.describe(failure)),
             (_, tried) => match fresh_runs.is_due(name).then(|| run(&mut new_querier(), call)) {

@@ -51,6 +51,7 @@ fn check_level(node: &NodeState, update: &UpdateRequest) -> Result<(), Response>
         }
         UpdateRequest::Subscribers { .. } => ("a count of subscribers", "report them"),
         UpdateRequest::EditTimers { .. } => ("a change of timers", "run the command"),
+        UpdateRequest::Rebuild(_) => ("a rebuild", "run the command"),
         UpdateRequest::RedisUsers(_) => ("storing Redis users", "run the command"),
         UpdateRequest::WatchIn { .. } => ("another database", "watch the keys"),
         UpdateRequest::Access(_)
@@ -76,6 +77,7 @@ fn to_entry<'a>(update: &'a UpdateRequest, owner: &Owner) -> Command<'a> {
         UpdateRequest::Access(command) => Command::Access(command.clone()),
         UpdateRequest::Subscribers { node, update } => Command::Subscribers { node: *node, update: update.clone() },
         UpdateRequest::EditTimers { id, edit } => Command::EditTimers { id: *id, owner, edit: edit.clone() },
+        UpdateRequest::Rebuild(selection) => Command::Rebuild(selection.clone()),
         UpdateRequest::RedisUsers(change) => Command::RedisUsers(change.clone()),
         UpdateRequest::EngineStage(engine) => Command::EngineStage(engine.clone()),
     }

@@ -158,10 +158,12 @@ pub(crate) fn end(entry: &mut EngineEntry<'_>, id: u64, keeps_new: bool, reason:
 /// Returns to the old engine, unless that would lose something that no operator has seen.
 pub(crate) fn roll_back(entry: &mut EngineEntry<'_>, Return { change, seen, reason }: &Return) -> Answer {
     let control = &entry.state.control;
-    let losses = control.changes.checks(*change).into_iter().flat_map(|it| it.rollback.tables.keys().copied());
-    let mut unseen = losses.filter(|name| !seen.contains(name)).peekable();
-    if unseen.peek().is_some() {
-        return Err(ChangeRefusal::ReturnLoses { lost: LossNames::after_switch(control, *change).list(unseen) }.into());
+    if let Some(losses) = control.changes.checks(*change).map(|checks| &checks.rollback) {
+        let mut unseen = losses.tables.keys().copied().filter(|name| !seen.contains(name)).peekable();
+        if unseen.peek().is_some() {
+            let lost = LossNames::after_switch(control, *change).list(losses, unseen);
+            return Err(ChangeRefusal::ReturnLoses { lost }.into());
+        }
     }
     end(entry, *change, false, reason.clone())
 }

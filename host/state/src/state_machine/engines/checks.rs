@@ -7,7 +7,7 @@ use crate::control::ChangeRefusal;
 use crate::conversion::writes::Found;
 use crate::described;
 use crate::halt::Halt;
-use crate::stranded::{TimerCheck, TimerRunner};
+use crate::stranded::{Judged, TimerCheck, TimerRunner};
 use outboard_wire::client::Response;
 use outboard_wire::command::EngineRecord;
 use outboard_wire::conversion_check::{Census, Loss, Losses, TableName};
@@ -60,6 +60,29 @@ pub(super) fn record_losses(entry: &mut EngineEntry<'_>, found: Found, undone: &
         undone.iter().for_each(|name| losses.remove_one(*name));
         found.into_iter().for_each(|(name, loss)| losses.add(name, loss));
     })?)
+}
+
+/// Records the timers that the standby engine would not run after an entry, and the keys of modules'
+/// types that it would not read.
+#[inline]
+pub(super) fn check_timers_and_keys(entry: &mut EngineEntry<'_>) -> Result<(), Halt> {
+    let EngineEntry { state, engines, batch, .. } = entry;
+    let (Some(standby), Some(active)) = (&mut engines.standby, &engines.active) else { return Ok(()) };
+    let Some(change) = state.change().filter(|_| state.applied.has(Feature::NamedLoss)) else { return Ok(()) };
+    let (id, counts_down) = (change.id, change.switched.is_some() && state.applied.has(Feature::ModuleData));
+    let known = state.control.changes.first_timers(id);
+    let Judged { added, removed, firsts } = standby.check_timers(active.component(), change, known, &batch.txn)?;
+    if let Some(keys) = standby.check_keys(active.component(), state, &batch.txn)? {
+        batch.control_changed = true;
+        state.control.changes.update_checks(id, &mut batch.txn, |checks| {
+            checks.rollback.tables.retain(|name, _| !name.is_keys());
+            checks.rollback.tables.extend(keys.tables);
+        })?;
+    }
+    if counts_down && !firsts.is_empty() {
+        state.control.changes.add_first_timers(id, firsts, &mut batch.txn)?;
+    }
+    record_losses(entry, added, &removed)
 }
 
 /// The cluster has reached the level that names every loss. Until now, a change in progress has

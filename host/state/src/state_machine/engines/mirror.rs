@@ -1,17 +1,15 @@
 //! What follows from the writes of every entry: a return to the old engine, records of a later
 //! layout, and the same changes in the tables of the standby engine.
 
-use super::checks::record_losses;
+use super::checks::{check_timers_and_keys, record_losses};
 use super::entry::EngineEntry;
 use super::error::ChangeError;
 use crate::control::{Chain, ChangeRefusal, can_receive};
 use crate::conversion::removals_first;
 use crate::halt::Halt;
-use crate::stranded::Judged;
 use outboard_sandbox::{Applier, TableMap};
 use outboard_wire::command::Layout;
 use outboard_wire::engine_change::{ChangeEnd, EngineChange};
-use outboard_wire::level::Feature;
 
 /// Hashes and keeps the writes of the entry, and mirrors them. `failure` says how the new engine
 /// has failed, if the old one has run the entry in its place.
@@ -50,12 +48,7 @@ fn keep_and_mirror(entry: &mut EngineEntry<'_>, chain: &mut Chain) -> Result<(),
     let EngineEntry { state, engines, batch, .. } = entry;
     let reported = engines.active.as_mut().map_or_else(|| Some(Vec::new()), Applier::take_reported);
     engines.may_have_garbage |= TableMap::is_changed(&batch.txn, state.applied.generation);
-    if let (Some(standby), Some(active), Some(change)) = (&mut engines.standby, &engines.active, state.change())
-        && state.applied.has(Feature::NamedLoss)
-    {
-        let Judged { added, removed } = standby.check_timers(active.component(), change, &batch.txn)?;
-        record_losses(entry, added, &removed)?;
-    }
+    check_timers_and_keys(entry)?;
     let EngineEntry { state, engines, batch, .. } = entry;
     let changes =
         engines.standby.as_ref().map(|it| it.changes_to_mirror(state, &mut batch.txn, reported)).transpose()?;

@@ -22,13 +22,14 @@
 //! | `checks`, `tables` | what the next step would lose; compares the described tables |
 //! | `entry` | the steps that these entries share |
 //! | `loaded` | the instances of the active and the standby engine, and missing components |
-//! | `trial` | tries writes on the new engine |
+//! | `trial`, `disagreement` | tries writes on the new engine; which differences matter |
 //! | `standby` | converts the changes of an entry for the standby engine, and checks the result |
-//! | `triggers`, `error` | tells triggers that they miss writes; a refusal or a halt |
+//! | `error` | a refusal or a halt |
 
 pub(super) mod change;
 pub(super) mod checks;
 pub(super) mod copy;
+mod disagreement;
 mod entry;
 mod error;
 mod loaded;
@@ -37,7 +38,6 @@ mod running;
 mod standby;
 mod tables;
 mod trial;
-mod triggers;
 
 pub(super) use entry::EngineEntry;
 pub(super) use error::{Answer, ChangeError};

@@ -3,12 +3,13 @@
 
 use super::error::ChangeError;
 use crate::component_store::ComponentStore;
-use crate::control::{Chain, ChangeRefusal};
+use crate::control::{Chain, ChangeRefusal, FirstTimers};
 use crate::conversion::writes::{self, Found, Mirrored};
 use crate::conversion::{
     Direction, MIRROR_CALLS_MAX, Unconverted, changed_records, combined, is_within, level_five, way_back,
 };
 use crate::halt::Halt;
+use crate::key_types::ReturnCheck;
 use crate::state_machine::batch::Batch;
 use crate::state_machine::replicated::Replicated;
 use crate::stranded::{Judged, TimerCheck, TimerRunner};
@@ -32,6 +33,7 @@ pub(super) struct Standby {
     tables: Option<ChangeTables>,
     /// Finds the timers that it would not run, once an entry has needed that.
     timers: Option<TimerCheck>,
+    keys: ReturnCheck,
 }
 
 impl Standby {
@@ -54,6 +56,7 @@ impl Standby {
             reverse: None,
             tables: tables.cloned(),
             timers: None,
+            keys: ReturnCheck::default(),
         })
     }
 
@@ -90,6 +93,7 @@ impl Standby {
         &mut self,
         active: &Component,
         change: &EngineChange,
+        firsts: Option<&FirstTimers>,
         txn: &Transaction,
     ) -> Result<Judged, StoreError> {
         let check = self.timers.get_or_insert_with(|| {
@@ -98,7 +102,31 @@ impl Standby {
             if is_back { check } else { check.only_stranded() }
         });
         // Before the switch, the leader counts too, so a timer stays counted when it has run.
-        check.of_command(txn, change.active().generation, change.switched.map_or(u64::MAX, |switched| switched.index))
+        check.of_command(
+            txn,
+            change.active().generation,
+            change.switched.map_or(u64::MAX, |switched| switched.index),
+            firsts,
+        )
+    }
+
+    /// All keys of modules' types that a rollback would lose, if the running entry has changed that.
+    pub(super) fn check_keys(
+        &mut self,
+        active: &Arc<Component>,
+        state: &Replicated,
+        txn: &Transaction,
+    ) -> Result<Option<Losses>, Halt> {
+        let change =
+            state.change().filter(|change| change.switched.is_some() && state.applied.has(Feature::ModuleData));
+        let Some(change) = change else { return Ok(None) };
+        let known = state.control.changes.checks(change.id).map(|checks| &checks.rollback);
+        let is_switch = change.switched.is_some_and(|switched| switched.index == state.index());
+        self.keys.of_command(
+            (self.components.sandbox(), [active, &self.component]),
+            (txn, change.to.generation),
+            (known, is_switch),
+        )
     }
 
     /// The changes of the running entry that affect the tables of the standby engine; `None` if
@@ -144,6 +172,9 @@ impl Standby {
         let is_checked = state.applied.has(Feature::ConversionCheck) && change.is_copied() && self.converts(change);
         let (mirror, reverse) = self.directions(change).expect("the tables differ");
         let reverse = reverse.filter(|_| is_checked);
+        if state.applied.has(Feature::ModuleData) {
+            mirror.passage.merge_entries();
+        }
         // Only some nodes have run the trial, which also converts.
         mirror.take_stuck();
         let mut effect = reverse.is_some().then(|| mirror.new_effect());

@@ -5,6 +5,7 @@ use super::entry::EngineEntry;
 use super::error::ChangeError;
 use crate::control::ChangeRefusal;
 use crate::described::{self, Running};
+use crate::key_types::{TypedKeys, completed};
 use crate::losses::LossNames;
 use outboard_sandbox::TableMap;
 use outboard_store::StoreError;
@@ -48,7 +49,15 @@ pub(super) fn begin(entry: &mut EngineEntry<'_>, mut tables: ChangeTables) -> Re
 pub(super) fn check_switch(entry: &EngineEntry<'_>, change: &EngineChange) -> Result<Plan, ChangeError> {
     let changes = &entry.state.control.changes;
     let is_automatic = changes.tables(change.id).is_some_and(|tables| tables.is_automatic);
-    let (plan, _) = plan(entry, &change.to.engine, !change.shares_tables() && !is_automatic)?;
+    let (mut plan, _) = plan(entry, &change.to.engine, !change.shares_tables() && !is_automatic)?;
+    if entry.state.applied.has(Feature::ModuleData) {
+        let [old, new] = [&change.from, &change.to].map(|side| entry.engines.needed(&side.engine));
+        let keys = TypedKeys::of(&entry.batch.txn, &old, change.from.generation)?;
+        let complete =
+            |tables, engine| completed(tables, (entry.engines.components().sandbox(), engine), &keys.forms());
+        let [kept, new] = [complete(&plan.old, &old)?, complete(new.tables(), &new)?];
+        keys.judge([&kept, &new], &mut plan, || false)?;
+    }
     let losses = changes.checks(change.id).map(|checks| &checks.switch);
     let is_given_up = |table| losses.is_some_and(|losses| losses.allowed.contains(&TableName(table)));
     let lost = || LossNames::new(plan.old.clone()).refusal(losses?);

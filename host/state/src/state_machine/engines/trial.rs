@@ -1,18 +1,18 @@
 //! Tries the writes of clients on the new engine of a change (see `crate::trial`). Nothing here
 //! affects the replicated state.
 
+use super::disagreement::Disagreement;
 use super::standby::Standby;
-use super::triggers;
 use crate::admission::can_run;
 use crate::conversion::writes::differences;
 use crate::conversion::{Exceptions, changes_of_command, combined};
 use crate::state_machine::replicated::Replicated;
-use crate::trial::{Comparison, FreshRuns, Running, Trial, TrialTime, Writes};
+use crate::trial::{Comparison, FreshRuns, Running, Trial, TrialTime, Writes, awaits_rebuild};
+use crate::triggers;
 use bytes::Bytes;
 use outboard_sandbox::{Applier, Call, Sandbox, TransactionOutcome};
 use outboard_store::{Change, Transaction};
 use outboard_wire::command::Conversion;
-use outboard_wire::conversion_check::quote;
 use outboard_wire::engine_change::EngineChange;
 use std::sync::Arc;
 
@@ -101,7 +101,7 @@ impl WriteTrial {
         let limits = state.limits();
         let new_applier = || Applier::new(&self.sandbox, component.clone(), generation).with_limits(limits);
         // A fault of this machine says nothing about the engine, so it only ends this trial.
-        let remembered = triggers::remembered(&component, generation, txn).ok()?;
+        let remembered = triggers::remembered(txn, &component, generation).ok()?;
         let is_current = |instance: &TrialInstance| instance.change == id && instance.remembered == remembered;
         let mut instance = self.instance.take().filter(is_current).unwrap_or_else(|| {
             let mut applier = new_applier();
@@ -148,12 +148,23 @@ impl WriteTrial {
         txn: &mut Transaction,
     ) {
         let began_us = (self.stopwatch)();
+        let is_behind = |outcome: &TransactionOutcome| {
+            let awaits = |reply: &[u8]| awaits_rebuild([applier.component(), standby.component()], reply);
+            match outcome {
+                TransactionOutcome::Done(all) => {
+                    all.iter().any(|done| done.reply.strip_prefix(b"-").is_some_and(awaits))
+                }
+                TransactionOutcome::Rejected(_, error) => awaits(error.as_bytes()),
+                TransactionOutcome::Failed(..) => false,
+            }
+        };
         let comparison = match (active, outcome) {
             (TransactionOutcome::Failed(..), _) => Comparison::SAME,
             (_, Err(failure)) => failure,
+            (_, Ok(outcome)) if is_behind(&outcome) => Comparison::SAME,
             (_, Ok(outcome)) => Comparison::Ran {
                 is_same_reply: is_same_reply(active, &outcome),
-                writes: compare_writes(applier, standby, &change, expected, txn),
+                writes: compare_writes(applier, standby, &change, (first_name(calls), expected), txn),
             },
         };
         self.results.record(change.id, first_name(calls), comparison);
@@ -192,7 +203,7 @@ fn compare_writes(
     active: &Applier,
     standby: &mut Standby,
     change: &EngineChange,
-    expected: Expected,
+    (command, expected): (&[u8], Expected),
     txn: &mut Transaction,
 ) -> Option<Writes> {
     let EngineChange { from, to, .. } = change;
@@ -217,12 +228,13 @@ fn compare_writes(
             (converted, expected, Exceptions::of(Some(&component), &back))
         }
     };
-    let first = differences(&written, &expected, &exceptions).next();
-    Some(first.map_or(Writes::Same, |(table, key, _)| {
-        let old = standby.forward().filter(|_| is_in_old_tables).map(|forward| forward.passage.source());
-        let named = old.unwrap_or(component.tables()).show_record(table.0, &key);
-        Writes::Differ(named.unwrap_or_else(|| format!("the record {} of table {table}", quote(&key))))
-    }))
+    let old = standby.forward().filter(|_| is_in_old_tables).map(|forward| forward.passage.source());
+    let (engines, tables) = ([&**active.component(), &component], old.unwrap_or(component.tables()));
+    let disagreement = Disagreement { engines, tables, txn, generation: from.generation, command };
+    let mut differing: Vec<_> = differences(&written, &expected, &exceptions).collect();
+    differing.dedup_by_key(|(table, ..)| *table);
+    let first = differing.iter().find_map(|(table, key, _)| disagreement.describe(table.0, key).transpose());
+    Some(first.transpose().ok()?.map_or(Writes::Same, Writes::Differ))
 }
 
 /// Runs commands and discards their writes. Returns `None` after a fault of this machine.

@@ -1,0 +1,48 @@
+//! The triggers of modules, and how far they are.
+
+use crate::commands::decide::triggers::reason;
+use crate::output::{json, table};
+use crate::units;
+use outboard_client::TriggerReport;
+use outboard_wire::conversion_check::quote;
+use serde_json::{Value, json};
+
+fn state(trigger: &TriggerReport) -> &'static str {
+    match (trigger.is_catching_up, trigger.failed) {
+        (true, _) => "catching up",
+        (false, 0) => "caught up",
+        (false, _) => "failing",
+    }
+}
+
+pub(crate) fn lines(all: &[TriggerReport]) -> Vec<String> {
+    let or_dash = |cell: Option<String>| cell.filter(|cell| !cell.is_empty()).unwrap_or_else(|| "-".to_owned());
+    let rows = all.iter().map(|trigger| {
+        [
+            trigger.module.clone(),
+            trigger.name.clone(),
+            or_dash(trigger.watch.as_ref().map(|(database, name)| format!("{} in {database}", quote(name)))),
+            or_dash(Some(trigger.tables.join(","))),
+            units::thousands(trigger.scanned),
+            units::thousands(trigger.failed),
+            reason(trigger).map_or(state(trigger).to_owned(), |reason| format!("{}: {reason}", state(trigger))),
+        ]
+    });
+    table::titled(["MODULE", "TRIGGER", "WATCH", "DERIVES", ">SCANNED", ">FAILED", "STATE"], rows)
+}
+
+pub(crate) fn documents(all: &[TriggerReport]) -> Value {
+    Value::from_iter(all.iter().map(|trigger| {
+        json!({
+            "module": trigger.module,
+            "name": trigger.name,
+            "database": trigger.watch.as_ref().map(|(database, _)| database),
+            "watch": trigger.watch.as_ref().map(|(_, name)| json::bytes(name)),
+            "derives": trigger.tables,
+            "state": state(trigger).replace(' ', "_"),
+            "scanned": trigger.scanned,
+            "failed": trigger.failed,
+            "error": trigger.error,
+        })
+    }))
+}

@@ -1,0 +1,49 @@
+//! The numbers of derived tables. Each watch that has such tables gets a *block* of numbers.
+//!
+//! They lie outside the range of the module. So a conversion of the module's tables does not copy
+//! them, and a rebuild can clear them without preventing a rollback.
+
+use super::stored::encode;
+use crate::extension::DERIVED_TABLES;
+use crate::rows::{Encoding::Compact, Field, INDEX_TABLES};
+use crate::store::Store;
+
+/// Maximum number of tables that one trigger derives.
+pub(super) const BLOCK_TABLES: u32 = 20;
+/// Under the empty key: the first number of the latest block, and those of all free blocks.
+const REGISTRY: u32 = DERIVED_TABLES.start;
+
+/// The first number of a block, and how many of its tables are in use. Both are 0 if there is none.
+pub(super) type Block = (u32, u8);
+
+/// Empties a block, and returns one with this many empty tables in its place.
+pub(super) fn renew(store: &mut Store<'_>, (old, used): Block, wanted: u8) -> Block {
+    let first = if used == 0 && wanted > 0 { with_registry(store, allocate) } else { old };
+    for table in first..first + u32::from(used.max(wanted)) {
+        store.clear(table);
+        store.clear(table + INDEX_TABLES);
+    }
+    if used > 0 && wanted == 0 {
+        with_registry(store, |_, free| free.push(old));
+        return (0, 0);
+    }
+    (first, wanted)
+}
+
+fn allocate(latest: &mut u32, free: &mut Vec<u32>) -> u32 {
+    free.pop().unwrap_or_else(|| {
+        *latest += BLOCK_TABLES;
+        // Every second thousand has the indexes of rows.
+        *latest += *latest / INDEX_TABLES % 2 * INDEX_TABLES;
+        assert!(DERIVED_TABLES.contains(latest), "the modules have too many watches with derived tables");
+        *latest
+    })
+}
+
+fn with_registry<T>(store: &mut Store<'_>, change: impl FnOnce(&mut u32, &mut Vec<u32>) -> T) -> T {
+    let read = |bytes: Vec<u8>| Field::read(&mut &bytes[..], Compact).expect("the SDK has written the registry");
+    let (mut latest, mut free) = store.get(REGISTRY, b"").map_or((REGISTRY, Vec::new()), read);
+    let result = change(&mut latest, &mut free);
+    store.put(REGISTRY, b"", &encode(&(latest, free)));
+    result
+}
