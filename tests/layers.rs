@@ -40,6 +40,7 @@ const GUESTS: [&[&str]; 6] = [
         "engines/examples/orders",
         "engines/examples/rate-limiter",
         "tests/engines/notary-redis",
+        "tests/engines/module-versions",
         "tests/engines/relay",
         "tests/engines/chores-kv",
         "tests/engines/stock-kv",

@@ -6,9 +6,10 @@ use outboard_component::Build;
 use std::path::PathBuf;
 
 /// The packages of the engines, which are also their directories.
-const ENGINES: [&str; 13] = [
+const ENGINES: [&str; 14] = [
     "any-tables",
     "module-lists",
+    "module-versions",
     "shop-versions",
     "chaos",
     "chaos-2",

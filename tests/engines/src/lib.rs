@@ -65,6 +65,11 @@ pub fn module_list(name: &str) -> Vec<u8> {
     variant(component, "the chosen list: ", format!("{name:15}").as_bytes())
 }
 
+/// Returns an engine of `module-versions`, such as `v120`.
+pub fn module_versions(name: &str) -> Vec<u8> {
+    variant(include_bytes!(concat!(env!("OUT_DIR"), "/module_versions.wasm")), "the chosen versions: ", name.as_bytes())
+}
+
 /// Returns `any-tables` with the fields of a declaration, which its source lists.
 pub fn declaring(fields: [&dyn std::fmt::Display; 7]) -> Vec<u8> {
     let text = fields.map(|field| format!("{field};")).concat();

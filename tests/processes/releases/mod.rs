@@ -34,7 +34,7 @@ pub(crate) fn built_redis(release: &str) -> Vec<u8> {
     unpacked(release, "redis.wasm.gz")
 }
 
-fn unpacked(release: &str, name: &str) -> Vec<u8> {
+pub(crate) fn unpacked(release: &str, name: &str) -> Vec<u8> {
     let file = std::fs::File::open(fixture(release, name)).expect("the fixture exists");
     let mut component = Vec::new();
     flate2::read::GzDecoder::new(file).read_to_end(&mut component).expect("the fixture is intact");

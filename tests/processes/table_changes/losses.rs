@@ -177,6 +177,25 @@ fn a_timer_that_could_not_run_stops_a_rollback_until_it_has_run(kind: &'static s
 }
 
 #[test]
+fn in_a_restored_cluster_a_timer_stops_a_rollback_only_until_it_has_run() {
+    let mut shop = Shop::start("plain", "first", 1);
+    for round in 1..=2 {
+        // This timer cannot run in the old engine either, and its number is from before the restore.
+        shop.later(HOUR_MS);
+        shop.upgrade("first~", &["--allow-removed", "ADD", "--allow-loss", "pending-timers"]).ok();
+        super::restore_in_place(&mut shop.cluster);
+        shop.upgrade("first", &[]).ok();
+        let earlier = shop.cluster.run(["timer", "list", "-o", "jsonl"]).ok().documents();
+        shop.later("0");
+        wait_for("the timer", || shop.show().contains(&format!("IDS {round}")).then_some(()));
+        shop.rollback(&["--strict", "--dry-run"]).ok();
+        shop.later(HOUR_MS);
+        shop.cluster.run(["timer", "cancel", earlier[0]["id"].as_str().expect("an id")]).ok();
+        shop.rollback(&[]).assert_exit(7).assert_stderr(["1 pending timer of ADD would not run"]);
+    }
+}
+
+#[test]
 fn a_timer_that_panics_does_not_lead_back_to_an_engine_that_rejects_it() {
     let shop = Shop::start("plain", "first", 1);
     shop.upgrade("noted", &[]).ok();

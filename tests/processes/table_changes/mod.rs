@@ -3,6 +3,7 @@
 //! `tests/engines/shop-versions` has the engines.
 
 mod losses;
+pub(crate) mod modules;
 mod random;
 
 use crate::OUTBOARD;
@@ -10,6 +11,19 @@ use outboard_client::{Client, ClientError};
 use outboard_tests::{Cluster, CommandResult, runtime, write_file};
 
 const FILLED: &str = "OPEN 1:70,2:5; IDS 4; PAID 3:9; DEBTS -42";
+
+/// Replaces the only node of a cluster with one that is restored from its backup.
+fn restore_in_place(cluster: &mut Cluster) {
+    let (file, dir) = (cluster.folder().join("backup").display().to_string(), cluster.dir(1).display().to_string());
+    cluster.run(["backup", "save", &file]).ok();
+    cluster.kill(1);
+    std::fs::remove_dir_all(&dir).expect("the folder is writable");
+    let address = cluster.address(1).to_string();
+    cluster.program().run(["backup", "restore", &file, "--data-dir", &dir, "--listen", &address]).ok();
+    std::fs::copy(format!("{dir}/admin.toml"), cluster.context()).and(std::fs::remove_file(file)).expect("both exist");
+    cluster.start_node(1);
+    cluster.leader();
+}
 
 /// A cluster with a version of the shop.
 pub(crate) struct Shop {

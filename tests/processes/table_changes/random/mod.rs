@@ -1,12 +1,15 @@
 //! Changes an engine's declaration at random, with writes, timers, failing commands, rollbacks,
 //! exports and imports in between. Every acknowledged value must be there, unless its loss was named
 //! to the operator beforehand. `TABLE_SEEDS=100..200` runs other seeds.
+//!
+//! `modules` does the same with key types, triggers and lists of modules, which need the base `redis`.
 
 #![allow(clippy::print_stdout, reason = "a failure shows the steps that led to it")]
 
 mod declaration;
 mod dice;
 mod model;
+mod modules;
 
 use crate::OUTBOARD;
 use declaration::Declaration;
@@ -255,12 +258,16 @@ fn run(seeds: Range<u64>) -> BTreeSet<&'static str> {
     outcomes.into_keys().collect()
 }
 
-#[test]
-fn every_acknowledged_value_is_there_or_its_loss_was_named() {
+fn seeds() -> Range<u64> {
     let seeds = std::env::var("TABLE_SEEDS").unwrap_or_else(|_| "0..2".to_owned());
     let [first, end] =
         seeds.split_once("..").map(<[&str; 2]>::from).expect("a range").map(|it| it.parse().expect("a number"));
-    assert!(run(first..end).contains("upgrade"));
+    first..end
+}
+
+#[test]
+fn every_acknowledged_value_is_there_or_its_loss_was_named() {
+    assert!(run(seeds()).contains("upgrade"));
 }
 
 #[test]

@@ -1,0 +1,103 @@
+//! Changes of modules with triggers and key types. `tests/engines/module-versions` has the engines.
+
+mod key_types;
+mod own_engines;
+mod triggers;
+
+use crate::OUTBOARD;
+use outboard_test_engines::module_versions;
+use outboard_tests::{Cluster, CommandResult, Redis, Reply, wait_for};
+use std::sync::atomic::{AtomicBool, Ordering};
+
+/// A cluster with one of these engines, and a client of its first node.
+pub(crate) struct App {
+    pub(crate) cluster: Cluster,
+    pub(crate) redis: Redis,
+}
+
+/// A reply without its type.
+fn text(reply: Reply) -> String {
+    match reply {
+        Reply::Bulk(bytes) => String::from_utf8_lossy(&bytes).into_owned(),
+        Reply::Simple(text) | Reply::Error(text) => text,
+        Reply::Integer(number) => number.to_string(),
+        Reply::Array(all) | Reply::Push(all) => all.into_iter().map(text).collect::<Vec<_>>().join(" "),
+        Reply::Nil => "nil".to_owned(),
+    }
+}
+
+impl App {
+    pub(super) fn start(versions: &str) -> App {
+        App::with_engine(Cluster::create(OUTBOARD, 1), &module_versions(versions))
+    }
+
+    pub(crate) fn with_engine(cluster: Cluster, engine: &[u8]) -> App {
+        let file = cluster.engine_file("first", engine);
+        App::on(cluster.with_redis().with_engine(&file).started())
+    }
+
+    pub(crate) fn on(cluster: Cluster) -> App {
+        App { redis: cluster.redis_client(1), cluster }
+    }
+
+    /// Runs the program with these words.
+    pub(crate) fn run(&self, line: &str) -> CommandResult {
+        self.cluster.run(line.split_whitespace())
+    }
+
+    /// The words of an upgrade, which may remove any module.
+    pub(super) fn upgrade_line(&self, versions: &str) -> String {
+        let file = self.cluster.engine_file(versions, &module_versions(versions));
+        format!("engine upgrade {file} --allow-removed TOTAL,SIZES,BUY,PLACE,POINT")
+    }
+
+    pub(crate) fn upgrade(&self, versions: &str, flags: &str) -> CommandResult {
+        self.run(&format!("{} --trial 0s {flags}", self.upgrade_line(versions)))
+    }
+
+    /// Sends commands with semicolons between them, and returns the last reply.
+    pub(crate) fn call(&mut self, lines: &str) -> String {
+        lines.split("; ").fold(String::new(), |_, line| text(self.redis.call(line.split(' '))))
+    }
+
+    /// Repeats a read for as long as it says that it is behind.
+    pub(crate) fn settled(&mut self, line: &str) -> String {
+        wait_for(line, || Some(self.call(line)).filter(|reply| !reply.starts_with("TRYAGAIN")))
+    }
+
+    /// Runs the program while a client repeats commands, in which `#` counts the rounds.
+    fn run_under_load(&mut self, line: &str, load: &str) -> CommandResult {
+        let (mut client, is_done) = (self.cluster.redis_client(1), AtomicBool::new(false));
+        std::thread::scope(|scope| {
+            scope.spawn(|| {
+                for round in (1..).take_while(|_| !is_done.load(Ordering::Relaxed)) {
+                    load.replace('#', &round.to_string()).split("; ").for_each(|it| drop(client.call(it.split(' '))));
+                }
+            });
+            let result = self.run(line);
+            is_done.store(true, Ordering::Relaxed);
+            result
+        })
+    }
+
+    pub(super) fn import(&self, lines: &str) -> CommandResult {
+        self.cluster.run_with_input(["import", "-", "--format", "jsonl"], lines.as_bytes())
+    }
+}
+
+#[test]
+fn entries_of_a_map_that_would_merge_stop_a_rollback() {
+    let mut app = App::start("v111");
+    app.upgrade("v331", "").ok();
+    // The old engine has these two in the opposite order.
+    assert_eq!(app.call("BUY 10 shirt 1; BUY 5 hat 2"), "15");
+    let planned = app.run("engine rollback --dry-run").ok();
+    assert!(planned.text().contains("CARTS.items.size") && planned.text().lines().count() == 2, "{planned}");
+    assert_eq!(app.call("BUY 1 shirt 3"), "16");
+    for flags in ["", "--dry-run", "--allow-loss CARTS.items.size"] {
+        let refused = app.run(&format!("engine rollback {flags}")).assert_exit(7);
+        refused.assert_stderr(["entries of items would merge", "shirt", "10", "--allow-loss"]);
+    }
+    app.run("engine rollback --allow-loss CARTS.items").ok();
+    assert_eq!(app.call("BUY 1 hat"), "7", "the index has one entry for the cart");
+}

@@ -1,0 +1,70 @@
+//! No upgrade between the engines of this project warns without cause.
+
+use super::App;
+use crate::OUTBOARD;
+use crate::releases::{built_redis, unpacked};
+use crate::stack::redis_stack;
+use outboard_tests::Cluster;
+
+/// Scripts and every type of key.
+const LOAD: &str = "EVAL return(redis.call('incr','n')) 0; EVAL return(#) 0; FCALL count 0; SET s# # EX 600; \
+    HSET h:# city Oslo; HEXPIRE h:# 600 FIELDS 1 city; HSET hash f# #; RPUSH list # #; LPOP list; SADD set m#; \
+    ZADD zset # m#; ZPOPMIN none; XADD log MAXLEN 500 * n #; XREADGROUP GROUP g c COUNT 1 STREAMS log >; \
+    XAUTOCLAIM log g d 0 0 COUNT 1; PFADD seen #; SETBIT bits # 1; GEOADD map 10 59 p#; DEL s#; HGETALL h:#";
+const LIBRARY: &str = "#!lua name=own\nredis.register_function('count', function() return redis.call('incr', 'f') end)";
+
+fn start(engine: &[u8]) -> App {
+    let mut app = App::with_engine(Cluster::create(OUTBOARD, 1), engine);
+    // The first release of `redis` has no functions.
+    app.redis.call(["FUNCTION", "LOAD", LIBRARY]);
+    app.call("XGROUP CREATE log g 0 MKSTREAM");
+    app
+}
+
+#[track_caller]
+fn assert_quiet_upgrade(app: &mut App, target: &str, load: &str) {
+    let upgraded = app.run_under_load(&format!("engine upgrade {target} --trial 3s -o json"), load).ok();
+    let document = upgraded.document();
+    assert!(document["warnings"] == serde_json::json!([]) && document["trial"]["compared_writes"] != 0, "{upgraded}");
+}
+
+#[test]
+fn each_released_redis_agrees_with_the_present_one() {
+    for release in ["e7a8f6e", "7c94ccb", "7c4f287"] {
+        assert_quiet_upgrade(&mut start(&built_redis(release)), "redis", LOAD);
+    }
+}
+
+#[test]
+fn a_released_search_index_is_neither_rebuilt_nor_named_by_number() {
+    let mut app = start(&unpacked("7c4f287", "redis-stack.wasm.gz"));
+    app.call("FT.CREATE homes PREFIX 1 h: SCHEMA city TAG; FT.CREATE docs ON JSON SCHEMA $.n AS n NUMERIC");
+    app.call("HSET h:first city Rome; JSON.SET doc $ {\"n\":0}");
+    let scanned = |app: &App| {
+        let listed = app.run("trigger list -o json").ok().document()["triggers"].take();
+        [0, 1].map(|at| listed[at]["scanned"].as_u64().filter(|_| listed[at]["state"] == "caught_up"))
+    };
+    let assert_export = |app: &App| {
+        let export = app.run("export -").assert_stderr(["the INDEXES of search"]);
+        assert_eq!(export.stderr.matches("left out").count(), 1, "{}", export.stderr);
+    };
+    let before = scanned(&app);
+    assert_eq!(before[1], Some(0));
+    assert_export(&app);
+    let load = format!("{LOAD}; JSON.SET doc $.n #; FT.SEARCH homes @city:{{Rome}}");
+    assert_quiet_upgrade(&mut app, redis_stack(), &load);
+    assert_eq!(scanned(&app), before);
+    assert_export(&app);
+    app.run("engine rollback --strict").ok();
+    assert_eq!(scanned(&app), before);
+
+    app.run("trigger rebuild search homes").ok();
+    assert_eq!(app.settled("FT.SEARCH homes @city:{Rome} NOCONTENT"), "1 h:first");
+    assert!(scanned(&app)[0] == before[0] && scanned(&app)[1] > Some(0));
+
+    let removal = "redis --allow-removed FT.CREATE,FT.SEARCH,JSON.SET";
+    let planned = app.run(&format!("engine upgrade {removal} --dry-run")).ok();
+    assert!(planned.text().contains("1 key of the type ReJSON-RL (\"doc\" in database 0) would stay"), "{planned}");
+    assert_quiet_upgrade(&mut app, removal, LOAD);
+    assert_quiet_upgrade(&mut app, redis_stack(), LOAD);
+}
