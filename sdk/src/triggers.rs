@@ -156,10 +156,11 @@ pub fn status(store: &impl ReadAccess, name: impl AsRef<[u8]>) -> Option<Status>
     watches::find(&view, Part::of(view.scope())?, name.as_ref()).map(|watch| Status::of(&view, &watch))
 }
 
-/// An import has written to the tables of the store's extension. Triggers of the short form may have
-/// derived those rows from other keys, so they start again.
+/// An import has written to the tables of the store's extension. Triggers that place their own tables
+/// may have derived those rows from other keys, so they start again.
 pub(crate) fn on_imported_rows(store: &mut Store<'_>) {
-    for declared in Part::of(store.scope()).iter().flat_map(|part| part.declared()).filter(|it| it.is_short()) {
+    let all = Part::of(store.scope()).map(Part::declared).unwrap_or_default();
+    for declared in all.iter().filter(|it| it.is_short() || !it.own_tables.is_empty()) {
         store.delete(TABLE, declared.visit_key().as_bytes());
     }
 }

@@ -171,6 +171,16 @@ impl Applier {
         failure.with(self.detail.as_deref())
     }
 
+    /// Whether a fresh instance opens these tables. They may be made up, so it logs nothing.
+    pub fn would_open(mut self, txn: &mut Transaction) -> Result<bool, NodeFault> {
+        self.limits.log_lines_max = 0;
+        match self.open(txn, None) {
+            Ok(_) => Ok(true),
+            Err(CallError::Failure(_)) => Ok(false),
+            Err(CallError::Fault(fault)) => Err(fault),
+        }
+    }
+
     /// Takes what the last transaction has logged, in the attempt whose outcome counts.
     #[inline]
     pub fn take_messages(&mut self) -> Messages {

@@ -425,7 +425,7 @@ impl Instance {
 
     fn end<T>(&mut self, called: wasmtime::Result<T>) -> (Tables, Result<T, CallError>) {
         let host = self.store.data_mut();
-        if host.log.lines_dropped > 0 {
+        if host.log.lines_dropped > 0 && host.limits.log_lines_max > 0 {
             let dropped = host.log.lines_dropped - u32::from(called.is_err() && host.log.last_line.is_some());
             let notice = format!("({dropped} more messages of this call were dropped)");
             host.log.lines.extend((dropped > 0).then_some((Level::Warn, notice)));

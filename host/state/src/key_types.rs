@@ -56,6 +56,12 @@ impl<'a> TypedKeys<'a> {
         plan: &mut Plan,
         goes_on: impl Fn() -> bool,
     ) -> Result<(), StoreError> {
+        if let Some(KeyForm { name, .. }) =
+            self.forms.keys().next().filter(|_| new.parts.len() > 1 && !new.lists_key_types())
+        {
+            let advice = "build it with the present SDK";
+            plan.unchecked.push(format!("the new engine does not list key types such as {name}; {advice}"));
+        }
         for form in self.forms.keys() {
             let Some(finding) = kept.judge_keys(form, new, false) else { continue };
             let text = self.describe(form, &finding, &goes_on)?;
@@ -105,7 +111,7 @@ pub(crate) fn completed(
             txn.put(Table::engine(1, counts), &form.count_key(), vec![1])?;
         }
         txn.commit_command();
-        Ok(Applier::new(sandbox, engine.clone(), 1).open_now(&mut txn)?.is_ok())
+        Ok(Applier::new(sandbox, engine.clone(), 1).would_open(&mut txn)?)
     };
     let mut found = Vec::new();
     if !Feature::ModuleData.is_in(engine.format_level()) && engine.tables().parts.len() > 1 && !forms.is_empty() {

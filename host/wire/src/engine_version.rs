@@ -34,6 +34,13 @@ pub fn own_version<'a>(version: &'a str, layout: &Layout) -> &'a str {
     split(version, layout).0
 }
 
+/// The version of the engine at the bottom of one with this version and layout.
+pub fn base_version<'a>(version: &'a str, layout: &Layout) -> &'a str {
+    let (own, bases) = split(version, layout);
+    let unnamed = if *layout == layout.base() { own } else { UNNAMED_BASE_VERSION };
+    bases.first().map_or(unnamed, |(_, version)| version)
+}
+
 impl EngineRecord {
     /// The version that the author has written.
     pub fn own_version(&self) -> &str {

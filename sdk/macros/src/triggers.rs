@@ -144,7 +144,10 @@ impl Triggers {
                 quote!(#(#attrs)* #vis const #ident: #sdk::Derived<#ty> = #value;)
             }));
             let (name, revision) = (last_name(function), optional(revision.as_ref().map(Expr::to_token_stream)));
-            let tables = tables.iter().map(|(name, Field { ty, .. })| quote!((#name, <#ty as #sdk::Derivable>::HASH)));
+            let tables = tables.iter().map(|(name, Field { ty, .. })| {
+                let written: String = ty.to_token_stream().to_string().split_whitespace().collect();
+                quote!((#name, #sdk::definition::table_hash::<#ty>(#written)))
+            });
             let own_tables = own_tables.as_ref().map_or(quote!(0..0), Expr::to_token_stream);
             let definitions = definitions.as_ref().map(|table| (last_name(table), table));
             let definitions = optional(definitions.map(|(name, number)| quote!((#name, #number))));

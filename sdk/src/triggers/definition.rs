@@ -5,7 +5,7 @@ use std::ops::Range;
 use super::blocks::BLOCK_TABLES;
 use super::journal::{self, Runtime};
 use super::watches::Watched;
-use super::{Trigger, deliver, pace};
+use super::{Derivable, Trigger, deliver, pace};
 use crate::args::Args;
 use crate::call::{AnyReply, FromReply};
 use crate::context::Context;
@@ -18,11 +18,18 @@ use crate::guest::ExportedEngine;
 use crate::hash::stable_hash;
 use crate::hooks::name;
 use crate::reply::encode;
+use crate::rows::type_hash;
 use crate::shape::{ArgumentSpec, KeyPositions};
 use crate::store::{ReadAccess, Store, View, indexed};
 
 /// Returns the table of a base that has one record under each key of a database.
 pub type KeyTable = fn(u32) -> u32;
+
+/// The hash of a derived table whose type is written like this. Only that text tells apart the
+/// values that a module encodes itself.
+pub const fn table_hash<T: Derivable>(written: &str) -> u64 {
+    if T::HASH == type_hash("custom", &[]) { type_hash(written, &[]) } else { T::HASH }
+}
 
 /// A function in `on_change`, with its patterns or with the named watches.
 pub struct Declared {

@@ -4,7 +4,7 @@ use std::marker::PhantomData;
 
 use super::definition::Part;
 use super::watches::{self, Watched};
-use super::{Change, Status};
+use super::{Change, Status, journal};
 use crate::engine::Layout;
 use crate::error::{Error, Result};
 use crate::extension::TableRange;
@@ -45,6 +45,9 @@ impl<T: Derivable> Derived<T> {
     ///
     /// During a rebuild, the error is `TRYAGAIN`. If a command with `read, waits` returns that error,
     /// its client first waits up to 4 seconds for the rebuild.
+    ///
+    /// Triggers run after a command, so this fails once the command has written a watched key. It
+    /// also fails inside a trigger.
     pub fn current(&self, store: &impl ReadAccess) -> Result<T> {
         const NAMED: Error = Error::constant("ERR each named watch has such a table; get it with `current_of`");
         let watch = Watched::fixed(self.part()?, self.trigger, store.view().context().database);
@@ -64,12 +67,16 @@ impl<T: Derivable> Derived<T> {
     }
 
     fn if_current(&self, store: &impl ReadAccess, watch: &Watched) -> Result<T> {
+        let (table, module) = (watch.declared().tables[self.position as usize].0, watch.part.name());
+        if journal::is_ahead_of(watch) {
+            let advice = "read it before writing keys, and not in a trigger";
+            return Err(format!("ERR {table} of {module} lacks the writes of the running command; {advice}").into());
+        }
         let view = watch.part.view(&store.view());
         let status = Status::of(&view, watch);
         if status.is_caught_up() {
             return Ok(T::numbered(status.first_table + self.position));
         }
-        let (table, module) = (watch.declared().tables[self.position as usize].0, watch.part.name());
         if let Some(reason) = status.error.as_ref().filter(|_| !status.is_catching_up()) {
             let (count, keys) = (status.failed, if status.failed == 1 { "key" } else { "keys" });
             return Err(format!("ERR {table} of {module} is wrong for {count} {keys}: {reason}").into());

@@ -73,6 +73,15 @@ pub(super) fn take() -> Option<Journal> {
     JOURNAL.take()
 }
 
+/// Whether the running command may have made changes that this watch has yet to see.
+pub(super) fn is_ahead_of(watch: &Watched) -> bool {
+    let is_written = |((database, key), change): (&(u32, Vec<u8>), &KeyChange)| {
+        *database == watch.database && change.event.is_some() && watch.accepts(key)
+    };
+    let has_changes = |it: &Journal| it.databases.contains_key(&watch.database) || it.keys.iter().any(is_written);
+    IS_DELIVERING.get() || JOURNAL.with_borrow(|journal| journal.as_ref().is_some_and(has_changes))
+}
+
 /// Whether a command of an engine with triggers writes.
 pub(super) fn is_open() -> bool {
     RUNTIME.get().is_some()

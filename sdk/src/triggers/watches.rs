@@ -228,8 +228,13 @@ pub(super) fn add(store: &mut Store<'_>, part: Part, name: Vec<u8>, prefixes: Ve
             "ERR a module has at most 1024 watches, with 512 KiB of names and prefixes; remove some first",
         ));
     }
+    let watch = Watched::named(part, watch).expect("the extension declares named watches");
+    // FLUSHALL clears them all in one command.
+    if all.len() * watch.declared().tables.len() > WATCHES_MAX {
+        return Err(Error::constant("ERR the watches of a module derive at most 1024 tables; remove some first"));
+    }
     save(store, &record);
-    Ok(Watched::named(part, watch).expect("the extension declares named watches"))
+    Ok(watch)
 }
 
 /// Removes a named watch of the selected database.

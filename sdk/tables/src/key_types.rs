@@ -80,6 +80,11 @@ impl Description {
         self
     }
 
+    /// Whether it is known to list every stored form which the engine reads.
+    pub fn lists_key_types(&self) -> bool {
+        self.part(0).is_some_and(|base| base.notes().any(|words| words == [COMPLETE]))
+    }
+
     /// Whether a part has a key type with this name.
     pub fn has_key_type(&self, name: &str) -> bool {
         self.parts.iter().flat_map(Part::notes).any(|words| words.starts_with(&["keytype", name]))
@@ -97,7 +102,7 @@ impl Description {
     /// Judges the keys of a form for a change from these tables to the engine `target`, which must be
     /// [complete](Description::with_key_types). Returns `None` if there is nothing to say.
     pub fn judge_keys(&self, form: &KeyForm, target: &Description, is_back: bool) -> Option<KeyFinding> {
-        target.part(0)?.notes().find(|words| *words == [COMPLETE])?;
+        target.lists_key_types().then_some(())?;
         let (name, whose) = (&form.name, if is_back { "the old engine" } else { "the new engine" });
         let (before, after) = (self.key_type(name), target.key_type(name));
         let (fate, reason) = match (&before, &after) {

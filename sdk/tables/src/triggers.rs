@@ -68,7 +68,7 @@ impl Trigger {
     /// Whether it can continue with what one of these triggers has derived.
     pub fn continues(&self, others: &[Trigger]) -> bool {
         let is_alike = |other: &Trigger| !self.is_short() || !other.is_short() || self.substitute == other.substitute;
-        others.iter().any(|other| self.has_visit_of(other) && is_alike(other))
+        others.iter().any(|other| self.has_visit_of(other) && self.own_tables == other.own_tables && is_alike(other))
     }
 }
 

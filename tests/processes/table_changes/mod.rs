@@ -255,9 +255,8 @@ fn changes_of_an_extension_leave_the_records_of_its_base_in_place() {
     shop.upgrade("extended", &[]).ok();
     let shown = shop.show();
 
-    let backup = cluster.folder().join("backup.obk").display().to_string();
-    cluster.run(["backup", "save", &backup]).ok();
-    let mut restored = Shop { cluster: restore(&backup), kind: "extension" };
+    let mut restored = shop;
+    restore_in_place(&mut restored.cluster);
     assert_eq!(restored.show(), shown);
     restored.upgrade("smaller", &["--allow-loss", "OPEN,PAID"]).ok();
     restored.cluster.run(["engine", "finalize"]).ok();
@@ -265,18 +264,6 @@ fn changes_of_an_extension_leave_the_records_of_its_base_in_place() {
     restored.cluster.start_all();
     assert_eq!(restored.show(), "OPEN 1:70,2:5; IDS 4; DEBTS -42");
     assert_eq!(restored.cluster.run(["get", "wide"]).ok().text(), "after the switch");
-}
-
-fn restore(backup: &str) -> Cluster {
-    let cluster = Cluster::create(OUTBOARD, 1);
-    let (dir, address) = (cluster.dir(1), cluster.address(1).to_string());
-    std::fs::remove_dir_all(dir).expect("the directory can be deleted");
-    cluster
-        .program()
-        .run(["backup", "restore", backup, "--data-dir", &dir.display().to_string(), "--listen", &address])
-        .ok();
-    std::fs::copy(dir.join("admin.toml"), cluster.context()).expect("the context can be copied");
-    cluster.started()
 }
 
 #[test]

@@ -88,10 +88,7 @@ impl<T: KeyValue> AnyKeyType for KeyType<T> {
     fn check(&self, form: Form<'_>, value: Raw) -> Result<()> {
         let value = self.decode(form, value)?;
         let Some(saving) = self.saving else { return Ok(()) };
-        let loaded = saving.load(saving.id.version(), &saving.save(&value))?;
-        // Only `load` knows what a raw value must look like. Fields may be more than `save` writes.
-        let is_valid = T::NOTATION.is_some() || loaded.encode() == value.encode();
-        if is_valid { Ok(()) } else { Err(format!("ERR the value is not a valid {}", form.name).into()) }
+        if saving.accepts(&value)? { Ok(()) } else { Err(format!("ERR the value is not a valid {}", form.name).into()) }
     }
 }
 

@@ -121,8 +121,22 @@ impl<T: KeyValue> Saving<T> {
     pub(super) fn save_whole(self, value: &T) -> Option<Vec<u8>> {
         let (fields, stored) = (self.save(value), value.encode());
         // An exact copy is whole, and parsing a long document would take much longer than the export.
-        let is_copy = T::NOTATION.is_none() && Reader(&fields).string().is_ok_and(|first| *first == *stored);
-        (is_copy || self.load(self.id.version(), &fields).is_ok_and(|again| again.encode() == stored)).then_some(fields)
+        let comes_back = || self.load(self.id.version(), &fields).is_ok_and(|again| again.encode() == stored);
+        (Self::is_copy(&fields, &stored) || comes_back()).then_some(fields)
+    }
+
+    /// Validates a value with `load`. A value that `save` cannot write as a whole is still valid.
+    pub(super) fn accepts(self, value: &T) -> Result<bool> {
+        let (fields, stored) = (self.save(value), value.encode());
+        match self.load(self.id.version(), &fields) {
+            Ok(again) => Ok(!Self::is_copy(&fields, &stored) || again.encode() == stored),
+            Err(error) if error.text() == MISMATCH.text() => Ok(true),
+            Err(error) => Err(error),
+        }
+    }
+
+    fn is_copy(fields: &[u8], stored: &[u8]) -> bool {
+        T::NOTATION.is_none() && Reader(fields).string().is_ok_and(|first| *first == *stored)
     }
 }
 

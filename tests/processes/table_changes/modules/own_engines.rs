@@ -25,7 +25,10 @@ fn start(engine: &[u8]) -> App {
 fn assert_quiet_upgrade(app: &mut App, target: &str, load: &str) {
     let upgraded = app.run_under_load(&format!("engine upgrade {target} --trial 3s -o json"), load).ok();
     let document = upgraded.document();
-    assert!(document["warnings"] == serde_json::json!([]) && document["trial"]["compared_writes"] != 0, "{upgraded}");
+    assert_eq!(document["warnings"], serde_json::json!([]));
+    assert_ne!(document["trial"]["commands"], 0);
+    let logged = app.run("engine logs").ok();
+    assert!(!logged.text().contains("LAYOUT"), "{logged}");
 }
 
 #[test]

@@ -45,7 +45,7 @@ macro_rules! listing {
         mod $module {
             use super::*;
             outboard_sdk::module! {
-                name: "listing", version: "1.0.0", extends: redis::ENGINE, commands: [follow, listed],
+                name: "listing", version: "1.0.0", extends: redis::ENGINE, commands: [follow, listed, touched],
                 on_change: {
                     list: { keys: watches, derives: { KEYS: Table<()> } },
                     list_copy: { keys: "copy:*", derives: { COPIES: Table<()> }, revision: $revision },
@@ -61,6 +61,13 @@ macro_rules! listing {
                 // This write must not call the trigger again.
                 redis::ENGINE.call::<()>(store, ("EXPIRE", change.key, 1_000))?;
                 note(store, &COPIES.of(change), change.key)
+            }
+
+            /// TOUCHED key -- writes a key, and then asks for a derived table.
+            #[command(write)]
+            fn touched(store: &mut Store, key: Value) -> Result<()> {
+                redis::incr_by(store, &*key, 1)?;
+                COPIES.current(store).map(drop)
             }
 
             /// LISTED [watch] -- the number of keys.
@@ -133,6 +140,12 @@ fn a_revision_rebuilds_only_its_trigger_which_sees_the_writes_of_its_own_module(
         continue_script(&mut engine, ".sleep 0 \n LISTED => (integer) 2");
         assert_eq!(derived_records(&engine), 3, "the tables of the other revision are gone");
     }
+}
+
+#[test]
+fn a_command_gets_no_table_that_lacks_its_own_writes() {
+    let mut engine = run_script(&first::ENGINE, ".sleep 0 \n TOUCHED other => OK");
+    assert!(engine.run("TOUCHED copy:1").contains("COPIES of listing lacks the writes of the running command"));
 }
 
 #[test]

@@ -5,9 +5,10 @@ use outboard_sandbox::Component;
 use outboard_store::{StoreError, Transaction};
 use outboard_tables::{DERIVED_TABLES, Description, Trigger, first_of};
 use outboard_wire::conversion_check::quote;
+use outboard_wire::engine_version::base_version;
 
-/// The table in which `redis` keeps the bytecode of scripts. Each version compiles them again.
-const REDIS_BYTECODE: u32 = 64;
+/// The tables in which `redis` keeps compiled scripts and functions. Each build compiles them again.
+const REDIS_BYTECODE: [u32; 3] = [64, 68, 69];
 
 /// The engines of a trial, after the old one has run a command.
 pub(super) struct Disagreement<'a> {
@@ -35,14 +36,21 @@ impl Disagreement<'_> {
             }
             return Ok(None);
         }
-        let is_redis = self.engines.iter().all(|engine| engine.manifest().layout.base().name == "redis");
         let may_derive =
             |it: &Trigger| it.is_short() && first_of(it.table) == first_of(table) && !self.is_command_of(table);
-        if is_redis && table == REDIS_BYTECODE || all().any(|it| it.table == table || !is_kept(it) && may_derive(it)) {
+        if self.is_up_to_redis(table) || all().any(|it| it.table == table || !is_kept(it) && may_derive(it)) {
             return Ok(None);
         }
         let in_bytes = || format!("the record {} of {}", quote(key), self.tables.show_number(table));
         Ok(Some(self.tables.show_record(table, key).unwrap_or_else(in_bytes)))
+    }
+
+    /// Whether `redis` may store the same data as other bytes in this table.
+    fn is_up_to_redis(&self, table: u32) -> bool {
+        let manifests = self.engines.map(Component::manifest);
+        let [old, new] = manifests.map(|it| base_version(&it.version, &it.layout));
+        manifests.iter().all(|it| it.layout.base().name == "redis")
+            && (REDIS_BYTECODE.contains(&table) || old != new && first_of(table) == 0)
     }
 
     /// Whether the command belongs to the extension that has this table.

@@ -22,7 +22,8 @@
 //! | `checks`, `tables` | what the next step would lose; compares the described tables |
 //! | `entry` | the steps that these entries share |
 //! | `loaded` | the instances of the active and the standby engine, and missing components |
-//! | `trial`, `disagreement` | tries writes on the new engine; which differences matter |
+//! | `trial` | tries writes on the new engine |
+//! | `disagreement` | which differences between the writes of two engines matter |
 //! | `standby` | converts the changes of an entry for the standby engine, and checks the result |
 //! | `error` | a refusal or a halt |
 
