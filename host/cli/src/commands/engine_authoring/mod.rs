@@ -5,10 +5,11 @@
 //! | `new`, `add`, `build`, `test`, `dev` | the subcommands |
 //! | `stack` | builds and installs the engine `redis-stack` |
 //! | `project` | finds a project and builds it |
+//! | `cargo` | resolves dependencies, and refuses our crates from a registry |
 //! | `language` | the tools of each language |
 //! | `sdk` | unpacks the SDK into a project |
-//! | `cargo` | resolves dependencies, and refuses our crates from a registry |
-//! | `manifest`, `declaration` | edit a `Cargo.toml` and an `engine!` |
+//! | `declaration` | edits an `engine!` |
+//! | `manifest` | edits a `Cargo.toml` |
 //! | `undo` | restores files after a failure |
 
 pub(crate) mod add;
