@@ -132,8 +132,11 @@ pub(crate) async fn tables(
     let mut request = TablePlanRequest { engine: Some(new.clone()), description: None };
     let plan = match unstaged {
         Some(engine) => {
-            let stored = client.module_report(Consistency::Linearizable).await?.unwrap_or_default();
-            let tables = engine.tables_for(stored).map_err(|reason| CliError::new(Code::EngineFailed, reason))?;
+            let has_modules = engine.tables().parts.len() > 1;
+            let stored = if has_modules { client.module_report(Consistency::Linearizable).await? } else { None };
+            let tables = engine
+                .tables_for(stored.unwrap_or_default())
+                .map_err(|reason| CliError::new(Code::EngineFailed, reason))?;
             request.description = Some(tables.to_string());
             client.table_plan_with(&request, &engine.timer_commands()).await?
         }
