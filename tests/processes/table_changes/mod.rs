@@ -126,7 +126,8 @@ fn tables_that_would_be_lost_or_misread_stop_an_upgrade(kind: &'static str) {
     shop.assert_refused("wide_moved", &[moved, unsigned, "add a rule `DEBTS => function`"]);
     shop.assert_refused("wide_swapped", &[swapped, "DEBTS has records, but the new engine does not have it"]);
     // Another name for the same number and type may be meant, or not.
-    let doubt = "the records of DEBTS become those of OWED";
+    let owner = if kind == "plain" { "" } else { " of shop" };
+    let doubt = &*format!("the records of DEBTS{owner} become those of OWED");
     shop.upgrade("renamed_with_layout", &["--strict"]).assert_exit(7).assert_stderr([doubt]);
     shop.upgrade("renamed_with_layout", &[]).ok().assert_stderr([doubt]);
     assert_eq!(shop.show(), FILLED.replace("DEBTS", "OWED"));

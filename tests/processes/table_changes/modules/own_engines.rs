@@ -27,8 +27,8 @@ fn assert_quiet_upgrade(app: &mut App, target: &str, load: &str) {
     let document = upgraded.document();
     assert_eq!(document["warnings"], serde_json::json!([]));
     assert_ne!(document["trial"]["commands"], 0);
-    let logged = app.run("engine logs").ok();
-    assert!(!logged.text().contains("LAYOUT"), "{logged}");
+    let logged = app.cluster.log(1);
+    assert!(!logged.contains("LAYOUT"), "{logged}");
 }
 
 #[test]

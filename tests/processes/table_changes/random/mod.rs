@@ -109,7 +109,9 @@ impl Run<'_> {
         // Only the author knows whether a table was renamed. `--strict` refuses in any case.
         let is_renamed = |doubt: &String| {
             let mut pairs = running.tables.iter().filter_map(|old| Some((&old.name, &next.with_id(old.id)?.name)));
-            pairs.any(|(old, new)| doubt.contains(&format!("of {old} become those of {new},")))
+            pairs.any(|(old, new)| {
+                doubt.contains(&format!("records of {old} ")) && doubt.contains(&format!("those of {new},"))
+            })
         };
         if !plan.doubts.iter().all(is_renamed) {
             return false;
