@@ -151,8 +151,11 @@ impl Run {
             println!("$ {line}\n{}", result.stderr);
             assert_eq!(planned.code, result.code, "{planned}");
             if result.code == Some(0) {
-                let told: String =
-                    result.stderr.lines().filter(|it| it.contains("warning") || it.contains("given up")).collect();
+                let told: String = result
+                    .stderr
+                    .lines()
+                    .filter(|it| ["warning", "WARNING", "given up"].iter().any(|word| it.contains(word)))
+                    .collect();
                 assert!(told.is_empty() || has_unread || matches!(reader, 6 | 7) || line.contains("HOMES"), "no cause");
                 for value in self.databases.iter_mut().flat_map(BTreeMap::values_mut) {
                     if let Value::Point { writer, is_named, .. } = value {
