@@ -23,7 +23,7 @@ use crate::watch::{self, ContinueCheck};
 use bytes::Bytes;
 use outboard_store::{Change, StoreError};
 use outboard_wire::adapter::is_reserved;
-use outboard_wire::command::Conversion;
+use outboard_wire::command::{Conversion, Layout};
 use outboard_wire::context::Context;
 use outboard_wire::engine_log::Level;
 use outboard_wire::hooks::Hook;
@@ -67,8 +67,12 @@ impl Instance {
         store.set_fuel(limits.open_fuel).expect("fuel is configured");
         store.data_mut().reported = component.manifest.publishes.is_some().then(Default::default);
         store.data_mut().databases = component.manifest.databases;
-        let later = component.manifest.reads.iter().filter(|layout| layout.is_later_than(&component.manifest.layout));
-        store.data_mut().later_layouts = later.cloned().collect();
+        let own = &component.manifest.layout;
+        let is_later = |layout: &&Layout| {
+            let has_later_part = || layout.parts().any(|part| own.parts().any(|own| part.is_later_than(&own)));
+            layout.is_later_than(own) || code.contract >= Contract::V0_6 && has_later_part()
+        };
+        store.data_mut().later_layouts = component.manifest.reads.iter().filter(is_later).cloned().collect();
         let instance = match code.pre.instantiate(&mut store) {
             Ok(instance) => instance,
             Err(error) => return Err(not_started(&mut store, &error)),

@@ -94,7 +94,7 @@ impl Control {
 /// Whether an engine can get tables in which the active one has stored records of a later layout:
 /// it knows that layout, or the active engine converts them to an unrelated one.
 pub(crate) fn can_receive(engine: &EngineRecord, later: &Layout, is_converted_by_active: bool) -> bool {
-    engine.can_use(later) || is_converted_by_active && engine.layout.base().name != later.name
+    engine.can_use(later) || is_converted_by_active && engine.layout.base().name != later.base().name
 }
 
 /// The condition before format level 2, when layouts had only numbers. A log can still have such
