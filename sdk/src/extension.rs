@@ -122,6 +122,7 @@
 //!
 //! The Lua scripts of `redis` can call the commands of an extension. If one of them fails after it
 //! has written something, the whole script fails and keeps nothing, even with `redis.pcall`.
+//! The removal of expired data by the base does not count as a write.
 //!
 //! # Tables
 //!

@@ -206,6 +206,14 @@ impl<'a> Store<'a> {
         Store::scoped(self.tables, self.moment, Context { database, ..self.context }, self.scope)
     }
 
+    /// For a base: runs a function that removes only what clients no longer see, such as expired
+    /// keys, and that leaves the tables consistent. Its writes may stay if the command fails
+    /// afterwards, so they do not make the failure [incomplete](crate::call::Failure::is_incomplete).
+    pub fn tidy<T>(&mut self, remove: impl FnOnce(&mut Store<'a>) -> T) -> T {
+        let scope = self.scope;
+        scope.without_effects(|| remove(self))
+    }
+
     pub(crate) fn scoped(tables: &'a mut dyn Tables, moment: Moment, context: Context, scope: Scope<'a>) -> Store<'a> {
         Store { tables, moment, context, scope }
     }

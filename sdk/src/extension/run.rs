@@ -86,6 +86,16 @@ impl Scope<'_> {
         }
     }
 
+    /// Runs a function whose effects do not count as those of the command.
+    pub(crate) fn without_effects<T>(&self, run: impl FnOnce() -> T) -> T {
+        let untouched = self.trace.filter(|trace| !trace.has_effects.get());
+        let result = run();
+        if let Some(trace) = untouched {
+            trace.has_effects.set(false);
+        }
+        result
+    }
+
     /// Notes a write, and returns the node's number for its table.
     #[inline]
     pub(crate) fn note_write(&self, table: u32) -> u32 {

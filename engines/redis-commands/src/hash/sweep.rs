@@ -19,7 +19,7 @@ pub(crate) fn step(store: &mut Store<'_>, left: &mut u32) {
 /// Takes a step in some log entries, so that fields cannot expire faster than they are removed.
 pub(super) fn now_and_then(store: &mut Store<'_>) {
     if sweep::is_turn_of_fields(store) {
-        step(store, &mut { WEIGHT_PER_WRITE });
+        store.tidy(|store| step(store, &mut { WEIGHT_PER_WRITE }));
     }
 }
 
@@ -53,7 +53,7 @@ pub(super) fn before_write<'f>(
     mut fields: impl Iterator<Item = &'f [u8]>,
 ) {
     if open.value.stored_expiries() > 0 {
-        remove_named(database, open, &mut fields);
+        database.tidy(|database| remove_named(database, open, &mut fields));
     }
 }
 

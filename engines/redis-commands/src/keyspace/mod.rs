@@ -184,9 +184,15 @@ impl<'a, 's> Database<'a, 's> {
     pub(crate) fn find_any<'k>(&mut self, key: &'k [u8]) -> Slot<'k> {
         let mut slot = Slot { key, record: self.store.get(self.tables.keys, key).map(Record::decode) };
         if slot.record.as_ref().is_some_and(|record| !record.is_live(self.store.now_ms())) {
-            self.remove_expired(&mut slot);
+            self.tidy(|database| database.remove_expired(&mut slot));
         }
         slot
+    }
+
+    /// Runs a function that removes only expired data: see [`Store::tidy`].
+    #[cold]
+    pub(crate) fn tidy(&mut self, remove: impl FnOnce(&mut Database<'_, '_>)) {
+        self.store.tidy(|store| remove(&mut Database::resume(store)));
     }
 
     /// Removes a key that has expired, or all of whose fields have.

@@ -137,7 +137,7 @@ pub(crate) fn visit_due_hashes(store: &mut Store<'_>, left: &mut u32, remove_fie
 /// more.
 pub(super) fn now_and_then(store: &mut Store<'_>) {
     if store.moment().seed.is_multiple_of(ONE_IN) && State::load(store).swept_index != store.moment().index {
-        sweep(store, &mut Step { keys: RECORDS_PER_WRITE, parts: RECORDS_PER_WRITE });
+        store.tidy(|store| sweep(store, &mut Step { keys: RECORDS_PER_WRITE, parts: RECORDS_PER_WRITE }));
     }
 }
 

@@ -139,6 +139,42 @@ fn a_script_cannot_keep_the_writes_of_a_command_that_has_failed() {
 }
 
 #[test]
+fn a_script_continues_if_a_failed_command_has_only_removed_expired_data() {
+    let cases = [
+        ("SET k v PX 10", "'lset', 'k', 0, 'v'"),
+        ("HSETEX k PX 10 FIELDS 1 f v", "'lset', 'k', 0, 'v'"),
+        ("HSET k kept v; HSETEX k PX 10 FIELDS 1 f v", "'hdel', 'k', 'f'"),
+        // Only some commands sweep other keys, their parts, and fields.
+        ("SET k v PX 10", "'del', 'other'"),
+        ("SETBIT k 10000000 1; DEL k", "'del', 'other'"),
+        ("HSET k kept v; HSETEX k PX 10 FIELDS 1 f v", "'hpexpire', 'other', 10, 'fields', 1, 'f'"),
+    ];
+    let failing = cases.into_iter().filter(|(setup, call)| {
+        let mut engine = run_script(&probe::ENGINE, "");
+        setup.split("; ").for_each(|line| assert!(!engine.run(line).contains("error"), "{line}"));
+        engine.advance_ms(20);
+        let script = format!("for i = 1, 500 do redis.pcall('regret', {call}) end return redis.call('incr', 'n')");
+        engine.run(&format!("EVAL \"{script}\" 0")) != "(integer) 1"
+    });
+    assert_eq!(failing.collect::<Vec<_>>(), []);
+}
+
+#[test]
+fn an_expiry_hides_no_write_of_a_failed_command() {
+    run_script(
+        &probe::ENGINE,
+        r#"
+        SET a 1                                                  => OK
+        SET k 1 PX 10                                            => OK
+        .wait 20
+        EVAL "redis.pcall('regret', 'del', 'a', 'k') return 1" 0 => (error) REFUSED on purpose
+        EVAL "redis.pcall('regret', 'del', 'k', 'a') return 1" 0 => (error) REFUSED on purpose
+        GET a                                                    => "1"
+    "#,
+    );
+}
+
+#[test]
 fn housekeeping_runs_in_both_engines() {
     let mut engine = run_script(&probe::ENGINE, "HOUSEKEEPING-DUE => (nil) \n SET k v PX 5000 => OK");
     let of_redis = engine.run("HOUSEKEEPING-DUE");

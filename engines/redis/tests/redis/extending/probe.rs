@@ -8,7 +8,7 @@ outboard_sdk::engine! {
     name: "probe",
     version: "0.1.0",
     extends: crate::extending::visits::ENGINE,
-    commands: [run, evaluate, mark, marked, refuse, functions, draws, later, housekeeping, housekeeping_due],
+    commands: [run, evaluate, mark, marked, refuse, regret, functions, draws, later, housekeeping, housekeeping_due],
 }
 
 /// RUN word [word ...] -- calls a command of the base.
@@ -41,6 +41,13 @@ fn marked(store: &View, key: Key) -> Result<bool> {
 #[command(write)]
 fn refuse(store: &mut Store, key: Option<Key>) -> Result<()> {
     key.map(|key| redis::incr_by(store, key, 1)).transpose()?;
+    Err("REFUSED on purpose".into())
+}
+
+/// REGRET word [word ...] -- fails, after it has called a command of the base.
+#[command(write)]
+fn regret(store: &mut Store, words: OneOrMore<Value>) -> Result<()> {
+    redis::ENGINE.call::<AnyReply>(store, words)?;
     Err("REFUSED on purpose".into())
 }
 

@@ -46,6 +46,22 @@ pub mod all {
     }
 }
 
+/// An engine with a command that calls one of the base, and returns its error.
+pub mod calling {
+    use super::{Result, Store, mirror, redis};
+    use outboard_sdk::{Key, command};
+
+    outboard_sdk::engine! {
+        name: "calling", version: "0.1.0", extends: redis::ENGINE, modules: [mirror::MODULE], commands: [blank],
+    }
+
+    /// BLANK key -- empties the first element of a list.
+    #[command(write)]
+    fn blank(store: &mut Store, key: Key) -> Result<()> {
+        redis::ENGINE.call(store, ("LSET", key, 0, ""))
+    }
+}
+
 /// An extension of `kv`, which has no `key_table`. It keeps the set of its keys.
 pub mod on_kv {
     use outboard_sdk::triggers::{self, Change};

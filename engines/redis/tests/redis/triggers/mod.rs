@@ -12,7 +12,7 @@ mod rebuilds;
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
-use engines::{all, alone, on_kv};
+use engines::{all, alone, calling, on_kv};
 use outboard_sdk::indexed;
 use outboard_sdk::testing::{TestEngine, continue_script, run_script};
 
@@ -227,6 +227,24 @@ fn expiry_runs_the_trigger_in_its_own_step_and_gets_past_an_error() {
         CALLS                => "0 w a:2 Expired"
         LAG w                => "none"
         COPIES w             => ""
+    "#,
+    );
+}
+
+#[test]
+fn the_trigger_sees_an_expiry_that_a_failed_command_of_a_script_has_found() {
+    run_script(
+        &calling::ENGINE,
+        r#"
+        .sleep 0
+        FOLLOW w a:                                   => OK
+        CALLS                                         => ""
+        SET a:1 1 PX 10                               => OK
+        CALLS                                         => "0 w a:1 Changed(expire)"
+        .wait 20
+        EVAL "redis.pcall('blank', 'a:1') return 1" 0 => (integer) 1
+        .sleep 5000
+        CALLS                                         => "0 w a:1 Expired"
     "#,
     );
 }
