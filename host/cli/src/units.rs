@@ -107,13 +107,15 @@ pub(crate) fn millis(duration: Duration) -> u64 {
 }
 
 /// Continues a count of records, as in ` and 2 function libraries and 1 timer`. Leaves out a 0.
-pub(crate) fn and_others(libraries: u64, timers: u64) -> String {
-    let text = match libraries {
+pub(crate) fn and_others(libraries: u64, search_indexes: u64, timers: u64) -> String {
+    let and = |count, one, many| match count {
         0 => String::new(),
-        1 => " and 1 function library".to_owned(),
-        _ => format!(" and {} function libraries", thousands(libraries)),
+        1 => format!(" and 1 {one}"),
+        _ => format!(" and {} {many}", thousands(count)),
     };
-    if timers == 0 { text } else { format!("{text} and {}", plural(timers, "timer")) }
+    and(libraries, "function library", "function libraries")
+        + &and(search_indexes, "search index", "search indexes")
+        + &and(timers, "timer", "timers")
 }
 
 /// Formats a count with its noun, as in `1 timer` or `2,000 keys`.

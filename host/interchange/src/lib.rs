@@ -13,6 +13,7 @@
 //! | [`import`] | reads a file or a Redis server, and writes its keys to a cluster |
 //! | [`export`] | writes the keys of a cluster as JSON lines or as an RDB file |
 //! | [`rows`] | the rows of declared tables in JSON |
+//! | [`search`] | the definitions of search indexes |
 //! | [`timers`] | timers in JSON |
 //! | [`parts`] | the base and the extensions of a cluster, with their layouts |
 //! | [`types`] | asks an engine which types and databases it can export and import |
@@ -33,6 +34,7 @@ pub mod packed;
 pub mod parts;
 pub mod piece;
 pub mod rows;
+pub mod search;
 mod spool;
 pub mod text;
 pub mod timers;

@@ -23,6 +23,7 @@
 //! | `hyperloglog` | strings that are used as HyperLogLogs | [`engine`] |
 //! | `restore` | the payloads of RESTORE | [`rdb`] |
 //! | `rdb` | the RDB files that import reads | [`rdb`] |
+//! | `indexes` | the definitions of search indexes that import reads | [`rdb`] |
 //!
 //! The modules for JSON and search have their own targets, which `libfuzzer/main.rs` lists.
 //!
@@ -63,7 +64,7 @@ pub struct Target {
 }
 
 /// All targets.
-pub const TARGETS: [Target; 20] = [
+pub const TARGETS: [Target; 21] = [
     Target { name: "peer", read: messages::peer, tries: 20_000 },
     Target { name: "client", read: messages::client, tries: 20_000 },
     Target { name: "protocol_1", read: messages::protocol_1, tries: 20_000 },
@@ -84,4 +85,5 @@ pub const TARGETS: [Target; 20] = [
     Target { name: "hyperloglog", read: engine::hyperloglog, tries: 500 },
     Target { name: "restore", read: rdb::restore, tries: 6_000 },
     Target { name: "rdb", read: rdb::file, tries: 10_000 },
+    Target { name: "indexes", read: rdb::indexes, tries: 10_000 },
 ];

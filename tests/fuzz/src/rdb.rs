@@ -3,6 +3,7 @@
 use crate::engine::call;
 use bytes::Bytes;
 use outboard_client::Reply;
+use outboard_interchange::search::{Definition, read_saved};
 use outboard_sdk::testing::TestEngine;
 use redis_rdb::module::{Field, TypeId};
 use redis_rdb::read::{File, Item, Record};
@@ -60,6 +61,21 @@ fn check(item: Item) -> io::Result<()> {
     Ok(())
 }
 
+/// Reads the definitions of search indexes: a reply to FT.INFO, or the number of an encoding and the
+/// fields that RediSearch saves. Each command must be one line of printable text.
+pub fn indexes(bytes: &[u8]) -> bool {
+    let mut check = |definition: Definition| {
+        let index = definition.into_index(None);
+        assert!(index.script().concat().bytes().all(|byte| (b' '..=b'~').contains(&byte)));
+        assert_eq!(index.to_json()["arguments"].as_array().map(Vec::len), Some(index.arguments.len()));
+    };
+    match (Reply::parse(&Bytes::copy_from_slice(bytes)), bytes.split_first()) {
+        (Ok(info), _) => Definition::from_info(&info).map(check).is_ok(),
+        (Err(_), Some((encoding, fields))) => read_saved((*encoding).into(), fields, &mut check).is_ok(),
+        (Err(_), None) => false,
+    }
+}
+
 /// Reads a file with all its values.
 pub fn file(mut bytes: &[u8]) -> bool {
     let mut read = || -> io::Result<()> {
@@ -68,7 +84,7 @@ pub fn file(mut bytes: &[u8]) -> bool {
             match file.record()? {
                 Record::Key { value, .. } => file.value(value, &spool_in_memory, &mut check)?,
                 Record::End(_) => return Ok(()),
-                Record::Foreign(..) | Record::Library(_) | Record::ModuleData { .. } | Record::KeyMetadata => {}
+                Record::Foreign(..) | Record::Library(_) | Record::ModuleData(..) | Record::KeyMetadata => {}
             }
         }
     };

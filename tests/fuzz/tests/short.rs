@@ -26,7 +26,7 @@ macro_rules! targets {
 
 targets! {
     peer client protocol_1 entry bulk join redis log snapshot archive component
-    json msgpack structs pattern lua compiler hyperloglog restore rdb
+    json msgpack structs pattern lua compiler hyperloglog restore rdb indexes
 }
 
 #[test]

@@ -8,10 +8,12 @@
 //! - `content`: a move ends with the content of its source.
 //! - `moving`: moving a server with replicas, Sentinels and users.
 //! - `modules.rs`: keys of modules' types.
+//! - `indexes.rs`: the definitions of search indexes.
 //! - `memory.rs`: the bound on memory.
 
 mod content;
 mod follow;
+mod indexes;
 mod live;
 mod long_values;
 mod memory;

@@ -38,6 +38,7 @@ fn json_documents_come_from_an_rdb_file_and_return_to_one_and_other_keys_need_no
     assert_eq!(run(client, "FT.SEARCH users @name:{Ben} NOCONTENT"), found);
     assert_eq!(cluster.run(["get", "user:2"]).ok().text(), r#"{"name":"Ben"}"#);
     run(client, "DEL user:2");
+    run(client, "FT.DROPINDEX users");
     let export = || cluster.run(["export", "-", "--database", "0"]).ok().text().to_owned();
     assert_eq!(export(), EXPORTED.trim_end());
 

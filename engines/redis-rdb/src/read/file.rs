@@ -6,6 +6,7 @@ use std::io::{self, Read};
 use super::input::{Fixed, Input, skip};
 use super::value::Type;
 use super::{Visitor, Word, foreign, module};
+use crate::module::TypeId;
 use crate::{Dialect, NewSpool, Version, code, damaged};
 
 const HEADER_BYTES: usize = 9;
@@ -45,13 +46,8 @@ pub enum Record {
     Foreign(Word, String),
     /// The source of a function library.
     Library(Word),
-    /// Data of a module that belongs to no key was skipped.
-    ModuleData {
-        /// The name of its type.
-        name: String,
-        /// Whether each of its fields is the number 0.
-        is_blank: bool,
-    },
+    /// The type and the fields of what a module has saved apart from keys.
+    ModuleData(TypeId, Word),
     /// What modules have attached to the next key was skipped.
     KeyMetadata,
     /// The checksum was right. This many bytes followed it, apart from blanks and a mark.
@@ -108,8 +104,7 @@ impl<'a> File<'a> {
                 }
                 code::LIBRARY => return input.word().map(Record::Library),
                 code::MODULE_DATA => {
-                    let (id, is_blank) = module::skip_data(input)?;
-                    return Ok(Record::ModuleData { name: id.name(), is_blank });
+                    return module::read_data(input).map(|(id, fields)| Record::ModuleData(id, fields));
                 }
                 code::REDIS_ARRAY if is_redis => {
                     self.expires_ms = None;

@@ -1,31 +1,32 @@
-//! Reads the values of modules, and skips their other data.
+//! Reads the values of modules, and their other data.
 
 use std::io;
 
 use super::input::{Fixed, Input, skip};
-use super::{Item, TooLong, WORD_BYTES_MAX};
+use super::{Item, TooLong, WORD_BYTES_MAX, Word};
 use crate::damaged;
 use crate::module::{self, Field, TypeId};
 
 /// Reads the value of a key.
 pub(super) fn read_value(input: &mut Input) -> io::Result<Item> {
-    let (id, mut fields) = (TypeId(input.length()?), Ok(Vec::new()));
+    Ok(Item::Module(TypeId(input.length()?), collect(input, 0)?))
+}
+
+/// Reads data that belongs to no key.
+pub(super) fn read_data(input: &mut Input) -> io::Result<(TypeId, Word)> {
+    // The server adds the first field, which says whether the data precedes the keys.
+    Ok((TypeId(input.length()?), collect(input, 1)?))
+}
+
+/// Reads all fields, and returns those after the first `skipped` ones.
+fn collect(input: &mut Input, mut skipped: u32) -> io::Result<Word> {
+    let mut fields = Ok(Vec::new());
     read_fields(input, &mut |field| match (&mut fields, field) {
+        _ if skipped > 0 => skipped -= 1,
         (Ok(bytes), Ok(field)) if bytes.len() <= WORD_BYTES_MAX => field.append(bytes),
         _ => fields = Err(TooLong),
     })?;
-    Ok(Item::Module(id, fields.and_then(|bytes| if bytes.len() <= WORD_BYTES_MAX { Ok(bytes) } else { Err(TooLong) })))
-}
-
-/// Skips data that belongs to no key. Returns the type, and whether all fields are the number 0.
-pub(super) fn skip_data(input: &mut Input) -> io::Result<(TypeId, bool)> {
-    let (id, mut count, mut is_blank) = (TypeId(input.length()?), 0u64, true);
-    read_fields(input, &mut |field| {
-        // The server adds the first field, which says whether the data precedes the keys.
-        is_blank &= count == 0 || field == Ok(Field::Integer(0));
-        count += 1;
-    })?;
-    Ok((id, is_blank))
+    Ok(fields.and_then(|bytes| if bytes.len() <= WORD_BYTES_MAX { Ok(bytes) } else { Err(TooLong) }))
 }
 
 /// Skips what modules have attached to a key. Each part begins with four bytes that name it.

@@ -1,4 +1,4 @@
-//! `export`: writes the timers, rows, keys and expiries of the cluster to a file or to stdout.
+//! `export`: writes the timers, rows, search indexes and keys of the cluster to a file or to stdout.
 
 use std::ffi::OsString;
 use std::io::{self, BufWriter, IsTerminal, Write};
@@ -21,6 +21,7 @@ use outboard_client::{Client, ClientError, TablesView};
 use outboard_interchange::export::{self, ExportError, Exported, RdbVersion};
 use outboard_interchange::parts::Part;
 use outboard_interchange::rows::Carried;
+use outboard_interchange::search::{self, SearchIndex, Selection};
 use outboard_interchange::text::has_extension;
 use outboard_interchange::timers::Listed;
 use outboard_interchange::types::Types;
@@ -125,14 +126,18 @@ pub(crate) async fn run(global: &Global, args: &ExportArgs, out: &mut Output) ->
     let written = write(global, &client, types, prefix, format, Lines::new(file, target, &bar)).await;
     bar.finish_and_clear();
     tables::release(&client).await;
-    let Written { keys, rows, timers, libraries, index, time_ms, left_out } = written?;
+    let Written { keys, rows, timers, libraries, search_indexes, index, time_ms, left_out, index_commands } = written?;
     left_out.iter().for_each(|what| hint::say(&format!("left out: {what}")));
+    if !index_commands.is_empty() {
+        hint::say("to create these search indexes, paste the following lines into redis-cli:");
+        index_commands.iter().for_each(|line| hint::say(&format!("  {line}")));
+    }
     if !left_out.is_empty() {
         hint!("a backup has everything: outboard backup save FILE");
     }
     let records = keys + rows;
     let of_tables = if rows > 0 { format!(", {} of them in tables,", units::thousands(rows)) } else { String::new() };
-    let (count, others) = (units::thousands(records), units::and_others(libraries, timers));
+    let (count, others) = (units::thousands(records), units::and_others(libraries, search_indexes, timers));
     let text = format!("{}  {count} records{of_tables}{others} at index {index}", file.display());
     let document = json!({
         "$type": "exported",
@@ -141,9 +146,11 @@ pub(crate) async fn run(global: &Global, args: &ExportArgs, out: &mut Output) ->
         "rows": rows,
         "timers": timers,
         "libraries": libraries,
+        "search_indexes": search_indexes,
         "index": index,
         "time_ms": time_ms,
         "left_out": left_out,
+        "index_commands": index_commands,
     });
     out.report_file(file, &[text], document)
 }
@@ -155,12 +162,38 @@ struct Written {
     timers: u64,
     rows: u64,
     libraries: u64,
+    search_indexes: u64,
     index: u64,
     time_ms: u64,
     left_out: Vec<String>,
+    /// The lines with which redis-cli creates the search indexes that were left out.
+    index_commands: Vec<String>,
 }
 
-/// Writes the timers, the rows and then the keys, all from one view of a node.
+impl Written {
+    /// Writes the search indexes that the file can hold, and keeps the commands for the others.
+    fn add_indexes(&mut self, indexes: Selection, format: export::Format, lines: &mut Lines) -> Result<(), CliError> {
+        for index in &indexes.within {
+            if format == export::Format::Jsonl {
+                lines.add(&index.to_json().to_string())?;
+                self.search_indexes += 1;
+            } else {
+                self.leave_out(index, "an RDB export has no search indexes");
+            }
+        }
+        indexes.wider.iter().for_each(|index| self.leave_out(index, "it also covers keys without the prefix"));
+        self.left_out.extend(indexes.unreadable);
+        Ok(())
+    }
+
+    fn leave_out(&mut self, index: &SearchIndex, why: &str) {
+        self.left_out.push(format!("{}, because {why}", search::title(&index.name, index.database)));
+        self.index_commands.extend(index.script());
+    }
+}
+
+/// Writes the timers, the rows and then the keys, all from one view of a node. The search indexes
+/// precede the keys, so that they are complete when an import ends.
 async fn write(
     global: &Global,
     client: &Client,
@@ -196,6 +229,9 @@ async fn write(
         if info.engine.publishes.is_some() {
             bar.suspend(|| hint!("if {} has timers, they are left out: only it can read them", info.engine.name));
         }
+        let count = details.as_ref().filter(|_| carried.has_search).map_or(0, |details| details.databases);
+        let databases = (0..=u8::MAX).take(count as usize).filter(|it| global.database.is_none_or(|only| only == *it));
+        let indexes = Selection::of(client, databases, &prefix, global.timeout).await.map_err(failed)?;
         // An engine with neither keys nor rows cannot be exported.
         carried.has_timers &= has_keys || has_only_rows;
         lines = tokio::select! {
@@ -207,6 +243,7 @@ async fn write(
         };
         let Lines { rows, timers, .. } = lines;
         written = Written { rows, timers, index: info.index, time_ms: info.time_ms, left_out, ..written };
+        written.add_indexes(indexes, format, &mut lines)?;
         if has_only_rows {
             return lines.into_file()?.finish().map(|()| written);
         }

@@ -85,8 +85,9 @@ codes! {
         "The program that read stdout closed it. Nothing else failed.";
     ImportIncomplete = "OB1012", "something was not imported",
         "The lines or keys that are listed on stderr were skipped, and everything else was imported. They are \
-         malformed or too long, the engine rejected them, or they cannot be imported, like search indexes and \
-         etcd's leases. Collections and databases other than 0 need the engine redis. If a line or element of a \
+         malformed or too long, the engine rejected them, or they cannot be imported, like etcd's leases. A search \
+         index that was left out is listed with its commands, which you can adapt and paste into redis-cli. \
+         Collections and databases other than 0 need the engine redis. If a line or element of a \
          collection is skipped, so is the whole collection. A server that provides no snapshot must not change during \
          the import. Fix the cause and import again. This is safe, because the keys that were already imported get the \
          same values again.";

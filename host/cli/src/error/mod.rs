@@ -121,7 +121,7 @@ impl From<ClientError> for CliError {
     }
 }
 
-const INSTALL_STACK: &str = "outboard engine upgrade redis-stack";
+const INSTALL_STACK: &str = outboard_interchange::import::UPGRADE_TO_STACK;
 
 /// Names the engine that has what a rejected command needs.
 pub(crate) fn upgrade_help(error: &ClientError) -> Option<String> {

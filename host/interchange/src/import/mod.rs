@@ -1,9 +1,9 @@
 //! Writes the keys and values of a file or a Redis server to a cluster.
 //!
 //! A source (`file` with one module for each format, or `live`) turns its input into pieces of
-//! values. `sink` carries them to `pipeline`, which writes them or hands them to `rows` or `timers`,
-//! and `tally` counts the result. No part holds more than a bounded number of bytes, whatever the
-//! input is.
+//! values. `sink` carries them to `pipeline`, which writes them or hands them to `rows`, `timers`
+//! or `indexes`, and `tally` counts the result. No part holds more than a bounded number of bytes,
+//! whatever the input is.
 //!
 //! [`run`] imports a source once. [`follow()`] moves a Redis that is in use.
 
@@ -14,6 +14,7 @@ mod digest;
 mod error;
 mod fields;
 mod file;
+mod indexes;
 mod json;
 mod layouts;
 mod library;
@@ -47,7 +48,7 @@ pub use live::follow::{
 pub use live::{Redis, TlsFiles};
 pub use pipeline::Target;
 pub use progress::{Pass, Progress};
-pub use tally::{NAMED_MAX, Tally, UPGRADE};
+pub use tally::{NAMED_MAX, Tally, UPGRADE, UPGRADE_TO_STACK};
 pub use timers::WantedTimers;
 
 /// Where the keys come from.

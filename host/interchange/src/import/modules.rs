@@ -1,25 +1,25 @@
 //! The keys of Redis' modules. This program carries their fields without understanding them, and
-//! only an engine with a module for their type can take them.
+//! only an engine with a module for their type can take them. Of the other data of modules, it reads
+//! the definitions of search indexes.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use super::collector::{Collector, word};
+use super::collector::{Collector, Scope, word};
+use super::sink::Sink;
+use crate::search::{self, Definition, RDB_TYPE, Unreadable};
 use outboard_client::{Client, ClientError};
 use outboard_wire::limits::LONG_VALUE_BYTES_MAX;
-use redis_rdb::module::TypeId;
+use redis_rdb::module::{Field, TypeId};
 use redis_rdb::read::{Fixed, Input, Item, Kind, Type, Word};
 
 /// Names of types, as TYPE returns them.
 pub(super) type TypeNames = BTreeSet<String>;
 
-/// What an import says about search indexes.
-pub(super) const INDEXES: &str = "the search indexes; FT.CREATE builds them again from the imported keys";
-
 /// Maximum number of types that are named before an import.
 const NAMES_MAX: usize = 100;
-/// The types under which RediSearch and valkey-search save the definitions of their indexes.
-const OF_INDEXES: [&str; 2] = ["ft_index0", "Vk-Search"];
+/// The type under which valkey-search saves its indexes.
+const OF_VALKEY_SEARCH: &str = "Vk-Search";
 /// The type under which RediSearch saves its dictionaries.
 const OF_DICTIONARIES: &str = "scdtype00";
 
@@ -60,12 +60,31 @@ pub(super) fn read_payload(payload: &[u8]) -> Option<(TypeId, Word)> {
     read.ok().and(found)
 }
 
-/// Describes the data of a module that belongs to no key, unless nothing is lost with it.
-/// `is_blank` says that it has only zeros, which RediSearch saves if it has nothing.
-pub(super) fn describe_data(name: &str, is_blank: bool) -> Option<String> {
-    match OF_INDEXES.contains(&name) {
-        _ if is_blank && [OF_INDEXES[0], OF_DICTIONARIES].contains(&name) => None,
-        true => Some(INDEXES.to_owned()),
-        false => Some(format!("the data of the module {name}")),
+/// Passes on the search indexes in the data of a module that belongs to no key, and names the rest.
+pub(super) fn offer_data(sink: &Sink, scope: Scope, at: u64, id: TypeId, fields: Word) {
+    const ADVICE: &str = "FT.CREATE builds them again from the imported keys";
+    let fields = fields.as_deref().map_err(|_| Unreadable::Form);
+    let mut offer = |definition: Definition| {
+        if definition.has_synonyms {
+            sink.leave_out(format!("the synonyms of {}", search::title(&definition.name, None)));
+        }
+        sink.index(at, definition.into_index(None));
+    };
+    match id.name().as_str() {
+        RDB_TYPE | OF_DICTIONARIES if fields.clone().is_ok_and(is_blank) => {}
+        // RediSearch has indexes only in database 0.
+        RDB_TYPE if scope.ignores(0) => {}
+        RDB_TYPE => {
+            if let Err(why) = fields.and_then(|fields| search::read_saved(id.version(), fields, &mut offer)) {
+                sink.leave_out(format!("the search indexes: {why}; {ADVICE}"));
+            }
+        }
+        OF_VALKEY_SEARCH => sink.leave_out(format!("the search indexes of valkey-search; {ADVICE}")),
+        name => sink.leave_out(format!("the data of the module {name}")),
     }
+}
+
+/// Whether all fields are 0, which RediSearch saves if it has nothing.
+fn is_blank(mut fields: &[u8]) -> bool {
+    std::iter::from_fn(|| Field::take(&mut fields)).all(|field| field == Field::Integer(0))
 }

@@ -9,6 +9,7 @@ use std::collections::{HashMap, HashSet};
 use std::time::Duration;
 
 use super::error::ImportError;
+use super::indexes::Indexes;
 use super::library;
 use super::modules::{self, TypeNames};
 use super::rows::Rows;
@@ -81,6 +82,7 @@ pub(super) struct Pipeline<'a> {
     noted: TypeNames,
     rows: Rows,
     timers: Timers,
+    indexes: Indexes,
 }
 
 impl<'a> Pipeline<'a> {
@@ -97,6 +99,7 @@ impl<'a> Pipeline<'a> {
             noted: TypeNames::new(),
             rows: Rows::default(),
             timers: Timers::default(),
+            indexes: Indexes::default(),
         }
     }
 
@@ -104,7 +107,8 @@ impl<'a> Pipeline<'a> {
         let taken = self.take_all(&mut events).await;
         if let Err(ImportError::Unfit { line, misfit, .. }) = taken {
             self.settle().await?;
-            let has_written = self.tally.written + self.tally.bytes + self.tally.expired + self.tally.libraries > 0;
+            let Tally { written, bytes, expired, libraries, search_indexes, .. } = *self.tally;
+            let has_written = written + bytes + expired + libraries + search_indexes > 0;
             return Err(ImportError::Unfit { line, misfit, has_written });
         }
         taken?;
@@ -143,6 +147,13 @@ impl<'a> Pipeline<'a> {
                 }
                 Some(Event::Timer { at, timer, share }) => {
                     self.timers.add(at, timer, self.target, self.tally).await?;
+                    drop(share);
+                }
+                Some(Event::Index { at, mut index, share }) => {
+                    let Target { client, database, timeout, .. } = self.target;
+                    index.database = index.database.or(*database);
+                    let added = self.indexes.add(&index, client.as_ref(), *timeout, self.tally).await;
+                    added.map_err(|source| ImportError::Stopped { unit: self.tally.unit, at, source })?;
                     drop(share);
                 }
                 Some(Event::Refused { at, what, abandoned }) => {

@@ -38,9 +38,7 @@ pub(super) fn read(source: &mut dyn Read, scope: Scope, sink: &Sink) -> io::Resu
                 sink.send(Event::LeftOut(Omission::Type { name, key: shared(key).unwrap_or_default() }));
             }
             Record::Library(source) => library::offer(sink, keys, shared(source)),
-            Record::ModuleData { name, is_blank } => {
-                modules::describe_data(&name, is_blank).into_iter().for_each(|what| sink.leave_out(what));
-            }
+            Record::ModuleData(id, fields) => modules::offer_data(sink, scope, keys, id, fields),
             Record::KeyMetadata => sink.leave_out(format!("what a module has attached to key {}", keys + 1)),
             Record::End(0) => return Ok(names),
             Record::End(bytes) => {

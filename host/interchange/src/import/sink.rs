@@ -11,6 +11,7 @@ use super::error::ImportError;
 use super::modules::TypeNames;
 use crate::encoding::show;
 use crate::piece::Piece;
+use crate::search::{self, SearchIndex};
 use bytes::Bytes;
 use outboard_wire::limits::{KEY_BYTES_MAX, LONG_VALUE_BYTES_MAX};
 use outboard_wire::timers::Timer;
@@ -42,6 +43,11 @@ pub(super) enum Event {
     Timer {
         at: u64,
         timer: TimerLine,
+        share: Share,
+    },
+    Index {
+        at: u64,
+        index: SearchIndex,
         share: Share,
     },
     /// A line or a key is invalid. `abandoned` is a key whose further pieces will not come.
@@ -94,8 +100,19 @@ impl RowLine {
 /// Something valid that the cluster cannot hold, or that the source does not deliver.
 #[derive(Clone, Eq, PartialEq, Debug)]
 pub(super) enum Omission {
-    Type { name: String, key: Bytes },
-    Database { number: u64, keys: u64 },
+    Type {
+        name: String,
+        key: Bytes,
+    },
+    Database {
+        number: u64,
+        keys: u64,
+    },
+    /// A search index or an alias, and the lines with which redis-cli creates it.
+    Index {
+        what: String,
+        script: Vec<String>,
+    },
     Other(String),
 }
 
@@ -197,6 +214,15 @@ impl Sink {
         let share = self.budget.take(words.map(|word| word.len() + WORD_OVERHEAD_BYTES).sum());
         self.send(Event::Timer { at, timer, share });
         self.budget.wait_while_exceeded();
+    }
+
+    pub(super) fn index(&self, at: u64, index: SearchIndex) {
+        let bytes = weight(index.commands().iter().flatten());
+        if bytes > BUDGET_BYTES {
+            return self
+                .leave_out(format!("{}: its definition is too large", search::title(&index.name, index.database)));
+        }
+        self.send(Event::Index { at, index, share: self.budget.take(bytes) });
     }
 
     pub(super) fn refuse(&self, at: u64, what: impl Into<String>) {

@@ -17,6 +17,10 @@ pub const NAMED_MAX: u64 = 20;
 const LISTED_MAX: usize = 1_000;
 /// The command after which a cluster takes all types and databases.
 pub const UPGRADE: &str = "outboard engine upgrade redis";
+/// The command after which it also takes JSON documents and search indexes.
+pub const UPGRADE_TO_STACK: &str = "outboard engine upgrade redis-stack";
+/// Maximum size of the commands that a tally lists, in bytes. Further ones are only reported.
+const COMMANDS_BYTES_MAX: usize = 4 << 20;
 
 /// What a piece adds to the tally when it is written.
 #[derive(Copy, Clone)]
@@ -37,7 +41,8 @@ impl Size {
     }
 }
 
-/// What an import has written and what it has left out. Each list has at most 1,000 items.
+/// What an import has written and what it has left out. Each list of omissions has at most 1,000
+/// items.
 pub struct Tally {
     progress: Arc<dyn Progress>,
     /// What the source counts: `line` or `key`.
@@ -52,6 +57,12 @@ pub struct Tally {
     pub libraries: u64,
     /// The number of timers, which `written` does not include either.
     pub timers: u64,
+    /// The number of search indexes that the cluster now has as the source has them.
+    pub search_indexes: u64,
+    /// The lines with which redis-cli creates the search indexes that were left out.
+    pub index_commands: Vec<String>,
+    /// The size of all such lines so far, in bytes.
+    commands_bytes: usize,
     /// The size of the keys and values that were written, in bytes.
     pub bytes: u64,
     /// The number of keys that had already expired.
@@ -70,6 +81,8 @@ pub struct Tally {
     pub others: Vec<String>,
     /// The number of keys that were left out for their type.
     of_other_type: u64,
+    /// The number of other things that were left out, apart from those with commands.
+    without_commands: u64,
 }
 
 impl Tally {
@@ -82,6 +95,9 @@ impl Tally {
             rows: 0,
             libraries: 0,
             timers: 0,
+            search_indexes: 0,
+            index_commands: Vec::new(),
+            commands_bytes: 0,
             bytes: 0,
             expired: 0,
             refused: 0,
@@ -91,6 +107,7 @@ impl Tally {
             other_count: 0,
             others: Vec::new(),
             of_other_type: 0,
+            without_commands: 0,
         }
     }
 
@@ -139,9 +156,20 @@ impl Tally {
                 self.skipped = self.skipped.saturating_add(keys);
                 count(&mut self.by_database, number, keys);
             }
-            Omission::Other(what) => {
+            Omission::Index { what, script } => {
                 self.other_count += 1;
-                self.name(self.other_count, "omissions", &format!("left out: {what}"));
+                // The user needs all of these commands, however many there are.
+                self.progress.on_missing(&format!("left out: {what}"));
+                script.iter().for_each(|line| self.progress.on_missing(&format!("  {line}")));
+                self.others.extend((self.others.len() < LISTED_MAX).then_some(what));
+                self.commands_bytes += script.iter().map(String::len).sum::<usize>();
+                if self.commands_bytes <= COMMANDS_BYTES_MAX {
+                    self.index_commands.extend(script);
+                }
+            }
+            Omission::Other(what) => {
+                (self.other_count, self.without_commands) = (self.other_count + 1, self.without_commands + 1);
+                self.name(self.without_commands, "omissions", &format!("left out: {what}"));
                 self.others.extend((self.others.len() < LISTED_MAX).then_some(what));
             }
         }

@@ -24,6 +24,8 @@ pub struct Carried {
     pub tables: Vec<NamedTable>,
     /// Whether it has timers.
     pub has_timers: bool,
+    /// Whether the module `search` has records. Its commands list the indexes.
+    pub has_search: bool,
     /// Each completes the sentence "left out: …".
     pub left_out: Vec<String>,
 }
@@ -61,11 +63,19 @@ impl Carried {
         let has_timers = firsts.filter(|first| rest.remove(&timers::table_of(*first))).count() > 0;
         left_out
             .extend(filter.filter(|_| has_timers).map(|flag| format!("the timers, because {flag} selects only keys")));
+        let description = info.description.parse::<Description>();
+        let mut parts = description.iter().flat_map(|description| &description.parts);
+        let search = parts.find(|part| part.name == "search" && part.commands.iter().any(|name| name == "FT._LIST"));
+        let is_of_search = |number: &u32| {
+            search.is_some_and(|part| (part.first..part.first + RANGE_TABLES).contains(&(number & !INDEXED)))
+        };
+        let has_search = rest.iter().any(is_of_search);
+        rest.retain(|number| !is_of_search(number));
         // An import derives these tables again, but it lacks the watches that commands have added.
         rest.retain(|number| !DERIVED_TABLES.contains(number));
-        for trigger in info.description.parse::<Description>().iter().flat_map(Description::triggers) {
+        for trigger in description.iter().flat_map(Description::triggers) {
             let (what, table) = trigger.definitions.clone().unwrap_or(("watches".to_owned(), trigger.table));
-            if trigger.has_named_watches() && used.contains(&table) {
+            if trigger.has_named_watches() && used.contains(&table) && !is_of_search(&table) {
                 left_out.push(format!("the {what} of {}; create them again after an import", trigger.module));
             }
             rest.retain(|number| *number != trigger.table && !trigger.declares(*number));
@@ -88,7 +98,7 @@ impl Carried {
             Some(format!("{} of {owner}, which `tables` in engine! does not declare", listed(numbers)?))
         }));
         left_out.extend(of_sdk.into_iter().map(|owner| format!("what the SDK keeps for {owner}")));
-        Carried { tables, has_timers: has_timers && filter.is_none(), left_out }
+        Carried { tables, has_timers: has_timers && filter.is_none(), has_search, left_out }
     }
 
     /// The lines that name the layouts of later rows, so that an import can refuse them before it

@@ -66,6 +66,7 @@ pub fn samples(target: &str) -> Vec<Sample> {
         "hyperloglog" => engine::hyperloglog(),
         "restore" => rdb::payloads(),
         "rdb" => rdb::files(),
+        "indexes" => rdb::indexes(),
         other => panic!("there is no target {other}"),
     }
 }

@@ -1,6 +1,7 @@
 //! Samples in the RDB format. Most are replies of Redis 8.8 to DUMP, without their footers.
 
 use super::Sample;
+use redis_rdb::read::{File, Record};
 
 const VALUES: &[(&str, &[u8])] = &[
     ("compressed", b"\0\xc3\x0b\x3c\x03abca\xe0\x2d\x02\x01bc"),
@@ -42,6 +43,21 @@ pub(super) fn payloads() -> Vec<Sample> {
 }
 
 /// The files have no checksum, so that a modified one can be valid.
+pub(super) fn indexes() -> Vec<Sample> {
+    let mut bytes = &include_bytes!("../../../fixtures/exports/redisearch-2.10.rdb")[..];
+    let mut file = File::open(&mut bytes).expect("the fixture is an RDB file");
+    let saved = loop {
+        if let Record::ModuleData(id, Ok(fields)) = file.record().expect("the fixture has indexes")
+            && id.name() == outboard_interchange::search::RDB_TYPE
+        {
+            break [&[id.version() as u8], &fields[..]].concat();
+        }
+    };
+    let info = "%5 +index_name +i +index_options *1 +NOHL +index_definition %3 +key_type +HASH +prefixes *1 +a: \
+        +default_score ,1 +attributes *1 *9 +identifier +t +attribute +u +type +TEXT +WEIGHT +2 +NOSTEM +aliases *1 +j ";
+    vec![("saved", saved), ("info", info.replace(' ', "\r\n").into())]
+}
+
 pub(super) fn files() -> Vec<Sample> {
     let file = |header: &[u8], items: &[u8]| [header, b"\xfe\0", items, b"\xff", &[0; 8]].concat();
     let keys = |of_valkey: bool| -> Vec<u8> {

@@ -48,8 +48,14 @@ fn a_released_search_index_is_neither_rebuilt_nor_named_by_number() {
         [0, 1].map(|at| listed[at]["scanned"].as_u64().filter(|_| listed[at]["state"] == "caught_up"))
     };
     let assert_export = |app: &App| {
-        let export = app.run("export -").assert_stderr(["the INDEXES of search"]);
-        assert_eq!(export.stderr.matches("left out").count(), 1, "{}", export.stderr);
+        let export = app.run("export -").ok();
+        assert!(!export.stderr.contains("left out"), "{}", export.stderr);
+        for arguments in [
+            r#"["ON","HASH","PREFIX","1","h:","SCHEMA","city","TAG"]"#,
+            r#"["ON","JSON","SCHEMA","$.n","AS","n","NUMERIC"]"#,
+        ] {
+            assert!(export.text().contains(arguments), "{export}");
+        }
     };
     let before = scanned(&app);
     assert_eq!(before[1], Some(0));

@@ -158,7 +158,7 @@ impl Console<'_> {
     }
 
     fn finish(&self, switched: Switched, hold: Duration) -> Result<(), CliError> {
-        let Switched { keys, copied_again, left_out, pause } = switched;
+        let Switched { keys, copied_again, left_out, index_commands, pause } = switched;
         let (address, time) = (&self.address, units::short(pause));
         let document = json!({
             "$type": "import_switched",
@@ -167,6 +167,7 @@ impl Console<'_> {
             "compared_by_length": 0,
             "copied_again": copied_again,
             "left_out": left_out,
+            "index_commands": index_commands,
             "pause_ms": pause.as_millis() as u64,
             "hold_ms": hold.as_millis() as u64,
         });

@@ -32,6 +32,7 @@ pub(super) fn print(
             "rows": tally.rows,
             "timers": tally.timers,
             "libraries": tally.libraries,
+            "search_indexes": tally.search_indexes,
             "refused": tally.refused,
             "expired": tally.expired,
             "bytes": tally.bytes,
@@ -41,13 +42,14 @@ pub(super) fn print(
             "skipped_types": tally.by_type,
             "skipped_databases": tally.by_database,
             "left_out": tally.others,
+            "index_commands": tally.index_commands,
         });
         return out.document(&joined(document, more));
     }
     out.line(format!(
         "{} records{} {}, {} refused, {} in {} ({}/s)",
         thousands(tally.written),
-        units::and_others(tally.libraries, tally.timers),
+        units::and_others(tally.libraries, tally.search_indexes, tally.timers),
         if dry_run { "checked" } else { "imported" },
         thousands(tally.refused),
         units::size(tally.bytes),

@@ -2,6 +2,7 @@
 //! be on one line. After an invalid one, reading continues with the next.
 
 mod etcd;
+mod index;
 mod parts;
 mod record;
 mod row;

@@ -5,14 +5,16 @@ use std::collections::BTreeMap;
 use super::etcd;
 use super::parts::OpenKeys;
 use super::scanner::{Fault, Raw, Scanner};
-use super::{row, timer};
+use super::{index, row, timer};
 use crate::encoding::show;
 use crate::import::collector::{ELEMENT_BYTES_MAX, is_full};
 use crate::import::fields::{Ignored, database, expiry, normalize, whole_number};
 use crate::import::library;
 use crate::import::sink::{Sink, check_lengths, long_value, weight};
 use crate::piece::{self, HASH, Kind, LIBRARY, Piece};
+use crate::rows::value_from_json;
 use bytes::Bytes;
+use outboard_tables::{Type, Value as Typed};
 use outboard_wire::limits::LONG_VALUE_BYTES_MAX;
 use serde_json::{Map, Value};
 
@@ -50,6 +52,16 @@ impl Members {
         number
             .map(Some)
             .ok_or_else(|| format!("the field {name:?} is {}; expected a whole number", show(text.as_bytes())))
+    }
+
+    /// Reads a field with one word, or with a list of words. The caller bounds its length.
+    pub(super) fn words(&self, name: &str, kind: &Type) -> Result<Option<Vec<Vec<u8>>>, String> {
+        let Some(raw) = self.get(name).filter(|raw| raw.text != b"null") else { return Ok(None) };
+        let text = str::from_utf8(&raw.text)
+            .map_err(|_| format!("the field {name:?} is not UTF-8; save the file as UTF-8"))?;
+        let value = value_from_json(kind, text, |_, _| None).map_err(|invalid| invalid.within(name).to_string())?;
+        let words = if let Typed::List(words) = value { words } else { vec![value] };
+        Ok(words.into_iter().map(|word| if let Typed::Bytes(bytes) = word { Some(bytes) } else { None }).collect())
     }
 
     /// Whether a field has a name such as `users`. Files of other programs have such a `database`,
@@ -90,11 +102,15 @@ impl<'a> Records<'a> {
         if timer::is_timer(members) {
             return timer::read(members).map(|timer| self.sink.timer(line, timer));
         }
+        if index::is_index(members) {
+            let index = index::read(members)?;
+            self.ignore_others(line, members, &index::MEMBERS)?;
+            self.sink.index(line, index);
+            return Ok(());
+        }
         if row::is_row(members) {
             let row = row::read(members)?;
-            for (name, raw) in members.0.iter().filter(|(name, _)| !row::MEMBERS.contains(&name.as_str())) {
-                self.ignored.add(self.sink, line, name, unquoted(raw))?;
-            }
+            self.ignore_others(line, members, &row::MEMBERS)?;
             self.sink.row(line, row);
             return Ok(());
         }
@@ -143,11 +159,14 @@ impl<'a> Records<'a> {
         let code = members.get("code").ok_or("the field \"code\" is missing")?;
         let code = parse_field("code", code).and_then(piece::bytes);
         let code = code.map_err(|what| format!("the field \"code\" is invalid: {what}"))?;
-        for (name, raw) in members.0.iter().filter(|(name, _)| !["$type", "name", "code"].contains(&name.as_str())) {
-            self.ignored.add(self.sink, line, name, unquoted(raw))?;
-        }
+        self.ignore_others(line, members, &["$type", "name", "code"])?;
         library::offer(self.sink, line, Ok(code));
         Ok(())
+    }
+
+    fn ignore_others(&mut self, line: u64, members: &Members, known: &[&str]) -> Result<(), String> {
+        let mut others = members.0.iter().filter(|(name, _)| !known.contains(&name.as_str()));
+        others.try_for_each(|(name, raw)| self.ignored.add(self.sink, line, name, unquoted(raw)))
     }
 
     /// Reads everything but the database, the expiry and the elements.

@@ -5,8 +5,8 @@ use super::row;
 use crate::encoding::show;
 use crate::import::fields::time;
 use crate::import::sink::TimerLine;
-use crate::rows::{ROW_JSON_BYTES_MAX, value_from_json};
-use outboard_tables::{Type, Value};
+use crate::rows::ROW_JSON_BYTES_MAX;
+use outboard_tables::Type;
 use outboard_wire::timers::{Limits, Timer};
 
 const MEMBERS: [&str; 10] =
@@ -46,15 +46,9 @@ pub(super) fn read(members: &Members) -> Result<TimerLine, String> {
     Ok(TimerLine { origin: row::origin(members)?, has_database: database.is_some(), timer })
 }
 
-/// Reads a field with one word, or with a list of words.
 fn field(members: &Members, name: &str, kind: &Type) -> Result<Option<Vec<Vec<u8>>>, String> {
-    let Some(raw) = members.get(name).filter(|raw| raw.text != b"null") else { return Ok(None) };
-    if raw.length > ROW_JSON_BYTES_MAX {
+    if members.get(name).is_some_and(|raw| raw.length > ROW_JSON_BYTES_MAX) {
         return Err(format!("the field {name:?} is too long: a timer has at most 1 MiB"));
     }
-    let text =
-        str::from_utf8(&raw.text).map_err(|_| format!("the field {name:?} is not UTF-8; save the file as UTF-8"))?;
-    let value = value_from_json(kind, text, |_, _| None).map_err(|invalid| invalid.within(name).to_string())?;
-    let words = if let Value::List(words) = value { words } else { vec![value] };
-    Ok(words.into_iter().map(|word| if let Value::Bytes(bytes) = word { Some(bytes) } else { None }).collect())
+    members.words(name, kind)
 }

@@ -8,6 +8,7 @@ mod access;
 mod collections;
 pub(super) mod follow;
 mod hash;
+mod indexes;
 mod info;
 mod keys;
 mod libraries;
@@ -25,7 +26,6 @@ use std::time::Duration;
 
 use super::collector::{Scope, now_ms};
 use super::error::ImportError;
-use super::modules::INDEXES;
 use super::sink::{Event, Omission, Sink, lock};
 use access::Access;
 use follow::MissingCommand;
@@ -152,12 +152,9 @@ impl Reading<'_> {
     /// `why` is the reason for which there is no snapshot.
     fn read_without_snapshot(&mut self, address: &Address, why: &str) -> io::Result<()> {
         self.sink.note(format!("{address} is read key by key, because it gives no usable snapshot: {why}"));
+        indexes::read(self.access.connect(address)?, self.scope, self.sink)?;
         let mut server = self.access.connect(address)?;
         libraries::read(&mut server, self.sink)?;
-        // A server without a module for searches refuses this command.
-        if server.ask(["FT._LIST"])?.into_array().is_some_and(|names| !names.is_empty()) {
-            self.sink.leave_out(INDEXES);
-        }
         let (before, began_ms) = (WriteCount::of(&mut server)?, now_ms());
         let [first, second] = [(); 2].map(|()| Arc::new(Mutex::new(Fingerprint::new(began_ms))));
         read_keys(&mut server, self.scope, &self.sink.observed_by(first.clone()), &mut self.count)?;

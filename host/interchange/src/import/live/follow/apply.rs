@@ -15,8 +15,10 @@ use super::state::Following;
 use super::usage::is_unknown_syntax;
 use crate::import::collector::now_ms;
 use crate::import::error::{ImportError, Obstacle};
-use crate::import::sink::lock;
+use crate::import::indexes::apply;
+use crate::import::sink::{Omission, lock};
 use crate::import::tally::NAMED_MAX;
+use crate::search;
 use outboard_client::ClientError;
 use outboard_wire::client::in_transaction;
 
@@ -65,11 +67,12 @@ impl Applier<'_> {
         }
     }
 
-    /// A change of the libraries goes alone, because its commands depend on those in the cluster.
+    /// A change of the libraries goes alone, because its commands depend on those in the cluster. So
+    /// does a change of search indexes, so that it keeps its turn if its commands are sent again.
     async fn apply(&mut self, mut changes: Vec<Change>) -> Result<Next, ImportError> {
         let Following { client, target, libraries, .. } = self.state;
-        let has_libraries = |change: &Change| change.iter().any(|write| write.reach == Reach::Libraries);
-        while let Some(at) = changes.iter().position(has_libraries) {
+        let goes_alone = |write: &Write| write.reach == Reach::Libraries || indexes::is_change(&write.name);
+        while let Some(at) = changes.iter().position(|change| change.iter().any(goes_alone)) {
             if self.apply_together(changes.drain(..at).collect()).await? == Next::Snapshot {
                 return Ok(Next::Snapshot);
             }
@@ -88,7 +91,7 @@ impl Applier<'_> {
         let mut sendable = Vec::with_capacity(changes.len());
         for change in changes {
             match change.iter().find_map(|write| Some((write, self.hindrance(write)?))) {
-                Some((write, why)) if self.give_up(&change, &write.name, why) == Next::Snapshot => {
+                Some((write, why)) if self.give_up(&change, &write.name, why).await? == Next::Snapshot => {
                     return Ok(Next::Snapshot);
                 }
                 Some(_) => {}
@@ -122,7 +125,7 @@ impl Applier<'_> {
             };
             for change in &changes {
                 let name = if let [write] = &change[..] { &write.name } else { "a transaction" };
-                if self.give_up(change, name, &why) == Next::Snapshot {
+                if self.give_up(change, name, &why).await? == Next::Snapshot {
                     return Ok(Next::Snapshot);
                 }
             }
@@ -175,29 +178,45 @@ impl Applier<'_> {
     }
 
     /// Drops a change, and arranges for its effect to be copied. `name` is its command.
-    fn give_up(&mut self, change: &Change, name: &str, why: &str) -> Next {
+    async fn give_up(&mut self, change: &Change, name: &str, why: &str) -> Result<Next, ClientError> {
         let Following { marks, progress, .. } = self.state;
         if change.iter().any(|write| write.reach == Reach::Everything) {
             progress.on_note(&format!("the copy begins again, because {name} cannot be applied: {why}"));
-            return Next::Snapshot;
+            return Ok(Next::Snapshot);
         }
         for write in change {
             marks.borrow_mut().spoil(write);
+            if indexes::is_change(&write.name) {
+                self.change_index(write, why).await?;
+            }
         }
         if change.iter().any(|write| write.reach == Reach::Libraries) {
             self.leave_out(&format!("a change of the function libraries: {why}"));
-        } else if change.iter().any(|write| indexes::is_change(&write.name)) {
-            if !indexes::has_no_effect(name, why) {
-                self.leave_out(&format!("a change of a search index, by {name}: {why}"));
-            }
-        } else if self.named.len() < NAMED_MAX as usize && self.named.insert(name.to_owned()) {
+        } else if !change.iter().all(|write| indexes::is_change(&write.name))
+            && self.named.len() < NAMED_MAX as usize
+            && self.named.insert(name.to_owned())
+        {
             progress.on_note(&format!("the keys of {name} are copied again, because it cannot be applied: {why}"));
         }
-        Next::Change
+        Ok(Next::Change)
+    }
+
+    /// Sends a command for a search index alone, after its change was dropped for the reason `why`.
+    async fn change_index(&self, write: &Write, why: &str) -> Result<(), ClientError> {
+        let Following { client, target, tally, .. } = self.state;
+        let what = |why: &str| format!("a change of a search index, by {}: {why}", write.name);
+        let Some(words) = &write.words else {
+            self.leave_out(&what(why));
+            return Ok(());
+        };
+        if let Err(why) = apply(&client.select(write.database), words, target.timeout).await? {
+            let script = search::script(write.database, std::slice::from_ref(words));
+            tally.borrow_mut().leave_out(Omission::Index { what: what(&why), script });
+        }
+        Ok(())
     }
 
     fn leave_out(&self, what: &str) {
-        self.state.left_out.set(self.state.left_out.get() + 1);
-        self.state.progress.on_missing(&format!("left out: {what}"));
+        self.state.tally.borrow_mut().leave_out(Omission::Other(what.to_owned()));
     }
 }

@@ -13,9 +13,6 @@ const REPLICATED: [(&str, &str, usize); 6] = [
     ("FT._DROPINDEXIFX", "FT.DROPINDEX", 2),
     ("FT._DROPIFX", "FT.DROPINDEX", 2),
 ];
-/// What the errors contain that say that a change has no effect, in lowercase.
-const NO_EFFECT: [(&str, &str); 3] =
-    [("FT.CREATE", "already exists"), ("FT.DROPINDEX", "unknown index"), ("FT.DROPINDEX", "no such index")];
 
 /// The name under which clients know a command whose name is in uppercase.
 pub(super) fn public_name(name: &str) -> &str {
@@ -36,10 +33,4 @@ pub(super) fn translate(name: &mut String, words: &mut Vec<Bytes>) {
 /// Whether a command changes indexes. Suggestions are keys.
 pub(super) fn is_change(name: &str) -> bool {
     name.starts_with("FT.") && !name.starts_with("FT.SUG")
-}
-
-/// Whether an error says that the cluster is already as the command would make it. A snapshot
-/// brings no indexes, so the cluster may lack one, and its operator may have created one.
-pub(super) fn has_no_effect(name: &str, why: &str) -> bool {
-    NO_EFFECT.iter().any(|(command, text)| *command == name && why.to_ascii_lowercase().contains(text))
 }

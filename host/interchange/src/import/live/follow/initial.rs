@@ -18,6 +18,7 @@ use crate::import::pipeline::Pipeline;
 use crate::import::sink::{Events, Name, Observer, Omission, Sink, lock};
 use crate::import::tally::Tally;
 use crate::piece::{LIBRARY, Piece};
+use crate::search::{self, SearchIndex, Selection};
 use crate::types::Types;
 use outboard_client::Client;
 
@@ -50,6 +51,7 @@ impl Move<'_> {
         operator.on_step(Step::Copying);
         let only = source.access.url.database.map(u64::from);
         let (scope, access) = (Scope { types: Types::All, has_one_database: false, only }, source.access.clone());
+        let earlier_indexes = self.indexes().await?;
         if let Some(client) = &target.client {
             snapshot = self.check_modules(client, snapshot, scope).await?;
             Libraries::refresh(libraries, client, target.timeout).await?;
@@ -69,11 +71,29 @@ impl Move<'_> {
         if let Some(client) = &target.client {
             Libraries::refresh(libraries, client, target.timeout).await?;
         }
+        self.report_removed(earlier_indexes).await?;
         if tally.refused + tally.skipped > 0 {
             progress.on_missing("the switch will fail unless the keys named above are deleted at the source");
         }
         operator.on_step(Step::Copied { keys: tally.written, elapsed: began.elapsed() });
         Ok((tally, std::mem::take(&mut lock(&reading).deadlines)))
+    }
+
+    /// The search indexes that the cluster has in the followed databases.
+    async fn indexes(&self) -> Result<Vec<SearchIndex>, ImportError> {
+        let Some(client) = &self.target.client else { return Ok(Vec::new()) };
+        Ok(Selection::of(client, self.databases.targets(), b"", self.target.timeout).await?.within)
+    }
+
+    /// Names the indexes that went with the flush of their databases, and that the snapshot lacks.
+    async fn report_removed(&self, earlier: Vec<SearchIndex>) -> Result<(), ImportError> {
+        let present = self.indexes().await?;
+        for index in earlier.iter().filter(|index| !present.contains(index)) {
+            let title = search::title(&index.name, index.database);
+            self.progress.on_missing(&format!("the copy has removed or replaced {title}, which had this definition:"));
+            index.script().iter().for_each(|line| self.progress.on_missing(&format!("  {line}")));
+        }
+        Ok(())
     }
 
     /// Fails if the engine has no module for a key of the snapshot, so that no switch can succeed.

@@ -180,7 +180,7 @@ impl Move<'_> {
                 seen: &self.seen,
                 limit: Default::default(),
                 writes: Cell::new(0),
-                left_out: Cell::new(tally.other_count),
+                tally: tally.into(),
             };
             let next = tokio::select! {
                 next = receiver.next() => Some(next?),

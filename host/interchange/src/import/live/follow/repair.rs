@@ -66,7 +66,7 @@ impl<'a> Repairs<'a> {
     /// Copies keys of one database, and returns those that the source has not written meanwhile.
     /// The others stay stale, unless a switch can sweep them.
     pub(super) async fn copy(&mut self, database: u8, mut keys: Vec<Bytes>) -> Result<Vec<Bytes>, Setback> {
-        let Following { source, client, target, databases, marks, deadlines, left_out, .. } = self.state;
+        let Following { source, client, target, databases, marks, deadlines, tally, .. } = self.state;
         for place in keys.iter().map(|key| (database, key.clone())) {
             let stale = &mut marks.borrow_mut().stale;
             stale.insert(&place);
@@ -87,7 +87,7 @@ impl<'a> Repairs<'a> {
         });
         let omissions = self.tally.other_count;
         let copied = Pipeline::new(target, &mut self.tally).run(events).await;
-        left_out.set(left_out.get() + self.tally.other_count - omissions);
+        tally.borrow_mut().other_count += self.tally.other_count - omissions;
         match copied {
             Ok(()) => {}
             Err(ImportError::Redis { reason, .. }) => return Err(Setback::Passing(reason)),

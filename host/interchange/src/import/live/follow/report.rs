@@ -109,7 +109,7 @@ pub struct Lag {
 }
 
 /// The result of a move: both sides have the same keys, and the writers of the source are paused.
-#[derive(Copy, Clone, Eq, PartialEq, Debug)]
+#[derive(Clone, Eq, PartialEq, Debug)]
 pub struct Switched {
     /// The number of keys.
     pub keys: u64,
@@ -117,6 +117,8 @@ pub struct Switched {
     pub copied_again: u64,
     /// The number of things other than keys that were named as left out.
     pub left_out: u64,
+    /// The lines with which redis-cli creates or changes the search indexes among them.
+    pub index_commands: Vec<String>,
     /// The time from the beginning of the pause to the end of the comparison.
     pub pause: Duration,
 }

@@ -17,6 +17,7 @@ use crate::import::error::ImportError;
 use crate::import::pipeline::Target;
 use crate::import::progress::Progress;
 use crate::import::sink::lock;
+use crate::import::tally::Tally;
 use outboard_client::{Client, ClientError};
 use tokio::sync::watch;
 
@@ -40,8 +41,8 @@ pub(super) struct Following<'a> {
     pub(super) limit: watch::Sender<Option<u64>>,
     /// The number of the source's writes so far.
     pub(super) writes: Cell<u64>,
-    /// The number of things other than keys that the cluster lacks.
-    pub(super) left_out: Cell<u64>,
+    /// What the copy has left out, and the things other than keys that were left out since then.
+    pub(super) tally: RefCell<Tally>,
 }
 
 /// Why copying or comparing keys has ended early.

@@ -67,7 +67,8 @@ impl<'a, 's> Switch<'a, 's> {
         Ok(Switched {
             keys,
             copied_again: self.rounds.repairs.count,
-            left_out: state.left_out.get(),
+            left_out: state.tally.borrow().other_count,
+            index_commands: state.tally.borrow().index_commands.clone(),
             pause: began.elapsed(),
         })
     }

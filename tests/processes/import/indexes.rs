@@ -1,0 +1,112 @@
+//! The definitions of search indexes, through files, from servers, and during a live migration.
+
+use super::follow::follow;
+use super::redis_server::Source;
+use super::save;
+use crate::redis::engine::{cluster, run};
+use outboard_tests::{Cluster, CommandResult, Reply};
+use serde_json::json;
+
+const EXPORTED: &str = include_str!("../../fixtures/exports/search-0.5.0.jsonl");
+/// Commands, and the snapshot that RediSearch has saved after them. The first creates `homes`.
+const COMMANDS: &str = include_str!("../../fixtures/exports/redisearch-2.10.txt");
+const SNAPSHOT: &[u8] = include_bytes!("../../fixtures/exports/redisearch-2.10.rdb");
+const CREATE_USERS: &str = "FT.CREATE users ON JSON PREFIX 1 user: SCHEMA $.name AS name TAG";
+
+fn with_search() -> Cluster {
+    let cluster = cluster(1);
+    cluster.run(["engine", "upgrade", crate::redis_stack(), "--trial", "0", "--timeout", "200s"]).ok();
+    cluster
+}
+
+fn import(cluster: &Cluster, content: impl AsRef<[u8]>) -> CommandResult {
+    cluster.run_with_input(["import", "-", "-o", "json"], content.as_ref())
+}
+
+fn export(cluster: &Cluster, flags: &[&str]) -> String {
+    cluster.run(["export", "-"].iter().chain(flags)).ok().text().to_owned()
+}
+
+fn line(text: &str, number: usize) -> &str {
+    text.lines().nth(number).expect("the fixture has the line")
+}
+
+#[track_caller]
+fn assert_finds_the_home(cluster: &Cluster) {
+    let found = run(&mut cluster.redis_client(1), "FT.SEARCH homes @city:{Rome} NOCONTENT");
+    assert_eq!(found, Reply::Array(vec![Reply::Integer(1), Reply::bulk("h:1")]));
+}
+
+#[test]
+fn indexes_travel_in_json_and_from_a_server_and_are_printed_where_they_cannot() {
+    let (stack, plain) = (with_search(), cluster(1));
+    for _ in 0..2 {
+        assert_eq!(import(&stack, EXPORTED).ok().document()["search_indexes"], 2);
+        assert_finds_the_home(&stack);
+        assert_eq!(export(&stack, &[]), EXPORTED.trim_end());
+    }
+    assert_eq!(export(&stack, &["--database", "3"]), line(EXPORTED, 1));
+    assert_eq!(export(&stack, &["--prefix", "user"]), line(EXPORTED, 1));
+    let (path, homes) = (save(&stack, "out", b""), line(COMMANDS, 0));
+    let printed = |flag, value| stack.run(["export", &path, "-o", "json", flag, value]).ok().assert_stderr([homes]);
+    let both = json!(["SELECT 0", homes, "SELECT 3", CREATE_USERS]);
+    assert_eq!(printed("--prefix", "h:").document()["index_commands"], json!(["SELECT 0", homes]));
+    assert_eq!(printed("--format", "rdb").document()["index_commands"], both);
+
+    let url = format!("redis://{}", stack.redis(1));
+    let refused = plain.run(["import", "--from", &url, "-o", "json"]).assert_exit(1);
+    assert_eq!(refused.assert_stderr(["engine upgrade redis-stack", homes]).document()["index_commands"], both);
+    stack.run(["import", "--from", &format!("{url}/3"), "--database", "5"]).ok();
+    assert_eq!(export(&stack, &["--database", "5"]), line(EXPORTED, 1).replace(":3", ":5"));
+
+    let before = export(&stack, &[]);
+    import(&stack, EXPORTED.replace(r#""ON","JSON""#, r#""score","1.0","on","json""#)).ok();
+    let other = import(&stack, EXPORTED.replace("$.name", "$.nick")).assert_exit(1);
+    other.assert_stderr(["users in database 3", "another definition", &CREATE_USERS.replace("$.name", "$.nick")]);
+    assert_eq!(export(&stack, &[]), before);
+
+    run(&mut stack.redis_client(1), "FLUSHALL");
+    import(&stack, SNAPSHOT).assert_exit(1).assert_stderr(["the synonyms of the search index odd", line(COMMANDS, 1)]);
+    assert_finds_the_home(&stack);
+}
+
+#[test]
+fn every_index_that_is_left_out_has_its_commands_and_invalid_lines_are_refused() {
+    let cluster = cluster(1);
+    let index = |n| json!({ "$type": "search_index", "name": format!("i{n}"), "arguments": ["SCHEMA", "t", "TAG"] });
+    // A repeated index, as from each shard of a cluster, is named once.
+    let many = import(&cluster, (0..60).map(|n| index(n % 30).to_string()).collect::<String>()).assert_exit(1);
+    assert_eq!(many.stderr.matches("SCHEMA t TAG").count(), 30);
+    import(&cluster, SNAPSHOT).assert_exit(1).assert_stderr([0, 1, 2, 3].map(|number| line(COMMANDS, number)));
+    for field in ["name", "arguments", "aliases", "database"] {
+        let mut invalid = index(0);
+        invalid[field] = json!([[]]);
+        let refused = import(&cluster, invalid.to_string()).assert_exit(1).assert_stderr([field]);
+        assert_eq!(refused.document()["refused"], 1);
+    }
+}
+
+#[test]
+#[ignore = "needs outside programs"]
+fn outside_a_move_follows_the_changes_of_indexes_and_prints_those_that_the_cluster_refuses() {
+    let cluster = with_search();
+    let client = &mut cluster.redis_client(1);
+    // Under these names, a server without RediSearch replicates what RediSearch does.
+    let renamed = "--rename-command LPUSH FT._CREATEIFNX --rename-command UNLINK FT._DROPINDEXIFX \
+        --rename-command SADD UNHEARD";
+    let mut source = Source::any(&renamed.split(' ').collect::<Vec<_>>());
+    run(client, CREATE_USERS);
+    let import = follow(&cluster, &source.url(), &[]);
+    for name in ["same", "other"] {
+        assert_eq!(run(client, &format!("FT.CREATE {name} SCHEMA t TAG")), Reply::ok());
+    }
+    source.run("FT._CREATEIFNX same SCHEMA t TAG SEPARATOR ,; FT._CREATEIFNX other SCHEMA t TEXT");
+    source.run("FT._CREATEIFNX odd SCHEMA t GEOSHAPE; FT._DROPINDEXIFX odd _FORCEKEEPDOCS");
+    source.run("MULTI; UNHEARD k v; FT._CREATEIFNX homes SCHEMA city TAG; HSET h:1 city Rome; EXEC");
+    source.run("DEL same other homes");
+    import.signal("USR1");
+    let result = import.finish().assert_exit(1).assert_stderr(["replaced the search index users", CREATE_USERS]);
+    let commands = json!(["SELECT 0", "FT.CREATE other SCHEMA t TEXT", "SELECT 0", "FT.CREATE odd SCHEMA t GEOSHAPE"]);
+    assert_eq!(result.documents().pop().expect("there is a summary")["index_commands"], commands);
+    assert_finds_the_home(&cluster);
+}
