@@ -1,5 +1,6 @@
 //! Computes medians, and formats numbers and tables.
 
+use anyhow::Result;
 use std::time::Duration;
 
 /// A measured ratio, and the least that a goal asks for.
@@ -31,6 +32,22 @@ pub(crate) fn median(mut values: Vec<f64>) -> f64 {
     values.sort_unstable_by(f64::total_cmp);
     let middle = values.len() / 2;
     if values.len() % 2 == 1 { values[middle] } else { (values[middle - 1] + values[middle]) / 2.0 }
+}
+
+/// Measures the sides 0 and 1 in alternating rounds, and returns the medians of each side.
+pub(crate) fn in_turns<const N: usize>(
+    name: &str,
+    rounds: usize,
+    mut measure: impl FnMut(usize) -> Result<[f64; N]>,
+) -> Result<[[f64; N]; 2]> {
+    let mut sides = [Vec::new(), Vec::new()];
+    for round in 0..rounds {
+        for side in [round % 2, 1 - round % 2] {
+            sides[side].push(measure(side)?);
+        }
+        eprintln!("round {}  {name}: {:.1?} and {:.1?}", round + 1, sides[0][round], sides[1][round]);
+    }
+    Ok(sides.map(|side| std::array::from_fn(|figure| median(side.iter().map(|all| all[figure]).collect()))))
 }
 
 pub(crate) fn ms(duration: Duration) -> f64 {

@@ -6,6 +6,7 @@
 //! | `redis` | servers for Redis clients | `speed.md`, `redis/` |
 //! | `draw` | none: it makes the table and the picture of a saved run of `redis` | `speed.md` |
 //! | `modules` | JSON and search in the engine `redis-stack` | `measurements.md`, `redis/modules/` |
+//! | `search` | vectors beside pgvector, and changes of indexed text | `measurements.md`, `search/` |
 //! | `distant` | the same servers with a slower network and disk | `latency.md`, `distant/` |
 //! | `large` | Kvrocks, with more data than memory | `large-data.md`, `large/` |
 //! | a flag, or none | etcd | `etcd/` |
@@ -37,7 +38,9 @@ mod pages;
 #[cfg(target_os = "linux")]
 mod poller;
 mod process;
+mod random;
 mod redis;
+mod search;
 mod site;
 
 fn main() -> anyhow::Result<()> {
@@ -45,6 +48,7 @@ fn main() -> anyhow::Result<()> {
     match args.peek().map(String::as_str) {
         Some("redis") => redis::compare(args.skip(1)),
         Some("modules") => redis::modules::compare(args.skip(1)),
+        Some("search") => search::compare(args.skip(1)),
         Some("draw") => redis::draw(args.skip(1)),
         #[cfg(target_os = "linux")]
         Some("distant") => distant::compare(args.skip(1)),
@@ -54,7 +58,7 @@ fn main() -> anyhow::Result<()> {
         _ => etcd::run(args),
         #[cfg(not(feature = "etcd"))]
         _ => anyhow::bail!(
-            "this build lacks the feature `etcd`; choose `redis`, `modules`, `distant`, `large` or `draw`"
+            "this build lacks the feature `etcd`; choose `redis`, `modules`, `search`, `distant`, `large` or `draw`"
         ),
     }
 }

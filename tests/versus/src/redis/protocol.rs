@@ -14,8 +14,13 @@ pub(super) fn set(key: &str) -> String {
     format!("*3\r\n$3\r\nSET\r\n${}\r\n{key}\r\n$3\r\nVXK\r\n", key.len())
 }
 
+/// Divides a command at its spaces.
+pub(crate) fn words(command: &str) -> Vec<String> {
+    command.split(' ').map(str::to_owned).collect()
+}
+
 /// Waits until the server accepts a SET.
-pub(super) fn await_set(port: u16) -> Result<()> {
+pub(crate) fn await_set(port: u16) -> Result<()> {
     await_reply(port, &set("k"), "+OK\r\n")
 }
 
@@ -66,24 +71,28 @@ impl Connection {
     }
 
     /// Runs commands as one pipeline, and returns their replies.
-    pub(super) fn call(&mut self, commands: &[Vec<String>]) -> Result<&[u8]> {
-        self.send_words(commands.iter().map(|words| words.iter().map(String::as_str)))?;
+    pub(crate) fn call(&mut self, commands: &[Vec<impl AsRef<[u8]>>]) -> Result<&[u8]> {
+        self.send_words(commands.iter().map(|words| words.iter()))?;
         self.await_replies()?;
         Ok(&self.input)
     }
 
     /// Sends commands as one pipeline.
-    pub(crate) fn send_words<'a>(
+    pub(crate) fn send_words(
         &mut self,
-        commands: impl Iterator<Item = impl Iterator<Item = &'a str> + Clone>,
+        commands: impl Iterator<Item = impl Iterator<Item = impl AsRef<[u8]>> + Clone>,
     ) -> Result<()> {
         assert!(self.is_answered(), "a connection has one request at a time");
         self.input.clear();
         self.parsed = 0;
         let mut output = Vec::with_capacity(128);
-        for mut words in commands {
+        for words in commands {
             write!(output, "*{}\r\n", words.clone().count())?;
-            words.try_for_each(|word| write!(output, "${}\r\n{word}\r\n", word.len()))?;
+            for word in words {
+                write!(output, "${}\r\n", word.as_ref().len())?;
+                output.extend_from_slice(word.as_ref());
+                output.extend_from_slice(b"\r\n");
+            }
             self.replies_due += 1;
         }
         Ok(self.stream.write_all(&output)?)

@@ -9,7 +9,8 @@ mod rates;
 
 use super::lineup::{self, Lineup};
 use super::peer::{Peer, Servers};
-use crate::figures::{markdown, median, rounded};
+use super::protocol::words;
+use crate::figures::{in_turns, markdown, rounded};
 use crate::site::{Local, Site};
 use crate::{pages, process};
 use anyhow::{Context, Result, bail, ensure};
@@ -86,17 +87,11 @@ impl Bench {
     fn rows<const N: usize>(
         &self,
         names: [String; N],
-        mut measure: impl FnMut(usize) -> Result<[f64; N]>,
+        measure: impl FnMut(usize) -> Result<[f64; N]>,
     ) -> Result<Vec<Vec<String>>> {
-        let mut rounds = [Vec::new(), Vec::new()];
-        for round in 0..self.rounds {
-            for side in [round % 2, 1 - round % 2] {
-                rounds[side].push(measure(side)?);
-            }
-            eprintln!("round {}  {names:?}: {:.1?} and {:.1?}", round + 1, rounds[0][round], rounds[1][round]);
-        }
+        let medians = in_turns(&names.join(", "), self.rounds, measure)?;
         let row = |(figure, name): (usize, String)| {
-            let [one, other] = rounds.each_ref().map(|side| median(side.iter().map(|all| all[figure]).collect()));
+            let [one, other] = medians.map(|side| side[figure]);
             let shown = |number: f64| if number < 100.0 { format!("{number:.1}") } else { rounded(number) };
             vec![name, shown(one), shown(other), format!("{:.2}", one / other)]
         };
@@ -106,10 +101,6 @@ impl Bench {
 
 fn table(head: [&str; 3], rows: Vec<Vec<String>>) -> String {
     markdown(&[head[0], head[1], head[2], "Ratio"], rows.into_iter())
-}
-
-fn words(command: &str) -> Vec<String> {
-    command.split(' ').map(str::to_owned).collect()
 }
 
 /// Gives local nodes their first engine and their memory.

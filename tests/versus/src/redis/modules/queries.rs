@@ -3,6 +3,7 @@
 
 use super::{Bench, table, words};
 use crate::figures::rounded;
+use crate::random::mix;
 use crate::redis::peer::Peer;
 use crate::redis::protocol::Connection;
 use anyhow::{Result, ensure};
@@ -73,10 +74,4 @@ fn fill(connection: &mut Connection, documents: u64) -> Result<()> {
     }
     eprintln!("indexed {documents} documents in {:.0} s", began.elapsed().as_secs_f64());
     Ok(())
-}
-
-/// Maps each number to another one that looks random.
-fn mix(number: u64) -> u64 {
-    let mixed = (number + 1).wrapping_mul(0x9e37_79b9_7f4a_7c15);
-    (mixed ^ mixed >> 32).wrapping_mul(0xd6e8_feb8_6659_fd93).rotate_left(32)
 }

@@ -1,0 +1,80 @@
+//! One Outboard node with one index.
+
+use super::index::{Index, Search};
+use super::options::Options;
+use super::vectors::{DIMENSIONS, RESULTS, Vector, tag};
+use crate::pages;
+use crate::process::{self, Server, free_ports};
+use crate::redis::protocol::{Connection, await_set, words};
+use anyhow::{Result, bail};
+use std::ops::Range;
+use std::process::Command;
+
+pub(super) struct Node {
+    pub(super) connection: Connection,
+    ef: Option<usize>,
+    server: Server,
+    _folder: tempfile::TempDir,
+}
+
+impl Node {
+    /// Starts a node with the index `items`, which covers the hashes `item:ID`.
+    pub(super) fn start(options: &Options, schema: &str) -> Result<Node> {
+        let (folder, ports) = (process::folder()?, free_ports(2)?);
+        let mut command = Command::new(&options.outboard);
+        command.args(["start", "--memory", "1GiB", "--http", "off", "--engine", &options.engine]);
+        command.args(words(&format!("--listen 127.0.0.1:{} --redis 127.0.0.1:{}", ports[0], ports[1])));
+        // A new cluster saves its context, which must not join the user's own.
+        command.env("XDG_CONFIG_HOME", folder.path());
+        let log = folder.path().join("log");
+        let server = Server::start(command.arg("--data-dir").arg(folder.path().join("data")), &log)?;
+        if let Err(error) = await_set(ports[1]) {
+            bail!("the node has not started: {error}\n{}", pages::read(&log)?);
+        }
+        let mut connection = Connection::open(ports[1])?;
+        connection.call(&[words(&format!("FT.CREATE items PREFIX 1 item: SCHEMA {schema}"))])?;
+        Ok(Node { connection, ef: None, server, _folder: folder })
+    }
+
+    /// Returns the CPU time of the node so far.
+    pub(super) fn cpu_ms(&self) -> f64 {
+        self.server.processor_us() / 1_000.0
+    }
+
+    /// Starts a node that has these vectors in an index of the algorithm `FLAT` or `HNSW`.
+    pub(super) fn with_vectors(options: &Options, algorithm: &str, vectors: &[Vector]) -> Result<Node> {
+        let schema = format!("tag TAG v VECTOR {algorithm} 6 TYPE FLOAT32 DIM {DIMENSIONS} DISTANCE_METRIC COSINE");
+        let mut node = Node::start(options, &schema)?;
+        let rate = node.load(vectors, 0..vectors.len())?;
+        eprintln!("wrote {} vectors into {algorithm}, {rate:.0} per second", vectors.len());
+        Ok(node)
+    }
+}
+
+impl Index for Node {
+    fn write(&mut self, vectors: &[Vector], ids: Range<usize>) -> Result<()> {
+        let set = |id| with_vector(words(&format!("HSET item:{id} tag t{} v", tag(id))), &vectors[id]);
+        self.connection.call(&ids.map(set).collect::<Vec<_>>())?;
+        Ok(())
+    }
+
+    fn prepare(&mut self, _: Search, ef: Option<usize>) -> Result<()> {
+        self.ef = ef;
+        Ok(())
+    }
+
+    fn nearest(&mut self, query: &Vector, tag: Option<usize>) -> Result<Vec<usize>> {
+        let filter = tag.map_or_else(|| "*".to_owned(), |tag| format!("(@tag:{{t{tag}}})"));
+        let ef = self.ef.map_or_else(String::new, |ef| format!(" EF_RUNTIME {ef}"));
+        let mut command = words("FT.SEARCH items NOCONTENT SORTBY distance DIALECT 2 PARAMS 2 query");
+        command.insert(2, format!("{filter}=>[KNN {RESULTS} @v $query{ef} AS distance]"));
+        let reply = str::from_utf8(self.connection.call(&[with_vector(command, query)])?)?;
+        reply.lines().filter_map(|line| line.strip_prefix("item:")).map(|id| Ok(id.parse()?)).collect()
+    }
+}
+
+/// Appends a vector to a command.
+fn with_vector(command: Vec<String>, vector: &Vector) -> Vec<Vec<u8>> {
+    let bytes = vector.map(f32::to_le_bytes).as_flattened().to_vec();
+    command.into_iter().map(String::into_bytes).chain([bytes]).collect()
+}
