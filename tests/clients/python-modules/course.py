@@ -1,5 +1,6 @@
 """The arguments and the steps of a run, as ../README.md describes them for the queues."""
 
+import math
 import sys
 from collections.abc import Iterator
 
@@ -25,3 +26,9 @@ def expect(found: object, expected: object, label: str) -> None:
     """Compares the actual value with the expected one."""
     if found != expected:
         raise AssertionError(f"{label}: expected {expected!r}, got {found!r}")
+
+
+def expect_close(found: float | str | None, expected: float, label: str) -> None:
+    """Compares numbers that the server computes with 32 bits."""
+    if found is None or not math.isclose(float(found), expected, abs_tol=1e-4):
+        raise AssertionError(f"{label}: expected about {expected!r}, got {found!r}")

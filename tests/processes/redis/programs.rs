@@ -1,6 +1,6 @@
-//! Runs real job queues, a lock, a rate limiter, PHP's sessions, redis-om and LangGraph on three
-//! nodes. The programs are in `tests/clients/`, and the README.md there describes them. Each checks
-//! its own results.
+//! Runs real job queues, a lock, a rate limiter, PHP's sessions, redis-om, RedisVL and LangGraph on
+//! three nodes. The programs are in `tests/clients/`, and the README.md there describes them. Each
+//! checks its own results.
 
 use super::engine;
 use super::installation::{self, Client};
@@ -50,6 +50,41 @@ fn outside_langgraph_keeps_every_checkpoint_when_the_leader_fails() {
 
 #[test]
 #[ignore = "needs outside programs"]
+fn outside_the_semantic_cache_of_redisvl_keeps_every_answer_when_the_leader_fails() {
+    let python = installation::python_modules();
+    test_leader_failure(crate::redis_stack(), &python, "semantic_cache.py", 0, STEPS);
+}
+
+#[test]
+#[ignore = "needs outside programs"]
+fn outside_the_store_of_langgraph_finds_every_item_when_the_leader_fails() {
+    let python = installation::python_modules();
+    test_leader_failure(crate::redis_stack(), &python, "memories.py", 0, STEPS);
+}
+
+#[test]
+#[ignore = "needs outside programs"]
+fn outside_redisvl_ranks_texts_and_routes_questions() {
+    let python = installation::python_modules();
+    test_program(crate::redis_stack(), &python, "retrieval.py", 0);
+}
+
+#[test]
+#[ignore = "needs outside programs"]
+fn outside_redis_om_finds_models_by_location_and_by_vector() {
+    let python = installation::python_modules();
+    test_program(crate::redis_stack(), &python, "nearby.py", 0);
+}
+
+#[test]
+#[ignore = "needs outside programs"]
+fn outside_node_redis_4_parses_the_description_of_an_index() {
+    let node = installation::node();
+    test_program(crate::redis_stack(), &node, "search_info.mjs", 0);
+}
+
+#[test]
+#[ignore = "needs outside programs"]
 fn outside_rq_completes_every_job_once() {
     let python = installation::python();
     let cluster = start_cluster("redis");
@@ -62,33 +97,33 @@ fn outside_rq_completes_every_job_once() {
 #[ignore = "needs outside programs"]
 fn outside_the_lock_of_redis_py_has_one_owner_at_a_time() {
     let python = installation::python();
-    test_program(&python, "lock.py", 0);
+    test_program("redis", &python, "lock.py", 0);
 }
 
 #[test]
 #[ignore = "needs outside programs"]
 fn outside_redis_py_keeps_a_cache_and_sends_a_long_pipeline() {
     let python = installation::python();
-    test_program(&python, "cache.py", 0);
+    test_program("redis", &python, "cache.py", 0);
 }
 
 #[test]
 #[ignore = "needs outside programs"]
 fn outside_a_rate_limiter_admits_exactly_its_limit() {
     let python = installation::python();
-    test_program(&python, "rate_limiter.py", 15);
+    test_program("redis", &python, "rate_limiter.py", 15);
 }
 
 #[test]
 #[ignore = "needs outside programs"]
 fn outside_php_sessions_with_locking_lose_no_update() {
     let php = installation::php();
-    test_program(&php, "sessions.php", 1);
+    test_program("redis", &php, "sessions.php", 1);
 }
 
 /// Runs a program through a follower.
-fn test_program(client: &Client, script: &str, database: u8) {
-    let cluster = start_cluster("redis");
+fn test_program(engine: &str, client: &Client, script: &str, database: u8) {
+    let cluster = start_cluster(engine);
     let program = spawn(&cluster, follower_of(cluster.leader()), client, script, database, &[]);
     verify(&cluster, program);
 }
