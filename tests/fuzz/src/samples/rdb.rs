@@ -54,7 +54,8 @@ pub(super) fn indexes() -> Vec<Sample> {
         }
     };
     let info = "%5 +index_name +i +index_options *1 +NOHL +index_definition %3 +key_type +HASH +prefixes *1 +a: \
-        +default_score ,1 +attributes *1 *9 +identifier +t +attribute +u +type +TEXT +WEIGHT +2 +NOSTEM +aliases *1 +j ";
+        +default_score ,1 +attributes *1 *9 +identifier +t +attribute +u +type +TEXT +WEIGHT +2 +NOSTEM \
+        +aliases *1 +j ";
     vec![("saved", saved), ("info", info.replace(' ', "\r\n").into())]
 }
 
