@@ -1,9 +1,8 @@
 //! The indexes of each database, by name.
 
-use outboard_sdk::rows::Encoding;
-use outboard_sdk::{Field, ReadAccess, Store, View};
+use outboard_sdk::{ReadAccess, Store, View};
 
-use crate::index::Index;
+use crate::index::{Index, layout};
 
 /// The number of a database (4 bytes, big-endian) and a name -> an [`Index`].
 pub(crate) const INDEXES: u32 = 0;
@@ -13,14 +12,12 @@ fn key(view: &View<'_>, name: &[u8]) -> Vec<u8> {
 }
 
 pub(crate) fn get(view: &View<'_>, name: &[u8]) -> Option<Index> {
-    let bytes = view.get(INDEXES, &key(view, name))?;
-    Some(Index::read(&mut &bytes[..], Encoding::Compact).expect("a definition has the layout search/1"))
+    view.get(INDEXES, &key(view, name)).map(layout::decode)
 }
 
 pub(crate) fn put(store: &mut Store<'_>, name: &[u8], index: &Index) {
-    let mut bytes = Vec::new();
-    index.write(&mut bytes, Encoding::Compact);
-    store.put(INDEXES, &key(&store.view(), name), &bytes);
+    store.report_layout(layout::SECOND);
+    store.put(INDEXES, &key(&store.view(), name), &layout::encode(index, &index.schema.additions));
 }
 
 /// Removes an index that exists.

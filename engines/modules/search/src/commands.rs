@@ -12,10 +12,11 @@ use redis_commands as redis;
 use crate::index::Index;
 use crate::query::Query;
 use crate::request::Request;
+use crate::results::Answer;
 use crate::schema::{Schema, Source};
 use crate::search::Search;
 use crate::term::EVERY_DOCUMENT;
-use crate::{catalog, info, results};
+use crate::{catalog, info};
 
 /// How long a search waits for an index that is catching up. Clients often give up after 5 seconds.
 const WAIT_MS: u64 = 4_000;
@@ -101,18 +102,18 @@ fn check_paths(view: &View<'_>, key: &[u8], schema: &Schema) -> Result<()> {
 pub(crate) fn search(store: &View, name: Key, query: Value, request: Request) -> Result<Encoded> {
     let (index, status) = open(store, &name)?.ok_or_else(|| format!("No such index {}", Error::quote(&name)))?;
     check_source(store, &index.schema)?;
-    let (query, order) = (request.query(&query, &index.schema)?, request.order(&index.schema)?);
-    if !status.is_caught_up() {
-        let error = incomplete(&name, &status);
-        if !status.is_catching_up() || !store.context().may_wait {
-            return Err(error);
-        }
-        store.wait(status.wait(WAIT_MS));
-        return Ok(Encoded(encode(&KeptError(error))));
+    let answer = Answer::new(*store, &index, &query, &request)?;
+    if status.is_caught_up() { answer.run() } else { wait(store, &name, &status) }
+}
+
+/// Lets a client wait for an index that is behind, if that helps.
+fn wait(view: &View<'_>, name: &[u8], status: &Status) -> Result<Encoded> {
+    let error = incomplete(name, status);
+    if !status.is_catching_up() || !view.context().may_wait {
+        return Err(error);
     }
-    let wanted = if request.count == 0 { 0 } else { request.offset + request.count };
-    let found = Search { view: *store, index: &index, query: &query, order, wanted }.run()?;
-    results::reply(*store, &index, &request, order, &found)
+    view.wait(status.wait(WAIT_MS));
+    Ok(Encoded(encode(&KeptError(error))))
 }
 
 /// FT.INFO index -- the definition of an index, its size, and how far it has caught up.
@@ -131,7 +132,8 @@ pub(crate) fn list(store: &View) -> Result<Set<Vec<u8>>> {
 /// FT.DROPINDEX index [DD] -- removes an index, and with DD also its documents.
 #[command(write, name = "FT.DROPINDEX")]
 pub(crate) fn drop_index(store: &mut Store, name: Key, option: Option<Value>) -> Result<()> {
-    let (index, status) = open(&store.view(), &name)?.ok_or(UNKNOWN_INDEX)?;
+    // Clients compare this spelling, which differs from that of FT.INFO.
+    let (index, status) = open(&store.view(), &name)?.ok_or("Unknown Index name")?;
     check_deletion(&index, option.as_ref().map(|word| &word.0))?;
     let keys = match option.as_deref() {
         // Older versions of redis-py send an empty word.
@@ -160,8 +162,7 @@ fn documents_to_delete(view: View<'_>, index: &Index) -> Result<Vec<Vec<u8>>> {
         let advice = "drop the index without DD, and delete its keys with SCAN and DEL";
         return Err(format!("ERR DD deletes at most {DELETED_DOCUMENTS_MAX} documents; {advice}").into());
     }
-    let found = Search { view, index, query: &Query::everything(), order: None, wanted: usize::MAX }.run()?;
-    Ok(found.ids.into_iter().map(|id| index.entry(&view, id).key).collect())
+    Ok(Search::new(view, index, &Query::everything()).matches().map(|it| it.entry().key.clone()).collect())
 }
 
 fn remove(store: &mut Store<'_>, name: &[u8], index: &Index) {

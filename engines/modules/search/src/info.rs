@@ -1,12 +1,26 @@
-//! The reply of FT.INFO. It has those fields of RediSearch that mean something here.
+//! The reply of FT.INFO. Some clients read its fields by position, so it also has those statistics of
+//! RediSearch that mean nothing here. They are 0.
 
 use outboard_sdk::call::AnyReply::{self, Array, Bytes, Double, Integer, Status};
 use outboard_sdk::{Protocol, Result, View, triggers};
 
 use crate::index::Index;
 use crate::query::Query;
-use crate::schema::{Attribute, Kind, Source};
+use crate::schema::{Kind, Schema, Source};
 use crate::search::Search;
+
+const SIZES: &str = "num_terms num_records inverted_sz_mb vector_index_sz_mb total_inverted_index_blocks \
+    offset_vectors_sz_mb doc_table_size_mb sortable_values_size_mb key_table_size_mb records_per_doc_avg \
+    bytes_per_record_avg offsets_per_term_avg offset_bits_per_record_avg";
+const COLLECTIONS: &str = "bytes_collected total_ms_run total_cycles average_cycle_time_ms last_run_time_ms \
+    gc_numeric_trees_missed gc_blocks_denied";
+const CURSORS: &str = "global_idle global_total index_capacity index_total";
+
+/// Gives each name the value 0, in the type that it has in RediSearch.
+fn zeros(names: &'static str) -> Vec<(&'static str, AnyReply)> {
+    let is_double = |name: &str| names == COLLECTIONS || name.ends_with("_mb") || name.ends_with("_avg");
+    names.split(' ').map(|name| (name, if is_double(name) { Double(0.0) } else { Integer(0) })).collect()
+}
 
 fn word(word: &str) -> AnyReply {
     Status(word.to_owned())
@@ -22,14 +36,15 @@ fn map(pairs: Vec<(&str, AnyReply)>) -> AnyReply {
 
 pub(crate) fn reply(view: View<'_>, name: &[u8], index: &Index, status: &triggers::Status) -> Result<AnyReply> {
     let (schema, state) = (&index.schema, index.state(&view));
-    let documents = Search { view, index, query: &Query::everything(), order: None, wanted: 0 }.run()?.total;
+    let documents = Search::new(view, index, &Query::everything()).count();
     let key_type = match schema.source {
         Source::Hash => "HASH",
         Source::Json => "JSON",
     };
+    let score = schema.additions.as_ref().map_or(1.0, |it| it.score);
     let definition =
-        vec![("key_type", word(key_type)), ("prefixes", strings(&schema.prefixes)), ("default_score", Double(1.0))];
-    let attributes = schema.attributes.iter().map(|it| attribute(it, view.context().protocol)).collect();
+        vec![("key_type", word(key_type)), ("prefixes", strings(&schema.prefixes)), ("default_score", Double(score))];
+    let attributes = (0..schema.attributes.len()).map(|it| attribute(schema, it, view.context().protocol)).collect();
     let (error, key) = state.last_failure.unwrap_or_else(|| ("N/A".into(), "N/A".into()));
     let errors = vec![
         ("indexing failures", Integer(state.failures as i64)),
@@ -44,16 +59,22 @@ pub(crate) fn reply(view: View<'_>, name: &[u8], index: &Index, status: &trigger
         ("attributes", Array(attributes)),
         ("num_docs", Integer(documents as i64)),
         ("max_doc_id", Integer(state.last_id as i64)),
+    ];
+    fields.extend(zeros(SIZES));
+    fields.extend([
         ("hash_indexing_failures", Integer(state.failures as i64)),
         ("indexing", Integer((!status.is_caught_up()).into())),
         ("percent_indexed", Double(status.fraction())),
-    ];
+        ("gc_stats", map(zeros(COLLECTIONS))),
+        ("cursor_stats", map(zeros(CURSORS))),
+    ]);
     fields.extend(schema.stop_words.as_ref().map(|words| ("stopwords_list", strings(words))));
     fields.push(("Index Errors", map(errors)));
     Ok(map(fields))
 }
 
-fn attribute(attribute: &Attribute, protocol: Protocol) -> AnyReply {
+fn attribute(schema: &Schema, position: usize, protocol: Protocol) -> AnyReply {
+    let attribute = &schema.attributes[position];
     let mut fields = vec![
         ("identifier", Bytes(attribute.path.clone())),
         ("attribute", Bytes(attribute.name.clone())),
@@ -61,7 +82,7 @@ fn attribute(attribute: &Attribute, protocol: Protocol) -> AnyReply {
     ];
     match attribute.kind {
         Kind::Tag { separator, .. } => fields.push(("SEPARATOR", Bytes(Vec::from_iter(separator)))),
-        Kind::Text { .. } => fields.push(("WEIGHT", Double(1.0))),
+        Kind::Text { .. } => fields.push(("WEIGHT", Double(schema.weight(position)))),
         Kind::Numeric => {}
     }
     let flags = [
@@ -70,6 +91,7 @@ fn attribute(attribute: &Attribute, protocol: Protocol) -> AnyReply {
         ("UNF", attribute.is_sortable && !attribute.sorts_in_lowercase),
         ("NOSTEM", attribute.kind == Kind::Text { is_stemmed: false }),
         ("NOINDEX", !attribute.is_indexed),
+        ("WITHSUFFIXTRIE", schema.extras(position).has_suffix_trie),
         ("INDEXEMPTY", attribute.indexes_empty),
         ("INDEXMISSING", attribute.indexes_missing),
     ];

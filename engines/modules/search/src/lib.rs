@@ -14,6 +14,7 @@
 
 mod catalog;
 mod commands;
+mod content;
 mod document;
 #[cfg(not(target_family = "wasm"))]
 #[doc(hidden)]
@@ -23,6 +24,7 @@ mod info;
 mod number;
 mod options;
 mod query;
+mod reply;
 mod request;
 mod results;
 mod schema;
@@ -34,8 +36,9 @@ use redis_commands as redis;
 
 outboard_sdk::module! {
     name: "search",
-    version: "0.2.0",
+    version: "0.3.0",
     extends: redis::ENGINE,
+    reads: ["search/2"],
     // Clients check this version. It is the first with INDEXEMPTY and INDEXMISSING.
     listed_as: ("search", 21000),
     reports_keys: true,

@@ -1,4 +1,4 @@
-//! What the parsers of FT.CREATE and FT.SEARCH share.
+//! What the parsers of the commands share.
 
 use outboard_sdk::args::parse_u64;
 use outboard_sdk::{Args, Error, Result};
@@ -7,8 +7,6 @@ use outboard_sdk::{Args, Error, Result};
 pub(crate) fn unsupported(what: &str, advice: &str) -> Error {
     Error::new(format!("ERR {what} is not supported by Outboard's search; {advice}"))
 }
-
-pub(crate) const NO_SCORES: &str = "results have no scores, so order them with SORTBY";
 
 pub(crate) fn bad_arguments(option: &str, reason: &str) -> Error {
     Error::new(format!("ERR Bad arguments for {option}: {reason}"))
@@ -26,6 +24,13 @@ pub(crate) fn value(args: &mut Args, option: &str) -> Result<Vec<u8>> {
 
 pub(crate) fn integer(args: &mut Args, option: &str) -> Result<u64> {
     parse_u64(&value(args, option)?).ok_or_else(|| bad_arguments(option, "Expected an integer that is not negative"))
+}
+
+/// Takes several values of an option.
+pub(crate) fn values<const N: usize>(args: &mut Args, option: &str) -> Result<[Vec<u8>; N]> {
+    let mut all = [const { Vec::new() }; N];
+    all.iter_mut().try_for_each(|place| value(args, option).map(|value| *place = value))?;
+    Ok(all)
 }
 
 /// Takes a count, and as many arguments.

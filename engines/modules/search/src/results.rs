@@ -1,136 +1,107 @@
-//! The reply of FT.SEARCH, in the forms of RediSearch.
+//! Answers FT.SEARCH.
 
-use outboard_sdk::reply::{Encoded, write_array_header, write_bytes, write_map_header};
-use outboard_sdk::{Protocol, Reply, Result, SimpleString, View};
-use redis_commands as redis;
+use outboard_sdk::reply::Encoded;
+use outboard_sdk::{Map, Result, Set, View};
 
-use crate::document;
+use crate::content::{Content, Reader};
 use crate::index::Index;
+use crate::number;
+use crate::query::Query;
+use crate::reply::{Pairs, Results};
 use crate::request::Request;
-use crate::schema::{Source, is_json_path};
-use crate::search::{Found, Order};
+use crate::schema::Kind;
+use crate::search::{Candidate, Found, Order, Scorer, Search, SortKey, first_in_order};
 
-/// The names and values that are returned for a document. JSON's null is `None`.
-type Content = Vec<(Vec<u8>, Option<Vec<u8>>)>;
-
-/// Reads the returned fields of documents.
-struct Reader<'a> {
+/// A search with valid arguments.
+pub(crate) struct Answer<'a> {
     view: View<'a>,
-    source: Source,
-    /// The names of the fields, and where they are found.
+    index: &'a Index,
+    request: &'a Request,
+    query: Query,
+    order: Option<Order>,
+    reader: Reader<'a>,
+    /// The names of the single fields that are returned, and where they are found.
     names: Vec<&'a [u8]>,
     paths: Vec<&'a [u8]>,
-    /// Whether the whole document follows these fields.
-    is_whole: bool,
-    /// Whether a JSONPath yields an array of all its matches, as from dialect 3 on.
-    has_all_matches: bool,
 }
 
-impl<'a> Reader<'a> {
-    fn new(view: View<'a>, index: &'a Index, request: &'a Request, order: Option<Order>) -> Reader<'a> {
+impl<'a> Answer<'a> {
+    pub(crate) fn new(view: View<'a>, index: &'a Index, query: &[u8], request: &'a Request) -> Result<Answer<'a>> {
         let schema = &index.schema;
-        let path_of = |field: &'a [u8]| schema.find(field).map_or(field, |position| &schema.attributes[position].path);
-        let mut fields: Vec<(&[u8], &[u8])> =
-            request.returned.iter().map(|it| (&it.name[..], path_of(&it.field))).collect();
-        let is_whole = fields.is_empty();
-        // RediSearch puts the field of SORTBY before a whole document.
-        let sorted = order.filter(|_| is_whole).map(|order| &schema.attributes[order.attribute]);
-        fields.extend(sorted.map(|attribute| (&attribute.name[..], &attribute.path[..])));
-        fields.retain(|(_, path)| schema.source == Source::Hash || is_json_path(path));
-        let (names, paths) = fields.into_iter().unzip();
-        Reader { view, source: schema.source, names, paths, is_whole, has_all_matches: request.settings.dialect >= 3 }
+        let query = request.common.query(query, schema, request.sort_by.is_none())?;
+        let order = request.order(schema)?;
+        let reader = Reader::new(view, schema, request.common.settings.dialect);
+        let mut fields: Vec<(&[u8], &[u8])> = request.returned.iter().map(|it| (&it.name[..], &it.field[..])).collect();
+        // RediSearch puts the field of SORTBY first, also before a whole document.
+        if let Some(Order { key: SortKey::Attribute(position), .. }) = order {
+            let sorted = &schema.attributes[position].name[..];
+            fields.extend(fields.is_empty().then_some((sorted, sorted)));
+            fields.sort_by_key(|(name, _)| *name != sorted);
+        }
+        let mut seen = Set::new();
+        fields.retain(|(name, _)| seen.insert(*name));
+        let (names, paths) = fields.into_iter().filter_map(|(name, field)| Some((name, reader.path(field)?))).unzip();
+        Ok(Answer { view, index, request, query, order, reader, names, paths })
     }
 
-    fn content(&self, key: &[u8]) -> Result<Content> {
-        let values: Vec<Option<Option<Vec<u8>>>> = match self.source {
-            Source::Hash => {
-                document::hash_fields(&self.view, key, &self.paths)?.into_iter().map(|it| it.map(Some)).collect()
-            }
-            Source::Json => {
-                document::json_matches(&self.view, key, &self.paths, |_, matches| self.json_value(matches))?
-            }
-        };
-        let mut content: Content =
-            self.names.iter().zip(values).filter_map(|(name, value)| Some((name.to_vec(), value?))).collect();
-        match self.source {
-            Source::Hash if self.is_whole => {
-                let all: Content = redis::ENGINE.read(&self.view, ("HGETALL", key))?;
-                let first = content.first().map(|(name, _)| name.clone());
-                content.extend(all.into_iter().filter(|(name, _)| Some(name) != first.as_ref()));
-            }
-            Source::Json if self.is_whole => {
-                let path = self.has_all_matches.then_some("$");
-                content.push((b"$".to_vec(), self.view.call(("JSON.GET", key, path.as_slice()))?));
-            }
-            Source::Hash | Source::Json => {}
+    pub(crate) fn run(&self) -> Result<Encoded> {
+        let (&Answer { view, index, request, order, .. }, mut scores) = (self, Map::new());
+        let wanted = if request.count == 0 { 0 } else { request.offset + request.count };
+        if let Some(order) = order.filter(|_| request.is_without_count && !request.common.has_scores)
+            && let Some(ids) = first_in_order(view, index, &self.query, order, wanted)
+        {
+            return self.reply(&Found { total: ids.len() as u64, ids }, &scores);
         }
-        Ok(content)
+        let search = Search::new(view, index, &self.query);
+        let found = search.first(order, wanted)?;
+        if let Some(mut scorer) = request.common.has_scores.then(|| Scorer::of(&search)).flatten() {
+            let ids: Set<u64> = found.ids.iter().skip(request.offset).copied().collect();
+            scores.extend(ids.into_iter().map(|id| (id, scorer.score(&search.candidate(id)))));
+        }
+        self.reply(&found, &scores)
     }
 
-    /// Returns `None` if the path has no match.
-    fn json_value(&self, matches: &[&str]) -> Result<Option<Option<Vec<u8>>>> {
-        let Some(first) = matches.first() else { return Ok(None) };
-        Ok(Some(match *first {
-            _ if self.has_all_matches => Some(format!("[{}]", matches.join(",")).into_bytes()),
-            "null" => None,
-            "true" => Some(b"1".to_vec()),
-            "false" => Some(b"0".to_vec()),
-            _ => Some(document::unquoted(first)?),
-        }))
+    fn reply(&self, found: &Found, scores: &Map<u64, f64>) -> Result<Encoded> {
+        let request = self.request;
+        let parts = [true, request.common.has_scores, request.has_sort_keys, !request.only_keys];
+        let mut results = Results::new(&self.view, parts.into_iter().map(usize::from).sum());
+        for id in found.ids.iter().skip(request.offset) {
+            let document = Candidate::current(self.view, self.index, *id);
+            results.add_part("id", &document.entry().key);
+            if request.common.has_scores {
+                results.add_part("score", scores.get(id).unwrap_or(&0.0));
+            }
+            if request.has_sort_keys {
+                results.add_part("sortkey", &self.sort_key(&document)?);
+            }
+            if !request.only_keys {
+                results.add_part("extra_attributes", &self.content(&document)?);
+            }
+        }
+        Ok(results.finish(found.total))
     }
-}
 
-pub(crate) fn reply(
-    view: View<'_>,
-    index: &Index,
-    request: &Request,
-    order: Option<Order>,
-    found: &Found,
-) -> Result<Encoded> {
-    let ids = found.ids.get(request.offset..).unwrap_or_default();
-    let reader = (!request.only_keys).then(|| Reader::new(view, index, request, order));
-    let is_resp3 = view.context().protocol == Protocol::Resp3;
-    let mut reply = Vec::new();
-    let out = &mut reply;
-    let empty_array = |name, out: &mut Vec<u8>| {
-        SimpleString(name).write(out);
-        write_array_header(out, 0);
-    };
-    if is_resp3 {
-        write_map_header(out, 5);
-        empty_array("attributes", out);
-        ["format", "STRING", "results"].into_iter().for_each(|word| SimpleString(word).write(out));
-        write_array_header(out, ids.len());
-    } else {
-        write_array_header(out, 1 + ids.len() * (1 + usize::from(reader.is_some())));
-        found.total.write(out);
-    }
-    for id in ids {
-        let key = index.entry(&view, *id).key;
-        if is_resp3 {
-            write_map_header(out, 2 + usize::from(reader.is_some()));
-            SimpleString("id").write(out);
-        }
-        write_bytes(out, &key);
-        if let Some(reader) = &reader {
-            if is_resp3 {
-                SimpleString("extra_attributes").write(out);
+    /// The value that a document sorts by: `#` and a number, or `$` and a string.
+    fn sort_key(&self, document: &Candidate<'_>) -> Result<Option<Vec<u8>>> {
+        let of_number = |number| format!("#{}", number::rounded(number, 17)).into_bytes();
+        Ok(match self.order.map(|order| order.key) {
+            Some(SortKey::Attribute(position)) if self.index.schema.attributes[position].kind == Kind::Numeric => {
+                document.order(position)?.map(|value| of_number(number::nearest(&value)))
             }
-            let content = reader.content(&key)?;
-            write_map_header(out, content.len());
-            for (name, value) in content {
-                name.write(out);
-                value.write(out);
-            }
-        }
-        if is_resp3 {
-            empty_array("values", out);
-        }
+            Some(SortKey::Attribute(position)) => document.order(position)?.map(|value| [b"$", &value[..]].concat()),
+            None => None,
+        })
     }
-    if is_resp3 {
-        SimpleString("total_results").write(out);
-        found.total.write(out);
-        empty_array("warning", out);
+
+    fn content(&self, document: &Candidate<'_>) -> Result<Pairs<Vec<u8>, Content>> {
+        let (key, mut content) = (&document.entry().key, Vec::new());
+        let values = self.names.iter().zip(self.reader.fields(key, &self.paths)?);
+        content.extend(values.filter_map(|(name, value)| Some((name.to_vec(), value?))));
+        if self.request.returned.is_empty() {
+            let mut whole = self.reader.whole(key)?;
+            whole.retain(|(name, _)| content.iter().all(|(earlier, _)| earlier != name));
+            content.extend(whole);
+        }
+        Ok(Pairs(content))
     }
-    Ok(Encoded(reply))
 }

@@ -7,7 +7,7 @@ pub(crate) const WHOLE_BYTES_MAX: usize = 1024;
 pub(crate) const EVERY_DOCUMENT: &[u8] = &[0xff, 0xff];
 
 /// What a term says about an attribute. Never renumber them.
-#[derive(Copy, Clone, Eq, PartialEq, Debug)]
+#[derive(Copy, Clone, Eq, PartialEq, Ord, PartialOrd, Debug)]
 pub(crate) enum Role {
     /// It has this tag, word or number.
     Value = 0,
@@ -17,6 +17,19 @@ pub(crate) enum Role {
     Order = 2,
     /// The document lacks it. The value is empty.
     Missing = 3,
+    /// It has this word, and so has an earlier attribute. That gives the number of documents with a
+    /// word in any field. This role and the next ones are new in `search/2`.
+    RepeatedValue = 0x1000,
+    /// The same for a stem.
+    RepeatedStem = 0x1001,
+    /// It has more than one number. The value is empty.
+    Several = 0x1002,
+}
+
+impl Role {
+    pub(crate) fn repeated(self) -> Role {
+        if self == Role::Stem { Role::RepeatedStem } else { Role::RepeatedValue }
+    }
 }
 
 /// Returns a term: two bytes for the position of the attribute and the role, and the value.
@@ -45,7 +58,7 @@ pub(crate) fn whole_value_of(term: &[u8]) -> Option<&[u8]> {
 }
 
 /// The terms with `start <= term < end`.
-#[derive(Clone, Debug)]
+#[derive(Clone, PartialEq, Debug)]
 pub(crate) struct Span {
     pub(crate) start: Vec<u8>,
     pub(crate) end: Vec<u8>,

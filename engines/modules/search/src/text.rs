@@ -16,6 +16,27 @@ pub(crate) fn is_in_word(byte: u8) -> bool {
     byte.is_ascii_alphanumeric() || byte == b'_' || !byte.is_ascii()
 }
 
+/// Whether a backslash before a byte escapes it in a query.
+pub(crate) fn is_escapable(byte: u8) -> bool {
+    byte.is_ascii_punctuation() || matches!(byte, b' ' | b'\t'..=b'\r')
+}
+
+/// Returns a tag or a name of a query without the backslashes that escape something.
+pub(crate) fn unescape(mut text: &[u8]) -> Vec<u8> {
+    let mut plain = Vec::with_capacity(text.len());
+    while let Some(byte) = text.split_off_first() {
+        let is_escape = *byte == b'\\' && text.first().is_some_and(|next| is_escapable(*next));
+        plain.extend(if is_escape { text.split_off_first() } else { Some(byte) });
+    }
+    plain
+}
+
+/// The same for a word of a query. As in RediSearch, an escaped backslash can escape the next byte.
+pub(crate) fn without_escapes(word: &[u8]) -> Vec<u8> {
+    let is_escape = |at: usize| word[at] == b'\\' && word.get(at + 1).is_some_and(|next| is_escapable(*next));
+    (0..word.len()).filter(|at| !is_escape(*at)).map(|at| word[at]).collect()
+}
+
 /// Returns text in lowercase. Each character is converted alone, so a prefix remains a prefix. That
 /// is why Greek's final sigma becomes the usual one.
 pub(crate) fn lowercase(text: &[u8]) -> Vec<u8> {

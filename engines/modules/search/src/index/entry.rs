@@ -1,7 +1,6 @@
 //! What an index keeps of one key.
 
-use outboard_sdk::rows::Encoding;
-use outboard_sdk::{Error, Field, Result, Set, View};
+use outboard_sdk::{Error, Field, Map, Result, Set, View};
 use redis_commands as redis;
 
 use crate::document::{self, Values};
@@ -15,6 +14,10 @@ const TERMS_MAX: usize = 1 << 16;
 /// Maximum size of these terms and of the values for sorting, in bytes. With the longest key, the
 /// entry then fits into a record.
 const TERM_BYTES_MAX: usize = 900 << 10;
+const TOO_MANY_TERMS: Error =
+    Error::constant("The document has more than 65536 different words, tags and numbers, or 900 KiB of them");
+/// A shorter word of a document is not stemmed, except in `search/1`.
+const STEMMED_BYTES_MIN: usize = 4;
 
 /// The entry of a key that has an index's prefix and type.
 #[derive(Field, Clone, PartialEq, Debug, Default)]
@@ -28,6 +31,15 @@ pub(crate) struct Entry {
     pub(crate) terms: Vec<Vec<u8>>,
     /// For each attribute that [`keeps_order`], the value by which the document sorts.
     pub(crate) order: Vec<Option<Vec<u8>>>,
+    pub(super) additions: Option<Additions>,
+}
+
+#[derive(Field, Clone, PartialEq, Debug, Default)]
+pub(super) struct Additions {
+    /// How often the document has each term, up to 255.
+    counts: Vec<u8>,
+    /// The number of its words, each times the weight of its field.
+    length: u32,
 }
 
 impl Entry {
@@ -42,25 +54,30 @@ impl Entry {
     }
 
     fn fill(&mut self, schema: &Schema, values: &Values) -> Result<()> {
-        let mut terms = Terms::default();
+        let is_ranked = schema.additions.is_some();
+        let (mut terms, mut length) = (Terms { is_ranked, ..Terms::default() }, 0.0);
         terms.add(EVERY_DOCUMENT.to_vec())?;
         let mut order = Vec::with_capacity(values.len());
+        let last_text = schema.text_fields().last();
         for (position, (attribute, values)) in schema.attributes.iter().zip(values).enumerate() {
             if values.is_empty() && attribute.indexes_missing {
                 terms.add(term(position, Role::Missing, b""))?;
             }
+            if is_ranked && values.len() > 1 && attribute.kind == Kind::Numeric {
+                terms.add(term(position, Role::Several, b""))?;
+            }
+            let (mut words, mut count) = (Map::new(), 0_u32);
             for value in values.iter().filter(|_| attribute.is_indexed) {
                 each_value(schema, attribute, value, &mut |value| {
-                    let is_new = terms.add(term(position, Role::Value, value))?;
-                    if is_new
-                        && attribute.kind == (Kind::Text { is_stemmed: true })
-                        && let Some(stem) = text::stem(value)
-                    {
-                        terms.add(term(position, Role::Stem, &stem))?;
-                    }
-                    Ok(())
+                    let term = term(position, Role::Value, value);
+                    let Kind::Text { .. } = attribute.kind else { return terms.add(term) };
+                    count += 1;
+                    *words.entry(term).or_default() += 1;
+                    if words.len() > TERMS_MAX { Err(TOO_MANY_TERMS) } else { Ok(()) }
                 })?;
             }
+            length += f64::from(count) * schema.weight(position);
+            terms.add_words(position, attribute, words, last_text == Some(position))?;
             let first = if keeps_order(attribute) { order_value(attribute, values)? } else { None };
             if let Some(first) = &first {
                 terms.count(first.len())?;
@@ -70,48 +87,76 @@ impl Entry {
             }
             order.push(first);
         }
-        (self.terms, self.order) = (terms.all.into_iter().collect(), order);
+        let counts = terms.all.values().map(|count| u8::try_from(*count).unwrap_or(u8::MAX));
+        self.additions = is_ranked.then(|| Additions { counts: counts.collect(), length: length.round() as u32 });
+        (self.terms, self.order) = (terms.all.into_keys().collect(), order);
         Ok(())
     }
 
     pub(crate) fn has(&self, term: &[u8]) -> bool {
-        self.terms.binary_search_by(|own| own[..].cmp(term)).is_ok()
+        self.count(term) > 0
     }
 
-    pub(crate) fn encode(&self) -> Vec<u8> {
-        let mut bytes = Vec::with_capacity(256);
-        self.write(&mut bytes, Encoding::Compact);
-        bytes
+    /// How often the document has a term.
+    pub(crate) fn count(&self, term: &[u8]) -> u32 {
+        self.terms.binary_search_by(|own| own[..].cmp(term)).map_or(0, |position| self.count_at(position))
     }
 
-    pub(crate) fn decode(mut bytes: &[u8]) -> Entry {
-        Entry::read(&mut bytes, Encoding::Compact).expect("an entry has the layout search/1")
+    pub(super) fn count_at(&self, position: usize) -> u32 {
+        self.additions.as_ref().map_or(1, |it| it.counts[position].into())
+    }
+
+    pub(crate) fn length(&self) -> u32 {
+        self.additions.as_ref().map_or(0, |it| it.length)
     }
 }
 
 #[derive(Default)]
 struct Terms {
-    all: Set<Vec<u8>>,
+    is_ranked: bool,
+    /// How often each term occurs.
+    all: Map<Vec<u8>, u32>,
+    /// The words and stems of the earlier fields.
+    earlier: Set<(Role, Vec<u8>)>,
     bytes: usize,
 }
 
 impl Terms {
-    /// Returns whether the term is new.
-    fn add(&mut self, term: Vec<u8>) -> Result<bool> {
-        let bytes = term.len();
-        let is_new = self.all.insert(term);
-        if is_new {
-            self.count(bytes)?;
+    /// Adds a term that counts once, however often it occurs.
+    fn add(&mut self, term: Vec<u8>) -> Result<()> {
+        self.insert(term, 1)
+    }
+
+    fn insert(&mut self, term: Vec<u8>, count: u32) -> Result<()> {
+        let bytes = term.len() + usize::from(self.is_ranked);
+        if self.all.insert(term, count).is_none() { self.count(bytes) } else { Ok(()) }
+    }
+
+    /// Adds the terms of a field's words, and what follows from them.
+    fn add_words(&mut self, position: usize, field: &Attribute, words: Map<Vec<u8>, u32>, is_last: bool) -> Result<()> {
+        let mut stems = Map::new();
+        for (word, count) in words.iter().filter(|_| field.kind == Kind::Text { is_stemmed: true }) {
+            let word = Some(term::value_of(word)).filter(|word| !self.is_ranked || word.len() >= STEMMED_BYTES_MIN);
+            if let Some(stem) = word.and_then(text::stem) {
+                *stems.entry(term(position, Role::Stem, &stem)).or_default() += count;
+            }
         }
-        Ok(is_new)
+        let may_repeat = self.is_ranked && !(is_last && self.earlier.is_empty());
+        for (role, terms) in [(Role::Value, words), (Role::Stem, stems)] {
+            for (own, count) in terms {
+                let value = term::value_of(&own);
+                if may_repeat && !self.earlier.insert((role, value.to_vec())) {
+                    self.add([&term(position, role.repeated(), b""), value].concat())?;
+                }
+                self.insert(own, count)?;
+            }
+        }
+        Ok(())
     }
 
     fn count(&mut self, bytes: usize) -> Result<()> {
         self.bytes += bytes + 2;
-        if self.all.len() > TERMS_MAX || self.bytes > TERM_BYTES_MAX {
-            return Err("The document has more than 65536 different words, tags and numbers, or 900 KiB of them".into());
-        }
-        Ok(())
+        if self.all.len() > TERMS_MAX || self.bytes > TERM_BYTES_MAX { Err(TOO_MANY_TERMS) } else { Ok(()) }
     }
 }
 
@@ -124,6 +169,9 @@ pub(crate) fn each_value(
 ) -> Result<()> {
     match attribute.kind {
         Kind::Numeric => visit(number(attribute, value)?.bytes()),
+        Kind::Tag { separator: None, .. } if schema.additions.is_some() && !value.is_empty() => {
+            visit(&attribute.kind.normalize(value))
+        }
         Kind::Tag { separator, .. } => text::tags(value, separator)
             .filter(|tag| attribute.indexes_empty || !tag.is_empty())
             .try_for_each(|tag| visit(&attribute.kind.normalize(tag))),

@@ -1,5 +1,8 @@
-//! The layout `search/1`. Each index has a table of its own, so that one call clears it. The first
-//! byte of a key says what the record is:
+//! The layouts `search/1` and `search/2`. An index keeps the layout in which it was created, so a
+//! cluster can return to an engine with `search/1` until it creates an index or an alias.
+//!
+//! Each index has a table of its own, so that one call clears it. The first byte of a key says what
+//! the record is. Those from [`PATCHES`] on are new in `search/2`.
 //!
 //! | first byte         | rest of the key                    | value                        |
 //! |--------------------|------------------------------------|------------------------------|
@@ -10,10 +13,18 @@
 //! | [`BLOCKS`]         | a term's length, the term, a bound | a block of that list         |
 //! | [`EXPIRIES`]       | the expiry of a key, its id        | nothing                      |
 //! | [`FIELD_EXPIRIES`] | the first expiry of a field, an id | nothing                      |
+//! | [`PATCHES`]        | a term                             | the patch of its list        |
+//! | [`COLUMNS`]        | an attribute or [`LENGTHS`], a page | a page of that column       |
 //!
-//! Ids, bounds and times have 8 bytes, lengths have 2, and all are big-endian. Ids begin at 1.
+//! Ids, bounds, pages and times have 8 bytes, lengths and attributes have 2, and all are big-endian.
+//! Ids begin at 1.
 
 use std::ops::Range;
+
+use outboard_sdk::rows::Encoding;
+use outboard_sdk::{Field, Layout};
+
+pub(crate) const SECOND: Layout = Layout { name: "redis/1+search", number: 2 };
 
 pub(super) const STATE: u8 = 0;
 pub(super) const IDS: u8 = 1;
@@ -22,6 +33,25 @@ pub(super) const HEADS: u8 = 3;
 pub(super) const BLOCKS: u8 = 4;
 pub(super) const EXPIRIES: u8 = 5;
 pub(super) const FIELD_EXPIRIES: u8 = 6;
+pub(super) const PATCHES: u8 = 7;
+pub(super) const COLUMNS: u8 = 8;
+
+/// The column with the lengths of the documents.
+pub(super) const LENGTHS: u16 = u16::MAX;
 
 /// The tables for indexes. There are as many as a module can have watches.
 pub(crate) const TABLES: Range<u32> = 2_000..3_024;
+
+/// Encodes a definition, a state or an entry. Each ends with an `Option` of what `search/2` adds,
+/// which is left out if it is `None`.
+pub(crate) fn encode<T>(record: &impl Field, additions: &Option<T>) -> Vec<u8> {
+    let mut bytes = Vec::with_capacity(256);
+    record.write(&mut bytes, Encoding::Compact);
+    bytes.pop_if(|_| additions.is_none());
+    bytes
+}
+
+pub(crate) fn decode<T: Field>(mut bytes: Vec<u8>) -> T {
+    None::<u8>.write(&mut bytes, Encoding::Compact);
+    T::read(&mut &bytes[..], Encoding::Compact).expect("a record has the layout search/1 or search/2")
+}

@@ -1,23 +1,27 @@
 //! The stored form of one index, and how it follows a key.
 //!
 //! Invariant: an id is in the list of a term if and only if its entry has that term. The same holds
-//! for the records of expiries.
+//! for the records of expiries and lengths.
 
+mod column;
 pub(crate) mod entry;
 mod expiries;
-mod layout;
+pub(crate) mod layout;
 mod postings;
 
-use outboard_sdk::rows::Encoding;
+use std::cmp::Ordering;
+
 use outboard_sdk::{Field, ReadAccess, Result, Store, View, stable_hash};
 
 use crate::schema::Schema;
 use crate::term::Span;
+use column::Column;
 pub(crate) use entry::Entry;
 pub(crate) use expiries::Expiring;
 pub(crate) use layout::TABLES;
-use layout::{ENTRIES, IDS, STATE};
+use layout::{ENTRIES, IDS, LENGTHS, STATE};
 pub(crate) use postings::List;
+use postings::Lists;
 
 /// How much is kept of a failure's reason and key, in bytes. Every new document rewrites them.
 const FAILURE_BYTES_MAX: usize = 200;
@@ -39,6 +43,24 @@ pub(crate) struct State {
     pub(crate) last_failure: Option<(String, Vec<u8>)>,
     /// The first expiry of a key, and that of a field.
     first_expiries: [Option<expiries::Expiry>; 2],
+    pub(crate) additions: Option<Additions>,
+}
+
+#[derive(Field, Default)]
+pub(crate) struct Additions {
+    /// The sum of the lengths of all documents.
+    pub(crate) length: u64,
+    /// Whether the catch-up that is about to begin only adds fields, so that the entries can stay.
+    is_growing: bool,
+}
+
+/// Reads the lengths of documents.
+pub(crate) struct Lengths<'a>(column::Reader<'a>);
+
+impl Lengths<'_> {
+    pub(crate) fn of(&mut self, id: u64) -> u32 {
+        self.0.get(id).and_then(<[u8]>::first_chunk).map_or(0, |length| u32::from_le_bytes(*length))
+    }
 }
 
 fn entry_key(id: u64) -> Vec<u8> {
@@ -52,8 +74,13 @@ impl Index {
         let free = (first..TABLES.end).chain(TABLES.start..first).find(|table| store.get(*table, &[STATE]).is_none());
         let full = || format!("ERR there are {} indexes, which is the limit; drop one with FT.DROPINDEX", TABLES.len());
         let index = Index { table: free.ok_or_else(full)?, schema };
-        index.put_state(store, &State::default());
+        index.begin(store);
         Ok(index)
+    }
+
+    fn begin(&self, store: &mut Store<'_>) {
+        let additions = self.schema.additions.as_ref().map(|_| Additions::default());
+        self.put_state(store, &State { additions, ..State::default() });
     }
 
     /// Removes all records, and gives the table up. The node frees the space in the background.
@@ -61,23 +88,23 @@ impl Index {
         store.clear(self.table);
     }
 
-    /// Forgets all documents.
+    /// Forgets all documents before a catch-up, unless that only adds fields.
     pub(crate) fn reset(&self, store: &mut Store<'_>) {
-        if self.state(store).last_id > 0 {
+        let mut state = self.state(store);
+        if state.additions.as_mut().is_some_and(|it| std::mem::take(&mut it.is_growing)) {
+            self.put_state(store, &state);
+        } else if state.last_id > 0 {
             self.destroy(store);
-            self.put_state(store, &State::default());
+            self.begin(store);
         }
     }
 
     pub(crate) fn state(&self, store: &impl ReadAccess) -> State {
-        let bytes = store.view().get(self.table, &[STATE]).expect("an index has a state");
-        State::read(&mut &bytes[..], Encoding::Compact).expect("a state has the layout search/1")
+        layout::decode(store.view().get(self.table, &[STATE]).expect("an index has a state"))
     }
 
     fn put_state(&self, store: &mut Store<'_>, state: &State) {
-        let mut bytes = Vec::new();
-        state.write(&mut bytes, Encoding::Compact);
-        store.put(self.table, &[STATE], &bytes);
+        store.put(self.table, &[STATE], &layout::encode(state, &state.additions));
     }
 
     fn change_state<T>(&self, store: &mut Store<'_>, change: impl FnOnce(&mut State) -> T) -> T {
@@ -88,11 +115,23 @@ impl Index {
     }
 
     pub(crate) fn entry(&self, view: &View<'_>, id: u64) -> Entry {
-        Entry::decode(&view.get(self.table, &entry_key(id)).expect("an id in use has an entry"))
+        layout::decode(view.get(self.table, &entry_key(id)).expect("an id in use has an entry"))
+    }
+
+    fn postings(&self) -> Lists {
+        Lists { table: self.table, has_counts: self.schema.additions.is_some() }
+    }
+
+    fn length_column(&self) -> Column {
+        Column::new(self.table, LENGTHS, size_of::<u32>())
+    }
+
+    pub(crate) fn lengths<'a>(&self, view: View<'a>) -> Lengths<'a> {
+        Lengths(self.length_column().reader(view))
     }
 
     pub(crate) fn list<'a>(&self, view: View<'a>, term: &[u8]) -> List<'a> {
-        List::of(view, self.table, term)
+        self.postings().of(view, term)
     }
 
     /// Iterates over the lists of the terms in a span.
@@ -102,7 +141,7 @@ impl Index {
         span: &Span,
         is_reverse: bool,
     ) -> impl Iterator<Item = List<'a>> + use<'a> {
-        List::all(view, self.table, span, is_reverse)
+        self.postings().all(view, span, is_reverse)
     }
 
     /// Brings the index up to date with a key that has one of its prefixes. Only what differs from
@@ -132,7 +171,7 @@ impl Index {
             id
         });
         if let Some(new) = &new {
-            store.put(self.table, &entry_key(id), &new.encode());
+            store.put(self.table, &entry_key(id), &layout::encode(new, &new.additions));
         } else {
             store.remove(self.table, &entry_key(id));
             store.remove(self.table, &id_key);
@@ -141,10 +180,27 @@ impl Index {
     }
 
     fn replace(&self, store: &mut Store<'_>, id: u64, old: &Entry, new: &Entry) {
-        for (from, to, is_member) in [(new, old, false), (old, new, true)] {
-            for term in to.terms.iter().filter(|term| !from.has(term)) {
-                postings::set(store, self.table, term, id, is_member);
+        let (mut at_old, mut at_new) = (0, 0);
+        loop {
+            let (term, order) = match (old.terms.get(at_old), new.terms.get(at_new)) {
+                (Some(old), Some(new)) => (old.min(new), old.cmp(new)),
+                (Some(old), None) => (old, Ordering::Less),
+                (None, Some(new)) => (new, Ordering::Greater),
+                (None, None) => break,
+            };
+            let before = if order.is_le() { old.count_at(at_old) } else { 0 };
+            let after = if order.is_ge() { new.count_at(at_new) } else { 0 };
+            if before != after {
+                self.postings().set(store, term, id, before, after);
             }
+            (at_old, at_new) = (at_old + usize::from(order.is_le()), at_new + usize::from(order.is_ge()));
+        }
+        if old.length() != new.length() {
+            self.length_column().set(store, id, (new.length() > 0).then_some(&new.length().to_le_bytes()));
+            self.change_state(store, |state| {
+                let sum = &mut state.additions.get_or_insert_default().length;
+                *sum = *sum + u64::from(new.length()) - u64::from(old.length());
+            });
         }
         for what in [Expiring::Key, Expiring::Field] {
             what.replace(store, self, id, old, new);

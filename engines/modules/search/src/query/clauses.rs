@@ -7,20 +7,23 @@ use outboard_sdk::glob::Glob;
 use super::Query;
 use crate::number::Number;
 use crate::term::{Role, Span, WHOLE_BYTES_MAX, term};
-use crate::text;
 
 /// Where a word or tag of a query has a `*`.
-#[derive(Copy, Clone, Eq, PartialEq, Default)]
+#[derive(Copy, Clone, Eq, PartialEq)]
 pub(super) struct Stars {
     pub(super) before: bool,
     pub(super) after: bool,
 }
 
-/// The attribute has this tag or word, with anything in the places of the stars.
-pub(super) fn value(attribute: usize, value: &[u8], stars: Stars) -> Query {
-    let span = |prefix| Span::prefixed(attribute, Role::Value, prefix);
+impl Stars {
+    pub(super) const NONE: Stars = Stars { before: false, after: false };
+}
+
+/// The attribute has this tag, word or stem, with anything in the places of the stars.
+pub(super) fn value(attribute: usize, role: Role, value: &[u8], stars: Stars) -> Query {
+    let span = |prefix| Span::prefixed(attribute, role, prefix);
     match stars {
-        Stars { before: false, after: false } => Query::Term(term(attribute, Role::Value, value)),
+        Stars { before: false, after: false } => Query::Term(term(attribute, role, value)),
         Stars { before: false, after: true } if value.len() <= WHOLE_BYTES_MAX => Query::Span(span(value)),
         Stars { before, after } => {
             let literal = value.iter().flat_map(|byte| [b'\\', *byte]);
@@ -30,14 +33,6 @@ pub(super) fn value(attribute: usize, value: &[u8], stars: Stars) -> Query {
             Query::Pattern { attribute, span, pattern: Box::new(Glob::new(&pattern)) }
         }
     }
-}
-
-/// The attribute has this word, its stem, or another word with that stem.
-pub(super) fn stemmed(attribute: usize, word: &[u8]) -> Query {
-    let stem = text::stem(word);
-    let others = term(attribute, Role::Stem, stem.as_deref().unwrap_or(word));
-    let words = stem.as_deref().into_iter().chain([word]).map(|word| term(attribute, Role::Value, word));
-    Query::Or(words.chain([others]).map(Query::Term).collect())
 }
 
 /// The attribute has a number within these bounds.
@@ -59,12 +54,19 @@ pub(super) fn range(attribute: usize, low: Bound<Number>, high: Bound<Number>) -
     Query::Span(Span { start, end })
 }
 
-/// Joins clauses with `join`, unless there is only one. Returns `None` if there is none.
-pub(super) fn joined(mut clauses: Vec<Query>, join: fn(Vec<Query>) -> Query) -> Option<Query> {
-    if clauses.len() > 1 { Some(join(clauses)) } else { clauses.pop() }
+pub(super) fn both(first: Query, second: Query) -> Query {
+    let mut clauses = if let Query::And(clauses) = first { clauses } else { vec![first] };
+    clauses.push(second);
+    Query::And(clauses)
+}
+
+pub(super) fn either(first: Query, second: Query) -> Query {
+    let mut clauses = if let Query::Or(clauses) = first { clauses } else { vec![first] };
+    clauses.push(second);
+    Query::Or(clauses)
 }
 
 /// One of the clauses holds.
 pub(super) fn any(clauses: Vec<Query>) -> Query {
-    joined(clauses, Query::Or).unwrap_or(Query::Or(Vec::new()))
+    <[_; 1]>::try_from(clauses).map_or_else(Query::Or, |[only]| only)
 }

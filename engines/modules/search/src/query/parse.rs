@@ -1,39 +1,42 @@
-//! The parser of RediSearch's query language.
+//! The parser of RediSearch's query language: its operators and fields.
 //!
 //! ```text
-//! group  = clause { ["|"] clause }
-//! clause = "-" clause | "(" group ")" | "*" | "ismissing(@" name ")" | text
-//!        | "@" name { "|" name } ":" ( "{" tag { "|" tag } "}" | "[" bound [bound] "]" | clause )
-//!        | "@" name ( "==" | "!=" | "<" | "<=" | ">" | ">=" ) number
-//! text   = ["*"] word ["*"] | '"' words '"' | "$" parameter
+//! query  = group [ "=>" "[" "KNN" ... "]" [ attributes ] ]
+//! group  = clause { ["|"] clause | attributes }
+//! clause = ( "-" | "~" | "@" name { "|" name } ":" ) group | "(" group ")" | "*" | text
+//!        | "@" name ":" ( "{" tag { "|" tag } "}" | "[" ... "]" ) | "@" name comparison number
+//!        | "ismissing(@" name ")"
+//! attributes = "=>" "{" { "$" name ":" value [";"] } "}"
 //! ```
 //!
-//! From dialect 2 on, `a b | c` is `(a b) | c`. In dialect 1, adjacent words form one clause, `|`
-//! binds tighter than other adjacent clauses, and a text field also applies to later clauses.
+//! The group after an operator ends before the first token that [pulls](Parser::pull) no more than
+//! the operator [holds](Parser::hold). A clause that has only stop words is `None`, and is left out.
 //!
-//! A clause that has only stop words is `None`, and is left out of its group.
+//! A query that RediSearch answers means the same here, or is refused. Some of its syntax errors
+//! have their obvious meaning here, such as a parameter in dialect 1.
 
 use std::ops::Bound::{Excluded, Included, Unbounded};
 use std::rc::Rc;
 
 use outboard_sdk::{Error, Map, Result};
 
-use super::Query;
-use super::clauses::{self, Stars, any, joined};
-use super::scanner::Scanner;
-use crate::options::{NO_SCORES, unsupported};
-use crate::schema::{Kind, Schema};
+use super::clauses::{self, Stars, any};
+use super::scanner::{Scanner, Text, Token};
+use super::{Fields, Query};
+use crate::number::{self, Number};
+use crate::options::{bad_arguments, unsupported};
+use crate::schema::Schema;
 use crate::term::{Role, term};
-use crate::text;
+use crate::text::unescape;
 
 /// Bounds the recursion over a query, which must not depend on the stack of a node.
 const DEPTH_MAX: u32 = 128;
 /// Maximum number of words, tags and ranges. A word counts for each field that it is sought in.
-const TERMS_MAX: usize = 1 << 14;
+pub(super) const TERMS_MAX: usize = 1 << 14;
 /// Maximum size of these terms, in bytes, with the values of parameters.
 const TERM_BYTES_MAX: usize = 1 << 21;
 
-/// The options of FT.SEARCH that change the meaning of its query.
+/// The options of a command that change the meaning of its query.
 #[derive(Default)]
 pub(crate) struct Settings {
     pub(crate) dialect: u64,
@@ -41,112 +44,181 @@ pub(crate) struct Settings {
     pub(crate) is_verbatim: bool,
     /// The only fields in which words are sought. If it is empty, these are all text fields.
     pub(crate) fields: Vec<Vec<u8>>,
+    /// The field and the bounds of each FILTER.
+    pub(crate) filters: Vec<[Vec<u8>; 3]>,
 }
 
-/// The positions of the text attributes in which words are sought.
-type Scope = Rc<[usize]>;
+/// Where words are sought.
+#[derive(Clone)]
+pub(super) struct Scope {
+    pub(super) fields: Fields,
+    /// Whether the query names these fields.
+    pub(super) is_named: bool,
+}
 
-struct Parser<'a> {
-    input: Scanner<'a>,
-    schema: &'a Schema,
-    settings: &'a Settings,
+#[derive(Copy, Clone)]
+enum Operator {
+    Parenthesis,
+    Optional,
+    Not,
+    Field,
+    And,
+    Or,
+    /// From dialect 2 on, a second or later `|` after clauses that name no field. A field ends its
+    /// group: `a|b|c @f:d` is `(a|b|c) @f:d`, although `a|b @f:d` is `a|(b @f:d)`.
+    TextOr,
+    /// The same after other clauses. Its group takes further alternatives until it names a field.
+    MixedOr,
+}
+
+pub(super) struct Parser<'a> {
+    pub(super) input: Scanner<'a>,
+    pub(super) schema: &'a Schema,
+    pub(super) settings: &'a Settings,
+    /// The scope of the whole query.
+    all_fields: Fields,
+    /// How many clauses have named a field.
+    field_clauses: usize,
     depth: u32,
     terms: usize,
     term_bytes: usize,
 }
 
-pub(crate) fn parse(query: &[u8], schema: &Schema, settings: &Settings) -> Result<Query> {
-    let mut parser = Parser::new(query, schema, settings);
-    let is_text = |position: &usize| {
-        let attribute = &schema.attributes[*position];
-        attribute.is_indexed && matches!(attribute.kind, Kind::Text { .. })
-    };
-    let scope: Scope = match &settings.fields[..] {
-        [] => (0..schema.attributes.len()).filter(is_text).collect(),
-        names => names
-            .iter()
-            .map(|name| parser.attribute(name, "TEXT", Scanner::new(name, settings)))
-            .collect::<Result<_>>()?,
-    };
-    if query.trim_ascii().is_empty() {
-        return Ok(any(Vec::new()));
+pub(crate) fn parse(text: &[u8], schema: &Schema, settings: &Settings) -> Result<Query> {
+    let (input, all_fields) = (Scanner::new(text, settings), schema.text_fields().collect());
+    let mut parser =
+        Parser { input, schema, settings, all_fields, field_clauses: 0, depth: 0, terms: 0, term_bytes: 0 };
+    if !settings.fields.is_empty() {
+        let named: Vec<usize> = settings.fields.iter().map(|it| parser.of_option(it, "TEXT")).collect::<Result<_>>()?;
+        parser.all_fields = schema.text_fields().filter(|field| named.contains(field)).collect();
     }
-    let query = parser.group(scope)?;
-    parser.input.finish().map(|()| any(Vec::from_iter(query)))
-}
-
-/// Parses the arguments of the option FILTER.
-pub(crate) fn filter([name, low, high]: &[Vec<u8>; 3], schema: &Schema, settings: &Settings) -> Result<Query> {
-    let attribute = Parser::new(name, schema, settings).attribute(name, "NUMERIC", Scanner::new(name, settings))?;
-    let bound = |text| {
-        let mut input = Scanner::new(text, settings);
-        input.bound().and_then(|bound| input.finish().map(|()| bound))
-    };
-    Ok(clauses::range(attribute, bound(low)?, bound(high)?))
+    let scope = Scope { fields: Rc::clone(&parser.all_fields), is_named: false };
+    let query = if parser.input.peek() == Token::End { None } else { parser.group(&scope, Operator::Parenthesis)? };
+    if parser.input.peek() != Token::End {
+        return Err(parser.input.syntax_error());
+    }
+    let mut query = any(Vec::from_iter(query));
+    for filter in &settings.filters {
+        query = clauses::both(query, parser.filter(filter)?);
+    }
+    Ok(query)
 }
 
 impl<'a> Parser<'a> {
-    fn new(query: &'a [u8], schema: &'a Schema, settings: &'a Settings) -> Parser<'a> {
-        Parser { input: Scanner::new(query, settings), schema, settings, depth: 0, terms: 0, term_bytes: 0 }
-    }
-
-    fn is_first_dialect(&self) -> bool {
+    pub(super) fn is_first_dialect(&self) -> bool {
         self.settings.dialect == 1
     }
 
-    fn is_at_end_of_group(&mut self) -> bool {
-        self.input.skip_separators();
-        matches!(self.input.peek(), None | Some(b')'))
+    fn hold(&self, operator: Operator) -> u8 {
+        let [first, later] = match operator {
+            Operator::Parenthesis | Operator::MixedOr => [0, 0],
+            Operator::Optional => [1, 2],
+            Operator::Not => [2, 2],
+            Operator::Field => [3, 2],
+            Operator::And => [3, 3],
+            Operator::Or | Operator::TextOr => [4, 1],
+        };
+        if self.is_first_dialect() { first } else { later }
     }
 
-    fn group(&mut self, mut scope: Scope) -> Result<Option<Query>> {
-        type Join = fn(Vec<Query>) -> Query;
-        let (loose, tight): (Join, Join) =
-            if self.is_first_dialect() { (Query::And, Query::Or) } else { (Query::Or, Query::And) };
-        let (mut all, mut run) = (Vec::new(), Vec::new());
-        loop {
-            self.input.skip_separators();
-            let is_negated = self.input.peek() == Some(b'-');
-            run.extend(self.clause(&mut scope)?);
-            let is_last = self.is_at_end_of_group();
-            if is_negated && !is_last && self.is_first_dialect() && self.input.peek() != Some(b'-') {
-                let advice = "Put a negation into parentheses or use DIALECT 2: in dialect 1 it would cover the clause";
-                return Err(self.input.error(advice));
+    /// How strongly the next token attaches to what precedes it.
+    fn pull(&mut self) -> u8 {
+        let [first, later] = match self.input.peek() {
+            Token::End | Token::Sign(b')') => [0, 0],
+            Token::Arrow if self.input.rest[2..].trim_ascii_start().starts_with(b"[") => [0, 0],
+            Token::Arrow => [5, 5],
+            Token::Sign(b'|') => [4, 1],
+            Token::Sign(b'~') => [1, 2],
+            Token::Sign(b'-') | Token::Text(Text::Quoted(_), Stars::NONE) => [2, 2],
+            Token::Sign(_) | Token::Field(_) | Token::Missing | Token::Text(Text::Word(_), Stars::NONE) => [3, 2],
+            Token::Text(..) | Token::Wildcard => [3, 3],
+        };
+        if self.is_first_dialect() { first } else { later }
+    }
+
+    fn group(&mut self, scope: &Scope, after: Operator) -> Result<Option<Query>> {
+        let (before, mut is_union) = (self.field_clauses, false);
+        let mut group = self.clause(scope)?;
+        while self.pull() > self.hold(after) {
+            let (next, is_text) = (self.input.peek(), self.field_clauses == before);
+            match (after, next) {
+                (Operator::TextOr, Token::Field(_) | Token::Missing) if is_text => break,
+                (Operator::MixedOr, Token::Sign(b'|')) if !is_text => break,
+                (Operator::Field, Token::Arrow) if !self.is_first_dialect() => break,
+                _ => {}
             }
-            if is_last || self.input.take("|") != self.is_first_dialect() {
-                all.extend(joined(std::mem::take(&mut run), tight));
-            }
-            if is_last {
-                return Ok(joined(all, loose));
-            }
+            let was_union = std::mem::replace(&mut is_union, next == Token::Sign(b'|'));
+            group = if next == Token::Arrow {
+                self.attributes()?.into_iter().try_fold(group, |group, it| self.with_attribute(group, it))?
+            } else if self.input.take(b'|') {
+                let further = if is_text { Operator::TextOr } else { Operator::MixedOr };
+                let or = if was_union && !self.is_first_dialect() { further } else { Operator::Or };
+                group.into_iter().chain(self.group(scope, or)?).reduce(clauses::either)
+            } else {
+                // Within fields that exclude each other, not even two negations match.
+                let is_void = scope.is_named && scope.fields.is_empty();
+                let both = |first, second| if is_void { any(Vec::new()) } else { clauses::both(first, second) };
+                group.into_iter().chain(self.group(scope, Operator::And)?).reduce(both)
+            };
         }
+        Ok(group)
     }
 
-    fn clause(&mut self, scope: &mut Scope) -> Result<Option<Query>> {
+    fn clause(&mut self, scope: &Scope) -> Result<Option<Query>> {
         self.depth += 1;
         if self.depth > DEPTH_MAX {
             return Err(format!("ERR a query has at most {DEPTH_MAX} levels; write it with fewer parentheses").into());
         }
-        self.input.skip_separators();
-        let clause = if self.input.take("-") {
-            self.clause(&mut scope.clone())?.map(|clause| Query::Not(Box::new(clause)))
-        } else if self.input.take("(") {
-            let group = self.group(scope.clone())?;
-            self.input.expect(")")?;
-            group
-        } else if self.input.take("@") {
-            self.field_clause(scope)?
-        } else if self.input.take("ismissing(") {
-            Some(self.missing()?)
-        } else {
-            self.text(scope)?
+        self.field_clauses += usize::from(matches!(self.input.peek(), Token::Field(_) | Token::Missing));
+        let at = self.input;
+        let clause = match self.input.next() {
+            Token::Sign(b'-') => self.group(scope, Operator::Not)?.map(|it| Query::Not(Box::new(it))),
+            Token::Sign(b'~') => self.group(scope, Operator::Optional)?.map(|it| Query::Optional(Box::new(it))),
+            Token::Sign(b'(') => {
+                let group = self.group(scope, Operator::Parenthesis)?;
+                self.input.expect(b')').map(|()| group)?
+            }
+            Token::Sign(b'*') => self.count(0).map(|()| Some(Query::everything()))?,
+            Token::Sign(b'%') => return Err(unsupported("fuzzy matching (%)", "use a * before or after a word")),
+            Token::Wildcard => return Err(no_wildcards()),
+            Token::Field(name) => self.field_clause(scope, &unescape(name), at)?,
+            Token::Missing => Some(self.missing()?),
+            Token::Text(text, stars) => self.words(scope, text, stars, at)?,
+            Token::Sign(_) | Token::Arrow | Token::End => return Err(at.syntax_error()),
         };
         self.depth -= 1;
         Ok(clause)
     }
 
+    /// Takes an arrow and the attributes after it. Their names are in uppercase.
+    pub(super) fn attributes(&mut self) -> Result<Vec<(String, &'a [u8])>> {
+        let mut all = Vec::new();
+        self.input.next();
+        self.input.expect(b'{')?;
+        while let Token::Text(Text::Parameter(name), Stars::NONE) = self.input.peek() {
+            self.count(0)?;
+            self.input.next();
+            self.input.expect(b':')?;
+            all.push((Error::quote(name).to_ascii_uppercase(), self.input.value()?));
+            self.input.take(b';');
+        }
+        self.input.expect(b'}').map(|()| all)
+    }
+
+    fn with_attribute(&mut self, clause: Option<Query>, (name, value): (String, &[u8])) -> Result<Option<Query>> {
+        let Some(mut clause) = clause else { return Ok(None) };
+        let weight = || number::factor(value).ok_or_else(|| bad_arguments("$weight", "Expected a number from 0 on"));
+        match (name.as_str(), &mut clause) {
+            ("WEIGHT", Query::Weighted(old, _)) => *old = weight()?,
+            ("WEIGHT", _) => clause = Query::Weighted(weight()?, Box::new(clause)),
+            ("SLOP" | "INORDER" | "PHONETIC", _) => return Err(unsupported(&format!("${name}"), "leave it out")),
+            _ => return Err(format!("ERR Invalid attribute {name}").into()),
+        }
+        Ok(Some(clause))
+    }
+
     /// Returns the position of the attribute that a query names at `at`. It must have this type.
-    fn attribute(&self, name: &[u8], kind: &str, at: Scanner<'_>) -> Result<usize> {
+    pub(super) fn attribute(&self, name: &[u8], kind: &str, at: Scanner<'_>) -> Result<usize> {
         let position = self.schema.find(name).ok_or_else(|| at.error("Unknown field"))?;
         match &self.schema.attributes[position] {
             attribute if attribute.kind.name() != kind => Err(at.error(&format!("Expected a {kind} field"))),
@@ -155,8 +227,13 @@ impl<'a> Parser<'a> {
         }
     }
 
+    /// Returns the position of the attribute that an option names.
+    fn of_option(&self, name: &[u8], kind: &str) -> Result<usize> {
+        self.attribute(name, kind, Scanner::new(name, self.settings))
+    }
+
     /// Counts a term against the limits.
-    fn count(&mut self, bytes: usize) -> Result<()> {
+    pub(super) fn count(&mut self, bytes: usize) -> Result<()> {
         (self.terms, self.term_bytes) = (self.terms + 1, self.term_bytes + bytes);
         if self.terms > TERMS_MAX || self.term_bytes > TERM_BYTES_MAX {
             let limit = format!("{TERMS_MAX} words, tags and ranges, and 2 MiB of them");
@@ -165,69 +242,69 @@ impl<'a> Parser<'a> {
         Ok(())
     }
 
-    fn field_clause(&mut self, scope: &mut Scope) -> Result<Option<Query>> {
-        let at = self.input;
-        let mut names = vec![self.input.word()?];
-        while self.input.take("|") {
+    fn field_clause(&mut self, scope: &Scope, name: &[u8], at: Scanner<'_>) -> Result<Option<Query>> {
+        self.input.skip_spaces();
+        if let Some(operator) = ["==", "!=", "<=", ">=", "<", ">"].into_iter().find(|it| self.input.take_bytes(it)) {
+            return self.comparison(self.attribute(name, "NUMERIC", at)?, operator).map(Some);
+        }
+        let mut named = Vec::new();
+        while self.input.take(b'|') {
             self.count(0)?;
-            names.push(self.input.word()?);
+            let name = unescape(self.input.value()?);
+            named.push(self.attribute(&name, "TEXT", at)?);
         }
-        self.input.skip_spaces();
-        let has_colon = self.input.take(":");
-        self.input.skip_spaces();
-        match &names[..] {
-            [name] if !has_colon => self.comparison(name, at).map(Some),
-            [name] if self.input.take("{") => self.tags(self.attribute(name, "TAG", at)?).map(Some),
-            [name] if self.input.take("[") => self.range(name, at).map(Some),
-            _ if !has_colon => Err(self.input.syntax_error()),
-            _ => {
-                let mut own: Scope =
-                    names.iter().map(|name| self.attribute(name, "TEXT", at)).collect::<Result<_>>()?;
-                if !self.settings.fields.is_empty() {
-                    let is_named =
-                        |position: &usize| self.settings.fields.contains(&self.schema.attributes[*position].name);
-                    own = own.iter().copied().filter(is_named).collect();
-                }
-                if self.is_first_dialect() {
-                    scope.clone_from(&own);
-                }
-                self.clause(&mut own)
-            }
+        self.input.expect(b':')?;
+        if named.is_empty() && self.input.take(b'{') {
+            return self.tags(self.attribute(name, "TAG", at)?).map(Some);
         }
+        if named.is_empty() && self.input.take(b'[') {
+            self.count(0)?;
+            let clause = self.bracketed(name, at)?;
+            return self.input.expect(b']').map(|()| Some(clause));
+        }
+        named.push(self.attribute(name, "TEXT", at)?);
+        let outer = if self.is_first_dialect() { &scope.fields } else { &self.all_fields };
+        let fields = outer.iter().copied().filter(|field| named.contains(field)).collect();
+        self.group(&Scope { fields, is_named: true }, Operator::Field)
     }
 
     fn missing(&mut self) -> Result<Query> {
-        self.input.expect("@")?;
         let at = self.input;
-        let position = self.schema.find(&self.input.word()?).ok_or_else(|| at.error("Unknown field"))?;
-        self.input.expect(")")?;
+        let Token::Field(name) = self.input.next() else { return Err(at.syntax_error()) };
+        let position = self.schema.find(&unescape(name)).ok_or_else(|| at.error("Unknown field"))?;
+        self.input.expect(b')')?;
         self.count(0)?;
         if !self.schema.attributes[position].indexes_missing {
-            return Err(at.error("'ismissing' requires a field with INDEXMISSING"));
+            return Err(at.error("'ismissing' requires field to be defined with 'INDEXMISSING'"));
         }
         Ok(Query::Term(term(position, Role::Missing, b"")))
     }
 
-    fn range(&mut self, name: &[u8], at: Scanner<'_>) -> Result<Query> {
+    fn bracketed(&mut self, name: &[u8], at: Scanner<'_>) -> Result<Query> {
         self.input.skip_spaces();
-        for operator in ["VECTOR_RANGE", "WITHIN", "CONTAINS", "INTERSECTS", "DISJOINT"] {
-            if self.input.take(operator) {
-                return Err(unsupported(operator, "it has no vectors and no geography"));
-            }
+        let mut shapes = ["WITHIN", "CONTAINS", "INTERSECTS", "DISJOINT"].into_iter();
+        if let Some(operator) = shapes.find(|it| self.input.take_bytes(it)) {
+            return Err(unsupported(operator, "use a GEO field and a radius"));
         }
-        let attribute = self.attribute(name, "NUMERIC", at)?;
-        let low = self.input.bound()?;
-        self.input.skip_spaces();
-        let high =
-            if matches!((low, self.input.peek()), (Included(_), Some(b']'))) { low } else { self.input.bound()? };
-        self.input.expect("]")?;
-        self.count(0).map(|()| clauses::range(attribute, low, high))
+        let (attribute, low) = (self.attribute(name, "NUMERIC", at)?, self.input.bound()?);
+        let is_single = matches!(low, Included(_)) && { self.input }.take(b']');
+        Ok(clauses::range(attribute, low, if is_single { low } else { self.input.bound()? }))
     }
 
-    fn comparison(&mut self, name: &[u8], at: Scanner<'_>) -> Result<Query> {
-        let operator = ["==", "!=", "<=", ">=", "<", ">"].into_iter().find(|operator| self.input.take(operator));
-        let operator = operator.ok_or_else(|| self.input.syntax_error())?;
-        let (attribute, number) = (self.attribute(name, "NUMERIC", at)?, self.input.number()?);
+    /// The condition of the option FILTER.
+    fn filter(&self, [name, low, high]: &[Vec<u8>; 3]) -> Result<Query> {
+        let bound = |text: &[u8]| {
+            let bound = match text {
+                [b'(', number @ ..] => Number::parse(number).map(Excluded),
+                number => Number::parse(number).map(Included),
+            };
+            bound.map_or_else(|| Scanner::new(text, self.settings).whole_bound(), Ok)
+        };
+        Ok(clauses::range(self.of_option(name, "NUMERIC")?, bound(low)?, bound(high)?))
+    }
+
+    fn comparison(&mut self, attribute: usize, operator: &str) -> Result<Query> {
+        let number = self.input.number()?;
         self.count(0)?;
         let range = |low, high| clauses::range(attribute, low, high);
         Ok(match operator {
@@ -239,95 +316,8 @@ impl<'a> Parser<'a> {
             _ => range(Excluded(number), Unbounded),
         })
     }
+}
 
-    fn tags(&mut self, attribute: usize) -> Result<Query> {
-        let mut all = Vec::new();
-        loop {
-            let (tag, stars) = self.input.tag()?;
-            let tag = self.schema.attributes[attribute].kind.normalize(&tag);
-            all.push(self.value(attribute, &tag, stars)?);
-            self.input.skip_spaces();
-            if !self.input.take("|") {
-                return self.input.expect("}").map(|()| any(all));
-            }
-        }
-    }
-
-    fn value(&mut self, position: usize, value: &[u8], stars: Stars) -> Result<Query> {
-        self.count(value.len())?;
-        let attribute = &self.schema.attributes[position];
-        if value.is_empty() && !attribute.indexes_empty {
-            let name = Error::quote(&attribute.name);
-            return Err(format!("ERR Use `INDEXEMPTY` in field creation to query `{name}` for empty strings").into());
-        }
-        Ok(clauses::value(position, value, stars))
-    }
-
-    fn text(&mut self, scope: &Scope) -> Result<Option<Query>> {
-        for (token, what, advice) in [
-            ("~", "the optional clause (~)", NO_SCORES),
-            ("%", "fuzzy matching (%)", "use a * before or after a word"),
-            ("=>", "a vector query (KNN) or a query attribute (=>)", "leave it out"),
-        ] {
-            if self.input.take(token) {
-                return Err(unsupported(what, advice));
-            }
-        }
-        if let Some(quoted) = self.input.quoted()? {
-            return self.phrase(scope, quoted);
-        }
-        let mut words = Vec::from_iter(self.word(scope)?);
-        while self.is_first_dialect() && !self.is_at_end_of_group() && self.input.peek().is_some_and(text::is_in_word) {
-            if self.input.rest.starts_with(b"ismissing(") {
-                break;
-            }
-            words.extend(self.word(scope)?);
-        }
-        Ok(joined(words, Query::And))
-    }
-
-    fn word(&mut self, scope: &Scope) -> Result<Option<Query>> {
-        self.input.refuse_wildcard()?;
-        let before = self.input.take("*");
-        let word = if self.input.take("$") {
-            text::lowercase(self.input.parameter()?)
-        } else if before && self.input.peek().is_none_or(|byte| !text::is_in_word(byte) && byte != b'\\') {
-            return self.count(0).map(|()| Some(Query::everything()));
-        } else {
-            text::lowercase(&self.input.word()?)
-        };
-        let stars = Stars { before, after: self.input.take("*") };
-        let is_whole = stars == Stars::default();
-        self.count(word.len())?;
-        if is_whole && self.schema.is_stop_word(&word) {
-            return Ok(None);
-        }
-        let in_attribute = |position: &usize| {
-            let clause = self.value(*position, &word, stars)?;
-            let is_stemmed = self.schema.attributes[*position].kind == Kind::Text { is_stemmed: true };
-            Ok(if is_stemmed && is_whole && !self.settings.is_verbatim {
-                clauses::stemmed(*position, &word)
-            } else {
-                clause
-            })
-        };
-        scope.iter().map(in_attribute).collect::<Result<_>>().map(any).map(Some)
-    }
-
-    fn phrase(&mut self, scope: &Scope, text: &[u8]) -> Result<Option<Query>> {
-        let words: Vec<Vec<u8>> = self.schema.words(text).take(TERMS_MAX + 1).collect();
-        self.count(0)?;
-        if words.is_empty() && !text.is_empty() {
-            return Ok(None);
-        }
-        let in_attribute = |attribute: &usize| match &words[..] {
-            [] => self.value(*attribute, b"", Stars::default()),
-            [word] => self.value(*attribute, word, Stars::default()),
-            _ => {
-                words.iter().try_for_each(|word| self.count(word.len()))?;
-                Ok(Query::Phrase { attribute: *attribute, words: words.clone() })
-            }
-        };
-        scope.iter().map(in_attribute).collect::<Result<_>>().map(any).map(Some)
-    }
+pub(super) fn no_wildcards() -> Error {
+    unsupported("the wildcard w'...'", "use a * before or after a term")
 }

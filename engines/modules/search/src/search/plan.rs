@@ -7,7 +7,6 @@
 //! allowance, the planner tries again with eight times as much.
 
 use outboard_sdk::View;
-use outboard_sdk::glob::Glob;
 
 use super::cursor::Cursor;
 use crate::index::{Index, List};
@@ -43,13 +42,13 @@ struct Planner<'a, 'i> {
     has_run_out: bool,
 }
 
-/// Plans a query. `all` is the list of all documents.
-pub(super) fn plan<'a>(view: View<'a>, index: &Index, all: &List<'a>, query: &Query) -> Plan<'a> {
+/// Plans a query that at most `asked` documents are tested for. `all` is the list of all documents.
+pub(super) fn plan<'a>(view: View<'a>, index: &Index, all: &List<'a>, query: &Query, asked: u64) -> Plan<'a> {
     let mut allowance = 0;
     loop {
         let mut planner = Planner { view, index, all, allowance, held_ids: 0, has_run_out: false };
         let plan = planner.plan(query);
-        if !planner.has_run_out || plan.len_max <= FEW_DOCUMENTS.max(allowance / RECORDS_PER_CHECK) {
+        if !planner.has_run_out || plan.len_max.min(asked) <= FEW_DOCUMENTS.max(allowance / RECORDS_PER_CHECK) {
             return plan;
         }
         allowance = FIRST_ALLOWANCE.max(8 * allowance);
@@ -60,21 +59,30 @@ impl<'a> Planner<'a, '_> {
     fn plan(&mut self, query: &Query) -> Plan<'a> {
         match query {
             Query::Term(term) => self.term(term),
-            Query::Span(span) => self.expand(span, None),
-            Query::Pattern { span, pattern, .. } => self.expand(span, Some(pattern)),
-            Query::Phrase { attribute, words } => {
-                let parts = words.iter().map(|word| self.term(&term(*attribute, Role::Value, word))).collect();
-                Plan { is_exact: false, ..self.and(parts) }
+            Query::Span(span) => self.expand(span, &|_| Some(true)),
+            Query::Pattern { span, pattern, .. } => {
+                self.expand(span, &|term| term::whole_value_of(term).map(|value| pattern.matches(value)))
             }
+            Query::Word { role, word, fields } => {
+                self.or(fields.iter().map(|field| self.term(&term(*field, *role, word))).collect())
+            }
+            Query::Phrase { fields, words } => {
+                let parts = |field| words.iter().map(|word| self.term(&term(field, Role::Value, word))).collect();
+                self.or(fields.iter().map(|field| Plan { is_exact: false, ..self.and(parts(*field)) }).collect())
+            }
+            Query::Partial(clauses) => {
+                let parts = clauses.iter().map(|(_, clause)| self.plan(clause)).collect();
+                self.or(parts)
+            }
+            Query::Optional(_) => self.term(EVERY_DOCUMENT),
+            Query::Weighted(_, clause) => self.plan(clause),
             Query::And(clauses) => {
                 let parts = clauses.iter().map(|clause| self.plan(clause)).collect();
                 self.and(parts)
             }
             Query::Or(clauses) => {
-                let parts: Vec<Plan> = clauses.iter().map(|it| self.plan(it)).filter(|it| it.len_max > 0).collect();
-                let len_max = parts.iter().map(|part| part.len_max).sum::<u64>().min(self.all.len());
-                let is_exact = parts.iter().all(|part| part.is_exact);
-                Plan { cursor: Cursor::or(parts.into_iter().map(|part| part.cursor).collect()), is_exact, len_max }
+                let parts = clauses.iter().map(|clause| self.plan(clause)).collect();
+                self.or(parts)
             }
             Query::Not(clause) => match self.plan(clause) {
                 Plan { cursor, is_exact: true, .. } => {
@@ -96,6 +104,13 @@ impl<'a> Planner<'a, '_> {
         Plan { is_exact: false, ..self.term(EVERY_DOCUMENT) }
     }
 
+    fn or(&self, mut parts: Vec<Plan<'a>>) -> Plan<'a> {
+        parts.retain(|part| part.len_max > 0);
+        let len_max = parts.iter().map(|part| part.len_max).sum::<u64>().min(self.all.len());
+        let is_exact = parts.iter().all(|part| part.is_exact);
+        Plan { cursor: Cursor::or(parts.into_iter().map(|part| part.cursor).collect()), is_exact, len_max }
+    }
+
     fn and(&self, mut parts: Vec<Plan<'a>>) -> Plan<'a> {
         let is_exact = parts.iter().all(|part| part.is_exact);
         // A part that has all documents excludes none.
@@ -109,17 +124,15 @@ impl<'a> Planner<'a, '_> {
         }
     }
 
-    /// Gathers the ids of the terms in a span that fit the pattern.
-    fn expand(&mut self, span: &Span, pattern: Option<&Glob>) -> Plan<'a> {
+    /// Gathers the ids of the terms in a span that fit. `None` says that only the document can tell.
+    fn expand(&mut self, span: &Span, fits: &dyn Fn(&[u8]) -> Option<bool>) -> Plan<'a> {
         let (mut ids, mut is_exact, mut records) = (Vec::new(), true, 0);
         if self.allowance == 0 {
             self.has_run_out = true;
             return self.anything();
         }
         for list in self.index.lists(self.view, span, false) {
-            // Only the document can tell whether a shortened term fits.
-            let fits =
-                pattern.map_or(Some(true), |pattern| term::whole_value_of(&list.term).map(|it| pattern.matches(it)));
+            let fits = fits(&list.term);
             let len = if fits == Some(false) { 0 } else { list.len() };
             records += 1 + len / IDS_PER_RECORD;
             if records > self.allowance {

@@ -1,6 +1,7 @@
 //! Native tests of the module, in an engine that also has the JSON module.
 
 mod costs;
+mod first_layout;
 mod large;
 mod model;
 mod parsers;
@@ -65,6 +66,21 @@ fn queries_mean_what_they_do_in_redisearch() {
     };
     let failures: Vec<String> = cases.filter_map(failure).collect();
     assert!(failures.is_empty(), "{}", failures.join("\n"));
+}
+
+#[test]
+fn generated_queries_find_what_redisearch_has_found() {
+    let mut engine = resp2_engine();
+    let (setup, cases) = include_str!("recorded.table").split_once("\n\n").expect("two parts");
+    setup.lines().skip(2).for_each(|command| assert!(!engine.run(command).contains("error"), "{command}"));
+    let options = r"NOCONTENT,LIMIT,0,99,PARAMS,12,p,Red,n,5,w,the,x,a\-b,e,an\@ex\.com,s,New York";
+    for case in cases.lines() {
+        let [dialect, expected, query] = case.splitn(3, ' ').collect::<Vec<_>>()[..] else { panic!("{case}") };
+        let words = ["FT.SEARCH", "i", query, "DIALECT", dialect].into_iter().chain(options.split(','));
+        let mut keys = call(&mut engine, &words.collect::<Vec<_>>()).split_off(1);
+        keys.sort();
+        assert_eq!(keys.iter().map(|key| &key[1..]).collect::<String>(), expected.replace('-', ""), "{case}");
+    }
 }
 
 #[test]

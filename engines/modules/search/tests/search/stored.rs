@@ -3,7 +3,7 @@
 
 use outboard_sdk::testing::TestEngine;
 
-use crate::{call, resp2_engine};
+use crate::{call, first_layout, resp2_engine};
 
 /// Returns the records of the catalog and of the indexes: the module's number of the table, the key
 /// and the value.
@@ -18,11 +18,22 @@ pub(crate) fn records(engine: &TestEngine) -> Vec<String> {
 }
 
 #[test]
-fn the_module_writes_the_records_of_its_layout() {
+fn an_index_of_the_first_layout_keeps_it() {
     let mut engine = resp2_engine();
+    INDEXES.into_iter().for_each(|(name, definition)| first_layout::create(&mut engine, name, definition));
+    engine.sleep_ms(0);
+    write_documents(&mut engine);
+    assert_eq!(records(&engine).join("\n"), include_str!("search-1.txt").trim_end());
+    assert!(engine.run("FT.SEARCH h pony WITHSCORES").contains("create it again"));
+}
+
+const INDEXES: [(&str, &str); 2] = [
+    ("h", "PREFIX 1 h STOPWORDS 1 of SCHEMA t TEXT SORTABLE g AS tag TAG INDEXMISSING INDEXEMPTY n NUMERIC"),
+    ("j", "ON JSON PREFIX 1 j SCHEMA $.g[*] AS g TAG CASESENSITIVE $.n AS n NUMERIC SORTABLE NOINDEX"),
+];
+
+fn write_documents(engine: &mut TestEngine) {
     for command in [
-        "FT.CREATE h PREFIX 1 h STOPWORDS 1 of SCHEMA t TEXT SORTABLE g AS tag TAG INDEXMISSING INDEXEMPTY n NUMERIC",
-        "FT.CREATE j ON JSON PREFIX 1 j SCHEMA $.g[*] AS g TAG CASESENSITIVE $.n AS n NUMERIC SORTABLE NOINDEX",
         "HSET h1 t \"Ponies of Éire\" g A,,b n 9223372036854775807",
         "PEXPIREAT h1 9000000000000",
         "HSET h2 n -2.5",
@@ -33,9 +44,8 @@ fn the_module_writes_the_records_of_its_layout() {
     ] {
         assert!(!engine.run(command).contains("error"), "{command}");
     }
-    call(&mut engine, &["JSON.SET", "j1", "$", &format!(r#"{{"g":["X",true,"{}"],"n":7}}"#, "x".repeat(1025))]);
+    call(engine, &["JSON.SET", "j1", "$", &format!(r#"{{"g":["X",true,"{}"],"n":7}}"#, "x".repeat(1025))]);
     engine.run(&format!("DEL {}", (3..65).map(|number| format!("j{number}")).collect::<Vec<_>>().join(" ")));
-    assert_eq!(records(&engine).join("\n"), include_str!("search-1.txt").trim_end());
 }
 
 #[test]

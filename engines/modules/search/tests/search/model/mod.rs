@@ -2,27 +2,36 @@
 //! `SEEDS=100` runs more seeds.
 
 mod queries;
-
-use std::cmp::Ordering;
+mod scores;
+mod searches;
 
 use outboard_sdk::testing::TestEngine;
 use outboard_sdk::{Map, Random};
 use serde_json::{Value, json};
 
-use crate::{ENGINE, call, resp2_engine};
-use queries::{Document, Query, number_text, parse_quarters, pick, quarters, tag, word};
+use crate::{ENGINE, call, first_layout, resp2_engine};
+use queries::{Document, number_text, parse_quarters, pick, quarters, tag, word};
+use searches::Scan;
 
 const FIELDS: [&str; 5] = ["g", "c", "n", "t", "u"];
-const INDEXES: [(&str, &str); 2] = [
+/// The name of each index, the type of its keys, and its definition. `old` has the layout `search/1`.
+const INDEXES: [(&str, &str, &str); 3] = [
     (
+        "old",
         "hash",
-        "ON HASH PREFIX 2 a: a:1 SCHEMA g TAG c TAG CASESENSITIVE INDEXMISSING SORTABLE n NUMERIC t TEXT \
-         u TEXT NOSTEM SORTABLE",
+        "PREFIX 1 a: SCHEMA g TAG c TAG CASESENSITIVE INDEXMISSING SORTABLE n NUMERIC t TEXT u TEXT NOSTEM SORTABLE",
     ),
     (
+        "hashes",
+        "hash",
+        "ON HASH PREFIX 2 a: a:1 SCHEMA g TAG c TAG CASESENSITIVE INDEXMISSING SORTABLE n NUMERIC t TEXT \
+         u TEXT NOSTEM WEIGHT 3 SORTABLE",
+    ),
+    (
+        "json",
         "ReJSON-RL",
         "ON JSON PREFIX 1 a: SCHEMA $.g[*] AS g TAG SEPARATOR , $.c AS c TAG SEPARATOR , CASESENSITIVE INDEXMISSING \
-         SORTABLE $.n AS n NUMERIC $.t[*] AS t TEXT $.u AS u TEXT NOSTEM SORTABLE",
+         SORTABLE $.n AS n NUMERIC $.t[*] AS t TEXT $.u AS u TEXT NOSTEM WEIGHT 3 SORTABLE",
     ),
 ];
 
@@ -99,7 +108,9 @@ impl World {
     }
 
     fn create_indexes(&mut self) {
-        for (name, definition) in INDEXES {
+        let [(old, _, definition), others @ ..] = INDEXES;
+        first_layout::create(&mut self.engine, old, definition);
+        for (name, _, definition) in others {
             call(&mut self.engine, &["FT.CREATE", name].into_iter().chain(definition.split(' ')).collect::<Vec<_>>());
         }
     }
@@ -120,7 +131,7 @@ impl World {
                 self.engine.rollback();
             }
             3 => {
-                INDEXES.iter().for_each(|(name, _)| self.attempt(&["FT.DROPINDEX", name]));
+                INDEXES.iter().for_each(|(name, ..)| self.attempt(&["FT.DROPINDEX", name]));
                 (0..20).for_each(|_| self.write(true));
                 self.create_indexes();
             }
@@ -135,17 +146,17 @@ impl World {
                     self.attempt(&["PEXPIRE", &format!("a:{number}"), "5"]);
                 }
                 self.engine.advance_ms(6);
-                self.compare();
+                self.compare(false);
                 (0..600).for_each(|_| self.put(true));
             }
         }
     }
 
     /// Reads the documents of an index with ordinary commands.
-    fn scan(&mut self, index: &str) -> Map<String, Document> {
-        let keys = call(&mut self.engine, &["SCAN", "0", "MATCH", "a:*", "COUNT", "100000", "TYPE", index]);
+    fn scan(&mut self, kind: &str) -> Map<String, Document> {
+        let keys = call(&mut self.engine, &["SCAN", "0", "MATCH", "a:*", "COUNT", "100000", "TYPE", kind]);
         let mut read = |key: &str| -> Document {
-            if index == "hash" {
+            if kind == "hash" {
                 return call(&mut self.engine, &["HGETALL", key])
                     .chunks(2)
                     .map(|it| (it[0].clone(), it[1..].to_vec()))
@@ -160,65 +171,23 @@ impl World {
         keys[1..].iter().map(|key| (key.clone(), read(key))).filter(|(_, document)| fits(document)).collect()
     }
 
-    fn compare(&mut self) {
-        for (index, _) in INDEXES {
-            let mut reply = self.search(index, &Query::All, "NOCONTENT LIMIT 0 9999");
+    fn note(&mut self, what: &'static str) {
+        *self.seen.entry(what).or_default() += 1;
+    }
+
+    fn compare(&mut self, is_swept: bool) {
+        for (index, kind, _) in INDEXES {
+            let mut reply = call(&mut self.engine, &["FT.SEARCH", index, "*", "NOCONTENT", "LIMIT", "0", "9999"]);
             if reply[0].starts_with("TRYAGAIN") {
-                *self.seen.entry("an index that catches up").or_default() += 1;
+                self.note("an index that catches up");
                 continue;
             }
-            let all = reply.split_off(1);
-            let documents = self.scan(index);
-            assert_eq!(all.len(), documents.len(), "the documents of {index}");
-            let in_order: Vec<(&String, &Document)> = all.iter().map(|key| (key, &documents[key])).collect();
-            (0..8).for_each(|_| self.compare_one(index, &in_order));
+            let (keys, mut all) = (reply.split_off(1), self.scan(kind));
+            assert_eq!(keys.len(), all.len(), "the documents of {index}");
+            let documents = keys.iter().map(|key| all.remove_entry(key).expect("a document that fits")).collect();
+            let scan = Scan { index, documents, is_swept };
+            (0..6).for_each(|_| self.compare_search(&scan));
         }
-    }
-
-    /// The documents are in the order of an unsorted search.
-    fn compare_one(&mut self, index: &str, documents: &[(&String, &Document)]) {
-        let random = &mut self.random;
-        let depth = random.below(3) as u32;
-        let query = Query::random(random, depth);
-        let mut matches: Vec<_> = documents.iter().filter(|(_, document)| query.matches(document)).collect();
-        let (offset, count) = (pick(random, &[0, 0, 3]), pick(random, &[0, 1, 4, 10, 9999]));
-        let mut options = format!("NOCONTENT DIALECT {} LIMIT {offset} {count}", 1 + random.below(2));
-        if random.below(2) == 0 {
-            let (field, is_descending) = (pick(random, &["n", "n", "g", "c", "t", "u"]), random.below(2) == 0);
-            options += &format!(" SORTBY {field} {}", if is_descending { "DESC" } else { "ASC" });
-            let value = |document: &Document| {
-                let text = document.get(field)?.first()?;
-                Some((parse_quarters(text), if field == "u" { text.to_lowercase() } else { sort_text(text) }))
-            };
-            let mut ranked: Vec<_> = matches.iter().map(|found| (value(found.1), *found)).collect();
-            ranked.sort_by(|(one, _), (other, _)| compare(one.as_ref(), other.as_ref(), is_descending));
-            matches = ranked.into_iter().map(|(_, found)| found).collect();
-        }
-        let keys = matches.iter().skip(offset).take(count).map(|(key, _)| key.to_string());
-        let expected: Vec<String> = [matches.len().to_string()].into_iter().chain(keys).collect();
-        assert_eq!(self.search(index, &query, &options), expected, "{index} {:.300} {options}", query.text());
-        *self.seen.entry(if matches.len() > 128 { "a long result" } else { "a short result" }).or_default() += 1;
-    }
-
-    fn search(&mut self, index: &str, query: &Query, options: &str) -> Vec<String> {
-        call(
-            &mut self.engine,
-            &["FT.SEARCH", index, &query.text()].into_iter().chain(options.split(' ')).collect::<Vec<_>>(),
-        )
-    }
-}
-
-/// Long values with the same first 1,024 bytes are in the order of their hashes.
-fn sort_text(text: &str) -> String {
-    text.get(..1024).map_or_else(|| text.to_owned(), |start| format!("{start}{}", sha1_smol::Sha1::from(text).digest()))
-}
-
-/// Missing values come last in both directions.
-fn compare<T: Ord>(one: Option<T>, other: Option<T>, is_descending: bool) -> Ordering {
-    match (one, other) {
-        (Some(one), Some(other)) if is_descending => other.cmp(&one),
-        (Some(one), Some(other)) => one.cmp(&other),
-        (one, other) => one.is_none().cmp(&other.is_none()),
     }
 }
 
@@ -230,19 +199,21 @@ fn every_search_equals_a_scan() {
         world.create_indexes();
         for round in 1..=30 {
             (0..40).for_each(|_| world.write(true));
-            match world.random.below(4) {
+            let pause = world.random.below(5);
+            match pause {
+                4 => world.engine.sleep_ms(3_000),
                 0 => world.engine.sleep_ms(10),
                 1 => world.attempt(&["HOUSEKEEPING"]),
                 _ => world.engine.advance_ms(10),
             }
             if round % 5 == 0 {
                 world.upheaval(seed + round / 5);
-                world.compare();
+                world.compare(false);
                 world.engine.sleep_ms(0);
             }
-            world.compare();
+            world.compare(pause == 4 && round % 5 != 0);
         }
-        assert_eq!(world.seen.len(), 3, "seed {seed} has seen only {:?}", world.seen);
+        assert_eq!(world.seen.len(), 4, "seed {seed} has seen only {:?}", world.seen);
         call(&mut world.engine, &["FLUSHALL"]);
         assert_eq!(crate::stored::records(&world.engine), [""; 0], "seed {seed}: records without an index");
     }

@@ -26,6 +26,14 @@ pub(super) fn word(random: &mut Random) -> &'static str {
     pick(random, &WORDS).0
 }
 
+pub(super) fn stem(word: &str) -> &str {
+    WORDS.iter().find(|(known, _)| *known == word).map_or(word, |(_, stem)| stem)
+}
+
+pub(super) fn words(text: &str) -> Vec<String> {
+    text.split([' ', '.']).filter(|word| !["", "the"].contains(word)).map(str::to_lowercase).collect()
+}
+
 /// Some tags are common, some rare, and some longer than an index stores them.
 pub(super) fn tag(random: &mut Random) -> String {
     match random.below(12) {
@@ -62,6 +70,8 @@ pub(super) enum Query {
     Range([(i128, bool); 2]),
     Missing,
     Not(Box<Query>),
+    Optional(Box<Query>),
+    Halved(Box<Query>),
     And(Vec<Query>),
     Or(Vec<Query>),
 }
@@ -70,10 +80,10 @@ impl Query {
     pub(super) fn random(random: &mut Random, depth: u32) -> Query {
         let several =
             |random: &mut Random| (0..2 + random.below(2)).map(|_| Query::random(random, depth - 1)).collect();
-        match random.below(if depth == 0 { 13 } else { 26 }) {
+        match random.below(if depth == 0 { 13 } else { 30 }) {
             0 => Query::All,
             1 => Query::Missing,
-            2 => Query::Phrase(pick(random, &["t", "u"]), [word(random), word(random)]),
+            2 => Query::Phrase(pick(random, &["t", "u"]), [pick(random, &WORDS[..4]).0, pick(random, &WORDS[4..]).0]),
             3..=5 => {
                 let mut bounds = [(); 2].map(|()| (quarters(random), random.below(2) == 0));
                 bounds.sort();
@@ -90,6 +100,8 @@ impl Query {
             }
             13..=15 => Query::Not(Box::new(Query::random(random, depth - 1))),
             16..=21 => Query::And(several(random)),
+            22 | 23 => Query::Optional(Box::new(Query::random(random, depth - 1))),
+            24 | 25 => Query::Halved(Box::new(Query::And(several(random)))),
             _ => Query::Or(several(random)),
         }
     }
@@ -111,6 +123,8 @@ impl Query {
             }
             Query::Missing => "ismissing(@c)".to_owned(),
             Query::Not(query) => format!("-({})", query.text()),
+            Query::Optional(query) => format!("~({})", query.text()),
+            Query::Halved(query) => format!("({})=>{{$weight: 0.5}}", query.text()),
             Query::And(all) => joined(all, " "),
             Query::Or(all) => joined(all, "|"),
         }
@@ -118,19 +132,16 @@ impl Query {
 
     pub(super) fn matches(&self, document: &Document) -> bool {
         let values = |field: &str| document.get(field).into_iter().flatten();
-        let words = |text: &str| -> Vec<String> {
-            let all = text.split([' ', '.']).filter(|word| !["", "the"].contains(word));
-            all.map(str::to_lowercase).collect()
-        };
         match self {
-            Query::All => true,
+            Query::All | Query::Optional(_) => true,
+            Query::Halved(query) => query.matches(document),
             Query::Value(field, wanted, before, after) => {
                 let folded = |text: &str| if *field == "c" { text.to_owned() } else { text.to_lowercase() };
                 let parts = |text: &String| match *field {
                     "g" | "c" => text.split(',').map(|tag| folded(tag.trim())).collect(),
+                    "t" if *before => words(text).into_iter().flat_map(|it| [stem(&it).to_owned(), it]).collect(),
                     _ => words(text),
                 };
-                let stem = |word: &str| WORDS.iter().find(|(known, _)| *known == word).map(|(_, stem)| *stem);
                 let wanted = folded(wanted);
                 values(field).flat_map(parts).any(|value| match (before, after) {
                     (false, false) if *field == "t" => stem(&value) == stem(&wanted),

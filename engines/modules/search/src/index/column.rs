@@ -1,0 +1,82 @@
+//! Columns: a small value of fixed size for each document, stored so that many are read at once.
+//!
+//! The number of a *page* is an id divided by a constant, so a change is one lookup and one write.
+//! A page has a *cell* for each of its ids in use, in order: a byte with the remainder, and the value.
+
+use std::collections::VecDeque;
+
+use outboard_sdk::{Pair, Store, View};
+
+use super::layout::COLUMNS;
+
+/// Maximum size of a page with several cells, in bytes. A node caches records of up to 4 KiB.
+const PAGE_BYTES_MAX: usize = 4_000;
+/// How many pages are fetched after a gap.
+const PAGES_AFTER_GAP: u32 = 32;
+
+#[derive(Copy, Clone)]
+pub(crate) struct Column {
+    table: u32,
+    number: u16,
+    cell_bytes: usize,
+    pub(crate) page_ids: u64,
+}
+
+impl Column {
+    pub(super) fn new(table: u32, number: u16, value_bytes: usize) -> Column {
+        let cell_bytes = 1 + value_bytes;
+        Column { table, number, cell_bytes, page_ids: (PAGE_BYTES_MAX / cell_bytes).clamp(1, 256) as u64 }
+    }
+
+    fn key(self, page: u64) -> [u8; 11] {
+        let mut key = [COLUMNS; 11];
+        key[1..3].copy_from_slice(&self.number.to_be_bytes());
+        key[3..].copy_from_slice(&page.to_be_bytes());
+        key
+    }
+
+    /// Returns where the cell with this remainder is or belongs.
+    fn find(self, page: &[u8], remainder: u8) -> std::ops::Range<usize> {
+        let mut end = page.len().min((usize::from(remainder) + 1) * self.cell_bytes);
+        while let Some(start) = end.checked_sub(self.cell_bytes).filter(|start| page[*start] >= remainder) {
+            if page[start] == remainder {
+                return start..end;
+            }
+            end = start;
+        }
+        end..end
+    }
+
+    pub(super) fn set(self, store: &mut Store<'_>, id: u64, value: Option<&[u8]>) {
+        let (key, remainder) = (self.key(id / self.page_ids), (id % self.page_ids) as u8);
+        let old = store.get(self.table, &key).unwrap_or_default();
+        let cell = self.find(&old, remainder);
+        let first = value.map(|_| remainder);
+        let new = [&old[..cell.start], first.as_slice(), value.unwrap_or_default(), &old[cell.end..]].concat();
+        if new.is_empty() { store.remove(self.table, &key) } else { store.put(self.table, &key, &new) }
+    }
+
+    pub(crate) fn reader(self, view: View<'_>) -> Reader<'_> {
+        Reader { view, column: self, first_id: u64::MAX, page: Vec::new() }
+    }
+}
+
+/// Looks up values, and keeps the last page.
+pub(crate) struct Reader<'a> {
+    view: View<'a>,
+    column: Column,
+    first_id: u64,
+    page: Vec<u8>,
+}
+
+impl Reader<'_> {
+    pub(crate) fn get(&mut self, id: u64) -> Option<&[u8]> {
+        let column = self.column;
+        if id.checked_sub(self.first_id).is_none_or(|remainder| remainder >= column.page_ids) {
+            let page = id / column.page_ids;
+            self.first_id = page * column.page_ids;
+            self.page = self.view.get(column.table, &column.key(page)).unwrap_or_default();
+        }
+        self.page[column.find(&self.page, (id - self.first_id) as u8)].get(1..)
+    }
+}

@@ -1,0 +1,143 @@
+//! Parses the words and phrases of a query.
+
+use std::rc::Rc;
+
+use outboard_sdk::{Error, Result};
+
+use super::clauses::{self, Stars, any};
+use super::parse::{Parser, Scope, TERMS_MAX};
+use super::scanner::{Scanner, Text, Token};
+use super::{Fields, Query};
+use crate::schema::Kind;
+use crate::term::Role;
+use crate::text::{self, is_in_word, lowercase, without_escapes};
+
+pub(super) const NO_EMPTY: Error =
+    Error::constant("ERR Use `INDEXEMPTY` in field creation in order to index and query for empty strings");
+
+impl<'a> Parser<'a> {
+    /// Parses a text that began at `at`. In dialect 1, adjacent words form one clause. It ends before
+    /// a stop word, and before a number other than its first two members.
+    pub(super) fn words(
+        &mut self,
+        scope: &Scope,
+        text: Text<'a>,
+        stars: Stars,
+        at: Scanner<'a>,
+    ) -> Result<Option<Query>> {
+        let mut all = Vec::from_iter(self.text(scope, text, stars, at)?);
+        let is_member = |text, position| match text {
+            Text::Word(word) => !self.schema.is_stop_word(&lowercase(word)),
+            Text::Number(_) => position < 2,
+            Text::Parameter(_) => true,
+            Text::Quoted(_) => false,
+        };
+        let is_list = self.is_first_dialect() && stars == Stars::NONE && is_member(text, 0);
+        while is_list
+            && let Token::Text(text, Stars::NONE) = self.input.peek()
+            && is_member(text, all.len())
+        {
+            let at = self.input;
+            self.input.next();
+            all.extend(self.text(scope, text, Stars::NONE, at)?);
+        }
+        Ok(all.into_iter().reduce(clauses::both))
+    }
+
+    fn text(&mut self, scope: &Scope, text: Text<'a>, stars: Stars, at: Scanner<'a>) -> Result<Option<Query>> {
+        let written = self.input.resolve(text)?;
+        self.count_in(scope, written)?;
+        let word = lowercase(&without_escapes(written));
+        let is_cut = self.input.rest.first().is_some_and(|next| is_in_word(*next));
+        Ok(Some(match text {
+            Text::Number(_) if is_cut && stars == Stars::NONE && word.ends_with(b"inf") => {
+                return Err(at.quirk("takes the beginning of this word for infinity", "put the word into parentheses"));
+            }
+            _ if word.is_empty() => {
+                if !scope.fields.iter().any(|field| self.schema.attributes[*field].indexes_empty) {
+                    return Err(NO_EMPTY);
+                }
+                Query::word(Role::Value, word, &scope.fields)
+            }
+            _ if stars != Stars::NONE => self.partial(scope, &word, stars),
+            Text::Quoted(_) => return self.phrase(scope, written, at),
+            Text::Number(_) => Query::word(Role::Value, word, &scope.fields),
+            // A parameter is sought even if it is a stop word.
+            Text::Parameter(_) if !self.is_first_dialect() => self.stemmed(scope, word),
+            _ if self.schema.is_stop_word(&word) => return Ok(None),
+            Text::Word(_) | Text::Parameter(_) => self.stemmed(scope, word),
+        }))
+    }
+
+    fn count_in(&mut self, scope: &Scope, word: &[u8]) -> Result<()> {
+        (0..scope.fields.len().max(1)).try_for_each(|_| self.count(word.len()))
+    }
+
+    /// As in RediSearch, a suffix or infix is also sought in stems, unless a field has WITHSUFFIXTRIE.
+    fn partial(&self, scope: &Scope, part: &[u8], stars: Stars) -> Query {
+        let has_stems = stars.before && !self.schema.text_fields().any(|it| self.schema.extras(it).has_suffix_trie);
+        let roles = &[Role::Value, Role::Stem][..=usize::from(has_stems)];
+        let in_field = |field| any(roles.iter().map(|role| clauses::value(field, *role, part, stars)).collect());
+        Query::Partial(scope.fields.iter().map(|field| (*field, in_field(*field))).collect())
+    }
+
+    /// A field has this word, another word with its stem, or the stem itself. The latter also counts
+    /// in a field with NOSTEM, unless the query names its fields.
+    fn stemmed(&self, scope: &Scope, word: Vec<u8>) -> Query {
+        let mut forms = vec![Query::word(Role::Value, word.clone(), &scope.fields)];
+        if !self.settings.is_verbatim {
+            let is_stemmed = |field: &usize| self.schema.attributes[*field].kind == Kind::Text { is_stemmed: true };
+            let stemmed: Fields = scope.fields.iter().copied().filter(is_stemmed).collect();
+            let stem = text::stem(&word);
+            forms.push(Query::word(Role::Stem, stem.clone().unwrap_or(word), &stemmed));
+            let fields = if scope.is_named { &stemmed } else { &scope.fields };
+            forms.extend(stem.map(|stem| Query::word(Role::Value, stem, fields)));
+        }
+        any(forms)
+    }
+
+    fn phrase(&mut self, scope: &Scope, text: &'a [u8], at: Scanner<'a>) -> Result<Option<Query>> {
+        let written = if self.is_first_dialect() { self.tokens(text) } else { Some(pieces(text)) };
+        let mut words: Vec<Vec<u8>> = match written {
+            Some(words) => words.into_iter().map(|word| lowercase(&without_escapes(word))).collect(),
+            None => text::words(text).take(TERMS_MAX + 1).collect(),
+        };
+        words.iter().try_for_each(|word| self.count_in(scope, word))?;
+        if !self.is_first_dialect()
+            && let Some(word) = words.iter().find(|word| self.schema.is_stop_word(word))
+        {
+            let what = format!("finds no phrase with the stop word `{}`", Error::quote(word));
+            return Err(at.quirk(&what, "leave it out, or create the index with STOPWORDS 0"));
+        }
+        words.retain(|word| !self.schema.is_stop_word(word));
+        if words.windows(2).any(|pair| pair[0] == pair[1]) {
+            return Err(at.quirk("takes a word that a phrase repeats for a single one", "divide the phrase there"));
+        }
+        Ok(match words.len() {
+            0 if !self.is_first_dialect() => Some(any(Vec::new())),
+            0 | 1 => words.pop().map(|word| Query::word(Role::Value, word, &scope.fields)),
+            _ => Some(Query::Phrase { fields: Rc::clone(&scope.fields), words }),
+        })
+    }
+
+    /// The words of a phrase in dialect 1, unless it has operators.
+    fn tokens(&self, phrase: &'a [u8]) -> Option<Vec<&'a [u8]>> {
+        let (mut input, mut words) = (Scanner::new(phrase, self.settings), Vec::new());
+        while words.len() <= TERMS_MAX && input.peek() != Token::End {
+            let Token::Text(Text::Word(word) | Text::Number(word), Stars::NONE) = input.next() else { return None };
+            words.push(word);
+        }
+        Some(words)
+    }
+}
+
+/// The words of a phrase from dialect 2 on. Unlike in a document, `$` does not divide them.
+fn pieces(phrase: &[u8]) -> Vec<&[u8]> {
+    let mut is_escaped = false;
+    let divides = |byte: &u8| {
+        let divides = !is_escaped && !is_in_word(*byte) && !b"$\\".contains(byte);
+        is_escaped = !is_escaped && *byte == b'\\';
+        divides
+    };
+    phrase.split(divides).filter(|word| !word.is_empty()).take(TERMS_MAX + 1).collect()
+}
