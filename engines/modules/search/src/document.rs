@@ -10,7 +10,7 @@ use crate::schema::{Attribute, Kind, Schema, Source};
 const VALUES_MAX: usize = 1 << 18;
 const TOO_MANY_VALUES: Error = Error::constant("ERR a JSONPath finds more than 262144 values in one document");
 
-/// The values of each attribute of a schema. Numbers are text.
+/// The values of each attribute of a schema. Numbers are text, and vectors are binary.
 pub(crate) type Values = Vec<Vec<Vec<u8>>>;
 
 /// Reads an existing key. Returns `None` if it has another type, and an error if it does not fit
@@ -19,7 +19,10 @@ pub(crate) fn read(view: &View<'_>, schema: &Schema, key: &[u8]) -> Result<Optio
     let paths: Vec<&[u8]> = schema.attributes.iter().map(|attribute| &attribute.path[..]).collect();
     let values = match schema.source {
         Source::Hash => hash_fields(view, key, &paths).map(|all| all.into_iter().map(Vec::from_iter).collect()),
-        Source::Json => json_matches(view, key, &paths, |position, all| scalars(&schema.attributes[position], all)),
+        Source::Json => json_matches(view, key, &paths, |position, all| {
+            let attribute = &schema.attributes[position];
+            if matches!(attribute.kind, Kind::Vector(_)) { vectors(attribute, all) } else { scalars(attribute, all) }
+        }),
     };
     match values {
         Err(error) if error == Error::WRONG_TYPE => Ok(None),
@@ -108,4 +111,24 @@ fn scalars(attribute: &Attribute, matches: &[&str]) -> Result<Vec<Vec<u8>>> {
         }
     }
     Ok(values)
+}
+
+/// Returns the vectors of an attribute. Each match is an array of numbers, an array of those, or null.
+fn vectors(attribute: &Attribute, matches: &[&str]) -> Result<Vec<Vec<u8>>> {
+    let parse = |array: &str| {
+        let numbers = array.strip_prefix('[')?.strip_suffix(']')?.split(',').take(VALUES_MAX);
+        numbers.map(|number| Some((number.parse::<f64>().ok()? as f32).to_le_bytes())).collect::<Option<Vec<_>>>()
+    };
+    let invalid =
+        || format!("Invalid JSON type: the VECTOR field `{}` has no array of numbers", Error::quote(&attribute.name));
+    let mut all = Vec::new();
+    for found in matches.iter().filter(|found| **found != "null") {
+        for array in if found.starts_with("[[") { elements(found)? } else { vec![*found] } {
+            if all.len() == VALUES_MAX {
+                return Err(TOO_MANY_VALUES);
+            }
+            all.push(parse(array).ok_or_else(invalid)?.into_flattened());
+        }
+    }
+    Ok(all)
 }

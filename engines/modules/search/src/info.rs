@@ -2,12 +2,14 @@
 //! RediSearch that mean nothing here. They are 0.
 
 use outboard_sdk::call::AnyReply::{self, Array, Bytes, Double, Integer, Status};
-use outboard_sdk::{Protocol, Result, View, triggers};
+use outboard_sdk::{Protocol, View};
 
-use crate::index::Index;
+use crate::catalog;
+use crate::opened::Opened;
 use crate::query::Query;
 use crate::schema::{Kind, Schema, Source};
 use crate::search::Search;
+use crate::vector::{Hnsw, Space};
 
 const SIZES: &str = "num_terms num_records inverted_sz_mb vector_index_sz_mb total_inverted_index_blocks \
     offset_vectors_sz_mb doc_table_size_mb sortable_values_size_mb key_table_size_mb records_per_doc_avg \
@@ -34,7 +36,7 @@ fn map(pairs: Vec<(&str, AnyReply)>) -> AnyReply {
     AnyReply::Map(pairs.into_iter().map(|(name, value)| (word(name), value)).collect())
 }
 
-pub(crate) fn reply(view: View<'_>, name: &[u8], index: &Index, status: &triggers::Status) -> Result<AnyReply> {
+pub(crate) fn reply(view: View<'_>, Opened { name, index, status }: &Opened) -> AnyReply {
     let (schema, state) = (&index.schema, index.state(&view));
     let documents = Search::new(view, index, &Query::everything()).count();
     let key_type = match schema.source {
@@ -70,7 +72,23 @@ pub(crate) fn reply(view: View<'_>, name: &[u8], index: &Index, status: &trigger
     ]);
     fields.extend(schema.stop_words.as_ref().map(|words| ("stopwords_list", strings(words))));
     fields.push(("Index Errors", map(errors)));
-    Ok(map(fields))
+    fields.push(("aliases", strings(&catalog::aliases_of(&view, name))));
+    map(fields)
+}
+
+fn vector_options(space: Space) -> Vec<(&'static str, AnyReply)> {
+    let mut all = vec![
+        ("algorithm", word(if space.hnsw.is_some() { "HNSW" } else { "FLAT" })),
+        ("data_type", word("FLOAT32")),
+        ("dim", Integer(space.dimensions.into())),
+        ("distance_metric", word(space.metric.name())),
+    ];
+    if let Some(Hnsw { m, ef_construction, ef_runtime, epsilon }) = space.hnsw {
+        all.extend([("M", Integer(m.into())), ("ef_construction", Integer(ef_construction.into()))]);
+        all.extend((ef_runtime != Hnsw::DEFAULT.ef_runtime).then_some(("ef_runtime", Integer(ef_runtime.into()))));
+        all.extend((epsilon != Hnsw::DEFAULT.epsilon).then_some(("epsilon", Double(epsilon))));
+    }
+    all
 }
 
 fn attribute(schema: &Schema, position: usize, protocol: Protocol) -> AnyReply {
@@ -83,7 +101,8 @@ fn attribute(schema: &Schema, position: usize, protocol: Protocol) -> AnyReply {
     match attribute.kind {
         Kind::Tag { separator, .. } => fields.push(("SEPARATOR", Bytes(Vec::from_iter(separator)))),
         Kind::Text { .. } => fields.push(("WEIGHT", Double(schema.weight(position)))),
-        Kind::Numeric => {}
+        Kind::Vector(space) => fields.extend(vector_options(space)),
+        Kind::Numeric | Kind::Geo => {}
     }
     let flags = [
         ("CASESENSITIVE", matches!(attribute.kind, Kind::Tag { is_case_sensitive: true, .. })),

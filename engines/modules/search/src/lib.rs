@@ -6,12 +6,15 @@
 //! on terms, which a search answers from these lists.
 //!
 //! - `schema`, `request` and `query` parse the commands.
-//! - `document` reads a key, and `text`, `number` and `term` make terms of its values.
+//! - `document` reads a key, and `text`, `number`, `geo` and `term` make terms of its values.
+//! - `vector` has the distances of vectors, and the codes that bound them.
 //! - `catalog` and `index` have the stored form.
-//! - `search` finds documents, and `results` and `info` write the replies.
+//! - `search` finds documents, and `results`, `aggregate` and `info` answer the commands.
 //!
-//! Invariant: a search returns what a scan of all keys would, or an error.
+//! Invariant: a search returns what a scan of all keys would, or an error. Only a vector field
+//! with HNSW can miss a document.
 
+mod aggregate;
 mod catalog;
 mod commands;
 mod content;
@@ -19,9 +22,11 @@ mod document;
 #[cfg(not(target_family = "wasm"))]
 #[doc(hidden)]
 pub mod fuzz;
+mod geo;
 mod index;
 mod info;
 mod number;
+mod opened;
 mod options;
 mod query;
 mod reply;
@@ -31,12 +36,13 @@ mod schema;
 mod search;
 mod term;
 mod text;
+mod vector;
 
 use redis_commands as redis;
 
 outboard_sdk::module! {
     name: "search",
-    version: "0.3.0",
+    version: "0.2.0",
     extends: redis::ENGINE,
     reads: ["search/2"],
     // Clients check this version. It is the first with INDEXEMPTY and INDEXMISSING.
@@ -44,11 +50,13 @@ outboard_sdk::module! {
     reports_keys: true,
     commands: [
         commands::create, commands::search, commands::describe, commands::list, commands::drop_index, commands::dry_run,
+        commands::aggregate, commands::alter, commands::add_alias, commands::update_alias, commands::remove_alias,
     ],
     // Those of Redis 8.
     categories: {
         "FT.CREATE": [write], "FT.SEARCH": [read], "FT.INFO": [read],
-        "FT._LIST": [admin, slow], "FT.DROPINDEX": [slow, dangerous],
+        "FT._LIST": [admin, slow], "FT.DROPINDEX": [slow, dangerous], "FT.AGGREGATE": [read],
+        "FT.ALTER": [write], "FT.ALIASADD": [write], "FT.ALIASUPDATE": [write], "FT.ALIASDEL": [write],
     },
     // The layout places the table of each index, so the trigger clears it.
     on_change: {

@@ -33,6 +33,16 @@ pub(crate) fn values<const N: usize>(args: &mut Args, option: &str) -> Result<[V
     Ok(all)
 }
 
+/// Takes `AS name` if it comes next, and returns that name or else the default.
+pub(crate) fn name(args: &mut Args, default: &[u8]) -> Result<Vec<u8>> {
+    if take_if(args, "AS") { value(args, "AS") } else { Ok(default.to_vec()) }
+}
+
+/// Takes ASC or DESC if it comes next.
+pub(crate) fn is_descending(args: &mut Args) -> bool {
+    !take_if(args, "ASC") && take_if(args, "DESC")
+}
+
 /// Takes a count, and as many arguments.
 pub(crate) fn list(args: &mut Args, option: &str) -> Result<Vec<Vec<u8>>> {
     (0..integer(args, option)?).map(|_| value(args, option)).collect()

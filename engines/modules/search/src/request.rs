@@ -29,8 +29,7 @@ impl Returned {
     pub(crate) fn list(args: &mut Args, option: &str) -> Result<Vec<Returned>> {
         let (mut words, mut all) = (Args::new("FT.SEARCH", options::list(args, option)?.into_iter()), Vec::new());
         while let Ok(field) = words.take() {
-            let name = if take_if(&mut words, "AS") { options::value(&mut words, "AS")? } else { field.clone() };
-            all.push(Returned { field, name });
+            all.push(Returned { name: options::name(&mut words, &field)?, field });
         }
         Ok(all)
     }
@@ -122,9 +121,11 @@ pub(crate) struct Request {
 }
 
 impl Request {
-    pub(crate) fn order(&self, schema: &Schema) -> Result<Option<Order>> {
+    pub(crate) fn order<'q>(&self, schema: &Schema, query: &'q Query) -> Result<Option<Order<'q>>> {
         let Some((name, is_descending)) = &self.sort_by else { return Ok(None) };
-        let find = |name| schema.find(name).map(SortKey::Attribute);
+        let distance = |name| query.distances().into_iter().find(|(known, _)| *known == name);
+        let find =
+            |name| schema.find(name).map(SortKey::Attribute).or_else(|| Some(SortKey::Distance(distance(name)?.1)));
         let key = find(name).or_else(|| find(name.strip_prefix(b"@")?));
         let unknown = || format!("ERR Property `{}` not loaded nor in schema", Error::quote(name));
         Ok(Some(Order { key: key.ok_or_else(unknown)?, is_descending: *is_descending }))
@@ -138,15 +139,14 @@ impl Request {
             "WITHOUTCOUNT" => self.is_without_count = true,
             "INFIELDS" => self.common.settings.fields = options::list(args, option)?,
             "FILTER" => self.common.settings.filters.push(options::values(args, option)?),
+            "GEOFILTER" => self.common.settings.circles.push(options::values(args, option)?),
             "RETURN" => {
                 let fields = Returned::list(args, option)?;
                 self.only_keys |= fields.is_empty();
                 self.returned.extend(fields);
             }
             "SORTBY" if self.sort_by.is_some() => return Err(bad_arguments(option, "It can be given only once")),
-            "SORTBY" => {
-                self.sort_by = Some((options::value(args, option)?, !take_if(args, "ASC") && take_if(args, "DESC")))
-            }
+            "SORTBY" => self.sort_by = Some((options::value(args, option)?, options::is_descending(args))),
             "LIMIT" => (self.offset, self.count) = limit(args, RESULTS_MAX)?,
             _ => self.common.take_option(option, args)?,
         }
@@ -162,8 +162,8 @@ impl FromArgs for Request {
         while let Some(option) = args.keyword() {
             request.take_option(&Error::quote(&option), args)?;
         }
-        let Settings { filters, fields, .. } = &request.common.settings;
-        if request.returned.len().max(filters.len()).max(fields.len()) > FIELDS_MAX {
+        let Settings { filters, circles, fields, .. } = &request.common.settings;
+        if request.returned.len().max(filters.len() + circles.len()).max(fields.len()) > FIELDS_MAX {
             return Err(format!("ERR RETURN, INFIELDS and FILTER name at most {FIELDS_MAX} fields each").into());
         }
         Ok(request)

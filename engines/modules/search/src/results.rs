@@ -6,7 +6,7 @@ use outboard_sdk::{Map, Result, Set, View};
 use crate::content::{Content, Reader};
 use crate::index::Index;
 use crate::number;
-use crate::query::Query;
+use crate::query::{Probe, Query};
 use crate::reply::{Pairs, Results};
 use crate::request::Request;
 use crate::schema::Kind;
@@ -17,8 +17,10 @@ pub(crate) struct Answer<'a> {
     view: View<'a>,
     index: &'a Index,
     request: &'a Request,
-    query: Query,
-    order: Option<Order>,
+    query: &'a Query,
+    order: Option<Order<'a>>,
+    /// The distances that are returned, with their names.
+    distances: Vec<(&'a [u8], &'a Probe)>,
     reader: Reader<'a>,
     /// The names of the single fields that are returned, and where they are found.
     names: Vec<&'a [u8]>,
@@ -26,10 +28,9 @@ pub(crate) struct Answer<'a> {
 }
 
 impl<'a> Answer<'a> {
-    pub(crate) fn new(view: View<'a>, index: &'a Index, query: &[u8], request: &'a Request) -> Result<Answer<'a>> {
+    pub(crate) fn new(view: View<'a>, index: &'a Index, query: &'a Query, request: &'a Request) -> Result<Answer<'a>> {
         let schema = &index.schema;
-        let query = request.common.query(query, schema, request.sort_by.is_none())?;
-        let order = request.order(schema)?;
+        let order = request.order(schema, query)?;
         let reader = Reader::new(view, schema, request.common.settings.dialect);
         let mut fields: Vec<(&[u8], &[u8])> = request.returned.iter().map(|it| (&it.name[..], &it.field[..])).collect();
         // RediSearch puts the field of SORTBY first, also before a whole document.
@@ -40,19 +41,26 @@ impl<'a> Answer<'a> {
         }
         let mut seen = Set::new();
         fields.retain(|(name, _)| seen.insert(*name));
+        let mut distances = query.distances();
+        if !request.returned.is_empty() {
+            let all = std::mem::take(&mut distances);
+            fields.retain(|(name, field)| {
+                all.iter().find(|(known, _)| known == field).map(|(_, probe)| distances.push((name, probe))).is_none()
+            });
+        }
         let (names, paths) = fields.into_iter().filter_map(|(name, field)| Some((name, reader.path(field)?))).unzip();
-        Ok(Answer { view, index, request, query, order, reader, names, paths })
+        Ok(Answer { view, index, request, query, order, distances, reader, names, paths })
     }
 
     pub(crate) fn run(&self) -> Result<Encoded> {
         let (&Answer { view, index, request, order, .. }, mut scores) = (self, Map::new());
         let wanted = if request.count == 0 { 0 } else { request.offset + request.count };
         if let Some(order) = order.filter(|_| request.is_without_count && !request.common.has_scores)
-            && let Some(ids) = first_in_order(view, index, &self.query, order, wanted)
+            && let Some(ids) = first_in_order(view, index, self.query, order, wanted)
         {
             return self.reply(&Found { total: ids.len() as u64, ids }, &scores);
         }
-        let search = Search::new(view, index, &self.query);
+        let search = Search::new(view, index, self.query);
         let found = search.first(order, wanted)?;
         if let Some(mut scorer) = request.common.has_scores.then(|| Scorer::of(&search)).flatten() {
             let ids: Set<u64> = found.ids.iter().skip(request.offset).copied().collect();
@@ -89,18 +97,24 @@ impl<'a> Answer<'a> {
                 document.order(position)?.map(|value| of_number(number::nearest(&value)))
             }
             Some(SortKey::Attribute(position)) => document.order(position)?.map(|value| [b"$", &value[..]].concat()),
+            Some(SortKey::Distance(probe)) => document.distance(probe).map(|distance| of_number(distance.into())),
             None => None,
         })
     }
 
     fn content(&self, document: &Candidate<'_>) -> Result<Pairs<Vec<u8>, Content>> {
         let (key, mut content) = (&document.entry().key, Vec::new());
+        for (name, probe) in &self.distances {
+            content.extend(
+                document.distance(probe).map(|it| (name.to_vec(), Content::Text(number::text(it.into()).into()))),
+            );
+        }
         let values = self.names.iter().zip(self.reader.fields(key, &self.paths)?);
         content.extend(values.filter_map(|(name, value)| Some((name.to_vec(), value?))));
         if self.request.returned.is_empty() {
             let mut whole = self.reader.whole(key)?;
             whole.retain(|(name, _)| content.iter().all(|(earlier, _)| earlier != name));
-            content.extend(whole);
+            content.extend(whole.into_iter().map(|(name, text)| (name, Content::Text(text))));
         }
         Ok(Pairs(content))
     }

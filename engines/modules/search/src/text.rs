@@ -21,6 +21,15 @@ pub(crate) fn is_escapable(byte: u8) -> bool {
     byte.is_ascii_punctuation() || matches!(byte, b' ' | b'\t'..=b'\r')
 }
 
+/// Returns the position of the first of these bytes that has no backslash before it.
+pub(crate) fn unescaped_position(text: &[u8], bytes: &[u8]) -> Option<usize> {
+    let mut position = 0;
+    while !bytes.contains(text.get(position)?) {
+        position += if text[position] == b'\\' { 2 } else { 1 };
+    }
+    Some(position)
+}
+
 /// Returns a tag or a name of a query without the backslashes that escape something.
 pub(crate) fn unescape(mut text: &[u8]) -> Vec<u8> {
     let mut plain = Vec::with_capacity(text.len());

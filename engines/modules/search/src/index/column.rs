@@ -56,6 +56,30 @@ impl Column {
         if new.is_empty() { store.remove(self.table, &key) } else { store.put(self.table, &key, &new) }
     }
 
+    /// Iterates over the pages, each with the id of the remainder 0. A lookup is faster than a scan,
+    /// so only a missing page causes one.
+    pub(crate) fn pages(self, view: View<'_>) -> impl Iterator<Item = (u64, Vec<u8>)> {
+        let (mut next, mut fetched) = (0, VecDeque::<Pair>::new());
+        std::iter::from_fn(move || {
+            let page = fetched.is_empty().then(|| view.get(self.table, &self.key(next))).flatten().or_else(|| {
+                if fetched.is_empty() {
+                    fetched = view.scan(self.table, &self.key(next), Some(&self.key(u64::MAX)), PAGES_AFTER_GAP).into();
+                }
+                let (key, page) = fetched.pop_front()?;
+                next = u64::from_be_bytes(*key.last_chunk()?);
+                Some(page)
+            })?;
+            next += 1;
+            Some(((next - 1) * self.page_ids, page))
+        })
+    }
+
+    pub(super) fn ids(self, view: View<'_>) -> impl Iterator<Item = u64> {
+        self.pages(view).flat_map(move |(first, page)| {
+            page.into_iter().step_by(self.cell_bytes).map(move |it| first + u64::from(it))
+        })
+    }
+
     pub(crate) fn reader(self, view: View<'_>) -> Reader<'_> {
         Reader { view, column: self, first_id: u64::MAX, page: Vec::new() }
     }
@@ -70,13 +94,14 @@ pub(crate) struct Reader<'a> {
 }
 
 impl Reader<'_> {
-    pub(crate) fn get(&mut self, id: u64) -> Option<&[u8]> {
+    /// Returns the cell of an id, or nothing.
+    pub(crate) fn cell(&mut self, id: u64) -> &[u8] {
         let column = self.column;
         if id.checked_sub(self.first_id).is_none_or(|remainder| remainder >= column.page_ids) {
             let page = id / column.page_ids;
             self.first_id = page * column.page_ids;
             self.page = self.view.get(column.table, &column.key(page)).unwrap_or_default();
         }
-        self.page[column.find(&self.page, (id - self.first_id) as u8)].get(1..)
+        &self.page[column.find(&self.page, (id - self.first_id) as u8)]
     }
 }

@@ -4,6 +4,7 @@ use outboard_sdk::{Error, Field, Map, Result, Set, View};
 use redis_commands as redis;
 
 use crate::document::{self, Values};
+use crate::geo::Place;
 use crate::number::Number;
 use crate::schema::{Attribute, Kind, Schema};
 use crate::term::{self, EVERY_DOCUMENT, Role, term};
@@ -16,6 +17,8 @@ const TERMS_MAX: usize = 1 << 16;
 const TERM_BYTES_MAX: usize = 900 << 10;
 const TOO_MANY_TERMS: Error =
     Error::constant("The document has more than 65536 different words, tags and numbers, or 900 KiB of them");
+/// Maximum size of the vectors in one field of a document, in bytes. They share a record.
+const VECTOR_BYTES_MAX: usize = 1 << 20;
 /// A shorter word of a document is not stemmed, except in `search/1`.
 const STEMMED_BYTES_MIN: usize = 4;
 
@@ -43,14 +46,14 @@ pub(super) struct Additions {
 }
 
 impl Entry {
-    /// Returns the entry that a key should have now, and the reason if it has no terms.
-    pub(crate) fn of(view: &View<'_>, schema: &Schema, key: &[u8]) -> Option<(Entry, Option<Error>)> {
+    /// Returns the entry that a key should have now, and its values or the reason why it has no terms.
+    pub(crate) fn of(view: &View<'_>, schema: &Schema, key: &[u8]) -> Option<(Entry, Result<Values>)> {
         let times = redis::expiries(view, key)?;
         let (expires_ms, field_expires_ms) = (times.key_ms, times.first_field_ms);
         let mut entry = Entry { key: key.to_vec(), expires_ms, field_expires_ms, ..Entry::default() };
         let values = document::read(view, schema, key).transpose()?;
-        let failure = values.and_then(|values| entry.fill(schema, &values)).err();
-        Some((entry, failure))
+        let values = values.and_then(|values| entry.fill(schema, &values).map(|()| values));
+        Some((entry, values))
     }
 
     fn fill(&mut self, schema: &Schema, values: &Values) -> Result<()> {
@@ -65,6 +68,11 @@ impl Entry {
             }
             if is_ranked && values.len() > 1 && attribute.kind == Kind::Numeric {
                 terms.add(term(position, Role::Several, b""))?;
+            }
+            if matches!(attribute.kind, Kind::Vector(space) if values.len() > VECTOR_BYTES_MAX / space.vector_bytes()) {
+                return Err(
+                    format!("The field `{}` has more than 1 MiB of vectors", Error::quote(&attribute.name)).into()
+                );
             }
             let (mut words, mut count) = (Map::new(), 0_u32);
             for value in values.iter().filter(|_| attribute.is_indexed) {
@@ -160,14 +168,20 @@ impl Terms {
     }
 }
 
-/// Calls `visit` with each tag, word or number in a value of an attribute.
+/// Calls `visit` with each tag, word, number or place in a value of an attribute. A vector is checked.
 pub(crate) fn each_value(
     schema: &Schema,
     attribute: &Attribute,
     value: &[u8],
     visit: &mut dyn FnMut(&[u8]) -> Result<()>,
 ) -> Result<()> {
+    let invalid = |what: &str| Err(format!("{what} in field `{}`", Error::quote(&attribute.name)).into());
     match attribute.kind {
+        Kind::Vector(space) => space.fault(value).map_or(Ok(()), |fault| invalid(&format!("Invalid vector: {fault}"))),
+        Kind::Geo => match Place::parse(value).filter(Place::is_in_grid) {
+            Some(place) => visit(&place.value()),
+            None => invalid(&format!("Invalid geo string: '{}'", Error::quote(value))),
+        },
         Kind::Numeric => visit(number(attribute, value)?.bytes()),
         Kind::Tag { separator: None, .. } if schema.additions.is_some() && !value.is_empty() => {
             visit(&attribute.kind.normalize(value))
@@ -188,7 +202,7 @@ fn number(attribute: &Attribute, value: &[u8]) -> Result<Number> {
 
 /// Whether entries have the value by which an attribute sorts. Otherwise it is read from the key.
 pub(crate) fn keeps_order(attribute: &Attribute) -> bool {
-    attribute.is_sortable || !matches!(attribute.kind, Kind::Text { .. })
+    attribute.is_sortable || matches!(attribute.kind, Kind::Tag { .. } | Kind::Numeric)
 }
 
 /// The role of the terms that list the documents in the order of an attribute, if there are any.
@@ -206,7 +220,7 @@ pub(crate) fn order_value(attribute: &Attribute, values: &[Vec<u8>]) -> Result<O
     match attribute.kind {
         Kind::Numeric => value.extend_from_slice(number(attribute, first)?.bytes()),
         _ if attribute.sorts_in_lowercase => term::append_shortened(&mut value, &text::lowercase(first)),
-        Kind::Tag { .. } | Kind::Text { .. } => term::append_shortened(&mut value, first),
+        Kind::Tag { .. } | Kind::Text { .. } | Kind::Geo | Kind::Vector(_) => term::append_shortened(&mut value, first),
     }
     Ok(Some(value))
 }

@@ -14,7 +14,9 @@
 //! | [`EXPIRIES`]       | the expiry of a key, its id        | nothing                      |
 //! | [`FIELD_EXPIRIES`] | the first expiry of a field, an id | nothing                      |
 //! | [`PATCHES`]        | a term                             | the patch of its list        |
-//! | [`COLUMNS`]        | an attribute or [`LENGTHS`], a page | a page of that column       |
+//! | [`COLUMNS`]        | an attribute or [`LENGTHS`], page  | a page of codes or lengths   |
+//! | [`VECTORS`]        | an attribute, an id                | the document's vectors       |
+//! | [`CENTERS`]        | an attribute                       | the center of its codes      |
 //!
 //! Ids, bounds, pages and times have 8 bytes, lengths and attributes have 2, and all are big-endian.
 //! Ids begin at 1.
@@ -35,6 +37,8 @@ pub(super) const EXPIRIES: u8 = 5;
 pub(super) const FIELD_EXPIRIES: u8 = 6;
 pub(super) const PATCHES: u8 = 7;
 pub(super) const COLUMNS: u8 = 8;
+pub(super) const VECTORS: u8 = 9;
+pub(super) const CENTERS: u8 = 10;
 
 /// The column with the lengths of the documents.
 pub(super) const LENGTHS: u16 = u16::MAX;

@@ -1,20 +1,22 @@
 //! The stored form of one index, and how it follows a key.
 //!
 //! Invariant: an id is in the list of a term if and only if its entry has that term. The same holds
-//! for the records of expiries and lengths.
+//! for the records of expiries and lengths. Only a document that fits the schema has vectors.
 
 mod column;
 pub(crate) mod entry;
 mod expiries;
 pub(crate) mod layout;
 mod postings;
+mod vectors;
 
 use std::cmp::Ordering;
 
 use outboard_sdk::{Field, ReadAccess, Result, Store, View, stable_hash};
 
-use crate::schema::Schema;
+use crate::schema::{Kind, Schema};
 use crate::term::Span;
+use crate::vector::Space;
 use column::Column;
 pub(crate) use entry::Entry;
 pub(crate) use expiries::Expiring;
@@ -22,6 +24,7 @@ pub(crate) use layout::TABLES;
 use layout::{ENTRIES, IDS, LENGTHS, STATE};
 pub(crate) use postings::List;
 use postings::Lists;
+pub(crate) use vectors::Vectors;
 
 /// How much is kept of a failure's reason and key, in bytes. Every new document rewrites them.
 const FAILURE_BYTES_MAX: usize = 200;
@@ -59,7 +62,7 @@ pub(crate) struct Lengths<'a>(column::Reader<'a>);
 
 impl Lengths<'_> {
     pub(crate) fn of(&mut self, id: u64) -> u32 {
-        self.0.get(id).and_then(<[u8]>::first_chunk).map_or(0, |length| u32::from_le_bytes(*length))
+        self.0.cell(id).last_chunk().map_or(0, |length| u32::from_le_bytes(*length))
     }
 }
 
@@ -86,6 +89,19 @@ impl Index {
     /// Removes all records, and gives the table up. The node frees the space in the background.
     pub(crate) fn destroy(&self, store: &mut Store<'_>) {
         store.clear(self.table);
+    }
+
+    /// Prepares the catch-up for new fields. The documents keep their order if the index is complete
+    /// and has the present layout.
+    pub(crate) fn grow(&self, store: &mut Store<'_>, is_complete: bool) {
+        let mut state = self.state(store);
+        if let Some(additions) = state.additions.as_mut().filter(|_| is_complete) {
+            additions.is_growing = true;
+            self.put_state(store, &state);
+        } else {
+            self.destroy(store);
+            self.begin(store);
+        }
     }
 
     /// Forgets all documents before a catch-up, unless that only adds fields.
@@ -130,6 +146,10 @@ impl Index {
         Lengths(self.length_column().reader(view))
     }
 
+    pub(crate) fn vectors(&self, attribute: usize, space: Space) -> Vectors {
+        Vectors { table: self.table, attribute: attribute as u16, space }
+    }
+
     pub(crate) fn list<'a>(&self, view: View<'a>, term: &[u8]) -> List<'a> {
         self.postings().of(view, term)
     }
@@ -147,8 +167,8 @@ impl Index {
     /// Brings the index up to date with a key that has one of its prefixes. Only what differs from
     /// the key's entry is written.
     pub(crate) fn update(&self, store: &mut Store<'_>, key: &[u8]) {
-        let (new, failure) = Entry::of(&store.view(), &self.schema, key).unzip();
-        if let Some(failure) = failure.flatten() {
+        let (new, values) = Entry::of(&store.view(), &self.schema, key).unzip();
+        if let Some(Err(failure)) = &values {
             self.change_state(store, |state| {
                 state.failures += 1;
                 let reason = &failure.text()[..failure.text().floor_char_boundary(FAILURE_BYTES_MAX)];
@@ -159,7 +179,7 @@ impl Index {
         let known =
             store.get(self.table, &id_key).map(|id| u64::from_be_bytes(id.try_into().expect("an id has 8 bytes")));
         let old = known.map(|id| self.entry(&store.view(), id));
-        if old == new {
+        if old.is_none() && new.is_none() {
             return;
         }
         let id = known.unwrap_or_else(|| {
@@ -170,6 +190,16 @@ impl Index {
             store.put(self.table, &id_key, &id.to_be_bytes());
             id
         });
+        let values = values.and_then(Result::ok);
+        for (position, attribute) in self.schema.attributes.iter().enumerate() {
+            let Kind::Vector(space) = attribute.kind else { continue };
+            let vectors = self.vectors(position, space);
+            let before = known.map(|id| vectors.get(&store.view(), id)).unwrap_or_default();
+            vectors.set(store, id, &before, &values.as_ref().map(|all| all[position].concat()).unwrap_or_default());
+        }
+        if old == new {
+            return;
+        }
         if let Some(new) = &new {
             store.put(self.table, &entry_key(id), &layout::encode(new, &new.additions));
         } else {

@@ -5,6 +5,7 @@ use std::ops::Bound;
 use outboard_sdk::glob::Glob;
 
 use super::Query;
+use crate::geo::Circle;
 use crate::number::Number;
 use crate::term::{Role, Span, WHOLE_BYTES_MAX, term};
 
@@ -52,6 +53,11 @@ pub(super) fn range(attribute: usize, low: Bound<Number>, high: Bound<Number>) -
         Bound::Unbounded => all.end,
     };
     Query::Span(Span { start, end })
+}
+
+/// The attribute has a place within this circle.
+pub(super) fn within(attribute: usize, circle: Circle) -> Query {
+    any(circle.spans(attribute).into_iter().map(|span| Query::Within(span, circle)).collect())
 }
 
 pub(super) fn both(first: Query, second: Query) -> Query {

@@ -4,14 +4,17 @@ mod clauses;
 mod parse;
 mod scanner;
 mod tags;
+mod vectors;
 mod words;
 
 use std::rc::Rc;
 
 use outboard_sdk::glob::Glob;
 
+use crate::geo::Circle;
 use crate::term::{EVERY_DOCUMENT, Role, Span};
 pub(crate) use parse::{Settings, parse};
+pub(crate) use vectors::Probe;
 
 /// The positions of text attributes.
 pub(crate) type Fields = Rc<[usize]>;
@@ -41,6 +44,16 @@ pub(crate) enum Query {
     },
     /// One of these text fields meets its condition on a part of a word.
     Partial(Vec<(usize, Query)>),
+    /// It has a place in this span that lies in the circle.
+    Within(Span, Circle),
+    /// It has a vector within the radius.
+    Near(Box<Probe>),
+    /// It is among the nearest documents that match a filter. This is always the whole query.
+    Nearest {
+        filter: Box<Query>,
+        count: usize,
+        probe: Box<Probe>,
+    },
     And(Vec<Query>),
     /// Without clauses, nothing matches.
     Or(Vec<Query>),

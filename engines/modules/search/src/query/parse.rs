@@ -23,6 +23,7 @@ use outboard_sdk::{Error, Map, Result};
 use super::clauses::{self, Stars, any};
 use super::scanner::{Scanner, Text, Token};
 use super::{Fields, Query};
+use crate::geo::Circle;
 use crate::number::{self, Number};
 use crate::options::{bad_arguments, unsupported};
 use crate::schema::Schema;
@@ -46,6 +47,8 @@ pub(crate) struct Settings {
     pub(crate) fields: Vec<Vec<u8>>,
     /// The field and the bounds of each FILTER.
     pub(crate) filters: Vec<[Vec<u8>; 3]>,
+    /// The field, the longitude, the latitude, the radius and the unit of each GEOFILTER.
+    pub(crate) circles: Vec<[Vec<u8>; 5]>,
 }
 
 /// Where words are sought.
@@ -94,14 +97,19 @@ pub(crate) fn parse(text: &[u8], schema: &Schema, settings: &Settings) -> Result
     }
     let scope = Scope { fields: Rc::clone(&parser.all_fields), is_named: false };
     let query = if parser.input.peek() == Token::End { None } else { parser.group(&scope, Operator::Parenthesis)? };
+    let is_nearest = parser.input.peek() == Token::Arrow;
+    let mut query = query.unwrap_or_else(|| if is_nearest { Query::everything() } else { any(Vec::new()) });
+    let circles = settings.circles.iter().map(|circle| parser.circle(circle));
+    for clause in settings.filters.iter().map(|filter| parser.filter(filter)).chain(circles) {
+        query = clauses::both(query, clause?);
+    }
+    if is_nearest {
+        query = parser.nearest(query)?;
+    }
     if parser.input.peek() != Token::End {
         return Err(parser.input.syntax_error());
     }
-    let mut query = any(Vec::from_iter(query));
-    for filter in &settings.filters {
-        query = clauses::both(query, parser.filter(filter)?);
-    }
-    Ok(query)
+    query.check_probes(schema).map(|()| query)
 }
 
 impl<'a> Parser<'a> {
@@ -209,6 +217,9 @@ impl<'a> Parser<'a> {
         let Some(mut clause) = clause else { return Ok(None) };
         let weight = || number::factor(value).ok_or_else(|| bad_arguments("$weight", "Expected a number from 0 on"));
         match (name.as_str(), &mut clause) {
+            // A distance does not add to the score.
+            ("WEIGHT", Query::Near(_)) => _ = weight()?,
+            (_, Query::Near(probe)) => probe.set(&name, value)?,
             ("WEIGHT", Query::Weighted(old, _)) => *old = weight()?,
             ("WEIGHT", _) => clause = Query::Weighted(weight()?, Box::new(clause)),
             ("SLOP" | "INORDER" | "PHONETIC", _) => return Err(unsupported(&format!("${name}"), "leave it out")),
@@ -286,6 +297,13 @@ impl<'a> Parser<'a> {
         if let Some(operator) = shapes.find(|it| self.input.take_bytes(it)) {
             return Err(unsupported(operator, "use a GEO field and a radius"));
         }
+        if self.input.take_bytes("VECTOR_RANGE") {
+            return self.vector_range(name, at);
+        }
+        if let Ok(attribute) = self.attribute(name, "GEO", at) {
+            let numbers = [self.input.float()?, self.input.float()?, self.input.float()?];
+            return Ok(clauses::within(attribute, Circle::new(numbers, self.input.value()?)?));
+        }
         let (attribute, low) = (self.attribute(name, "NUMERIC", at)?, self.input.bound()?);
         let is_single = matches!(low, Included(_)) && { self.input }.take(b']');
         Ok(clauses::range(attribute, low, if is_single { low } else { self.input.bound()? }))
@@ -301,6 +319,12 @@ impl<'a> Parser<'a> {
             bound.map_or_else(|| Scanner::new(text, self.settings).whole_bound(), Ok)
         };
         Ok(clauses::range(self.of_option(name, "NUMERIC")?, bound(low)?, bound(high)?))
+    }
+
+    /// The condition of the option GEOFILTER.
+    fn circle(&self, [name, numbers @ .., unit]: &[Vec<u8>; 5]) -> Result<Query> {
+        let circle = Circle::new(numbers.each_ref().map(|text| number::float(text).unwrap_or(f64::NAN)), unit)?;
+        Ok(clauses::within(self.of_option(name, "GEO")?, circle))
     }
 
     fn comparison(&mut self, attribute: usize, operator: &str) -> Result<Query> {

@@ -7,7 +7,7 @@ use outboard_sdk::{Error, Result};
 
 use super::Settings;
 use super::clauses::Stars;
-use crate::number::Number;
+use crate::number::{self, Number};
 use crate::text::{self, is_escapable, is_in_word};
 
 /// Text in a query. It still has its backslashes.
@@ -172,11 +172,7 @@ impl<'q> Scanner<'q> {
 
     /// Takes bytes up to the first of `ends` that has no backslash. They keep their backslashes.
     pub(super) fn until(&mut self, ends: &[u8]) -> Option<&'q [u8]> {
-        let mut length = 0;
-        while !ends.contains(self.rest.get(length)?) {
-            length += if self.rest[length] == b'\\' { 2 } else { 1 };
-        }
-        Some(self.cut(length))
+        text::unescaped_position(self.rest, ends).map(|length| self.cut(length))
     }
 
     /// Returns the bytes of a text, or the value of a parameter.
@@ -216,6 +212,10 @@ impl<'q> Scanner<'q> {
             }
         };
         number.ok_or_else(|| at.located("Syntax error: expected a number"))
+    }
+
+    pub(super) fn float(&mut self) -> Result<f64> {
+        self.number().map(|number| number::nearest(number.bytes()))
     }
 
     pub(super) fn bound(&mut self) -> Result<Bound<Number>> {

@@ -5,6 +5,7 @@ mod parse;
 use outboard_sdk::{Field, Set};
 
 use crate::text;
+use crate::vector::Space;
 
 /// Which keys an index covers, and what it keeps of them.
 #[derive(Field, Clone, PartialEq, Debug)]
@@ -59,11 +60,13 @@ pub(crate) struct Attribute {
     pub(crate) indexes_missing: bool,
 }
 
-#[derive(Field, Copy, Clone, Eq, PartialEq, Debug)]
+#[derive(Field, Copy, Clone, PartialEq, Debug)]
 pub(crate) enum Kind {
     Tag { separator: Option<u8>, is_case_sensitive: bool },
     Numeric,
     Text { is_stemmed: bool },
+    Geo,
+    Vector(Space),
 }
 
 impl Kind {
@@ -72,6 +75,8 @@ impl Kind {
             Kind::Tag { .. } => "TAG",
             Kind::Numeric => "NUMERIC",
             Kind::Text { .. } => "TEXT",
+            Kind::Geo => "GEO",
+            Kind::Vector(_) => "VECTOR",
         }
     }
 

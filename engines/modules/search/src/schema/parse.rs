@@ -4,10 +4,13 @@ use outboard_sdk::{Args, ArgumentSpec, Error, FromArgs, Result};
 
 use super::{Additions, Attribute, Extras, Kind, NO_EXTRAS, Schema, Source, is_json_path};
 use crate::options::{self, bad_arguments, take_if, unsupported};
+use crate::vector::{DIMENSIONS_MAX, Hnsw, Metric, Space};
 use crate::{number, text};
 
 /// Maximum number of attributes of an index, and of its prefixes.
 const ATTRIBUTES_MAX: usize = 1024;
+/// Maximum number of VECTOR fields. One write can compute the centers of them all.
+const VECTOR_FIELDS_MAX: usize = 16;
 /// Maximum size of all arguments of FT.CREATE, in bytes. Each indexed write reads the definition.
 const DEFINITION_BYTES_MAX: usize = 128 << 10;
 
@@ -32,6 +35,9 @@ impl Schema {
         }
         if self.attributes.len().max(self.prefixes.len()) > ATTRIBUTES_MAX {
             return Err(format!("ERR an index has at most {ATTRIBUTES_MAX} fields, and as many prefixes").into());
+        }
+        if self.attributes.iter().filter(|it| matches!(it.kind, Kind::Vector(_))).count() > VECTOR_FIELDS_MAX {
+            return Err(format!("ERR an index has at most {VECTOR_FIELDS_MAX} VECTOR fields").into());
         }
         if self.size_bytes() > DEFINITION_BYTES_MAX {
             return Err("ERR the names, prefixes and stop words of an index have at most 128 KiB together".into());
@@ -99,7 +105,7 @@ fn factor(args: &mut Args, option: &str) -> Result<f64> {
 
 fn attribute(source: Source, args: &mut Args) -> Result<(Attribute, Extras)> {
     let path = args.take()?;
-    let name = if take_if(args, "AS") { options::value(args, "AS")? } else { path.clone() };
+    let name = options::name(args, &path)?;
     let shown = Error::quote(&name);
     if source == Source::Json && !is_json_path(&path) {
         return Err(format!("ERR Invalid JSONPath '{}': it must begin with `$.` or `$[`", Error::quote(&path)).into());
@@ -109,9 +115,9 @@ fn attribute(source: Source, args: &mut Args) -> Result<(Attribute, Extras)> {
         "TAG" => Kind::Tag { separator: (source == Source::Hash).then_some(b','), is_case_sensitive: false },
         "NUMERIC" => Kind::Numeric,
         "TEXT" => Kind::Text { is_stemmed: true },
-        kind @ ("VECTOR" | "GEO" | "GEOSHAPE") => {
-            return Err(unsupported(&format!("the type {kind} of field `{shown}`"), "use TAG, NUMERIC or TEXT"));
-        }
+        "GEO" => Kind::Geo,
+        "VECTOR" => Kind::Vector(space(args)?),
+        "GEOSHAPE" => return Err(unsupported(&format!("the type GEOSHAPE of field `{shown}`"), "use GEO for points")),
         _ => return Err(format!("ERR Invalid field type for field `{shown}`").into()),
     };
     let mut attribute = Attribute {
@@ -149,12 +155,53 @@ fn attribute_option(attribute: &mut Attribute, extras: &mut Extras, args: &mut A
         _ if has_strings && take_if(args, "WITHSUFFIXTRIE") => extras.has_suffix_trie = true,
         _ if has_strings && take_if(args, "INDEXEMPTY") => attribute.indexes_empty = true,
         _ if take_if(args, "INDEXMISSING") => attribute.indexes_missing = true,
+        Kind::Vector(_) => return Ok(false),
         _ if take_if(args, "NOINDEX") => attribute.is_indexed = false,
         _ if take_if(args, "SORTABLE") => {
             attribute.is_sortable = true;
             attribute.sorts_in_lowercase = !take_if(args, "UNF");
         }
-        Kind::Tag { .. } | Kind::Numeric | Kind::Text { .. } => return Ok(false),
+        Kind::Tag { .. } | Kind::Numeric | Kind::Text { .. } | Kind::Geo => return Ok(false),
     }
     Ok(true)
+}
+
+/// Takes the algorithm and the parameters of a VECTOR field.
+fn space(args: &mut Args) -> Result<Space> {
+    let mut hnsw = match Error::quote(&options::value(args, "VECTOR")?).to_ascii_uppercase().as_str() {
+        "FLAT" => None,
+        "HNSW" => Some(Hnsw::DEFAULT),
+        other => return Err(unsupported(&format!("the vector algorithm {other}"), "use FLAT or HNSW")),
+    };
+    let args = &mut Args::new("FT.CREATE", options::list(args, "VECTOR")?.into_iter());
+    let (mut has_type, mut dimensions, mut metric) = (false, None, None);
+    while let Some(name) = args.keyword() {
+        let name = &Error::quote(&name);
+        let count = |args: &mut Args, max: u64| {
+            let count = options::integer(args, name).ok().filter(|count| (1..=max).contains(count));
+            count.ok_or_else(|| bad_arguments(name, &format!("Expected an integer from 1 to {max}")))
+        };
+        match (name.as_str(), &mut hnsw) {
+            ("TYPE", _) if take_if(args, "FLOAT32") => has_type = true,
+            ("TYPE", _) => {
+                let what = format!("the vector type {}", Error::quote(&options::value(args, name)?));
+                return Err(unsupported(&what, "use FLOAT32"));
+            }
+            ("DIM", _) => dimensions = Some(count(args, DIMENSIONS_MAX)? as u16),
+            ("DISTANCE_METRIC", _) => {
+                let named = Metric::ALL.into_iter().find(|metric| take_if(args, metric.name()));
+                metric = Some(named.ok_or_else(|| bad_arguments(name, "Expected L2, IP or COSINE"))?);
+            }
+            ("INITIAL_CAP" | "BLOCK_SIZE", _) => _ = options::integer(args, name)?,
+            ("M", Some(hnsw)) => hnsw.m = count(args, u32::MAX.into())? as u32,
+            ("EF_CONSTRUCTION", Some(hnsw)) => hnsw.ef_construction = count(args, u32::MAX.into())? as u32,
+            ("EF_RUNTIME", Some(hnsw)) => hnsw.ef_runtime = count(args, u32::MAX.into())? as u32,
+            ("EPSILON", Some(hnsw)) => hnsw.epsilon = factor(args, name)?,
+            _ => return Err(bad_arguments("VECTOR", &format!("This algorithm has no parameter {name}"))),
+        }
+    }
+    let (true, Some(dimensions), Some(metric)) = (has_type, dimensions, metric) else {
+        return Err("ERR Missing mandatory parameter: a VECTOR field needs TYPE, DIM and DISTANCE_METRIC".into());
+    };
+    Ok(Space { dimensions, metric, hnsw })
 }

@@ -9,7 +9,7 @@ use outboard_sdk::{Result, View};
 use crate::document::{self, Values};
 use crate::index::entry::{each_value, keeps_order, order_value};
 use crate::index::{Entry, Index};
-use crate::query::Query;
+use crate::query::{Probe, Query};
 use crate::term::{self, Role, term};
 
 pub(crate) struct Candidate<'a> {
@@ -36,7 +36,8 @@ impl<'a> Candidate<'a> {
 
     /// Derives the entry from the key again.
     pub(super) fn refreshed(self) -> Candidate<'a> {
-        let entry = Entry::of(&self.view, &self.index.schema, &self.entry().key).unwrap_or_default().0;
+        let entry =
+            Entry::of(&self.view, &self.index.schema, &self.entry().key).map(|(entry, _)| entry).unwrap_or_default();
         Candidate { is_fresh: true, entry: Box::new(entry).into(), ..self }
     }
 
@@ -59,6 +60,16 @@ impl<'a> Candidate<'a> {
         }
     }
 
+    /// The distance of its nearest vector, if that is within the radius.
+    pub(crate) fn distance(&self, probe: &Probe) -> Option<f32> {
+        let stored = || self.index.vectors(probe.attribute, probe.target.space).get(&self.view, self.id);
+        let distance = match self.is_fresh {
+            true => probe.target.distance(&self.values(probe.attribute).concat()),
+            false => probe.found_distance(self.id).or_else(|| probe.target.distance(&stored())),
+        };
+        distance.filter(|distance| *distance <= probe.radius)
+    }
+
     /// Whether the key exists, fits the schema and matches.
     pub(super) fn matches(&self, query: &Query) -> bool {
         let exists = self.entry().expires_ms.is_none_or(|expires_ms| expires_ms >= self.view.now_ms());
@@ -75,6 +86,9 @@ impl<'a> Candidate<'a> {
                 values.clone().flatten().any(|value| pattern.matches(value))
                     || values.any(|value| value.is_none()) && self.has_long_match(*attribute, pattern)
             }
+            Query::Within(span, circle) => span.within(&entry.terms).iter().any(|term| circle.contains(term)),
+            Query::Near(probe) => self.distance(probe).is_some(),
+            Query::Nearest { probe, .. } => probe.found_distance(self.id).is_some(),
             Query::Word { role, word, fields } => fields.iter().any(|field| entry.has(&term(*field, *role, word))),
             Query::Phrase { fields, words } => fields.iter().any(|field| {
                 words.iter().all(|word| entry.has(&term(*field, Role::Value, word)))

@@ -9,7 +9,7 @@ use super::{Candidate, Scorer, Search};
 use crate::index::entry::order_role;
 use crate::index::{Expiring, Index};
 use crate::number::sorting_bits;
-use crate::query::Query;
+use crate::query::{Probe, Query};
 use crate::schema::Source;
 use crate::term::{self, Role, Span, term};
 
@@ -26,18 +26,19 @@ const TOO_MANY: Error = Error::constant(
 );
 
 #[derive(Copy, Clone)]
-pub(crate) enum SortKey {
+pub(crate) enum SortKey<'a> {
     Attribute(usize),
+    Distance(&'a Probe),
 }
 
 /// The option SORTBY.
 #[derive(Copy, Clone)]
-pub(crate) struct Order {
-    pub(crate) key: SortKey,
+pub(crate) struct Order<'a> {
+    pub(crate) key: SortKey<'a>,
     pub(crate) is_descending: bool,
 }
 
-impl Order {
+impl Order<'_> {
     /// Whether the later of two documents with the same value comes first.
     fn reverses_ids(self, index: &Index) -> bool {
         self.is_descending && index.schema.additions.is_some()
@@ -72,7 +73,7 @@ impl Rank {
 
 impl<'a> Search<'a> {
     /// Counts the matches, and returns the first ones. Without an order, those have the best scores.
-    pub(crate) fn first(&self, order: Option<Order>, wanted: usize) -> Result<Found> {
+    pub(crate) fn first(&self, order: Option<Order<'a>>, wanted: usize) -> Result<Found> {
         if wanted == 0 {
             return Ok(Found { total: self.count(), ids: Vec::new() });
         }
@@ -101,12 +102,16 @@ impl<'a> Search<'a> {
         self.best(wanted, order.reverses_ids(self.index), |candidate| self.rank(candidate, order))
     }
 
-    fn rank(&self, candidate: &Candidate<'_>, order: Order) -> Result<Rank> {
+    fn rank(&self, candidate: &Candidate<'_>, order: Order<'a>) -> Result<Rank> {
         let rank = match order.key {
             SortKey::Attribute(position) => candidate.order(position)?.map(|value| match order.is_descending {
                 true => Rank::Descending(Reverse(value.into())),
                 false => Rank::Ascending(value.into()),
             }),
+            SortKey::Distance(probe) => {
+                let distance = candidate.distance(probe).map(f64::from);
+                distance.map(|it| Rank::Number(sorting_bits(if order.is_descending { -it } else { it })))
+            }
         };
         Ok(rank.unwrap_or(Rank::Last))
     }
@@ -145,7 +150,7 @@ pub(crate) fn first_in_order(
     view: View<'_>,
     index: &Index,
     query: &Query,
-    order: Order,
+    order: Order<'_>,
     wanted: usize,
 ) -> Option<Vec<u64>> {
     Walk::of(view, index, query, order)?.run(wanted, STEPS_PER_RESULT * wanted as u64)
@@ -156,7 +161,7 @@ struct Walk<'a> {
     view: View<'a>,
     index: &'a Index,
     query: &'a Query,
-    order: Order,
+    order: Order<'a>,
     attribute: usize,
     span: Span,
     /// Whether the query limits the span.
@@ -165,7 +170,7 @@ struct Walk<'a> {
 
 impl<'a> Walk<'a> {
     /// Returns `None` if the index does not have that order.
-    fn of(view: View<'a>, index: &'a Index, query: &'a Query, order: Order) -> Option<Walk<'a>> {
+    fn of(view: View<'a>, index: &'a Index, query: &'a Query, order: Order<'a>) -> Option<Walk<'a>> {
         let (SortKey::Attribute(attribute), schema) = (order.key, &index.schema) else { return None };
         let whole = Span::prefixed(attribute, order_role(&schema.attributes[attribute])?, b"");
         // An expired field can make a hash fit the schema, and such a hash is in no list yet.

@@ -7,6 +7,7 @@
 mod candidate;
 mod cursor;
 mod first;
+mod nearest;
 mod plan;
 mod score;
 
@@ -20,6 +21,7 @@ use crate::term::EVERY_DOCUMENT;
 pub(crate) use candidate::Candidate;
 use cursor::Cursor;
 pub(crate) use first::{Found, Order, SortKey, first_in_order};
+use nearest::Nearest;
 use plan::Plan;
 pub(crate) use score::Scorer;
 
@@ -45,6 +47,18 @@ pub(crate) struct Search<'a> {
 
 impl<'a> Search<'a> {
     pub(crate) fn new(view: View<'a>, index: &'a Index, query: &'a Query) -> Search<'a> {
+        let Query::Nearest { filter, count, probe } = query else { return Search::filtered(view, index, query) };
+        let (mut search, mut nearest) =
+            (Search::filtered(view, index, filter), Nearest::new(view, index, probe, *count));
+        search.changed.iter().for_each(|id| nearest.offer(search.candidate(*id).distance(probe), *id));
+        let ids = (search.plan.cursor.len() != Some(search.all.len())).then(|| search.plan.cursor.clone());
+        let found =
+            probe.found.get_or_init(|| nearest.among(ids, search.plan.len_max, |id| search.checked(id).is_some()));
+        search.changed.retain(|id| probe.found_distance(*id).is_some());
+        Search { query, plan: Plan::of(found), ..search }
+    }
+
+    fn filtered(view: View<'a>, index: &'a Index, query: &'a Query) -> Search<'a> {
         let (state, all) = (index.state(&view), index.list(view, EVERY_DOCUMENT));
         let mut plan = plan::plan(view, index, &all, query, u64::MAX);
         let listed_max = plan.len_max.clamp(*LISTED_OVERDUE.start(), *LISTED_OVERDUE.end()) as usize;

@@ -9,8 +9,9 @@
 use outboard_sdk::View;
 
 use super::cursor::Cursor;
+use super::nearest::Nearest;
 use crate::index::{Index, List};
-use crate::query::Query;
+use crate::query::{Probe, Query};
 use crate::term::{self, EVERY_DOCUMENT, Role, Span, term};
 
 /// So few documents are checked without a look at any range.
@@ -22,6 +23,8 @@ const IDS_PER_RECORD: u64 = 16;
 const FIRST_ALLOWANCE: u64 = 64;
 /// Maximum number of ids that a plan holds in memory: 32 MiB.
 const HELD_IDS_MAX: u64 = 1 << 22;
+/// Maximum number of documents within a radius that a plan holds with their distances.
+const NEAR_MAX: usize = 1 << 17;
 
 pub(super) struct Plan<'a> {
     /// It has at least the matching documents.
@@ -30,6 +33,17 @@ pub(super) struct Plan<'a> {
     pub(super) is_exact: bool,
     /// An upper bound of its length.
     pub(super) len_max: u64,
+}
+
+impl Plan<'_> {
+    /// The plan that has just these documents, which a scan of vectors has found.
+    pub(super) fn of(found: &[(u64, f32)]) -> Self {
+        Plan {
+            cursor: Cursor::of(found.iter().map(|(id, _)| *id).collect()),
+            is_exact: true,
+            len_max: found.len() as u64,
+        }
+    }
 }
 
 struct Planner<'a, 'i> {
@@ -75,7 +89,9 @@ impl<'a> Planner<'a, '_> {
                 self.or(parts)
             }
             Query::Optional(_) => self.term(EVERY_DOCUMENT),
-            Query::Weighted(_, clause) => self.plan(clause),
+            Query::Within(span, circle) => self.expand(span, &|term| Some(circle.contains(term))),
+            Query::Near(probe) => self.near(probe),
+            Query::Weighted(_, clause) | Query::Nearest { filter: clause, .. } => self.plan(clause),
             Query::And(clauses) => {
                 let parts = clauses.iter().map(|clause| self.plan(clause)).collect();
                 self.and(parts)
@@ -122,6 +138,17 @@ impl<'a> Planner<'a, '_> {
             }
             None => Plan { is_exact, ..self.anything() },
         }
+    }
+
+    fn near(&mut self, probe: &Probe) -> Plan<'a> {
+        let pages = self.all.len() / self.index.vectors(probe.attribute, probe.target.space).codes().page_ids;
+        if pages >= self.allowance {
+            self.has_run_out = true;
+            return self.anything();
+        }
+        let scan = || Nearest::new(self.view, self.index, probe, NEAR_MAX).among(None, self.all.len(), |_| true);
+        let found = probe.found.get_or_init(scan);
+        if found.len() == NEAR_MAX { self.anything() } else { Plan::of(found) }
     }
 
     /// Gathers the ids of the terms in a span that fit. `None` says that only the document can tell.

@@ -115,9 +115,11 @@ impl<'a> Search<'a> {
             }
             Query::And(clauses) => sum(clauses.iter().filter_map(|it| self.node(it, true)).collect()).map(tested),
             Query::Or(clauses) => sum(clauses.iter().filter_map(|it| self.node(it, false)).collect()),
+            Query::Nearest { filter, .. } => self.node(filter, is_certain),
             Query::Optional(clause) => self.node(clause, false),
             Query::Weighted(weight, clause) => Some(Node::Sum(*weight, vec![self.node(clause, is_certain)?])),
             Query::Term(_) | Query::Span(_) | Query::Pattern { .. } | Query::Not(_) => None,
+            Query::Within(..) | Query::Near(_) => None,
         }
     }
 

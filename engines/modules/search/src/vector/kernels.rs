@@ -1,0 +1,99 @@
+//! The inner loops of a vector search. In Wasm they use SIMD, with the same results as elsewhere:
+//! sums of integers are exact, and sums of floats have a fixed order.
+//!
+//! A node compiles for the oldest processors of its architecture, where a general shuffle is a
+//! function call. So these loops use none.
+
+/// The bytes of a SIMD register.
+pub(super) type Lanes = [u8; 16];
+/// The factors for the even bytes of a register, and those for the odd ones, as `i16`.
+pub(super) type Factors = [Lanes; 2];
+
+/// Sums a function of the numbers of two vectors.
+#[cfg_attr(target_family = "wasm", target_feature(enable = "simd128"))]
+pub(super) fn sum(own: &[f64], other: &[u8], of: impl Fn(f64, f64) -> f64) -> f64 {
+    let mut sums = [0.0; 8];
+    let ((own, own_rest), (other, other_rest)) = (own.as_chunks::<8>(), other.as_chunks::<4>().0.as_chunks::<8>());
+    let of = |own: &f64, other: &[u8; 4]| of(*own, f32::from_le_bytes(*other).into());
+    for (own, other) in own.iter().zip(other) {
+        for lane in 0..8 {
+            sums[lane] += of(&own[lane], &other[lane]);
+        }
+    }
+    sums.into_iter().chain(own_rest.iter().zip(other_rest).map(|(own, other)| of(own, other))).sum()
+}
+
+/// Sums the entry of each byte in its own table.
+#[inline]
+pub(super) fn looked_up(tables: &[[i32; 256]], bytes: &[Lanes]) -> i32 {
+    tables.as_chunks::<16>().0.iter().zip(bytes).fold(0, |sum, (tables, bytes)| {
+        tables.iter().zip(bytes).fold(sum, |sum, (table, byte)| sum.wrapping_add(table[usize::from(*byte)]))
+    })
+}
+
+pub(super) use target::{differing_bits, product};
+
+#[cfg(target_family = "wasm")]
+mod target {
+    use std::arch::wasm32::*;
+
+    use super::{Factors, Lanes};
+
+    /// It compiles to one load.
+    #[inline]
+    #[target_feature(enable = "simd128")]
+    fn load(it: &Lanes) -> v128 {
+        let bits = u128::from_le_bytes(*it);
+        u64x2(bits as u64, (bits >> 64) as u64)
+    }
+
+    #[inline]
+    #[target_feature(enable = "simd128")]
+    pub(crate) fn product(factors: &[Factors], bytes: &[Lanes]) -> i32 {
+        let mut sums = i32x4_splat(0);
+        let mut add = |factors: &[Factors], bytes: &[Lanes]| {
+            for ([even, odd], bytes) in factors.iter().zip(bytes) {
+                let low = i32x4_dot_i16x8(v128_and(load(bytes), u16x8_splat(0xff)), load(even));
+                sums = i32x4_add(sums, i32x4_add(low, i32x4_dot_i16x8(u16x8_shr(load(bytes), 8), load(odd))));
+            }
+        };
+        // Each turn of a loop checks the fuel, so a turn takes eight registers.
+        let (factors, bytes) = (factors.as_chunks::<8>(), bytes.as_chunks::<8>());
+        factors.0.iter().zip(bytes.0).for_each(|(factors, bytes)| add(factors, bytes));
+        add(factors.1, bytes.1);
+        let halves = [i64x2_extract_lane::<0>(sums), i64x2_extract_lane::<1>(sums)];
+        halves.into_iter().fold(0, |sum, half| sum.wrapping_add(half as i32).wrapping_add((half >> 32) as i32))
+    }
+
+    #[inline]
+    #[target_feature(enable = "simd128")]
+    pub(crate) fn differing_bits(own: &[Lanes], other: &[Lanes]) -> usize {
+        let mut counts = u8x16_splat(0);
+        for (own, other) in own.iter().zip(other) {
+            counts = u8x16_add_sat(counts, u8x16_popcnt(v128_xor(load(own), load(other))));
+        }
+        let pairs = u16x8_add(v128_and(counts, u16x8_splat(0xff)), u16x8_shr(counts, 8));
+        let quarters = u64x2_extract_lane::<0>(pairs).wrapping_add(u64x2_extract_lane::<1>(pairs));
+        (quarters.wrapping_mul(0x0001_0001_0001_0001) >> 48) as usize
+    }
+}
+
+#[cfg(not(target_family = "wasm"))]
+mod target {
+    use super::{Factors, Lanes};
+
+    /// The sum of each byte times its factor. It wraps around.
+    pub(crate) fn product(factors: &[Factors], bytes: &[Lanes]) -> i32 {
+        let factor = |at: usize| i16::from_le_bytes(factors[at / 16][at % 2].as_chunks().0[at % 16 / 2]);
+        let products =
+            bytes.as_flattened().iter().enumerate().map(|(at, byte)| i32::from(*byte) * i32::from(factor(at)));
+        products.fold(0, i32::wrapping_add)
+    }
+
+    /// The Hamming distance, with at most 255 bits in each lane.
+    pub(crate) fn differing_bits(own: &[Lanes], other: &[Lanes]) -> usize {
+        let in_lane =
+            |at: usize| own.iter().zip(other).map(|(own, other)| (own[at] ^ other[at]).count_ones()).sum::<u32>();
+        (0..16).map(|lane| in_lane(lane).min(255) as usize).sum()
+    }
+}
