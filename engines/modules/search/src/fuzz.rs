@@ -10,7 +10,8 @@ use crate::schema::Schema;
 
 const DOCUMENTS: &str = r#"
     FT.CREATE i SCHEMA t TEXT SORTABLE INDEXEMPTY u TEXT NOSTEM g TAG INDEXMISSING n NUMERIC => OK
-    .repeat 20 HSET d{n} t "the cats run {n}" u "a\\-b c{n}" g "x,y z,{n}" n {n}
+    FT.ALTER i SCHEMA ADD p GEO v VECTOR HNSW 6 TYPE FLOAT32 DIM 2 DISTANCE_METRIC COSINE => OK
+    .repeat 20 HSET d{n} t "the cats run {n}" u "a\\-b c{n}" g "x,y z,{n}" n {n} p {n},3 v abc?def>
     HSET e t "" => (integer) 1
 "#;
 
@@ -37,4 +38,10 @@ pub fn query(bytes: &[u8]) -> bool {
         ENGINE.with_borrow_mut(|engine| engine.call(&words)).is_ok()
     });
     first || second
+}
+
+/// The arguments of FT.AGGREGATE after the name of the index, separated by spaces.
+pub fn aggregate(bytes: &[u8]) -> bool {
+    let words: Vec<&[u8]> = [&b"FT.AGGREGATE"[..], b"i"].into_iter().chain(bytes.split(|byte| *byte == b' ')).collect();
+    ENGINE.with_borrow_mut(|engine| engine.call(&words)).is_ok()
 }

@@ -4,12 +4,13 @@ use outboard_sdk::reply::Encoded;
 use outboard_sdk::{Map, Result, Set, View};
 
 use crate::content::{Content, Reader};
+use crate::document::hash_fields;
 use crate::index::Index;
 use crate::number;
 use crate::query::{Probe, Query};
 use crate::reply::{Pairs, Results};
 use crate::request::Request;
-use crate::schema::Kind;
+use crate::schema::{Attribute, Kind, Source};
 use crate::search::{Candidate, Found, Order, Scorer, Search, SortKey, first_in_order};
 
 /// A search with valid arguments.
@@ -92,13 +93,21 @@ impl<'a> Answer<'a> {
     /// The value that a document sorts by: `#` and a number, or `$` and a string.
     fn sort_key(&self, document: &Candidate<'_>) -> Result<Option<Vec<u8>>> {
         let of_number = |number| format!("#{}", number::rounded(number, 17)).into_bytes();
-        Ok(match self.order.map(|order| order.key) {
-            Some(SortKey::Attribute(position)) if self.index.schema.attributes[position].kind == Kind::Numeric => {
-                document.order(position)?.map(|value| of_number(number::nearest(&value)))
+        let of_text = |text: Vec<u8>| [b"$", &text[..]].concat();
+        let position = match self.order.map(|order| order.key) {
+            Some(SortKey::Attribute(position)) => position,
+            Some(SortKey::Distance(probe)) => return Ok(document.distance(probe).map(|it| of_number(it.into()))),
+            None => return Ok(None),
+        };
+        let (schema, is_whole) = (&self.index.schema, self.request.returned.is_empty() && !self.request.only_keys);
+        let Attribute { kind, name, path, is_sortable, .. } = &schema.attributes[position];
+        Ok(match *kind == Kind::Numeric {
+            // RediSearch takes it from the whole hash then, where it is a string.
+            true if is_whole && schema.source == Source::Hash && name == path && !is_sortable => {
+                hash_fields(&self.view, &document.entry().key, &[path])?.pop().flatten().map(of_text)
             }
-            Some(SortKey::Attribute(position)) => document.order(position)?.map(|value| [b"$", &value[..]].concat()),
-            Some(SortKey::Distance(probe)) => document.distance(probe).map(|distance| of_number(distance.into())),
-            None => None,
+            true => document.order(position)?.map(|value| of_number(number::nearest(&value))),
+            false => document.order(position)?.map(of_text),
         })
     }
 

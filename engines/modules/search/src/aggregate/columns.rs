@@ -7,6 +7,7 @@ use super::value::Value;
 use crate::content::{Content, Reader};
 use crate::schema::{Kind, Schema, Source};
 use crate::search::Candidate;
+use crate::term::WHOLE_BYTES_MAX;
 use crate::{number, text};
 
 /// Maximum number of properties between two groupings.
@@ -20,6 +21,8 @@ struct Loaded {
     field: Vec<u8>,
     is_number: bool,
     is_lowercase: bool,
+    /// The attribute whose value for sorting is taken. That saves reading the key.
+    sorted: Option<usize>,
 }
 
 /// What a step reads from documents.
@@ -94,7 +97,9 @@ impl<'a> Columns<'a> {
         let attribute = schema.find(field).map(|position| &schema.attributes[position]);
         let is_number = attribute.is_some_and(|it| it.kind == Kind::Numeric);
         let is_lowercase = is_for_sorting && attribute.is_some_and(|it| it.sorts_in_lowercase);
-        self.pending.fields.push(Loaded { column, field: field.to_vec(), is_number, is_lowercase });
+        let sorted =
+            schema.find(field).filter(|it| is_for_sorting && (is_number || schema.attributes[*it].is_sortable));
+        self.pending.fields.push(Loaded { column, field: field.to_vec(), is_number, is_lowercase, sorted });
         Ok(column)
     }
 
@@ -107,7 +112,12 @@ impl Load {
     pub(super) fn fill<'a>(&'a self, row: &mut Row, reader: Reader<'a>, document: &Candidate<'_>) -> Result<()> {
         let (key, mut read, mut paths) = (&document.entry().key, Vec::new(), Vec::new());
         for loaded in &self.fields {
-            if loaded.field == KEY {
+            let sorted = loaded.sorted.map(|position| document.order(position)).transpose()?;
+            if let Some(sorted) = sorted.filter(|it| it.as_ref().is_none_or(|it| it.len() <= WHOLE_BYTES_MAX)) {
+                let value =
+                    |it: Vec<u8>| if loaded.is_number { Value::Number(number::nearest(&it)) } else { Value::text(it) };
+                row.set(loaded.column, sorted.map(value));
+            } else if loaded.field == KEY {
                 row.set(loaded.column, Some(Value::text(key)));
             } else if let Some(path) = reader.path(&loaded.field) {
                 read.push(loaded);

@@ -16,8 +16,10 @@ use outboard_sdk::{Error, Map, Result, View};
 
 use crate::content::Reader;
 use crate::index::Index;
+use crate::options::unsupported;
 use crate::query::Query;
 use crate::reply::{Pairs, Results};
+use crate::schema::Source;
 use crate::search::{Candidate, Scorer, Search};
 use columns::{Columns, Load};
 use expression::Expression;
@@ -109,6 +111,9 @@ pub(crate) struct Pipeline<'a> {
 
 impl<'a> Pipeline<'a> {
     pub(crate) fn new(view: View<'a>, index: &'a Index, query: &'a Query, request: &'a Aggregation) -> Result<Self> {
+        if index.schema.source == Source::Json && request.common.settings.dialect > 2 {
+            return Err(unsupported("FT.AGGREGATE of JSON in dialect 3 or 4", "use DIALECT 2"));
+        }
         let (stages, columns) = (Vec::new(), Columns::of_documents(&index.schema));
         let mut pipeline =
             Pipeline { view, index, query, request, stages, columns, budget: Budget::default(), total: 0.into() };
@@ -191,7 +196,7 @@ impl<'a> Pipeline<'a> {
             Stage::Load(load) => Box::new(rows.map(move |row| {
                 let (mut row, reader) =
                     (row?, Reader::new(self.view, &self.index.schema, self.request.common.settings.dialect));
-                let document = Candidate::new(self.view, self.index, row.id);
+                let document = Candidate::current(self.view, self.index, row.id);
                 load.fill(&mut row, reader, &document).and_then(|()| checked(row))
             })),
             Stage::Apply(expression, column) => Box::new(rows.map(move |row| {

@@ -49,8 +49,34 @@ fn a_query_that_is_too_deep_or_too_long_is_refused() {
     for query in [tags(10_000), nested(127)] {
         assert_eq!(call(&mut engine, &["FT.SEARCH", "i", &query, "NOCONTENT"]), ["1", "k"]);
     }
-    for query in [tags(20_000), nested(128), "-".repeat(500_000), "@t:".repeat(200_000), "a ".repeat(400_000)] {
+    for query in [
+        tags(20_000),
+        nested(128),
+        "-".repeat(500_000),
+        "@t:".repeat(200_000),
+        "a ".repeat(400_000),
+        "1 ".repeat(400_000),
+    ] {
         let error = engine.call(&["FT.SEARCH", "i", &query]).expect_err("a refusal");
         assert!(error.starts_with("ERR a query has at most"), "{error}");
+    }
+}
+
+#[test]
+fn an_aggregation_that_is_too_deep_or_too_large_is_refused() {
+    let mut engine = resp2_engine();
+    engine.run("FT.CREATE i SCHEMA g TAG");
+    engine.run(".repeat 60 HSET k{n} g t{n}");
+    let mut aggregate = |steps: &str| engine.call(&format!("FT.AGGREGATE i * {steps}").split(' ').collect::<Vec<_>>());
+    let doubled = |times| "APPLY format('%s%s',@g,@g) AS g ".repeat(times);
+    for steps in [format!("FILTER {}1", "0||".repeat(5_000)), format!("{}SORTBY 1 @g MAX 2", doubled(19))] {
+        assert!(aggregate(&steps).is_ok());
+    }
+    for steps in [format!("FILTER {}", "(".repeat(100_000)), format!("FILTER {}", "1+".repeat(200_000)), doubled(65)] {
+        assert!(aggregate(&steps).is_err_and(|error| error.contains("has at most")));
+    }
+    let holders = ["LIMIT 0 60", "SORTBY 1 @g MAX 60", "GROUPBY 1 @g", "GROUPBY 0 REDUCE TOLIST 1 g"];
+    for steps in holders.map(|last| doubled(19) + last).into_iter().chain([doubled(40) + "LIMIT 0 0"]) {
+        assert!(aggregate(&steps).is_err_and(|error| error.contains("more than 48 MiB")));
     }
 }

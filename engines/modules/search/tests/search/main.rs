@@ -6,6 +6,7 @@ mod large;
 mod model;
 mod parsers;
 mod stored;
+mod vectors;
 
 use outboard_sdk::Protocol;
 use outboard_sdk::testing::{TestEngine, run_scripts, show};
@@ -53,13 +54,23 @@ fn the_commands_reply_as_the_scripts_say() {
 /// Each line of the table has the arguments of a search, and the count and keys of its reply.
 #[test]
 fn queries_mean_what_they_do_in_redisearch() {
+    check_table("FT.SEARCH", &["NOCONTENT"], include_str!("meanings.table"));
+}
+
+#[test]
+fn aggregations_mean_what_they_do_in_redisearch() {
+    check_table("FT.AGGREGATE", &[], include_str!("aggregates.table"));
+}
+
+fn check_table(command: &str, first_options: &[&str], table: &str) {
     let mut engine = resp2_engine();
     include_str!("meanings.setup").lines().for_each(|command| assert!(!engine.run(command).contains("error")));
-    let cases = include_str!("meanings.table").lines().filter(|line| !line.is_empty() && !line.starts_with('#'));
+    let cases = table.lines().filter(|line| !line.is_empty() && !line.starts_with('#'));
     let failure = |line: &str| {
         let (arguments, expected) = line.rsplit_once(" => ").expect("a case has a result");
         let (query, options) = arguments.split_once(" // ").unwrap_or((arguments, ""));
-        let words = ["FT.SEARCH", "i", query.trim(), "NOCONTENT"].into_iter().chain(options.split_whitespace());
+        let words =
+            [&[command, "i", query.trim()], first_options].concat().into_iter().chain(options.split_whitespace());
         let found = engine.call(&words.collect::<Vec<_>>()).map_or_else(|error| error, |reply| flat(&reply).join(" "));
         let fits = expected.strip_suffix("...").map_or(found == expected, |start| found.starts_with(start));
         (!fits).then(|| format!("{line}\n    but: {found}"))

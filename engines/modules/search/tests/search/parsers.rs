@@ -26,8 +26,14 @@ fn no_query_makes_the_module_panic() {
         "(@g:{x|y\\ z|*1*} -@n:[(1 5]) | \"cats run\" ca*",
         "@t|u:(run $w) @n>=$n ismissing(@g)\nPARAMS\n4\nw\ncat\nn\n3",
         "*\nSORTBY\nt\nDESC\nLIMIT\n2\n3\nRETURN\n3\nn\nAS\nm\nFILTER\nn\n(1\n+inf",
+        "(~cat=>{$weight:2} @p:[1 2 900 km])=>[KNN 3 @v $v EF_RUNTIME 9 AS d]\nPARAMS\n2\nv\naaa?bbb?\nWITHSCORES",
+        "@v:[VECTOR_RANGE 0.5 $v]=>{$YIELD_DISTANCE_AS:d} -3.5e1\nPARAMS\n2\nv\naaa?bbb?\nSORTBY\nd\nWITHSORTKEYS",
     ];
-    round(fuzz::query, &inputs, "( ) { } [ ] | - * @ : \" \\ $ é inf 1e999 @t: @g:{ the = ' 18446744073709551615");
+    round(
+        fuzz::query,
+        &inputs,
+        "( ) { } [ ] | - * @ : \" \\ $ é inf 1e999 @t: @g:{ the = => ~ ; ' 18446744073709551615",
+    );
 }
 
 #[test]
@@ -35,6 +41,17 @@ fn no_schema_makes_the_module_panic() {
     let inputs = [
         "ON HASH PREFIX 2 a b STOPWORDS 1 x SCHEMA a TEXT NOSTEM WEIGHT 1 SORTABLE UNF b AS c NUMERIC NOINDEX",
         "ON JSON SCORE 1.0 SCHEMA $.a[*] AS a TAG SEPARATOR | CASESENSITIVE INDEXEMPTY INDEXMISSING",
+        "SCHEMA p GEO v VECTOR HNSW 10 TYPE FLOAT32 DIM 3 DISTANCE_METRIC IP M 4 EPSILON 0.1 INDEXMISSING",
     ];
     round(fuzz::schema, &inputs, "AS TAG SCHEMA 0 18446744073709551615 é $");
+}
+
+#[test]
+fn no_aggregation_makes_the_module_panic() {
+    let inputs = [
+        "cat ADDSCORES LOAD * APPLY substr(format('%s-%s',@t,@n%3),-9,4) AS s FILTER !(@n^2>9)||exists(@s) LIMIT 1 5",
+        "cat APPLY split(@g) AS k GROUPBY 1 @k REDUCE QUANTILE 2 n 0.5 AS q REDUCE FIRST_VALUE 3 t BY n SORTBY 1 @q MAX 3",
+        "cat LOAD 3 p AS q APPLY month(geodistance(@q,1,2)*1e5) AS m GROUPBY 0 REDUCE RANDOM_SAMPLE 2 m 3 WITHCURSOR",
+    ];
+    round(fuzz::aggregate, &inputs, "( ) , ' \\ @ @n - % / 0 9 inf 1e999 é NULL 18446744073709551615");
 }

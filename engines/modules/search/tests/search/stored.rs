@@ -1,5 +1,5 @@
-//! The stored form. `search-1.txt` has the records of the layout `search/1`, so never change it: a
-//! module that writes or needs other records has a new layout.
+//! The stored form. `search-1.txt` and `search-2.txt` have the records of these layouts, so never
+//! change them: a module that writes or needs other records has a new layout.
 
 use outboard_sdk::testing::TestEngine;
 
@@ -25,6 +25,35 @@ fn an_index_of_the_first_layout_keeps_it() {
     write_documents(&mut engine);
     assert_eq!(records(&engine).join("\n"), include_str!("search-1.txt").trim_end());
     assert!(engine.run("FT.SEARCH h pony WITHSCORES").contains("create it again"));
+    engine.run("FT.ALTER h SCHEMA ADD p GEO");
+    assert_eq!(call(&mut engine, &["FT.SEARCH", "h", "pony", "WITHSCORES"])[..2], ["1", "h1"]);
+}
+
+#[test]
+fn a_new_index_has_the_second_layout() {
+    let mut engine = resp2_engine();
+    let space = "6 TYPE FLOAT32 DIM 129 DISTANCE_METRIC";
+    let fields = format!("$.v AS f VECTOR FLAT {space} L2 $.v AS h VECTOR HNSW {space} COSINE $.p GEO $.n NUMERIC");
+    engine
+        .run(&format!("FT.CREATE v ON JSON SCORE 0.5 SCHEMA $.t AS t TEXT WEIGHT 2 $.t TEXT WITHSUFFIXTRIE {fields}"));
+    engine.run("FT.CREATE h SCHEMA g TAG");
+    engine.run("FT.ALIASADD alias v");
+    // These fix the centers, and fill blocks and a patch.
+    for number in 1..=130 {
+        let vector: Vec<i32> = (0..129).map(|at| (at * number) % 17 - 5).collect();
+        let document = format!(r#"{{"t":"ponies ponies","p":"10.75,59.91","n":[1,2],"v":{vector:?}}}"#);
+        call(&mut engine, &["JSON.SET", &format!("j{number}"), "$", &document]);
+    }
+    engine.run(".repeat 129 DEL j{n}");
+    engine.run(".repeat 70 HSET h{n} g p");
+    engine.run(".repeat 18 HDEL h{n} g");
+    // The many entries of `h` show nothing new.
+    let table =
+        records(&engine).iter().find_map(|it| Some(it.split_once(" 016837")?.0.to_owned())).expect("the id of h7");
+    let is_entry = |record: &String| ["01", "02"].iter().any(|kind| record.starts_with(&format!("{table} {kind}")));
+    let found: Vec<String> = records(&engine).into_iter().filter(|record| !is_entry(record)).collect();
+    assert_eq!(found.join("\n"), include_str!("search-2.txt").trim_end());
+    assert!(engine.tables().reported_layouts().iter().any(|layout| layout.to_string() == "redis/1+search/2"));
 }
 
 const INDEXES: [(&str, &str); 2] = [
@@ -49,19 +78,19 @@ fn write_documents(engine: &mut TestEngine) {
 }
 
 #[test]
-fn an_index_without_documents_has_only_its_definition_and_its_counters() {
+fn an_index_without_documents_has_only_its_definition_its_counters_and_its_center() {
     let mut engine = resp2_engine();
-    engine.run("FT.CREATE i SCHEMA g TAG n NUMERIC");
-    engine.run(".repeat 500 HSET k{n} g old n {n}");
+    engine.run("FT.CREATE i SCHEMA g TEXT n NUMERIC v VECTOR FLAT 6 TYPE FLOAT32 DIM 1 DISTANCE_METRIC L2");
+    engine.run(".repeat 500 HSET k{n} g old n {n} v aaaa");
     // Ids that join a list in falling order divide its blocks.
     for number in (1..=500).rev() {
         engine.run(&format!("HSET k{number} g new"));
         engine.run(&format!("PEXPIRE k{number} {}", 1 + number * 7 % 50));
     }
     assert_eq!(
-        call(&mut engine, &["FT.SEARCH", "i", "@g:{new}", "NOCONTENT", "LIMIT", "498", "9"]),
+        call(&mut engine, &["FT.SEARCH", "i", "@g:new", "NOCONTENT", "LIMIT", "498", "9"]),
         ["500", "k499", "k500"]
     );
     engine.sleep_ms(5_000);
-    assert_eq!(records(&engine).len(), 2, "{:?}", records(&engine));
+    assert_eq!(records(&engine).len(), 3, "{:?}", records(&engine));
 }

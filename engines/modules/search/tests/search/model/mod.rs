@@ -1,9 +1,11 @@
 //! Compares random searches with a scan of all keys, while random commands change the keys.
 //! `SEEDS=100` runs more seeds.
 
+mod aggregates;
 mod queries;
 mod scores;
 mod searches;
+mod spaces;
 
 use outboard_sdk::testing::TestEngine;
 use outboard_sdk::{Map, Random};
@@ -13,7 +15,7 @@ use crate::{ENGINE, call, first_layout, resp2_engine};
 use queries::{Document, number_text, parse_quarters, pick, quarters, tag, word};
 use searches::Scan;
 
-const FIELDS: [&str; 5] = ["g", "c", "n", "t", "u"];
+const FIELDS: [&str; 7] = ["g", "c", "n", "t", "u", "p", "v"];
 /// The name of each index, the type of its keys, and its definition. `old` has the layout `search/1`.
 const INDEXES: [(&str, &str, &str); 3] = [
     (
@@ -35,7 +37,12 @@ const INDEXES: [(&str, &str, &str); 3] = [
     ),
 ];
 
+/// The fields that `search/1` lacks. They are added to the other indexes with FT.ALTER.
+const ADDED: &str = "#p AS p GEO #v AS v VECTOR FLAT 6 TYPE FLOAT32 DIM 5 DISTANCE_METRIC";
+
 struct World {
+    /// The metric of the vectors.
+    metric: &'static str,
     engine: TestEngine,
     random: Random,
     /// What the run has seen, so that it cannot pass by doing nothing.
@@ -57,6 +64,8 @@ impl World {
         let random = &mut self.random;
         match field {
             "n" if random.below(25) == 0 => "many".to_owned(),
+            "p" => spaces::place(random),
+            "v" => spaces::vector(random),
             "n" => number_text(quarters(random)),
             "g" | "c" => (0..=random.below(2)).map(|_| tag(random)).collect::<Vec<_>>().join(" ,"),
             _ => {
@@ -68,6 +77,9 @@ impl World {
 
     fn json_value(&mut self, field: &str) -> Value {
         let values = (0..self.random.below(3)).map(|_| self.value(field));
+        if field == "v" {
+            return values.map(|text| json!(spaces::numbers(&text))).collect();
+        }
         values.map(|text| text.parse().ok().filter(|_| field == "n").unwrap_or(json!(text))).collect()
     }
 
@@ -98,7 +110,7 @@ impl World {
             13 => self.attempt(&["DEL", &key]),
             14 => self.attempt(&["PEXPIRE", &key, &ms]),
             15 => self.attempt(&["HPEXPIRE", &key, &ms, "FIELDS", "1", field]),
-            16 => self.attempt(&["HPEXPIRE", &key, &ms, "FIELDS", "6", "g", "c", "n", "t", "u", "other"]),
+            16 => self.attempt(&["HPEXPIRE", &key, &ms, "FIELDS", "8", "g", "c", "n", "t", "u", "p", "v", "other"]),
             17 => self.attempt(&["RENAME", &key, &other]),
             18 => self.attempt(&["COPY", &key, &other, "REPLACE"]),
             19 => self.attempt(&["MOVE", &key, "1"]),
@@ -112,6 +124,15 @@ impl World {
         first_layout::create(&mut self.engine, old, definition);
         for (name, _, definition) in others {
             call(&mut self.engine, &["FT.CREATE", name].into_iter().chain(definition.split(' ')).collect::<Vec<_>>());
+        }
+        if self.random.below(2) == 0 {
+            self.engine.sleep_ms(0);
+        }
+        self.metric = pick(&mut self.random, &["L2", "IP", "COSINE"]);
+        for (name, added) in
+            [("hashes", ADDED.replace('#', "")), ("json", ADDED.replace("#v", "#v[*]").replace('#', "$."))]
+        {
+            assert_eq!(self.engine.run(&format!("FT.ALTER {name} SCHEMA ADD {added} {}", self.metric)), "OK");
         }
     }
 
@@ -164,7 +185,10 @@ impl World {
             }
             let text = call(&mut self.engine, &["JSON.GET", key]).remove(0);
             let document: Map<String, Vec<Value>> = serde_json::from_str(&text).expect("a document");
-            let text = |value: &Value| value.as_str().map_or_else(|| value.to_string(), str::to_owned);
+            let text = |value: &Value| match value.as_array() {
+                Some(numbers) => spaces::text_of(numbers.iter().filter_map(Value::as_f64)),
+                None => value.as_str().map_or_else(|| value.to_string(), str::to_owned),
+            };
             document.into_iter().map(|(field, values)| (field, values.iter().map(text).collect())).collect()
         };
         let fits = |document: &Document| document.get("n").into_iter().flatten().all(|n| parse_quarters(n).is_some());
@@ -183,10 +207,15 @@ impl World {
                 continue;
             }
             let (keys, mut all) = (reply.split_off(1), self.scan(kind));
+            all.retain(|_, document| index == "old" || spaces::fits(document));
             assert_eq!(keys.len(), all.len(), "the documents of {index}");
             let documents = keys.iter().map(|key| all.remove_entry(key).expect("a document that fits")).collect();
             let scan = Scan { index, documents, is_swept };
-            (0..6).for_each(|_| self.compare_search(&scan));
+            (0..5).for_each(|_| self.compare_search(&scan));
+            self.compare_aggregate(&scan);
+            if index != "old" {
+                (0..2).for_each(|_| self.compare_nearest(&scan));
+            }
         }
     }
 }
@@ -194,7 +223,7 @@ impl World {
 #[test]
 fn every_search_equals_a_scan() {
     for seed in 0..std::env::var("SEEDS").map_or(1, |seeds| seeds.parse().expect("a number")) {
-        let mut world = World { engine: resp2_engine(), random: Random::new(seed), seen: Map::new() };
+        let mut world = World { metric: "", engine: resp2_engine(), random: Random::new(seed), seen: Map::new() };
         (0..1200).for_each(|_| world.put(true));
         world.create_indexes();
         for round in 1..=30 {
@@ -213,7 +242,7 @@ fn every_search_equals_a_scan() {
             }
             world.compare(pause == 4 && round % 5 != 0);
         }
-        assert_eq!(world.seen.len(), 4, "seed {seed} has seen only {:?}", world.seen);
+        assert_eq!(world.seen.len(), 6, "seed {seed} has seen only {:?}", world.seen);
         call(&mut world.engine, &["FLUSHALL"]);
         assert_eq!(crate::stored::records(&world.engine), [""; 0], "seed {seed}: records without an index");
     }

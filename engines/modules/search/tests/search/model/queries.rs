@@ -2,7 +2,10 @@
 
 use outboard_sdk::{Map, Random};
 
-/// The values of each field: `g` and `c` are tags, `n` is a number, and `t` and `u` are text.
+use super::spaces::{self, TARGETS};
+
+/// The values of each field: the tags `g` and `c`, the number `n`, the texts `t` and `u`, the place
+/// `p` and the vector `v`.
 pub(super) type Document = Map<String, Vec<String>>;
 
 /// Words and their stems.
@@ -69,6 +72,10 @@ pub(super) enum Query {
     /// The bounds, and whether each is left out.
     Range([(i128, bool); 2]),
     Missing,
+    /// A place and a radius in kilometers.
+    Circle(String, f64),
+    /// A metric, the number of a target, and a radius.
+    Near(&'static str, usize, f32),
     Not(Box<Query>),
     Optional(Box<Query>),
     Halved(Box<Query>),
@@ -77,9 +84,18 @@ pub(super) enum Query {
 }
 
 impl Query {
-    pub(super) fn random(random: &mut Random, depth: u32) -> Query {
+    /// Without a metric, the index has no places and vectors.
+    pub(super) fn random(random: &mut Random, depth: u32, metric: Option<&'static str>) -> Query {
+        match (metric, random.below(12)) {
+            (Some(_), 0) => return Query::Circle(spaces::center(random), pick(random, &[1.0, 130.0, 900.0, 15_000.0])),
+            (Some(metric), 1) => {
+                let radius = spaces::distance(metric, TARGETS[0], &spaces::vector(random)).abs() * 0.7;
+                return Query::Near(metric, random.below(2) as usize, radius);
+            }
+            _ => {}
+        }
         let several =
-            |random: &mut Random| (0..2 + random.below(2)).map(|_| Query::random(random, depth - 1)).collect();
+            |random: &mut Random| (0..2 + random.below(2)).map(|_| Query::random(random, depth - 1, metric)).collect();
         match random.below(if depth == 0 { 13 } else { 30 }) {
             0 => Query::All,
             1 => Query::Missing,
@@ -98,9 +114,9 @@ impl Query {
                 let end = value.len() - usize::from(after && value.len() > start + 1);
                 Query::Value(field, value[start..end].iter().collect(), before, after)
             }
-            13..=15 => Query::Not(Box::new(Query::random(random, depth - 1))),
+            13..=15 => Query::Not(Box::new(Query::random(random, depth - 1, metric))),
             16..=21 => Query::And(several(random)),
-            22 | 23 => Query::Optional(Box::new(Query::random(random, depth - 1))),
+            22 | 23 => Query::Optional(Box::new(Query::random(random, depth - 1, metric))),
             24 | 25 => Query::Halved(Box::new(Query::And(several(random)))),
             _ => Query::Or(several(random)),
         }
@@ -121,6 +137,8 @@ impl Query {
                     bounds.map(|(at, is_open)| format!("{}{}", if is_open { "(" } else { "" }, number_text(at)));
                 format!("@n:[{}]", bounds.join(" "))
             }
+            Query::Circle(center, km) => format!("@p:[{} {km} km]", center.replace(',', " ")),
+            Query::Near(_, target, radius) => format!("@v:[VECTOR_RANGE {radius} ${target}]"),
             Query::Missing => "ismissing(@c)".to_owned(),
             Query::Not(query) => format!("-({})", query.text()),
             Query::Optional(query) => format!("~({})", query.text()),
@@ -155,6 +173,10 @@ impl Query {
             Query::Range([(low, without_low), (high, without_high)]) => {
                 let range = low + i128::from(*without_low)..=high - i128::from(*without_high);
                 values("n").filter_map(|text| parse_quarters(text)).any(|number| range.contains(&number))
+            }
+            Query::Circle(center, km) => values("p").any(|place| spaces::kilometers(center, place) <= *km),
+            Query::Near(metric, target, radius) => {
+                values("v").any(|it| spaces::distance(metric, TARGETS[*target], it) <= *radius)
             }
             Query::Missing => values("c").next().is_none(),
             Query::Not(query) => !query.matches(document),

@@ -64,6 +64,7 @@ impl Statistics {
             Query::Optional(query) => self.score(query, document),
             Query::Halved(query) => self.score(query, document) / 2.0,
             Query::All | Query::Value(..) | Query::Range(_) | Query::Missing | Query::Not(_) => 0.0,
+            Query::Circle(..) | Query::Near(..) => 0.0,
         }
     }
 }

@@ -7,6 +7,7 @@ use outboard_sdk::Map;
 use super::World;
 use super::queries::{Document, Query, parse_quarters, pick};
 use super::scores::Statistics;
+use super::spaces::TARGETS;
 use crate::call;
 
 /// The documents of an index, read with ordinary commands.
@@ -25,13 +26,13 @@ impl Scan {
 }
 
 impl World {
-    pub(super) fn query(&mut self) -> Query {
+    pub(super) fn query(&mut self, scan: &Scan) -> Query {
         let depth = self.random.below(3) as u32;
-        Query::random(&mut self.random, depth)
+        Query::random(&mut self.random, depth, (scan.index != "old").then_some(self.metric))
     }
 
     pub(super) fn compare_search(&mut self, scan: &Scan) {
-        let (query, random) = (self.query(), &mut self.random);
+        let (query, random) = (self.query(scan), &mut self.random);
         let mut matches = scan.matches(&query);
         let (offset, count) = (pick(random, &[0, 0, 3]), pick(random, &[0, 1, 4, 10, 9999]));
         let mut options = format!("DIALECT {} LIMIT {offset} {count}", 1 + random.below(2));
@@ -78,7 +79,11 @@ impl World {
     }
 
     fn search(&mut self, scan: &Scan, query: &Query, options: &str) -> Vec<String> {
-        let start = ["FT.SEARCH", scan.index, &query.text(), "NOCONTENT"];
+        self.ask("FT.SEARCH", scan, &query.text(), &format!("NOCONTENT {options}"))
+    }
+
+    pub(super) fn ask(&mut self, command: &str, scan: &Scan, query: &str, options: &str) -> Vec<String> {
+        let start = [command, scan.index, query, "PARAMS", "4", "0", TARGETS[0], "1", TARGETS[1]];
         call(&mut self.engine, &start.into_iter().chain(options.split(' ')).collect::<Vec<_>>())
     }
 }
