@@ -71,6 +71,27 @@ fn indexes_travel_in_json_and_from_a_server_and_are_printed_where_they_cannot() 
 }
 
 #[test]
+fn vectors_and_aliases_come_along_and_an_alias_of_another_index_stays() {
+    let cluster = with_search();
+    let (client, path) = (&mut cluster.redis_client(1), save(&cluster, "out", b""));
+    assert_eq!(import(&cluster, SNAPSHOT).assert_exit(1).document()["search_indexes"], 2);
+    let exported = export(&cluster, &[]);
+    run(client, "FLUSHALL");
+    for _ in 0..2 {
+        import(&cluster, &exported).ok();
+    }
+    let printed = cluster.run(["export", &path, "--format", "rdb", "-o", "json"]).ok().document();
+    let [homes, vectors, alias] = [0, 2, 3].map(|number| line(COMMANDS, number));
+    assert_eq!(printed["index_commands"], json!(["SELECT 0", homes, "SELECT 0", vectors, alias]));
+    assert_eq!(printed["left_out"].as_array().map(Vec::len), Some(2));
+
+    assert_eq!(run(client, "FT.ALIASUPDATE near homes"), Reply::ok());
+    let before = export(&cluster, &[]);
+    assert_eq!(import(&cluster, &exported).assert_exit(1).document()["index_commands"], json!(["SELECT 0", alias]));
+    assert_eq!(export(&cluster, &[]), before);
+}
+
+#[test]
 fn every_index_that_is_left_out_has_its_commands_and_invalid_lines_are_refused() {
     let cluster = cluster(1);
     let index = |n| json!({ "$type": "search_index", "name": format!("i{n}"), "arguments": ["SCHEMA", "t", "TAG"] });
