@@ -159,6 +159,32 @@ impl Signs {
             error: deviations * DEVIATION / count.sqrt(),
         }
     }
+
+    /// Takes cells until the Hamming distance of one is low enough. Most time of a search is spent
+    /// here, so the usual sizes of embeddings have loops of their own.
+    fn next_close<'p>(&self, page: &mut &'p [u8], reach: f32) -> Option<Cell<'p>> {
+        *page = match self.own.len() {
+            3 => self.skip_distant::<3>(page, reach),
+            6 => self.skip_distant::<6>(page, reach),
+            8 => self.skip_distant::<8>(page, reach),
+            12 => self.skip_distant::<12>(page, reach),
+            _ => self.skip_distant::<0>(page, reach),
+        };
+        take_cell(page, self.own.len())
+    }
+
+    /// `REGISTERS` is 0 for any size.
+    #[inline(never)]
+    #[cfg_attr(target_family = "wasm", target_feature(enable = "simd128"))]
+    fn skip_distant<'p, const REGISTERS: usize>(&self, mut page: &'p [u8], reach: f32) -> &'p [u8] {
+        let (own, mut rest) = (if REGISTERS == 0 { &self.own } else { &self.own[..REGISTERS] }, page);
+        while let Some((_, [offset, _, spread], body)) = take_cell(&mut rest, own.len())
+            && offset - reach > spread * self.highest[kernels::differing_bits(own, body)]
+        {
+            page = rest;
+        }
+        page
+    }
 }
 
 /// What a code says about a distance.
@@ -193,7 +219,7 @@ impl Estimator {
 
     /// Passes on the cells of a page whose distances can be within `limit`, each with its first byte.
     #[cfg_attr(target_family = "wasm", target_feature(enable = "simd128"))]
-    pub(crate) fn scan(&self, page: &[u8], limit: f64, found: &mut Vec<(u8, Bounds)>) {
+    pub(crate) fn scan(&self, mut page: &[u8], limit: f64, found: &mut Vec<(u8, Bounds)>) {
         let reach = limit - self.base + self.slack;
         let mut offer = |first, middle: f64, below: f64, above: f64| {
             if middle - below > reach {
@@ -205,7 +231,7 @@ impl Estimator {
         };
         match &self.method {
             Method::Bytes { factors, of_zeros, error } => {
-                for (first, header, body) in cells(page, factors.len()) {
+                while let Some((first, header, body)) = take_cell(&mut page, factors.len()) {
                     let [offset, scale, spread] = header.map(f64::from);
                     let product = self.step * f64::from(kernels::product(factors, body).wrapping_sub(*of_zeros));
                     let error = self.norm * spread + error * scale + ROUNDING * offset.abs();
@@ -213,11 +239,7 @@ impl Estimator {
                 }
             }
             Method::Signs(signs) => {
-                let rough_reach = reach as f32;
-                for (first, header, body) in cells(page, signs.own.len()) {
-                    if header[0] - header[2] * signs.highest[kernels::differing_bits(&signs.own, body)] > rough_reach {
-                        continue;
-                    }
+                while let Some((first, header, body)) = signs.next_close(&mut page, reach as f32) {
                     let [offset, scale, spread] = header.map(f64::from);
                     let product = scale * self.step * f64::from(kernels::looked_up(&signs.products, body));
                     // The error shrinks with the sine of the angle between the residuals.
@@ -230,14 +252,12 @@ impl Estimator {
     }
 }
 
-/// Iterates over the cells of a page: the first byte, the header, and this many registers.
+/// The first byte of a cell, the header of its code, and the rest.
+type Cell<'p> = (u8, [f32; 3], &'p [Lanes]);
+
 #[inline(always)]
-fn cells(mut page: &[u8], registers: usize) -> impl Iterator<Item = (u8, [f32; 3], &[Lanes])> {
-    let body_bytes = registers * size_of::<Lanes>();
-    std::iter::from_fn(move || {
-        let ([first, header @ ..], rest) = page.split_first_chunk::<{ 1 + HEADER_BYTES }>()?;
-        let body;
-        (body, page) = rest.split_at_checked(body_bytes)?;
-        Some((*first, std::array::from_fn(|at| f32::from_le_bytes(header.as_chunks().0[at])), body.as_chunks().0))
-    })
+fn take_cell<'p>(page: &mut &'p [u8], registers: usize) -> Option<Cell<'p>> {
+    let cell = page.split_off(..1 + HEADER_BYTES + registers * size_of::<Lanes>())?;
+    let ([first, header @ ..], body) = cell.split_first_chunk::<{ 1 + HEADER_BYTES }>()?;
+    Some((*first, std::array::from_fn(|at| f32::from_le_bytes(header.as_chunks().0[at])), body.as_chunks().0))
 }
