@@ -59,6 +59,7 @@ mod table_changes;
 mod typed_input;
 mod unauthorized;
 mod undeclared;
+mod vectors;
 mod versions;
 mod watching;
 

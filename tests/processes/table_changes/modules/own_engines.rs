@@ -77,3 +77,36 @@ fn a_released_search_index_is_neither_rebuilt_nor_named_by_number() {
     assert_quiet_upgrade(&mut app, removal, LOAD);
     assert_quiet_upgrade(&mut app, redis_stack(), LOAD);
 }
+
+#[test]
+fn a_released_search_index_answers_through_an_upgrade_and_only_a_new_index_ends_the_way_back() {
+    const SEARCH: &str = "FT.SEARCH old cat NOCONTENT LIMIT 0 2";
+    let released = unpacked("7c4f287", "redis-stack.wasm.gz");
+    let mut app = start(&released);
+    app.call("FT.CREATE old PREFIX 1 d: SCHEMA t TEXT; HSET d:long t cats,and,dogs,and,birds; HSET d:short t cat");
+    (0..600).for_each(|number| drop(app.call(&format!("HSET d:{number} t cat,dog"))));
+    let (upgrade, mut reader) = (format!("engine upgrade {} --trial 0s", redis_stack()), app.cluster.redis_client(1));
+    std::thread::scope(|scope| {
+        let upgrading = scope.spawn(|| app.run(&upgrade).ok());
+        while !upgrading.is_finished() {
+            assert_eq!(super::text(reader.call(SEARCH.split(' '))), "602 d:long d:short");
+            std::thread::sleep(std::time::Duration::from_millis(20));
+        }
+    });
+    assert_eq!(app.call(&format!("DEL d:7; HSET d:8 t fish; {SEARCH}")), "600 d:long d:short");
+    assert_eq!(app.call("FT.CREATE old SCHEMA t TEXT"), "Index already exists");
+    app.run("engine rollback --strict").ok();
+    assert_eq!(app.call(&format!("DEL d:8 d:9; {SEARCH}")), "599 d:long d:short");
+
+    app.run(&upgrade).ok();
+    app.call("FT.CREATE new PREFIX 1 d: SCHEMA t TEXT NOSTEM");
+    assert_eq!(app.settled("FT.SEARCH new cat NOCONTENT LIMIT 0 1"), "598 d:short");
+    app.run("engine rollback").assert_exit(7).assert_stderr(["search/2"]);
+    let downgrade = format!("engine upgrade {} --trial 0s", app.cluster.engine_file("released", &released));
+    app.run(&downgrade).assert_exit(7).assert_stderr(["search/2"]);
+    // An engine without the module is no way around that.
+    app.run("engine upgrade redis --trial 0s --allow-removed FT.CREATE,FT.SEARCH").ok();
+    app.run(&downgrade).assert_exit(7).assert_stderr(["search/2"]);
+    app.run(&upgrade).ok();
+    assert_eq!(app.settled("FT.SEARCH new cat NOCONTENT LIMIT 0 1"), "598 d:short");
+}
