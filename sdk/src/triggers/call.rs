@@ -21,8 +21,8 @@ pub(super) struct Budget {
 
 impl Budget {
     /// A step of housekeeping takes a few milliseconds, and usually fits into the fuel of the
-    /// instance that a node keeps between commands.
-    pub(super) const STEP: Budget = Budget { keys: 256, accesses: 4_000 };
+    /// instance that a node keeps between commands. A step that does not fit runs twice.
+    pub(super) const STEP: Budget = Budget { keys: 256, accesses: 2_000 };
     /// What a command catches up by itself.
     pub(super) const COMMAND: Budget = Budget { keys: 512, accesses: 12_000 };
 

@@ -11,7 +11,7 @@ use super::stored::{Chain, Progress, Queue, Stage, StoredEvent};
 use super::watches::Watched;
 use crate::error::{Error, Result};
 use crate::log;
-use crate::store::{ReadAccess, Store, View, after_prefix};
+use crate::store::{Pair, ReadAccess, Store, View, after_prefix};
 
 /// Number of keys that a scan reads at once. Their records may be long.
 const PAGE_KEYS: u32 = 32;
@@ -34,6 +34,8 @@ enum Next {
 struct Page {
     cursor: Vec<u8>,
     keys: VecDeque<Vec<u8>>,
+    /// What was read ahead in a queue.
+    queued: Vec<Pair>,
 }
 
 /// When a watch next has work, in milliseconds since 1970.
@@ -136,14 +138,14 @@ fn take(store: &mut Store<'_>, watch: &Watched, page: &mut Page) -> Result<Next>
         }
         (_, Some(queue)) => {
             progress.recover();
-            progress.next(&store.view(), queue).map(of_key)
+            progress.next(&store.view(), queue, &mut page.queued).map(of_key)
         }
         (Stage::Scan, None) => {
             progress.recover();
             scan(store, watch, &mut progress, page)?.map(|key| Call::Key(key, StoredEvent::new(Event::Existing, &[])))
         }
         (Stage::Done, None) => {
-            let next = progress.next(&store.view(), Queue::Failed);
+            let next = progress.next(&store.view(), Queue::Failed, &mut page.queued);
             if next.is_none() {
                 progress.postpone(now_ms);
             }

@@ -22,7 +22,10 @@ use super::blocks::{self, Block};
 use super::definition::Part;
 use super::watches::Watched;
 use crate::rows::{Encoding::Compact, Field};
-use crate::store::{ReadAccess, Store, View, after_prefix};
+use crate::store::{Pair, ReadAccess, Store, View, after_prefix};
+
+/// Number of queued keys that one scan reads.
+const QUEUE_PAGE_KEYS: u32 = 16;
 
 pub(crate) const TABLE: u32 = 999_999_940;
 pub(super) const NAMED_KEY: &[u8] = b"";
@@ -257,11 +260,23 @@ impl Progress {
         store.put(TABLE, &place, &event.0);
     }
 
-    /// Returns the next key of a round through a queue. After `None`, the next round begins.
-    pub(super) fn next(&mut self, view: &View<'_>, queue: Queue) -> Option<(Vec<u8>, StoredEvent)> {
+    /// Returns the next key of a round through a queue. After `None`, the next round begins. `ahead`
+    /// has records of earlier scans, which may be gone. A key that was added between them waits a round.
+    pub(super) fn next(
+        &mut self,
+        view: &View<'_>,
+        queue: Queue,
+        ahead: &mut Vec<Pair>,
+    ) -> Option<(Vec<u8>, StoredEvent)> {
         let (id, _, cursor) = Some(&mut self.heads[queue as usize]).filter(|(_, count, _)| *count > 0)?;
         let (start, end) = (with_id(b'q', *id, &std::mem::take(cursor)), with_id(b'q', *id + 1, b""));
-        let (place, event) = view.scan(TABLE, &start, Some(&end), 1).pop()?;
+        let known = ahead.pop().filter(|(place, _)| (&start..&end).contains(&place));
+        let (place, event) =
+            known.and_then(|(place, _)| view.get(TABLE, &place).map(|event| (place, event))).or_else(|| {
+                *ahead = view.scan(TABLE, &start, Some(&end), QUEUE_PAGE_KEYS);
+                ahead.reverse();
+                ahead.pop()
+            })?;
         let key = place[end.len()..].to_vec();
         *cursor = [&key[..], &[0]].concat();
         Some((key, StoredEvent(event)))

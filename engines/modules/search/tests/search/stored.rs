@@ -1,6 +1,7 @@
 //! The stored form. `search-1.txt` and `search-2.txt` have the records of these layouts, so never
 //! change them: a module that writes or needs other records has a new layout.
 
+use outboard_sdk::Random;
 use outboard_sdk::testing::TestEngine;
 
 use crate::{call, first_layout, resp2_engine};
@@ -45,8 +46,8 @@ fn a_new_index_has_the_second_layout() {
         call(&mut engine, &["JSON.SET", &format!("j{number}"), "$", &document]);
     }
     engine.run(".repeat 129 DEL j{n}");
-    engine.run(".repeat 70 HSET h{n} g p");
-    engine.run(".repeat 18 HDEL h{n} g");
+    engine.run(".repeat 70 HSET h{n} g a");
+    engine.run(".repeat 35 HDEL h{n} g");
     // The many entries of `h` show nothing new.
     let table =
         records(&engine).iter().find_map(|it| Some(it.split_once(" 016837")?.0.to_owned())).expect("the id of h7");
@@ -93,4 +94,30 @@ fn an_index_without_documents_has_only_its_definition_its_counters_and_its_cente
     );
     engine.sleep_ms(5_000);
     assert_eq!(records(&engine).len(), 3, "{:?}", records(&engine));
+}
+
+/// Random changes move through the heads and patches of long lists into their blocks.
+#[test]
+fn lists_stay_right_while_old_documents_change() {
+    let (mut engine, mut random) = (resp2_engine(), Random::new(3));
+    engine.run("FT.CREATE i SCHEMA n NUMERIC");
+    engine.run(".repeat 3000 HSET {n} n 0");
+    let mut numbers = [0; 3_001];
+    for round in 0..30 {
+        for _ in 0..400 {
+            let (key, number) = (1 + random.below(3_000) as usize, round / 15 + random.below(2));
+            engine.run(&format!("HSET {key} n {number}"));
+            numbers[key] = number;
+        }
+        let number = round % 3;
+        let mut search = |options: &str| {
+            call(
+                &mut engine,
+                &format!("FT.SEARCH i @n:[{number},{number}.5] NOCONTENT {options}").split(' ').collect::<Vec<_>>(),
+            )
+        };
+        let keys = (1..=3_000).filter(|key| numbers[*key] == number).map(|key| key.to_string());
+        assert_eq!(search("LIMIT 0 3000")[1..], keys.clone().collect::<Vec<_>>());
+        assert_eq!(search("SORTBY n DESC LIMIT 0 400")[1..], keys.rev().take(400).collect::<Vec<_>>());
+    }
 }

@@ -41,36 +41,52 @@ struct Head {
 }
 
 impl Lists {
+    /// Takes a head without its postings.
+    fn take_head(self, bytes: &mut &[u8]) -> Head {
+        let [len, bound] = [(); 2].map(|()| take_number(bytes));
+        Head { len, bound, has_patch: self.has_counts && take_number(bytes) == 1, postings: Vec::new() }
+    }
+
     fn decode_head(self, mut bytes: &[u8]) -> Head {
-        let [len, bound] = [(); 2].map(|()| take_number(&mut bytes));
-        let has_patch = self.has_counts && take_number(&mut bytes) == 1;
-        Head { len, bound, has_patch, postings: self.decode(bytes) }
+        let head = self.take_head(&mut bytes);
+        Head { postings: self.decode(bytes), ..head }
     }
 
-    fn encode_head(self, head: &Head) -> Vec<u8> {
+    fn push_head(self, out: &mut Vec<u8>, head: &Head) {
         let numbers = [head.len, head.bound, head.has_patch.into()];
-        self.encode(&numbers[..2 + usize::from(self.has_counts)], &head.postings)
+        numbers[..2 + usize::from(self.has_counts)].iter().for_each(|number| push_number(out, *number));
+        self.push_all(out, 0, &head.postings);
     }
 
-    fn encode(self, numbers: &[u64], postings: &[Posting]) -> Vec<u8> {
-        let (mut out, mut previous) = (Vec::with_capacity(16 + 3 * postings.len()), 0);
-        numbers.iter().for_each(|number| push_number(&mut out, *number));
+    /// Appends postings that follow the id `previous`.
+    fn push_all(self, out: &mut Vec<u8>, mut previous: u64, postings: &[Posting]) {
         for &(id, count) in postings {
             let difference = id - std::mem::replace(&mut previous, id);
-            push_number(&mut out, difference << u32::from(self.has_counts) | u64::from(count != 1));
+            push_number(out, difference << u32::from(self.has_counts) | u64::from(count != 1));
             if count != 1 {
-                push_number(&mut out, count.into());
+                push_number(out, count.into());
             }
         }
+    }
+
+    fn encode(self, postings: &[Posting]) -> Vec<u8> {
+        let mut out = Vec::with_capacity(3 * postings.len());
+        self.push_all(&mut out, 0, postings);
         out
     }
 
+    /// Takes the posting that follows the id `previous`.
+    #[inline(always)]
+    fn take(self, bytes: &mut &[u8], previous: u64) -> Option<Posting> {
+        let (number, flag) = ((!bytes.is_empty()).then(|| take_number(bytes))?, u64::from(self.has_counts));
+        Some((previous + (number >> flag), if number & flag == 0 { 1 } else { take_number(bytes) as u32 }))
+    }
+
     fn decode(self, mut bytes: &[u8]) -> Vec<Posting> {
-        let (mut postings, mut id, flag) = (Vec::with_capacity(bytes.len() + 1), 0, u64::from(self.has_counts));
-        while !bytes.is_empty() {
-            let number = take_number(&mut bytes);
-            id += number >> flag;
-            postings.push((id, if number & flag == 0 { 1 } else { take_number(&mut bytes) as u32 }));
+        let (mut postings, mut previous) = (Vec::with_capacity(bytes.len()), 0);
+        while let Some(posting) = self.take(&mut bytes, previous) {
+            postings.push(posting);
+            previous = posting.0;
         }
         postings
     }
