@@ -1,6 +1,6 @@
 //! The properties that the rows have at a step of an aggregation, and how they are loaded.
 
-use outboard_sdk::{Error, Result};
+use outboard_sdk::{Error, Result, Set};
 
 use super::Row;
 use super::value::Value;
@@ -39,6 +39,8 @@ pub(super) struct Columns<'a> {
     pub(super) names: Vec<Vec<u8>>,
     /// Whether whole hashes are loaded, so that any name is a property.
     has_any: bool,
+    /// The properties that are in lowercase, until LOAD brings their original values.
+    lowered: Set<Vec<u8>>,
     /// What the next step needs.
     pending: Load,
 }
@@ -65,6 +67,7 @@ impl<'a> Columns<'a> {
     }
 
     pub(super) fn write(&mut self, name: &[u8]) -> Result<usize> {
+        self.lowered.remove(name);
         self.find(name).map_or_else(|| self.add(name), Ok)
     }
 
@@ -80,12 +83,15 @@ impl<'a> Columns<'a> {
 
     pub(super) fn load(&mut self, field: &[u8], name: &[u8]) -> Result<()> {
         self.schema()?;
-        self.find(name).map_or_else(|| self.load_as(field, name, false), Ok).map(drop)
+        self.find(name)
+            .filter(|_| !self.lowered.contains(name))
+            .map_or_else(|| self.load_as(field, name, false), Ok)
+            .map(drop)
     }
 
     pub(super) fn load_whole(&mut self) -> Result<()> {
         (self.has_any, self.pending.is_whole) = (self.schema()?.source == Source::Hash, true);
-        Ok(())
+        self.lowered.clone().iter().try_for_each(|name| self.load(name, name))
     }
 
     fn schema(&self) -> Result<&'a Schema> {
@@ -93,12 +99,12 @@ impl<'a> Columns<'a> {
     }
 
     fn load_as(&mut self, field: &[u8], name: &[u8], is_for_sorting: bool) -> Result<usize> {
-        let (schema, column) = (self.schema()?, self.add(name)?);
+        let (schema, column) = (self.schema()?, self.write(name)?);
         let attribute = schema.find(field).map(|position| &schema.attributes[position]);
         let is_number = attribute.is_some_and(|it| it.kind == Kind::Numeric);
         let is_lowercase = is_for_sorting && attribute.is_some_and(|it| it.sorts_in_lowercase);
-        let sorted =
-            schema.find(field).filter(|it| is_for_sorting && (is_number || schema.attributes[*it].is_sortable));
+        let sorted = schema.find(field).filter(|_| is_for_sorting && (is_number || is_lowercase));
+        self.lowered.extend(is_lowercase.then(|| name.to_vec()));
         self.pending.fields.push(Loaded { column, field: field.to_vec(), is_number, is_lowercase, sorted });
         Ok(column)
     }

@@ -52,7 +52,7 @@ impl Expression {
             Expression::Property(column, name) => row.get(*column).cloned().ok_or_else(|| {
                 format!("ERR Could not find the value for `{name}` in a row; test it with exists(@{name}) first").into()
             }),
-            Expression::Exists(inner) => Ok(Value::of_truth(inner.optional(row)?.is_some())),
+            Expression::Exists(inner) => Ok(Value::of_truth(inner.optional(row)?.is_some_and(|it| it != Value::Null))),
             Expression::Not(inner) => Ok(Value::of_truth(!inner.value(row)?.is_true())),
             Expression::Call(function, arguments) => {
                 let mut bytes = 0;

@@ -59,6 +59,8 @@ impl Reducer {
             "STDDEV" => Function::Deviation,
             "QUANTILE" => {
                 let part = number::factor(&options::value(args, name)?).filter(|part| *part <= 1.0);
+                // The result is exact, so a resolution makes no difference.
+                args.take().ok();
                 Function::Quantile(part.ok_or_else(|| bad_arguments(name, "Expected a number from 0 to 1"))?)
             }
             "COUNT_DISTINCT" | "COUNT_DISTINCTISH" => Function::CountDistinct,

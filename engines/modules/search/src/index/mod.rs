@@ -95,7 +95,10 @@ impl Index {
     /// and has the present layout.
     pub(crate) fn grow(&self, store: &mut Store<'_>, is_complete: bool) {
         let mut state = self.state(store);
-        if let Some(additions) = state.additions.as_mut().filter(|_| is_complete) {
+        // A new catch-up discards the queued calls for deleted keys, whose entries would stay forever.
+        let is_swept =
+            [Expiring::Key, Expiring::Field].iter().all(|it| it.overdue(store.view(), self, &state).next().is_none());
+        if let Some(additions) = state.additions.as_mut().filter(|_| is_complete && is_swept) {
             additions.is_growing = true;
             self.put_state(store, &state);
         } else {

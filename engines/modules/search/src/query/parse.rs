@@ -175,7 +175,8 @@ impl<'a> Parser<'a> {
     fn clause(&mut self, scope: &Scope) -> Result<Option<Query>> {
         self.depth += 1;
         if self.depth > DEPTH_MAX {
-            return Err(format!("ERR a query has at most {DEPTH_MAX} levels; write it with fewer parentheses").into());
+            let advice = "nest fewer clauses, and write `(@a:x)|(@b:y)` instead of `@a:x|@b:y` in dialect 1";
+            return Err(format!("ERR a query has at most {DEPTH_MAX} levels; {advice}").into());
         }
         self.field_clauses += usize::from(matches!(self.input.peek(), Token::Field(_) | Token::Missing));
         let at = self.input;

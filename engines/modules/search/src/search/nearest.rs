@@ -1,5 +1,9 @@
 //! Finds the documents whose vectors are nearest to that of a query, or within a radius of it.
+//!
+//! A document is dropped only if its lower bound exceeds distances that were measured. Estimates would
+//! not do: the lowest of many is far too low.
 
+use std::cmp::Reverse;
 use std::collections::BinaryHeap;
 
 use outboard_sdk::View;
@@ -10,55 +14,44 @@ use crate::number::{from_sorting_bits, sorting_bits};
 use crate::query::Probe;
 use crate::vector::codes::Estimator;
 
-/// The distances of this many candidates are measured before the scan goes on.
+/// After this many further candidates, the best ones are measured, which narrows the rest of the scan.
+const PENDING_STEP: usize = 256;
+/// Beyond this many candidates, all are measured.
 const PENDING_MAX: usize = 1 << 16;
 /// Among this many documents, an approximate search takes no noticeable risk.
 const FEW_DOCUMENTS: u64 = 256;
 /// The standard deviations that the bounds cover then, and for a radius.
 const SAFE_DEVIATIONS: f64 = 4.0;
 
-/// The lowest distances so far, each with an id.
-struct Lowest {
-    count: usize,
-    heap: BinaryHeap<(u64, u64)>,
-    /// No higher distance can get in.
-    limit: f64,
-}
-
-impl Lowest {
-    fn offer(&mut self, distance: f64, id: u64) {
-        if distance <= self.limit {
-            self.heap.push((sorting_bits(distance), id));
-            if self.heap.len() > self.count {
-                self.heap.pop();
-            }
-            if self.heap.len() == self.count {
-                self.limit = self.heap.peek().map_or(f64::NEG_INFINITY, |(bits, _)| from_sorting_bits(*bits));
-            }
-        }
-    }
-}
-
 pub(super) struct Nearest<'a> {
     view: View<'a>,
     vectors: Vectors,
     probe: &'a Probe,
+    count: usize,
     /// The lower bounds and ids of the documents whose distances are not measured yet.
-    pending: Vec<(f64, u64)>,
-    upper_bounds: Lowest,
-    measured: Lowest,
+    pending: BinaryHeap<Reverse<(u64, u64)>>,
+    /// The lowest distances so far, each with an id. Both heaps have numbers as their sorting bits.
+    measured: BinaryHeap<(u64, u64)>,
+    /// No higher distance can get in.
+    limit: f64,
 }
 
 impl<'a> Nearest<'a> {
     pub(super) fn new(view: View<'a>, index: &Index, probe: &'a Probe, count: usize) -> Nearest<'a> {
-        let lowest = || Lowest { count, heap: BinaryHeap::new(), limit: probe.radius.into() };
-        let vectors = index.vectors(probe.attribute, probe.target.space);
-        Nearest { view, vectors, probe, pending: Vec::new(), upper_bounds: lowest(), measured: lowest() }
+        let (vectors, limit) = (index.vectors(probe.attribute, probe.target.space), probe.radius.into());
+        Nearest { view, vectors, probe, count, pending: BinaryHeap::new(), measured: BinaryHeap::new(), limit }
     }
 
     /// Adds a document whose distance is known.
     pub(super) fn offer(&mut self, distance: Option<f32>, id: u64) {
-        distance.into_iter().for_each(|distance| self.measured.offer(distance.into(), id));
+        let Some(distance) = distance.map(f64::from).filter(|distance| *distance <= self.limit) else { return };
+        self.measured.push((sorting_bits(distance), id));
+        if self.measured.len() > self.count {
+            self.measured.pop();
+        }
+        if self.measured.len() == self.count {
+            self.limit = self.measured.peek().map_or(f64::NEG_INFINITY, |(bits, _)| from_sorting_bits(*bits));
+        }
     }
 
     /// Searches those of the ids, or of all ids, that `accepts` takes. There are at most `len_max`.
@@ -75,18 +68,15 @@ impl<'a> Nearest<'a> {
         };
         let (view, codes) = (self.view, self.vectors.codes());
         let estimator = Estimator::new(&self.probe.target, &self.vectors.center(&view), deviations);
-        let mut found = Vec::new();
+        let (mut found, mut pending_max) = (Vec::new(), PENDING_STEP);
         let mut scan = |first_id: u64, cells: &[u8]| {
-            estimator.scan(cells, self.limit(), &mut found);
-            for (remainder, bounds) in found.drain(..) {
-                let id = first_id + u64::from(remainder);
-                if bounds.low <= self.limit() && accepts(id) {
-                    self.upper_bounds.offer(bounds.high, id);
-                    self.pending.push((bounds.low, id));
-                }
+            estimator.scan(cells, self.limit, &mut found);
+            for (remainder, low) in found.drain(..) {
+                self.pending.push(Reverse((sorting_bits(low), first_id + u64::from(remainder))));
             }
-            if self.pending.len() >= PENDING_MAX {
-                self.measure();
+            if self.pending.len() >= pending_max {
+                self.measure(if pending_max > PENDING_MAX { usize::MAX } else { self.count }, &accepts);
+                pending_max = 2 * self.pending.len() + PENDING_STEP;
             }
         };
         if let Some(ids) = ids {
@@ -99,25 +89,24 @@ impl<'a> Nearest<'a> {
         } else {
             codes.pages(view).for_each(|(first_id, page)| scan(first_id, &page));
         }
-        self.measure();
-        let mut all =
-            Vec::from_iter(self.measured.heap.into_iter().map(|(bits, id)| (id, from_sorting_bits(bits) as f32)));
+        self.measure(usize::MAX, &accepts);
+        let mut all = Vec::from_iter(self.measured.into_iter().map(|(bits, id)| (id, from_sorting_bits(bits) as f32)));
         all.sort_unstable_by_key(|(id, _)| *id);
         all
     }
 
-    fn limit(&self) -> f64 {
-        if self.upper_bounds.limit < self.measured.limit { self.upper_bounds.limit } else { self.measured.limit }
-    }
-
-    /// Reads the most promising vectors, until the others cannot be nearer.
-    fn measure(&mut self) {
-        self.pending.sort_unstable_by_key(|(low, id)| (sorting_bits(*low), *id));
-        for (low, id) in std::mem::take(&mut self.pending) {
-            if low > self.measured.limit {
-                break;
+    /// Reads up to this many of the most promising vectors, and drops those that cannot be nearer.
+    fn measure(&mut self, mut count: usize, accepts: &impl Fn(u64) -> bool) {
+        while count > 0
+            && let Some(Reverse((low, id))) = self.pending.pop()
+            && low <= sorting_bits(self.limit)
+        {
+            if accepts(id) {
+                self.offer(self.probe.target.distance(&self.vectors.get(&self.view, id)), id);
+                count -= 1;
             }
-            self.offer(self.probe.target.distance(&self.vectors.get(&self.view, id)), id);
         }
+        let limit = sorting_bits(self.limit);
+        self.pending.retain(|Reverse((low, _))| *low <= limit);
     }
 }

@@ -1,4 +1,4 @@
-//! The codes of vectors, and the bounds of distances that follow from them.
+//! The codes of vectors, and the lower bounds of distances that follow from them.
 //!
 //! A vector and a query are each the field's *center* plus a *residual*, for COSINE after they are
 //! scaled to the norm 1. A distance is then a part of the query, plus an *offset* of the vector,
@@ -187,13 +187,6 @@ impl Signs {
     }
 }
 
-/// What a code says about a distance.
-pub(crate) struct Bounds {
-    pub(crate) low: f64,
-    /// For signs, it is the estimate itself.
-    pub(crate) high: f64,
-}
-
 impl Estimator {
     /// Probable bounds cover this many standard deviations.
     pub(crate) fn new(target: &Target, center: &[u8], deviations: f64) -> Estimator {
@@ -217,17 +210,15 @@ impl Estimator {
         Estimator { base, slack, norm, step, method }
     }
 
-    /// Passes on the cells of a page whose distances can be within `limit`, each with its first byte.
+    /// Passes on the cells of a page whose distances can be within `limit`, each as its first byte
+    /// and a lower bound.
     #[cfg_attr(target_family = "wasm", target_feature(enable = "simd128"))]
-    pub(crate) fn scan(&self, mut page: &[u8], limit: f64, found: &mut Vec<(u8, Bounds)>) {
+    pub(crate) fn scan(&self, mut page: &[u8], limit: f64, found: &mut Vec<(u8, f64)>) {
         let reach = limit - self.base + self.slack;
-        let mut offer = |first, middle: f64, below: f64, above: f64| {
-            if middle - below > reach {
-                return;
+        let mut offer = |first, low: f64| {
+            if low <= reach || low.is_nan() {
+                found.push((first, (self.base + low - self.slack).max(f64::NEG_INFINITY)));
             }
-            // These turn what is not a number into an infinity.
-            let low = (self.base + middle - below - self.slack).max(f64::NEG_INFINITY);
-            found.push((first, Bounds { low, high: (self.base + middle + above + self.slack).min(f64::INFINITY) }));
         };
         match &self.method {
             Method::Bytes { factors, of_zeros, error } => {
@@ -235,7 +226,7 @@ impl Estimator {
                     let [offset, scale, spread] = header.map(f64::from);
                     let product = self.step * f64::from(kernels::product(factors, body).wrapping_sub(*of_zeros));
                     let error = self.norm * spread + error * scale + ROUNDING * offset.abs();
-                    offer(first, offset - scale * product, error, error);
+                    offer(first, offset - scale * product - error);
                 }
             }
             Method::Signs(signs) => {
@@ -245,7 +236,7 @@ impl Estimator {
                     // The error shrinks with the sine of the angle between the residuals.
                     let norms = self.norm * spread;
                     let across = (norms * norms - product * product).abs().sqrt() + signs.error * product.abs();
-                    offer(first, offset - product, signs.error * across + ROUNDING * offset.abs(), 0.0);
+                    offer(first, offset - product - signs.error * across - ROUNDING * offset.abs());
                 }
             }
         }

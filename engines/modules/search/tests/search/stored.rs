@@ -121,3 +121,15 @@ fn lists_stay_right_while_old_documents_change() {
         assert_eq!(search("SORTBY n DESC LIMIT 0 400")[1..], keys.rev().take(400).collect::<Vec<_>>());
     }
 }
+
+#[test]
+fn altering_an_index_while_expired_keys_are_queued_leaves_nothing_of_them() {
+    let mut engine = resp2_engine();
+    for command in ["FT.CREATE i SCHEMA t TEXT", ".repeat 3 HSET k{n} t x", ".repeat 3 PEXPIRE k{n} 1"] {
+        engine.run(command);
+    }
+    engine.advance_ms(3);
+    assert_eq!([engine.run("DEL k1 k2 k3"), engine.run("FT.ALTER i SCHEMA ADD g TAG")], ["(integer) 0", "OK"]);
+    engine.sleep_ms(5_000);
+    assert_eq!(records(&engine).len(), 2, "{:?}", records(&engine));
+}

@@ -22,10 +22,12 @@ fn blob(vector: &[f64]) -> Vec<u8> {
 
 /// Returns the vector with this number in a data set.
 fn vector(shape: &str, dimensions: usize, number: u64) -> Vec<f64> {
-    let (mut own, mut cluster) = (Random::new(number << 20), Random::new(1 + number % 30));
+    let (mut own, mut cluster) =
+        (Random::new(number << 20), Random::new(1 + number % if shape == "clustered" { 30 } else { 3 }));
     let draw = |random: &mut Random| random.below(2_001) as f64 / 1_000.0 - 1.0;
     let element = |_| match shape {
         "clustered" => draw(&mut cluster) + draw(&mut own) / 2.0,
+        "nearly equal" => draw(&mut cluster) + draw(&mut own) / 10.0,
         "far from 0" => 100.0 + draw(&mut own),
         "drifting" => number as f64 / 100.0 + draw(&mut own),
         "sparse" => f64::from(own.below(20) == 0) * draw(&mut own),
@@ -91,6 +93,16 @@ fn hnsw_finds_nearly_all_neighbors_in_any_data() {
         assert!(hits >= 92, "{hits} in {metric}, {shape}");
     }
     assert_eq!(recall("HNSW", "COSINE", "even", 4096, 20).0, 100);
+}
+
+#[test]
+fn hnsw_tells_nearly_equal_vectors_apart() {
+    assert!(recall("HNSW", "COSINE", "nearly equal", 128, 900).0 >= 95);
+    let all: Vec<_> = (0..900).map(|number| vector("nearly equal", 128, number)).collect();
+    let mut engine = index("HNSW", "L2", &all);
+    for (number, vector) in all.iter().enumerate().skip(880) {
+        assert_eq!(ask(&mut engine, "*=>[KNN 1 @v $v]", vector), Ok(vec!["1".to_owned(), number.to_string()]));
+    }
 }
 
 #[test]
