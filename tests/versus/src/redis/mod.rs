@@ -21,7 +21,7 @@ mod picture;
 pub(crate) mod protocol;
 mod report;
 mod summary;
-mod threads;
+pub(crate) mod threads;
 
 use crate::site::Local;
 use crate::{pages, process};

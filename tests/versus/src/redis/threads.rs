@@ -3,6 +3,7 @@
 
 use crate::figures::median;
 use crate::outboard::Cluster;
+use crate::process::Server;
 use std::collections::BTreeMap;
 use std::fmt;
 use std::fs::{read_dir, read_to_string};
@@ -57,6 +58,13 @@ impl Clock {
         let ns = read_to_string(task.join("schedstat")).ok()?.split(' ').next()?.parse().ok()?;
         Some(Clock { purpose: purpose(name.trim()).to_owned(), is_leader, ns })
     }
+}
+
+/// The processor time so far of the thread that applies a node's writes, in milliseconds.
+pub(crate) fn apply_ms(node: &Server) -> f64 {
+    let tasks = read_dir(format!("/proc/{}/task", node.id())).into_iter().flatten().flatten();
+    let mut clocks = tasks.filter_map(|task| Clock::read(&task.path(), true));
+    clocks.find(|clock| clock.purpose == "apply").map_or(f64::NAN, |clock| clock.ns as f64 / 1e6)
 }
 
 /// The name of a thread without its node and its number: `redis` for `n1-redis2`.

@@ -124,10 +124,10 @@ impl<'a> Side<'a> {
 
     /// Chooses the lowest setting that reaches the recall, or else the highest setting.
     fn tune(&mut self) -> Result<()> {
-        let (mut too_low, mut enough) = (RESULTS - 1, EF_MAX);
+        let (mut too_low, mut enough) = (0, EF_MAX);
         while too_low + 1 < enough {
             // High settings are slow, so the search doubles its way up before it bisects.
-            let ef = if too_low < RESULTS { RESULTS } else { too_low.midpoint(enough).min(2 * too_low) };
+            let ef = too_low.midpoint(enough).min(RESULTS.max(2 * too_low));
             self.prepare(self.load.search, Some(ef))?;
             if self.recall()? >= RECALL_GOAL { enough = ef } else { too_low = ef }
         }

@@ -36,9 +36,9 @@ impl Node {
         Ok(Node { connection, ef: None, server, _folder: folder })
     }
 
-    /// Returns the CPU time of the node so far.
+    /// Returns the CPU time of the writes so far. It leaves out compaction, which starts in any pause.
     pub(super) fn cpu_ms(&self) -> f64 {
-        self.server.processor_us() / 1_000.0
+        crate::redis::threads::apply_ms(&self.server)
     }
 
     /// Starts a node that has these vectors in an index of the algorithm `FLAT` or `HNSW`.

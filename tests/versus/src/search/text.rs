@@ -32,14 +32,15 @@ struct Cost {
 type Step = fn(&mut Corpus) -> Result<Cost>;
 
 /// The name of each row, the number of inserts to compare it with, and its measurement.
-const ROWS: [(&str, Option<usize>, Step); 7] = [
+const ROWS: [(&str, Option<usize>, Step); 8] = [
     ("Inserting a document", Some(1), |corpus| corpus.insert(2 * CHANGES + DEL_KEYS)),
     ("Replacing a document", Some(1), Corpus::replace),
     ("Deleting a document", Some(1), Corpus::delete),
     ("Expiring a document", Some(1), Corpus::expire),
     ("One `DEL` of 2,000 keys", Some(DEL_KEYS), Corpus::delete_at_once),
-    ("`@ts:[x +inf] SORTBY ts`, 1 % match", None, |corpus| corpus.page(1)),
-    ("`@ts:[x +inf] SORTBY ts`, 50 % match", None, |corpus| corpus.page(50)),
+    ("`@ts:[x +inf] SORTBY ts`, 1 % match", None, |corpus| corpus.page(1, "")),
+    ("`@ts:[x +inf] SORTBY ts`, 50 % match", None, |corpus| corpus.page(50, "")),
+    ("The same with `WITHOUTCOUNT`", None, |corpus| corpus.page(50, " WITHOUTCOUNT")),
 ];
 
 pub(super) fn measure(options: &Options) -> Result<String> {
@@ -56,7 +57,7 @@ pub(super) fn measure(options: &Options) -> Result<String> {
     let rows = ROWS.into_iter().enumerate().map(|(row, (name, inserts, _))| {
         let elapsed_ms = median(rounds.iter().map(|costs| costs[row].elapsed_ms).collect());
         let ratio = inserts.map_or_else(String::new, |count| format!("{:.2}", cpu_ms(row) / cpu_ms(0) / count as f64));
-        // One query is too short for the clock of the CPU time.
+        // Queries run on other threads.
         let cpu = inserts.map_or_else(String::new, |_| format!("{:.2}", cpu_ms(row)));
         vec![name.to_owned(), format!("{elapsed_ms:.2}"), cpu, ratio]
     });
@@ -130,10 +131,10 @@ impl Corpus {
     }
 
     /// Times the first page of the newest documents, which are this share of all.
-    fn page(&mut self, percent: usize) -> Result<Cost> {
+    fn page(&mut self, percent: usize, option: &str) -> Result<Cost> {
         self.ids.sort_unstable();
         let page = self.ids[self.ids.len() * (100 - percent) / 100..][..10].to_vec();
-        let mut command = words("FT.SEARCH items NOCONTENT SORTBY ts");
+        let mut command = words(&format!("FT.SEARCH items NOCONTENT SORTBY ts{option}"));
         command.insert(2, format!("@ts:[{} +inf]", page[0]));
         let cost = self.run(vec![command])?;
         let reply = str::from_utf8(self.node.connection.replies())?;
