@@ -2,12 +2,13 @@
 //!
 //! In both cases the node first completes pending client requests, but takes no longer than
 //! [`TRANSFER_TIMEOUT`]. A leader that stops also stays until its successor has won, because the
-//! successor may need its vote. Only then does it send its Redis clients away, so that they find the
-//! successor. They have [`DRAIN_TIMEOUT`] to get their last replies.
+//! successor may need its vote. Only then does it stop announcing its Redis listener. It sends its
+//! clients away [`NOTICE_TIME`] later, so that no Sentinel leads them back. They get their last replies
+//! within [`DRAIN_TIMEOUT`], which includes that time.
 
 use crate::action::StopReason;
 use crate::event::Now;
-use crate::settings::{DRAIN_TIMEOUT, SUCCESSOR_TIMEOUT, TRANSFER_TIMEOUT};
+use crate::settings::{DRAIN_TIMEOUT, NOTICE_TIME, SUCCESSOR_TIMEOUT, TRANSFER_TIMEOUT};
 use outboard_raft::{Index, Term};
 use outboard_wire::gateway::Service;
 use std::time::Duration;
@@ -21,10 +22,12 @@ pub(crate) struct Lifecycle {
     led: Option<Term>,
     /// The log index at which this node was removed from the cluster, and when it detected that.
     removed: Option<(Index, Now)>,
-    /// When the node, which is stopping, began to send its clients away.
+    /// When the node, which is stopping, had handed over or gave that up.
     closing: Option<Now>,
     /// When the leader last said that this node is about to be removed.
     retired: Option<Now>,
+    /// When the node last stopped announcing its listener, because of `closing` or `retired`.
+    notice: Option<Now>,
     /// Whether the Redis listener admits clients, or has yet to answer some.
     pub(crate) has_clients: bool,
     has_ended: bool,
@@ -65,10 +68,28 @@ impl Lifecycle {
 
     /// The node is about to be removed. It serves again if that is not repeated and does not happen.
     pub(crate) fn retire(&mut self, now: Now) {
+        self.give_notice(now);
         self.retired = Some(now);
     }
 
+    fn give_notice(&mut self, now: Now) {
+        if self.wants_clients(now) {
+            self.notice = Some(now);
+        }
+    }
+
+    /// Whether the other nodes may send clients to this one.
+    pub(crate) fn wants_clients(&self, now: Now) -> bool {
+        self.service_after_notice(now) == Service::Open
+    }
+
+    /// What the listener does now. A removed node cannot wait, because the leader no longer answers it.
     pub(crate) fn service(&self, now: Now) -> Service {
+        let may_be_named = self.notice.is_some_and(|since| !has_passed(NOTICE_TIME, since, now));
+        if may_be_named && self.removed.is_none() { Service::Open } else { self.service_after_notice(now) }
+    }
+
+    fn service_after_notice(&self, now: Now) -> Service {
         if self.closing.is_some() || self.removed.is_some() {
             Service::Closing
         } else if self.retired.is_some_and(|since| !has_passed(DRAIN_TIMEOUT, since, now)) {
@@ -80,7 +101,7 @@ impl Lifecycle {
 
     /// Whether the node is stopping, or about to be removed.
     pub(crate) fn is_leaving(&self, now: Now) -> bool {
-        self.is_stopping() || self.service(now) != Service::Open
+        self.is_stopping() || !self.wants_clients(now)
     }
 
     pub(crate) fn is_stopping(&self) -> bool {
@@ -115,6 +136,7 @@ impl Lifecycle {
         let awaits_successor = self.led.is_some_and(|led| work.election.is_some_and(|term| term > led));
         let has_handed_over = !work.is_transferring && !awaits_successor;
         if self.stopping.is_some_and(|since| has_handed_over || is_late(since)) {
+            self.give_notice(now);
             self.closing.get_or_insert(now);
         }
         let is_drained = self.closing.is_some_and(|since| !self.has_clients || has_passed(DRAIN_TIMEOUT, since, now));
@@ -187,8 +209,11 @@ mod tests {
         let mut lifecycle = Lifecycle { has_clients: true, ..Lifecycle::default() };
         lifecycle.stop(at(0));
         assert_eq!(lifecycle.poll(at(0), RemainingWork { is_transferring: true, ..IDLE }), None);
-        assert!(lifecycle.is_leaving(at(0)) && lifecycle.service(at(0)) == Service::Open);
-        assert_eq!((lifecycle.poll(at(500), IDLE), lifecycle.service(at(500))), (None, Service::Closing));
+        assert!(lifecycle.is_leaving(at(0)) && lifecycle.wants_clients(at(0)));
+        for (ms, service) in [(500, Service::Open), (749, Service::Open), (750, Service::Closing)] {
+            assert_eq!((lifecycle.poll(at(ms), IDLE), lifecycle.service(at(ms))), (None, service));
+            assert!(!lifecycle.wants_clients(at(ms)));
+        }
         assert_eq!([3_499, 3_500].map(|ms| lifecycle.poll(at(ms), IDLE)), [None, Some(StopReason::Stopped)]);
     }
 
@@ -197,6 +222,24 @@ mod tests {
         let mut lifecycle = Lifecycle::default();
         lifecycle.retire(at(0));
         assert_eq!([2_999, 3_000].map(|ms| lifecycle.service(at(ms))), [Service::Draining, Service::Open]);
+    }
+
+    #[test]
+    fn each_retirement_has_one_notice_which_only_the_removal_cuts_short() {
+        let mut lifecycle = Lifecycle { has_clients: true, ..Lifecycle::default() };
+        for began in [0, 10_000] {
+            for (ms, service) in [(0, Service::Open), (249, Service::Open), (250, Service::Draining)] {
+                lifecycle.retire(at(began + ms));
+                assert!(lifecycle.service(at(began + ms)) == service && !lifecycle.wants_clients(at(began + ms)));
+            }
+        }
+        lifecycle.stop(at(10_300));
+        assert_eq!((lifecycle.poll(at(10_300), IDLE), lifecycle.service(at(10_300))), (None, Service::Closing));
+
+        let mut lifecycle = Lifecycle::default();
+        lifecycle.retire(at(0));
+        lifecycle.on_removed(Index(7), at(1));
+        assert_eq!(lifecycle.service(at(1)), Service::Closing);
     }
 
     #[test]

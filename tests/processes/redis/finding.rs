@@ -138,6 +138,35 @@ fn the_addresses_follow_restarts_with_other_settings_and_removals() {
     wait_for_members(&cluster, &[1, 2]);
 }
 
+/// Some libraries, such as redis-rb 4, reconnect only once, and without a pause.
+#[test]
+fn no_node_leads_a_client_back_to_the_node_that_has_sent_it_away() {
+    let mut cluster = Cluster::start_with_redis(OUTBOARD, 3);
+    let check = |cluster: &Cluster, leave: &(dyn Fn(usize) + Sync)| {
+        wait_for_members(cluster, &cluster.all());
+        let leader = wait_for_master(cluster, &cluster.all());
+        let mut client = cluster.redis_client(leader);
+        let others = Vec::from_iter(without(cluster, leader).into_iter().map(|n| cluster.redis_client(n)));
+        std::thread::scope(|scope| {
+            scope.spawn(|| leave(leader));
+            assert_eq!(client.rest(), b"");
+            for mut other in others {
+                let named = ["GET-MASTER-ADDR-BY-NAME", "SENTINELS"].map(|it| text(&other.call(["SENTINEL", it, "a"])));
+                let port = cluster.redis(leader).port().to_string();
+                assert!(named.iter().flat_map(|it| it.split(' ')).all(|word| word != port), "{port}: {named:?}");
+            }
+        });
+        leader
+    };
+    // Each start shifts the ticks of one node against those of the others.
+    for _ in 0..5 {
+        let stopped = check(&cluster, &|n| cluster.ask_to_stop(n));
+        assert_eq!(cluster.wait_for_end(stopped), Some(0));
+        cluster.start_node(stopped);
+    }
+    check(&cluster, &|n| _ = cluster.run(["member", "remove", &format!("n{n}")]).ok());
+}
+
 #[test]
 fn a_node_that_is_cut_off_names_no_master_and_sends_its_clients_away() {
     let cluster = Cluster::create_behind_proxy(OUTBOARD, 3).with_redis().with_arguments(["--redis-cluster"]).started();

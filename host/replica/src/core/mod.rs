@@ -68,7 +68,7 @@ use outboard_state::control::Control;
 use outboard_state::state_machine::StateMachine;
 use outboard_wire::catch_up::ClusterState;
 use outboard_wire::client::{NodeAddress, Response};
-use outboard_wire::gateway::{NodeSummary, Service};
+use outboard_wire::gateway::NodeSummary;
 use outboard_wire::health::{FaultCause, MemberFault};
 use outboard_wire::level::Feature;
 use outboard_wire::listeners::{Advertised, FurtherPorts};
@@ -520,7 +520,7 @@ impl Core {
         out: &mut Vec<Action>,
     ) {
         let (node, duties) = (&self.server.node, &mut self.duties);
-        let takes_clients = node.lifecycle.service(node.now) == Service::Open
+        let takes_clients = node.lifecycle.wants_clients(node.now)
             && !duties.state_check.is_isolated()
             && !duties.health.own().is_withdrawn;
         if !node.lifecycle.has_ended() {
