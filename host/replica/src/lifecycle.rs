@@ -8,7 +8,7 @@
 
 use crate::action::StopReason;
 use crate::event::Now;
-use crate::settings::{DRAIN_TIMEOUT, NOTICE_TIME, SUCCESSOR_TIMEOUT, TRANSFER_TIMEOUT};
+use crate::settings::{DRAIN_TIMEOUT, NOTICE_TIME, SUCCESSOR_TIMEOUT, TRANSFER_TIMEOUT, ticks};
 use outboard_raft::{Index, Term};
 use outboard_wire::gateway::Service;
 use std::time::Duration;
@@ -26,8 +26,9 @@ pub(crate) struct Lifecycle {
     closing: Option<Now>,
     /// When the leader last said that this node is about to be removed.
     retired: Option<Now>,
-    /// When the node last stopped announcing its listener, because of `closing` or `retired`.
-    notice: Option<Now>,
+    /// Ticks until no peer names this node's listener. Unlike a time, they do not pass while the node
+    /// stalls before it has told its peers.
+    notice_ticks: u32,
     /// Whether the Redis listener admits clients, or has yet to answer some.
     pub(crate) has_clients: bool,
     has_ended: bool,
@@ -68,14 +69,12 @@ impl Lifecycle {
 
     /// The node is about to be removed. It serves again if that is not repeated and does not happen.
     pub(crate) fn retire(&mut self, now: Now) {
-        self.give_notice(now);
         self.retired = Some(now);
     }
 
-    fn give_notice(&mut self, now: Now) {
-        if self.wants_clients(now) {
-            self.notice = Some(now);
-        }
+    pub(crate) fn on_tick(&mut self, now: Now, has_peers: bool) {
+        let left = if self.wants_clients(now) { 1 + ticks(NOTICE_TIME) } else { self.notice_ticks.saturating_sub(1) };
+        self.notice_ticks = if has_peers { left } else { 0 };
     }
 
     /// Whether the other nodes may send clients to this one.
@@ -85,8 +84,7 @@ impl Lifecycle {
 
     /// What the listener does now. A removed node cannot wait, because the leader no longer answers it.
     pub(crate) fn service(&self, now: Now) -> Service {
-        let may_be_named = self.notice.is_some_and(|since| !has_passed(NOTICE_TIME, since, now));
-        if may_be_named && self.removed.is_none() { Service::Open } else { self.service_after_notice(now) }
+        if self.notice_ticks > 0 && self.removed.is_none() { Service::Open } else { self.service_after_notice(now) }
     }
 
     fn service_after_notice(&self, now: Now) -> Service {
@@ -136,7 +134,6 @@ impl Lifecycle {
         let awaits_successor = self.led.is_some_and(|led| work.election.is_some_and(|term| term > led));
         let has_handed_over = !work.is_transferring && !awaits_successor;
         if self.stopping.is_some_and(|since| has_handed_over || is_late(since)) {
-            self.give_notice(now);
             self.closing.get_or_insert(now);
         }
         let is_drained = self.closing.is_some_and(|since| !self.has_clients || has_passed(DRAIN_TIMEOUT, since, now));
@@ -167,6 +164,15 @@ mod tests {
 
     fn at(ms: u64) -> Now {
         Now { wall_ms: 0, mono_us: ms * 1_000 }
+    }
+
+    /// Ticks from this time until the service changes.
+    fn end_of_notice(lifecycle: &mut Lifecycle, from_ms: u64) -> (u64, Service) {
+        let mut services = (from_ms..from_ms + 1_000).step_by(50).map(|ms| {
+            lifecycle.on_tick(at(ms), true);
+            (ms, lifecycle.service(at(ms)))
+        });
+        services.find(|(_, service)| *service != Service::Open).expect("the notice ends")
     }
 
     #[test]
@@ -210,10 +216,9 @@ mod tests {
         lifecycle.stop(at(0));
         assert_eq!(lifecycle.poll(at(0), RemainingWork { is_transferring: true, ..IDLE }), None);
         assert!(lifecycle.is_leaving(at(0)) && lifecycle.wants_clients(at(0)));
-        for (ms, service) in [(500, Service::Open), (749, Service::Open), (750, Service::Closing)] {
-            assert_eq!((lifecycle.poll(at(ms), IDLE), lifecycle.service(at(ms))), (None, service));
-            assert!(!lifecycle.wants_clients(at(ms)));
-        }
+        lifecycle.on_tick(at(0), true);
+        assert_eq!((lifecycle.poll(at(500), IDLE), lifecycle.wants_clients(at(500))), (None, false));
+        assert_eq!(end_of_notice(&mut lifecycle, 2_000), (2_250, Service::Closing), "a stall does not count");
         assert_eq!([3_499, 3_500].map(|ms| lifecycle.poll(at(ms), IDLE)), [None, Some(StopReason::Stopped)]);
     }
 
@@ -225,21 +230,27 @@ mod tests {
     }
 
     #[test]
-    fn each_retirement_has_one_notice_which_only_the_removal_cuts_short() {
+    fn each_retirement_has_one_notice() {
         let mut lifecycle = Lifecycle { has_clients: true, ..Lifecycle::default() };
         for began in [0, 10_000] {
-            for (ms, service) in [(0, Service::Open), (249, Service::Open), (250, Service::Draining)] {
-                lifecycle.retire(at(began + ms));
-                assert!(lifecycle.service(at(began + ms)) == service && !lifecycle.wants_clients(at(began + ms)));
-            }
+            lifecycle.on_tick(at(began), true);
+            lifecycle.retire(at(began));
+            assert_eq!(end_of_notice(&mut lifecycle, began + 50), (began + 300, Service::Draining));
         }
         lifecycle.stop(at(10_300));
         assert_eq!((lifecycle.poll(at(10_300), IDLE), lifecycle.service(at(10_300))), (None, Service::Closing));
+    }
 
-        let mut lifecycle = Lifecycle::default();
-        lifecycle.retire(at(0));
-        lifecycle.on_removed(Index(7), at(1));
-        assert_eq!(lifecycle.service(at(1)), Service::Closing);
+    #[test]
+    fn a_node_that_is_alone_or_removed_gives_no_notice() {
+        let [mut alone, mut removed] = [false, true].map(|has_peers| {
+            let mut lifecycle = Lifecycle::default();
+            lifecycle.on_tick(at(0), has_peers);
+            lifecycle
+        });
+        alone.retire(at(1));
+        removed.on_removed(Index(7), at(1));
+        assert_eq!([alone.service(at(1)), removed.service(at(1))], [Service::Draining, Service::Closing]);
     }
 
     #[test]

@@ -122,9 +122,8 @@ pub(crate) const TRANSFER_TIMEOUT: Duration = Duration::from_secs(3);
 /// How long a leader that is stopping waits for a voter that could serve at once. It then takes any.
 pub(crate) const SUCCESSOR_TIMEOUT: Duration = Duration::from_millis(2_500);
 
-/// How long a node that stops or is removed still admits Redis clients after it no longer wants any.
-/// It announces that at its next tick, each peer tells its listener at its own next tick, and a client
-/// that has just got the old answer has yet to connect.
+/// How long a node that stops or is removed still admits Redis clients after it has told its peers.
+/// Each peer tells its listener at its next tick, and a client with the old answer has yet to connect.
 pub(crate) const NOTICE_TIME: Duration = Duration::from_millis(250);
 
 /// How long a node that stops or is removed has to finish the commands of its Redis clients.

@@ -119,7 +119,7 @@ impl Drop for Tagged {
     }
 }
 
-/// Whether a node wants the clients of its listener.
+/// Whether a node admits the clients of its listener.
 #[derive(Copy, Clone, Eq, PartialEq, Debug, Default)]
 pub enum Service {
     /// It serves them.

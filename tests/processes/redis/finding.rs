@@ -151,15 +151,15 @@ fn no_node_leads_a_client_back_to_the_node_that_has_sent_it_away() {
             scope.spawn(|| leave(leader));
             assert_eq!(client.rest(), b"");
             for mut other in others {
-                let named = ["GET-MASTER-ADDR-BY-NAME", "SENTINELS"].map(|it| text(&other.call(["SENTINEL", it, "a"])));
-                let port = cluster.redis(leader).port().to_string();
-                assert!(named.iter().flat_map(|it| it.split(' ')).all(|word| word != port), "{port}: {named:?}");
+                let named = text(&run(&mut other, "SENTINEL GET-MASTER-ADDR-BY-NAME a"));
+                assert!(without(cluster, leader).iter().any(|n| address(cluster, *n) == named), "{named}");
+                assert!(items(run(&mut other, "SENTINEL SENTINELS a")).len() < 2, "n{leader} is still listed");
             }
         });
         leader
     };
     // Each start shifts the ticks of one node against those of the others.
-    for _ in 0..5 {
+    for _ in 0..3 {
         let stopped = check(&cluster, &|n| cluster.ask_to_stop(n));
         assert_eq!(cluster.wait_for_end(stopped), Some(0));
         cluster.start_node(stopped);

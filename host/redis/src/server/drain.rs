@@ -1,4 +1,4 @@
-//! Admits clients for as long as the node wants them. Before the node stops or is removed, the
+//! Admits clients for as long as the node serves them. Before the node stops or is removed, the
 //! listener admits no more, finishes the commands that it has begun, and closes all connections.
 //!
 //! Invariant: until the node's time for that is over, a command either gets its reply or never runs.
@@ -12,7 +12,7 @@ use std::rc::Rc;
 use std::time::{Duration, Instant};
 use tokio::time::sleep;
 
-/// Interval at which the listener looks whether the node still wants clients.
+/// Interval at which the listener looks whether the node still serves clients.
 const CHECK_EVERY: Duration = Duration::from_millis(50);
 /// Interval at which it then looks at the connections.
 const DRAIN_EVERY: Duration = Duration::from_millis(5);

@@ -68,7 +68,7 @@ use outboard_state::control::Control;
 use outboard_state::state_machine::StateMachine;
 use outboard_wire::catch_up::ClusterState;
 use outboard_wire::client::{NodeAddress, Response};
-use outboard_wire::gateway::NodeSummary;
+use outboard_wire::gateway::{NodeSummary, Service};
 use outboard_wire::health::{FaultCause, MemberFault};
 use outboard_wire::level::Feature;
 use outboard_wire::listeners::{Advertised, FurtherPorts};
@@ -334,6 +334,7 @@ impl Core {
         }
         out.extend(node.raft.silent_leader().map(|leader| Action::Owner(OwnerAction::ProbePeer(leader))));
         node.clock.on_tick(&node.raft.membership().voters, node.now);
+        node.lifecycle.on_tick(node.now, !node.connected_peers.is_empty());
         upkeep::check_log_readable(node, duties);
         handlers.on_tick(server, is_pulse, out);
         handlers.local.finish(&server.node, duties, true, &mut server.replies);
@@ -520,7 +521,7 @@ impl Core {
         out: &mut Vec<Action>,
     ) {
         let (node, duties) = (&self.server.node, &mut self.duties);
-        let takes_clients = node.lifecycle.wants_clients(node.now)
+        let takes_clients = node.lifecycle.service(node.now) == Service::Open
             && !duties.state_check.is_isolated()
             && !duties.health.own().is_withdrawn;
         if !node.lifecycle.has_ended() {

@@ -10,6 +10,9 @@
 //!
 //! Otherwise this node is cut off and names no master, so that clients ask another node. Nor does
 //! it name one while it is about to hear of the leader's listener, as after its start.
+//!
+//! A node that is about to leave announces no listener, but lists its own for as long as that admits
+//! clients, because they look for `myself` in CLUSTER NODES. It is the master only by the third rule.
 
 use crate::action::Action;
 use crate::core::node::NodeState;
@@ -32,6 +35,8 @@ const FIRST_NEWS_US_MAX: u64 = 1_000_000;
 #[derive(Default)]
 pub(crate) struct Announcements {
     own: Announcement,
+    /// The address of this node's listener while it admits clients, whether it is announced or not.
+    listening: Option<Advertised>,
     /// When `own` was last sent. `None` if it is due now.
     sent_us: Option<u64>,
     own_ports: FurtherPorts,
@@ -125,6 +130,8 @@ impl Announcements {
         let now_us = node.now.mono_us;
         self.has_lookups |= has_lookups;
         self.own_ports = ports;
+        self.listening.clone_from(&address);
+        let address = address.filter(|_| node.lifecycle.wants_clients(node.now));
         let own = Announcement { address, is_serving, has_lookups: self.has_lookups };
         if own == self.own && self.sent_us.is_some_and(|sent_us| now_us - sent_us < ANNOUNCE_EVERY_US) {
             return;
@@ -157,7 +164,9 @@ impl Announcements {
         let peers = peers.filter_map(|(id, entry)| Some((id, &entry.address, &self.heard.get(&id)?.announcement)));
         let mut live = Vec::new();
         let mut serving = BTreeSet::new();
-        for (id, address, announcement) in peers.chain([(me, own_address, &self.own)]) {
+        let own = Announcement { address: self.listening.clone(), ..self.own };
+        let stays = |id: &NodeId| *id != me || self.own.address.is_some();
+        for (id, address, announcement) in peers.chain([(me, own_address, &own)]) {
             let Some(advertised) = &announcement.address else { continue };
             let Some(endpoint) = endpoint(advertised, address, own_address) else { continue };
             live.push(Listener { node: id.0, endpoint });
@@ -165,7 +174,7 @@ impl Announcements {
         }
         live.sort_unstable_by_key(|listener| listener.node);
         let has_majority = 2 * self.live_voters(node).count() > node.raft.membership().voters.len();
-        let choices = [node.raft.leader(), serving.first().copied(), has_majority.then_some(me)];
+        let choices = [node.raft.leader().filter(stays), serving.into_iter().find(stays), has_majority.then_some(me)];
         let master = choices.into_iter().flatten().map(|id| id.0).find(|id| live.iter().any(|it| it.node == *id));
         let live_peers: Vec<NodeId> =
             node.connected_peers.iter().copied().filter(|peer| self.is_live(node, *peer)).collect();
