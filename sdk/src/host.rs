@@ -87,6 +87,10 @@ mod node {
             changes::report_all(database);
         }
 
+        fn audit(&mut self, database: u32, words: &[Vec<u8>]) {
+            changes::audit(database, &packed(words));
+        }
+
         fn publish(&mut self, channel: &[u8], text: &[u8]) {
             changes::publish(channel, text);
         }
@@ -165,6 +169,10 @@ impl Tables for HostTables {
 
     fn notify_all(&mut self, database: u32) {
         lent(|tables| tables.notify_all(database));
+    }
+
+    fn audit(&mut self, database: u32, words: &[Vec<u8>]) {
+        lent(|tables| tables.audit(database, words));
     }
 
     fn publish(&mut self, channel: &[u8], text: &[u8]) {

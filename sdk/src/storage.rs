@@ -169,6 +169,10 @@ impl Tables for Watched<'_> {
         self.node.notify_all(database);
     }
 
+    fn audit(&mut self, database: u32, words: &[Vec<u8>]) {
+        self.node.audit(database, words);
+    }
+
     fn publish(&mut self, channel: &[u8], text: &[u8]) {
         self.node.publish(channel, text);
     }

@@ -295,6 +295,14 @@ impl<'a> Store<'a> {
         journal::report(self, Report::AnyKey);
     }
 
+    /// Adds an action to the cluster's audit trail, unless the command fails. Use it for rare commands
+    /// that destroy much data. `details` are the names of what it concerns, and never values.
+    pub fn audit(&mut self, action: &str, details: &[&[u8]]) {
+        self.scope.note_effect();
+        let words = [action.as_bytes()].into_iter().chain(details.iter().copied());
+        self.tables.audit(self.context.database, &Vec::from_iter(words.map(<[u8]>::to_vec)));
+    }
+
     /// Sends a message to the subscribers of a channel on all nodes, if the command succeeds.
     pub fn publish(&mut self, channel: impl AsRef<[u8]>, text: impl AsRef<[u8]>) {
         self.scope.note_effect();

@@ -270,6 +270,7 @@ impl TestCluster {
             // More than a small machine has by default.
             seed: None,
             read_threads: Some(3),
+            audit_log: None,
             compiles_apart: false,
             format_level: outboard_wire::FORMAT_LEVEL,
         }

@@ -7,6 +7,7 @@
 
 mod access;
 mod archives;
+mod audit;
 mod authoring;
 mod authority;
 mod background;

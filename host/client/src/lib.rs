@@ -67,6 +67,7 @@
 struct Readme;
 
 mod admin;
+mod audit;
 mod backup;
 mod bulk;
 mod call;

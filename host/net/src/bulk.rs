@@ -7,6 +7,7 @@
 
 use std::any::Any;
 use std::fmt;
+use std::net::SocketAddr;
 use std::sync::Arc;
 
 use bytes::Bytes;
@@ -37,6 +38,7 @@ pub struct BulkStream {
     finished: bool,
     /// The account of the client that has opened the stream.
     account: Option<Arc<Account>>,
+    client_address: Option<SocketAddr>,
     /// Prevents the connection of this stream from being closed.
     _connection: Option<Arc<dyn Any + Send + Sync>>,
 }
@@ -55,7 +57,16 @@ impl BulkStream {
         opening.extend_from_slice(&(header.len() as u32).to_le_bytes());
         opening.extend_from_slice(&header);
         send.write_all(&opening).await.map_err(NetError::lost)?;
-        Ok(BulkStream { from, header, send, receive, finished: false, account: None, _connection: keep })
+        Ok(BulkStream {
+            from,
+            header,
+            send,
+            receive,
+            finished: false,
+            account: None,
+            client_address: None,
+            _connection: keep,
+        })
     }
 
     /// Accepts a stream that the other side has opened with [`BulkStream::open`]. Its first byte
@@ -64,11 +75,13 @@ impl BulkStream {
         from: Principal,
         send: SendStream,
         receive: RecvStream,
-        account: Option<Arc<Account>>,
+        client: Option<(Arc<Account>, SocketAddr)>,
     ) -> Result<BulkStream, NetError> {
+        let (account, client_address) = client.unzip();
         let header_bytes_max = if account.is_some() { CLIENT_HEADER_BYTES_MAX } else { BULK_HEADER_BYTES_MAX };
         let header = Bytes::new();
-        let mut stream = BulkStream { from, header, send, receive, finished: false, account, _connection: None };
+        let mut stream =
+            BulkStream { from, header, send, receive, finished: false, account, client_address, _connection: None };
         let header = read_frame(&mut stream.receive, header_bytes_max).await?;
         stream.header = header.ok_or_else(|| NetError::lost("the stream ended before its header"))?;
         Ok(stream)
@@ -77,6 +90,11 @@ impl BulkStream {
     /// The node or client at the other end.
     pub fn from(&self) -> &Principal {
         &self.from
+    }
+
+    /// The address of the client that has opened the stream.
+    pub fn client_address(&self) -> Option<SocketAddr> {
+        self.client_address
     }
 
     /// The header that the opening side has sent.

@@ -8,6 +8,7 @@ use std::time::{Duration, SystemTime};
 
 use outboard_identity::Credentials;
 use outboard_raft::NodeId;
+use outboard_wire::audit::Notes;
 use outboard_wire::limits::{self, MemoryBudget};
 use tokio::sync::mpsc;
 
@@ -49,6 +50,8 @@ pub struct Options {
     /// offer `outboard-join/1`, and a connection without a certificate already fails during the TLS
     /// handshake.
     pub joins: Option<mpsc::Sender<JoinRequest>>,
+    /// Takes the connections that are rejected for their credentials.
+    pub audit: Arc<Notes>,
     /// The number of times that the cluster was recovered from the loss of its majority. Nodes with
     /// different incarnations reject each other's connections.
     pub incarnation: u64,
@@ -65,6 +68,7 @@ impl Options {
             peers,
             limits: Limits::default(),
             joins: None,
+            audit: Arc::default(),
             incarnation: 0,
             time: TimeSource::default(),
         }

@@ -145,6 +145,20 @@ pub enum RejectReason {
 }
 
 impl RejectReason {
+    /// Returns a word for the audit trail, if the reason is a client's certificate.
+    pub(crate) fn of_credentials(self) -> Option<&'static str> {
+        match self {
+            RejectReason::Foreign => Some("foreign-certificate"),
+            RejectReason::NoCertificate => Some("no-certificate"),
+            RejectReason::Expired => Some("expired-certificate"),
+            RejectReason::WrongCertificate | RejectReason::BadCertificate | RejectReason::Role => {
+                Some("invalid-certificate")
+            }
+            RejectReason::Revoked => Some("revoked-certificate"),
+            RejectReason::Protocol | RejectReason::Busy | RejectReason::Removed => None,
+        }
+    }
+
     /// Returns the code with which to close an established connection for this reason.
     pub(crate) fn close_code(self) -> CloseCode {
         match self {

@@ -18,6 +18,7 @@ use std::time::Duration;
 
 use outboard_identity::{CertificateIdentity, IdentityError, Principal};
 use outboard_raft::NodeId;
+use outboard_wire::audit::{Action, Actor, ActorKind, Outcome};
 use quinn::crypto::rustls::HandshakeData;
 use quinn::{Connecting, Connection, Incoming, RecvStream, SendStream, VarInt};
 use tokio::sync::Notify;
@@ -133,7 +134,7 @@ pub(crate) async fn begin_handshakes(shared: Arc<Shared>) {
             Ok((connecting, from_peer)) => {
                 shared.client_tasks.spawn(handshake(shared.clone(), connecting, from_peer, address));
             }
-            Err(error) => refuse(&shared, address, &CloseCause::of(&error).0),
+            Err(error) => refuse(&shared, Actor::UNKNOWN, address, &CloseCause::of(&error).0),
         }
         yield_now().await;
     }
@@ -144,7 +145,7 @@ async fn handshake(shared: Arc<Shared>, connecting: Connecting, from_peer: FromP
     let connected = tokio::select! {
         connected = timeout(HANDSHAKE_TIMEOUT, connecting) => connected,
         () = place.evicted(), if !shared.links.is_known(address) => {
-            return refuse(&shared, address, &CloseCause::Refused(RejectReason::Busy));
+            return refuse(&shared, Actor::UNKNOWN, address, &CloseCause::Refused(RejectReason::Busy));
         }
     };
     drop(place);
@@ -155,9 +156,9 @@ async fn handshake(shared: Arc<Shared>, connecting: Connecting, from_peer: FromP
             let by_them = by_them && cause != CloseCause::BrokenOff;
             let cause =
                 if by_them { CloseCause::Other(format!("the other side rejected this node: {cause}")) } else { cause };
-            return refuse(&shared, address, &cause);
+            return refuse(&shared, Actor::UNKNOWN, address, &cause);
         }
-        Err(_) => return refuse(&shared, address, &CloseCause::TimedOut),
+        Err(_) => return refuse(&shared, Actor::UNKNOWN, address, &CloseCause::TimedOut),
     };
     let (purpose, identity) = match identify(&shared, &connection) {
         Ok((Purpose::Join, _)) => return join_server::serve(shared, connection).await,
@@ -183,7 +184,7 @@ async fn handshake(shared: Arc<Shared>, connecting: Connecting, from_peer: FromP
             }
         }
         (Principal::Node(_), Purpose::EarlierPeer) => {
-            refuse(&shared, address, &CloseCause::Refused(RejectReason::Protocol));
+            refuse(&shared, Actor::UNKNOWN, address, &CloseCause::Refused(RejectReason::Protocol));
             CloseCode::Recovered.close(&connection, None);
         }
         (Principal::Node(_) | Principal::Client { .. }, Purpose::Peer | Purpose::EarlierPeer) => {
@@ -231,12 +232,21 @@ fn identify(
 }
 
 fn reject(shared: &Shared, connection: &Connection, reason: RejectReason) {
-    refuse(shared, connection.remote_address(), &CloseCause::Refused(reason));
+    let actor = match tls::peer_identity(connection).map(|identity| (identity.cluster, identity.principal)) {
+        Ok((cluster, Principal::Client { name })) if cluster == shared.cluster => Actor::new(ActorKind::Client, name),
+        Ok(_) | Err(_) => Actor::UNKNOWN,
+    };
+    refuse(shared, actor, connection.remote_address(), &CloseCause::Refused(reason));
     reason.close_code().close(connection, Some(&reason));
 }
 
-fn refuse(shared: &Shared, address: SocketAddr, cause: &CloseCause) {
+fn refuse(shared: &Shared, actor: Actor, address: SocketAddr, cause: &CloseCause) {
     cause.count(&shared.counters);
+    if let CloseCause::Refused(reason) = cause
+        && let Some(detail) = reason.of_credentials()
+    {
+        shared.audit.add(Action::login().with([detail]).by(actor.at(address), Outcome::Denied));
+    }
     tracing::debug!(%address, %cause, "connection rejected");
     // Peers that are starting often replace a connection attempt with a newer one, which is not an
     // error.
@@ -362,7 +372,7 @@ async fn read_client(
         Ok(Some(StreamKind::Bulk)) => {
             let account = exchange.account.clone();
             account.widen(&connection);
-            let accepted = BulkStream::accept(client.principal.clone(), send, receive, Some(account));
+            let accepted = BulkStream::accept(client.principal.clone(), send, receive, Some((account, client.address)));
             submit_bulk(&shared, accepted).await;
             Ok(())
         }

@@ -7,6 +7,7 @@ use std::sync::{Arc, Mutex, RwLock};
 
 use outboard_identity::{ClusterId, Credentials, Principal};
 use outboard_raft::NodeId;
+use outboard_wire::audit::Notes;
 use outboard_wire::limits::REQUESTS_BEFORE_LOOP_MAX;
 use quinn::{ClientConfig, Connection, ConnectionError, Endpoint, ServerConfig};
 use tokio::sync::{Semaphore, mpsc, watch};
@@ -44,6 +45,7 @@ pub(crate) struct Shared {
     pub(crate) registry: Arc<ConnectionRegistry>,
     pub(crate) removal_reports: watch::Sender<BTreeMap<NodeId, RejectReason>>,
     pub(crate) joins: Option<mpsc::Sender<JoinRequest>>,
+    pub(crate) audit: Arc<Notes>,
     /// Joining connections that have not sent their request yet.
     pub(crate) idle_joins: EvictingSlots,
     /// Join requests that are waiting for the node's decision.
@@ -82,7 +84,7 @@ impl Identity {
 impl Shared {
     /// Binds the UDP port. Does not accept or dial any connection yet.
     pub(crate) fn bind(options: Options, events: mpsc::Sender<NetEvent>) -> Result<Shared, NetError> {
-        let Options { listen, credentials, peers: _, limits, joins, incarnation, time } = options;
+        let Options { listen, credentials, peers: _, limits, joins, audit, incarnation, time } = options;
         let peer_protocol = tls::peer_protocol(incarnation);
         let Principal::Node(node) = *credentials.principal() else {
             return Err(NetError::NotANode { principal: credentials.principal().to_string() });
@@ -107,6 +109,7 @@ impl Shared {
             registry: ConnectionRegistry::new(),
             removal_reports: watch::Sender::default(),
             joins,
+            audit,
             idle_joins: EvictingSlots::new(limits.idle_joins_max),
             joins_under_way: EvictingSlots::new(limits.joins_max),
             pending_handshakes: PendingHandshakes::new(),

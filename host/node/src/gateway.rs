@@ -11,6 +11,7 @@ use crate::workers::changes::ChangeHistory;
 use crate::workers::persist::StoredSize;
 use outboard_net::Counters;
 use outboard_sandbox::{Component, Digest, Manifest};
+use outboard_wire::audit::Notes;
 use outboard_wire::client::Response;
 use outboard_wire::entry_limits::EntryLimits;
 use outboard_wire::gateway::{GatewayRequest, NodeSummary, RdbPart, Service, Submission};
@@ -52,6 +53,7 @@ struct SharedState {
     loads_until: AtomicU64,
     started: Instant,
     metrics: Arc<Metrics>,
+    notes: Arc<Notes>,
     backlog: Arc<ReplyBacklog>,
     stored: Arc<StoredSize>,
 }
@@ -227,6 +229,11 @@ impl Gateway {
         self.shared.stored.bound.store(bound, Ordering::Relaxed);
     }
 
+    /// Takes the events of this node for the audit trail.
+    pub fn notes(&self) -> &Notes {
+        &self.shared.notes
+    }
+
     /// What the node measures about its requests and its disk.
     pub fn metrics(&self) -> &Metrics {
         &self.shared.metrics
@@ -272,6 +279,7 @@ pub(crate) fn open() -> (Gateway, GatewayReceiver) {
         loads_until: AtomicU64::new(u64::MAX),
         started: Instant::now(),
         metrics: Arc::default(),
+        notes: Arc::default(),
         backlog: Arc::default(),
         stored: Arc::default(),
     });
@@ -390,6 +398,10 @@ impl GatewayReceiver {
 
     pub(crate) fn stored_size(&self) -> Arc<StoredSize> {
         self.shared.stored.clone()
+    }
+
+    pub(crate) fn notes(&self) -> Arc<Notes> {
+        self.shared.notes.clone()
     }
 
     pub(crate) fn metrics(&self) -> &Arc<Metrics> {

@@ -26,6 +26,7 @@
 //! | `peers` | connections to the other nodes |
 //! | [`backup`] | creates a new cluster from a backup; writes and replays archives |
 //! | `recovery` | opens, migrates and repairs the log and the tables at startup |
+//! | [`audit`] | passes this node's events to the audit trail, and the trail to a file |
 //! | `gateway` | where listeners for other protocols, such as Redis, submit requests |
 //! | `task_context` | the handles that async tasks beside the event loop need |
 //! | `workers` | the threads that write the log, apply entries, run reads and check files |
@@ -56,6 +57,7 @@
 //! (`sim`), in one process (`nodes`), and as processes.
 
 mod assembly;
+pub mod audit;
 pub mod backup;
 mod clock;
 mod data_dir;

@@ -275,7 +275,8 @@ impl NodeRunner {
     async fn bind(&self, folder: &DataFolder, real_time: &RealTime) -> Result<(Arc<Net>, NetInputs), StartError> {
         let deadline = Instant::now() + if self.restarts { PORT_TIMEOUT } else { Duration::ZERO };
         loop {
-            match bind(folder, self.listen, self.settings.memory, real_time.clone()).await {
+            match bind(folder, self.listen, self.settings.memory, real_time.clone(), self.inlets.gateway.notes()).await
+            {
                 Err(StartError::AddressInUse(_)) if Instant::now() < deadline => {
                     tokio::time::sleep(PORT_RETRY).await;
                 }

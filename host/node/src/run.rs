@@ -38,6 +38,7 @@
 //!    Otherwise, the client's query thread runs it. That thread also sends the response.
 
 use crate::assembly::Jobs;
+use crate::audit;
 use crate::clock::Clock;
 use crate::data_dir::damaged_tables::DamagedTables;
 use crate::disk_watch::DiskWatch;
@@ -53,8 +54,7 @@ use crate::transfer::{self, component, snapshot};
 use crate::transport;
 use crate::workers::apply::ApplyInput;
 use bytes::Bytes;
-use outboard_identity::Principal;
-use outboard_net::{Counters, NetEvent, Responder, RevocationList};
+use outboard_net::{ClientInfo, Counters, NetEvent, Responder, RevocationList};
 use outboard_raft::{NodeId, SnapshotMeta};
 use outboard_replica::action::{Action, OwnerAction, StopReason};
 use outboard_replica::core::Core;
@@ -65,6 +65,7 @@ use outboard_replica::reply::{GatewayReply, ReplyHandle};
 use outboard_replica::settings::TICK;
 use outboard_state::control::Control;
 use outboard_state::{Halt, HaltKind};
+use outboard_wire::audit::Outcome;
 use outboard_wire::client::{LocalRequest, Owner, Request, RequestBody, Response, UpdateRequest};
 use outboard_wire::gateway::{ReplyTo, Submission};
 use outboard_wire::health::FaultCause;
@@ -280,11 +281,11 @@ impl EventLoop<'_> {
             return;
         }
         let now = self.clock.now();
-        for Submission { body, timeout_ms, client, reply } in requests.drain(..) {
+        for Submission { body, timeout_ms, client, reply, actor } in requests.drain(..) {
             let reply = ReplyHandle::Gateway(GatewayReply::new(client, reply));
             let request = Request { timeout_ms, body };
             let owner = Owner::Node(self.id.0);
-            self.core.on_event(Event::Request { request, encoded: None, owner, reply }, now, actions);
+            self.core.on_event(Event::Request { request, encoded: None, owner, actor, reply }, now, actions);
         }
     }
 
@@ -311,7 +312,7 @@ impl EventLoop<'_> {
             }
             NetEvent::Client { from, requests, permits: _places } => {
                 for (encoded, responder) in requests {
-                    self.on_request(&from.principal, encoded, responder, actions);
+                    self.on_request(&from, encoded, responder, actions);
                 }
             }
             NetEvent::PeerUp(peer) => self.core.on_event(Event::PeerUp(peer), now, actions),
@@ -322,7 +323,8 @@ impl EventLoop<'_> {
 
     /// Decodes a client's request, checks its permission, and passes it to the core with a reply
     /// handle.
-    fn on_request(&mut self, principal: &Principal, frame: Bytes, mut responder: Responder, actions: &mut Vec<Action>) {
+    fn on_request(&mut self, from: &ClientInfo, frame: Bytes, mut responder: Responder, actions: &mut Vec<Action>) {
+        let (principal, actor) = (&from.principal, || audit::actor_of(&from.principal).at(from.address));
         let answer = |responder, response| self.jobs.replies.send(client_handle(responder), response);
         match protocols::decode_request(frame, &mut responder) {
             Ok((mut request, encoded)) => {
@@ -349,6 +351,8 @@ impl EventLoop<'_> {
                 }
                 if let Some(why) = denial {
                     if !enrolment::is_unknown_client(&self.context, principal) {
+                        let action = outboard_replica::audit::of_request(&request.body, &self.control.borrow());
+                        action.into_iter().for_each(|it| self.context.notes.add(it.by(actor(), Outcome::Denied)));
                         return answer(responder, Response::Forbidden(why));
                     }
                     let (context, replies) = (self.context.clone(), self.jobs.replies.clone());
@@ -371,7 +375,7 @@ impl EventLoop<'_> {
                 if let RequestBody::Local(LocalRequest::RedisAcl(command)) = request.body {
                     let replies = self.jobs.replies.clone();
                     let reply = ReplyTo::callback(Box::new(move |it| replies.send(client_handle(responder), it)));
-                    return self.gateway.pass_acl_request(AclRequest { command, reply });
+                    return self.gateway.pass_acl_request(AclRequest { command, actor: actor(), reply });
                 }
                 if let RequestBody::Local(LocalRequest::CheckPermission { request }) = &request.body {
                     let response = match Request::decode(request) {
@@ -387,7 +391,8 @@ impl EventLoop<'_> {
                     responder.expect_no_reply_soon();
                 }
                 let owner = Owner::from(principal.clone());
-                let event = Event::Request { request, encoded, owner, reply: client_handle(responder) };
+                let actor = request.body.needs_actor().then(|| Arc::new(actor()));
+                let event = Event::Request { request, encoded, owner, actor, reply: client_handle(responder) };
                 self.core.on_event(event, self.clock.now(), actions);
             }
             Err(why) => answer(responder, Response::Invalid(why)),

@@ -44,6 +44,9 @@ pub struct NodeSettings {
     pub disk_reserve: Option<u64>,
     /// Number of threads for short reads. The default depends on the cores and the memory budget.
     pub read_threads: Option<usize>,
+    /// The file that gets the audit trail as JSON lines, or `-` for stdout. The default is in the data
+    /// directory.
+    pub audit_log: Option<PathBuf>,
     /// Whether engines are compiled in a process of their own. The program must support this: see
     /// [`outboard_sandbox::run_as_compiler`].
     pub compiles_apart: bool,

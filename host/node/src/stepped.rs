@@ -38,6 +38,7 @@ use outboard_state::{Halt, HaltKind, snapshot};
 use outboard_store::{Store, StoreError};
 use outboard_wal::{Disk, Wal};
 use outboard_wire::Parts;
+use outboard_wire::audit::{Actor, ActorKind, Record};
 use outboard_wire::catch_up::ClusterState;
 use outboard_wire::client::{Owner, Request, Response};
 use outboard_wire::command::{Digest, EngineRecord};
@@ -393,7 +394,8 @@ impl SteppedNode {
     /// Handles a request of a client.
     pub fn on_request(&mut self, owner: Owner, request: Request, now: Now) -> Waiting {
         let (reply, waiting) = task_handle();
-        self.on_event(Event::Request { request, encoded: None, owner, reply }, now);
+        let actor = request.body.needs_actor().then(|| Actor::of_owner(&owner).into());
+        self.on_event(Event::Request { request, encoded: None, owner, actor, reply }, now);
         Waiting(waiting)
     }
 
@@ -404,7 +406,8 @@ impl SteppedNode {
         let answer = ReplyTo::callback(Box::new(|response| drop(sender.send(response))));
         let reply = ReplyHandle::Gateway(GatewayReply::with_id(client.id, Arc::downgrade(&client.alive), answer));
         let owner = Owner::Node(self.raft().id().0);
-        self.on_event(Event::Request { request, encoded: None, owner, reply }, now);
+        let actor = request.body.needs_actor().then(|| Actor::new(ActorKind::User, client.id.to_string()).into());
+        self.on_event(Event::Request { request, encoded: None, owner, actor, reply }, now);
         Waiting(waiting)
     }
 
@@ -646,6 +649,11 @@ impl SteppedNode {
     /// Makes the tables durable.
     pub fn persist(&mut self) -> Result<(), StoreError> {
         persist::persist(&self.store, &self.loop_sender).map(drop)
+    }
+
+    /// The audit trail in the current tables.
+    pub fn audit_trail(&self) -> Result<Vec<Record>, StoreError> {
+        outboard_state::control::audit::read(&*self.published.get().view, 0, 1 << 16)
     }
 
     /// Creates a snapshot of the current tables.

@@ -14,6 +14,7 @@ use outboard_replica::event::Event;
 use outboard_replica::jobs::AppendJob;
 use outboard_state::component_store::ComponentStore;
 use outboard_state::control::{Control, InitialMembers};
+use outboard_wire::audit::{Actor, Notes};
 use outboard_wire::bulk::{BulkHeader, BulkReply};
 use outboard_wire::client::{Owner, Request, RequestBody, Response};
 use outboard_wire::metrics::Metrics;
@@ -40,6 +41,8 @@ pub(crate) struct TaskContext {
     /// The data directory.
     pub(crate) dir: PathBuf,
     pub(crate) metrics: Arc<Metrics>,
+    /// Takes the events for the audit trail.
+    pub(crate) notes: Arc<Notes>,
     pub(crate) net: Arc<Net>,
     pub(crate) component_store: ComponentStore,
     pub(crate) component_turns: Arc<ComponentTurns>,
@@ -125,11 +128,21 @@ impl TaskContext {
 
     /// Sends a request to the cluster through this node's event loop, and waits for the response.
     pub(crate) async fn request(&self, body: RequestBody, timeout: Duration) -> Result<Response, Stopping> {
+        self.request_as(None, body, timeout).await
+    }
+
+    /// Like [`TaskContext::request`], on behalf of somebody whom the audit trail names.
+    pub(crate) async fn request_as(
+        &self,
+        actor: Option<Actor>,
+        body: RequestBody,
+        timeout: Duration,
+    ) -> Result<Response, Stopping> {
         let timeout_ms = u32::try_from(timeout.as_millis()).unwrap_or(u32::MAX);
         let (reply, answered) = task_handle();
         let request = Request { timeout_ms, body };
         let owner = Owner::Node(self.id.0);
-        self.loop_sender.event(Event::Request { request, encoded: None, owner, reply });
+        self.loop_sender.event(Event::Request { request, encoded: None, owner, actor: actor.map(Arc::new), reply });
         answered.await.map_err(|_| Stopping)
     }
 

@@ -1,5 +1,6 @@
 //! The interface through which the listener uses the node.
 
+use outboard_wire::audit::Event;
 use outboard_wire::entry_limits::Limit;
 use outboard_wire::gateway::{GatewayRequest, NodeSummary, RdbPart, Submission};
 use outboard_wire::key_stats::KeyStats;
@@ -72,6 +73,8 @@ pub trait Backend: Clone + 'static {
     fn bound_stored_bytes(&self, _bound: u64) {}
     /// Reports whether the listener admits clients, or has yet to answer some.
     fn set_has_clients(&self, _has_clients: bool) {}
+    /// Reports an event for the audit trail that no request to the node records.
+    fn audit(&self, _event: Event) {}
     /// Reports that a client has asked which node to use.
     fn on_lookup(&self) {}
     /// Reports that the listener has refused a command because it exceeds this limit.
@@ -99,6 +102,7 @@ pub(crate) trait DynBackend {
     fn bound_stored_bytes(&self, bound: u64);
     fn set_has_clients(&self, has_clients: bool);
     fn other_subscribers(&self, timeout: Duration) -> Option<oneshot::Receiver<CurrentLists>>;
+    fn audit(&self, event: Event);
     fn on_lookup(&self);
     fn on_refusal(&self, limit: Limit);
     fn report(&self, report: RedisReport);
@@ -162,6 +166,10 @@ impl<B: Backend> DynBackend for Erased<B> {
 
     fn other_subscribers(&self, timeout: Duration) -> Option<oneshot::Receiver<CurrentLists>> {
         self.0.other_subscribers(timeout)
+    }
+
+    fn audit(&self, event: Event) {
+        self.0.audit(event);
     }
 
     fn on_lookup(&self) {

@@ -11,6 +11,7 @@ use outboard_state::control::content::HashedSlice;
 use outboard_state::conversion::census::Checked;
 use outboard_state::dry_run::Verdict;
 use outboard_state::state_machine::{Deferred, Refused, Wake};
+use outboard_wire::audit::Actor;
 use outboard_wire::client::{Request, Response};
 use outboard_wire::command::{Digest, EngineRecord, Owner};
 use outboard_wire::peer::PeerMessage;
@@ -51,8 +52,8 @@ pub enum Event {
     PeerStopped(NodeId),
     /// A request of `owner`, who has permission to make it. `encoded` is the request as it was
     /// received, if it came over the network, so that it can be forwarded without encoding it
-    /// again.
-    Request { request: Request, encoded: Option<Bytes>, owner: Owner, reply: ReplyHandle },
+    /// again. `actor` is set if the audit trail may need it.
+    Request { request: Request, encoded: Option<Bytes>, owner: Owner, actor: Option<Arc<Actor>>, reply: ReplyHandle },
     /// A task of this node waits until its tables have every write that was acknowledged before.
     /// The answer is `Done`, or `NotDone` if that cannot be confirmed now.
     ReadBarrier { timeout_ms: u32, reply: ReplyHandle },

@@ -18,6 +18,7 @@
 //! | `read_lease` | the promises that let a leader confirm reads without heartbeats |
 //! | `clock` | the log's time, and the clocks of the nodes |
 //! | [`pacing`] | delays the messages that no quorum needs |
+//! | [`audit`] | describes requests for the audit trail |
 //! | [`permission`] | whether a client may make a request |
 //! | `rules` | the role that each request requires, and when it may be sent again |
 //! | [`settings`] | settings and timeouts |
@@ -30,6 +31,7 @@
 //! | `pipelined` | the position of a write among those of its connection, until it is answered |
 
 pub mod action;
+pub mod audit;
 mod clock;
 pub mod core;
 mod elections;

@@ -12,7 +12,7 @@
 //! | operator | change the membership, transfer leadership |
 //! | deployer | push and upgrade engines |
 //! | backup | copy the whole state and the log, for an archive |
-//! | admin | all of the above; tokens, roles of other clients, revocations; backups, exports, row imports, timers, Redis users |
+//! | admin | all of the above; tokens, roles of other clients, revocations; backups, exports, row imports, timers, Redis users, the audit trail |
 //!
 //! Sessions and watchers belong to the client that opened them. This is checked when the entry is
 //! applied (`state/src/control/leases.rs`).
@@ -61,6 +61,11 @@ pub fn tables_denial_reason(control: &Control, principal: &Principal) -> Option<
 /// Returns an error text if `principal` may not see how far the triggers are.
 pub fn triggers_denial_reason(control: &Control, principal: &Principal) -> Option<String> {
     check(control, principal, RequiredRole::Any, "list triggers")
+}
+
+/// Returns an error text if `principal` may not read the audit trail.
+pub fn audit_denial_reason(control: &Control, principal: &Principal) -> Option<String> {
+    check(control, principal, ADMINISTER, "read the audit trail")
 }
 
 /// Returns an error text if `principal` does not have the required role.

@@ -2,9 +2,11 @@
 
 use crate::reply::ReplyHandle;
 use outboard_state::awaited::AwaitedReply;
+use outboard_wire::audit::Actor;
 use outboard_wire::client::Response;
 use outboard_wire::invocation::Preamble;
 use outboard_wire::limits::SESSION_REPLY_BYTES_MAX;
+use std::sync::Arc;
 
 /// Who waits on this node for the outcome of an entry.
 pub struct Proposer {
@@ -17,6 +19,7 @@ pub struct Proposer {
     pub(crate) maybe_applied: bool,
     pub(crate) awaited: Option<AwaitedReply>,
     pub(crate) preamble: Preamble,
+    pub(crate) actor: Option<Arc<Actor>>,
 }
 
 impl Proposer {

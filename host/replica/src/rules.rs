@@ -136,6 +136,7 @@ fn update_rule(update: &UpdateRequest) -> Rule {
         UpdateRequest::Rebuild(_) => Rule::new(ADMINISTER, "rebuild what triggers derive", RetryPolicy::Idempotent),
         UpdateRequest::Subscribers { .. } => Rule::new(NODE, "report subscribers", RetryPolicy::Idempotent),
         UpdateRequest::RedisUsers(_) => Rule::new(NODE, "store Redis users", RetryPolicy::Idempotent),
+        UpdateRequest::Audit(_) => Rule::new(NODE, "write to the audit trail", RetryPolicy::Idempotent),
         UpdateRequest::EngineStage(_) => Rule::new(NODE, "register engines", RetryPolicy::Never),
     }
 }

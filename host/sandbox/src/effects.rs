@@ -13,6 +13,8 @@ pub struct Effects {
     pub lacks_events: bool,
     /// The later layouts of which the command has stored records.
     pub layouts: Vec<Layout>,
+    /// Whether there is a [`Report::Audit`] or a [`Report::Database`].
+    pub is_sweeping: bool,
     /// Its lookups and expired keys. They are not part of the replicated state.
     pub stats: KeyStats,
 }
@@ -27,6 +29,8 @@ pub enum Report<'a> {
     Database(u8),
     /// From `changes.publish`.
     Message { channel: &'a [u8], text: &'a [u8] },
+    /// From `changes.audit`. The words are packed.
+    Audit { database: u8, words: &'a [u8] },
     /// From `waiting.wake`. The key is a [`queue_key`].
     Wake { key: u64, count: u32 },
 }
@@ -39,6 +43,7 @@ pub fn queue_key(database: u8, key: &[u8]) -> u64 {
 
 impl Effects {
     pub(crate) fn push(&mut self, report: Report<'_>) {
+        self.is_sweeping |= matches!(report, Report::Audit { .. } | Report::Database(_));
         let mut add = |kind: u8, database: u8, one: &[u8], other: &[u8]| {
             self.encoded.reserve(64 + one.len() + other.len());
             self.encoded.extend_from_slice(&[kind, database]);
@@ -50,6 +55,7 @@ impl Effects {
             Report::Database(database) => add(1, database, b"", b""),
             Report::Message { channel, text } => add(2, 0, channel, text),
             Report::Wake { key, count } => add(3, 0, &key.to_le_bytes(), &count.to_le_bytes()),
+            Report::Audit { database, words } => add(4, database, words, b""),
         }
     }
 
@@ -57,7 +63,7 @@ impl Effects {
     pub(crate) fn clear(&mut self) {
         self.encoded.clear();
         self.encoded.shrink_to(crate::limits::REUSED_BYTES_MAX);
-        self.lacks_events = false;
+        (self.lacks_events, self.is_sweeping) = (false, false);
         self.layouts.clear();
         self.stats = KeyStats::default();
     }
@@ -79,6 +85,7 @@ impl Effects {
                 0 => Report::Event { database, event: one, key: other },
                 1 => Report::Database(database),
                 2 => Report::Message { channel: one, text: other },
+                4 => Report::Audit { database, words: one },
                 _ => Report::Wake {
                     key: u64::from_le_bytes(*one.first_chunk()?),
                     count: u32::from_le_bytes(*other.first_chunk()?),

@@ -1,6 +1,7 @@
 //! Messages that begin and end a bulk transfer: the header of the stream, and the replies. The data
 //! between them is sent in raw chunks by `outboard-net`.
 
+use crate::audit::Page;
 use crate::catch_up::{SnapshotOffer, SnapshotReply};
 use crate::codec::{self, CodecError};
 use crate::command::{Digest, EngineRecord};
@@ -93,6 +94,14 @@ pub enum BulkHeader {
     Modules {
         /// As for a backup.
         may_be_stale: bool,
+    },
+    /// A client requests a part of the audit trail. The response is [`BulkReply::Audit`].
+    /// [`BulkReply::Refused`] means that the node does not know this header.
+    Audit {
+        /// As for a backup.
+        may_be_stale: bool,
+        /// The number of the last record that the client has.
+        after: u64,
     },
 }
 
@@ -199,6 +208,8 @@ pub enum BulkReply {
     Addresses(Vec<(u64, SocketAddr)>),
     /// The report, or why the node has none.
     Modules(Result<ModuleReport, String>),
+    /// The next records, or why the node cannot send them. `None` if the format level has no trail.
+    Audit(Result<Option<Page>, String>),
 }
 
 /// A private key in PEM. Its `Debug` output does not contain the key.
@@ -274,6 +285,7 @@ impl BulkReply {
             | BulkReply::Snapshot(_)
             | BulkReply::Addresses(_)
             | BulkReply::Modules(_)
+            | BulkReply::Audit(_)
             | BulkReply::Backup => "it sent an unexpected response".to_owned(),
         }
     }

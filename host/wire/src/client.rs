@@ -3,6 +3,7 @@
 //! it may have been. [`Response::Rejected`] is a final result, the same on every node.
 
 use crate::access::{AccessCommand, AccessLists, EnrolRejection, Enrolled, MemberChange, MemberInfo};
+use crate::audit::NoteBatch;
 use crate::bulk::Readiness;
 use crate::changes::{ChangeFilter, Changes};
 use crate::codec::{self, Blob, CodecError};
@@ -146,6 +147,8 @@ pub enum UpdateRequest {
     RedisUsers(Box<UserChange>),
     /// Lets triggers start again from the keys. Safe to retry.
     Rebuild(Box<Rebuild>),
+    /// Adds events to the audit trail. Only nodes send this. Safe to retry.
+    Audit(Box<NoteBatch>),
 }
 
 /// A request to manage the cluster.

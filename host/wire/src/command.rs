@@ -7,6 +7,7 @@
 //! fixed bytes.
 
 use crate::access::AccessCommand;
+use crate::audit::NoteBatch;
 use crate::codec::{self, Blob, CodecError};
 use crate::conversion_check::{Census, Losses, Return, TableName};
 use crate::entry_limits::{Limit, LimitChange};
@@ -50,6 +51,10 @@ pub struct TimestampedCommand<'a> {
     /// level 6 on.
     #[serde(skip)]
     pub order: Option<WriteOrder>,
+    /// An encoded [`Claim`](crate::audit::Claim), or nothing. From format level 7 on, an entry that
+    /// has one ends with its length and its bytes.
+    #[serde(skip)]
+    pub claim: &'a [u8],
 }
 
 /// The commands that a log entry can contain.
@@ -231,6 +236,8 @@ pub enum Command<'a> {
     RedisUsers(Box<UserChange>),
     /// Lets triggers start again from the keys.
     Rebuild(Box<Rebuild>),
+    /// Adds events of one node to the audit trail.
+    Audit(Box<NoteBatch>),
 }
 
 /// A command has exceeded a limit that an admin can raise.
@@ -277,6 +284,7 @@ numbered!(Command<'a> {
     29 => EngineReturn(request),
     30 => RedisUsers(change),
     31 => Rebuild(selection),
+    32 => Audit(notes),
 });
 
 /// Command numbers that are recognized in an entry without decoding it.
@@ -291,7 +299,18 @@ pub(crate) mod number {
     pub(super) const REDIS_USERS: u8 = 30;
 }
 
-impl Command<'_> {
+impl<'a> Command<'a> {
+    /// The commands that a client has sent to the engine, and their owner if the entry has it.
+    pub fn for_engine(&self) -> (&[Vec<Blob<'a>>], Option<&Owner>) {
+        if let Command::Engine(arguments) | Command::SessionCommand { arguments, .. } = self {
+            (std::slice::from_ref(arguments), self.request_id().map(|(_, owner)| owner))
+        } else if let Command::Transaction { commands, owner, .. } = self {
+            (commands, Some(owner))
+        } else {
+            (&[], None)
+        }
+    }
+
     /// Returns the request's id and the owner of its session, if the command must be applied only
     /// once.
     pub fn request_id(&self) -> Option<(RequestId, &Owner)> {
@@ -327,6 +346,7 @@ impl Command<'_> {
             | Command::Subscribers { .. }
             | Command::RedisUsers(_)
             | Command::Rebuild(_)
+            | Command::Audit(_)
             | Command::StepTimeBack { .. } => None,
         }
     }
@@ -351,6 +371,7 @@ impl Command<'_> {
             Command::Subscribers { update, .. } => return update.format_level(),
             Command::RedisUsers(_) => Feature::StoredUsers,
             Command::Rebuild(_) => Feature::ModuleData,
+            Command::Audit(_) => Feature::Audit,
             Command::EngineReturn(_) => Feature::NamedLoss,
             Command::EngineChecked { .. } | Command::EngineAllowLoss { .. } => Feature::ConversionCheck,
             Command::Engine(_)
@@ -519,6 +540,11 @@ impl TimestampedCommand<'_> {
             let entry = EngineEntryV1 { number, engine, time_ms: self.time_ms, behind_ms: self.behind_ms };
             return codec::encode_version(level, &entry, Vec::new()).into();
         }
+        if !self.claim.is_empty() {
+            assert!(Feature::Audit.is_in(level), "an entry has the format level that it needs");
+            let room = self.size_hint() + size_of::<WriteOrder>() + self.claim.len();
+            return encode_entry(level, &(self, self.order, Blob(self.claim)), room);
+        }
         if Feature::Pipelines.is_in(level) {
             return encode_entry(level, &(self, self.order), self.size_hint() + size_of::<WriteOrder>());
         }
@@ -528,7 +554,8 @@ impl TimestampedCommand<'_> {
 
     /// The lowest format level in which the entry can be written.
     pub fn format_level(&self) -> u8 {
-        self.command.format_level().max(self.order.map_or(0, |_| Feature::Pipelines.level()))
+        let of_claim = if self.claim.is_empty() { 0 } else { Feature::Audit.level() };
+        self.command.format_level().max(of_claim).max(self.order.map_or(0, |_| Feature::Pipelines.level()))
     }
 
     /// Returns the format level that a node must support to apply an entry: the level that the
@@ -591,13 +618,31 @@ impl TimestampedCommand<'_> {
         {
             let EngineEntryV1 { number, engine, time_ms, behind_ms } = codec::decode_body(body)?;
             let command = if number == number::INIT_ENGINE { Command::InitEngine } else { Command::EngineStage };
-            return Ok(TimestampedCommand { command: command(engine.into()), time_ms, behind_ms, order: None });
+            return Ok(TimestampedCommand {
+                command: command(engine.into()),
+                time_ms,
+                behind_ms,
+                order: None,
+                claim: &[],
+            });
         }
         let (level, body) = payload.split_first().ok_or(CodecError::Empty)?;
         if !Feature::Pipelines.is_in(*level) {
             return codec::decode_body(body);
         }
-        codec::decode_body(body).map(|(stamped, order)| TimestampedCommand { order, ..stamped })
+        let ((stamped, order), rest) =
+            postcard::take_from_bytes(body).map_err(|error| CodecError::Malformed(error.to_string()))?;
+        Ok(TimestampedCommand { order, claim: claim_in(*level, rest)?, ..stamped })
+    }
+}
+
+/// Returns the claim, given the bytes of an entry after its other fields.
+#[inline]
+pub(crate) fn claim_in(level: u8, rest: &[u8]) -> Result<&[u8], CodecError> {
+    match rest {
+        [] => Ok(rest),
+        [1..=u8::MAX, ..] if Feature::Audit.is_in(level) => codec::decode_body(rest).map(|Blob(claim)| claim),
+        _ => Err(CodecError::Trailing(rest.len())),
     }
 }
 
@@ -678,7 +723,7 @@ mod tests {
     #[test]
     fn an_engine_command_survives_and_borrows() {
         let command = Command::Engine(vec![Blob(b"SET"), Blob(b"k"), Blob(b"\0")]);
-        let stamped = TimestampedCommand { command, time_ms: 7, behind_ms: 0, order: None };
+        let stamped = TimestampedCommand { command, time_ms: 7, behind_ms: 0, order: None, claim: &[] };
         let bytes = stamped.to_payload(FORMAT_LEVEL);
         assert_eq!(TimestampedCommand::decode(&bytes).expect("own bytes"), stamped);
     }
@@ -689,7 +734,7 @@ mod tests {
         let id = Some(RequestId { session: 300, sequence: 9, acked_below: 4 });
         let owner = Owner::Client("ana".into());
         let command = Command::Transaction { commands, watcher: Some(5), id, owner };
-        let stamped = TimestampedCommand { command, time_ms: 7, behind_ms: 0, order: None };
+        let stamped = TimestampedCommand { command, time_ms: 7, behind_ms: 0, order: None, claim: &[] };
         let bytes = stamped.to_payload(FORMAT_LEVEL);
         assert_eq!(TimestampedCommand::decode(&bytes).expect("own bytes"), stamped);
         for cut in 0..bytes.len() {

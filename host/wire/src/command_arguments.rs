@@ -1,7 +1,7 @@
 //! Reads the most frequent entry, a [`Command::Engine`], without an allocation.
 
 use crate::codec::{Blob, CodecError};
-use crate::command::{Command, TimestampedCommand, number};
+use crate::command::{Command, TimestampedCommand, claim_in, number};
 use crate::context::Context;
 use crate::level::Feature;
 
@@ -17,8 +17,9 @@ impl<'a> TimestampedCommand<'a> {
             } else {
                 postcard::take_from_bytes(arguments.rest).map(|(times, rest)| ((times, None), rest))
             };
-            if let (0, Ok((((time_ms, behind_ms), order), []))) = (arguments.left, end) {
-                return Ok(TimestampedCommand { command: Command::Engine(spare), time_ms, behind_ms, order });
+            if let (0, Ok((((time_ms, behind_ms), order), rest))) = (arguments.left, end) {
+                let claim = claim_in(payload[0], rest)?;
+                return Ok(TimestampedCommand { command: Command::Engine(spare), time_ms, behind_ms, order, claim });
             }
         }
         TimestampedCommand::decode(payload)
@@ -76,8 +77,13 @@ mod tests {
         let commands = [vec![], vec![Blob(b"SET"), Blob(b""), Blob(&long)], vec![Blob(b"x"); 130]];
         let levels = [(4, None), (6, None), (6, Some(WriteOrder { pipeline: 1 << 40, number: 300, distance: 1 }))];
         for (command, (level, order)) in commands.iter().flat_map(|it| levels.map(|level| (it.clone(), level))) {
-            let stamped =
-                TimestampedCommand { command: Command::Engine(command.clone()), time_ms: 1 << 40, behind_ms: 5, order };
+            let stamped = TimestampedCommand {
+                command: Command::Engine(command.clone()),
+                time_ms: 1 << 40,
+                behind_ms: 5,
+                order,
+                claim: &[],
+            };
             let entry = stamped.to_payload(level).to_vec();
             assert!(TimestampedCommand::engine_arguments(&entry).eq(command));
             let mut variants = vec![entry.clone(), [&entry[..], &[0]].concat()];

@@ -1,6 +1,7 @@
 //! What a node and the listeners on it exchange in memory: requests, and a summary of the node's
 //! state.
 
+use crate::audit::Actor;
 use crate::client::{NodeAddress, RequestBody, Response};
 use crate::command::EngineRecord;
 use crate::engine_change::LogMoment;
@@ -48,16 +49,18 @@ pub struct Submission {
     pub client: Weak<()>,
     /// Where the response goes.
     pub reply: ReplyTo,
+    /// Who has sent the request, if it [needs that](RequestBody::needs_actor).
+    pub actor: Option<Arc<Actor>>,
 }
 
 impl From<GatewayRequest> for Submission {
     fn from(GatewayRequest { body, timeout_ms, client, reply }: GatewayRequest) -> Submission {
-        Submission { body, timeout_ms, client, reply: ReplyTo::callback(reply) }
+        Submission { body, timeout_ms, client, reply: ReplyTo::callback(reply), actor: None }
     }
 }
 
 impl From<Submission> for GatewayRequest {
-    fn from(Submission { body, timeout_ms, client, reply }: Submission) -> GatewayRequest {
+    fn from(Submission { body, timeout_ms, client, reply, .. }: Submission) -> GatewayRequest {
         GatewayRequest { body, timeout_ms, client, reply: Box::new(|response| reply.send(response)) }
     }
 }

@@ -119,6 +119,8 @@ features! {
         /// A change of the engine checks the key types and triggers of [`crate::modules`], and entries
         /// of maps that would merge. An admin can rebuild what a trigger derives.
         ModuleData,
+        /// The cluster keeps an [`crate::audit`] trail, and nodes pass on the actors of requests.
+        Audit,
     }
 }
 

@@ -13,6 +13,7 @@
 
 pub mod access;
 pub mod adapter;
+pub mod audit;
 pub mod bulk;
 pub mod catch_up;
 pub mod changes;

@@ -1,6 +1,7 @@
 //! Messages between nodes: Raft messages, requests that are forwarded to the leader, and reports on
 //! state, disk, clock, program and Redis listener.
 
+use crate::audit::Actor;
 use crate::client::Response;
 use crate::codec::{self, Blob, CodecError, Parts};
 use crate::command::Owner;
@@ -14,6 +15,7 @@ use crate::succession::SuccessionMessage;
 use bytes::Bytes;
 use outboard_raft::{Entry, Envelope, Index, Membership, Message, NodeId, Payload, Position, SnapshotMeta, Term};
 use serde::{Deserialize, Serialize};
+use std::borrow::Cow;
 use std::sync::Arc;
 
 /// A decoded message between two nodes.
@@ -33,6 +35,8 @@ pub enum PeerMessage {
         client: u64,
         /// The position of a write among those of its connection, from format level 6 on.
         order: Option<WriteOrder>,
+        /// Who has sent the request, if the audit trail may need that; from format level 7 on.
+        actor: Option<Arc<Actor>>,
         /// An encoded [`crate::client::Request`].
         request: Bytes,
     },
@@ -241,10 +245,19 @@ impl PeerMessage {
                 PeerMessage::Raft(Envelope { from, to, term: Term(term), message: message.into_message()? })
             }
             Frame::Forward { ticket, owner, client, request } => {
-                PeerMessage::Forward { ticket, owner, client, order: None, request: keep(request.0) }
+                PeerMessage::Forward { ticket, owner, client, order: None, actor: None, request: keep(request.0) }
             }
-            Frame::ForwardInOrder { ticket, owner, client, order, request } => {
-                PeerMessage::Forward { ticket, owner, client, order: Some(order), request: keep(request.0) }
+            Frame::ForwardInOrder { ticket, owner, client, order, request } => PeerMessage::Forward {
+                ticket,
+                owner,
+                client,
+                order: Some(order),
+                actor: None,
+                request: keep(request.0),
+            },
+            Frame::ForwardFrom { ticket, owner, client, order, actor, request } => {
+                let actor = Some(Arc::new(actor.into_owned()));
+                PeerMessage::Forward { ticket, owner, client, order, actor, request: keep(request.0) }
             }
             Frame::ForwardReply { ticket, outcome, response } => {
                 PeerMessage::ForwardReply { ticket, outcome, seen: None, response: keep(response.0) }
@@ -328,6 +341,15 @@ enum Frame<'a> {
     Health(NodeHealth),
     ReadLease(LeaseMessage),
     Succession(SuccessionMessage),
+    ForwardFrom {
+        ticket: u64,
+        owner: Owner,
+        client: u64,
+        order: Option<WriteOrder>,
+        actor: Cow<'a, Actor>,
+        #[serde(borrow)]
+        request: Blob<'a>,
+    },
 }
 
 impl<'a> From<&'a PeerMessage> for Frame<'a> {
@@ -336,11 +358,12 @@ impl<'a> From<&'a PeerMessage> for Frame<'a> {
             PeerMessage::Raft(envelope) => {
                 Frame::Raft { term: envelope.term.0, message: WireMessage::from(&envelope.message) }
             }
-            PeerMessage::Forward { ticket, owner, client, order, request } => {
+            PeerMessage::Forward { ticket, owner, client, order, actor, request } => {
                 let (ticket, owner, client, request) = (*ticket, owner.clone(), *client, Blob(request));
-                match *order {
-                    None => Frame::Forward { ticket, owner, client, request },
-                    Some(order) => Frame::ForwardInOrder { ticket, owner, client, order, request },
+                match (*order, actor.as_deref().map(Cow::Borrowed)) {
+                    (None, None) => Frame::Forward { ticket, owner, client, request },
+                    (Some(order), None) => Frame::ForwardInOrder { ticket, owner, client, order, request },
+                    (order, Some(actor)) => Frame::ForwardFrom { ticket, owner, client, order, actor, request },
                 }
             }
             PeerMessage::ForwardReply { ticket, outcome, seen, response } => {

@@ -17,6 +17,7 @@
 //!
 //! A new word, or a new meaning, needs a new format level.
 
+use crate::audit::Actor;
 use crate::gateway::ReplyTo;
 use crate::limits::redis::{STORED_USER_BYTES_MAX, USERS_DELETED_MAX};
 use crate::numbered;
@@ -141,6 +142,8 @@ pub struct AclCommand(pub Vec<Bytes>);
 pub struct AclRequest {
     /// The command.
     pub command: AclCommand,
+    /// The admin.
+    pub actor: Actor,
     /// Takes the reply in RESP3, or the failure.
     pub reply: ReplyTo,
 }

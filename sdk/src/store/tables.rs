@@ -100,6 +100,8 @@ pub trait Tables: ReadTables {
     fn notify(&mut self, _database: u32, _event: &str, _key: &[u8]) {}
     /// Reports that any key of a database may have changed.
     fn notify_all(&mut self, _database: u32) {}
+    /// Adds an action to the audit trail.
+    fn audit(&mut self, _database: u32, _words: &[Vec<u8>]) {}
     /// Sends a message to the subscribers of a channel.
     fn publish(&mut self, _channel: &[u8], _text: &[u8]) {}
     /// The number of subscriptions that get a message to a channel. The default knows none.

@@ -12,6 +12,8 @@ pub struct Effects {
     pub events: Vec<(u32, String, Vec<u8>)>,
     /// The database of each [`Store::notify_all`](crate::Store::notify_all).
     pub changed_databases: Vec<u32>,
+    /// Database and words of each [`Store::audit`](crate::Store::audit).
+    pub audited: Vec<(u32, Vec<Vec<u8>>)>,
     /// Channel and text of each [`Store::publish`](crate::Store::publish).
     pub messages: Vec<(Vec<u8>, Vec<u8>)>,
     /// Database, key and count of each [`Store::wake`](crate::Store::wake).

@@ -336,6 +336,12 @@ impl Limited {
         self.tables.notify_all(database);
     }
 
+    pub(crate) fn audit(&mut self, database: u32, words: &[Vec<u8>]) {
+        let bytes = words.iter().map(|word| 4 + word.len()).sum();
+        self.usage.report(bytes, bytes + 5 * OVERHEAD_BYTES);
+        self.tables.audit(database, words);
+    }
+
     pub(crate) fn publish(&mut self, channel: &[u8], text: &[u8]) {
         let bytes = channel.len() + text.len();
         self.usage.report(bytes, bytes + 5 * OVERHEAD_BYTES);

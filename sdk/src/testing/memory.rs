@@ -220,6 +220,10 @@ impl Tables for MemoryTables {
         self.effects.changed_databases.push(database);
     }
 
+    fn audit(&mut self, database: u32, words: &[Vec<u8>]) {
+        self.effects.audited.push((database, words.to_vec()));
+    }
+
     fn publish(&mut self, channel: &[u8], text: &[u8]) {
         self.effects.messages.push((channel.to_vec(), text.to_vec()));
     }

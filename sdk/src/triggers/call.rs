@@ -218,6 +218,11 @@ impl Tables for Observed<'_> {
         self.cause(move |tables| tables.notify_all(database));
     }
 
+    fn audit(&mut self, database: u32, words: &[Vec<u8>]) {
+        let words = words.to_vec();
+        self.cause(move |tables| tables.audit(database, &words));
+    }
+
     fn publish(&mut self, channel: &[u8], text: &[u8]) {
         let (channel, text) = (channel.to_vec(), text.to_vec());
         self.cause(move |tables| tables.publish(&channel, &text));

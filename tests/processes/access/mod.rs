@@ -17,8 +17,8 @@
 //!   user and with a wrong password. A logged-in Redis user runs administrative commands.
 //!
 //! After each attempt, the cluster must be unchanged ([`TargetCluster::assert_unchanged`]):
-//! members, tokens, clients, engines and keys, and also the log (its last index and its hash
-//! chain), unless the request is checked when its log entry is applied.
+//! members, tokens, clients, engines and keys, and also the log (except for its records
+//! of refusals), unless the request is checked when its log entry is applied.
 //!
 //! The crates of the node test the attempts that need their internals: `host/net/tests/net` tests
 //! an invalid proof of a valid token and damaged bytes, and `host/replica/src/permission.rs` tests
@@ -30,13 +30,15 @@ mod roles;
 mod tokens;
 mod unauthorized;
 
-use outboard_client::{Client, Context, Options};
+use outboard_client::{Client, Consistency, Context, Options};
 use outboard_identity::{Authority, Credentials, Principal, Validity};
 use outboard_tests::{CommandResult, Program, Running, TEST_TIMEOUT, runtime, utf8, wait_for};
 use outboard_wire::FORMAT_LEVEL;
 use outboard_wire::access::{AccessLists, MemberState};
+use outboard_wire::audit::Category;
 use outboard_wire::client::EngineInfo;
 use std::cell::Cell;
+use std::collections::BTreeSet;
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use tokio::runtime::Runtime;
@@ -79,9 +81,9 @@ struct TargetCluster {
 /// The complete content of a cluster.
 #[derive(Clone, Eq, PartialEq, Debug)]
 struct ClusterContent {
-    /// The last index of the log and the hash chain there. `None` if several nodes vote, because a
-    /// new leader may append an entry at any time.
-    log: Option<(u64, [u8; 32])>,
+    /// The number of entries in the log that record no refusal. `None` if several nodes vote, because
+    /// a new leader may append an entry at any time.
+    log: Option<u64>,
     state: State,
 }
 
@@ -118,8 +120,11 @@ impl TargetCluster {
 
     fn content(&self) -> ClusterContent {
         let status = self.as_admin(self.admin.node_status());
-        let newest = status.state_hashes.first().expect("the node has applied an entry");
-        assert_eq!(newest.index, status.applied, "the newest state hash belongs to the last applied entry");
+        let trail =
+            self.as_admin(self.admin.audit_page(0, Consistency::Linearizable)).expect("the cluster has a trail");
+        let refusals =
+            trail.records.iter().filter(|it| it.index <= status.commit && it.event.category() == Category::Refusals);
+        let refusals = BTreeSet::from_iter(refusals.map(|record| record.index)).len() as u64;
         let members = self.as_admin(self.admin.members());
         let members = members.into_iter().map(|member| (member.name, member.address, member.state));
         let members: Vec<(String, String, MemberState)> = members.collect();
@@ -133,7 +138,7 @@ impl TargetCluster {
         let keys = keys.into_iter().map(value).collect();
         let has_one_voter = members.iter().filter(|(_, _, state)| *state == MemberState::Voter).count() == 1;
         ClusterContent {
-            log: has_one_voter.then_some((status.commit, newest.hash)),
+            log: has_one_voter.then_some(status.commit - refusals),
             state: State { members, access, engines, keys },
         }
     }

@@ -360,6 +360,7 @@ mod tests {
         assert!(is_consensus(&PeerMessage::Raft(envelope).encode()));
         assert!(!is_consensus(
             &PeerMessage::Forward {
+                actor: None,
                 ticket: 0,
                 owner: outboard_wire::command::Owner::Node(1),
                 client: 0,

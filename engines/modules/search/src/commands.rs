@@ -167,6 +167,7 @@ pub(crate) fn drop_index(store: &mut Store, name: Key, option: Option<Value>) ->
         Some(_) => documents_to_delete(store.view(), &opened.index)?,
     };
     remove(store, &opened.name, &opened.index);
+    store.audit("FT.DROPINDEX", &[&opened.name, option.as_deref().unwrap_or_default()]);
     keys.chunks(1024).try_for_each(|keys| redis::ENGINE.call(store, ("DEL", keys)))
 }
 

@@ -32,6 +32,7 @@ fn has_keys(store: &Store, database: u32) -> bool {
 fn flushdb(store: &mut Store, mode: Rest<0>) -> Result<()> {
     check_mode(mode.0)?;
     flush(store, &mut Listing::new());
+    store.audit("FLUSHDB", &[]);
     Ok(())
 }
 
@@ -41,6 +42,7 @@ fn flushall(store: &mut Store, mode: Rest<0>) -> Result<()> {
     check_mode(mode.0)?;
     let listing = &mut Listing::new();
     (0..DATABASES).for_each(|database| flush(&mut store.select(database), listing));
+    store.audit("FLUSHALL", &[]);
     Ok(())
 }
 
@@ -97,11 +99,11 @@ fn flush(store: &mut Store, listing: &mut Listing) {
 
 /// SWAPDB index1 index2 -- exchanges the keys of two databases.
 #[command(write)]
-fn swapdb(store: &mut Store, one: Value, other: Value) -> Result<()> {
+fn swapdb(store: &mut Store, first: Value, second: Value) -> Result<()> {
     limits::refuse("SWAPDB")?;
     let parse = |text: &[u8]| i32::try_from(parse_i64(text)?).ok();
-    let one = parse(&one).ok_or(Error::constant("ERR invalid first DB index"))?;
-    let other = parse(&other).ok_or(Error::constant("ERR invalid second DB index"))?;
+    let one = parse(&first).ok_or(Error::constant("ERR invalid first DB index"))?;
+    let other = parse(&second).ok_or(Error::constant("ERR invalid second DB index"))?;
     let (one, other) = (existing(one)?, existing(other)?);
     if one != other && (has_keys(store, one) || has_keys(store, other)) {
         for (table, other_table) in DatabaseTables::of(one).all().into_iter().zip(DatabaseTables::of(other).all()) {
@@ -110,5 +112,6 @@ fn swapdb(store: &mut Store, one: Value, other: Value) -> Result<()> {
         store.select(one).notify_all();
         store.select(other).notify_all();
     }
+    store.audit("SWAPDB", &[&first, &second]);
     Ok(())
 }

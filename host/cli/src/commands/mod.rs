@@ -10,7 +10,7 @@
 //! | `shell` | runs commands from a terminal or a script |
 //! | `engine_operating` | for operators: `engine upgrade`, `rollback`, `push` and the others |
 //! | `data`, `scan`, `watch`, `table`, `timer`, `trigger`, `import`, `export`, `bench` | work with data |
-//! | `status`, `top`, `debug`, `limits`, `time`, `leader`, `member`, `client` | manage a cluster |
+//! | `status`, `top`, `debug`, `limits`, `time`, `leader`, `member`, `client`, `audit` | manage a cluster |
 //! | `join`, `cluster`, `recover`, `config`, `redis` | set up nodes |
 //! | `start`, `token`, `backup` | commands of which those above use parts |
 //! | `explain`, `manual`, `precompile` | need no cluster |
@@ -18,6 +18,7 @@
 //! | `decide` | pure verdicts on the answers of a cluster |
 
 mod ask;
+pub(crate) mod audit;
 pub(crate) mod backup;
 pub(crate) mod bench;
 pub(crate) mod client;

@@ -104,6 +104,10 @@ pub(crate) struct StartArgs {
     /// Format of log lines on stderr [default: text]
     #[arg(long, env = "OUTBOARD_LOG_FORMAT", value_enum)]
     log_format: Option<LogFormat>,
+    /// Append the cluster's audit trail as JSON lines to this file, or - for stdout [default: audit.jsonl in the
+    /// data directory]
+    #[arg(long, env = "OUTBOARD_AUDIT_LOG", value_name = "FILE")]
+    audit_log: Option<PathBuf>,
     #[command(flatten)]
     http: HttpArgs,
     #[command(flatten)]
@@ -118,6 +122,17 @@ fn election_timeout(text: &str) -> Result<Duration, String> {
     let timeout = Some(units::parse_duration(text)?).filter(|timeout| ELECTION_TIMEOUTS.contains(timeout));
     let [min, max] = [ELECTION_TIMEOUTS.start(), ELECTION_TIMEOUTS.end()].map(|time| humantime::format_duration(*time));
     timeout.ok_or_else(|| format!("expected a time from {min} to {max}"))
+}
+
+/// Fails if the node could not write to the file. Opening a pipe would wait for its reader.
+fn check_audit_log(path: &Path) -> Result<(), CliError> {
+    if path == "-" || path.metadata().is_ok_and(|file| !file.is_file() && !file.is_dir()) {
+        return Ok(());
+    }
+    std::fs::File::options().create(true).append(true).open(path).map(drop).map_err(|error| {
+        CliError::new(Code::Usage, format!("cannot write the audit log {}: {error}", path.display()))
+            .help("give --audit-log a file in a directory that exists, and that this user can write to")
+    })
 }
 
 fn read_threads(text: &str) -> Result<usize, String> {
@@ -149,6 +164,7 @@ impl StartArgs {
             disk_reserve: file.or(self.disk_reserve, "disk-reserve", units::parse_size)?,
             read_threads: file.or(self.read_threads, "read-threads", read_threads)?,
             log_format: self.log_format.map_or_else(|| file.choice("log-format"), |choice| Ok(Some(choice)))?,
+            audit_log: self.audit_log.or_else(|| file.path_of("audit-log")),
             http,
             redis,
             config: file.path,
@@ -169,6 +185,7 @@ impl StartArgs {
             (self.memory.is_some(), "--memory"),
             (self.disk_reserve.is_some(), "--disk-reserve"),
             (self.read_threads.is_some(), "--read-threads"),
+            (self.audit_log.is_some(), "--audit-log"),
             (self.http.http.is_some(), "--http"),
             (!self.redis.redis.is_empty(), "--redis"),
         ];
@@ -269,6 +286,7 @@ pub(crate) fn run(args: StartArgs, token: Option<Token>, global: &Global) -> Res
     if let Some(file) = cluster_file {
         record_cluster(&file, &data_dir, is_new)?;
     }
+    args.audit_log.as_deref().map(check_audit_log).transpose()?;
     let may_be_second = listener.is_some() && formation::is_new_founder(&data_dir);
     let advertise = args.advertise.as_deref().map(with_port);
     let moved = formation::new_address(&data_dir, args.listen, advertise.as_deref());
@@ -285,6 +303,7 @@ pub(crate) fn run(args: StartArgs, token: Option<Token>, global: &Global) -> Res
         log: Default::default(),
         disk_reserve: args.disk_reserve,
         read_threads: args.read_threads,
+        audit_log: args.audit_log,
         compiles_apart: true,
         format_level: format_level(),
     };

@@ -31,7 +31,7 @@ pub(crate) struct Key {
 }
 
 /// All settings.
-pub(crate) const KEYS: [Key; 36] = [
+pub(crate) const KEYS: [Key; 37] = [
     Key { name: "data-dir", environment: "OUTBOARD_DATA_DIR", default: "" },
     Key { name: "cluster-file", environment: "OUTBOARD_CLUSTER_FILE", default: "" },
     Key { name: "engine", environment: "OUTBOARD_ENGINE", default: DEFAULT_ENGINE },
@@ -50,6 +50,7 @@ pub(crate) const KEYS: [Key; 36] = [
         environment: "OUTBOARD_READ_THREADS",
         default: "half of the cores, 1 to 8, and at most one for each 512MiB of memory",
     },
+    Key { name: "audit-log", environment: "OUTBOARD_AUDIT_LOG", default: "audit.jsonl in the data directory" },
     Key { name: "log-format", environment: "OUTBOARD_LOG_FORMAT", default: "text" },
     Key { name: "http", environment: "OUTBOARD_HTTP", default: "127.0.0.1:9410" },
     Key { name: "http-public", environment: "OUTBOARD_HTTP_PUBLIC", default: "false" },

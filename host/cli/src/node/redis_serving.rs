@@ -6,6 +6,7 @@ use crate::units::now_ms;
 use outboard_node::{Gateway, Node};
 use outboard_redis::Backend;
 use outboard_sandbox::Manifest;
+use outboard_wire::audit::Event;
 use outboard_wire::client::Response;
 use outboard_wire::entry_limits::Limit;
 use outboard_wire::gateway::{GatewayRequest, NodeSummary, RdbPart, Submission};
@@ -217,6 +218,12 @@ impl Backend for NodeBackend {
 
     fn set_has_clients(&self, has_clients: bool) {
         self.tell(move |gateway| gateway.set_has_clients(has_clients));
+    }
+
+    fn audit(&self, event: Event) {
+        if let Some(gateway) = self.gateway() {
+            gateway.notes().add(event);
+        }
     }
 
     fn on_lookup(&self) {

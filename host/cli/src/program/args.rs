@@ -2,8 +2,8 @@
 //! `input/global.rs`.
 
 use crate::commands::{
-    backup, bench, client, cluster, config, data, debug, demo, engine, explain, export, import, join, leader, limits,
-    manual, member, recover, redis, scan, shell, start, table, time, timer, token, top, trigger, watch,
+    audit, backup, bench, client, cluster, config, data, debug, demo, engine, explain, export, import, join, leader,
+    limits, manual, member, recover, redis, scan, shell, start, table, time, timer, token, top, trigger, watch,
 };
 use crate::input::global::Global;
 use crate::input::home;
@@ -70,6 +70,8 @@ pub(crate) enum Command {
     Status,
     /// Show the rates, latencies and nodes of the cluster, updated continuously
     Top(top::TopArgs),
+    /// List who has changed the cluster, flushed or copied its data, or was refused
+    Audit(audit::AuditArgs),
     /// Open an interactive shell
     Shell(shell::ShellArgs),
     /// Benchmark the cluster

@@ -117,6 +117,7 @@ async fn dispatch(global: &Global, command: Command, out: &mut Output) -> Result
         Command::Import(args) => commands::import::run(global, args, out).await,
         Command::Status => commands::status::run(global, out).await,
         Command::Top(args) => commands::top::run(global, &args, out).await,
+        Command::Audit(args) => commands::audit::run(global, &args, out).await,
         Command::Debug(command) => commands::debug::run(global, command, out).await,
         Command::Demo(args) => commands::demo::run(global, args, out).await,
         Command::Shell(args) => commands::shell::run(global, args, out).await,

@@ -232,6 +232,7 @@ fn control_records<R: Read>(
     let mut txn = Transaction::new(store.view());
     Control::default().stage(&info.engine, &mut txn)?;
     redis_users::restore(&info.redis_users, &mut txn)?;
+    crate::audit::record_restore(info, position.index.0, &mut txn)?;
     state.save(&mut txn)?;
     let batch = txn.into_batch(position.index.0);
     let written = batch.writes().filter_map(|(table, key, value)| Some((table, key, value?)));

@@ -11,6 +11,7 @@ use outboard_identity::join::{JoinAnswer, JoinRejection};
 use outboard_net::JoinRequest;
 use outboard_state::control::{InitialMembers, principal_of};
 use outboard_wire::access::{AccessCommand, EnrolRejection, Enrolled, Enrolment};
+use outboard_wire::audit::{Action, Actor, ActorKind, Outcome};
 use outboard_wire::bulk::CertificateSubject;
 use outboard_wire::client::{RequestBody, Response, UpdateRequest};
 use std::fmt;
@@ -65,7 +66,10 @@ async fn admit(
     }
     let control = context.control.borrow().clone();
     // This only checks the proof. Expiry and uses are checked when the entry is applied.
-    join.check_token(control.access_state.token(join.token()), 0)?;
+    join.check_token(control.access_state.token(join.token()), 0).inspect_err(|_| {
+        let attempt = Action::login().with(["token", &join.token().to_string()]);
+        context.notes.add(attempt.by(Actor::UNKNOWN.at(join.address()), Outcome::Denied));
+    })?;
     join.check_reach(control.directory.iter().map(|(_, listed)| listed.address.as_str()))?;
     // Check this first, so that nobody is enrolled without getting a certificate.
     if context.signer.get().is_none() && !other_voter_has_key(context).await {
@@ -95,7 +99,8 @@ async fn enrol(context: &TaskContext, join: &JoinRequest) -> Result<Enrolled, Jo
         address: join.advertised().to_owned(),
     };
     let body = RequestBody::Update(UpdateRequest::Access(AccessCommand::Enrol(enrolment)));
-    let response = context.request(body, ENROL_TIMEOUT).await.map_err(unavailable)?;
+    let actor = Actor::new(ActorKind::Token, join.token().to_string()).at(join.address());
+    let response = context.request_as(Some(actor), body, ENROL_TIMEOUT).await.map_err(unavailable)?;
     if let Response::Enrolled(enrolled) = response {
         return Ok(enrolled);
     }

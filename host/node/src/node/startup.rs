@@ -5,6 +5,7 @@ use super::LoopInputs;
 use super::open::NodeParts;
 use super::threads::Threads;
 use crate::assembly::{Jobs, WorkerSizes, assemble};
+use crate::audit;
 use crate::clock::{Clock, RealTime};
 use crate::data_dir::damaged_tables::DamagedTables;
 use crate::data_dir::disk_space::NodeDisk;
@@ -30,6 +31,7 @@ use outboard_state::control::Member;
 use outboard_state::{Halt, HaltKind};
 use outboard_store::Store;
 use outboard_wal::{FileDisk, Scrubber};
+use outboard_wire::audit::Notes;
 use outboard_wire::entry_limits::{EntryLimits, Limit};
 use outboard_wire::limits::reads::SHORT_READ_FUEL_MAX;
 use outboard_wire::limits::{BACKUPS_MAX, LOG_STREAMS_MAX, MemoryBudget, REQUESTS_BEFORE_LOOP_MAX};
@@ -114,6 +116,7 @@ impl NodeParts {
             founders: Arc::new(folder.initial_members.clone()),
             dir: folder.dir.clone(),
             metrics: inputs.gateway.metrics().clone(),
+            notes: inputs.gateway.notes(),
             net: net.clone(),
             component_store,
             component_turns: Arc::default(),
@@ -139,6 +142,7 @@ impl NodeParts {
         tracing::info!(node = %folder.own.name, address = %net.local_addr(), cluster = %folder.cluster, "listening");
         context.metrics.set_time(Moment::Backup, last_backup::load(&folder.dir));
         begin_tasks(&context, folder, settings.seed.clone(), net_inputs.joins);
+        begin_task(&context, "audit log", audit::file::maintain(context.clone(), settings.audit_log.clone()));
         begin_task(&context, "RDB files", rdb::serve(context.clone(), inputs.gateway.rdb_requests()));
         begin_task(&context, "subscribers", subscribers::serve(context.clone(), inputs.gateway.lists_requests()));
         let Member { name, address } = folder.own.clone();
@@ -239,6 +243,7 @@ fn start_maintenance(
 fn begin_tasks(context: &TaskContext, folder: &DataFolder, seed: Option<String>, joins: mpsc::Receiver<JoinRequest>) {
     begin_task(context, "connections", connections::maintain_connections(context.clone(), folder.known.clone(), seed));
     begin_task(context, "removal", connections::watch_for_removal(context.clone()));
+    begin_task(context, "audit", audit::send_notes(context.clone()));
     begin_task(context, "rivals", rivals::watch_for_rivals(context.clone()));
     begin_task(context, "voters", last_voters::maintain(folder.dir.clone(), context.control.clone()));
     begin_task(context, "snapshots", snapshot::discard_abandoned(context.incoming.clone()));
@@ -266,6 +271,7 @@ pub(super) async fn bind(
     listen: SocketAddr,
     memory: MemoryBudget,
     real_time: RealTime,
+    audit: Arc<Notes>,
 ) -> Result<(Arc<Net>, NetInputs), StartError> {
     let (events, net_events) = mpsc::channel(NET_EVENTS_MAX);
     let (joins, join_requests) = mpsc::channel(enrolment::JOINS_MAX);
@@ -273,6 +279,7 @@ pub(super) async fn bind(
     let peers = BTreeMap::new();
     let options = outboard_net::Options {
         joins: Some(joins),
+        audit,
         limits: outboard_net::Limits::within(memory),
         incarnation: folder.incarnation,
         time: TimeSource::new(move || real_time.now().unwrap_or_else(SystemTime::now)),

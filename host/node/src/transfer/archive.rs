@@ -7,6 +7,7 @@
 
 use super::answer;
 use super::backup::{READ_INDEX_TIMEOUT, accepted};
+use crate::audit;
 use crate::backup::archive::{Entries, Logged, write_base};
 use crate::backup::log_point;
 use crate::task_context::TaskContext;
@@ -18,6 +19,7 @@ use outboard_replica::jobs::{AppendJob, CommittedRead, Unreadable};
 use outboard_replica::permission::archive_denial_reason;
 use outboard_state::control::EngineChanges;
 use outboard_state::state_machine::Published;
+use outboard_wire::audit::{Action, Category, Outcome};
 use outboard_wire::bulk::{BulkReply, LogPoint};
 use outboard_wire::command::{Command, Digest, TimestampedCommand};
 use outboard_wire::limits::LOG_STREAMS_MAX;
@@ -59,7 +61,14 @@ pub(super) async fn on_log(
     stream: &mut BulkStream,
     after: Option<LogPoint>,
 ) -> Result<(), NetError> {
-    let (_turn, first) = match begin(context, stream, after).await {
+    let begun = begin(context, stream, after).await;
+    let outcome = match begun {
+        Ok(_) => Outcome::Started,
+        Err(Refusal::Forbidden(_)) => Outcome::Denied,
+        Err(Refusal::Unreadable(_) | Refusal::Other(_)) => Outcome::Failed,
+    };
+    audit::note(context, stream, &Action::new(Category::Copies, "backup follow").with(["log"]), outcome);
+    let (_turn, first) = match begun {
         Ok(begun) => begun,
         Err(refusal) => return answer(stream, refusal.into_reply()).await,
     };

@@ -9,6 +9,7 @@ use super::answer;
 use super::export::Pages;
 use super::frames::Frames;
 use super::pace::{Pace, SLICE_BYTES};
+use crate::audit;
 use crate::backup::{add_access, describe};
 use crate::data_dir::last_backup;
 use crate::task_context::TaskContext;
@@ -20,6 +21,7 @@ use outboard_sandbox::{Applier, TableMap};
 use outboard_state::backup;
 use outboard_state::state_machine::Published;
 use outboard_store::{Change, RecordIter, StoreError, Table, Transaction};
+use outboard_wire::audit::{Action, Category, Outcome};
 use outboard_wire::bulk::{BulkReply, KeyPrefix};
 use outboard_wire::command::Layout;
 use outboard_wire::limits::{BACKUPS_MAX, CONVERT_RECORDS_MAX, UNREAD_BACKUP_TIMEOUT};
@@ -47,6 +49,18 @@ pub(super) enum Wanted {
     Export { prefix: Vec<u8>, database: Option<u8> },
 }
 
+impl Wanted {
+    fn action(&self) -> Action {
+        let named = |name| Action::new(Category::Copies, name);
+        match self {
+            Wanted::All => named("backup save"),
+            Wanted::Base => named("backup follow").with(["base"]),
+            Wanted::Records(_) => named("export"),
+            Wanted::Export { database, .. } => Action { database: *database, ..named("export") },
+        }
+    }
+}
+
 /// Sends a backup. Unless it may be stale, it has every write that was acknowledged before.
 pub(super) async fn on_backup(
     context: &TaskContext,
@@ -72,32 +86,42 @@ pub(super) async fn send_view(
     wanted: Wanted,
     view: impl Future<Output = Result<Published, String>>,
 ) -> Result<(), NetError> {
+    let (action, actor) = (wanted.action(), audit::client_of(stream));
+    let note = |outcome| context.notes.add(action.clone().by(actor.clone(), outcome));
     let is_base = matches!(wanted, Wanted::Base);
     let denial_reason = if is_base { permission::archive_denial_reason } else { permission::backup_denial_reason };
     let denial = denial_reason(&context.control.borrow(), stream.from());
     if let Some(why) = denial {
+        note(Outcome::Denied);
         return answer(stream, BulkReply::Forbidden(why)).await;
     }
     let Ok(turn) = context.backups.try_acquire() else {
         let text = format!("the node is already sending {BACKUPS_MAX} backups or exports; try again later");
+        note(Outcome::Failed);
         return answer(stream, BulkReply::Refused(text)).await;
     };
     let published = view.await;
     let is_whole = is_base || matches!(wanted, Wanted::All);
     let taken = context.real_time.now().unwrap_or_else(SystemTime::now);
     let owned = context.clone();
-    let frames = match crate::threads::blocking(move || read(&owned, published?, wanted)).await {
+    let frames = match crate::threads::blocking(move || read(&owned, published?, wanted))
+        .await
+        .inspect_err(|_| note(Outcome::Failed))
+    {
         Ok(frames) => frames,
         Err(reason) => return answer(stream, BulkReply::Refused(reason)).await,
     };
     let from = stream.from().clone();
     tracing::info!(%from, "sending a backup");
+    note(Outcome::Started);
     let began = Instant::now();
     if let Err(reason) = send(context, stream, frames).await {
         // The stream is reset, so the client notices that the backup is incomplete.
         tracing::warn!(%from, reason, "the backup was not sent completely");
+        note(Outcome::Failed);
         return Ok(());
     }
+    note(Outcome::Done);
     // A client that has everything may exit before it confirms that.
     drop(turn);
     if let Err(reason) = accepted(stream.finish()).await {

@@ -1,6 +1,7 @@
 //! Transfers of engine components: clients push them, and nodes fetch those that they lack.
 
 use super::answer;
+use crate::audit;
 use crate::task_context::{Stopping, TaskContext};
 use crate::threads::blocking;
 use outboard_net::{BulkStream, NetError};
@@ -11,6 +12,7 @@ use outboard_state::component_store::{ComponentStore, InsertError};
 use outboard_state::inspect::record;
 use outboard_state::state_machine::Published;
 use outboard_store::Transaction;
+use outboard_wire::audit::{Action, Actor, Outcome};
 use outboard_wire::bulk::{BulkHeader, BulkReply, Pushed, Readiness};
 use outboard_wire::client::{RequestBody, Response, UpdateRequest};
 use outboard_wire::command::{Digest, EngineRecord};
@@ -59,7 +61,7 @@ pub(super) async fn on_push(
         let text = format!("the client announced {bytes} bytes, but sent a component of another size");
         return answer(stream, BulkReply::Refused(text)).await;
     };
-    let reply = match push(context, component, turn, deadline).await {
+    let reply = match push(context, &audit::client_of(stream), component, turn, deadline).await {
         Ok(pushed) => BulkReply::Pushed(pushed),
         Err(reason) => BulkReply::Refused(reason),
     };
@@ -68,6 +70,7 @@ pub(super) async fn on_push(
 
 async fn push(
     context: &TaskContext,
+    actor: &Actor,
     component: Vec<u8>,
     turn: SemaphorePermit<'_>,
     deadline: Instant,
@@ -75,10 +78,12 @@ async fn push(
     let store = context.component_store.clone();
     let inserted = blocking(move || store.insert(&component)).await;
     drop(turn);
-    let component = inserted.map_err(|error| error.to_string())?;
-    await_level(context, component.format_level(), deadline).await?;
+    let refused =
+        |_: &String| context.notes.add(Action::of_engine("engine push", None).by(actor.clone(), Outcome::Failed));
+    let component = inserted.map_err(|error| error.to_string()).inspect_err(refused)?;
+    await_level(context, component.format_level(), deadline).await.inspect_err(refused)?;
     let engine = record(&component);
-    stage(context, &engine, deadline).await?;
+    stage(context, actor, &engine, deadline).await?;
     let nodes = wait_for_readiness(context, engine.digest, deadline).await?;
     Ok(Pushed { engine, nodes })
 }
@@ -137,10 +142,11 @@ async fn wait_for_readiness(
 
 /// Stages an engine. Staging is idempotent, so it is repeated if the outcome is unknown, for
 /// example because the leader has failed.
-async fn stage(context: &TaskContext, engine: &EngineRecord, deadline: Instant) -> Result<(), String> {
+async fn stage(context: &TaskContext, actor: &Actor, engine: &EngineRecord, deadline: Instant) -> Result<(), String> {
     loop {
         let left = deadline.saturating_duration_since(Instant::now());
-        match try_stage(context, engine, left).await {
+        let request = RequestBody::Update(UpdateRequest::EngineStage(engine.clone()));
+        match context.request_as(Some(actor.clone()), request, left).await {
             Ok(Response::Done) => return Ok(()),
             Ok(Response::Invalid(reason)) => return Err(reason),
             Ok(Response::NotDone(reason) | Response::Unknown(reason)) if left.is_zero() => return Err(reason),
@@ -151,10 +157,6 @@ async fn stage(context: &TaskContext, engine: &EngineRecord, deadline: Instant) 
             Err(stopping) => return Err(stopping.to_string()),
         }
     }
-}
-
-async fn try_stage(context: &TaskContext, engine: &EngineRecord, timeout: Duration) -> Result<Response, Stopping> {
-    context.request(RequestBody::Update(UpdateRequest::EngineStage(engine.clone())), timeout).await
 }
 
 /// Sends a component to another node that lacks it.

@@ -3,6 +3,7 @@
 //! compilation, runs on separate threads.
 
 mod archive;
+mod audit;
 mod backup;
 pub(crate) mod component;
 mod export;
@@ -22,6 +23,7 @@ use bytes::Bytes;
 use outboard_identity::Principal;
 use outboard_net::{BulkStream, NetError};
 use outboard_replica::permission;
+use outboard_wire::audit::{Action, Outcome};
 use outboard_wire::bulk::{BulkHeader, BulkReply};
 use outboard_wire::level::Feature;
 use outboard_wire::{CodecError, protocol_1};
@@ -40,7 +42,10 @@ pub(crate) async fn serve(context: TaskContext, mut stream: BulkStream) {
             let refusal = permission::push_denial_reason(&context.control.borrow(), &from);
             match refusal {
                 None => component::on_push(&context, &mut stream, bytes, timeout_ms).await,
-                Some(why) => answer(&mut stream, BulkReply::Forbidden(why)).await,
+                Some(why) => {
+                    crate::audit::note(&context, &stream, &Action::of_engine("engine push", None), Outcome::Denied);
+                    answer(&mut stream, BulkReply::Forbidden(why)).await
+                }
             }
         }
         (Ok(BulkHeader::Backup { may_be_stale, only }), _) => {
@@ -52,6 +57,9 @@ pub(crate) async fn serve(context: TaskContext, mut stream: BulkStream) {
         (Ok(BulkHeader::Base), _) => backup::on_backup(&context, &mut stream, false, Wanted::Base).await,
         (Ok(BulkHeader::Log { after }), _) => archive::on_log(&context, &mut stream, after).await,
         (Ok(BulkHeader::Modules { may_be_stale }), _) => modules::on_request(&context, &mut stream, may_be_stale).await,
+        (Ok(BulkHeader::Audit { may_be_stale, after }), _) => {
+            audit::on_request(&context, &mut stream, may_be_stale, after).await
+        }
         (Ok(BulkHeader::TablePlan), _) => table_plan::on_request(&context, &mut stream).await,
         (Ok(BulkHeader::Tables { may_be_stale }), _) => tables::on_tables(&context, &mut stream, may_be_stale).await,
         (Ok(BulkHeader::Certify(certify)), Principal::Node(node)) => {

@@ -8,6 +8,7 @@ use super::backup::{self, READ_INDEX_TIMEOUT, Wanted, accepted, at_low_priority}
 use super::frames::Frames;
 use super::pace::Pace;
 use super::{answer, timers};
+use crate::audit;
 use crate::task_context::TaskContext;
 use bytes::Bytes;
 use outboard_net::{BulkStream, NetError};
@@ -16,6 +17,7 @@ use outboard_sandbox::TableMap;
 use outboard_state::state_machine::Published;
 use outboard_store::{RecordIter, StoreError, Table};
 use outboard_tables::{Description, INDEX_TABLES};
+use outboard_wire::audit::{Action, Category, Outcome};
 use outboard_wire::bulk::BulkReply;
 use outboard_wire::command::Layout;
 use outboard_wire::limits::{TABLE_VIEWS_MAX, UNREAD_BACKUP_TIMEOUT};
@@ -59,6 +61,10 @@ pub(super) async fn on_tables(
             Ok(TablesRequest::Backup(only)) => Wanted::Records(only),
             Ok(TablesRequest::Export { prefix, database }) => Wanted::Export { prefix, database },
             Ok(TablesRequest::Scan(scan)) => {
+                // That is how `export` reads rows.
+                if scan.start.is_empty() && scan.end.is_none() && scan.limit.is_none() {
+                    audit::note(context, stream, &Action::new(Category::Copies, "table scan"), Outcome::Started);
+                }
                 let (published, description) = (published.clone(), description.clone());
                 sent = send_records(context, stream, move || records(&published, &description, &scan)).await;
                 continue;

@@ -1,6 +1,7 @@
 //! A TCP connection or that of a Unix socket, and the addresses of its ends.
 
 use bytes::BufMut;
+use outboard_wire::audit::Origin;
 use std::fmt;
 use std::io::{self, IoSlice, Write};
 use std::net::SocketAddr;
@@ -29,6 +30,12 @@ impl Address {
             Address::Tcp(address) => text.parse() == Ok(address),
             Address::Unix(path) => text.strip_suffix(":0") == Some(path),
         }
+    }
+}
+
+impl From<Address> for Origin {
+    fn from(address: Address) -> Origin {
+        address.tcp().map_or(Origin::UnixSocket, Origin::from)
     }
 }
 

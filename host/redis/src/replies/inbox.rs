@@ -306,6 +306,7 @@ mod tests {
         let body = RequestBody::Update(UpdateRequest::SessionOpen);
         drop(route.reply_to(1, false));
         drop(GatewayRequest::from(Submission {
+            actor: None,
             body,
             timeout_ms: 1,
             client: Weak::new(),

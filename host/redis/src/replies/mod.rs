@@ -59,13 +59,25 @@ impl<E> Replies<E> {
 
     /// Returns the request for a command that has started. A read can be repeated.
     pub(crate) fn request(&self, ticket: Ticket, body: RequestBody, is_read: bool, timeout_ms: u32) -> Submission {
-        Submission { body, timeout_ms, client: self.client(), reply: self.route.reply_to(ticket.sequence, is_read) }
+        Submission {
+            actor: None,
+            body,
+            timeout_ms,
+            client: self.client(),
+            reply: self.route.reply_to(ticket.sequence, is_read),
+        }
     }
 
     /// Returns the request that repeats a read, and reserves `bytes` of the budget for its reply.
     pub(crate) fn repeat(&mut self, sequence: u64, body: RequestBody, bytes: usize, timeout_ms: u32) -> Submission {
         self.order.on_retried(sequence);
-        Submission { body, timeout_ms, client: self.client(), reply: self.route.reply_to_retry(sequence, bytes) }
+        Submission {
+            actor: None,
+            body,
+            timeout_ms,
+            client: self.client(),
+            reply: self.route.reply_to_retry(sequence, bytes),
+        }
     }
 
     /// Returns a handle that is valid as long as the connection exists.

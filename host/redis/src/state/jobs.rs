@@ -5,6 +5,7 @@ use crate::access::user::User;
 use crate::replies::inbox::Ticket;
 use bytes::Bytes;
 use outboard_resp::Protocol;
+use outboard_wire::audit::Actor;
 use std::cell::RefCell;
 use std::sync::Arc;
 use tokio::sync::Notify;
@@ -25,6 +26,7 @@ pub(crate) struct LoginJob {
 pub(crate) struct AclJob {
     pub(crate) ticket: Ticket,
     pub(crate) user: Arc<User>,
+    pub(crate) actor: Arc<Actor>,
     pub(crate) protocol: Protocol,
     pub(crate) database: u8,
     pub(crate) arguments: Vec<Bytes>,

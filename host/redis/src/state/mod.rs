@@ -24,6 +24,7 @@ use bytes::BytesMut;
 use clients::{KillReply, Wanted};
 use jobs::{AclJob, Jobs, LoginJob};
 use log_throttle::LogTopic;
+use outboard_wire::audit::Actor;
 use outboard_wire::client::{RequestBody, Response, UpdateRequest};
 use outboard_wire::gateway::{ReplyTo, Submission};
 use outboard_wire::limits::redis::READ_BYTES;
@@ -70,7 +71,7 @@ pub(crate) struct ListenerState {
     pub(crate) change_monitors: Monitors,
     pub(crate) surveys: Jobs<(Ticket, Surveys)>,
     /// The SYNC commands whose files have not begun.
-    pub(crate) rdb_files: Jobs<Ticket>,
+    pub(crate) rdb_files: Jobs<(Ticket, Arc<Actor>)>,
     /// The INFO commands that wait for the numbers of keys.
     pub(crate) key_counts: Jobs<Ticket>,
     /// The connections that wait for the messages up to an index, before they unsubscribe.
@@ -142,10 +143,20 @@ impl ListenerState {
 
     /// Queues a request that belongs to no connection, and returns its future response.
     pub(crate) fn ask(&self, body: RequestBody, timeout_ms: u32) -> impl Future<Output = Response> + use<> {
+        self.ask_as(None, body, timeout_ms)
+    }
+
+    /// Like [`Self::ask`], on behalf of somebody whom the audit trail names.
+    pub(crate) fn ask_as(
+        &self,
+        actor: Option<Arc<Actor>>,
+        body: RequestBody,
+        timeout_ms: u32,
+    ) -> impl Future<Output = Response> + use<> {
         let (sender, response) = oneshot::channel();
         // An error means that the listener has ended.
         let reply = ReplyTo::callback(Box::new(|response| drop(sender.send(response))));
-        self.submit(|requests| requests.push(Submission { body, timeout_ms, client: Weak::new(), reply }));
+        self.submit(|requests| requests.push(Submission { actor, body, timeout_ms, client: Weak::new(), reply }));
         async { response.await.unwrap_or_else(|_| Response::Unknown("the node did not respond".into())) }
     }
 
@@ -182,6 +193,7 @@ impl ListenerState {
     pub(crate) fn unwatch(&self, watcher: u64, requests: &mut Vec<Submission>) {
         let body = RequestBody::Update(UpdateRequest::Unwatch { watcher });
         requests.push(Submission {
+            actor: None,
             body,
             timeout_ms: self.options.timeout_ms,
             client: Weak::new(),

@@ -16,23 +16,35 @@ use crate::worker::Worker;
 use bytes::Bytes;
 use outboard_access::Patterns;
 use outboard_resp::{Protocol, Writer};
+use outboard_wire::audit::{Action, Actor, Outcome};
 use outboard_wire::client::{CommandRequest, Consistency, RequestBody, Response, UpdateRequest};
 use outboard_wire::invocation::OwnedInvocation;
 use outboard_wire::level::Feature;
 use outboard_wire::redis_users::{AclRequest, UserChange};
+use std::cell::Cell;
 use std::collections::BTreeSet;
 use std::convert::Infallible;
 use std::rc::Rc;
+use std::sync::Arc;
 
 /// How often ACL SETUSER begins again because another node has changed the same user.
 const ATTEMPTS_MAX: usize = 100;
+
+/// Who has sent a command.
+struct Sender<'a> {
+    /// `None` for an admin of the cluster.
+    user: Option<&'a User>,
+    actor: Arc<Actor>,
+    /// Whether a change has gone to the cluster, which records its outcome itself.
+    has_submitted: Cell<bool>,
+}
 
 /// Runs the commands of this thread's clients.
 pub(crate) async fn run_acl_of_clients(worker: Rc<Worker>) -> Infallible {
     let listener = &worker.listener;
     loop {
-        for AclJob { ticket, user, protocol, database, arguments } in listener.acl_jobs.take().await {
-            let reply = run(&worker, Some(&user), (protocol, database), &arguments).await;
+        for AclJob { ticket, user, actor, protocol, database, arguments } in listener.acl_jobs.take().await {
+            let reply = run(&worker, (Some(&user), actor), (protocol, database), &arguments).await;
             listener.inbox.push(ticket, Completion::Answer(Response::Reply(reply)));
         }
     }
@@ -41,21 +53,26 @@ pub(crate) async fn run_acl_of_clients(worker: Rc<Worker>) -> Infallible {
 /// Runs the commands of the cluster's admins. One thread does this for all.
 pub(crate) async fn run_acl_of_admins(worker: Rc<Worker>) -> Infallible {
     if let Some(mut requests) = worker.listener.backend.acl_requests() {
-        while let Some(AclRequest { command, reply }) = requests.recv().await {
+        while let Some(AclRequest { command, actor, reply }) = requests.recv().await {
             let arguments: Vec<Bytes> = [Bytes::from_static(b"acl")].into_iter().chain(command.0).collect();
-            reply.send(Response::Reply(run(&worker, None, (Protocol::Resp3, 0), &arguments).await));
+            reply.send(Response::Reply(run(&worker, (None, actor.into()), (Protocol::Resp3, 0), &arguments).await));
         }
     }
     std::future::pending().await
 }
 
-async fn run(worker: &Worker, user: Option<&User>, (protocol, database): (Protocol, u8), arguments: &[Bytes]) -> Bytes {
-    let mut reply = Vec::new();
+async fn run(
+    worker: &Worker,
+    (user, actor): (Option<&User>, Arc<Actor>),
+    (protocol, database): (Protocol, u8),
+    arguments: &[Bytes],
+) -> Bytes {
+    let (by, mut reply) = (Sender { user, actor, has_submitted: Cell::new(false) }, Vec::new());
     let mut writer = Writer::new(&mut reply, protocol);
     let done = async {
         match acl::plan(&worker.commands(), arguments).map_err(|error| String::from_utf8_lossy(&error).into_owned())? {
-            AclWork::Set(name, modifiers) => set(worker, user, name, modifiers).await.map(|()| writer.ok()),
-            AclWork::Delete(names) => delete(worker, user, &names).await.map(|count| writer.integer(count as i64)),
+            AclWork::Set(name, modifiers) => set(worker, &by, name, modifiers).await.map(|()| writer.ok()),
+            AclWork::Delete(names) => delete(worker, &by, &names).await.map(|count| writer.integer(count as i64)),
             work @ (AclWork::DryRun | AclWork::Show) => {
                 let has_leader = refresh_briefly(worker).await;
                 check_unchanged(worker, user)?;
@@ -74,6 +91,10 @@ async fn run(worker: &Worker, user: Option<&User>, (protocol, database): (Protoc
     };
     if let Err(error) = done.await {
         writer.error(error);
+        // Any of the words may be a password.
+        if let Some(action) = arguments.get(1).and_then(|it| Action::of_acl(it)).filter(|_| !by.has_submitted.get()) {
+            worker.listener.backend.audit(action.by(Arc::unwrap_or_clone(by.actor), Outcome::Failed));
+        }
     }
     reply.into()
 }
@@ -104,10 +125,10 @@ async fn ask_engine(worker: &Worker, command: OwnedInvocation, has_leader: bool)
 }
 
 /// Changes a user. One that only the users file has keeps its passwords and rights.
-async fn set(worker: &Worker, by: Option<&User>, name: String, modifiers: Modifiers) -> Result<(), String> {
+async fn set(worker: &Worker, by: &Sender<'_>, name: String, modifiers: Modifiers) -> Result<(), String> {
     for _ in 0..ATTEMPTS_MAX {
         read(worker).await?;
-        check_unchanged(worker, by)?;
+        check_unchanged(worker, by.user)?;
         let users = worker.listener.shared.credentials.users();
         let user = users.get(name.as_bytes()).map_or_else(|| User::created(&name), |user| User::clone(user));
         let (before, modifiers) = (user.stored.clone(), modifiers.clone());
@@ -121,19 +142,20 @@ async fn set(worker: &Worker, by: Option<&User>, name: String, modifiers: Modifi
                 Feature::WholeLimits.level()
             ));
         }
-        if store(worker, UserChange::Set { name: name.clone(), before, after: definition::write(&changed) }).await? {
+        if store(worker, by, UserChange::Set { name: name.clone(), before, after: definition::write(&changed) }).await?
+        {
             return Ok(());
         }
     }
     Err("TRYAGAIN other clients keep changing this user; nothing was changed".into())
 }
 
-async fn delete(worker: &Worker, by: Option<&User>, names: &[Bytes]) -> Result<usize, String> {
+async fn delete(worker: &Worker, by: &Sender<'_>, names: &[Bytes]) -> Result<usize, String> {
     if names.iter().any(|name| name == DEFAULT) {
         return Err("ERR The 'default' user cannot be removed".into());
     }
     read(worker).await?;
-    check_unchanged(worker, by)?;
+    check_unchanged(worker, by.user)?;
     let users = worker.listener.shared.credentials.users();
     let names: BTreeSet<String> = names.iter().filter_map(|name| Some(users.get(name)?.name.clone())).collect();
     // The line in the file would count again, with the passwords that it has.
@@ -145,7 +167,7 @@ async fn delete(worker: &Worker, by: Option<&User>, names: &[Bytes]) -> Result<u
     }
     let count = names.len();
     if count > 0 {
-        store(worker, UserChange::Delete { names: names.into_iter().collect() }).await?;
+        store(worker, by, UserChange::Delete { names: names.into_iter().collect() }).await?;
     }
     Ok(count)
 }
@@ -159,10 +181,11 @@ async fn read(worker: &Worker) -> Result<(), String> {
 }
 
 /// Stores a change, and applies it to this node's connections. Returns false if the user has changed.
-async fn store(worker: &Worker, change: UserChange) -> Result<bool, String> {
+async fn store(worker: &Worker, by: &Sender<'_>, change: UserChange) -> Result<bool, String> {
     let listener = &worker.listener;
     let body = RequestBody::Update(UpdateRequest::RedisUsers(Box::new(change)));
-    let response = listener.ask(body, listener.options.timeout_ms).await;
+    let response = listener.ask_as(Some(by.actor.clone()), body, listener.options.timeout_ms).await;
+    by.has_submitted.set(response != Response::WatchFailed);
     if let Response::Done = response {
         // Otherwise the change arrives when this node applies it.
         read(worker).await.ok();

@@ -242,7 +242,7 @@ impl Task {
         client: Weak<()>,
         reply: impl FnOnce(Response) + Send + 'static,
     ) {
-        let request = Submission { body, timeout_ms, client, reply: ReplyTo::callback(Box::new(reply)) };
+        let request = Submission { actor: None, body, timeout_ms, client, reply: ReplyTo::callback(Box::new(reply)) };
         self.worker.listener.submit(|requests| requests.push(request));
     }
 

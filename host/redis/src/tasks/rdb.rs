@@ -7,9 +7,11 @@ use crate::replies::inbox::{Completion, Ticket};
 use crate::state::log_throttle::LogTopic;
 use crate::worker::Worker;
 use bytes::Bytes;
+use outboard_wire::audit::{Action, Actor, Category, Outcome};
 use outboard_wire::gateway::RdbPart;
 use std::convert::Infallible;
 use std::rc::Rc;
+use std::sync::Arc;
 use std::time::Duration;
 use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout};
@@ -26,17 +28,22 @@ pub(crate) async fn send_rdb_files(worker: Rc<Worker>) -> Infallible {
     let mut sending = JoinSet::new();
     loop {
         tokio::select! {
-            tickets = worker.listener.rdb_files.take() => {
-                tickets.into_iter().for_each(|ticket| drop(sending.spawn_local(answer(worker.clone(), ticket))));
+            jobs = worker.listener.rdb_files.take() => {
+                jobs.into_iter().for_each(|job| drop(sending.spawn_local(answer(worker.clone(), job))));
             }
             Some(ended) = sending.join_next() => ended.expect("sending a file does not panic"),
         }
     }
 }
 
-async fn answer(worker: Rc<Worker>, ticket: Ticket) {
+async fn answer(worker: Rc<Worker>, (ticket, actor): (Ticket, Arc<Actor>)) {
     let (listener, mut left_bytes) = (&worker.listener, None);
-    let error = match (send(&worker, ticket.connection, &mut left_bytes).await, worker.connection(ticket.connection)) {
+    let audit =
+        |outcome| listener.backend.audit(Action::new(Category::Copies, "SYNC").by(Actor::clone(&actor), outcome));
+    audit(Outcome::Started);
+    let sent = send(&worker, ticket.connection, &mut left_bytes).await;
+    audit(if left_bytes == Some(0) { Outcome::Done } else { Outcome::Failed });
+    let error = match (sent, worker.connection(ticket.connection)) {
         (_, None) => return,
         (Ok(()), _) => String::new(),
         (Err(reason), _) if left_bytes.is_none() => format!("ERR no RDB file: {reason}"),

@@ -126,8 +126,8 @@ impl Core {
                 duties.listeners.on_peer_stopped(peer);
                 node.raft.on_peer_stopped(peer);
             }
-            Event::Request { request, encoded, owner, reply } => {
-                self.router(out).on_request(request, encoded, owner, reply)
+            Event::Request { request, encoded, owner, actor, reply } => {
+                self.router(out).on_request(request, encoded, (owner, actor), reply)
             }
             Event::ReadBarrier { reply, .. } if duties.health.own().is_withdrawn => {
                 server.replies.push(reply, Response::NotDone(duties.health.withdrawal()))
@@ -357,11 +357,11 @@ impl Core {
             PeerMessage::Raft(_) if duties.limits.may_be_too_small_to_join(node, from) => {}
             PeerMessage::Raft(envelope) if !duties.health.may_receive(&envelope, node.raft.persist_waited_ticks()) => {}
             PeerMessage::Raft(envelope) => on_envelope(node, envelope, out),
-            PeerMessage::Forward { ticket, owner, client, order, request } => {
+            PeerMessage::Forward { ticket, owner, client, order, actor, request } => {
                 let own_address = node.own_address.clone();
                 let follows_log = duties.health.follows_log(from);
                 let reply = ReplyHandle::Peer(PeerReply { to: from, client, ticket, order, follows_log, own_address });
-                self.router(out).on_forwarded(request, owner, reply);
+                self.router(out).on_forwarded(request, (owner, actor), reply);
             }
             PeerMessage::ForwardReply { ticket, outcome, seen, response } => {
                 self.router(out).on_forward_reply(from, ticket, ForwardedAnswer { encoded: response, outcome, seen });

@@ -158,6 +158,12 @@ impl NodeState {
         levels.own_program().format_level > current && self.peers().into_iter().all(is_ready)
     }
 
+    /// Whether the cluster may have an audit trail, or is about to get one, although this leader has
+    /// not applied that format level.
+    pub(super) fn may_miss_audit(&self) -> bool {
+        !self.control.has(Feature::Audit) && (!self.has_applied_earlier_terms() || self.expects_higher_level())
+    }
+
     /// Returns the entry that raises the format level, once all members support a higher one.
     pub(super) fn raise_format_level(&mut self) -> Option<Command<'static>> {
         let level =

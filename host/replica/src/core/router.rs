@@ -16,21 +16,26 @@ use super::handlers::{Handlers, admin, forwarding, reads, updates, waiting};
 use super::node::Leader;
 use super::server::Server;
 use crate::action::Action;
+use crate::audit;
 use crate::pending::{PendingRequest, RequestContext};
 use crate::reply::{Answer, ForwardedAnswer, GatewayReply, ReplyHandle};
 use bytes::Bytes;
 use outboard_raft::NodeId;
+use outboard_wire::audit::Actor;
 use outboard_wire::client::{
     CommandRequest, Consistency, LocalRequest, Owner, Request, RequestBody, Response, TransactionRequest,
 };
 use outboard_wire::gateway::ReplyTo;
 use outboard_wire::level::Feature;
 use outboard_wire::limits::{PENDING_REQUESTS_MAX, REQUEST_TIMEOUT_MS_MAX};
-use std::sync::Weak;
+use std::sync::{Arc, Weak};
 
 /// A transaction without commands, whose watcher never exists.
 const FENCE: RequestBody =
     RequestBody::Transaction(TransactionRequest { commands: Vec::new(), watcher: Some(0), id: None });
+
+/// The owner of a request, and its actor if it needs one.
+type Sender = (Owner, Option<Arc<Actor>>);
 
 /// Borrows the parts of the core while it routes. It has no state of its own.
 pub(super) struct Router<'a> {
@@ -43,7 +48,13 @@ pub(super) struct Router<'a> {
 impl Router<'_> {
     /// Accepts a request from a client of this node, from another node, or from this node itself.
     /// `encoded` is the request as it was received, if it came over the network.
-    pub(super) fn on_request(&mut self, request: Request, encoded: Option<Bytes>, owner: Owner, reply: ReplyHandle) {
+    pub(super) fn on_request(
+        &mut self,
+        request: Request,
+        encoded: Option<Bytes>,
+        (owner, actor): Sender,
+        reply: ReplyHandle,
+    ) {
         self.handlers.forwarder.relay_own_address(&self.server.node, &request, &owner, self.out);
         let Request { timeout_ms, body } = request;
         if self.handlers.len(self.server) >= PENDING_REQUESTS_MAX {
@@ -59,8 +70,11 @@ impl Router<'_> {
             return self.server.replies.push_answer(reply, Answer::Redirect(response, self.server.node.leader_hint()));
         }
         let deadline_us = self.server.node.now.mono_us + u64::from(timeout_ms.min(REQUEST_TIMEOUT_MS_MAX)) * 1_000;
-        let context =
-            RequestContext { encoded, ..RequestContext::new(owner, reply, self.server.node.now.mono_us, deadline_us) };
+        let context = RequestContext {
+            encoded,
+            actor,
+            ..RequestContext::new(owner, reply, self.server.node.now.mono_us, deadline_us)
+        };
         // Earlier requests of the same client may be waiting for the leader that is known now.
         self.on_leader_change();
         self.retry_parked();
@@ -68,7 +82,7 @@ impl Router<'_> {
     }
 
     /// Accepts a request that another node has forwarded to this node as the last known leader.
-    pub(super) fn on_forwarded(&mut self, encoded: Bytes, owner: Owner, reply: ReplyHandle) {
+    pub(super) fn on_forwarded(&mut self, encoded: Bytes, (owner, actor): Sender, reply: ReplyHandle) {
         let request = match Request::decode(&encoded) {
             Ok(request) => request,
             Err(error) => return self.server.replies.push(reply, Response::Invalid(error.to_string())),
@@ -87,7 +101,7 @@ impl Router<'_> {
                 )
             )
         {
-            self.on_request(request, Some(encoded), owner, reply);
+            self.on_request(request, Some(encoded), (owner, actor), reply);
         } else {
             let response = Response::NotDone("the request reached a node that is no longer the leader".into());
             self.server.replies.push_answer(reply, Answer::Redirect(response, self.server.node.leader_hint()));
@@ -175,6 +189,11 @@ impl Router<'_> {
             }
             (RequestBody::Command(command), Leader::Here) => handlers.process_command(server, command, context),
             (RequestBody::Transaction(request), Leader::Here) => handlers.process_transaction(server, request, context),
+            (body @ (RequestBody::Update(_) | RequestBody::Admin(_)), Leader::Here)
+                if node.may_miss_audit() && audit::of_request(&body, &node.control).is_some() =>
+            {
+                parked.postpone(PendingRequest { body, context })
+            }
             (RequestBody::Update(update), Leader::Here) => updates::process_update(server, update, context),
             (RequestBody::Admin(request), Leader::Here) => {
                 admin::process(server, duties, (reads, transfer), request, context, out)
@@ -213,7 +232,7 @@ impl Router<'_> {
     pub(super) fn submit(&mut self, requests: impl IntoIterator<Item = Request>) {
         for request in requests {
             if !self.server.node.lifecycle.has_ended() {
-                self.on_request(request, None, self.server.node.as_owner(), ReplyHandle::Discard);
+                self.on_request(request, None, (self.server.node.as_owner(), None), ReplyHandle::Discard);
             }
         }
     }

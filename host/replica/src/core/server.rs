@@ -9,8 +9,11 @@ use crate::pending::{PendingRequest, RequestContext};
 use crate::reply::{Replies, ReplyHandle};
 use outboard_raft::{Position, RaftError};
 use outboard_state::state_machine::StateMachine;
-use outboard_wire::client::RequestBody;
+use outboard_wire::audit::{Action, Actor, Claim, NoteBatch, Outcome};
+use outboard_wire::client::{RequestBody, Response};
 use outboard_wire::command::{Command, TimestampedCommand};
+use outboard_wire::level::Feature;
+use std::sync::Arc;
 
 /// A node with its proposals and its parked requests. All other requests belong to their handlers.
 pub(crate) struct Server {
@@ -31,11 +34,13 @@ impl Server {
     }
 
     /// Appends a command to the log, with the log's time. The reply is sent when the entry is
-    /// applied. If Raft refuses the entry, the caller gets the context back.
+    /// applied. If Raft refuses the entry, the caller gets the context back. `action` describes an
+    /// audited request that has no commands for the engine.
     #[expect(clippy::result_large_err, reason = "a refusal is rare, and its context moves only once")]
     pub(super) fn propose(
         &mut self,
         command: Command<'_>,
+        action: Option<&Action>,
         context: RequestContext,
     ) -> Result<Position, (RaftError, RequestContext)> {
         if self.node.awaits_time_step() || self.node.is_handing_over() {
@@ -43,11 +48,15 @@ impl Server {
             return Err((RaftError::Transferring, context));
         }
         let order = self.node.order_of(&context.reply);
+        let is_claimed = (action.is_some() || context.actor.is_some()) && self.node.control.has(Feature::Audit);
+        let claim =
+            is_claimed.then(|| self.source_of(&context)).map(|(actor, node)| Claim::encode(&actor, node, action));
         let stamped = TimestampedCommand {
             command,
             time_ms: self.node.log_time_ms(),
             behind_ms: self.node.clock.behind_ms(),
             order,
+            claim: claim.as_deref().unwrap_or_default(),
         };
         // A new cluster begins at the highest level that its members are known to support. At
         // least, it gets the level that its first engine needs.
@@ -70,7 +79,7 @@ impl Server {
     /// Appends a command of this node itself to the log. Returns whether Raft has accepted it.
     pub(super) fn propose_own(&mut self, command: Command<'_>, reply: ReplyHandle) -> bool {
         let context = RequestContext::new(self.node.as_owner(), reply, self.node.now.mono_us, u64::MAX);
-        self.propose(command, context).is_ok()
+        self.propose(command, None, context).is_ok()
     }
 
     /// Appends commands of this node whose outcome nobody waits for. If Raft refuses one, its duty
@@ -79,6 +88,29 @@ impl Server {
         for command in commands {
             self.propose_own(command, ReplyHandle::Discard);
         }
+    }
+
+    /// Records a request whose own entry cannot do that, or that gets none. Returns false if Raft has
+    /// refused the record.
+    pub(super) fn audit(&mut self, action: Option<Action>, outcome: Outcome, context: &RequestContext) -> bool {
+        let Some(action) = action.filter(|_| self.node.control.has(Feature::Audit)) else { return true };
+        let (actor, node) = self.source_of(context);
+        let events = vec![(action.by(Arc::unwrap_or_clone(actor), outcome), 0)];
+        self.propose_own(Command::Audit(Box::new(NoteBatch { node, id: None, events })), ReplyHandle::Discard)
+    }
+
+    /// Answers a request without its entry. If that is a final refusal, it is recorded.
+    pub(super) fn answer(&mut self, action: Option<Action>, response: Response, context: RequestContext) {
+        if let outcome @ (Outcome::Failed | Outcome::Denied) = Outcome::of(&response) {
+            self.audit(action.filter(|_| !response.is_safe_to_retry()), outcome, &context);
+        }
+        self.replies.push(context.reply, response);
+    }
+
+    /// Who has sent a request, and the id of the node that has received it.
+    fn source_of(&self, context: &RequestContext) -> (Arc<Actor>, u64) {
+        let node = if let ReplyHandle::Peer(peer) = &context.reply { peer.to } else { self.node.raft.id() };
+        (context.actor.clone().unwrap_or_else(|| Actor::of_owner(&context.owner).into()), node.0)
     }
 
     /// Raft refused a request. Parks it if another attempt can succeed, and otherwise answers it.

@@ -4,8 +4,10 @@ use crate::proposer::Proposer;
 use crate::reply::{Replies, ReplyHandle};
 use bytes::Bytes;
 use outboard_state::awaited::AwaitedReply;
+use outboard_wire::audit::Actor;
 use outboard_wire::client::{Owner, RequestBody, Response};
 use outboard_wire::invocation::Preamble;
+use std::sync::Arc;
 
 /// A request that has not been proposed or forwarded yet, or has to be routed again.
 pub(crate) struct PendingRequest {
@@ -33,6 +35,8 @@ pub(crate) struct RequestContext {
     pub(crate) is_incidental: bool,
     /// The preamble of a write whose entry lacks the caller. Another leader has to judge that user.
     pub(crate) preamble: Preamble,
+    /// Who has sent the request, if the audit trail may need that.
+    pub(crate) actor: Option<Arc<Actor>>,
 }
 
 impl RequestContext {
@@ -48,19 +52,20 @@ impl RequestContext {
             awaited: None,
             is_incidental: false,
             preamble: Preamble::default(),
+            actor: None,
         }
     }
 
     /// What has to stay of the request while its entry is in the log.
     pub(crate) fn into_proposer(self, has_id: bool) -> Proposer {
-        let RequestContext { reply, received_us, deadline_us, maybe_applied, awaited, preamble, .. } = self;
-        Proposer { reply, has_id, received_us, deadline_us, maybe_applied, awaited, preamble }
+        let RequestContext { reply, received_us, deadline_us, maybe_applied, awaited, preamble, actor, .. } = self;
+        Proposer { reply, has_id, received_us, deadline_us, maybe_applied, awaited, preamble, actor }
     }
 
     /// The context of a request whose entry had no effect.
     pub(crate) fn of_proposer(owner: Owner, proposer: Proposer) -> RequestContext {
-        let Proposer { reply, received_us, deadline_us, maybe_applied, awaited, .. } = proposer;
-        RequestContext { maybe_applied, awaited, ..RequestContext::new(owner, reply, received_us, deadline_us) }
+        let Proposer { reply, received_us, deadline_us, maybe_applied, awaited, actor, .. } = proposer;
+        RequestContext { maybe_applied, awaited, actor, ..RequestContext::new(owner, reply, received_us, deadline_us) }
     }
 
     /// The outcome of the request, if this node has applied an attempt at it.

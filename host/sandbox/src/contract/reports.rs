@@ -37,6 +37,11 @@ pub(super) fn link(linker: &mut Linker<Host>) -> wasmtime::Result<()> {
             })?;
             changes.func_wrap("subscribers", |guest: Guest<'_>, (channel,): (List,)| subscribers(guest, &channel))?;
         }
+        if contract >= Contract::V0_6 {
+            changes.func_wrap("audit", |guest: Guest<'_>, (database, words): (u32, List)| {
+                audit(guest, database, &words)
+            })?;
+        }
     }
     for contract in Contract::V0_3.and_later() {
         let mut waiting = linker.instance(&contract.interface("waiting"))?;
@@ -90,6 +95,16 @@ fn report_all(mut guest: Guest<'_>, database: u32) -> Called<()> {
     let database = admit(&mut guest, database, 0)?;
     count_message(&mut guest, 0)?;
     guest.data_mut().effects.push(Report::Database(database));
+    Ok(())
+}
+
+fn audit(mut guest: Guest<'_>, database: u32, words: &List) -> Called<()> {
+    let database = admit(&mut guest, database, words.len())?;
+    count_message(&mut guest, words.len() + 4 * KEY_OVERHEAD)?;
+    if unpack(words.as_le_slice(&guest)).is_none_or(|words| words.is_empty()) {
+        return stop(guest, Failure::Trapped);
+    }
+    add(&mut guest, |guest, effects| effects.push(Report::Audit { database, words: words.as_le_slice(guest) }));
     Ok(())
 }
 

@@ -14,6 +14,7 @@ use bytes::Bytes;
 use outboard_identity::{KeyHash, Principal, TokenId, TokenPublicKey, TokenRecord};
 use outboard_raft::NodeId;
 use outboard_wire::access::{NodeRole, Role, TokenPurpose};
+use outboard_wire::audit::{Action, Actor, ActorKind, Category, Outcome, Record};
 use outboard_wire::command::{Conversion, Digest, EngineReadiness, EngineRecord, Layout, Owner};
 use outboard_wire::conversion_check::{Census, ConversionChecks, Loss, LossKind, TableName};
 use outboard_wire::engine_change::{ChangeEnd, ChangeSide, CopyProgress, EngineChange, LogMoment};
@@ -187,4 +188,12 @@ fn tokens_are_stored_as_fixed_bytes() {
         record.used_by = used_by.clone().into();
         check(name, &record);
     }
+}
+
+#[test]
+fn the_audit_trail_is_stored_as_fixed_bytes() {
+    let action = Action { database: Some(3), within: Some("EVAL".into()), ..Action::new(Category::Data, "DROP") };
+    let actor = Actor::new(ActorKind::User, "ana").at(std::net::SocketAddr::from(([10, 0, 3, 7], 50_000)));
+    let event = action.with(["a", "b"]).by(actor, Outcome::Failed);
+    check("audit-record", &Record { number: 300, index: 70_000, time_ms: 5, node: Some("n1".into()), event });
 }

@@ -23,6 +23,10 @@
 //! | 10 | page (8 bytes, big-endian) | last use, and the last write of 64 [`Pipelines`] |
 //! | 11 | name of a Redis user | its definition ([`redis_users`]) |
 //! | 11 | empty | the revision of the Redis users |
+//! | 12 | number (8 bytes, big-endian) | a record of the [`audit`] trail |
+//! | 13 | empty | the number of the newest such record |
+//! | 13 | `c`, category; then a slot (8 bytes, big-endian) | how many it has had; the number of a record |
+//! | 13 | `n`, node (8 bytes, big-endian) | the id of the last batch of its notes |
 //! | 103, 104 | number (8 bytes, big-endian) | session or watcher of format level 0 ([`level_zero`]) |
 //!
 //! Every value begins with a byte for the version of the record, except `next`, `generation` and
@@ -33,8 +37,9 @@
 //! the founding nodes.
 //!
 //! Head, sessions, watchers and pipelines are written once per batch. Batches differ between nodes,
-//! so these writes are not part of the hash chain. Neither is table 8, which has texts of errors;
-//! the writes to the other tables are. [`Control`] is published to the core whenever it changes.
+//! so these writes are not part of the hash chain. Neither are table 8 and the audit trail, whose
+//! texts another release may word differently; the writes to the other tables are. [`Control`] is
+//! published to the core whenever it changes.
 //! [`Sessions`], [`Watchers`] and [`Pipelines`] change with nearly every entry and are used by the
 //! state machine only.
 //!
@@ -43,6 +48,7 @@
 mod access;
 mod allowance;
 mod applied_state;
+pub mod audit;
 mod chain;
 pub mod content;
 mod directory;
@@ -125,6 +131,8 @@ pub struct Control {
     pub copied_from: Option<NodeId>,
     /// The nodes that have a list of subscribers, each with its number unless it is closed.
     pub subscriber_lists: BTreeMap<NodeId, Option<u64>>,
+    /// The number of the newest record of the audit trail.
+    pub newest_audit_record: u64,
 }
 
 impl Control {
@@ -146,6 +154,7 @@ impl Control {
             allowance: applied_state.allowance.clone(),
             changes: EngineChanges::load(view)?,
             copied_from: origin::load(view)?,
+            newest_audit_record: audit::newest(view)?,
             ..Control::default()
         };
         for (_, value) in read_all(view, ENGINES)? {

@@ -6,9 +6,11 @@ use crate::awaited::AwaitedReply;
 use crate::changes::EncodedChanges;
 use crate::control::content::RecordPosition;
 use crate::reuse::emptied;
+use outboard_raft::NodeId;
 use outboard_store::{Transaction, View};
 use outboard_wire::Blob;
 use outboard_wire::access::{EnrolRejection, Enrolled};
+use outboard_wire::audit::{Event, NoteBatch};
 use outboard_wire::changes::{Change, Effect, KeyEvent};
 use outboard_wire::client::Response;
 use outboard_wire::command::{EngineRecord, Layout};
@@ -95,6 +97,11 @@ pub(crate) struct Batch {
     pub(super) announced: Vec<u8>,
     /// The later layouts that the current entry has reported.
     pub(super) layouts: Vec<Layout>,
+    /// What the current entry adds to the audit trail: its own events, the node that has received its
+    /// request, and the notes that it carries.
+    pub(super) audited: Vec<Event>,
+    pub(super) audited_node: Option<NodeId>,
+    pub(super) notes: Option<Box<NoteBatch>>,
     pub(super) deferred: Vec<Deferred>,
     pub(super) refused: Vec<Refused>,
     /// The replies for which somebody waits on this node. They are left after the commit.
@@ -128,6 +135,9 @@ impl Batch {
             wakes: Vec::new(),
             announced: Vec::new(),
             layouts: Vec::new(),
+            audited: Vec::new(),
+            audited_node: None,
+            notes: None,
             deferred: Vec::new(),
             refused: Vec::new(),
             awaited: Vec::new(),

@@ -1,11 +1,13 @@
 //! What follows from a successful command besides its writes: watchers end, clients that follow the
 //! changes learn of it, and waiting clients are woken.
 
+use super::audit;
 use super::batch::{Batch, Wake};
 use crate::control::Watchers;
 use crate::keys::keys;
 use outboard_sandbox::{Applier, Call, Done, Report, key_hash, queue_key};
 use outboard_wire::Blob;
+use outboard_wire::audit::Action;
 use outboard_wire::changes::{Change, Effect, KeyEvent};
 use outboard_wire::hooks::Hook;
 
@@ -40,6 +42,13 @@ pub(super) fn on_done(
     batch: &mut Batch,
 ) {
     batch.key_stats.add(done.effects.stats);
+    let mut audited = Action::of_command(call.command);
+    if let Some(action) = audited.take_if(|_| done.reply.starts_with(b"-")) {
+        audit::on_error(action, &done.reply[1..], batch);
+    }
+    if audited.is_some() || done.effects.is_sweeping {
+        audit::on_done(call.command, &done.effects, audited, batch);
+    }
     if !done.wrote && done.effects.is_empty() {
         return;
     }
@@ -99,6 +108,7 @@ pub(super) fn on_done(
                 batch.announce(&[channel, text]);
                 Effect::Message { channel: Blob(channel), text: Blob(text) }
             }
+            Report::Audit { .. } => continue,
             Report::Wake { key, count } => {
                 batch.announce(&[&key.to_le_bytes(), &count.to_le_bytes()]);
                 batch.wakes.push((at.index, Wake::Key { key, count }));

@@ -21,6 +21,7 @@
 //! | `engines` | the active engine, and everything about a change of the engine |
 //! | `access`, `subscribers`, `time_step` | members and tokens; counts of subscribers; the time |
 //! | `effects` | watched keys, events, messages and wakes |
+//! | `audit` | what an entry adds to the audit trail |
 //! | `clients` | sessions, watchers and pipelines, by which a write runs once and in its turn |
 //! | `published` | the state that other threads read |
 //! | `snapshot_source`, `garbage` | the records of a snapshot; the deletion of unused tables |
@@ -29,6 +30,7 @@
 //! | `deferral` | writes that exceed the limits of their entries |
 
 mod access;
+mod audit;
 mod batch;
 mod clients;
 mod commands;
@@ -302,9 +304,11 @@ impl StateMachine {
         let Position { index, .. } = entry.position();
         assert!(index == self.state.applied.position.index.next(), "entries are applied in order, each once");
         self.state.applied.position = entry.position();
+        let change = self.state.change().map(|change| change.id);
         let (outcome, response) = match &entry.payload {
             Payload::Noop => (outcome::EMPTY, Response::Done),
             Payload::Membership(membership) => {
+                audit::on_membership(&self.state, membership, batch);
                 access::on_membership(&mut self.state, membership, batch)?;
                 (outcome::EMPTY, Response::Done)
             }
@@ -320,6 +324,12 @@ impl StateMachine {
         batch.announced.clear();
         let failure = self.runner.take_failure();
         mirror::keep_writes(&mut self.engine_entry(batch), failure, chain)?;
+        if let Some(id) = change.filter(|_| self.state.change().is_none()) {
+            audit::on_change_ended(&self.state, id, batch);
+        }
+        if !batch.audited.is_empty() || batch.notes.is_some() {
+            audit::save(&mut self.state, batch)?;
+        }
         // `control/level_zero.rs` explains why level 0 has no hash chain.
         self.state.applied.chain = if self.state.applied.has(Feature::Levels) { chain.end() } else { [0; 32] };
         batch.state_hashes.push(self.state_hash());
@@ -341,6 +351,11 @@ impl StateMachine {
             Err(error) => return Ok((outcome::CONTROL, Response::Invalid(error.to_string()))),
         };
         let decided = self.apply_at(TimestampedCommand::level_of(bytes), &stamped, batch);
+        if let Ok(decided) = &decided
+            && !(stamped.claim.is_empty() && batch.audited.is_empty())
+        {
+            audit::on_request(&stamped, decided, batch);
+        }
         if let Command::Engine(arguments) = stamped.command {
             batch.spare.blobs = emptied(arguments);
         }
@@ -425,6 +440,10 @@ impl StateMachine {
             Command::RedisUsers(change) => {
                 let response = redis_users::change(&mut state.control.redis_users, change, &mut batch.txn)?;
                 Ok(batch.changes_control(response))
+            }
+            Command::Audit(notes) => {
+                batch.notes = Some(notes.clone());
+                control(Response::Done)
             }
             Command::Subscribers { node, update } => control(subscribers::update(state, *node, update, batch)?),
             Command::FullDisks { nodes } => {

@@ -3,6 +3,7 @@
 //! new number or a new format level, and its own line.
 
 use outboard_wire::access::{AccessCommand, Enrolment, NodeRole, Role, TokenPurpose, TokenSpec};
+use outboard_wire::audit::{Action, Actor, ActorKind, Claim, NoteBatch, Origin, Outcome};
 use outboard_wire::command::{
     Command, Conversion, Digest, EngineReadiness, EngineRecord, Exceeded, Layout, Owner, RequestId, TimestampedCommand,
     Upgrade,
@@ -25,7 +26,10 @@ fn check(name: &str, command: Command<'_>) {
 }
 
 fn check_with_order(name: &str, command: Command<'_>, order: Option<WriteOrder>) {
-    let stamped = TimestampedCommand { command, time_ms: 1_700_000_000_000, behind_ms: 300, order };
+    check_entry(name, TimestampedCommand { command, time_ms: 1_700_000_000_000, behind_ms: 300, order, claim: &[] });
+}
+
+fn check_entry(name: &str, stamped: TimestampedCommand<'_>) {
     let payload = stamped.to_payload(stamped.format_level());
     let written: String = payload.iter().map(|byte| format!("{byte:02x}")).collect();
     let stored = FORMATS.lines().filter_map(|line| line.split_once(' ')).find(|(known, _)| *known == name);
@@ -140,11 +144,22 @@ fn entries_are_stored_as_fixed_bytes() {
 
 #[test]
 fn the_format_level_that_an_entry_needs_is_known_without_reading_the_rest() {
-    let payload =
-        |level, command| TimestampedCommand { command, time_ms: 1, behind_ms: 0, order: None }.to_payload(level);
+    let payload = |level, command| {
+        TimestampedCommand { command, time_ms: 1, behind_ms: 0, order: None, claim: &[] }.to_payload(level)
+    };
     let set = || Command::Engine(vec![Blob(b"SET"), Blob(b"k"), Blob(b"v")]);
     assert_eq!(TimestampedCommand::level_of(&payload(FORMAT_LEVEL, set())), FORMAT_LEVEL);
     assert_eq!(TimestampedCommand::level_of(&payload(9, set())), 9);
     assert_eq!(TimestampedCommand::level_of(&payload(1, Command::FormatLevel(2))), 2, "it begins that level");
     assert_eq!(TimestampedCommand::level_of(b""), 0);
+}
+
+#[test]
+fn claims_and_notes_are_stored_as_fixed_bytes() {
+    let actor = Actor::new(ActorKind::Client, "ana").at(Origin::UnixSocket);
+    let claim = &Claim::encode(&actor, 3, Some(&Action::login()));
+    let command = Command::Engine(vec![Blob(b"X")]);
+    check_entry("claim", TimestampedCommand { command, time_ms: 5, behind_ms: 0, order: None, claim });
+    let events = vec![(Action::login().by(actor, Outcome::Denied), 300)];
+    check("audit", Command::Audit(Box::new(NoteBatch { node: 3, id: Some((7, 8)), events })));
 }

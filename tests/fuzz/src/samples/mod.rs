@@ -109,6 +109,7 @@ fn peer() -> Vec<Sample> {
         (
             "forward",
             PeerMessage::Forward {
+                actor: None,
                 ticket: 3,
                 owner: ana(),
                 client: 4,
@@ -211,7 +212,7 @@ fn entry() -> Vec<Sample> {
     };
     let readiness = |refusal| EngineReadiness { node: 2, digest: Digest([7; 32]), environment: 1, refusal };
     let stamped = |command| {
-        TimestampedCommand { command, time_ms: 1_700_000_000_000, behind_ms: 0, order: Some(ORDER) }
+        TimestampedCommand { command, time_ms: 1_700_000_000_000, behind_ms: 0, order: Some(ORDER), claim: &[] }
             .to_payload(FORMAT_LEVEL)
             .to_vec()
     };

@@ -9,6 +9,7 @@ use clap::Args;
 use outboard_interchange::encoding::show;
 use outboard_node::backup::archive::{Archive, Flaw, Logged};
 use outboard_wire::Blob;
+use outboard_wire::audit::Claim;
 use outboard_wire::bulk::LogPoint;
 use outboard_wire::command::{Command, Owner, TimestampedCommand};
 use outboard_wire::invocation::Invocation;
@@ -132,15 +133,17 @@ impl Row {
             Some(Err(_)) => ("unknown", &[][..], None),
             None => ("raft", &[][..], None),
         };
+        let claim = decoded.iter().flatten().find_map(|stamped| Claim::decode(stamped.claim));
         let decoded = || commands.iter().map(|command| Invocation::decode(command));
         let mut listed = decoded().filter(|command| is_wanted(command.name())).peekable();
         if listed.peek().is_none() && !(commands.is_empty() && is_wanted(kind.as_bytes())) {
             return None;
         }
         let shown: Vec<Shortened> = listed.by_ref().take(COMMANDS_MAX).map(Shortened::of).collect();
-        let named = decoded().find_map(|command| command.sender()?.caller);
+        let claimed = claim.as_ref().map(|claim| claim.actor.name.as_bytes()).filter(|name| !name.is_empty());
+        let named = claimed.or_else(|| decoded().find_map(|command| command.sender()?.caller.map(Caller::name)));
         let caller = match (named, owner) {
-            (Some(caller), _) => Some(Caller::name(caller).to_vec()),
+            (Some(name), _) => Some(name.to_vec()),
             (None, Some(Owner::Client(name))) => Some(name.clone().into_bytes()),
             (None, Some(Owner::Node(_)) | None) => None,
         };
@@ -238,6 +241,7 @@ fn parts<'a>(command: &'a Command<'a>) -> (&'static str, &'a [Vec<Blob<'a>>], Op
         | Command::EngineChecked { .. }
         | Command::EngineAllowLoss { .. }
         | Command::EngineRemove(_) => ("engine", None),
+        Command::Audit(_) => ("audit", None),
         Command::Rebuild(_) => ("rebuild", None),
         Command::RedisUsers(_) => ("users", None),
         Command::Limits(_) => ("limits", None),

@@ -40,7 +40,7 @@ pub(super) fn as_time(number: u64) -> Option<u64> {
 }
 
 /// Parses a time, and returns it in milliseconds since 1970.
-pub(super) fn parse(text: &str) -> Result<u64, String> {
+pub(crate) fn parse(text: &str) -> Result<u64, String> {
     let time_ms = parse_in(text.trim(), now_ms() as i64, zone::local())?;
     u64::try_from(time_ms).map_err(|_| "the time is before 1970".to_owned())
 }

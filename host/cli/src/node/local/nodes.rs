@@ -195,6 +195,7 @@ fn spawn_start(dir: PathBuf, settings: Settings) -> tokio::task::JoinHandle<Resu
         disk_reserve: Some(DISK_RESERVE),
         seed: None,
         read_threads: None,
+        audit_log: None,
         compiles_apart: true,
         format_level: outboard_wire::FORMAT_LEVEL,
     };

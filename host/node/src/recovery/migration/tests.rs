@@ -160,8 +160,9 @@ fn decode(entry: &Entry) -> Option<TimestampedCommand<'_>> {
 /// Appends an entry of the current level, with the time of the last one.
 fn push(log: &mut Vec<Entry>, command: Command<'_>) {
     let time_ms = log.iter().rev().find_map(decode).expect("the log has commands").time_ms;
-    let payload =
-        Payload::Command(TimestampedCommand { command, time_ms, behind_ms: 0, order: None }.to_payload(FORMAT_LEVEL));
+    let payload = Payload::Command(
+        TimestampedCommand { command, time_ms, behind_ms: 0, order: None, claim: &[] }.to_payload(FORMAT_LEVEL),
+    );
     let last = log.last().expect("the log has commands");
     log.push(Entry { index: last.index.next(), term: last.term, payload });
 }

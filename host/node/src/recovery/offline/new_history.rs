@@ -6,6 +6,7 @@
 //! log, as after a snapshot, and every start knows how to continue.
 
 use super::{RecoveryPlan, open};
+use crate::audit;
 use crate::data_dir::folder::DataFolder;
 use crate::error::StartError;
 use crate::recovery::{RecoveredNode, Recovery, history, migration, not_applied};
@@ -15,7 +16,9 @@ use outboard_state::component_store::ComponentStore;
 use outboard_state::state_machine::StateMachine;
 use outboard_store::{DiskStore, Store};
 use outboard_wal::Inspection;
-use outboard_wire::command::EngineRecord;
+use outboard_wire::audit::NoteBatch;
+use outboard_wire::command::{Command, EngineRecord, TimestampedCommand};
+use outboard_wire::level::Feature;
 use std::collections::VecDeque;
 use std::path::Path;
 use std::sync::Arc;
@@ -50,12 +53,25 @@ pub(super) fn begin(plan: &RecoveryPlan, membership: Membership) -> Result<(), S
         term: plan.term,
         payload: Payload::Membership(Box::new(membership)),
     };
-    let position = first.position();
     machine.continue_at(first.index);
-    apply(plan, &mut machine, vec![first])?;
+    let record =
+        audit_record(plan, &machine).map(|payload| Entry { index: first.index.next(), term: plan.term, payload });
+    apply(plan, &mut machine, [first].into_iter().chain(record).collect())?;
+    let position = machine.applied_state().position;
     store.persist().map_err(in_tables)?;
     wal.reset(position).map_err(in_log)?;
     wal.close().map_err(in_log)
+}
+
+/// The entry that records the recovery. The log's time stands still until a leader runs.
+fn audit_record(plan: &RecoveryPlan, machine: &StateMachine) -> Option<Payload> {
+    let state = Some(machine.applied_state()).filter(|state| state.has(Feature::Audit))?;
+    let (event, now_ms) = audit::offline("recover", &[]);
+    let events = vec![(event, (state.time_ms + state.behind_ms).wrapping_sub(now_ms).cast_signed())];
+    let command = Command::Audit(Box::new(NoteBatch { node: plan.leader().node.0, id: None, events }));
+    let stamped =
+        TimestampedCommand { command, time_ms: state.time_ms, behind_ms: state.behind_ms, order: None, claim: &[] };
+    Some(Payload::Command(stamped.to_payload(state.format_level)))
 }
 
 fn apply(plan: &RecoveryPlan, machine: &mut StateMachine, entries: Vec<Entry>) -> Result<(), StartError> {

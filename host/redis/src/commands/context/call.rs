@@ -10,10 +10,12 @@ use crate::replies::inbox::Ticket;
 use crate::state::ListenerState;
 use bytes::Bytes;
 use outboard_resp::{Protocol, Writer, convert, is_resp2};
+use outboard_wire::audit::{Action, Actor, ActorKind, Outcome};
 use outboard_wire::client::{RequestBody, Response};
 use outboard_wire::context::Context;
 use outboard_wire::gateway::Submission;
 use outboard_wire::limits::redis::REPLY_BYTES_COPIED;
+use std::sync::Arc;
 use std::time::Instant;
 
 /// The parts of a connection and of the listener that one command uses, when it starts and again
@@ -93,7 +95,25 @@ impl Call<'_> {
             began: self.now,
         });
         let ticket = self.start(Expected { kind, timed }, concurrency, body.argument_bytes());
-        self.requests.push(self.replies.request(ticket, body, is_read, self.listener.options.timeout_ms));
+        let actor = (!is_read && body.needs_actor()).then(|| self.actor());
+        self.requests.push(Submission {
+            actor,
+            ..self.replies.request(ticket, body, is_read, self.listener.options.timeout_ms)
+        });
+    }
+
+    /// The client as the audit trail names it.
+    pub(crate) fn actor(&mut self) -> Arc<Actor> {
+        let Session { actor, user, .. } = &mut *self.session;
+        let user = || user.as_ref().map_or(Actor::UNKNOWN, |user| Actor::new(ActorKind::User, &user.name));
+        actor.get_or_insert_with(|| user().at(self.info.peer).into()).clone()
+    }
+
+    /// Records an action of the client that does not reach the log.
+    pub(crate) fn audit(&mut self, action: Option<Action>, outcome: Outcome) {
+        if let Some(action) = action {
+            self.listener.backend.audit(action.by(Actor::clone(&self.actor()), outcome));
+        }
     }
 
     /// Records that another task answers the command, and returns the ticket for its response.

@@ -15,6 +15,7 @@ use crate::options::Options;
 use crate::protocol::stream::Address;
 use outboard_access::Patterns;
 use outboard_resp::Protocol;
+use outboard_wire::audit::Actor;
 use outboard_wire::client::Consistency;
 use outboard_wire::context::Context;
 use outboard_wire::invocation::Preamble;
@@ -70,6 +71,8 @@ pub(crate) struct Session {
     pub(super) limits_text: Option<(u64, Option<String>)>,
     /// The last preamble, with what it has. Most commands can share it.
     pub(super) last_preamble: Option<(PreambleContent, Preamble)>,
+    /// The user for the audit trail, once a command has needed that.
+    pub(super) actor: Option<Arc<Actor>>,
     /// Set by MONITOR.
     pub(crate) is_monitor: bool,
     /// Set by REPLCONF RDB-ONLY.
@@ -136,7 +139,7 @@ impl Session {
 
     /// Gives the session one of these users, or none.
     pub(crate) fn set_user(&mut self, user: Option<&Arc<User>>, users: &Directory, credentials: &Credentials) {
-        (self.revision, self.last_preamble) = (users.revision.unwrap_or(0), None);
+        (self.revision, self.last_preamble, self.actor) = (users.revision.unwrap_or(0), None, None);
         if user.map(Arc::as_ptr) != self.user.as_ref().map(Arc::as_ptr) {
             user.iter().for_each(|user| credentials.on_use(user));
             (self.user, self.limits_text, self.has_new_rights) = (user.cloned(), None, true);

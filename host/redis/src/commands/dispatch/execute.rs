@@ -22,9 +22,10 @@ use crate::features::transaction::{QueuedBuiltin, QueuedCommand};
 use crate::replies::admission::Concurrency;
 use crate::state::log_throttle::LogTopic;
 use bytes::Bytes;
+use outboard_wire::audit::{Action, Category, Outcome};
 use outboard_wire::client::{CommandRequest, RequestBody, TransactionRequest, argument_bytes};
 use outboard_wire::context::Context;
-use outboard_wire::invocation::OwnedInvocation;
+use outboard_wire::invocation::{Invocation, OwnedInvocation};
 use outboard_wire::level::Feature;
 use outboard_wire::permission::Denied;
 use std::time::Duration;
@@ -123,6 +124,9 @@ fn admit_engine(
         return Err(monitor::NO_KEYSPACE.into());
     }
     if let Some(denied) = denied {
+        let action = Action::of_command(Invocation::plain(arguments));
+        let database = Some(call.session.database);
+        call.audit(action.map(|it| Action { database: it.database.and(database), ..it }), Outcome::Denied);
         return Err(login::deny(call, *denied));
     }
     count(call, CommandName::Engine(place));
@@ -170,6 +174,12 @@ fn execute_builtin(
         return Then::Continue;
     }
     if let Some(denied) = denied {
+        let action = match spec.name {
+            "config|set" => Some(Action::new(Category::Settings, "CONFIG SET")),
+            "sync" => Some(Action::new(Category::Copies, "SYNC")),
+            name => name.strip_prefix("acl|").and_then(|subcommand| Action::of_acl(subcommand.as_bytes())),
+        };
+        call.audit(action, Outcome::Denied);
         let error = login::deny(call, *denied);
         call.reply_error(error.as_bytes());
         return Then::Continue;

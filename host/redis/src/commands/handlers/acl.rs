@@ -48,7 +48,7 @@ pub(crate) fn start(call: &mut Call<'_>, arguments: Vec<Bytes>) {
     let ticket = call.expect(ReplyKind::Write, Concurrency::Alone, 0);
     let user = call.session.user.clone().expect("ACL needs a login");
     let (protocol, database) = (call.session.protocol, call.session.database);
-    call.listener.acl_jobs.push(AclJob { ticket, user, protocol, database, arguments });
+    call.listener.acl_jobs.push(AclJob { ticket, user, actor: call.actor(), protocol, database, arguments });
 }
 
 /// Answers with what this node knows.

@@ -15,6 +15,7 @@ use crate::protocol::request::integer;
 use crate::state::log_throttle::LogTopic;
 use bytes::Bytes;
 use outboard_resp::Writer;
+use outboard_wire::audit::{Action, Category, Outcome};
 use outboard_wire::limits::redis::{KEEPALIVE, NAMES_MAX, SLOWLOG_ENTRIES_MAX};
 
 /// The names of the settings, sorted.
@@ -143,7 +144,9 @@ pub(crate) fn set(call: &mut Call<'_>, arguments: &[Bytes], of_engine: Option<By
     if let Some(error) = of_engine.filter(|reply| reply.starts_with(b"-")) {
         return writer.raw(&error);
     }
-    match changes(call, arguments) {
+    let changes = changes(call, arguments);
+    audit(call, arguments, if changes.is_ok() { Outcome::Done } else { Outcome::Failed });
+    match changes {
         Ok(changes) => {
             for change in changes {
                 match change {
@@ -165,6 +168,18 @@ pub(crate) fn set(call: &mut Call<'_>, arguments: &[Bytes], of_engine: Option<By
         }
         Err(error) => writer.error(error),
     }
+}
+
+/// Records the names of the settings that exist. An entry has recorded those that the engine has taken.
+fn audit(call: &mut Call<'_>, arguments: &[Bytes], outcome: Outcome) {
+    let is_listed = |name: &&Bytes| match Tuning::find(name) {
+        Some(setting) => outcome != Outcome::Done || !setting.is_of_engine(call.commands),
+        None => NAMES.iter().any(|known| known.as_bytes().eq_ignore_ascii_case(name)),
+    };
+    let names =
+        arguments[2..].iter().step_by(2).take(NAMES_MAX).filter(is_listed).map(|name| name.to_ascii_lowercase());
+    let action = Some(Action::new(Category::Settings, "CONFIG SET").with(names));
+    call.audit(action.filter(|it| outcome != Outcome::Done || !it.details.is_empty()), outcome);
 }
 
 fn log_change(call: &Call<'_>, name: &str, value: u64) {

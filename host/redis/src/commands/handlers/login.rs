@@ -16,6 +16,7 @@ use crate::state::jobs::LoginJob;
 use crate::state::log_throttle::LogTopic;
 use bytes::Bytes;
 use outboard_resp::{Protocol, Writer};
+use outboard_wire::audit::{Action, Actor, Outcome};
 use outboard_wire::permission::{self, Lack};
 
 const WRONG: &str = "WRONGPASS invalid username-password pair or user is disabled.";
@@ -84,6 +85,8 @@ pub(crate) fn write_login(call: &mut Call<'_>, name: Option<Bytes>, outcome: Log
             call.session.failed_logins = call.session.failed_logins.saturating_add(1);
             // What is no name may be a password.
             let user = users.get(name).map_or("(unknown)", |user| &user.name).to_owned();
+            let attempt = Action::login().with(["user", &user]);
+            call.listener.backend.audit(attempt.by(Actor::UNKNOWN.at(call.info.peer), Outcome::Denied));
             log(call, Denied { reason: Reason::Auth, context: "toplevel", object: b"AUTH".into(), user });
             call.listener.log_event(
                 LogTopic::Login,

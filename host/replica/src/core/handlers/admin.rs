@@ -3,6 +3,7 @@
 use super::reads::Reads;
 use super::{members, time_step, upgrades};
 use crate::action::Action;
+use crate::audit;
 use crate::core::duties::Duties;
 use crate::core::duties::health::Health;
 use crate::core::node::NodeState;
@@ -76,11 +77,12 @@ pub(crate) fn process(
         AdminRequest::LogTime => Err(time_step::report(node)),
         AdminRequest::StepTimeBack => time_step::step_back(node),
     };
+    let action = audit::of_admin(&request, &server.node.control);
     let command = match decision {
         Ok(command) => command,
-        Err(answer) => return server.replies.push(context.reply, answer),
+        Err(answer) => return server.answer(action, answer, context),
     };
-    match (server.propose(command, context), request) {
+    match (server.propose(command, action.as_ref(), context), request) {
         (Ok(position), AdminRequest::EngineReadiness(report)) => duties.engines.on_proposed(position, report),
         (Ok(_), _) => {}
         (Err((error, context)), request) => server.on_refused(error, RequestBody::Admin(request), context),

@@ -24,11 +24,13 @@ use bytes::Bytes;
 use outboard_raft::NodeId;
 use outboard_wire::access::AccessCommand;
 use outboard_wire::adapter::spell_as_incidental;
+use outboard_wire::audit::Actor;
 use outboard_wire::client::{CommandRequest, Owner, Request, RequestBody, Response, ResponseFrame, UpdateRequest};
 use outboard_wire::level::Feature;
 use outboard_wire::limits::{REQUEST_TIMEOUT_MS_MAX, SESSION_REPLY_BYTES_MAX};
 use outboard_wire::peer::{ForwardOutcome, PeerMessage};
 use outboard_wire::waiting::WaitRequest;
+use std::sync::Arc;
 
 /// How long a node waits to apply a request whose reply the leader has not sent, in microseconds.
 /// It never does if a snapshot replaces the entry.
@@ -69,7 +71,11 @@ impl Forwarder {
         let left_ms = context.deadline_us.saturating_sub(node.now.mono_us) / 1_000;
         let timeout_ms = u32::try_from(left_ms).unwrap_or(REQUEST_TIMEOUT_MS_MAX);
         let encoded = context.encoded.take().unwrap_or_else(|| Request { timeout_ms, body }.encode().into());
-        let ticket = self.send(node, to, (context.owner.clone(), &context.reply), encoded.clone(), out);
+        // This node may not have applied the level that the leader has.
+        let is_understood =
+            || node.control.has(Feature::Audit) || Feature::Audit.is_in(node.format_levels.reported(to));
+        let actor = context.actor.clone().filter(|_| is_understood());
+        let ticket = self.send(node, to, (context.owner.clone(), actor, &context.reply), encoded.clone(), out);
         let forwarded = if is_wait { &mut self.forwarded.waits } else { &mut self.forwarded.requests };
         forwarded.insert(ticket, ForwardedRequest { to, retry, encoded, context });
         None
@@ -80,18 +86,21 @@ impl Forwarder {
         &mut self,
         node: &NodeState,
         to: NodeId,
-        (owner, reply): (Owner, &ReplyHandle),
+        (owner, actor, reply): (Owner, Option<Arc<Actor>>, &ReplyHandle),
         request: Bytes,
         out: &mut Vec<Action>,
     ) -> u64 {
         let (ticket, client, order) = (self.forwarded.new_ticket(), reply.client().number(), node.order_of(reply));
-        out.push(Action::SendPeer { to, message: PeerMessage::Forward { ticket, owner, client, order, request } });
+        out.push(Action::SendPeer {
+            to,
+            message: PeerMessage::Forward { ticket, owner, client, order, actor, request },
+        });
         ticket
     }
 
     /// Sends a request of this node itself to another node, and returns its ticket.
     pub(super) fn ask(&mut self, node: &NodeState, to: NodeId, request: &Request, out: &mut Vec<Action>) -> u64 {
-        self.send(node, to, (node.as_owner(), &ReplyHandle::Discard), request.encode().into(), out)
+        self.send(node, to, (node.as_owner(), None, &ReplyHandle::Discard), request.encode().into(), out)
     }
 
     /// Assigns a request id to a write from this node's own listeners, so that it can be retried if

@@ -10,6 +10,7 @@
 //! that has been removed, or is being removed.
 
 use crate::action::Action;
+use crate::audit;
 use crate::core::duties::succession::Succession;
 use crate::core::node::{NodeState, Tracked};
 use crate::core::planned::{RequestedTransfer, TransferGoal};
@@ -17,6 +18,7 @@ use crate::core::server::Server;
 use crate::pending::{PendingRequest, RequestContext};
 use outboard_raft::{Membership, MembershipChange, MembershipStep, NodeId, RaftError};
 use outboard_wire::access::{AccessCommand, MemberChange, MemberInfo, MemberState, NodeRole};
+use outboard_wire::audit::Outcome;
 use outboard_wire::client::{AdminRequest, RequestBody, Response};
 use outboard_wire::command::Command;
 
@@ -83,28 +85,27 @@ pub(crate) fn change_members(
     out: &mut Vec<Action>,
 ) {
     let request = AdminRequest::MemberChange { change, forced, dry_run };
+    let action = audit::of_admin(&request, &server.node.control);
     if let Some(reason) = unknown_member(&server.node, change) {
-        return server.replies.push(context.reply, Response::ChangeRefused { reason, can_be_forced: false });
+        return server.answer(action, Response::ChangeRefused { reason, can_be_forced: false }, context);
     }
     if let Some(node) = enrolled_nonmember(&server.node, change) {
         let command = Command::Access(AccessCommand::MemberForget { node: node.0 });
         if dry_run {
             server.replies.push(context.reply, Response::Done);
-        } else if let Err((error, context)) = server.propose(command, context) {
+        } else if let Err((error, context)) = server.propose(command, action.as_ref(), context) {
             server.on_refused(error, RequestBody::Admin(request), context);
         }
         return;
     }
     let steps = MembershipChange { steps: vec![step(change, forced)] };
-    if dry_run {
-        return match server.node.raft.preview_membership(&steps, forced) {
-            Ok(_) => server.replies.push(context.reply, Response::Done),
-            Err(error) => on_change_refused(server, error, change, request, context),
-        };
+    match server.node.raft.preview_membership(&steps, forced) {
+        Err(error) => return on_change_refused(server, error, change, request, context),
+        Ok(_) if dry_run => return server.replies.push(context.reply, Response::Done),
+        Ok(_) => {}
     }
     if let MemberChange::Remove { node } | MemberChange::Demote { node } = change
         && !forced
-        && server.node.raft.preview_membership(&steps, false).is_ok()
     {
         if NodeId(node) == server.node.raft.id() {
             return transfer.request(TransferGoal::MemberChange, context, &mut server.replies);
@@ -112,6 +113,10 @@ pub(crate) fn change_members(
         if matches!(change, MemberChange::Remove { .. }) && !succession.retire(&server.node, NodeId(node), out) {
             return server.parked.postpone(PendingRequest { body: RequestBody::Admin(request), context });
         }
+    }
+    // An entry with a membership has no claim. It cannot be committed without this one before it.
+    if !server.audit(action, Outcome::Started, &context) {
+        return server.parked.postpone(PendingRequest { body: RequestBody::Admin(request), context });
     }
     let proposed =
         if forced { server.node.raft.force_membership(steps) } else { server.node.raft.propose_membership(steps) };
@@ -143,6 +148,7 @@ fn on_change_refused(
     request: AdminRequest,
     context: RequestContext,
 ) {
+    let action = audit::of_admin(&request, &server.node.control);
     match error {
         // An earlier change is still in progress. The next tick tries again.
         RaftError::MembershipBusy | RaftError::Transferring => {
@@ -150,11 +156,11 @@ fn on_change_refused(
         }
         RaftError::AtRisk(reason) => {
             let reason = format!("{reason}{}", unreachable_voters(&server.node, change));
-            server.replies.push(context.reply, Response::ChangeRefused { reason, can_be_forced: true });
+            server.answer(action, Response::ChangeRefused { reason, can_be_forced: true }, context);
         }
         RaftError::Rejected(reason) => {
             let reason = reason.to_owned();
-            server.replies.push(context.reply, Response::ChangeRefused { reason, can_be_forced: false });
+            server.answer(action, Response::ChangeRefused { reason, can_be_forced: false }, context);
         }
         RaftError::NotLeader { .. } | RaftError::Overloaded => {
             server.on_refused(error, RequestBody::Admin(request), context);

@@ -1,6 +1,7 @@
 //! Requests that become one log entry each and change replicated state without running the engine:
 //! sessions, watchers, subscribers, tokens, clients, Redis users, timers and staged engines.
 
+use crate::audit;
 use crate::core::node::NodeState;
 use crate::core::server::Server;
 use crate::pending::RequestContext;
@@ -12,9 +13,10 @@ use outboard_wire::command::Command;
 
 /// On the leader: proposes the entry of an update.
 pub(crate) fn process_update(server: &mut Server, update: UpdateRequest, context: RequestContext) {
+    let action = audit::of_update(&update, &server.node.control);
     let checked = check_owner(&update, &context.owner).and_then(|()| check_new_address(&update));
     if let Err(answer) = checked.and_then(|()| check_level(&server.node, &update)) {
-        return server.replies.push(context.reply, answer);
+        return server.answer(action, answer, context);
     }
     if let UpdateRequest::Watch { keys, .. } | UpdateRequest::WatchIn { keys, .. } = &update
         && let Err(answer) = admission::admit_keys(keys)
@@ -26,7 +28,7 @@ pub(crate) fn process_update(server: &mut Server, update: UpdateRequest, context
     {
         return server.replies.push(context.reply, Response::Invalid(why));
     }
-    if let Err((error, context)) = server.propose(to_entry(&update, &context.owner), context) {
+    if let Err((error, context)) = server.propose(to_entry(&update, &context.owner), action.as_ref(), context) {
         server.on_refused(error, RequestBody::Update(update), context);
     }
 }
@@ -52,6 +54,7 @@ fn check_level(node: &NodeState, update: &UpdateRequest) -> Result<(), Response>
         UpdateRequest::Subscribers { .. } => ("a count of subscribers", "report them"),
         UpdateRequest::EditTimers { .. } => ("a change of timers", "run the command"),
         UpdateRequest::Rebuild(_) => ("a rebuild", "run the command"),
+        UpdateRequest::Audit(_) => ("the audit trail", "report the events"),
         UpdateRequest::RedisUsers(_) => ("storing Redis users", "run the command"),
         UpdateRequest::WatchIn { .. } => ("another database", "watch the keys"),
         UpdateRequest::Access(_)
@@ -78,6 +81,7 @@ fn to_entry<'a>(update: &'a UpdateRequest, owner: &Owner) -> Command<'a> {
         UpdateRequest::Subscribers { node, update } => Command::Subscribers { node: *node, update: update.clone() },
         UpdateRequest::EditTimers { id, edit } => Command::EditTimers { id: *id, owner, edit: edit.clone() },
         UpdateRequest::Rebuild(selection) => Command::Rebuild(selection.clone()),
+        UpdateRequest::Audit(notes) => Command::Audit(notes.clone()),
         UpdateRequest::RedisUsers(change) => Command::RedisUsers(change.clone()),
         UpdateRequest::EngineStage(engine) => Command::EngineStage(engine.clone()),
     }

@@ -225,7 +225,7 @@ impl Writes {
         if let Some(first) = commands.all().first().filter(|_| !with_callers) {
             context.preamble = first.preamble.clone();
         }
-        match server.propose(commands.to_entry(&context.owner, with_callers), context) {
+        match server.propose(commands.to_entry(&context.owner, with_callers), None, context) {
             Ok(position) => {
                 self.queue.on_proposed(position.index, fuel);
                 let now_us = server.node.now.mono_us;
@@ -368,7 +368,7 @@ fn propose_refusal(server: &mut Server, Write { commands, mut context, .. }: Wri
     context.extend(server.node.now.mono_us + LEADER_PATIENCE_US);
     let watcher = if let WriteCommands::Transaction { watcher, .. } = commands { watcher } else { None };
     let refusal = Command::Refusal { id: commands.id(), watcher, owner: context.owner.clone(), exceeded };
-    if let Err((_, context)) = server.propose(refusal, context) {
+    if let Err((_, context)) = server.propose(refusal, None, context) {
         context.end_overloaded(&mut server.replies);
     }
 }

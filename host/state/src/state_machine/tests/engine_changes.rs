@@ -116,6 +116,11 @@ fn a_command_on_which_the_new_engine_fails_is_answered_by_the_old_one() {
     assert_eq!(machine.call(&["GET", "written"]), reply("$16\r\nafter the switch\r\n"), "nothing is lost");
     assert_eq!(machine.call(&["GET", "trap"]), reply("$1\r\nv\r\n"));
     assert_eq!(machine.call(&["DBSIZE"]), reply(":5\r\n"));
+    let last = super::audit::trail(&machine).pop().expect("the return is recorded").event;
+    assert_eq!(
+        (last.actor.kind.name(), &*last.action.name, &*last.action.details[0]),
+        ("cluster", "engine rollback", "kv")
+    );
 }
 
 #[test]

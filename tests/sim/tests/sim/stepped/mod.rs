@@ -1,6 +1,7 @@
 //! Tests of whole nodes that run step by step: time, disks and network only change when the test
 //! changes them.
 
+mod audit;
 mod catching_up;
 mod divergence;
 mod election_timeout;
