@@ -69,7 +69,8 @@ const TESTS: [&str; 8] = [
 ];
 
 /// Dependencies that only one crate may have.
-const EXCLUSIVE: [(&str, &str); 3] = [("wasmtime", "host/sandbox"), ("lsm-tree", "host/store"), ("quinn", "host/net")];
+const EXCLUSIVE: [(&str, &str); 4] =
+    [("wasmtime", "host/sandbox"), ("lsm-tree", "host/store"), ("quinn", "host/net"), ("rusty-s3", "host/objects")];
 
 /// The crates whose header lists their modules, from the highest down.
 const LAYERED_CRATES: &[&str] =

@@ -1,0 +1,117 @@
+//! Why a request to a store has failed, and what an operator can do about it.
+
+use std::io;
+
+/// A failure. Its text is one line without credentials or signatures.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+#[error("{message}")]
+pub struct Error {
+    kind: ErrorKind,
+    message: String,
+}
+
+/// The cause of a failure.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum ErrorKind {
+    /// The address or the name of an object is malformed.
+    Address,
+    /// A variable, or a file that it names, is unusable.
+    Settings,
+    /// Neither the variables nor the profile have credentials.
+    NoCredentials,
+    /// The credentials are unknown, wrong or expired.
+    BadCredentials,
+    /// The credentials lack a permission.
+    Denied,
+    /// The bucket does not exist.
+    NoSuchBucket,
+    /// The bucket is in another region.
+    WrongRegion,
+    /// The clocks of this machine and of the store differ too much.
+    ClockSkew,
+    /// The connection has failed, broken or stalled.
+    Unreachable,
+    /// The TLS handshake has failed.
+    Tls,
+    /// The store asks for fewer requests.
+    Throttled,
+    /// The store reports a failure of its own, or has received a damaged request.
+    Unavailable,
+    /// The object does not exist.
+    NotFound,
+    /// Another write has taken the name.
+    AlreadyExists,
+    /// The object was replaced while it was read.
+    Changed,
+    /// Somebody else has aborted the upload.
+    Aborted,
+    /// The store does not implement the request.
+    Unsupported,
+    /// The answer is not one of S3's.
+    Protocol,
+    /// Any other refusal.
+    Other,
+}
+
+impl Error {
+    /// Makes an error whose message says what has happened and why.
+    pub fn new(kind: ErrorKind, message: impl Into<String>) -> Error {
+        Error { kind, message: message.into() }
+    }
+
+    /// Finds the error that a download or an upload has returned through `Read` or `Write`.
+    pub fn within(error: &io::Error) -> Option<&Error> {
+        error.get_ref()?.downcast_ref()
+    }
+
+    /// The cause.
+    pub fn kind(&self) -> ErrorKind {
+        self.kind
+    }
+
+    /// Whether the same request may succeed later, with no change by an operator.
+    pub fn is_transient(&self) -> bool {
+        matches!(self.kind, ErrorKind::Unreachable | ErrorKind::Throttled | ErrorKind::Unavailable)
+    }
+
+    /// What an operator should do next, unless that depends on the caller.
+    pub fn help(&self) -> Option<&'static str> {
+        Some(match self.kind {
+            ErrorKind::Address => "write the address as s3://BUCKET/PREFIX",
+            ErrorKind::Settings => "correct or unset the variable",
+            ErrorKind::NoCredentials => {
+                "set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or AWS_PROFILE; instance metadata is not consulted"
+            }
+            ErrorKind::BadCredentials => {
+                "check AWS_ACCESS_KEY_ID, AWS_SECRET_ACCESS_KEY and AWS_SESSION_TOKEN, or renew the profile's keys"
+            }
+            ErrorKind::Denied => {
+                "allow s3:ListBucket, s3:GetObject, s3:PutObject, s3:DeleteObject, s3:ListBucketMultipartUploads and \
+                 s3:AbortMultipartUpload; reading needs only the first two"
+            }
+            ErrorKind::NoSuchBucket => "create the bucket, or check its name and AWS_ENDPOINT_URL",
+            ErrorKind::WrongRegion => "set AWS_REGION to the region of the bucket",
+            ErrorKind::ClockSkew => "synchronize the clock of this machine: timedatectl set-ntp true",
+            ErrorKind::Unreachable => "check the network, AWS_ENDPOINT_URL and AWS_REGION",
+            ErrorKind::Tls => "check AWS_ENDPOINT_URL; for a private CA, set AWS_CA_BUNDLE to its PEM file",
+            ErrorKind::Throttled | ErrorKind::Unavailable => "check the health of the store, and try again",
+            ErrorKind::Changed | ErrorKind::Aborted => "run the command again",
+            ErrorKind::Unsupported | ErrorKind::Protocol => "check that AWS_ENDPOINT_URL names the store's S3 API",
+            ErrorKind::NotFound | ErrorKind::AlreadyExists | ErrorKind::Other => return None,
+        })
+    }
+}
+
+impl From<Error> for io::Error {
+    /// The kind is never `UnexpectedEof` or `InvalidData`, which readers take for a damaged file.
+    fn from(error: Error) -> io::Error {
+        let kind = if error.kind == ErrorKind::NotFound {
+            io::ErrorKind::NotFound
+        } else if error.kind == ErrorKind::AlreadyExists {
+            io::ErrorKind::AlreadyExists
+        } else {
+            io::ErrorKind::Other
+        };
+        io::Error::new(kind, error)
+    }
+}
