@@ -41,7 +41,7 @@ pub enum ErrorKind {
     NotFound,
     /// Another write has taken the name.
     AlreadyExists,
-    /// The object was replaced while it was read.
+    /// The object was replaced or deleted while it was read.
     Changed,
     /// Somebody else has aborted the upload.
     Aborted,

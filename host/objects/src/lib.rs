@@ -1,9 +1,33 @@
 //! A blocking client for S3 and compatible object stores.
+//!
+//! [`Store`] is the interface, and [`Bucket`] implements it for an [`Address`]. rusty-s3 makes and
+//! signs the URLs, and ureq sends the requests. This crate adds what a process needs to run for
+//! months: retries, resumed downloads, uploads in parts and renewed credentials.
+//!
+//! A signed URL is a credential. No error contains one, but ureq logs them at the level TRACE, so a
+//! program must switch off the log target `ureq`.
+//!
+//! `host/docs/operating/object-storage.md` lists what is assumed of a store. The tests against a
+//! real store are in `tests/processes/objects`.
 
 mod address;
+mod bucket;
+mod client;
+mod creation;
+mod credentials;
+mod download;
 mod error;
+mod http;
+mod listing;
+mod multipart;
+mod refusal;
+mod removal;
+mod retry;
+mod settings;
 mod store;
+mod xml;
 
 pub use address::Address;
+pub use bucket::Bucket;
 pub use error::{Error, ErrorKind};
 pub use store::{Condition, Object, Store, Unfinished, Upload};

@@ -32,7 +32,8 @@ pub(crate) fn start(node: Option<LogFormat>, hides_engine: bool, verbose: u8, qu
         Some(Err(error)) => (usual, Some(error)),
         None => (usual, None),
     };
-    let registry = tracing_subscriber::registry().with(filter);
+    // That library logs the signed URLs of an object store, which are credentials.
+    let registry = tracing_subscriber::registry().with(filter.with_target("ureq", LevelFilter::OFF));
     let layer = layer().with_writer(std::io::stderr);
     let started = match format {
         LogFormat::Text => {

@@ -1,0 +1,84 @@
+//! A prefix in a bucket, as a [`Store`].
+
+use crate::address::{Address, check_key};
+use crate::client::Client;
+use crate::creation::{Conditions, Creation};
+use crate::download::Download;
+use crate::error::Error;
+use crate::multipart::Multipart;
+use crate::settings::{Settings, Values};
+use crate::store::{Condition, Object, Store, Unfinished, Upload};
+use crate::{listing, removal};
+use std::io::Read;
+use std::sync::{Arc, OnceLock};
+use std::time::Duration;
+use ureq::Proxy;
+
+/// The objects below an address. Clones share their connections and credentials.
+#[derive(Clone)]
+pub struct Bucket {
+    client: Arc<Client>,
+    conditions: Arc<OnceLock<Conditions>>,
+}
+
+impl Bucket {
+    /// Takes the endpoint, the region and the credentials from the `AWS_` variables and the shared
+    /// files. Sends no request.
+    ///
+    /// A request is retried until `patience` after its first failure. A connection fails if it is
+    /// silent for a third of that time, within the limits of 2 and 30 seconds.
+    pub fn from_environment(address: Address, patience: Duration) -> Result<Bucket, Error> {
+        let all = std::env::vars_os().map(|(name, value)| (name.display().to_string(), value.display().to_string()));
+        Bucket::new(address, patience, Values(all.collect()), Proxy::try_from_env())
+    }
+
+    /// Like [`Bucket::from_environment`], with only these variables and without an HTTP proxy.
+    pub fn from_variables(address: Address, patience: Duration, variables: &[(&str, &str)]) -> Result<Bucket, Error> {
+        let all = variables.iter().map(|&(name, value)| (name.to_owned(), value.to_owned()));
+        Bucket::new(address, patience, Values(all.collect()), None)
+    }
+
+    fn new(address: Address, patience: Duration, variables: Values, proxy: Option<Proxy>) -> Result<Bucket, Error> {
+        let client = Client::new(address, patience, Settings::read(variables)?, proxy)?;
+        Ok(Bucket { client: Arc::new(client), conditions: Arc::default() })
+    }
+
+    fn creation(&self, name: &str, condition: Condition) -> Creation {
+        Creation::new(self.client.clone(), self.conditions.clone(), name, condition)
+    }
+}
+
+impl Store for Bucket {
+    fn list(&self, prefix: &str, start_after: Option<&str>) -> Result<Vec<Object>, Error> {
+        listing::objects(&self.client, prefix, start_after).map_err(|error| self.client.cannot("list", prefix, &error))
+    }
+
+    fn read(&self, name: &str, offset: u64) -> Result<Box<dyn Read + Send>, Error> {
+        let download = Download::start(self.client.clone(), name, offset);
+        Ok(Box::new(download.map_err(|error| self.client.cannot("read", name, &error))?))
+    }
+
+    fn put(&self, name: &str, bytes: &[u8], condition: Condition) -> Result<(), Error> {
+        self.creation(name, condition).put(bytes).map_err(|error| self.client.cannot("write", name, &error))
+    }
+
+    fn upload(&self, name: &str, condition: Condition) -> Result<Box<dyn Upload>, Error> {
+        check_key(name)?;
+        let creation = self.creation(name, condition);
+        creation.check().map_err(|error| self.client.cannot("write", name, &error))?;
+        Ok(Box::new(Multipart::new(creation)))
+    }
+
+    fn delete(&self, names: &[String]) -> Result<(), Error> {
+        removal::delete(&self.client, names)
+    }
+
+    fn unfinished(&self) -> Result<Vec<Unfinished>, Error> {
+        listing::uploads(&self.client, "").map_err(|error| self.client.cannot("list the uploads to", "", &error))
+    }
+
+    fn abort(&self, upload: &Unfinished) -> Result<(), Error> {
+        let aborted = self.client.retry(|| removal::abort(&self.client, &upload.name, &upload.id));
+        aborted.map_err(|error| self.client.cannot("abort the upload of", &upload.name, &error))
+    }
+}

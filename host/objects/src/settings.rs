@@ -1,0 +1,156 @@
+//! The variables and the shared files of AWS's tools, and the endpoint that follows from them.
+
+use crate::error::{Error, ErrorKind};
+use rusty_s3::UrlStyle;
+use std::collections::BTreeMap;
+use url::Url;
+
+/// Settings by name. An empty value counts as unset.
+#[derive(Clone, Default)]
+pub(crate) struct Values(pub(crate) BTreeMap<String, String>);
+
+impl Values {
+    pub(crate) fn get(&self, name: &str) -> Option<&str> {
+        self.0.get(name).map(|value| value.trim()).filter(|value| !value.is_empty())
+    }
+
+    /// Adds the settings of one section of an INI file.
+    fn add_section(&mut self, text: &str, section: &str) {
+        let (mut inside, mut parent_indent) = (false, None);
+        for line in text.lines() {
+            let (indent, line) = (line.len() - line.trim_start().len(), line.trim());
+            if let Some((header, _)) = line.strip_prefix('[').and_then(|rest| rest.split_once(']')) {
+                inside = header.strip_prefix("profile ").unwrap_or(header).trim().trim_matches('"') == section;
+                parent_indent = None;
+            } else if let Some((name, value)) = line.split_once('=')
+                && inside
+                && !line.starts_with(['#', ';'])
+                && parent_indent.is_none_or(|parent| indent <= parent)
+            {
+                // A name without a value opens a block of indented settings for one service.
+                parent_indent = value.is_empty().then_some(indent);
+                self.0.insert(name.trim().to_ascii_lowercase(), value.to_owned());
+            }
+        }
+    }
+}
+
+/// The variables, and the profile that they select. A variable overrides the profile.
+pub(crate) struct Settings {
+    pub(crate) variables: Values,
+    pub(crate) profile: Values,
+}
+
+impl Settings {
+    /// Reads the profile from the shared files.
+    pub(crate) fn read(variables: Values) -> Result<Settings, Error> {
+        let name = variables.get("AWS_PROFILE");
+        let mut profile = Values::default();
+        for (variable, file) in [("AWS_CONFIG_FILE", "config"), ("AWS_SHARED_CREDENTIALS_FILE", "credentials")] {
+            let named = variables.get(variable);
+            let usual = variables.get("HOME").map(|home| format!("{home}/.aws/{file}"));
+            let Some(path) = named.or(usual.as_deref()) else { continue };
+            match std::fs::read_to_string(path) {
+                Ok(text) => profile.add_section(&text, name.unwrap_or("default")),
+                // A service often may not enter its home directory.
+                Err(_) if !std::path::Path::new(path).exists() => {}
+                Err(error) => return Err(unusable(format!("cannot read {path} ({variable}): {error}"))),
+            }
+        }
+        match name {
+            Some(name) if profile.0.is_empty() && name != "default" => {
+                Err(unusable(format!("AWS_PROFILE names the profile {name:?}, which the shared files do not have")))
+            }
+            Some(_) | None => Ok(Settings { variables, profile }),
+        }
+    }
+
+    /// The first of the variables that is set, or else the profile's setting.
+    pub(crate) fn get(&self, variables: &[&str], setting: &str) -> Option<&str> {
+        variables.iter().find_map(|name| self.variables.get(name)).or_else(|| self.profile.get(setting))
+    }
+
+    fn region(&self) -> Result<&str, Error> {
+        let region = self.get(&["AWS_REGION", "AWS_DEFAULT_REGION"], "region").unwrap_or("us-east-1");
+        if !region.chars().all(|letter| letter.is_ascii_alphanumeric() || "-_".contains(letter)) {
+            return Err(unusable(format!("AWS_REGION is {region:?}, which is not the name of a region")));
+        }
+        Ok(region)
+    }
+
+    fn custom_endpoint(&self, service: &str) -> Option<&str> {
+        self.get(&[&format!("AWS_ENDPOINT_URL_{}", service.to_ascii_uppercase()), "AWS_ENDPOINT_URL"], "endpoint_url")
+    }
+
+    /// The endpoint of the service `s3` or `sts`.
+    pub(crate) fn endpoint(&self, service: &str) -> Result<Url, Error> {
+        let (region, custom) = (self.region()?, self.custom_endpoint(service));
+        // Ignoring that section would send the data to AWS instead of the store that it names.
+        if custom.is_none() && self.profile.get("services").is_some() {
+            return Err(unusable("AWS_ENDPOINT_URL is not set, and the profile's `services` are not supported"));
+        }
+        let china = if region.starts_with("cn-") { ".cn" } else { "" };
+        let url = Url::parse(custom.unwrap_or(&format!("https://{service}.{region}.amazonaws.com{china}")));
+        let is_plain = |url: &Url| matches!(url.scheme(), "http" | "https") && !url.authority().contains('@');
+        url.ok().filter(is_plain).ok_or_else(|| unusable("AWS_ENDPOINT_URL is not of the form https://HOST[:PORT]"))
+    }
+
+    /// Where the bucket is. AWS's certificates cover a bucket's host only if its name is one label.
+    pub(crate) fn locate(&self, bucket: &str) -> Result<rusty_s3::Bucket, Error> {
+        let is_label = bucket.chars().all(|letter| matches!(letter, 'a'..='z' | '0'..='9' | '-'));
+        let is_host = is_label && self.custom_endpoint("s3").is_none();
+        let style = if is_host { UrlStyle::VirtualHost } else { UrlStyle::Path };
+        rusty_s3::Bucket::new(self.endpoint("s3")?, style, bucket.to_owned(), self.region()?.to_owned())
+            .map_err(|error| Error::new(ErrorKind::Address, format!("the bucket {bucket} has no URL: {error}")))
+    }
+}
+
+pub(crate) fn unusable(message: impl Into<String>) -> Error {
+    Error::new(ErrorKind::Settings, message)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn url(bucket: &str, variables: &str) -> Result<String, Error> {
+        let pairs = variables.split(' ').filter_map(|pair| pair.split_once('='));
+        let variables = Values(pairs.map(|(name, value)| (name.to_owned(), value.to_owned())).collect());
+        Ok(Settings::read(variables)?.locate(bucket)?.base_url().to_string())
+    }
+
+    #[test]
+    fn only_plain_buckets_of_aws_have_their_own_host() {
+        for (bucket, variables, expected) in [
+            ("b", "AWS_REGION=", "https://b.s3.us-east-1.amazonaws.com/"),
+            ("b", "AWS_DEFAULT_REGION=cn-north-1", "https://b.s3.cn-north-1.amazonaws.com.cn/"),
+            ("a.b", "AWS_REGION=eu-west-1 AWS_DEFAULT_REGION=x", "https://s3.eu-west-1.amazonaws.com/a.b/"),
+            ("b", "AWS_ENDPOINT_URL=http://[::1]:9000", "http://[::1]:9000/b/"),
+            ("b", "AWS_ENDPOINT_URL=http://all AWS_ENDPOINT_URL_S3=https://one/s3", "https://one/s3/b/"),
+        ] {
+            assert_eq!(url(bucket, variables).unwrap(), expected);
+        }
+    }
+
+    #[test]
+    fn a_malformed_variable_is_named() {
+        for pair in ["AWS_REGION=a.b/", "AWS_ENDPOINT_URL=a:90", "AWS_ENDPOINT_URL=http://a:hush@b", "AWS_PROFILE=x"] {
+            let error = url("b", pair).unwrap_err().to_string();
+            assert!(error.starts_with(pair.split_once('=').unwrap().0) && !error.contains("hush"), "{error}");
+        }
+    }
+
+    #[test]
+    fn a_profile_applies_unless_a_variable_overrides_it() {
+        let file = tempfile::NamedTempFile::new().unwrap();
+        let text = "[default]\nregion=one\n[profile p] # x\r\n  region = two\r\n#region=no\ns3 =\n  region = no\n\
+                    [profile q]\ns3=\n a=b\nendpoint_url = http://q\n[profile r]\nservices = local\n";
+        std::fs::write(&file, text).unwrap();
+        let url = |variables| url("b", &format!("AWS_CONFIG_FILE={} {variables}", file.path().display()));
+        assert_eq!(url("").unwrap(), "https://b.s3.one.amazonaws.com/");
+        assert_eq!(url("AWS_PROFILE=p").unwrap(), "https://b.s3.two.amazonaws.com/");
+        assert_eq!(url("AWS_PROFILE=p AWS_REGION=three").unwrap(), "https://b.s3.three.amazonaws.com/");
+        assert_eq!(url("AWS_PROFILE=q").unwrap(), "http://q/b/");
+        assert_eq!(url("AWS_PROFILE=r").unwrap_err().kind(), ErrorKind::Settings);
+    }
+}
