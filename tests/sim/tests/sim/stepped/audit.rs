@@ -38,7 +38,8 @@ fn disturb(cluster: &mut SteppedCluster, random: &mut SplitMix64) {
 }
 
 fn heal(cluster: &mut SteppedCluster) {
-    (cluster.disconnected, cluster.behind, cluster.loses) = (None, None, |_| false);
+    (cluster.disconnected, cluster.behind) = (None, None);
+    cluster.loses = |_| false;
 }
 
 #[test]
