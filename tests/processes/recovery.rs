@@ -38,7 +38,7 @@ fn one_of_three_nodes_is_recovered_and_stops_the_old_majority_when_it_returns() 
     cluster.start_node(1);
     assert_eq!(cluster.run(["get", "k7", "--timeout", "60s"]).ok().text(), "kept");
     cluster.run(["put", "after", "kept", "--timeout", "60s"]).ok();
-    crate::audit::expect(&cluster, "local uid:*: recover: ok");
+    crate::audit::expect(&cluster, "local uid:*: recover without n2 without n3: ok");
     let before = cluster.status();
 
     cluster.start_all();

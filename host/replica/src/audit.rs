@@ -107,9 +107,10 @@ fn of_users(change: &UserChange) -> Option<Action> {
     };
     let state = if after.split(' ').any(|word| word == "on") { "on" } else { "off" };
     let passwords = hashes(before.as_deref().unwrap_or("")).ne(hashes(after)).then_some("passwords-changed");
-    let rights =
-        after.split(' ').filter(|it| matches!(*it, "nopass" | "reader") || it.starts_with(['~', '%', '&', '+', '-']));
-    Some(Action::of_acl(b"SETUSER")?.with([name, state]).with(passwords).with(rights))
+    // The patterns are last, because a record may not have room for all.
+    let rules = after.split(' ').filter(|it| matches!(*it, "nopass" | "reader") || it.starts_with(['+', '-']));
+    let patterns = after.split(' ').filter(|it| it.starts_with(['~', '%', '&']));
+    Some(Action::of_acl(b"SETUSER")?.with([name, state]).with(passwords).with(rules.chain(patterns)))
 }
 
 fn named(name: &str) -> Action {

@@ -35,7 +35,7 @@ use outboard_identity::{Authority, Credentials, Principal, Validity};
 use outboard_tests::{CommandResult, Program, Running, TEST_TIMEOUT, runtime, utf8, wait_for};
 use outboard_wire::FORMAT_LEVEL;
 use outboard_wire::access::{AccessLists, MemberState};
-use outboard_wire::audit::Category;
+use outboard_wire::audit::Outcome;
 use outboard_wire::client::EngineInfo;
 use std::cell::Cell;
 use std::collections::BTreeSet;
@@ -122,8 +122,10 @@ impl TargetCluster {
         let status = self.as_admin(self.admin.node_status());
         let trail =
             self.as_admin(self.admin.audit_page(0, Consistency::Linearizable)).expect("the cluster has a trail");
-        let refusals =
-            trail.records.iter().filter(|it| it.index <= status.commit && it.event.category() == Category::Refusals);
+        let refusals = trail
+            .records
+            .iter()
+            .filter(|it| it.index <= status.commit && matches!(it.event.outcome, Outcome::Denied | Outcome::Failed));
         let refusals = BTreeSet::from_iter(refusals.map(|record| record.index)).len() as u64;
         let members = self.as_admin(self.admin.members());
         let members = members.into_iter().map(|member| (member.name, member.address, member.state));

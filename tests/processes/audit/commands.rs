@@ -83,8 +83,8 @@ fn a_record_has_no_secret_and_its_text_stays_text() {
     create_boss(&cluster);
     let mut client = boss(&cluster, 1);
     for (line, record) in [
-        ("ACL SETUSER app on >secret ~a* +get", "acl setuser app on passwords-changed ~a* -@all +get: ok"),
-        ("ACL SETUSER app off", "acl setuser app off ~a* -@all +get: ok"),
+        ("ACL SETUSER app on >secret ~a* +get", "acl setuser app on passwords-changed -@all +get ~a*: ok"),
+        ("ACL SETUSER app off", "acl setuser app off -@all +get ~a*: ok"),
         ("ACL SETUSER secret secret", "acl setuser: failed"),
         ("ACL DELUSER app secret", "acl deluser app: ok"),
         ("CONFIG SET maxmemory 1gb hash-max-listpack-entries 7", "CONFIG SET maxmemory: ok"),
@@ -100,9 +100,9 @@ fn a_record_has_no_secret_and_its_text_stays_text() {
     }
     client.call(["FUNCTION", "LOAD", "REPLACE", &format!("{LIBRARY} -- secret")]);
     expect(&cluster, "user boss: FUNCTION LOAD calls: ok");
-    for (line, name) in [("AUTH boss secret", "boss"), ("HELLO 3 AUTH secret boss", "(unknown)")] {
+    for (line, name) in [("AUTH boss secret", " boss"), ("HELLO 3 AUTH secret boss", "")] {
         run(&mut client, line);
-        expect(&cluster, &format!("unknown: login user {name}: denied"));
+        expect(&cluster, &format!("unknown: login user{name}: denied"));
     }
     let forged = "x\"}\n{\"who\":\"root\"}\r\u{2028}\u{85}\u{202e}\x1b[2J  user root  FLUSHALL";
     client.call(["FUNCTION", "DELETE", forged]);

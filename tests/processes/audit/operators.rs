@@ -63,6 +63,7 @@ fn the_life_of_a_client_is_recorded_with_what_it_was_refused() {
         ("client role ana admin", "client role ana admin"),
         ("backup save -", "backup save"),
         ("engine push kv-basic", "engine push"),
+        ("trigger rebuild search", "trigger rebuild search"),
         ("redis acl setuser mine on", "acl setuser"),
     ] {
         ana(line).assert_stderr(["may not"]);
@@ -77,7 +78,7 @@ fn the_life_of_a_client_is_recorded_with_what_it_was_refused() {
     expect(&cluster, "client ana: login revoked-certificate: denied");
     std::fs::remove_file(&context).expect("it exists");
     ana(&join).assert_stderr(["unknown token"]);
-    expect(&cluster, &format!("unknown: login token {id}: denied"));
+    expect(&cluster, "unknown: login token: denied");
 }
 
 #[test]

@@ -26,7 +26,7 @@ const DEFAULT_BYTES_MAX: u64 = 8 << 20;
 const POSITION: &str = "audit-position";
 /// The number of records that are written together.
 const PAGE_RECORDS: usize = 2_048;
-/// Pause after a page. It bounds the syncs that compete with those of the log.
+/// Interval at which the node looks for new records.
 const PAUSE: Duration = Duration::from_millis(100);
 const RETRY_PAUSE: Duration = Duration::from_secs(1);
 /// The end of the year 9999, in milliseconds since 1970.
@@ -58,10 +58,13 @@ pub fn document(cluster: &str, record: &Record) -> Value {
 
 /// Appends each new record to the chosen file, or to stdout for `-`, until the node ends.
 pub(crate) async fn maintain(context: TaskContext, chosen: Option<PathBuf>) {
-    let (mut control, position) = (context.control.clone(), context.dir.join(POSITION));
+    let position = context.dir.join(POSITION);
     let mut last = blocking(|| fs::read_to_string(position).ok()?.trim().parse().ok()).await.unwrap_or(0);
     let mut has_failed = false;
-    while control.wait_for(|control| control.newest_audit_record > last).await.is_ok() {
+    loop {
+        while context.published.get().newest_audit_record <= last {
+            sleep(PAUSE).await;
+        }
         let (view, cluster) = (context.published.get().view, context.cluster.to_string());
         let (dir, chosen) = (context.dir.clone(), chosen.clone());
         let written = blocking(move || {
@@ -69,7 +72,10 @@ pub(crate) async fn maintain(context: TaskContext, chosen: Option<PathBuf>) {
             // The file may block for long, and a view keeps the tables open.
             drop(view);
             write(&dir, chosen.as_deref(), &String::from_iter(records.iter().map(|record| line(&cluster, record))))?;
-            let last = records.last().map_or(last, |record| record.number);
+            let (first, last) = (last, records.last().ok_or(io::ErrorKind::NotFound)?.number);
+            if let missing @ 1.. = last - first - records.len() as u64 {
+                tracing::warn!(missing, "the audit log lacks records that the cluster has already dropped");
+            }
             // After a failure, the next start repeats these lines.
             files::replace(&dir.join(POSITION), &dir.join(POSITION).with_extension("new"), &format!("{last}\n")).ok();
             io::Result::Ok(last)
@@ -79,7 +85,9 @@ pub(crate) async fn maintain(context: TaskContext, chosen: Option<PathBuf>) {
             Err(_) if std::mem::replace(&mut has_failed, true) => {}
             Err(error) => tracing::error!(%error, "cannot write the audit log; the node keeps trying"),
         }
-        sleep(if has_failed { RETRY_PAUSE } else { PAUSE }).await;
+        if has_failed {
+            sleep(RETRY_PAUSE).await;
+        }
     }
 }
 

@@ -43,10 +43,20 @@ pub(crate) async fn serve_joins(
                 }
                 Err(why) => {
                     tracing::warn!(%address, token = %join.token(), %why, "rejected a join request");
+                    note_refusal(&context, &join, &why);
                     join.refuse(why);
                 }
             }
         });
+    }
+}
+
+/// Records a refused join. It names only a token that exists, because the joiner chooses the number.
+fn note_refusal(context: &TaskContext, join: &JoinRequest, why: &JoinRejection) {
+    if !matches!(why, JoinRejection::Unavailable { .. }) {
+        let token = context.control.borrow().access_state.token(join.token()).map(|_| join.token().to_string());
+        let attempt = Action::login().with(["token"]).with(token);
+        context.notes.add(attempt.by(Actor::UNKNOWN.at(join.address()), Outcome::Denied));
     }
 }
 
@@ -66,10 +76,7 @@ async fn admit(
     }
     let control = context.control.borrow().clone();
     // This only checks the proof. Expiry and uses are checked when the entry is applied.
-    join.check_token(control.access_state.token(join.token()), 0).inspect_err(|_| {
-        let attempt = Action::login().with(["token", &join.token().to_string()]);
-        context.notes.add(attempt.by(Actor::UNKNOWN.at(join.address()), Outcome::Denied));
-    })?;
+    join.check_token(control.access_state.token(join.token()), 0)?;
     join.check_reach(control.directory.iter().map(|(_, listed)| listed.address.as_str()))?;
     // Check this first, so that nobody is enrolled without getting a certificate.
     if context.signer.get().is_none() && !other_voter_has_key(context).await {

@@ -31,7 +31,8 @@ async fn page(context: &TaskContext, may_be_stale: bool, after: u64) -> Result<O
     let (published, cluster) = (backup::latest(context, may_be_stale).await?, context.cluster.to_string());
     let read = move || {
         let view = &*published.view;
-        let page = Page { cluster, records: audit::read(view, after, PAGE_RECORDS)?, newest: audit::newest(view)? };
+        let page =
+            Page { cluster, records: audit::read(view, after, PAGE_RECORDS)?, newest: published.newest_audit_record };
         Ok(published.state.has(Feature::Audit).then_some(page))
     };
     blocking(read).await.map_err(|error: StoreError| error.to_string())

@@ -34,6 +34,8 @@ const PAGE_BYTES: usize = 64 << 10;
 const RECORD_OVERHEAD_BYTES: usize = 32;
 /// Maximum number of tables that [`TablesRequest::Used`] lists.
 const USED_TABLES_MAX: usize = 100_000;
+/// A scan that may read more rows, up to the end of its table, enters the audit trail.
+const UNAUDITED_ROWS_MAX: u64 = 1_000;
 
 /// Passes a frame on, and returns false if no more are needed.
 type Take<'a> = &'a mut (dyn FnMut(Bytes) -> bool + Send);
@@ -62,8 +64,10 @@ pub(super) async fn on_tables(
             Ok(TablesRequest::Export { prefix, database }) => Wanted::Export { prefix, database },
             Ok(TablesRequest::Scan(scan)) => {
                 // That is how `export` reads rows.
-                if scan.start.is_empty() && scan.end.is_none() && scan.limit.is_none() {
-                    audit::note(context, stream, &Action::new(Category::Copies, "table scan"), Outcome::Started);
+                let is_copy = scan.end.is_none() && scan.limit.is_none_or(|limit| limit > UNAUDITED_ROWS_MAX);
+                if let Some(table) = description.table(scan.table).filter(|_| is_copy) {
+                    let action = Action::new(Category::Copies, "table scan").with([description.unique_name(table)]);
+                    audit::note(context, stream, &action, Outcome::Started);
                 }
                 let (published, description) = (published.clone(), description.clone());
                 sent = send_records(context, stream, move || records(&published, &description, &scan)).await;

@@ -64,6 +64,7 @@ pub(super) enum Tracked {
     /// It closes the list of subscribers of a listener that is gone.
     AbandonedList,
     Resume,
+    FormatLevel,
 }
 
 /// Where the leader is, as seen from this node.
@@ -134,6 +135,7 @@ impl NodeState {
             (Command::StepTimeBack { .. }, _) => Tracked::TimeStep,
             (Command::FullDisks { .. }, _) => Tracked::FullDisks,
             (Command::Subscribers { .. }, ReplyHandle::Discard) => Tracked::AbandonedList,
+            (Command::FormatLevel(_), _) => Tracked::FormatLevel,
             (Command::Resume, _) => Tracked::Resume,
             _ => return,
         };

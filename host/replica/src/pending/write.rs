@@ -4,6 +4,7 @@ use super::request::{PendingRequest, RequestContext};
 use bytes::Bytes;
 use outboard_state::command_costs::{CommandCosts, CostKey};
 use outboard_wire::Blob;
+use outboard_wire::audit::Action;
 use outboard_wire::client::{CommandRequest, Consistency, Owner, RequestBody, RequestId, TransactionRequest};
 use outboard_wire::command::{Command, TimestampedCommand};
 use outboard_wire::invocation::OwnedInvocation;
@@ -109,6 +110,11 @@ impl WriteCommands {
             WriteCommands::One { command, .. } => std::slice::from_mut(command),
             WriteCommands::Transaction { commands, .. } => commands,
         }
+    }
+
+    /// The first command that the audit trail records.
+    pub(crate) fn audited(&self) -> Option<Action> {
+        self.all().iter().find_map(|command| Action::of_command(command.view()))
     }
 
     pub(crate) fn key(&self) -> CostKey {

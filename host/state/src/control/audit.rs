@@ -13,7 +13,7 @@ const POSITIONS: Table = Table::control(13);
 const WHAT: &str = "audit trail";
 
 /// The number of the newest record; 0 if there is none.
-pub fn newest(view: &dyn View) -> Result<u64, StoreError> {
+pub(crate) fn newest(view: &dyn View) -> Result<u64, StoreError> {
     view.get(POSITIONS, b"")?.map_or(Ok(0), |value| decode_record(WHAT, &value))
 }
 

@@ -131,8 +131,6 @@ pub struct Control {
     pub copied_from: Option<NodeId>,
     /// The nodes that have a list of subscribers, each with its number unless it is closed.
     pub subscriber_lists: BTreeMap<NodeId, Option<u64>>,
-    /// The number of the newest record of the audit trail.
-    pub newest_audit_record: u64,
 }
 
 impl Control {
@@ -154,7 +152,6 @@ impl Control {
             allowance: applied_state.allowance.clone(),
             changes: EngineChanges::load(view)?,
             copied_from: origin::load(view)?,
-            newest_audit_record: audit::newest(view)?,
             ..Control::default()
         };
         for (_, value) in read_all(view, ENGINES)? {

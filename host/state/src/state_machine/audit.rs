@@ -13,7 +13,7 @@ use outboard_wire::access::Enrolled;
 use outboard_wire::adapter::is_reserved;
 use outboard_wire::audit::{Action, Actor, ActorKind, Category, Claim, Event, NoteBatch, OMITTED, Outcome, Record};
 use outboard_wire::client::Response;
-use outboard_wire::command::{Command, Owner, TimestampedCommand};
+use outboard_wire::command::{Owner, TimestampedCommand};
 use outboard_wire::engine_change::EngineChange;
 use outboard_wire::hooks::Hook;
 use outboard_wire::invocation::Invocation;
@@ -83,11 +83,12 @@ pub(super) fn on_done(command: Invocation<'_>, effects: &Effects, own: Option<Ac
 pub(super) fn on_request(stamped: &TimestampedCommand<'_>, (kind, response): &Decided, batch: &mut Batch) {
     let (commands, owner) = stamped.command.for_engine();
     if matches!(*kind, outcome::REJECTED | outcome::FAILED | outcome::WATCH_BROKEN) {
-        let error = if let Response::Rejected(error) = response { error.as_bytes() } else { b"" };
+        // The error of a transaction may be that of another command.
+        let error = if let (Response::Rejected(error), [_]) = (response, commands) { error.as_bytes() } else { b"" };
         let actions = commands.iter().filter_map(|words| Action::of_command(Invocation::decode(words)));
         actions.for_each(|action| on_error(action, error, batch));
     }
-    if batch.audited.is_empty() && *kind != outcome::CONTROL {
+    if batch.audited.is_empty() && !matches!(*kind, outcome::CONTROL | outcome::FAILED) {
         return;
     }
     let Some(Claim { actor, node, action }) = Claim::decode(stamped.claim) else {
@@ -96,9 +97,10 @@ pub(super) fn on_request(stamped: &TimestampedCommand<'_>, (kind, response): &De
         }
         return;
     };
-    // The listener begins again if another one has changed the same user.
-    let is_repeated = matches!((&stamped.command, response), (Command::RedisUsers(_), Response::WatchFailed));
-    if let Some(mut action) = action.filter(|_| !is_repeated) {
+    // A listener begins again if another one has changed the same user. A refused join is a login, which
+    // its node records at a bounded rate.
+    if let Some(mut action) = action.filter(|_| !matches!(response, Response::WatchFailed | Response::EnrolRefused(_)))
+    {
         if let Response::Enrolled(Enrolled::Node { name, .. } | Enrolled::Client { name }) = response {
             action = action.with([name]);
         }
@@ -151,11 +153,11 @@ pub(super) fn save(state: &mut Replicated, batch: &mut Batch) -> Result<(), Stor
     }
     let real_ms = state.applied.time_ms.saturating_add(state.applied.behind_ms);
     for (event, age_ms) in events.into_iter().filter(|_| state.applied.has(Feature::Audit)) {
-        let number = state.control.newest_audit_record + 1;
+        let number = state.newest_audit_record + 1;
         let (index, time_ms) = (state.applied.position.index.0, real_ms.saturating_sub_signed(age_ms));
         let node = node.map(|node| state.control.directory.name_of(node));
         audit::append(&Record { number, index, time_ms, node, event }, &mut batch.txn)?;
-        (state.control.newest_audit_record, batch.control_changed) = (number, true);
+        state.newest_audit_record = number;
     }
     batch.txn.commit_command();
     Ok(())

@@ -233,6 +233,7 @@ impl StateMachine {
             candidate: self.engines.candidate(&self.state),
             trial: self.trial(),
             usage: self.usage(),
+            newest_audit_record: self.state.newest_audit_record,
             generations: self.state.generations(),
         }
     }

@@ -45,6 +45,8 @@ pub struct Published {
     pub trial: Arc<Trial>,
     /// Where reads record which commands were called.
     pub usage: Arc<Usage>,
+    /// The number of the newest record of the audit trail.
+    pub newest_audit_record: u64,
     /// The generations of the tables that are in use.
     pub(super) generations: Vec<u32>,
 }

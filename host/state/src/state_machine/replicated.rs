@@ -4,7 +4,7 @@
 
 use super::batch::{Batch, Decided, outcome};
 use super::deferral::Cause;
-use crate::control::{ActiveEngine, Allowance, AppliedState, Control, InitialMembers};
+use crate::control::{ActiveEngine, Allowance, AppliedState, Control, InitialMembers, audit};
 use crate::halt::Halt;
 use outboard_sandbox::Failure;
 use outboard_store::{StoreError, View};
@@ -17,6 +17,8 @@ use std::sync::Arc;
 pub(crate) struct Replicated {
     pub(super) applied: AppliedState,
     pub(super) control: Control,
+    /// The number of the newest record of the audit trail.
+    pub(super) newest_audit_record: u64,
 }
 
 impl Replicated {
@@ -31,7 +33,11 @@ impl Replicated {
         if applied.format_level > level_max {
             return Err(StoreError::Format { found: applied.format_level.to_string(), known: level_max.to_string() });
         }
-        Ok(Replicated { control: Control::load(view, &applied, founders)?, applied })
+        Ok(Replicated {
+            control: Control::load(view, &applied, founders)?,
+            applied,
+            newest_audit_record: audit::newest(view)?,
+        })
     }
 
     /// The index of the current entry.

@@ -99,7 +99,7 @@ impl Outcome {
             Outcome::Done
         } else if matches!(response, Response::EngineConverting(_)) {
             Outcome::Started
-        } else if matches!(response, Response::Forbidden(_) | Response::EnrolRefused(_)) {
+        } else if matches!(response, Response::Forbidden(_)) {
             Outcome::Denied
         } else {
             Outcome::Failed
@@ -118,8 +118,12 @@ named! {
         Settings = (2, "settings"),
         /// Backups and exports.
         Copies = (3, "copies"),
-        /// Everything that has failed or was denied.
-        Refusals = (4, "refusals"),
+        /// Refused logins.
+        Logins = (4, "logins"),
+        /// Other actions that were denied.
+        Denials = (5, "denials"),
+        /// Actions that have failed.
+        Failures = (6, "failures"),
     }
 }
 
@@ -192,7 +196,7 @@ impl Actor {
 /// What is done.
 #[derive(Clone, Eq, PartialEq, Debug, Serialize, Deserialize)]
 pub struct Action {
-    /// The category of its record, unless it is refused.
+    /// The category of its record, unless it fails or is denied.
     pub category: Category,
     /// The command, such as `FLUSHALL` or `token create`.
     pub name: String,
@@ -212,7 +216,7 @@ impl Action {
 
     /// An attempt to prove a name.
     pub fn login() -> Action {
-        Action::new(Category::Refusals, "login")
+        Action::new(Category::Logins, "login")
     }
 
     /// An action with an engine, if that is known.
@@ -280,8 +284,9 @@ impl Event {
     /// The category of its record.
     pub fn category(&self) -> Category {
         match self.outcome {
-            Outcome::Done | Outcome::Started => self.action.category,
-            Outcome::Failed | Outcome::Denied => Category::Refusals,
+            Outcome::Denied if self.action.category != Category::Logins => Category::Denials,
+            Outcome::Done | Outcome::Started | Outcome::Denied => self.action.category,
+            Outcome::Failed => Category::Failures,
         }
     }
 }

@@ -66,7 +66,8 @@ pub(super) fn begin(plan: &RecoveryPlan, membership: Membership) -> Result<(), S
 /// The entry that records the recovery. The log's time stands still until a leader runs.
 fn audit_record(plan: &RecoveryPlan, machine: &StateMachine) -> Option<Payload> {
     let state = Some(machine.applied_state()).filter(|state| state.has(Feature::Audit))?;
-    let (event, now_ms) = audit::offline("recover", &[]);
+    let (event, now_ms) =
+        audit::offline("recover", &Vec::from_iter(plan.missing_voters.iter().flat_map(|(_, name)| ["without", name])));
     let events = vec![(event, (state.time_ms + state.behind_ms).wrapping_sub(now_ms).cast_signed())];
     let command = Command::Audit(Box::new(NoteBatch { node: plan.leader().node.0, id: None, events }));
     let stamped =

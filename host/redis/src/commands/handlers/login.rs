@@ -85,7 +85,7 @@ pub(crate) fn write_login(call: &mut Call<'_>, name: Option<Bytes>, outcome: Log
             call.session.failed_logins = call.session.failed_logins.saturating_add(1);
             // What is no name may be a password.
             let user = users.get(name).map_or("(unknown)", |user| &user.name).to_owned();
-            let attempt = Action::login().with(["user", &user]);
+            let attempt = Action::login().with(["user"]).with(users.get(name).map(|user| &user.name));
             call.listener.backend.audit(attempt.by(Actor::UNKNOWN.at(call.info.peer), Outcome::Denied));
             log(call, Denied { reason: Reason::Auth, context: "toplevel", object: b"AUTH".into(), user });
             call.listener.log_event(

@@ -115,7 +115,8 @@ pub(crate) fn change_members(
         }
     }
     // An entry with a membership has no claim. It cannot be committed without this one before it.
-    if !server.audit(action, Outcome::Started, &context) {
+    // A forced change may be the way out of a log that takes no more commands.
+    if !server.audit(action, Outcome::Started, &context) && !forced {
         return server.parked.postpone(PendingRequest { body: RequestBody::Admin(request), context });
     }
     let proposed =

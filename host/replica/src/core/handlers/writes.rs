@@ -28,6 +28,7 @@ use outboard_state::admission::NotAdmitted;
 use outboard_state::command_costs::CommandCosts;
 use outboard_state::dry_run::Verdict;
 use outboard_state::state_machine::{Cause, Deferred, StateMachine};
+use outboard_wire::audit::Outcome;
 use outboard_wire::client::Response;
 use outboard_wire::command::{Command, Exceeded, TimestampedCommand};
 use outboard_wire::entry_limits::EntryLimits;
@@ -96,13 +97,15 @@ impl Writes {
         self.granted > node.raft.applied()
     }
 
-    /// Whether a new write could end up behind a long or a deferred one, or be judged by outdated
-    /// users. A new leader knows that only when it has seen the entries of earlier terms.
+    /// Whether a new write could end up behind a long or a deferred one, be judged by outdated users,
+    /// or lack the claim that its format level asks for. A new leader knows that only when it has seen
+    /// the entries of earlier terms.
     fn holds_writes(&self, node: &NodeState) -> bool {
         let allowance = &node.control.allowance;
         let is_new = self.seen_term != node.raft.term();
         allowance.setting.is_some() && (allowance.is_deferring || self.has_long_entry(node) || is_new)
             || node.control.has(Feature::WholeLimits) && is_new
+            || node.has_unapplied(Tracked::FormatLevel)
             || self.users_changed > node.raft.applied()
     }
 
@@ -194,6 +197,7 @@ impl Writes {
             return server.parked.pipelines.hold(write.into_request());
         }
         if let Err(refusal) = self.review_users(&server.node, &mut write.commands) {
+            server.audit(write.commands.audited(), Outcome::Denied, &write.context);
             return refuse(&server.node, refusal, || "EXEC".to_owned(), write.context, &mut server.replies);
         }
         if self.long.is_idle() && write.length != Length::Long {
@@ -368,7 +372,7 @@ fn propose_refusal(server: &mut Server, Write { commands, mut context, .. }: Wri
     context.extend(server.node.now.mono_us + LEADER_PATIENCE_US);
     let watcher = if let WriteCommands::Transaction { watcher, .. } = commands { watcher } else { None };
     let refusal = Command::Refusal { id: commands.id(), watcher, owner: context.owner.clone(), exceeded };
-    if let Err((_, context)) = server.propose(refusal, None, context) {
+    if let Err((_, context)) = server.propose(refusal, commands.audited().as_ref(), context) {
         context.end_overloaded(&mut server.replies);
     }
 }
