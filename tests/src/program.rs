@@ -15,7 +15,7 @@ use std::time::{Duration, Instant};
 
 /// Prefixes of the environment variables that configure the program and redis-cli. They are
 /// removed.
-const SETTINGS: [&str; 2] = ["OUTBOARD_", "REDISCLI_"];
+const SETTINGS: [&str; 3] = ["OUTBOARD_", "AWS_", "REDISCLI_"];
 
 /// The timeout of commands without `--timeout`. The default of ten seconds can pass on a busy
 /// machine, and this also bounds the compiling of engines.
@@ -36,12 +36,20 @@ const LOG_LINES_SHOWN: usize = 40;
 pub struct Program {
     path: PathBuf,
     home: PathBuf,
+    variables: Vec<(String, String)>,
 }
 
 impl Program {
     /// Uses the program at `path`, with `home` as its home directory.
     pub fn new(path: impl Into<PathBuf>, home: impl Into<PathBuf>) -> Program {
-        Program { path: path.into(), home: home.into() }
+        Program { path: path.into(), home: home.into(), variables: Vec::new() }
+    }
+
+    /// Returns the same program with further environment variables.
+    pub fn with_variables(&self, variables: &[(&str, &str)]) -> Program {
+        let mut program = self.clone();
+        program.variables.extend(variables.iter().map(|&(name, value)| (name.to_owned(), value.to_owned())));
+        program
     }
 
     /// Returns a command that inherits no settings.
@@ -53,7 +61,7 @@ impl Program {
             }
         }
         command.env("HOME", &self.home).env("XDG_CONFIG_HOME", self.home.join("config")).env("TMPDIR", &self.home);
-        command.env("OUTBOARD_TIMEOUT", COMMAND_TIMEOUT);
+        command.env("OUTBOARD_TIMEOUT", COMMAND_TIMEOUT).envs(self.variables.clone());
         command
     }
 
