@@ -67,6 +67,7 @@
 struct Readme;
 
 mod admin;
+mod archived;
 mod backup;
 mod bulk;
 mod call;

@@ -83,6 +83,12 @@ impl RealTime {
         self.ahead_us.store(real_us.map_or(0, |real_us| real_us.saturating_sub(mono_us)), Ordering::Relaxed);
     }
 
+    /// Real time in milliseconds since 1970, or this machine's wall clock while that is unknown.
+    pub(crate) fn now_or_wall_ms(&self) -> u64 {
+        let since_1970 = self.now().and_then(|now| now.duration_since(UNIX_EPOCH).ok());
+        since_1970.map_or_else(|| self.clock.now().wall_ms, |since| since.as_millis() as u64)
+    }
+
     /// The current real time; `None` while the clocks of a majority are unknown.
     pub(crate) fn now(&self) -> Option<SystemTime> {
         let ahead_us = self.ahead_us.load(Ordering::Relaxed);

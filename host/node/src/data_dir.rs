@@ -11,6 +11,7 @@
 //! DIR/founded      exists while the cluster that this node has founded is new (`fence.rs`)
 //! DIR/fenced       why this node would be a second master; it then refuses to start
 //! DIR/last-backup  when this node has last sent a backup
+//! DIR/backup-times the times of the cluster's last backup and of its archive (`last_backup.rs`)
 //! DIR/last-calls   when this node has last run each command (`last_calls.rs`)
 //! DIR/read-lease   exists once this node has run with read leases (`read_lease.rs`)
 //! DIR/restoring    exists until the restore of a backup is complete (`backup/restore.rs`)

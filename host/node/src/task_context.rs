@@ -62,6 +62,8 @@ pub(crate) struct TaskContext {
     pub(crate) backups: Arc<Semaphore>,
     /// A permit for each client that may follow the log at the same time.
     pub(crate) log_streams: Arc<Semaphore>,
+    /// How often such clients have reported what they have stored.
+    pub(crate) archive_reports: Arc<AtomicU64>,
     /// A permit for each client that may read declared tables at the same time.
     pub(crate) table_views: Arc<Semaphore>,
 }

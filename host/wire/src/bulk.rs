@@ -1,6 +1,7 @@
 //! Messages that begin and end a bulk transfer: the header of the stream, and the replies. The data
 //! between them is sent in raw chunks by `outboard-net`.
 
+use crate::backup_times::BackupTimes;
 use crate::catch_up::{SnapshotOffer, SnapshotReply};
 use crate::codec::{self, CodecError};
 use crate::command::{Digest, EngineRecord};
@@ -93,6 +94,15 @@ pub enum BulkHeader {
     Modules {
         /// As for a backup.
         may_be_stale: bool,
+    },
+    /// A node tells the times that it knows. The response is [`BulkReply::BackupTimes`].
+    /// [`BulkReply::Refused`] means that the receiver does not know this header.
+    BackupTimes(BackupTimes),
+    /// A client that follows the log reports what it has stored. The response is
+    /// [`BulkReply::Done`]. [`BulkReply::Refused`] means that the node does not know this header.
+    Archived {
+        /// The last entry that is safely in the archive, if there is one.
+        upto: Option<LogPoint>,
     },
 }
 
@@ -199,6 +209,8 @@ pub enum BulkReply {
     Addresses(Vec<(u64, SocketAddr)>),
     /// The report, or why the node has none.
     Modules(Result<ModuleReport, String>),
+    /// The times that the sender knows.
+    BackupTimes(BackupTimes),
 }
 
 /// A private key in PEM. Its `Debug` output does not contain the key.
@@ -274,6 +286,7 @@ impl BulkReply {
             | BulkReply::Snapshot(_)
             | BulkReply::Addresses(_)
             | BulkReply::Modules(_)
+            | BulkReply::BackupTimes(_)
             | BulkReply::Backup => "it sent an unexpected response".to_owned(),
         }
     }

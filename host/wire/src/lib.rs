@@ -13,6 +13,7 @@
 
 pub mod access;
 pub mod adapter;
+pub mod backup_times;
 pub mod bulk;
 pub mod catch_up;
 pub mod changes;
@@ -61,6 +62,7 @@ pub mod timers;
 pub mod waiting;
 pub mod wakeups;
 pub mod window;
+pub mod workload;
 
 pub use codec::{Blob, CodecError, PROGRAM_VERSION, Parts, VERSION, version_text};
 pub use level::FORMAT_LEVEL;

@@ -4,6 +4,7 @@
 //! The threads of a node add to [`Metrics`] while they handle requests. An observation is two
 //! relaxed atomic additions: it takes no lock, allocates nothing and reads no clock.
 
+use crate::backup_times::BackupTimes;
 use crate::client::Response;
 use crate::entry_limits::{EntryLimits, Limit};
 use crate::failure::Failure;
@@ -11,6 +12,7 @@ use crate::health::MemberFault;
 use crate::key_stats::KeyTotals;
 use crate::peer::ForwardOutcome;
 use crate::status::{LogTime, NodeStatus};
+use crate::workload::Workload;
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Mutex, PoisonError};
@@ -154,6 +156,8 @@ pub struct Metrics {
     events: Mutex<VecDeque<NodeEvent>>,
     times: Mutex<BTreeMap<Moment, SystemTime>>,
     redis: Mutex<Option<RedisReport>>,
+    workload: Mutex<Option<Workload>>,
+    backup_times: Mutex<BackupTimes>,
 }
 
 /// A point in time that an operator watches.
@@ -226,6 +230,28 @@ impl Metrics {
     /// The last report of the Redis listener, if the node has one.
     pub fn redis(&self) -> Option<RedisReport> {
         *self.redis.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Replaces the workload of the Redis listener.
+    pub fn set_workload(&self, workload: Workload) {
+        *self.workload.lock().unwrap_or_else(PoisonError::into_inner) = Some(workload);
+    }
+
+    /// The last workload of the Redis listener, if the node has a listener.
+    pub fn workload(&self) -> Option<Workload> {
+        self.workload.lock().unwrap_or_else(PoisonError::into_inner).clone()
+    }
+
+    /// Adds times to those that the node knows, and returns the result.
+    pub fn merge_backup_times(&self, times: BackupTimes, now_ms: u64) -> BackupTimes {
+        let mut known = self.backup_times.lock().unwrap_or_else(PoisonError::into_inner);
+        *known = known.merged(times, now_ms);
+        *known
+    }
+
+    /// The times of the last backup and of the archive, whichever node has sent them.
+    pub fn backup_times(&self) -> BackupTimes {
+        *self.backup_times.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Counts a command that has exceeded a limit.

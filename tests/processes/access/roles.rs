@@ -98,13 +98,14 @@ fn requests() -> [(&'static str, RequestBody); 14] {
 }
 
 /// Requests that nodes send to each other on their own streams.
-fn streams() -> [BulkHeader; 3] {
+fn streams() -> [BulkHeader; 4] {
     let subject = CertificateSubject::Client { name: "admin".to_owned() };
     [
         // The private key of the certificate authority.
         BulkHeader::Authority,
         BulkHeader::Certify(SigningRequest { request: vec![1, 2, 3], subject }),
         BulkHeader::Fetch { digest: Digest([0; 32]) },
+        BulkHeader::BackupTimes(Default::default()),
     ]
 }
 

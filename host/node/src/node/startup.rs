@@ -13,7 +13,7 @@ use crate::data_dir::{addresses, last_backup, last_calls, last_voters};
 use crate::enrolment;
 use crate::error::StartError;
 use crate::loop_sender::LoopSender;
-use crate::peers::{connections, own_address, rivals};
+use crate::peers::{backup_times, connections, own_address, rivals};
 use crate::run::{EventLoop, LoopExit};
 use crate::settings::NodeSettings;
 use crate::signer::Signer;
@@ -131,6 +131,7 @@ impl NodeParts {
             format_level: settings.format_level,
             backups: Arc::new(Semaphore::new(BACKUPS_MAX)),
             log_streams: Arc::new(Semaphore::new(LOG_STREAMS_MAX)),
+            archive_reports: Arc::default(),
             table_views: Arc::new(Semaphore::new(outboard_wire::limits::TABLE_VIEWS_MAX)),
         };
         if let Err(why) = folder.credentials.check_date(SystemTime::now()) {
@@ -240,6 +241,8 @@ fn begin_tasks(context: &TaskContext, folder: &DataFolder, seed: Option<String>,
     begin_task(context, "connections", connections::maintain_connections(context.clone(), folder.known.clone(), seed));
     begin_task(context, "removal", connections::watch_for_removal(context.clone()));
     begin_task(context, "rivals", rivals::watch_for_rivals(context.clone()));
+    begin_task(context, "backup times", backup_times::spread(context.clone()));
+    begin_task(context, "saved backup times", backup_times::persist(context.clone()));
     begin_task(context, "voters", last_voters::maintain(folder.dir.clone(), context.control.clone()));
     begin_task(context, "snapshots", snapshot::discard_abandoned(context.incoming.clone()));
     begin_task(context, "identity", enrolment::maintain_identity(context.clone()));

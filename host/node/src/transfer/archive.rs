@@ -6,6 +6,7 @@
 //! client does not stay with a node that is cut off.
 
 use super::answer;
+use super::archive_time::Sending;
 use super::backup::{READ_INDEX_TIMEOUT, accepted};
 use crate::backup::archive::{Entries, Logged, write_base};
 use crate::backup::log_point;
@@ -85,10 +86,12 @@ async fn begin<'a>(
 }
 
 async fn send(context: &TaskContext, stream: &mut BulkStream, mut next: Next) -> Result<Infallible, String> {
+    let sending = Sending::begin(context);
     accepted(stream.write_frame(BulkReply::Backup.encode().into())).await?;
     loop {
         let Next { piece, last, is_newest } = next;
         accepted(stream.write_all(piece)).await?;
+        sending.on_sent(context, last, is_newest);
         if is_newest {
             await_entry(context, last).await?;
         }

@@ -11,6 +11,7 @@ use super::frames::Frames;
 use super::pace::{Pace, SLICE_BYTES};
 use crate::backup::{add_access, describe};
 use crate::data_dir::last_backup;
+use crate::peers::backup_times;
 use crate::task_context::TaskContext;
 use crate::threads::lower_priority;
 use bytes::Bytes;
@@ -20,6 +21,7 @@ use outboard_sandbox::{Applier, TableMap};
 use outboard_state::backup;
 use outboard_state::state_machine::Published;
 use outboard_store::{Change, RecordIter, StoreError, Table, Transaction};
+use outboard_wire::backup_times::BackupTimes;
 use outboard_wire::bulk::{BulkReply, KeyPrefix};
 use outboard_wire::command::Layout;
 use outboard_wire::limits::{BACKUPS_MAX, CONVERT_RECORDS_MAX, UNREAD_BACKUP_TIMEOUT};
@@ -84,7 +86,7 @@ pub(super) async fn send_view(
     };
     let published = view.await;
     let is_whole = is_base || matches!(wanted, Wanted::All);
-    let taken = context.real_time.now().unwrap_or_else(SystemTime::now);
+    let taken_ms = context.real_time.now_or_wall_ms();
     let owned = context.clone();
     let frames = match crate::threads::blocking(move || read(&owned, published?, wanted)).await {
         Ok(frames) => frames,
@@ -106,7 +108,8 @@ pub(super) async fn send_view(
     let patience = UNREAD_BACKUP_TIMEOUT + began.elapsed() * CONFIRM_TIME_FACTOR;
     // A client that could not save the backup resets its direction of the stream.
     if is_whole && matches!(timeout(patience, stream.read_frame()).await, Ok(Ok(None))) {
-        let dir = context.dir.clone();
+        backup_times::learn(context, BackupTimes { backup_ms: Some(taken_ms), archive_ms: None });
+        let (dir, taken) = (context.dir.clone(), SystemTime::UNIX_EPOCH + Duration::from_millis(taken_ms));
         // `save` logs its failure. An error here means that the node is stopping.
         tokio::task::spawn_blocking(move || last_backup::save(&dir, taken)).await.ok();
         context.metrics.set_time(Moment::Backup, Some(taken));

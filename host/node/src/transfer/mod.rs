@@ -3,6 +3,7 @@
 //! compilation, runs on separate threads.
 
 mod archive;
+mod archive_time;
 mod backup;
 pub(crate) mod component;
 mod export;
@@ -16,6 +17,7 @@ mod tables;
 mod timers;
 
 use crate::enrolment;
+use crate::peers::backup_times;
 use crate::task_context::TaskContext;
 use backup::Wanted;
 use bytes::Bytes;
@@ -51,6 +53,9 @@ pub(crate) async fn serve(context: TaskContext, mut stream: BulkStream) {
         }
         (Ok(BulkHeader::Base), _) => backup::on_backup(&context, &mut stream, false, Wanted::Base).await,
         (Ok(BulkHeader::Log { after }), _) => archive::on_log(&context, &mut stream, after).await,
+        (Ok(BulkHeader::Archived { upto }), _) => {
+            answer(&mut stream, archive_time::on_report(&context, &from, upto).await).await
+        }
         (Ok(BulkHeader::Modules { may_be_stale }), _) => modules::on_request(&context, &mut stream, may_be_stale).await,
         (Ok(BulkHeader::TablePlan), _) => table_plan::on_request(&context, &mut stream).await,
         (Ok(BulkHeader::Tables { may_be_stale }), _) => tables::on_tables(&context, &mut stream, may_be_stale).await,
@@ -65,6 +70,9 @@ pub(crate) async fn serve(context: TaskContext, mut stream: BulkStream) {
         (Ok(BulkHeader::Addresses), Principal::Node(_)) => {
             let reached = context.net.reached_peers().into_iter().map(|(node, address)| (node.0, address));
             answer(&mut stream, BulkReply::Addresses(reached.collect())).await
+        }
+        (Ok(BulkHeader::BackupTimes(times)), Principal::Node(_)) => {
+            answer(&mut stream, BulkReply::BackupTimes(backup_times::learn(&context, times))).await
         }
         (Ok(BulkHeader::Fetch { digest }), Principal::Node(_)) => {
             component::on_fetch(&context, &mut stream, digest).await
@@ -85,6 +93,7 @@ pub(crate) async fn serve(context: TaskContext, mut stream: BulkStream) {
                 | BulkHeader::SnapshotOffer(_)
                 | BulkHeader::Certify(_)
                 | BulkHeader::Addresses
+                | BulkHeader::BackupTimes(_)
                 | BulkHeader::Authority,
             ),
             Principal::Client { .. },
