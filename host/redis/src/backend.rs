@@ -7,6 +7,7 @@ use outboard_wire::manifest::Manifest;
 use outboard_wire::metrics::RedisReport;
 use outboard_wire::redis_users::{AclRequest, RedisUsers};
 use outboard_wire::subscribers::CurrentLists;
+use outboard_wire::workload::Workload;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::mpsc::Receiver;
@@ -78,6 +79,8 @@ pub trait Backend: Clone + 'static {
     fn on_refusal(&self, _limit: Limit) {}
     /// Reports the numbers of clients and commands, about once a second.
     fn report(&self, _report: RedisReport) {}
+    /// Reports which commands take time and which errors occur, about once a second.
+    fn report_workload(&self, _workload: Workload) {}
     /// Gives the node a function that tells by how many bytes the unread replies exceed their
     /// budget. The node should then produce long replies only as fast as clients read them.
     fn watch_unread_replies(&self, _excess: Box<dyn Fn() -> usize + Send + Sync>) {}
@@ -102,6 +105,7 @@ pub(crate) trait DynBackend {
     fn on_lookup(&self);
     fn on_refusal(&self, limit: Limit);
     fn report(&self, report: RedisReport);
+    fn report_workload(&self, workload: Workload);
 }
 
 /// Hides the type of a backend.
@@ -174,5 +178,9 @@ impl<B: Backend> DynBackend for Erased<B> {
 
     fn report(&self, report: RedisReport) {
         self.0.report(report);
+    }
+
+    fn report_workload(&self, workload: Workload) {
+        self.0.report_workload(workload);
     }
 }

@@ -62,6 +62,7 @@ mod functions;
 mod glide;
 mod hooks;
 pub(crate) mod installation;
+mod latency;
 mod libraries;
 mod limits;
 mod listeners;

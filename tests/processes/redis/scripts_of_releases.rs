@@ -64,7 +64,7 @@ fn the_reads_of_the_program_itself_do_not_stop_an_upgrade_and_info_counts_with_k
     let client = &mut cluster.redis_client(1);
     cluster.run(["put", "a", "1"]).ok();
     assert_eq!(cluster.run(["scan", "--values"]).ok().text(), "a\t1");
-    assert_eq!(fields(client, "keyspace")["db0"], "keys=1,expires=0");
+    assert_eq!(fields(client, "keyspace")["db0"], "keys=1,expires=0,avg_ttl=0");
     let upgrade = ["engine", "upgrade", "kv-basic", "--dry-run"];
     cluster.run(upgrade).ok();
     run(client, "scan 0");

@@ -131,7 +131,7 @@ fn all_types_scripts_and_flushes_invalidate_and_info_counts_expiries() {
     }
     wait_for("both counts", || {
         let counts: Vec<String> = fields(&mut writer, "keyspace").into_values().collect();
-        (counts == ["keys=2,expires=1", "keys=6000,expires=6000"]).then_some(())
+        (counts == ["keys=2,expires=1,avg_ttl=0", "keys=6000,expires=6000,avg_ttl=0"]).then_some(())
     });
 
     run(&mut client, "SSUBSCRIBE room");

@@ -14,6 +14,7 @@ use outboard_wire::listeners::{Advertised, FurtherPorts};
 use outboard_wire::metrics::RedisReport;
 use outboard_wire::redis_users::{AclRequest, RedisUsers};
 use outboard_wire::subscribers::CurrentLists;
+use outboard_wire::workload::Workload;
 use std::convert::Infallible;
 use std::io;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -232,6 +233,12 @@ impl Backend for NodeBackend {
     fn report(&self, report: RedisReport) {
         if let Some(gateway) = self.gateway() {
             gateway.metrics().set_redis(report);
+        }
+    }
+
+    fn report_workload(&self, workload: Workload) {
+        if let Some(gateway) = self.gateway() {
+            gateway.metrics().set_workload(workload);
         }
     }
 

@@ -1,11 +1,16 @@
-//! How often each command was called and how long its replies took, for `INFO commandstats`.
+//! How often each command was called and how long its replies took, for `INFO commandstats`,
+//! `LATENCY HISTOGRAM` and the status page.
 
 use super::counters::Counter;
 use crate::lock::Lock;
 use outboard_wire::manifest::Manifest;
 use std::collections::BTreeMap;
-use std::sync::Arc;
-use std::time::Duration;
+use std::sync::{Arc, OnceLock};
+use std::time::{Duration, Instant};
+
+/// Number of buckets of a histogram. Bucket `n` ends at 2ⁿ microseconds, and the last one also has
+/// all longer durations.
+const BUCKETS: usize = 31;
 
 /// Identifies a command.
 #[derive(Copy, Clone, Debug, Default)]
@@ -22,9 +27,35 @@ pub(crate) enum CommandName {
 #[derive(Default)]
 pub(crate) struct CommandStats {
     manifest: Option<Arc<Manifest>>,
-    /// The calls and their time in nanoseconds, by the index in the manifest.
-    of_engine: Box<[(Counter, Counter)]>,
-    of_listener: Lock<BTreeMap<&'static str, Totals>>,
+    /// By the index in the manifest. A command gets its counts with its first call.
+    of_engine: Box<[OnceLock<Box<Counts>>]>,
+    of_listener: Lock<BTreeMap<&'static str, Box<Counts>>>,
+}
+
+/// The counts of one command on one thread.
+#[derive(Default)]
+struct Counts {
+    calls: Counter,
+    time_ns: Counter,
+    buckets: [Counter; BUCKETS],
+    /// No other lock is taken while this one is held.
+    slow: Lock<SlowCalls>,
+}
+
+/// The calls of one command that took long enough for the slow log.
+#[derive(Copy, Clone, Default)]
+pub(crate) struct SlowCalls {
+    pub(crate) count: u64,
+    pub(crate) longest: Duration,
+    pub(crate) last: Option<Instant>,
+}
+
+impl SlowCalls {
+    fn add(&mut self, more: SlowCalls) {
+        self.count += more.count;
+        self.longest = self.longest.max(more.longest);
+        self.last = self.last.max(more.last);
+    }
 }
 
 /// The totals of one command.
@@ -32,18 +63,35 @@ pub(crate) struct CommandStats {
 pub(crate) struct Totals {
     pub(crate) calls: u64,
     pub(crate) time: Duration,
+    pub(crate) slow: SlowCalls,
+    buckets: [u64; BUCKETS],
 }
 
 impl Totals {
-    fn add(&mut self, calls: u64, time: Duration) {
-        self.calls += calls;
-        self.time += time;
+    /// Returns the number of calls whose duration was measured.
+    pub(crate) fn timed_calls(&self) -> u64 {
+        self.buckets.iter().sum()
+    }
+
+    /// Returns the end of each bucket that has calls, in microseconds, with the calls up to that end.
+    pub(crate) fn histogram(&self) -> impl Iterator<Item = (u64, u64)> {
+        self.buckets.iter().enumerate().filter(|(_, calls)| **calls > 0).scan(0, |sum, (bucket, calls)| {
+            *sum += calls;
+            Some((1 << bucket, *sum))
+        })
+    }
+
+    fn add(&mut self, counts: &Counts) {
+        self.calls += counts.calls.get();
+        self.time += Duration::from_nanos(counts.time_ns.get());
+        self.slow.add(*counts.slow.lock());
+        self.buckets.iter_mut().zip(&counts.buckets).for_each(|(sum, calls)| *sum += calls.get());
     }
 }
 
 impl CommandStats {
     pub(crate) fn new(manifest: Option<Arc<Manifest>>) -> CommandStats {
-        let of_engine = manifest.iter().flat_map(|manifest| &manifest.commands).map(|_| Default::default()).collect();
+        let of_engine = manifest.iter().flat_map(|manifest| &manifest.commands).map(|_| OnceLock::new()).collect();
         CommandStats { manifest, of_engine, of_listener: Lock::default() }
     }
 
@@ -52,33 +100,69 @@ impl CommandStats {
         self.manifest.as_ref().map(Arc::as_ptr) == manifest.map(Arc::as_ptr)
     }
 
-    pub(crate) fn add(&self, command: CommandName, calls: u64, time: Duration) {
+    pub(crate) fn add_call(&self, command: CommandName) {
+        self.update(command, |counts| counts.calls.add(1));
+    }
+
+    /// Adds the duration of a call that has ended.
+    pub(crate) fn add_time(&self, command: CommandName, time: Duration) {
+        let time_ns = u64::try_from(time.as_nanos()).unwrap_or_default();
+        let bucket = time_ns.div_ceil(1_000).next_power_of_two().trailing_zeros() as usize;
+        self.update(command, |counts| {
+            counts.time_ns.add(time_ns);
+            counts.buckets[bucket.min(BUCKETS - 1)].add(1);
+        });
+    }
+
+    pub(crate) fn add_slow(&self, command: CommandName, time: Duration, now: Instant) {
+        self.update(command, |counts| counts.slow.lock().add(SlowCalls { count: 1, longest: time, last: Some(now) }));
+    }
+
+    #[inline]
+    fn update(&self, command: CommandName, update: impl FnOnce(&Counts)) {
         match command {
             CommandName::None => {}
-            CommandName::Builtin(name) => self.of_listener.lock().entry(name).or_default().add(calls, time),
+            CommandName::Builtin(name) => update(self.of_listener.lock().entry(name).or_default()),
             // The engine may have changed since the command began.
-            CommandName::Engine(place) => {
-                if let Some((all_calls, time_ns)) = self.of_engine.get(place) {
-                    all_calls.add(calls);
-                    time_ns.add(u64::try_from(time.as_nanos()).unwrap_or_default());
+            CommandName::Engine(index) => {
+                if let Some(counts) = self.of_engine.get(index) {
+                    update(counts.get_or_init(Box::default));
                 }
             }
         }
     }
 
     pub(crate) fn reset(&self) {
-        self.of_engine.iter().flat_map(|(calls, time_ns)| [calls, time_ns]).for_each(Counter::reset);
+        for counts in self.of_engine.iter().filter_map(OnceLock::get) {
+            counts.buckets.iter().chain([&counts.calls, &counts.time_ns]).for_each(Counter::reset);
+            *counts.slow.lock() = SlowCalls::default();
+        }
         self.of_listener.lock().clear();
     }
 
     /// Adds the counts to those of other threads, by the names of the commands in lower case.
     pub(crate) fn add_to(&self, all: &mut BTreeMap<String, Totals>) {
         let specs = self.manifest.iter().flat_map(|manifest| &manifest.commands);
-        for (spec, (calls, time_ns)) in specs.zip(&self.of_engine).filter(|(_, (calls, _))| calls.get() > 0) {
-            all.entry(spec.name.to_lowercase()).or_default().add(calls.get(), Duration::from_nanos(time_ns.get()));
+        for (spec, counts) in specs.zip(&self.of_engine).filter_map(|(spec, counts)| Some((spec, counts.get()?))) {
+            all.entry(spec.name.to_lowercase()).or_default().add(counts);
         }
-        for (name, totals) in self.of_listener.lock().iter() {
-            all.entry((*name).to_owned()).or_default().add(totals.calls, totals.time);
+        for (name, counts) in self.of_listener.lock().iter() {
+            all.entry((*name).to_owned()).or_default().add(counts);
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_histogram_counts_the_calls_up_to_each_power_of_two() {
+        let (stats, mut all) = (CommandStats::default(), BTreeMap::new());
+        for time_ns in [0, 1_000, 1_001, 64_000, 64_001, 128_000, u64::MAX / 2] {
+            stats.add_time(CommandName::Builtin("exec"), Duration::from_nanos(time_ns));
+        }
+        stats.add_to(&mut all);
+        assert_eq!(Vec::from_iter(all["exec"].histogram()), [(1, 2), (2, 3), (64, 4), (128, 6), (1 << 30, 7)]);
     }
 }

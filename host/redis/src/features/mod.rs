@@ -12,7 +12,9 @@
 //! | `acl_log` | the commands and logins that were denied |
 //! | `discovery` | what SENTINEL and CLUSTER have in common |
 //! | `sentinel_events` | what a Sentinel reports, and the subscriptions on a Sentinel port |
+//! | `workload` | the commands and errors that the status page shows |
 //! | `counters` `client_counts` `command_stats` `long_counts` `slow_log` | the numbers of INFO and SLOWLOG |
+//! | `latency` | the spikes of LATENCY |
 
 pub(crate) mod acl_log;
 pub(crate) mod blocking;
@@ -21,6 +23,7 @@ pub(crate) mod command_stats;
 pub(crate) mod counters;
 pub(crate) mod discovery;
 pub(crate) mod guards;
+pub(crate) mod latency;
 pub(crate) mod long_counts;
 pub(crate) mod monitor;
 pub(crate) mod pause;
@@ -30,3 +33,4 @@ pub(crate) mod slow_log;
 pub(crate) mod subscriptions;
 pub(crate) mod tracking;
 pub(crate) mod transaction;
+pub(crate) mod workload;

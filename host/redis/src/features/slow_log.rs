@@ -56,12 +56,14 @@ impl Default for SlowLog {
 }
 
 impl SlowLog {
-    /// Adds a command, given as the bytes that were received, if it was slow.
+    /// Returns the duration from which a command is slow, unless the log is turned off.
+    pub(crate) fn threshold(&self) -> Option<Duration> {
+        u64::try_from(self.threshold_us()).ok().map(Duration::from_micros)
+    }
+
+    /// Adds a slow command, given as the bytes that were received.
     pub(crate) fn add(&self, command: Bytes, time: Duration, peer: Address, client_name: &str) {
         let time_us = i64::try_from(time.as_micros()).unwrap_or(i64::MAX);
-        if !(0..=time_us).contains(&self.threshold_us()) {
-            return;
-        }
         let words = if command.len() <= RECEIVED_BYTES_MAX {
             Words::Received(command.to_vec())
         } else {

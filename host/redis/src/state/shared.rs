@@ -17,6 +17,7 @@ use crate::features::command_stats::{CommandStats, Totals};
 use crate::features::counters::Counters;
 use crate::features::discovery::AskedNames;
 use crate::features::guards::Guards;
+use crate::features::latency::LatencyMonitor;
 use crate::features::long_counts::LongCounts;
 use crate::features::monitor::Backlog;
 use crate::features::pause::Pause;
@@ -63,6 +64,7 @@ pub(crate) struct SharedState {
     /// The node's counts at the last CONFIG RESETSTAT.
     pub(crate) key_stats_at_reset: Lock<KeyStats>,
     pub(crate) slow_log: SlowLog,
+    pub(crate) latency: LatencyMonitor,
     /// The commands that MONITOR shows.
     pub(crate) monitored: Backlog,
     pub(crate) pause: Pause,
@@ -120,6 +122,7 @@ impl SharedState {
             long_counts: LongCounts::default(),
             key_stats_at_reset: Lock::default(),
             slow_log: SlowLog::default(),
+            latency: LatencyMonitor::default(),
             monitored: Backlog::default(),
             pause: Pause::default(),
             guards: Guards::new(&options),

@@ -43,11 +43,11 @@ fn outside_the_switch_lists_the_commands_that_have_worked_at_the_source_and_that
     let cluster = cluster(1);
     for program in programs() {
         let mut server = Source::start(&program, &[]);
-        server.run("HSET h a 1; XGROUP CREATE s g 0 MKSTREAM; CLIENT ID; MEMORY USAGE h; MEMORY STATS; LATENCY LATEST");
+        server.run("HSET h a 1; XGROUP CREATE s g 0 MKSTREAM; CLIENT ID; MEMORY USAGE h; MEMORY STATS; LATENCY DOCTOR");
         assert!(run(&mut server.client, "DEBUG SLEEP 0").is_error());
         let switched = start(&cluster, &server.url(), &["--switch"]).finish().ok();
         assert!(switched.text().ends_with("move your clients now"), "{switched}");
-        switched.assert_stderr(["lacks administration commands", "have used: LATENCY LATEST (1 call)\n"]);
+        switched.assert_stderr(["lacks administration commands", "have used: LATENCY DOCTOR (1 call)\n"]);
 
         // The first move has left nothing in the statistics.
         server.run("CLIENT UNPAUSE; COMMAND GETKEYSANDFLAGS GET a; LOLWUT; LOLWUT");

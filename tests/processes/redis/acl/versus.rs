@@ -95,7 +95,7 @@ fn outside_random_rules_allow_what_they_allow_in_redis() {
 }
 
 fn concerns_all(call: &str) -> bool {
-    let names = "acl log,client pause,client unpause,config,module load,module unload,slowlog,sync";
+    let names = "acl log,client pause,client unpause,config,latency reset,module load,module unload,slowlog,sync";
     names.split(',').any(|name| call.starts_with(name))
 }
 

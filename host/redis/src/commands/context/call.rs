@@ -59,6 +59,9 @@ impl Call<'_> {
         reply.clear();
         let protocol = self.session.protocol;
         answer(self, &mut Writer::new(&mut reply, protocol));
+        if let [b'-', error @ ..] = &reply[..] {
+            self.listener.counters.count_error(error);
+        }
         if reply.len() >= REPLY_BYTES_COPIED && self.replies.order.is_empty() && !self.is_muted {
             return self.replies.output.large(reply.into());
         }

@@ -27,7 +27,6 @@ use outboard_wire::context::Context;
 use outboard_wire::invocation::OwnedInvocation;
 use outboard_wire::level::Feature;
 use outboard_wire::permission::Denied;
-use std::time::Duration;
 
 const NO_MEMORY: &str = "TRYAGAIN this node currently has no memory for such a large command; nothing was changed";
 
@@ -211,7 +210,7 @@ fn execute_builtin(
 
 fn count(call: &mut Call<'_>, name: CommandName) {
     call.session.last = name;
-    call.commands.stats.add(name, 1, Duration::ZERO);
+    call.commands.stats.add_call(name);
 }
 
 fn reject(call: &mut Call<'_>, error: &[u8], is_exec: bool) {

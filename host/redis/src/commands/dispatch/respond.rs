@@ -18,8 +18,13 @@ use std::time::Instant;
 pub(crate) fn respond(call: &mut Call<'_>, Expected { kind, timed }: Expected, completion: Completion) {
     if let Some(Timed { command, name, began }) = timed {
         let time = call.now.saturating_duration_since(began);
-        call.commands.stats.add(name, 0, time);
-        call.listener.shared.slow_log.add(command, time, call.info.peer, &call.session.name);
+        let shared = &call.listener.shared;
+        call.commands.stats.add_time(name, time);
+        shared.latency.add(time);
+        if shared.slow_log.threshold().is_some_and(|threshold| time >= threshold) {
+            call.commands.stats.add_slow(name, time, call.now);
+            shared.slow_log.add(command, time, call.info.peer, &call.session.name);
+        }
     }
     if let Completion::Answer(Response::Rejected(error)) = &completion {
         login::log_denial_of_engine(call, error);

@@ -1,7 +1,7 @@
 //! CONFIG: settings that Redis clients ask for, under the names that Redis uses. They are
 //! read-only, because a node is configured by its own files and flags. The exceptions are those of
 //! `tuning.rs`, and `notify-keyspace-events`, `maxmemory`, `min-replicas-to-write` and the settings
-//! of SLOWLOG, which hold for one node until it restarts.
+//! of SLOWLOG and LATENCY, which hold for one node until it restarts.
 
 use super::fields;
 use super::tuning::{self, Tuning, size};
@@ -24,6 +24,7 @@ const NAMES: &[&str] = &[
     "bind",
     "cluster-enabled",
     "databases",
+    "latency-monitor-threshold",
     "maxclients",
     "maxmemory",
     "maxmemory-policy",
@@ -63,6 +64,7 @@ fn value(name: &str, call: &Call<'_>) -> String {
         "tls-port" => number(if tls { local.port().into() } else { 0 }),
         "cluster-enabled" => of(if call.listener.options.is_cluster { "yes" } else { "no" }),
         "databases" => number(call.commands.databases()),
+        "latency-monitor-threshold" => call.listener.shared.latency.threshold_ms().to_string(),
         "maxclients" => number(call.listener.options.connections_max),
         "maxmemory" => call.listener.shared.guards.stored_bytes_max().to_string(),
         "min-replicas-to-write" | "min-slaves-to-write" => call.listener.shared.guards.replicas_min().to_string(),
@@ -150,6 +152,7 @@ pub(crate) fn set(call: &mut Call<'_>, arguments: &[Bytes], of_engine: Option<By
                     Change::Tuning(setting, value) => drop(call.listener.shared.tuning.lock().insert(setting.0, value)),
                     Change::Mask(mask) => call.listener.subscriptions.set_mask(mask),
                     Change::SlowThreshold(time_us) => call.listener.shared.slow_log.set_threshold_us(time_us),
+                    Change::SpikeThreshold(time_ms) => call.listener.shared.latency.set_threshold_ms(time_ms),
                     Change::SlowLength(length) => call.listener.shared.slow_log.set_length_max(length),
                     Change::StoredBytes(bytes) => {
                         call.listener.shared.guards.set_stored_bytes_max(bytes, &*call.listener.backend);
@@ -190,6 +193,8 @@ enum Change {
     /// In microseconds.
     SlowThreshold(i64),
     SlowLength(usize),
+    /// In milliseconds.
+    SpikeThreshold(u64),
     StoredBytes(u64),
     Replicas(u32),
 }
@@ -215,6 +220,11 @@ fn change(name: &[u8], new: &[u8], call: &Call<'_>) -> Result<Option<Change>, Ve
         Some("slowlog-max-len") => match integer(new).and_then(|length| usize::try_from(length).ok()) {
             Some(length @ ..=SLOWLOG_ENTRIES_MAX) => Ok(Some(Change::SlowLength(length))),
             Some(_) | None => Err(failed(&format!("argument must be between 0 and {SLOWLOG_ENTRIES_MAX} inclusive"))),
+        },
+        Some("latency-monitor-threshold") => match integer(new).map(u64::try_from) {
+            Some(Ok(time_ms)) => Ok(Some(Change::SpikeThreshold(time_ms))),
+            Some(Err(_)) => Err(failed(&format!("argument must be between 0 and {} inclusive", i64::MAX))),
+            None => Err(failed("argument couldn't be parsed into an integer")),
         },
         Some("maxmemory") => match size(new) {
             Some(bytes) => {

@@ -132,7 +132,9 @@ pub(crate) fn text(sections: &[&str], call: &Call<'_>, counts: &Counts) -> Strin
             "cluster" => line("cluster_enabled", &u8::from(listener.options.is_cluster)),
             "keyspace" => {
                 for (database, KeyCount { keys, expires }) in &counts.databases {
-                    let expires = expires.map(|expires| format!(",expires={expires}")).unwrap_or_default();
+                    // Without `avg_ttl`, older versions of redis_exporter report 0 keys. In Redis,
+                    // 0 also means that there is no estimate.
+                    let expires = expires.map(|expires| format!(",expires={expires},avg_ttl=0")).unwrap_or_default();
                     line(&format!("db{database}"), &format_args!("keys={keys}{expires}"));
                 }
             }

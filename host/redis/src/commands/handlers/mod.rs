@@ -4,7 +4,7 @@
 //! | module | job |
 //! | --- | --- |
 //! | `acl` | the users and their rights |
-//! | `cluster`, `docs`, `help`, `pause`, `rdb`, `slowlog`, `surveys` | families that stand alone |
+//! | `cluster`, `docs`, `help`, `latency`, `pause`, `rdb`, `slowlog`, `surveys` | families that stand alone |
 //! | `config`, `login`, `memory`, `sentinel_port` | families that build on those below |
 //! | `pubsub` | the subscriptions of a session |
 //! | `client` | the session |
@@ -20,6 +20,7 @@ pub(super) mod docs;
 mod fields;
 pub(super) mod help;
 pub(super) mod info;
+pub(super) mod latency;
 pub(super) mod login;
 pub(super) mod memory;
 pub(super) mod module;

@@ -1,4 +1,4 @@
-//! PING, ECHO, TIME, LASTSAVE, WAIT and the commands that are only accepted.
+//! PING, ECHO, TIME, LASTSAVE, WAIT and the commands that are only accepted or refused.
 
 use crate::commands::context::call::Call;
 use crate::commands::context::errors::{NOT_AN_INTEGER, wrong_number};
@@ -46,6 +46,22 @@ pub(crate) fn last_save(call: &mut Call<'_>, _: &[Bytes], writer: &mut Writer<'_
     let summary = call.listener.backend.summary();
     let unsynced_ms = if summary.durability == "none" { summary.uptime_ms } else { 0 };
     writer.integer(((summary.time_us / 1_000).saturating_sub(unsynced_ms) / 1_000).cast_signed());
+}
+
+/// Answers SAVE and BGSAVE. A script that got `OK` would go on to copy a file that does not exist.
+pub(crate) fn refuse_save(_: &mut Call<'_>, _: &[Bytes], writer: &mut Writer<'_>) {
+    writer.error(
+        "ERR Outboard writes no dump.rdb, because its log has every acknowledged write. For a backup, run: \
+         outboard backup save FILE. For an RDB file, run: redis-cli --rdb FILE",
+    );
+}
+
+/// Answers BGREWRITEAOF.
+pub(crate) fn refuse_rewrite(_: &mut Call<'_>, _: &[Bytes], writer: &mut Writer<'_>) {
+    writer.error(
+        "ERR Outboard has no append-only file, and compacts its log by itself. For a backup, run: \
+         outboard backup save FILE",
+    );
 }
 
 /// Answers WAIT immediately: every acknowledged write is already on a majority of the voters, and

@@ -3,8 +3,8 @@
 
 use crate::commands::engine::catalog::Commands;
 use crate::commands::handlers::{
-    acl, client, cluster, config, docs, help, info, login, memory, module, monitor, pause, pubsub, rdb, sentinel,
-    server, slowlog, surveys, tracking, transaction,
+    acl, client, cluster, config, docs, help, info, latency, login, memory, module, monitor, pause, pubsub, rdb,
+    sentinel, server, slowlog, surveys, tracking, transaction,
 };
 use crate::commands::spec::Handler::{Answer, Consult, Describe, Either, Exec, Start, Survey};
 use crate::commands::spec::IfRefused::{
@@ -58,6 +58,10 @@ pub(crate) static BUILTINS: &[Spec] = &[
         .doc("", "Accepted for compatibility; has no effect."),
     command("auth", -2, CONNECTION, READER | NO_AUTH | NO_MULTI | ALONE | SECRET | NO_PAUSE, Start(login::auth))
         .doc("[username] password", "Authenticates the connection."),
+    command("bgrewriteaof", 1, SERVER, READER | UNSUPPORTED | REPLACEABLE, Answer(server::refuse_rewrite))
+        .doc("", "Not supported: a node compacts its log by itself."),
+    command("bgsave", -1, SERVER, READER | UNSUPPORTED | REPLACEABLE, Answer(server::refuse_save))
+        .doc("[SCHEDULE]", "Not supported: use outboard backup save."),
     container("client", CONNECTION, 0)
         .doc("", "A container for commands about client connections.").with(&[
         command("client|caching", 3, CONNECTION, READER | NO_MULTI | CACHING, Start(tracking::caching))
@@ -146,7 +150,7 @@ pub(crate) static BUILTINS: &[Spec] = &[
         command("config|help", 2, SERVER, READER, Describe(help::help))
             .doc("", "Lists the subcommands of CONFIG."),
         command("config|resetstat", 2, SERVER, ADMIN, Answer(config::reset_stat))
-            .doc("", "Resets the counters of INFO."),
+            .doc("", "Resets the counters of INFO and LATENCY HISTOGRAM."),
         command("config|rewrite", 2, SERVER, ADMIN, Answer(config::rewrite))
             .doc("", "Not supported: edit the configuration file instead."),
         command("config|set", -4, SERVER, ADMIN | SECRET | ALONE, Consult(config::ask_set, config::set))
@@ -174,6 +178,19 @@ pub(crate) static BUILTINS: &[Spec] = &[
         .doc("[section ...]", "Returns information and statistics about this node."),
     command("lastsave", 1, SERVER, READER | SHORT | REPLACEABLE, Answer(server::last_save))
         .doc("", "Returns the time up to which all acknowledged writes are on disk."),
+    container("latency", SERVER, REPLACEABLE)
+        .doc("", "A container for commands about the durations of commands on this node.").with(&[
+        command("latency|help", 2, SERVER, READER, Describe(help::help))
+            .doc("", "Lists the subcommands of LATENCY."),
+        command("latency|histogram", -2, SERVER, READER | ALONE, Answer(latency::histogram))
+            .doc("[command ...]", "Returns how many calls of each command took up to 1, 2, 4 and more microseconds."),
+        command("latency|history", 3, SERVER, READER | ALONE, Answer(latency::history))
+            .doc("event", "Returns the recent latency spikes. The only event is named command."),
+        command("latency|latest", 2, SERVER, READER | ALONE, Answer(latency::latest))
+            .doc("", "Returns the last latency spike, and the duration of the longest."),
+        command("latency|reset", -2, SERVER, ADMIN | SHORT | ALONE, Answer(latency::reset))
+            .doc("[event ...]", "Forgets the latency spikes."),
+    ]),
     container("memory", SERVER, REPLACEABLE)
         .doc("", "A container for commands about memory.").with(&[
         command("memory|help", 2, SERVER, READER, Describe(help::help))
@@ -237,6 +254,8 @@ pub(crate) static BUILTINS: &[Spec] = &[
         .doc("", "Returns the role that Sentinel gives this node, and the index that the node has applied."),
     command("select", 2, CONNECTION, READER | SHORT | SELECTS, Answer(client::select)).refused(EndsConnection)
         .doc("index", "Selects one of the engine's databases."),
+    command("save", 1, SERVER, READER | NO_MULTI | UNSUPPORTED | REPLACEABLE, Answer(server::refuse_save))
+        .doc("", "Not supported: use outboard backup save."),
     container("sentinel", SENTINEL, REPLACEABLE)
         .doc("", "A container for commands that tell a client which node to use.").with(&[
         command("sentinel|ckquorum", 3, SENTINEL, READER | MASTER, Answer(sentinel::check_quorum))
