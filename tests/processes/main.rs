@@ -55,6 +55,7 @@ mod size;
 mod space;
 mod speed;
 mod stack;
+mod status_page;
 mod table_changes;
 mod typed_input;
 mod unauthorized;

@@ -9,10 +9,9 @@ use std::path::Path;
 use std::process::{Child, Command, Stdio};
 use std::time::Duration;
 
-/// Starts three nodes, each with a status page at one of the returned addresses.
-fn start() -> (Cluster, Vec<SocketAddr>) {
-    let pages = free_addresses(3);
-    let mut cluster = Cluster::create(OUTBOARD, 3);
+/// Starts the nodes, each with a status page at one of the returned addresses.
+pub(crate) fn with_pages(mut cluster: Cluster) -> (Cluster, Vec<SocketAddr>) {
+    let pages = free_addresses(cluster.all().len());
     for (n, page) in (1..).zip(&pages) {
         cluster.set_environment(n, vec![("OUTBOARD_HTTP".into(), page.to_string())]);
     }
@@ -32,7 +31,7 @@ pub(crate) fn get(address: SocketAddr, path: &str) -> Option<(u16, String)> {
 
 #[test]
 fn nodes_are_ready_while_they_have_a_leader_and_alive_without_one() {
-    let (mut cluster, pages) = start();
+    let (mut cluster, pages) = with_pages(Cluster::create(OUTBOARD, 3));
     for page in &pages {
         wait_for("the node to be ready", || (get(*page, "/readyz")?.0 == 200).then_some(()));
     }
@@ -68,12 +67,7 @@ fn nodes_are_ready_while_they_have_a_leader_and_alive_without_one() {
 
 #[test]
 fn the_metrics_count_the_reads_that_a_read_lease_confirms() {
-    let pages = free_addresses(2);
-    let mut cluster = Cluster::create(OUTBOARD, 2).with_arguments(["--read-lease"]);
-    for (n, page) in (1..).zip(&pages) {
-        cluster.set_environment(n, vec![("OUTBOARD_HTTP".into(), page.to_string())]);
-    }
-    let cluster = cluster.started();
+    let (cluster, pages) = with_pages(Cluster::create(OUTBOARD, 2).with_arguments(["--read-lease"]));
     let lease_reads = |page: &SocketAddr| {
         let (_, metrics) = get(*page, "/metrics")?;
         metrics.lines().find_map(|line| line.strip_prefix("outboard_lease_reads_total ")?.parse::<u64>().ok())
@@ -147,7 +141,7 @@ impl Drop for Prometheus {
 #[ignore = "needs outside programs"]
 fn outside_prometheus_scrapes_three_nodes_and_reports_one_that_is_down() {
     require_program("prometheus", "prometheus");
-    let (mut cluster, pages) = start();
+    let (mut cluster, pages) = with_pages(Cluster::create(OUTBOARD, 3));
     let address = free_addresses(1)[0];
     let folder = cluster.folder().join("prometheus");
     std::fs::create_dir_all(&folder).expect("a directory");

@@ -19,6 +19,9 @@ pub trait Backend: 'static {
     /// The manifest of the active engine, if the node has it.
     fn manifest(&self) -> Option<Arc<Manifest>>;
 
+    /// The size of the node's tables without their dead records, in bytes, once it is measured.
+    fn stored_bytes(&self) -> Option<u64>;
+
     /// The state that the node has published last. `None` while it starts.
     fn state(&self) -> Option<NodeState>;
 }

@@ -11,15 +11,16 @@
 //! other nodes and the number of keys comes from what the node's event loop has published, so
 //! requests do not slow the node and are also answered while there is no leader.
 //!
-//! Nothing here contains keys, values, or names of clients.
+//! Nothing here contains keys, arguments, users, or names or addresses of clients.
 //!
 //! `serve` accepts connections, `routes` answers requests, `metrics` and `exposition` write the
 //! metrics, `keys` counts the keys, `health` decides the checks, `history` remembers the last 15
-//! minutes, and `status` and `page.html` make the page. The folder `monitoring` has a Grafana
-//! dashboard and alert rules.
+//! minutes, and `status`, `figures` and `page.html` make the page. The folder `monitoring` has a
+//! Grafana dashboard and alert rules.
 
 mod backend;
 mod exposition;
+mod figures;
 mod health;
 mod history;
 mod keys;

@@ -265,6 +265,10 @@ fn times(page: &mut Exposition, metrics: &Metrics) {
         let help = "When the last backup that a client has saved from this node was taken, in seconds since 1970.";
         page.gauge("outboard_backup_time_seconds", help).value(taken);
     }
+    if let Some(time_ms) = metrics.backup_times().archive_ms {
+        let help = "The time up to which the cluster's archive has every write, in seconds since 1970.";
+        page.gauge("outboard_archive_time_seconds", help).value(seconds(time_ms));
+    }
     let help = "When the certificates of the node, its CA and its Redis listener expire, in seconds since 1970.";
     let mut family = page.gauge("outboard_certificate_expiry_time_seconds", help);
     for (name, moment) in [

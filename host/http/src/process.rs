@@ -17,11 +17,15 @@ pub(crate) struct Process {
 }
 
 impl Process {
+    /// Reads only the memory. Counting the open files takes long with many connections.
+    pub(crate) fn memory_bytes() -> Option<u64> {
+        let pages: u64 = read("statm")?.split_whitespace().nth(1)?.parse().ok()?;
+        Some(pages * rustix::param::page_size() as u64)
+    }
+
     pub(crate) fn read() -> Process {
-        let read = |name: &str| fs::read_to_string(format!("/proc/self/{name}")).ok();
-        let pages = |text: String| text.split_whitespace().nth(1)?.parse::<u64>().ok();
         Process {
-            memory_bytes: read("statm").and_then(pages).map(|pages| pages * rustix::param::page_size() as u64),
+            memory_bytes: Process::memory_bytes(),
             cpu_seconds: read("stat")
                 .and_then(|text| cpu_ticks(&text))
                 .map(|ticks| ticks as f64 / rustix::param::clock_ticks_per_second().max(1) as f64),
@@ -29,6 +33,10 @@ impl Process {
             files_max: getrlimit(Resource::Nofile).current,
         }
     }
+}
+
+fn read(name: &str) -> Option<String> {
+    fs::read_to_string(format!("/proc/self/{name}")).ok()
 }
 
 /// The processor time from the contents of `/proc/self/stat`: fields 14 and 15. The second field is

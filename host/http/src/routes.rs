@@ -2,7 +2,7 @@
 
 use crate::backend::Backend;
 use crate::serve::State;
-use crate::{health, metrics, status};
+use crate::{figures, health, metrics, status};
 use http_body_util::Full;
 use hyper::body::Bytes;
 use hyper::header::{self, HeaderMap, HeaderValue};
@@ -46,9 +46,12 @@ pub(crate) async fn answer<B: Backend>(method: &Method, path: &str, query: &str,
             typed(200, METRICS_TYPE, page.into())
         }
         ("/status", Some(node)) => {
-            let cluster = state.cluster.get(&state.backend).await;
-            let document =
+            let (cluster, keys) = tokio::join!(state.cluster.get(&state.backend), state.keys.get(&state.backend));
+            let mut document =
                 status::document(&node, cluster.as_deref(), state.backend.metrics(), &state.history.borrow());
+            for (name, group) in figures::groups(&state.backend, &node.report, &keys, state.options.memory) {
+                document[name] = group;
+            }
             typed(200, "application/json", document.to_string().into())
         }
         _ => text(404, "this listener has /, /metrics, /livez and /readyz\n".into()),

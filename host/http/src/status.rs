@@ -52,7 +52,7 @@ impl ClusterView {
     }
 }
 
-/// Everything that the page shows. Without an answer from the cluster, it shows this node alone.
+/// What the page shows about the nodes. Without an answer from the cluster, it has only this node.
 pub(crate) fn document(
     node: &NodeState,
     cluster: Option<&ClusterStatus>,

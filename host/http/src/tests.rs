@@ -4,6 +4,7 @@ use crate::backend::{Backend, NodeState};
 use crate::serve::{Options, serve};
 use crate::testing::{report, state};
 use outboard_test_support::{assert_generated, files_below, read, require_program, root, table, temp_dir, write_file};
+use outboard_wire::backup_times::BackupTimes;
 use outboard_wire::catch_up::{CatchUp, CatchUpStage};
 use outboard_wire::client::{LocalRequest, RequestBody, Response};
 use outboard_wire::gateway::GatewayRequest;
@@ -51,6 +52,10 @@ impl Backend for Fake {
     }
 
     fn manifest(&self) -> Option<std::sync::Arc<outboard_wire::manifest::Manifest>> {
+        None
+    }
+
+    fn stored_bytes(&self) -> Option<u64> {
         None
     }
 
@@ -135,6 +140,9 @@ fn outside_the_page_shows_the_cluster_in_a_browser_and_runs_nothing_that_comes_f
     let page = String::from_utf8_lossy(&output.stdout);
     assert!(page.contains("<title>There is no leader – Outboard</title>"), "{page}");
     assert!(page.contains("no answer") && page.contains("kv 0.1.0"), "{page}");
+    for (title, is_measured) in [("Memory", true), ("Size", false), ("Keys", false), ("Redis clients", false)] {
+        assert_eq!(page.contains(&format!("<h2>{title}</h2>")), is_measured, "{title}: {page}");
+    }
     let shown = HOSTILE.replace('<', "&lt;").replace('>', "&gt;");
     assert!(page.matches(&shown).count() >= 2, "the name is shown as text: {page}");
 }
@@ -205,6 +213,7 @@ fn outside_prometheus_accepts_the_metrics_the_rules_and_the_expressions_of_the_d
 fn exposition() -> String {
     let metrics = Metrics::default();
     metrics.set_redis(Default::default());
+    metrics.merge_backup_times(BackupTimes { backup_ms: None, archive_ms: Some(1) }, 1);
     for moment in [Moment::Backup, Moment::NodeCertificateExpiry] {
         metrics.set_time(moment, Some(std::time::SystemTime::now()));
     }

@@ -138,6 +138,11 @@ impl Backend for NodeBackend {
         self.0.manifest()
     }
 
+    fn stored_bytes(&self) -> Option<u64> {
+        // Measured tables are never empty, because they hold the cluster's own state.
+        Some(self.0.stored_bytes()).filter(|bytes| *bytes > 0)
+    }
+
     fn state(&self) -> Option<NodeState> {
         let (report, counters, age) = self.0.report()?;
         Some(NodeState { cluster: self.1.to_string(), report, counters, age })

@@ -170,7 +170,7 @@ impl QueryWorker {
                 Attempt::NotRun(response) => self.sender.send(query.reply, response),
                 Attempt::TooLong => self.pass_to_long_reads(published, query),
                 Attempt::Answered(response) => {
-                    if query.reply.is_for_client() {
+                    if query.reply.is_for_client() && !query.is_incidental {
                         self.durations.observe(query.received_us, started_us, ended_us);
                     }
                     let seen = seen(published, &query);
