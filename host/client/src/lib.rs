@@ -67,6 +67,7 @@
 struct Readme;
 
 mod admin;
+mod archived;
 mod audit;
 mod backup;
 mod bulk;

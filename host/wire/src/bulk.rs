@@ -2,6 +2,7 @@
 //! between them is sent in raw chunks by `outboard-net`.
 
 use crate::audit::Page;
+use crate::backup_times::BackupTimes;
 use crate::catch_up::{SnapshotOffer, SnapshotReply};
 use crate::codec::{self, CodecError};
 use crate::command::{Digest, EngineRecord};
@@ -102,6 +103,15 @@ pub enum BulkHeader {
         may_be_stale: bool,
         /// The number of the last record that the client has.
         after: u64,
+    },
+    /// A node tells the times that it knows. The response is [`BulkReply::BackupTimes`].
+    /// [`BulkReply::Refused`] means that the receiver does not know this header.
+    BackupTimes(BackupTimes),
+    /// A client that follows the log reports what it has stored. The response is
+    /// [`BulkReply::Done`]. [`BulkReply::Refused`] means that the node does not know this header.
+    Archived {
+        /// The last entry that is safely in the archive, if there is one.
+        upto: Option<LogPoint>,
     },
 }
 
@@ -210,6 +220,8 @@ pub enum BulkReply {
     Modules(Result<ModuleReport, String>),
     /// The next records, or why the node cannot send them. `None` if the format level has no trail.
     Audit(Result<Option<Page>, String>),
+    /// The times that the sender knows.
+    BackupTimes(BackupTimes),
 }
 
 /// A private key in PEM. Its `Debug` output does not contain the key.
@@ -286,6 +298,7 @@ impl BulkReply {
             | BulkReply::Addresses(_)
             | BulkReply::Modules(_)
             | BulkReply::Audit(_)
+            | BulkReply::BackupTimes(_)
             | BulkReply::Backup => "it sent an unexpected response".to_owned(),
         }
     }

@@ -14,6 +14,7 @@
 pub mod access;
 pub mod adapter;
 pub mod audit;
+pub mod backup_times;
 pub mod bulk;
 pub mod catch_up;
 pub mod changes;
@@ -62,6 +63,7 @@ pub mod timers;
 pub mod waiting;
 pub mod wakeups;
 pub mod window;
+pub mod workload;
 
 pub use codec::{Blob, CodecError, PROGRAM_VERSION, Parts, VERSION, version_text};
 pub use level::FORMAT_LEVEL;
