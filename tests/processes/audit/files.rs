@@ -36,7 +36,10 @@ fn a_chosen_file_can_be_rotated_and_gets_what_it_has_missed() {
     let folder = temp_dir();
     let (logs, file) = (folder.path().join("logs"), folder.path().join("logs/audit"));
     let cluster = Cluster::create(OUTBOARD, 1).with_engine("kv").with_arguments(["--audit-log", utf8(&file)]);
-    cluster.try_start(1).assert_exit(2).assert_stderr(["cannot write the audit log", "--audit-log"]);
+    cluster
+        .try_start_with(1, ["--audit-log", utf8(&file)])
+        .assert_exit(2)
+        .assert_stderr(["cannot write the audit log", "--audit-log"]);
     fs::create_dir(&logs).expect("a new directory");
     let cluster = cluster.started();
     assert!(records(&cluster).is_empty());

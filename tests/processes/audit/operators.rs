@@ -17,12 +17,12 @@ fn changes_and_copies_are_recorded_and_outlive_the_node_that_has_received_them()
         ("engine rollback", "engine rollback kv-basic *: ok"),
         ("limits set arguments 100000", "limits set arguments 100000: ok"),
         ("limits reset arguments", "limits reset arguments: ok"),
-        ("token create --role backup", "token create t-* backup: ok"),
+        ("token create --client backup", "token create t-* backup: ok"),
         ("client role nobody reader", "client role nobody reader: failed"),
         ("export -", "export: ok"),
         (&format!("backup save {}", utf8(&backup)), "backup save: ok"),
     ] {
-        let result = cluster.run(format!("{line} --yes --node {follower}").split(' '));
+        let result = cluster.run(format!("{line} --endpoint {follower}").split(' '));
         assert_eq!(result.code == Some(0), record.ends_with("ok"), "{result}");
         let record = expect(&cluster, &format!("client admin: {record}"));
         assert!(
@@ -32,8 +32,8 @@ fn changes_and_copies_are_recorded_and_outlive_the_node_that_has_received_them()
     }
     let before = records(&cluster);
     cluster.kill(3);
-    cluster.run(["member", "remove", "n3", "--yes", "--dry-run"]).ok();
-    cluster.run(["member", "remove", "n3", "--yes"]).ok();
+    cluster.run(["member", "remove", "n3", "--dry-run"]).ok();
+    cluster.run(["member", "remove", "n3"]).ok();
     expect(&cluster, "membership n3 removed: ok");
     cluster.kill_all();
     [1, 2].into_iter().for_each(|node| cluster.start_node(node));
@@ -50,7 +50,7 @@ fn changes_and_copies_are_recorded_and_outlive_the_node_that_has_received_them()
 fn the_life_of_a_client_is_recorded_with_what_it_was_refused() {
     let cluster = Cluster::start_with(OUTBOARD, 1, "kv");
     let (token, context) = (cluster.folder().join("token"), cluster.folder().join("ana.toml"));
-    let created = cluster.run(["token", "create", "--role", "reader"]).ok();
+    let created = cluster.run(["token", "create", "--client", "reader"]).ok();
     std::fs::write(&token, created.text()).expect("a file");
     let id = expect(&cluster, "client admin: token create t-* reader: ok")["details"][0].take();
     let id = id.as_str().expect("a text");
@@ -70,9 +70,9 @@ fn the_life_of_a_client_is_recorded_with_what_it_was_refused() {
         expect(&cluster, &format!("client ana: {action}: denied"));
     }
     ana("audit").assert_stderr(["may not read the audit trail"]);
-    for line in ["client role ana writer", "client revoke ana", &format!("token revoke {id}")] {
-        cluster.run(line.split(' ').chain(["--yes"])).ok();
-        expect(&cluster, &format!("client admin: {line}: ok"));
+    for line in ["client role ana writer", "client revoke ana --yes", &format!("token revoke {id}")] {
+        cluster.run(line.split(' ')).ok();
+        expect(&cluster, &format!("client admin: {}: ok", line.trim_end_matches(" --yes")));
     }
     ana("status").assert_stderr(["revoked"]);
     expect(&cluster, "client ana: login revoked-certificate: denied");
