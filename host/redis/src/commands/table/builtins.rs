@@ -252,10 +252,10 @@ pub(crate) static BUILTINS: &[Spec] = &[
         .doc("", "Resets the state of the connection."),
     command("role", 1, SERVER, READER | SHORT | REPLACEABLE, Answer(sentinel::role))
         .doc("", "Returns the role that Sentinel gives this node, and the index that the node has applied."),
-    command("select", 2, CONNECTION, READER | SHORT | SELECTS, Answer(client::select)).refused(EndsConnection)
-        .doc("index", "Selects one of the engine's databases."),
     command("save", 1, SERVER, READER | NO_MULTI | UNSUPPORTED | REPLACEABLE, Answer(server::refuse_save))
         .doc("", "Not supported: use outboard backup save."),
+    command("select", 2, CONNECTION, READER | SHORT | SELECTS, Answer(client::select)).refused(EndsConnection)
+        .doc("index", "Selects one of the engine's databases."),
     container("sentinel", SENTINEL, REPLACEABLE)
         .doc("", "A container for commands that tell a client which node to use.").with(&[
         command("sentinel|ckquorum", 3, SENTINEL, READER | MASTER, Answer(sentinel::check_quorum))
