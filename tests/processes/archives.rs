@@ -18,7 +18,7 @@ pub(crate) struct Archive {
     token: String,
 }
 
-fn path_in(cluster: &Cluster, name: &str) -> String {
+pub(crate) fn path_in(cluster: &Cluster, name: &str) -> String {
     cluster.folder().join(name).display().to_string()
 }
 
@@ -54,14 +54,14 @@ impl Archive {
         follower
     }
 
-    fn run(&self, cluster: &Cluster, command: &str, flags: &[&str]) -> CommandResult {
+    pub(crate) fn run(&self, cluster: &Cluster, command: &str, flags: &[&str]) -> CommandResult {
         cluster.program().run(["backup", command, &self.dir].iter().chain(flags))
     }
 
     /// Waits until the entry `index` can be restored, and returns what `verify` prints then.
     pub(crate) fn wait_for(&self, cluster: &Cluster, index: u64) -> Value {
         wait_for("the follower", || {
-            let verified = self.run(cluster, "verify", &["-o", "json"]);
+            let verified = self.run(cluster, "verify", &["--without-key", "-o", "json"]);
             let verified = (verified.code == Some(0)).then(|| verified.document())?;
             (number(&verified["spans"].as_array()?.last()?["last"]["index"]) >= index).then_some(verified)
         })
@@ -199,7 +199,6 @@ fn a_gap_and_damage_are_named_and_never_skipped() {
     cluster.run(["put", "after", "the gap"]).ok();
     let after = present(&cluster);
     let verified = archive.wait_for(&cluster, after.0);
-    // After a kill, the last piece could count as a torn tail.
     follower.signal("TERM");
     follower.finish().ok();
     let (gap, spans) = (&verified["flaws"][0], &verified["spans"]);
@@ -231,6 +230,8 @@ fn bases_are_renewed_and_old_ones_dropped_but_every_moment_within_the_age_stays(
     let cluster = Cluster::start_with(OUTBOARD, 1, "kv-basic");
     let archive = Archive::new(&cluster);
     let follower = archive.follow(&cluster, &["--keep", "1500ms", "--base-every", "1s"], "base");
+    cluster.run(["put", "count", "0"]).ok();
+    archive.wait_for(&cluster, present(&cluster).0);
     let (first_base, first_log) = (archive.files(".base").remove(0), archive.files(".log").remove(0));
     let mut count = 0;
     wait_for("the first files to be dropped", || {

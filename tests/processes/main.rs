@@ -18,6 +18,7 @@ mod damaged_files;
 mod demo;
 mod deploying;
 mod disks;
+mod encryption;
 mod engine_changes;
 mod engine_commands;
 mod engine_logs;

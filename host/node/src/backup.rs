@@ -1,6 +1,7 @@
 //! Backups. [`outboard_state::backup`] describes their format. [`Restore`] creates a new one-node
 //! cluster from one, or from a moment of an [`archive`]. Other nodes join it as usual.
 
+pub mod age;
 pub mod archive;
 mod restore;
 #[cfg(test)]

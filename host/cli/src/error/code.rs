@@ -178,6 +178,9 @@ codes! {
     Timeout = "OB5002", "the request timed out",
         "There was no response within --timeout. The request is safe to retry: it is a read, or a command that can be \
          applied twice without harm.";
+    StoreFailed = "OB5003", "the object store has failed",
+        "The store cannot be reached, or has kept failing a request. This says nothing about the backups in it. Check \
+         the network, AWS_ENDPOINT_URL and the health of the store, and run the command again.";
     Refused = "OB6001", "the credentials were rejected",
         "The node and this client do not trust each other: they belong to different clusters, or a certificate has \
          expired or was issued for another purpose. The message says which side rejected the other. Use a context of \
@@ -210,6 +213,13 @@ codes! {
     UserDenied = "OB6007", "the Redis user may not run the command",
         "The message names the command, the key or the channel that the user lacks. `outboard redis acl getuser NAME` \
          shows its rights, and `outboard redis acl setuser` changes them.";
+    StoreDenied = "OB6008", "the object store has denied access",
+        "The credentials for the store are missing, wrong or expired, or lack a permission. Set AWS_ACCESS_KEY_ID and \
+         AWS_SECRET_ACCESS_KEY, or AWS_PROFILE, and check the policy of the bucket and the clock of this machine.";
+    BackupKey = "OB6009", "the backup needs another key",
+        "The backup or archive is encrypted, and none of the given keys decrypts it. Pass the file with the secret \
+         key as --identity FILE. If the keys of an archive have changed, pass the old key too. If you are sure of the \
+         key, the first lines of a backup file may be damaged.";
     Rejected = "OB7001", "the engine rejected the command",
         "The command had the same result on every node and changed nothing. The message comes from the engine. \
          `outboard engine inspect running` lists the commands of the engine.";

@@ -1,4 +1,4 @@
-//! Archives: the directories of `backup follow`, from which any moment of a span can be restored.
+//! Archives: what `backup follow` keeps in a directory or a bucket, for point-in-time recovery.
 //!
 //! An archive has *bases*, each the whole replicated state at one index, and the log in *segments*.
 //! Unlike a backup, a base has the control state and the tables of a standby engine, because the
@@ -8,15 +8,25 @@
 //! | file | job |
 //! | --- | --- |
 //! | `replay` | restores one moment |
-//! | `writer` | adds what nodes send, and drops what is old |
-//! | `reader` | walks through the log, finds a time, and checks all files |
-//! | `format` | encodes and decodes the files |
+//! | `verify` | checks all files |
+//! | `reader` | finds a time, and the files that a moment needs |
+//! | `writer` | adds what nodes send |
+//! | `upkeep` | drops old files, merges small ones, and aborts unfinished uploads |
+//! | `claim` | takes an archive over, and keeps the follower's head |
+//! | `tail` | finds the end of the log |
+//! | `log` | walks through the log |
+//! | `catalog` | lists the files, and resolves their overlaps |
+//! | `head`, `base`, `segment` | the three kinds of files |
+//! | `packing` | compresses and encrypts |
+//! | `location`, `directory` | reach the files in a bucket or a directory |
+//! | `name`, `format` | the names of the files, and the encoding of what nodes send |
 //!
 //! # Format
 //!
-//! ```text
-//! file        OUTBOARD-ARCHIVE (16 bytes), version (1 byte), pieces as in a backup
+//! A file is `OUTBOARD-ARCHIVE` (16 bytes), its version (1 byte), and pieces as in a backup. Structures
+//! are in the encoding of postcard. Indexes in names have 20 digits. Version 1 has these files:
 //!
+//! ```text
 //! head        kind 1   the cluster, and the last entry that is synced
 //! INDEX.base  kind 2   the cluster, the last applied entry, the founders, the digests of the engines
 //!             kind 3   the component of each of these engines
@@ -26,29 +36,73 @@
 //!                      the last one changes; the hash chain after it, if the node knew it
 //! ```
 //!
-//! `INDEX` has 20 digits. Kinds 1, 2, 5 and 6 are in the encoding of postcard. A node sends a base
-//! as it is stored, and the log as bare pieces of kind 6. The current version is 1.
+//! Unreadable bytes in its last segment are a torn tail if they are behind the entry of `head`. A node
+//! sends a base in version 1, and the log as bare pieces of kind 6. Followers write version 2, also
+//! beside files of version 1:
 //!
-//! Invariants: only applied, and so committed, entries are stored. A file appears under its name
-//! when it is synced, and only the last segment grows. `head` is replaced after each sync, so
-//! unreadable bytes behind its entry are a torn tail, and all others are damage.
+//! ```text
+//! head              kind 7    the cluster
+//! head-EPOCH        kind 8    the cluster, the last stored entry, the last gap, the bases, the floor,
+//!                             and whether the follower encrypts
+//! INDEX-EPOCH.base  kind 9    the cluster, the last applied entry, a hash of the recipients
+//!                   kind 10   the parts of a packed base of version 1
+//!                   kind 11   the hash of these parts
+//! LAST-EPOCH-COUNT-TIME.log
+//!                   kind 12   as kind 5, and the name of the file
+//!                   kind 13   a batch: the entry before it, its last entry, its earliest time, whether
+//!                             it is encrypted, and a packed segment of version 1
+//!
+//! packed            blocks, which are the content of an age file if there are recipients
+//! block             plain and compressed length (4 bytes each, little-endian), a block of LZ4
+//! ```
+//!
+//! `EPOCH` has 16 hexadecimal digits: the number of the follower's start, and a random half. `COUNT`
+//! is the number of entries in 10 digits, and `TIME` their earliest time in milliseconds.
+//!
+//! Invariants:
+//! - Only applied, and so committed, entries are stored. A file appears whole or not at all.
+//! - A follower writes only `head` and names with its own epoch, so it needs no conditional writes.
+//! - Where files overlap, the highest epoch counts. Where two files meet, readers compare the index,
+//!   term and time of the entry between them, so they never join two histories.
+//! - A head names only what is stored. Whatever it names and the archive lacks is damage.
+//! - A file is deleted only when a merged segment has its entries, or it is below the *floor*: the
+//!   index of the oldest base that retention keeps. Readers ignore the files below the floor.
 
+mod base;
+mod catalog;
+mod claim;
+mod directory;
 mod format;
+mod head;
+mod location;
+mod log;
+mod name;
+mod packing;
 mod reader;
 mod replay;
+mod segment;
+mod tail;
 #[cfg(test)]
 mod tests;
+mod upkeep;
+mod verify;
 mod writer;
 
+pub use base::Tee;
 pub(crate) use format::write_base;
 pub use format::{Entries, Logged, check_file};
-pub use reader::{Archive, Log, Span, Verified};
+pub use location::Location;
+pub use log::Log;
+pub use reader::Archive;
+pub use verify::{Depth, Span, Verified};
 pub use writer::{ArchiveWriter, Began};
 
+use super::age::DecryptError;
 use outboard_identity::ClusterId;
 use outboard_wire::bulk::LogPoint;
 use std::io;
 use std::path::{Path, PathBuf};
+use std::sync::{Mutex, MutexGuard, PoisonError};
 
 /// A part of an archive that cannot be used.
 #[derive(Clone, Eq, PartialEq, Debug, thiserror::Error)]
@@ -82,27 +136,47 @@ pub enum Flaw {
 /// Why an archive cannot be written or restored.
 #[derive(Debug, thiserror::Error)]
 pub enum ArchiveError {
-    /// The directory has no file of an archive.
-    #[error("this is not a directory of `backup follow`")]
+    /// The location has no file of an archive.
+    #[error("there is no backup and no archive of `backup follow` here")]
     Foreign,
     /// A later release has written the archive.
     #[error("the archive has format {0}, and this program supports formats up to {max}", max = format::VERSION)]
     Newer(u8),
     /// Another process writes to the archive.
-    #[error("another `backup follow` writes to this directory")]
+    #[error("another `backup follow` writes to this archive")]
     Locked,
     /// The archive is not of the cluster that is followed.
-    #[error("this directory has the backups of the cluster {0}")]
+    #[error("this archive has the backups of the cluster {0}")]
     OtherCluster(ClusterId),
+    /// The cluster does not have the last entry of the archive, which has this index.
+    #[error("the archive has the entry {0}, which the cluster does not have: it has lost committed writes")]
+    OtherHistory(u64),
+    /// A follower without recipients would continue an encrypted archive.
+    #[error("the archive is encrypted, and this command would add unencrypted data")]
+    Encrypted,
+    /// No identity decrypts a file.
+    #[error("{}: {error}", file.display())]
+    Key {
+        /// The file.
+        file: PathBuf,
+        /// Whether the key is missing or wrong.
+        error: DecryptError,
+    },
+    /// A follower has dropped or replaced files since they were listed.
+    #[error("`backup follow` has deleted or replaced files while they were read")]
+    Gone,
+    /// The object store has failed. This says nothing about the files.
+    #[error(transparent)]
+    Store(outboard_objects::Error),
     /// The moment is before the oldest base.
     #[error("no base is as old as this moment")]
     TooEarly,
     /// The moment is after this last entry.
     #[error("this moment is after the newest one, which has the index {}", .0.index)]
     TooLate(LogPoint),
-    /// The base of the moment cannot be read.
+    /// A part of the archive cannot be used. In a restore, it is the base.
     #[error(transparent)]
-    Base(Flaw),
+    Flaw(#[from] Flaw),
     /// The log cannot be read up to the moment.
     #[error("{flaw}")]
     Log {
@@ -136,6 +210,23 @@ pub enum ArchiveError {
         /// The error of the operating system.
         source: io::Error,
     },
+}
+
+impl ArchiveError {
+    /// Adds to a flaw of the log how far the log could be read.
+    fn after(self, reached: u64) -> ArchiveError {
+        if let ArchiveError::Flaw(flaw) = self { ArchiveError::Log { flaw, reached } } else { self }
+    }
+}
+
+/// Separates a flaw, after which other files can still be read, from the errors that end the work.
+pub fn flaw_of<T>(result: Result<T, ArchiveError>) -> Result<Result<T, Flaw>, ArchiveError> {
+    if let Err(ArchiveError::Flaw(flaw)) = result { Ok(Err(flaw)) } else { result.map(Ok) }
+}
+
+/// Locks a value that is valid at every point at which a thread could panic.
+fn locked<T>(value: &Mutex<T>) -> MutexGuard<'_, T> {
+    value.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 /// Converts the error of an operation on this path.

@@ -1,22 +1,42 @@
 //! `backup verify DIR`, and what the commands for archives share: their errors and their JSON.
 
-use super::moment;
+use super::{bucket, keys, moment};
 use crate::error::{CliError, Code};
 use crate::output::Output;
 use crate::units;
-use outboard_node::backup::archive::{Archive, ArchiveError, Flaw, Span, Verified};
+use indicatif::ProgressBar;
+use outboard_node::backup::age::Identity;
+use outboard_node::backup::archive::{Archive, ArchiveError, Depth, Flaw, Span, Verified};
+use outboard_objects::ErrorKind;
 use outboard_wire::bulk::LogPoint;
 use serde_json::{Value, json};
 use std::path::Path;
 
-pub(super) fn open(dir: &Path) -> Result<Archive, CliError> {
-    Archive::open(dir).map_err(|error| unusable(dir, error))
+pub(super) fn open(dir: &Path, identities: Vec<Identity>, bar: &ProgressBar) -> Result<Archive, CliError> {
+    let bar = bar.clone();
+    let location = bucket::location(dir)?.with_progress(move |bytes| bar.inc(bytes));
+    Archive::open(&location, identities).map_err(|error| unusable(dir, error))
+}
+
+/// Whether a prefix has an archive. Credentials for single backups may not be allowed to list it.
+pub(super) fn exists(prefix: &Path) -> Result<bool, CliError> {
+    match bucket::location(prefix)?.has_archive() {
+        Err(error) if error.kind() == ErrorKind::Denied => Ok(false),
+        listed => Ok(listed?),
+    }
 }
 
 /// Prints the spans and the flaws. A recorded gap is no error, because nobody can repair it.
-pub(super) fn verify(dir: &Path, out: &mut Output) -> Result<(), CliError> {
-    let archive = open(dir)?;
-    let Verified { spans, bases, entries, flaws } = archive.verify();
+pub(super) fn verify(
+    dir: &Path,
+    mut archive: Archive,
+    depth: Depth,
+    bar: &ProgressBar,
+    out: &mut Output,
+) -> Result<(), CliError> {
+    let verified = archive.verify(depth);
+    bar.finish_and_clear();
+    let Verified { spans, bases, entries, flaws } = verified.map_err(|error| unusable(dir, error))?;
     let cluster = archive.cluster().map(|cluster| cluster.to_string());
     let span = |span: &Span| json!({ "first": point(span.first), "last": point(span.last) });
     let document = json!({
@@ -33,7 +53,7 @@ pub(super) fn verify(dir: &Path, out: &mut Output) -> Result<(), CliError> {
     lines.extend(spans.iter().map(|span| format!("span  {}  to  {}", show(span.first), show(span.last))));
     out.report(lines.into_iter().chain(flaws.iter().map(Flaw::to_string)), document)?;
     if let Some(damage) = flaws.iter().find(|flaw| is_damage(flaw)) {
-        let help = "the listed spans can be restored, if you first move a damaged base out of the directory";
+        let help = "the listed spans can be restored, if you first move a damaged base out of the archive";
         return Err(CliError::new(Code::BackupUnusable, damage.to_string()).help(help));
     }
     if spans.is_empty() {
@@ -74,12 +94,21 @@ pub(super) fn unusable(dir: &Path, error: ArchiveError) -> CliError {
     match error {
         ArchiveError::Foreign => with(Code::BackupUnusable, "name a backup file, or run: outboard backup follow DIR"),
         ArchiveError::Newer(_) => crate::error::node::unknown_format(message, "use a newer version of outboard"),
-        ArchiveError::Locked => with(Code::Locked, "stop the other one first, or use another directory"),
-        ArchiveError::OtherCluster(_) => with(Code::FolderNotEmpty, "use a new directory, or that cluster's context"),
+        ArchiveError::Locked => with(Code::Locked, "stop the other one first, or use another directory or prefix"),
+        ArchiveError::OtherCluster(_) => {
+            with(Code::FolderNotEmpty, "use a new directory or prefix, or that cluster's context")
+        }
+        ArchiveError::OtherHistory(_) => {
+            with(Code::FolderNotEmpty, "keep this archive, which can restore them, and use a new one")
+        }
+        ArchiveError::Encrypted => with(Code::Usage, "add --encrypt-to, or use a new directory or prefix"),
+        ArchiveError::Key { file, error } => keys::not_decrypted(&file, error),
+        ArchiveError::Gone => with(Code::ReadFile, "run the command again; a longer --keep retains old moments"),
+        ArchiveError::Store(error) => error.into(),
         ArchiveError::TooEarly => with(Code::Input, &spans),
         ArchiveError::TooLate(last) => with(Code::Input, &format!("without --until, you get {}", show(last))),
-        ArchiveError::Base(flaw) => CliError::new(Code::BackupUnusable, flaw.to_string())
-            .help("move this file out of the directory, and the base before it is used"),
+        ArchiveError::Flaw(flaw) => CliError::new(Code::BackupUnusable, flaw.to_string())
+            .help("move this file out of the archive, and the base before it is used"),
         ArchiveError::Log { flaw, reached } => CliError::new(Code::BackupUnusable, flaw.to_string())
             .help(format!("the last index before that is {reached}; {spans}")),
         ArchiveError::Differs { equal_at, .. } => with(

@@ -1,8 +1,11 @@
-//! `backup follow`: keeps an archive up to date. Three tasks run side by side: one copies the log,
-//! one adds and drops bases, and one keeps the context usable. They retry whatever can pass.
+//! `backup follow`: keeps an archive up to date. Four tasks run side by side: one copies the log,
+//! one adds bases, one drops and merges files, and one keeps the context usable. They retry whatever
+//! can pass.
 
 use super::archive::{self, unusable};
-use crate::error::{CliError, Code};
+use super::bucket;
+use super::keys::RecipientArgs;
+use crate::error::CliError;
 use crate::input::global::Global;
 use crate::input::signals::Signals;
 use crate::output::{Output, json};
@@ -30,14 +33,18 @@ const CONNECT_TIMEOUT: Duration = Duration::from_secs(3);
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(10);
 /// Longest pause after a base has failed. The pause doubles with each failure.
 const BASE_PAUSE_MAX: Duration = Duration::from_secs(600);
-/// Longest interval between two searches for old files, and the interval of a repeated warning.
+/// Pause before a store that has failed is tried again.
+const STORE_PAUSE: Duration = Duration::from_secs(2);
+/// Time for storing the last entries after a signal. The archive is intact without them too.
+const STOP_TIMEOUT: Duration = Duration::from_secs(10);
+/// Longest pause after the upkeep has failed, and the interval of a repeated warning.
 const MINUTE: Duration = Duration::from_secs(60);
 const BASE_EVERY: Duration = Duration::from_secs(86_400);
 
 /// Flags of `backup follow`.
 #[derive(Args, Debug)]
 pub(crate) struct FollowArgs {
-    /// Directory for the bases and the log; it is created if necessary
+    /// Directory for the bases and the log, which is created if necessary; or s3://BUCKET/PREFIX
     dir: PathBuf,
     /// How far back you can restore; files that are no longer needed are deleted
     #[arg(long, env = "OUTBOARD_BACKUP_KEEP", value_name = "TIME", value_parser = interval, default_value = "7d")]
@@ -46,6 +53,8 @@ pub(crate) struct FollowArgs {
     /// if that is shorter]
     #[arg(long, env = "OUTBOARD_BACKUP_BASE_EVERY", value_name = "TIME", value_parser = interval)]
     base_every: Option<Duration>,
+    #[command(flatten)]
+    recipients: RecipientArgs,
 }
 
 fn interval(text: &str) -> Result<Duration, String> {
@@ -65,9 +74,11 @@ impl Events {
 }
 
 pub(super) async fn run(global: &Global, args: &FollowArgs, out: &mut Output) -> Result<(), CliError> {
+    let (location, recipients) = (bucket::location(&args.dir)?, args.recipients.read()?);
     let cluster = session::context(global)?.credentials.cluster();
+    let opened = ArchiveWriter::open(&location, cluster, recipients);
+    let writer = Arc::new(opened.map_err(|error| unusable(&args.dir, error))?);
     let mut signals = Signals::new()?;
-    let writer = Arc::new(ArchiveWriter::open(&args.dir, cluster).map_err(|error| unusable(&args.dir, error))?);
     let (events, mut happened) = unbounded_channel();
     let follower = Follower { global, args, writer, events: Events(events) };
     let printing = async {
@@ -79,9 +90,17 @@ pub(super) async fn run(global: &Global, args: &FollowArgs, out: &mut Output) ->
     };
     tokio::select! {
         biased;
-        () = signals.next() => Ok(()),
+        () = signals.next() => {
+            // The runtime waits for the threads that write, and those may wait for the store.
+            std::thread::spawn(|| {
+                std::thread::sleep(STOP_TIMEOUT);
+                std::process::exit(0)
+            });
+            Ok(())
+        }
         printed = printing => printed,
         Err(error) = follower.copy_log() => Err(error),
+        Err(error) = follower.keep_tidy() => Err(error),
         never = follower.keep_bases() => match never {},
         never = keep_context(global) => match never {},
     }
@@ -98,8 +117,7 @@ struct Follower<'a> {
 struct Source {
     address: String,
     stream: Box<BackupStream>,
-    /// Holds the connection.
-    _client: Client,
+    client: Client,
 }
 
 impl Follower<'_> {
@@ -133,9 +151,13 @@ impl Follower<'_> {
         let mut failures = Vec::new();
         let mut compacted = None;
         for address in &context.endpoints {
-            match ask(context, address, self.writer.end()).await {
+            let mut offer = ask(context, address, self.writer.overlap()).await;
+            if matches!(offer, Ok((_, LogOffer::Compacted))) {
+                offer = ask(context, address, self.writer.end()).await;
+            }
+            match offer {
                 Ok((client, LogOffer::Entries(stream))) => {
-                    return Ok(Ok(Source { address: address.clone(), stream, _client: client }));
+                    return Ok(Ok(Source { address: address.clone(), stream, client }));
                 }
                 Ok((_, LogOffer::Compacted)) => compacted = Some(address),
                 Ok((_, LogOffer::OtherHistory)) => return Err(self.other_history()),
@@ -145,7 +167,7 @@ impl Follower<'_> {
         if let Some(address) = compacted {
             match ask(context, address, None).await {
                 Ok((client, LogOffer::Entries(stream))) => {
-                    return Ok(Ok(Source { address: address.clone(), stream, _client: client }));
+                    return Ok(Ok(Source { address: address.clone(), stream, client }));
                 }
                 Ok((_, LogOffer::Compacted | LogOffer::OtherHistory)) => {}
                 Err(error) => failures.push((address, error)),
@@ -161,9 +183,32 @@ impl Follower<'_> {
     }
 
     fn other_history(&self) -> CliError {
-        let (dir, last) = (self.args.dir.display(), self.writer.end().unwrap_or_default().index);
-        let text = format!("{dir} has the entry {last}, which the cluster does not have: it has lost committed writes");
-        CliError::new(Code::FolderNotEmpty, text).help("keep this directory, which can restore them, and use a new one")
+        unusable(&self.args.dir, ArchiveError::OtherHistory(self.writer.end().map_or(0, |end| end.index)))
+    }
+
+    /// Lets the writer work in another thread.
+    async fn blocking<T: Send + 'static>(&self, work: impl FnOnce(&ArchiveWriter) -> T + Send + 'static) -> T {
+        let writer = self.writer.clone();
+        tokio::task::spawn_blocking(move || work(&writer)).await.expect("the writer doesn't panic")
+    }
+
+    /// Waits until the store accepts writes again. Only the start of the command fails for a cause
+    /// that needs an operator, because credentials can be renewed while it runs.
+    async fn await_store(&self, mut error: ArchiveError) -> Result<(), CliError> {
+        let mut warned: Option<Instant> = None;
+        loop {
+            let is_continued = self.writer.is_continued();
+            let can_pass = matches!(&error, ArchiveError::Store(cause) if is_continued || cause.is_transient());
+            if !can_pass && !matches!(error, ArchiveError::Gone) {
+                return Err(unusable(&self.args.dir, error));
+            } else if warned.is_none_or(|at| at.elapsed() >= MINUTE) {
+                tracing::warn!("cannot store the log, trying again: {error}");
+                warned = Some(Instant::now());
+            }
+            sleep(STORE_PAUSE).await;
+            let Err(next) = self.blocking(ArchiveWriter::probe).await else { return Ok(()) };
+            error = next;
+        }
     }
 
     /// Stores the log from one node for as long as that sends it.
@@ -177,27 +222,29 @@ impl Follower<'_> {
             events.tell(line, archive::point(after), json!({ "$type": "archive_following", "node": address }));
         };
         let append = move |log| writer.append_log(log, on_begin);
-        let why = match download(&mut source.stream, &ProgressBar::hidden(), append).await {
+        let bar = ProgressBar::hidden();
+        let stored = || self.writer.end().filter(|_| self.writer.is_restorable());
+        let appended = tokio::select! {
+            appended = download(&mut source.stream, &bar, append) => appended,
+            never = source.client.report_archived(stored) => match never {},
+        };
+        drop((source.stream, source.client));
+        let why = match appended {
             Ok(Ok(())) => "it has ended the stream".to_owned(),
             Ok(Err(error @ ArchiveError::Received(_))) => error.to_string(),
-            Ok(Err(error)) => return Err(unusable(&self.args.dir, error)),
+            Ok(Err(error)) => return self.await_store(error).await,
             Err(error) => error.message,
         };
         tracing::warn!("lost the log of {}, asking the nodes again: {why}", source.address);
         Ok(())
     }
 
-    /// Takes a base whenever one is due, and drops what is old. A failure does not stop the log.
+    /// Takes a base whenever one is due. A failure does not stop the log.
     async fn keep_bases(&self) -> Infallible {
-        let keep = self.args.keep;
-        let every_ms = millis(self.args.base_every.unwrap_or(keep.min(BASE_EVERY)));
-        let (mut base_due, mut drop_due) = (Instant::now(), Instant::now());
+        let every_ms = millis(self.args.base_every.unwrap_or(self.args.keep.min(BASE_EVERY)));
+        let mut base_due = Instant::now();
         let mut pause = PAUSE;
         loop {
-            if Instant::now() >= drop_due {
-                self.drop_old().await;
-                drop_due = Instant::now() + MINUTE.min(keep / 10);
-            }
             if Instant::now() >= base_due && self.writer.needs_base(every_ms) {
                 if let Err(error) = self.take_base().await {
                     pause = BASE_PAUSE_MAX.min(pause * 2);
@@ -225,19 +272,26 @@ impl Follower<'_> {
         Ok(())
     }
 
-    async fn drop_old(&self) {
-        // A file is old only by both clocks, so one that jumps forward deletes nothing.
-        let Some(end) = self.writer.end() else { return };
-        let oldest_ms = end.time_ms.min(now_ms()).saturating_sub(millis(self.args.keep));
-        let writer = self.writer.clone();
-        match tokio::task::spawn_blocking(move || writer.drop_before(oldest_ms)).await.expect("dropping doesn't panic")
-        {
-            Ok(None) => {}
-            Ok(Some(first)) => {
+    /// Drops and merges files whenever that is due, until a later follower takes the archive over.
+    async fn keep_tidy(&self) -> Result<Infallible, CliError> {
+        let mut pause = PAUSE;
+        loop {
+            // A file is old only by both clocks, so one that jumps forward deletes nothing.
+            let newest_ms = self.writer.end().map_or(0, |end| end.time_ms).min(now_ms());
+            let (oldest_ms, events) = (newest_ms.saturating_sub(millis(self.args.keep)), self.events.clone());
+            let on_dropped = move |first| {
                 let line = format!("dropped    all before {}", archive::show(first));
-                self.events.tell(line, archive::point(first), json!({ "$type": "archive_dropped" }));
-            }
-            Err(error) => tracing::warn!("cannot drop old files: {error}"),
+                events.tell(line, archive::point(first), json!({ "$type": "archive_dropped" }));
+            };
+            pause = match self.blocking(move |writer| writer.tidy(oldest_ms, on_dropped)).await {
+                Ok(()) => PAUSE,
+                Err(error @ ArchiveError::Locked) => return Err(unusable(&self.args.dir, error)),
+                Err(error) => {
+                    tracing::warn!("cannot drop or merge old files, trying again: {error}");
+                    MINUTE.min(pause * 4)
+                }
+            };
+            sleep(pause).await;
         }
     }
 }

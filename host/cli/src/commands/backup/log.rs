@@ -1,13 +1,14 @@
 //! `backup log`: lists the entries of an archive around a time, so that a user finds a mistake.
 
+use super::keys::IdentityArgs;
 use super::{archive, moment};
 use crate::error::{CliError, Code};
 use crate::hint::hint;
-use crate::output::{Output, json};
+use crate::output::{Output, json, progress};
 use crate::units;
 use clap::Args;
 use outboard_interchange::encoding::show;
-use outboard_node::backup::archive::{Archive, Flaw, Logged};
+use outboard_node::backup::archive::{Archive, ArchiveError, Flaw, Logged, flaw_of};
 use outboard_wire::Blob;
 use outboard_wire::bulk::LogPoint;
 use outboard_wire::command::{Command, Owner, TimestampedCommand};
@@ -26,7 +27,7 @@ const WORD_BYTES_MAX: usize = 64;
 /// Flags of `backup log`.
 #[derive(Args, Debug)]
 pub(crate) struct LogArgs {
-    /// Directory of `backup follow`
+    /// Directory of `backup follow`, or s3://BUCKET/PREFIX
     dir: PathBuf,
     /// Time such as 14:02, '2026-03-04 14:02:11+01:00' or '10m ago' [default: the newest entry]
     #[arg(long, value_name = "TIME", value_parser = moment::parse)]
@@ -40,12 +41,19 @@ pub(crate) struct LogArgs {
     /// How many entries to list before the time, and how many after it
     #[arg(long, value_name = "COUNT", default_value_t = 10, value_parser = clap::value_parser!(u32).range(1..=100_000))]
     limit: u32,
+    #[command(flatten)]
+    keys: IdentityArgs,
 }
 
 pub(super) fn run(args: &LogArgs, out: &mut Output) -> Result<(), CliError> {
-    let archive = archive::open(&args.dir)?;
-    let around_ms = args.around.or_else(|| Some(archive.last_until(u64::MAX)?.time_ms)).unwrap_or_else(units::now_ms);
-    let Found { rows, flaws, has_more } = search(&archive, args, around_ms);
+    let (bar, failed) = (progress::transfer("search", None), |error| archive::unusable(&args.dir, error));
+    let archive = archive::open(&args.dir, args.keys.read()?, &bar)?;
+    let around_ms = match args.around {
+        Some(time_ms) => time_ms,
+        None => archive.last_until(u64::MAX).map_err(failed)?.map_or_else(units::now_ms, |last| last.time_ms),
+    };
+    let Found { rows, flaws, has_more } = search(&archive, args, around_ms).map_err(failed)?;
+    bar.finish_and_clear();
     rows.iter().try_for_each(|row| out.event(row.lines(), &row.document()))?;
     for flaw in &flaws {
         out.event([flaw.to_string()], &json::merged(archive::flaw(flaw), json!({ "$type": "archive_flaw" })))?;
@@ -72,24 +80,24 @@ struct Found {
     has_more: bool,
 }
 
-fn search(archive: &Archive, args: &LogArgs, around_ms: u64) -> Found {
+fn search(archive: &Archive, args: &LogArgs, around_ms: u64) -> Result<Found, ArchiveError> {
     let within_ms = units::millis(args.within);
     let times = around_ms.saturating_sub(within_ms)..=around_ms.saturating_add(within_ms);
-    let index_at = |time_ms| archive.last_until(time_ms).map_or(archive.first_index(), |point| point.index);
-    let (start, middle) = (index_at(times.start().saturating_sub(1)), index_at(around_ms));
+    let index_at = |time_ms| archive.last_until(time_ms).map(|at| at.map_or(archive.first_index(), |at| at.index));
+    let (start, middle) = (index_at(times.start().saturating_sub(1))?, index_at(around_ms)?);
     let mut found = Found::default();
     let mut later = 0;
     for piece in archive.log_after(start) {
-        let Ok(piece) = piece.map_err(|flaw| found.flaws.push(flaw)) else { continue };
+        let Ok(piece) = flaw_of(piece)?.map_err(|flaw| found.flaws.push(flaw)) else { continue };
         for logged in &piece.entries {
             let is_later = logged.point().index > middle;
             if is_later && logged.time_ms > *times.end() {
-                return found;
+                return Ok(found);
             }
             let row = times.contains(&logged.time_ms).then(|| Row::of(logged, args.command.as_deref()));
             let Some(row) = row.flatten() else { continue };
             if is_later && later == args.limit {
-                return Found { has_more: true, ..found };
+                return Ok(Found { has_more: true, ..found });
             }
             later += u32::from(is_later);
             if !is_later && found.rows.len() == args.limit as usize {
@@ -99,7 +107,7 @@ fn search(archive: &Archive, args: &LogArgs, around_ms: u64) -> Found {
             found.rows.push_back(row);
         }
     }
-    found
+    Ok(found)
 }
 
 /// An entry as it is shown.

@@ -1,37 +1,47 @@
 //! `backup`: saves all data of a cluster to one file, checks such a file, and creates a new cluster
-//! from it. `backup follow` keeps an archive instead, a directory from which any moment can be
-//! restored. `outboard_node::backup` describes the formats.
+//! from it. `backup follow` keeps an archive instead, from which any moment can be restored.
+//! `outboard_node::backup` describes the formats.
 //!
 //! | module | job |
 //! | --- | --- |
 //! | `save`, `follow`, `log`, `restore` | the subcommands |
+//! | `stored` | tells a backup from an archive |
 //! | `file`, `archive` | open, verify and describe a backup file and an archive |
+//! | `bucket`, `keys` | reach object storage, and read the keys for encryption |
 //! | `moment` | parses and prints times |
 //! | `date_words`, `zone` | read the output of `date`, and the local time zone |
 
 mod archive;
+mod bucket;
 mod date_words;
 pub(super) mod file;
 mod follow;
+mod keys;
 pub(super) mod log;
 pub(super) mod moment;
 mod restore;
 mod save;
+mod stored;
 mod zone;
 
 use crate::error::CliError;
 use crate::input::global::Global;
-use crate::output::Output;
+use crate::output::{Output, progress};
 use clap::{Args, Subcommand};
+use keys::IdentityArgs;
+use outboard_node::backup::archive::Depth;
 use std::path::PathBuf;
+use std::sync::Arc;
+use stored::Stored;
 
 /// Subcommands of `backup`.
 #[derive(Subcommand, Debug)]
 pub(crate) enum BackupCommand {
-    /// Save all data of the cluster to a file
+    /// Save all data of the cluster to a file or to object storage
     #[command(after_help = "\
 Examples:
   outboard backup save nightly.obk
+  outboard backup save s3://backups/nightly.obk --encrypt-to age1…
   outboard backup save - | zstd | ssh vault 'cat > nightly.obk.zst'
 
 Writes continue while the backup is taken. It contains the data as of one index, the engine, and the
@@ -43,11 +53,12 @@ An existing file is replaced when the new backup is complete.")]
 Examples:
   outboard token create --client backup
   outboard backup follow /backups --keep 3d
+  outboard backup follow s3://backups/jobs --encrypt-to age1…
 
 Runs until you stop it, and resumes at the next start. It needs the role backup or admin. The
-directory holds all data and every write, but no private keys, certificates or tokens.")]
+archive holds all data and every write, but no private keys, certificates or tokens.")]
     Follow(follow::FollowArgs),
-    /// List the entries around a time in a directory of `backup follow`
+    /// List the entries around a time in an archive of `backup follow`
     #[command(after_help = "\
 Examples:
   outboard backup log /backups --around 14:02 --command flushall
@@ -56,21 +67,23 @@ Examples:
 A time without a zone is in the local time zone, which the variable TZ can set. To get the state before an
 entry, restore until its index minus 1.")]
     Log(log::LogArgs),
-    /// Check every byte of a backup, or of a directory of `backup follow`
+    /// Check every byte of a backup, or of an archive of `backup follow`
     #[command(after_help = "\
 Examples:
   outboard backup verify nightly.obk
   zstd -dc nightly.obk.zst | outboard backup verify -
   outboard backup verify /backups
+  outboard backup verify s3://backups/jobs --identity key.txt
 
 Two backups of the same stored records have the same content hash, even if they come from different clusters.
-For a directory, it prints the spans that can be restored, and names all gaps and damage.")]
+For an archive, it prints the spans that can be restored, and names all gaps and damage.")]
     Verify(VerifyArgs),
     /// Create a new one-node cluster from a backup
     #[command(after_help = "\
 Examples:
   outboard backup restore nightly.obk --data-dir n1
   outboard backup restore /backups --until '2026-03-04 14:02' --data-dir n1
+  outboard backup restore s3://backups/jobs --identity key.txt --data-dir n1
   outboard start --data-dir n1
 
 The new cluster has its own certificate authority and an admin context. Other nodes join it as usual.
@@ -81,8 +94,14 @@ Clients of the old cluster have to join again.")]
 /// Flags of `backup verify`.
 #[derive(Args, Debug)]
 pub(crate) struct VerifyArgs {
-    /// File with the backup, also compressed with gzip; - for stdin; or a directory of `backup follow`
+    /// File with the backup, also compressed with gzip; - for stdin; a directory of `backup follow`; or
+    /// either of them as s3://BUCKET/PATH
     file: PathBuf,
+    #[command(flatten)]
+    keys: IdentityArgs,
+    /// Check an encrypted archive against its hashes, without decrypting it
+    #[arg(long, conflicts_with = "identity")]
+    without_key: bool,
 }
 
 pub(crate) async fn run(global: &Global, command: BackupCommand, out: &mut Output) -> Result<(), CliError> {
@@ -90,8 +109,16 @@ pub(crate) async fn run(global: &Global, command: BackupCommand, out: &mut Outpu
         BackupCommand::Save(args) => save::run(global, &args, out).await,
         BackupCommand::Follow(args) => follow::run(global, &args, out).await,
         BackupCommand::Log(args) => log::run(&args, out),
-        BackupCommand::Verify(args) if args.file.is_dir() => archive::verify(&args.file, out),
-        BackupCommand::Verify(args) => file::verify(&args.file, out),
+        BackupCommand::Verify(args) => verify(&args, out),
         BackupCommand::Restore(args) => restore::run(args, out).await,
+    }
+}
+
+fn verify(VerifyArgs { file, keys, without_key }: &VerifyArgs, out: &mut Output) -> Result<(), CliError> {
+    let bar = progress::transfer("verify", Some(file));
+    let depth = if *without_key { Depth::Hashes } else { Depth::Content };
+    match Stored::open(file, keys, &bar, &Arc::default())? {
+        Stored::Backup(source) => file::verify(file, source, &bar, out),
+        Stored::Archive(opened) => archive::verify(file, opened, depth, &bar, out),
     }
 }

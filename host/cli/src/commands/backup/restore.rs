@@ -2,8 +2,10 @@
 //! a moment of an archive.
 
 use super::archive;
-use super::file::{Source, document, open, unusable};
+use super::file::{Source, document, unusable};
+use super::keys::IdentityArgs;
 use super::moment::{self, Until};
+use super::stored::Stored;
 use crate::error::node::{not_formed, not_started};
 use crate::error::{CliError, Code};
 use crate::hint::hint;
@@ -30,9 +32,12 @@ const CLIENTS_SHOWN_MAX: usize = 20;
 /// Flags of `backup restore`.
 #[derive(Args, Debug)]
 pub(crate) struct RestoreArgs {
-    /// File with the backup, also compressed with gzip; - for stdin; or a directory of `backup follow`
+    /// File with the backup, also compressed with gzip; - for stdin; a directory of `backup follow`; or
+    /// either of them as s3://BUCKET/PATH
     file: PathBuf,
-    /// Last moment to restore from a directory: an index, or a time such as 14:02,
+    #[command(flatten)]
+    keys: IdentityArgs,
+    /// Last moment to restore from an archive: an index, or a time such as 14:02,
     /// '2026-03-04 14:02:11.204+01:00', '10m ago' or the output of date [default: the newest]
     #[arg(long, value_name = "TIME|INDEX", value_parser = moment::parse_until)]
     until: Option<Until>,
@@ -54,14 +59,14 @@ pub(crate) struct RestoreArgs {
 }
 
 /// Takes a number for the output of `date +%s` if the archive has no such index.
-fn with_meaning(until: Until, archive: &Archive) -> Until {
-    let Until::Number(number) = until else { return until };
-    let Some(time_ms) = moment::as_time(number) else { return until };
-    if archive.last_until(u64::MAX).is_none_or(|last| !(archive.first_index()..=last.index).contains(&number)) {
-        return Until::Time(time_ms);
+fn with_meaning(until: Until, archive: &Archive) -> Result<Until, ArchiveError> {
+    let Until::Number(number) = until else { return Ok(until) };
+    let Some(time_ms) = moment::as_time(number) else { return Ok(until) };
+    if archive.last_until(u64::MAX)?.is_none_or(|last| !(archive.first_index()..=last.index).contains(&number)) {
+        return Ok(Until::Time(time_ms));
     }
     crate::hint::warn(&[format!("{number} is an index of this archive; for seconds since 1970, use @{number}")]);
-    until
+    Ok(until)
 }
 
 /// What is restored.
@@ -72,21 +77,22 @@ enum Origin {
 }
 
 impl Origin {
-    fn open(path: &Path, until: Option<Until>, bar: &ProgressBar, stop: &Arc<AtomicBool>) -> Result<Origin, CliError> {
-        if !path.is_dir() {
-            let source = open(path, bar, stop)?;
-            let one_moment = CliError::new(Code::Usage, format!("{} has only one moment", path.display()))
-                .help("leave out --until, or name a directory of outboard backup follow");
-            return if until.is_none() { Ok(Origin::File(source)) } else { Err(one_moment) };
-        }
-        bar.finish_and_clear();
-        let archive = archive::open(path)?;
-        let until = match until.map(|until| with_meaning(until, &archive)) {
+    fn new(stored: Stored, path: &Path, until: Option<Until>, bar: &ProgressBar) -> Result<Origin, CliError> {
+        let archive = match stored {
+            Stored::Archive(archive) => archive,
+            Stored::Backup(source) if until.is_none() => return Ok(Origin::File(source)),
+            Stored::Backup(_) => {
+                return Err(CliError::new(Code::Usage, format!("{} has only one moment", path.display()))
+                    .help("leave out --until, or name an archive of outboard backup follow"));
+            }
+        };
+        let failed = |error: ArchiveError| not_restored(path, error.into());
+        let until = match until.map(|until| with_meaning(until, &archive)).transpose().map_err(failed)? {
             None => None,
             Some(Until::Number(index)) => Some(index),
             Some(Until::Time(time_ms)) => {
-                hint!("restoring the state as of {}", moment::show(time_ms));
-                Some(archive.index_at(time_ms).map_err(|error| not_restored(path, error.into()))?)
+                bar.suspend(|| hint!("restoring the state as of {}", moment::show(time_ms)));
+                Some(archive.index_at(time_ms).map_err(failed)?)
             }
         };
         Ok(Origin::Archive(archive, until))
@@ -116,10 +122,11 @@ impl Origin {
 }
 
 pub(super) async fn run(args: RestoreArgs, out: &mut Output) -> Result<(), CliError> {
-    let RestoreArgs { file, until, data_dir, listen, advertise, name, dry_run } = args;
+    let RestoreArgs { file, keys, until, data_dir, listen, advertise, name, dry_run } = args;
     let bar = progress::transfer("restore", Some(&file));
     let interrupted = Arc::new(AtomicBool::new(false));
-    let origin = Origin::open(&file, until, &bar, &interrupted)?;
+    let origin = Origin::new(Stored::open(&file, &keys, &bar, &interrupted)?, &file, until, &bar)?;
+    let is_archive = matches!(origin, Origin::Archive(..));
     let node = NewNode { dir: &data_dir, listen, advertise, name }.founder();
     if dry_run {
         check_vacant(&data_dir)?;
@@ -144,7 +151,7 @@ pub(super) async fn run(args: RestoreArgs, out: &mut Output) -> Result<(), CliEr
     let explain = if dry_run { not_rehearsed } else { not_restored };
     let (restore, summary) =
         restored.expect("restoring a backup doesn't panic").map_err(|error| explain(&file, error))?;
-    if file.is_dir() {
+    if is_archive {
         hint!("the last entry is {} of {}", summary.info.index, moment::show(summary.info.time_ms));
     }
     let (records, dir) = (units::thousands(summary.records), data_dir.display().to_string());

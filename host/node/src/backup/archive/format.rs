@@ -1,4 +1,4 @@
-//! Encodes and decodes the files of an archive.
+//! Encodes and decodes what nodes send: bases and entries. Format 1 stores them as they are.
 
 use bytes::Bytes;
 use outboard_raft::{Entry, Index, NodeId, Payload, Term};
@@ -6,7 +6,7 @@ use outboard_state::backup::BackupError;
 use outboard_state::backup::piece::{Piece, Pieces};
 use outboard_state::control::{InitialMembers, Member};
 use outboard_state::snapshot::{self, StagedFrames};
-use outboard_store::{RecordIter, StoreError};
+use outboard_store::{RecordIter, StoreError, Table};
 use outboard_wire::bulk::LogPoint;
 use outboard_wire::command::Digest;
 use outboard_wire::limits::COMPONENT_BYTES_MAX;
@@ -14,33 +14,46 @@ use outboard_wire::peer::WireMembership;
 use outboard_wire::{Blob, numbered};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
-use std::io::{self, Cursor, Read};
+use std::io::{self, Read};
 
 const MAGIC: &[u8; 16] = b"OUTBOARD-ARCHIVE";
-pub(super) const VERSION: u8 = 1;
+pub(super) const VERSION: u8 = 2;
 
-pub(super) const HEAD: u8 = 1;
-const BASE: u8 = 2;
+pub(super) const FIRST_HEAD: u8 = 1;
+pub(super) const BASE: u8 = 2;
 const ENGINE: u8 = 3;
 const FRAME: u8 = 4;
 pub(super) const SEGMENT: u8 = 5;
 pub(super) const ENTRIES: u8 = 6;
+pub(super) const CLUSTER: u8 = 7;
+pub(super) const HEAD: u8 = 8;
+pub(super) const BASE_LABEL: u8 = 9;
+pub(super) const CHUNK: u8 = 10;
+pub(super) const BASE_END: u8 = 11;
+pub(super) const SEGMENT_LABEL: u8 = 12;
+pub(super) const BATCH: u8 = 13;
+
+pub(super) const OTHER_CLUSTER: &str = "it is of another cluster";
+pub(super) const OTHER_HISTORY: &str = "it is of another history of the cluster than the files beside it";
+pub(super) const OTHER_CONTENT: &str = "its content does not match its label";
 
 /// Maximum length of the content of a piece, in bytes. It is part of the format.
 pub(super) const PIECE_BYTES_MAX: usize = 128 << 20;
 const _: () = assert!(outboard_wal::ENTRY_BYTES_MAX + COMPONENT_BYTES_MAX <= PIECE_BYTES_MAX);
+/// A batch ends when its pieces have reached this size before compression, in bytes.
+pub(super) const BATCH_BYTES: usize = 8 << 20;
 /// No log reaches this index.
 const INDEX_MAX: u64 = 1 << 53;
 
-/// The content of the file `head`.
+/// The content of the file `head` in format 1.
 #[derive(Copy, Clone, Debug, Serialize, Deserialize)]
-pub(super) struct Head {
+pub(super) struct FirstHead {
     pub(super) cluster: u128,
     pub(super) synced: LogPoint,
 }
 
 /// The first piece of a segment.
-#[derive(Copy, Clone, Debug, Serialize, Deserialize)]
+#[derive(Copy, Clone, Eq, PartialEq, Debug, Serialize, Deserialize)]
 pub(super) struct SegmentHeader {
     pub(super) cluster: u128,
     pub(super) after: LogPoint,
@@ -48,11 +61,11 @@ pub(super) struct SegmentHeader {
 }
 
 /// Where the follower began to receive the log without a gap.
-#[derive(Copy, Clone, Debug, Serialize, Deserialize)]
+#[derive(Copy, Clone, Eq, PartialEq, Debug, Default, Serialize, Deserialize)]
 pub(super) struct Run {
     /// The index before the first entry.
     pub(super) since: u64,
-    /// The last index of the run before; equal to `since` if there was none.
+    /// The last index of the run before. If there was none, it is 0, or `since` in format 1.
     pub(super) previous_end: u64,
 }
 
@@ -72,14 +85,20 @@ impl BaseHeader {
     }
 }
 
+/// The version of a file that begins with a piece of this kind.
+fn version(kind: u8) -> u8 {
+    if kind < CLUSTER { 1 } else { VERSION }
+}
+
 /// Encodes the beginning of a file.
 pub(super) fn begin(kind: u8, header: &impl Serialize) -> Vec<u8> {
-    [&MAGIC[..], &[VERSION], &Piece::of(kind, &encode(header))].concat()
+    [&MAGIC[..], &[version(kind)], &Piece::of(kind, &encode(header))].concat()
 }
 
 /// Reads the beginning of a file.
 pub(super) fn open<R: Read, T: DeserializeOwned>(source: R, kind: u8) -> Result<(T, Pieces<R>), BackupError> {
-    let mut pieces = Pieces::new(source, PIECE_BYTES_MAX).after_magic(MAGIC, VERSION)?;
+    // The largest piece can end a nearly full batch, which packing can enlarge a little.
+    let mut pieces = Pieces::new(source, PIECE_BYTES_MAX + 2 * BATCH_BYTES).after_magic(MAGIC, version(kind))?;
     let (found, content) = pieces.require()?;
     match postcard::take_from_bytes(&content) {
         Ok((header, [])) if found == kind => Ok((header, pieces)),
@@ -87,7 +106,15 @@ pub(super) fn open<R: Read, T: DeserializeOwned>(source: R, kind: u8) -> Result<
     }
 }
 
-fn encode(value: &impl Serialize) -> Vec<u8> {
+/// Checks that a file is of the archive's cluster, if that is known, and was not renamed.
+pub(super) fn check_label(own: Option<u128>, cluster: u128, fits_name: bool) -> Result<(), &'static str> {
+    if own.is_some_and(|own| own != cluster) {
+        return Err(OTHER_CLUSTER);
+    }
+    if fits_name { Ok(()) } else { Err("it was written under another name") }
+}
+
+pub(super) fn encode(value: &impl Serialize) -> Vec<u8> {
     postcard::to_stdvec(value).expect("postcard can encode all parts of an archive")
 }
 
@@ -132,7 +159,7 @@ pub(super) struct BaseReader<R> {
     engines_read: usize,
 }
 
-impl<R: Read + Send + 'static> BaseReader<R> {
+impl<R: Read> BaseReader<R> {
     pub(super) fn open(source: R) -> Result<BaseReader<R>, BackupError> {
         open(source, BASE).map(|(header, pieces)| BaseReader { header, pieces, engines_read: 0 })
     }
@@ -149,7 +176,7 @@ impl<R: Read + Send + 'static> BaseReader<R> {
     }
 
     /// The records. If anything is wrong, the last item is a [`StoreError::Snapshot`].
-    pub(super) fn records(self) -> RecordIter {
+    pub(super) fn records(self) -> impl Iterator<Item = Result<(Table, Bytes, Bytes), StoreError>> {
         let mut pieces = self.pieces;
         let mut frame = move || {
             let (kind, frame) = pieces.require()?;
@@ -158,7 +185,7 @@ impl<R: Read + Send + 'static> BaseReader<R> {
             }
             Ok(frame)
         };
-        StagedFrames::records(std::iter::repeat_with(move || frame().map_err(|error| io::Error::other(reason(&error)))))
+        StagedFrames::new(std::iter::repeat_with(move || frame().map_err(|error| io::Error::other(reason(&error)))))
     }
 
     /// Reads the rest. The error says what is wrong.
@@ -236,6 +263,17 @@ impl Entries {
         self.entries.last().map_or(self.after, Logged::point)
     }
 
+    /// Keeps only the entries after the index `after`, up to `last`.
+    pub(super) fn between(mut self, after: u64, last: u64) -> Entries {
+        if self.last().index > last {
+            self.entries.retain(|logged| logged.entry.index.0 <= last);
+            (self.engine, self.chain) = (None, None);
+        }
+        let seen = self.entries.partition_point(|logged| logged.entry.index.0 <= after);
+        self.after = self.entries.drain(..seen).next_back().map_or(self.after, |logged| logged.point());
+        self
+    }
+
     /// Encodes the piece.
     pub fn to_piece(&self) -> Bytes {
         let entries = self.entries.iter().map(|Logged { entry, time_ms }| {
@@ -300,7 +338,7 @@ pub fn check_file(bytes: &[u8]) -> bool {
     let is_segment = |mut segment: SegmentReader<&[u8]>| {
         std::iter::from_fn(|| segment.read().transpose()).all(|entries| entries.is_ok())
     };
-    open::<_, Head>(bytes, HEAD).is_ok()
+    open::<_, FirstHead>(bytes, FIRST_HEAD).is_ok()
         || SegmentReader::open(bytes).is_ok_and(is_segment)
-        || BaseReader::open(Cursor::new(bytes.to_vec())).is_ok_and(|base| base.verify().is_ok())
+        || BaseReader::open(bytes).is_ok_and(|base| base.verify().is_ok())
 }

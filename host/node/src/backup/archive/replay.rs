@@ -1,7 +1,10 @@
 //! Restores one moment of an archive: installs a base in temporary tables, applies the log as a
-//! node does, and reads the result as a backup.
+//! node does, and reads the result as a backup. The temporary tables shrink while they are read, so
+//! the disk never holds the data twice.
 
-use super::reader::{Archive, damaged};
+use super::base::Base;
+use super::log::Log;
+use super::reader::Archive;
 use super::{ArchiveError, Flaw, at};
 use crate::backup::{BackupReader, BackupSummary, RestoreError, add_access, describe};
 use crate::data_dir::create::temporary_dir;
@@ -12,7 +15,7 @@ use outboard_sandbox::{Limits, Sandbox};
 use outboard_state::component_store::{self, ComponentStore};
 use outboard_state::snapshot::unusable;
 use outboard_state::state_machine::StateMachine;
-use outboard_store::{DiskStore, Store, StoreError};
+use outboard_store::{DiskStore, Store, StoreError, Table};
 use outboard_wire::FORMAT_LEVEL;
 use outboard_wire::command::Digest;
 use std::collections::VecDeque;
@@ -40,31 +43,13 @@ impl Archive {
         is_stopped: &AtomicBool,
         take: impl FnOnce(BackupReader<PipeReader>) -> Result<BackupSummary, RestoreError>,
     ) -> Result<BackupSummary, RestoreError> {
-        let (base, until) = self.plan(until)?;
+        let (base, log, until) = self.plan(until)?;
         let replay = Replay { archive: self, scratch, is_stopped };
-        let replayed = replay.install(base).and_then(|(cluster, mut machine)| {
-            replay.apply(&mut machine, until)?;
-            replay.back_up(cluster, &machine, take)
+        let replayed = replay.install(base).and_then(|(cluster, store, mut machine)| {
+            replay.apply(&mut machine, log, until)?;
+            replay.back_up(cluster, &store, machine, take)
         });
         replayed.or_else(|error| replay.check_stop().map_err(Into::into).and(Err(error)))
-    }
-
-    /// Returns the indexes of the base and of the moment. It reads the log between them, so that a
-    /// flaw shows before the long work begins.
-    fn plan(&self, until: Option<u64>) -> Result<(u64, u64), ArchiveError> {
-        let is_early = |index: &u64| until.is_none_or(|until| *index <= until);
-        let base = self.bases.iter().copied().rfind(is_early).ok_or(ArchiveError::TooEarly)?;
-        let opened = self.base(base).map_err(|error| ArchiveError::Base(damaged(&self.base_path(base), &error)))?;
-        let mut end = opened.ok_or(ArchiveError::TooEarly)?.header.at;
-        let mut log = self.log_after(base);
-        while until.is_none_or(|until| end.index < until) {
-            match log.next() {
-                Some(piece) => end = piece.map_err(|flaw| ArchiveError::Log { flaw, reached: end.index })?.last(),
-                None if until.is_none() => break,
-                None => return Err(ArchiveError::TooLate(end)),
-            }
-        }
-        Ok((base, until.unwrap_or(end.index)))
     }
 }
 
@@ -85,22 +70,22 @@ impl Replay<'_> {
     }
 
     /// Opens a state machine on the records of a base.
-    fn install(&self, index: u64) -> Result<(ClusterId, StateMachine), RestoreError> {
-        let file = self.archive.base_path(index);
-        let unreadable = |error| ArchiveError::Base(damaged(&file, &error));
+    fn install(&self, base: Base) -> Result<(ClusterId, Arc<DiskStore>, StateMachine), RestoreError> {
+        let (file, mut base) = base.unpack(&self.archive.identities)?;
+        let index = base.header.at.index;
         let failed = |error| -> RestoreError {
             if let StoreError::Snapshot { what } = error {
-                ArchiveError::Base(Flaw::Damaged { file: file.clone(), reason: what }).into()
+                file.damaged(what).into()
             } else {
                 StartError::store(error, self.scratch).into()
             }
         };
-        let mut base = self.archive.base(index).map_err(unreadable)?.ok_or(ArchiveError::TooEarly)?;
-        while let Some(component) = base.engine().map_err(unreadable)? {
+        while let Some(component) = base.engine().map_err(|error| file.unreadable(error))? {
             self.add_engine(&component)?;
         }
         let (cluster, founders) = (base.header.cluster, base.header.founders());
         let store = DiskStore::open(self.scratch.join("tables"), outboard_store::Options::default()).map_err(failed)?;
+        let store = Arc::new(store);
         let stopped = |error: ArchiveError| unusable(error.to_string());
         let mut records = base.records().map(|record| self.check_stop().map_err(stopped).and(record));
         store.install(index, &mut records).map_err(failed)?;
@@ -108,25 +93,24 @@ impl Replay<'_> {
         let limits = Limits { machine_code_bytes_max: u64::MAX, ..Limits::default() };
         let sandbox = Sandbox::new(limits, Some(self.scratch.join("compiled"))).map_err(StartError::from)?;
         let components = ComponentStore::open(self.scratch.join(ENGINES), sandbox).map_err(at(self.scratch))?;
-        let machine = StateMachine::open(Arc::new(store), components, founders, salt(cluster), FORMAT_LEVEL, || 0);
+        let machine = StateMachine::open(store.clone(), components, founders, salt(cluster), FORMAT_LEVEL, || 0);
         let machine = machine.map_err(failed)?;
         if machine.applied_state().position.index.0 != index {
             return Err(failed(unusable("it has no applied state")));
         }
-        Ok((ClusterId(cluster), machine))
+        Ok((ClusterId(cluster), store, machine))
     }
 
     /// Applies the entries up to an index, and compares the hash chain with that of the nodes.
-    fn apply(&self, machine: &mut StateMachine, until: u64) -> Result<(), RestoreError> {
+    fn apply(&self, machine: &mut StateMachine, mut log: Log<'_>, until: u64) -> Result<(), RestoreError> {
         let mut reached = machine.applied_state().position.index.0;
-        let mut log = self.archive.log_after(reached);
         // A chain covers all earlier entries. So one that is equal outweighs those before it, which
         // may be from a node that has diverged.
         let (mut equal_at, mut differs_at) = (reached, None);
         while reached < until {
             self.check_stop()?;
-            let piece = log.next().unwrap_or(Err(Flaw::Missing { first: reached + 1, last: until }));
-            let piece = piece.map_err(|flaw| ArchiveError::Log { flaw, reached })?;
+            let piece = log.next().unwrap_or(Err(Flaw::Missing { first: reached + 1, last: until }.into()));
+            let piece = piece.map_err(|error| error.after(reached))?;
             piece.engine.iter().try_for_each(|component| self.add_engine(component))?;
             let chain = piece.chain.filter(|_| piece.last().index <= until);
             reached = piece.last().index.min(until);
@@ -150,7 +134,8 @@ impl Replay<'_> {
     fn back_up(
         &self,
         cluster: ClusterId,
-        machine: &StateMachine,
+        store: &DiskStore,
+        machine: StateMachine,
         take: impl FnOnce(BackupReader<PipeReader>) -> Result<BackupSummary, RestoreError>,
     ) -> Result<BackupSummary, RestoreError> {
         let published = machine.publish();
@@ -159,6 +144,9 @@ impl Replay<'_> {
         let component = machine.component_store().bytes(&info.engine.digest);
         let component = component.ok_or_else(|| ArchiveError::Engine(info.engine.title()))?;
         let records = published.engine_records().map_err(|error| StartError::store(error, self.scratch))?;
+        // From here on, only `records` keeps the files, and lets go of each one that it has passed.
+        drop((published, machine));
+        store.discard(&[Table(0)..Table::LAST]).map_err(|error| StartError::store(error, self.scratch))?;
         let (reader, mut writer) = io::pipe().map_err(at(self.scratch))?;
         std::thread::scope(|scope| {
             let writing = scope.spawn(move || {

@@ -1,300 +1,290 @@
-//! Writes an archive. One thread appends the log while another adds or drops bases, so that the log
-//! of a node is not compacted away during a long transfer.
+//! Writes an archive. One thread appends the log, another adds bases, and a third does the upkeep,
+//! so that the log of a node is not compacted away during a long transfer. Each thread waits for the
+//! store, so a slow store slows the node's stream and takes no more memory.
 
-use super::format::{self, BaseReader, ENTRIES, Entries, HEAD, Head, PIECE_BYTES_MAX, Run, SEGMENT, SegmentHeader};
-use super::reader::{Archive, HEAD_FILE, base_path, damaged, segment_path};
-use super::{ArchiveError, at};
-use crate::files::{remove_leftover, sync_dir};
+use super::base::{self, fingerprint};
+use super::claim::Claim;
+use super::format::{self, BASE, BATCH_BYTES, BaseHeader, ENTRIES, Entries, PIECE_BYTES_MAX, Run, SegmentHeader};
+use super::location::Location;
+use super::name::{BaseName, Name};
+use super::segment::NewBatch;
+use super::tail::Tail;
+use super::upkeep::{Upkeep, abort_uploads};
+use super::{ArchiveError, directory, locked};
+use crate::backup::age::Recipient;
 use outboard_identity::ClusterId;
 use outboard_state::backup::BackupError;
-use outboard_state::backup::piece::{Piece, Pieces};
+use outboard_state::backup::piece::Pieces;
 use outboard_wire::bulk::LogPoint;
-use std::collections::BTreeSet;
-use std::fs::{self, DirBuilder, File, TryLockError};
-use std::io::ErrorKind::{InvalidInput, PermissionDenied, ReadOnlyFilesystem};
-use std::io::{self, BufReader, Read, Write};
-use std::os::unix::fs::{DirBuilderExt, OpenOptionsExt};
-use std::path::{Path, PathBuf};
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::fs::File;
+use std::hash::{BuildHasher, RandomState};
+use std::io::Read;
+use std::sync::{Arc, Mutex};
+use std::time::{Duration, SystemTime};
 
-/// A segment ends when it has reached this size, in bytes.
-const SEGMENT_BYTES: u64 = 64 << 20;
-const LOCK_FILE: &str = "lock";
-/// A base, and any other file, before it gets its name.
-const NEW_BASE: &str = "base.part";
-const NEW_FILE: &str = "file.part";
-
-/// The only writer of an archive.
-#[derive(Debug)]
-pub struct ArchiveWriter {
-    dir: PathBuf,
-    cluster: u128,
-    /// The open segment and its size in bytes. It is locked during a write.
-    segment: Mutex<Option<(File, u64)>>,
-    /// It is never locked for long.
-    progress: Mutex<Progress>,
-    _lock: File,
+/// How often a writer makes its requests.
+#[derive(Copy, Clone)]
+pub(super) struct Pace {
+    /// Minimum pause between two segments, unless a batch is full.
+    pub(super) segment: Duration,
+    /// Minimum pause between two heads, and between two searches for a later follower.
+    pub(super) head: Duration,
+    /// Number of new segments after which they are merged.
+    pub(super) merge: usize,
 }
 
-#[derive(Debug, Default)]
+const DIRECTORY_PACE: Pace = Pace { segment: Duration::ZERO, head: Duration::ZERO, merge: 256 };
+const BUCKET_PACE: Pace = Pace { segment: Duration::from_secs(2), head: Duration::from_secs(30), merge: 64 };
+/// How often an archive is opened while its present follower replaces the last segments.
+const ATTEMPTS: usize = 5;
+
+/// The writer of an archive. It takes over from earlier ones when a node has continued the log.
+pub struct ArchiveWriter {
+    claim: Claim,
+    recipients: Vec<Recipient>,
+    pace: Pace,
+    /// It is never locked for long.
+    progress: Mutex<Progress>,
+    upkeep: Mutex<Upkeep>,
+    _lock: Option<File>,
+}
+
+#[derive(Default)]
 struct Progress {
-    /// The last synced entry, and its run.
-    end: Option<(LogPoint, Run)>,
     /// Whether a node has continued the log since the start. Until then, the cluster may have
     /// another history than the archive.
     is_continued: bool,
-    newest_base: Option<LogPoint>,
-    /// The bases that have failed their check.
-    damaged_bases: BTreeSet<u64>,
+    /// The base that is being uploaded.
+    uploading: Option<Name>,
+    /// Number of segments since the last upkeep.
+    segments: usize,
+    /// Whether unfinished uploads were aborted since the start, and since the last failure.
+    is_clean: bool,
 }
 
 /// Where the log from a node begins.
 #[derive(Copy, Clone, Eq, PartialEq, Debug)]
 pub struct Began {
-    /// The entry before its first one.
+    /// The entry before its first new one.
     pub after: LogPoint,
     /// The last entry of the archive, if there is a gap between the two.
     pub gap_after: Option<LogPoint>,
 }
 
 impl ArchiveWriter {
-    /// Opens the archive of a cluster, or creates it. Cuts off a torn tail.
-    pub fn open(dir: &Path, cluster: ClusterId) -> Result<ArchiveWriter, ArchiveError> {
-        let missing = dir.ancestors().take_while(|dir| !dir.as_os_str().is_empty() && !dir.exists()).count();
-        DirBuilder::new().recursive(true).mode(0o700).create(dir).map_err(at(dir))?;
-        let path = dir.join(LOCK_FILE);
-        let lock = create(&path).map_err(at(&path))?;
-        lock.try_lock().map_err(|error| match error {
-            TryLockError::WouldBlock => ArchiveError::Locked,
-            TryLockError::Error(error) => at(&path)(error),
-        })?;
-        let (segment, progress) = Default::default();
-        let writer = ArchiveWriter { dir: dir.to_owned(), cluster: cluster.0, segment, progress, _lock: lock };
-        match Archive::open(dir) {
-            Ok(archive) => writer.resume(&archive)?,
-            Err(ArchiveError::Foreign) => {
-                // Even a directory that was there may be new.
-                sync_parents(dir, missing.max(1), sync_dir)?;
-                writer.write_head(LogPoint::default())?;
-            }
-            Err(error) => return Err(error),
-        }
-        remove_leftover(&dir.join(NEW_BASE));
-        Ok(writer)
+    /// Opens the archive of a cluster, or creates it. New files are encrypted to the recipients, if any.
+    pub fn open(location: &Location, cluster: ClusterId, recipients: Vec<Recipient>) -> Result<Self, ArchiveError> {
+        let pace = if location.is_directory { DIRECTORY_PACE } else { BUCKET_PACE };
+        ArchiveWriter::open_with(location, cluster, recipients, pace, RandomState::new().hash_one(0) as u32)
     }
 
-    fn resume(&self, archive: &Archive) -> Result<(), ArchiveError> {
-        if let Some(other) = archive.cluster().filter(|other| other.0 != self.cluster) {
-            return Err(ArchiveError::OtherCluster(other));
-        }
-        let end = archive.segments.iter().rev().find_map(|after| self.end_of(archive, *after).transpose());
-        let newest_base = archive.base_points().next_back();
-        *self.progress() = Progress { end: end.transpose()?, newest_base, ..Progress::default() };
-        Ok(())
+    pub(super) fn open_with(
+        location: &Location,
+        cluster: ClusterId,
+        recipients: Vec<Recipient>,
+        pace: Pace,
+        nonce: u32,
+    ) -> Result<Self, ArchiveError> {
+        let lock = location.is_directory.then(|| directory::lock(&location.path)).transpose()?;
+        let mut attempts = (0..ATTEMPTS).map(|_| Claim::open(location, cluster.0, !recipients.is_empty(), nonce));
+        let claim = attempts.find(|it| !matches!(it, Err(ArchiveError::Gone))).unwrap_or(Err(ArchiveError::Locked))?;
+        let (progress, upkeep) = Default::default();
+        Ok(ArchiveWriter { claim, recipients, pace, progress, upkeep, _lock: lock })
     }
 
-    /// The last readable entry of the last segment. A segment that cannot be opened is set aside.
-    fn end_of(&self, archive: &Archive, after: u64) -> Result<Option<(LogPoint, Run)>, ArchiveError> {
-        let path = segment_path(&self.dir, after);
-        let mut segment = match archive.segment(after) {
-            Ok(Some(segment)) => segment,
-            Ok(None) => return Ok(None),
-            Err(BackupError::Io(error)) => return Err(at(&path)(error)),
-            Err(error) => {
-                tracing::warn!("{}; it gets the extension .damaged", damaged(&path, &error));
-                return fs::rename(&path, path.with_extension("damaged")).map(|()| None).map_err(at(&path));
-            }
-        };
-        let error = std::iter::from_fn(|| segment.read().transpose()).find_map(Result::err);
-        match error {
-            Some(BackupError::Io(error)) => return Err(at(&path)(error)),
-            Some(error) if !archive.is_torn_after(segment.end) => {
-                tracing::warn!("{}; its entries are copied again if a node has them", damaged(&path, &error));
-            }
-            // After a kill, the last whole piece may not be synced either.
-            Some(_) | None => {
-                let file = File::options().write(true).open(&path).map_err(at(&path))?;
-                file.set_len(segment.pieces.piece_at()).and_then(|()| file.sync_all()).map_err(at(&path))?;
-            }
-        }
-        Ok(Some((segment.end, segment.header.run)))
-    }
-
-    /// The last entry of the archive.
+    /// The last entry that is stored.
     pub fn end(&self) -> Option<LogPoint> {
-        self.progress().end.map(|(end, _)| end)
+        self.claim.stored().tail.map(|tail| tail.last)
     }
 
-    /// Stores the log that a node sends, until the source ends. Only its first piece may leave a
-    /// gap. `on_begin` is called when that piece is stored.
+    /// An entry shortly before the end. A log from there shows whether a node has the same history,
+    /// even if two histories have used the same term.
+    pub fn overlap(&self) -> Option<LogPoint> {
+        self.claim.stored().tail.map(|tail| tail.overlap)
+    }
+
+    /// Whether a node has continued the log since the start.
+    pub fn is_continued(&self) -> bool {
+        locked(&self.progress).is_continued
+    }
+
+    /// Whether the end is of the cluster's history, and a base is stored since the last gap.
+    pub fn is_restorable(&self) -> bool {
+        let (is_continued, stored) = (self.is_continued(), self.claim.stored());
+        is_continued && stored.tail.is_some_and(|tail| stored.bases.keys().any(|base| base.index >= tail.run.since))
+    }
+
+    /// Checks that the store accepts writes.
+    pub fn probe(&self) -> Result<(), ArchiveError> {
+        self.claim.check().and_then(|()| self.claim.rewrite_head())
+    }
+
+    /// Stores the log that a node sends, until the source ends. The log begins at the overlap, at
+    /// the end, or after a gap. `on_begin` is called when the archive has recorded that.
     pub fn append_log(&self, source: impl Read, on_begin: impl FnOnce(Began)) -> Result<(), ArchiveError> {
-        let mut pieces = Pieces::new(source, PIECE_BYTES_MAX);
-        let mut on_begin = Some(on_begin);
-        while let Some((kind, content)) = pieces.read().map_err(|error| unusable(&error))? {
-            let known = self.end();
-            let fits =
-                |after: LogPoint| known.is_none_or(|end| end == after || on_begin.is_some() && end.index < after.index);
-            let entries = Entries::decode(&content).filter(|entries| kind == ENTRIES && fits(entries.after));
-            let (after, last) = entries
-                .map(|entries| (entries.after, entries.last()))
-                .ok_or_else(|| unusable(&pieces.damaged("it does not continue the log")))?;
-            if known != Some(last) {
-                self.append(after, last, &content)?;
+        let mut log = Incoming { pieces: Pieces::new(source, PIECE_BYTES_MAX), last: None };
+        let known = self.claim.stored().tail;
+        let Some(mut piece) = log.first_after(known)? else { return Ok(()) };
+        let mut batch = NewBatch::new(self.begin(known, piece.after)?);
+        on_begin(Began { after: piece.after, gap_after: known.map(|it| it.last).filter(|end| *end != piece.after) });
+        // Unlike `Instant`, this clock also counts the time for which the machine was suspended.
+        let is_over = |since: SystemTime, pause| !since.elapsed().is_ok_and(|time| time < pause);
+        let (mut stored_at, mut checked_at) = (SystemTime::UNIX_EPOCH, SystemTime::now());
+        let mut checked = piece.after;
+        let ended = loop {
+            if !piece.entries.is_empty() {
+                batch.push(&piece);
             }
-            if let Some(on_begin) = on_begin.take() {
-                self.progress().is_continued = true;
-                on_begin(Began { after, gap_after: known.filter(|end| *end != after) });
+            let is_head_due = batch.bounds.last != checked && is_over(checked_at, self.pace.head);
+            if is_head_due {
+                self.claim.check()?;
             }
+            let has_entries = batch.bounds.last != batch.bounds.after;
+            if has_entries && (batch.plain.len() >= BATCH_BYTES || is_over(stored_at, self.pace.segment)) {
+                self.store(&mut batch)?;
+                stored_at = SystemTime::now();
+            }
+            if is_head_due {
+                self.claim.write_head()?;
+                (checked, checked_at) = (batch.bounds.after, SystemTime::now());
+            }
+            match log.read() {
+                Ok(Some(next)) => piece = next,
+                ended => break ended.map(drop),
+            }
+        };
+        if batch.bounds.last != batch.bounds.after {
+            self.claim.check()?;
+            self.store(&mut batch)?;
         }
+        self.claim.write_head().and(ended)
+    }
+
+    /// Takes the archive over, and records a new run unless the log continues its tail.
+    fn begin(&self, known: Option<Tail>, after: LogPoint) -> Result<SegmentHeader, ArchiveError> {
+        self.claim.check()?;
+        let tail = known.filter(|tail| tail.last == after).unwrap_or_else(|| {
+            // A run without entries is part of the gap.
+            let end = |Tail { last, run, .. }| if last.index == run.since { run.previous_end } else { last.index };
+            Tail::at(after, Run { since: after.index, previous_end: known.map_or(0, end) })
+        });
+        self.claim.stored().tail = Some(tail);
+        self.claim.write_head().inspect_err(|_| self.claim.stored().tail = known)?;
+        locked(&self.progress).is_continued = true;
+        Ok(SegmentHeader { cluster: self.claim.cluster, after, run: tail.run })
+    }
+
+    /// Stores a batch, and replaces it by the empty one that follows.
+    fn store(&self, batch: &mut NewBatch) -> Result<(), ArchiveError> {
+        batch.store(&self.claim.location, self.claim.take()?, &self.recipients)?;
+        let (header, last) = (batch.header, batch.bounds.last);
+        self.claim.stored().tail = Some(Tail { last, overlap: header.after, run: header.run });
+        locked(&self.progress).segments += 1;
+        *batch = NewBatch::new(SegmentHeader { after: last, ..header });
         Ok(())
     }
 
-    /// Writes and syncs one piece. After an error, the next piece begins a new segment.
-    fn append(&self, after: LogPoint, last: LogPoint, content: &[u8]) -> Result<(), ArchiveError> {
-        let mut segment = self.segment();
-        let known = self.progress().end;
-        let continued = known.filter(|(end, _)| *end == after).map(|(_, run)| run);
-        let previous_end = known.map_or(after.index, |(end, _)| end.index);
-        let run = continued.unwrap_or(Run { since: after.index, previous_end });
-        let (mut file, mut bytes) = match segment.take() {
-            Some((file, bytes)) if continued.is_some() && bytes < SEGMENT_BYTES => (file, bytes),
-            Some(_) | None => {
-                let header = format::begin(SEGMENT, &SegmentHeader { cluster: self.cluster, after, run });
-                (self.write_file(&segment_path(&self.dir, after.index), &header)?, 0)
-            }
-        };
-        if last != after {
-            let piece = Piece::of(ENTRIES, content);
-            file.write_all(&piece).and_then(|()| file.sync_data()).map_err(at(&self.dir))?;
-            bytes += piece.len() as u64;
-        }
-        self.progress().end = Some((last, run));
-        self.write_head(last)?;
-        *segment = Some((file, bytes));
-        Ok(())
-    }
-
-    fn write_head(&self, synced: LogPoint) -> Result<(), ArchiveError> {
-        let head = format::begin(HEAD, &Head { cluster: self.cluster, synced });
-        self.write_file(&self.dir.join(HEAD_FILE), &head).map(drop)
-    }
-
-    /// Creates or replaces a file in one durable step, and returns it for appending.
-    fn write_file(&self, path: &Path, content: &[u8]) -> Result<File, ArchiveError> {
-        let new = self.dir.join(NEW_FILE);
-        let write = || {
-            let mut file = create(&new)?;
-            file.write_all(content)?;
-            file.sync_all()?;
-            fs::rename(&new, path)?;
-            sync_dir(&self.dir).map(|()| file)
-        };
-        write().map_err(at(path))
-    }
-
-    /// Whether the newest moments have no base, or one that is at least this old in the log's time.
+    /// Whether the newest moments have no base for the present recipients, or one that is at least
+    /// this old in the log's time.
     pub fn needs_base(&self, age_ms: u64) -> bool {
-        let progress = self.progress();
-        let Some((end, run)) = progress.end.filter(|_| progress.is_continued) else { return false };
-        progress.newest_base.is_none_or(|base| {
-            base.index < run.since || base.index < end.index && base.time_ms.abs_diff(end.time_ms) >= age_ms
+        let is_continued = self.is_continued();
+        let stored = self.claim.stored();
+        let Some(Tail { last, run, .. }) = stored.tail.filter(|_| is_continued) else { return false };
+        let newest = stored.bases.values().next_back().filter(|base| base.recipients == fingerprint(&self.recipients));
+        newest.map(|base| base.at).is_none_or(|base| {
+            base.index < run.since || base.index < last.index && base.time_ms.abs_diff(last.time_ms) >= age_ms
         })
     }
 
-    /// Checks and stores a base that a node sends. Returns its moment and its size in bytes.
+    /// Checks and stores a base that a node sends. Returns its moment and its stored size in bytes.
     pub fn add_base(&self, mut source: impl Read) -> Result<(LogPoint, u64), ArchiveError> {
-        // The log before a base is dropped in whole segments.
-        self.segment().take();
-        let new = self.dir.join(NEW_BASE);
-        let mut add = || {
-            let mut file = create(&new).map_err(at(&new))?;
-            let bytes = io::copy(&mut source, &mut file).map_err(at(&new))?;
-            let stored = File::open(&new).map_err(at(&new))?;
-            let base = BaseReader::open(BufReader::new(stored)).map_err(|error| unusable(&error))?;
-            if base.header.cluster != self.cluster {
-                return Err(ArchiveError::Received("the base is of another cluster".to_owned()));
-            }
-            let point = base.verify().map_err(ArchiveError::Received)?;
-            let path = base_path(&self.dir, point.index);
-            file.sync_all()
-                .and_then(|()| fs::rename(&new, &path))
-                .and_then(|()| sync_dir(&self.dir))
-                .map_err(at(&path))?;
-            self.progress().newest_base = Some(point);
-            Ok((point, bytes))
-        };
-        add().inspect_err(|_| remove_leftover(&new))
-    }
-
-    /// Deletes the files that no moment from this time on needs. If there were any, returns the
-    /// oldest moment that remains.
-    pub fn drop_before(&self, time_ms: u64) -> Result<Option<LogPoint>, ArchiveError> {
-        let archive = Archive::open(&self.dir)?;
-        let mut old_bases = archive.base_points().rev().filter(|base| base.time_ms <= time_ms);
-        let is_oldest = |base: &LogPoint| archive.bases.first() == Some(&base.index);
-        let Some(kept) = old_bases.find(|base| is_oldest(base) || self.is_intact(&archive, base.index)) else {
-            return Ok(None);
-        };
-        let bases = archive.bases.iter().filter(|index| **index < kept.index).map(|index| base_path(&self.dir, *index));
-        let segments = archive.segments.windows(2).filter(|pair| pair[1] <= kept.index);
-        let old: Vec<PathBuf> = bases.chain(segments.map(|pair| segment_path(&self.dir, pair[0]))).collect();
-        old.iter().try_for_each(|path| fs::remove_file(path).map_err(at(path)))?;
-        Ok((!old.is_empty()).then_some(kept))
-    }
-
-    /// Reads a base before an older one is dropped, which could stand in for it.
-    fn is_intact(&self, archive: &Archive, index: u64) -> bool {
-        if self.progress().damaged_bases.contains(&index) {
-            return false;
+        let (header, _): (BaseHeader, _) = format::open(&mut source, BASE).map_err(|error| unusable(&error))?;
+        if header.cluster != self.claim.cluster {
+            return Err(ArchiveError::Received("the base is of another cluster".to_owned()));
         }
-        let verified = archive.verify_base(index).inspect_err(|flaw| {
-            tracing::warn!("{flaw}; the base before it is kept");
-            self.progress().damaged_bases.insert(index);
-        });
-        matches!(verified, Ok(Some(_)))
+        self.claim.check()?;
+        let name = BaseName { index: header.at.index, epoch: self.claim.take()? };
+        locked(&self.progress).uploading = Some(Name::Base(name));
+        let stored = base::store(&self.claim.location.file(name), &header, source, &self.recipients);
+        locked(&self.progress).uploading = None;
+        // A lost answer can leave a second upload behind, even if this one has succeeded.
+        locked(&self.progress).is_clean = false;
+        let (label, bytes) = stored?;
+        self.claim.stored().bases.insert(name, label);
+        if let Err(error) = self.claim.write_head() {
+            tracing::warn!("cannot record the new base in the head yet: {error}");
+        }
+        Ok((label.at, bytes))
     }
 
-    // Both values are valid at every point at which a thread could panic.
-    fn progress(&self) -> MutexGuard<'_, Progress> {
-        self.progress.lock().unwrap_or_else(PoisonError::into_inner)
+    /// Deletes the files that no moment from this time on needs, merges small segments, and aborts
+    /// unfinished uploads. It makes no request unless some of that is due. If files were too old,
+    /// `on_dropped` gets the oldest moment that remains.
+    pub fn tidy(&self, time_ms: u64, on_dropped: impl FnOnce(LogPoint)) -> Result<(), ArchiveError> {
+        let mut upkeep = locked(&self.upkeep);
+        let has_old = !upkeep.old_bases(&self.claim, time_ms).is_empty();
+        let mut progress = locked(&self.progress);
+        // A full disk must not keep the only writer of a directory from making room.
+        let may_write = progress.is_continued || self.claim.location.is_directory && has_old;
+        if !may_write || progress.is_clean && progress.segments < self.pace.merge && !has_old {
+            return Ok(());
+        }
+        progress.segments = 0;
+        let was_clean = std::mem::replace(&mut progress.is_clean, true);
+        drop(progress);
+        let tidy = || {
+            let catalog = Arc::new(self.claim.list()?);
+            upkeep.drop_before(&self.claim, &catalog, time_ms)?.map(on_dropped);
+            upkeep.merge(&self.claim, &catalog)?;
+            let is_running = |name| locked(&self.progress).uploading == Some(name);
+            match if was_clean { Ok(()) } else { abort_uploads(&self.claim, is_running) } {
+                Err(ArchiveError::Store(error)) if !error.is_transient() => {
+                    tracing::warn!("cannot clean up unfinished uploads: {error}");
+                }
+                aborted => aborted?,
+            }
+            self.claim.write_head()
+        };
+        tidy().inspect_err(|_| locked(&self.progress).is_clean = false)
+    }
+}
+
+/// The log as a node sends it.
+struct Incoming<R> {
+    pieces: Pieces<R>,
+    last: Option<LogPoint>,
+}
+
+impl<R: Read> Incoming<R> {
+    fn read(&mut self) -> Result<Option<Entries>, ArchiveError> {
+        let Some((kind, content)) = self.pieces.read().map_err(|error| unusable(&error))? else { return Ok(None) };
+        let fits = |piece: &Entries| kind == ENTRIES && self.last.is_none_or(|last| last == piece.after);
+        let piece = Entries::decode(&content).filter(fits).ok_or_else(|| self.unfit())?;
+        self.last = Some(piece.last());
+        Ok(Some(piece))
     }
 
-    fn segment(&self) -> MutexGuard<'_, Option<(File, u64)>> {
-        self.segment.lock().unwrap_or_else(PoisonError::into_inner)
+    /// Skips the entries up to the tail, and compares the last of them. The result may be empty.
+    fn first_after(&mut self, tail: Option<Tail>) -> Result<Option<Entries>, ArchiveError> {
+        let Some(mut piece) = self.read()? else { return Ok(None) };
+        let Some(tail) = tail.filter(|tail| tail.last.index >= piece.after.index) else { return Ok(Some(piece)) };
+        if ![tail.overlap, tail.last].contains(&piece.after) {
+            return Err(self.unfit());
+        }
+        // A node sends an empty piece only when it has confirmed that it has the latest entry.
+        while piece.last().index < tail.last.index && !piece.entries.is_empty() {
+            let Some(next) = self.read()? else { return Ok(None) };
+            piece = next;
+        }
+        let piece = piece.between(tail.last.index, u64::MAX);
+        if piece.after == tail.last { Ok(Some(piece)) } else { Err(ArchiveError::OtherHistory(tail.last.index)) }
+    }
+
+    fn unfit(&self) -> ArchiveError {
+        unusable(&self.pieces.damaged("it does not continue the log"))
     }
 }
 
 fn unusable(error: &BackupError) -> ArchiveError {
     ArchiveError::Received(format::reason(error))
-}
-
-/// Creates or empties a file that only its owner can read.
-fn create(path: &Path) -> io::Result<File> {
-    File::options().write(true).create(true).truncate(true).mode(0o600).open(path)
-}
-
-/// Makes the name of a directory durable, and those of its parents, up to `levels` names in all.
-fn sync_parents(dir: &Path, levels: usize, sync: impl Fn(&Path) -> io::Result<()>) -> Result<(), ArchiveError> {
-    for parent in dir.canonicalize().map_err(at(dir))?.ancestors().skip(1).take(levels) {
-        match sync(parent) {
-            // The parent may belong to another user, or be the read-only root of a container.
-            Err(error) if matches!(error.kind(), PermissionDenied | ReadOnlyFilesystem | InvalidInput) => {
-                tracing::warn!(dir = %parent.display(), %error, "cannot sync a directory above the archive");
-            }
-            synced => synced.map_err(at(parent))?,
-        }
-    }
-    Ok(())
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_failed_sync_of_a_parent_is_an_error_unless_it_is_not_allowed() {
-        let dir = tempfile::tempdir().expect("a directory");
-        assert!(sync_parents(dir.path(), 1, |_| Err(io::ErrorKind::StorageFull.into())).is_err());
-        assert!(sync_parents(dir.path(), 1, |_| Err(PermissionDenied.into())).is_ok());
-    }
 }
