@@ -15,7 +15,8 @@ pub fn of_request(body: &RequestBody, control: &Control) -> Option<Action> {
         RequestBody::Transaction(request) => request.commands().find_map(Action::of_command),
         RequestBody::Update(update) => of_update(update, control),
         RequestBody::Admin(request) => of_admin(request, control),
-        RequestBody::Local(LocalRequest::RedisAcl(command)) => Action::of_acl(command.0.first()?),
+        // The command line reads a user before it changes one, so that is what is denied.
+        RequestBody::Local(LocalRequest::RedisAcl(_)) => Some(named("acl")),
         RequestBody::Local(_) | RequestBody::Wait(_) => None,
     }
 }

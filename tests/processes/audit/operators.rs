@@ -64,15 +64,15 @@ fn the_life_of_a_client_is_recorded_with_what_it_was_refused() {
         ("backup save -", "backup save"),
         ("engine push kv-basic", "engine push"),
         ("trigger rebuild search", "trigger rebuild search"),
-        ("redis acl setuser mine on", "acl setuser"),
+        ("redis acl setuser mine on", "acl"),
     ] {
         ana(line).assert_stderr(["may not"]);
         expect(&cluster, &format!("client ana: {action}: denied"));
     }
     ana("audit").assert_stderr(["may not read the audit trail"]);
-    for line in ["client role ana writer", "client revoke ana --yes", &format!("token revoke {id}")] {
+    for line in ["client role ana writer", "client revoke ana", &format!("token revoke {id}")] {
         cluster.run(line.split(' ')).ok();
-        expect(&cluster, &format!("client admin: {}: ok", line.trim_end_matches(" --yes")));
+        expect(&cluster, &format!("client admin: {line}: ok"));
     }
     ana("status").assert_stderr(["revoked"]);
     expect(&cluster, "client ana: login revoked-certificate: denied");
