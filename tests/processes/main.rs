@@ -37,6 +37,7 @@ mod modules;
 mod monitoring;
 mod moving;
 mod nemesis;
+mod objects;
 mod opening;
 mod operators;
 mod owners;

@@ -1,0 +1,18 @@
+//! Backups in object storage, against SeaweedFS behind a proxy that injects faults.
+//!
+//! - `client.rs` and `answers.rs` test the crate `outboard-objects`.
+//! - `story.rs` loses a cluster after a FLUSHALL, and `seeded.rs` restores after random faults.
+//! - `commands.rs` has large objects and the errors of the command line.
+//! - `cost.rs` measures the requests and the lag of an archive.
+//! - `seaweed.rs`, `proxy.rs`, `faults.rs` and `site.rs` are the fixtures.
+
+mod answers;
+mod client;
+mod commands;
+mod cost;
+mod faults;
+mod proxy;
+mod seaweed;
+mod seeded;
+mod site;
+mod story;
