@@ -118,7 +118,7 @@ fn the_entry_before_a_flushall_has_every_acknowledged_write_although_the_leader_
     let verified = archive.wait_for(&cluster, end);
     assert_eq!((verified["bases"].as_array().map(Vec::len), &verified["flaws"]), (Some(1), &json!([])));
     follower.signal("TERM");
-    follower.finish().ok();
+    follower.finish().ok().assert_stderr(["lost the log of"]);
 
     let listed = archive.run(&cluster, "log", &["--around", "0s ago", "--command", "flushall"]).ok();
     // A flush of many keys is deferred, and then has a second entry.

@@ -215,7 +215,7 @@ codes! {
          shows its rights, and `outboard redis acl setuser` changes them.";
     StoreDenied = "OB6008", "the object store has denied access",
         "The credentials for the store are missing, wrong or expired, or lack a permission. Set AWS_ACCESS_KEY_ID and \
-         AWS_SECRET_ACCESS_KEY, or AWS_PROFILE, and check the policy of the bucket and the clock of this machine.";
+         AWS_SECRET_ACCESS_KEY, or AWS_PROFILE, and check the policy of the bucket.";
     BackupKey = "OB6009", "the backup needs another key",
         "The backup or archive is encrypted, and none of the given keys decrypts it. Pass the file with the secret \
          key as --identity FILE. If the keys of an archive have changed, pass the old key too. If you are sure of the \

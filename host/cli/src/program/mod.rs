@@ -76,7 +76,8 @@ fn run(cli: Cli) -> Result<(), CliError> {
     }
     let log_format = node.map(|args| args.log_format());
     hint::set_json(log_format == Some(LogFormat::Json));
-    logging::start(log_format, is_dev, global.verbose, global.quiet);
+    let warns = matches!(&command, Command::Backup(backup) if backup.logs_warnings());
+    logging::start(log_format, is_dev, global.verbose.max(warns.into()), global.quiet);
     if node.is_some() || matches!(command, Command::Config(_)) {
         crate::node::config::warn_if_context_is_config(global.context.as_deref());
     }

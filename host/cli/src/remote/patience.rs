@@ -28,6 +28,11 @@ pub(crate) fn choose_timeout(timeout: Duration) {
     CHOSEN_TIMEOUT.get_or_init(|| timeout);
 }
 
+/// The `--timeout` that the user has set, or else the usual time.
+pub(crate) fn timeout_or(usual: Duration) -> Duration {
+    CHOSEN_TIMEOUT.get().copied().unwrap_or(usual)
+}
+
 /// One wait.
 pub(crate) struct Patience {
     /// What the nodes have to do, such as "apply the log".
@@ -40,7 +45,7 @@ pub(crate) struct Patience {
 impl Patience {
     /// Begins a wait without which the command cannot go on.
     pub(crate) fn needed(task: &'static str, usual: Duration) -> Patience {
-        let limit = CHOSEN_TIMEOUT.get().copied().unwrap_or(usual);
+        let limit = timeout_or(usual);
         Patience { task, began: Instant::now(), limit, named: BTreeSet::new() }
     }
 

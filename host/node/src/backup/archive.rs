@@ -8,6 +8,7 @@
 //! | file | job |
 //! | --- | --- |
 //! | `replay` | restores one moment |
+//! | `drain` | reads the replayed tables, and frees their space |
 //! | `verify` | checks all files |
 //! | `reader` | finds a time, and the files that a moment needs |
 //! | `writer` | adds what nodes send |
@@ -72,6 +73,7 @@ mod base;
 mod catalog;
 mod claim;
 mod directory;
+mod drain;
 mod format;
 mod head;
 mod location;
@@ -95,7 +97,7 @@ pub use location::Location;
 pub use log::Log;
 pub use reader::Archive;
 pub use verify::{Depth, Span, Verified};
-pub use writer::{ArchiveWriter, Began};
+pub use writer::{ArchiveWriter, Began, start_of_log};
 
 use super::age::DecryptError;
 use outboard_identity::ClusterId;

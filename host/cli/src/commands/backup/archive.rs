@@ -36,7 +36,10 @@ pub(super) fn verify(
 ) -> Result<(), CliError> {
     let verified = archive.verify(depth);
     bar.finish_and_clear();
-    let Verified { spans, bases, entries, flaws } = verified.map_err(|error| unusable(dir, error))?;
+    let Verified { spans, bases, entries, flaws, has_plaintext } = verified.map_err(|error| unusable(dir, error))?;
+    if has_plaintext {
+        crate::hint::warn(&[format!("{} has files that are not encrypted", dir.display())]);
+    }
     let cluster = archive.cluster().map(|cluster| cluster.to_string());
     let span = |span: &Span| json!({ "first": point(span.first), "last": point(span.last) });
     let document = json!({

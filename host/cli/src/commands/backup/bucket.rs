@@ -1,13 +1,14 @@
 //! Tells addresses in object storage from paths, and converts the errors of a store.
 
 use crate::error::{CliError, Code};
+use crate::remote::patience::timeout_or;
 use outboard_node::backup::archive::Location;
 use outboard_objects::{Address, Bucket, Error, ErrorKind};
 use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
-/// How long one request is retried. A node waits twice as long for a client that reads nothing.
+/// How long one request is retried without `--timeout`. A node waits twice as long for its client.
 const PATIENCE: Duration = Duration::from_secs(30);
 
 /// Returns the address that an argument names, or `None` for a path.
@@ -25,7 +26,7 @@ pub(super) fn address(argument: &Path) -> Result<Option<Address>, CliError> {
 }
 
 fn open(address: Address) -> Result<Bucket, Error> {
-    Bucket::from_environment(address, PATIENCE)
+    Bucket::from_environment(address, timeout_or(PATIENCE))
 }
 
 /// Takes an argument for the directory or the prefix of an archive.
@@ -45,10 +46,11 @@ impl From<Error> for CliError {
         use ErrorKind as Kind;
         let code = match error.kind() {
             Kind::Address | Kind::Settings | Kind::NoSuchBucket | Kind::WrongRegion => Code::Input,
-            Kind::NoCredentials | Kind::BadCredentials | Kind::Denied | Kind::ClockSkew => Code::StoreDenied,
+            Kind::NoCredentials | Kind::BadCredentials | Kind::Denied => Code::StoreDenied,
             Kind::NotFound => Code::ReadFile,
             Kind::Unreachable
             | Kind::Tls
+            | Kind::ClockSkew
             | Kind::Throttled
             | Kind::Unavailable
             | Kind::AlreadyExists

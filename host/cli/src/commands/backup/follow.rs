@@ -5,7 +5,7 @@
 use super::archive::{self, unusable};
 use super::bucket;
 use super::keys::RecipientArgs;
-use crate::error::CliError;
+use crate::error::{CliError, Code};
 use crate::input::global::Global;
 use crate::input::signals::Signals;
 use crate::output::{Output, json};
@@ -15,7 +15,7 @@ use crate::units::{self, millis, now_ms};
 use clap::Args;
 use indicatif::ProgressBar;
 use outboard_client::{BackupStream, Client, ClientError, Context, LogOffer, Options};
-use outboard_node::backup::archive::{ArchiveError, ArchiveWriter, Began, Flaw};
+use outboard_node::backup::archive::{ArchiveError, ArchiveWriter, Began, Flaw, start_of_log};
 use outboard_wire::bulk::LogPoint;
 use serde_json::{Value, json};
 use std::convert::Infallible;
@@ -35,6 +35,8 @@ const ANSWER_TIMEOUT: Duration = Duration::from_secs(10);
 const BASE_PAUSE_MAX: Duration = Duration::from_secs(600);
 /// Pause before a store that has failed is tried again.
 const STORE_PAUSE: Duration = Duration::from_secs(2);
+/// Time in which another follower has to record an entry. It writes its head twice as often.
+const STANDBY_TIMEOUT: Duration = Duration::from_secs(60);
 /// Time for storing the last entries after a signal. The archive is intact without them too.
 const STOP_TIMEOUT: Duration = Duration::from_secs(10);
 /// Longest pause after the upkeep has failed, and the interval of a repeated warning.
@@ -76,8 +78,8 @@ impl Events {
 pub(super) async fn run(global: &Global, args: &FollowArgs, out: &mut Output) -> Result<(), CliError> {
     let (location, recipients) = (bucket::location(&args.dir)?, args.recipients.read()?);
     let cluster = session::context(global)?.credentials.cluster();
-    let opened = ArchiveWriter::open(&location, cluster, recipients);
-    let writer = Arc::new(opened.map_err(|error| unusable(&args.dir, error))?);
+    let open = move || ArchiveWriter::open(&location, cluster, recipients.clone()).map(Arc::new);
+    let writer = open().map_err(|error| unusable(&args.dir, error))?;
     let mut signals = Signals::new()?;
     let (events, mut happened) = unbounded_channel();
     let follower = Follower { global, args, writer, events: Events(events) };
@@ -99,9 +101,7 @@ pub(super) async fn run(global: &Global, args: &FollowArgs, out: &mut Output) ->
             Ok(())
         }
         printed = printing => printed,
-        Err(error) = follower.copy_log() => Err(error),
-        Err(error) = follower.keep_tidy() => Err(error),
-        never = follower.keep_bases() => match never {},
+        Err(error) = follower.run(open) => Err(error),
         never = keep_context(global) => match never {},
     }
 }
@@ -121,6 +121,48 @@ struct Source {
 }
 
 impl Follower<'_> {
+    /// Keeps the archive, or stands by while a later follower keeps it. If this one ended instead, a
+    /// supervisor would restart it, and the two would abort each other's bases forever.
+    async fn run(
+        mut self,
+        open: impl Fn() -> Result<Arc<ArchiveWriter>, ArchiveError> + Clone + Send + 'static,
+    ) -> Result<Infallible, CliError> {
+        loop {
+            let error = tokio::select! {
+                Err(error) = self.copy_log() => error,
+                Err(error) = self.keep_tidy() => error,
+                never = self.keep_bases() => match never {},
+            };
+            if error.code != Code::Locked || self.args.dir.is_dir() {
+                return Err(error);
+            }
+            tracing::warn!("{}; this one stands by, and takes over if that one stops", error.message);
+            self.writer = loop {
+                while !self.is_neglected().await? {}
+                let open = open.clone();
+                match self.blocking(move |_| open()).await {
+                    Err(ArchiveError::Store(error)) => tracing::warn!("cannot take the archive over yet: {error}"),
+                    opened => break opened.map_err(|error| unusable(&self.args.dir, error))?,
+                }
+            };
+        }
+    }
+
+    /// Whether the archive is known to lack the cluster's present entry after [`STANDBY_TIMEOUT`].
+    async fn is_neglected(&self) -> Result<bool, CliError> {
+        let (context, mut present) = (session::context(self.global)?, None);
+        for address in &context.endpoints {
+            if present.is_none()
+                && let Ok((_client, LogOffer::Entries(mut stream))) = ask(&context, address, None).await
+            {
+                present = download(&mut stream, &ProgressBar::hidden(), start_of_log).await.ok().flatten();
+            }
+        }
+        sleep(STANDBY_TIMEOUT).await;
+        let Some(present) = present else { return Ok(false) };
+        Ok(matches!(self.blocking(move |writer| writer.is_recorded(present.index)).await, Ok(false)))
+    }
+
     /// Copies the log until something happens that needs an operator.
     async fn copy_log(&self) -> Result<Infallible, CliError> {
         let mut last_source = None;
@@ -165,6 +207,12 @@ impl Follower<'_> {
             }
         }
         if let Some(address) = compacted {
+            match self.blocking(ArchiveWriter::has_new_end).await {
+                Ok(false) => {}
+                Ok(true) => return Ok(Err("an earlier follower has added entries meanwhile".to_owned())),
+                Err(error @ (ArchiveError::Store(_) | ArchiveError::Gone)) => return Ok(Err(error.to_string())),
+                Err(error) => return Err(unusable(&self.args.dir, error)),
+            }
             match ask(context, address, None).await {
                 Ok((client, LogOffer::Entries(stream))) => {
                     return Ok(Ok(Source { address: address.clone(), stream, client }));
@@ -206,7 +254,7 @@ impl Follower<'_> {
                 warned = Some(Instant::now());
             }
             sleep(STORE_PAUSE).await;
-            let Err(next) = self.blocking(ArchiveWriter::probe).await else { return Ok(()) };
+            let Err(next) = self.blocking(ArchiveWriter::retry).await else { return Ok(()) };
             error = next;
         }
     }
@@ -236,6 +284,11 @@ impl Follower<'_> {
             Err(error) => error.message,
         };
         tracing::warn!("lost the log of {}, asking the nodes again: {why}", source.address);
+        if self.writer.has_unstored()
+            && let Err(error) = self.blocking(ArchiveWriter::retry).await
+        {
+            return self.await_store(error).await;
+        }
         Ok(())
     }
 

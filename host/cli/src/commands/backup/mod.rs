@@ -91,6 +91,13 @@ Clients of the old cluster have to join again.")]
     Restore(restore::RestoreArgs),
 }
 
+impl BackupCommand {
+    /// Whether the command goes on after failures, which an operator has to see without `-v`.
+    pub(crate) fn logs_warnings(&self) -> bool {
+        matches!(self, BackupCommand::Save(_) | BackupCommand::Follow(_))
+    }
+}
+
 /// Flags of `backup verify`.
 #[derive(Args, Debug)]
 pub(crate) struct VerifyArgs {

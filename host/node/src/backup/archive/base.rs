@@ -39,7 +39,12 @@ pub(super) struct Base {
 impl Base {
     pub(super) fn open(location: &Location, name: BaseName, cluster: Option<u128>) -> Result<Base, ArchiveError> {
         let file = location.file(name);
-        let (mut source, is_packed) = (file.open()?, name.epoch != FORMAT_1);
+        let mut source = match file.open() {
+            // Other bases can stand in for one that the disk does not deliver.
+            Err(ArchiveError::Io { source, .. }) => return Err(file.damaged(source.to_string())),
+            opened => opened?,
+        };
+        let is_packed = name.epoch != FORMAT_1;
         let (label, content): (BaseLabel, Source) = if is_packed {
             let (label, pieces) = format::open(source, BASE_LABEL).map_err(|error| file.unreadable(error))?;
             (label, read_chunks(pieces))
@@ -99,6 +104,7 @@ pub(super) fn store(
     header: &BaseHeader,
     rest: impl Read,
     recipients: &[Recipient],
+    may_finish: impl FnOnce() -> Result<(), ArchiveError>,
 ) -> Result<(BaseLabel, u64), ArchiveError> {
     let failed = |error: io::Error| file.failed(error);
     let label = BaseLabel { cluster: header.cluster, at: header.at, recipients: fingerprint(recipients) };
@@ -111,6 +117,7 @@ pub(super) fn store(
     verified.map_err(ArchiveError::Received)?;
     let mut chunks = tee.target.finish().map_err(failed)?;
     chunks.send(&Piece::of(BASE_END, chunks.hash.finalize().as_bytes())).map_err(failed)?;
+    may_finish()?;
     chunks.upload.finish().map_err(|error| file.failed(error))?;
     Ok((label, chunks.bytes))
 }

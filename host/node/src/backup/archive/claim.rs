@@ -21,6 +21,8 @@ pub(super) struct Stored {
     pub(super) tail: Option<Tail>,
     /// The bases from the floor on whose labels can be read.
     pub(super) bases: BTreeMap<BaseName, BaseLabel>,
+    /// The bases that somebody else has deleted. The head keeps naming them, so readers notice.
+    lost: Vec<BaseName>,
     pub(super) floor: u64,
 }
 
@@ -28,6 +30,7 @@ impl Stored {
     pub(super) fn raise_floor(&mut self, floor: u64) {
         self.floor = self.floor.max(floor);
         self.bases.retain(|name, _| name.index >= self.floor);
+        self.lost.retain(|name| name.index >= self.floor);
     }
 }
 
@@ -61,12 +64,16 @@ impl Claim {
         } else if is_encrypted && bases.iter().any(|base| base.recipients.is_none()) {
             tracing::warn!("the archive has unencrypted files, which stay until retention deletes them");
         }
-        let tail = Tail::find(&catalog, bases.first().map(|base| base.at))?;
-        claim.stored().tail = tail;
+        claim.find_tail(&catalog)?;
         if catalog.is_empty() {
             claim.take()?;
         }
         Ok(claim)
+    }
+
+    pub(super) fn find_tail(&self, catalog: &Catalog) -> Result<(), ArchiveError> {
+        let oldest_base = self.stored().bases.values().next().map(|base| base.at);
+        Tail::find(catalog, oldest_base).map(|tail| self.stored().tail = tail)
     }
 
     pub(super) fn stored(&self) -> MutexGuard<'_, Stored> {
@@ -87,8 +94,11 @@ impl Claim {
         }
         self.admit(&catalog.heads, catalog.cluster)?;
         for name in catalog.bases.iter().filter(|name| !known.contains_key(name)) {
-            if let Ok(base) = flaw_of(catalog.base(*name))? {
-                self.stored().bases.insert(*name, base.label);
+            match flaw_of(catalog.base(*name)) {
+                Err(ArchiveError::Store(error)) if !error.is_transient() => {
+                    tracing::warn!("cannot read a base: {error}")
+                }
+                opened => self.stored().bases.extend(opened?.ok().map(|base| (*name, base.label))),
             }
         }
         let mut stored = self.stored();
@@ -96,6 +106,7 @@ impl Claim {
         for name in known.keys().filter(|name| !catalog.bases.contains(name)) {
             if stored.bases.remove(name).is_some() && !catalog.names.contains(&Name::Base(*name)) {
                 tracing::warn!("the base {name} has disappeared from the archive");
+                stored.lost.push(*name);
             }
         }
         Ok(catalog)
@@ -126,15 +137,20 @@ impl Claim {
         if let Err(refusal) = self.admit(&heads, None) {
             return self.location.delete(&[Name::Head(epoch).to_string()]).and(Err(refusal));
         }
-        if !heads.is_marked {
-            self.location.file(HEAD_FILE).put(&format::begin(CLUSTER, &self.cluster))?;
-        }
+        self.mark(&heads)?;
         // The floor of an earlier follower has to outlive its head.
         self.stored().raise_floor(heads.newest.floor);
         self.put_head(epoch, &mut written)?;
         let earlier = heads.epochs.iter().filter(|other| **other < epoch);
-        self.location.delete(&Vec::from_iter(earlier.map(|other| Name::Head(*other).to_string())))?;
+        if let Err(error) = self.location.delete(&Vec::from_iter(earlier.map(|other| Name::Head(*other).to_string()))) {
+            tracing::warn!("cannot delete the heads of earlier followers yet: {error}");
+        }
         Ok(*self.epoch.get_or_init(|| epoch))
+    }
+
+    /// Writes the file `head`, unless it is intact.
+    pub(super) fn mark(&self, heads: &Heads) -> Result<(), ArchiveError> {
+        if heads.is_marked { Ok(()) } else { self.location.file(HEAD_FILE).put(&format::begin(CLUSTER, &self.cluster)) }
     }
 
     /// Fails if a later follower has taken the archive over. A directory has a lock instead.
@@ -161,7 +177,7 @@ impl Claim {
         let head = Head {
             cluster: self.cluster,
             end: stored.tail.map(|tail| (tail.last, tail.run)),
-            bases: stored.bases.keys().map(|name| (name.index, name.epoch)).collect(),
+            bases: stored.bases.keys().chain(&stored.lost).map(|name| (name.index, name.epoch)).collect(),
             floor: stored.floor,
             is_encrypted: self.is_encrypted,
         };

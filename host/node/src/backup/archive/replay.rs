@@ -3,6 +3,7 @@
 //! the disk never holds the data twice.
 
 use super::base::Base;
+use super::drain::drain;
 use super::log::Log;
 use super::reader::Archive;
 use super::{ArchiveError, Flaw, at};
@@ -15,7 +16,7 @@ use outboard_sandbox::{Limits, Sandbox};
 use outboard_state::component_store::{self, ComponentStore};
 use outboard_state::snapshot::unusable;
 use outboard_state::state_machine::StateMachine;
-use outboard_store::{DiskStore, Store, StoreError, Table};
+use outboard_store::{DiskStore, Store, StoreError};
 use outboard_wire::FORMAT_LEVEL;
 use outboard_wire::command::Digest;
 use std::collections::VecDeque;
@@ -143,10 +144,9 @@ impl Replay<'_> {
         add_access(&mut info, &machine.control());
         let component = machine.component_store().bytes(&info.engine.digest);
         let component = component.ok_or_else(|| ArchiveError::Engine(info.engine.title()))?;
-        let records = published.engine_records().map_err(|error| StartError::store(error, self.scratch))?;
-        // From here on, only `records` keeps the files, and lets go of each one that it has passed.
+        let generation = published.state.generation;
         drop((published, machine));
-        store.discard(&[Table(0)..Table::LAST]).map_err(|error| StartError::store(error, self.scratch))?;
+        let records = drain(store, generation).map_err(|error| StartError::store(error, self.scratch))?;
         let (reader, mut writer) = io::pipe().map_err(at(self.scratch))?;
         std::thread::scope(|scope| {
             let writing = scope.spawn(move || {

@@ -64,8 +64,8 @@ impl NewBatch {
         self.plain.extend_from_slice(&piece.to_piece());
     }
 
-    /// Stores a segment that has only this batch.
-    pub(super) fn store(&self, location: &Location, epoch: u64, recipients: &[Recipient]) -> Result<(), ArchiveError> {
+    /// Stores a segment that has only this batch. Returns its size in bytes.
+    pub(super) fn store(&self, location: &Location, epoch: u64, recipients: &[Recipient]) -> Result<u64, ArchiveError> {
         let Bounds { after, last, earliest_ms } = self.bounds;
         let name = SegmentName { after: after.index, last: last.index, epoch, earliest_ms };
         let pack = || -> io::Result<Vec<u8>> {
@@ -74,7 +74,8 @@ impl NewBatch {
             Ok([&begin(self.header, name)[..], &Piece::of(BATCH, &packer.finish()?)].concat())
         };
         let file = location.file(name);
-        file.put(&pack().map_err(|error| file.failed(error))?)
+        let bytes = pack().map_err(|error| file.failed(error))?;
+        file.put(&bytes).map(|()| bytes.len() as u64)
     }
 }
 

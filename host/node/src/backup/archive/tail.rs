@@ -6,6 +6,7 @@ use super::name::FORMAT_1;
 use super::segment::Segment;
 use super::{ArchiveError, flaw_of};
 use outboard_wire::bulk::LogPoint;
+use std::fs::File;
 use std::io::{self, Read};
 
 /// The end of the stored log.
@@ -47,15 +48,20 @@ impl Tail {
         };
         match flaw.filter(|_| !(is_format_1 && catalog.heads.is_torn_after(tail.last))) {
             Some(flaw) => warn(flaw),
-            None if is_format_1 => close(&segment)?,
+            None if is_format_1 => close(&segment, catalog.location.is_directory)?,
             None => {}
         }
         Ok(Some(tail).filter(|tail| tail.last.index >= extent.after))
     }
 }
 
-/// Stores a segment of format 1 again, without a torn tail. Its last piece may not have been synced.
-fn close(Segment { file, reader, .. }: &Segment) -> Result<(), ArchiveError> {
+/// Cuts the torn tail off a segment of format 1, and syncs its last piece.
+fn close(Segment { file, reader, .. }: &Segment, is_in_directory: bool) -> Result<(), ArchiveError> {
+    if is_in_directory {
+        // A copy would not fit on a full disk.
+        let cut = |file: File| file.set_len(reader.pieces.piece_at()).and_then(|()| file.sync_all());
+        return File::options().write(true).open(file.path()).and_then(cut).map_err(|error| file.failed(error));
+    }
     let mut upload = file.upload()?;
     io::copy(&mut file.open()?.take(reader.pieces.piece_at()), &mut upload).map_err(|error| file.failed(error))?;
     upload.finish().map_err(|error| file.failed(error))

@@ -309,7 +309,7 @@ fn two_clusters_never_both_get_a_new_archive() {
             Fate::Served
         });
         assert_ne!(
-            follow(&location, CLUSTER, &[]).and_then(|it| it.probe()).is_ok(),
+            follow(&location, CLUSTER, &[]).and_then(|it| it.retry()).is_ok(),
             locked(&state).1,
             "at request {request}"
         );
@@ -361,4 +361,48 @@ fn changed_content_with_a_correct_hash_never_panics() {
         locked(&content).objects.insert(name, intact);
     }
     assert!(refused > 1_000, "{refused}");
+}
+
+#[test]
+fn entries_that_the_store_has_refused_are_stored_later_without_a_node() {
+    let fate = Arc::new(Mutex::new(Fate::Served));
+    let shared = fate.clone();
+    let location = connect(&Arc::default(), move |_| *locked(&shared));
+    let [writer, waiting] = [(); 2].map(|()| follow(&location, CLUSTER, &[]).expect("opened"));
+    writer.append_log(&entries(10, 12)[..], |_| *locked(&fate) = Fate::Refused).expect_err("refused");
+    assert!(writer.retry().is_err() && writer.end() == Some(point(10)));
+    *locked(&fate) = Fate::Served;
+    assert!(!waiting.is_recorded(12).expect("served"));
+    writer.retry().expect("served");
+    assert!(waiting.is_recorded(12).expect("served") && waiting.has_new_end().expect("served"));
+    assert_eq!(waiting.end(), Some(point(12)));
+}
+
+#[test]
+fn a_running_follower_does_not_hide_the_loss_of_the_oldest_files() {
+    let dir = archive();
+    let (writer, base) = (open(dir.path()), base_path(dir.path(), 10));
+    append(&writer, 40, 41);
+    [&base, &segment_path(dir.path(), 10), &dir.path().join("head")]
+        .iter()
+        .try_for_each(fs::remove_file)
+        .expect("deleted");
+    writer.tidy(0, drop).expect("tidied");
+    assert_eq!(verify(dir.path()).1, [Flaw::Damaged { file: base, reason: head::MISSING.to_owned() }]);
+}
+
+#[test]
+fn the_files_of_two_histories_are_never_joined() {
+    let location = connect(&Arc::default(), |_| Fate::Served);
+    let first = follow(&location, CLUSTER, &[]).expect("new");
+    first.add_base(&base(10)[..]).expect("stored");
+    let second = follow(&location, CLUSTER, &[]).expect("opened");
+    append(&first, 10, 15);
+    first.add_base(&base(11)[..]).expect("stored");
+    second.append_log(&piece(point(10), [11_001, 12_001])[..], drop).expect("stored");
+    let mut archive = Archive::open(&location, Vec::new()).expect("an archive");
+    let Verified { spans, flaws, .. } = archive.verify(Depth::Content).expect("readable");
+    assert_eq!((spans.len(), spans[0].last.time_ms, flaws.len()), (1, 12_001, 2), "{flaws:?}");
+    let (_, mut log, _) = archive.plan(Some(12)).expect("the files are intact");
+    assert!(matches!(log.next(), Some(Err(ArchiveError::Flaw(_)))));
 }

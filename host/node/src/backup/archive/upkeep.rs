@@ -13,7 +13,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 /// A segment of this size is not merged any more, in bytes.
-const LARGE_BYTES: u64 = 4 << 20;
+pub(super) const LARGE_BYTES: u64 = 4 << 20;
 /// Maximum size of a merged segment, in bytes, and the maximum number of its inputs.
 const MERGED_BYTES_MAX: u64 = 64 << 20;
 const MERGED_SEGMENTS_MAX: usize = 1_000;

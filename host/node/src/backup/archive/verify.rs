@@ -33,6 +33,8 @@ pub struct Verified {
     pub entries: u64,
     /// All gaps and all damage.
     pub flaws: Vec<Flaw>,
+    /// Whether some base or entry is not encrypted, although the follower encrypts or a key was given.
+    pub has_plaintext: bool,
 }
 
 /// How encrypted files are checked.
@@ -68,7 +70,8 @@ impl Archive {
         let mut check = Check { identities, ..Check::default() };
         let (mut flaws, mut base_flaws) = (Vec::new(), Vec::new());
         for name in &catalog.bases {
-            match flaw_of(catalog.base(*name).and_then(|base| base.verify(identities)))? {
+            let base = catalog.base(*name).inspect(|base| check.has_plaintext |= base.label.recipients.is_none());
+            match flaw_of(base.and_then(|base| base.verify(identities)))? {
                 Ok(at) => check.bases.push((*name, at)),
                 Err(flaw) => base_flaws.push(flaw),
             }
@@ -84,7 +87,8 @@ impl Archive {
             }
         }
         let bases = check.bases.iter().map(|(_, at)| *at).collect();
-        Ok(Verified { spans: check.spans(), bases, entries: check.entries, flaws })
+        let has_plaintext = check.has_plaintext && (catalog.heads.newest.is_encrypted || !self.identities.is_empty());
+        Ok(Verified { spans: check.spans(), bases, entries: check.entries, flaws, has_plaintext })
     }
 }
 
@@ -97,10 +101,12 @@ struct Check<'a> {
     /// The unbroken parts of the log: their indexes, and their last known moment.
     runs: Vec<(Range<u64>, LogPoint)>,
     entries: u64,
+    has_plaintext: bool,
 }
 
 impl Check<'_> {
     fn add(&mut self, (batch, supplied): (Batch, Range<u64>)) -> Result<(), ArchiveError> {
+        self.has_plaintext |= !batch.is_encrypted;
         let bounds = batch.bounds;
         let before = self.runs.last().map(|(_, last)| *last).filter(|last| last.index == supplied.start);
         let points: Vec<LogPoint> = if self.identities.is_some() || !batch.is_encrypted {

@@ -5,11 +5,12 @@
 use super::base::{self, fingerprint};
 use super::claim::Claim;
 use super::format::{self, BASE, BATCH_BYTES, BaseHeader, ENTRIES, Entries, PIECE_BYTES_MAX, Run, SegmentHeader};
+use super::head::Heads;
 use super::location::Location;
 use super::name::{BaseName, Name};
 use super::segment::NewBatch;
 use super::tail::Tail;
-use super::upkeep::{Upkeep, abort_uploads};
+use super::upkeep::{LARGE_BYTES, Upkeep, abort_uploads};
 use super::{ArchiveError, directory, locked};
 use crate::backup::age::Recipient;
 use outboard_identity::ClusterId;
@@ -54,9 +55,11 @@ struct Progress {
     /// Whether a node has continued the log since the start. Until then, the cluster may have
     /// another history than the archive.
     is_continued: bool,
+    /// Entries that the store has not accepted. They may be the only copy by now.
+    unstored: Option<NewBatch>,
     /// The base that is being uploaded.
     uploading: Option<Name>,
-    /// Number of segments since the last upkeep.
+    /// Number of small segments since the last upkeep.
     segments: usize,
     /// Whether unfinished uploads were aborted since the start, and since the last failure.
     is_clean: bool,
@@ -114,9 +117,33 @@ impl ArchiveWriter {
         is_continued && stored.tail.is_some_and(|tail| stored.bases.keys().any(|base| base.index >= tail.run.since))
     }
 
-    /// Checks that the store accepts writes.
-    pub fn probe(&self) -> Result<(), ArchiveError> {
-        self.claim.check().and_then(|()| self.claim.rewrite_head())
+    /// Looks for the end again, which an earlier follower may have moved. Returns whether it has.
+    pub fn has_new_end(&self) -> Result<bool, ArchiveError> {
+        let known = self.end();
+        if !self.is_continued() {
+            self.claim.find_tail(&self.claim.list()?)?;
+        }
+        Ok(self.end() != known)
+    }
+
+    /// Whether the newest follower has recorded this entry in its head.
+    pub fn is_recorded(&self, index: u64) -> Result<bool, ArchiveError> {
+        Ok(Heads::load(&self.claim.location)?.newest.end.is_some_and(|(end, _)| end.index >= index))
+    }
+
+    /// Whether a failure of the store has left entries for [`ArchiveWriter::retry`].
+    pub fn has_unstored(&self) -> bool {
+        locked(&self.progress).unstored.is_some()
+    }
+
+    /// Stores the entries that a failure has left, and checks that the store accepts writes.
+    pub fn retry(&self) -> Result<(), ArchiveError> {
+        self.claim.check()?;
+        let unstored = locked(&self.progress).unstored.take();
+        if let Some(mut batch) = unstored.filter(|batch| Some(batch.bounds.after) == self.end()) {
+            self.store(&mut batch).inspect_err(|_| locked(&self.progress).unstored = Some(batch))?;
+        }
+        self.claim.rewrite_head()
     }
 
     /// Stores the log that a node sends, until the source ends. The log begins at the overlap, at
@@ -124,9 +151,15 @@ impl ArchiveWriter {
     pub fn append_log(&self, source: impl Read, on_begin: impl FnOnce(Began)) -> Result<(), ArchiveError> {
         let mut log = Incoming { pieces: Pieces::new(source, PIECE_BYTES_MAX), last: None };
         let known = self.claim.stored().tail;
-        let Some(mut piece) = log.first_after(known)? else { return Ok(()) };
+        let Some(piece) = log.first_after(known)? else { return Ok(()) };
         let mut batch = NewBatch::new(self.begin(known, piece.after)?);
         on_begin(Began { after: piece.after, gap_after: known.map(|it| it.last).filter(|end| *end != piece.after) });
+        let copied = self.copy(piece, log, &mut batch);
+        locked(&self.progress).unstored = Some(batch).filter(|batch| batch.bounds.last != batch.bounds.after);
+        copied
+    }
+
+    fn copy(&self, mut piece: Entries, mut log: Incoming<impl Read>, batch: &mut NewBatch) -> Result<(), ArchiveError> {
         // Unlike `Instant`, this clock also counts the time for which the machine was suspended.
         let is_over = |since: SystemTime, pause| !since.elapsed().is_ok_and(|time| time < pause);
         let (mut stored_at, mut checked_at) = (SystemTime::UNIX_EPOCH, SystemTime::now());
@@ -141,7 +174,7 @@ impl ArchiveWriter {
             }
             let has_entries = batch.bounds.last != batch.bounds.after;
             if has_entries && (batch.plain.len() >= BATCH_BYTES || is_over(stored_at, self.pace.segment)) {
-                self.store(&mut batch)?;
+                self.store(batch)?;
                 stored_at = SystemTime::now();
             }
             if is_head_due {
@@ -155,7 +188,7 @@ impl ArchiveWriter {
         };
         if batch.bounds.last != batch.bounds.after {
             self.claim.check()?;
-            self.store(&mut batch)?;
+            self.store(batch)?;
         }
         self.claim.write_head().and(ended)
     }
@@ -176,10 +209,10 @@ impl ArchiveWriter {
 
     /// Stores a batch, and replaces it by the empty one that follows.
     fn store(&self, batch: &mut NewBatch) -> Result<(), ArchiveError> {
-        batch.store(&self.claim.location, self.claim.take()?, &self.recipients)?;
+        let bytes = batch.store(&self.claim.location, self.claim.take()?, &self.recipients)?;
         let (header, last) = (batch.header, batch.bounds.last);
         self.claim.stored().tail = Some(Tail { last, overlap: header.after, run: header.run });
-        locked(&self.progress).segments += 1;
+        locked(&self.progress).segments += usize::from(bytes < LARGE_BYTES);
         *batch = NewBatch::new(SegmentHeader { after: last, ..header });
         Ok(())
     }
@@ -205,7 +238,8 @@ impl ArchiveWriter {
         self.claim.check()?;
         let name = BaseName { index: header.at.index, epoch: self.claim.take()? };
         locked(&self.progress).uploading = Some(Name::Base(name));
-        let stored = base::store(&self.claim.location.file(name), &header, source, &self.recipients);
+        let stored =
+            base::store(&self.claim.location.file(name), &header, source, &self.recipients, || self.claim.check());
         locked(&self.progress).uploading = None;
         // A lost answer can leave a second upload behind, even if this one has succeeded.
         locked(&self.progress).is_clean = false;
@@ -234,8 +268,8 @@ impl ArchiveWriter {
         drop(progress);
         let tidy = || {
             let catalog = Arc::new(self.claim.list()?);
-            upkeep.drop_before(&self.claim, &catalog, time_ms)?.map(on_dropped);
-            upkeep.merge(&self.claim, &catalog)?;
+            let dropped = upkeep.drop_before(&self.claim, &catalog, time_ms).map(|first| first.map(on_dropped));
+            let merged = upkeep.merge(&self.claim, &catalog);
             let is_running = |name| locked(&self.progress).uploading == Some(name);
             match if was_clean { Ok(()) } else { abort_uploads(&self.claim, is_running) } {
                 Err(ArchiveError::Store(error)) if !error.is_transient() => {
@@ -243,10 +277,16 @@ impl ArchiveWriter {
                 }
                 aborted => aborted?,
             }
-            self.claim.write_head()
+            self.claim.write_head()?;
+            dropped.and(merged).and_then(|()| self.claim.mark(&catalog.heads))
         };
         tidy().inspect_err(|_| locked(&self.progress).is_clean = false)
     }
+}
+
+/// The entry after which the log from a node begins.
+pub fn start_of_log(source: impl Read) -> Option<LogPoint> {
+    Some(Incoming { pieces: Pieces::new(source, PIECE_BYTES_MAX), last: None }.read().ok()??.after)
 }
 
 /// The log as a node sends it.

@@ -10,17 +10,19 @@ const STEPS: usize = 100;
 /// How many clients can be suspended at once.
 const DEPTH_MAX: usize = 2;
 const KEEP_MS: u64 = 25_000;
-/// The last index that both histories share.
-const FORK: u64 = 40;
 
-/// The second history has the same terms, as a copy of a data directory has.
-fn logged(history: u64, index: u64) -> Logged {
-    entry(index, index * 1_000 + if index > FORK { history } else { 0 })
+/// The last index that a history shares with the first one.
+type History = u64;
+const FIRST: History = u64::MAX;
+
+/// All histories have the same terms, as copies of a data directory have.
+fn logged(history: History, index: u64) -> Logged {
+    entry(index, index * 1_000 + if index > history { history } else { 0 })
 }
 
 struct Follower {
     writer: ArchiveWriter,
-    history: u64,
+    history: History,
     /// Whether its threads for the log, the bases and the upkeep are in a call.
     is_busy: [AtomicBool; 3],
     /// Whether one thread is writing the head, for which the others would wait.
@@ -44,8 +46,8 @@ struct Model {
 }
 
 struct World {
-    /// With two histories, or with vandalism, the archive may be damaged. It must never be wrong.
-    histories: u64,
+    /// With several histories, or with vandalism, the archive may be damaged. It must never be wrong.
+    has_forks: bool,
     is_vandalized: bool,
     keys: Vec<Identity>,
     random: Mutex<SplitMix64>,
@@ -63,7 +65,7 @@ impl World {
     }
 
     fn is_safe(&self) -> bool {
-        self.histories == 1 && !self.is_vandalized
+        !self.has_forks && !self.is_vandalized
     }
 
     fn connect(self: &Arc<Self>, rarity: u64, is_blocked: Arc<AtomicBool>) -> Location {
@@ -115,10 +117,10 @@ impl World {
         let pace = Pace { segment: pause(), head: pause(), merge: 3 };
         let recipients = Vec::from_iter(self.keys.get(self.below(2) as usize).map(|key| key.public));
         let is_blocked = Arc::<AtomicBool>::default();
-        let location = self.connect(300, is_blocked.clone());
+        let location = self.connect(100 << self.below(3), is_blocked.clone());
         let writer = ArchiveWriter::open_with(&location, CLUSTER, recipients, pace, self.below(1 << 32) as u32)?;
-        let follower =
-            Arc::new(Follower { writer, history: self.below(self.histories), is_busy: Default::default(), is_blocked });
+        let history = writer.end().filter(|_| self.has_forks && self.below(2) == 0).map_or(FIRST, |end| end.index);
+        let follower = Arc::new(Follower { writer, history, is_busy: Default::default(), is_blocked });
         self.model().followers.push(follower.clone());
         Ok(follower)
     }
@@ -129,6 +131,7 @@ impl World {
         }
         let (writer, now) = (&follower.writer, logged(follower.history, self.model().committed).point());
         let result = match thread {
+            0 if writer.has_unstored() && self.below(2) == 0 => writer.retry(),
             0 => self.append(follower),
             1 if !writer.needs_base(15_000) => Ok(()),
             1 => writer.add_base(&base_of(CLUSTER, now)[..]).map(|_| self.model().bases.push(now.index)),
@@ -142,9 +145,14 @@ impl World {
         let mut model = self.model();
         let kept = [writer.overlap(), writer.end()].into_iter().flatten().find(|at| at.index >= model.compacted);
         let mut after = kept.unwrap_or(logged(*history, model.committed).point());
+        // Without an overlap, only the term or the hash chain of a replay shows a fork.
+        if kept == writer.end() && after != logged(*history, after.index).point() {
+            return Err(ArchiveError::OtherHistory(after.index));
+        }
         model.committed += 1 + self.below(6);
         let mut log = Vec::new();
-        while after.index < model.committed {
+        // A node can fail before it has sent everything.
+        while after.index < model.committed && (model.is_calm || self.below(8) > 0) {
             let indexes = after.index + 1..=model.committed.min(after.index + 1 + self.below(3));
             let entries = indexes.map(|index| logged(*history, index)).collect();
             let piece = Entries { after, entries, engine: None, chain: None };
@@ -162,7 +170,7 @@ impl World {
     fn disturb(&self) {
         let Content { objects, delayed, .. } = &mut *locked(&self.content);
         objects.extend(delayed.pop());
-        if self.histories == 1 && self.below(3) == 0 {
+        if !self.has_forks && self.below(3) == 0 {
             let mut model = self.model();
             model.committed += self.below(3);
             model.compacted = model.committed;
@@ -199,9 +207,15 @@ impl World {
                 }
             }
         }
+        // As in the program, a restore has its own listing.
+        let archive = Archive::open(&archive.catalog.location, self.keys.clone())?;
         for Span { first, last } in spans {
             let index = first.index + self.below(last.index - first.index + 1);
-            [index, last.index].into_iter().try_for_each(|index| self.restore(&archive, index))?;
+            let restored = [last.index, index].into_iter().try_for_each(|index| self.restore(&archive, index));
+            if matches!(restored, Err(ArchiveError::TooEarly)) && index + KEEP_MS / 1_000 < self.model().committed {
+                continue;
+            }
+            restored?;
             if self.is_safe() && index < last.index {
                 assert_eq!(archive.index_at(index * 1_000 + 500)?, index);
             }
@@ -219,7 +233,8 @@ impl World {
             logged(history, at.index).point() == at
                 && entries.iter().zip(at.index + 1..).all(|(entry, index)| *entry == logged(history, index))
         };
-        assert!((0..self.histories).any(is_of), "the moment {index} is of no history: {at:?} {entries:?}");
+        let is_right = self.model().followers.iter().map(|follower| follower.history).any(is_of);
+        assert!(is_right, "the moment {index} is of no history: {at:?} {entries:?}");
         self.model().restored += 1;
         Ok(())
     }
@@ -227,7 +242,7 @@ impl World {
 
 fn run(seed: u64) -> usize {
     let world = Arc::new(World {
-        histories: if seed % 4 == 2 { 2 } else { 1 },
+        has_forks: seed % 4 == 2,
         is_vandalized: seed % 4 == 3,
         keys: if seed.is_multiple_of(5) { vec![identity(1), identity(2)] } else { Vec::new() },
         random: Mutex::new(SplitMix64::new(SplitMix64::mix(seed))),
