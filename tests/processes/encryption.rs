@@ -115,7 +115,7 @@ fn a_misplaced_key_or_an_unknown_scheme_is_refused_and_no_secret_is_printed() {
 }
 
 #[test]
-#[ignore = "needs age"]
+#[ignore = "needs outside programs"]
 fn outside_the_age_program_decrypts_a_backup_and_encrypts_one_that_is_restored() {
     require_program("age", "age");
     let cluster = Cluster::start(OUTBOARD, 1);
