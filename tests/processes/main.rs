@@ -38,6 +38,7 @@ mod modules;
 mod monitoring;
 mod moving;
 mod nemesis;
+mod objects;
 mod opening;
 mod operators;
 mod owners;
