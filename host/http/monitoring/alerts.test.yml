@@ -428,3 +428,16 @@ tests:
             exp_annotations:
               summary: 'n4 does not catch up'
               description: 'It lacks disk space, makes no progress, or starts again and again. outboard status has the cause.'
+  - interval: 1m
+    input_series:
+      - series: 'outboard_archive_time_seconds{job="outboard", instance="n1"}'
+        values: '0+60x20 1200x20'
+    alert_rule_test:
+      - { eval_time: 20m, alertname: OutboardArchiveBehind, exp_alerts: [] }
+      - eval_time: 35m
+        alertname: OutboardArchiveBehind
+        exp_alerts:
+          - exp_labels: { job: outboard, severity: warning }
+            exp_annotations:
+              summary: 'The archive of outboard is more than five minutes behind'
+              description: 'Check outboard backup follow and its store. This alert ends after a week.'

@@ -206,6 +206,14 @@ groups:
         annotations:
           summary: '{{ $labels.job }} has had no backup for more than a day'
           description: 'Check the job that runs outboard backup save.'
+      - alert: OutboardArchiveBehind
+        expr: time() - max by (job) (outboard_archive_time_seconds) > 300 < 7 * 86400
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: 'The archive of {{ $labels.job }} is more than five minutes behind'
+          description: 'Check outboard backup follow and its store. This alert ends after a week.'
       - alert: OutboardCertificateExpires
         expr: >-
           outboard_certificate_expiry_time_seconds - time() < 14 * 86400

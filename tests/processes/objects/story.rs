@@ -1,9 +1,12 @@
-//! A user runs FLUSHALL, all nodes are lost, and the encrypted archive brings the data back.
+//! A user runs FLUSHALL, the audit trail names the moment, all nodes are lost, and the encrypted
+//! archive brings the data back.
 
 use super::seaweed::{download, names};
 use super::site::{ARCHIVE, PREFIX, Site, number, wait_for_word};
 use crate::OUTBOARD;
 use crate::archives::present;
+use crate::audit::expect;
+use std::time::UNIX_EPOCH;
 use crate::redis::acl::{boss, create_boss, log_in, ok};
 use outboard_tests::{Cluster, Writer, wait_for};
 
@@ -33,7 +36,12 @@ fn outside_the_moment_before_a_flushall_is_restored_from_an_encrypted_archive_af
     let acknowledged = writer.finish();
     let (exported, (_, content)) = (cluster.run(["export", "-"]).ok().documents(), present(&cluster));
     assert!(exported.len() >= acknowledged.len() + 53);
+    let now_ms = || UNIX_EPOCH.elapsed().unwrap().as_millis() as u64;
+    let before_ms = now_ms();
     ok(&mut worker, "FLUSHALL");
+    let record = expect(&cluster, "user worker: FLUSHALL: ok");
+    assert!((before_ms - 1_000..now_ms() + 1_000).contains(&number(&record["time_ms"])), "{record}");
+    expect(&cluster, "client *: backup follow base: ok");
     let writer = Writer::start(&cluster);
     writer.wait_for_more(100);
     writer.finish();
@@ -44,7 +52,8 @@ fn outside_the_moment_before_a_flushall_is_restored_from_an_encrypted_archive_af
     cluster.all().into_iter().for_each(|node| std::fs::remove_dir_all(cluster.dir(node)).unwrap());
 
     let flush = site.read(&["log", ARCHIVE, "--command", "flushall"]).ok().documents().remove(0);
-    let restored = site.revive(number(&flush["index"]) - 1, outboard_embedded::REDIS);
+    assert_eq!((&flush["caller"], &flush["index"]), (&"worker".into(), &record["index"]));
+    let restored = site.revive(number(&record["index"]) - 1, outboard_embedded::REDIS);
     assert_eq!(restored.0, content);
     assert!(restored.1 == exported);
 
