@@ -6,9 +6,9 @@ use super::site::{ARCHIVE, PREFIX, Site, number, wait_for_word};
 use crate::OUTBOARD;
 use crate::archives::present;
 use crate::audit::expect;
-use std::time::UNIX_EPOCH;
 use crate::redis::acl::{boss, create_boss, log_in, ok};
 use outboard_tests::{Cluster, Writer, wait_for};
+use std::time::UNIX_EPOCH;
 
 #[test]
 #[ignore = "needs outside programs"]
