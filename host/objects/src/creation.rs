@@ -111,7 +111,8 @@ impl Creation {
         };
         match self.client.retry(attempt) {
             Err(error) if matches!(error.kind(), ErrorKind::AlreadyExists | ErrorKind::Aborted) => {
-                match (self.client.retry(|| self.author())?, self.condition) {
+                let unknown = |why: Error| Error::new(why.kind(), format!("it may or may not be stored: {why}"));
+                match (self.client.retry(|| self.author()).map_err(unknown)?, self.condition) {
                     (Author::ThisWrite, _) => Ok(()),
                     (Author::Other, Condition::Absent) => Err(taken()),
                     (Author::Other, Condition::Always) | (Author::Nobody, _) => Err(error),

@@ -87,7 +87,7 @@ impl Error {
             }
             ErrorKind::Denied => {
                 "allow s3:ListBucket, s3:GetObject, s3:PutObject, s3:DeleteObject, s3:ListBucketMultipartUploads and \
-                 s3:AbortMultipartUpload; reading needs only the first two"
+                 s3:AbortMultipartUpload; reading needs only the first two, and SSE-KMS needs the use of its key"
             }
             ErrorKind::NoSuchBucket => "create the bucket, or check its name and AWS_ENDPOINT_URL",
             ErrorKind::WrongRegion => "set AWS_REGION to the region of the bucket",

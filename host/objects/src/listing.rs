@@ -9,7 +9,7 @@ use std::collections::BTreeSet;
 
 pub(crate) fn objects(client: &Client, prefix: &str, start_after: Option<&str>) -> Result<Vec<Object>, Error> {
     let mut request = Request::bucket(Method::Get).query("list-type", "2").query("encoding-type", "url");
-    request = request.query("prefix", &client.address.key(prefix));
+    request = request.query("prefix", &client.address.key(prefix)).query("delimiter", "/");
     if let Some(name) = start_after.filter(|name| name.starts_with(prefix) && !name.is_empty()) {
         request = request.query("start-after", &client.address.key(name));
     }

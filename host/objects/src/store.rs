@@ -9,6 +9,7 @@ use std::io::{Read, Write};
 /// write that fails with a transient error may still take effect, even after the call has returned.
 pub trait Store: Send + Sync {
     /// Lists all objects whose names begin with `prefix` and sort after `start_after`, by name.
+    /// Names with a `/` after the prefix are left out, like the files of a subdirectory.
     ///
     /// The list is no snapshot: it may lack objects that are written during the call.
     fn list(&self, prefix: &str, start_after: Option<&str>) -> Result<Vec<Object>, Error>;

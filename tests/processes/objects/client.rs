@@ -63,7 +63,8 @@ fn outside_random_calls_with_odd_names_and_random_faults_agree_with_a_map() {
             }
             _ => {
                 let (prefix, after) = (*random.pick(&["", "", "a", "a+", "d/"]), random.percent(40).then_some(name));
-                let expected = model.iter().filter(|(name, _)| name.starts_with(prefix) && Some(**name) > after);
+                let is_child = |name: &str| name.strip_prefix(prefix).is_some_and(|rest| !rest.contains('/'));
+                let expected = model.iter().filter(|(name, _)| is_child(name) && Some(**name) > after);
                 let expected: Vec<_> = expected.map(|(name, bytes)| (name.to_string(), bytes.len() as u64)).collect();
                 let listed = bucket.list(prefix, after).unwrap().into_iter().map(|object| (object.name, object.bytes));
                 assert_eq!(listed.collect::<Vec<_>>(), expected, "step {step}: {prefix:?} after {after:?}");

@@ -64,7 +64,7 @@ fn outside_a_failed_save_and_a_killed_follower_leave_no_upload_behind() {
     let (cluster, bucket) = (filled(&site, 9), site.store.bucket(""));
     site.proxy.script(Operation::Complete, [Fault::Refuse(403, "AccessDenied")]);
     site.write(&["save", BACKUP]).finish().assert_exit(6).assert_stderr(["AccessDenied"]);
-    assert_eq!((bucket.unfinished().unwrap(), names(&bucket)), (vec![], vec!["ready".to_owned()]));
+    assert_eq!((bucket.unfinished().unwrap(), names(&site.store.bucket("single"))), (vec![], vec![]));
 
     site.proxy.set(|operation, _| (operation == Operation::Complete).then_some(Fault::Refuse(503, "SlowDown")));
     let follower = site.write(&["follow", ARCHIVE]);

@@ -155,14 +155,19 @@ impl FaultProxy {
             return Ok(Message::answer("200 OK", self.state().pages[page.parse::<usize>().expect("a page")].clone()));
         }
         let mut store = BufReader::new(TcpStream::connect(self.store.ok_or(io::ErrorKind::NotConnected)?)?);
-        // With this version, the answer has no chunks and ends with the connection.
+        // With this version, the answer has no chunks.
         let request = request.encode("HTTP/1.0");
         // The store may refuse before it has read the body, and then resets the connection.
         store.get_mut().write_all(&request).ok();
         let mut answer = Message::read_head(&mut store)?;
-        let ended = store.read_to_end(&mut answer.body);
-        let is_cut = answer.length().map_or(ended.is_err(), |length| length != answer.body.len());
-        if is_cut { Err(io::ErrorKind::UnexpectedEof.into()) } else { Ok(answer) }
+        // The store sometimes closes the connection long after its answer.
+        if let Some(length) = answer.length().or(answer.head.starts_with("HTTP/1.0 204").then_some(0)) {
+            answer.body = vec![0; length];
+            store.read_exact(&mut answer.body)?;
+        } else {
+            store.read_to_end(&mut answer.body)?;
+        }
+        Ok(answer)
     }
 
     /// Returns the first of a chain of pages. The last is the store's own, without its objects.

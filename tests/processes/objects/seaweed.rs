@@ -50,7 +50,10 @@ impl Seaweed {
         require(path.exists(), "SeaweedFS's program weed in SEAWEEDFS (conda-forge has seaweedfs)");
         let folder = temp_dir();
         let dir = utf8(folder.path());
-        let user = |name: &str, actions: &[&str]| json!({ "name": name, "credentials": [{ "accessKey": name, "secretKey": SECRET }], "actions": actions });
+        let user = |name: &str, actions: &[&str]| {
+            let key = json!({ "accessKey": name, "secretKey": SECRET });
+            json!({ "name": name, "credentials": [key], "actions": actions })
+        };
         let users =
             json!({ "identities": [user("writer", &["Read", "List", "Write"]), user("reader", &["Read", "List"])] });
         write_file(format!("{dir}/users.json"), users.to_string());

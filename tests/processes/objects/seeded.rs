@@ -111,9 +111,10 @@ impl Run {
         });
         self.write();
         self.site.wait_for_entry(self.moments.last().expect("a moment").index);
-        for mut rival in rivals {
-            let result = if rival.is_running() { continue } else { rival.finish() };
-            assert!(result.code.is_none() || result.stderr.contains("another `backup follow`"), "{result}");
+        for rival in rivals {
+            rival.signal("KILL");
+            let result = rival.finish();
+            assert_eq!(result.code, None, "a displaced follower stands by: {result}");
         }
         follower.signal("TERM");
         follower.finish().ok();
@@ -206,4 +207,23 @@ fn further_archives_restore_rightly_after_random_faults_manually() {
         println!("OBJECTS_SEEDS={seed}");
         run(if seed % 2 == 0 { Site::plain() } else { Site::encrypted() }, seed, 12);
     }
+}
+
+#[test]
+#[ignore = "a long run"]
+fn a_follower_outlasts_an_outage_and_merges_objects_under_faults_manually() {
+    let mut run = Run::start(Site::encrypted(), 1);
+    let (bucket, mut follower) = (run.site.store.bucket(PREFIX), run.site.write(&["follow", ARCHIVE]));
+    wait_for_word(&mut follower, "base");
+    // One request gives up after about 15 attempts.
+    run.site.proxy.set(|_, _| Some(Fault::Reset));
+    let faults = run.site.proxy.faults() + 40;
+    run.write_until("the outage", |run| run.site.proxy.faults() >= faults);
+    run.site.proxy.disturb(1, 20);
+    for count in [20, 40, 60] {
+        run.write_until("more objects", |_| names(&bucket).len() >= count);
+    }
+    run.write_until("a merge", |_| names(&bucket).len() < 40);
+    run.site.wait_for_entry(run.moments.last().unwrap().index);
+    run.check_intact();
 }
