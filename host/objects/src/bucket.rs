@@ -2,15 +2,15 @@
 
 use crate::address::{Address, check_key};
 use crate::client::Client;
-use crate::creation::{Conditions, Creation};
+use crate::creation::Creation;
 use crate::download::Download;
 use crate::error::Error;
 use crate::multipart::Multipart;
 use crate::settings::{Settings, Values};
-use crate::store::{Condition, Object, Store, Unfinished, Upload};
+use crate::store::{Object, Store, Unfinished, Upload};
 use crate::{listing, removal};
 use std::io::Read;
-use std::sync::{Arc, OnceLock};
+use std::sync::Arc;
 use std::time::Duration;
 use ureq::Proxy;
 
@@ -18,7 +18,6 @@ use ureq::Proxy;
 #[derive(Clone)]
 pub struct Bucket {
     client: Arc<Client>,
-    conditions: Arc<OnceLock<Conditions>>,
 }
 
 impl Bucket {
@@ -40,11 +39,11 @@ impl Bucket {
 
     fn new(address: Address, patience: Duration, variables: Values, proxy: Option<Proxy>) -> Result<Bucket, Error> {
         let client = Client::new(address, patience, Settings::read(variables)?, proxy)?;
-        Ok(Bucket { client: Arc::new(client), conditions: Arc::default() })
+        Ok(Bucket { client: Arc::new(client) })
     }
 
-    fn creation(&self, name: &str, condition: Condition) -> Creation {
-        Creation::new(self.client.clone(), self.conditions.clone(), name, condition)
+    fn creation(&self, name: &str) -> Creation {
+        Creation::new(self.client.clone(), name)
     }
 }
 
@@ -58,15 +57,13 @@ impl Store for Bucket {
         Ok(Box::new(download.map_err(|error| self.client.cannot("read", name, &error))?))
     }
 
-    fn put(&self, name: &str, bytes: &[u8], condition: Condition) -> Result<(), Error> {
-        self.creation(name, condition).put(bytes).map_err(|error| self.client.cannot("write", name, &error))
+    fn put(&self, name: &str, bytes: &[u8]) -> Result<(), Error> {
+        self.creation(name).put(bytes).map_err(|error| self.client.cannot("write", name, &error))
     }
 
-    fn upload(&self, name: &str, condition: Condition) -> Result<Box<dyn Upload>, Error> {
+    fn upload(&self, name: &str) -> Result<Box<dyn Upload>, Error> {
         check_key(name)?;
-        let creation = self.creation(name, condition);
-        creation.check().map_err(|error| self.client.cannot("write", name, &error))?;
-        Ok(Box::new(Multipart::new(creation)))
+        Ok(Box::new(Multipart::new(self.creation(name))))
     }
 
     fn delete(&self, names: &[String]) -> Result<(), Error> {

@@ -32,7 +32,7 @@ impl Download {
         let changed = || Error::new(ErrorKind::Changed, "the object was replaced or deleted during the download");
         let etag = self.etag.as_deref().ok_or_else(|| lacks("ETag"))?;
         let response = match self.client.send(&request(&self.name, self.offset).header("if-match", etag)) {
-            Err(error) if error.kind() == ErrorKind::AlreadyExists => return Err(changed()),
+            Err(error) if error.kind() == ErrorKind::Changed => return Err(changed()),
             response => response?,
         };
         // A store may ignore the condition.

@@ -39,8 +39,6 @@ pub enum ErrorKind {
     Unavailable,
     /// The object does not exist.
     NotFound,
-    /// Another write has taken the name.
-    AlreadyExists,
     /// The object was replaced or deleted while it was read.
     Changed,
     /// Somebody else has aborted the upload.
@@ -97,7 +95,7 @@ impl Error {
             ErrorKind::Throttled | ErrorKind::Unavailable => "check the health of the store, and try again",
             ErrorKind::Changed | ErrorKind::Aborted => "run the command again",
             ErrorKind::Unsupported | ErrorKind::Protocol => "check that AWS_ENDPOINT_URL names the store's S3 API",
-            ErrorKind::NotFound | ErrorKind::AlreadyExists | ErrorKind::Other => return None,
+            ErrorKind::NotFound | ErrorKind::Other => return None,
         })
     }
 }
@@ -105,13 +103,7 @@ impl Error {
 impl From<Error> for io::Error {
     /// The kind is never `UnexpectedEof` or `InvalidData`, which readers take for a damaged file.
     fn from(error: Error) -> io::Error {
-        let kind = if error.kind == ErrorKind::NotFound {
-            io::ErrorKind::NotFound
-        } else if error.kind == ErrorKind::AlreadyExists {
-            io::ErrorKind::AlreadyExists
-        } else {
-            io::ErrorKind::Other
-        };
+        let kind = if error.kind == ErrorKind::NotFound { io::ErrorKind::NotFound } else { io::ErrorKind::Other };
         io::Error::new(kind, error)
     }
 }

@@ -30,4 +30,4 @@ mod xml;
 pub use address::Address;
 pub use bucket::Bucket;
 pub use error::{Error, ErrorKind};
-pub use store::{Condition, Object, Store, Unfinished, Upload};
+pub use store::{Object, Store, Unfinished, Upload};

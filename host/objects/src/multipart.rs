@@ -5,7 +5,7 @@ use crate::creation::Creation;
 use crate::error::{Error, ErrorKind};
 use crate::http::header;
 use crate::retry::Backoff;
-use crate::store::{Condition, Upload};
+use crate::store::Upload;
 use crate::xml::{escape, lacks};
 use crate::{listing, removal};
 use rusty_s3::Method;
@@ -105,14 +105,14 @@ impl Multipart {
         let request = Request::object(Method::Post, &self.creation.name).query("uploadId", &id);
         self.creation.complete(&request.list(&xml, self.etags.len()))?;
         self.id = None;
-        if self.starts > 1 && self.creation.condition == Condition::Absent {
+        if self.starts > 1 {
             // The object is complete, and uploads without parts take no space.
             self.abort_duplicates().ok();
         }
         Ok(())
     }
 
-    /// Aborts the other uploads of a name that is now taken.
+    /// Aborts the uploads that attempts with lost answers have started.
     fn abort_duplicates(&self) -> Result<(), Error> {
         let Creation { client, name, .. } = &self.creation;
         let mut duplicates = listing::uploads(client, name)?.into_iter().filter(|upload| upload.name == *name);

@@ -50,7 +50,7 @@ fn kind(status: u16, code: &str) -> ErrorKind {
         | (401, _) => ErrorKind::BadCredentials,
         (_, "PermanentRedirect" | "AuthorizationQueryParametersError" | "AuthorizationHeaderMalformed")
         | (_, "IllegalLocationConstraintException" | "InvalidRegion" | "TemporaryRedirect") => ErrorKind::WrongRegion,
-        (412, _) | (_, "PreconditionFailed") => ErrorKind::AlreadyExists,
+        (412, _) | (_, "PreconditionFailed") => ErrorKind::Changed,
         (429, _) | (_, "SlowDown" | "Throttling") => ErrorKind::Throttled,
         (405 | 501, _) | (_, "NotImplemented") => ErrorKind::Unsupported,
         (408 | 500..=599, _)

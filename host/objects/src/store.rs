@@ -19,11 +19,11 @@ pub trait Store: Send + Sync {
     /// [`Error::within`] finds the cause of a failed read.
     fn read(&self, name: &str, offset: u64) -> Result<Box<dyn Read + Send>, Error>;
 
-    /// Writes an object that is in memory.
-    fn put(&self, name: &str, bytes: &[u8], condition: Condition) -> Result<(), Error>;
+    /// Creates or replaces an object from bytes in memory.
+    fn put(&self, name: &str, bytes: &[u8]) -> Result<(), Error>;
 
     /// Begins to write an object of unknown size.
-    fn upload(&self, name: &str, condition: Condition) -> Result<Box<dyn Upload>, Error>;
+    fn upload(&self, name: &str) -> Result<Box<dyn Upload>, Error>;
 
     /// Deletes objects, in any order. A missing object is no error.
     fn delete(&self, names: &[String]) -> Result<(), Error>;
@@ -39,16 +39,6 @@ pub trait Store: Send + Sync {
 pub trait Upload: Write + Send {
     /// Makes the object visible and durable. Fails if any write has failed.
     fn finish(self: Box<Self>) -> Result<(), Error>;
-}
-
-/// When a write takes effect.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Condition {
-    /// The write replaces any object of that name.
-    Always,
-    /// The write fails with `AlreadyExists` if the name is taken. On a store without conditional
-    /// writes, a separate request checks the name, so two simultaneous writes can both succeed.
-    Absent,
 }
 
 /// An entry of a listing.

@@ -3,7 +3,6 @@
 use super::faults::{Fault, Operation, noise};
 use super::proxy::FaultProxy;
 use super::seaweed::{PATIENCE, SECRET, Seaweed, connect, download, names};
-use outboard_objects::Condition::{self, Absent, Always};
 use outboard_objects::{Bucket, Error, ErrorKind, Store};
 use outboard_sim::random::Random;
 use outboard_tests::{Program, free_addresses, require_program, temp_dir, utf8, wait_for, write_file};
@@ -19,8 +18,8 @@ fn start(prefix: &str) -> (Seaweed, FaultProxy, Bucket) {
     (store, proxy, bucket)
 }
 
-fn upload(bucket: &Bucket, name: &str, bytes: &[u8], condition: Condition) -> Result<(), Error> {
-    let mut upload = bucket.upload(name, condition)?;
+fn upload(bucket: &Bucket, name: &str, bytes: &[u8]) -> Result<(), Error> {
+    let mut upload = bucket.upload(name)?;
     // `finish` reports a failed write too.
     upload.write_all(bytes).ok();
     upload.finish()
@@ -36,20 +35,19 @@ fn outside_random_calls_with_odd_names_and_random_faults_agree_with_a_map() {
     let prefix = "a b+c%20ü&<=?#/jobs";
     let (store, proxy, bucket) = start(prefix);
     let neighbour = store.bucket(&format!("{prefix}2"));
-    neighbour.put("a", b"other", Always).unwrap();
+    neighbour.put("a", b"other").unwrap();
     let all = ["a", "a b", "a+b", "a%2Bb", "a&<b>\"'", "b", "b?c#d", "d/e", "d/f", "z", "日本"];
     let (mut random, mut model) = (Random::new(1), BTreeMap::<&str, Vec<u8>>::new());
     proxy.disturb(1, 25);
     for step in 0..300 {
         let name = *random.pick(&all);
         match (random.below(8), model.get(name)) {
-            (way @ 0..3, old) => {
-                let (length, condition) = (*random.pick(&[0, 1, 900, 200_000]), *random.pick(&[Always, Absent]));
+            (way @ 0..3, _) => {
+                let length = *random.pick(&[0, 1, 900, 200_000]);
                 let bytes = noise(&mut random, length);
                 let write = if way == 0 { upload } else { Bucket::put };
-                let expected = old.filter(|_| condition == Absent).map(|_| ErrorKind::AlreadyExists);
-                assert_eq!(failure(write(&bucket, name, &bytes, condition)), expected, "step {step}");
-                model.extend(expected.is_none().then_some((name, bytes)));
+                assert_eq!(write(&bucket, name, &bytes), Ok(()), "step {step}");
+                model.insert(name, bytes);
             }
             (3..5, Some(bytes)) => {
                 let offset = *random.pick(&[0, bytes.len() / 3, bytes.len()]);
@@ -80,7 +78,7 @@ fn outside_random_calls_with_odd_names_and_random_faults_agree_with_a_map() {
 fn outside_more_than_a_thousand_objects_are_listed_and_deleted() {
     let (store, proxy, bucket) = start("a b+c");
     let (all, direct): (Vec<_>, _) = ((0..1_010).map(|number| format!("{number:04}")).collect(), store.bucket("a b+c"));
-    all.iter().for_each(|name| direct.put(name, b"", Always).unwrap());
+    all.iter().for_each(|name| direct.put(name, b"").unwrap());
     assert_eq!(names(&bucket), all);
     assert_eq!(bucket.list("", Some("0002")).unwrap().len(), 1_007);
     bucket.delete(&all[4..]).unwrap();
@@ -99,36 +97,31 @@ fn outside_an_upload_survives_faults_in_each_phase_or_leaves_nothing() {
     let bytes = noise(&mut Random::new(1), 2 * PART + 1);
     let two_parts = &bytes[..=PART];
     let blanks = Fault::Answer("200 OK", "  ".into());
-    for (name, length, condition, phase, faults, requests) in [
-        ("a", PART, Absent, Operation::Put, vec![Fault::Damage, Fault::LoseAnswer], 3),
-        ("b", PART + 1, Absent, Operation::Start, vec![Fault::LoseAnswer], 2),
-        ("c", 2 * PART + 1, Absent, Operation::Part, vec![Fault::Damage, Fault::LoseAnswer], 5),
-        ("d", 2 * PART, Absent, Operation::Complete, vec![Fault::Refuse(200, "InternalError"), Fault::LoseAnswer], 2),
-        (
-            "d",
-            PART + 1,
-            Always,
-            Operation::Complete,
-            vec![blanks, Fault::FailAfter, Fault::Refuse(404, "NoSuchUpload")],
-            3,
-        ),
+    for (name, length, phase, faults, requests) in [
+        ("a", PART, Operation::Put, vec![Fault::Damage, Fault::LoseAnswer], 3),
+        ("b", PART + 1, Operation::Start, vec![Fault::LoseAnswer], 2),
+        ("c", 2 * PART + 1, Operation::Part, vec![Fault::Damage, Fault::LoseAnswer], 5),
+        ("d", 2 * PART, Operation::Complete, vec![Fault::Refuse(200, "InternalError"), Fault::LoseAnswer], 3),
+        ("d", PART + 1, Operation::Complete, vec![blanks, Fault::FailAfter, Fault::Refuse(404, "NoSuchUpload")], 3),
     ] {
         proxy.script(phase, faults);
-        upload(&bucket, name, &bytes[..length], condition).unwrap();
+        upload(&bucket, name, &bytes[..length]).unwrap();
         assert_eq!(proxy.take_requests()[&phase], requests, "{name}");
         assert!(download(&bucket, name, 0) == bytes[..length], "{name}");
     }
 
     proxy.script(Operation::Part, [Fault::Refuse(403, "AccessDenied")]);
-    assert_eq!(failure(upload(&bucket, "denied", &bytes, Always)), Some(ErrorKind::Denied));
+    assert_eq!(failure(upload(&bucket, "denied", &bytes)), Some(ErrorKind::Denied));
     let [aborted, dropped, overtaken] = ["aborted", "dropped", "overtaken"].map(|name| {
-        let mut upload = bucket.upload(name, Absent).unwrap();
+        let mut upload = bucket.upload(name).unwrap();
         upload.write_all(two_parts).unwrap();
         upload
     });
     drop(dropped);
-    bucket.put("overtaken", b"first", Absent).unwrap();
-    assert_eq!(failure(overtaken.finish()), Some(ErrorKind::AlreadyExists));
+    bucket.put("overtaken", b"first").unwrap();
+    // The object of another write must not pass for this one.
+    proxy.script(Operation::Complete, [Fault::Refuse(404, "NoSuchUpload")]);
+    assert_eq!(failure(overtaken.finish()), Some(ErrorKind::Aborted));
     assert_eq!(download(&bucket, "overtaken", 0), b"first");
     let [left] = bucket.unfinished().unwrap().try_into().unwrap();
     assert_eq!(left.name, "aborted");
@@ -140,32 +133,10 @@ fn outside_an_upload_survives_faults_in_each_phase_or_leaves_nothing() {
 
 #[test]
 #[ignore = "needs outside programs"]
-fn outside_a_taken_name_is_refused_whatever_the_store_does_with_conditions() {
-    let (_store, proxy, _) = start("");
-    let kinds = [None, Some(Fault::IgnoreCondition), Some(Fault::Refuse(501, "NotImplemented"))];
-    for (number, fault) in kinds.into_iter().enumerate() {
-        let bucket = connect(proxy.address, &format!("backups/{number}"), PATIENCE, &[]);
-        let requests = 1 + usize::from(fault.is_some());
-        proxy.set(move |_, request| request.header("if-none-match").and(fault.clone()));
-        bucket.put("first", b"same", Absent).unwrap();
-        proxy.take_requests();
-        bucket.put("second", b"same", Absent).unwrap();
-        assert_eq!(proxy.take_requests().values().sum::<usize>(), requests);
-        assert_eq!(failure(bucket.put("second", b"same", Absent)), Some(ErrorKind::AlreadyExists));
-        // A lost answer must not make another write of the same bytes look like this one.
-        proxy.script(Operation::Put, [Fault::LoseAnswer]);
-        assert_eq!(failure(bucket.put("second", b"same", Absent)), Some(ErrorKind::AlreadyExists));
-        proxy.script(Operation::Put, [Fault::LoseAnswer]);
-        bucket.put("third", b"same", Absent).unwrap();
-    }
-}
-
-#[test]
-#[ignore = "needs outside programs"]
 fn outside_a_broken_download_resumes_or_fails_but_never_ends_early() {
     let (_store, proxy, bucket) = start("");
     let bytes = noise(&mut Random::new(1), 50_000);
-    bucket.put("a", &bytes, Always).unwrap();
+    bucket.put("a", &bytes).unwrap();
     let hasty = connect(proxy.address, "backups", Duration::from_secs(9), &[]);
     proxy.script(Operation::Get, [Fault::Stall, Fault::Cut(0), Fault::Cut(99), Fault::Reset]);
     assert!(download(&hasty, "a", 7) == bytes[7..]);
@@ -177,7 +148,7 @@ fn outside_a_broken_download_resumes_or_fails_but_never_ends_early() {
         Error::within(&reader.read_to_end(&mut Vec::new()).unwrap_err()).unwrap().kind()
     };
     assert_eq!(rest(Fault::Refuse(403, "AccessDenied"), &|| ()), ErrorKind::Denied);
-    let replace = |from: usize| bucket.put("a", &bytes[from..], Always).unwrap();
+    let replace = |from: usize| bucket.put("a", &bytes[from..]).unwrap();
     assert_eq!(rest(Fault::Delay(0), &|| replace(1)), ErrorKind::Changed);
     assert_eq!(rest(Fault::IgnoreCondition, &|| replace(2)), ErrorKind::Changed);
     assert_eq!(rest(Fault::Delay(0), &|| bucket.delete(&["a".into()]).unwrap()), ErrorKind::Changed);
@@ -204,7 +175,7 @@ fn outside_the_store_is_reached_only_with_the_right_keys_and_a_trusted_certifica
         (&[("AWS_SECRET_ACCESS_KEY", "wrong")], Some(ErrorKind::BadCredentials)),
         (&[("AWS_ACCESS_KEY_ID", "reader")], Some(ErrorKind::Denied)),
     ] {
-        let written = connect(store.address, "backups", PATIENCE, changes).put("a", &vec![1; PART], Always);
+        let written = connect(store.address, "backups", PATIENCE, changes).put("a", &vec![1; PART]);
         assert_eq!(failure(written.clone()), expected, "{changes:?}: {written:?}");
     }
     assert_eq!(failure(connect(store.address, "missing", PATIENCE, &[]).list("", None)), Some(ErrorKind::NoSuchBucket));

@@ -5,7 +5,7 @@ use super::seaweed::{SECRET, download, names};
 use super::site::{ARCHIVE, PREFIX, Site, wait_for_word};
 use crate::OUTBOARD;
 use crate::archives::present;
-use outboard_objects::{Condition, Store};
+use outboard_objects::Store;
 use outboard_sim::random::Random;
 use outboard_tests::{Cluster, Reply, wait_for, write_file};
 
@@ -53,7 +53,7 @@ fn outside_a_backup_of_several_parts_is_restored_and_the_program_age_decrypts_it
     site.read(&["verify", BACKUP]).assert_exit(6).assert_stderr(["AccessDenied"]);
     site.proxy.set(|_, _| None);
     bytes[1 << 20] ^= 1;
-    bucket.put("a b+c.obk", &bytes, Condition::Always).unwrap();
+    bucket.put("a b+c.obk", &bytes).unwrap();
     site.read(&["verify", BACKUP]).assert_exit(8);
 }
 
@@ -71,7 +71,7 @@ fn outside_a_failed_save_and_a_killed_follower_leave_no_upload_behind() {
     wait_for("an upload", || bucket.unfinished().unwrap().pop());
     drop(follower);
     let foreign = format!("{PREFIX}/of-somebody-else");
-    let mut upload = bucket.upload(&foreign, Condition::Always).unwrap();
+    let mut upload = bucket.upload(&foreign).unwrap();
     upload.write_all(&vec![0; 9 << 20]).unwrap();
     site.proxy.set(|_, _| None);
     let mut follower = site.write(&["follow", ARCHIVE]);

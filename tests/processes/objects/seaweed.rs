@@ -1,6 +1,6 @@
 //! A real object store for one test: SeaweedFS on the loopback interface, with authentication.
 
-use outboard_objects::{Address, Bucket, Condition, Store};
+use outboard_objects::{Address, Bucket, Store};
 use outboard_tests::{Program, Running, free_addresses, require, root, temp_dir, utf8, wait_for, write_file};
 use serde_json::json;
 use std::net::{SocketAddr, TcpStream};
@@ -82,7 +82,7 @@ impl Seaweed {
         Program::new("curl", dir).run(["--fail", "--noproxy", "*", "--request", "POST", &bucket]).ok();
         let store = Seaweed { _server: server, _folder: folder, sockets, address: addresses[0] };
         // Version 4.18 holds writes back for its first 15 seconds.
-        store.bucket("").put("ready", b"yes", Condition::Always).expect("the store takes writes");
+        store.bucket("").put("ready", b"yes").expect("the store takes writes");
         store
     }
 

@@ -7,7 +7,7 @@ use super::faults::{Fault, Operation, transient};
 use super::seaweed::{download, names};
 use super::site::{ARCHIVE, PREFIX, Site, number, wait_for_word};
 use crate::OUTBOARD;
-use outboard_objects::{Condition, Store};
+use outboard_objects::Store;
 use outboard_sim::random::Random;
 use outboard_tests::{Cluster, Redis, Reply, Running, wait_for};
 use serde_json::{Value, json};
@@ -149,7 +149,7 @@ impl Run {
             let name = if self.random.percent(20) { self.random.pick(&all) } else { *self.random.pick(&data) };
             let intact = download(&bucket, name, 0);
             let at = self.random.below(intact.len() as u64) as usize;
-            let put = |bytes: &[u8]| bucket.put(name, bytes, Condition::Always);
+            let put = |bytes: &[u8]| bucket.put(name, bytes);
             let (how, damaged) = match round % 4 {
                 0 => ("removed", bucket.delete(std::slice::from_ref(name))),
                 1 => ("cut", put(&intact[..at])),

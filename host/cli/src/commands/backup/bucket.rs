@@ -53,7 +53,6 @@ impl From<Error> for CliError {
             | Kind::ClockSkew
             | Kind::Throttled
             | Kind::Unavailable
-            | Kind::AlreadyExists
             | Kind::Changed
             | Kind::Aborted
             | Kind::Unsupported

@@ -17,7 +17,7 @@ use flate2::write::GzEncoder;
 use outboard_node::backup::age::{Encryptor, Recipient};
 use outboard_node::backup::archive::Tee;
 use outboard_node::backup::{BackupError, BackupReader, BackupSummary};
-use outboard_objects::{Bucket, Condition, Error, Store, Unfinished, Upload};
+use outboard_objects::{Bucket, Error, Store, Unfinished, Upload};
 use std::io::{self, Read, Write};
 use std::path::{Path, PathBuf};
 use tokio::signal::unix::SignalKind;
@@ -80,7 +80,7 @@ impl Target {
         };
         match bucket::object(path, &address)? {
             Some((store, name)) if !archive::exists(path)? => {
-                Ok(Target::Object { upload: store.upload(&name, Condition::Always)?, store, name })
+                Ok(Target::Object { upload: store.upload(&name)?, store, name })
             }
             Some(_) | None => Err(CliError::new(Code::Usage, format!("{address} is a prefix, and not an object"))
                 .help(format!("add a name: outboard backup save {address}/nightly.obk"))),

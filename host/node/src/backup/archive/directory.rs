@@ -3,9 +3,9 @@
 use super::name::{HEAD_FILE, Name};
 use super::{ArchiveError, at};
 use crate::files::{remove_leftover, sync_dir};
-use outboard_objects::{Condition, Error, ErrorKind, Object, Store, Unfinished, Upload};
+use outboard_objects::{Error, ErrorKind, Object, Store, Unfinished, Upload};
 use std::fs::{self, DirBuilder, File, TryLockError};
-use std::io::ErrorKind::{AlreadyExists, InvalidInput, NotFound, PermissionDenied, ReadOnlyFilesystem};
+use std::io::ErrorKind::{InvalidInput, NotFound, PermissionDenied, ReadOnlyFilesystem};
 use std::io::{self, Read, Seek, SeekFrom, Write};
 use std::os::unix::fs::{DirBuilderExt, MetadataExt, OpenOptionsExt};
 use std::path::{Path, PathBuf};
@@ -53,9 +53,7 @@ fn names(dir: &Path, prefix: &str) -> io::Result<Vec<String>> {
 }
 
 fn failed(error: io::Error) -> Error {
-    let kinds = [(NotFound, ErrorKind::NotFound), (AlreadyExists, ErrorKind::AlreadyExists)];
-    let kind = kinds.into_iter().find_map(|(cause, kind)| (cause == error.kind()).then_some(kind));
-    Error::new(kind.unwrap_or(ErrorKind::Other), error.to_string())
+    Error::new(if error.kind() == NotFound { ErrorKind::NotFound } else { ErrorKind::Other }, error.to_string())
 }
 
 impl Store for Directory {
@@ -81,15 +79,15 @@ impl Store for Directory {
         Ok(Box::new(file))
     }
 
-    fn put(&self, name: &str, bytes: &[u8], condition: Condition) -> Result<(), Error> {
-        let mut upload = self.upload(name, condition)?;
+    fn put(&self, name: &str, bytes: &[u8]) -> Result<(), Error> {
+        let mut upload = self.upload(name)?;
         upload.write_all(bytes).map_err(failed)?;
         upload.finish()
     }
 
-    fn upload(&self, name: &str, condition: Condition) -> Result<Box<dyn Upload>, Error> {
+    fn upload(&self, name: &str) -> Result<Box<dyn Upload>, Error> {
         let file = tempfile::Builder::new().prefix(name).rand_bytes(0).suffix(UNFINISHED).make_in(&self.0, create);
-        Ok(Box::new(NewFile { file: file.map_err(failed)?, path: self.0.join(name), condition }))
+        Ok(Box::new(NewFile { file: file.map_err(failed)?, path: self.0.join(name) }))
     }
 
     fn delete(&self, names: &[String]) -> Result<(), Error> {
@@ -110,7 +108,6 @@ impl Store for Directory {
 struct NewFile {
     file: NamedTempFile,
     path: PathBuf,
-    condition: Condition,
 }
 
 impl Write for NewFile {
@@ -126,10 +123,7 @@ impl Write for NewFile {
 impl Upload for NewFile {
     fn finish(self: Box<Self>) -> Result<(), Error> {
         self.file.as_file().sync_all().map_err(failed)?;
-        let renamed = match self.condition {
-            Condition::Always => self.file.persist(&self.path),
-            Condition::Absent => self.file.persist_noclobber(&self.path),
-        };
+        let renamed = self.file.persist(&self.path);
         renamed.map_err(io::Error::from).and_then(|_| sync_dir(&self.path.with_file_name("."))).map_err(failed)
     }
 }

@@ -5,7 +5,7 @@ use super::format::reason;
 use super::name::{HEAD_FILE, Name};
 use super::{ArchiveError, Flaw};
 use crate::backup::age::DecryptError;
-use outboard_objects::{Condition, Error, ErrorKind, Object, Store, Upload};
+use outboard_objects::{Error, ErrorKind, Object, Store, Upload};
 use outboard_state::backup::BackupError;
 use std::io::{self, BufReader, Read};
 use std::path::{Path, PathBuf};
@@ -78,11 +78,11 @@ impl File {
     }
 
     pub(super) fn put(&self, bytes: &[u8]) -> Result<(), ArchiveError> {
-        self.location.store.put(&self.name, bytes, Condition::Always).map_err(|error| self.failed(error))
+        self.location.store.put(&self.name, bytes).map_err(|error| self.failed(error))
     }
 
     pub(super) fn upload(&self) -> Result<Box<dyn Upload>, ArchiveError> {
-        self.location.store.upload(&self.name, Condition::Always).map_err(|error| self.failed(error))
+        self.location.store.upload(&self.name).map_err(|error| self.failed(error))
     }
 
     /// Converts a failure of the store or the disk.

@@ -1,8 +1,8 @@
-//! A store in memory. It lists in pages, ignores conditions, and asks a hook before every request.
+//! A store in memory. It lists in pages, and asks a hook before every request.
 
 use crate::backup::archive::packing::concatenate;
 use crate::backup::archive::{Location, locked};
-use outboard_objects::{Condition, Error, ErrorKind, Object, Store, Unfinished, Upload};
+use outboard_objects::{Error, ErrorKind, Object, Store, Unfinished, Upload};
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::{self, Read, Write};
 use std::sync::{Arc, Mutex};
@@ -73,7 +73,7 @@ impl Store for Memory {
         Ok(Box::new(io::Cursor::new(first).chain(concatenate(rest))))
     }
 
-    fn put(&self, name: &str, bytes: &[u8], _: Condition) -> Result<(), Error> {
+    fn put(&self, name: &str, bytes: &[u8]) -> Result<(), Error> {
         let is_head = name.starts_with("head");
         let stored =
             self.meet((self.hook)(is_head), |content| drop(content.objects.insert(name.to_owned(), bytes.to_vec())));
@@ -83,7 +83,7 @@ impl Store for Memory {
         stored
     }
 
-    fn upload(&self, name: &str, _: Condition) -> Result<Box<dyn Upload>, Error> {
+    fn upload(&self, name: &str) -> Result<Box<dyn Upload>, Error> {
         self.request(|content| content.uploads.insert(name.to_owned()))?;
         Ok(Box::new(Parts { store: self.clone(), name: name.to_owned(), bytes: Vec::new() }))
     }
@@ -126,6 +126,6 @@ impl Upload for Parts {
         if !self.store.request(|content| content.uploads.remove(&self.name))? {
             return Err(Error::new(ErrorKind::Aborted, self.name));
         }
-        self.store.put(&self.name, &self.bytes, Condition::Always)
+        self.store.put(&self.name, &self.bytes)
     }
 }
