@@ -135,7 +135,8 @@ fn outside_redis_exporter_scrapes_a_node_without_an_error() {
     let statistics = run(&mut client, "INFO commandstats");
     let has_asked = matches!(statistics, Reply::Bulk(text) if String::from_utf8_lossy(&text).contains("|histogram:"));
     assert_eq!(metrics.contains("redis_commands_latencies_usec_count{cmd=\"mset\"} 1"), has_asked, "{metrics}");
-    exporter.interrupt();
+    // In a background job of a shell, the exporter inherits that SIGINT is ignored.
+    exporter.signal("TERM");
     let log = exporter.finish().to_string();
     assert!(log.contains("level=info") && !log.contains("level=error") && !log.contains("level=warn"), "{log}");
     assert_eq!(run(&mut client, "INFO errorstats"), Reply::bulk("# Errorstats\r\n"));
