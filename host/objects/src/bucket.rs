@@ -71,7 +71,7 @@ impl Store for Bucket {
     }
 
     fn unfinished(&self) -> Result<Vec<Unfinished>, Error> {
-        listing::uploads(&self.client, "").map_err(|error| self.client.cannot("list the uploads to", "", &error))
+        listing::all_uploads(&self.client).map_err(|error| self.client.cannot("list the uploads to", "", &error))
     }
 
     fn abort(&self, upload: &Unfinished) -> Result<(), Error> {

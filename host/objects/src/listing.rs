@@ -39,15 +39,9 @@ pub(crate) fn objects(client: &Client, prefix: &str, start_after: Option<&str>) 
 
 pub(crate) fn uploads(client: &Client, prefix: &str) -> Result<Vec<Unfinished>, Error> {
     let mut request = Request::bucket(Method::Get).query("uploads", "").query("prefix", &client.address.key(prefix));
-    let (mut uploads, mut markers, root) = (Vec::new(), BTreeSet::new(), client.address.key(""));
+    let (mut uploads, mut markers) = (Vec::new(), BTreeSet::new());
     loop {
-        let page = client.retry(|| client.document(&request, "ListMultipartUploadsResult"))?;
-        for entry in page.all("Upload") {
-            if let Some(name) = decode(&page, entry.value("Key")?).strip_prefix(&root) {
-                let (id, started_ms) = (entry.value("UploadId")?, entry.time_ms("Initiated"));
-                uploads.push(Unfinished { name: name.to_owned(), id, started_ms });
-            }
-        }
+        let page = add_uploads(client, &request, &mut uploads)?;
         if page.text("IsTruncated") != Some("true") {
             return Ok(uploads);
         }
@@ -56,6 +50,33 @@ pub(crate) fn uploads(client: &Client, prefix: &str) -> Result<Vec<Unfinished>, 
         request = request.query("key-marker", &key).query("upload-id-marker", id);
         advance(&mut markers, format!("{key}\n{id}"))?;
     }
+}
+
+/// Lists all uploads below the client's address.
+///
+/// MinIO takes a prefix for a whole key, and without one it lists the bucket's uploads on one page.
+/// Other stores may refuse that second request, and have already given a complete answer.
+pub(crate) fn all_uploads(client: &Client) -> Result<Vec<Unfinished>, Error> {
+    let mut found = uploads(client, "")?;
+    if found.is_empty()
+        && let Err(error) = add_uploads(client, &Request::bucket(Method::Get).query("uploads", ""), &mut found)
+        && error.is_transient()
+    {
+        return Err(error);
+    }
+    Ok(found)
+}
+
+/// Requests one page, and collects its uploads below the client's address.
+fn add_uploads(client: &Client, request: &Request, uploads: &mut Vec<Unfinished>) -> Result<Element, Error> {
+    let page = client.retry(|| client.document(request, "ListMultipartUploadsResult"))?;
+    for entry in page.all("Upload") {
+        if let Some(name) = decode(&page, entry.value("Key")?).strip_prefix(&client.address.key("")) {
+            let (id, started_ms) = (entry.value("UploadId")?, entry.time_ms("Initiated"));
+            uploads.push(Unfinished { name: name.to_owned(), id, started_ms });
+        }
+    }
+    Ok(page)
 }
 
 fn advance(seen: &mut BTreeSet<String>, marker: String) -> Result<(), Error> {

@@ -84,6 +84,19 @@ fn unfinished_uploads_are_collected_from_all_pages() {
 }
 
 #[test]
+fn unfinished_uploads_are_found_in_a_store_that_lists_them_only_without_a_prefix() {
+    let mock = FaultProxy::start(None);
+    let bucket = connect(mock.address, "backups/jobs", PATIENCE, &[]);
+    let page = |content: &str| page("ListMultipartUploadsResult", false, content);
+    let upload = |key| element("Upload", &(element("Key", key) + "<UploadId>1</UploadId>"));
+    let all = page(&["a", "jobs-2/b", "jobs/c"].map(upload).concat());
+    for (answer, expected) in [(all, &["c"][..]), (Fault::Refuse(403, "AccessDenied"), &[])] {
+        mock.set(move |_, request| Some(if request.query("prefix").is_some() { page("") } else { answer.clone() }));
+        assert_eq!(Vec::from_iter(bucket.unfinished().unwrap().into_iter().map(|upload| upload.name)), expected);
+    }
+}
+
+#[test]
 fn a_web_identity_is_exchanged_once_and_again_after_its_credentials_expire() {
     let (mock, folder) = (FaultProxy::start(None), temp_dir());
     let file = folder.path().join("token");
