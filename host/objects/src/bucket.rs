@@ -12,7 +12,6 @@ use crate::{listing, removal};
 use std::io::Read;
 use std::sync::Arc;
 use std::time::Duration;
-use ureq::Proxy;
 
 /// The objects below an address. Clones share their connections and credentials.
 #[derive(Clone)]
@@ -28,17 +27,17 @@ impl Bucket {
     /// silent for a third of that time, within the limits of 2 and 30 seconds.
     pub fn from_environment(address: Address, patience: Duration) -> Result<Bucket, Error> {
         let all = std::env::vars_os().map(|(name, value)| (name.display().to_string(), value.display().to_string()));
-        Bucket::new(address, patience, Values(all.collect()), Proxy::try_from_env())
+        Bucket::new(address, patience, Values(all.collect()))
     }
 
-    /// Like [`Bucket::from_environment`], with only these variables and without an HTTP proxy.
+    /// Like [`Bucket::from_environment`], with only these variables.
     pub fn from_variables(address: Address, patience: Duration, variables: &[(&str, &str)]) -> Result<Bucket, Error> {
         let all = variables.iter().map(|&(name, value)| (name.to_owned(), value.to_owned()));
-        Bucket::new(address, patience, Values(all.collect()), None)
+        Bucket::new(address, patience, Values(all.collect()))
     }
 
-    fn new(address: Address, patience: Duration, variables: Values, proxy: Option<Proxy>) -> Result<Bucket, Error> {
-        let client = Client::new(address, patience, Settings::read(variables)?, proxy)?;
+    fn new(address: Address, patience: Duration, variables: Values) -> Result<Bucket, Error> {
+        let client = Client::new(address, patience, Settings::read(variables)?)?;
         Ok(Bucket { client: Arc::new(client) })
     }
 

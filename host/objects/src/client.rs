@@ -12,7 +12,7 @@ use md5::{Digest, Md5};
 use rusty_s3::{Credentials, Method};
 use std::collections::BTreeMap;
 use std::time::{Duration, SystemTime};
-use ureq::{Agent, AsSendBody, Proxy};
+use ureq::{Agent, AsSendBody};
 use url::Url;
 
 /// A larger body waits until the store has accepted the headers.
@@ -74,14 +74,9 @@ pub(crate) struct Client {
 }
 
 impl Client {
-    pub(crate) fn new(
-        address: Address,
-        patience: Duration,
-        settings: Settings,
-        proxy: Option<Proxy>,
-    ) -> Result<Client, Error> {
+    pub(crate) fn new(address: Address, patience: Duration, settings: Settings) -> Result<Client, Error> {
         let stall = (patience / 3).clamp(Duration::from_secs(2), Duration::from_secs(30));
-        let (location, agent) = (settings.locate(address.bucket())?, http::agent(&settings, stall, proxy)?);
+        let (location, agent) = (settings.locate(address.bucket())?, http::agent(&settings, stall)?);
         Ok(Client { address, patience, location, stall, agent, credentials: Provider::new(settings)? })
     }
 

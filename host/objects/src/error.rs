@@ -84,13 +84,14 @@ impl Error {
                 "check AWS_ACCESS_KEY_ID, AWS_SECRET_ACCESS_KEY and AWS_SESSION_TOKEN, or renew the profile's keys"
             }
             ErrorKind::Denied => {
-                "allow s3:ListBucket, s3:GetObject, s3:PutObject, s3:DeleteObject, s3:ListBucketMultipartUploads and \
-                 s3:AbortMultipartUpload; reading needs only the first two, and SSE-KMS needs the use of its key"
+                "check the access key, and allow it s3:ListBucket, s3:GetObject, s3:PutObject, s3:DeleteObject, \
+                 s3:ListBucketMultipartUploads and s3:AbortMultipartUpload; reading needs only the first two, and \
+                 SSE-KMS needs the use of its key"
             }
             ErrorKind::NoSuchBucket => "create the bucket, or check its name and AWS_ENDPOINT_URL",
             ErrorKind::WrongRegion => "set AWS_REGION to the region of the bucket",
             ErrorKind::ClockSkew => "synchronize the clock of this machine: timedatectl set-ntp true",
-            ErrorKind::Unreachable => "check the network, AWS_ENDPOINT_URL and AWS_REGION",
+            ErrorKind::Unreachable => "check the network, AWS_ENDPOINT_URL, AWS_REGION and any HTTP proxy",
             ErrorKind::Tls => "check AWS_ENDPOINT_URL; for a private CA, set AWS_CA_BUNDLE to its PEM file",
             ErrorKind::Throttled | ErrorKind::Unavailable => "check the health of the store, and try again",
             ErrorKind::Changed | ErrorKind::Aborted => "run the command again",

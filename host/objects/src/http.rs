@@ -1,13 +1,13 @@
 //! One exchange over HTTP: the connections, their timeouts, and the errors below S3's protocol.
 
 use crate::error::{Error, ErrorKind};
-use crate::refusal;
 use crate::settings::{Settings, unusable};
 use crate::xml::{Element, lacks};
+use crate::{proxy, refusal};
 use std::sync::Arc;
 use std::time::Duration;
+use ureq::Agent;
 use ureq::tls::{Certificate, RootCerts, TlsConfig};
-use ureq::{Agent, Proxy};
 use url::Url;
 
 /// A page of 1,000 encoded keys of the greatest length fits twice.
@@ -16,13 +16,13 @@ const MAX_DOCUMENT_BYTES: u64 = 8 << 20;
 pub(crate) type Response = ureq::http::Response<ureq::Body>;
 
 /// Makes a pool of connections that fail after `stall` without progress.
-pub(crate) fn agent(settings: &Settings, stall: Duration, proxy: Option<Proxy>) -> Result<Agent, Error> {
+pub(crate) fn agent(settings: &Settings, stall: Duration) -> Result<Agent, Error> {
     let tls = TlsConfig::builder()
         .unversioned_rustls_crypto_provider(Arc::new(rustls::crypto::ring::default_provider()))
         .root_certs(authorities(settings)?);
     let config = Agent::config_builder()
         .tls_config(tls.build())
-        .proxy(proxy)
+        .proxy(proxy::select(settings)?)
         .user_agent("outboard")
         .http_status_as_error(false)
         .max_redirects(0)

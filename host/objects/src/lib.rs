@@ -20,6 +20,7 @@ mod error;
 mod http;
 mod listing;
 mod multipart;
+mod proxy;
 mod refusal;
 mod removal;
 mod retry;
