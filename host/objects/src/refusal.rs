@@ -43,7 +43,7 @@ fn kind(status: u16, code: &str) -> ErrorKind {
     match (status, code) {
         (_, "NoSuchKey") => ErrorKind::NotFound,
         (_, "NoSuchBucket") => ErrorKind::NoSuchBucket,
-        (_, "NoSuchUpload") => ErrorKind::Aborted,
+        (_, "NoSuchUpload" | "InvalidPart") => ErrorKind::Aborted,
         (_, "RequestTimeTooSkewed") => ErrorKind::ClockSkew,
         (_, "InvalidAccessKeyId" | "SignatureDoesNotMatch" | "ExpiredToken" | "InvalidToken")
         | (_, "TokenRefreshRequired" | "InvalidTokenId")

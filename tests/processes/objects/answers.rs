@@ -28,6 +28,7 @@ fn a_refusal_names_its_cause_and_no_secret() {
         (error("400 No", "AuthorizationQueryParametersError", &region), ErrorKind::WrongRegion, "region eu-west-1"),
         (error(early, "AccessDenied", ""), ErrorKind::ClockSkew, "clocks"),
         (Fault::Refuse(400, "ExpiredToken"), ErrorKind::BadCredentials, "400 ExpiredToken"),
+        (Fault::Refuse(400, "InvalidPart"), ErrorKind::Aborted, "400 InvalidPart"),
         (Fault::Refuse(503, "SlowDown"), ErrorKind::Throttled, "503 SlowDown"),
         (Fault::Answer("404 No", "<html>".into()), ErrorKind::Protocol, "404"),
         (Fault::Answer("200 OK", "the range is ignored".into()), ErrorKind::Protocol, "Content-Range"),

@@ -93,7 +93,7 @@ fn outside_more_than_a_thousand_objects_are_listed_and_deleted() {
 #[test]
 #[ignore = "needs outside programs"]
 fn outside_an_upload_survives_faults_in_each_phase_or_leaves_nothing() {
-    let (_store, proxy, bucket) = start("a b+c");
+    let (store, proxy, bucket) = start("a b+c");
     let bytes = noise(&mut Random::new(1), 2 * PART + 1);
     let two_parts = &bytes[..=PART];
     let blanks = Fault::Answer("200 OK", "  ".into());
@@ -125,7 +125,14 @@ fn outside_an_upload_survives_faults_in_each_phase_or_leaves_nothing() {
     assert_eq!(download(&bucket, "overtaken", 0), b"first");
     let [left] = bucket.unfinished().unwrap().try_into().unwrap();
     assert_eq!(left.name, "aborted");
-    assert_eq!([bucket.abort(&left), bucket.abort(&left)], [Ok(()), Ok(())]);
+    // The abort comes between two parts, because a part in flight revives an upload in SeaweedFS.
+    let other = store.bucket("a b+c");
+    proxy.set(move |_, request| {
+        if request.query("partNumber") == Some("2") {
+            assert_eq!([other.abort(&left), other.abort(&left)], [Ok(()), Ok(())]);
+        }
+        None
+    });
     assert_eq!(failure(aborted.finish()), Some(ErrorKind::Aborted));
     assert_eq!(bucket.unfinished().unwrap(), []);
     assert_eq!(names(&bucket), ["a", "b", "c", "d", "overtaken"]);
