@@ -57,11 +57,12 @@ const SHARED: [&str; 3] = ["sdk/access", "sdk/tables", "engines/redis-rdb"];
 const TOOLS: [&str; 2] = ["sdk/component", "engines/embedded"];
 
 /// Crates that only test the others.
-const TESTS: [&str; 8] = [
+const TESTS: [&str; 9] = [
     "tests",
     "tests/engines",
     "tests/engines/samples",
     "tests/unoptimized",
+    "tests/instructions",
     "tests/model",
     "tests/sim",
     "tests/support",

@@ -122,6 +122,8 @@ pub struct Applied {
     pub awaited_bytes: Option<usize>,
     /// What the successful commands have counted.
     pub key_stats: KeyStats,
+    /// The fuel that the engine has used on this node.
+    pub fuel: u64,
 }
 
 /// The state machine of one node.
@@ -539,6 +541,7 @@ impl StateMachine {
             refused: batch.refused,
             awaited_bytes,
             key_stats: batch.key_stats,
+            fuel: batch.fuel,
             ..self.report(batch.control_changed)
         })
     }

@@ -1,0 +1,93 @@
+//! The loads: those of `tests/versus`, in batches of the size that 50 clients cause.
+
+use crate::bullmq::Queue;
+use crate::machine::{Machine, Step, Words};
+use anyhow::{Context, Result};
+use outboard_raft::SplitMix64;
+use std::path::Path;
+
+/// The number of keys, or of the elements of a collection.
+const KEYS: u64 = 100_000;
+/// The number of elements that one command of the preparation adds.
+const FILLED_AT_ONCE: u64 = 100;
+
+pub(crate) struct Load {
+    pub(crate) name: &'static str,
+    /// The number of batches that are counted. As many run before them.
+    pub(crate) batches: usize,
+    batch_requests: usize,
+    kind: Kind,
+}
+
+/// In the words of a command, `?` stands for a random number, and `#` for the number of an element.
+enum Kind {
+    Write(Fill, &'static str),
+    Read(Fill, &'static str),
+    Jobs,
+}
+
+/// The start of the command that adds the data, and its words for each element.
+type Fill = (&'static str, &'static str);
+
+const STRINGS: Fill = ("MSET", "key:# VXK");
+
+const fn load(name: &'static str, batches: usize, batch_requests: usize, kind: Kind) -> Load {
+    Load { name, batches, batch_requests, kind }
+}
+
+pub(crate) static LOADS: [Load; 8] = [
+    load("set", 200, 16, Kind::Write(STRINGS, "SET key:? VXK")),
+    load("set:16", 16, 256, Kind::Write(STRINGS, "SET key:? VXK")),
+    load("get:16", 16, 256, Kind::Read(STRINGS, "GET key:?")),
+    load("lpush", 100, 16, Kind::Write(("LPUSH mylist", "VXK"), "LPUSH mylist VXK")),
+    load("hset", 100, 16, Kind::Write(("HSET myhash", "element:# VXK"), "HSET myhash element:? VXK")),
+    load("sadd", 100, 16, Kind::Write(("SADD myset", "element:#"), "SADD myset element:?+")),
+    load("zadd", 100, 16, Kind::Write(("ZADD myzset", "? element:#"), "ZADD myzset ? element:?")),
+    load("bullmq", 25, 8, Kind::Jobs),
+];
+
+pub(crate) fn named(name: &str) -> Result<&'static Load> {
+    let names = || LOADS.each_ref().map(|load| load.name).join(", ");
+    LOADS.iter().find(|load| load.name == name).with_context(|| format!("unknown load {name}; choose from {}", names()))
+}
+
+impl Load {
+    /// The number of requests that are counted.
+    pub(crate) fn requests(&self) -> u64 {
+        (self.batches * self.batch_requests) as u64
+    }
+
+    /// Returns the steps that prepare the load, and then those that are counted.
+    pub(crate) fn steps(&self, machine: &mut Machine, bullmq: &Path) -> Result<Vec<Step>> {
+        let (Kind::Write((start, element), command) | Kind::Read((start, element), command)) = self.kind else {
+            let mut queue = Queue::new(bullmq)?;
+            let mut steps = vec![machine.writes(queue.start())];
+            steps.extend((0..2 * self.batches).map(|_| machine.writes(queue.jobs(self.batch_requests))));
+            return Ok(steps);
+        };
+        let mut random = SplitMix64::new(1);
+        let mut words = |text: &str, number: u64| -> Words {
+            let word = |word: &str| match word.split_once(['?', '#']) {
+                Some((head, tail)) if word.contains('?') => format!("{head}{:012}{tail}", random.number() % KEYS),
+                Some((head, tail)) => format!("{head}{number:012}{tail}"),
+                None => word.to_owned(),
+            };
+            text.split(' ').map(word).map(Into::into).collect()
+        };
+        let mut steps = Vec::new();
+        for first in (0..KEYS).step_by(FILLED_AT_ONCE as usize) {
+            let mut fill = words(start, 0);
+            fill.extend((first..first + FILLED_AT_ONCE).flat_map(|number| words(element, number)));
+            steps.push(machine.writes([fill]));
+        }
+        for _ in 0..2 * self.batches {
+            let commands = (0..self.batch_requests).map(|_| words(command, 0));
+            steps.push(if let Kind::Read(..) = self.kind {
+                Machine::reads(commands)
+            } else {
+                machine.writes(commands)
+            });
+        }
+        Ok(steps)
+    }
+}
