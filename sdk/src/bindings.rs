@@ -195,6 +195,126 @@ pub mod outboard {
             pub type UserLimits = _rt::String;
         }
         #[allow(dead_code, async_fn_in_trait, unused_imports, clippy::all)]
+        pub mod buffer {
+            #[used]
+            #[doc(hidden)]
+            static __FORCE_SECTION_REF: fn() = super::super::super::__link_custom_section_describing_imports;
+            use super::super::super::_rt;
+            pub type Bytes = super::super::super::outboard::engine::types::Bytes;
+            #[allow(unused_unsafe, clippy::all)]
+            #[allow(async_fn_in_trait)]
+            pub fn lend(address: u32, buffer: &[u8]) -> () {
+                unsafe {
+                    let vec0 = buffer;
+                    let ptr0 = vec0.as_ptr().cast::<u8>();
+                    let len0 = vec0.len();
+                    #[cfg(target_arch = "wasm32")]
+                    #[link(wasm_import_module = "outboard:engine/buffer@0.6.0")]
+                    unsafe extern "C" {
+                        #[link_name = "lend"]
+                        fn wit_import1(_: i32, _: *mut u8, _: usize);
+                    }
+                    #[cfg(not(target_arch = "wasm32"))]
+                    unsafe extern "C" fn wit_import1(_: i32, _: *mut u8, _: usize) {
+                        unreachable!()
+                    }
+                    wit_import1(_rt::as_i32(&address), ptr0.cast_mut(), len0);
+                }
+            }
+            #[allow(unused_unsafe, clippy::all)]
+            #[allow(async_fn_in_trait)]
+            pub fn get(table: u32, key: &[u8], counted: bool) -> u32 {
+                unsafe {
+                    let vec0 = key;
+                    let ptr0 = vec0.as_ptr().cast::<u8>();
+                    let len0 = vec0.len();
+                    #[cfg(target_arch = "wasm32")]
+                    #[link(wasm_import_module = "outboard:engine/buffer@0.6.0")]
+                    unsafe extern "C" {
+                        #[link_name = "get"]
+                        fn wit_import1(_: i32, _: *mut u8, _: usize, _: i32) -> i32;
+                    }
+                    #[cfg(not(target_arch = "wasm32"))]
+                    unsafe extern "C" fn wit_import1(
+                        _: i32,
+                        _: *mut u8,
+                        _: usize,
+                        _: i32,
+                    ) -> i32 {
+                        unreachable!()
+                    }
+                    let ret = wit_import1(
+                        _rt::as_i32(&table),
+                        ptr0.cast_mut(),
+                        len0,
+                        match &counted {
+                            true => 1,
+                            false => 0,
+                        },
+                    );
+                    ret as u32
+                }
+            }
+            #[allow(unused_unsafe, clippy::all)]
+            #[allow(async_fn_in_trait)]
+            pub fn long_value() -> Bytes {
+                unsafe {
+                    #[cfg_attr(target_pointer_width = "64", repr(align(8)))]
+                    #[cfg_attr(target_pointer_width = "32", repr(align(4)))]
+                    struct RetArea(
+                        [::core::mem::MaybeUninit<
+                            u8,
+                        >; 2 * ::core::mem::size_of::<*const u8>()],
+                    );
+                    let mut ret_area = RetArea(
+                        [::core::mem::MaybeUninit::uninit(); 2
+                            * ::core::mem::size_of::<*const u8>()],
+                    );
+                    let ptr0 = ret_area.0.as_mut_ptr().cast::<u8>();
+                    #[cfg(target_arch = "wasm32")]
+                    #[link(wasm_import_module = "outboard:engine/buffer@0.6.0")]
+                    unsafe extern "C" {
+                        #[link_name = "long-value"]
+                        fn wit_import1(_: *mut u8);
+                    }
+                    #[cfg(not(target_arch = "wasm32"))]
+                    unsafe extern "C" fn wit_import1(_: *mut u8) {
+                        unreachable!()
+                    }
+                    wit_import1(ptr0);
+                    let l2 = *ptr0.add(0).cast::<*mut u8>();
+                    let l3 = *ptr0
+                        .add(::core::mem::size_of::<*const u8>())
+                        .cast::<usize>();
+                    let len4 = l3;
+                    let result5 = <_ as From<
+                        _rt::Vec<_>,
+                    >>::from(_rt::Vec::from_raw_parts(l2.cast(), len4, len4));
+                    result5
+                }
+            }
+            #[allow(unused_unsafe, clippy::all)]
+            #[allow(async_fn_in_trait)]
+            pub fn long_reply(reply: &[u8]) -> () {
+                unsafe {
+                    let vec0 = reply;
+                    let ptr0 = vec0.as_ptr().cast::<u8>();
+                    let len0 = vec0.len();
+                    #[cfg(target_arch = "wasm32")]
+                    #[link(wasm_import_module = "outboard:engine/buffer@0.6.0")]
+                    unsafe extern "C" {
+                        #[link_name = "long-reply"]
+                        fn wit_import1(_: *mut u8, _: usize);
+                    }
+                    #[cfg(not(target_arch = "wasm32"))]
+                    unsafe extern "C" fn wit_import1(_: *mut u8, _: usize) {
+                        unreachable!()
+                    }
+                    wit_import1(ptr0.cast_mut(), len0);
+                }
+            }
+        }
+        #[allow(dead_code, async_fn_in_trait, unused_imports, clippy::all)]
         pub mod tables {
             #[used]
             #[doc(hidden)]
@@ -1624,6 +1744,92 @@ pub mod outboard {
 pub mod exports {
     pub mod outboard {
         pub mod engine {
+            #[allow(dead_code, async_fn_in_trait, unused_imports, clippy::all)]
+            pub mod buffered_commands {
+                #[used]
+                #[doc(hidden)]
+                static __FORCE_SECTION_REF: fn() = super::super::super::super::__link_custom_section_describing_imports;
+                use super::super::super::super::_rt;
+                pub type Moment = super::super::super::super::outboard::engine::types::Moment;
+                pub type Context = super::super::super::super::outboard::engine::types::Context;
+                #[doc(hidden)]
+                #[allow(non_snake_case, unused_unsafe)]
+                pub unsafe fn _export_run_cabi<T_: Guest>(
+                    arg0: i64,
+                    arg1: i64,
+                    arg2: i64,
+                    arg3: i32,
+                    arg4: i32,
+                    arg5: i32,
+                    arg6: i32,
+                    arg7: i32,
+                    arg8: i32,
+                    arg9: i32,
+                ) -> *mut u8 {
+                    unsafe {
+                        #[cfg(target_arch = "wasm32")] _rt::run_ctors_once();
+                        let result0 = {
+                            T_::run(
+                                super::super::super::super::outboard::engine::types::Moment {
+                                    index: arg0 as u64,
+                                    time_ms: arg1 as u64,
+                                    seed: arg2 as u64,
+                                },
+                                super::super::super::super::outboard::engine::types::Context {
+                                    database: arg3 as u32,
+                                    protocol: arg4 as u8,
+                                    keeps_going: _rt::bool_lift(arg5 as u8),
+                                    may_wait: _rt::bool_lift(arg6 as u8),
+                                    has_waited: _rt::bool_lift(arg7 as u8),
+                                },
+                                _rt::bool_lift(arg8 as u8),
+                                arg9 as u32,
+                            )
+                        };
+                        let ptr1 = (&raw mut _RET_AREA.0).cast::<u8>();
+                        match result0 {
+                            Ok(e) => {
+                                *ptr1.add(0).cast::<u8>() = (0i32) as u8;
+                                *ptr1.add(4).cast::<i32>() = _rt::as_i32(e);
+                            }
+                            Err(e) => {
+                                *ptr1.add(0).cast::<u8>() = (1i32) as u8;
+                                *ptr1.add(4).cast::<i32>() = _rt::as_i32(e);
+                            }
+                        };
+                        ptr1
+                    }
+                }
+                pub trait Guest {
+                    #[allow(async_fn_in_trait)]
+                    fn run(
+                        at: Moment,
+                        context: Context,
+                        writes: bool,
+                        length: u32,
+                    ) -> Result<u32, u32>;
+                }
+                #[doc(hidden)]
+                #[macro_export]
+                macro_rules! __export_outboard_engine_buffered_commands_0_6_0_cabi {
+                    ($ty:ident with_types_in $($path_to_types:tt)*) => {
+                        const _ : () = { #[unsafe (export_name =
+                        "outboard:engine/buffered-commands@0.6.0#run")] unsafe extern "C"
+                        fn export_run(arg0 : i64, arg1 : i64, arg2 : i64, arg3 : i32,
+                        arg4 : i32, arg5 : i32, arg6 : i32, arg7 : i32, arg8 : i32, arg9
+                        : i32,) -> * mut u8 { unsafe { $($path_to_types)*::
+                        _export_run_cabi::<$ty > (arg0, arg1, arg2, arg3, arg4, arg5,
+                        arg6, arg7, arg8, arg9) } } };
+                    };
+                }
+                #[doc(hidden)]
+                pub use __export_outboard_engine_buffered_commands_0_6_0_cabi;
+                #[repr(align(4))]
+                struct _RetArea([::core::mem::MaybeUninit<u8>; 8]);
+                static mut _RET_AREA: _RetArea = _RetArea(
+                    [::core::mem::MaybeUninit::uninit(); 8],
+                );
+            }
             #[allow(dead_code, async_fn_in_trait, unused_imports, clippy::all)]
             pub mod housekeeping {
                 #[used]
@@ -7890,6 +8096,9 @@ macro_rules! __export_complete_engine_impl {
     };
     ($ty:ident with_types_in $($path_to_types_root:tt)*) => {
         $($path_to_types_root)*::
+        exports::outboard::engine::buffered_commands::__export_outboard_engine_buffered_commands_0_6_0_cabi!($ty
+        with_types_in $($path_to_types_root)*::
+        exports::outboard::engine::buffered_commands); $($path_to_types_root)*::
         exports::outboard::engine::housekeeping::__export_outboard_engine_housekeeping_0_6_0_cabi!($ty
         with_types_in $($path_to_types_root)*:: exports::outboard::engine::housekeeping);
         $($path_to_types_root)*::
@@ -7926,9 +8135,9 @@ macro_rules! __export_complete_engine_impl {
         (link_section =
         "component-type:wit-bindgen:0.60.0:outboard:engine@0.6.0:complete-engine:imports and exports")]
         #[doc(hidden)] #[allow(clippy::octal_escapes)] pub static
-        __WIT_BINDGEN_COMPONENT_TYPE : [u8; 5523] = *
+        __WIT_BINDGEN_COMPONENT_TYPE : [u8; 5817] = *
         b"\
-\0asm\x0d\0\x01\0\0\x19\x16wit-component-encoding\x04\0\x07\x8d*\x01A\x02\x01A-\x01\
+\0asm\x0d\0\x01\0\0\x19\x16wit-component-encoding\x04\0\x07\xb3,\x01A\x02\x01A1\x01\
 B\x1c\x01p}\x04\0\x05bytes\x03\0\0\x01p}\x04\0\x06packed\x03\0\x02\x01r\x03\x05i\
 ndexw\x07time-msw\x04seedw\x04\0\x06moment\x03\0\x04\x01r\x05\x08databasey\x08pr\
 otocol}\x0bkeeps-going\x7f\x08may-wait\x7f\x0ahas-waited\x7f\x04\0\x07context\x03\
@@ -7941,9 +8150,13 @@ er\x11\x04\0\x06change\x03\0\x12\x01p\x0e\x01p\x10\x01k\x0e\x01p\x0c\x01r\x0b\x0
 names\x07versions\x06layout\x0e\x05reads\x14\x08converts\x15\x09publishes\x16\x06\
 caches\x7f\x09databasesy\x0creports-keys\x7f\x0elong-arguments\x7f\x08commands\x17\
 \x04\0\x08manifest\x03\0\x18\x01s\x04\0\x0buser-limits\x03\0\x1a\x03\0\x1boutboa\
-rd:engine/types@0.6.0\x05\0\x02\x03\0\0\x05bytes\x02\x03\0\0\x06packed\x01B\x1c\x02\
-\x03\x02\x01\x01\x04\0\x05bytes\x03\0\0\x02\x03\x02\x01\x02\x04\0\x06packed\x03\0\
-\x02\x01k\x01\x01@\x02\x05tabley\x03key\x01\0\x04\x04\0\x03get\x01\x05\x04\0\x0b\
+rd:engine/types@0.6.0\x05\0\x02\x03\0\0\x05bytes\x01B\x0a\x02\x03\x02\x01\x01\x04\
+\0\x05bytes\x03\0\0\x01@\x02\x07addressy\x06buffer\x01\x01\0\x04\0\x04lend\x01\x02\
+\x01@\x03\x05tabley\x03key\x01\x07counted\x7f\0y\x04\0\x03get\x01\x03\x01@\0\0\x01\
+\x04\0\x0along-value\x01\x04\x01@\x01\x05reply\x01\x01\0\x04\0\x0along-reply\x01\
+\x05\x03\0\x1coutboard:engine/buffer@0.6.0\x05\x02\x02\x03\0\0\x06packed\x01B\x1c\
+\x02\x03\x02\x01\x01\x04\0\x05bytes\x03\0\0\x02\x03\x02\x01\x03\x04\0\x06packed\x03\
+\0\x02\x01k\x01\x01@\x02\x05tabley\x03key\x01\0\x04\x04\0\x03get\x01\x05\x04\0\x0b\
 get-counted\x01\x05\x01@\x02\x04hits~\x06misses~\x01\0\x04\0\x0dcount-lookups\x01\
 \x06\x01@\x03\x05tabley\x03key\x01\x05value\x01\x01\0\x04\0\x03put\x01\x07\x01@\x02\
 \x05tabley\x03key\x01\0\x7f\x04\0\x06delete\x01\x08\x01@\x02\x05tabley\x03key\x01\
@@ -7952,26 +8165,26 @@ get-counted\x01\x05\x01@\x02\x04hits~\x06misses~\x01\0\x04\0\x0dcount-lookups\x0
 \x03end\x04\x05limity\x07reverse\x7f\0\x03\x04\0\x04scan\x01\x0c\x01@\x01\x05tab\
 ley\0w\x04\0\x05count\x01\x0d\x01kw\x01o\x02\x03\x0e\x01@\x03\x05tabley\x08posit\
 ionw\x05limity\0\x0f\x04\0\x09list-keys\x01\x10\x03\0\x1coutboard:engine/tables@\
-0.6.0\x05\x03\x02\x03\0\0\x06change\x02\x03\0\0\x06layout\x01B\x18\x02\x03\x02\x01\
-\x01\x04\0\x05bytes\x03\0\0\x02\x03\x02\x01\x04\x04\0\x06change\x03\0\x02\x02\x03\
-\x02\x01\x05\x04\0\x06layout\x03\0\x04\x02\x03\x02\x01\x02\x04\0\x06packed\x03\0\
+0.6.0\x05\x04\x02\x03\0\0\x06change\x02\x03\0\0\x06layout\x01B\x18\x02\x03\x02\x01\
+\x01\x04\0\x05bytes\x03\0\0\x02\x03\x02\x01\x05\x04\0\x06change\x03\0\x02\x02\x03\
+\x02\x01\x06\x04\0\x06layout\x03\0\x04\x02\x03\x02\x01\x03\x04\0\x06packed\x03\0\
 \x06\x01@\x03\x08databasey\x03key\x01\x05events\x01\0\x04\0\x06report\x01\x08\x01\
 @\x01\x08databasey\x01\0\x04\0\x0areport-all\x01\x09\x01@\x01\x03key\x01\x01\0\x04\
 \0\x0areport-key\x01\x0a\x01@\x02\x08databasey\x05words\x07\x01\0\x04\0\x05audit\
 \x01\x0b\x01@\x02\x07channel\x01\x04text\x01\x01\0\x04\0\x07publish\x01\x0c\x01@\
 \x01\x07channel\x01\0w\x04\0\x0bsubscribers\x01\x0d\x01@\x01\x06layout\x05\x01\0\
 \x04\0\x0dreport-layout\x01\x0e\x01@\x01\x06change\x03\x01\0\x04\0\x0dreport-rec\
-ord\x01\x0f\x03\0\x1doutboard:engine/changes@0.6.0\x05\x06\x01B\x08\x02\x03\x02\x01\
-\x01\x04\0\x05bytes\x03\0\0\x02\x03\x02\x01\x02\x04\0\x06packed\x03\0\x02\x01@\x04\
+ord\x01\x0f\x03\0\x1doutboard:engine/changes@0.6.0\x05\x07\x01B\x08\x02\x03\x02\x01\
+\x01\x04\0\x05bytes\x03\0\0\x02\x03\x02\x01\x03\x04\0\x06packed\x03\0\x02\x01@\x04\
 \x04keys\x03\x05class\x01\x0atimeout-msw\x05retry\x03\x01\0\x04\0\x04wait\x01\x04\
 \x01@\x03\x08databasey\x03key\x01\x05county\x01\0\x04\0\x04wake\x01\x05\x03\0\x1d\
-outboard:engine/waiting@0.6.0\x05\x07\x02\x03\0\0\x0buser-limits\x01B\x0a\x02\x03\
-\x02\x01\x08\x04\0\x0buser-limits\x03\0\0\x01q\x02\x04user\x01s\0\x06client\x01s\
+outboard:engine/waiting@0.6.0\x05\x08\x02\x03\0\0\x0buser-limits\x01B\x0a\x02\x03\
+\x02\x01\x09\x04\0\x0buser-limits\x03\0\0\x01q\x02\x04user\x01s\0\x06client\x01s\
 \0\x04\0\x06caller\x03\0\x02\x01k\x03\x01@\0\0\x04\x04\0\x07current\x01\x05\x01k\
 \x01\x01@\0\0\x06\x04\0\x06limits\x01\x07\x03\0\x1doutboard:engine/callers@0.6.0\
-\x05\x09\x01B\x04\x01m\x05\x05trace\x05debug\x04info\x04warn\x05error\x04\0\x05l\
+\x05\x0a\x01B\x04\x01m\x05\x05trace\x05debug\x04info\x04warn\x05error\x04\0\x05l\
 evel\x03\0\0\x01@\x02\x05level\x01\x07messages\x01\0\x04\0\x05write\x01\x02\x03\0\
-\x19outboard:engine/log@0.6.0\x05\x0a\x01B4\x02\x03\x02\x01\x01\x04\0\x05bytes\x03\
+\x19outboard:engine/log@0.6.0\x05\x0b\x01B4\x02\x03\x02\x01\x01\x04\0\x05bytes\x03\
 \0\0\x01r\x02\x04name\x01\x05value\x01\x04\0\x05field\x03\0\x02\x01kw\x01r\x03\x04\
 name\x01\x05value\x01\x0aexpires-ms\x04\x04\0\x0eexpiring-field\x03\0\x05\x01r\x02\
 \x05scores\x06member\x01\x04\0\x0dscored-member\x03\0\x07\x01r\x02\x06offsetw\x04\
@@ -7995,73 +8208,76 @@ ap\x01\x0d\0\x04list\x01/\0\x03set\x01/\0\x04hash\x01\x10\0\x0dexpiring-hash\x01
 0\0\x0asorted-set\x011\0\x06stream\x01\x15\0\x0cstream-group\x01\x1e\0\x0estream\
 -pending\x01!\0\x07library\x01\x01\0\x10stream-producers\x01&\0\x0cmodule-value\x01\
 *\0\x0cmodule-parts\x01,\0\x09rdb-value\x01.\0\x04\0\x07content\x03\02\x03\0\x1c\
-outboard:engine/values@0.6.0\x05\x0b\x02\x03\0\0\x06moment\x01B\x0b\x02\x03\x02\x01\
-\x0c\x04\0\x06moment\x03\0\0\x01py\x01@\0\0\x02\x04\0\x05parts\x01\x03\x01ky\x01\
-kw\x01j\x01\x05\x01s\x01@\x02\x02at\x01\x04part\x04\0\x06\x04\0\x03due\x01\x07\x04\
-\0\x03run\x01\x07\x04\0\"outboard:engine/housekeeping@0.6.0\x05\x0d\x01B\x14\x02\
-\x03\x02\x01\x01\x04\0\x05bytes\x03\0\0\x02\x03\x02\x01\x0c\x04\0\x06moment\x03\0\
-\x02\x01m\x02\x07pending\x06failed\x04\0\x05queue\x03\0\x04\x01r\x03\x02id\x01\x07\
-commands\x06reasons\x04\0\x0bfirst-timer\x03\0\x06\x01kw\x01k\x07\x01r\x03\x06du\
-e-ms\x08\x05countw\x05first\x09\x04\0\x0bqueue-state\x03\0\x0a\x01j\x01\x0b\x01s\
-\x01@\x02\x02at\x03\x05queue\x05\0\x0c\x04\0\x03due\x01\x0d\x01k\x01\x01@\x05\x02\
-at\x03\x05queue\x05\x05county\x0breport-keys\x7f\x04only\x0e\0\x0c\x04\0\x03run\x01\
-\x0f\x01@\x04\x02at\x03\x05queue\x05\x02id\x01\x06reasons\0\x0c\x04\0\x08postpon\
-e\x01\x10\x04\0\x1coutboard:engine/timers@0.6.0\x05\x0e\x01B\x09\x02\x03\x02\x01\
-\x01\x04\0\x05bytes\x03\0\0\x02\x03\x02\x01\x0c\x04\0\x06moment\x03\0\x02\x01p\x01\
-\x01kw\x01j\x01\x05\x01s\x01@\x03\x02at\x03\x08databasey\x04keys\x04\0\x06\x04\0\
-\x0cbefore-watch\x01\x07\x04\0\x1coutboard:engine/expiry@0.6.0\x05\x0f\x02\x03\0\
-\0\x07context\x01B\x1a\x02\x03\x02\x01\x01\x04\0\x05bytes\x03\0\0\x02\x03\x02\x01\
-\x02\x04\0\x06packed\x03\0\x02\x02\x03\x02\x01\x0c\x04\0\x06moment\x03\0\x04\x02\
-\x03\x02\x01\x10\x04\0\x07context\x03\0\x06\x02\x03\x02\x01\x08\x04\0\x0buser-li\
-mits\x03\0\x08\x01r\x02\x08patterns\x7f\x05rules\x7f\x04\0\x08enforced\x03\0\x0a\
-\x01ps\x01q\x02\x0bno-replicas\0\0\x0dout-of-memory\x01\x0c\0\x04\0\x07refusal\x03\
-\0\x0d\x01@\0\0\x0b\x04\0\x08enforces\x01\x0f\x01k\x0e\x01j\x01\x01\x01s\x01@\x05\
-\x02at\x05\x07context\x07\x06limits\x09\x07refusal\x10\x07command\x03\0\x11\x04\0\
-\x05apply\x01\x12\x01@\x04\x02at\x05\x07context\x07\x06limits\x09\x07command\x03\
-\0\x11\x04\0\x05query\x01\x13\x01j\0\x01s\x01@\x04\x02at\x05\x08databasey\x06lim\
-its\x09\x07command\x03\0\x14\x04\0\x05check\x01\x15\x04\0\x1coutboard:engine/acc\
-ess@0.6.0\x05\x11\x01B\x0b\x02\x03\x02\x01\x0c\x04\0\x06moment\x03\0\0\x01r\x02\x04\
-names\x05valuex\x04\0\x07setting\x03\0\x02\x01p\x03\x01j\x01\x04\x01s\x01@\x01\x02\
-at\x01\0\x05\x04\0\x03get\x01\x06\x01j\0\x01s\x01@\x02\x02at\x01\x08settings\x04\
-\0\x07\x04\0\x03set\x01\x08\x04\0\x1eoutboard:engine/settings@0.6.0\x05\x12\x01B\
-\x0f\x02\x03\x02\x01\x01\x04\0\x05bytes\x03\0\0\x02\x03\x02\x01\x0c\x04\0\x06mom\
-ent\x03\0\x02\x01m\x02\x08expiries\x07scripts\x04\0\x07counted\x03\0\x04\x01k\x01\
-\x01r\x02\x05countw\x04next\x06\x04\0\x05tally\x03\0\x07\x01p\x05\x01@\0\0\x09\x04\
-\0\x07offered\x01\x0a\x01j\x01\x08\x01s\x01@\x04\x02at\x03\x08databasey\x04what\x05\
-\x06cursor\x06\0\x0b\x04\0\x05count\x01\x0c\x04\0\x1coutboard:engine/counts@0.6.\
-0\x05\x13\x02\x03\0\x06\x07content\x01B\x12\x02\x03\x02\x01\x01\x04\0\x05bytes\x03\
-\0\0\x02\x03\x02\x01\x0c\x04\0\x06moment\x03\0\x02\x02\x03\x02\x01\x14\x04\0\x07\
-content\x03\0\x04\x01m\x03\x03all\x08database\x03key\x04\0\x05scope\x03\0\x06\x01\
-kw\x01r\x07\x08databasey\x03key\x01\x0aexpires-ms\x08\x06lengthw\x06numberw\x08h\
-as-more\x7f\x07content\x05\x04\0\x05piece\x03\0\x09\x01p\x0a\x01k\x01\x01r\x02\x06\
-pieces\x0b\x04next\x0c\x04\0\x04page\x03\0\x0d\x01j\x01\x0e\x01s\x01@\x05\x02at\x03\
-\x08databasey\x05scope\x07\x06prefix\x01\x06cursor\x0c\0\x0f\x04\0\x04read\x01\x10\
-\x04\0\x20outboard:engine/key-export@0.6.0\x05\x15\x01B\x09\x02\x03\x02\x01\x01\x04\
-\0\x05bytes\x03\0\0\x02\x03\x02\x01\x0c\x04\0\x06moment\x03\0\x02\x02\x03\x02\x01\
-\x14\x04\0\x07content\x03\0\x04\x01j\0\x01s\x01@\x04\x02at\x03\x08databasey\x03k\
-ey\x01\x07content\x05\0\x06\x04\0\x03add\x01\x07\x04\0\x20outboard:engine/key-im\
-port@0.6.0\x05\x16\x01B\x0d\x02\x03\x02\x01\x01\x04\0\x05bytes\x03\0\0\x02\x03\x02\
-\x01\x0c\x04\0\x06moment\x03\0\x02\x01r\x03\x05tables\x03key\x01\x05value\x01\x04\
-\0\x03row\x03\0\x04\x01r\x02\x08positiony\x06reasons\x04\0\x0brefused-row\x03\0\x06\
-\x01p\x05\x01p\x07\x01j\x01\x09\x01s\x01@\x03\x02at\x03\x05firsty\x04rows\x08\0\x0a\
-\x04\0\x05write\x01\x0b\x04\0\x20outboard:engine/row-import@0.6.0\x05\x17\x02\x03\
-\0\0\x08manifest\x01B\x14\x02\x03\x02\x01\x01\x04\0\x05bytes\x03\0\0\x02\x03\x02\
-\x01\x02\x04\0\x06packed\x03\0\x02\x02\x03\x02\x01\x0c\x04\0\x06moment\x03\0\x04\
-\x02\x03\x02\x01\x10\x04\0\x07context\x03\0\x06\x02\x03\x02\x01\x18\x04\0\x08man\
-ifest\x03\0\x08\x01@\0\0\x09\x04\0\x08describe\x01\x0a\x01@\0\0s\x04\0\x0fdescri\
-be-tables\x01\x0b\x01@\0\x01\0\x04\0\x04open\x01\x0c\x01j\x01\x01\x01s\x01@\x03\x02\
-at\x05\x07context\x07\x07command\x03\0\x0d\x04\0\x05apply\x01\x0e\x04\0\x05query\
-\x01\x0e\x04\0\x1eoutboard:engine/commands@0.6.0\x05\x19\x01B\x15\x02\x03\x02\x01\
-\x01\x04\0\x05bytes\x03\0\0\x02\x03\x02\x01\x05\x04\0\x06layout\x03\0\x02\x02\x03\
-\x02\x01\x04\x04\0\x06change\x03\0\x04\x01m\x03\x07rebuilt\x07altered\x07dropped\
-\x04\0\x04fate\x03\0\x06\x01r\x02\x05tabley\x04fate\x07\x04\0\x09exception\x03\0\
-\x08\x01p\x05\x01j\0\x01s\x01@\x03\x06source\x03\x06target\x03\x07changes\x0a\0\x0b\
-\x04\0\x07convert\x01\x0c\x01o\x02y\x01\x01k\x0d\x01@\x02\x05after\x0e\x05limity\
-\0\x0a\x04\0\x07records\x01\x0f\x01p\x09\x01@\x02\x06source\x03\x06target\x03\0\x10\
-\x04\0\x0aexceptions\x01\x11\x04\0\x20outboard:engine/conversion@0.6.0\x05\x1a\x04\
-\0%outboard:engine/complete-engine@0.6.0\x04\0\x0b\x15\x01\0\x0fcomplete-engine\x03\
-\0\0\0G\x09producers\x01\x0cprocessed-by\x02\x0dwit-component\x070.254.2\x10wit-\
-bindgen-rust\x060.60.0";
+outboard:engine/values@0.6.0\x05\x0c\x02\x03\0\0\x06moment\x02\x03\0\0\x07contex\
+t\x01B\x07\x02\x03\x02\x01\x0d\x04\0\x06moment\x03\0\0\x02\x03\x02\x01\x0e\x04\0\
+\x07context\x03\0\x02\x01j\x01y\x01y\x01@\x04\x02at\x01\x07context\x03\x06writes\
+\x7f\x06lengthy\0\x04\x04\0\x03run\x01\x05\x04\0'outboard:engine/buffered-comman\
+ds@0.6.0\x05\x0f\x01B\x0b\x02\x03\x02\x01\x0d\x04\0\x06moment\x03\0\0\x01py\x01@\
+\0\0\x02\x04\0\x05parts\x01\x03\x01ky\x01kw\x01j\x01\x05\x01s\x01@\x02\x02at\x01\
+\x04part\x04\0\x06\x04\0\x03due\x01\x07\x04\0\x03run\x01\x07\x04\0\"outboard:eng\
+ine/housekeeping@0.6.0\x05\x10\x01B\x14\x02\x03\x02\x01\x01\x04\0\x05bytes\x03\0\
+\0\x02\x03\x02\x01\x0d\x04\0\x06moment\x03\0\x02\x01m\x02\x07pending\x06failed\x04\
+\0\x05queue\x03\0\x04\x01r\x03\x02id\x01\x07commands\x06reasons\x04\0\x0bfirst-t\
+imer\x03\0\x06\x01kw\x01k\x07\x01r\x03\x06due-ms\x08\x05countw\x05first\x09\x04\0\
+\x0bqueue-state\x03\0\x0a\x01j\x01\x0b\x01s\x01@\x02\x02at\x03\x05queue\x05\0\x0c\
+\x04\0\x03due\x01\x0d\x01k\x01\x01@\x05\x02at\x03\x05queue\x05\x05county\x0brepo\
+rt-keys\x7f\x04only\x0e\0\x0c\x04\0\x03run\x01\x0f\x01@\x04\x02at\x03\x05queue\x05\
+\x02id\x01\x06reasons\0\x0c\x04\0\x08postpone\x01\x10\x04\0\x1coutboard:engine/t\
+imers@0.6.0\x05\x11\x01B\x09\x02\x03\x02\x01\x01\x04\0\x05bytes\x03\0\0\x02\x03\x02\
+\x01\x0d\x04\0\x06moment\x03\0\x02\x01p\x01\x01kw\x01j\x01\x05\x01s\x01@\x03\x02\
+at\x03\x08databasey\x04keys\x04\0\x06\x04\0\x0cbefore-watch\x01\x07\x04\0\x1cout\
+board:engine/expiry@0.6.0\x05\x12\x01B\x1a\x02\x03\x02\x01\x01\x04\0\x05bytes\x03\
+\0\0\x02\x03\x02\x01\x03\x04\0\x06packed\x03\0\x02\x02\x03\x02\x01\x0d\x04\0\x06\
+moment\x03\0\x04\x02\x03\x02\x01\x0e\x04\0\x07context\x03\0\x06\x02\x03\x02\x01\x09\
+\x04\0\x0buser-limits\x03\0\x08\x01r\x02\x08patterns\x7f\x05rules\x7f\x04\0\x08e\
+nforced\x03\0\x0a\x01ps\x01q\x02\x0bno-replicas\0\0\x0dout-of-memory\x01\x0c\0\x04\
+\0\x07refusal\x03\0\x0d\x01@\0\0\x0b\x04\0\x08enforces\x01\x0f\x01k\x0e\x01j\x01\
+\x01\x01s\x01@\x05\x02at\x05\x07context\x07\x06limits\x09\x07refusal\x10\x07comm\
+and\x03\0\x11\x04\0\x05apply\x01\x12\x01@\x04\x02at\x05\x07context\x07\x06limits\
+\x09\x07command\x03\0\x11\x04\0\x05query\x01\x13\x01j\0\x01s\x01@\x04\x02at\x05\x08\
+databasey\x06limits\x09\x07command\x03\0\x14\x04\0\x05check\x01\x15\x04\0\x1cout\
+board:engine/access@0.6.0\x05\x13\x01B\x0b\x02\x03\x02\x01\x0d\x04\0\x06moment\x03\
+\0\0\x01r\x02\x04names\x05valuex\x04\0\x07setting\x03\0\x02\x01p\x03\x01j\x01\x04\
+\x01s\x01@\x01\x02at\x01\0\x05\x04\0\x03get\x01\x06\x01j\0\x01s\x01@\x02\x02at\x01\
+\x08settings\x04\0\x07\x04\0\x03set\x01\x08\x04\0\x1eoutboard:engine/settings@0.\
+6.0\x05\x14\x01B\x0f\x02\x03\x02\x01\x01\x04\0\x05bytes\x03\0\0\x02\x03\x02\x01\x0d\
+\x04\0\x06moment\x03\0\x02\x01m\x02\x08expiries\x07scripts\x04\0\x07counted\x03\0\
+\x04\x01k\x01\x01r\x02\x05countw\x04next\x06\x04\0\x05tally\x03\0\x07\x01p\x05\x01\
+@\0\0\x09\x04\0\x07offered\x01\x0a\x01j\x01\x08\x01s\x01@\x04\x02at\x03\x08datab\
+asey\x04what\x05\x06cursor\x06\0\x0b\x04\0\x05count\x01\x0c\x04\0\x1coutboard:en\
+gine/counts@0.6.0\x05\x15\x02\x03\0\x07\x07content\x01B\x12\x02\x03\x02\x01\x01\x04\
+\0\x05bytes\x03\0\0\x02\x03\x02\x01\x0d\x04\0\x06moment\x03\0\x02\x02\x03\x02\x01\
+\x16\x04\0\x07content\x03\0\x04\x01m\x03\x03all\x08database\x03key\x04\0\x05scop\
+e\x03\0\x06\x01kw\x01r\x07\x08databasey\x03key\x01\x0aexpires-ms\x08\x06lengthw\x06\
+numberw\x08has-more\x7f\x07content\x05\x04\0\x05piece\x03\0\x09\x01p\x0a\x01k\x01\
+\x01r\x02\x06pieces\x0b\x04next\x0c\x04\0\x04page\x03\0\x0d\x01j\x01\x0e\x01s\x01\
+@\x05\x02at\x03\x08databasey\x05scope\x07\x06prefix\x01\x06cursor\x0c\0\x0f\x04\0\
+\x04read\x01\x10\x04\0\x20outboard:engine/key-export@0.6.0\x05\x17\x01B\x09\x02\x03\
+\x02\x01\x01\x04\0\x05bytes\x03\0\0\x02\x03\x02\x01\x0d\x04\0\x06moment\x03\0\x02\
+\x02\x03\x02\x01\x16\x04\0\x07content\x03\0\x04\x01j\0\x01s\x01@\x04\x02at\x03\x08\
+databasey\x03key\x01\x07content\x05\0\x06\x04\0\x03add\x01\x07\x04\0\x20outboard\
+:engine/key-import@0.6.0\x05\x18\x01B\x0d\x02\x03\x02\x01\x01\x04\0\x05bytes\x03\
+\0\0\x02\x03\x02\x01\x0d\x04\0\x06moment\x03\0\x02\x01r\x03\x05tables\x03key\x01\
+\x05value\x01\x04\0\x03row\x03\0\x04\x01r\x02\x08positiony\x06reasons\x04\0\x0br\
+efused-row\x03\0\x06\x01p\x05\x01p\x07\x01j\x01\x09\x01s\x01@\x03\x02at\x03\x05f\
+irsty\x04rows\x08\0\x0a\x04\0\x05write\x01\x0b\x04\0\x20outboard:engine/row-impo\
+rt@0.6.0\x05\x19\x02\x03\0\0\x08manifest\x01B\x14\x02\x03\x02\x01\x01\x04\0\x05b\
+ytes\x03\0\0\x02\x03\x02\x01\x03\x04\0\x06packed\x03\0\x02\x02\x03\x02\x01\x0d\x04\
+\0\x06moment\x03\0\x04\x02\x03\x02\x01\x0e\x04\0\x07context\x03\0\x06\x02\x03\x02\
+\x01\x1a\x04\0\x08manifest\x03\0\x08\x01@\0\0\x09\x04\0\x08describe\x01\x0a\x01@\
+\0\0s\x04\0\x0fdescribe-tables\x01\x0b\x01@\0\x01\0\x04\0\x04open\x01\x0c\x01j\x01\
+\x01\x01s\x01@\x03\x02at\x05\x07context\x07\x07command\x03\0\x0d\x04\0\x05apply\x01\
+\x0e\x04\0\x05query\x01\x0e\x04\0\x1eoutboard:engine/commands@0.6.0\x05\x1b\x01B\
+\x15\x02\x03\x02\x01\x01\x04\0\x05bytes\x03\0\0\x02\x03\x02\x01\x06\x04\0\x06lay\
+out\x03\0\x02\x02\x03\x02\x01\x05\x04\0\x06change\x03\0\x04\x01m\x03\x07rebuilt\x07\
+altered\x07dropped\x04\0\x04fate\x03\0\x06\x01r\x02\x05tabley\x04fate\x07\x04\0\x09\
+exception\x03\0\x08\x01p\x05\x01j\0\x01s\x01@\x03\x06source\x03\x06target\x03\x07\
+changes\x0a\0\x0b\x04\0\x07convert\x01\x0c\x01o\x02y\x01\x01k\x0d\x01@\x02\x05af\
+ter\x0e\x05limity\0\x0a\x04\0\x07records\x01\x0f\x01p\x09\x01@\x02\x06source\x03\
+\x06target\x03\0\x10\x04\0\x0aexceptions\x01\x11\x04\0\x20outboard:engine/conver\
+sion@0.6.0\x05\x1c\x04\0%outboard:engine/complete-engine@0.6.0\x04\0\x0b\x15\x01\
+\0\x0fcomplete-engine\x03\0\0\0G\x09producers\x01\x0cprocessed-by\x02\x0dwit-com\
+ponent\x070.254.2\x10wit-bindgen-rust\x060.60.0";
         };
     };
 }
@@ -8074,9 +8290,9 @@ pub use __export_complete_engine_impl as export_component;
 )]
 #[doc(hidden)]
 #[allow(clippy::octal_escapes)]
-pub static __WIT_BINDGEN_COMPONENT_TYPE: [u8; 3120] = *b"\
-\0asm\x0d\0\x01\0\0\x19\x16wit-component-encoding\x04\0\x07\x8a\x17\x01A\x02\x01\
-A\x13\x01B\x1c\x01p}\x04\0\x05bytes\x03\0\0\x01p}\x04\0\x06packed\x03\0\x02\x01r\
+pub static __WIT_BINDGEN_COMPONENT_TYPE: [u8; 3284] = *b"\
+\0asm\x0d\0\x01\0\0\x19\x16wit-component-encoding\x04\0\x07\xae\x18\x01A\x02\x01\
+A\x15\x01B\x1c\x01p}\x04\0\x05bytes\x03\0\0\x01p}\x04\0\x06packed\x03\0\x02\x01r\
 \x03\x05indexw\x07time-msw\x04seedw\x04\0\x06moment\x03\0\x04\x01r\x05\x08databa\
 sey\x08protocol}\x0bkeeps-going\x7f\x08may-wait\x7f\x0ahas-waited\x7f\x04\0\x07c\
 ontext\x03\0\x06\x01r\x03\x05firsty\x04lastz\x04stepy\x04\0\x0dkey-positions\x03\
@@ -8088,8 +8304,12 @@ ts-miny\x0darguments-max\x0a\x04keys\x09\x04\0\x0ccommand-spec\x03\0\x0b\x01r\x0
 \x0b\x04names\x07versions\x06layout\x0e\x05reads\x14\x08converts\x15\x09publishe\
 s\x16\x06caches\x7f\x09databasesy\x0creports-keys\x7f\x0elong-arguments\x7f\x08c\
 ommands\x17\x04\0\x08manifest\x03\0\x18\x01s\x04\0\x0buser-limits\x03\0\x1a\x03\0\
-\x1boutboard:engine/types@0.6.0\x05\0\x02\x03\0\0\x05bytes\x02\x03\0\0\x06packed\
-\x01B\x1c\x02\x03\x02\x01\x01\x04\0\x05bytes\x03\0\0\x02\x03\x02\x01\x02\x04\0\x06\
+\x1boutboard:engine/types@0.6.0\x05\0\x02\x03\0\0\x05bytes\x01B\x0a\x02\x03\x02\x01\
+\x01\x04\0\x05bytes\x03\0\0\x01@\x02\x07addressy\x06buffer\x01\x01\0\x04\0\x04le\
+nd\x01\x02\x01@\x03\x05tabley\x03key\x01\x07counted\x7f\0y\x04\0\x03get\x01\x03\x01\
+@\0\0\x01\x04\0\x0along-value\x01\x04\x01@\x01\x05reply\x01\x01\0\x04\0\x0along-\
+reply\x01\x05\x03\0\x1coutboard:engine/buffer@0.6.0\x05\x02\x02\x03\0\0\x06packe\
+d\x01B\x1c\x02\x03\x02\x01\x01\x04\0\x05bytes\x03\0\0\x02\x03\x02\x01\x03\x04\0\x06\
 packed\x03\0\x02\x01k\x01\x01@\x02\x05tabley\x03key\x01\0\x04\x04\0\x03get\x01\x05\
 \x04\0\x0bget-counted\x01\x05\x01@\x02\x04hits~\x06misses~\x01\0\x04\0\x0dcount-\
 lookups\x01\x06\x01@\x03\x05tabley\x03key\x01\x05value\x01\x01\0\x04\0\x03put\x01\
@@ -8099,26 +8319,26 @@ lear\x01\x0a\x01@\x02\x03oney\x05othery\x01\0\x04\0\x04swap\x01\x0b\x01@\x05\x05
 tabley\x05start\x01\x03end\x04\x05limity\x07reverse\x7f\0\x03\x04\0\x04scan\x01\x0c\
 \x01@\x01\x05tabley\0w\x04\0\x05count\x01\x0d\x01kw\x01o\x02\x03\x0e\x01@\x03\x05\
 tabley\x08positionw\x05limity\0\x0f\x04\0\x09list-keys\x01\x10\x03\0\x1coutboard\
-:engine/tables@0.6.0\x05\x03\x02\x03\0\0\x06change\x02\x03\0\0\x06layout\x01B\x18\
-\x02\x03\x02\x01\x01\x04\0\x05bytes\x03\0\0\x02\x03\x02\x01\x04\x04\0\x06change\x03\
-\0\x02\x02\x03\x02\x01\x05\x04\0\x06layout\x03\0\x04\x02\x03\x02\x01\x02\x04\0\x06\
+:engine/tables@0.6.0\x05\x04\x02\x03\0\0\x06change\x02\x03\0\0\x06layout\x01B\x18\
+\x02\x03\x02\x01\x01\x04\0\x05bytes\x03\0\0\x02\x03\x02\x01\x05\x04\0\x06change\x03\
+\0\x02\x02\x03\x02\x01\x06\x04\0\x06layout\x03\0\x04\x02\x03\x02\x01\x03\x04\0\x06\
 packed\x03\0\x06\x01@\x03\x08databasey\x03key\x01\x05events\x01\0\x04\0\x06repor\
 t\x01\x08\x01@\x01\x08databasey\x01\0\x04\0\x0areport-all\x01\x09\x01@\x01\x03ke\
 y\x01\x01\0\x04\0\x0areport-key\x01\x0a\x01@\x02\x08databasey\x05words\x07\x01\0\
 \x04\0\x05audit\x01\x0b\x01@\x02\x07channel\x01\x04text\x01\x01\0\x04\0\x07publi\
 sh\x01\x0c\x01@\x01\x07channel\x01\0w\x04\0\x0bsubscribers\x01\x0d\x01@\x01\x06l\
 ayout\x05\x01\0\x04\0\x0dreport-layout\x01\x0e\x01@\x01\x06change\x03\x01\0\x04\0\
-\x0dreport-record\x01\x0f\x03\0\x1doutboard:engine/changes@0.6.0\x05\x06\x01B\x08\
-\x02\x03\x02\x01\x01\x04\0\x05bytes\x03\0\0\x02\x03\x02\x01\x02\x04\0\x06packed\x03\
+\x0dreport-record\x01\x0f\x03\0\x1doutboard:engine/changes@0.6.0\x05\x07\x01B\x08\
+\x02\x03\x02\x01\x01\x04\0\x05bytes\x03\0\0\x02\x03\x02\x01\x03\x04\0\x06packed\x03\
 \0\x02\x01@\x04\x04keys\x03\x05class\x01\x0atimeout-msw\x05retry\x03\x01\0\x04\0\
 \x04wait\x01\x04\x01@\x03\x08databasey\x03key\x01\x05county\x01\0\x04\0\x04wake\x01\
-\x05\x03\0\x1doutboard:engine/waiting@0.6.0\x05\x07\x02\x03\0\0\x0buser-limits\x01\
-B\x0a\x02\x03\x02\x01\x08\x04\0\x0buser-limits\x03\0\0\x01q\x02\x04user\x01s\0\x06\
+\x05\x03\0\x1doutboard:engine/waiting@0.6.0\x05\x08\x02\x03\0\0\x0buser-limits\x01\
+B\x0a\x02\x03\x02\x01\x09\x04\0\x0buser-limits\x03\0\0\x01q\x02\x04user\x01s\0\x06\
 client\x01s\0\x04\0\x06caller\x03\0\x02\x01k\x03\x01@\0\0\x04\x04\0\x07current\x01\
 \x05\x01k\x01\x01@\0\0\x06\x04\0\x06limits\x01\x07\x03\0\x1doutboard:engine/call\
-ers@0.6.0\x05\x09\x01B\x04\x01m\x05\x05trace\x05debug\x04info\x04warn\x05error\x04\
+ers@0.6.0\x05\x0a\x01B\x04\x01m\x05\x05trace\x05debug\x04info\x04warn\x05error\x04\
 \0\x05level\x03\0\0\x01@\x02\x05level\x01\x07messages\x01\0\x04\0\x05write\x01\x02\
-\x03\0\x19outboard:engine/log@0.6.0\x05\x0a\x01B4\x02\x03\x02\x01\x01\x04\0\x05b\
+\x03\0\x19outboard:engine/log@0.6.0\x05\x0b\x01B4\x02\x03\x02\x01\x01\x04\0\x05b\
 ytes\x03\0\0\x01r\x02\x04name\x01\x05value\x01\x04\0\x05field\x03\0\x02\x01kw\x01\
 r\x03\x04name\x01\x05value\x01\x0aexpires-ms\x04\x04\0\x0eexpiring-field\x03\0\x05\
 \x01r\x02\x05scores\x06member\x01\x04\0\x0dscored-member\x03\0\x07\x01r\x02\x06o\
@@ -8142,7 +8362,7 @@ s\x01\x04\0\x09rdb-value\x03\0-\x01p\x01\x01p\x06\x01p\x08\x01q\x0f\x06string\x0
 iring-hash\x010\0\x0asorted-set\x011\0\x06stream\x01\x15\0\x0cstream-group\x01\x1e\
 \0\x0estream-pending\x01!\0\x07library\x01\x01\0\x10stream-producers\x01&\0\x0cm\
 odule-value\x01*\0\x0cmodule-parts\x01,\0\x09rdb-value\x01.\0\x04\0\x07content\x03\
-\02\x03\0\x1coutboard:engine/values@0.6.0\x05\x0b\x04\0Eoutboard:engine/complete\
+\02\x03\0\x1coutboard:engine/values@0.6.0\x05\x0c\x04\0Eoutboard:engine/complete\
 -engine-with-all-of-its-exports-removed@0.6.0\x04\0\x0b5\x01\0/complete-engine-w\
 ith-all-of-its-exports-removed\x03\0\0\0G\x09producers\x01\x0cprocessed-by\x02\x0d\
 wit-component\x070.254.2\x10wit-bindgen-rust\x060.60.0";
@@ -8223,6 +8443,30 @@ nt\x070.254.2";
 \x01A\x00\x04\x00\"outboard:engine/with-nothing@0.6.0\
 \x04\x00\x0b\x12\x01\x00\x0cwith-nothing\x03\x00\x00\x00/\tproducers\x01\x0cproc\
 essed-by\x01\rwit-component\x070.254.2";
+    pub const BUFFERED_COMMANDS: &[u8] = b"\
+\x00asm\r\x00\x01\x00\x00\x19\x16wit-component-encoding\x04\x00\x07\x8a\x06\x01A\
+\x02\x01A\x06\x01B\x1c\x01p}\x04\x00\x05bytes\x03\x00\x00\x01p}\x04\x00\x06packed\x03\x00\x02\x01r\x03\x05\
+indexw\x07time-msw\x04seedw\x04\x00\x06moment\x03\x00\x04\x01r\x05\x08dat\
+abasey\x08protocol}\x0bkeeps-going\x7f\x08may-wait\x7f\n\
+has-waited\x7f\x04\x00\x07context\x03\x00\x06\x01r\x03\x05firsty\x04lastz\
+\x04stepy\x04\x00\rkey-positions\x03\x00\x08\x01ky\x01r\x07\x04names\x07su\
+mmarys\x06writes\x7f\x05waits\x7f\rarguments-miny\rarg\
+uments-max\n\x04keys\t\x04\x00\x0ccommand-spec\x03\x00\x0b\x01r\x02\x04n\
+ames\x06numbery\x04\x00\x06layout\x03\x00\r\x01r\x02\x06source\x0e\x06targ\
+et\x0e\x04\x00\nconversion\x03\x00\x0f\x01k\x01\x01r\x04\x05tabley\x03key\x01\x06be\
+fore\x11\x05after\x11\x04\x00\x06change\x03\x00\x12\x01p\x0e\x01p\x10\x01k\x0e\x01p\x0c\x01r\x0b\x04\
+names\x07versions\x06layout\x0e\x05reads\x14\x08converts\x15\t\
+publishes\x16\x06caches\x7f\tdatabasesy\x0creports-ke\
+ys\x7f\x0elong-arguments\x7f\x08commands\x17\x04\x00\x08manifest\
+\x03\x00\x18\x01s\x04\x00\x0buser-limits\x03\x00\x1a\x03\x00\x1boutboard:engine\
+/types@0.6.0\x05\x00\x02\x03\x00\x00\x06moment\x02\x03\x00\x00\x07context\x01B\x07\
+\x02\x03\x02\x01\x01\x04\x00\x06moment\x03\x00\x00\x02\x03\x02\x01\x02\x04\x00\x07context\x03\x00\x02\x01j\x01y\x01\
+y\x01@\x04\x02at\x01\x07context\x03\x06writes\x7f\x06lengthy\x00\x04\x04\x00\x03ru\
+n\x01\x05\x04\x00\'outboard:engine/buffered-commands@\
+0.6.0\x05\x03\x04\x00,outboard:engine/with-buffered-\
+commands@0.6.0\x04\x00\x0b\x1c\x01\x00\x16with-buffered-comma\
+nds\x03\x00\x00\x00/\tproducers\x01\x0cprocessed-by\x01\rwit-co\
+mponent\x070.254.2";
     pub const HOUSEKEEPING: &[u8] = b"\
 \x00asm\r\x00\x01\x00\x00\x19\x16wit-component-encoding\x04\x00\x07\xef\x05\x01A\
 \x02\x01A\x05\x01B\x1c\x01p}\x04\x00\x05bytes\x03\x00\x00\x01p}\x04\x00\x06packed\x03\x00\x02\x01r\x03\x05\

@@ -25,30 +25,41 @@ pub fn find<'a>(commands: &'a [Command], words: &[Vec<u8>]) -> Result<&'a Comman
 static HINTS: [AtomicU16; 512] = [const { AtomicU16::new(0) }; 512];
 
 /// Finds a command that is not a subcommand.
+#[inline(always)]
 pub(crate) fn named<'a>(commands: &'a [Command], name: &[u8]) -> Option<&'a Command> {
     let code = name_code(name);
-    let is_it = |command: &Command| {
-        // The code has the first eight bytes.
-        let rests = command.name.as_bytes().get(8..).zip(name.get(8..));
-        command.code & !WAITS == code
-            && command.name.len() == name.len()
-            && rests.is_none_or(|(rest, given)| rest.eq_ignore_ascii_case(given))
-    };
     let hint = &HINTS[(code.wrapping_mul(0x9e37_79b9_7f4a_7c15) >> (64 - HINTS.len().ilog2())) as usize];
-    let hinted = commands.get(usize::from(hint.load(Relaxed))).filter(|command| is_it(command));
-    let found = hinted.or_else(|| {
-        // Every round of a loop is metered, so this passes eight commands at a time.
-        let may_have_it =
-            |eight: &[Command; 8]| eight.iter().fold(false, |is, command| is | (command.code & !WAITS == code));
-        let eights = commands.as_chunks().0;
-        let passed = 8 * eights.iter().position(may_have_it).unwrap_or(eights.len());
-        let place = passed + commands[passed..].iter().position(is_it)?;
-        hint.store(place as u16, Relaxed);
-        Some(&commands[place])
-    });
-    found.filter(|_| name.iter().all(|byte| *byte != b'|'))
+    let hinted = commands.get(usize::from(hint.load(Relaxed))).filter(|command| has_name(command, code, name));
+    hinted.or_else(|| search(commands, code, name, hint))
 }
 
+/// Whether a command has this name and is no subcommand. The code has the first eight bytes.
+#[inline(always)]
+fn has_name(command: &Command, code: u64, name: &[u8]) -> bool {
+    const ONES: u64 = u64::from_le_bytes([1; 8]);
+    let bars = code ^ (ONES * b'|' as u64);
+    let has_bar = bars.wrapping_sub(ONES) & !bars & (ONES << 7) != 0;
+    let is_same = |(known, given): (&u8, &u8)| known.eq_ignore_ascii_case(given) && *given != b'|';
+    command.code & !WAITS == code
+        && command.name.len() == name.len()
+        && !has_bar
+        && (name.len() <= 8 || command.name.as_bytes()[8..].iter().zip(&name[8..]).all(is_same))
+}
+
+#[cold]
+#[inline(never)]
+fn search<'a>(commands: &'a [Command], code: u64, name: &[u8], hint: &AtomicU16) -> Option<&'a Command> {
+    // Every round of a loop is metered, so this passes eight commands at a time.
+    let may_have_it =
+        |eight: &[Command; 8]| eight.iter().fold(false, |is, command| is | (command.code & !WAITS == code));
+    let eights = commands.as_chunks().0;
+    let passed = 8 * eights.iter().position(may_have_it).unwrap_or(eights.len());
+    let place = passed + commands[passed..].iter().position(|command| has_name(command, code, name))?;
+    hint.store(place as u16, Relaxed);
+    Some(&commands[place])
+}
+
+#[inline(never)]
 fn subcommand<'a>(commands: &'a [Command], words: &[Vec<u8>]) -> Result<&'a Command> {
     let name = words.first().map_or(&[][..], Vec::as_slice);
     let mut container = None;

@@ -142,6 +142,7 @@ impl Engine {
     }
 
     /// Runs a command that was already found.
+    #[inline(always)]
     pub(crate) fn run(
         &self,
         found: &Command,
@@ -177,6 +178,7 @@ impl Engine {
         self.run_read(find(self.commands, &command)?, tables, at, context, command)
     }
 
+    #[inline(always)]
     pub(crate) fn run_read(
         &self,
         found: &Command,
@@ -251,6 +253,7 @@ impl Command {
     }
 
     /// Runs the command like [`Command::apply`] if it only reads.
+    #[inline(always)]
     pub fn query(&self, view: &View<'_>, words: Vec<Vec<u8>>) -> Result<Vec<u8>> {
         match self.run {
             Handler::Read(run) => run(view, self.args(words)),
@@ -258,6 +261,7 @@ impl Command {
         }
     }
 
+    #[inline(always)]
     fn args(&self, words: Vec<Vec<u8>>) -> Args {
         let mut words = words.into_iter();
         words.next();

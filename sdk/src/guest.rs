@@ -75,6 +75,8 @@ impl<T: ExportedEngine> commands::Guest for T {
     fn open() {
         // Every instance runs this before its first command.
         std::panic::set_hook(Box::new(report_panic));
+        #[cfg(target_family = "wasm")]
+        crate::buffer::lend();
         optional::RUNNING.set(Some(<T as optional::Guest>::definition()));
         if let Some(open) = T::ENGINE.open {
             open(&View::new(&HostTables, Moment::default()));
@@ -82,16 +84,29 @@ impl<T: ExportedEngine> commands::Guest for T {
     }
 
     fn apply(at: types::Moment, chosen: types::Context, command: Vec<u8>) -> Result<Vec<u8>, String> {
-        let words = words(&command);
-        let found = find(T::ENGINE.commands, &words).map_err(crate::Error::into_text)?;
-        T::ENGINE.run(found, &mut HostTables, moment(at), context(chosen), words).map_err(crate::Error::into_text)
+        run(T::ENGINE, at, chosen, true, words(&command))
     }
 
     fn query(at: types::Moment, chosen: types::Context, command: Vec<u8>) -> Result<Vec<u8>, String> {
-        let words = words(&command);
-        let found = find(T::ENGINE.commands, &words).map_err(crate::Error::into_text)?;
-        T::ENGINE.run_read(found, &HostTables, moment(at), context(chosen), words).map_err(crate::Error::into_text)
+        run(T::ENGINE, at, chosen, false, words(&command))
     }
+}
+
+/// Runs the command of a client.
+#[inline(always)]
+fn run(
+    engine: &Engine,
+    at: types::Moment,
+    chosen: types::Context,
+    writes: bool,
+    words: Vec<Vec<u8>>,
+) -> Result<Vec<u8>, String> {
+    let found = find(engine.commands, &words).map_err(crate::Error::into_text)?;
+    let reply = match writes {
+        true => engine.run(found, &mut HostTables, moment(at), context(chosen), words),
+        false => engine.run_read(found, &HostTables, moment(at), context(chosen), words),
+    };
+    reply.map_err(crate::Error::into_text)
 }
 
 impl<T: ExportedEngine> conversion::Guest for T {

@@ -19,11 +19,12 @@ pub struct HostTables;
 mod node {
     use super::*;
     use crate::bindings::outboard::engine::{changes, tables, types, waiting};
+    use crate::buffer::{self, Queued, queue};
     use crate::guest::{packed, unpacked};
 
     impl ReadTables for HostTables {
         fn get(&self, table: u32, key: &[u8]) -> Option<Vec<u8>> {
-            tables::get(table, key)
+            buffer::get(table, key, false)
         }
 
         fn scan(&self, table: u32, start: &[u8], end: Option<&[u8]>, limit: u32, reverse: bool) -> Vec<Pair> {
@@ -46,17 +47,21 @@ mod node {
         }
 
         fn get_counted(&self, table: u32, key: &[u8]) -> Option<Vec<u8>> {
-            tables::get_counted(table, key)
+            buffer::get(table, key, true)
         }
 
         fn count_lookups(&self, hits: i8, misses: i8) {
-            tables::count_lookups(hits, misses);
+            if !queue(Queued::CountLookups, 0, &[hits as u8, misses as u8], &[]) {
+                tables::count_lookups(hits, misses);
+            }
         }
     }
 
     impl Tables for HostTables {
         fn put(&mut self, table: u32, key: &[u8], value: &[u8]) {
-            tables::put(table, key, value);
+            if !queue(Queued::Put, table, key, value) {
+                tables::put(table, key, value);
+            }
         }
 
         fn delete(&mut self, table: u32, key: &[u8]) -> bool {
@@ -64,7 +69,9 @@ mod node {
         }
 
         fn remove(&mut self, table: u32, key: &[u8]) {
-            tables::remove(table, key);
+            if !queue(Queued::Remove, table, key, &[]) {
+                tables::remove(table, key);
+            }
         }
 
         fn changed(&mut self, key: &[u8]) {
@@ -80,7 +87,9 @@ mod node {
         }
 
         fn notify(&mut self, database: u32, event: &str, key: &[u8]) {
-            changes::report(database, key, event);
+            if !queue(Queued::Report, database, key, event.as_bytes()) {
+                changes::report(database, key, event);
+            }
         }
 
         fn notify_all(&mut self, database: u32) {
@@ -100,7 +109,9 @@ mod node {
         }
 
         fn wake(&mut self, database: u32, key: &[u8], count: u32) {
-            waiting::wake(database, key, count);
+            if !queue(Queued::Wake, database, key, &count.to_le_bytes()) {
+                waiting::wake(database, key, count);
+            }
         }
 
         fn report_layout(&mut self, layout: Layout) {

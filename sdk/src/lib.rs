@@ -82,6 +82,8 @@
 pub mod bindings;
 
 pub mod args;
+#[cfg(target_family = "wasm")]
+mod buffer;
 pub mod call;
 mod caller;
 // The compiler calls this function with raw pointers.
@@ -380,6 +382,11 @@ macro_rules! export {
                 type Commands = optional::WithoutHooks<OutboardEngine, Component>;
                 $crate::export_interface!(Commands, commands, __export_outboard_engine_commands_0_6_0_cabi);
                 $crate::export_interface!(OutboardEngine, conversion, __export_outboard_engine_conversion_0_6_0_cabi);
+                $crate::export_interface!(
+                    Component,
+                    buffered_commands,
+                    __export_outboard_engine_buffered_commands_0_6_0_cabi
+                );
                 $crate::export_interface!(Component, housekeeping, __export_outboard_engine_housekeeping_0_6_0_cabi);
                 $crate::export_interface!(Component, timers, __export_outboard_engine_timers_0_6_0_cabi);
                 $crate::export_interface!(Component, expiry, __export_outboard_engine_expiry_0_6_0_cabi);
@@ -390,6 +397,7 @@ macro_rules! export {
                 $crate::export_interface!(Component, key_import, __export_outboard_engine_key_import_0_6_0_cabi);
                 $crate::export_interface!(Component, row_import, __export_outboard_engine_row_import_0_6_0_cabi);
         $crate::export_world!(REQUIRED if true);
+        $crate::export_world!(BUFFERED_COMMANDS if OFFERS.buffered_commands);
         $crate::export_world!(HOUSEKEEPING if OFFERS.housekeeping);
         $crate::export_world!(TIMERS if OFFERS.timers);
         $crate::export_world!(EXPIRY if OFFERS.expiry);

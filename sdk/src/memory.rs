@@ -51,7 +51,7 @@ fn class_of(layout: Layout) -> Option<usize> {
 unsafe impl GlobalAlloc for Blocks {
     #[inline]
     unsafe fn alloc(&self, layout: Layout) -> *mut u8 {
-        let Some(class) = class_of(layout) else { return unsafe { System.alloc(layout) } };
+        let Some(class) = class_of(layout) else { return unsafe { alloc_large(layout) } };
         let block = self.free[class].get();
         if block.is_null() {
             return self.cut(CLASS_BYTES_MIN << class);
@@ -62,7 +62,7 @@ unsafe impl GlobalAlloc for Blocks {
 
     #[inline]
     unsafe fn dealloc(&self, block: *mut u8, layout: Layout) {
-        let Some(class) = class_of(layout) else { return unsafe { System.dealloc(block, layout) } };
+        let Some(class) = class_of(layout) else { return unsafe { dealloc_large(block, layout) } };
         unsafe { block.cast::<*mut u8>().write(self.free[class].get()) };
         self.free[class].set(block);
     }
@@ -83,6 +83,19 @@ unsafe impl GlobalAlloc for Blocks {
             },
         }
     }
+}
+
+// These two stay apart, so that the code for small blocks is short enough to be inlined.
+#[cold]
+#[inline(never)]
+unsafe fn alloc_large(layout: Layout) -> *mut u8 {
+    unsafe { System.alloc(layout) }
+}
+
+#[cold]
+#[inline(never)]
+unsafe fn dealloc_large(block: *mut u8, layout: Layout) {
+    unsafe { System.dealloc(block, layout) }
 }
 
 impl Blocks {

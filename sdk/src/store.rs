@@ -249,6 +249,7 @@ impl<'a> Store<'a> {
     /// A key can have up to 65,527 bytes and a value up to 1 MiB and 256 bytes. All writes of a
     /// command together can have up to 32 MiB. A command that exceeds a limit fails, and none of
     /// its writes are kept.
+    #[inline(always)]
     pub fn put(&mut self, table: u32, key: &[u8], value: &[u8]) {
         self.tables.put(self.scope.note_write(table), key, value);
     }

@@ -41,7 +41,7 @@ fn surface(component: &[u8]) -> (BTreeSet<String>, BTreeSet<String>) {
 fn engines_import_only_what_the_contract_offers() {
     // With `callers`, every log entry would be longer.
     let offered =
-        ["types", "values", "tables", "changes", "waiting", "log"].map(|name| format!("outboard:engine/{name}@0.6.0"));
+        ["types", "values", "tables", "changes", "waiting", "buffer", "log"].map(|name| format!("outboard:engine/{name}@0.6.0"));
     for (name, component) in ALL {
         let (imports, _) = surface(component);
         assert!(imports.contains("outboard:engine/tables@0.6.0"), "{name} imports {imports:?}");
@@ -55,7 +55,7 @@ fn engines_export_only_the_optional_interfaces_that_they_serve() {
     let of_kv = "housekeeping timers expiry counts";
     let of_redis = format!("{of_kv} access settings key-export key-import");
     for ((name, component), optional) in ALL.into_iter().zip([&of_redis, of_kv, "", of_kv]) {
-        let interfaces = ["commands", "conversion"].into_iter().chain(optional.split_whitespace());
+        let interfaces = ["commands", "buffered-commands", "conversion"].into_iter().chain(optional.split_whitespace());
         assert_eq!(
             surface(component).1,
             interfaces.map(|it| format!("outboard:engine/{it}@0.6.0")).collect(),

@@ -19,6 +19,7 @@ use wasmtime::{Engine, OutOfMemory, Store};
 use crate::cache::Cache;
 use crate::compile::{NotCompiled, compile_apart, compile_here};
 use crate::component::{Code, Component, Digest, Exceptions, Fate};
+use crate::contract::buffer::{RunParams, RunResults};
 use crate::contract::{
     CommandParams, CommandParamsV1, CommandParamsV2, CommandResults, Contract, ConvertParams, ConvertResults,
     DescribeParams, DescribeResults, DescribeResultsV1, DescribeResultsV2, DescribeResultsV3, ExceptionsParams,
@@ -247,6 +248,7 @@ fn check(
         open: exported("commands", "open")?,
         apply: exported("commands", "apply")?,
         query: exported("commands", "query")?,
+        run: exported("buffered-commands", "run").ok().filter(|_| contract >= Contract::V0_6),
         conversion: match contract {
             Contract::V0_1 => None,
             Contract::V0_2 | Contract::V0_3 | Contract::V0_4 | Contract::V0_5 | Contract::V0_6 => {
@@ -392,6 +394,9 @@ fn describe(code: &mut Code, limits: &Limits) -> Result<(Manifest, Exceptions, D
         Contract::V0_4 | Contract::V0_5 | Contract::V0_6 => {
             check_type::<DescribeParams, DescribeResults>(&mut store, instance, code.describe, "describe")?;
         }
+    }
+    if let Some(run) = code.run {
+        check_type::<RunParams<'_>, RunResults>(&mut store, instance, run, "run")?;
     }
     if let Some([convert, records]) = code.conversion {
         check_type::<ConvertParams<'_>, ConvertResults>(&mut store, instance, convert, "convert")?;

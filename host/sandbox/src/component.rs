@@ -87,6 +87,8 @@ pub(crate) struct Code {
     pub(crate) open: ComponentExportIndex,
     pub(crate) apply: ComponentExportIndex,
     pub(crate) query: ComponentExportIndex,
+    /// `buffered-commands.run`.
+    pub(crate) run: Option<ComponentExportIndex>,
     /// `convert` and `records`. Components of the first contract don't have them.
     pub(crate) conversion: Option<[ComponentExportIndex; 2]>,
     /// The export is optional.

@@ -12,6 +12,7 @@ use outboard_wire::waiting::Blocked;
 use wasmtime::ResourceLimiter;
 
 use crate::contract::KnownCaller;
+use crate::contract::buffer::Buffer;
 use crate::effects::Effects;
 use crate::large_reads::LargeTurn;
 use crate::limits::{CORE_INSTANCES_MAX, FUNCTION_TABLES_MAX, Limits, MEMORIES_MAX, TABLE_ELEMENTS_MAX};
@@ -57,6 +58,7 @@ pub(crate) struct Host {
     pub(crate) looked_up_key: Vec<u8>,
     /// The buffer in which the last value or page went to the guest, for the next one.
     pub(crate) transfer: Option<Arc<Vec<u8>>>,
+    pub(crate) buffer: Buffer,
     pub(crate) first_lookups: FirstLookups,
     /// The reason why a host function has ended the guest. The caller of the guest takes it.
     pub(crate) error: Option<CallError>,
@@ -227,6 +229,7 @@ impl Host {
             looked_up: None,
             looked_up_key: Vec::new(),
             transfer: None,
+            buffer: Buffer::default(),
             first_lookups: FirstLookups::default(),
             error: None,
         }
@@ -248,19 +251,22 @@ impl Host {
     }
 
     /// The map of the tables. Reading it costs no fuel.
-    #[inline]
+    #[inline(always)]
     pub(crate) fn table_map(&mut self) -> Result<&TableMap, CallError> {
-        match &mut self.map.map {
-            Some(map) => Ok(map),
-            unknown => {
-                let get = |table, key: &[u8]| match &self.tables {
-                    // The access that follows fails.
-                    Tables::Closed => Ok(None),
-                    tables @ (Tables::View(_) | Tables::Transaction(_)) => tables.get(table, key),
-                };
-                Ok(unknown.insert(TableMap::load(self.generation, get)?))
-            }
+        match self.map.map {
+            Some(ref map) => Ok(map),
+            None => self.load_table_map(),
         }
+    }
+
+    #[cold]
+    fn load_table_map(&mut self) -> Result<&TableMap, CallError> {
+        let get = |table, key: &[u8]| match &self.tables {
+            // The access that follows fails.
+            Tables::Closed => Ok(None),
+            tables @ (Tables::View(_) | Tables::Transaction(_)) => tables.get(table, key),
+        };
+        Ok(self.map.map.insert(TableMap::load(self.generation, get)?))
     }
 
     /// The current call has written this map.

@@ -5,9 +5,10 @@
 //! the instance must drop it then. The tests are in `tests/sandbox/outcomes.rs`.
 
 use wasmtime::component::TypedFunc;
-use wasmtime::{OutOfMemory, Store, Trap};
+use wasmtime::{AsContextMut, OutOfMemory, Store, Trap};
 
 use crate::component::Component;
+use crate::contract::buffer::{self, RunParams, RunResults};
 use crate::contract::{
     CommandParams, CommandParamsV1, CommandParamsV2, CommandResults, Contract, ConvertParams, ConvertResults,
     HookFunctions, KnownCaller, OpenParams, OpenResults, RecordsParams, RecordsResults, WitChange, WitChangeRef, pack,
@@ -37,6 +38,7 @@ pub(crate) struct Instance {
     open: TypedFunc<OpenParams, OpenResults>,
     apply: CommandFunction,
     query: CommandFunction,
+    run: Option<TypedFunc<RunParams<'static>, RunResults>>,
     instance: wasmtime::component::Instance,
     /// The export `convert`, once it was used.
     convert: Option<TypedFunc<ConvertParams<'static>, ConvertResults>>,
@@ -88,6 +90,7 @@ impl Instance {
         };
         let apply = command(code.apply);
         let query = command(code.query);
+        let run = code.run.map(|run| instance.get_typed_func(&mut store, run).expect(checked));
         let hooks = Box::new(code.hook_exports.typed(&mut store, instance).expect(checked));
         let checks_patterns = component.checks_patterns();
         Ok(Box::new(Instance {
@@ -95,6 +98,7 @@ impl Instance {
             open,
             apply,
             query,
+            run,
             instance,
             convert: None,
             packed: Vec::new(),
@@ -139,7 +143,7 @@ impl Instance {
         at: Moment,
         command: Invocation<'_>,
     ) -> (Tables, Result<Outcome, CallError>) {
-        self.command(Phase::Apply, self.apply, tables, fuel, at, command)
+        self.command(Phase::Apply, tables, fuel, at, command)
     }
 
     /// Runs a command that only reads.
@@ -150,7 +154,7 @@ impl Instance {
         at: Moment,
         command: Invocation<'_>,
     ) -> (Tables, Result<Outcome, CallError>) {
-        self.command(Phase::Query, self.query, tables, fuel, at, command)
+        self.command(Phase::Query, tables, fuel, at, command)
     }
 
     /// Applies changes of records to tables with another layout. The inner error is the reason why
@@ -278,7 +282,6 @@ impl Instance {
     fn command(
         &mut self,
         phase: Phase,
-        function: CommandFunction,
         tables: Tables,
         fuel: u64,
         at: Moment,
@@ -297,9 +300,9 @@ impl Instance {
         self.store.data_mut().first_lookups.on_command(command);
         let limits = sender.and_then(|sender| sender.limits);
         let called = if limits.is_some() || command.first().is_some_and(|name| is_reserved(name)) {
-            self.call_hook(function, at, context, (limits, phase != Phase::Query), command)
+            self.call_hook(at, context, (limits, phase != Phase::Query), command)
         } else {
-            self.call(function, at, context, command)
+            self.call(at, context, command)
         };
         if self.asks_for_callers {
             self.store.data_mut().caller = None;
@@ -321,18 +324,23 @@ impl Instance {
 
     /// Calls `apply` or `query` with a command, behind the words that are already packed.
     #[inline(always)]
-    fn call(
-        &mut self,
-        function: CommandFunction,
-        at: Moment,
-        context: Context,
-        command: &[&[u8]],
-    ) -> wasmtime::Result<CommandResults> {
+    fn call(&mut self, at: Moment, context: Context, command: &[&[u8]]) -> wasmtime::Result<CommandResults> {
+        let writes = self.store.data().phase == Phase::Apply;
+        let function = if writes { &self.apply } else { &self.query };
         if !matches!(function, CommandFunction::V0_1(_)) {
             self.packed.reserve(command.iter().map(|part| 4 + part.len()).sum());
             command.iter().for_each(|part| pack(part, &mut self.packed));
         }
-        match function {
+        if let Some(run) = self.run.filter(|_| self.store.data().buffer.fits(&self.packed)) {
+            return Ok((buffer::run(
+                self.store.as_context_mut(),
+                run,
+                (at.into(), context.into()),
+                writes,
+                &self.packed,
+            )?,));
+        }
+        match *function {
             CommandFunction::V0_1(function) => {
                 let function: TypedFunc<CommandParamsV1<'_>, CommandResults> = function;
                 function.call(&mut self.store, (at.into(), command))
@@ -352,7 +360,6 @@ impl Instance {
     #[inline(never)]
     fn call_hook<'a>(
         &mut self,
-        function: CommandFunction,
         at: Moment,
         context: Context,
         (mut limits, mut writes): (Option<SentLimits<'a>>, bool),
@@ -394,7 +401,7 @@ impl Instance {
                 wrappers
                     .flat_map(|(hook, limit)| [hook.command().as_bytes(), limit])
                     .for_each(|part| pack(part, &mut self.packed));
-                self.call(function, at, context, command)
+                self.call(at, context, command)
             }
         }
     }
@@ -428,7 +435,9 @@ impl Instance {
     }
 
     fn end<T>(&mut self, called: wasmtime::Result<T>) -> (Tables, Result<T, CallError>) {
+        let called = called.and_then(|result| buffer::run_queued(&mut self.store.as_context_mut()).map(|()| result));
         let host = self.store.data_mut();
+        host.buffer.end_call();
         if host.log.lines_dropped > 0 && host.limits.log_lines_max > 0 {
             let dropped = host.log.lines_dropped - u32::from(called.is_err() && host.log.last_line.is_some());
             let notice = format!("({dropped} more messages of this call were dropped)");

@@ -24,7 +24,7 @@ impl<T: Guest> Either<T> {
 /// The compiler looks at a trait only if the type itself lacks the item.
 pub trait Undefined {
     /// What the component exports.
-    const OFFERS: Offers = Offers { row_import: true, ..<Empty as Guest>::OFFERS };
+    const OFFERS: Offers = Offers { buffered_commands: false, row_import: true, ..<Empty as Guest>::OFFERS };
 
     /// The engine that serves these exports.
     fn definition() -> &'static Definition {

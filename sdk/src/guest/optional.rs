@@ -32,6 +32,7 @@ pub trait Guest {
 #[derive(Copy, Clone)]
 #[allow(missing_docs)]
 pub struct Offers {
+    pub buffered_commands: bool,
     pub housekeeping: bool,
     pub timers: bool,
     pub expiry: bool,
@@ -64,6 +65,7 @@ thread_local! {
 
 impl<T: ExportedEngine> Guest for T {
     const OFFERS: Offers = Offers {
+        buffered_commands: true,
         housekeeping: has(T::ENGINE, name::RUN, true, 0) && has(T::ENGINE, name::DUE, false, 0),
         timers: T::HAS_TIMERS,
         expiry: has(T::ENGINE, name::WATCH, true, 1),
@@ -208,6 +210,18 @@ fn typed<R: FromReply>(reply: &[u8], otherwise: &str) -> Answer<R> {
 
 fn time_ms(reply: &[u8]) -> Answer<Option<u64>> {
     typed(reply, "neither a time nor nil")
+}
+
+#[cfg(target_family = "wasm")]
+impl<T: Guest> crate::bindings::exports::outboard::engine::buffered_commands::Guest for T {
+    #[inline]
+    fn run(at: Moment, chosen: types::Context, writes: bool, length: u32) -> Result<u32, u32> {
+        let engine = serving::<T>(T::OFFERS.buffered_commands).engine;
+        match super::run(engine, at, chosen, writes, crate::buffer::take_command(length)) {
+            Ok(reply) => Ok(crate::buffer::reply(&reply)),
+            Err(text) => Err(crate::buffer::reply(text.as_bytes())),
+        }
+    }
 }
 
 impl<T: Guest> housekeeping::Guest for T {

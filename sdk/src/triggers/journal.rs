@@ -102,7 +102,7 @@ impl Drop for Close {
 }
 
 /// Runs a command of a log entry, and then its triggers.
-#[inline]
+#[inline(always)]
 pub(crate) fn around(
     store: &mut Store<'_>,
     command: &str,

@@ -1,7 +1,7 @@
 //! The host functions of the interface `callers`.
 
 use super::user_limits::{WitSplitLimits, whole};
-use super::{Called, Contract, Guest, charge, stop};
+use super::{Called, Contract, Define, Guest, charge, stop};
 use crate::host::Host;
 use crate::limits::price;
 use crate::outcome::Failure;
@@ -53,11 +53,11 @@ pub(crate) fn wanted_callers(component: &Component, contract: Contract) -> Wante
 pub(super) fn link(linker: &mut Linker<Host>) -> wasmtime::Result<()> {
     for contract in Contract::V0_4.and_later() {
         let mut callers = linker.instance(&contract.interface(CALLERS))?;
-        callers.func_wrap("current", |guest: Guest<'_>, (): ()| current(guest))?;
+        callers.define("current", |guest, (): ()| current(guest))?;
         if contract == Contract::V0_5 {
-            callers.func_wrap("limits", |guest: Guest<'_>, (): ()| split_limits(guest))?;
+            callers.define("limits", |guest, (): ()| split_limits(guest))?;
         } else if contract > Contract::V0_5 {
-            callers.func_wrap("limits", |guest: Guest<'_>, (): ()| limits(guest))?;
+            callers.define("limits", |guest, (): ()| limits(guest))?;
         }
     }
     Ok(())

@@ -8,10 +8,12 @@
 //! A host function never panics because of a guest's arguments. If it can't continue, it stores the
 //! reason in [`Host::error`] and traps; the caller of the guest checks this field first.
 
+pub(crate) mod buffer;
 mod callers;
 mod clearing;
 mod hooks;
 mod pieces;
+mod placed;
 mod reports;
 mod tables;
 mod types;
@@ -25,7 +27,7 @@ use outboard_store::StoreError;
 use outboard_wire::engine_log::Level;
 use outboard_wire::level::Feature;
 pub(crate) use outboard_wire::packed::{pack, unpack};
-use wasmtime::component::{Linker, WasmStr};
+use wasmtime::component::{ComponentNamedList, Lift, Linker, LinkerInstance, Lower, WasmList, WasmStr};
 use wasmtime::{AsContextMut, Engine, StoreContextMut};
 
 pub(crate) use callers::{KnownCaller, wanted_callers};
@@ -92,9 +94,8 @@ impl Contract {
             Contract::V0_1 => &["tables", "watch", "log"],
             Contract::V0_2 => &["tables", "changes", "log"],
             Contract::V0_3 => &["tables", "changes", "waiting", "log"],
-            Contract::V0_4 | Contract::V0_5 | Contract::V0_6 => {
-                &["tables", "changes", "waiting", callers::CALLERS, "log"]
-            }
+            Contract::V0_4 | Contract::V0_5 => &["tables", "changes", "waiting", callers::CALLERS, "log"],
+            Contract::V0_6 => &["tables", "changes", "waiting", callers::CALLERS, "buffer", "log"],
         }
     }
 }
@@ -103,18 +104,61 @@ impl Contract {
 type Called<T> = wasmtime::Result<T>;
 type Guest<'a> = StoreContextMut<'a, Host>;
 
+/// Defines the host functions. Each begins with the calls that the guest has queued.
+trait Define {
+    fn define<P: ComponentNamedList + Lift + 'static, R: ComponentNamedList + Lower + 'static>(
+        &mut self,
+        name: &str,
+        function: impl Fn(Guest<'_>, P) -> Called<R> + Send + Sync + 'static,
+    ) -> wasmtime::Result<()>;
+}
+
+impl Define for LinkerInstance<'_, Host> {
+    fn define<P: ComponentNamedList + Lift + 'static, R: ComponentNamedList + Lower + 'static>(
+        &mut self,
+        name: &str,
+        function: impl Fn(Guest<'_>, P) -> Called<R> + Send + Sync + 'static,
+    ) -> wasmtime::Result<()> {
+        self.func_wrap(name, move |mut guest, params| {
+            buffer::run_queued(&mut guest)?;
+            function(guest, params)
+        })
+    }
+}
+
+/// A byte string that the guest has passed to a host function, directly or in its queue.
+trait Passed {
+    /// The bytes of a value up to this length cost nothing, because the guest has paid for a copy.
+    const FREE_BYTES_MAX: usize;
+
+    fn len(&self) -> usize;
+
+    fn bytes<'a>(&'a self, guest: &'a Guest<'_>) -> &'a [u8];
+}
+
+impl Passed for WasmList<u8> {
+    const FREE_BYTES_MAX: usize = 0;
+
+    fn len(&self) -> usize {
+        WasmList::len(self)
+    }
+
+    fn bytes<'a>(&'a self, guest: &'a Guest<'_>) -> &'a [u8] {
+        self.as_le_slice(guest)
+    }
+}
+
 /// Creates a linker with all functions that a component can import.
 pub(crate) fn linker(engine: &Engine) -> wasmtime::Result<Linker<Host>> {
     let mut linker = Linker::new(engine);
     tables::link(&mut linker)?;
     reports::link(&mut linker)?;
     callers::link(&mut linker)?;
+    buffer::link(&mut linker)?;
     for contract in Contract::ALL {
         linker
             .instance(&contract.interface("log"))?
-            .func_wrap("write", |guest: Guest<'_>, (level, message): (WitLevel, WasmStr)| {
-                write(guest, level, &message)
-            })?;
+            .define("write", |guest, (level, message): (WitLevel, WasmStr)| write(guest, level, &message))?;
     }
     Ok(linker)
 }
@@ -165,6 +209,7 @@ fn cut(text: &str) -> &str {
 /// Charges the fuel for a host call and for the bytes that it copies. The price depends only on the
 /// tables and the command, so it is the same on every node. If there is too little fuel, the guest
 /// ends.
+#[inline(always)]
 fn charge(guest: &mut Guest<'_>, price: u64, bytes: usize) -> Called<()> {
     let price = price + u64::try_from(bytes).unwrap_or(u64::MAX) / price::BYTES_PER_FUEL;
     let price = price.saturating_mul(guest.data().limits.price_factor);

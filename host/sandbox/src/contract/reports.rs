@@ -1,6 +1,6 @@
 //! The host functions of the interfaces `changes` and `waiting`.
 
-use super::{Called, Contract, Guest, WitChange, WitLayout, charge, stop, unpack};
+use super::{Called, Contract, Define, Guest, Passed, WitChange, WitLayout, charge, stop, unpack};
 use crate::effects::{Report, queue_key};
 use crate::host::{CHANGED_BYTES_MAX, Host, KEY_OVERHEAD, Phase, REPORTED_BYTES_MAX, key_hash};
 use crate::limits::{EVENT_BYTES_MAX, WAIT_BYTES_MAX, WAIT_CLASS_BYTES_MAX, price};
@@ -17,40 +17,38 @@ type List = WasmList<u8>;
 
 pub(super) fn link(linker: &mut Linker<Host>) -> wasmtime::Result<()> {
     let mut watch = linker.instance(&Contract::V0_1.interface("watch"))?;
-    watch.func_wrap("changed", |guest: Guest<'_>, (key,): (List,)| report_key(guest, &key))?;
+    watch.define("changed", |guest, (key,): (List,)| report_key(guest, &key))?;
     for contract in Contract::V0_2.and_later() {
         let mut changes = linker.instance(&contract.interface("changes"))?;
-        changes.func_wrap("report-key", |guest: Guest<'_>, (key,): (List,)| report_key(guest, &key))?;
-        changes.func_wrap("report-record", |guest: Guest<'_>, (change,): (WitChange,)| report_record(guest, change))?;
+        changes.define("report-key", |guest, (key,): (List,)| report_key(guest, &key))?;
+        changes.define("report-record", |guest, (change,): (WitChange,)| report_record(guest, change))?;
         if contract != Contract::V0_2 {
-            changes.func_wrap("report", |guest: Guest<'_>, (database, key, event): (u32, List, WasmStr)| {
-                report(guest, database, &key, &event)
+            changes.define("report", |guest, (database, key, event): (u32, List, WasmStr)| {
+                let mut copy = [0; EVENT_BYTES_MAX];
+                let Some(event) = event.to_str(&guest).ok().filter(|event| event.len() <= copy.len()) else {
+                    return stop(guest, Failure::Trapped);
+                };
+                let copy = &mut copy[..event.len()];
+                copy.copy_from_slice(event.as_bytes());
+                report(guest, database, &key, copy)
             })?;
-            changes.func_wrap("report-all", |guest: Guest<'_>, (database,): (u32,)| report_all(guest, database))?;
-            changes.func_wrap("publish", |guest: Guest<'_>, (channel, text): (List, List)| {
-                publish(guest, &channel, &text)
-            })?;
+            changes.define("report-all", |guest, (database,): (u32,)| report_all(guest, database))?;
+            changes.define("publish", |guest, (channel, text): (List, List)| publish(guest, &channel, &text))?;
         }
         if contract >= Contract::V0_4 {
-            changes.func_wrap("report-layout", |guest: Guest<'_>, (layout,): (WitLayout,)| {
-                report_layout(guest, layout.into())
-            })?;
-            changes.func_wrap("subscribers", |guest: Guest<'_>, (channel,): (List,)| subscribers(guest, &channel))?;
+            changes.define("report-layout", |guest, (layout,): (WitLayout,)| report_layout(guest, layout.into()))?;
+            changes.define("subscribers", |guest, (channel,): (List,)| subscribers(guest, &channel))?;
         }
         if contract >= Contract::V0_6 {
-            changes.func_wrap("audit", |guest: Guest<'_>, (database, words): (u32, List)| {
-                audit(guest, database, &words)
-            })?;
+            changes.define("audit", |guest, (database, words): (u32, List)| audit(guest, database, &words))?;
         }
     }
     for contract in Contract::V0_3.and_later() {
         let mut waiting = linker.instance(&contract.interface("waiting"))?;
-        waiting.func_wrap("wait", |guest: Guest<'_>, (keys, class, timeout_ms, retry): (List, List, u64, List)| {
+        waiting.define("wait", |guest, (keys, class, timeout_ms, retry): (List, List, u64, List)| {
             wait(guest, &keys, &class, timeout_ms, &retry)
         })?;
-        waiting.func_wrap("wake", |guest: Guest<'_>, (database, key, count): (u32, List, u32)| {
-            wake(guest, database, &key, count)
-        })?;
+        waiting.define("wake", |guest, (database, key, count): (u32, List, u32)| wake(guest, database, &key, count))?;
     }
     Ok(())
 }
@@ -75,18 +73,14 @@ fn add(guest: &mut Guest<'_>, add: impl FnOnce(&Guest<'_>, &mut crate::Effects))
     guest.data_mut().effects = effects;
 }
 
-fn report(mut guest: Guest<'_>, database: u32, key: &List, event: &WasmStr) -> Called<()> {
-    let checked = event.to_str(&guest).ok().map(|event| (event.len(), event == "expired"));
-    let Some((event_bytes, is_expiry)) = checked.filter(|(bytes, _)| *bytes <= EVENT_BYTES_MAX) else {
+pub(super) fn report(mut guest: Guest<'_>, database: u32, key: &impl Passed, event: &[u8]) -> Called<()> {
+    if event.len() > EVENT_BYTES_MAX || !event.is_ascii() && str::from_utf8(event).is_err() {
         return stop(guest, Failure::Trapped);
-    };
-    let database = admit(&mut guest, database, key.len() + event_bytes)?;
-    guest.data_mut().effects.stats.expired += u64::from(is_expiry);
-    if count_event(&mut guest, key.len() + event_bytes) {
-        add(&mut guest, |guest, effects| {
-            let event = event.to_str(guest).expect("it was valid before");
-            effects.push(Report::Event { database, event: event.as_bytes(), key: key.as_le_slice(guest) });
-        });
+    }
+    let database = admit(&mut guest, database, key.len() + event.len())?;
+    guest.data_mut().effects.stats.expired += u64::from(event == b"expired");
+    if count_event(&mut guest, key.len() + event.len()) {
+        add(&mut guest, |guest, effects| effects.push(Report::Event { database, event, key: key.bytes(guest) }));
     }
     Ok(())
 }
@@ -157,10 +151,10 @@ fn subscribers(mut guest: Guest<'_>, channel: &List) -> Called<(u64,)> {
     Ok((audience.count(channel.as_le_slice(&guest)),))
 }
 
-fn wake(mut guest: Guest<'_>, database: u32, key: &List, count: u32) -> Called<()> {
+pub(super) fn wake(mut guest: Guest<'_>, database: u32, key: &impl Passed, count: u32) -> Called<()> {
     let database = admit(&mut guest, database, key.len())?;
     count_message(&mut guest, 0)?;
-    let key = queue_key(database, key.as_le_slice(&guest));
+    let key = queue_key(database, key.bytes(&guest));
     guest.data_mut().effects.push(Report::Wake { key, count });
     Ok(())
 }

@@ -1,6 +1,6 @@
 //! The host functions of the interface `tables`.
 
-use super::{Called, Contract, Guest, WitPair, charge, clearing, pack, stop};
+use super::{Called, Contract, Define, Guest, Passed, WitPair, charge, clearing, pack, stop};
 use crate::host::{Host, Phase, Tables};
 use crate::limits::{INDEXED_KEY_BYTES_MAX, KEY_BYTES_MAX, VALUE_BYTES_MAX, price};
 use crate::outcome::{Failure, Part};
@@ -23,45 +23,36 @@ pub(super) fn link(linker: &mut Linker<Host>) -> wasmtime::Result<()> {
 
 fn link_v0_4(tables: &mut LinkerInstance<'_, Host>) -> wasmtime::Result<()> {
     link_v0_3(tables)?;
-    tables.func_wrap("get-counted", |mut guest: Guest<'_>, (number, key): (u32, WasmList<u8>)| {
-        let found = get_and_remember(&mut guest, number, &key)?;
-        let stats = &mut guest.data_mut().effects.stats;
-        *(if found.is_some() { &mut stats.hits } else { &mut stats.misses }) += 1;
-        Ok((found,))
+    tables.define("get-counted", |mut guest, (number, key): (u32, WasmList<u8>)| {
+        Ok((look_up(&mut guest, number, &key, true, 0)?,))
     })?;
-    tables.func_wrap("count-lookups", |mut guest: Guest<'_>, (hits, misses): (i8, i8)| {
-        charge(&mut guest, price::COUNT, 0)?;
-        let stats = &mut guest.data_mut().effects.stats;
-        stats.hits = stats.hits.saturating_add_signed(hits.into());
-        stats.misses = stats.misses.saturating_add_signed(misses.into());
-        Ok(())
-    })
+    tables.define("count-lookups", |guest, (hits, misses): (i8, i8)| count_lookups(guest, hits, misses))
 }
 
 fn link_v0_3(tables: &mut LinkerInstance<'_, Host>) -> wasmtime::Result<()> {
     link_v0_2(tables)?;
-    tables.func_wrap("clear", |guest: Guest<'_>, (number,): (u32,)| clearing::clear(guest, number))?;
-    tables.func_wrap("swap", |guest: Guest<'_>, (one, other): (u32, u32)| clearing::swap(guest, one, other))
+    tables.define("clear", |guest, (number,): (u32,)| clearing::clear(guest, number))?;
+    tables.define("swap", |guest, (one, other): (u32, u32)| clearing::swap(guest, one, other))
 }
 
 fn link_v0_1(tables: &mut LinkerInstance<'_, Host>) -> wasmtime::Result<()> {
-    tables.func_wrap("get", |mut guest: Guest<'_>, (table, key): (u32, WasmList<u8>)| {
+    tables.define("get", |mut guest, (table, key): (u32, WasmList<u8>)| {
         let table = stored(&mut guest, table)?.table;
-        Ok((get(&mut guest, table, &key)?,))
+        Ok((get(&mut guest, table, &key, 0)?,))
     })?;
-    tables.func_wrap("put", |mut guest: Guest<'_>, (table, key, value): (u32, WasmList<u8>, WasmList<u8>)| {
+    tables.define("put", |mut guest, (table, key, value): (u32, WasmList<u8>, WasmList<u8>)| {
         let table = stored(&mut guest, table)?.table;
         put(guest, table, &key, &value)
     })?;
-    tables.func_wrap("delete", |mut guest: Guest<'_>, (table, key): (u32, WasmList<u8>)| {
+    tables.define("delete", |mut guest, (table, key): (u32, WasmList<u8>)| {
         let table = stored(&mut guest, table)?.table;
         delete(guest, table, &key)
     })?;
-    tables.func_wrap("remove", |mut guest: Guest<'_>, (table, key): (u32, WasmList<u8>)| {
+    tables.define("remove", |mut guest, (table, key): (u32, WasmList<u8>)| {
         let table = stored(&mut guest, table)?.table;
         remove(guest, table, &key)
     })?;
-    tables.func_wrap("scan", |mut guest: Guest<'_>, params: ScanParams| {
+    tables.define("scan", |mut guest, params: ScanParams| {
         let table = stored(&mut guest, params.0)?.table;
         let page = scan(&mut guest, table, &params)?;
         Ok((page.iter().map(|(key, value)| WitPair { key: key.to_vec(), value: value.to_vec() }).collect::<Vec<_>>(),))
@@ -69,20 +60,13 @@ fn link_v0_1(tables: &mut LinkerInstance<'_, Host>) -> wasmtime::Result<()> {
 }
 
 fn link_v0_2(tables: &mut LinkerInstance<'_, Host>) -> wasmtime::Result<()> {
-    tables.func_wrap("get", |mut guest: Guest<'_>, (number, key): (u32, WasmList<u8>)| {
-        Ok((get_and_remember(&mut guest, number, &key)?,))
+    tables.define("get", |mut guest, (number, key): (u32, WasmList<u8>)| {
+        Ok((look_up(&mut guest, number, &key, false, 0)?,))
     })?;
-    tables.func_wrap("put", |mut guest: Guest<'_>, (number, key, value): (u32, WasmList<u8>, WasmList<u8>)| {
-        let Stored { table, index } = valid_table(&mut guest, number)?;
-        let Some(index) = index else { return put(guest, table, &key, &value) };
-        if key.len() > INDEXED_KEY_BYTES_MAX {
-            return stop(guest, Failure::TooLarge(Part::Key));
-        }
-        let is_new = !exists(&mut guest, table, &key)?;
-        put(guest.as_context_mut(), table, &key, &value)?;
-        if is_new { change_index(guest, index, &key, index::add) } else { Ok(()) }
+    tables.define("put", |guest, (number, key, value): (u32, WasmList<u8>, WasmList<u8>)| {
+        put_in(guest, number, &key, &value)
     })?;
-    tables.func_wrap("delete", |mut guest: Guest<'_>, (number, key): (u32, WasmList<u8>)| {
+    tables.define("delete", |mut guest, (number, key): (u32, WasmList<u8>)| {
         let Stored { table, index } = valid_table(&mut guest, number)?;
         let (found,) = delete(guest.as_context_mut(), table, &key)?;
         if let (true, Some(index)) = (found, index) {
@@ -90,17 +74,8 @@ fn link_v0_2(tables: &mut LinkerInstance<'_, Host>) -> wasmtime::Result<()> {
         }
         Ok((found,))
     })?;
-    tables.func_wrap("remove", |mut guest: Guest<'_>, (number, key): (u32, WasmList<u8>)| {
-        let Stored { table, index } = valid_table(&mut guest, number)?;
-        let Some(index) = index else { return remove(guest, table, &key) };
-        if !exists(&mut guest, table, &key)? {
-            // The count would become wrong.
-            return stop(guest, Failure::Trapped);
-        }
-        remove(guest.as_context_mut(), table, &key)?;
-        change_index(guest, index, &key, index::remove)
-    })?;
-    tables.func_wrap("scan", |mut guest: Guest<'_>, params: ScanParams| {
+    tables.define("remove", |guest, (number, key): (u32, WasmList<u8>)| remove_from(guest, number, &key))?;
+    tables.define("scan", |mut guest, params: ScanParams| {
         let table = valid_table(&mut guest, params.0)?.table;
         let page = scan(&mut guest, table, &params)?;
         let ((), packed) = transfer(&mut guest, |_, packed| {
@@ -113,14 +88,14 @@ fn link_v0_2(tables: &mut LinkerInstance<'_, Host>) -> wasmtime::Result<()> {
         })?;
         Ok((packed,))
     })?;
-    tables.func_wrap("count", |guest: Guest<'_>, (number,): (u32,)| count(guest, number))?;
-    tables.func_wrap("list-keys", |guest: Guest<'_>, (number, position, limit): (u32, u64, u32)| {
+    tables.define("count", |guest, (number,): (u32,)| count(guest, number))?;
+    tables.define("list-keys", |guest, (number, position, limit): (u32, u64, u32)| {
         list_keys(guest, number, position, limit)
     })
 }
 
 /// Where the records of the table with this number are.
-#[inline]
+#[inline(always)]
 fn stored(guest: &mut Guest<'_>, number: u32) -> Called<Stored> {
     match guest.data_mut().table_map().map(|map| map.stored(number)) {
         Ok(stored) => Ok(stored),
@@ -129,44 +104,86 @@ fn stored(guest: &mut Guest<'_>, number: u32) -> Called<Stored> {
 }
 
 /// Where the records of the table with this number are, if an engine can use it.
+#[inline(always)]
 pub(super) fn valid_table(guest: &mut Guest<'_>, number: u32) -> Called<Stored> {
     if index::is_index(Table::engine(1, number)) { stop(guest, Failure::Trapped) } else { stored(guest, number) }
 }
 
-/// Returns the value of a key in the table with this number.
+/// Returns the value of a key in the table with this number. Its bytes are free up to this length.
 #[inline]
-fn get_and_remember(guest: &mut Guest<'_>, number: u32, key: &WasmList<u8>) -> Called<Option<Arc<Vec<u8>>>> {
+pub(super) fn look_up(
+    guest: &mut Guest<'_>,
+    number: u32,
+    key: &WasmList<u8>,
+    is_counted: bool,
+    free_bytes_max: usize,
+) -> Called<Option<Arc<Vec<u8>>>> {
     let Stored { table, index } = valid_table(guest, number)?;
-    let found = get(guest, table, key)?;
-    if index.is_some() {
+    let found = get(guest, table, key, free_bytes_max)?;
+    // Only a write needs this, and none can follow on a view.
+    if index.is_some() && !matches!(guest.data().tables, Tables::View(_)) {
         remember(guest, table, key, found.is_some());
     }
+    let stats = &mut guest.data_mut().effects.stats;
+    *(if found.is_some() { &mut stats.hits } else { &mut stats.misses }) += u64::from(is_counted);
     Ok(found)
+}
+
+pub(super) fn count_lookups(mut guest: Guest<'_>, hits: i8, misses: i8) -> Called<()> {
+    charge(&mut guest, price::COUNT, 0)?;
+    let stats = &mut guest.data_mut().effects.stats;
+    stats.hits = stats.hits.saturating_add_signed(hits.into());
+    stats.misses = stats.misses.saturating_add_signed(misses.into());
+    Ok(())
+}
+
+/// Sets a key in the table with this number, and updates its index.
+pub(super) fn put_in<P: Passed>(mut guest: Guest<'_>, number: u32, key: &P, value: &P) -> Called<()> {
+    let Stored { table, index } = valid_table(&mut guest, number)?;
+    let Some(index) = index else { return put(guest, table, key, value) };
+    if key.len() > INDEXED_KEY_BYTES_MAX {
+        return stop(guest, Failure::TooLarge(Part::Key));
+    }
+    let is_new = !exists(&mut guest, table, key)?;
+    put(guest.as_context_mut(), table, key, value)?;
+    if is_new { change_index(guest, index, key, index::add) } else { Ok(()) }
+}
+
+/// Removes a key from the table with this number, and updates its index.
+pub(super) fn remove_from(mut guest: Guest<'_>, number: u32, key: &impl Passed) -> Called<()> {
+    let Stored { table, index } = valid_table(&mut guest, number)?;
+    let Some(index) = index else { return remove(guest, table, key) };
+    if !exists(&mut guest, table, key)? {
+        // The count would become wrong.
+        return stop(guest, Failure::Trapped);
+    }
+    remove(guest.as_context_mut(), table, key)?;
+    change_index(guest, index, key, index::remove)
 }
 
 /// Notes the result of a lookup for [`exists`].
 fn remember(guest: &mut Guest<'_>, table: Table, key: &WasmList<u8>, exists: bool) {
     let mut bytes = std::mem::take(&mut guest.data_mut().looked_up_key);
     bytes.clear();
-    bytes.extend_from_slice(key.as_le_slice(&*guest));
+    bytes.extend_from_slice(key.bytes(guest));
     let host = guest.data_mut();
     (host.looked_up, host.looked_up_key) = (Some((table, exists)), bytes);
 }
 
 /// Whether a key exists. This costs nothing if the guest has just looked it up.
-fn exists(guest: &mut Guest<'_>, table: Table, key: &WasmList<u8>) -> Called<bool> {
+fn exists(guest: &mut Guest<'_>, table: Table, key: &impl Passed) -> Called<bool> {
     match guest.data_mut().looked_up.take() {
-        Some((known, found)) if known == table && guest.data().looked_up_key == key.as_le_slice(&*guest) => Ok(found),
-        Some(_) | None => find(guest, table, key, |_| ()),
+        Some((known, found)) if known == table && guest.data().looked_up_key == key.bytes(guest) => Ok(found),
+        Some(_) | None => find(guest, table, key, 0, |_| ()),
     }
 }
 
 type IndexChange = fn(&mut Transaction, Table, &[u8]) -> Result<(), StoreError>;
 
-fn change_index(mut guest: Guest<'_>, index: Table, key: &WasmList<u8>, change: IndexChange) -> Called<()> {
+fn change_index(mut guest: Guest<'_>, index: Table, key: &impl Passed, change: IndexChange) -> Called<()> {
     guest.data_mut().looked_up = None;
     charge(&mut guest, price::INDEX, key.len())?;
-    writing(guest, |guest, transaction| change(transaction, index, key.as_le_slice(guest)))
+    writing(guest, |guest, transaction| change(transaction, index, key.bytes(guest)))
 }
 
 fn count(mut guest: Guest<'_>, number: u32) -> Called<(u64,)> {
@@ -204,13 +221,22 @@ fn transfer<T>(
 }
 
 /// Returns the value of a key, and charges fuel for it.
-fn get(guest: &mut Guest<'_>, table: Table, key: &WasmList<u8>) -> Called<Option<Arc<Vec<u8>>>> {
-    let copy = |guest: &mut Guest<'_>, out: &mut Vec<u8>| find(guest, table, key, |value| out.extend_from_slice(value));
+#[inline(always)]
+fn get(guest: &mut Guest<'_>, table: Table, key: &WasmList<u8>, free_bytes_max: usize) -> Called<Option<Arc<Vec<u8>>>> {
+    let copy = |guest: &mut Guest<'_>, out: &mut Vec<u8>| {
+        find(guest, table, key, free_bytes_max, |value| out.extend_from_slice(value))
+    };
     transfer(guest, copy).map(|(exists, value)| exists.then_some(value))
 }
 
 /// Looks up a key, lends its value to `read`, and charges fuel for it. Returns whether it exists.
-fn find(guest: &mut Guest<'_>, table: Table, key: &WasmList<u8>, mut read: impl FnMut(&[u8])) -> Called<bool> {
+fn find(
+    guest: &mut Guest<'_>,
+    table: Table,
+    key: &impl Passed,
+    free_bytes_max: usize,
+    mut read: impl FnMut(&[u8]),
+) -> Called<bool> {
     if key.len() > KEY_BYTES_MAX {
         // No such key can exist, and the store need not support it.
         charge(guest, price::ABSENT, key.len())?;
@@ -218,7 +244,7 @@ fn find(guest: &mut Guest<'_>, table: Table, key: &WasmList<u8>, mut read: impl 
     }
     guest.data_mut().first_lookups.on_lookup(table, key.len());
     let mut value_bytes = None;
-    let is_written = guest.data().tables.read(table, key.as_le_slice(&*guest), &mut |value| {
+    let is_written = guest.data().tables.read(table, key.bytes(guest), &mut |value| {
         value_bytes = Some(value.len());
         read(value);
     });
@@ -228,11 +254,11 @@ fn find(guest: &mut Guest<'_>, table: Table, key: &WasmList<u8>, mut read: impl 
         (Ok(false), None) => price::ABSENT,
         (Err(error), _) => return stop(guest, error),
     };
-    charge(guest, price, key.len() + value_bytes.unwrap_or(0))?;
+    charge(guest, price, key.len() + value_bytes.filter(|bytes| *bytes > free_bytes_max).unwrap_or(0))?;
     Ok(value_bytes.is_some())
 }
 
-fn put(guest: Guest<'_>, table: Table, key: &WasmList<u8>, value: &WasmList<u8>) -> Called<()> {
+fn put<P: Passed>(guest: Guest<'_>, table: Table, key: &P, value: &P) -> Called<()> {
     write(guest, table, key, Some(value))
 }
 
@@ -242,40 +268,41 @@ fn delete(mut guest: Guest<'_>, table: Table, key: &WasmList<u8>) -> Called<(boo
     }
     if guest.data().is_level_zero {
         charge(&mut guest, price::WRITE, key.len())?;
-        return writing(guest, |guest, transaction| Ok((transaction.delete(table, key.as_le_slice(guest))?,)));
+        return writing(guest, |guest, transaction| Ok((transaction.delete(table, key.bytes(guest))?,)));
     }
-    let found = find(&mut guest, table, key, |_| ())?;
+    let found = find(&mut guest, table, key, 0, |_| ())?;
     if found {
         remove(guest, table, key)?;
     }
     Ok((found,))
 }
 
-fn remove(guest: Guest<'_>, table: Table, key: &WasmList<u8>) -> Called<()> {
+fn remove(guest: Guest<'_>, table: Table, key: &impl Passed) -> Called<()> {
     write(guest, table, key, None)
 }
 
 /// Puts or removes a record, and charges fuel for it. A lack of fuel takes precedence over the
 /// failures of [`writing`].
-fn write(mut guest: Guest<'_>, table: Table, key: &WasmList<u8>, value: Option<&WasmList<u8>>) -> Called<()> {
-    let value_bytes = value.map_or(0, WasmList::len);
+fn write<P: Passed>(mut guest: Guest<'_>, table: Table, key: &P, value: Option<&P>) -> Called<()> {
+    let value_bytes = value.map_or(0, P::len);
     if key.len() > KEY_BYTES_MAX || value_bytes > VALUE_BYTES_MAX {
         return stop(guest, Failure::TooLarge(if value_bytes > VALUE_BYTES_MAX { Part::Value } else { Part::Key }));
     }
+    let bytes = key.len() + if value_bytes > P::FREE_BYTES_MAX { value_bytes } else { 0 };
     let price = |is_written| if is_written { price::WRITTEN } else { price::WRITE };
     if guest.data().phase != Phase::Apply {
         let is_written = match &guest.data().tables {
-            Tables::Transaction(transaction) => transaction.is_written(table, key.as_le_slice(&guest)),
+            Tables::Transaction(transaction) => transaction.is_written(table, key.bytes(&guest)),
             Tables::Closed | Tables::View(_) => false,
         };
-        charge(&mut guest, price(is_written), key.len() + value_bytes)?;
+        charge(&mut guest, price(is_written), bytes)?;
         return stop(guest, Failure::ReadOnly);
     }
     // The write tells its price. If the guest cannot pay, all its writes are discarded.
     let (was_written, is_too_large) = lend_transaction(&mut guest, |guest, transaction| {
-        transaction.write(table, key.as_le_slice(guest), value.map(|value| value.as_le_slice(guest)))
+        transaction.write(table, key.bytes(guest), value.map(|value| value.bytes(guest)))
     })?;
-    charge(&mut guest, price(was_written), key.len() + value_bytes)?;
+    charge(&mut guest, price(was_written), bytes)?;
     if is_too_large { stop(guest, Failure::TooLarge(Part::Writes)) } else { Ok(()) }
 }
 

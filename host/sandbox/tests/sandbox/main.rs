@@ -1,6 +1,7 @@
 //! Tests of the sandbox with real engines and with small hand-written components.
 
 mod admission;
+mod buffer;
 mod cache;
 mod chaos;
 mod common;

@@ -8,6 +8,7 @@
 //! Don't use this engine as an example. Much of what it does on purpose, a careless engine does by
 //! accident.
 
+mod calls;
 mod misbehaviour;
 mod queue;
 
@@ -25,7 +26,7 @@ outboard_sdk::engine! {
     commands: COMMANDS,
 }
 
-const COMMANDS: &[Command] = concat_commands![OWN_COMMANDS, queue::COMMANDS];
+const COMMANDS: &[Command] = concat_commands![OWN_COMMANDS, queue::COMMANDS, calls::COMMANDS];
 
 #[rustfmt::skip]
 const OWN_COMMANDS: &[Command] = commands![

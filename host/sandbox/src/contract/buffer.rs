@@ -1,0 +1,169 @@
+//! The interfaces `buffer` and `buffered-commands`: host and guest exchange short data in a part of
+//! the guest's memory, because every call between them takes about a thousand instructions.
+//!
+//! Invariants: queued calls run in their order, before the next host function and before the host
+//! uses the result of an export. So a guest cannot observe that they were queued. The host never
+//! trusts the buffer's content or address. The tests are in `tests/sandbox/buffer.rs`.
+
+use super::placed::{AREA_BYTES, Placed};
+use super::{Called, Contract, Define, Guest, Passed, WitContext, WitMoment, charge, reports, stop, tables};
+use crate::host::Host;
+use crate::limits::price;
+use crate::outcome::Failure;
+use std::sync::Arc;
+use wasmtime::AsContextMut;
+use wasmtime::component::{Linker, TypedFunc, WasmList};
+
+pub(crate) type RunParams<'a> = (WitMoment, WitContext, bool, Placed<&'a [u8]>);
+pub(crate) type RunResults = (Result<u32, u32>,);
+
+/// The size of a buffer: the area, the length of the queue, and the queue.
+const BUFFER_BYTES: usize = 16 << 10;
+
+/// What the host knows about the buffer of an instance.
+#[derive(Default)]
+pub(crate) struct Buffer {
+    lent: Option<WasmList<u8>>,
+    address: u32,
+    /// The length of the queue's part that has run, in bytes.
+    done: usize,
+    /// A copy of the calls that run now. Its memory is reused.
+    calls: Vec<u8>,
+    long_value: Option<Arc<Vec<u8>>>,
+    long_reply: Option<Vec<u8>>,
+}
+
+impl Buffer {
+    /// Whether a packed command can be passed in the buffer.
+    pub(crate) fn fits(&self, command: &[u8]) -> bool {
+        self.lent.is_some() && command.len() <= AREA_BYTES
+    }
+
+    /// Drops what an export has left behind.
+    pub(crate) fn end_call(&mut self) {
+        (self.long_value, self.long_reply) = (None, None);
+    }
+}
+
+pub(super) fn link(linker: &mut Linker<Host>) -> wasmtime::Result<()> {
+    for contract in Contract::V0_6.and_later() {
+        let mut buffer = linker.instance(&contract.interface("buffer"))?;
+        buffer.define("lend", |mut guest, (address, lent): (u32, WasmList<u8>)| {
+            if lent.len() != BUFFER_BYTES {
+                return stop(guest, Failure::Trapped);
+            }
+            let buffer = &mut guest.data_mut().buffer;
+            (buffer.lent, buffer.address, buffer.done) = (Some(lent), address, 0);
+            charge(&mut guest, price::WRITTEN, 0)
+        })?;
+        buffer.define("get", |mut guest, (table, key, is_counted): (u32, WasmList<u8>, bool)| {
+            if guest.data().buffer.lent.is_none() {
+                return stop(guest, Failure::Trapped);
+            }
+            let value = tables::look_up(&mut guest, table, &key, is_counted, AREA_BYTES)?;
+            let buffer = &mut guest.data_mut().buffer;
+            buffer.long_value = value.as_ref().filter(|value| value.len() > AREA_BYTES).cloned();
+            Ok((Placed { address: buffer.address, bytes: value },))
+        })?;
+        buffer.define("long-value", |mut guest, (): ()| match guest.data_mut().buffer.long_value.take() {
+            Some(value) => Ok((value,)),
+            None => stop(guest, Failure::Trapped),
+        })?;
+        // It is free like the result of an export, and so it is allowed only once.
+        buffer.define("long-reply", |mut guest, (reply,): (Vec<u8>,)| {
+            let earlier = guest.data_mut().buffer.long_reply.replace(reply);
+            if earlier.is_some() { stop(guest, Failure::Trapped) } else { Ok(()) }
+        })?;
+    }
+    Ok(())
+}
+
+/// Runs a command that [fits](Buffer::fits), and returns the same as `commands.apply`.
+#[inline(always)]
+pub(crate) fn run<'a>(
+    mut guest: Guest<'_>,
+    function: TypedFunc<RunParams<'a>, RunResults>,
+    (at, context): (WitMoment, WitContext),
+    writes: bool,
+    command: &'a [u8],
+) -> Called<Result<Vec<u8>, String>> {
+    let buffer = &mut guest.data_mut().buffer;
+    buffer.done = 0;
+    let command = Placed { address: buffer.address, bytes: Some(command) };
+    let (answer @ (Ok(length) | Err(length)),) = function.call(&mut guest, (at, context, writes, command))?;
+    let long = guest.data_mut().buffer.long_reply.take();
+    let short = || Some(lent(&guest)?[..AREA_BYTES].get(..length as usize)?.to_vec());
+    let result = match answer {
+        Ok(_) => long.or_else(short).map(Ok),
+        Err(_) => long.or_else(short).and_then(|text| String::from_utf8(text).ok()).map(Err),
+    };
+    result.map_or_else(|| stop(guest, Failure::Trapped), Ok)
+}
+
+#[inline]
+fn lent<'a>(guest: &'a Guest<'_>) -> Option<&'a [u8]> {
+    Some(guest.data().buffer.lent.as_ref()?.as_le_slice(guest))
+}
+
+/// Runs the calls that the guest has queued since the last time.
+#[inline]
+pub(crate) fn run_queued(guest: &mut Guest<'_>) -> Called<()> {
+    match queue(guest) {
+        Some((length, _)) if length != guest.data().buffer.done => run_new_calls(guest),
+        Some(_) | None => Ok(()),
+    }
+}
+
+/// The length that the guest claims for its queue, and the room for the queue.
+#[inline]
+fn queue<'a>(guest: &'a Guest<'_>) -> Option<(usize, &'a [u8])> {
+    let (length, room) = lent(guest)?[AREA_BYTES..].split_first_chunk()?;
+    Some((u32::from_le_bytes(*length) as usize, room))
+}
+
+fn run_new_calls(guest: &mut Guest<'_>) -> Called<()> {
+    let mut calls = std::mem::take(&mut guest.data_mut().buffer.calls);
+    calls.clear();
+    match queue(guest).and_then(|(length, room)| room.get(guest.data().buffer.done..length)) {
+        Some(new) => calls.extend_from_slice(new),
+        None => return stop(guest, Failure::Trapped),
+    }
+    let mut rest = &calls[..];
+    while !rest.is_empty() {
+        let guest = guest.as_context_mut();
+        match next_call(&mut rest) {
+            Some((0, table, key, value)) => tables::put_in(guest, table, &key, &value),
+            Some((1, table, key, [])) => tables::remove_from(guest, table, &key),
+            Some((2, database, key, event)) => reports::report(guest, database, &key, event),
+            Some((3, database, key, &[a, b, c, d])) => {
+                reports::wake(guest, database, &key, u32::from_le_bytes([a, b, c, d]))
+            }
+            Some((4, 0, &[hits, misses], [])) => tables::count_lookups(guest, hits as i8, misses as i8),
+            Some(_) | None => stop(guest, Failure::Trapped),
+        }?;
+    }
+    let buffer = &mut guest.data_mut().buffer;
+    buffer.done += calls.len();
+    buffer.calls = calls;
+    Ok(())
+}
+
+/// Splits off the function of a call, its number and its two byte strings.
+fn next_call<'a>(calls: &mut &'a [u8]) -> Option<(u32, u32, &'a [u8], &'a [u8])> {
+    let head: &[[u8; 4]; 4] = calls.split_off(..16)?.as_chunks().0.first_chunk()?;
+    let [function, number, first, second] = head.map(u32::from_le_bytes);
+    Some((function, number, calls.split_off(..first as usize)?, calls.split_off(..second as usize)?))
+}
+
+/// An argument of a queued call.
+impl Passed for &[u8] {
+    const FREE_BYTES_MAX: usize = AREA_BYTES;
+
+    fn len(&self) -> usize {
+        <[u8]>::len(self)
+    }
+
+    fn bytes<'a>(&'a self, _: &'a Guest<'_>) -> &'a [u8] {
+        self
+    }
+}
