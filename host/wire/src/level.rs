@@ -121,6 +121,8 @@ features! {
         ModuleData,
         /// The cluster keeps an [`crate::audit`] trail, and nodes pass on the actors of requests.
         Audit,
+        /// The state hashes use XXH3 instead of BLAKE3.
+        Xxh3Chain,
     }
 }
 

@@ -2,8 +2,9 @@
 //! the entry's index, outcome, reply and writes. Two nodes with the same hash at the same index
 //! have therefore gone through the same states.
 //!
-//! From format level 6 on, a long value enters the hash as its XXH3-128 digest, which takes a
-//! fraction of the time. The chain finds faults of nodes and of engines, and authenticates nothing.
+//! The chain finds faults of nodes and of engines, and authenticates nothing. So it uses XXH3-128,
+//! which takes a fraction of the time of BLAKE3. Format level 6 does so only for long values, and
+//! earlier levels not at all.
 
 use super::engine_changes::CHANGES;
 use outboard_store::Transaction;
@@ -11,7 +12,7 @@ use outboard_wire::level::Feature;
 use xxhash_rust::xxh3::xxh3_128;
 
 /// The input is hashed in pieces of this size, in bytes. BLAKE3 works on the KiB of one piece in
-/// parallel, which is several times as fast.
+/// parallel, which is several times as fast. With XXH3, the digest of a piece begins the next one.
 const PIECE_BYTES: usize = 16 << 10;
 /// With [`Feature::ValueDigests`], a value of at least this many bytes enters as its digest.
 const DIGESTED_BYTES_MIN: usize = 256;
@@ -73,18 +74,36 @@ impl Chain {
 
     /// Returns the hash after the entry.
     pub(crate) fn end(&mut self) -> [u8; 32] {
+        if Feature::Xxh3Chain.is_in(self.format_level) {
+            // The digest of the digest fills the size that state hashes have in all formats.
+            let digest = xxh3_128(&self.rest).to_le_bytes();
+            return *[digest, xxh3_128(&digest).to_le_bytes()].as_flattened().first_chunk().expect("32 bytes");
+        }
         if self.hasher.count() == 0 { blake3::hash(&self.rest) } else { self.hasher.update(&self.rest).finalize() }
             .into()
     }
 
-    fn add(&mut self, mut bytes: &[u8]) -> &mut Chain {
+    #[inline(always)]
+    fn add(&mut self, bytes: &[u8]) -> &mut Chain {
+        if self.rest.len() + bytes.len() < PIECE_BYTES {
+            self.rest.extend_from_slice(bytes);
+        } else {
+            self.add_pieces(bytes);
+        }
+        self
+    }
+
+    fn add_pieces(&mut self, mut bytes: &[u8]) {
         while let Some(part) = bytes.split_off(..PIECE_BYTES - self.rest.len()) {
             self.rest.extend_from_slice(part);
-            self.hasher.update(&self.rest);
-            self.rest.clear();
+            if Feature::Xxh3Chain.is_in(self.format_level) {
+                self.rest.splice(.., xxh3_128(&self.rest).to_le_bytes());
+            } else {
+                self.hasher.update(&self.rest);
+                self.rest.clear();
+            }
         }
         self.rest.extend_from_slice(bytes);
-        self
     }
 }
 
@@ -101,6 +120,21 @@ mod tests {
             chain.begin(1, &[0; 32], 0, 0, &reply);
             let whole = [&[0; 41][..], &(length as u64).to_le_bytes(), &reply].concat();
             assert_eq!(chain.end(), *blake3::hash(&whole).as_bytes(), "{length}");
+        }
+    }
+
+    #[test]
+    fn from_level_7_on_each_piece_is_replaced_by_its_xxh3_digest() {
+        let mut chain = Chain::default();
+        for length in [0, 1, PIECE_BYTES - 50, PIECE_BYTES - 49, PIECE_BYTES, 5 * PIECE_BYTES + 7, 3] {
+            let reply: Vec<u8> = (0..length).map(|at| (at % 251) as u8).collect();
+            chain.begin(7, &[9; 32], 0, 0, &reply);
+            let mut input = [&[9; 32][..], &[0; 9], &(length as u64).to_le_bytes(), &reply].concat();
+            while let Some((piece, rest)) = input.split_at_checked(16_384) {
+                input = [&xxh3_128(piece).to_le_bytes(), rest].concat();
+            }
+            let digest = xxh3_128(&input).to_le_bytes();
+            assert_eq!(chain.end()[..], [digest, xxh3_128(&digest).to_le_bytes()].concat(), "{length}");
         }
     }
 
