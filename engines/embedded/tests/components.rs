@@ -40,8 +40,8 @@ fn surface(component: &[u8]) -> (BTreeSet<String>, BTreeSet<String>) {
 #[test]
 fn engines_import_only_what_the_contract_offers() {
     // With `callers`, every log entry would be longer.
-    let offered =
-        ["types", "values", "tables", "changes", "waiting", "buffer", "log"].map(|name| format!("outboard:engine/{name}@0.6.0"));
+    let offered = ["types", "values", "tables", "changes", "waiting", "buffer", "log"]
+        .map(|name| format!("outboard:engine/{name}@0.6.0"));
     for (name, component) in ALL {
         let (imports, _) = surface(component);
         assert!(imports.contains("outboard:engine/tables@0.6.0"), "{name} imports {imports:?}");

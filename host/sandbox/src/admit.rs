@@ -248,7 +248,10 @@ fn check(
         open: exported("commands", "open")?,
         apply: exported("commands", "apply")?,
         query: exported("commands", "query")?,
-        run: exported("buffered-commands", "run").ok().filter(|_| contract >= Contract::V0_6),
+        run: match compiled.get_export_index(None, contract.interface("buffered-commands")) {
+            Some(_) if contract >= Contract::V0_6 => Some(exported("buffered-commands", "run")?),
+            Some(_) | None => None,
+        },
         conversion: match contract {
             Contract::V0_1 => None,
             Contract::V0_2 | Contract::V0_3 | Contract::V0_4 | Contract::V0_5 | Contract::V0_6 => {

@@ -31,6 +31,8 @@ pub(crate) struct Buffer {
     calls: Vec<u8>,
     long_value: Option<Arc<Vec<u8>>>,
     long_reply: Option<Vec<u8>>,
+    /// Whether `run` is running and has not passed a long reply.
+    awaits_reply: bool,
 }
 
 impl Buffer {
@@ -41,7 +43,7 @@ impl Buffer {
 
     /// Drops what an export has left behind.
     pub(crate) fn end_call(&mut self) {
-        (self.long_value, self.long_reply) = (None, None);
+        (self.long_value, self.awaits_reply) = (None, false);
     }
 }
 
@@ -69,10 +71,13 @@ pub(super) fn link(linker: &mut Linker<Host>) -> wasmtime::Result<()> {
             Some(value) => Ok((value,)),
             None => stop(guest, Failure::Trapped),
         })?;
-        // It is free like the result of an export, and so it is allowed only once.
+        // It is free like the result of an export, so it must count as a reply.
         buffer.define("long-reply", |mut guest, (reply,): (Vec<u8>,)| {
-            let earlier = guest.data_mut().buffer.long_reply.replace(reply);
-            if earlier.is_some() { stop(guest, Failure::Trapped) } else { Ok(()) }
+            if !std::mem::take(&mut guest.data_mut().buffer.awaits_reply) {
+                return stop(guest, Failure::Trapped);
+            }
+            guest.data_mut().buffer.long_reply = Some(reply);
+            Ok(())
         })?;
     }
     Ok(())
@@ -88,7 +93,7 @@ pub(crate) fn run<'a>(
     command: &'a [u8],
 ) -> Called<Result<Vec<u8>, String>> {
     let buffer = &mut guest.data_mut().buffer;
-    buffer.done = 0;
+    (buffer.done, buffer.awaits_reply) = (0, true);
     let command = Placed { address: buffer.address, bytes: Some(command) };
     let (answer @ (Ok(length) | Err(length)),) = function.call(&mut guest, (at, context, writes, command))?;
     let long = guest.data_mut().buffer.long_reply.take();

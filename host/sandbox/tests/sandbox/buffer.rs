@@ -166,6 +166,9 @@ fn a_misused_buffer_fails_the_command_and_leaves_no_write() {
     {
         assert_eq!(run(&format!("LEND {line}"), b"", 0), failed, "{line}");
     }
+    let unbuffered = format!("LEND 16384 0 {}", "get ".repeat(600));
+    assert_eq!(run(&format!("{unbuffered}get"), b"", 0), (reply("+OK\r\n"), 1));
+    assert_eq!(run(&format!("{unbuffered}long-reply"), b"", 0), failed);
     for excess in [1, 15, 16 << 10, u32::MAX - 18] {
         assert_eq!(run("LEND 16384 0 get", b"", excess), failed, "{excess}");
     }
