@@ -314,16 +314,12 @@ pub fn parse_u64(text: &[u8]) -> Option<u64> {
     if text.is_empty() || text.len() > DIGITS_MAX || (text[0] == b'0' && text.len() > 1) {
         return None;
     }
-    let mut number = 0u64;
-    for (place, &digit) in text.iter().enumerate() {
-        if !digit.is_ascii_digit() {
-            return None;
-        }
-        // In the sandbox, a checked multiplication is a call. Only the last digit can overflow.
-        let tens = if place + 1 < DIGITS_MAX { number.wrapping_mul(10) } else { number.checked_mul(10)? };
-        number = tens.checked_add(u64::from(digit - b'0'))?;
-    }
-    Some(number)
+    let digit = |byte: &u8| Some(byte.wrapping_sub(b'0')).filter(|digit| *digit < 10).map(u64::from);
+    // In the sandbox, a checked multiplication is a call. Only the last digit can overflow.
+    let (start, last) = text.split_at(text.len().min(DIGITS_MAX - 1));
+    let number =
+        start.iter().try_fold(0u64, |number, byte| Some(number.wrapping_mul(10).wrapping_add(digit(byte)?)))?;
+    last.first().map_or(Some(number), |byte| number.checked_mul(10)?.checked_add(digit(byte)?))
 }
 
 #[cfg(test)]

@@ -162,6 +162,7 @@ pub struct Failure {
 impl Command {
     /// Runs the command like [`Command::apply`], for an interpreter of scripts that may continue
     /// after an error.
+    #[inline(always)]
     pub fn attempt(&self, store: &mut Store<'_>, words: Vec<Vec<u8>>) -> std::result::Result<Vec<u8>, Failure> {
         let trace = Trace::default();
         let reply = self.apply(&mut store.within(Scope { trace: Some(&trace), ..store.scope() }), words);

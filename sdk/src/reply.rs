@@ -140,7 +140,19 @@ pub fn write_set_header(out: &mut Vec<u8>, elements: usize) {
 /// Maximum overhead of a byte string, in bytes: the sign, 20 digits and two line breaks.
 pub const FRAME_BYTES_MAX: usize = 25;
 
+/// Most numbers are small. In the sandbox, only a copy of a fixed length needs no call.
+#[inline(always)]
 fn write_header(out: &mut Vec<u8>, sign: u8, number: u64) {
+    let digit = |unit: u8| b'0' + number as u8 / unit % 10;
+    match number {
+        ..10 => out.extend_from_slice(&[sign, digit(1), b'\r', b'\n']),
+        10..100 => out.extend_from_slice(&[sign, digit(10), digit(1), b'\r', b'\n']),
+        100.. => write_long_header(out, sign, number),
+    }
+}
+
+#[inline(never)]
+fn write_long_header(out: &mut Vec<u8>, sign: u8, number: u64) {
     out.push(sign);
     write_digits(out, number);
     out.extend_from_slice(b"\r\n");
@@ -162,7 +174,7 @@ fn write_digits(out: &mut Vec<u8>, mut number: u64) {
 
 impl Reply for () {
     fn write(&self, out: &mut Vec<u8>) {
-        SimpleString("OK").write(out);
+        out.extend_from_slice(b"+OK\r\n");
     }
 }
 
@@ -177,10 +189,10 @@ impl Reply for SimpleString {
 
 impl Reply for i64 {
     fn write(&self, out: &mut Vec<u8>) {
-        out.push(b':');
-        if *self < 0 {
-            out.push(b'-');
+        if *self >= 0 {
+            return write_header(out, b':', self.unsigned_abs());
         }
+        out.extend_from_slice(b":-");
         write_digits(out, self.unsigned_abs());
         out.extend_from_slice(b"\r\n");
     }
@@ -315,7 +327,7 @@ mod tests {
 
     #[test]
     fn numbers_are_written_whole_up_to_their_limits() {
-        assert_eq!(text(0i64), ":0\r\n");
+        (-300..300i64).for_each(|number| assert_eq!(text(number), format!(":{number}\r\n")));
         assert_eq!(text(i64::MIN), ":-9223372036854775808\r\n");
         assert_eq!(text(i64::MAX), ":9223372036854775807\r\n");
         assert_eq!(text(9_223_372_036_854_775_807u64), ":9223372036854775807\r\n");
