@@ -96,6 +96,12 @@ impl Lua {
         if let Val::Str(string) = value { Some(self.heap.strings.get(string)) } else { None }
     }
 
+    /// Like [`Lua::bytes`], without unpacking the value.
+    #[inline(always)]
+    pub fn bytes_of_word(&self, word: Word) -> Option<&[u8]> {
+        word.string().map(|string| self.heap.strings.get(string))
+    }
+
     /// The bytes of a string, or the digits of a number.
     #[inline(always)]
     pub fn text(&self, value: Val) -> Option<Cow<'_, [u8]>> {
@@ -208,6 +214,7 @@ impl Lua {
     }
 
     /// The value in a slot, if it has this type.
+    #[inline(always)]
     pub fn kept<T: 'static>(&mut self, slot: Slot) -> Option<&mut T> {
         self.slots[slot as usize].as_mut()?.downcast_mut()
     }

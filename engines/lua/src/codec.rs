@@ -34,21 +34,28 @@ impl<'a> Reader<'a> {
                 self.0 = rest;
                 u64::from(*byte)
             }
-            _ => self.long_number(),
+            _ => {
+                // With a copy, the reader itself can stay in registers.
+                let mut copy = *self;
+                let number = copy.long_number();
+                *self = copy;
+                number
+            }
         }
     }
 
     #[inline(never)]
     fn long_number(&mut self) -> u64 {
-        let (mut number, mut shift) = (0, 0);
-        loop {
-            let [byte] = self.array();
-            number |= u64::from(byte & 0x7f) << shift;
-            if byte < 0x80 {
+        let mut number = 0;
+        // The compiler unrolls a loop with a fixed bound.
+        for at in 0..10 {
+            number |= u64::from(self.0[at] & 0x7f) << (7 * at);
+            if self.0[at] < 0x80 {
+                self.0 = &self.0[at + 1..];
                 return number;
             }
-            shift += 7;
         }
+        unreachable!("a number has at most 10 bytes")
     }
 
     /// Reads what [`put_bytes`] has written.

@@ -16,6 +16,7 @@ mod compiler;
 pub mod libraries;
 mod machine;
 pub mod numbers;
+pub mod short;
 
 pub use api::{Slot, until_zero};
 pub use compiler::{SyntaxError, compile};

@@ -140,6 +140,7 @@ impl Input {
         Ok(bytes.iter().fold(0, |number, byte| number << 8 | u64::from(*byte)))
     }
 
+    #[inline(always)]
     fn value(&mut self, lua: &mut Lua, depth: u32) -> Outcome<Val> {
         if depth > NESTING_MAX {
             return Err(failure(TOO_MANY));
@@ -164,15 +165,20 @@ impl Input {
             }
             0x80..=0x9f | 0xdc..=0xdf => {
                 let count = if tag < 0xc0 { u64::from(tag & 15) } else { self.unsigned(lua, 2 << (tag & 1))? };
-                let (table, is_map) = (lua.new_table(), matches!(tag, 0x80..=0x8f | 0xde | 0xdf));
-                for index in 1..=count {
-                    let key = if is_map { self.value(lua, depth + 1)? } else { Val::Num(index as f64) };
-                    let value = self.value(lua, depth + 1)?;
-                    lua.set(table, key, value)?;
-                }
-                Val::Table(table)
+                self.table(lua, count, matches!(tag, 0x80..=0x8f | 0xde | 0xdf), depth + 1)?
             }
             _ => return Err(failure("Bad data format in input.")),
         })
+    }
+
+    #[inline(never)]
+    fn table(&mut self, lua: &mut Lua, count: u64, is_map: bool, depth: u32) -> Outcome<Val> {
+        let table = lua.new_table();
+        for index in 1..count as i64 + 1 {
+            let key = if is_map { self.value(lua, depth)? } else { Val::Num(index as f64) };
+            let value = self.value(lua, depth)?;
+            lua.set(table, key, value)?;
+        }
+        Ok(Val::Table(table))
     }
 }

@@ -61,11 +61,8 @@ impl Lua {
                     self.stack[a] = self.concatenate(base.wrapping_add(b), base.wrapping_add(instruction.c()))?;
                 }
                 op::CLOSURE => {
-                    let inner = &prototype.inner[instruction.bx()];
-                    let captures = &prototype.code[pc..][..inner.upvalue_count.into()];
                     self.top = base.wrapping_add(prototype.register_count.into());
-                    self.stack[a] = self.close_over(inner, captures, base);
-                    pc = pc.wrapping_add(captures.len());
+                    pc = self.create_closures(prototype, frame.closure, base, pc.wrapping_sub(1));
                 }
                 _ => pc = self.run_other(prototype, instruction, base, pc)?,
             }
@@ -144,6 +141,7 @@ impl Lua {
                     registers[a] = Word::of_bool(instruction.b() != 0);
                     pc = pc.wrapping_add(usize::from(instruction.c() != 0));
                 }
+                op::LOAD_NIL if instruction.b() == a => registers[a] = Word::NIL,
                 op::LOAD_NIL => registers[a..=instruction.b()].fill(Word::NIL),
                 op::GET_UPVALUE => registers[a] = *upvalue!(),
                 op::SET_UPVALUE => *upvalue!() = registers[a],
@@ -335,21 +333,30 @@ impl Lua {
         });
     }
 
-    /// Creates a closure. Each capture is an instruction that names a register or an upvalue.
+    /// Runs the instructions from `pc` on while they create closures, since a script often begins
+    /// with dozens. Returns the position of the next instruction.
     #[inline(never)]
-    fn close_over(&mut self, prototype: &Rc<Prototype>, captures: &[u32], base: usize) -> Word {
-        self.collect_if_due();
-        let outer = self.frame().closure;
-        let capture = |capture: &u32| {
-            let capture = Instruction(*capture);
-            if capture.operation() == op::MOVE {
-                return self.capture(base.wrapping_add(capture.b()));
-            }
-            let Closure::Script(_, upvalues) = &self.heap.closures[outer] else { unreachable!("it has code") };
-            upvalues[capture.b()]
-        };
-        let upvalues = captures.iter().map(capture).collect();
-        self.heap.add_closure(Closure::Script(Rc::clone(prototype), upvalues)).into()
+    fn create_closures(&mut self, prototype: &Prototype, outer: Id<Closure>, base: usize, mut pc: usize) -> usize {
+        while let instruction = Instruction(prototype.code[pc])
+            && instruction.operation() == op::CLOSURE
+        {
+            self.collect_if_due();
+            let inner = &prototype.inner[instruction.bx()];
+            // Each capture is an instruction that names a register or an upvalue.
+            let captures = &prototype.code[pc.wrapping_add(1)..][..inner.upvalue_count.into()];
+            let capture = |capture: &u32| {
+                let capture = Instruction(*capture);
+                if capture.operation() == op::MOVE {
+                    return self.capture(base.wrapping_add(capture.b()));
+                }
+                let Closure::Script(_, upvalues) = &self.heap.closures[outer] else { unreachable!("it has code") };
+                upvalues[capture.b()]
+            };
+            let closure = Closure::Script(Rc::clone(inner), captures.iter().map(capture).collect());
+            self.stack[base.wrapping_add(instruction.a())] = self.heap.add_closure(closure).into();
+            pc = pc.wrapping_add(1 + captures.len());
+        }
+        pc
     }
 }
 

@@ -151,6 +151,7 @@ impl Heap {
         self.object_bytes += bytes;
     }
 
+    #[inline(always)]
     pub(crate) fn add_table(&mut self, table: Table) -> TableRef {
         self.charge(table.bytes());
         self.tables.add(table)
@@ -174,6 +175,7 @@ impl Heap {
     }
 
     /// Reads a table without regard to its metatable.
+    #[inline(always)]
     pub(crate) fn get(&self, table: TableRef, key: Word) -> Word {
         self.tables[table].get(key, &self.strings)
     }

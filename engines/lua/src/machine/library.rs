@@ -6,7 +6,7 @@ use super::heap::{Closure, Function};
 use super::table::{Table, TableRef};
 use super::value::{Val, Word};
 use super::{Lua, LuaError, Outcome};
-use crate::numbers;
+use crate::{numbers, short};
 
 /// The number of the library that holds the globals.
 pub(super) const GLOBALS: u8 = 0;
@@ -51,12 +51,6 @@ impl Member {
     }
 }
 
-/// Compares the first letters before it pays for a call that compares all.
-#[inline(always)]
-fn is_same(known: &str, name: &[u8]) -> bool {
-    known.len() == name.len() && known.as_bytes().first() == name.first() && known.as_bytes() == name
-}
-
 impl Lua {
     /// Reads a table or a library without regard to its metatable.
     pub fn raw_get(&mut self, table: TableRef, key: Val) -> Val {
@@ -64,7 +58,8 @@ impl Lua {
         if value.is_nil()
             && let (Some(library), Val::Str(name)) = (self.heap.tables[table].library, key)
             && let name = self.heap.strings.get(name)
-            && let Some((_, member)) = self.libraries[usize::from(library)].iter().find(|it| is_same(it.0, name))
+            && let Some((_, member)) =
+                self.libraries[usize::from(library)].iter().find(|it| short::equal(it.0.as_bytes(), name))
         {
             let value = member.create(self);
             if !matches!(member, Member::Unlisted(_)) {

@@ -97,6 +97,7 @@ impl Lua {
     }
 
     /// Sets a key without regard to the metatable.
+    #[inline(always)]
     pub fn set(&mut self, table: TableRef, key: Val, value: Val) -> Outcome<()> {
         if key.is_nil() {
             return Err(self.runtime_error("table index is nil"));

@@ -9,6 +9,7 @@ use std::cmp::Ordering;
 use std::ops::Range;
 
 use super::value::Id;
+use crate::short::{self, ends};
 
 pub(crate) type StringRef = Id<Text>;
 
@@ -137,13 +138,13 @@ impl Strings {
 
     pub(crate) fn intern(&mut self, bytes: &[u8]) -> StringRef {
         let hash = hash(bytes);
-        self.find(bytes, hash).unwrap_or_else(|| self.add(bytes.into(), hash))
+        if let Some(found) = self.find(bytes, hash) { found } else { self.add(bytes.into(), hash) }
     }
 
     /// Like [`Strings::intern`], but takes the bytes without a copy.
     pub(crate) fn adopt(&mut self, bytes: Vec<u8>) -> StringRef {
         let hash = hash(&bytes);
-        self.find(&bytes, hash).unwrap_or_else(|| self.add(bytes.into(), hash))
+        if let Some(found) = self.find(&bytes, hash) { found } else { self.add(bytes.into(), hash) }
     }
 
     /// Interns a part of a string.
@@ -161,13 +162,14 @@ impl Strings {
         let mut at = self.buckets[hash as usize & self.buckets.len().wrapping_sub(1)];
         loop {
             let entry = self.entries.get(at as usize)?;
-            if entry.hash == hash && compare(&entry.bytes, bytes).is_eq() {
+            if entry.hash == hash && short::equal(&entry.bytes, bytes) {
                 return Some(Id::new(at));
             }
             at = entry.next;
         }
     }
 
+    #[inline(always)]
     fn add(&mut self, bytes: Box<[u8]>, hash: u32) -> StringRef {
         self.bytes += OVERHEAD_BYTES + bytes.len();
         if self.first_free == END && self.entries.len() == self.buckets.len() {
@@ -187,6 +189,7 @@ impl Strings {
     }
 
     /// Builds the chains anew. No entry may be free.
+    #[cold]
     fn link_all(&mut self, bucket_count: usize) {
         self.buckets = vec![END; bucket_count];
         for (at, entry) in self.entries.iter_mut().enumerate() {
@@ -254,18 +257,25 @@ fn hash(bytes: &[u8]) -> u32 {
         product ^ product >> 32
     };
     let mix_bytes = |hash: u64, word: &[u8; 8]| mix(hash, u64::from_le_bytes(*word));
+    let mix_ends = |hash: u64, bytes: &[u8]| mix_bytes(mix_bytes(hash, ends(bytes).0), ends(bytes).1);
     let mut hash = (bytes.len() as u64).wrapping_mul(FACTOR);
-    if let Some(last) = bytes.last_chunk() {
-        let (blocks, rest) = bytes.as_chunks::<64>();
-        for block in blocks {
-            hash = block.as_chunks().0.iter().fold(hash, mix_bytes);
+    hash = match bytes.len() {
+        0 => hash,
+        length @ 1..4 => mix(hash, u32::from_le_bytes([bytes[0], bytes[length / 2], bytes[length - 1], 0]).into()),
+        4..8 => {
+            let (first, last) = ends(bytes);
+            mix(hash, u64::from(u32::from_le_bytes(*first)) << 32 | u64::from(u32::from_le_bytes(*last)))
         }
-        hash = mix_bytes(rest.as_chunks().0.iter().fold(hash, mix_bytes), last);
-    } else if let (Some(first), Some(last)) = (bytes.first_chunk(), bytes.last_chunk()) {
-        hash = mix(hash, u64::from(u32::from_le_bytes(*first)) << 32 | u64::from(u32::from_le_bytes(*last)));
-    } else {
-        hash = mix(hash, bytes.iter().fold(0, |word, byte| word << 8 | u64::from(*byte)));
-    }
+        8..=16 => mix_ends(hash, bytes),
+        17..=32 => mix_ends(mix_ends(hash, ends::<16>(bytes).0), ends::<16>(bytes).1),
+        _ => {
+            let (blocks, rest) = bytes.as_chunks::<64>();
+            for block in blocks {
+                hash = block.as_chunks().0.iter().fold(hash, mix_bytes);
+            }
+            mix_bytes(rest.as_chunks().0.iter().fold(hash, mix_bytes), ends(bytes).1)
+        }
+    };
     (hash.wrapping_mul(FACTOR) >> 32) as u32
 }
 

@@ -159,11 +159,18 @@ impl Table {
     }
 
     /// Adds a key that has no [place](Table::place), and is neither nil nor NaN.
+    #[inline(always)]
     pub(super) fn insert(&mut self, key: Word, value: Word, strings: &Strings) {
         if !self.add_node(key, value, strings) {
-            self.rehash(key, strings);
-            self.put(key, value, strings);
+            self.grow_and_put(key, value, strings);
         }
+    }
+
+    #[inline(never)]
+    fn grow_and_put(&mut self, key: Word, value: Word, strings: &Strings) {
+        let (elements, fields) = self.sizes_with(key);
+        self.resize(elements, fields, strings);
+        self.put(key, value, strings);
     }
 
     /// Adds a new key for which there is room.
@@ -176,6 +183,7 @@ impl Table {
     }
 
     /// Returns whether there was a node for the key.
+    #[inline(always)]
     fn add_node(&mut self, key: Word, value: Word, strings: &Strings) -> bool {
         if self.nodes.is_empty() {
             return false;
@@ -206,11 +214,17 @@ impl Table {
         true
     }
 
-    /// Makes room for a further key. The array gets the largest power of two that is more than half
-    /// full.
-    fn rehash(&mut self, new_key: Word, strings: &Strings) {
-        if self.array.is_empty() && !new_key.is_number() && self.nodes.iter().all(|node| !node.key.is_number()) {
-            return self.resize(0, self.nodes.iter().filter(|node| !node.value.is_nil()).count() + 1, strings);
+    /// The number of elements and of fields with a further key. The array gets the largest power of
+    /// two that is more than half full.
+    fn sizes_with(&self, new_key: Word) -> (usize, usize) {
+        let is_named = |node: &Node| !node.key.is_number() && !node.value.is_nil();
+        if self.array.is_empty() && !new_key.is_number() && self.nodes.iter().all(is_named) {
+            return (0, self.nodes.len() + 1);
+        }
+        let length = self.array.len();
+        let appends = self.nodes.is_empty() && element_position(new_key) == length && length < 1 << ARRAY_BITS_MAX;
+        if appends && !self.array.contains(&Word::NIL) {
+            return ((length + 1).next_power_of_two(), 0);
         }
         // For each power of two, the integer keys up to it and above the one before.
         let mut counts = [0u32; ARRAY_BITS_MAX + 1];
@@ -239,7 +253,7 @@ impl Table {
                 (elements, in_array) = (1 << bits, sum);
             }
         }
-        self.resize(elements, (others + integers - in_array) as usize, strings);
+        (elements, (others + integers - in_array) as usize)
     }
 
     /// Lengthens the array for the elements of a constructor.
@@ -249,6 +263,7 @@ impl Table {
         }
     }
 
+    #[inline(always)]
     fn resize(&mut self, elements: usize, fields: usize, strings: &Strings) {
         let old_nodes = self.replace_nodes(fields);
         if elements != self.array.len() {
@@ -339,8 +354,11 @@ impl Table {
 /// The position that a key has in an array that is long enough, or one that no array has.
 #[inline(always)]
 fn element_position(key: Word) -> usize {
-    let index = key.float() as u32;
-    (if f64::from(index) == key.float() { index.wrapping_sub(1) } else { u32::MAX }) as usize
+    if !key.is_number() {
+        return u32::MAX as usize;
+    }
+    let index = key.float() as i32;
+    (if f64::from(index) == key.float() { index.wrapping_sub(1) as u32 } else { u32::MAX }) as usize
 }
 
 #[inline(always)]

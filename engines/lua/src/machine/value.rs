@@ -140,7 +140,7 @@ impl Word {
     }
 
     #[inline(always)]
-    pub(super) fn string(self) -> Option<StringRef> {
+    pub(crate) fn string(self) -> Option<StringRef> {
         self.id(STRING)
     }
 

@@ -3,10 +3,10 @@
 mod parse;
 mod print;
 
-pub use parse::parse;
-pub(crate) use parse::{parse_prefix, short_decimal};
-pub use print::write_integer;
+pub(crate) use parse::parse_prefix;
+pub use parse::{parse, short_decimal};
 pub(crate) use print::{general, general_with_zeros, scientific, write_general};
+pub use print::{write_integer, write_unsigned};
 
 /// The significant digits of a number that Lua turns into a string.
 pub(crate) const DIGITS: usize = 14;

@@ -36,9 +36,9 @@ pub(crate) fn parse_prefix(text: &[u8]) -> Option<(f64, usize)> {
 }
 
 /// Parses a number without an exponent whose digits fit a double exactly, so that one division
-/// rounds it correctly.
+/// rounds it correctly. Returns its length too.
 #[inline(always)]
-pub(crate) fn short_decimal(text: &[u8]) -> Option<(f64, usize)> {
+pub fn short_decimal(text: &[u8]) -> Option<(f64, usize)> {
     let (mut mantissa, mut length) = (0u64, 0);
     let mut read_digits = |length: &mut usize| {
         let start = *length;

@@ -3,7 +3,7 @@
 use super::POWERS_OF_TEN;
 
 /// Appends the decimal digits of an integer.
-/// Appends the decimal digits of an integer.
+#[inline(always)]
 pub fn write_integer(integer: i64, out: &mut Vec<u8>) {
     if integer < 0 {
         out.push(b'-');
@@ -11,17 +11,36 @@ pub fn write_integer(integer: i64, out: &mut Vec<u8>) {
     write_digits(integer.unsigned_abs(), 1, out);
 }
 
-/// Appends a number with zeros before it, so that it has at least `width` digits, 20 at most.
+/// Like [`write_integer`], for a number without a sign.
 #[inline(always)]
-fn write_digits(mut number: u64, width: usize, out: &mut Vec<u8>) {
-    let mut digits = [b'0'; 20];
-    let mut start = digits.len();
-    while number > 0 {
-        start = start.wrapping_sub(1);
-        digits[start] = b'0' | (number % 10) as u8;
-        number /= 10;
+pub fn write_unsigned(number: u64, out: &mut Vec<u8>) {
+    write_digits(number, 1, out);
+}
+
+/// Appends a number with zeros before it, so that it has at least `width` digits, which is not 0.
+fn write_digits(number: u64, width: usize, out: &mut Vec<u8>) {
+    let (high, low) = (number / POWERS_OF_TEN[8], eight_digits(number % POWERS_OF_TEN[8]));
+    let mut count = 8;
+    if high > 0 || width > 8 {
+        write_digits(high, width.saturating_sub(8), out);
+    } else {
+        count = width.max(8 - low.trailing_zeros() as usize / 8);
     }
-    out.extend_from_slice(&digits[start.min(digits.len() - width)..]);
+    // A copy of a fixed length needs no call.
+    let end = out.len() + count;
+    out.extend_from_slice(&((low | u64::from_le_bytes([b'0'; 8])) >> (64 - 8 * count)).to_le_bytes());
+    out.truncate(end);
+}
+
+/// The digits of a number below 10^8, one in each byte, with the first in the lowest byte. Each step
+/// divides all parts of the word at once, by a multiplication and a shift.
+#[inline(always)]
+fn eight_digits(number: u64) -> u64 {
+    let fours = (number / 10_000) | (number % 10_000) << 32;
+    let hundreds = fours.wrapping_mul(10_486) >> 20 & 0x7f_0000_007f;
+    let twos = hundreds | fours.wrapping_sub(hundreds.wrapping_mul(100)) << 16;
+    let tens = twos.wrapping_mul(103) >> 10 & 0x000f_000f_000f_000f;
+    tens | twos.wrapping_sub(tens.wrapping_mul(10)) << 8
 }
 
 /// Formats a number like `%.{digits}g`.
@@ -113,4 +132,22 @@ pub(crate) fn scientific(number: f64, decimals: usize) -> (String, i32) {
     let (mantissa, exponent) = text.split_once('e').expect("a finite number has an exponent");
     let exponent: i32 = exponent.parse().expect("an exponent is an integer");
     (format!("{mantissa}e{exponent:+03}"), exponent)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn digits_equal_those_of_std() {
+        let fours = (0..10_000).flat_map(|four| [four, four * 10_001, four * 10_000 + 9_999]);
+        let powers = POWERS_OF_TEN.into_iter().flat_map(|power| [power - 1, power, u64::MAX / power]);
+        for number in fours.chain(powers) {
+            for width in [1, 2, 8, 9, 18] {
+                let mut text = b"x".to_vec();
+                write_digits(number, width, &mut text);
+                assert_eq!(text, format!("x{number:0width$}").as_bytes());
+            }
+        }
+    }
 }

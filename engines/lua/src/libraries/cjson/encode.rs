@@ -5,7 +5,7 @@ use crate::api::{Lua, LuaError, NESTING_MAX, Outcome, Table, Val, failure};
 use crate::numbers;
 
 pub(super) fn encode(lua: &Lua, settings: Settings, value: Val) -> Outcome<Vec<u8>> {
-    let mut encoder = Encoder { lua, settings, out: Vec::new() };
+    let mut encoder = Encoder { lua, settings, out: Vec::with_capacity(64) };
     encoder.value(value, 0)?;
     Ok(encoder.out)
 }
