@@ -2,6 +2,8 @@
 
 use std::cmp::Ordering;
 
+use outboard_lua::short;
+
 /// Compares like `cmp`.
 pub(crate) fn compare(mut one: &[u8], mut other: &[u8]) -> Ordering {
     if one.len() >= 2 * BLOCK_BYTES {
@@ -22,10 +24,12 @@ pub(crate) fn compare(mut one: &[u8], mut other: &[u8]) -> Ordering {
 }
 
 /// Compares like `==`.
-#[inline]
+#[inline(always)]
 pub(crate) fn equal(one: &[u8], other: &[u8]) -> bool {
     // Names and ids tend to differ at their ends.
-    one.len() == other.len() && one.last() == other.last() && compare(one, other).is_eq()
+    one.len() == other.len()
+        && one.last() == other.last()
+        && if one.len() <= 16 { short::equal(one, other) } else { compare(one, other).is_eq() }
 }
 
 /// The number of bytes with which both begin.

@@ -1,5 +1,6 @@
 //! Numbers in arguments and replies, in the notation of Redis.
 
+use outboard_lua::numbers::short_decimal;
 use outboard_sdk::{Error, Result};
 
 /// Parses an integer.
@@ -10,6 +11,11 @@ pub(crate) fn integer(text: &[u8]) -> Result<i64> {
 /// Parses a number like `strtod`, which must use the whole text. Refuses NaN, and numbers that are
 /// too large or too small for a double.
 pub(crate) fn parse_double(text: &[u8]) -> Option<f64> {
+    if let Some((number, length)) = short_decimal(text)
+        && length == text.len()
+    {
+        return Some(number);
+    }
     if let Some(integer) = outboard_sdk::args::parse_i64(text) {
         return Some(integer as f64);
     }

@@ -20,7 +20,7 @@ pub(crate) struct Output {
 
 impl Output {
     pub(crate) fn new(store: &impl ReadAccess) -> Output {
-        Output { full: Vec::new(), bytes: Vec::with_capacity(64), protocol: store.view().context().protocol }
+        Output { full: Vec::new(), bytes: Vec::with_capacity(256), protocol: store.view().context().protocol }
     }
 
     pub(crate) fn is_resp2(&self) -> bool {

@@ -18,7 +18,7 @@ use outboard_sdk::Pair;
 use sha2::{Digest, Sha256};
 
 use super::position;
-use crate::keyspace::{Parts, PartsMut, RECORD_BYTES_MAX};
+use crate::keyspace::{Parts, PartsMut, RECORD_BYTES_MAX, prefixed};
 use outboard_lua::codec::{Reader, put_number};
 
 const INLINE_BYTES_MAX: usize = 2048;
@@ -250,10 +250,7 @@ fn is_long(field: &[u8]) -> bool {
 
 /// The name of a field whose value is short.
 fn name(field: &[u8]) -> Vec<u8> {
-    let prefix = &prefix(position(field))[..];
-    if is_long(field) {
-        [prefix, &[LONG_FIELD], &Sha256::digest(field)].concat()
-    } else {
-        [prefix, &[0], field].concat()
-    }
+    let mut start = [if is_long(field) { LONG_FIELD } else { 0 }; PREFIX_BYTES + 1];
+    start[..PREFIX_BYTES].copy_from_slice(&prefix(position(field)));
+    if is_long(field) { prefixed(start, &Sha256::digest(field)) } else { prefixed(start, field) }
 }

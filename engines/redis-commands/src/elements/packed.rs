@@ -7,8 +7,12 @@ use std::ops::Range;
 
 use outboard_lua::codec::{Reader, put_bytes, put_number};
 
+use crate::compare::equal;
+use crate::keyspace::copy_with_room;
+
 const ELEMENTS_MAX: u64 = 128;
 const BYTES_MAX: usize = 4096;
+const FIRST_CAPACITY_BYTES: usize = 256;
 
 /// Names, which are unique, and their values.
 #[derive(Clone, Default)]
@@ -20,7 +24,7 @@ pub(crate) struct Packed {
 impl Packed {
     /// Takes the rest of a record.
     pub(crate) fn decode(reader: &mut Reader<'_>) -> Packed {
-        Packed { len: reader.number(), bytes: reader.take(reader.0.len()).to_vec() }
+        Packed { len: reader.number(), bytes: copy_with_room(reader.take(reader.0.len())) }
     }
 
     pub(crate) fn encode(&self, out: &mut Vec<u8>) {
@@ -57,6 +61,7 @@ impl Packed {
     }
 
     /// Sets the value of a name. Returns true if the name is new.
+    #[inline(always)]
     pub(crate) fn insert(&mut self, name: &[u8], value: &[u8]) -> bool {
         let Some((at, _)) = self.find(name) else {
             self.push(name, value);
@@ -72,6 +77,9 @@ impl Packed {
 
     /// Appends a name that is new.
     pub(crate) fn push(&mut self, name: &[u8], value: &[u8]) {
+        if self.bytes.capacity() == 0 {
+            self.bytes = Vec::with_capacity(FIRST_CAPACITY_BYTES);
+        }
         put_bytes(&mut self.bytes, name);
         put_bytes(&mut self.bytes, value);
         self.len += 1;
@@ -97,11 +105,10 @@ impl Packed {
     fn find(&self, wanted: &[u8]) -> Option<(Range<usize>, &[u8])> {
         let mut reader = Reader(&self.bytes);
         while !reader.is_empty() {
-            let start = self.bytes.len() - reader.0.len();
+            let left = reader.0.len();
             let (name, value) = (reader.bytes(), reader.bytes());
-            // Names tend to differ at their ends.
-            if name.last() == wanted.last() && name == wanted {
-                return Some((start..self.bytes.len() - reader.0.len(), value));
+            if equal(name, wanted) {
+                return Some((self.bytes.len() - left..self.bytes.len() - reader.0.len(), value));
             }
         }
         None

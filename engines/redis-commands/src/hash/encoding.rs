@@ -128,6 +128,7 @@ impl Hash {
         self.expiries.as_ref()?.get(parts, field)
     }
 
+    #[inline(always)]
     pub(super) fn get(&self, parts: &Parts<'_>, field: &[u8]) -> Option<Vec<u8>> {
         match &self.form {
             _ if self.has_expired(parts, field) => None,

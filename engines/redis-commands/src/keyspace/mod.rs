@@ -19,7 +19,7 @@ pub(crate) use field_times::FieldTimes;
 pub use layout::DATABASES;
 pub(crate) use layout::{
     DatabaseTables, FIRST_SHARED_TABLE, KEY_BYTES_MAX, Kind, RECORD_BYTES_MAX, Record, VALUE_BYTES_MAX, expiry_key,
-    report_second_layout,
+    prefixed, report_second_layout,
 };
 use outboard_lua::codec::Reader;
 pub(crate) use parts::{Owner, Parts, PartsMut};
@@ -32,6 +32,21 @@ pub(crate) trait Collection: Default {
     fn encode(&self, out: &mut Vec<u8>);
     /// Whether the key is removed instead of being saved. The value must have no parts left then.
     fn is_gone(&self) -> bool;
+}
+
+/// A decoded collection and its next record have room for this many more bytes, so that a small
+/// change needs no further allocation.
+const ROOM_BYTES: usize = 96;
+
+/// Copies a piece of a record that a command may extend.
+#[inline(always)]
+pub(crate) fn copy_with_room(bytes: &[u8]) -> Vec<u8> {
+    if bytes.is_empty() {
+        return Vec::new();
+    }
+    let mut copy = Vec::with_capacity(bytes.len() + ROOM_BYTES);
+    copy.extend_from_slice(bytes);
+    copy
 }
 
 /// Fails if a key is too long to be created.
@@ -138,6 +153,7 @@ impl<'k, C: Collection> Open<'k, C> {
     }
 
     /// Gives access for changes, after which the collection must be saved.
+    #[inline(always)]
     pub(crate) fn edit<'a, 's>(&'a mut self, database: &'a mut Database<'_, 's>) -> (&'a mut C, PartsMut<'a, 's>) {
         (&mut self.value, PartsMut::new(database.store, &mut self.owner))
     }
@@ -151,6 +167,7 @@ impl ReadAccess for Database<'_, '_> {
 
 impl<'a, 's> Database<'a, 's> {
     /// Opens the selected database. This may remove keys that have expired.
+    #[inline(always)]
     pub(crate) fn open(store: &'a mut Store<'s>) -> Database<'a, 's> {
         sweep::now_and_then(store);
         Database::resume(store)
@@ -213,6 +230,7 @@ impl<'a, 's> Database<'a, 's> {
 
     /// Saves a collection and reports the event. If the collection is gone, this removes its key
     /// and also reports `del`.
+    #[inline(always)]
     pub(crate) fn save<C: Collection>(&mut self, open: &mut Open<'_, C>, event: &str) {
         self.notify(event, open.slot.key);
         if self.write(open) {
@@ -229,7 +247,8 @@ impl<'a, 's> Database<'a, 's> {
     fn write<C: Collection>(&mut self, open: &mut Open<'_, C>) -> bool {
         if !open.value.is_gone() {
             let hint = open.slot.record.as_ref().filter(|old| old.kind == C::KIND).map_or(0, |old| old.body().len());
-            let record = Record::new(C::KIND, open.expires_ms, open.owner, hint + 64, |out| open.value.encode(out));
+            let record =
+                Record::new(C::KIND, open.expires_ms, open.owner, hint + ROOM_BYTES, |out| open.value.encode(out));
             self.put(&mut open.slot, record);
             return false;
         }
@@ -292,10 +311,14 @@ impl<'a, 's> Database<'a, 's> {
         PartsMut::new(self.store, owner)
     }
 
+    #[inline(always)]
     fn move_expiry(&mut self, key: &[u8], from_ms: Option<u64>, to_ms: Option<u64>) {
-        if from_ms == to_ms {
-            return;
+        if from_ms != to_ms {
+            self.replace_expiry(key, from_ms, to_ms);
         }
+    }
+
+    fn replace_expiry(&mut self, key: &[u8], from_ms: Option<u64>, to_ms: Option<u64>) {
         if let Some(from_ms) = from_ms {
             self.store.remove(self.tables.expiries, &expiry_key(from_ms, key));
         }

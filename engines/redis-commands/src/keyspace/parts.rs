@@ -16,7 +16,7 @@ use std::ops::{Range, RangeInclusive};
 use outboard_sdk::store::Records;
 use outboard_sdk::{Pair, ReadAccess, Store, View};
 
-use super::layout::{DatabaseTables, RECORD_BYTES_MAX, report_second_layout, report_third_layout};
+use super::layout::{DatabaseTables, RECORD_BYTES_MAX, prefixed, report_second_layout, report_third_layout};
 use super::sweep;
 use crate::compare::compare;
 use outboard_lua::codec::{Reader, put_number};
@@ -31,11 +31,13 @@ pub(crate) struct Owner {
 }
 
 impl Owner {
+    #[inline(always)]
     pub(super) fn encode(self, out: &mut Vec<u8>) {
         put_number(out, self.number);
         put_number(out, self.numbered);
     }
 
+    #[inline(always)]
     pub(super) fn decode(reader: &mut Reader<'_>) -> Owner {
         Owner { number: reader.number(), numbered: reader.number() }
     }
@@ -45,7 +47,7 @@ impl Owner {
 pub(crate) const OWNER_BYTES: usize = 8;
 
 pub(super) fn part_key(owner: u64, name: &[u8]) -> Vec<u8> {
-    [&owner.to_be_bytes(), name].concat()
+    prefixed(owner.to_be_bytes(), name)
 }
 
 fn numbered_key(owner: u64, number: u64) -> [u8; 16] {
@@ -97,6 +99,7 @@ impl<'a> Parts<'a> {
         Owner { number: self.owner, numbered: 0 }
     }
 
+    #[inline(always)]
     pub(crate) fn numbered(&self, number: u64) -> Vec<u8> {
         if is_split(number) { self.numbered_after(b"", number) } else { self.piece(number) }
     }

@@ -135,8 +135,16 @@ pub(crate) fn visit_due_hashes(store: &mut Store<'_>, left: &mut u32, remove_fie
 
 /// Sweeps for some commands, but once per log entry at most: a long transaction could not pay for
 /// more.
+#[inline(always)]
 pub(super) fn now_and_then(store: &mut Store<'_>) {
-    if store.moment().seed.is_multiple_of(ONE_IN) && State::load(store).swept_index != store.moment().index {
+    if store.moment().seed.is_multiple_of(ONE_IN) {
+        once_per_entry(store);
+    }
+}
+
+#[inline(never)]
+fn once_per_entry(store: &mut Store<'_>) {
+    if State::load(store).swept_index != store.moment().index {
         store.tidy(|store| sweep(store, &mut Step { keys: RECORDS_PER_WRITE, parts: RECORDS_PER_WRITE }));
     }
 }

@@ -87,11 +87,13 @@ fn check_timer(command: &Command, words: &[Vec<u8>]) -> Result<()> {
 }
 
 /// Fails if the current limits do not let a script call a command of the engine.
-#[inline]
+#[inline(always)]
 pub(crate) fn check_call(command: &Command, words: &[Vec<u8>]) -> Result<()> {
-    if !current::are_set() {
-        return Ok(());
-    }
+    if current::are_set() { judge_call(command, words) } else { Ok(()) }
+}
+
+#[inline(never)]
+fn judge_call(command: &Command, words: &[Vec<u8>]) -> Result<()> {
     current::with(|limits| limits.judge(&described(command), words)).map_err(|it| error(it, command.name))?;
     check_reach(command, words)
 }
@@ -111,9 +113,16 @@ pub(crate) fn check_call_of_node(name: &[u8], words: &[Vec<u8>]) -> Result<()> {
 }
 
 /// Lets a command that has passed its check look up its keys in any way, until [`forget_judged`].
-#[inline]
+#[inline(always)]
 pub(crate) fn note_judged(command: &Command, words: &[Vec<u8>]) {
-    if has_patterns() && current::with(|limits| limits.keys.as_ref().is_some_and(Patterns::has_one_way)) {
+    if has_patterns() {
+        note_keys(command, words);
+    }
+}
+
+#[inline(never)]
+fn note_keys(command: &Command, words: &[Vec<u8>]) {
+    if current::with(|limits| limits.keys.as_ref().is_some_and(Patterns::has_one_way)) {
         let keys = KeyRules::of_described(&described(command)).find(words).unwrap_or_default();
         current::set_judged(keys.into_iter().cloned().collect());
     }

@@ -142,6 +142,7 @@ impl Caller {
     }
 
     /// Runs a command, which has at least its name. The reply has the types of RESP3.
+    #[inline(always)]
     pub(super) fn call(&mut self, words: Vec<Vec<u8>>) -> Result<Vec<u8>, Failure> {
         self.clock_micros += TICK_MICROS;
         if let Some(error) = &self.incomplete {

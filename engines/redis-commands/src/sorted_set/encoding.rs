@@ -12,7 +12,7 @@ use outboard_sdk::{Map, Pair, Result, Value};
 use crate::compare::{ByWords, compare, equal};
 use crate::elements::BATCH_MIN;
 use crate::elements::dictionary::{self, Lookup, Values};
-use crate::keyspace::{Collection, Kind, Owner, Parts, PartsMut};
+use crate::keyspace::{Collection, Kind, Owner, Parts, PartsMut, prefixed};
 use crate::tree::Tree;
 use outboard_lua::codec::Reader;
 
@@ -330,7 +330,7 @@ fn add_to_dictionary(parts: &mut PartsMut<'_, '_>, tree_key: &[u8]) {
 }
 
 fn tree_key(score: f64, member: &[u8]) -> Vec<u8> {
-    [&Score::new(score).bytes(), member].concat()
+    prefixed(Score::new(score).bytes(), member)
 }
 
 fn scored((mut key, _): Pair) -> Scored {

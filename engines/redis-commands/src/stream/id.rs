@@ -6,6 +6,7 @@ use std::ops::RangeInclusive;
 use outboard_sdk::{Args, ArgumentSpec, Error, FromArgs, Reply, Result};
 
 use outboard_lua::codec::{Reader, put_number};
+use outboard_lua::numbers::write_unsigned;
 
 const INVALID: Error = Error::constant("ERR Invalid stream ID specified as stream command argument");
 const TEXT_BYTES_MAX: usize = 127;
@@ -39,10 +40,12 @@ impl Id {
         Id(u128::from_be_bytes(Reader(key).array()))
     }
 
+    #[inline(always)]
     pub(super) fn decode(reader: &mut Reader<'_>) -> Id {
         Id::new(reader.number(), reader.number())
     }
 
+    #[inline(always)]
     pub(super) fn encode(self, out: &mut Vec<u8>) {
         put_number(out, self.ms());
         put_number(out, self.0 as u64);
@@ -105,7 +108,15 @@ impl fmt::Display for Id {
 
 impl Reply for Id {
     fn write(&self, out: &mut Vec<u8>) {
-        self.to_string().write(out);
+        let mut text = Vec::with_capacity(self.bytes_hint());
+        write_unsigned(self.ms(), &mut text);
+        text.push(b'-');
+        write_unsigned(self.0 as u64, &mut text);
+        text.write(out);
+    }
+
+    fn bytes_hint(&self) -> usize {
+        48
     }
 }
 

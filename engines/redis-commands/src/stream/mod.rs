@@ -91,6 +91,7 @@ impl Collection for Stream {
 }
 
 impl Stream {
+    #[inline(always)]
     fn len(&self) -> u64 {
         self.entries.len()
     }

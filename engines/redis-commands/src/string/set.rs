@@ -14,6 +14,7 @@ use crate::{expiry, long_string};
 pub(super) const COMMANDS: &[Command] = commands![set, setex, psetex, setnx, mset, msetnx, msetex, getset, getex];
 
 /// Replaces the value of a key and its expiry.
+#[inline(always)]
 fn replace(database: &mut Database<'_, '_>, slot: &mut Slot<'_>, value: &[u8], expires_ms: Option<u64>) {
     let record = long_string::whole(database, value, expires_ms);
     database.put(slot, record);

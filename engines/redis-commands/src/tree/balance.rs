@@ -5,7 +5,7 @@
 
 use std::ops::Range;
 
-use super::page::{self, Cell, Child, Entry, entries};
+use super::page::{self, Cell, Child, Entry, end_of_child, entries};
 use super::{Path, Step, Tree};
 use crate::keyspace::PartsMut;
 
@@ -37,13 +37,14 @@ impl Tree {
         self.len = self.len.checked_add_signed(added).expect("only existing elements are removed");
         let leaf = path.steps.pop().expect("a path begins at the root");
         let mut old_bytes = leaf.page.len();
-        let mut changed = Changed { number: leaf.number, page: spliced(&leaf.page, at, encoded), is_leaf: true };
+        let mut changed = Changed { number: leaf.number, page: leaf.page.into_owned(), is_leaf: true };
+        replace(&mut changed.page, at, encoded);
         while let Some(Step { number, page, at }) = path.steps.pop() {
             let mut parent = page.into_owned();
             let has_become_small = changed.page.len() < PAGE_BYTES_MIN && old_bytes >= PAGE_BYTES_MIN;
             old_bytes = parent.len();
-            let entry = Entry::at(&parent, at);
-            let (end, child) = (entry.at.end, entry.child());
+            let end = end_of_child(&parent, at);
+            let child = Child::ending(&parent[..end]);
             let child = Child { count: child.count.wrapping_add_signed(added), ..child };
             child.overwrite(&mut parent, end);
             if changed.page.is_empty() {
@@ -52,7 +53,7 @@ impl Tree {
                 parent.drain(at..end);
             } else if changed.page.len() > PAGE_BYTES_MAX {
                 let children = changed.split(parts, Entry::at(&parent, at).key, growth);
-                parent = spliced(&parent, at..end, &children);
+                replace(&mut parent, at..end, &children);
             } else if !(has_become_small && changed.merge(parts, &mut parent, at)) {
                 parts.put_numbered(changed.number, &changed.page);
             }
@@ -156,8 +157,16 @@ impl Changed {
     }
 }
 
-fn spliced(page: &[u8], at: Range<usize>, encoded: &[u8]) -> Vec<u8> {
-    [&page[..at.start], encoded, &page[at.end..]].concat()
+/// Like `Vec::splice`, which copies byte by byte.
+fn replace(page: &mut Vec<u8>, at: Range<usize>, encoded: &[u8]) {
+    let (after, end) = (at.end..page.len(), at.start + encoded.len());
+    if end > at.end {
+        page.reserve_exact(end - at.end);
+        page.extend_from_slice(&encoded[at.len()..]);
+    }
+    page.copy_within(after.clone(), end);
+    page[at.start..end].copy_from_slice(encoded);
+    page.truncate(end + after.len());
 }
 
 /// Divides the entries of a page that is too large into pages.

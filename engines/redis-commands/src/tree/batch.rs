@@ -10,9 +10,9 @@ impl Tree {
     /// Sets the values of keys, and removes the keys without a value. The keys must ascend.
     pub(crate) fn apply(&mut self, parts: &mut PartsMut<'_, '_>, mut changes: &[(&[u8], Option<&[u8]>)]) {
         while let Some((first_key, _)) = changes.first() {
-            let path = self.descend(&parts.read(), Target::Key(first_key)).into_owned();
+            let path = self.take_path(&parts.read(), Target::Key(first_key));
             let Step { page, at, .. } = path.leaf();
-            let (mut encoded, mut end, mut rank, mut added) = (Vec::new(), *at, path.rank, 0);
+            let (mut encoded, mut end, mut rank, mut added) = (Vec::new(), *at, path.rank(), 0);
             while let Some(((key, value), later)) = changes.split_first() {
                 while end < page.len() {
                     let entry = Entry::at(page, end);
@@ -44,7 +44,7 @@ impl Tree {
                     break;
                 }
             }
-            let (at, growth) = (*at..end, self.growth_at(path.rank));
+            let (at, growth) = (*at..end, path.growth());
             self.splice(parts, path, at, &encoded, added, growth);
         }
     }
@@ -53,7 +53,7 @@ impl Tree {
     pub(crate) fn remove_ranks(&mut self, parts: &mut PartsMut<'_, '_>, ranks: &[u64]) {
         let mut done = 0;
         while let Some(&first) = ranks.get(done) {
-            let path = self.descend(&parts.read(), Target::Rank(first - done as u64)).into_owned();
+            let path = self.take_path(&parts.read(), Target::Rank(first - done as u64));
             let Step { page, at, .. } = path.leaf();
             let (mut kept, done_before) = (Vec::new(), done);
             for (rank, entry) in (first..).zip(entries(&page[*at..])) {
@@ -75,7 +75,7 @@ impl Tree {
     /// touch the parts of long elements.
     pub(super) fn hand_over(&mut self, parts: &mut PartsMut<'_, '_>, end: End, bytes_max: usize, to: &mut Tree) {
         let (from_rank, to_rank) = if end == End::Front { (0, to.len) } else { (self.len, 0) };
-        let path = self.descend(&parts.read(), Target::Rank(from_rank)).into_owned();
+        let path = self.take_path(&parts.read(), Target::Rank(from_rank));
         let page = &path.leaf().page;
         let starts = starts(page);
         let (at, count) = match end {
@@ -89,8 +89,8 @@ impl Tree {
                 (starts[kept]..page.len(), starts.len() - kept)
             }
         };
-        let target = to.descend(&parts.read(), Target::Rank(to_rank)).into_owned();
-        let (place, growth) = (target.leaf().at, to.growth_at(to_rank));
+        let target = to.take_path(&parts.read(), Target::Rank(to_rank));
+        let (place, growth) = (target.leaf().at, target.growth());
         to.splice(parts, target, place..place, &page[at.clone()], count as i64, growth);
         self.splice(parts, path, at, &[], -(count as i64), Growth::Anywhere);
     }

@@ -63,6 +63,7 @@ impl Deque {
         self.back.encode(out);
     }
 
+    #[inline(always)]
     pub(crate) fn len(&self) -> u64 {
         self.front.len + self.middle_len + self.back.len
     }
@@ -186,8 +187,10 @@ impl Deque {
             middle.hand_over(parts, end, REFILL_BYTES, self.buffer(end));
             self.set_middle(parts, &middle);
         }
-        if count == 1 && !self.buffer(end).is_empty() {
-            return self.buffer(end).pop_from_root(parts, end, visitor);
+        if count == 1 && self.len() > 0 {
+            // A buffer is still empty only if the middle is empty too.
+            let nearest = if self.buffer(end).is_empty() { end.opposite() } else { end };
+            return self.buffer(nearest).pop_from_root(parts, end, visitor);
         }
         let ranks = self.ranks_at(end, count);
         if let Some(visitor) = visitor {
@@ -237,14 +240,19 @@ impl Deque {
         self.spill(parts, End::Back);
     }
 
+    #[inline(always)]
     fn spill(&mut self, parts: &mut PartsMut<'_, '_>, end: End) {
         let bytes = self.buffer(end).root.len();
         if bytes > BUFFER_BYTES_MAX {
-            assert_eq!(self.buffer(end).height, 0, "a buffer is a single page");
-            let mut middle = self.middle(&parts.read());
-            self.buffer(end).hand_over(parts, end.opposite(), bytes - KEPT_BYTES, &mut middle);
-            self.set_middle(parts, &middle);
+            self.move_to_middle(parts, end, bytes - KEPT_BYTES);
         }
+    }
+
+    fn move_to_middle(&mut self, parts: &mut PartsMut<'_, '_>, end: End, bytes_max: usize) {
+        assert_eq!(self.buffer(end).height, 0, "a buffer is a single page");
+        let mut middle = self.middle(&parts.read());
+        self.buffer(end).hand_over(parts, end.opposite(), bytes_max, &mut middle);
+        self.set_middle(parts, &middle);
     }
 
     /// The ranks of the three trees.

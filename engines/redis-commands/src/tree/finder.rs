@@ -34,8 +34,9 @@ impl<'t> Finder<'t> {
             return is_found.then_some(self.rank);
         }
         let mut path = self.tree.descend(&self.parts, Target::Key(key));
+        let rank = path.rank();
         let Step { page, at, .. } = path.steps.pop().expect("a path begins at the root");
-        (self.leaf, self.at, self.rank, self.last_start) = (page.into_owned(), at, path.rank, None);
+        (self.leaf, self.at, self.rank, self.last_start) = (page.into_owned(), at, rank, None);
         path.is_found.then_some(self.rank)
     }
 

@@ -25,12 +25,12 @@ use std::borrow::Cow;
 
 use outboard_sdk::Pair;
 
-use crate::keyspace::{Parts, PartsMut, ReadAhead};
+use crate::keyspace::{Parts, PartsMut, ReadAhead, copy_with_room};
 use balance::Growth;
 pub(crate) use deque::{Deque, End};
 pub(crate) use finder::{DequeFinder, Finder};
 use outboard_lua::codec::{Reader, put_bytes, put_number};
-use page::{Cell, Entry, entries};
+use page::{Cell, Child, Entry, end_of_child, entries};
 use search::{child_with_key, child_with_rank, nth_start, place_of_key, starts};
 pub(crate) use trim::CopyBudget;
 
@@ -70,12 +70,14 @@ struct Step<'t> {
 /// The way to a target.
 struct Path<'t> {
     steps: Vec<Step<'t>>,
-    rank: u64,
+    /// The number of elements before the target in its leaf.
+    rank_in_leaf: u64,
     /// Whether the element there has the wanted key.
     is_found: bool,
 }
 
 impl<'t> Path<'t> {
+    #[inline(always)]
     fn leaf(&self) -> &Step<'t> {
         self.steps.last().expect("a path begins at the root")
     }
@@ -84,19 +86,36 @@ impl<'t> Path<'t> {
         Entry::at(&self.leaf().page, self.leaf().at)
     }
 
-    /// Separates the path from the tree, so that both can be changed.
-    fn into_owned(self) -> Path<'static> {
-        let own = |Step { number, page, at }| Step { number, page: Cow::Owned(page.into_owned()), at };
-        Path { steps: self.steps.into_iter().map(own).collect(), ..self }
+    fn inner(&self) -> &[Step<'t>] {
+        &self.steps[..self.steps.len() - 1]
+    }
+
+    /// The number of elements before the target. It walks over the inner pages again.
+    fn rank(&self) -> u64 {
+        self.inner().iter().fold(self.rank_in_leaf, |rank, step| rank + page::count(&step.page[..step.at], false))
+    }
+
+    /// Where the tree grows with an insertion at the target.
+    fn growth(&self) -> Growth {
+        let is_last = |step: &Step<'_>| end_of_child(&step.page, step.at) == step.page.len();
+        if self.leaf().at == self.leaf().page.len() && self.inner().iter().all(is_last) {
+            Growth::AtEnd
+        } else if self.steps.iter().all(|step| step.at == 0) {
+            Growth::AtStart
+        } else {
+            Growth::Anywhere
+        }
     }
 }
 
 impl Tree {
+    #[inline(always)]
     pub(crate) fn decode(reader: &mut Reader<'_>) -> Tree {
-        Tree { len: reader.number(), height: reader.number() as u8, root: reader.bytes().to_vec() }
+        Tree { len: reader.number(), height: reader.number() as u8, root: copy_with_room(reader.bytes()) }
     }
 
     /// Appends the tree's root, which has at most 2 KiB.
+    #[inline(always)]
     pub(crate) fn encode(&self, out: &mut Vec<u8>) {
         put_number(out, self.len);
         put_number(out, self.height.into());
@@ -114,12 +133,12 @@ impl Tree {
     /// Returns the rank of a key or, as an error, the number of smaller keys.
     pub(crate) fn search(&self, parts: &Parts<'_>, key: &[u8]) -> Result<u64, u64> {
         let path = self.descend(parts, Target::Key(key));
-        if path.is_found { Ok(path.rank) } else { Err(path.rank) }
+        if path.is_found { Ok(path.rank()) } else { Err(path.rank()) }
     }
 
     /// Returns the number of smaller keys.
     pub(crate) fn rank(&self, parts: &Parts<'_>, key: &[u8]) -> u64 {
-        self.descend(parts, Target::Key(key)).rank
+        self.descend(parts, Target::Key(key)).rank()
     }
 
     /// Returns the value of a key.
@@ -171,12 +190,14 @@ impl Tree {
 
     /// Sets the value of a key. Returns true if the key is new.
     pub(crate) fn insert(&mut self, parts: &mut PartsMut<'_, '_>, key: &[u8], value: &[u8]) -> bool {
-        let path = self.descend(&parts.read(), Target::Key(key)).into_owned();
+        let path = self.take_path(&parts.read(), Target::Key(key));
         let is_new = !path.is_found;
         if is_new {
             self.insert_into(parts, path, [(key, value)]);
         } else if !path.entry().value.compare(&parts.read(), value).is_eq() {
             self.replace_value(parts, path, value);
+        } else {
+            self.put_back(path);
         }
         is_new
     }
@@ -192,7 +213,7 @@ impl Tree {
         assert!(rank <= self.len, "elements are inserted within the tree or at its end");
         let mut elements = elements.into_iter().peekable();
         while elements.peek().is_some() {
-            let path = self.descend(&parts.read(), Target::Rank(rank)).into_owned();
+            let path = self.take_path(&parts.read(), Target::Rank(rank));
             self.insert_into(parts, path, elements.by_ref().take(INSERTED_AT_ONCE_MAX));
             rank += INSERTED_AT_ONCE_MAX as u64;
         }
@@ -201,17 +222,17 @@ impl Tree {
     /// Sets the value of the element with this rank.
     pub(crate) fn set_at(&mut self, parts: &mut PartsMut<'_, '_>, rank: u64, value: &[u8]) {
         assert!(rank < self.len, "only an existing element gets a new value");
-        let path = self.descend(&parts.read(), Target::Rank(rank)).into_owned();
+        let path = self.take_path(&parts.read(), Target::Rank(rank));
         self.replace_value(parts, path, value);
     }
 
     /// Removes a key. Returns true if it existed.
     pub(crate) fn remove(&mut self, parts: &mut PartsMut<'_, '_>, key: &[u8]) -> bool {
-        let path = self.descend(&parts.read(), Target::Key(key));
+        let path = self.take_path(&parts.read(), Target::Key(key));
         if !path.is_found {
+            self.put_back(path);
             return false;
         }
-        let path = path.into_owned();
         self.remove_from(parts, path, 1, &mut Removal::default());
         true
     }
@@ -234,7 +255,7 @@ impl Tree {
     fn drain(&mut self, parts: &mut PartsMut<'_, '_>, ranks: std::ops::Range<u64>, mut removal: Removal<'_>) {
         let mut left = ranks.end.min(self.len).saturating_sub(ranks.start);
         while left > 0 {
-            let path = self.descend(&parts.read(), Target::Rank(ranks.start)).into_owned();
+            let path = self.take_path(&parts.read(), Target::Rank(ranks.start));
             left -= self.remove_from(parts, path, left, &mut removal);
         }
     }
@@ -251,16 +272,8 @@ impl Tree {
             Cell::value(parts, value).encode(&mut encoded);
             added += 1;
         }
-        let (at, growth) = (path.leaf().at, self.growth_at(path.rank));
+        let (at, growth) = (path.leaf().at, path.growth());
         self.splice(parts, path, at..at, &encoded, added, growth);
-    }
-
-    fn growth_at(&self, rank: u64) -> Growth {
-        match rank {
-            rank if rank == self.len => Growth::AtEnd,
-            0 => Growth::AtStart,
-            _ => Growth::Anywhere,
-        }
     }
 
     fn replace_value(&mut self, parts: &mut PartsMut<'_, '_>, path: Path<'static>, value: &[u8]) {
@@ -297,27 +310,39 @@ impl Tree {
     }
 
     fn descend(&self, parts: &Parts<'_>, target: Target<'_>) -> Path<'_> {
+        self.descend_from(parts, Cow::Borrowed(&self.root), target)
+    }
+
+    /// Descends for a change. The path owns the root until [`Tree::splice`] or [`Tree::put_back`].
+    fn take_path(&mut self, parts: &Parts<'_>, target: Target<'_>) -> Path<'static> {
+        let root = std::mem::take(&mut self.root);
+        self.descend_from(parts, Cow::Owned(root), target)
+    }
+
+    fn put_back(&mut self, mut path: Path<'static>) {
+        self.root = path.steps.swap_remove(0).page.into_owned();
+    }
+
+    fn descend_from<'t>(&self, parts: &Parts<'_>, root: Cow<'t, [u8]>, target: Target<'_>) -> Path<'t> {
         let mut steps = Vec::with_capacity(usize::from(self.height) + 1);
-        let (mut number, mut page, mut rank) = (0, Cow::Borrowed(&self.root[..]), 0);
+        let (mut number, mut page) = (0, root);
+        let mut rank = if let Target::Rank(wanted) = target { wanted } else { 0 };
         for _ in 0..self.height {
-            let entry = match target {
-                Target::Key(key) => child_with_key(parts, &page, key, &mut rank),
-                Target::Rank(wanted) => child_with_rank(&page, wanted, &mut rank),
+            let at = match target {
+                Target::Key(key) => child_with_key(parts, &page, key),
+                Target::Rank(_) => child_with_rank(&page, &mut rank),
             };
-            let (at, child) = (entry.at.start, entry.child().page);
+            let child = Child::ending(&page[..end_of_child(&page, at)]).page;
             steps.push(Step { number, page, at });
             (number, page) = (child, Cow::Owned(parts.numbered(child)));
         }
         let (at, is_found) = match target {
             Target::Key(key) => place_of_key(parts, &page, key, &mut rank),
-            Target::Rank(wanted) if wanted == self.len => {
-                rank = wanted;
-                (page.len(), false)
-            }
-            Target::Rank(wanted) => (nth_start(&page, wanted - std::mem::replace(&mut rank, wanted)), false),
+            Target::Rank(wanted) if wanted == self.len => (page.len(), false),
+            Target::Rank(_) => (nth_start(&page, rank), false),
         };
         steps.push(Step { number, at, page });
-        Path { steps, rank, is_found }
+        Path { steps, rank_in_leaf: rank, is_found }
     }
 }
 

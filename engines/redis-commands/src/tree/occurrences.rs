@@ -3,11 +3,13 @@
 //! Queues remove their jobs one by one in this way, which takes quadratic time. So a short value is
 //! compared with the bytes of each leaf, without decoding the entries or reading long elements.
 
+use std::borrow::Cow;
 use std::ops::Range;
 
+use super::Tree;
 use super::deque::{Deque, End};
-use super::page::{Cell, INLINE_BYTES_MAX, end_of};
-use super::{Step, Target, Tree};
+use super::page::{Cell, Entry, INLINE_BYTES_MAX};
+use super::search::{child_with_rank, starts};
 use crate::compare::equal;
 use crate::keyspace::Parts;
 
@@ -52,31 +54,28 @@ impl Tree {
     ) -> bool {
         while !ranks.is_empty() {
             let next = if from == End::Front { ranks.start } else { ranks.end - 1 };
-            let Step { page, at, .. } = self.descend(parts, Target::Rank(next)).steps.pop().expect("a path has a leaf");
-            let (count, places) =
-                matches(if from == End::Front { &page[at..] } else { &page[..end_of(&page, at)] }, entry);
-            let first = if from == End::Front { next } else { ranks.end - count };
-            let mut found = places.into_iter().map(|place| first + place).filter(|rank| ranks.contains(rank));
+            let (leaf, first) = self.leaf_with_rank(parts, next);
+            let starts = starts(&leaf);
+            let end = first + starts.len() as u64;
+            let indexes = (ranks.start.max(first) - first) as usize..(ranks.end.min(end) - first) as usize;
+            // An entry states its length, so no entry begins with another one.
+            let is_match = |index: &usize| leaf[starts[*index]..].get(..entry.len()).is_some_and(|it| equal(it, entry));
+            let mut found = indexes.filter(is_match).map(|index| first + index as u64);
             if !(if from == End::Front { found.all(&mut *report) } else { found.rev().all(&mut *report) }) {
                 return false;
             }
-            ranks = if from == End::Front { first + count..ranks.end } else { ranks.start..first };
+            ranks = if from == End::Front { end..ranks.end } else { ranks.start..first };
         }
         true
     }
-}
 
-/// Returns the number of these entries, and the places of those that have these bytes.
-fn matches(entries: &[u8], entry: &[u8]) -> (u64, Vec<u64>) {
-    let (mut start, mut count, mut places) = (0, 0, Vec::new());
-    // Numbered jobs mostly differ at their end.
-    let last = entry[entry.len() - 1];
-    while start < entries.len() {
-        let end = end_of(entries, start);
-        if entries[end - 1] == last && equal(&entries[start..end], entry) {
-            places.push(count);
+    /// Returns the leaf that has a rank, and the rank of its first element.
+    fn leaf_with_rank(&self, parts: &Parts<'_>, rank: u64) -> (Cow<'_, [u8]>, u64) {
+        let (mut page, mut rank_in_page) = (Cow::Borrowed(&self.root[..]), rank);
+        for _ in 0..self.height {
+            let child = Entry::at(&page, child_with_rank(&page, &mut rank_in_page)).child();
+            page = Cow::Owned(parts.numbered(child.page));
         }
-        (start, count) = (end, count + 1);
+        (page, rank - rank_in_page)
     }
-    (count, places)
 }

@@ -63,6 +63,7 @@ impl<'a> Cell<'a> {
         Cell { inline, rest: (header % 2 == 1).then(|| reader.number()) }
     }
 
+    #[inline(always)]
     pub(super) fn encode(self, out: &mut Vec<u8>) {
         put_number(out, 2 * self.inline.len() as u64 + u64::from(self.rest.is_some()));
         out.extend_from_slice(self.inline);
@@ -136,6 +137,14 @@ pub(super) struct Child {
 const CHILD_BYTES: usize = 12;
 
 impl Child {
+    /// The child with which these bytes end.
+    #[inline(always)]
+    pub(super) fn ending(bytes: &[u8]) -> Child {
+        let mut reader = Reader(bytes.last_chunk::<CHILD_BYTES>().expect("a child has 12 bytes"));
+        let (low, high) = (u64::from_le_bytes(reader.array()), u32::from_le_bytes(reader.array()));
+        Child { page: low & ((1 << 48) - 1), count: low >> 48 | u64::from(high) << 16 }
+    }
+
     fn bytes(self) -> [u8; CHILD_BYTES] {
         let bytes = (u128::from(self.count) << 48 | u128::from(self.page)).to_le_bytes();
         *bytes.first_chunk().expect("it has 16 bytes")
@@ -179,26 +188,40 @@ impl<'a> Entry<'a> {
 
     #[inline]
     pub(super) fn child(&self) -> Child {
-        let mut reader = Reader(self.value.inline);
-        let (low, high) = (u64::from_le_bytes(reader.array()), u32::from_le_bytes(reader.array()));
-        Child { page: low & ((1 << 48) - 1), count: low >> 48 | u64::from(high) << 16 }
+        Child::ending(self.value.inline)
     }
 }
 
 /// Where the entry that begins at `start` ends. This is faster than decoding it.
 #[inline(always)]
 pub(super) fn end_of(page: &[u8], start: usize) -> usize {
+    usual_end(page, start).unwrap_or_else(|| end_of_unusual(page, start))
+}
+
+/// Like [`end_of`], for an inner page, whose values all have the same length.
+#[inline(always)]
+pub(super) fn end_of_child(page: &[u8], start: usize) -> usize {
+    usual_end_of_child(page, start).unwrap_or_else(|| end_of_unusual(page, start))
+}
+
+/// Like [`end_of`], but returns `None` at the end of the page, and for an unusual cell.
+#[inline(always)]
+pub(super) fn usual_end(page: &[u8], start: usize) -> Option<usize> {
+    usual_end_of_cell(page, usual_end_of_cell(page, start)?)
+}
+
+/// Like [`usual_end`], for an inner page.
+#[inline(always)]
+pub(super) fn usual_end_of_child(page: &[u8], start: usize) -> Option<usize> {
+    Some(usual_end_of_cell(page, start)?.wrapping_add(1 + CHILD_BYTES))
+}
+
+#[inline(always)]
+fn usual_end_of_cell(page: &[u8], start: usize) -> Option<usize> {
     // Set in the first byte of a cell if its length has more bytes, or if it has a part.
-    const UNUSUAL: u8 = 0x81;
-    let key = page[start];
-    if key & UNUSUAL == 0 {
-        let value_start = start.wrapping_add(1 + usize::from(key / 2));
-        let value = page[value_start];
-        if value & UNUSUAL == 0 {
-            return value_start.wrapping_add(1 + usize::from(value / 2));
-        }
-    }
-    end_of_unusual(page, start)
+    const UNUSUAL: usize = 0x81;
+    let header = usize::from(*page.get(start)?);
+    (header & UNUSUAL == 0).then_some(start.wrapping_add(1 + header / 2))
 }
 
 #[inline(never)]
@@ -223,6 +246,12 @@ pub(super) fn entries(page: &[u8]) -> impl Iterator<Item = Entry<'_>> {
 }
 
 /// The number of elements in a page and below it.
+#[inline(always)]
 pub(super) fn count(page: &[u8], is_leaf: bool) -> u64 {
-    entries(page).map(|entry| if is_leaf { 1 } else { entry.child().count }).sum()
+    let (mut end, mut count) = (0, 0u64);
+    while end < page.len() {
+        end = if is_leaf { end_of(page, end) } else { end_of_child(page, end) };
+        count = count.wrapping_add(if is_leaf { 1 } else { count_before(page, end) });
+    }
+    count
 }

@@ -203,3 +203,22 @@ fn a_deque_equals_a_vector() {
         assert_eq!(bench.parts(), 0, "an empty deque has no parts");
     }
 }
+
+/// A search compares 8 bytes at once, which may reach beyond the end of either key.
+#[test]
+fn short_keys_with_zeros_have_the_ranks_of_a_sorted_vector() {
+    let (mut bench, mut random) = (Bench::default(), Random::new(1));
+    for _ in 0..6_000 {
+        let mut short = || Vec::from_iter((0..random.below(12)).map(|_| [0, 0, 1, 255][random.below(4) as usize]));
+        let (key, value) = (short(), short());
+        bench.with(|tree, parts, model| {
+            let found = model.binary_search_by(|(other, _)| other.cmp(&key));
+            assert_eq!(tree.search(&parts.read(), &key), found.map(|at| at as u64).map_err(|at| at as u64));
+            if let Err(at) = found {
+                tree.insert(parts, &key, &value);
+                model.insert(at, (key, value));
+            }
+        });
+    }
+    bench.check(&mut random);
+}

@@ -14,7 +14,7 @@ mod replies;
 mod stamp;
 
 use outboard_lua::libraries::{base, math, string};
-use outboard_lua::{Lua, LuaError, Member, Slot, Val};
+use outboard_lua::{Lua, LuaError, Member, Slot, Val, Word};
 use outboard_sdk::{Error, Result, Value};
 
 use super::caller::Caller;
@@ -96,8 +96,9 @@ fn interpret(
     ending
 }
 
-fn array_of(lua: &mut Lua, words: impl Iterator<Item = Value>) -> Val {
-    let strings = words.map(|word| lua.owned_string(word.0).into()).collect();
+fn array_of(lua: &mut Lua, words: impl ExactSizeIterator<Item = Value>) -> Val {
+    let mut strings = Vec::with_capacity(words.len().next_power_of_two());
+    strings.extend(words.map(|word| Word::from(lua.owned_string(word.0))));
     lua.array(strings)
 }
 

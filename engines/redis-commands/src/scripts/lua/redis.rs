@@ -1,7 +1,7 @@
 //! The library `redis`, which Valkey also calls `server`.
 
 use outboard_lua::Member::{Computed, Function, Number, Text, Unlisted};
-use outboard_lua::{Lua, LuaError, Member, Members, Outcome, Slot, Val, numbers, until_zero};
+use outboard_lua::{Lua, LuaError, Member, Members, Outcome, Slot, Val, numbers, short, until_zero};
 use outboard_sdk::Protocol;
 use outboard_sdk::log::{self, Level};
 
@@ -80,11 +80,14 @@ fn call(lua: &mut Lua) -> Outcome {
 }
 
 fn protected_call(lua: &mut Lua) -> Outcome {
-    let (Ok(reply) | Err(reply)) = run_command(lua);
-    lua.give(reply)
+    match call(lua) {
+        Err(LuaError::Raised(error)) => lua.give(error),
+        outcome => outcome,
+    }
 }
 
 /// Runs the command in the arguments. Returns its reply, or a table with its error.
+#[inline(always)]
 fn run_command(lua: &mut Lua) -> Result<Val, Val> {
     let words = words(lua).map_err(|problem| error_table(lua, problem))?;
     let caller = caller(lua);
@@ -99,21 +102,24 @@ fn run_command(lua: &mut Lua) -> Result<Val, Val> {
     }
 }
 
+#[inline(always)]
 fn words(lua: &Lua) -> Result<Vec<Vec<u8>>, &'static str> {
+    const NO_WORD: &str = "Lua redis lib command arguments must be strings or integers";
     if lua.argument_count() == 0 {
         return Err("Please specify at least one argument for this redis lib call");
     }
     let mut words = Vec::with_capacity(lua.argument_count());
-    for value in lua.arguments().iter().map(|argument| argument.val()) {
-        words.push(match value.as_number() {
-            Some(number) => number_word(number),
-            None => lua.bytes(value).ok_or("Lua redis lib command arguments must be strings or integers")?.to_vec(),
+    for argument in lua.arguments() {
+        words.push(match lua.bytes_of_word(*argument) {
+            Some(bytes) => short::to_vec(bytes),
+            None => number_word(argument.val().as_number().ok_or(NO_WORD)?),
         });
     }
     Ok(words)
 }
 
 /// Unlike `tostring`, this keeps all digits.
+#[inline(never)]
 fn number_word(number: f64) -> Vec<u8> {
     match numbers::exact(number) {
         Some(integer) if integer.unsigned_abs() <= 1 << 62 => {

@@ -20,7 +20,34 @@ const DEPTH_MAX: u32 = 31;
 const VALID: &str = "a command replies with one valid value";
 
 /// Takes a value from the front of a command's reply, as a client of this protocol would see it.
+///
+/// The most frequent values have a header of a fixed length, and need no search for its end.
+#[inline(always)]
 pub(super) fn to_value(lua: &mut Lua, rest: &mut &[u8], protocol: Protocol) -> Val {
+    let (kind, number, after) = match **rest {
+        [kind @ (b'$' | b':'), ones, b'\r', _, ref after @ ..] => (kind, ones & 15, after),
+        [kind @ (b'$' | b':'), tens @ b'0'..=b'9', ones, b'\r', _, ref after @ ..] => {
+            (kind, 10 * (tens & 15) + (ones & 15), after)
+        }
+        [b'_', _, _, ref after @ ..] => {
+            *rest = after;
+            return nil(protocol);
+        }
+        _ => return other_to_value(lua, rest, protocol),
+    };
+    if kind == b':' {
+        *rest = after;
+        return Val::Num(number.into());
+    }
+    *rest = &after[usize::from(number) + 2..];
+    lua.string(&after[..number.into()])
+}
+
+fn nil(protocol: Protocol) -> Val {
+    if protocol == Protocol::Resp2 { Val::Bool(false) } else { Val::Nil }
+}
+
+fn other_to_value(lua: &mut Lua, rest: &mut &[u8], protocol: Protocol) -> Val {
     let end = rest.iter().position(|byte| *byte == b'\r').expect(VALID);
     let (kind, line) = (rest[0], &rest[1..end]);
     *rest = &rest[end + 2..];
@@ -29,9 +56,7 @@ pub(super) fn to_value(lua: &mut Lua, rest: &mut &[u8], protocol: Protocol) -> V
     let (field, value) = match kind {
         b':' => return Val::Num(count() as f64),
         b'-' => return command_error(lua, line),
-        _ if kind == b'_' || (kind == b'*' && line == b"-1") => {
-            return if is_resp2 { Val::Bool(false) } else { Val::Nil };
-        }
+        b'*' if line == b"-1" => return nil(protocol),
         b'#' if is_resp2 => return Val::Num(f64::from(line == b"t")),
         b'#' => return Val::Bool(line == b"t"),
         b',' | b'(' if is_resp2 => return lua.string(line),
@@ -92,7 +117,7 @@ pub(super) fn error(text: &[u8], suffix: &str) -> Error {
 /// Converts the result of a script.
 pub(super) fn from_value(lua: &mut Lua, value: Val) -> Result<Vec<u8>, Error> {
     let protocol = redis::caller(lua).protocol();
-    let mut writer = Writer { lua, protocol, out: Vec::new() };
+    let mut writer = Writer { lua, protocol, out: Vec::with_capacity(512) };
     writer.value(value, 0)?;
     Ok(writer.out)
 }
@@ -105,6 +130,7 @@ struct Writer<'a> {
 }
 
 impl Writer<'_> {
+    #[inline(always)]
     fn value(&mut self, value: Val, depth: u32) -> Result<(), Error> {
         let out = &mut self.out;
         if out.len() > REPLY_BYTES_MAX {
@@ -121,6 +147,7 @@ impl Writer<'_> {
         Ok(())
     }
 
+    #[inline(never)]
     fn table(&mut self, table: TableRef, depth: u32) -> Result<(), Error> {
         let has_fields = self.lua.table(table).has_nodes();
         if has_fields && self.scalar(table).is_some() {
@@ -139,8 +166,10 @@ impl Writer<'_> {
         } else {
             let count = (1..).take_while(|index| !self.lua.table(table).element(*index).is_nil()).count();
             reply::write_array_header(&mut self.out, count);
-            (1..count as i64 + 1)
-                .try_for_each(|index| self.value(self.lua.table(table).element(index).val(), depth + 1))
+            for index in 1..count as i64 + 1 {
+                self.value(self.lua.table(table).element(index).val(), depth + 1)?;
+            }
+            Ok(())
         }
     }
 
