@@ -8,9 +8,6 @@ const SOURCE: &str = "preload/slow_sync.rs";
 
 fn main() -> Result<(), Box<dyn Error>> {
     println!("cargo::rerun-if-changed={SOURCE}");
-    if var("CARGO_CFG_TARGET_OS")? != "linux" {
-        return Ok(());
-    }
     let mut rustc = Command::new(var("RUSTC")?);
     rustc.args([SOURCE, "--edition=2024", "--crate-type=cdylib", "-O", "-Cpanic=abort", "-Cstrip=symbols"]);
     rustc.args(["--target", &var("TARGET")?, "--out-dir", &var("OUT_DIR")?]);

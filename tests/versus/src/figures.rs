@@ -1,28 +1,8 @@
 //! Computes medians, and formats numbers and tables.
 
 use anyhow::Result;
+use std::borrow::Borrow;
 use std::time::Duration;
-
-/// A measured ratio, and the least that a goal asks for.
-pub(crate) struct Ratio {
-    pub(crate) title: String,
-    pub(crate) measured: f64,
-    pub(crate) goal: f64,
-}
-
-impl Ratio {
-    pub(crate) fn is_met(&self) -> bool {
-        self.measured >= self.goal
-    }
-}
-
-pub(crate) fn goals_table(ratios: impl Iterator<Item = Ratio>) -> String {
-    let rows = ratios.map(|ratio| {
-        let met = if ratio.is_met() { "yes" } else { "no" };
-        vec![ratio.title, format!("{:.2}", ratio.measured), format!("{:.2}", ratio.goal), met.to_owned()]
-    });
-    markdown(&["ratio of medians", "measured", "goal", "met"], rows)
-}
 
 /// Returns the median; for an even number of values, the mean of the middle two.
 pub(crate) fn median(mut values: Vec<f64>) -> f64 {
@@ -54,9 +34,18 @@ pub(crate) fn ms(duration: Duration) -> f64 {
     duration.as_secs_f64() * 1_000.0
 }
 
-pub(crate) fn markdown(head: &[&str], rows: impl Iterator<Item = Vec<String>>) -> String {
+pub(crate) fn markdown(head: &[impl Borrow<str>], rows: impl Iterator<Item = Vec<String>>) -> String {
     let lines = [head.join(" | "), vec!["---"; head.len()].join(" | ")].into_iter();
     lines.chain(rows.map(|row| row.join(" | "))).map(|line| format!("| {line} |")).collect::<Vec<_>>().join("\n")
+}
+
+/// Like [`rounded`], with up to two decimals for a number below 100.
+pub(crate) fn decimal(number: f64) -> String {
+    match number {
+        ..10.0 => format!("{number:.2}"),
+        10.0..100.0 => format!("{number:.1}"),
+        _ => rounded(number),
+    }
 }
 
 /// Formats a number with at most three significant digits, and commas between thousands.

@@ -5,6 +5,7 @@
 use crate::figures::ms;
 use crate::poller::{Poller, sharpen_timers};
 use crate::redis::protocol::Connection;
+use crate::results::{Figures, P50_MS, P99_MS, RATE, figures};
 use anyhow::{Result, ensure};
 use std::collections::VecDeque;
 use std::time::{Duration, Instant};
@@ -40,11 +41,19 @@ pub(crate) struct Speed {
     pub(crate) requests: u64,
 }
 
+impl Speed {
+    pub(crate) fn figures(self) -> Figures {
+        figures([(RATE, self.per_second), (P50_MS, self.p50_ms), (P99_MS, self.p99_ms)])
+    }
+}
+
 /// Runs a load. The measurement begins and ends with a reply, so that the rate is also right for a
-/// server that replies rarely. The calling thread must not start servers afterwards, because they
-/// would inherit its precise timers.
+/// server that replies rarely. With a round trip, the calling thread must not start servers
+/// afterwards, because they would inherit its precise timers.
 pub(crate) fn run(port: u16, load: &mut impl Requests, round_trip: Duration, length: Duration) -> Result<Speed> {
-    sharpen_timers()?;
+    if !round_trip.is_zero() {
+        sharpen_timers()?;
+    }
     let poller = Poller::new()?;
     let mut connections = Vec::new();
     for index in 0..load.clients() {

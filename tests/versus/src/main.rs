@@ -1,10 +1,10 @@
 //! Benchmarks Outboard against other systems: the same load on the same machine, alternating within
-//! one run.
+//! one run. It needs Linux.
 //!
 //! | first argument | benchmark | described in |
 //! | --- | --- | --- |
 //! | `redis` | servers for Redis clients | `speed.md`, `redis/` |
-//! | `draw` | none: it makes the table and the picture of a saved run of `redis` | `speed.md` |
+//! | `draw` | none: it publishes the saved runs in the given files | `results/` |
 //! | `modules` | JSON and search in the engine `redis-stack` | `measurements.md`, `redis/modules/` |
 //! | `search` | vectors beside pgvector, and changes of indexed text | `measurements.md`, `search/` |
 //! | `distant` | the same servers with a slower network and disk | `latency.md`, `distant/` |
@@ -16,32 +16,28 @@
 //! - `--outboard` measures a given binary, and each `--against` adds another build.
 //! - `--peers` limits the other servers to `lease`, `valkey`, `kvrocks`, `raft-kv`, `redis`,
 //!   `redis-sync` or the names of builds. An unnamed build is `earlier`; `outboard` selects none.
-//! - `--valkey` also makes `valkey-benchmark` the client, which `redis --kvrocks` requires.
+//! - `--valkey` adds Valkey in several variants, of which the fastest counts for each load.
 //! - `--tests set:1,get:16` selects loads and the lengths of their pipelines.
-//! - `--other-seconds` shortens the measurements without a goal, and marks them with †.
-//! - `--requests` runs a number of requests, scaled to each load and server, instead of a time.
+//! - `--other-seconds` shortens the loads without a goal; 0 leaves them out.
 //! - `--publish` writes the results into the manual, under the commit or the name from `--build`.
+//!   It leaves out the build `earlier`. Every run is also saved in `runs/` beside this program.
 
-#[cfg(feature = "etcd")]
-mod baseline;
-#[cfg(target_os = "linux")]
 mod distant;
 #[cfg(feature = "etcd")]
 mod etcd;
 mod figures;
-#[cfg(target_os = "linux")]
 mod generator;
-#[cfg(target_os = "linux")]
 mod large;
 mod outboard;
 mod pages;
-#[cfg(target_os = "linux")]
 mod poller;
 mod process;
 mod random;
 mod redis;
+mod results;
 mod search;
 mod site;
+mod usage;
 
 fn main() -> anyhow::Result<()> {
     let mut args = std::env::args().skip(1).peekable();
@@ -49,10 +45,8 @@ fn main() -> anyhow::Result<()> {
         Some("redis") => redis::compare(args.skip(1)),
         Some("modules") => redis::modules::compare(args.skip(1)),
         Some("search") => search::compare(args.skip(1)),
-        Some("draw") => redis::draw(args.skip(1)),
-        #[cfg(target_os = "linux")]
+        Some("draw") => results::draw(args.skip(1)),
         Some("distant") => distant::compare(args.skip(1)),
-        #[cfg(target_os = "linux")]
         Some("large") => large::compare(args.skip(1)),
         #[cfg(feature = "etcd")]
         _ => etcd::run(args),

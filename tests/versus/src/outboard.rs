@@ -1,6 +1,6 @@
 //! Builds Outboard and runs three nodes of it.
 
-use crate::process::{Server, free_ports, output};
+use crate::process::{Server, build_folder, free_ports, output};
 use crate::site::Site;
 use anyhow::{Context, Result};
 use serde_json::Value;
@@ -9,7 +9,7 @@ use std::process::Command;
 use std::time::{Duration, Instant};
 
 pub(crate) const NODES: usize = 3;
-/// Each node compiles its engine at a low priority, which takes minutes on a busy machine.
+/// A node may have to compile its engine at a low priority, which takes minutes on a busy machine.
 const START_TIMEOUT: Duration = Duration::from_secs(300);
 
 /// The nodes and the administrator's context.
@@ -41,6 +41,26 @@ pub(crate) fn has_start_flag(program: &Path, flag: &str) -> Result<bool> {
     Ok(String::from_utf8_lossy(&help).split([' ', '\n', '[', '=']).any(|word| word == flag))
 }
 
+/// Compiles the embedded engines once for all nodes and runs, and returns their directory. Builds
+/// can share it, because the name of a file identifies its engine and its compiler.
+fn precompile(program: &Path) -> Result<PathBuf> {
+    let folder = build_folder()?.join("compiled");
+    std::fs::create_dir_all(&folder)?;
+    if let Err(error) = output(Command::new(program).args(["precompile", "--out"]).arg(&folder)) {
+        eprintln!("the nodes may start slowly: {error}");
+    }
+    Ok(folder)
+}
+
+fn link_files(from: &Path, to: &Path) -> Result<()> {
+    std::fs::create_dir_all(to)?;
+    for file in std::fs::read_dir(from)? {
+        let file = file?;
+        std::fs::hard_link(file.path(), to.join(file.file_name()))?;
+    }
+    Ok(())
+}
+
 impl Cluster {
     /// Creates a cluster, starts its nodes and waits until all of them serve.
     /// `redis_ports` has a port for each node, or none. Each node gets the `flags`.
@@ -56,8 +76,10 @@ impl Cluster {
         let nodes: Vec<String> = (1..).zip(&advertised).map(|(n, port)| format!("n{n}=127.0.0.1:{port}")).collect();
         let mut init = Command::new(program);
         output(init.args(["cluster", "init", "--nodes", &nodes.join(","), "--out"]).arg(folder))?;
+        let compiled = precompile(program)?;
         let start = |number: usize| {
             let name = format!("n{number}");
+            link_files(&compiled, &folder.join(&name).join("compiled"))?;
             let mut command = site.command(program);
             command.args(["start", "--data-dir"]).arg(folder.join(&name)).args(flags);
             if advertised != ports {

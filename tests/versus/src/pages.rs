@@ -8,18 +8,37 @@ use std::process::Command;
 /// The command that runs this program from the root of the repository.
 pub(crate) const COMMAND: &str = "cargo run --release --manifest-path tests/versus/Cargo.toml --";
 
-/// The page with this text between the marks of a section.
-pub(crate) fn with_section(page: &str, section: &str, text: &str) -> Result<String> {
-    let (begin, end) = (format!("<!-- {section}: begin -->\n"), format!("<!-- {section}: end -->"));
-    let (before, rest) = page.split_once(&begin).with_context(|| format!("the page lacks {begin}"))?;
-    let (_, after) = rest.split_once(&end).with_context(|| format!("the page lacks {end}"))?;
-    Ok(format!("{before}{begin}{text}{end}{after}"))
+/// A generated part of a page.
+pub(crate) struct Section {
+    /// The path from the root of the repository.
+    pub(crate) page: &'static str,
+    /// The name in the comments around the section; `None` if the section is the whole file.
+    pub(crate) mark: Option<&'static str>,
+    pub(crate) text: String,
 }
 
-/// Replaces a section of a page with results and the command that repeats them.
-pub(crate) fn publish(page: &str, section: &str, results: &str, command: &str) -> Result<()> {
-    let page = file(page);
-    write(&page, &with_section(&read(&page)?, section, &format!("{results}\n\n```sh\n{command}\n```\n"))?)
+impl Section {
+    pub(crate) fn marked(page: &'static str, mark: &'static str, text: String) -> Section {
+        Section { page, mark: Some(mark), text }
+    }
+
+    pub(crate) fn whole(page: &'static str, text: String) -> Section {
+        Section { page, mark: None, text }
+    }
+
+    pub(crate) fn path(&self) -> PathBuf {
+        file("../..").join(self.page)
+    }
+
+    /// Returns the page with this text in place of the present section.
+    pub(crate) fn updated_page(&self) -> Result<String> {
+        let Some(mark) = self.mark else { return Ok(self.text.clone()) };
+        let (begin, end) = (format!("<!-- {mark}: begin -->\n"), format!("<!-- {mark}: end -->"));
+        let page = read(&self.path())?;
+        let (before, rest) = page.split_once(&begin).with_context(|| format!("{} lacks {begin}", self.page))?;
+        let (_, after) = rest.split_once(&end).with_context(|| format!("{} lacks {end}", self.page))?;
+        Ok(format!("{before}{begin}{}{end}{after}", self.text))
+    }
 }
 
 pub(crate) fn file(name: &str) -> PathBuf {
@@ -31,7 +50,8 @@ pub(crate) fn read(path: &Path) -> Result<String> {
 }
 
 pub(crate) fn write(path: &Path, text: &str) -> Result<()> {
-    std::fs::write(path, text).with_context(|| format!("{} can't be written", path.display()))?;
+    let folder = path.parent().map_or(Ok(()), std::fs::create_dir_all);
+    folder.and_then(|()| std::fs::write(path, text)).with_context(|| format!("{} can't be written", path.display()))?;
     eprintln!("wrote {}", path.display());
     Ok(())
 }

@@ -4,7 +4,7 @@ use anyhow::{Context, Result, bail};
 use rustix::process::{Pid, Signal, kill_process};
 use std::fs::File;
 use std::net::{TcpListener, UdpSocket};
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 use std::sync::atomic::{AtomicU16, Ordering};
 
@@ -31,7 +31,7 @@ impl Server {
     }
 
     /// Returns the processor time of the process and of its finished children so far, in
-    /// microseconds. Only Linux tells it; elsewhere it is not a number.
+    /// microseconds.
     pub(crate) fn processor_us(&self) -> f64 {
         /// Linux reports hundredths of a second on every machine.
         const TICK_US: f64 = 10_000.0;
@@ -62,9 +62,12 @@ pub(crate) fn output(command: &mut Command) -> Result<Vec<u8>> {
 /// Creates the data directory next to this build, because a temporary directory may be in memory,
 /// where a sync costs nothing.
 pub(crate) fn folder() -> Result<tempfile::TempDir> {
-    let exe = std::env::current_exe()?;
-    let disk = exe.parent().context("the path of this program has no directory")?;
-    Ok(tempfile::Builder::new().prefix("versus-").tempdir_in(disk)?)
+    Ok(tempfile::Builder::new().prefix("versus-").tempdir_in(build_folder()?)?)
+}
+
+/// The directory of this program.
+pub(crate) fn build_folder() -> Result<PathBuf> {
+    Ok(std::env::current_exe()?.parent().context("the path of this program has no directory")?.to_owned())
 }
 
 /// Keeps consecutive calls from returning the same ports.

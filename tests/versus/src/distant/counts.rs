@@ -2,14 +2,20 @@
 //! it on idle servers without delays, with a long round trip, and with a long sync. A count is the
 //! growth of the median latency divided by the growth of the delay.
 
+use super::PAGE;
 use super::group::{Achieved, Delays, Group};
 use crate::figures::{markdown, median, ms};
+use crate::pages::Section;
 use crate::redis::peer::Peer;
 use crate::redis::protocol::Connection;
-use anyhow::Result;
+use crate::results::{Benchmark, Figures, P50_MS, Run, Series, figures};
+use anyhow::{Context, Result};
 use std::thread::sleep;
 use std::time::{Duration, Instant};
 
+pub(crate) const COUNTS: Benchmark = Benchmark { name: "distant-counts", sections, goals: &[] };
+const ROUND_TRIPS: &str = "round_trips";
+const SYNCS: &str = "syncs";
 const LONG: Duration = Duration::from_millis(20);
 const SAMPLES: usize = 11;
 /// Time after which a request gets no further samples.
@@ -54,28 +60,43 @@ struct Passes {
     long_sync: Pass,
 }
 
-/// Returns the results as Markdown. The groups run concurrently, because they mostly sleep.
-pub(super) fn measure(groups: &[Group]) -> Result<String> {
-    let all: Vec<Passes> = std::thread::scope(|scope| {
-        let threads: Vec<_> = groups.iter().map(|group| scope.spawn(|| Passes::measure(group))).collect();
-        threads.into_iter().map(|thread| thread.join().expect("the thread does not panic")).collect::<Result<_>>()
-    })?;
-    let row = |title: &str, least: &str, cell: &dyn Fn(&Passes) -> String| {
-        [title.to_owned(), least.to_owned()].into_iter().chain(all.iter().map(cell)).collect()
-    };
-    let rows = CASES.iter().enumerate().map(|(index, (title, request, _))| {
+/// The groups run concurrently, because they mostly sleep.
+pub(super) fn measure(run: &mut Run, groups: &[Group]) -> Result<()> {
+    std::thread::scope(|scope| {
+        let groups = groups.iter().filter(|group| group.peer == group.peer.plain());
+        let threads: Vec<_> = groups.map(|group| (group.peer, scope.spawn(|| Passes::measure(group)))).collect();
+        for (peer, thread) in threads {
+            let passes = thread.join().expect("the thread does not panic");
+            let passes = passes.with_context(|| format!("failed to measure {}", peer.title()))?;
+            for (index, (title, ..)) in CASES.iter().enumerate() {
+                if let Some(counts) = passes.counts(index) {
+                    run.record(title, peer, counts);
+                }
+            }
+        }
+        Ok(())
+    })
+}
+
+fn sections(run: &Run) -> Vec<Section> {
+    let rows = CASES.into_iter().map(|(title, request, _)| {
         let least = match request {
             Request::Write | Request::Handover => "1 + 1",
             Request::Read => "1 + 0",
         };
-        row(title, least, &|passes| passes.cell(index).unwrap_or_default())
-    });
-    let delays = row("the long delays, ms", "", &|passes| {
-        format!("{:.1} and {:.1}", passes.long_trip.1.round_trip_ms, passes.long_sync.1.sync_ms)
+        let cells = run.peers().map(|peer| run.series(title, peer).map(cell).unwrap_or_default());
+        [title.to_owned(), least.to_owned()].into_iter().chain(cells).collect()
     });
     let mut head = vec!["round trips + syncs", "least possible"];
-    head.extend(groups.iter().map(|group| group.peer.title()));
-    Ok(format!("In brackets is the latency without delays.\n\n{}", markdown(&head, rows.chain([delays]))))
+    head.extend(run.peers().map(Peer::title));
+    vec![Section::marked(PAGE, "counts", format!("{}\n\n{}", markdown(&head, rows), run.origin()))]
+}
+
+fn cell(series: &Series) -> String {
+    match series.median(P50_MS) {
+        plain_ms @ TIMER_MS.. => format!("a timer ({plain_ms:.0} ms)"),
+        _ => format!("{:.1} + {:.1}", series.median(ROUND_TRIPS), series.median(SYNCS)),
+    }
 }
 
 impl Passes {
@@ -99,17 +120,14 @@ impl Passes {
         })
     }
 
-    fn cell(&self, index: usize) -> Option<String> {
+    fn counts(&self, index: usize) -> Option<Figures> {
         let plain_ms = self.plain.0[index]?;
-        if plain_ms >= TIMER_MS {
-            return Some(format!("a timer ({plain_ms:.0} ms)"));
-        }
         let growth_ms = |(latencies, _): &Pass| Some((latencies[index]? - plain_ms).max(0.0));
         let round_trips = growth_ms(&self.long_trip)? / (self.long_trip.1.round_trip_ms - self.plain.1.round_trip_ms);
         // One stall of the disk distorts a mean. The typical long sync takes its minimum, and the
         // typical plain one no longer than the request.
         let syncs = growth_ms(&self.long_sync)? / (ms(LONG) - self.plain.1.sync_ms.min(plain_ms));
-        Some(format!("{round_trips:.1} + {syncs:.1} ({plain_ms:.1} ms)"))
+        Some(figures([(ROUND_TRIPS, round_trips), (SYNCS, syncs), (P50_MS, plain_ms)]))
     }
 }
 
@@ -161,7 +179,10 @@ mod tests {
         let pass = |ms, round_trip_ms, sync_ms| (vec![Some(ms), Some(990.0)], Achieved { round_trip_ms, sync_ms });
         let passes =
             Passes { plain: pass(9.0, 1.0, 2.0), long_trip: pass(49.0, 21.0, 2.0), long_sync: pass(27.0, 1.0, 20.0) };
-        assert_eq!(passes.cell(0).as_deref(), Some("2.0 + 1.0 (9.0 ms)"));
-        assert_eq!(passes.cell(1).as_deref(), Some("a timer (990 ms)"));
+        for (index, expected) in ["2.0 + 1.0", "a timer (990 ms)"].into_iter().enumerate() {
+            let mut run = Run::default();
+            run.record("write", Peer::Outboard, passes.counts(index).expect("the case has run"));
+            assert_eq!(run.series("write", Peer::Outboard).map(cell).as_deref(), Some(expected));
+        }
     }
 }

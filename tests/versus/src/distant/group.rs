@@ -86,8 +86,7 @@ impl Group {
                 std::thread::sleep(PROBE_INTERVAL);
             }
             client.join().expect("the client does not panic")
-        });
-        let result = result.with_context(|| format!("failed to measure {}", self.peer.title()))?;
+        })?;
         let after = self.site.disk.syncs()?;
         let sync_ms = ms(after.total - before.total) / (after.count - before.count) as f64;
         Ok((result, Achieved { round_trip_ms: median(probes), sync_ms }))

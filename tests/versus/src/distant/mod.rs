@@ -1,60 +1,55 @@
 //! Benchmarks the servers for Redis clients with the network and the disks of a data centre.
 //!
 //! `group.rs` starts a peer behind the delays of `proxy.rs` and `disk.rs`. `counts.rs` counts the
-//! round trips and syncs of a request, and `rates.rs` runs the loads of `load.rs`. Each of the
+//! round trips and syncs of a request, and `rates.rs` measures SET and GET. Each of the
 //! two has a section in the manual's `latency.md`.
 
 mod counts;
 mod disk;
 mod group;
-mod load;
 mod proxy;
 mod rates;
 
-use crate::figures::goals_table;
-use crate::pages::{self, COMMAND};
+pub(crate) use counts::COUNTS;
+pub(crate) use rates::RATES;
+
 use crate::process;
 use crate::redis::lineup::{self, Lineup};
 use crate::redis::peer::Peer;
-use anyhow::{Context, Result, bail, ensure};
+use crate::results::Options;
+use anyhow::{Context, Result, bail};
 use group::Group;
 
-const PAGE: &str = "../../host/docs/reference/latency.md";
+const PAGE: &str = "host/docs/reference/latency.md";
 /// Help for the command-line arguments.
-const USAGE: &str = "[--only counts|rates] [--seconds 2] [--rounds 3] [--publish] [--build NAME]";
+const USAGE: &str = "distant [--only counts|rates]";
 
 /// Runs the measurements and prints the results.
 pub(crate) fn compare(args: impl Iterator<Item = String>) -> Result<()> {
-    let Arguments { lineup, only, seconds, rounds, publish, build } = Arguments::parse(args)?;
-    let programs = lineup.programs(&[Peer::Leased, Peer::RedisSynced])?;
-    let peers = lineup::flags(&programs.keys().copied().collect::<Vec<_>>());
-    let origin = format!("The build is {}, on {}.", build.unwrap_or_else(pages::checkout), pages::machine());
+    let Arguments { options, lineup, only } = Arguments::parse(args)?;
+    let programs =
+        lineup.programs(&[Peer::Leased, Peer::ValkeyThreaded, Peer::ValkeySeparateWait, Peer::RedisSynced])?;
+    let peers = lineup::flags(&programs);
     let folder = process::folder()?;
     let mut groups = Vec::new();
     for (index, (peer, program)) in programs.into_iter().enumerate() {
         groups.push(Group::start(peer, &program, &folder.path().join(index.to_string()))?);
     }
-    for part in only.map_or(vec![Part::Counts, Part::Rates], |part| vec![part]) {
-        let (name, flags, (results, goal)) = match part {
-            Part::Counts => ("counts", String::new(), (counts::measure(&groups)?, None)),
-            Part::Rates => {
-                ("rates", format!(" --seconds {seconds} --rounds {rounds}"), rates::measure(&groups, rounds, seconds)?)
-            }
-        };
-        println!("{origin} {results}\n");
-        if let Some(goal) = goal {
-            println!("{}\n", goals_table([goal].into_iter()));
-        }
-        groups.iter().try_for_each(|group| group.servers.check(group.peer))?;
-        if publish {
-            let command = format!("{COMMAND} distant --only {name}{flags} {peers}");
-            pages::publish(PAGE, name, &format!("{origin} {results}"), &command)?;
-        }
+    let check = || groups.iter().try_for_each(|group| group.servers.check(group.peer));
+    if only != Some(Part::Rates) {
+        let mut run = options.new_run(&COUNTS, &format!("distant --only counts {peers}"))?;
+        counts::measure(&mut run, &groups)?;
+        COUNTS.finish(run, &options, check)?;
+    }
+    if only != Some(Part::Counts) {
+        let mut run = options.new_run(&RATES, &format!("distant --only rates {} {peers}", options.flags()))?;
+        rates::measure(&mut run, &groups, &options)?;
+        RATES.finish(run, &options, check)?;
     }
     Ok(())
 }
 
-#[derive(Copy, Clone, Debug)]
+#[derive(Copy, Clone, Eq, PartialEq, Debug)]
 enum Part {
     Counts,
     Rates,
@@ -65,17 +60,12 @@ enum Part {
 struct Arguments {
     lineup: Lineup,
     only: Option<Part>,
-    seconds: u64,
-    rounds: usize,
-    /// Whether the results replace those of the page.
-    publish: bool,
-    /// Name of the measured build; `None` for the commit of the checkout.
-    build: Option<String>,
+    options: Options,
 }
 
 impl Arguments {
     fn parse(mut args: impl Iterator<Item = String>) -> Result<Arguments> {
-        let mut arguments = Arguments { seconds: 2, rounds: 3, ..Arguments::default() };
+        let mut arguments = Arguments::default();
         while let Some(argument) = args.next() {
             let mut value = || args.next().with_context(|| format!("{argument} needs a value"));
             match argument.as_str() {
@@ -84,16 +74,11 @@ impl Arguments {
                     "rates" => arguments.only = Some(Part::Rates),
                     other => bail!("there is no part {other}; choose counts or rates"),
                 },
-                "--seconds" => arguments.seconds = value()?.parse()?,
-                "--rounds" => arguments.rounds = value()?.parse()?,
-                "--publish" => arguments.publish = true,
-                "--build" => arguments.build = Some(value()?),
                 "--raft-kv" => bail!("raft-kv can't take part, because it never syncs"),
                 flag if lineup::FLAGS.contains(&flag) => arguments.lineup.set(flag, &value()?)?,
-                _ => bail!("unknown argument {argument}; usage: distant {USAGE} {}", lineup::USAGE),
+                flag => arguments.options.set(flag, value, &format!("{USAGE} {}", lineup::USAGE))?,
             }
         }
-        ensure!(arguments.seconds > 0 && arguments.rounds > 0, "--seconds and --rounds must not be 0");
         Ok(arguments)
     }
 }

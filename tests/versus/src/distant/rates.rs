@@ -1,101 +1,65 @@
-//! Measures the rate and the latency of each load in alternating rounds, and tabulates the medians.
+//! Measures the rate and the latency of SET and GET in alternating rounds.
 
-use super::group::{Achieved, Delays, Group};
-use super::load::{Clients, Load, Operation};
-use crate::figures::{Ratio, markdown, median, ms, rounded};
-use crate::generator::{self, Speed};
+use super::PAGE;
+use super::group::{Delays, Group};
+use crate::figures::ms;
+use crate::generator;
+use crate::pages::Section;
+use crate::redis::clients::Clients;
+use crate::redis::load::{GET, Load, SET};
 use crate::redis::peer::Peer;
+use crate::results::ratios::{self, Goal};
+use crate::results::{Benchmark, Figures, Options, P50_MS, P99_MS, RATE, Run, figures};
+use crate::usage::settle;
 use anyhow::{Result, ensure};
 use std::time::Duration;
 
+pub(crate) const RATES: Benchmark = Benchmark { name: "distant-rates", sections, goals: &[GOAL] };
+const GOAL: Goal = Goal { load: "GET, 1 client", own: Peer::Leased, peer: Peer::Valkey, ratio_min: 0.9 };
 const DELAYS: Delays = Delays { round_trip: Duration::from_millis(1), sync: Duration::from_millis(1) };
 const CLIENTS: [usize; 3] = [1, 50, 500];
-const HEAD: [&str; 8] =
-    ["load", "clients", "server", "per second", "median, ms", "p99, ms", "round trip, ms", "sync, ms"];
-/// The load of the goal.
-const SINGLE_GET: Load = Load { operation: Operation::Get, clients: 1 };
-/// The goal for Outboard's rate with a lease, as a multiple of that of Valkey.
-const LEASE_RATIO_MIN: f64 = 0.9;
+const ROUND_TRIP_MS: &str = "round_trip_ms";
+const SYNC_MS: &str = "sync_ms";
 
-/// Returns the results as Markdown, and the goal if both of its servers have run.
-pub(super) fn measure(groups: &[Group], rounds: usize, seconds: u64) -> Result<(String, Option<Ratio>)> {
-    let writes =
-        CLIENTS.map(|clients| [Operation::Set, Operation::SetThenWait].map(|operation| Load { operation, clients }));
-    let loads = [writes.as_flattened(), &CLIENTS.map(|clients| Load { operation: Operation::Get, clients })].concat();
+pub(super) fn measure(run: &mut Run, groups: &[Group], options: &Options) -> Result<()> {
     for group in groups {
         group.observe(Delays::default(), || group.servers.fill(group.peer))?;
     }
-    let mut results = vec![vec![Vec::new(); groups.len()]; loads.len()];
-    for round in 1..=rounds {
-        for (&load, results) in loads.iter().zip(&mut results) {
-            // The order rotates, so that no server is always first.
-            for (index, group) in groups.iter().enumerate().cycle().skip(round).take(groups.len()) {
-                if !takes_part(group, load) {
-                    continue;
-                }
-                let result = measure_once(group, load, Duration::from_secs(seconds))?;
-                eprintln!("round {round}  {}", row(load, group.peer, &[result]).join(" | "));
-                results[index].push(result);
-            }
+    for load in [SET, GET] {
+        for clients in CLIENTS {
+            let title = format!("{}, {clients} client{}", load.title, if clients == 1 { "" } else { "s" });
+            let groups = groups.iter().filter(|group| load.suits(group.peer)).map(|group| (group.peer, group));
+            run.alternate(&title, options.rounds, groups, |group| take_turn(group, load, clients, options.length))?;
         }
     }
-    let rows = loads.iter().zip(&results).flat_map(|(load, results)| {
-        groups
-            .iter()
-            .zip(results)
-            .filter(|(_, rounds)| !rounds.is_empty())
-            .map(|(group, rounds)| row(*load, group.peer, rounds))
-    });
-    let table = markdown(&HEAD, rows);
-    let rate = |peer: Peer| {
-        let results = &results[loads.iter().position(|load| *load == SINGLE_GET)?];
-        let rounds = &results[groups.iter().position(|group| group.peer == peer)?];
-        Some(median(rounds.iter().map(|(speed, _)| speed.per_second).collect()))
-    };
-    let goal = rate(Peer::Leased).zip(rate(Peer::Valkey)).map(|(leased, valkey)| Ratio {
-        title: "GET with a lease against Valkey, one client".to_owned(),
-        measured: leased / valkey,
-        goal: LEASE_RATIO_MIN,
-    });
-    Ok((format!("The figures are medians of {rounds} alternating rounds of {seconds} s.\n\n{table}"), goal))
+    Ok(())
 }
 
-fn takes_part(group: &Group, load: Load) -> bool {
-    match load.operation {
-        Operation::Set => group.peer != Peer::Leased,
-        Operation::SetThenWait => group.stalls_pipelined_waits(),
-        Operation::Get => true,
-    }
-}
-
-fn measure_once(group: &Group, load: Load, length: Duration) -> Result<(Speed, Achieved)> {
-    let (port, mut clients) = (group.servers.port, Clients::new(load, group.peer));
-    let (speed, achieved) = group.observe(DELAYS, || generator::run(port, &mut clients, DELAYS.round_trip, length))?;
-    if load.operation != Operation::Get {
+fn take_turn(group: &Group, load: Load, clients: usize, length: Duration) -> Result<Figures> {
+    let (port, mut clients) = (group.servers.port, Clients::new(load, group.peer, clients));
+    let generate = || generator::run(port, &mut clients, DELAYS.round_trip, length);
+    let (speed, achieved) = group.servers.with_io_threads(group.peer, || group.observe(DELAYS, generate))?;
+    let mut turn = speed.figures();
+    turn.extend(figures([(ROUND_TRIP_MS, achieved.round_trip_ms)]));
+    if !load.is_get() {
         let round_trips = if group.peer == Peer::RedisSynced { 1 } else { 2 };
         let is_delayed =
             achieved.sync_ms.is_finite() && speed.p50_ms >= ms(DELAYS.round_trip * round_trips + DELAYS.sync);
-        ensure!(is_delayed, "the writes of {} bypass a delay: {speed:?}, {achieved:?}", group.peer.title());
+        ensure!(is_delayed, "the writes bypass a delay: {speed:?}, {achieved:?}");
+        turn.extend(figures([(SYNC_MS, achieved.sync_ms)]));
+        settle(group.servers.processes())?;
     }
-    Ok((speed, achieved))
+    Ok(turn)
 }
 
-fn row(load: Load, peer: Peer, rounds: &[(Speed, Achieved)]) -> Vec<String> {
-    let of = |pick: fn(&(Speed, Achieved)) -> f64| median(rounds.iter().map(pick).collect());
-    let time = |ms: f64| if ms < 100.0 { format!("{ms:.2}") } else { rounded(ms) };
-    let (name, sync) = match load.operation {
-        Operation::Set => ("SET", time(of(|(_, achieved)| achieved.sync_ms))),
-        Operation::SetThenWait => ("SET, then wait", time(of(|(_, achieved)| achieved.sync_ms))),
-        Operation::Get => ("GET", String::new()),
-    };
-    vec![
-        name.to_owned(),
-        load.clients.to_string(),
-        peer.title().to_owned(),
-        rounded(of(|(speed, _)| speed.per_second)),
-        time(of(|(speed, _)| speed.p50_ms)),
-        time(of(|(speed, _)| speed.p99_ms)),
-        time(of(|(_, achieved)| achieved.round_trip_ms)),
-        sync,
-    ]
+fn sections(run: &Run) -> Vec<Section> {
+    let table = ratios::table(run, &[("per second", RATE), ("median, ms", P50_MS), ("p99, ms", P99_MS)], Peer::Valkey);
+    let [round_trip, sync] = [ROUND_TRIP_MS, SYNC_MS].map(|figure| {
+        let all = run.loads(figure).into_iter().flat_map(|load| run.peers().filter_map(|peer| run.fastest(load, peer)));
+        let medians: Vec<f64> = all.map(|series| series.median(figure)).collect();
+        let [lowest, highest] = [f64::min, f64::max].map(|pick| medians.iter().copied().fold(f64::NAN, pick));
+        format!("{lowest:.1} to {highest:.1} ms")
+    });
+    let delays = format!("The servers actually experienced round trips of {round_trip} and fsyncs of {sync}.");
+    vec![Section::marked(PAGE, "rates", format!("{table}\n\n{delays}\n{}", run.origin()))]
 }

@@ -2,17 +2,9 @@
 
 use super::{KEYS, Load, Measured, VALUE_BYTES, WARMUP};
 use crate::outboard::Cluster;
-use crate::process::output;
 use anyhow::{Context, Result, ensure};
 use serde_json::Value;
-use std::path::Path;
-use std::process::Command;
 use std::time::Duration;
-
-pub(super) fn version(program: &Path) -> Result<String> {
-    let version = String::from_utf8(output(Command::new(program).arg("--version"))?)?;
-    Ok(version.trim().replace("outboard ", ""))
-}
 
 /// Writes a value to every key.
 pub(super) fn fill(cluster: &Cluster) -> Result<()> {

@@ -14,25 +14,30 @@
 //!
 //! The program prints the measurements next to the targets and does not fail if a target is missed.
 
+mod baseline;
 mod bench;
-mod claims;
 mod cluster;
 mod page;
-mod report;
 
-use crate::baseline::Baseline;
 use crate::outboard;
-use crate::pages::{self, COMMAND};
 use crate::process::folder;
 use crate::redis::lineup;
 use crate::redis::peer::Peer;
+use crate::results::ratios::Goal;
+use crate::results::{Benchmark, Figures, Options, P50_MS, P99_MS, RATE, figures};
 use crate::site::Local;
-use anyhow::{Context, Result, bail};
-use report::{Report, Round};
-use std::path::{Path, PathBuf};
+use anyhow::{Context, Result, ensure};
+use std::path::PathBuf;
 use std::time::Duration;
 
-const PAGE: &str = "../../host/docs/reference/speed.md";
+pub(crate) const BENCHMARK: Benchmark = Benchmark { name: "etcd", sections: page::sections, goals: &GOALS };
+const GOALS: [Goal; 3] = [
+    Goal::new(LOADS[0].title, Peer::Etcd, 5.0),
+    Goal::new(LOADS[1].title, Peer::Etcd, 5.0),
+    Goal::new(LOADS[2].title, Peer::Etcd, 5.0),
+];
+/// The name under which a run records the lower bounds of the machine.
+const BASELINE: &str = "baseline";
 /// Size of a value, in bytes.
 const VALUE_BYTES: usize = 256;
 /// Small enough that every key can be written before gets are measured.
@@ -43,16 +48,17 @@ const WARMUP: Duration = Duration::from_secs(1);
 /// A load that both systems get.
 #[derive(Copy, Clone, Eq, PartialEq, Debug)]
 struct Load {
+    title: &'static str,
     is_get: bool,
     clients: usize,
 }
 
-/// The measurements of a round. The last one measures latency.
+/// The last load measures latency.
 const LOADS: [Load; 4] = [
-    Load { is_get: false, clients: 50 },
-    Load { is_get: false, clients: 256 },
-    Load { is_get: true, clients: 50 },
-    Load { is_get: false, clients: 1 },
+    Load { title: "put, 50 clients", is_get: false, clients: 50 },
+    Load { title: "put, 256 clients", is_get: false, clients: 256 },
+    Load { title: "linearizable get, 50 clients", is_get: true, clients: 50 },
+    Load { title: "put, 1 client", is_get: false, clients: 1 },
 ];
 
 /// Result of a measurement.
@@ -64,118 +70,92 @@ struct Measured {
     errors: u64,
 }
 
+impl Measured {
+    fn figures(self) -> Figures {
+        let Measured { per_second, p50_us, p99_us, errors } = self;
+        figures([(RATE, per_second), (P50_MS, p50_us / 1e3), (P99_MS, p99_us / 1e3), ("errors", errors as f64)])
+    }
+}
+
+enum Contestant<'a> {
+    Outboard(&'a outboard::Cluster),
+    Etcd,
+}
+
 /// Runs all measurements and prints the results.
 pub(crate) fn run(args: impl Iterator<Item = String>) -> Result<()> {
     let arguments = Arguments::parse(args)?;
-    let program = match &arguments.outboard {
-        Some(path) => path.clone(),
-        None => outboard::build()?,
-    };
-    let folder = folder()?;
+    let (options, folder) = (&arguments.options, folder()?);
+    let program = arguments.outboard.clone().map_or_else(outboard::build, Ok)?;
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
-    runtime.block_on(compare(&arguments, &program, folder.path()))
-}
-
-async fn compare(arguments: &Arguments, program: &Path, folder: &Path) -> Result<()> {
-    let duration = Duration::from_secs(arguments.seconds);
-    let etcd = cluster::Cluster::start(&arguments.etcd, &folder.join("etcd"), arguments.connections).await?;
-    let engine = ["--engine", "kv"].map(str::to_owned);
-    let start =
-        |program: &Path, name| outboard::Cluster::start(program, &folder.join(name), Vec::new(), &Local, &engine);
-    let outboard = start(program, "outboard")?;
-    let other = arguments.against.as_ref().map(|(_, program)| start(program, "other")).transpose()?;
-    let mut report = Report::new(etcd.version(), &bench::version(program)?, arguments.seconds);
-    eprintln!("{}", report.title());
-    etcd.fill().await?;
-    bench::fill(&outboard)?;
-    other.iter().try_for_each(bench::fill)?;
-    for number in 1..=arguments.rounds {
-        let mut round = Round::new(Baseline::measure(folder)?);
-        for load in LOADS {
-            let etcd_result = etcd.measure(load, duration).await?;
-            let outboard_result = bench::measure(&outboard, load, duration)?;
-            eprintln!("{}", report::line(&format!("round {number}"), load, ("etcd", etcd_result), outboard_result));
-            let other_result = other.as_ref().map(|other| bench::measure(other, load, duration)).transpose()?;
-            round.push(etcd_result, outboard_result, other_result);
-        }
-        eprintln!("round {number}  {}", round.baseline);
-        report.push(round);
+    let etcd_folder = folder.path().join("etcd");
+    let etcd = runtime.block_on(cluster::Cluster::start(&arguments.etcd, &etcd_folder, arguments.connections))?;
+    runtime.block_on(etcd.fill())?;
+    let (engine, mut builds) = (["--engine", "kv"].map(str::to_owned), Vec::new());
+    for (peer, program) in [(Peer::Outboard, program)].into_iter().chain(arguments.against.clone()) {
+        let folder = folder.path().join(builds.len().to_string());
+        let cluster = outboard::Cluster::start(&program, &folder, Vec::new(), &Local, &engine)?;
+        bench::fill(&cluster)?;
+        builds.push((peer, cluster));
     }
-    outboard.check()?;
-    if arguments.json {
-        println!("{:#}", report.document());
-    } else {
-        println!("{}", report.text());
+    let mut run = options.new_run(&BENCHMARK, &arguments.flags())?;
+    run.set_fact("etcd", etcd.version());
+    for load in LOADS {
+        run.record(BASELINE, Peer::Outboard, baseline::measure(folder.path())?);
+        let servers = builds.iter().map(|(peer, cluster)| (*peer, Contestant::Outboard(cluster)));
+        run.alternate(load.title, options.rounds, servers.chain([(Peer::Etcd, Contestant::Etcd)]), |server| {
+            let measured = match server {
+                Contestant::Outboard(cluster) => bench::measure(cluster, load, options.length)?,
+                Contestant::Etcd => runtime.block_on(etcd.measure(load, options.length))?,
+            };
+            Ok(measured.figures())
+        })?;
     }
-    if arguments.publish {
-        let build = arguments.build.clone().unwrap_or_else(pages::checkout);
-        let peer = arguments.against.as_ref().map(|(peer, _)| *peer);
-        let results = page::results(&report.medians(), &build, etcd.version(), peer, arguments.rounds);
-        pages::publish(PAGE, "etcd", &results, &format!("{COMMAND} {}", arguments.flags()))?;
-    }
-    Ok(())
+    BENCHMARK.finish(run, options, || builds.iter().try_for_each(|(_, cluster)| cluster.check()))
 }
 
 /// Help for the command-line arguments.
-const USAGE: &str = "[--seconds 10] [--rounds 3] [--outboard PATH] [--against [NAME=]PATH] [--etcd PATH] \
-                     [--etcd-connections 16] [--json] [--publish] [--build NAME]";
+const USAGE: &str = "[--outboard PATH] [--against [NAME=]PATH] [--etcd PATH] [--etcd-connections 16]";
 const DEFAULT_CONNECTIONS: usize = 16;
 
 /// Command-line arguments.
 #[derive(Debug)]
 struct Arguments {
-    seconds: u64,
-    rounds: u32,
+    options: Options,
     outboard: Option<PathBuf>,
     /// Another build of Outboard, and its path.
     against: Option<(Peer, PathBuf)>,
     etcd: PathBuf,
     /// Connections of etcd's client; `outboard bench` uses its own default.
     connections: usize,
-    json: bool,
-    /// Whether the results replace those of the page.
-    publish: bool,
-    /// Name of the measured build; `None` for the commit of the checkout.
-    build: Option<String>,
 }
 
 impl Arguments {
     fn parse(mut args: impl Iterator<Item = String>) -> Result<Arguments> {
         let mut arguments = Arguments {
-            seconds: 10,
-            rounds: 3,
+            options: Options::default(),
             outboard: None,
             against: None,
             etcd: "etcd".into(),
             connections: DEFAULT_CONNECTIONS,
-            json: false,
-            publish: false,
-            build: None,
         };
         while let Some(argument) = args.next() {
             let mut value = || args.next().with_context(|| format!("{argument} needs a value"));
             match argument.as_str() {
-                "--seconds" => arguments.seconds = value()?.parse()?,
-                "--rounds" => arguments.rounds = value()?.parse()?,
                 "--outboard" => arguments.outboard = Some(value()?.into()),
                 "--against" => arguments.against = Some(lineup::other_build(&value()?)?),
                 "--etcd" => arguments.etcd = value()?.into(),
                 "--etcd-connections" => arguments.connections = value()?.parse()?,
-                "--json" => arguments.json = true,
-                "--publish" => arguments.publish = true,
-                "--build" => arguments.build = Some(value()?),
-                _ => bail!("unknown argument {argument}; usage: {USAGE}"),
+                flag => arguments.options.set(flag, value, USAGE)?,
             }
         }
-        if arguments.seconds == 0 || arguments.rounds == 0 || arguments.connections == 0 {
-            bail!("--seconds, --rounds and --etcd-connections must not be 0");
-        }
+        ensure!(arguments.connections > 0, "--etcd-connections must not be 0");
         Ok(arguments)
     }
 
     /// The flags that repeat the run, with placeholders for the paths of its machine.
     fn flags(&self) -> String {
-        let mut flags = format!("--seconds {} --rounds {} --etcd PATH", self.seconds, self.rounds);
+        let mut flags = format!("{} --etcd PATH", self.options.flags());
         if self.connections != DEFAULT_CONNECTIONS {
             flags += &format!(" --etcd-connections {}", self.connections);
         }

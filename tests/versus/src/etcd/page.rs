@@ -1,34 +1,21 @@
 //! Makes the section on etcd of the manual's `speed.md`.
 
-use super::LOADS;
-use super::report::Medians;
-use crate::baseline::Baseline;
-use crate::figures::{markdown, rounded};
-use crate::pages::machine;
+use super::BASELINE;
+use super::baseline::{BARE_WRITE_US, ROUND_TRIP_US, SYNC_US};
+use crate::pages::Section;
 use crate::redis::peer::Peer;
+use crate::results::{P50_MS, RATE, Run, ratios};
 
-/// Returns the results as Markdown. `other` is the build of `--against`.
-pub(super) fn results(medians: &Medians, build: &str, etcd_version: &str, other: Option<Peer>, rounds: u32) -> String {
-    let etcd = format!("etcd {etcd_version}");
-    let head: Vec<&str> =
-        ["", Peer::Outboard.title()].into_iter().chain(other.map(Peer::title)).chain([&*etcd]).collect();
-    let rows = LOADS.into_iter().zip(&medians.loads).map(|(load, pair)| {
-        let sides = [pair.outboard].into_iter().chain(pair.other).chain([pair.etcd]);
-        if load.clients == 1 {
-            let cells = sides.map(|side| format!("{} µs", rounded(side.p50_us)));
-            ["median latency of a put, one client".to_owned()].into_iter().chain(cells).collect()
-        } else {
-            let requests = if load.is_get { "linearizable gets" } else { "puts" };
-            let cells = sides.map(|side| rounded(side.per_second));
-            [format!("{requests} per second, {} clients", load.clients)].into_iter().chain(cells).collect()
-        }
-    });
-    let (table, machine) = (markdown(&head, rows), machine());
-    let Baseline { sync_us, round_trip_us, bare_write_us } = medians.baseline;
-    format!(
-        "The build is {build}, on {machine}. The figures are medians of {rounds} alternating rounds.\n\n{table}\n\n\
-         On that machine, an fsync takes {sync_us:.0} µs and a loopback round trip {round_trip_us:.0} µs. Two \
-         processes that only pass on a datagram and\nsync it need {bare_write_us:.0} µs, which is the lower bound for \
-         a replicated write."
-    )
+pub(super) fn sections(run: &Run) -> Vec<Section> {
+    let table = ratios::table(run, &[("per second", RATE), ("median latency, ms", P50_MS)], Peer::Etcd);
+    let baseline = |figure| run.series(BASELINE, Peer::Outboard).map_or(f64::NAN, |series| series.median(figure));
+    let [sync, round_trip, bare_write] = [SYNC_US, ROUND_TRIP_US, BARE_WRITE_US].map(baseline);
+    let text = format!(
+        "{table}\n\nAn fsync takes {sync:.0} µs and a loopback round trip {round_trip:.0} µs. Two threads that only \
+         pass on a datagram and sync it\nneed {bare_write:.0} µs, which is the lower bound for a replicated write. The \
+         version of etcd is {}.\n{}",
+        run.fact("etcd"),
+        run.origin()
+    );
+    vec![Section::marked("host/docs/reference/speed.md", "etcd", text)]
 }

@@ -8,7 +8,7 @@ use anyhow::{Context, Result, ensure};
 use std::collections::HashMap;
 use std::time::Duration;
 
-pub(super) const CLIENTS: usize = 50;
+const CLIENTS: usize = 50;
 /// Number of connections that load the records.
 const LOADERS: u64 = 4;
 /// Number of records in an MSET of the load.

@@ -2,17 +2,28 @@
 
 use super::clients::Clients;
 use super::files::Files;
-use super::memory;
 use super::records::Records;
-use super::usage::{Meter, peak_memory_bytes};
 use super::ycsb::Mix;
-use crate::generator::Speed;
+use super::{MIB, memory};
 use crate::outboard::NODES;
 use crate::redis::peer::{Peer, Servers};
+use crate::results::{CPU_US, Figures, figures};
 use crate::site::Local;
-use anyhow::{Context, Result};
+use crate::usage::{Meter, peak_memory_bytes};
+use anyhow::Result;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
+
+/// What the page cache did not hold, for one request and summed over the processes.
+pub(super) const READ_KB: &str = "read_kb";
+/// Time until the last reply of the load.
+pub(super) const LOAD_SECONDS: &str = "load_seconds";
+/// Time until the last compaction of the load.
+pub(super) const SETTLED_SECONDS: &str = "settled_seconds";
+// The sizes are those of one process.
+pub(super) const TABLES_MIB: &str = "tables_mib";
+pub(super) const OTHER_MIB: &str = "other_mib";
+pub(super) const PEAK_MEMORY_MIB: &str = "peak_memory_mib";
 
 /// Pause between two evictions of the tables from the page cache.
 const EVICTION_INTERVAL: Duration = Duration::from_millis(100);
@@ -41,38 +52,13 @@ pub(super) struct Load {
     pub(super) page_cache: PageCache,
 }
 
-/// The result of a turn. The costs are for one request, summed over the processes.
-#[derive(Copy, Clone, Debug)]
-pub(super) struct Turn {
-    pub(super) speed: Speed,
-    /// It includes the flushes and compactions after the turn.
-    pub(super) processor_us: f64,
-    /// What the page cache did not hold.
-    pub(super) read_bytes: f64,
-    /// How much of the tables is in the page cache at the end of the turn.
-    pub(super) cached_percent: f64,
-}
-
-/// What the data set costs. The sizes are those of one process after the load.
-#[derive(Copy, Clone, Debug)]
-pub(super) struct Footprint {
-    /// Time until the last reply of the load.
-    pub(super) load_seconds: f64,
-    /// Time until the last compaction of the load.
-    pub(super) settled_seconds: f64,
-    pub(super) table_bytes: f64,
-    pub(super) other_bytes: f64,
-    /// The highest resident memory of a process so far.
-    pub(super) peak_memory_bytes: f64,
-}
-
 /// A server with all records. It is paused except during its turns.
 pub(super) struct Contestant<'a> {
     pub(super) peer: Peer,
     servers: Servers,
     folder: PathBuf,
     clients: Clients<'a>,
-    loaded: Footprint,
+    loaded: Figures,
 }
 
 impl<'a> Contestant<'a> {
@@ -84,19 +70,22 @@ impl<'a> Contestant<'a> {
         clients.load()?;
         let (written, settled) = (meter.read()?, meter.read_when_settled()?);
         let (tables, others) = Files::tables_and_others(&folder);
-        let loaded = Footprint {
-            load_seconds: written.elapsed.as_secs_f64(),
-            settled_seconds: settled.elapsed.as_secs_f64(),
-            table_bytes: tables.disk_bytes() as f64 / NODES as f64,
-            other_bytes: others.disk_bytes() as f64 / NODES as f64,
-            peak_memory_bytes: peak_memory_bytes(servers.processes())?,
-        };
+        let mib_per_process = |files: Files| files.disk_bytes() as f64 / MIB as f64 / NODES as f64;
+        let loaded = figures([
+            (LOAD_SECONDS, written.elapsed.as_secs_f64()),
+            (SETTLED_SECONDS, settled.elapsed.as_secs_f64()),
+            (TABLES_MIB, mib_per_process(tables)),
+            (OTHER_MIB, mib_per_process(others)),
+        ]);
         servers.pause()?;
         Ok(Contestant { peer, servers, folder, clients, loaded })
     }
 
-    pub(super) fn footprint(&self) -> Result<Footprint> {
-        Ok(Footprint { peak_memory_bytes: peak_memory_bytes(self.servers.processes())?, ..self.loaded })
+    /// What the data set costs.
+    pub(super) fn footprint(&self) -> Result<Figures> {
+        let mut footprint = self.loaded.clone();
+        footprint.insert(PEAK_MEMORY_MIB.to_owned(), peak_memory_bytes(self.servers.processes())? / MIB as f64);
+        Ok(footprint)
     }
 
     pub(super) fn check(&self) -> Result<()> {
@@ -104,14 +93,14 @@ impl<'a> Contestant<'a> {
         self.servers.check(self.peer)
     }
 
-    pub(super) fn take_turn(&mut self, load: Load, length: Duration) -> Result<Turn> {
+    pub(super) fn take_turn(&mut self, load: Load, length: Duration) -> Result<Figures> {
         let turn = self.servers.resume().and_then(|()| self.run(load, length));
         self.servers.pause()?;
-        turn.with_context(|| format!("failed to measure {}", self.peer.title()))
+        turn
     }
 
     /// Runs a load, and waits for the flushes and compactions that it has caused.
-    fn run(&mut self, load: Load, length: Duration) -> Result<Turn> {
+    fn run(&mut self, load: Load, length: Duration) -> Result<Figures> {
         let tables = || Files::tables_and_others(&self.folder).0;
         match load.page_cache {
             PageCache::Filled => tables().prefetch()?,
@@ -129,11 +118,12 @@ impl<'a> Contestant<'a> {
         let (read_bytes, tables) = (meter.read()?.read_bytes, tables());
         let cached_percent = 100.0 * tables.cached_bytes()? as f64 / tables.disk_bytes() as f64;
         let (usage, requests) = (meter.read_when_settled()?, speed.requests as f64);
-        Ok(Turn {
-            speed,
-            processor_us: usage.processor_us / requests,
-            read_bytes: read_bytes / requests,
-            cached_percent,
-        })
+        let mut turn = speed.figures();
+        turn.extend(figures([
+            (CPU_US, usage.processor_us / requests),
+            (READ_KB, read_bytes / 1e3 / requests),
+            ("cached_percent", cached_percent),
+        ]));
+        Ok(turn)
     }
 }

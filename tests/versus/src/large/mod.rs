@@ -1,34 +1,35 @@
 //! Benchmarks Outboard against Kvrocks with more data than memory, under the mixes of YCSB.
 //!
 //! `ycsb.rs` has the mixes and `records.rs` the data, which `clients.rs` writes and reads.
-//! `contestant.rs` measures a server that has the flags of `memory.rs`; `usage.rs` observes its
-//! processes and `files.rs` its files. `report.rs` makes the tables of `large-data.md`.
+//! `contestant.rs` measures a server that has the flags of `memory.rs`, and `files.rs` observes
+//! its files. `page.rs` makes the tables of `large-data.md`.
 
 mod clients;
 mod contestant;
 mod files;
 mod memory;
+mod page;
 mod records;
-mod report;
-mod usage;
 mod ycsb;
 
-use crate::pages::{self, COMMAND};
+use crate::figures::rounded;
 use crate::process;
 use crate::redis::lineup::{self, Lineup};
 use crate::redis::peer::Peer;
+use crate::results::ratios::Goal;
+use crate::results::{Benchmark, Options, Run};
 use anyhow::{Context, Result, bail, ensure};
-use contestant::{Contestant, Load, PageCache, Turn};
+use contestant::{Contestant, Load, PageCache};
 use records::{Records, VALUE_BYTES};
-use report::Report;
-use std::time::Duration;
 use ycsb::{MIXES, Mix, READS_ONLY};
 
-const PAGE: &str = "../../host/docs/reference/large-data.md";
+pub(crate) const BENCHMARK: Benchmark = Benchmark { name: "large", sections: page::sections, goals: &GOALS };
+const GOALS: [Goal; 2] = [Goal::new("B, evicted", Peer::Kvrocks, 0.9), Goal::new("C, evicted", Peer::Kvrocks, 0.9)];
+/// The name under which a run records what the data set costs.
+const LOADING: &str = "loading";
 /// Help for the command-line arguments.
-const USAGE: &str = "[--memory 512MiB] [--data SIZE] [--mixes A,B,C] [--page-cache filled,evicted] [--seconds 3] \
-                     [--rounds 3] [--json] [--publish] [--build NAME] [--outboard PATH] [--against [NAME=]PATH]… \
-                     [--kvrocks PATH] [--peers kvrocks,…]";
+const USAGE: &str = "large [--memory 512MiB] [--data SIZE] [--mixes A,B,C] [--page-cache filled,evicted] \
+                     [--outboard PATH] [--against [NAME=]PATH]… [--kvrocks PATH] [--peers kvrocks,…]";
 const MIB: u64 = 1 << 20;
 /// The least that a node accepts.
 const MEMORY_MIB_MIN: u64 = 512;
@@ -39,53 +40,41 @@ const DATA_PER_MEMORY: u64 = 5;
 pub(crate) fn compare(args: impl Iterator<Item = String>) -> Result<()> {
     let arguments = Arguments::parse(args)?;
     let programs = arguments.lineup.programs(&[])?;
-    let peers = lineup::flags(&programs.keys().copied().collect::<Vec<_>>());
-    let build = arguments.build.clone().unwrap_or_else(pages::checkout);
+    let command = format!("large {} {}", arguments.flags(), lineup::flags(&programs));
+    let mut run = arguments.options.new_run(&BENCHMARK, &command)?;
+    run.set_fact("memory_mib", arguments.memory_mib);
+    run.set_fact("data_mib", rounded(arguments.data_mib() as f64));
+    run.set_fact("records", rounded(arguments.records() as f64));
     let (folder, records) = (process::folder()?, Records::new(arguments.records()));
     let mut contestants = Vec::new();
     for (index, (peer, program)) in programs.into_iter().enumerate() {
         let folder = folder.path().join(index.to_string());
         let contestant = Contestant::load(peer, &program, folder, arguments.memory_mib, &records);
         let contestant = contestant.with_context(|| format!("failed to load {}", peer.title()))?;
-        eprintln!("loaded   {}", report::footprint_row(peer, &contestant.footprint()?).join(" | "));
+        eprintln!("loaded {}", peer.title());
         contestants.push(contestant);
     }
-    let turns = measure(&arguments, &mut contestants)?;
-    let footprints = contestants.iter().map(|contestant| Ok((contestant.peer, contestant.footprint()?)));
-    let report = Report { arguments: &arguments, build, footprints: footprints.collect::<Result<_>>()?, turns };
-    if arguments.json {
-        println!("{:#}", report.document());
-    } else {
-        println!("{}\n\n{}", report.text(), report.goals_table());
+    measure(&mut run, &arguments, &mut contestants)?;
+    for contestant in &contestants {
+        run.record(LOADING, contestant.peer, contestant.footprint()?);
     }
-    contestants.iter().try_for_each(Contestant::check)?;
-    if arguments.publish {
-        let command = format!("{COMMAND} large {} {peers}", arguments.flags());
-        pages::publish(PAGE, "large", &report.text(), &command)?;
-    }
-    Ok(())
+    BENCHMARK.finish(run, &arguments.options, || contestants.iter().try_for_each(Contestant::check))
 }
 
-fn measure(arguments: &Arguments, contestants: &mut [Contestant]) -> Result<Vec<(Load, Peer, Turn)>> {
-    let length = Duration::from_secs(arguments.seconds);
+fn measure(run: &mut Run, arguments: &Arguments, contestants: &mut [Contestant]) -> Result<()> {
+    let Options { length, rounds, .. } = arguments.options;
     // This turn fills the servers' own caches, and is not counted.
     for contestant in &mut *contestants {
-        contestant.take_turn(Load { mix: READS_ONLY, page_cache: PageCache::Filled }, length)?;
+        contestant.take_turn(Load { mix: READS_ONLY, page_cache: PageCache::Filled }, 2 * length)?;
     }
-    let mut turns = Vec::new();
     for &page_cache in &arguments.page_caches {
-        for round in 1..=arguments.rounds {
-            for load in arguments.loads(page_cache) {
-                // The order rotates, so that no server is always first.
-                for index in (0..contestants.len()).cycle().skip(round).take(contestants.len()) {
-                    let (peer, turn) = (contestants[index].peer, contestants[index].take_turn(load, length)?);
-                    eprintln!("round {round}  {}", report::turn_row(load, peer, &turn).join(" | "));
-                    turns.push((load, peer, turn));
-                }
-            }
+        for &mix in &arguments.mixes {
+            let title = format!("{}, {}", mix.name, page_cache.name());
+            let servers = contestants.iter_mut().map(|it| (it.peer, it));
+            run.alternate(&title, rounds, servers, |it| it.take_turn(Load { mix, page_cache }, length))?;
         }
     }
-    Ok(turns)
+    Ok(())
 }
 
 /// Command-line arguments.
@@ -98,13 +87,7 @@ struct Arguments {
     data_mib: Option<u64>,
     mixes: Vec<Mix>,
     page_caches: Vec<PageCache>,
-    seconds: u64,
-    rounds: usize,
-    json: bool,
-    /// Whether the results replace those of the page.
-    publish: bool,
-    /// Name of the measured build; `None` for the commit of the checkout.
-    build: Option<String>,
+    options: Options,
 }
 
 impl Arguments {
@@ -115,11 +98,7 @@ impl Arguments {
             data_mib: None,
             mixes: MIXES.to_vec(),
             page_caches: PageCache::ALL.to_vec(),
-            seconds: 3,
-            rounds: 3,
-            json: false,
-            publish: false,
-            build: None,
+            options: Options::default(),
         };
         while let Some(argument) = args.next() {
             let mut value = || args.next().with_context(|| format!("{argument} needs a value"));
@@ -128,19 +107,13 @@ impl Arguments {
                 "--data" => arguments.data_mib = Some(mebibytes(&value()?)?),
                 "--mixes" => arguments.mixes = chosen(&value()?, &MIXES, |mix| mix.name)?,
                 "--page-cache" => arguments.page_caches = chosen(&value()?, &PageCache::ALL, PageCache::name)?,
-                "--seconds" => arguments.seconds = value()?.parse()?,
-                "--rounds" => arguments.rounds = value()?.parse()?,
-                "--json" => arguments.json = true,
-                "--publish" => arguments.publish = true,
-                "--build" => arguments.build = Some(value()?),
                 "--valkey" | "--raft-kv" => bail!("{argument} names a server that has no limit on its memory"),
                 flag if lineup::FLAGS.contains(&flag) => arguments.lineup.set(flag, &value()?)?,
-                _ => bail!("unknown argument {argument}; usage: large {USAGE}"),
+                flag => arguments.options.set(flag, value, USAGE)?,
             }
         }
         ensure!(arguments.memory_mib >= MEMORY_MIB_MIN, "--memory must be at least {MEMORY_MIB_MIN}MiB");
         ensure!(arguments.data_mib() > 0, "--data must not be 0");
-        ensure!(arguments.seconds > 0 && arguments.rounds > 0, "--seconds and --rounds must not be 0");
         Ok(arguments)
     }
 
@@ -152,13 +125,9 @@ impl Arguments {
         self.data_mib() * MIB / VALUE_BYTES as u64
     }
 
-    fn loads(&self, page_cache: PageCache) -> impl Iterator<Item = Load> {
-        self.mixes.iter().map(move |&mix| Load { mix, page_cache })
-    }
-
     /// The flags that repeat the run, except for those of the lineup.
     fn flags(&self) -> String {
-        let mut flags = format!("--memory {}MiB --seconds {} --rounds {}", self.memory_mib, self.seconds, self.rounds);
+        let mut flags = format!("--memory {}MiB {}", self.memory_mib, self.options.flags());
         flags.extend(self.data_mib.map(|mib| format!(" --data {mib}MiB")));
         if self.mixes != MIXES {
             flags += &format!(" --mixes {}", self.mixes.iter().map(|mix| mix.name).collect::<Vec<_>>().join(","));

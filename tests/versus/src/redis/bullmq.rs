@@ -1,6 +1,6 @@
 //! Measures BullMQ with `tests/clients/node/bullmq_rate.mjs`.
 
-use super::{CLIENTS, Rate};
+use super::CLIENTS;
 use crate::process::output;
 use anyhow::{Context, Result};
 use std::path::{Path, PathBuf};
@@ -23,11 +23,10 @@ impl Bullmq {
         Ok(Bullmq(folder.join(SCRIPT)))
     }
 
-    /// Runs jobs, and returns their rate without latencies.
-    pub(super) fn measure(&self, port: u16, jobs: u64) -> Result<Rate> {
-        let arguments = [port.into(), jobs, CLIENTS.into()].map(|number| number.to_string());
+    /// Runs jobs, and returns how many complete per second.
+    pub(super) fn measure(&self, port: u16, jobs: u64) -> Result<f64> {
+        let arguments = [port.into(), jobs, CLIENTS as u64].map(|number| number.to_string());
         let printed = String::from_utf8(output(Command::new("node").arg(&self.0).args(arguments))?)?;
-        let per_second = printed.trim().parse().with_context(|| format!("{SCRIPT} printed no rate: {printed}"))?;
-        Ok(Rate { per_second, p50_ms: f64::NAN, p99_ms: f64::NAN })
+        printed.trim().parse().with_context(|| format!("{SCRIPT} printed no rate: {printed}"))
     }
 }

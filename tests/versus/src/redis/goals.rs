@@ -1,21 +1,14 @@
-//! The goals for two cores: the median rate of Outboard as a multiple of that of a peer in the same
-//! run. They are for linearizable reads, without a lease.
+//! The goals for a plain release build on two cores. They are for linearizable reads, without a lease.
 
-use super::load::{BULLMQ, GET, Load, PIPELINED_SET, SET, ZADD};
+use super::load::{BULLMQ, GET, PIPELINED_GET, PIPELINED_SET, SET, ZADD};
 use super::peer::Peer;
+use crate::results::ratios::Goal;
 
 pub(super) const GOALS: [Goal; 6] = [
-    Goal { load: GET, peer: Peer::Kvrocks, ratio_min: 1.1 },
-    Goal { load: GET, peer: Peer::Valkey, ratio_min: 0.7 },
-    Goal { load: SET, peer: Peer::Valkey, ratio_min: 1.5 },
-    Goal { load: PIPELINED_SET, peer: Peer::Valkey, ratio_min: 1.0 },
-    Goal { load: ZADD, peer: Peer::Valkey, ratio_min: 1.0 },
-    Goal { load: BULLMQ, peer: Peer::RedisSynced, ratio_min: 0.33 },
+    Goal::new(SET.title, Peer::Valkey, 1.4),
+    Goal::new(PIPELINED_SET.title, Peer::Valkey, 1.1),
+    Goal::new(ZADD.title, Peer::Valkey, 1.25),
+    Goal::new(GET.title, Peer::Valkey, 0.55),
+    Goal::new(PIPELINED_GET.title, Peer::Valkey, 0.5),
+    Goal::new(BULLMQ.title, Peer::RedisSynced, 0.33),
 ];
-
-#[derive(Copy, Clone)]
-pub(super) struct Goal {
-    pub(super) load: Load,
-    pub(super) peer: Peer,
-    pub(super) ratio_min: f64,
-}

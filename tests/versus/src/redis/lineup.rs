@@ -41,12 +41,14 @@ impl Lineup {
     }
 
     /// Returns the chosen servers, and builds Outboard if no flag names it. `implied` lists the
-    /// servers that need no flag: configurations of redis-server, and Outboard with a lease.
+    /// servers that need no flag: redis-server, Outboard with a lease, and the variants of Valkey.
     pub(crate) fn programs(&self, implied: &[Peer]) -> Result<BTreeMap<Peer, PathBuf>> {
         let mut programs = self.programs.clone();
         let outboard = programs.remove(&Peer::Outboard).map_or_else(outboard::build, Ok)?;
         for &peer in implied {
-            if peer != Peer::Leased {
+            if peer != peer.plain() {
+                programs.extend(self.programs.get(&peer.plain()).map(|program| (peer, program.clone())));
+            } else if peer != Peer::Leased {
                 programs.insert(peer, "redis-server".into());
             } else if outboard::has_start_flag(&outboard, LEASE_FLAG)? {
                 programs.insert(peer, outboard.clone());
@@ -57,7 +59,8 @@ impl Lineup {
         }
         programs.insert(Peer::Outboard, outboard);
         if let Some(chosen) = &self.chosen {
-            let names: Vec<&str> = programs.keys().map(|peer| peer.name()).collect();
+            let mut names: Vec<&str> = programs.keys().map(|peer| peer.name()).collect();
+            names.dedup();
             if let Some(name) = chosen.iter().find(|name| !names.contains(&name.as_str())) {
                 bail!("there is no peer {name}; give its path, or choose from {}", names.join(", "));
             }
@@ -76,20 +79,21 @@ pub(crate) fn other_build(value: &str) -> Result<(Peer, PathBuf)> {
     Ok((Peer::named(name), path.into()))
 }
 
-/// The flags that choose these servers, with placeholders for their paths.
-pub(crate) fn flags(peers: &[Peer]) -> String {
+/// The flags that choose the published servers, with placeholders for their paths.
+pub(crate) fn flags(programs: &BTreeMap<Peer, PathBuf>) -> String {
+    let peers: Vec<Peer> = programs.keys().copied().filter(|it| *it == it.plain() && *it != Peer::UNNAMED).collect();
     let listed = peers.iter().filter(|peer| **peer != Peer::Outboard || peers.len() == 1);
     let names: Vec<&str> = listed.map(|peer| peer.name()).collect();
     format!("--peers {}{}", names.join(","), peers.iter().copied().map(path_flag).collect::<String>())
 }
 
-/// The flag with the path of a server, after a space; nothing if the server needs no path.
+/// The flag with the path of a published server, after a space; nothing if it needs no path.
 pub(crate) fn path_flag(peer: Peer) -> String {
     match peer {
-        Peer::UNNAMED => " --against PATH".to_owned(),
+        Peer::UNNAMED => String::new(),
         Peer::OtherBuild(_) => format!(" --against {}=PATH", peer.name()),
         Peer::Valkey => " --valkey DIR".to_owned(),
         Peer::Kvrocks | Peer::RaftKv => format!(" --{} PATH", peer.name()),
-        Peer::Outboard | Peer::Leased | Peer::RedisSynced | Peer::Redis => String::new(),
+        _ => String::new(),
     }
 }

@@ -1,81 +1,89 @@
-//! The loads: the tests of redis-benchmark, and BullMQ.
+//! The loads: the commands of redis-benchmark's tests, and BullMQ.
 
 use super::KEYS;
+use super::peer::Peer;
 
-/// Parameters of redis-benchmark.
-#[derive(Copy, Clone, Eq, PartialEq, Hash, Debug)]
-pub(super) struct Load {
-    /// Name of the test in redis-benchmark, or `bullmq`.
-    pub(super) test: &'static str,
-    pub(super) pipeline: u32,
-    /// Factor for the number of requests, so that all measurements take about the same time.
-    pub(super) times: u64,
-    /// The command of a test that writes.
-    pub(super) write: Option<&'static str>,
-    /// Number of values that `__rand_int__` can have.
+/// Stands for a random number with as many digits.
+pub(super) const NUMBER: &str = "############";
+
+#[derive(Copy, Clone, Eq, PartialEq, Debug)]
+pub(crate) struct Load {
+    pub(crate) title: &'static str,
+    /// The first words of the command.
+    pub(super) head: &'static str,
+    /// The words for one key or element, each after a space.
+    pub(super) item: &'static str,
+    /// Number of items in a command.
+    pub(super) items: usize,
+    pub(super) pipeline: usize,
+    /// Number of values that [`NUMBER`] can have.
     pub(super) range: u64,
 }
 
-const fn write(test: &'static str, command: &'static str) -> Load {
-    Load { test, pipeline: 1, times: 1, write: Some(command), range: KEYS }
+const fn load(title: &'static str, head: &'static str, item: &'static str) -> Load {
+    Load { title, head, item, items: 1, pipeline: 1, range: KEYS }
 }
 
-pub(super) const SET: Load = write("set", "SET key:__rand_int__ VXK");
-pub(super) const GET: Load = Load { test: "get", pipeline: 1, times: 2, write: None, range: KEYS };
-pub(super) const PIPELINED_SET: Load = Load { pipeline: 16, times: 5, ..SET };
-pub(super) const PIPELINED_GET: Load = Load { pipeline: 16, times: 15, ..GET };
-pub(super) const LPUSH: Load = write("lpush", "LPUSH mylist VXK");
-pub(super) const RPOP: Load = write("rpop", "RPOP mylist");
-/// The range is the largest that the client accepts, so that practically every member is new.
-const SADD: Load = Load { range: i32::MAX as u64, ..write("sadd", "SADD myset element:__rand_int__") };
-pub(super) const ZADD: Load = write("zadd", "ZADD myzset __rand_int__ element:__rand_int__");
-pub(super) const BULLMQ: Load = Load { test: "bullmq", pipeline: 1, times: 1, write: None, range: KEYS };
+pub(crate) const SET: Load = load("SET", "SET", " key:############ VXK");
+pub(crate) const GET: Load = load("GET", "GET", " key:############");
+pub(super) const PIPELINED_SET: Load = Load { title: "SET -P 16", pipeline: 16, ..SET };
+pub(super) const PIPELINED_GET: Load = Load { title: "GET -P 16", pipeline: 16, ..GET };
+pub(super) const LPUSH: Load = load("LPUSH", "LPUSH mylist", " VXK");
+pub(super) const RPOP: Load = load("RPOP", "RPOP mylist", "");
+pub(super) const HSET: Load = load("HSET", "HSET myhash", " element:############ VXK");
+/// The range is so large that practically every member is new.
+const SADD: Load = Load { range: i32::MAX as u64, ..load("SADD", "SADD myset", " element:############") };
+pub(super) const ZADD: Load = load("ZADD", "ZADD myzset", " ############ element:############");
+/// It has a client of its own.
+pub(super) const BULLMQ: Load = load("BullMQ", "", "");
 
-/// The measurements of a round. RPOP takes what LPUSH has added.
+/// The loads that add no keys come first, so that they meet the same data as in `distant`. Those
+/// whose data grows with the speed of the server come last.
 pub(super) const LOADS: [Load; 12] = [
     SET,
     GET,
     PIPELINED_SET,
     PIPELINED_GET,
-    write("incr", "INCR counter:__rand_int__"),
-    write(
-        "mset",
-        "MSET key:__rand_int__ VXK key:__rand_int__ VXK key:__rand_int__ VXK key:__rand_int__ VXK key:__rand_int__ VXK \
-         key:__rand_int__ VXK key:__rand_int__ VXK key:__rand_int__ VXK key:__rand_int__ VXK key:__rand_int__ VXK",
-    ),
-    LPUSH,
-    RPOP,
-    write("hset", "HSET myhash element:__rand_int__ VXK"),
-    SADD,
+    Load { items: 10, ..load("MSET", "MSET", SET.item) },
+    HSET,
     ZADD,
     BULLMQ,
+    load("INCR", "INCR", " counter:############"),
+    LPUSH,
+    RPOP,
+    SADD,
 ];
 
 impl Load {
     /// The name that chooses only this load in `--tests`.
     pub(super) fn name(self) -> String {
-        if self.is_set_or_get() { format!("{}:{}", self.test, self.pipeline) } else { self.test.to_owned() }
+        let name = if self.is_set_or_get() { format!("{}:{}", self.head, self.pipeline) } else { self.title.into() };
+        name.to_lowercase()
     }
 
     /// Whether a word of `--tests` chooses this load. A test includes its pipelined load.
     pub(super) fn is_named(self, word: &str) -> bool {
-        word == self.test || word == self.name()
+        word == self.name() || self.name().split(':').next() == Some(word)
     }
 
-    pub(super) fn is_set_or_get(self) -> bool {
-        ["set", "get"].contains(&self.test)
+    /// Whether a server takes part in this load.
+    pub(crate) fn suits(self, peer: Peer) -> bool {
+        match peer {
+            Peer::Outboard | Peer::OtherBuild(_) | Peer::RedisSynced => true,
+            Peer::Leased => self.is_get(),
+            // BullMQ does not wait for replicas.
+            Peer::Valkey | Peer::ValkeyThreaded | Peer::Kvrocks => self != BULLMQ,
+            Peer::ValkeySeparateWait => self != BULLMQ && !self.is_get(),
+            Peer::RaftKv | Peer::Redis => self.is_set_or_get(),
+            Peer::Etcd => false,
+        }
     }
 
-    pub(super) fn is_get(self) -> bool {
-        self.test == GET.test
+    pub(crate) fn is_get(self) -> bool {
+        self.head == GET.head
     }
 
-    pub(super) fn needs_only_strings(self) -> bool {
-        self.is_set_or_get() || ["incr", "mset"].contains(&self.test)
-    }
-
-    pub(super) fn title(self) -> String {
-        let name = if self == BULLMQ { "BullMQ".to_owned() } else { self.test.to_uppercase() };
-        if self.pipeline == 1 { name } else { format!("{name} -P {}", self.pipeline) }
+    fn is_set_or_get(self) -> bool {
+        self.head == SET.head || self.is_get()
     }
 }

@@ -1,11 +1,12 @@
 //! The servers that take part, their guarantees, and how each is started.
 
 use super::KEYS;
-use super::protocol::{REPLY_TIMEOUT, await_reply, await_set, set};
+use super::protocol::{Connection, REPLY_TIMEOUT, await_reply, await_set, set, words};
 use crate::outboard::{Cluster, NODES};
 use crate::process::{Server, free_ports, output};
 use crate::site::Site;
-use anyhow::{Context, Result, ensure};
+use crate::usage::settle;
+use anyhow::{Context, Result, bail, ensure};
 use rustix::process::Signal;
 use std::io::{Read, Write};
 use std::net::TcpStream;
@@ -17,6 +18,7 @@ use std::time::Instant;
 pub(super) const LEASE_FLAG: &str = "--read-lease";
 /// Number of commands that are sent before their replies are read.
 const FILL_PIPELINE: u64 = 200;
+const IO_THREADS_MAX: usize = 8;
 
 /// A server and its configuration, in the order of the columns of a table.
 #[derive(Copy, Clone, Eq, PartialEq, Ord, PartialOrd, Debug)]
@@ -30,6 +32,10 @@ pub(crate) enum Peer {
     /// A primary and two replicas that sync every write. After a write, the client waits until the
     /// primary and one replica have it on disk. Reads are not linearizable across a failover.
     Valkey,
+    /// Valkey whose primary has I/O threads during its turns.
+    ValkeyThreaded,
+    /// Valkey whose clients send their wait after the replies to their writes.
+    ValkeySeparateWait,
     /// Like Valkey, with the data on disk.
     Kvrocks,
     /// Three nodes of github.com/jinyyu/raft-kv. They never sync, and each node answers GET from
@@ -39,6 +45,8 @@ pub(crate) enum Peer {
     RedisSynced,
     /// One redis-server without persistence.
     Redis,
+    /// Three nodes of etcd, which only its own benchmark starts.
+    Etcd,
 }
 
 /// The processes of a peer.
@@ -50,6 +58,7 @@ pub(crate) struct Servers {
 
 pub(crate) enum Processes {
     Outboard(Cluster),
+    /// The first process gets the requests.
     Others(Vec<Server>),
 }
 
@@ -61,7 +70,14 @@ impl Servers {
         }
     }
 
-    /// Writes a value to every key of the benchmark.
+    /// The process to which requests go.
+    pub(super) fn leader(&self) -> &Server {
+        let Processes::Outboard(cluster) = &self.processes else { return &self.processes()[0] };
+        let index = cluster.redis_ports().iter().position(|port| *port == self.port);
+        &cluster.servers()[index.expect("the port belongs to a node")]
+    }
+
+    /// Writes a value to every key of the benchmark, and waits until the server is idle.
     pub(crate) fn fill(&self, peer: Peer) -> Result<()> {
         let mut stream = TcpStream::connect(("127.0.0.1", self.port))?;
         stream.set_read_timeout(Some(REPLY_TIMEOUT))?;
@@ -78,7 +94,23 @@ impl Servers {
             stream.read_exact(&mut replies)?;
             ensure!(replies.chunks(5).all(|reply| reply == b"+OK\r\n"), "{} rejected a SET", peer.title());
         }
-        Ok(())
+        settle(self.processes())
+    }
+
+    /// Runs a turn, with I/O threads if the peer has them. They end with the turn, because they
+    /// would keep polling for many seconds and take a core from the next server.
+    pub(crate) fn with_io_threads<T>(&self, peer: Peer, turn: impl FnOnce() -> Result<T>) -> Result<T> {
+        if peer != Peer::ValkeyThreaded {
+            return turn();
+        }
+        let mut connection = Connection::open(self.port)?;
+        // The count includes the main thread.
+        let mut set_threads =
+            |count: usize| connection.call(&[words(&format!("CONFIG SET io-threads {count}"))]).map(drop);
+        set_threads(std::thread::available_parallelism()?.get().clamp(2, IO_THREADS_MAX))?;
+        let result = turn()?;
+        set_threads(1)?;
+        Ok(result)
     }
 
     /// Checks that the leader has not changed and that the states of all nodes are equal.
@@ -113,23 +145,28 @@ impl Peer {
     /// The build of `--against PATH`.
     pub(crate) const UNNAMED: Peer = Peer::OtherBuild("earlier Outboard");
 
+    /// All servers except for named builds.
+    pub(crate) const FIXED: [Peer; 11] = [
+        Peer::Outboard,
+        Peer::UNNAMED,
+        Peer::Leased,
+        Peer::Valkey,
+        Peer::ValkeyThreaded,
+        Peer::ValkeySeparateWait,
+        Peer::Kvrocks,
+        Peer::RaftKv,
+        Peer::RedisSynced,
+        Peer::Redis,
+        Peer::Etcd,
+    ];
+
     /// The build of `--against NAME=PATH`. Its title lives until the program ends.
     pub(crate) fn named(name: &str) -> Peer {
         Peer::OtherBuild(format!("Outboard, {name}").leak())
     }
 
     pub(crate) fn from_title(title: &str) -> Option<Peer> {
-        let fixed = [
-            Peer::Outboard,
-            Peer::UNNAMED,
-            Peer::Leased,
-            Peer::Valkey,
-            Peer::Kvrocks,
-            Peer::RaftKv,
-            Peer::RedisSynced,
-            Peer::Redis,
-        ];
-        let peer = fixed.into_iter().find(|peer| peer.title() == title);
+        let peer = Peer::FIXED.into_iter().find(|peer| peer.title() == title);
         peer.or_else(|| title.strip_prefix("Outboard, ").map(Peer::named))
     }
 
@@ -139,11 +176,12 @@ impl Peer {
             Peer::Outboard => "outboard",
             Peer::OtherBuild(title) => title.strip_prefix("Outboard, ").unwrap_or("earlier"),
             Peer::Leased => "lease",
-            Peer::Valkey => "valkey",
+            Peer::Valkey | Peer::ValkeyThreaded | Peer::ValkeySeparateWait => "valkey",
             Peer::Kvrocks => "kvrocks",
             Peer::RaftKv => "raft-kv",
             Peer::RedisSynced => "redis-sync",
             Peer::Redis => "redis",
+            Peer::Etcd => "etcd",
         }
     }
 
@@ -152,28 +190,33 @@ impl Peer {
             Peer::Outboard => "Outboard",
             Peer::OtherBuild(title) => title,
             Peer::Leased => "Outboard, lease",
-            Peer::Valkey => "Valkey, WAITAOF",
-            Peer::Kvrocks => "Kvrocks, WAIT",
+            Peer::Valkey => "Valkey",
+            Peer::ValkeyThreaded => "Valkey, I/O threads",
+            Peer::ValkeySeparateWait => "Valkey, separate wait",
+            Peer::Kvrocks => "Kvrocks",
             Peer::RaftKv => "raft-kv, no sync",
-            Peer::RedisSynced => "one redis-server, sync",
-            Peer::Redis => "one redis-server, no sync",
+            Peer::RedisSynced => "one Redis",
+            Peer::Redis => "one Redis, no sync",
+            Peer::Etcd => "etcd",
         }
     }
 
-    /// Whether this is a build of Outboard with its default guarantees.
-    pub(crate) fn is_build(self) -> bool {
-        matches!(self, Peer::Outboard | Peer::OtherBuild(_))
+    pub(crate) fn is_outboard(self) -> bool {
+        matches!(self, Peer::Outboard | Peer::OtherBuild(_) | Peer::Leased)
+    }
+
+    /// The server of which this is a variant with the same guarantees, or else the server itself.
+    pub(crate) fn plain(self) -> Peer {
+        if matches!(self, Peer::ValkeyThreaded | Peer::ValkeySeparateWait) { Peer::Valkey } else { self }
     }
 
     /// The command that waits until earlier writes are on two disks, if replies come before that.
     pub(crate) fn wait(self) -> Option<&'static str> {
-        match self {
+        match self.plain() {
             Peer::Valkey => Some("WAITAOF 1 1 0"),
             // Without a timeout, this sometimes never ends.
             Peer::Kvrocks => Some("WAIT 1 2000"),
-            Peer::Outboard | Peer::OtherBuild(_) | Peer::Leased | Peer::RaftKv | Peer::RedisSynced | Peer::Redis => {
-                None
-            }
+            _ => None,
         }
     }
 
@@ -193,11 +236,12 @@ impl Peer {
         let servers = match self {
             Peer::Outboard | Peer::OtherBuild(_) => outboard(program, folder, site, flags),
             Peer::Leased => outboard(program, folder, site, &[flags, &[LEASE_FLAG.to_owned()]].concat()),
-            Peer::Valkey => valkey(program, folder, site, flags),
+            Peer::Valkey | Peer::ValkeyThreaded | Peer::ValkeySeparateWait => valkey(program, folder, site, flags),
             Peer::Kvrocks => kvrocks(program, folder, site, flags),
             Peer::RaftKv => raft_kv(program, folder, flags),
             Peer::RedisSynced => redis(program, "--appendonly yes --appendfsync always", folder, site, flags),
             Peer::Redis => redis(program, "--appendonly no", folder, site, flags),
+            Peer::Etcd => bail!("etcd serves no Redis clients"),
         };
         servers.with_context(|| format!("failed to start {}", self.title()))
     }
@@ -209,9 +253,7 @@ fn outboard(program: &Path, folder: &Path, site: &dyn Site, flags: &[String]) ->
 }
 
 fn redis(program: &Path, settings: &str, folder: &Path, site: &dyn Site, flags: &[String]) -> Result<Servers> {
-    output(Command::new("redis-benchmark").arg("--version"))
-        .and(output(Command::new(program).arg("--version")))
-        .context("redis-server or redis-benchmark is missing: apt-get install redis-server")?;
+    output(Command::new(program).arg("--version")).context("redis-server is missing: apt-get install redis-server")?;
     let servers = start_group(program, 1, folder, site, |command, _| {
         command.args(["--save", ""]).args(settings.split(' ')).args(flags);
     })?;
@@ -289,5 +331,6 @@ fn raft_kv(program: &Path, folder: &Path, flags: &[String]) -> Result<Servers> {
         Ok((began.elapsed(), *port))
     });
     let (_, port) = times.collect::<Result<Vec<_>>>()?.into_iter().min().expect("there are three nodes");
+    servers.swap(0, ports[3..].iter().position(|other| *other == port).expect("the port belongs to a node"));
     Ok(Servers { port, processes: Processes::Others(servers) })
 }

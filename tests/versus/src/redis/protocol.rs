@@ -35,13 +35,35 @@ pub(super) fn await_reply(port: u16, request: &str, reply: &str) -> Result<()> {
 }
 
 /// Returns whether the reply to a request begins as expected.
-pub(super) fn replies(port: u16, request: &str, expected: &str) -> std::io::Result<bool> {
+fn replies(port: u16, request: &str, expected: &str) -> std::io::Result<bool> {
     let mut stream = TcpStream::connect(("127.0.0.1", port))?;
     stream.set_read_timeout(Some(Duration::from_secs(1)))?;
     stream.write_all(request.as_bytes())?;
     let mut reply = vec![0; expected.len()];
     stream.read_exact(&mut reply)?;
     Ok(reply == expected.as_bytes())
+}
+
+/// Encoded commands.
+pub(super) struct Pipeline {
+    pub(super) bytes: Vec<u8>,
+    commands: usize,
+}
+
+impl Pipeline {
+    pub(super) fn new(commands: impl Iterator<Item = impl Iterator<Item = impl AsRef<[u8]>> + Clone>) -> Pipeline {
+        let (mut bytes, mut count) = (Vec::with_capacity(128), 0);
+        for words in commands {
+            write!(bytes, "*{}\r\n", words.clone().count()).expect("a vector accepts all bytes");
+            for word in words {
+                write!(bytes, "${}\r\n", word.as_ref().len()).expect("a vector accepts all bytes");
+                bytes.extend_from_slice(word.as_ref());
+                bytes.extend_from_slice(b"\r\n");
+            }
+            count += 1;
+        }
+        Pipeline { bytes, commands: count }
+    }
 }
 
 /// A blocking connection that counts the replies which are due. An error or a null reply fails.
@@ -82,20 +104,14 @@ impl Connection {
         &mut self,
         commands: impl Iterator<Item = impl Iterator<Item = impl AsRef<[u8]>> + Clone>,
     ) -> Result<()> {
+        self.send_pipeline(&Pipeline::new(commands))
+    }
+
+    pub(super) fn send_pipeline(&mut self, pipeline: &Pipeline) -> Result<()> {
         assert!(self.is_answered(), "a connection has one request at a time");
         self.input.clear();
-        self.parsed = 0;
-        let mut output = Vec::with_capacity(128);
-        for words in commands {
-            write!(output, "*{}\r\n", words.clone().count())?;
-            for word in words {
-                write!(output, "${}\r\n", word.as_ref().len())?;
-                output.extend_from_slice(word.as_ref());
-                output.extend_from_slice(b"\r\n");
-            }
-            self.replies_due += 1;
-        }
-        Ok(self.stream.write_all(&output)?)
+        (self.parsed, self.replies_due) = (0, pipeline.commands);
+        Ok(self.stream.write_all(&pipeline.bytes)?)
     }
 
     pub(crate) fn is_answered(&self) -> bool {

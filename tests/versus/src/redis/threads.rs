@@ -1,69 +1,63 @@
-//! The processor time of Outboard's threads, as Linux reports it. A thread that ends during a
+//! The CPU time of the threads of a process, as Linux reports it. A thread that ends during a
 //! measurement is not counted.
 
-use crate::figures::median;
-use crate::outboard::Cluster;
 use crate::process::Server;
+use crate::results::{Figures, Series};
 use std::collections::BTreeMap;
-use std::fmt;
 use std::fs::{read_dir, read_to_string};
 use std::path::{Path, PathBuf};
 
-/// Threads with less time for a request are not printed, in microseconds.
-const PRINTED_US_MIN: f64 = 0.05;
+/// The figure of a thread is named by this and its purpose.
+const PREFIX: &str = "thread_us:";
+/// Threads with less than this share of the busiest thread's time get no figure.
+const SHARE_MIN: f64 = 0.05;
 
-/// The processor time of all threads so far, by their directories in `/proc`.
+/// The CPU time of all threads so far, by their directories in `/proc`.
 pub(super) struct Clocks(BTreeMap<PathBuf, Clock>);
 
 struct Clock {
     purpose: String,
-    is_leader: bool,
     ns: u64,
 }
 
-/// Processor time for one request, in microseconds.
-#[derive(Clone, Default, Debug)]
-pub(super) struct ThreadTimes {
-    /// Summed over the nodes.
-    by_purpose: BTreeMap<String, f64>,
-    pub(super) leader_apply_us: f64,
-}
-
 impl Clocks {
-    pub(super) fn read(cluster: &Cluster, leader_port: u16) -> Clocks {
-        let clocks = cluster.servers().iter().zip(cluster.redis_ports()).flat_map(|(server, port)| {
-            let tasks = read_dir(format!("/proc/{}/task", server.id())).into_iter().flatten().flatten();
-            tasks.filter_map(move |task| Some((task.path(), Clock::read(&task.path(), *port == leader_port)?)))
-        });
-        Clocks(clocks.collect())
+    pub(super) fn read(process: &Server) -> Clocks {
+        let tasks = read_dir(format!("/proc/{}/task", process.id())).into_iter().flatten().flatten();
+        Clocks(tasks.filter_map(|task| Some((task.path(), Clock::read(&task.path())?))).collect())
     }
 
-    pub(super) fn since(&self, before: &Clocks, requests: f64) -> ThreadTimes {
-        let mut times = ThreadTimes::default();
+    /// Returns the time per request of the busiest thread of each purpose, in microseconds.
+    pub(super) fn since(&self, before: &Clocks, requests: u64) -> Figures {
+        let mut times = Figures::new();
         for (task, clock) in &self.0 {
             let ns = clock.ns.saturating_sub(before.0.get(task).map_or(0, |before| before.ns));
-            let us = ns as f64 / 1_000.0 / requests;
-            *times.by_purpose.entry(clock.purpose.clone()).or_default() += us;
-            if clock.is_leader && clock.purpose == "apply" {
-                times.leader_apply_us += us;
-            }
+            let us = times.entry(format!("{PREFIX}{}", clock.purpose)).or_default();
+            *us = us.max(ns as f64 / 1_000.0 / requests as f64);
         }
+        let busiest_us = times.values().copied().fold(0.0, f64::max);
+        times.retain(|_, us| *us >= SHARE_MIN * busiest_us);
         times
     }
 }
 
 impl Clock {
-    fn read(task: &Path, is_leader: bool) -> Option<Clock> {
+    fn read(task: &Path) -> Option<Clock> {
         let name = read_to_string(task.join("comm")).ok()?;
         let ns = read_to_string(task.join("schedstat")).ok()?.split(' ').next()?.parse().ok()?;
-        Some(Clock { purpose: purpose(name.trim()).to_owned(), is_leader, ns })
+        Some(Clock { purpose: purpose(name.trim()).to_owned(), ns })
     }
 }
 
-/// The processor time so far of the thread that applies a node's writes, in milliseconds.
+/// Returns the purpose and the median time of the busiest thread that works in every round.
+pub(super) fn busiest(series: &Series) -> Option<(&str, f64)> {
+    let names = series.rounds.first()?.keys().filter(|name| series.rounds.iter().all(|it| it.contains_key(*name)));
+    let times = names.filter_map(|name| Some((name.strip_prefix(PREFIX)?, series.median(name))));
+    times.max_by(|one, other| one.1.total_cmp(&other.1))
+}
+
+/// The CPU time so far of the thread that applies a node's writes, in milliseconds.
 pub(crate) fn apply_ms(node: &Server) -> f64 {
-    let tasks = read_dir(format!("/proc/{}/task", node.id())).into_iter().flatten().flatten();
-    let mut clocks = tasks.filter_map(|task| Clock::read(&task.path(), true));
+    let mut clocks = Clocks::read(node).0.into_values();
     clocks.find(|clock| clock.purpose == "apply").map_or(f64::NAN, |clock| clock.ns as f64 / 1e6)
 }
 
@@ -73,26 +67,5 @@ fn purpose(name: &str) -> &str {
         [b'n', b'0'..=b'9', b'-', ..] => &name[3..],
         _ => name,
     };
-    name.trim_end_matches(|last: char| last.is_ascii_digit() || last == '-')
-}
-
-impl ThreadTimes {
-    pub(super) fn median(rounds: &[&ThreadTimes]) -> Option<ThreadTimes> {
-        let of = |purpose: &String| {
-            median(rounds.iter().map(|round| round.by_purpose.get(purpose).copied().unwrap_or(0.0)).collect())
-        };
-        Some(ThreadTimes {
-            by_purpose: rounds.last()?.by_purpose.keys().map(|purpose| (purpose.clone(), of(purpose))).collect(),
-            leader_apply_us: median(rounds.iter().map(|round| round.leader_apply_us).collect()),
-        })
-    }
-}
-
-impl fmt::Display for ThreadTimes {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let mut times: Vec<_> = self.by_purpose.iter().filter(|(_, us)| **us >= PRINTED_US_MIN).collect();
-        times.sort_by(|a, b| b.1.total_cmp(a.1));
-        times.iter().try_for_each(|(purpose, us)| write!(f, "{purpose} {us:.1}  "))?;
-        write!(f, "(the leader's apply {:.1})", self.leader_apply_us)
-    }
+    name.trim_end_matches(|last: char| last.is_ascii_digit() || last == '-' || last == '_')
 }

@@ -3,7 +3,6 @@
 use super::{Bench, queries, table, words};
 use crate::process::{Server, output};
 use crate::redis::CLIENTS;
-use crate::redis::contestant::parse;
 use crate::redis::peer::{Peer, Servers};
 use crate::redis::protocol::Connection;
 use crate::site::Local;
@@ -67,8 +66,16 @@ fn measure(bench: &Bench, servers: &Servers, pipeline: u32, command: &str, wait:
     let arguments = words(&format!("-p {port} -c {CLIENTS} -r {DOCUMENTS} --csv --duration {seconds} {sequence}"));
     let before_us = processor_us();
     let printed = output(Command::new(bench.valkey_benchmark.as_ref().context("Valkey is missing")?).args(arguments))?;
-    let per_second = parse(&String::from_utf8_lossy(&printed))?.per_second / commands;
+    let per_second = rate(&String::from_utf8_lossy(&printed))? / commands;
     Ok([per_second, (processor_us() - before_us) / (per_second * seconds as f64)])
+}
+
+/// Reads the last line of valkey-benchmark. Its columns are the test, which may have quotes and
+/// commas, the requests per second, and six latencies.
+fn rate(printed: &str) -> Result<f64> {
+    let row = printed.lines().rfind(|line| line.starts_with('"'));
+    let rate = row.and_then(|row| row.rsplit("\",\"").nth(6)?.parse().ok());
+    rate.with_context(|| format!("the benchmark printed no result: {printed}"))
 }
 
 /// An order of 1 KB with strings, numbers and nested values, and without spaces.

@@ -1,8 +1,8 @@
 //! Measures the lower bounds that the machine sets: one sync to this disk, one round trip on the
 //! loopback, and a write that needs nothing but these.
 
+use crate::results::{Figures, figures};
 use anyhow::Result;
-use std::fmt;
 use std::fs::File;
 use std::net::UdpSocket;
 use std::os::unix::fs::FileExt;
@@ -13,29 +13,16 @@ const SYNCS: u64 = 500;
 const SYNC_BYTES: usize = 1 << 10;
 const ROUND_TRIPS: usize = 5_000;
 
-/// The lower bounds, in microseconds.
-#[derive(Copy, Clone, Debug)]
-pub(crate) struct Baseline {
-    pub(crate) sync_us: f64,
-    pub(crate) round_trip_us: f64,
-    pub(crate) bare_write_us: f64,
-}
+pub(super) const SYNC_US: &str = "sync_us";
+pub(super) const ROUND_TRIP_US: &str = "round_trip_us";
+pub(super) const BARE_WRITE_US: &str = "bare_write_us";
 
-impl Baseline {
-    pub(crate) fn measure(folder: &Path) -> Result<Baseline> {
-        Ok(Baseline {
-            sync_us: sync_us(folder)?,
-            round_trip_us: round_trip_us()?,
-            bare_write_us: bare_write_us(folder)?,
-        })
-    }
-}
-
-impl fmt::Display for Baseline {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "fdatasync of 1 KiB {:.0} µs, loopback round trip {:.0} µs, ", self.sync_us, self.round_trip_us)?;
-        write!(f, "a bare write on two nodes {:.0} µs", self.bare_write_us)
-    }
+pub(super) fn measure(folder: &Path) -> Result<Figures> {
+    Ok(figures([
+        (SYNC_US, sync_us(folder)?),
+        (ROUND_TRIP_US, round_trip_us()?),
+        (BARE_WRITE_US, bare_write_us(folder)?),
+    ]))
 }
 
 /// Returns the median time to write 1 KiB and call fdatasync, in microseconds. The writes are

@@ -11,31 +11,31 @@ const IDLE_CORES_MAX: f64 = 0.1;
 /// verifying the checksums of its files.
 const IDLE_BYTES_PER_SECOND_MAX: f64 = 1e6;
 /// A server has settled once it is idle for this long.
-const QUIET: Duration = Duration::from_millis(500);
+const QUIET: Duration = Duration::from_millis(250);
 const SETTLE_TIMEOUT: Duration = Duration::from_secs(600);
 
 /// Sums over the processes of a server, for a period.
 #[derive(Copy, Clone, Debug)]
-pub(super) struct Usage {
-    pub(super) elapsed: Duration,
-    pub(super) processor_us: f64,
-    pub(super) read_bytes: f64,
+pub(crate) struct Usage {
+    pub(crate) elapsed: Duration,
+    pub(crate) processor_us: f64,
+    pub(crate) read_bytes: f64,
     written_bytes: f64,
 }
 
 /// Counts the usage of some processes from its start.
-pub(super) struct Meter<'a> {
+pub(crate) struct Meter<'a> {
     processes: &'a [Server],
     began: Instant,
     before: [f64; 3],
 }
 
 impl<'a> Meter<'a> {
-    pub(super) fn start(processes: &'a [Server]) -> Result<Meter<'a>> {
+    pub(crate) fn start(processes: &'a [Server]) -> Result<Meter<'a>> {
         Ok(Meter { processes, began: Instant::now(), before: counters(processes)? })
     }
 
-    pub(super) fn read(&self) -> Result<Usage> {
+    pub(crate) fn read(&self) -> Result<Usage> {
         let now = counters(self.processes)?;
         let [processor_us, read_bytes, written_bytes] = std::array::from_fn(|index| now[index] - self.before[index]);
         Ok(Usage { elapsed: self.began.elapsed(), processor_us, read_bytes, written_bytes })
@@ -43,7 +43,7 @@ impl<'a> Meter<'a> {
 
     /// Waits until the processes have finished their flushes and compactions, and returns their
     /// usage until then.
-    pub(super) fn read_when_settled(&self) -> Result<Usage> {
+    pub(crate) fn read_when_settled(&self) -> Result<Usage> {
         let deadline = Instant::now() + SETTLE_TIMEOUT;
         loop {
             let (usage, since) = (self.read()?, Meter::start(self.processes)?);
@@ -64,8 +64,13 @@ impl Usage {
     }
 }
 
+/// Waits until the processes have finished their background work.
+pub(crate) fn settle(processes: &[Server]) -> Result<()> {
+    Meter::start(processes)?.read_when_settled().map(drop)
+}
+
 /// Returns the highest resident memory that any of the processes has had, in bytes.
-pub(super) fn peak_memory_bytes(processes: &[Server]) -> Result<f64> {
+pub(crate) fn peak_memory_bytes(processes: &[Server]) -> Result<f64> {
     processes.iter().try_fold(0.0, |peak, process| Ok((field(process, "status", "VmHWM:")? * 1_024.0).max(peak)))
 }
 
