@@ -26,6 +26,7 @@ mod fjall;
 mod gaps;
 mod horizon;
 mod meta;
+mod missing_block;
 mod options;
 mod read_ahead;
 mod record_cache;

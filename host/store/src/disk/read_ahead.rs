@@ -1,8 +1,11 @@
-//! Looks up the keys of the next commands on several threads at once, while the files are not in
-//! the page cache. A thread that runs commands waits for one block after the other, and a disk
-//! delivers many in the same time.
+//! Has the operating system read the blocks for the next commands, all at once, while the files are
+//! not in the page cache. A thread that runs commands waits for one block after the other, and a
+//! disk delivers many in the same time.
 //!
-//! The results are dropped: the command finds its blocks in a cache, and meets any error itself.
+//! A data block goes only into the page cache. The block cache would count the command's lookup as a
+//! second use, and keep the block in place of indexes and filters.
+//!
+//! Errors are dropped, because the command meets them itself.
 
 use std::sync::atomic::{AtomicU32, Ordering};
 use std::sync::mpsc::{Receiver, SyncSender, sync_channel};
@@ -12,9 +15,13 @@ use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 
-use crate::{Activity, PREFETCHED_KEYS_MAX, disk::runs::Runs};
+use crate::{Activity, disk::missing_block::MissingBlock, disk::runs::Runs};
 
-const THREADS: usize = 8;
+/// A thread works on one group of keys, and waits only for indexes and filters.
+const THREADS: usize = 4;
+/// Maximum number of blocks that are requested for a key. A small cache can lose one part of an
+/// index while it loads the next one.
+const ROUNDS_MAX: usize = 16;
 /// A lookup that takes this long has probably waited for the disk.
 const SLOW: Duration = Duration::from_micros(100);
 /// A slow lookup adds this to the score, and a fast one subtracts 1. Keys are read ahead from half
@@ -30,26 +37,19 @@ pub(super) struct ReadAhead {
 }
 
 struct Pool {
-    /// Has room for the keys of one reading and one writing thread. Further ones are not read ahead.
+    /// Has room for one group for each thread. Further groups are not read ahead.
     jobs: SyncSender<Job>,
     threads: Vec<JoinHandle<()>>,
 }
 
-/// Files, and the encoded key to look up in them.
-type Job = (Arc<Runs>, Bytes);
+/// Files, and the encoded keys that will be looked up in them.
+type Job = (Arc<Runs>, Vec<Bytes>);
 
 /// How many of the recent lookups in files were slow.
 #[derive(Default)]
 struct Score(AtomicU32);
 
 impl Score {
-    fn look_up<T>(&self, lookup: impl FnOnce() -> T) -> T {
-        let began = Instant::now();
-        let found = Activity::ReadTables.run(lookup);
-        self.count(began.elapsed() >= SLOW);
-        found
-    }
-
     /// An update that another thread overwrites does not matter.
     fn count(&self, is_slow: bool) {
         let before = self.0.load(Ordering::Relaxed);
@@ -63,10 +63,13 @@ impl Score {
 impl ReadAhead {
     /// Runs a lookup in files on this thread, and learns from its duration.
     pub(super) fn look_up<T>(&self, lookup: impl FnOnce() -> T) -> T {
-        self.score.look_up(lookup)
+        let began = Instant::now();
+        let found = Activity::ReadTables.run(lookup);
+        self.score.count(began.elapsed() >= SLOW);
+        found
     }
 
-    /// Whether lookups wait so long that waking a thread for each is worth it.
+    /// Whether lookups wait so long that waking a thread is worth it.
     pub(super) fn is_wanted(&self) -> bool {
         self.score.0.load(Ordering::Relaxed) >= SCORE_MAX / 2
     }
@@ -76,10 +79,13 @@ impl ReadAhead {
         self.score.count(false);
     }
 
-    /// Has an encoded key looked up soon, unless the threads are busy. This never waits.
-    pub(super) fn request(&self, runs: &Arc<Runs>, encoded: Bytes) {
+    /// Has the blocks of these encoded keys read soon, unless the threads are busy. This never waits.
+    pub(super) fn request(&self, runs: &Arc<Runs>, encoded: Vec<Bytes>) {
+        if encoded.is_empty() {
+            return;
+        }
         let pool = self.pool.get_or_init(|| {
-            let (jobs, queue) = sync_channel(2 * PREFETCHED_KEYS_MAX);
+            let (jobs, queue) = sync_channel(THREADS);
             let queue = Arc::new(Mutex::new(queue));
             let start = |_| {
                 let (queue, score) = (queue.clone(), self.score.clone());
@@ -94,7 +100,23 @@ impl ReadAhead {
 fn run(queue: &Mutex<Receiver<Job>>, score: &Score) {
     let next = || queue.lock().unwrap_or_else(PoisonError::into_inner).recv().ok();
     while let Some((runs, encoded)) = next() {
-        drop(score.look_up(|| runs.get(&encoded)));
+        request_blocks(&runs, &encoded, score);
+    }
+}
+
+/// Each round requests the next missing block of all keys before it waits for any block.
+fn request_blocks(runs: &Runs, encoded: &[Bytes], score: &Score) {
+    let mut keys = Vec::from_iter(encoded);
+    for _ in 0..ROUNDS_MAX {
+        let mut parts = Vec::new();
+        for key in keys.drain(..) {
+            let Some(block) = MissingBlock::of(runs, key) else { continue };
+            let Ok(needs_disk) = Activity::ReadTables.run(|| block.request()) else { continue };
+            score.count(needs_disk);
+            parts.extend(block.leads_on().then_some((key, block)));
+        }
+        let loaded = parts.into_iter().filter(|(_, part)| Activity::ReadTables.run(|| part.load()).is_ok());
+        keys.extend(loaded.map(|(key, _)| key));
     }
 }
 
@@ -111,34 +133,65 @@ impl Drop for ReadAhead {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::{Batch, DiskStore, Options, Store, Table, View};
+    use crate::disk::{options::FileLayout, runs::Run, sorted_file::FileFolder};
+    use crate::{Batch, DiskStore, Options, Store, Table, View, key};
+    use lsm_tree::{InternalValue, ValueType};
+    use outboard_raft::SplitMix64;
+
+    /// The library's own lookup is the model: it must find all its blocks in the cache.
+    #[test]
+    fn the_requested_block_is_the_only_one_that_the_lookup_still_needs() {
+        for seed in 0..8 {
+            let (folder, mut random) = (outboard_test_support::temp_dir(), SplitMix64::new(seed));
+            let files = FileFolder::new(folder.path().to_owned(), 1 << 30);
+            let mut keys = Vec::new();
+            let runs = (0..3).map(|_| {
+                let mut own = Vec::from_iter((0..1_000).map(|_| Bytes::from(random.number().to_string())));
+                keys.extend_from_slice(&own[..20]);
+                own.sort();
+                let layout = FileLayout { bytes: 400_000, part_bytes: (random.below(3) > 0).then_some(200) };
+                let record = |key| Ok(InternalValue::from_components(key, vec![0; 1_000], 0, ValueType::Value));
+                Run::new(files.write(&mut own.into_iter().map(record), &|_| layout).expect("writes"))
+            });
+            let runs = Runs::new(1, runs.collect());
+            request_blocks(&runs, &keys, &Score::default());
+            let blocks = Vec::from_iter(keys.iter().map(|key| MissingBlock::of(&runs, key).expect("no cached data")));
+            assert!(blocks.iter().all(|block| !block.leads_on() && block.load().is_ok()), "seed {seed}");
+            let cache = &runs.runs[0].files[0].cache;
+            let needs_more = |key: &&Bytes| {
+                let before = cache.size();
+                assert!(runs.get(key).expect("reads").is_some());
+                cache.size() > before
+            };
+            // A filter is wrong for a few keys.
+            assert!(keys.iter().filter(needs_more).count() <= 4, "seed {seed}");
+        }
+    }
 
     #[test]
     fn blocks_are_read_ahead_only_while_lookups_are_slow() {
-        const BLOCK_BYTES: usize = 20_000;
         let (folder, table) = (outboard_test_support::temp_dir(), Table::engine(1, 0));
         let open = || DiskStore::open(folder.path(), Options::default()).expect("opens");
         let (store, mut batch) = (open(), Batch::new(1));
-        (0..20).for_each(|key| batch.put(table, &[key], vec![key; BLOCK_BYTES]).expect("a short key"));
+        (0..20).for_each(|key| batch.put(table, &[key], vec![key; 20_000]).expect("a short key"));
         store.commit(batch).and_then(|()| store.persist()).expect("writes");
         drop(store);
 
         let view = open().latest();
-        let (tree, file) = (view.tables().tree(), view.tables().tree().runs().runs[0].files[0].clone());
-        let before = file.cache.size();
-        let blocks = || (file.cache.size() - before) as usize / BLOCK_BYTES;
+        let (tree, runs) = (view.tables().tree(), view.tables().tree().runs());
+        let lacks_index = || MissingBlock::of(&runs, &key::encode(table, &[6])).is_some_and(|block| block.leads_on());
         view.prefetch(table, &mut [1, 2, 3].chunks(1));
-        assert!(tree.read_ahead.pool.get().is_none());
-
         (0..SCORE_MAX).for_each(|_| tree.read_ahead.look_up(|| thread::sleep(SLOW)));
+        // The caller reads the first key itself.
+        view.prefetch(table, &mut [4].chunks(1));
+        assert!(tree.read_ahead.pool.get().is_none() && lacks_index());
+
         view.prefetch(table, &mut [4, 5, 6, 7].chunks(1));
         let deadline = Instant::now() + Duration::from_secs(60);
-        while blocks() < 3 {
-            assert!(Instant::now() < deadline, "only {} blocks were read", blocks());
+        while lacks_index() {
+            assert!(Instant::now() < deadline, "the index was not read");
             thread::yield_now();
         }
-        assert_eq!(view.get(table, &[6]).expect("reads"), Some(vec![6; BLOCK_BYTES].into()));
-        assert_eq!(blocks(), 3, "the caller reads the first key itself");
         // The second lookup puts the missing key into the cache of records.
         (0..2).for_each(|_| assert_eq!(view.get(table, &[99]).expect("reads"), None));
         while tree.read_ahead.is_wanted() {

@@ -66,7 +66,7 @@ impl Run {
     }
 
     /// Returns the file in whose range an encoded key is.
-    fn file_for(&self, encoded: &[u8]) -> Option<&Arc<SortedFile>> {
+    pub(super) fn file_for(&self, encoded: &[u8]) -> Option<&Arc<SortedFile>> {
         let file = self.files.get(self.files.partition_point(|file| file.last_key() < encoded));
         file.filter(|file| file.first_key() <= encoded)
     }

@@ -17,11 +17,15 @@ use std::{
 
 use lsm_tree::{
     Cache, Checksum, CompressionType, DescriptorTable, InternalValue, SeqNo, Slice,
-    table::{Block, DataBlock, Writer, util::longest_shared_prefix_length},
+    file_accessor::FileAccessor,
+    table::util::{load_block, longest_shared_prefix_length},
+    table::{Block, BlockHandle, DataBlock, GlobalTableId, Writer, block::BlockType},
 };
 
 use crate::disk::{file_list::ListedFile, options::FileLayout};
 
+/// Each database has its own caches, so all databases have the same id in them.
+const TREE_ID: u64 = 0;
 /// Maximum number of files to keep open for reading.
 const OPEN_FILES_MAX: usize = 256;
 /// A block ends with the record that brings it to this size, in bytes.
@@ -41,6 +45,7 @@ pub(super) type Record = lsm_tree::Result<InternalValue>;
 /// An open sorted file.
 pub(crate) struct SortedFile {
     table: lsm_tree::Table,
+    descriptors: FileAccessor,
     /// Size of its records before compression, in bytes.
     pub(super) data_bytes: u64,
     /// The lowest sequence number of its records.
@@ -74,6 +79,26 @@ impl SortedFile {
     /// Returns whether its index is divided into parts.
     pub(super) fn has_parts(&self) -> bool {
         self.regions.index.is_some()
+    }
+
+    /// Returns its id in the caches of blocks and descriptors.
+    pub(super) fn cache_id(&self) -> GlobalTableId {
+        (TREE_ID, self.id()).into()
+    }
+
+    /// Returns the descriptor that lookups use.
+    pub(super) fn descriptor(&self) -> io::Result<Arc<File>> {
+        if let Some(open) = self.descriptors.access_for_table(&self.cache_id()) {
+            return Ok(open);
+        }
+        let open = Arc::new(File::open(&*self.path)?);
+        self.descriptors.insert_for_table(self.cache_id(), open.clone());
+        Ok(open)
+    }
+
+    /// Reads a block through the block cache.
+    pub(super) fn load(&self, block: BlockHandle, kind: BlockType, codec: CompressionType) -> lsm_tree::Result<Block> {
+        load_block(self.cache_id(), &self.path, &self.descriptors, &self.cache, &block, kind, codec)
     }
 
     /// Returns its entry in a list of files.
@@ -119,7 +144,7 @@ impl FileFolder {
             path,
             checksum,
             listed.added_seqno,
-            0,
+            TREE_ID,
             self.cache.clone(),
             descriptors,
             pins,
@@ -132,7 +157,8 @@ impl FileFolder {
             bytes.map(u64::from_le_bytes).ok_or(lsm_tree::Error::InvalidHeader("sorted file"))
         };
         let (data_bytes, oldest) = (property(b"user_data_size")?, property(b"seqno#min")? + listed.added_seqno);
-        Ok(Arc::new(SortedFile { table, data_bytes, oldest }))
+        let descriptors = FileAccessor::DescriptorTable(self.descriptors.clone());
+        Ok(Arc::new(SortedFile { table, descriptors, data_bytes, oldest }))
     }
 
     /// Writes sorted records to durable files, which are in no list yet. `layout` gets the size of

@@ -223,9 +223,8 @@ impl Tree {
             if keys.next().is_none() {
                 self.read_ahead.on_unneeded();
             }
-            for key in keys {
-                self.read_ahead.request(&snapshot.buffers.runs, key::encode(key.table, key.key));
-            }
+            let encoded = keys.map(|key| key::encode(key.table, key.key)).collect();
+            self.read_ahead.request(&snapshot.buffers.runs, encoded);
             return;
         }
         let mut hashes = [0; PREFETCHED_KEYS_MAX];
