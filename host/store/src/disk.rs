@@ -30,6 +30,7 @@ mod missing_block;
 mod options;
 mod read_ahead;
 mod record_cache;
+mod replaced;
 mod runs;
 mod slots;
 mod sorted_file;

@@ -2,7 +2,11 @@
 //! unchanged. The encoded keys therefore sort by (table, key), and the records of different tables
 //! never mix.
 
-use std::{hash::BuildHasher, ops::Bound, sync::LazyLock};
+use std::{
+    hash::{BuildHasher, Hasher},
+    ops::Bound,
+    sync::LazyLock,
+};
 
 use bytes::{BufMut, Bytes, BytesMut};
 use hashbrown::DefaultHashBuilder;
@@ -24,17 +28,21 @@ const STACK_KEY_BYTES: usize = 256;
 /// A table and a key with their hash, which finds them in transactions and in write buffers. The
 /// hash differs between processes.
 #[derive(Copy, Clone)]
-pub(crate) struct Hashed<'a> {
+pub struct Hashed<'a> {
     pub(crate) table: Table,
     pub(crate) key: &'a [u8],
     pub(crate) hash: u64,
 }
 
 impl Hashed<'_> {
-    #[inline]
+    #[inline(always)]
     pub(crate) fn new(table: Table, key: &[u8]) -> Hashed<'_> {
         static HASHER: LazyLock<DefaultHashBuilder> = LazyLock::new(DefaultHashBuilder::default);
-        Hashed { table, key, hash: HASHER.hash_one((table.0, key)) }
+        let mut hasher = HASHER.build_hasher();
+        hasher.write(key);
+        hasher.write_u64(table.0);
+        hasher.write_usize(key.len());
+        Hashed { table, key, hash: hasher.finish() }
     }
 
     /// Returns what precedes the key in its encoding.
@@ -77,6 +85,7 @@ pub(crate) fn decode(encoded: &Bytes) -> Option<(Table, Bytes)> {
 }
 
 /// Splits an encoded key that was created by this crate.
+#[inline]
 pub(crate) fn split(encoded: &[u8]) -> (Table, &[u8]) {
     let (table, key) = encoded.split_first_chunk::<PREFIX_BYTES>().expect("an encoded key begins with its table");
     (Table(u64::from_be_bytes(*table)), key)

@@ -40,6 +40,7 @@ mod merge;
 mod nested;
 mod order;
 mod page;
+mod pieces;
 mod scan_cache;
 mod sort;
 mod store;

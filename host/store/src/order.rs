@@ -9,7 +9,8 @@ use bytes::Bytes;
 
 use crate::{
     key::Span,
-    writes::{Layer, Lent, Write, Writes},
+    pieces::Lent,
+    writes::{Layer, Write, Writes},
 };
 
 /// Number of scans that sort only the writes in their range. Each has to look at all unsorted
@@ -68,6 +69,7 @@ impl Order {
     }
 
     /// Forgets all writes.
+    #[inline]
     pub(crate) fn clear(&mut self) {
         if self.scans > 0 {
             *self = Order::new(self.layer);

@@ -3,7 +3,8 @@
 
 use crate::StoreError;
 use crate::key::{self, Hashed};
-use crate::writes::{Layer, Lent, Writes};
+use crate::pieces::Lent;
+use crate::writes::{Layer, Writes};
 use bytes::Bytes;
 use std::fmt;
 use std::ops::Range;
@@ -35,6 +36,12 @@ pub trait View: Send + Sync {
             read(&value);
         }
         Ok(())
+    }
+
+    /// Works like [`View::read`] for a transaction, which has hashed the key already.
+    #[doc(hidden)]
+    fn read_hashed(&self, key: Hashed<'_>, read: &mut dyn FnMut(&[u8])) -> Result<(), StoreError> {
+        self.read(key.table, key.key, read)
     }
 
     /// Prepares for lookups of these keys, by loading their records from write buffers into the
@@ -219,6 +226,7 @@ impl Table {
     }
 
     /// Returns a table of the engine in this generation of its data. Generations start at 1.
+    #[inline]
     pub const fn engine(generation: u32, table: u32) -> Table {
         assert!(generation > 0, "generation 0 is reserved for the control state");
         Table((generation as u64) << 32 | table as u64)

@@ -24,8 +24,9 @@ use crate::{
     merge::{Merge, Step, live, stored},
     order::Order,
     page,
+    pieces::Lent,
     scan_cache::{Records, ScanCache, Source},
-    writes::{Layer, Lent, Write, Writes},
+    writes::{Layer, Write, Writes},
 };
 
 /// Number of bytes that [`Transaction::command_growth`] counts for each record in addition to its
@@ -35,12 +36,12 @@ pub const RECORD_BYTES: usize = 32;
 /// Collects the writes of the commands in a batch. The writes of the current command are separate
 /// until they are kept or discarded.
 pub struct Transaction {
-    base: Arc<dyn View>,
     /// Boxed, because the sandbox moves a transaction for each write.
     state: Box<State>,
 }
 
 struct State {
+    base: Arc<dyn View>,
     writes: Writes,
     scans: RefCell<Scans>,
     changes: u64,
@@ -79,8 +80,8 @@ impl Transaction {
     pub fn with_capacity(base: Arc<dyn View>, writes: usize) -> Self {
         let (kept, command) = (Order::new(Layer::Kept), Order::new(Layer::Command));
         let scans = RefCell::new(Scans { kept, command, cache: ScanCache::default() });
-        let state = State { writes: Writes::with_capacity(writes), scans, changes: 0, reads: Cell::new(None) };
-        Transaction { base, state: Box::new(state) }
+        let state = State { base, writes: Writes::with_capacity(writes), scans, changes: 0, reads: Cell::new(None) };
+        Transaction { state: Box::new(state) }
     }
 
     /// Begins to hash the keys that are read, and those at which scans begin.
@@ -96,9 +97,7 @@ impl Transaction {
     #[inline]
     fn on_read(&self, table: Table, key: &[u8]) {
         if let Some(sum) = self.state.reads.get() {
-            let mut hasher = DefaultHasher::new();
-            (table, key).hash(&mut hasher);
-            self.state.reads.set(Some(sum.wrapping_add(hasher.finish())));
+            self.state.reads.set(Some(sum.wrapping_add(stable_hash(table, key))));
         }
     }
 
@@ -107,7 +106,7 @@ impl Transaction {
         self.on_read(table, key);
         match self.state.writes.get(Hashed::new(table, key)) {
             Some((value, _)) => Ok(value.map(Lent::to_bytes)),
-            None => self.base.get(table, key),
+            None => self.state.base.get(table, key),
         }
     }
 
@@ -115,8 +114,9 @@ impl Transaction {
     /// [`Transaction::is_written`].
     pub fn read(&self, table: Table, key: &[u8], read: &mut dyn FnMut(&[u8])) -> Result<bool, StoreError> {
         self.on_read(table, key);
-        let Some((value, layer)) = self.state.writes.get(Hashed::new(table, key)) else {
-            return self.base.read(table, key, read).map(|()| false);
+        let key = Hashed::new(table, key);
+        let Some((value, layer)) = self.state.writes.get(key) else {
+            return self.state.base.read_hashed(key, read).map(|()| false);
         };
         if let Some(value) = value {
             read(&value);
@@ -135,6 +135,7 @@ impl Transaction {
         self.set(table, key, value.map(Lent::Slice))
     }
 
+    #[inline(always)]
     fn set(&mut self, table: Table, key: &[u8], value: Option<Lent<'_>>) -> Result<bool, StoreError> {
         key::check(key)?;
         self.state.changes += 1;
@@ -159,7 +160,8 @@ impl Transaction {
 
     /// Returns whether the current command has put or removed `key`.
     pub fn is_written(&self, table: Table, key: &[u8]) -> bool {
-        matches!(self.state.writes.get(Hashed::new(table, key)), Some((_, Layer::Command)))
+        let writes = &self.state.writes;
+        writes.may_have(table) && matches!(writes.get(Hashed::new(table, key)), Some((_, Layer::Command)))
     }
 
     /// Works like [`View::scan`] and includes the writes of this transaction. Also returns how many
@@ -177,19 +179,19 @@ impl Transaction {
         let Some(span) = Span::of(table, start, end) else { return Ok((Vec::new(), 0)) };
         let writes = &self.state.writes;
         let Scans { kept, command, cache } = &mut *self.state.scans.borrow_mut();
-        let has_writes = kept.sort(writes, &span) | command.sort(writes, &span);
+        let has_writes = writes.may_have(table) && (kept.sort(writes, &span) | command.sort(writes, &span));
         let command = command.range(writes, &span);
-        let kept = Kept { base: &self.base, writes, order: kept, table, hidden: Cell::new(0) };
+        let kept = Kept { base: &self.state.base, writes, order: kept, table, hidden: Cell::new(0) };
         if cache.is_active() {
             return overlaid(command, cache.scan((table, &kept), start, end, reverse), limit, reverse);
         }
-        let skipped = self.base.skipped();
+        let skipped = self.state.base.skipped();
         let (page, passed) = if has_writes {
             overlaid(command, kept.range(start, end, reverse), limit, reverse)?
         } else {
-            (self.base.scan(table, start, end, limit, reverse)?, 0)
+            (self.state.base.scan(table, start, end, limit, reverse)?, 0)
         };
-        cache.on_scan(self.base.skipped() - skipped + kept.hidden.get(), page.len());
+        cache.on_scan(self.state.base.skipped() - skipped + kept.hidden.get(), page.len());
         Ok((page, passed))
     }
 
@@ -208,7 +210,7 @@ impl Transaction {
         let Scans { kept, command, .. } = &mut *self.state.scans.borrow_mut();
         kept.sort(writes, &span);
         command.sort(writes, &span);
-        let base = self.base.clone().records_between(start, end);
+        let base = self.state.base.clone().records_between(start, end);
         let base = base.map(|record| record.map(|(table, key, value)| (key::encode(table, &key), Some(value))));
         let mut hidden = 0;
         let mut removed = 0;
@@ -252,6 +254,7 @@ impl Transaction {
 
     /// Returns the current command's writes, sorted by (table, key), with the last write of each
     /// key. `None` stands for a deletion.
+    #[inline]
     pub fn command_writes(&self) -> impl Iterator<Item = (Table, &[u8], Option<&[u8]>)> {
         self.state.writes.records(Layer::Command)
     }
@@ -286,7 +289,7 @@ impl Transaction {
 
     /// Returns the value of `key` without the writes of the current command.
     pub fn before_command(&self, table: Table, key: &[u8]) -> Result<Option<Bytes>, StoreError> {
-        kept_value(&*self.base, &self.state.writes, table, key)
+        kept_value(&*self.state.base, &self.state.writes, table, key)
     }
 
     /// Returns the number of puts and removals in this transaction so far. It increases whenever a
@@ -337,7 +340,7 @@ impl Transaction {
 
     /// Returns the view that this transaction is based on.
     pub fn base(&self) -> &Arc<dyn View> {
-        &self.base
+        &self.state.base
     }
 
     /// Returns all kept writes as a batch. Panics if the current command has writes that were
@@ -346,6 +349,14 @@ impl Transaction {
         assert!(self.command_bytes() == 0, "a command's writes must be kept or discarded before the batch is complete");
         Batch { applied, writes: self.state.writes }
     }
+}
+
+/// Returns a hash that is the same in all processes.
+#[cold]
+fn stable_hash(table: Table, key: &[u8]) -> u64 {
+    let mut hasher = DefaultHasher::new();
+    (table, key).hash(&mut hasher);
+    hasher.finish()
 }
 
 /// Returns the value of a key without the writes of the current command.

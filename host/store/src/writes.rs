@@ -7,7 +7,7 @@
 //!
 //! Invariant: the keys with a kept write come first in the list.
 
-use std::ops::Deref;
+use std::cell::Cell;
 
 use bytes::Bytes;
 use hashbrown::HashTable;
@@ -15,6 +15,7 @@ use hashbrown::HashTable;
 use crate::{
     Table,
     key::{self, Hashed},
+    pieces::{Lent, Piece, Pieces},
     sort::sort_by_key,
 };
 
@@ -25,66 +26,15 @@ pub(crate) type Write = Option<Bytes>;
 /// overhead in memory.
 pub(crate) const WRITE_BYTES: usize = 64;
 
-/// A value of at least this size has its own allocation, which the write buffer and readers share
-/// instead of copying it, in bytes.
-pub(crate) const SHARED_BYTES: usize = 2 << 10;
-
-/// Maximum size of the block for short keys and values, in bytes. Replaced values stay in it, so
-/// further ones get their own allocations.
-const PACKED_BYTES_MAX: usize = 128 << 10;
-
 /// Number of writes of a command that are sorted without an allocation.
-const FEW_WRITES: usize = 8;
+const FEW_WRITES: usize = 16;
 
-/// A borrowed key or value.
-#[derive(Copy, Clone, Debug)]
-pub(crate) enum Lent<'a> {
-    Slice(&'a [u8]),
-    Shared(&'a Bytes),
-}
+/// A list with room for more writes is not reused.
+const REUSED_WRITES_MAX: usize = 2_048;
 
-impl<'a> Lent<'a> {
-    pub(crate) fn slice(self) -> &'a [u8] {
-        match self {
-            Lent::Slice(slice) => slice,
-            Lent::Shared(bytes) => bytes,
-        }
-    }
-
-    pub(crate) fn to_bytes(self) -> Bytes {
-        match self {
-            Lent::Slice(slice) => Bytes::copy_from_slice(slice),
-            Lent::Shared(bytes) => bytes.clone(),
-        }
-    }
-}
-
-impl Deref for Lent<'_> {
-    type Target = [u8];
-
-    fn deref(&self) -> &[u8] {
-        self.slice()
-    }
-}
-
-/// An encoded key or a value in the list.
-#[derive(Clone, Debug)]
-enum Piece {
-    /// A part of [`Writes::packed`].
-    Packed {
-        start: u32,
-        length: u32,
-    },
-    Own(Bytes),
-}
-
-impl Piece {
-    fn len(&self) -> usize {
-        match self {
-            Piece::Packed { length, .. } => *length as usize,
-            Piece::Own(bytes) => bytes.len(),
-        }
-    }
+thread_local! {
+    /// The emptied list of this thread's last commit. The next batch is usually as large.
+    static SPARE: Cell<Option<Writes>> = const { Cell::new(None) };
 }
 
 /// A part of the writes. The writes of a layer are numbered in the order of their first appearance.
@@ -102,7 +52,9 @@ pub(crate) struct Writes {
     list: Vec<Entry>,
     /// The places in `list`, by the hashes of the keys.
     places: HashTable<u32>,
-    packed: Vec<u8>,
+    pieces: Pieces,
+    /// A filter of the tables that were written, with the [`table_bit`] of each.
+    tables: u64,
     kept: Extent,
     /// The keys that the current command has written.
     command: Vec<Touched>,
@@ -114,7 +66,7 @@ pub(crate) struct Writes {
 struct Entry {
     encoded: Piece,
     hash: u64,
-    newest: Option<Piece>,
+    newest: Piece,
     /// Its place in [`Writes::command`].
     touched: Option<u32>,
 }
@@ -123,7 +75,7 @@ struct Entry {
 struct Touched {
     place: u32,
     /// The kept write, if the key has one.
-    before: Option<Piece>,
+    before: Piece,
     /// Whether the key is in [`Savepoint::replaced`].
     is_saved: bool,
 }
@@ -140,24 +92,41 @@ struct Savepoint {
     list_len: usize,
     command: Extent,
     /// The writes at the savepoint that were replaced since, by their places in the command.
-    replaced: Vec<(u32, Option<Piece>)>,
+    replaced: Vec<(u32, Piece)>,
 }
 
 impl Writes {
     /// Creates a list that has room for this many short writes.
     pub(crate) fn with_capacity(writes: usize) -> Writes {
-        Writes {
-            list: Vec::with_capacity(writes),
-            places: HashTable::with_capacity(writes),
-            packed: Vec::with_capacity(PACKED_BYTES_MAX.min(writes * WRITE_BYTES)),
-            ..Writes::default()
+        let mut empty = if writes > 0 { SPARE.take() } else { None }.unwrap_or_default();
+        empty.list.reserve(writes);
+        empty.places.reserve(writes, |_| unreachable!("the list is empty"));
+        empty
+    }
+
+    /// Leaves the memory of the list to the next [`Writes::with_capacity`] of this thread.
+    pub(crate) fn recycle(self) {
+        let Writes { mut list, mut places, mut pieces, mut command, .. } = self;
+        if list.capacity() <= REUSED_WRITES_MAX {
+            list.clear();
+            places.clear();
+            pieces.clear();
+            command.clear();
+            SPARE.set(Some(Writes { list, places, pieces, command, ..Writes::default() }));
         }
     }
 
+    /// Returns false only if no layer has a write in this table.
+    #[inline]
+    pub(crate) fn may_have(&self, table: Table) -> bool {
+        self.tables & table_bit(table) != 0
+    }
+
     /// Returns the newest write of a key and its layer, if there is one.
+    #[inline(always)]
     pub(crate) fn get(&self, key: Hashed<'_>) -> Option<(Option<Lent<'_>>, Layer)> {
         let entry = &self.list[self.find(key)?];
-        Some((self.value(&entry.newest), if entry.touched.is_some() { Layer::Command } else { Layer::Kept }))
+        Some((self.pieces.value(entry.newest), if entry.touched.is_some() { Layer::Command } else { Layer::Kept }))
     }
 
     /// Returns the kept write of a key, if there is one.
@@ -166,51 +135,68 @@ impl Writes {
     }
 
     /// Adds a write to the current command. Returns whether it had written the key before.
+    #[inline(always)]
     pub(crate) fn set(&mut self, key: Hashed<'_>, value: Option<Lent<'_>>) -> bool {
-        let newest = value.map(|value| self.pack(&[], value));
-        let place = self.find(key).unwrap_or_else(|| self.push(key));
+        let newest = self.pieces.add_value(value);
+        let place = match self.find(key) {
+            Some(place) => place,
+            None => self.push(key),
+        };
         let entry = &mut self.list[place];
-        self.command_bytes += size(&entry.encoded, &newest);
+        self.command_bytes += size(entry.encoded, newest);
         let before = std::mem::replace(&mut entry.newest, newest);
         let Some(touched) = entry.touched else {
             entry.touched = Some(self.command.len() as u32);
             self.command.push(Touched { place: place as u32, before, is_saved: false });
             return false;
         };
-        self.command_bytes -= size(&entry.encoded, &before);
+        self.command_bytes -= size(entry.encoded, before);
         if let Some(savepoint) = &mut self.savepoint
             && (touched as usize) < savepoint.command.len
             && !std::mem::replace(&mut self.command[touched as usize].is_saved, true)
         {
             savepoint.replaced.push((touched, before));
+        } else {
+            self.pieces.release(before);
         }
         true
     }
 
     /// Keeps the writes of the current command.
+    #[inline]
     pub(crate) fn keep(&mut self) {
+        self.drop_savepoint();
         self.kept.bytes += std::mem::take(&mut self.command_bytes);
-        for Touched { place, before, .. } in self.command.drain(..) {
+        for &Touched { place, before, .. } in &self.command {
             let entry = &mut self.list[place as usize];
             entry.touched = None;
             if (place as usize) < self.kept.len {
-                self.kept.bytes -= size(&entry.encoded, &before);
+                self.kept.bytes -= size(entry.encoded, before);
+                self.pieces.release(before);
             }
         }
+        self.command.clear();
         self.kept.len = self.list.len();
-        self.savepoint = None;
     }
 
     /// Discards the writes of the current command.
     pub(crate) fn rollback(&mut self) {
-        self.savepoint = None;
+        self.drop_savepoint();
         self.truncate(self.kept.len, Extent::default());
     }
 
-    pub(crate) fn set_savepoint(&mut self) {
-        for (touched, _) in self.savepoint.iter().flat_map(|earlier| &earlier.replaced) {
-            self.command[*touched as usize].is_saved = false;
+    #[inline]
+    fn drop_savepoint(&mut self) {
+        let Some(savepoint) = &self.savepoint else { return };
+        for &(touched, write) in &savepoint.replaced {
+            self.command[touched as usize].is_saved = false;
+            self.pieces.release(write);
         }
+        self.savepoint = None;
+    }
+
+    pub(crate) fn set_savepoint(&mut self) {
+        self.drop_savepoint();
         let command = Extent { len: self.command.len(), bytes: self.command_bytes };
         self.savepoint = Some(Savepoint { list_len: self.list.len(), command, replaced: Vec::new() });
     }
@@ -225,7 +211,7 @@ impl Writes {
         for (touched, write) in replaced {
             let touched = &mut self.command[touched as usize];
             touched.is_saved = false;
-            self.list[touched.place as usize].newest = write;
+            self.pieces.release(std::mem::replace(&mut self.list[touched.place as usize].newest, write));
         }
         self.truncate(list_len, command);
     }
@@ -248,40 +234,56 @@ impl Writes {
     }
 
     /// Returns the encoded key and the value of a layer's write with this number.
+    #[inline(always)]
     pub(crate) fn at(&self, layer: Layer, number: usize) -> (Lent<'_>, Option<Lent<'_>>) {
         let entry = match layer {
             Layer::Kept => &self.list[number],
             Layer::Command => &self.list[self.command[number].place as usize],
         };
         let write = match (layer, entry.touched) {
-            (Layer::Kept, Some(touched)) => &self.command[touched as usize].before,
-            (Layer::Kept, None) | (Layer::Command, _) => &entry.newest,
+            (Layer::Kept, Some(touched)) => self.command[touched as usize].before,
+            (Layer::Kept, None) | (Layer::Command, _) => entry.newest,
         };
-        (self.lend(&entry.encoded), self.value(write))
+        (self.pieces.key(entry.encoded), self.pieces.value(write))
     }
 
-    /// Returns the kept writes in any order.
+    /// Returns the kept writes in any order. The current command must have none.
     pub(crate) fn kept(&self) -> impl Iterator<Item = (Hashed<'_>, Option<Lent<'_>>)> {
-        (0..self.kept.len).map(|place| {
-            let (encoded, value) = self.at(Layer::Kept, place);
-            let (table, key) = key::split(encoded.slice());
-            (Hashed { table, key, hash: self.list[place].hash }, value)
+        assert!(self.command.is_empty(), "a batch has no current command");
+        self.list.iter().map(|entry| {
+            let (table, key) = key::split(self.pieces.key(entry.encoded).slice());
+            (Hashed { table, key, hash: entry.hash }, self.pieces.value(entry.newest))
         })
     }
 
     /// Returns the writes of a layer with their encoded keys, in the order of those.
+    #[inline]
     pub(crate) fn sorted(&self, layer: Layer) -> impl Iterator<Item = (Lent<'_>, Option<Lent<'_>>)> {
         let len = self.len(layer);
-        let mut few: [u32; FEW_WRITES] = std::array::from_fn(|number| number as u32);
-        let (few_len, mut many) = if len <= FEW_WRITES { (len, Vec::new()) } else { (0, (0..len as u32).collect()) };
-        if len > 1 {
-            let numbers = if many.is_empty() { &mut few[..len] } else { &mut many[..] };
-            sort_by_key(numbers, |number| self.at(layer, number as usize).0.slice());
+        let few = if (2..=FEW_WRITES).contains(&len) { self.sort_few(layer) } else { [0; FEW_WRITES] };
+        let many = if len > FEW_WRITES { self.sort_many(layer) } else { Vec::new() };
+        (0..len).map(move |rank| self.at(layer, many.get(rank).map_or_else(|| few[rank].into(), |it| *it as usize)))
+    }
+
+    /// Returns the numbers of a layer's few writes, in the order of their keys.
+    fn sort_few(&self, layer: Layer) -> [u8; FEW_WRITES] {
+        let (mut numbers, mut keys) = ([0; FEW_WRITES], [(Table(0), &[][..]); FEW_WRITES]);
+        let len = self.len(layer);
+        for number in 0..len {
+            (numbers[number], keys[number]) = (number as u8, key::split(self.at(layer, number).0.slice()));
         }
-        few.into_iter().take(few_len).chain(many).map(move |number| self.at(layer, number as usize))
+        numbers[..len].sort_unstable_by_key(|number| keys[usize::from(*number)]);
+        numbers
+    }
+
+    fn sort_many(&self, layer: Layer) -> Vec<u32> {
+        let mut numbers = Vec::from_iter(0..self.len(layer) as u32);
+        sort_by_key(&mut numbers, |number| self.at(layer, number as usize).0.slice());
+        numbers
     }
 
     /// Returns the writes of a layer, sorted by (table, key).
+    #[inline]
     pub(crate) fn records(&self, layer: Layer) -> impl Iterator<Item = (Table, &[u8], Option<&[u8]>)> {
         self.sorted(layer).map(|(encoded, value)| {
             let (table, key) = key::split(encoded.slice());
@@ -289,19 +291,22 @@ impl Writes {
         })
     }
 
+    #[inline(always)]
     fn find(&self, key: Hashed<'_>) -> Option<usize> {
         let is_it = |place: &u32| {
             let entry = &self.list[*place as usize];
-            entry.hash == key.hash && key.is(&self.lend(&entry.encoded))
+            entry.hash == key.hash && key.is(&self.pieces.key(entry.encoded))
         };
         self.places.find(key.hash, is_it).map(|place| *place as usize)
     }
 
     /// Adds a key without a write, and returns its place.
+    #[inline(always)]
     fn push(&mut self, key: Hashed<'_>) -> usize {
         let place = self.list.len();
-        let encoded = self.pack(&key.prefix(), Lent::Slice(key.key));
-        self.list.push(Entry { encoded, hash: key.hash, newest: None, touched: None });
+        self.tables |= table_bit(key.table);
+        let encoded = self.pieces.add_key(key);
+        self.list.push(Entry { encoded, hash: key.hash, newest: Piece::NONE, touched: None });
         let short = u32::try_from(place).expect("a batch has fewer than 2^32 keys");
         self.places.insert_unique(key.hash, short, |place| self.list[*place as usize].hash);
         place
@@ -311,46 +316,54 @@ impl Writes {
     fn truncate(&mut self, list_len: usize, command: Extent) {
         for Touched { place, before, .. } in self.command.drain(command.len..) {
             let entry = &mut self.list[place as usize];
+            self.pieces.release(entry.newest);
             (entry.newest, entry.touched) = (before, None);
         }
         for (place, entry) in (list_len..).zip(self.list.drain(list_len..)) {
             let found = self.places.find_entry(entry.hash, |other| *other as usize == place);
             found.expect("every key of the list has its place").remove();
+            self.pieces.release(entry.encoded);
         }
         self.command_bytes = command.bytes;
     }
-
-    /// Stores the concatenation of two byte strings.
-    #[inline]
-    fn pack(&mut self, prefix: &[u8], rest: Lent<'_>) -> Piece {
-        let (start, length) = (self.packed.len(), prefix.len() + rest.len());
-        if length >= SHARED_BYTES || start + length > PACKED_BYTES_MAX {
-            return Piece::Own(if prefix.is_empty() { rest.to_bytes() } else { [prefix, &rest].concat().into() });
-        }
-        self.packed.extend_from_slice(prefix);
-        self.packed.extend_from_slice(&rest);
-        Piece::Packed { start: start as u32, length: length as u32 }
-    }
-
-    fn lend<'a>(&'a self, piece: &'a Piece) -> Lent<'a> {
-        match piece {
-            Piece::Packed { start, length } => Lent::Slice(&self.packed[*start as usize..][..*length as usize]),
-            Piece::Own(bytes) => Lent::Shared(bytes),
-        }
-    }
-
-    fn value<'a>(&'a self, write: &'a Option<Piece>) -> Option<Lent<'a>> {
-        write.as_ref().map(|value| self.lend(value))
-    }
 }
 
-fn size(encoded: &Piece, write: &Option<Piece>) -> usize {
-    WRITE_BYTES + encoded.len() + write.as_ref().map_or(0, Piece::len)
+/// Chooses one of 64 bits by Fibonacci hashing.
+#[inline]
+fn table_bit(table: Table) -> u64 {
+    1 << (table.0.wrapping_mul(0x9e37_79b9_7f4a_7c15) >> 58)
+}
+
+fn size(encoded: Piece, write: Piece) -> usize {
+    WRITE_BYTES + encoded.len() + write.len()
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::pieces::PACKED_BYTES_MAX;
+
+    #[test]
+    fn large_keys_and_values_are_freed_however_they_are_replaced_and_a_reused_list_is_empty() {
+        let large = [0; 100_000];
+        let key = |table| Hashed::new(Table(table), &large);
+        for seed in 0..50 {
+            let (mut writes, mut random) = (Writes::with_capacity(1), outboard_raft::SplitMix64::new(seed));
+            assert!(writes.pieces.bytes() == 0 && (0..4).all(|table| writes.get(key(table)).is_none()));
+            for _ in 0..40 {
+                match random.below(10) {
+                    0 => writes.keep(),
+                    1 => writes.rollback(),
+                    2 | 3 => writes.set_savepoint(),
+                    4 if writes.savepoint.is_some() => writes.rollback_to_savepoint(),
+                    _ => drop(writes.set(key(random.below(4)), Some(Lent::Slice(&large)))),
+                }
+            }
+            writes.keep();
+            assert_eq!(writes.pieces.bytes() / large.len(), 2 * writes.len(Layer::Kept), "seed {seed}");
+            writes.recycle();
+        }
+    }
 
     #[test]
     fn replaced_values_take_a_limited_amount_of_memory() {
@@ -362,7 +375,7 @@ mod tests {
             writes.set(key, Some(Lent::Slice(&[round as u8; 1_000])));
         }
         assert_eq!(writes.get(key).and_then(|(value, _)| value).as_deref(), Some(&[9_999_u32 as u8; 1_000][..]));
-        assert!(writes.packed.len() <= PACKED_BYTES_MAX);
+        assert!(writes.pieces.bytes() <= PACKED_BYTES_MAX + 2_000);
         assert_eq!(writes.savepoint.map(|savepoint| savepoint.replaced.len()), Some(1));
     }
 }

@@ -4,28 +4,26 @@
 //! a new value replaces the old one in place if it fits. The blocks are freed together.
 //!
 //! Each write carries the number of its commit, and a view sees the writes with lower numbers than
-//! its own. A replaced write that a view still sees moves to a queue. Most views live for one
-//! commit, so this queue is short.
+//! its own. A replaced write that a view still sees moves to a queue (`replaced.rs`).
 
-use std::collections::VecDeque;
-
-use bytes::{Buf, BufMut, Bytes, BytesMut};
+use bytes::{Buf, BufMut, Bytes};
 use hashbrown::HashMap;
 use lsm_tree::SeqNo;
 
 use crate::{
+    PREFETCHED_KEYS_MAX,
+    disk::replaced::{ReplacedWrites, Validity},
     disk::slots::Slots,
     key::{self, Hashed, PREFIX_BYTES},
+    pieces::{Lent, SHARED_BYTES},
     sort::sort_by_key,
-    writes::{Lent, SHARED_BYTES, WRITE_BYTES, Write},
+    writes::{WRITE_BYTES, Write},
 };
 
 /// Size of a block, in bytes.
 const BLOCK_BYTES: usize = 256 << 10;
 /// A record begins at a multiple of this number of bytes, so that 32 bits can address 32 GiB.
 const UNIT_BYTES: usize = 8;
-/// Size of a block for the values of replaced writes, in bytes.
-const REPLACED_BLOCK_BYTES: usize = 16 << 10;
 /// Size of the processor's cache lines, in bytes.
 const LINE_BYTES: usize = 64;
 
@@ -36,13 +34,8 @@ pub(super) struct Arena {
     blocks: Blocks,
     /// The large values, by their records.
     shared: HashMap<Place, Bytes>,
-    /// Replaced writes, in the order in which they were replaced. They are numbered from 1.
-    replaced: VecDeque<Replaced>,
-    /// The rest of the block that has the values of the latest of them.
-    replaced_block: BytesMut,
-    /// Number of writes that have left `replaced`.
-    forgotten: u64,
-    /// Accounting size of all of these, in bytes.
+    replaced: ReplacedWrites,
+    /// Accounting size without the replaced writes, in bytes.
     bytes: usize,
     /// Number of keys whose newest write is a deletion.
     deletions: u64,
@@ -64,17 +57,9 @@ impl Place {
     }
 }
 
-struct Replaced {
-    number: SeqNo,
-    /// Number of the commit that has replaced this write.
-    until: SeqNo,
-    write: Write,
-    /// As in [`Header`].
-    older: u64,
-}
-
 impl Arena {
     /// Stores a write of the commit `number`. Returns the place of the record if the key is new.
+    #[inline]
     pub(super) fn put(
         &mut self,
         key: Hashed<'_>,
@@ -91,17 +76,27 @@ impl Arena {
         let key_bytes = u16::try_from(PREFIX_BYTES + key.key.len()).expect("the length of a key was checked");
         let mut header = Header { number, older: 0, key_bytes, value_bytes, capacity: length };
         let found = self.find(key);
-        let mut reused = None;
         self.deletions += u64::from(value_bytes == DELETED);
-        if let Some(place) = found {
-            let (old, _, _) = self.blocks.read(place);
-            self.deletions -= u64::from(old.value_bytes == DELETED);
-            header.older = self.retire(place, &old, number, views);
-            reused = found.filter(|_| length <= old.capacity);
-            // A value that has grown is likely to grow again.
-            header.capacity = if reused.is_some() { old.capacity } else { length.max(old.capacity + old.capacity / 4) };
-        }
-        let place = reused.unwrap_or_else(|| self.allocate(key, header.capacity, found));
+        let place = if let Some(place) = found {
+            let (old, old_write) = newest(&self.blocks, &self.shared, place);
+            header.older =
+                self.replaced.add(old_write, Validity { number: old.number, until: number }, old.older, views);
+            match old.value_bytes {
+                DELETED => self.deletions -= 1,
+                SHARED => self.bytes -= self.shared.remove(&place).map_or(0, |value| value.len()),
+                _ => {}
+            }
+            if length <= old.capacity {
+                header.capacity = old.capacity;
+                place
+            } else {
+                // A value that has grown is likely to grow again.
+                header.capacity = length.max(old.capacity + old.capacity / 4);
+                self.allocate(key, header.capacity, found)
+            }
+        } else {
+            self.allocate(key, length, None)
+        };
         self.blocks.write(place, &header, value);
         if let Some(value) = write.filter(|_| value_bytes == SHARED) {
             self.bytes += value.len();
@@ -118,83 +113,51 @@ impl Arena {
         place
     }
 
-    /// Prepares a record for the write of the commit `until`. Returns the new [`Header::older`].
-    fn retire(&mut self, place: Place, old: &Header, until: SeqNo, views: &[SeqNo]) -> u64 {
-        let mut older = old.older;
-        // An old view must not have to search through all writes since it was created.
-        while let Some(unseen) = self.replaced(older).filter(|write| !is_seen(write.number, write.until, views)) {
-            older = unseen.older;
-        }
-        if is_seen(old.number, until, views) {
-            let write = newest(&self.blocks, &self.shared, place).map(|value| match value {
-                Lent::Shared(value) => value.clone(),
-                Lent::Slice(value) => {
-                    if self.replaced_block.capacity() < value.len() {
-                        self.replaced_block = BytesMut::with_capacity(REPLACED_BLOCK_BYTES);
-                    }
-                    self.replaced_block.extend_from_slice(value);
-                    self.replaced_block.split().freeze()
-                }
-            });
-            let replaced = Replaced { number: old.number, until, write, older };
-            self.bytes += replaced.bytes();
-            self.replaced.push_back(replaced);
-            older = self.forgotten + self.replaced.len() as u64;
-        }
-        if old.value_bytes == SHARED {
-            self.bytes -= self.shared.remove(&place).map_or(0, |value| value.len());
-        }
-        older
-    }
-
-    #[inline]
+    #[inline(always)]
     fn find(&self, key: Hashed<'_>) -> Option<Place> {
-        self.slots.find(key.hash, |place| key.is(self.key(Place(place))).then_some(Place(place)))
+        let first = Place(self.slots.first(key.hash)?);
+        if key.is(self.key(first)) { Some(first) } else { self.find_after_collision(key) }
     }
 
-    /// Returns the replaced write with this number, unless it was freed.
-    fn replaced(&self, number: u64) -> Option<&Replaced> {
-        self.replaced.get(number.checked_sub(self.forgotten + 1)? as usize)
+    #[cold]
+    fn find_after_collision(&self, key: Hashed<'_>) -> Option<Place> {
+        self.slots.candidates(key.hash).map(Place).find(|place| key.is(self.key(*place)))
     }
 
     /// Frees the replaced writes before the first one that a view still sees.
     pub(super) fn forget_unseen(&mut self, views: &[SeqNo]) {
-        while let Some(oldest) = self.replaced.pop_front_if(|oldest| !is_seen(oldest.number, oldest.until, views)) {
-            self.bytes -= oldest.bytes();
-            self.forgotten += 1;
-        }
+        self.replaced.forget_unseen(views);
     }
 
     /// Returns the write of a key that a view with the number `view` sees.
+    #[inline(always)]
     pub(super) fn get(&self, key: Hashed<'_>, view: SeqNo) -> Option<Option<Lent<'_>>> {
-        let place = self.find(key)?;
-        let (header, _, _) = self.blocks.read(place);
-        if header.number < view {
-            return Some(newest(&self.blocks, &self.shared, place));
-        }
-        let mut versions = std::iter::successors(self.replaced(header.older), |newer| self.replaced(newer.older));
-        versions.find(|version| version.number < view).map(|version| version.write.as_ref().map(Lent::Shared))
+        let (header, write) = newest(&self.blocks, &self.shared, self.find(key)?);
+        if header.number < view { Some(write) } else { self.replaced.get(header.older, view) }
     }
 
     /// Loads the records with these hashes into the processor's cache, and returns the hashes that
-    /// have none.
+    /// have none. There are at most [`PREFETCHED_KEYS_MAX`] hashes.
     pub(super) fn prefetch<'a>(&self, hashes: &'a mut [u64]) -> &'a mut [u64] {
         // In each loop, no read from main memory depends on another, so they overlap.
-        let mut loaded = hashes.iter().fold(0, |loaded, hash| loaded ^ self.slots.find(*hash, Some).unwrap_or(0));
+        let mut places = [Place(0); PREFETCHED_KEYS_MAX];
         let mut missing = 0;
         for at in 0..hashes.len() {
-            if let Some(place) = self.slots.find(hashes[at], |place| Some(Place(place))) {
-                let record = &self.blocks.0[place.block()][place.offset()..];
-                loaded ^= u32::from(record[0] ^ record[LINE_BYTES.min(record.len() - 1)]);
+            if let Some(place) = self.slots.first(hashes[at]) {
+                places[at - missing] = Place(place);
             } else {
                 hashes[missing] = hashes[at];
                 missing += 1;
             }
         }
-        std::hint::black_box(loaded);
+        std::hint::black_box(places[..hashes.len() - missing].iter().fold(0, |loaded, place| {
+            let block = &self.blocks.0[place.block()];
+            loaded ^ block[place.offset()] ^ block.get(place.offset() + LINE_BYTES).unwrap_or(&0)
+        }));
         &mut hashes[..missing]
     }
 
+    #[inline(always)]
     pub(super) fn key(&self, place: Place) -> &[u8] {
         self.blocks.read(place).1
     }
@@ -203,14 +166,14 @@ impl Arena {
     pub(super) fn newest_writes(&self) -> impl Iterator<Item = (Hashed<'_>, Option<&[u8]>)> {
         self.slots.places().map(Place).map(|place| {
             let (table, key) = key::split(self.key(place));
-            (Hashed::new(table, key), newest(&self.blocks, &self.shared, place).map(Lent::slice))
+            (Hashed::new(table, key), newest(&self.blocks, &self.shared, place).1.map(Lent::slice))
         })
     }
 
     /// Returns the key of a record, and its newest write with the number of the commit.
     pub(super) fn record(&self, place: Place) -> (Bytes, SeqNo, Write) {
-        let (header, key, _) = self.blocks.read(place);
-        (Bytes::copy_from_slice(key), header.number, newest(&self.blocks, &self.shared, place).map(Lent::to_bytes))
+        let (header, write) = newest(&self.blocks, &self.shared, place);
+        (Bytes::copy_from_slice(self.key(place)), header.number, write.map(Lent::to_bytes))
     }
 
     /// Returns the places of all records, in the order of their keys.
@@ -233,37 +196,27 @@ impl Arena {
 
     /// Returns the accounting size, in bytes.
     pub(super) fn bytes(&self) -> usize {
-        self.bytes
+        self.bytes + self.replaced.bytes()
     }
 }
 
-impl Replaced {
-    fn bytes(&self) -> usize {
-        WRITE_BYTES + self.write.as_ref().map_or(0, Bytes::len)
-    }
-}
-
-/// Returns the newest write of a record.
-#[inline]
-fn newest<'a>(blocks: &'a Blocks, shared: &'a HashMap<Place, Bytes>, place: Place) -> Option<Lent<'a>> {
+/// Returns the header and the newest write of a record.
+#[inline(always)]
+fn newest<'a>(blocks: &'a Blocks, shared: &'a HashMap<Place, Bytes>, place: Place) -> (Header, Option<Lent<'a>>) {
     let (header, _, space) = blocks.read(place);
-    match header.value_bytes {
+    let write = match header.value_bytes {
         DELETED => None,
         SHARED => Some(Lent::Shared(&shared[&place])),
         length => Some(Lent::Slice(&space[..length as usize])),
-    }
-}
-
-/// Returns whether a view sees the write of the commit `number`, which the commit `until` replaces.
-fn is_seen(number: SeqNo, until: SeqNo, views: &[SeqNo]) -> bool {
-    views.iter().any(|view| number < *view && *view <= until)
+    };
+    (header, write)
 }
 
 /// The beginning of a record. The key follows, and then the space for the value.
 struct Header {
     /// Number of the commit.
     number: SeqNo,
-    /// Number of the last replaced write of this key that a view has seen, or 0.
+    /// The id of the last replaced write of this key that a view has seen, or 0.
     older: u64,
     key_bytes: u16,
     /// Length of the value, or [`DELETED`] or [`SHARED`].
@@ -277,6 +230,7 @@ const DELETED: u16 = u16::MAX;
 const SHARED: u16 = u16::MAX - 1;
 
 impl Header {
+    #[inline(always)]
     fn encode(&self) -> [u8; HEADER_BYTES] {
         let mut bytes = [0; HEADER_BYTES];
         let mut out = &mut bytes[..];
@@ -288,6 +242,7 @@ impl Header {
         bytes
     }
 
+    #[inline(always)]
     fn decode(bytes: &[u8; HEADER_BYTES]) -> Header {
         let mut bytes = &bytes[..];
         Header {
@@ -328,7 +283,7 @@ impl Blocks {
     }
 
     /// Returns the header and the key of a record, and the bytes that begin with its value.
-    #[inline]
+    #[inline(always)]
     fn read(&self, place: Place) -> (Header, &[u8], &[u8]) {
         let record = &self.0[place.block()][place.offset()..];
         let (header, rest) = record.split_first_chunk().expect("a record begins with its header");
@@ -365,6 +320,34 @@ mod tests {
             }
             assert_eq!(arena.prefetch(&mut [hash(1), 5, hash(2), 1 << 32]), [5, 1 << 32]);
             assert_eq!((arena.len(), arena.sorted().len()), (1_000, 1_000));
+        }
+    }
+
+    /// The replaced values fill many blocks, and the views end in any order.
+    #[test]
+    fn views_keep_their_values_while_blocks_of_replaced_values_are_freed() {
+        for seed in 0..8 {
+            let mut random = outboard_raft::SplitMix64::new(seed);
+            let (mut arena, mut state, mut views) = (Arena::default(), BTreeMap::new(), Vec::new());
+            for number in 1..100 {
+                views.retain(|_| random.below(2 + seed) > 0);
+                views.push((number, state.clone()));
+                let numbers = Vec::from_iter(views.iter().map(|(number, _)| *number));
+                arena.forget_unseen(&numbers);
+                for name in 0..random.below(100) as u8 {
+                    let value = Bytes::from(vec![random.number() as u8; random.below(3_000) as usize]);
+                    arena.put(hashed(&[name], name.into()), Some(Lent::Shared(&value)), number, &numbers);
+                    state.insert(name, value);
+                }
+                for (view, seen) in &views {
+                    for (name, value) in seen {
+                        let found = arena.get(hashed(&[*name], (*name).into()), *view).flatten();
+                        assert!(found.as_deref() == Some(value), "seed {seed}, view {view}, commit {number}");
+                    }
+                }
+            }
+            arena.forget_unseen(&[0]);
+            assert_eq!(arena.replaced.bytes(), 0);
         }
     }
 

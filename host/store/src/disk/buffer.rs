@@ -24,7 +24,8 @@ use crate::{
     disk::record_cache::Written,
     key::{self, Hashed, Span},
     merge::Step,
-    writes::{Lent, Write, Writes},
+    pieces::Lent,
+    writes::{Write, Writes},
 };
 
 /// Number of writes after which a commit lets readers continue.
@@ -74,6 +75,7 @@ impl Buffer {
 
     /// Passes the write of a key that a view with the number `view` sees to `read`, if there is
     /// one.
+    #[inline(always)]
     pub(crate) fn get<T>(&self, key: Hashed<'_>, view: SeqNo, read: impl FnOnce(Option<Lent<'_>>) -> T) -> Option<T> {
         read_lock(&self.arena).get(key, view).map(read)
     }

@@ -79,6 +79,7 @@ pub(crate) struct Pin(pub(super) SeqNo);
 
 impl Horizon {
     /// Calls `read` with the snapshot, and keeps it from changing during the call.
+    #[inline(always)]
     pub(crate) fn read<T>(&self, read: impl FnOnce(&Snapshot) -> T) -> T {
         read(&self.snapshot.read().unwrap_or_else(PoisonError::into_inner))
     }

@@ -66,7 +66,7 @@ impl<'a> MissingBlock<'a> {
 
 fn may_contain<'a>(file: &'a SortedFile, encoded: &[u8], hash: u64) -> Result<bool, MissingBlock<'a>> {
     let has_key = |filter: &FilterBlock| !matches!(filter.maybe_contains_hash(hash), Ok(false));
-    let part = match (&file.pinned_filter_block, file.regions.filter_tli) {
+    let part = match (file.pinned_filter_block.as_ref().or(file.small_filter.as_ref()), file.regions.filter_tli) {
         (Some(filter), _) => return Ok(has_key(filter)),
         (None, Some(top)) => entry(file, top, encoded)?,
         (None, None) => file.regions.filter,

@@ -79,7 +79,7 @@ impl ReadAhead {
         self.score.count(false);
     }
 
-    /// Has the blocks of these encoded keys read soon, unless the threads are busy. This never waits.
+    /// Has the blocks of these encoded keys read, unless the threads are busy. This never waits.
     pub(super) fn request(&self, runs: &Arc<Runs>, encoded: Vec<Bytes>) {
         if encoded.is_empty() {
             return;

@@ -120,7 +120,8 @@ impl Runs {
     /// Works like [`Runs::get`], but searches only the runs before the one with this index.
     pub(crate) fn get_above(&self, run: usize, encoded: &[u8]) -> lsm_tree::Result<Option<InternalValue>> {
         let hash = standard_bloom::Builder::get_hash(encoded);
-        for file in self.runs[..run].iter().filter_map(|run| run.file_for(encoded)) {
+        for file in self.runs[..run].iter().filter_map(|run| run.file_for(encoded)).filter(|file| !file.excludes(hash))
+        {
             if let Some(record) = file.get(encoded, SeqNo::MAX, hash)? {
                 return Ok(Some(record));
             }

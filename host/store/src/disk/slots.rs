@@ -13,11 +13,16 @@ const SHARDS: usize = 32;
 pub(super) struct Slots([HashTable<(u32, u32)>; SHARDS]);
 
 impl Slots {
-    /// Returns the first result of `read` for the places that may belong to this hash.
-    #[inline]
-    pub(super) fn find<T>(&self, hash: u64, read: impl FnMut(u32) -> Option<T>) -> Option<T> {
+    /// Returns the first of [`Slots::candidates`], which is nearly always the only one.
+    #[inline(always)]
+    pub(super) fn first(&self, hash: u64) -> Option<u32> {
+        self.0[shard(hash)].find(spread(hash as u32), |(low, _)| *low == hash as u32).map(|(_, place)| *place)
+    }
+
+    /// Returns the places that may belong to this hash.
+    pub(super) fn candidates(&self, hash: u64) -> impl Iterator<Item = u32> {
         let slots = self.0[shard(hash)].iter_hash(spread(hash as u32));
-        slots.filter(|(low, _)| *low == hash as u32).map(|(_, place)| *place).find_map(read)
+        slots.filter(move |(low, _)| *low == hash as u32).map(|(_, place)| *place)
     }
 
     /// Stores the place of a key, instead of its place `before` if it had one.

@@ -19,7 +19,9 @@ use lsm_tree::{
     Cache, Checksum, CompressionType, DescriptorTable, InternalValue, SeqNo, Slice,
     file_accessor::FileAccessor,
     table::util::{load_block, longest_shared_prefix_length},
-    table::{Block, BlockHandle, DataBlock, GlobalTableId, Writer, block::BlockType},
+    table::{
+        Block, BlockHandle, DataBlock, GlobalTableId, IndexBlock, Writer, block::BlockType, filter::block::FilterBlock,
+    },
 };
 
 use crate::disk::{file_list::ListedFile, options::FileLayout};
@@ -38,6 +40,8 @@ const RECORD_BYTES: usize = 6;
 /// A file ends early when its index and its filter have about this size, because they are in memory
 /// until then. In bytes.
 const INDEX_BYTES_MAX: usize = 16 << 20;
+/// A file with at most this many bytes of records is usually a whole run, so there are few of them.
+const SMALL_FILE_BYTES: u64 = 1 << 20;
 
 /// A record or a deletion, as a sorted file has it.
 pub(super) type Record = lsm_tree::Result<InternalValue>;
@@ -46,6 +50,9 @@ pub(super) type Record = lsm_tree::Result<InternalValue>;
 pub(crate) struct SortedFile {
     table: lsm_tree::Table,
     descriptors: FileAccessor,
+    /// The filter of a small file, if it has one part. Queues have such files and look up many
+    /// missing keys, and finding a part costs ten times as much as testing it.
+    pub(super) small_filter: Option<FilterBlock>,
     /// Size of its records before compression, in bytes.
     pub(super) data_bytes: u64,
     /// The lowest sequence number of its records.
@@ -79,6 +86,11 @@ impl SortedFile {
     /// Returns whether its index is divided into parts.
     pub(super) fn has_parts(&self) -> bool {
         self.regions.index.is_some()
+    }
+
+    /// Returns true only if the file has no key with this hash. It reads no block.
+    pub(super) fn excludes(&self, hash: u64) -> bool {
+        self.small_filter.as_ref().is_some_and(|filter| matches!(filter.maybe_contains_hash(hash), Ok(false)))
     }
 
     /// Returns its id in the caches of blocks and descriptors.
@@ -150,7 +162,8 @@ impl FileFolder {
             pins,
             pins,
         )?;
-        let properties = Block::from_file(&File::open(&*table.path)?, table.regions.metadata, CompressionType::None)?;
+        let file = File::open(&*table.path)?;
+        let properties = Block::from_file(&file, table.regions.metadata, CompressionType::None)?;
         let properties = DataBlock::new(properties);
         let property = |name: &[u8]| {
             let bytes = properties.point_read(name, SeqNo::MAX).and_then(|record| record.value.first_chunk().copied());
@@ -158,7 +171,8 @@ impl FileFolder {
         };
         let (data_bytes, oldest) = (property(b"user_data_size")?, property(b"seqno#min")? + listed.added_seqno);
         let descriptors = FileAccessor::DescriptorTable(self.descriptors.clone());
-        Ok(Arc::new(SortedFile { table, descriptors, data_bytes, oldest }))
+        let small_filter = if pins && data_bytes <= SMALL_FILE_BYTES { only_filter_part(&table, &file)? } else { None };
+        Ok(Arc::new(SortedFile { table, descriptors, small_filter, data_bytes, oldest }))
     }
 
     /// Writes sorted records to durable files, which are in no list yet. `layout` gets the size of
@@ -185,6 +199,13 @@ impl FileFolder {
         }
         Ok(files)
     }
+}
+
+/// Reads a filter that is divided into parts, if there is only one.
+fn only_filter_part(table: &lsm_tree::Table, file: &File) -> lsm_tree::Result<Option<FilterBlock>> {
+    let Some((top, filter)) = table.regions.filter_tli.zip(table.regions.filter) else { return Ok(None) };
+    let parts = IndexBlock::new(Block::from_file(file, top, table.metadata.index_block_compression)?).len();
+    (parts == 1).then(|| Block::from_file(file, filter, CompressionType::None).map(FilterBlock::new)).transpose()
 }
 
 /// Writes the next records, of which there is at least one, until the file is full.

@@ -41,8 +41,8 @@ use crate::{
     disk::versions::Versions,
     key::{self, Hashed, Span},
     merge::{Merge, Step},
+    pieces::Lent,
     store::PREFETCHED_KEYS_MAX,
-    writes::Lent,
 };
 
 /// Maximum number of write buffers that stay in memory although they are on disk. A buffer that is
@@ -183,9 +183,11 @@ impl Tree {
         let number = self.next.next();
         writing.buffers.open.write(&batch.writes, number, &self.pinned());
         self.visible.fetch_max(number + 1);
+        batch.writes.recycle();
     }
 
     /// Passes the value of a key to `read`, if there is one.
+    #[inline(always)]
     pub(crate) fn get<T>(
         &self,
         snapshot: &Snapshot,
@@ -193,11 +195,31 @@ impl Tree {
         reach: Reach,
         mut read: impl FnMut(Lent<'_>) -> T,
     ) -> Result<Option<T>, StoreError> {
-        let found = |buffer: &Arc<Buffer>| buffer.get(key, snapshot.number, |write| write.map(&mut read));
-        if let Some(found) = snapshot.buffers.in_memory().find_map(found) {
-            return Ok(found);
+        match snapshot.buffers.open.get(key, snapshot.number, |write| write.map(&mut read)) {
+            Some(found) => Ok(found),
+            None => self.get_older(snapshot, key, reach, read),
         }
-        let Buffers { runs, epoch, .. } = &*snapshot.buffers;
+    }
+
+    /// Continues a lookup after the open buffer.
+    #[inline(never)]
+    fn get_older<T>(
+        &self,
+        snapshot: &Snapshot,
+        key: Hashed<'_>,
+        reach: Reach,
+        mut read: impl FnMut(Lent<'_>) -> T,
+    ) -> Result<Option<T>, StoreError> {
+        if key.key.len() > key::KEY_BYTES_MAX {
+            // Such a key cannot exist, and `lsm-tree` panics on it.
+            return Ok(None);
+        }
+        let Buffers { closed, written, runs, epoch, .. } = &*snapshot.buffers;
+        for buffer in closed.iter().chain(written) {
+            if let Some(found) = buffer.get(key, snapshot.number, |write| write.map(&mut read)) {
+                return Ok(found);
+            }
+        }
         if let Some(record) = epoch.and_then(|epoch| self.cache.get(key, epoch)) {
             return Ok(record.value().map(|value| read(Lent::Slice(value))));
         }
@@ -215,9 +237,7 @@ impl Tree {
     pub(crate) fn prefetch<'a>(&self, snapshot: &Snapshot, keys: impl Iterator<Item = Hashed<'a>>) {
         let keys = keys.take(PREFETCHED_KEYS_MAX);
         if self.read_ahead.is_wanted() {
-            let needs_files = |key: &Hashed<'_>| {
-                key::check(key.key).is_ok() && self.get(snapshot, *key, Reach::Memory, |_| ()).is_err()
-            };
+            let needs_files = |key: &Hashed<'_>| self.get(snapshot, *key, Reach::Memory, |_| ()).is_err();
             let mut keys = keys.filter(needs_files);
             // The caller gets to the first of them before another thread would.
             if keys.next().is_none() {

@@ -13,7 +13,7 @@ use crate::{
     key::{self, Hashed, Span},
     merge::live,
     page,
-    writes::Lent,
+    pieces::Lent,
 };
 
 /// A scan looks for a known gap each time it has skipped this many deletions in a row.
@@ -45,12 +45,9 @@ impl DiskView {
         &self.tables
     }
 
-    fn find<T>(&self, table: Table, key: &[u8], read: impl FnMut(Lent<'_>) -> T) -> Result<Option<T>, StoreError> {
-        if key::check(key).is_err() {
-            // Such a key cannot exist, and `lsm-tree` panics on it.
-            return Ok(None);
-        }
-        self.horizon.read(|snapshot| self.tables.tree().get(snapshot, Hashed::new(table, key), self.reach, read))
+    #[inline(always)]
+    fn find<T>(&self, key: Hashed<'_>, read: impl FnMut(Lent<'_>) -> T) -> Result<Option<T>, StoreError> {
+        self.horizon.read(|snapshot| self.tables.tree().get(snapshot, key, self.reach, read))
     }
 
     fn scan_records(&self, span: &Span, reverse: bool) -> Option<Steps> {
@@ -66,11 +63,16 @@ impl DiskView {
 
 impl View for DiskView {
     fn get(&self, table: Table, key: &[u8]) -> Result<Option<Bytes>, StoreError> {
-        self.find(table, key, |value| value.to_bytes())
+        self.find(Hashed::new(table, key), |value| value.to_bytes())
     }
 
     fn read(&self, table: Table, key: &[u8], read: &mut dyn FnMut(&[u8])) -> Result<(), StoreError> {
-        self.find(table, key, |value| read(&value)).map(drop)
+        self.read_hashed(Hashed::new(table, key), read)
+    }
+
+    #[inline(always)]
+    fn read_hashed(&self, key: Hashed<'_>, read: &mut dyn FnMut(&[u8])) -> Result<(), StoreError> {
+        self.find(key, |value| read(&value)).map(drop)
     }
 
     fn prefetch(&self, table: Table, keys: &mut dyn Iterator<Item = &[u8]>) {
