@@ -58,10 +58,11 @@ use outboard_net::{ClientInfo, Counters, NetEvent, Responder, RevocationList};
 use outboard_raft::{NodeId, SnapshotMeta};
 use outboard_replica::action::{Action, OwnerAction, StopReason};
 use outboard_replica::core::Core;
-use outboard_replica::event::Event;
+use outboard_replica::event::{Event, ListenerRequest};
+use outboard_replica::jobs::join_groups;
 use outboard_replica::pacing::Pacer;
 use outboard_replica::permission;
-use outboard_replica::reply::{GatewayReply, ReplyHandle};
+use outboard_replica::reply::GatewayReply;
 use outboard_replica::settings::TICK;
 use outboard_state::control::Control;
 use outboard_state::{Halt, HaltKind};
@@ -181,8 +182,8 @@ impl EventLoop<'_> {
             self.pacer.configure(self.id, self.core.raft().term(), self.core.raft().membership());
             let mut reads = Vec::new();
             let ending = actions.drain(..).find_map(|action| {
-                let Action::Query(mut queries) = action else { return self.execute(action) };
-                reads.append(&mut queries);
+                let Action::Query(queries) = action else { return self.execute(action) };
+                join_groups(&mut reads, queries);
                 None
             });
             let due_us = if ending.is_some() { u64::MAX } else { self.clock.mono_us() };
@@ -280,13 +281,10 @@ impl EventLoop<'_> {
         if requests.is_empty() {
             return;
         }
-        let now = self.clock.now();
-        for Submission { body, timeout_ms, client, reply, actor } in requests.drain(..) {
-            let reply = ReplyHandle::Gateway(GatewayReply::new(client, reply));
-            let request = Request { timeout_ms, body };
-            let owner = Owner::Node(self.id.0);
-            self.core.on_event(Event::Request { request, encoded: None, owner, actor, reply }, now, actions);
-        }
+        let requests = requests.drain(..).map(|Submission { body, timeout_ms, client, reply, actor }| {
+            ListenerRequest { request: Request { timeout_ms, body }, actor, reply: GatewayReply::new(client, reply) }
+        });
+        self.core.on_listener_requests(requests, self.clock.now(), actions);
     }
 
     /// Processes one network event: messages of a peer, requests of a client, or a new connection

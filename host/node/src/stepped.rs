@@ -26,9 +26,9 @@ use bytes::Bytes;
 use outboard_raft::{Config, Entry, Index, NodeId, Position, Raft, SnapshotMeta, SnapshotRequest, Term};
 use outboard_replica::action::{Action, OwnerAction, StopReason};
 use outboard_replica::core::Core;
-use outboard_replica::event::{EngineCheck, Event};
+use outboard_replica::event::{EngineCheck, Event, ListenerRequest};
 use outboard_replica::jobs::{AppendJob, ApplyJob};
-use outboard_replica::reply::{GatewayReply, ReplyHandle};
+use outboard_replica::reply::GatewayReply;
 use outboard_replica::settings::{CoreSettings, Durability};
 use outboard_sandbox::{Component, Sandbox};
 use outboard_state::component_store::ComponentStore;
@@ -401,14 +401,23 @@ impl SteppedNode {
 
     /// Handles a request from a connection of a listener on this node.
     pub fn on_listener_request(&mut self, client: &ListenerClient, request: Request, now: Now) -> Waiting {
-        let (sender, waiting) = oneshot::channel();
-        // An error means that nobody waits any more.
-        let answer = ReplyTo::callback(Box::new(|response| drop(sender.send(response))));
-        let reply = ReplyHandle::Gateway(GatewayReply::with_id(client.id, Arc::downgrade(&client.alive), answer));
-        let owner = Owner::Node(self.raft().id().0);
-        let actor = request.body.needs_actor().then(|| Actor::new(ActorKind::User, client.id.to_string()).into());
-        self.on_event(Event::Request { request, encoded: None, owner, actor, reply }, now);
-        Waiting(waiting)
+        self.on_listener_requests(vec![(client, request)], now).remove(0)
+    }
+
+    /// Handles requests that a listener on this node submits together.
+    pub fn on_listener_requests(&mut self, requests: Vec<(&ListenerClient, Request)>, now: Now) -> Vec<Waiting> {
+        let with_reply = |(client, request): (&ListenerClient, Request)| {
+            let (sender, waiting) = oneshot::channel();
+            // An error means that nobody waits any more.
+            let answer = ReplyTo::callback(Box::new(|response| drop(sender.send(response))));
+            let reply = GatewayReply::with_id(client.id, Arc::downgrade(&client.alive), answer);
+            let actor = request.body.needs_actor().then(|| Actor::new(ActorKind::User, client.id.to_string()).into());
+            (ListenerRequest { request, actor, reply }, Waiting(waiting))
+        };
+        let (requests, waiting): (Vec<_>, Vec<_>) = requests.into_iter().map(with_reply).unzip();
+        self.now = now;
+        self.core.on_listener_requests(requests, now, &mut self.actions);
+        waiting
     }
 
     /// Handles a complete snapshot from a peer: checks and stages its frames, and lets the core

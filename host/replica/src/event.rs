@@ -2,7 +2,7 @@
 
 use crate::offer::{Offer, Reception};
 use crate::proposer::Proposer;
-use crate::reply::{ClientId, OwnRequest, ReplyHandle};
+use crate::reply::{ClientId, GatewayReply, OwnRequest, ReplyHandle};
 use bytes::Bytes;
 use outboard_raft::{Index, LogAnswer, NodeId, PersistId, Position, SnapshotMeta, Term};
 use outboard_sandbox::Component;
@@ -34,6 +34,16 @@ pub struct DiskWait {
     pub what: &'static str,
     /// For how long it has made no progress, in milliseconds.
     pub ms: u32,
+}
+
+/// A request from a listener on this node, which has checked its user.
+pub struct ListenerRequest {
+    /// The request and its timeout.
+    pub request: Request,
+    /// Who has sent it, if the audit trail may need that.
+    pub actor: Option<Arc<Actor>>,
+    /// Where the response goes.
+    pub reply: GatewayReply,
 }
 
 /// An event that the core processes.

@@ -108,6 +108,11 @@ pub struct Query {
     pub is_incidental: bool,
 }
 
+/// Appends reads to a group. If the group is empty, as it usually is, no read is copied.
+pub fn join_groups(group: &mut Vec<Query>, more: Vec<Query>) {
+    if group.is_empty() { *group = more } else { group.extend(more) }
+}
+
 /// The number of reads that the core has passed to the query worker and that are not finished. The
 /// lowest bit is set while the core waits for their end.
 #[derive(Clone, Default)]

@@ -52,7 +52,7 @@ mod write_times;
 
 use crate::action::{Action, OwnerAction};
 use crate::elections::{self, Elections};
-use crate::event::{ApplyReport, Event, Now};
+use crate::event::{ApplyReport, Event, ListenerRequest, Now};
 use crate::jobs::{AppendJob, ApplyJob, RunningReads};
 use crate::reply::{ForwardedAnswer, OwnRequest, PeerReply, Replies, ReplyHandle};
 use crate::settings::{CoreSettings, STATE_HASH_TICKS};
@@ -77,7 +77,7 @@ use outboard_wire::peer::{PeerMessage, StateReport};
 use outboard_wire::redis_users::RedisUsers;
 use outboard_wire::status::NodeStatus;
 use outboard_wire::succession::SuccessionMessage;
-use router::Router;
+use router::{Router, STOPPING};
 use server::Server;
 use status::StatusFacts;
 use std::sync::Arc;
@@ -112,7 +112,7 @@ impl Core {
         node.now = now;
         if node.lifecycle.has_ended() {
             if let Event::Request { reply, .. } = event {
-                server.replies.push(reply, Response::NotDone("the node is stopping".into()));
+                server.replies.push(reply, Response::NotDone(STOPPING.into()));
             }
             return;
         }
@@ -199,6 +199,17 @@ impl Core {
             Event::HasClients(has_clients) => node.lifecycle.has_clients = has_clients,
             Event::Stop => node.lifecycle.stop(now),
         }
+    }
+
+    /// Has the effect of an [`Event::Request`] for each request, but takes less time.
+    pub fn on_listener_requests(
+        &mut self,
+        requests: impl IntoIterator<Item = ListenerRequest>,
+        now: Now,
+        out: &mut Vec<Action>,
+    ) {
+        self.server.node.now = now;
+        self.router(out).on_listener_requests(requests);
     }
 
     /// Returns the actions that result from all events since the last flush. Call it once per batch

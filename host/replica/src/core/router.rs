@@ -6,6 +6,9 @@
 //!   reads. Other nodes forward them to the leader, or park them while there is none. A follower
 //!   can run a linearizable read itself: it only needs the read index from the leader.
 //!
+//! `on_listener_requests` takes a shorter way for reads at the leader: it makes the checks that
+//! concern the node once for all consecutive reads.
+//!
 //! A write that has ended with `Unknown` may still be on its way. Any later write of its connection
 //! takes its turn away, but a read has no entry. So a *fence* goes before that read: a write that
 //! changes nothing.
@@ -17,10 +20,12 @@ use super::node::Leader;
 use super::server::Server;
 use crate::action::Action;
 use crate::audit;
+use crate::event::ListenerRequest;
 use crate::pending::{PendingRequest, RequestContext};
 use crate::reply::{Answer, ForwardedAnswer, GatewayReply, ReplyHandle};
 use bytes::Bytes;
 use outboard_raft::NodeId;
+use outboard_state::admission::{Access, admit};
 use outboard_wire::audit::Actor;
 use outboard_wire::client::{
     CommandRequest, Consistency, LocalRequest, Owner, Request, RequestBody, Response, TransactionRequest,
@@ -33,6 +38,9 @@ use std::sync::{Arc, Weak};
 /// A transaction without commands, whose watcher never exists.
 const FENCE: RequestBody =
     RequestBody::Transaction(TransactionRequest { commands: Vec::new(), watcher: Some(0), id: None });
+
+/// Why a node that has ended refuses a request.
+pub(super) const STOPPING: &str = "the node is stopping";
 
 /// The owner of a request, and its actor if it needs one.
 type Sender = (Owner, Option<Arc<Actor>>);
@@ -69,7 +77,7 @@ impl Router<'_> {
             let response = Response::NotDone(self.duties.health.withdrawal());
             return self.server.replies.push_answer(reply, Answer::Redirect(response, self.server.node.leader_hint()));
         }
-        let deadline_us = self.server.node.now.mono_us + u64::from(timeout_ms.min(REQUEST_TIMEOUT_MS_MAX)) * 1_000;
+        let deadline_us = self.deadline_us(timeout_ms);
         let context = RequestContext {
             encoded,
             actor,
@@ -79,6 +87,61 @@ impl Router<'_> {
         self.on_leader_change();
         self.retry_parked();
         self.route_in_order(PendingRequest { body, context });
+    }
+
+    fn deadline_us(&self, timeout_ms: u32) -> u64 {
+        self.server.node.now.mono_us + u64::from(timeout_ms.min(REQUEST_TIMEOUT_MS_MAX)) * 1_000
+    }
+
+    /// Accepts requests of the listeners on this node, in their order.
+    pub(super) fn on_listener_requests(&mut self, requests: impl IntoIterator<Item = ListenerRequest>) {
+        // Only a request that takes the general way can change the conditions of this number.
+        let mut room = 0;
+        for ListenerRequest { request, actor, reply } in requests {
+            if self.server.node.lifecycle.has_ended() {
+                self.server.replies.push(ReplyHandle::Gateway(reply), Response::NotDone(STOPPING.into()));
+                continue;
+            }
+            room = match room {
+                _ if !self.is_plain_read(&request.body, &reply) => 0,
+                0 => self.room_for_reads(),
+                room => room,
+            };
+            if room > 0
+                && let RequestBody::Command(command) = request.body
+            {
+                room -= 1;
+                let deadline_us = self.deadline_us(request.timeout_ms);
+                self.handlers.reads.collect_from_listener(&mut self.server.node, command, reply, deadline_us);
+            } else {
+                self.on_request(request, None, (self.server.node.as_owner(), actor), ReplyHandle::Gateway(reply));
+            }
+        }
+    }
+
+    /// Whether this is a valid read at the leader that waits neither for a fence nor for other clients.
+    fn is_plain_read(&self, body: &RequestBody, reply: &GatewayReply) -> bool {
+        let Server { node, parked, .. } = &*self.server;
+        let (RequestBody::Command(command), Some(component)) = (body, &node.component) else { return false };
+        let access = || admit(component, node.control.allowance.limits(), command.command().words, command.id);
+        node.is_leader()
+            && matches!(access(), Ok(Access::Read))
+            && !self.handlers.waiters.must_hold(command)
+            && !parked.pipelines.progress(reply.id).is_some_and(|progress| progress.is_in_doubt())
+    }
+
+    /// Routes the requests that have waited for this leader. Returns how many plain reads
+    /// `on_request` would then add to the next group.
+    fn room_for_reads(&mut self) -> usize {
+        if self.duties.state_check.is_isolated() {
+            return 0;
+        }
+        self.on_leader_change();
+        self.retry_parked();
+        match self.server.node.locate_leader() {
+            Leader::Here => PENDING_REQUESTS_MAX.saturating_sub(self.handlers.len(self.server)),
+            Leader::Peer(_) | Leader::Unavailable => 0,
+        }
     }
 
     /// Accepts a request that another node has forwarded to this node as the last known leader.

@@ -2,11 +2,14 @@
 
 use super::read_rounds::ReadRounds;
 use super::request::is_due;
-use crate::jobs::{Query, RunningReads};
+use crate::jobs::{Query, RunningReads, join_groups};
 use crate::reply::Replies;
 use outboard_raft::{Index, ReadId};
 use outboard_wire::client::Response;
 use std::collections::BTreeMap;
+
+/// Maximum number of reads for which a new group has room from the start.
+const GROUP_CAPACITY_MAX: usize = 1_024;
 
 /// Reads that wait for their read index, and reads whose read index is not applied yet.
 ///
@@ -38,6 +41,7 @@ impl ReadQueue {
     }
 
     /// Adds a read to the next group.
+    #[inline]
     pub(crate) fn collect(&mut self, query: Query) {
         self.collected.push(query);
     }
@@ -46,7 +50,9 @@ impl ReadQueue {
     pub(crate) fn next_group(&mut self) -> Option<Vec<Query>> {
         let has_room = self.waiting_count == 0 || self.waiting.len() < self.rounds.groups_max();
         let starts = !self.collected.is_empty() && has_room && self.running.are_finished();
-        starts.then(|| self.take_collected())
+        // The group after it is probably as large.
+        let capacity = self.collected.len().next_power_of_two().min(GROUP_CAPACITY_MAX);
+        starts.then(|| std::mem::replace(&mut self.collected, Vec::with_capacity(capacity)))
     }
 
     /// Removes and returns the reads of the next group.
@@ -74,14 +80,16 @@ impl ReadQueue {
 
     /// Stores reads until the tables have applied the log up to `index`.
     pub(crate) fn release_at(&mut self, index: Index, queries: Vec<Query>) {
-        self.released.entry(index).or_default().extend(queries);
+        join_groups(self.released.entry(index).or_default(), queries);
     }
 
     /// Removes and returns the reads that may run now that the tables have applied the log up to
     /// `applied`.
     pub(crate) fn due(&mut self, applied: Index) -> Vec<Query> {
         let later = self.released.split_off(&applied.next());
-        std::mem::replace(&mut self.released, later).into_values().flatten().collect()
+        let mut due = Vec::new();
+        std::mem::replace(&mut self.released, later).into_values().for_each(|queries| join_groups(&mut due, queries));
+        due
     }
 
     /// Lets no waiting read have a later time than this, in milliseconds since 1970.

@@ -9,11 +9,11 @@ use super::positions::UncheckedPositions;
 use crate::action::Action;
 use crate::core::node::NodeState;
 use crate::core::users::UserCheck;
-use crate::jobs::{ChangesRequest, Query, RunningReads};
+use crate::jobs::{ChangesRequest, Query, RunningReads, join_groups};
 use crate::pending::entry_times::ReadPoint;
 use crate::pending::reads::ReadQueue;
 use crate::pending::{PendingRequest, RequestContext};
-use crate::reply::{Replies, ReplyHandle};
+use crate::reply::{GatewayReply, Replies, ReplyHandle};
 use outboard_raft::{Barrier, Envelope, Index, Message, RaftError, ReadId, Ready};
 use outboard_sandbox::Component;
 use outboard_state::admission::{Access, admit};
@@ -45,6 +45,25 @@ impl Reads {
         // a read at a later time.
         let time_ms = Some(node.log_time_ms());
         self.queue.collect(query(node, request, context, time_ms));
+    }
+
+    /// Like [`Self::collect`], for a read that has just arrived from a listener, with its caller.
+    #[inline]
+    pub(crate) fn collect_from_listener(
+        &mut self,
+        node: &mut NodeState,
+        request: CommandRequest,
+        reply: GatewayReply,
+        deadline_us: u64,
+    ) {
+        self.queue.collect(Query {
+            command: OwnedInvocation::decode(request.arguments),
+            time_ms: Some(node.log_time_ms()),
+            reply: ReplyHandle::Gateway(reply),
+            received_us: node.now.mono_us,
+            deadline_us,
+            is_incidental: false,
+        });
     }
 
     /// Starts the next group of linearizable reads if it is time. `on_barrier` continues them once
@@ -153,7 +172,8 @@ impl Reads {
     ) {
         self.positions.on_log_end_known(&barrier, out);
         barrier.ids.iter().for_each(|id| self.queue.rounds.on_confirmed(*id, node.now.mono_us));
-        let mut queries: Vec<Query> = barrier.ids.into_iter().flat_map(|id| self.queue.take(id)).collect();
+        let mut queries = Vec::new();
+        barrier.ids.into_iter().for_each(|id| join_groups(&mut queries, self.queue.take(id)));
         if !queries.is_empty() {
             let now_ms = node.log_time_ms();
             let time_ms = queries.iter().filter_map(|query| query.time_ms).max().unwrap_or(now_ms);

@@ -2,11 +2,12 @@
 
 use crate::stepped::harness::{SteppedCluster, command, ok, reply};
 use outboard_node::stepped::{ListenerClient, Waiting};
-use outboard_raft::NodeId;
+use outboard_raft::{NodeId, SplitMix64};
 use outboard_wire::client::{AdminRequest, CommandRequest, Consistency, Request, RequestBody, Response, UpdateRequest};
 use outboard_wire::context::Context;
 use outboard_wire::entry_limits::Limit;
 use outboard_wire::invocation::OwnedInvocation;
+use outboard_wire::limits::PENDING_REQUESTS_MAX;
 use outboard_wire::permission;
 use outboard_wire::redis_users::UserChange;
 use outboard_wire::sender::Login;
@@ -123,4 +124,45 @@ fn an_applied_write_gets_its_reply_even_if_its_retry_exceeds_a_lowered_limit() {
     assert_eq!(write.poll(), Ok(None));
     cluster.behind = None;
     assert_eq!(cluster.answer(write), reply(":1\r\n"));
+}
+
+#[test]
+fn each_request_of_a_mixed_batch_gets_its_own_reply_on_any_node() {
+    let (mut cluster, _, connection) = Connection::open(0);
+    let (writer, mut random, mut value) = (ListenerClient::new(2), SplitMix64::new(1), None::<String>);
+    for round in 0..40 {
+        // Each round reads the key that the round before it has written.
+        let [old_key, new_key] = [round, round + 1].map(|number| format!("k{number}"));
+        let old = value.take().map(|old| Response::Reply(format!("${}\r\n{old}\r\n", old.len()).into()));
+        let invalid = Response::Rejected("ERR wrong number of arguments for 'get' command".into());
+        let (mut requests, mut expected) = (Vec::new(), Vec::new());
+        for number in 0..random.below(12) {
+            let (client, body, response) = match (random.below(5), &old) {
+                (0, _) => (&writer, command(&["SET", &new_key, value.insert(number.to_string())]), ok()),
+                (1, _) => (&connection.client, command(&["GET"]), invalid.clone()),
+                (2, _) | (_, None) => (&connection.client, command(&["GET", "k"]), reply("$5\r\nfirst\r\n")),
+                (_, Some(old)) => (&connection.client, command(&["GET", &old_key]), old.clone()),
+            };
+            requests.push((client, Request { timeout_ms: 60_000, body }));
+            expected.push(response);
+        }
+        let now = cluster.now();
+        let waiting = cluster.nodes[random.below(3) as usize].on_listener_requests(requests, now);
+        assert_eq!(Vec::from_iter(waiting.into_iter().map(|it| cluster.answer(it))), expected, "round {round}");
+    }
+}
+
+#[test]
+fn the_reads_and_writes_of_a_batch_share_the_limit_on_pending_requests() {
+    let (mut cluster, leader, connection) = Connection::open(0);
+    let request = |number| {
+        let body = if number == 5 { command(&["SET", "a", "1"]) } else { command(&["GET", "k"]) };
+        (&connection.client, Request { timeout_ms: 60_000, body })
+    };
+    let now = cluster.now();
+    let mut waiting =
+        cluster.nodes[leader].on_listener_requests((0..=PENDING_REQUESTS_MAX).map(request).collect(), now);
+    cluster.nodes[leader].flush(now).expect("nothing fails");
+    let first_refused = waiting.iter_mut().position(|it| it.poll() == Ok(Some(Response::Overloaded)));
+    assert_eq!(first_refused, Some(PENDING_REQUESTS_MAX));
 }
