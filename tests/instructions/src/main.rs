@@ -66,6 +66,7 @@ fn options() -> Result<Options> {
             name => options.loads.push(loads::named(name)?),
         }
     }
+    ensure!(!options.engine.is_empty(), USAGE);
     if outboard_component::is_core_module(&options.engine) {
         options.engine = outboard_component::componentize(&options.engine)?;
     }

@@ -2,8 +2,9 @@
 //!
 //! The core is a pure state machine. It does no I/O, starts no threads and reads no clock: each
 //! call passes the time. Its owner is the event loop of a node, or the simulator. The owner
-//! passes every [`Event`] to [`Core::on_event`], calls [`Core::flush`] once after a batch of
-//! events, and carries out the returned [`Action`]s in order.
+//! passes every [`Event`] to [`Core::on_event`], and the requests of its listeners to
+//! [`Core::on_listener_requests`]. After a batch of them, it calls [`Core::flush`] once, and
+//! carries out the returned [`Action`]s in order.
 //!
 //! Only this file knows [`Core`]. It passes each event to the parts that need it, and these take
 //! what they may touch as arguments. Each module uses only those below it in this table.

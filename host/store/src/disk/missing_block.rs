@@ -4,7 +4,7 @@
 //! This follows the path of a lookup in `lsm-tree`, using only the block cache. No result of a
 //! lookup depends on it. Tests: `read_ahead.rs`.
 
-use std::{fs::File, io};
+use std::fs::File;
 
 use lsm_tree::{
     CompressionType, SeqNo,
@@ -43,14 +43,18 @@ impl<'a> MissingBlock<'a> {
         None
     }
 
-    /// Starts to read the block into the page cache. Returns whether it has to come from the disk.
-    pub(super) fn request(&self) -> io::Result<bool> {
-        request(&*self.file.descriptor()?, self.handle)
+    /// Starts to read the block into the page cache. Returns whether it has to come from the disk, or
+    /// `None` if only a whole lookup can get further.
+    pub(super) fn request(&self) -> Option<bool> {
+        if self.leads_on() && self.handle.size() > LOADED_BYTES_MAX {
+            return None;
+        }
+        request(&*self.file.descriptor().ok()?, self.handle)
     }
 
     /// Whether this is a part of an index or a filter, with which the search can continue.
     pub(super) fn leads_on(&self) -> bool {
-        self.kind != BlockType::Data && self.handle.size() <= LOADED_BYTES_MAX
+        self.kind != BlockType::Data
     }
 
     /// Reads the block into the block cache.
@@ -95,17 +99,19 @@ fn cached(file: &SortedFile, handle: BlockHandle, kind: BlockType) -> Result<Blo
 }
 
 #[cfg(target_os = "linux")]
-fn request(file: &File, block: BlockHandle) -> io::Result<bool> {
+fn request(file: &File, block: BlockHandle) -> Option<bool> {
     use rustix::fs::{Advice, fadvise};
     use rustix::io::{Errno, ReadWriteFlags, preadv2};
     let (offset, bytes) = (block.offset().0, u64::from(block.size()));
-    fadvise(file, offset, std::num::NonZeroU64::new(bytes), Advice::WillNeed)?;
-    let first_byte = preadv2(file, &mut [io::IoSliceMut::new(&mut [0])], offset, ReadWriteFlags::NOWAIT);
-    Ok(first_byte == Err(Errno::AGAIN))
+    fadvise(file, offset, std::num::NonZeroU64::new(bytes), Advice::WillNeed).ok()?;
+    match preadv2(file, &mut [std::io::IoSliceMut::new(&mut [0])], offset, ReadWriteFlags::NOWAIT) {
+        Ok(_) => Some(false),
+        Err(error) => (error == Errno::AGAIN).then_some(true),
+    }
 }
 
-/// Other systems have no portable way to start a read, so this waits for the block.
+/// Other systems have no portable way to start a read.
 #[cfg(not(target_os = "linux"))]
-fn request(file: &File, block: BlockHandle) -> io::Result<bool> {
-    lsm_tree::file::read_exact(file, block.offset().0, block.size() as usize).map(|_| false)
+fn request(_: &File, _: BlockHandle) -> Option<bool> {
+    None
 }

@@ -50,6 +50,13 @@ type Job = (Arc<Runs>, Vec<Bytes>);
 struct Score(AtomicU32);
 
 impl Score {
+    fn look_up<T>(&self, lookup: impl FnOnce() -> T) -> T {
+        let began = Instant::now();
+        let found = Activity::ReadTables.run(lookup);
+        self.count(began.elapsed() >= SLOW);
+        found
+    }
+
     /// An update that another thread overwrites does not matter.
     fn count(&self, is_slow: bool) {
         let before = self.0.load(Ordering::Relaxed);
@@ -63,10 +70,7 @@ impl Score {
 impl ReadAhead {
     /// Runs a lookup in files on this thread, and learns from its duration.
     pub(super) fn look_up<T>(&self, lookup: impl FnOnce() -> T) -> T {
-        let began = Instant::now();
-        let found = Activity::ReadTables.run(lookup);
-        self.score.count(began.elapsed() >= SLOW);
-        found
+        self.score.look_up(lookup)
     }
 
     /// Whether lookups wait so long that waking a thread is worth it.
@@ -106,18 +110,23 @@ fn run(queue: &Mutex<Receiver<Job>>, score: &Score) {
 
 /// Each round requests the next missing block of all keys before it waits for any block.
 fn request_blocks(runs: &Runs, encoded: &[Bytes], score: &Score) {
-    let mut keys = Vec::from_iter(encoded);
+    let (mut keys, mut others) = (Vec::from_iter(encoded), Vec::new());
     for _ in 0..ROUNDS_MAX {
         let mut parts = Vec::new();
         for key in keys.drain(..) {
             let Some(block) = MissingBlock::of(runs, key) else { continue };
-            let Ok(needs_disk) = Activity::ReadTables.run(|| block.request()) else { continue };
+            let Some(needs_disk) = Activity::ReadTables.run(|| block.request()) else {
+                others.push(key);
+                continue;
+            };
             score.count(needs_disk);
             parts.extend(block.leads_on().then_some((key, block)));
         }
         let loaded = parts.into_iter().filter(|(_, part)| Activity::ReadTables.run(|| part.load()).is_ok());
         keys.extend(loaded.map(|(key, _)| key));
     }
+    // The commands begin at the other end.
+    others.into_iter().rev().for_each(|key| drop(score.look_up(|| runs.get(key))));
 }
 
 impl Drop for ReadAhead {
@@ -154,9 +163,15 @@ mod tests {
                 Run::new(files.write(&mut own.into_iter().map(record), &|_| layout).expect("writes"))
             });
             let runs = Runs::new(1, runs.collect());
+            // Not every file system can.
+            let can_request = MissingBlock::of(&runs, &keys[0]).expect("an empty cache").request().is_some();
             request_blocks(&runs, &keys, &Score::default());
-            let blocks = Vec::from_iter(keys.iter().map(|key| MissingBlock::of(&runs, key).expect("no cached data")));
-            assert!(blocks.iter().all(|block| !block.leads_on() && block.load().is_ok()), "seed {seed}");
+            let blocks = Vec::from_iter(keys.iter().filter_map(|key| MissingBlock::of(&runs, key)));
+            assert!(blocks.len() == keys.len() || !can_request, "no data is cached");
+            assert!(
+                blocks.iter().all(|block| !(can_request && block.leads_on()) && block.load().is_ok()),
+                "seed {seed}"
+            );
             let cache = &runs.runs[0].files[0].cache;
             let needs_more = |key: &&Bytes| {
                 let before = cache.size();

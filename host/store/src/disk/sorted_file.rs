@@ -171,7 +171,9 @@ impl FileFolder {
         };
         let (data_bytes, oldest) = (property(b"user_data_size")?, property(b"seqno#min")? + listed.added_seqno);
         let descriptors = FileAccessor::DescriptorTable(self.descriptors.clone());
-        let small_filter = if pins && data_bytes <= SMALL_FILE_BYTES { only_filter_part(&table, &file)? } else { None };
+        // If the filter is damaged, the first lookup reports that.
+        let small_filter =
+            (pins && data_bytes <= SMALL_FILE_BYTES).then(|| only_filter_part(&table, &file).ok()?).flatten();
         Ok(Arc::new(SortedFile { table, descriptors, small_filter, data_bytes, oldest }))
     }
 
