@@ -19,6 +19,10 @@ pub(crate) type RunResults = (Result<u32, u32>,);
 
 /// The size of a buffer: the area, the length of the queue, and the queue.
 const BUFFER_BYTES: usize = 16 << 10;
+/// The fuel that a guest spends to queue a call, besides one unit for each byte.
+const QUEUING_FUEL: usize = 160;
+/// Copying a shorter value out of the area takes less fuel than the call that would allocate it.
+const REFUNDED_BYTES_MIN: usize = 32;
 
 /// What the host knows about the buffer of an instance.
 #[derive(Default)]
@@ -62,7 +66,12 @@ pub(super) fn link(linker: &mut Linker<Host>) -> wasmtime::Result<()> {
             if guest.data().buffer.lent.is_none() {
                 return stop(guest, Failure::Trapped);
             }
-            let value = tables::look_up(&mut guest, table, &key, is_counted, AREA_BYTES)?;
+            let fuel = guest.get_fuel()?;
+            let value = tables::look_up(&mut guest, table, &key, is_counted)?;
+            if let Some(value) = value.as_ref().filter(|value| (REFUNDED_BYTES_MIN..=AREA_BYTES).contains(&value.len()))
+            {
+                refund(&mut guest, fuel, value.len())?;
+            }
             let buffer = &mut guest.data_mut().buffer;
             buffer.long_value = value.as_ref().filter(|value| value.len() > AREA_BYTES).cloned();
             Ok((Placed { address: buffer.address, bytes: value },))
@@ -133,8 +142,9 @@ fn run_new_calls(guest: &mut Guest<'_>) -> Called<()> {
         Some(new) => calls.extend_from_slice(new),
         None => return stop(guest, Failure::Trapped),
     }
-    let mut rest = &calls[..];
+    let (mut rest, fuel, mut count) = (&calls[..], guest.get_fuel()?, 0);
     while !rest.is_empty() {
+        count += 1;
         let guest = guest.as_context_mut();
         match next_call(&mut rest) {
             Some((0, table, key, value)) => tables::put_in(guest, table, &key, &value),
@@ -147,10 +157,19 @@ fn run_new_calls(guest: &mut Guest<'_>) -> Called<()> {
             Some(_) | None => stop(guest, Failure::Trapped),
         }?;
     }
+    refund(guest, fuel, count * QUEUING_FUEL + calls.len())?;
     let buffer = &mut guest.data_mut().buffer;
     buffer.done += calls.len();
     buffer.calls = calls;
     Ok(())
+}
+
+/// Gives back the fuel that the guest spends on copying, so that a command gets about as far as with
+/// direct calls. A guest need not really copy, so it pays at least a quarter of what the host has
+/// charged since it had the fuel `before`.
+fn refund(guest: &mut Guest<'_>, before: u64, spent: usize) -> Called<()> {
+    let left = guest.get_fuel()?;
+    guest.set_fuel(left + (spent as u64).min((before - left) / 4 * 3))
 }
 
 /// Splits off the function of a call, its number and its two byte strings.
@@ -162,8 +181,6 @@ fn next_call<'a>(calls: &mut &'a [u8]) -> Option<(u32, u32, &'a [u8], &'a [u8])>
 
 /// An argument of a queued call.
 impl Passed for &[u8] {
-    const FREE_BYTES_MAX: usize = AREA_BYTES;
-
     fn len(&self) -> usize {
         <[u8]>::len(self)
     }

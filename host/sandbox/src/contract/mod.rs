@@ -128,17 +128,12 @@ impl Define for LinkerInstance<'_, Host> {
 
 /// A byte string that the guest has passed to a host function, directly or in its queue.
 trait Passed {
-    /// The bytes of a value up to this length cost nothing, because the guest has paid for a copy.
-    const FREE_BYTES_MAX: usize;
-
     fn len(&self) -> usize;
 
     fn bytes<'a>(&'a self, guest: &'a Guest<'_>) -> &'a [u8];
 }
 
 impl Passed for WasmList<u8> {
-    const FREE_BYTES_MAX: usize = 0;
-
     fn len(&self) -> usize {
         WasmList::len(self)
     }

@@ -24,7 +24,7 @@ pub(super) fn link(linker: &mut Linker<Host>) -> wasmtime::Result<()> {
 fn link_v0_4(tables: &mut LinkerInstance<'_, Host>) -> wasmtime::Result<()> {
     link_v0_3(tables)?;
     tables.define("get-counted", |mut guest, (number, key): (u32, WasmList<u8>)| {
-        Ok((look_up(&mut guest, number, &key, true, 0)?,))
+        Ok((look_up(&mut guest, number, &key, true)?,))
     })?;
     tables.define("count-lookups", |guest, (hits, misses): (i8, i8)| count_lookups(guest, hits, misses))
 }
@@ -38,7 +38,7 @@ fn link_v0_3(tables: &mut LinkerInstance<'_, Host>) -> wasmtime::Result<()> {
 fn link_v0_1(tables: &mut LinkerInstance<'_, Host>) -> wasmtime::Result<()> {
     tables.define("get", |mut guest, (table, key): (u32, WasmList<u8>)| {
         let table = stored(&mut guest, table)?.table;
-        Ok((get(&mut guest, table, &key, 0)?,))
+        Ok((get(&mut guest, table, &key)?,))
     })?;
     tables.define("put", |mut guest, (table, key, value): (u32, WasmList<u8>, WasmList<u8>)| {
         let table = stored(&mut guest, table)?.table;
@@ -61,7 +61,7 @@ fn link_v0_1(tables: &mut LinkerInstance<'_, Host>) -> wasmtime::Result<()> {
 
 fn link_v0_2(tables: &mut LinkerInstance<'_, Host>) -> wasmtime::Result<()> {
     tables.define("get", |mut guest, (number, key): (u32, WasmList<u8>)| {
-        Ok((look_up(&mut guest, number, &key, false, 0)?,))
+        Ok((look_up(&mut guest, number, &key, false)?,))
     })?;
     tables.define("put", |guest, (number, key, value): (u32, WasmList<u8>, WasmList<u8>)| {
         put_in(guest, number, &key, &value)
@@ -109,17 +109,16 @@ pub(super) fn valid_table(guest: &mut Guest<'_>, number: u32) -> Called<Stored> 
     if index::is_index(Table::engine(1, number)) { stop(guest, Failure::Trapped) } else { stored(guest, number) }
 }
 
-/// Returns the value of a key in the table with this number. Its bytes are free up to this length.
+/// Returns the value of a key in the table with this number.
 #[inline]
 pub(super) fn look_up(
     guest: &mut Guest<'_>,
     number: u32,
     key: &WasmList<u8>,
     is_counted: bool,
-    free_bytes_max: usize,
 ) -> Called<Option<Arc<Vec<u8>>>> {
     let Stored { table, index } = valid_table(guest, number)?;
-    let found = get(guest, table, key, free_bytes_max)?;
+    let found = get(guest, table, key)?;
     // Only a write needs this, and none can follow on a view.
     if index.is_some() && !matches!(guest.data().tables, Tables::View(_)) {
         remember(guest, table, key, found.is_some());
@@ -174,7 +173,7 @@ fn remember(guest: &mut Guest<'_>, table: Table, key: &WasmList<u8>, exists: boo
 fn exists(guest: &mut Guest<'_>, table: Table, key: &impl Passed) -> Called<bool> {
     match guest.data_mut().looked_up.take() {
         Some((known, found)) if known == table && guest.data().looked_up_key == key.bytes(guest) => Ok(found),
-        Some(_) | None => find(guest, table, key, 0, |_| ()),
+        Some(_) | None => find(guest, table, key, |_| ()),
     }
 }
 
@@ -222,21 +221,13 @@ fn transfer<T>(
 
 /// Returns the value of a key, and charges fuel for it.
 #[inline(always)]
-fn get(guest: &mut Guest<'_>, table: Table, key: &WasmList<u8>, free_bytes_max: usize) -> Called<Option<Arc<Vec<u8>>>> {
-    let copy = |guest: &mut Guest<'_>, out: &mut Vec<u8>| {
-        find(guest, table, key, free_bytes_max, |value| out.extend_from_slice(value))
-    };
+fn get(guest: &mut Guest<'_>, table: Table, key: &WasmList<u8>) -> Called<Option<Arc<Vec<u8>>>> {
+    let copy = |guest: &mut Guest<'_>, out: &mut Vec<u8>| find(guest, table, key, |value| out.extend_from_slice(value));
     transfer(guest, copy).map(|(exists, value)| exists.then_some(value))
 }
 
 /// Looks up a key, lends its value to `read`, and charges fuel for it. Returns whether it exists.
-fn find(
-    guest: &mut Guest<'_>,
-    table: Table,
-    key: &impl Passed,
-    free_bytes_max: usize,
-    mut read: impl FnMut(&[u8]),
-) -> Called<bool> {
+fn find(guest: &mut Guest<'_>, table: Table, key: &impl Passed, mut read: impl FnMut(&[u8])) -> Called<bool> {
     if key.len() > KEY_BYTES_MAX {
         // No such key can exist, and the store need not support it.
         charge(guest, price::ABSENT, key.len())?;
@@ -254,7 +245,7 @@ fn find(
         (Ok(false), None) => price::ABSENT,
         (Err(error), _) => return stop(guest, error),
     };
-    charge(guest, price, key.len() + value_bytes.filter(|bytes| *bytes > free_bytes_max).unwrap_or(0))?;
+    charge(guest, price, key.len() + value_bytes.unwrap_or(0))?;
     Ok(value_bytes.is_some())
 }
 
@@ -270,7 +261,7 @@ fn delete(mut guest: Guest<'_>, table: Table, key: &WasmList<u8>) -> Called<(boo
         charge(&mut guest, price::WRITE, key.len())?;
         return writing(guest, |guest, transaction| Ok((transaction.delete(table, key.bytes(guest))?,)));
     }
-    let found = find(&mut guest, table, key, 0, |_| ())?;
+    let found = find(&mut guest, table, key, |_| ())?;
     if found {
         remove(guest, table, key)?;
     }
@@ -288,7 +279,7 @@ fn write<P: Passed>(mut guest: Guest<'_>, table: Table, key: &P, value: Option<&
     if key.len() > KEY_BYTES_MAX || value_bytes > VALUE_BYTES_MAX {
         return stop(guest, Failure::TooLarge(if value_bytes > VALUE_BYTES_MAX { Part::Value } else { Part::Key }));
     }
-    let bytes = key.len() + if value_bytes > P::FREE_BYTES_MAX { value_bytes } else { 0 };
+    let bytes = key.len() + value_bytes;
     let price = |is_written| if is_written { price::WRITTEN } else { price::WRITE };
     if guest.data().phase != Phase::Apply {
         let is_written = match &guest.data().tables {
