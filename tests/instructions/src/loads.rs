@@ -16,13 +16,14 @@ pub(crate) struct Load {
     /// The number of batches that are counted. As many run before them.
     pub(crate) batches: usize,
     batch_requests: usize,
+    fill: Fill,
     kind: Kind,
 }
 
 /// In the words of a command, `?` stands for a random number, and `#` for the number of an element.
 enum Kind {
-    Write(Fill, &'static str),
-    Read(Fill, &'static str),
+    Write(&'static str),
+    Read(&'static str),
     Jobs,
 }
 
@@ -30,20 +31,23 @@ enum Kind {
 type Fill = (&'static str, &'static str);
 
 const STRINGS: Fill = ("MSET", "key:# VXK");
+const MEMBERS: Fill = ("ZADD myzset", "? element:#");
 
-const fn load(name: &'static str, batches: usize, batch_requests: usize, kind: Kind) -> Load {
-    Load { name, batches, batch_requests, kind }
+const fn load(name: &'static str, batches: usize, batch_requests: usize, fill: Fill, kind: Kind) -> Load {
+    Load { name, batches, batch_requests, fill, kind }
 }
 
-pub(crate) static LOADS: [Load; 8] = [
-    load("set", 200, 16, Kind::Write(STRINGS, "SET key:? VXK")),
-    load("set:16", 16, 256, Kind::Write(STRINGS, "SET key:? VXK")),
-    load("get:16", 16, 256, Kind::Read(STRINGS, "GET key:?")),
-    load("lpush", 100, 16, Kind::Write(("LPUSH mylist", "VXK"), "LPUSH mylist VXK")),
-    load("hset", 100, 16, Kind::Write(("HSET myhash", "element:# VXK"), "HSET myhash element:? VXK")),
-    load("sadd", 100, 16, Kind::Write(("SADD myset", "element:#"), "SADD myset element:?+")),
-    load("zadd", 100, 16, Kind::Write(("ZADD myzset", "? element:#"), "ZADD myzset ? element:?")),
-    load("bullmq", 25, 8, Kind::Jobs),
+pub(crate) static LOADS: [Load; 9] = [
+    load("set", 200, 16, STRINGS, Kind::Write("SET key:? VXK")),
+    load("set:16", 16, 256, STRINGS, Kind::Write("SET key:? VXK")),
+    load("get:16", 16, 256, STRINGS, Kind::Read("GET key:?")),
+    load("lpush", 100, 16, ("LPUSH mylist", "VXK"), Kind::Write("LPUSH mylist VXK")),
+    load("hset", 100, 16, ("HSET myhash", "element:# VXK"), Kind::Write("HSET myhash element:? VXK")),
+    load("sadd", 100, 16, ("SADD myset", "element:#"), Kind::Write("SADD myset element:?+")),
+    load("zrank", 100, 16, MEMBERS, Kind::Read("ZRANK myzset element:?")),
+    load("zadd", 100, 16, MEMBERS, Kind::Write("ZADD myzset ? element:?")),
+    // Without other keys, the deletions of jobs would start a compaction at some time.
+    load("bullmq", 25, 8, STRINGS, Kind::Jobs),
 ];
 
 pub(crate) fn named(name: &str) -> Result<&'static Load> {
@@ -59,12 +63,7 @@ impl Load {
 
     /// Returns the steps that prepare the load, and then those that are counted.
     pub(crate) fn steps(&self, machine: &mut Machine, bullmq: &Path) -> Result<Vec<Step>> {
-        let (Kind::Write((start, element), command) | Kind::Read((start, element), command)) = self.kind else {
-            let mut queue = Queue::new(bullmq)?;
-            let mut steps = vec![machine.writes(queue.start())];
-            steps.extend((0..2 * self.batches).map(|_| machine.writes(queue.jobs(self.batch_requests))));
-            return Ok(steps);
-        };
+        let (start, element) = self.fill;
         let mut random = SplitMix64::new(1);
         let mut words = |text: &str, number: u64| -> Words {
             let word = |word: &str| match word.split_once(['?', '#']) {
@@ -80,13 +79,16 @@ impl Load {
             fill.extend((first..first + FILLED_AT_ONCE).flat_map(|number| words(element, number)));
             steps.push(machine.writes([fill]));
         }
-        for _ in 0..2 * self.batches {
-            let commands = (0..self.batch_requests).map(|_| words(command, 0));
-            steps.push(if let Kind::Read(..) = self.kind {
-                Machine::reads(commands)
-            } else {
-                machine.writes(commands)
-            });
+        let batches = 0..2 * self.batches;
+        let mut batch = |command| Vec::from_iter((0..self.batch_requests).map(|_| words(command, 0)));
+        match self.kind {
+            Kind::Write(command) => steps.extend(batches.map(|_| machine.writes(batch(command)))),
+            Kind::Read(command) => steps.extend(batches.map(|_| Machine::reads(batch(command).into_iter()))),
+            Kind::Jobs => {
+                let mut queue = Queue::new(bullmq)?;
+                steps.push(machine.writes(queue.start()));
+                steps.extend(batches.map(|_| machine.writes(queue.jobs(self.batch_requests))));
+            }
         }
         Ok(steps)
     }
