@@ -19,8 +19,9 @@ pub(crate) type RunResults = (Result<u32, u32>,);
 
 /// The size of a buffer: the area, the length of the queue, and the queue.
 const BUFFER_BYTES: usize = 16 << 10;
-/// The fuel that a guest spends to queue a call, besides one unit for each byte.
-const QUEUING_FUEL: usize = 160;
+/// The refund for a queued call, besides one unit for each byte. The SDK must spend at least that,
+/// because its native tests take the host's prices as a lower bound.
+const QUEUING_FUEL: usize = 64;
 /// Copying a shorter value out of the area takes less fuel than the call that would allocate it.
 const REFUNDED_BYTES_MIN: usize = 32;
 
