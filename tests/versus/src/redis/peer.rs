@@ -220,6 +220,11 @@ impl Peer {
         }
     }
 
+    /// How often a failed turn is repeated. With `WAIT`, Kvrocks sometimes sends a reply too many.
+    pub(crate) fn repeats_max(self) -> usize {
+        if self == Peer::Kvrocks { 4 } else { 0 }
+    }
+
     /// Starts the processes in a new directory, and waits until they accept writes.
     pub(crate) fn start(self, program: &Path, folder: &Path, site: &dyn Site) -> Result<Servers> {
         self.start_with(program, folder, site, &[])

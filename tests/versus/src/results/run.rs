@@ -67,7 +67,13 @@ impl Run {
         for round in 0..rounds {
             for index in (0..servers.len()).cycle().skip(round).take(servers.len()) {
                 let (peer, server) = &mut servers[index];
-                let figures = turn(server).with_context(|| format!("failed to measure {load} on {}", peer.title()))?;
+                let mut figures = turn(server);
+                for _ in 0..peer.repeats_max() {
+                    let Err(error) = &figures else { break };
+                    eprintln!("repeating {load} on {}: {error:#}", peer.title());
+                    figures = turn(server);
+                }
+                let figures = figures.with_context(|| format!("failed to measure {load} on {}", peer.title()))?;
                 self.record(load, *peer, figures);
             }
         }
