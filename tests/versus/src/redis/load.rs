@@ -30,7 +30,8 @@ pub(super) const PIPELINED_SET: Load = Load { title: "SET -P 16", pipeline: 16, 
 pub(super) const PIPELINED_GET: Load = Load { title: "GET -P 16", pipeline: 16, ..GET };
 pub(super) const LPUSH: Load = load("LPUSH", "LPUSH mylist", " VXK");
 pub(super) const RPOP: Load = load("RPOP", "RPOP mylist", "");
-pub(super) const HSET: Load = load("HSET", "HSET myhash", " element:############ VXK");
+/// The value varies, because a server can skip a write that leaves a field as it is.
+pub(super) const HSET: Load = load("HSET", "HSET myhash", " element:############ ############");
 /// The range is so large that practically every member is new.
 const SADD: Load = Load { range: i32::MAX as u64, ..load("SADD", "SADD myset", " element:############") };
 pub(super) const ZADD: Load = load("ZADD", "ZADD myzset", " ############ element:############");
