@@ -2,6 +2,7 @@
 //! changes them.
 
 mod audit;
+mod batches;
 mod catching_up;
 mod divergence;
 mod election_timeout;
