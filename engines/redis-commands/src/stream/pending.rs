@@ -95,7 +95,9 @@ pub(super) type Change = (Id, Option<Pending>, Option<Pending>);
 /// Changes of pending entries, which the group saves together.
 #[derive(Default)]
 pub(super) struct Changes {
-    by_id: Map<Id, (Option<Pending>, Option<Pending>)>,
+    /// The stored and the new state. Without the box, a node of the map would exceed 1 KiB, and the
+    /// allocator would give it 2 KiB.
+    by_id: Map<Id, (Option<Box<Pending>>, Option<Pending>)>,
     /// The turn and the id of the last change. A turn lasts while the ids ascend.
     last: (u64, Id),
 }
@@ -104,7 +106,8 @@ impl Changes {
     /// Replaces a state. Of several changes of one id, only the first needs the old state.
     pub(super) fn set(&mut self, id: Id, old: Option<Pending>, new: Option<Pending>) {
         self.last = (self.last.0 + u64::from(id <= self.last.1), id);
-        self.by_id.entry(id).or_insert((old, None)).1 = new.map(|new| Pending { turn: self.last.0, ..new });
+        let (_, state) = self.by_id.entry(id).or_insert_with(|| (old.map(Box::new), None));
+        *state = new.map(|new| Pending { turn: self.last.0, ..new });
     }
 
     /// The state of an id after the changes.
@@ -123,7 +126,7 @@ impl Changes {
             *turns = first + self.last.0;
         }
         let in_turn = move |new: Pending| Pending { turn: first + new.turn, ..new };
-        self.by_id.into_iter().map(move |(id, (old, new))| (id, old, new.map(in_turn)))
+        self.by_id.into_iter().map(move |(id, (old, new))| (id, old.map(|old| *old), new.map(in_turn)))
     }
 }
 

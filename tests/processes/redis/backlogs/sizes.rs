@@ -22,6 +22,20 @@ const SEARCHES: &[(&str, Scenario, usize, usize)] = &[
     ("cjson: decoded and encoded bytes", commands::cjson, 8_000_000, 32_000_000),
 ];
 
+/// These rows of the manual's table depend on the fuel and the memory that the engine needs.
+#[test]
+fn the_sizes_in_the_manual_succeed() {
+    let rows: [(&str, Scenario, usize); 4] = [
+        ("XREADGROUP", commands::xreadgroup, 600_000),
+        ("DEL", commands::del, 600_000),
+        ("ZUNIONSTORE", commands::zunionstore, 800_000),
+        ("cjson", commands::cjson, 16_000_000),
+    ];
+    for (name, scenario, size) in rows {
+        assert_eq!(scenario(&mut start_cluster(1).redis_client(1), size).err(), None, "{name} with {size}");
+    }
+}
+
 /// What a search has found so far.
 #[derive(Default, PartialEq, Debug)]
 struct Bounds {
