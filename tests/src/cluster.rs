@@ -176,13 +176,18 @@ impl Cluster {
         self.node_mut(n).program = Some(Program::new(program, self.folder.path()));
     }
 
+    /// Chooses the address and the directory of a node that has yet to join, and returns its number.
+    pub fn add_vacant_node(&mut self) -> usize {
+        let n = self.nodes.len() + 1;
+        self.nodes.push(Node::new(n, free_addresses(1)[0], self.folder.path()));
+        n
+    }
+
     /// Enrols a learner without starting it, and returns its number.
     pub fn add_learner(&mut self) -> usize {
-        let n = self.nodes.len() + 1;
-        let node = Node::new(n, free_addresses(1)[0], self.folder.path());
-        self.run(["member", "add", &format!("n{n}={}", node.address), "--learner", "--out", crate::utf8(&node.dir)])
-            .ok();
-        self.nodes.push(node);
+        let n = self.add_vacant_node();
+        let member = format!("n{n}={}", self.address(n));
+        self.run(["member", "add", &member, "--learner", "--out", crate::utf8(self.dir(n))]).ok();
         n
     }
 
