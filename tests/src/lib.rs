@@ -14,12 +14,11 @@
 //!   redis-cli and redis-benchmark.
 //! - `damage.rs` damages files. `tmpfs.rs` provides small and read-only disks, `wall_clock.rs`
 //!   wrong clocks, `sick_disk.rs` slow and hung disks, and `unauthorized.rs` unauthorized clients.
-//! - `writer.rs` checks that acknowledged writes survive, `counter.rs` that each increment is
-//!   applied once, and `registers.rs` that a history is linearizable.
+//! - `writer.rs` checks that acknowledged writes survive, and `counter.rs` that each increment is
+//!   applied once. Loads under seeded faults are in `tests/processes/guarantees/`.
 //! - `hostile.rs` tries to exhaust a cluster. `memory.rs` measures the peak memory use of each
 //!   node.
-//! - `proxy.rs` degrades the network between nodes. `nemesis.rs` injects faults that a seed
-//!   selects.
+//! - `proxy.rs` degrades the network between nodes.
 //!
 //! Invariants: no process outlives its test, even if the test panics. Tests run in parallel, each
 //! with its own ports and directories. Tests never sleep for a fixed time: they wait for a
@@ -34,12 +33,10 @@ mod demo;
 mod hostile;
 mod load;
 mod memory;
-mod nemesis;
 mod program;
 mod proxy;
 mod redis;
 mod redis_tools;
-mod registers;
 mod sick_disk;
 mod status;
 mod tmpfs;
@@ -54,13 +51,11 @@ pub use damage::Log;
 pub use demo::{Demo, occupy_default_port};
 pub use hostile::{ATTACKS, Attack, Attacks, Hostile};
 pub use memory::MemoryWatch;
-pub use nemesis::{FAULTS, Fault, Nemesis};
 pub use outboard_test_support::*;
 pub use program::{CommandResult, Program, Running};
 pub use proxy::{LinkConditions, Proxy};
 pub use redis::{Redis, Reply};
 pub use redis_tools::RedisTools;
-pub use registers::{HistoryCheck, Registers};
 pub use sick_disk::{SickDisks, Sickness};
 pub use status::{NodeView, Status};
 pub use tmpfs::Tmpfs;

@@ -1,5 +1,6 @@
 //! Measures the memory use of the nodes of a cluster by sampling `/proc` several times a second.
 
+use crate::{Cluster, utf8};
 use std::collections::BTreeMap;
 use std::fmt;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -28,8 +29,9 @@ struct Shared {
 pub struct Peaks(pub BTreeMap<String, u64>);
 
 impl MemoryWatch {
-    /// Watches all processes that were started with one of these data directories.
-    pub fn start(folders: Vec<String>) -> MemoryWatch {
+    /// Watches all nodes of a cluster.
+    pub fn start(cluster: &Cluster) -> MemoryWatch {
+        let folders: Vec<String> = cluster.all().into_iter().map(|n| utf8(cluster.dir(n)).to_owned()).collect();
         let shared = Arc::new(Shared::default());
         let state = Arc::clone(&shared);
         let thread = std::thread::spawn(move || {

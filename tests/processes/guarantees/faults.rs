@@ -1,10 +1,9 @@
-//! The faults, and the cluster that suffers them. After each fault, all three nodes serve again.
+//! The faults, and the cluster that suffers them. After each fault, all nodes serve again.
 
 use super::run::{NODES, Shared};
 use crate::OUTBOARD;
-use crate::redis::engine::fields;
 use outboard_sim::random::Random;
-use outboard_tests::{Cluster, LinkConditions, Nemesis, Redis, Reply, wait_for};
+use outboard_tests::{Cluster, LinkConditions, Redis, Reply, wait_for};
 use std::sync::atomic::Ordering;
 use std::thread::sleep;
 use std::time::Duration;
@@ -16,6 +15,9 @@ const FUEL: &str = "400000000";
 const LOW_FUEL: &str = "100000000";
 /// Longer than the five seconds in which a node answers a command.
 const BEYOND_TIMEOUT: Duration = Duration::from_millis(6_500);
+/// The shortest and the longest time of a fault that lasts "for a while", in milliseconds. Such a
+/// fault may end before, during or after an election.
+const WHILE_MS: (u64, u64) = (200, 6_000);
 
 /// A kind of fault.
 #[derive(Copy, Clone, Eq, PartialEq, Ord, PartialOrd, Debug)]
@@ -39,26 +41,44 @@ pub(super) enum Fault {
     KillLeader,
     KillFollower,
     KillAll,
+    /// The largest minority is down for a while.
+    KillMinority,
+    /// All nodes are down for a while.
+    Outage,
     /// SIGSTOP until there is another leader.
     FreezeLeader,
     FreezeFollower,
     FreezeLeaderBeyondTimeout,
     /// The leader has entries that it can commit only after their requests have timed out.
     FreezeFollowersBeyondTimeout,
+    /// SIGSTOP for a while, of any node.
+    FreezeAny,
     /// A partition that lasts until there is another leader.
     IsolateLeader,
     IsolateFollower,
     /// A follower can forward requests, but receives nothing.
     LoseRepliesBeyondTimeout,
+    /// Two groups of nodes cannot communicate for a while.
+    Partition,
+    /// Like a partition, but one node belongs to both groups.
+    Bridge,
+    /// Two nodes cannot communicate for a while.
+    CutPair,
+    /// One node receives nothing for a while.
+    BlockInbound,
+    /// Everything that one node sends is lost for a while.
+    BlockOutbound,
     /// Packets are lost, and then repeated, delayed and reordered.
     BadNetwork,
+    /// A node is killed while packets are lost, repeated, delayed and reordered.
+    Storm,
 }
 
 impl Fault {
     /// Whether the fault always causes an election.
     pub(super) fn changes_leader(self) -> bool {
         use Fault::*;
-        matches!(self, Transfer | TerminateLeader | DemoteLeader | RemoveLeader | KillLeader | KillAll)
+        matches!(self, Transfer | TerminateLeader | DemoteLeader | RemoveLeader | KillLeader | KillAll | Outage)
             || self.silences_leader()
     }
 
@@ -80,7 +100,11 @@ impl Injector {
         let has_silence = faults.iter().any(|fault| fault.silences_leader());
         let create = if has_silence { Cluster::create_behind_proxy } else { Cluster::create };
         let cluster = create(OUTBOARD, NODES).with_redis().with_engine("redis");
-        let cluster = cluster.with_arguments(["--redis-threads", "2"]).started();
+        Injector::new(cluster.with_arguments(["--redis-threads", "2"]).started(), seed)
+    }
+
+    /// Takes a running cluster that serves Redis clients. Faults of the network need its proxy.
+    pub(super) fn new(cluster: Cluster, seed: u64) -> Injector {
         Injector { cluster, random: Random::of(seed, "faults") }
     }
 
@@ -104,18 +128,28 @@ impl Injector {
     /// Asks only these nodes, because `status` would wait for a silent node.
     fn leader_among(&self, nodes: &[usize]) -> (usize, u64) {
         let ask = |n: &usize| {
-            let info = fields(&mut Redis::connect(self.cluster.redis(*n)).ok()?, "outboard");
-            Some((info["term"].parse::<u64>().ok()?, info["node_role"] == "leader", *n))
+            let Reply::Bulk(info) = self.try_call(*n, ["INFO", "outboard"])? else { return None };
+            let info = String::from_utf8_lossy(&info);
+            let field = |name| info.lines().find_map(|line| line.strip_prefix(name));
+            Some((field("term:")?.parse::<u64>().ok()?, field("node_role:")? == "leader", *n))
         };
         wait_for("a leader", || {
             nodes.iter().filter_map(ask).max().and_then(|(term, leads, n)| leads.then_some((n, term)))
         })
     }
 
+    /// Returns `None` if the connection fails, which hostile clients can cause as well.
+    fn try_call(&self, node: usize, command: [&str; 2]) -> Option<Reply> {
+        Redis::connect(self.cluster.redis(node)).ok()?.try_call(command).ok()
+    }
+
     /// Injects a fault, reverts it, and waits until all nodes serve.
     pub(super) fn inject(&mut self, fault: Fault, leader: usize, shared: &Shared) {
         let followers: Vec<usize> = self.cluster.all().into_iter().filter(|n| *n != leader).collect();
         let follower = *self.random.pick(&followers);
+        let mut shuffled = self.cluster.all();
+        shuffled.sort_by_cached_key(|_| self.random.number());
+        let any = shuffled[0];
         self.send_long_scripts(shared, 1);
         shared.faults.fetch_add(1, Ordering::Relaxed);
         match fault {
@@ -159,6 +193,8 @@ impl Injector {
                 self.hold(2_000);
             }
             Fault::KillAll => self.cluster.kill_all(),
+            Fault::KillMinority => self.kill_for_a_while(&shuffled[..(shuffled.len() - 1) / 2]),
+            Fault::Outage => self.kill_for_a_while(&shuffled),
             Fault::FreezeLeader => self.freeze(&[leader], |this| _ = this.leader_among(&followers)),
             Fault::FreezeFollower => self.freeze(&[follower], |this| this.hold(3_000)),
             Fault::FreezeLeaderBeyondTimeout => self.freeze(&[leader], |this| {
@@ -166,19 +202,44 @@ impl Injector {
                 this.leader_among(&followers);
             }),
             Fault::FreezeFollowersBeyondTimeout => self.freeze(&followers, |_| sleep(BEYOND_TIMEOUT)),
+            Fault::FreezeAny => self.freeze(&[any], Injector::hold_for_a_while),
             Fault::IsolateLeader => {
                 self.cut(|from, to| from == leader || to == leader, |this| _ = this.leader_among(&followers));
             }
             Fault::IsolateFollower => self.cut(|from, to| from == follower || to == follower, |this| this.hold(4_000)),
             Fault::LoseRepliesBeyondTimeout => self.cut(|_, to| to == follower, |_| sleep(BEYOND_TIMEOUT)),
+            Fault::Partition => {
+                let size = self.random.between(1, shuffled.len() as u64 - 1) as usize;
+                self.separate(&shuffled[..size], &shuffled[size..]);
+            }
+            Fault::Bridge => {
+                let middle = shuffled.len() / 2;
+                self.separate(&shuffled[..middle], &shuffled[middle + 1..]);
+            }
+            Fault::CutPair => self.separate(&[any], &[shuffled[1]]),
+            Fault::BlockInbound => self.cut(|_, to| to == any, Injector::hold_for_a_while),
+            Fault::BlockOutbound => self.cut(|from, _| from == any, Injector::hold_for_a_while),
             Fault::BadNetwork => {
-                let mut nemesis = Nemesis::new(self.random.number());
-                nemesis.run_fault(&mut self.cluster, outboard_tests::Fault::Loss);
-                nemesis.run_fault(&mut self.cluster, outboard_tests::Fault::Disorder);
+                let loss = LinkConditions { loss_percent: self.random.between(5, 40) as u32, ..Default::default() };
+                for conditions in [loss, self.disorder()] {
+                    self.set_links(|_, _| conditions);
+                    self.hold_for_a_while();
+                }
+                self.cluster.proxy().heal();
+            }
+            Fault::Storm => {
+                let conditions = LinkConditions { loss_percent: 10, ..self.disorder() };
+                self.set_links(|_, _| conditions);
+                self.hold_for_a_while();
+                self.kill_for_a_while(&[any]);
+                self.cluster.start_node(any);
+                self.cluster.proxy().heal();
             }
         }
         self.cluster.start_all();
-        self.cluster.all().into_iter().for_each(|n| drop(self.cluster.redis_client(n)));
+        for node in self.cluster.all() {
+            wait_for(&format!("n{node} to serve"), || self.try_call(node, ["GET", ""]).filter(|it| !it.is_error()));
+        }
     }
 
     pub(super) fn transfer(&self, to: usize) {
@@ -214,6 +275,13 @@ impl Injector {
         });
     }
 
+    fn kill_for_a_while(&mut self, nodes: &[usize]) {
+        for node in nodes {
+            self.cluster.kill(*node);
+        }
+        self.hold_for_a_while();
+    }
+
     fn freeze(&mut self, nodes: &[usize], wait: impl FnOnce(&mut Injector)) {
         nodes.iter().for_each(|n| self.cluster.freeze(*n));
         wait(self);
@@ -222,12 +290,32 @@ impl Injector {
     }
 
     fn cut(&mut self, is_cut: impl Fn(usize, usize) -> bool, wait: impl FnOnce(&mut Injector)) {
-        for (from, to) in (1..=NODES).flat_map(|from| (1..=NODES).map(move |to| (from, to))) {
-            self.cluster.proxy().set(from, to, LinkConditions { is_cut: is_cut(from, to), ..Default::default() });
-        }
+        self.set_links(|from, to| LinkConditions { is_cut: is_cut(from, to), ..Default::default() });
         wait(self);
         self.hold(300);
         self.cluster.proxy().heal();
+    }
+
+    /// Cuts both directions between two groups for a while.
+    fn separate(&mut self, left: &[usize], right: &[usize]) {
+        let crosses = |from, to| left.contains(&from) && right.contains(&to);
+        self.cut(|from, to| crosses(from, to) || crosses(to, from), Injector::hold_for_a_while);
+    }
+
+    /// Sets the conditions of each direction between two nodes.
+    fn set_links(&self, conditions: impl Fn(usize, usize) -> LinkConditions) {
+        for from in self.cluster.all() {
+            for to in self.cluster.all() {
+                self.cluster.proxy().set(from, to, conditions(from, to));
+            }
+        }
+    }
+
+    /// Returns conditions that repeat, delay and reorder packets.
+    fn disorder(&mut self) -> LinkConditions {
+        let late = Duration::from_millis(self.random.between(2, 120));
+        let late_percent = self.random.between(10, 80) as u32;
+        LinkConditions { twice_percent: 20, late_percent, late, ..Default::default() }
     }
 
     fn send_long_scripts(&mut self, shared: &Shared, turns: usize) {
@@ -240,5 +328,9 @@ impl Injector {
     /// Lets the clients work for a random time.
     fn hold(&mut self, ms_max: u64) {
         sleep(Duration::from_millis(self.random.between(ms_max / 10, ms_max)));
+    }
+
+    fn hold_for_a_while(&mut self) {
+        sleep(Duration::from_millis(self.random.scale(WHILE_MS.0, WHILE_MS.1)));
     }
 }

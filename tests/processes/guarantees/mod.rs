@@ -5,6 +5,7 @@
 //! - `schedule.rs` runs workloads under the faults of `faults.rs`. `run.rs` has what they share.
 //! - `client.rs` records what becomes of each command, and `ledger.rs` compares that with a list.
 //! - Each of [`WORKLOADS`] is a file with clients, a checker, and wrong histories that it rejects.
+//! - `native.rs` is a workload of the native client. `hostile.rs` runs it beside hostile clients.
 //! - `import.rs` runs `outboard import` while the leader changes.
 //!
 //! A round has each fault of its test once. The seed does not determine the timing, so a failure
@@ -21,9 +22,11 @@ mod caches;
 mod client;
 mod expiry;
 mod faults;
+mod hostile;
 mod import;
 mod ledger;
 mod messages;
+mod native;
 mod order;
 mod queues;
 mod registers;
@@ -32,8 +35,11 @@ mod schedule;
 mod transactions;
 mod watch;
 
+use crate::OUTBOARD;
 use faults::Fault;
+use outboard_tests::Cluster;
 use run::Workload;
+use schedule::Schedule;
 
 const WORKLOADS: [Workload; 8] = [
     order::WORKLOAD,
@@ -79,6 +85,24 @@ fn guarantees_hold_during_pauses_and_partitions() {
         Fault::BadNetwork,
     ];
     schedule::check(&WORKLOADS, &faults, 1, 1);
+}
+
+#[test]
+fn native_clients_are_linearizable_during_crashes_pauses_and_partitions() {
+    let faults = [
+        Fault::KillLeader,
+        Fault::Outage,
+        Fault::FreezeLeader,
+        Fault::IsolateLeader,
+        Fault::Bridge,
+        Fault::BlockInbound,
+        Fault::BlockOutbound,
+        Fault::Storm,
+    ];
+    let cluster = Cluster::create_behind_proxy(OUTBOARD, run::NODES).with_redis().started();
+    let mut schedule = Schedule::start(cluster, &[native::WORKLOAD], schedule::number("SEED", 1));
+    schedule.run_rounds(&faults, 1);
+    schedule.finish();
 }
 
 #[test]

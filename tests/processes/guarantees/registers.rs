@@ -33,7 +33,11 @@ fn run(run: &Run) -> Violations {
     for key in 0..=started.into_inner() / OPERATIONS_PER_KEY {
         history.push(wait_for("the last read", || execute(run, &mut reader, key, Kind::Get)));
     }
-    match linear::check(&history) {
+    check(&history)
+}
+
+pub(super) fn check(history: &[Operation]) -> Violations {
+    match linear::check(history) {
         Linearizability::Linearizable => Vec::new(),
         Linearizability::Undecided { stuck, .. } => vec![format!("the search has reached its limit: {stuck}")],
         Linearizability::Not { history, stuck, .. } => {

@@ -1,12 +1,13 @@
 //! What the schedule and the clients of one workload share: the nodes, the time, and counters.
 
+use outboard_client::Context;
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::{Duration, Instant};
 
-/// Number of nodes. They are numbered from 1.
+/// Number of nodes that Redis clients use. They are numbered from 1.
 pub(super) const NODES: usize = 3;
 
 /// Each text describes a broken guarantee, with the part of the history that shows it.
@@ -28,6 +29,8 @@ pub(super) struct Workload {
 pub(super) struct Shared {
     pub(super) seed: u64,
     pub(super) listeners: Vec<SocketAddr>,
+    /// The credentials and endpoints of native clients.
+    pub(super) context: Context,
     pub(super) began: Instant,
     /// Number of steps of an empty loop with which a script is deferred, but stays within its fuel.
     pub(super) long_steps: u64,

@@ -16,7 +16,7 @@ fn checks_manually() {
         let pushed = cluster.run(["engine", "push", engine, "-o", "json"]).ok().document();
         pushed["engine"]["digest"].as_str().expect("a digest").to_owned()
     });
-    let memory = MemoryWatch::start(cluster.all().into_iter().map(|n| cluster.dir(n).display().to_string()).collect());
+    let memory = MemoryWatch::start(&cluster);
     let mut results = [Vec::new(), Vec::new()];
     for _ in 0..setting("CHECKS_ROUNDS", 3) {
         for (digest, results) in digests.iter().zip(&mut results) {

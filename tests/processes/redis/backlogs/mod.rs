@@ -21,9 +21,8 @@ mod sizes;
 use super::installation::{self, Client};
 use super::programs::follower_of;
 use crate::OUTBOARD;
-use crate::nemesis::watch_memory;
 use Scenario::{Commands, Library};
-use outboard_tests::{Cluster, CommandResult, Program, Redis, RedisServer, Reply, TEST_TIMEOUT, temp_dir};
+use outboard_tests::{Cluster, CommandResult, MemoryWatch, Program, Redis, RedisServer, Reply, TEST_TIMEOUT, temp_dir};
 use std::net::SocketAddr;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::time::Duration;
@@ -138,7 +137,7 @@ fn test_rows(names: &[&str]) {
 fn full_manually() {
     report(|row| {
         let cluster = start_cluster(3);
-        let memory = watch_memory(&cluster);
+        let memory = MemoryWatch::start(&cluster);
         let (follower, term) = (follower_of(cluster.leader()), cluster.status().term());
         let took = catch_unwind(AssertUnwindSafe(|| {
             let took = row.run(cluster.redis(follower), 0, row.full_size, RECIPE_TIMEOUT);

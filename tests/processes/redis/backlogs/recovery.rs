@@ -6,11 +6,10 @@
 //! ```
 
 use super::{MEMORY_BYTES, PROGRAM_TIMEOUT, start_cluster, verified_time};
-use crate::nemesis::watch_memory;
 use crate::redis::finding::{wait_for_master, wait_for_members};
 use crate::redis::installation;
 use crate::redis::programs::{wait_for_count, wait_for_progress};
-use outboard_tests::Program;
+use outboard_tests::{MemoryWatch, Program};
 
 #[test]
 #[ignore = "needs outside programs"]
@@ -30,7 +29,7 @@ fn test_recovery(jobs: u64, held: u64, large: u64) {
     let mut cluster = start_cluster(3);
     wait_for_members(&cluster, &cluster.all());
     wait_for_master(&cluster, &cluster.all());
-    let memory = watch_memory(&cluster);
+    let memory = MemoryWatch::start(&cluster);
     let arguments = [node.folder.join("bullmq_recovery.mjs").display().to_string(), format!("{jobs},{held},{large}")];
     let addresses = cluster.all().into_iter().map(|n| cluster.redis(n).to_string());
     let mut queue = Program::new(&node.program, cluster.folder()).spawn(arguments.into_iter().chain(addresses));
