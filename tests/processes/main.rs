@@ -55,7 +55,6 @@ mod sick_disks;
 mod signals;
 mod size;
 mod space;
-mod speed;
 mod stack;
 mod status_page;
 mod table_changes;

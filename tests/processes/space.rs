@@ -1,9 +1,10 @@
 //! Disk space is bounded across restarts, and deleted data gives its space back.
 #![allow(clippy::print_stdout, reason = "the tests print the memory that they measure")]
 
+mod documents;
+
 use crate::OUTBOARD;
 use crate::disks::{fill, noise};
-use crate::speed::documents;
 use outboard_sim::random::Random;
 use outboard_tests::{Cluster, Redis, Reply, Tmpfs, command, files_below, resident_kib, wait_for};
 use std::io::Write;
@@ -129,7 +130,8 @@ fn an_idle_node_frees_the_space_of_expired_keys_and_of_the_tables_of_an_earlier_
 }
 
 fn document(key: u64) -> String {
-    documents::value(&mut Random::of(key, "document"))
+    let mut random = Random::of(key, "document");
+    documents::value(|bound| random.below(bound))
 }
 
 fn set_documents(redis: &mut Redis, keys: std::ops::Range<u64>) {

@@ -8,12 +8,13 @@ use crate::redis::protocol::Connection;
 use crate::results::{Figures, P50_MS, P99_MS, RATE, figures};
 use anyhow::{Result, ensure};
 use std::collections::VecDeque;
+use std::ops::ControlFlow;
 use std::time::{Duration, Instant};
 
 /// Time at the start of each measurement that is not counted.
 const WARMUP: Duration = Duration::from_millis(250);
-/// Time after the end of a measurement at which a server counts as stuck.
-const TIMEOUT: Duration = Duration::from_secs(30);
+/// Time without a complete request after which a server counts as stuck.
+const TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Decides what the clients send, and checks what they receive.
 pub(crate) trait Requests {
@@ -51,21 +52,60 @@ impl Speed {
 /// server that replies rarely. With a round trip, the calling thread must not start servers
 /// afterwards, because they would inherit its precise timers.
 pub(crate) fn run(port: u16, load: &mut impl Requests, round_trip: Duration, length: Duration) -> Result<Speed> {
+    let mut start = None;
+    let mut warm_at: Option<Instant> = None;
+    let (mut latencies, mut requests) = (Vec::new(), 0);
+    let elapsed = drive(port, load, round_trip, u64::MAX, |began, now| {
+        requests += 1;
+        if let Some(warm_at) = warm_at {
+            latencies.push(now - began);
+            if now - warm_at >= length {
+                return ControlFlow::Break(now - warm_at);
+            }
+        } else if now - *start.get_or_insert(began) >= WARMUP {
+            warm_at = Some(now);
+        }
+        ControlFlow::Continue(())
+    })?;
+    Ok(speed(latencies, elapsed, requests))
+}
+
+/// Runs exactly this many requests, without a warm-up, and returns their sorted latencies.
+pub(crate) fn run_counted(port: u16, load: &mut impl Requests, requests: u64) -> Result<Vec<Duration>> {
+    ensure!(requests > 0, "the load has no requests; choose a larger size");
+    let mut latencies = Vec::new();
+    drive(port, load, Duration::ZERO, requests, |began, now| {
+        latencies.push(now - began);
+        if latencies.len() as u64 == requests { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
+    })?;
+    latencies.sort_unstable();
+    Ok(latencies)
+}
+
+/// Begins at most `requests_max` requests. Passes the beginning and the end of each to `complete`,
+/// until that function ends the load.
+fn drive<T>(
+    port: u16,
+    load: &mut impl Requests,
+    round_trip: Duration,
+    requests_max: u64,
+    mut complete: impl FnMut(Instant, Instant) -> ControlFlow<T>,
+) -> Result<T> {
     if !round_trip.is_zero() {
         sharpen_timers()?;
     }
+    let clients = requests_max.min(load.clients() as u64) as usize;
     let poller = Poller::new()?;
     let mut connections = Vec::new();
-    for index in 0..load.clients() {
+    for index in 0..clients {
         connections.push(Connection::open(port)?);
         poller.add(connections[index].stream(), index)?;
     }
     let start = Instant::now();
-    let deadline = start + length + TIMEOUT;
-    let mut began = vec![start; load.clients()];
-    let mut held: VecDeque<_> = (0..load.clients()).map(|index| (start + round_trip, index)).collect();
-    let mut warm_at = None;
-    let (mut latencies, mut requests) = (Vec::new(), 0);
+    let mut deadline = start + TIMEOUT;
+    let mut began = vec![start; clients];
+    let mut held: VecDeque<_> = (0..clients).map(|index| (start + round_trip, index)).collect();
+    let mut requests_left = requests_max - clients as u64;
     loop {
         let now = Instant::now();
         ensure!(now < deadline, "the server has stopped replying");
@@ -78,20 +118,18 @@ pub(crate) fn run(port: u16, load: &mut impl Requests, round_trip: Duration, len
                 continue;
             }
             let now = Instant::now();
-            held.push_back((now + round_trip, index));
-            if load.receive(index, connections[index].replies())? == Progress::Continues {
-                continue;
-            }
-            requests += 1;
-            if let Some(warm_at) = warm_at {
-                latencies.push(now - began[index]);
-                if now - warm_at >= length {
-                    return Ok(speed(latencies, now - warm_at, requests));
+            if load.receive(index, connections[index].replies())? == Progress::Complete {
+                if let ControlFlow::Break(result) = complete(began[index], now) {
+                    return Ok(result);
                 }
-            } else if now - start >= WARMUP {
-                warm_at = Some(now);
+                deadline = now + TIMEOUT;
+                if requests_left == 0 {
+                    continue;
+                }
+                requests_left -= 1;
+                began[index] = now;
             }
-            began[index] = now;
+            held.push_back((now + round_trip, index));
         }
     }
 }

@@ -9,6 +9,7 @@
 //! | `search` | vectors beside pgvector, and changes of indexed text | `measurements.md`, `search/` |
 //! | `distant` | the same servers with a slower network and disk | `latency.md`, `distant/` |
 //! | `large` | Kvrocks, with more data than memory | `large-data.md`, `large/` |
+//! | `costs` | Outboard alone: much data, restarts and changes | `measurements.md`, `costs/` |
 //! | a flag, or none | etcd | `etcd/` |
 //!
 //! An unknown flag prints the flags of a benchmark. These need an explanation:
@@ -22,10 +23,12 @@
 //! - `--publish` writes the results into the manual, under the commit or the name from `--build`.
 //!   It leaves out the build `earlier`. Every run is also saved in `runs/` beside this program.
 
+mod costs;
 mod distant;
 #[cfg(feature = "etcd")]
 mod etcd;
 mod figures;
+mod files;
 mod generator;
 mod large;
 mod outboard;
@@ -47,12 +50,13 @@ fn main() -> anyhow::Result<()> {
         Some("search") => search::compare(args.skip(1)),
         Some("draw") => results::draw(args.skip(1)),
         Some("distant") => distant::compare(args.skip(1)),
+        Some("costs") => costs::measure(args.skip(1)),
         Some("large") => large::compare(args.skip(1)),
         #[cfg(feature = "etcd")]
         _ => etcd::run(args),
         #[cfg(not(feature = "etcd"))]
         _ => anyhow::bail!(
-            "this build lacks the feature `etcd`; choose `redis`, `modules`, `search`, `distant`, `large` or `draw`"
+            "this build lacks the feature `etcd`; choose redis, modules, search, distant, large, costs or draw"
         ),
     }
 }

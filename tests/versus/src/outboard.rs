@@ -1,8 +1,10 @@
-//! Builds Outboard and runs three nodes of it.
+//! Builds Outboard and runs a cluster of it.
 
-use crate::process::{Server, build_folder, free_ports, output};
-use crate::site::Site;
+use crate::pages;
+use crate::process::{self, Server, build_folder, free_ports, output};
+use crate::site::{Local, Site};
 use anyhow::{Context, Result};
+use rustix::process::Signal;
 use serde_json::Value;
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -12,27 +14,35 @@ pub(crate) const NODES: usize = 3;
 /// A node may have to compile its engine at a low priority, which takes minutes on a busy machine.
 const START_TIMEOUT: Duration = Duration::from_secs(300);
 
-/// The nodes and the administrator's context.
+/// The nodes, which are numbered from 1, and the administrator's context.
 pub(crate) struct Cluster {
     program: PathBuf,
-    context: PathBuf,
+    folder: PathBuf,
+    /// The directory of the compiled engines that each node gets.
+    compiled: PathBuf,
     /// Ports for Redis clients; empty if the nodes serve none.
     redis_ports: Vec<u16>,
+    /// The command that starts each node.
+    commands: Vec<Command>,
     servers: Vec<Server>,
+    /// Owns the directory, unless the caller does. It is dropped after the processes have ended.
+    _temporary: Option<tempfile::TempDir>,
 }
 
 /// Builds the program of this workspace in release mode.
 pub(crate) fn build() -> Result<PathBuf> {
+    let executable = |message: &Value| message["executable"].as_str().map(PathBuf::from);
+    build_package("outboard")?.iter().rev().find_map(executable).context("cargo did not report an executable")
+}
+
+/// Builds a package of this workspace in release mode, and returns the messages of cargo.
+pub(crate) fn build_package(package: &str) -> Result<Vec<Value>> {
     let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("../..").canonicalize()?;
     let cargo = std::env::var_os("CARGO").unwrap_or_else(|| "cargo".into());
     let mut command = Command::new(cargo);
-    command.args(["build", "--release", "--package", "outboard", "--message-format", "json"]).current_dir(root);
+    command.args(["build", "--release", "--package", package, "--message-format", "json"]).current_dir(root);
     let messages = String::from_utf8(output(&mut command)?)?;
-    let mut executables = messages.lines().filter_map(|line| {
-        let message: Value = serde_json::from_str(line).ok()?;
-        message["executable"].as_str().map(PathBuf::from)
-    });
-    executables.next_back().context("cargo did not report an executable")
+    Ok(messages.lines().filter_map(|line| serde_json::from_str(line).ok()).collect())
 }
 
 /// Returns whether the help of `outboard start` lists a flag.
@@ -56,14 +66,17 @@ fn link_files(from: &Path, to: &Path) -> Result<()> {
     std::fs::create_dir_all(to)?;
     for file in std::fs::read_dir(from)? {
         let file = file?;
-        std::fs::hard_link(file.path(), to.join(file.file_name()))?;
+        let link = to.join(file.file_name());
+        if !link.exists() {
+            std::fs::hard_link(file.path(), link)?;
+        }
     }
     Ok(())
 }
 
 impl Cluster {
     /// Creates a cluster, starts its nodes and waits until all of them serve.
-    /// `redis_ports` has a port for each node, or none. Each node gets the `flags`.
+    /// `redis_ports` has a port for each node; without any, there are [`NODES`]. All get the `flags`.
     pub(crate) fn start(
         program: &Path,
         folder: &Path,
@@ -71,17 +84,15 @@ impl Cluster {
         site: &dyn Site,
         flags: &[String],
     ) -> Result<Cluster> {
-        let ports = free_ports(NODES)?;
+        let ports = free_ports(if redis_ports.is_empty() { NODES } else { redis_ports.len() })?;
         let advertised = ports.iter().map(|port| site.udp_route(*port)).collect::<Result<Vec<u16>>>()?;
         let nodes: Vec<String> = (1..).zip(&advertised).map(|(n, port)| format!("n{n}=127.0.0.1:{port}")).collect();
         let mut init = Command::new(program);
         output(init.args(["cluster", "init", "--nodes", &nodes.join(","), "--out"]).arg(folder))?;
-        let compiled = precompile(program)?;
-        let start = |number: usize| {
-            let name = format!("n{number}");
-            link_files(&compiled, &folder.join(&name).join("compiled"))?;
+        let mut commands = Vec::new();
+        for number in 1..=ports.len() {
             let mut command = site.command(program);
-            command.args(["start", "--data-dir"]).arg(folder.join(&name)).args(flags);
+            command.args(["start", "--data-dir"]).arg(folder.join(format!("n{number}"))).args(flags);
             if advertised != ports {
                 command.args(["--listen", &format!("127.0.0.1:{}", ports[number - 1])]);
                 command.args(["--advertise", &format!("127.0.0.1:{}", advertised[number - 1])]);
@@ -91,13 +102,73 @@ impl Cluster {
             if let Some(port) = redis_ports.get(number - 1) {
                 command.args(["--redis", &format!("127.0.0.1:{port}")]);
             }
-            Server::start(&mut command, &folder.join(format!("{name}.log")))
+            commands.push(command);
+        }
+        let mut cluster = Cluster {
+            program: program.to_owned(),
+            folder: folder.to_owned(),
+            compiled: precompile(program)?,
+            redis_ports,
+            commands,
+            servers: Vec::new(),
+            _temporary: None,
         };
-        let servers = (1..=NODES).map(start).collect::<Result<Vec<Server>>>()?;
-        let context = folder.join("admin.toml");
-        let cluster = Cluster { program: program.to_owned(), context, redis_ports, servers };
-        cluster.wait_until_healthy()?;
+        for number in 1..=ports.len() {
+            let server = cluster.spawn(number)?;
+            cluster.servers.push(server);
+        }
+        cluster
+            .wait_until_healthy()
+            .with_context(|| format!("n1 has logged:\n{}", cluster.log(1).unwrap_or_default()))?;
         Ok(cluster)
+    }
+
+    /// Starts nodes that serve Redis clients, in a directory that ends with the cluster.
+    pub(crate) fn start_local(program: &Path, nodes: usize, flags: &[&str]) -> Result<Cluster> {
+        let temporary = process::folder()?;
+        let flags: Vec<String> = flags.iter().map(|flag| flag.to_string()).collect();
+        let cluster = Cluster::start(program, &temporary.path().join("cluster"), free_ports(nodes)?, &Local, &flags)?;
+        Ok(Cluster { _temporary: Some(temporary), ..cluster })
+    }
+
+    fn spawn(&mut self, number: usize) -> Result<Server> {
+        link_files(&self.compiled, &self.dir(number).join("compiled"))?;
+        Server::start(&mut self.commands[number - 1], &self.folder.join(format!("n{number}.log")))
+    }
+
+    /// Sends a signal to a node, and waits until it has ended.
+    pub(crate) fn stop_node(&mut self, number: usize, signal: Signal) -> Result<()> {
+        self.servers[number - 1].stop(signal)
+    }
+
+    /// Starts a stopped node, with an empty log.
+    pub(crate) fn start_node(&mut self, number: usize) -> Result<()> {
+        self.servers[number - 1] = self.spawn(number)?;
+        Ok(())
+    }
+
+    /// Returns what a node has logged since its latest start.
+    pub(crate) fn log(&self, number: usize) -> Result<String> {
+        pages::read(&self.folder.join(format!("n{number}.log")))
+    }
+
+    /// The directory with the data directories and the administrator's context.
+    pub(crate) fn folder(&self) -> &Path {
+        &self.folder
+    }
+
+    /// The data directory of a node.
+    pub(crate) fn dir(&self, number: usize) -> PathBuf {
+        self.folder.join(format!("n{number}"))
+    }
+
+    pub(crate) fn node(&self, number: usize) -> &Server {
+        &self.servers[number - 1]
+    }
+
+    /// The port of a node for Redis clients.
+    pub(crate) fn port(&self, number: usize) -> u16 {
+        self.redis_ports[number - 1]
     }
 
     pub(crate) fn servers(&self) -> &[Server] {
@@ -109,13 +180,16 @@ impl Cluster {
         &self.redis_ports
     }
 
-    /// Returns the leader's port for Redis clients.
-    pub(crate) fn leaders_redis_port(&self) -> Result<u16> {
+    /// Returns the number of the leader.
+    pub(crate) fn leader(&self) -> Result<usize> {
         let status = self.document(&["status"])?;
         let name = status["leader"].as_str().with_context(|| format!("the cluster has no leader: {status}"))?;
-        let number: usize =
-            name.trim_start_matches('n').parse().with_context(|| format!("{name} is not a node of this cluster"))?;
-        self.redis_ports.get(number - 1).copied().context("the nodes serve no Redis clients")
+        name.trim_start_matches('n').parse().with_context(|| format!("{name} is not a node of this cluster"))
+    }
+
+    /// Returns the leader's port for Redis clients.
+    pub(crate) fn leaders_redis_port(&self) -> Result<u16> {
+        self.redis_ports.get(self.leader()? - 1).copied().context("the nodes serve no Redis clients")
     }
 
     /// Waits until the cluster is healthy, and makes the node with this Redis port the leader.
@@ -150,8 +224,20 @@ impl Cluster {
 
     /// Runs a command as the administrator, and returns its output.
     pub(crate) fn document(&self, arguments: &[&str]) -> Result<Value> {
+        Ok(serde_json::from_slice(&output(self.admin().args(["-o", "json"]).args(arguments))?)?)
+    }
+
+    /// Returns the beginning of a command line of the administrator.
+    pub(crate) fn admin(&self) -> Command {
+        let mut command = self.program();
+        command.arg("-c").arg(self.folder.join("admin.toml"));
+        command
+    }
+
+    /// Returns a command line of the program that leaves the user's own contexts alone.
+    pub(crate) fn program(&self) -> Command {
         let mut command = Command::new(&self.program);
-        command.arg("-c").arg(&self.context).args(["-o", "json"]).args(arguments);
-        Ok(serde_json::from_slice(&output(&mut command)?)?)
+        command.env("XDG_CONFIG_HOME", &self.folder);
+        command
     }
 }

@@ -5,7 +5,7 @@ use rustix::process::{Pid, Signal, kill_process};
 use std::fs::File;
 use std::net::{TcpListener, UdpSocket};
 use std::path::{Path, PathBuf};
-use std::process::{Child, Command, Stdio};
+use std::process::{Child, Command, ExitStatus, Stdio};
 use std::sync::atomic::{AtomicU16, Ordering};
 
 /// A server process. Dropping it kills the process; after Ctrl-C, the terminal signals it too.
@@ -28,6 +28,18 @@ impl Server {
 
     pub(crate) fn signal(&self, signal: Signal) -> Result<()> {
         Ok(kill_process(Pid::from_child(&self.0), signal)?)
+    }
+
+    /// Sends a signal, and waits until the process has ended.
+    pub(crate) fn stop(&mut self, signal: Signal) -> Result<()> {
+        self.signal(signal)?;
+        self.0.wait()?;
+        Ok(())
+    }
+
+    /// Returns `None` while the process runs.
+    pub(crate) fn exit_status(&mut self) -> Result<Option<ExitStatus>> {
+        Ok(self.0.try_wait()?)
     }
 
     /// Returns the processor time of the process and of its finished children so far, in

@@ -1,4 +1,6 @@
-//! Numbers that look random and are the same in every run.
+//! Numbers that look random and are by default the same in every run.
+
+use std::hash::{BuildHasher, RandomState};
 
 /// Maps each number to another one that looks random.
 pub(crate) fn mix(number: u64) -> u64 {
@@ -11,10 +13,19 @@ pub(crate) fn mix(number: u64) -> u64 {
 pub(crate) struct Random(u64);
 
 impl Random {
+    /// Returns a sequence that differs from all others, also from those of earlier runs.
+    pub(crate) fn unseeded() -> Random {
+        Random(RandomState::new().hash_one(()) >> 1)
+    }
+
+    pub(crate) fn number(&mut self) -> u64 {
+        self.0 += 1;
+        mix(self.0)
+    }
+
     /// Returns a number that is at least 0 and less than 1.
     pub(crate) fn fraction(&mut self) -> f64 {
-        self.0 += 1;
-        f64::from(mix(self.0) as u32) / 2_f64.powi(32)
+        f64::from(self.number() as u32) / 2_f64.powi(32)
     }
 
     pub(crate) fn below(&mut self, bound: usize) -> usize {

@@ -74,6 +74,16 @@ pub(crate) fn peak_memory_bytes(processes: &[Server]) -> Result<f64> {
     processes.iter().try_fold(0.0, |peak, process| Ok((field(process, "status", "VmHWM:")? * 1_024.0).max(peak)))
 }
 
+/// Returns the resident memory of a process, in MiB.
+pub(crate) fn resident_mib(process: &Server) -> Result<u64> {
+    Ok(field(process, "status", "VmRSS:")? as u64 >> 10)
+}
+
+/// Returns the highest resident memory that a process has had, in MiB.
+pub(crate) fn peak_mib(process: &Server) -> Result<u64> {
+    Ok(field(process, "status", "VmHWM:")? as u64 >> 10)
+}
+
 fn counters(processes: &[Server]) -> Result<[f64; 3]> {
     let io = |name: &str| processes.iter().map(|process| field(process, "io", name)).sum::<Result<f64>>();
     Ok([processes.iter().map(Server::processor_us).sum(), io("read_bytes:")?, io("write_bytes:")?])

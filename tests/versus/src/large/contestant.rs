@@ -1,10 +1,10 @@
 //! Loads a server, and measures its turns.
 
 use super::clients::Clients;
-use super::files::Files;
 use super::records::Records;
 use super::ycsb::Mix;
 use super::{MIB, memory};
+use crate::files::Files;
 use crate::outboard::NODES;
 use crate::redis::peer::{Peer, Servers};
 use crate::results::{CPU_US, Figures, figures};

@@ -1,12 +1,11 @@
 //! Benchmarks Outboard against Kvrocks with more data than memory, under the mixes of YCSB.
 //!
 //! `ycsb.rs` has the mixes and `records.rs` the data, which `clients.rs` writes and reads.
-//! `contestant.rs` measures a server that has the flags of `memory.rs`, and `files.rs` observes
-//! its files. `page.rs` makes the tables of `large-data.md`.
+//! `contestant.rs` measures a server that has the flags of `memory.rs`. `page.rs` makes the tables
+//! of `large-data.md`.
 
 mod clients;
 mod contestant;
-mod files;
 mod memory;
 mod page;
 mod records;

@@ -95,7 +95,7 @@ impl<'a> Contestant<'a> {
     fn with_cpu_time(&self, client: impl FnOnce() -> Result<(Figures, u64)>) -> Result<Figures> {
         let (meter, before) = (Meter::start(self.servers.processes())?, Clocks::read(self.servers.leader()));
         let (mut turn, requests) = self.servers.with_io_threads(self.peer, client)?;
-        turn.extend(Clocks::read(self.servers.leader()).since(&before, requests));
+        turn.extend(Clocks::read_since(self.servers.leader(), &before).per_request(requests));
         turn.insert(CPU_US.to_owned(), meter.read_when_settled()?.processor_us / requests as f64);
         Ok(turn)
     }

@@ -144,10 +144,15 @@ impl Connection {
     }
 
     /// Runs a command that returns a count.
-    pub(super) fn integer(&mut self, command: &str) -> Result<u64> {
+    pub(crate) fn integer(&mut self, command: &str) -> Result<u64> {
+        Ok(self.text(command)?.trim_start_matches(':').trim_end().parse()?)
+    }
+
+    /// Runs a command, and returns its encoded reply.
+    pub(crate) fn text(&mut self, command: &str) -> Result<&str> {
         self.send(command, None)?;
         self.await_replies()?;
-        Ok(str::from_utf8(&self.input)?.trim_start_matches(':').trim_end().parse()?)
+        Ok(str::from_utf8(&self.input)?)
     }
 }
 

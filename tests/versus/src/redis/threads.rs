@@ -13,7 +13,7 @@ const PREFIX: &str = "thread_us:";
 const SHARE_MIN: f64 = 0.05;
 
 /// The CPU time of all threads so far, by their directories in `/proc`.
-pub(super) struct Clocks(BTreeMap<PathBuf, Clock>);
+pub(crate) struct Clocks(BTreeMap<PathBuf, Clock>);
 
 struct Clock {
     purpose: String,
@@ -21,18 +21,36 @@ struct Clock {
 }
 
 impl Clocks {
-    pub(super) fn read(process: &Server) -> Clocks {
+    pub(crate) fn read(process: &Server) -> Clocks {
         let tasks = read_dir(format!("/proc/{}/task", process.id())).into_iter().flatten().flatten();
         Clocks(tasks.filter_map(|task| Some((task.path(), Clock::read(&task.path())?))).collect())
     }
 
+    /// Reads the time that each thread has used since an earlier reading.
+    pub(crate) fn read_since(process: &Server, before: &Clocks) -> Clocks {
+        let mut clocks = Clocks::read(process);
+        for (task, clock) in &mut clocks.0 {
+            clock.ns = clock.ns.saturating_sub(before.0.get(task).map_or(0, |before| before.ns));
+        }
+        clocks
+    }
+
+    /// The time of all threads, in microseconds.
+    pub(crate) fn total_us(&self) -> f64 {
+        self.0.values().map(|clock| clock.ns as f64 / 1_000.0).sum()
+    }
+
+    /// The time of the threads of one purpose, such as `apply`, in microseconds.
+    pub(crate) fn us_of(&self, purpose: &str) -> f64 {
+        self.0.values().filter(|clock| clock.purpose == purpose).map(|clock| clock.ns as f64 / 1_000.0).sum()
+    }
+
     /// Returns the time per request of the busiest thread of each purpose, in microseconds.
-    pub(super) fn since(&self, before: &Clocks, requests: u64) -> Figures {
+    pub(super) fn per_request(&self, requests: u64) -> Figures {
         let mut times = Figures::new();
-        for (task, clock) in &self.0 {
-            let ns = clock.ns.saturating_sub(before.0.get(task).map_or(0, |before| before.ns));
+        for clock in self.0.values() {
             let us = times.entry(format!("{PREFIX}{}", clock.purpose)).or_default();
-            *us = us.max(ns as f64 / 1_000.0 / requests as f64);
+            *us = us.max(clock.ns as f64 / 1_000.0 / requests as f64);
         }
         let busiest_us = times.values().copied().fold(0.0, f64::max);
         times.retain(|_, us| *us >= SHARE_MIN * busiest_us);
@@ -53,12 +71,6 @@ pub(super) fn busiest(series: &Series) -> Option<(&str, f64)> {
     let names = series.rounds.first()?.keys().filter(|name| series.rounds.iter().all(|it| it.contains_key(*name)));
     let times = names.filter_map(|name| Some((name.strip_prefix(PREFIX)?, series.median(name))));
     times.max_by(|one, other| one.1.total_cmp(&other.1))
-}
-
-/// The CPU time so far of the thread that applies a node's writes, in milliseconds.
-pub(crate) fn apply_ms(node: &Server) -> f64 {
-    let mut clocks = Clocks::read(node).0.into_values();
-    clocks.find(|clock| clock.purpose == "apply").map_or(f64::NAN, |clock| clock.ns as f64 / 1e6)
 }
 
 /// The name of a thread without its node and its number: `redis` for `n1-redis2`.

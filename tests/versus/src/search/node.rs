@@ -3,42 +3,31 @@
 use super::index::{Index, Search};
 use super::options::Options;
 use super::vectors::{DIMENSIONS, RESULTS, Vector, tag};
-use crate::pages;
-use crate::process::{self, Server, free_ports};
+use crate::outboard::Cluster;
 use crate::redis::protocol::{Connection, await_set, words};
-use anyhow::{Result, bail};
+use crate::redis::threads::Clocks;
+use anyhow::Result;
 use std::ops::Range;
-use std::process::Command;
 
 pub(super) struct Node {
     pub(super) connection: Connection,
     ef: Option<usize>,
-    server: Server,
-    _folder: tempfile::TempDir,
+    cluster: Cluster,
 }
 
 impl Node {
     /// Starts a node with the index `items`, which covers the hashes `item:ID`.
     pub(super) fn start(options: &Options, schema: &str) -> Result<Node> {
-        let (folder, ports) = (process::folder()?, free_ports(2)?);
-        let mut command = Command::new(&options.outboard);
-        command.args(["start", "--memory", "1GiB", "--http", "off", "--engine", &options.engine]);
-        command.args(words(&format!("--listen 127.0.0.1:{} --redis 127.0.0.1:{}", ports[0], ports[1])));
-        // A new cluster saves its context, which must not join the user's own.
-        command.env("XDG_CONFIG_HOME", folder.path());
-        let log = folder.path().join("log");
-        let server = Server::start(command.arg("--data-dir").arg(folder.path().join("data")), &log)?;
-        if let Err(error) = await_set(ports[1]) {
-            bail!("the node has not started: {error}\n{}", pages::read(&log)?);
-        }
-        let mut connection = Connection::open(ports[1])?;
+        let cluster = Cluster::start_local(&options.outboard, 1, &["--memory", "1GiB", "--engine", &options.engine])?;
+        await_set(cluster.port(1))?;
+        let mut connection = Connection::open(cluster.port(1))?;
         connection.call(&[words(&format!("FT.CREATE items PREFIX 1 item: SCHEMA {schema}"))])?;
-        Ok(Node { connection, ef: None, server, _folder: folder })
+        Ok(Node { connection, ef: None, cluster })
     }
 
     /// Returns the CPU time of the writes so far. It leaves out compaction, which starts in any pause.
     pub(super) fn cpu_ms(&self) -> f64 {
-        crate::redis::threads::apply_ms(&self.server)
+        Clocks::read(self.cluster.node(1)).us_of("apply") / 1_000.0
     }
 
     /// Starts a node that has these vectors in an index of the algorithm `FLAT` or `HNSW`.

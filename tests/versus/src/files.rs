@@ -8,11 +8,11 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 
 /// A list of files. Compactions remove files at any time, so a missing file counts as empty.
-pub(super) struct Files(Vec<PathBuf>);
+pub(crate) struct Files(Vec<PathBuf>);
 
 impl Files {
     /// Lists the files below a directory: first the sorted files of the tables, then all others.
-    pub(super) fn tables_and_others(folder: &Path) -> (Files, Files) {
+    pub(crate) fn tables_and_others(folder: &Path) -> (Files, Files) {
         let (mut folders, mut tables, mut others) = (vec![folder.to_owned()], Vec::new(), Vec::new());
         while let Some(folder) = folders.pop() {
             for path in std::fs::read_dir(&folder).into_iter().flatten().flatten().map(|entry| entry.path()) {
@@ -28,14 +28,25 @@ impl Files {
         (Files(tables), Files(others))
     }
 
-    pub(super) fn disk_bytes(&self) -> u64 {
+    /// Lists all files below a directory.
+    pub(crate) fn below(folder: &Path) -> Files {
+        let (tables, others) = Files::tables_and_others(folder);
+        Files([tables.0, others.0].concat())
+    }
+
+    /// Returns the sum of the lengths of the files.
+    pub(crate) fn bytes(&self) -> u64 {
+        self.0.iter().filter_map(|path| path.metadata().ok()).map(|file| file.len()).sum()
+    }
+
+    pub(crate) fn disk_bytes(&self) -> u64 {
         /// The unit of `st_blocks` on every file system.
         const BLOCK_BYTES: u64 = 512;
         self.0.iter().filter_map(|path| path.metadata().ok()).map(|file| file.blocks() * BLOCK_BYTES).sum()
     }
 
     /// Returns how many bytes of the files are in the page cache.
-    pub(super) fn cached_bytes(&self) -> Result<u64> {
+    pub(crate) fn cached_bytes(&self) -> Result<u64> {
         let mut fincore = Command::new("fincore");
         fincore.args(["--bytes", "--noheadings", "--raw", "--output", "RES"]).args(&self.0);
         // After a missing file, it reports the other files and then fails.
@@ -44,14 +55,14 @@ impl Files {
     }
 
     /// Reads the files into the page cache.
-    pub(super) fn prefetch(&self) -> Result<()> {
+    pub(crate) fn prefetch(&self) -> Result<()> {
         // Between two files, the kernel passes on pages without copying them.
         let mut null = File::options().write(true).open("/dev/null")?;
         Ok(self.open().try_for_each(|mut file| std::io::copy(&mut file, &mut null).map(drop))?)
     }
 
     /// Removes the files from the page cache, except for pages that are not yet written.
-    pub(super) fn evict(&self) -> Result<()> {
+    pub(crate) fn evict(&self) -> Result<()> {
         Ok(self.open().try_for_each(|file| fadvise(file, 0, None, Advice::DontNeed))?)
     }
 

@@ -1,6 +1,5 @@
-//! Keys and values that resemble the jobs of a queue, for measurements in which compression matters.
-
-use outboard_sim::random::Random;
+//! Keys and values that resemble the jobs of a queue, for cases in which compression matters. The
+//! benchmarks in `tests/versus` include this file too.
 
 /// Size of a value, in bytes.
 pub(crate) const VALUE_BYTES: usize = 1_000;
@@ -30,15 +29,16 @@ pub(crate) fn key(number: u64) -> String {
 }
 
 /// Returns JSON with fixed names and random identifiers, numbers and words, cut off after
-/// [`VALUE_BYTES`]. It has no spaces.
-pub(crate) fn value(random: &mut Random) -> String {
-    let word = |random: &mut Random| WORDS[random.below(WORDS.len() as u64) as usize];
-    let (class, queue, id, trace) = (word(random), word(random), random.number(), random.number());
-    let (time, user) = (1_790_000_000_000 + random.below(100_000_000), random.below(10_000_000));
+/// [`VALUE_BYTES`]. It has no spaces. `below` returns a random number below its argument.
+pub(crate) fn value(mut below: impl FnMut(u64) -> u64) -> String {
+    let word = |index: u64| WORDS[index as usize];
+    let words = WORDS.len() as u64;
+    let (class, queue, id, trace) = (word(below(words)), word(below(words)), below(u64::MAX), below(u64::MAX));
+    let (time, user) = (1_790_000_000_000 + below(100_000_000), below(10_000_000));
     let mut json = format!(r#"{{"class":"jobs::{class}","queue":"{queue}","id":"{id:016x}","trace":"{trace:016x}","#);
     json += &format!(r#""retry":true,"created_at":{time},"email":"user{user}@example.com","items":["#);
     while json.len() < VALUE_BYTES {
-        let (sku, kind, count, cents) = (random.below(1 << 32), word(random), random.below(20), random.below(100_000));
+        let (sku, kind, count, cents) = (below(1 << 32), word(below(words)), below(20), below(100_000));
         json +=
             &format!(r#"{{"sku":"{sku:08x}","kind":"{kind}","quantity":{count},"cents":{cents},"currency":"EUR"}},"#);
     }

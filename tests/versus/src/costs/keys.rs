@@ -1,0 +1,165 @@
+//! What many keys cost: writes, a full scan, and their removal when they expire at once.
+
+use super::load::{Load, SETS, beside, percentiles};
+use super::{POLL_INTERVAL, Settings, tables};
+use crate::figures::in_turns;
+use crate::outboard::Cluster;
+use crate::redis::protocol::Connection;
+use crate::redis::threads::Clocks;
+use crate::usage::{resident_mib, settle};
+use anyhow::{Context, Result, bail, ensure};
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::thread::sleep;
+use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
+
+/// The cost of a SET by the number of keys. A node with 10,000 keys is measured in turn with one
+/// that grows, because machines drift. The costs are means over all rounds, so that they include
+/// the occasional flushes and merges.
+pub(super) fn curve(settings: &Settings) -> Result<()> {
+    const FEW: u64 = 10_000;
+    let most = settings.number("--keys")?;
+    let rounds = settings.number("--rounds")?;
+    let requests = settings.number("--requests")?;
+    let small = settings.filled(1, "1GiB", FEW)?;
+    let large = settings.filled(1, "1GiB", FEW)?;
+    let mut present = FEW;
+    for keys in [100_000, 1_000_000, 5_000_000, 20_000_000].into_iter().filter(|keys| *keys <= most) {
+        let added = keys - present;
+        let new = Load { from_key: Some(present), ..SETS }.cost(&large, added)?.total_us() / added as f64;
+        present = keys;
+        println!("{keys} keys: {new:.1} µs for a new key, {} MiB resident", resident_mib(large.node(1))?);
+        // This displaces the new keys from the write buffers and the top level.
+        Load { keys, ..SETS }.run(large.port(1), keys.min(1_000_000))?;
+        settle(large.servers())?;
+        for pipeline in [1, 16] {
+            let nodes = [(&small, FEW), (&large, keys)];
+            let before = nodes.map(|(cluster, _)| Clocks::read(cluster.node(1)));
+            for _ in 0..rounds {
+                for (cluster, keys) in nodes {
+                    // Some systems evict unused pages even if memory is free.
+                    tables(cluster).prefetch()?;
+                    Load { clients: 50, pipeline, keys, ..SETS }.run(cluster.port(1), requests)?;
+                }
+            }
+            settle(large.servers())?;
+            let [few, many] = [0, 1].map(|side| Clocks::read_since(nodes[side].0.node(1), &before[side]));
+            let sets = (rounds * requests) as f64;
+            let cost = many.total_us() / sets;
+            let ratio = many.total_us() / few.total_us();
+            println!("  pipelines of {pipeline}: {cost:.1} µs, {ratio:.2} times the cost with {FEW} keys");
+            for (thread, work) in [("apply", "the engine and its lookups"), ("tables", "flushes and merges")] {
+                let [few, many] = [&few, &many].map(|clocks| clocks.us_of(thread) / sets);
+                println!("    {work} take {many:.1} µs instead of {few:.1} µs");
+            }
+        }
+    }
+    Ok(())
+}
+
+/// The cost of a full SCAN. The node with ten times the keys has them in files, the other one in
+/// write buffers. A third of the keys has an expiry.
+pub(super) fn scan(settings: &Settings) -> Result<()> {
+    let many = settings.number("--keys")?;
+    let rounds = settings.number("--rounds")? as usize;
+    let sizes = [many / 10, many];
+    let line = |key, _: &mut _| format!("SET key:{key:012} {key:016x}{}", if key % 3 == 0 { " EX 86400" } else { "" });
+    for engine in ["redis", "kv"] {
+        let mut nodes = Vec::new();
+        for keys in sizes {
+            let cluster = settings.start(1, engine, "1GiB")?;
+            Load { from_key: Some(0), pipeline: 50, line: &line, ..SETS }.run(cluster.port(1), keys)?;
+            settle(cluster.servers())?;
+            nodes.push(cluster);
+        }
+        for (name, options) in [("default COUNT", ""), ("COUNT 1000", " COUNT 1000")] {
+            let medians = in_turns(name, rounds, |side| full_scan(&nodes[side], sizes[side], options))?;
+            for (kind, what) in ["elapsed", "CPU time"].into_iter().enumerate() {
+                let [few, many] = medians.map(|seconds| seconds[kind]);
+                println!("{engine}, {name}, {what}: {few:.3} s and {many:.3} s, {:.1} times as much", many / few);
+            }
+        }
+    }
+    Ok(())
+}
+
+/// Returns the elapsed time and the CPU time of the node, in seconds.
+fn full_scan(cluster: &Cluster, keys: u64, options: &str) -> Result<[f64; 2]> {
+    tables(cluster).prefetch()?;
+    let mut connection = Connection::open(cluster.port(1))?;
+    let before = Clocks::read(cluster.node(1));
+    let began = Instant::now();
+    let mut cursor = "0".to_owned();
+    let mut found = 0;
+    loop {
+        let reply = connection.text(&format!("SCAN {cursor}{options}"))?;
+        let head: Vec<&str> = reply.lines().take(4).collect();
+        let ["*2", _, next, page] = head[..] else { bail!("SCAN has replied {reply}") };
+        found += page.trim_start_matches('*').parse::<u64>()?;
+        cursor = next.to_owned();
+        if cursor == "0" {
+            break;
+        }
+    }
+    ensure!(found >= keys, "the scan has returned {found} of {keys} keys");
+    Ok([began.elapsed().as_secs_f64(), Clocks::read_since(cluster.node(1), &before).total_us() / 1e6])
+}
+
+/// How long keys stay that have expired at once, without and with other clients.
+pub(super) fn expiry(settings: &Settings) -> Result<()> {
+    let keys = settings.number("--keys")?;
+    for engine in ["redis", "kv"] {
+        let cluster = settings.start(settings.number("--nodes")? as usize, engine, "1GiB")?;
+        let port = cluster.leaders_redis_port()?;
+        Connection::open(port)?.text("SET stays x")?;
+        expire_together(port, keys)?;
+        println!("{engine}, alone: {keys} keys are gone after {:.1?}", await_removal(port)?);
+
+        expire_together(port, keys)?;
+        let write = |is_done: &_| repeat(port, "SET stays x", Duration::ZERO, is_done);
+        let pick = |is_done: &_| repeat(port, "RANDOMKEY", Duration::from_secs(1), is_done);
+        let ((), ((), time)) = beside(write, || beside(pick, || await_removal(port)))?;
+        println!("{engine}, beside two clients: {keys} keys are gone after {time:.1?}");
+    }
+    Ok(())
+}
+
+/// Stores keys that expire in the same millisecond, and waits for it.
+fn expire_together(port: u16, keys: u64) -> Result<()> {
+    let load = Load { from_key: Some(0), pipeline: 50, ..SETS };
+    let began = Instant::now();
+    load.run(port, keys)?;
+    let deadline = SystemTime::now() + 3 * began.elapsed();
+    let deadline_ms = deadline.duration_since(UNIX_EPOCH)?.as_millis();
+    Load { line: &|key, _| format!("PEXPIREAT key:{key:012} {deadline_ms}"), ..load }.run(port, keys)?;
+    sleep(deadline.duration_since(SystemTime::now()).context("the keys got their expiry after it had passed")?);
+    Ok(())
+}
+
+/// Returns the time until only one key is left.
+fn await_removal(port: u16) -> Result<Duration> {
+    let began = Instant::now();
+    let mut connection = Connection::open(port)?;
+    while connection.integer("DBSIZE")? != 1 {
+        sleep(POLL_INTERVAL);
+    }
+    Ok(began.elapsed())
+}
+
+/// Repeats a command until `is_done`, and prints its errors and its latencies.
+fn repeat(port: u16, command: &str, pause: Duration, is_done: &AtomicBool) -> Result<()> {
+    let mut connection = Connection::open(port)?;
+    let mut latencies = Vec::new();
+    while !is_done.load(Ordering::Relaxed) {
+        let sent = Instant::now();
+        let result = connection.text(command).map(drop);
+        latencies.push(sent.elapsed());
+        if let Err(error) = result {
+            println!("{command}: {error}");
+            connection = Connection::open(port)?;
+        }
+        sleep(pause);
+    }
+    latencies.sort_unstable();
+    println!("  {} times {command}: {}", latencies.len(), percentiles(&latencies));
+    Ok(())
+}

@@ -1,0 +1,124 @@
+//! Measures what Outboard alone needs for much data, for restarts and for changes: CPU time, memory,
+//! disk space and pauses. Each measurement prints its figures, and none has a goal for a time.
+//!
+//! The second argument names one of [`MEASUREMENTS`]. `load.rs` has their clients.
+
+mod backup;
+mod collections;
+mod data;
+#[path = "../../../processes/space/documents.rs"]
+mod documents;
+mod engines;
+mod follow;
+mod keys;
+mod load;
+mod replacement;
+mod soak;
+mod waiters;
+
+use crate::files::Files;
+use crate::outboard::{self, Cluster};
+use crate::redis::protocol::Connection;
+use anyhow::{Context, Result, bail, ensure};
+use load::{Load, SETS};
+use std::collections::BTreeMap;
+use std::path::PathBuf;
+use std::time::{Duration, Instant};
+
+type Measure = fn(&Settings) -> Result<()>;
+
+/// The name of each measurement, its flags with their defaults, and its function.
+const MEASUREMENTS: [(&str, &str, Measure); 14] = [
+    ("curve", "--keys 20000000 --rounds 10 --requests 80000", keys::curve),
+    ("scan", "--keys 1000000 --rounds 3", keys::scan),
+    ("expiry", "--keys 1000000 --nodes 1", keys::expiry),
+    ("collections", "--elements 10000000 --rounds 5 --requests 20000", collections::measure),
+    ("waiters", "--clients 10000 --rounds 5", waiters::idle),
+    ("handover", "--elements 2000", waiters::handover),
+    ("data", "--megabytes 3000 --memory 512MiB,4GiB", data::cost),
+    ("restart", "--rounds 5 --requests 100000", data::restart),
+    ("replacement", "--megabytes 1000,10000 --rounds 3 --writes new", replacement::measure),
+    ("follow", "--megabytes 2000 --nodes 1 --rate 10000 --seconds 60 --redis redis-server", follow::measure),
+    ("backup", "--keys 2500000 --rounds 5 --requests 50000", backup::measure),
+    ("conversions", "--keys 1000000 --nodes 3 --rounds 3 --engine redis", engines::conversions),
+    ("mirror", "--rounds 5 --requests 100000 --engine chaos-2", engines::mirror),
+    ("soak", "--requests 100000000", soak::measure),
+];
+
+const WAIT_TIMEOUT: Duration = Duration::from_secs(120);
+const POLL_INTERVAL: Duration = Duration::from_millis(50);
+
+/// Runs the measurement that the arguments name.
+pub(crate) fn measure(mut args: impl Iterator<Item = String>) -> Result<()> {
+    let name = args.next().unwrap_or_default();
+    let Some((_, defaults, measure)) = MEASUREMENTS.into_iter().find(|(known, ..)| *known == name) else {
+        let all = MEASUREMENTS.map(|(name, defaults, _)| format!("  {name} {defaults}")).join("\n");
+        bail!("usage: costs NAME [--outboard PATH] [FLAGS]; these are the names, with their default flags:\n{all}");
+    };
+    let words: Vec<&str> = defaults.split(' ').collect();
+    let mut values: BTreeMap<_, _> = words.chunks(2).map(|pair| (pair[0], pair[1].to_owned())).collect();
+    let mut program = None;
+    while let Some(flag) = args.next() {
+        let value = args.next().with_context(|| format!("{flag} needs a value"));
+        match values.get_mut(flag.as_str()) {
+            Some(default) => *default = value?,
+            None if flag == "--outboard" => program = Some(value?.into()),
+            None => bail!("unknown argument {flag}; usage: costs {name} [--outboard PATH] [{defaults}]"),
+        }
+    }
+    measure(&Settings { program: program.map_or_else(outboard::build, Ok)?, values })
+}
+
+/// The program to measure, and the values of the flags of one measurement.
+struct Settings {
+    program: PathBuf,
+    values: BTreeMap<&'static str, String>,
+}
+
+impl Settings {
+    fn text(&self, flag: &str) -> &str {
+        &self.values[flag]
+    }
+
+    fn number(&self, flag: &str) -> Result<u64> {
+        let number = self.text(flag).parse().ok().filter(|number| *number > 0);
+        number.with_context(|| format!("{flag} needs a whole number above 0"))
+    }
+
+    /// Starts a cluster, and waits until each node serves Redis clients.
+    fn start(&self, nodes: usize, engine: &str, memory: &str) -> Result<Cluster> {
+        // The small reserve leaves the disk to the data.
+        let flags = ["--engine", engine, "--memory", memory, "--disk-reserve", "64MiB"];
+        let cluster = Cluster::start_local(&self.program, nodes, &flags)?;
+        for port in cluster.redis_ports() {
+            wait_for("a node to serve", || Ok(serves(*port)))?;
+        }
+        Ok(cluster)
+    }
+
+    /// Starts a cluster with the engine `kv` that has this many keys of [`SETS`].
+    fn filled(&self, nodes: usize, memory: &str, keys: u64) -> Result<Cluster> {
+        let cluster = self.start(nodes, "kv", memory)?;
+        Load { from_key: Some(0), ..SETS }.run(cluster.leaders_redis_port()?, keys)?;
+        Ok(cluster)
+    }
+}
+
+/// Returns whether a node answers a read, for which it needs an engine and a leader.
+fn serves(port: u16) -> bool {
+    Connection::open(port).and_then(|mut connection| connection.integer("EXISTS absent")).is_ok()
+}
+
+/// Lists the files of the tables of n1.
+fn tables(cluster: &Cluster) -> Files {
+    Files::below(&cluster.dir(1).join("tables"))
+}
+
+fn wait_for(what: &str, mut holds: impl FnMut() -> Result<bool>) -> Result<()> {
+    let deadline = Instant::now() + WAIT_TIMEOUT;
+    while !holds()? {
+        ensure!(Instant::now() < deadline, "timed out waiting for {what}");
+        std::thread::sleep(POLL_INTERVAL);
+    }
+    Ok(())
+}
