@@ -129,8 +129,10 @@ pub(crate) fn is_exit(check: &[Word]) -> bool {
     check.first().is_some_and(|word| word.is("exit"))
 }
 
-pub(crate) fn check_exit(code: i32, result: &CommandResult) -> Result<(), Fault> {
-    if result.code == Some(code) { Ok(()) } else { Err(Fault::mismatch(format!("exit {code}"), result)) }
+/// Checks that the exit code is one of those in a list such as `0|10`.
+pub(crate) fn check_exit(codes: &str, result: &CommandResult) -> Result<(), Fault> {
+    let is_listed = result.code.is_some_and(|code| codes.split('|').any(|listed| listed == code.to_string()));
+    if is_listed { Ok(()) } else { Err(Fault::mismatch(format!("exit {codes}"), result)) }
 }
 
 /// Checks what follows `=>`.
@@ -147,7 +149,7 @@ pub(crate) fn check(words: &[Word], result: &CommandResult) -> Result<Captures, 
     let Some((subject, rest)) = words.split_first() else { return Err(Fault::invalid("the check is empty")) };
     match (subject.text().as_str(), rest) {
         ("exit", [code, parts @ ..]) => {
-            check_exit(code.text().parse().map_err(|_| Fault::usage("exit CODE TEXT…"))?, result)?;
+            check_exit(&code.text(), result)?;
             text::check_parts(parts, result.stderr.as_bytes(), Case::Ignored)
         }
         ("stdout", _) => text::check(rest, &result.stdout, Case::Exact),

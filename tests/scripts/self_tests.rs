@@ -51,6 +51,7 @@ const COMMAND_LINES: &[Case] = &[
     ("$ outboard get none", " => exit 3", " => ''"),
     ("$ outboard gett => exit 2 ", "GET", "get nonsense"),
     ("$ outboard gett\n  exit ", "2", "1"),
+    ("$ outboard gett => exit ", "0|2", "0|1"),
     ("$ outboard gett\n  exit 2\n  stderr ", "has gett", "lacks gett"),
     ("$ outboard get k\n  stdout ", "has a b", "has a c"),
     ("$ outboard get k\n  stdout ", "lacks A", "lacks c b"),

@@ -182,7 +182,7 @@ impl Session {
     fn check_result(&mut self, result: &CommandResult, inline: Option<&[Word]>, lines: &[Line]) -> Result<(), Failure> {
         let states_exit = lines.iter().any(|line| line.text.starts_with("exit "));
         if !states_exit && !inline.is_some_and(commands::is_exit) {
-            commands::check_exit(0, result)?;
+            commands::check_exit("0", result)?;
         }
         if let Some(expected) = inline {
             self.count(commands::check_inline(expected, result)?);

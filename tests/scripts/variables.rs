@@ -4,6 +4,7 @@ use crate::engines;
 use crate::fault::Fault;
 use crate::nodes::Nodes;
 use crate::text::Captures;
+use outboard_raft::SplitMix64;
 use outboard_tests::{free_addresses, read_bytes, root, title, utf8, write_file};
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -63,6 +64,7 @@ impl Variables {
             }
             Some(("title", engine)) => title(engine),
             Some(("file", file)) => return Ok(read_bytes(self.dir.join(file))),
+            Some(("noise", count)) => return Ok(noise(count.parse().map_err(|_| unknown())?)),
             Some(("repeat", rest)) => {
                 let (count, text) = rest.split_once(':').ok_or_else(unknown)?;
                 text.repeat(count.parse().map_err(|_| unknown())?)
@@ -71,4 +73,15 @@ impl Variables {
         };
         Ok(text.into())
     }
+}
+
+/// Returns bytes that do not compress, and are the same in every run.
+fn noise(count: usize) -> Vec<u8> {
+    let mut random = SplitMix64::new(1);
+    let mut bytes = Vec::with_capacity(count);
+    while bytes.len() < count {
+        bytes.extend_from_slice(&random.number().to_le_bytes());
+    }
+    bytes.truncate(count);
+    bytes
 }
