@@ -55,7 +55,7 @@ async fn work(run: &Run, number: u64, values: &AtomicI64) -> Vec<Operation> {
     while !run.is_over() {
         let era = run.now().as_secs() / ERA.as_secs();
         let key = era * KEYS + random.below(KEYS);
-        // Values are unique, so a read identifies the write that it saw. CAS expects a recent value.
+        // Values are unique, so a read identifies its write. CAS expects a recent value.
         let value = values.fetch_add(1, Ordering::Relaxed) * 1_000;
         let kind = match random.below(10) {
             0..4 => Kind::Get,

@@ -76,7 +76,8 @@ fn link_files(from: &Path, to: &Path) -> Result<()> {
 
 impl Cluster {
     /// Creates a cluster, starts its nodes and waits until all of them serve.
-    /// `redis_ports` has a port for each node; without any, there are [`NODES`]. All get the `flags`.
+    /// `redis_ports` has a port for each node. If it is empty, there are [`NODES`] nodes that serve
+    /// no Redis clients. Each node gets the `flags`.
     pub(crate) fn start(
         program: &Path,
         folder: &Path,
@@ -131,8 +132,13 @@ impl Cluster {
         Ok(Cluster { _temporary: Some(temporary), ..cluster })
     }
 
+    /// Puts the compiled engines into a data directory.
+    pub(crate) fn add_compiled(&self, dir: &Path) -> Result<()> {
+        link_files(&self.compiled, &dir.join("compiled"))
+    }
+
     fn spawn(&mut self, number: usize) -> Result<Server> {
-        link_files(&self.compiled, &self.dir(number).join("compiled"))?;
+        self.add_compiled(&self.dir(number))?;
         Server::start(&mut self.commands[number - 1], &self.folder.join(format!("n{number}.log")))
     }
 

@@ -47,6 +47,7 @@ pub(super) fn measure(settings: &Settings) -> Result<()> {
     output(restore.args(["--listen", &format!("127.0.0.1:{}", free_ports(1)?[0])]))?;
     let restoring = began.elapsed();
 
+    cluster.add_compiled(&new)?;
     let mut start = cluster.program();
     start.args(["start", "--http", "off", "--data-dir"]).arg(&new);
     let _node = Server::start(&mut start, &cluster.folder().join("new.log"))?;

@@ -1,5 +1,5 @@
-//! Measures what Outboard alone needs for much data, for restarts and for changes: CPU time, memory,
-//! disk space and pauses. Each measurement prints its figures, and none has a goal for a time.
+//! Measures what Outboard alone needs for much data, for restarts and for changes: CPU time,
+//! memory, disk space and pauses. Each measurement prints its figures, and none has a goal.
 //!
 //! The second argument names one of [`MEASUREMENTS`]. `load.rs` has their clients.
 
@@ -18,7 +18,7 @@ mod waiters;
 
 use crate::files::Files;
 use crate::outboard::{self, Cluster};
-use crate::redis::protocol::Connection;
+use crate::redis::protocol::replies;
 use anyhow::{Context, Result, bail, ensure};
 use load::{Load, SETS};
 use std::collections::BTreeMap;
@@ -106,7 +106,7 @@ impl Settings {
 
 /// Returns whether a node answers a read, for which it needs an engine and a leader.
 fn serves(port: u16) -> bool {
-    Connection::open(port).and_then(|mut connection| connection.integer("EXISTS absent")).is_ok()
+    replies(port, "GET absent\r\n", "$-1\r\n").unwrap_or(false)
 }
 
 /// Lists the files of the tables of n1.

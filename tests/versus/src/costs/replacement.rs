@@ -1,8 +1,8 @@
 //! The replacement of one node of three while a client writes 5 MB/s. The disk needs three times
 //! the size of the data. The sizes alternate, and every round of a size begins with the same files.
 //!
-//! The client adds keys. With `--writes old` it overwrites random keys instead. Each node then reads
-//! the old records, so the latency of its disk can limit the rate.
+//! The client adds keys. With `--writes old` it overwrites random keys instead. Each node then
+//! reads the old records, so the latency of its disk can limit the rate.
 
 use super::data::{DOCUMENTS_PER_MB, document};
 use super::load::{Load, SETS, at_pace, beside, percentiles};
@@ -122,7 +122,7 @@ fn copy_node(from: &Path, to: &Path) -> std::io::Result<()> {
     }
 }
 
-/// Replaces n3, which is dead. Returns the CPU time of all nodes until it has caught up, in seconds.
+/// Replaces the dead n3. Returns the CPU time of all nodes until it has caught up, in seconds.
 fn replace(cluster: &mut Cluster, client: &Client, keys: u64) -> Result<f64> {
     std::fs::remove_dir_all(cluster.dir(3))?;
     output(cluster.admin().args(["--timeout", "2m", "member", "replace", "n3", "--out"]).arg(cluster.dir(3)))?;

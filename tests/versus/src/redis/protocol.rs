@@ -35,7 +35,7 @@ pub(super) fn await_reply(port: u16, request: &str, reply: &str) -> Result<()> {
 }
 
 /// Returns whether the reply to a request begins as expected.
-fn replies(port: u16, request: &str, expected: &str) -> std::io::Result<bool> {
+pub(crate) fn replies(port: u16, request: &str, expected: &str) -> std::io::Result<bool> {
     let mut stream = TcpStream::connect(("127.0.0.1", port))?;
     stream.set_read_timeout(Some(Duration::from_secs(1)))?;
     stream.write_all(request.as_bytes())?;

@@ -40,9 +40,10 @@ impl Clocks {
         self.0.values().map(|clock| clock.ns as f64 / 1_000.0).sum()
     }
 
-    /// The time of the threads of one purpose, such as `apply`, in microseconds.
+    /// The time of the threads whose purpose ends like this, in microseconds. `tables` thus
+    /// includes `merge-tables`.
     pub(crate) fn us_of(&self, purpose: &str) -> f64 {
-        self.0.values().filter(|clock| clock.purpose == purpose).map(|clock| clock.ns as f64 / 1_000.0).sum()
+        self.0.values().filter(|clock| clock.purpose.ends_with(purpose)).map(|clock| clock.ns as f64 / 1_000.0).sum()
     }
 
     /// Returns the time per request of the busiest thread of each purpose, in microseconds.
