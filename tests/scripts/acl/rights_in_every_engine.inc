@@ -1,0 +1,9 @@
+app> SET a:1 1 => +OK
+app> GET r:1 => nil
+app> PUBLISH news x => :0
+app> EVAL "return redis.call(unpack(ARGV))" 0 SET a:2 1 => +OK
+include denied.inc command="SET r:1 v"
+include denied.inc command="GET w:1"
+include denied.inc command="DEL b:1"
+include denied.inc command="INCR a:1"
+include denied.inc command="PUBLISH a:1 x"

@@ -1,0 +1,4 @@
+> UNWATCH
+> SET k 5 PX 400
+> WATCH k
+> EXISTS k => :1
