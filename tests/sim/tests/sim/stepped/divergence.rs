@@ -1,10 +1,10 @@
 //! A node whose state differs from that of a majority repairs itself. Without a majority, no node
 //! discards its state.
 
-use crate::stepped::harness::{SteppedCluster, ok, reply};
+use crate::stepped::harness::{SteppedCluster, command_with, ok, reply};
 use outboard_raft::Index;
 use outboard_wire::access::MemberChange;
-use outboard_wire::client::{AdminRequest, RequestBody, Response};
+use outboard_wire::client::{AdminRequest, Consistency, RequestBody, Response};
 use outboard_wire::status::DivergenceStage;
 
 /// A cluster in which the counter `n` is 7, but has another value on one node. Returns its leader
@@ -113,6 +113,26 @@ fn the_operator_decides_between_two_states_by_removing_voters() {
     cluster.until("a decision", |cluster| cluster.nodes[leader].status().diverged.is_none().then_some(()));
     assert!(cluster.discarded.iter().all(|(number, _)| *number != leader));
     assert_eq!(cluster.call(leader, &["INCR", "n"]), reply(":9\r\n"));
+}
+
+#[test]
+fn if_the_only_two_voters_differ_neither_discards_its_state() {
+    let (mut cluster, leader, victim) = with_wrong_counter(|leader| (leader + 1) % 3);
+    let third = (leader + 2) % 3;
+    cluster.kill(third);
+    let change = MemberChange::Remove { node: third as u64 + 1 };
+    let removal = AdminRequest::MemberChange { change, forced: false, dry_run: false };
+    let removed = cluster.request(leader, RequestBody::Admin(removal));
+    assert_eq!(cluster.answer(removed), Response::Done);
+
+    assert_eq!(cluster.call(victim, &["INCR", "n"]), reply(":8\r\n"), "the leader's state gives the reply");
+    cluster.pass_ticks(200);
+    assert!(cluster.discarded.is_empty());
+    for (number, value) in [(leader, "$1\r\n8\r\n"), (victim, "$1\r\n6\r\n")] {
+        assert_eq!(cluster.nodes[number].status().diverged.map(|found| found.stage), Some(DivergenceStage::Undecided));
+        let read = cluster.request(number, command_with(&["GET", "n"], Consistency::Stale, None));
+        assert_eq!(cluster.answer(read), reply(value));
+    }
 }
 
 #[test]

@@ -172,6 +172,32 @@ impl SteppedCluster {
         self.reopen(number);
     }
 
+    /// Disconnects a node, and tells the others that its process has ended.
+    pub(crate) fn kill(&mut self, number: usize) {
+        self.disconnected = Some(number);
+        let now = self.now();
+        let id = NodeId(number as u64 + 1);
+        for other in [(number + 1) % 3, (number + 2) % 3] {
+            self.nodes[other].on_peer_down(id, now);
+            self.nodes[other].on_peer_stopped(id, now);
+        }
+    }
+
+    /// Restarts a node that was killed, and connects it again.
+    pub(crate) fn revive(&mut self, number: usize) {
+        self.disconnected = None;
+        self.reopen(number);
+        let now = self.now();
+        for other in [(number + 1) % 3, (number + 2) % 3] {
+            self.nodes[other].on_peer_up(NodeId(number as u64 + 1), now);
+        }
+    }
+
+    /// The disk with the log of a node.
+    pub(crate) fn log_disk(&self, number: usize) -> MemDisk {
+        self.disks[number].0.clone()
+    }
+
     /// Removes and returns a running node. An empty, disconnected one takes its place.
     pub(crate) fn take_out(&mut self, number: usize) -> SteppedNode {
         self.disconnected = Some(number);
@@ -331,6 +357,16 @@ impl SteppedCluster {
 
     pub(crate) fn until_leader_other_than(&mut self, old: usize) -> usize {
         self.until("another leader", |cluster| cluster.leader().filter(|number| *number != old))
+    }
+
+    /// Waits until all nodes have applied the leader's log, and compares their hash chains.
+    pub(crate) fn until_equal_states(&mut self) {
+        let hashes = self.until("all nodes to apply the log", |cluster| {
+            let last = cluster.nodes[cluster.leader()?].raft().last().index;
+            let hash = |node: &SteppedNode| node.status().state_hashes.into_iter().find(|hash| hash.index == last.0);
+            cluster.nodes.iter().map(hash).collect::<Option<Vec<_>>>()
+        });
+        assert!(hashes.iter().all(|hash| *hash == hashes[0]), "the states differ: {hashes:?}");
     }
 
     pub(crate) fn pass_ticks(&mut self, count: u64) {

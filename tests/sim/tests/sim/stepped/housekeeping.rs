@@ -1,6 +1,6 @@
 //! The pace at which the leader lets the engine remove expired keys.
 
-use crate::stepped::harness::{SteppedCluster, ok};
+use crate::stepped::harness::{SteppedCluster, ok, reply};
 use outboard_wire::client::{RequestBody, Response, TransactionRequest};
 
 /// `kv` removes 500 keys in one step.
@@ -45,4 +45,19 @@ fn a_backlog_goes_without_pauses_unless_clients_write() {
     assert_eq!(cluster.answer(written), ok());
     cluster.tick();
     assert_eq!(stored_keys(&mut cluster, leader), 1);
+}
+
+#[test]
+fn expired_keys_are_removed_without_client_writes_and_an_idle_cluster_writes_nothing() {
+    let mut cluster = SteppedCluster::with_engine(1);
+    for key in ["a", "b", "c"] {
+        assert_eq!(cluster.call(0, &["SET", key, "v", "PX", "200"]), ok());
+    }
+    assert_eq!(cluster.call(0, &["SET", "stays", "v", "EX", "1000"]), ok());
+    cluster.until("the removal", |cluster| (cluster.call(0, &["DBSIZE"]) == reply(":1\r\n")).then_some(()));
+    cluster.until_equal_states();
+    let last = cluster.nodes[0].raft().last();
+    // Meanwhile, the leader calls the engine's housekeeping several times.
+    cluster.pass_ticks(100);
+    assert_eq!(cluster.nodes[0].raft().last(), last);
 }

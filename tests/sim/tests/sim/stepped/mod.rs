@@ -4,6 +4,7 @@
 mod audit;
 mod batches;
 mod catching_up;
+mod damage;
 mod divergence;
 mod election_timeout;
 mod engine_changes;
@@ -15,6 +16,7 @@ mod positions;
 mod read_lease;
 mod readiness;
 mod reads;
+mod sessions;
 mod sick_disks;
 mod stalled;
 mod start;

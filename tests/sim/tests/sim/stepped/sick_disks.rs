@@ -1,9 +1,10 @@
-//! Elections among nodes with sick disks.
+//! Elections and writes among nodes with sick disks.
 
 use super::harness::SteppedCluster;
 use outboard_node::ELECTION_TIMEOUT;
 use outboard_node::stepped::DiskWait;
 use outboard_test_support::{Tier, both_tiers};
+use outboard_wire::client::Response;
 use outboard_wire::status::DiskSpace;
 
 fn formed(seed: u64) -> (SteppedCluster, usize) {
@@ -53,4 +54,24 @@ fn a_leader_is_elected_although_a_vote_takes_longer_than_the_election_timeout() 
         waited_ms = (waited_ms + 50) % 2_000;
         cluster.leader().filter(|next| *next != leader)
     });
+}
+
+#[test]
+fn a_full_disk_blocks_writes_only_while_the_majority_needs_its_node() {
+    let (mut cluster, leader) = formed(0);
+    let full = (leader + 1) % 3;
+    let healthy = (leader + 2) % 3;
+    let now = cluster.now();
+    cluster.nodes[full].on_disk_space(DiskSpace { total: 1 << 40, free: 1 << 30, reserve: 1 << 31 }, now);
+    cluster.pass_ticks(40);
+    cluster.set(leader, "first", "1");
+
+    cluster.kill(healthy);
+    cluster.pass_ticks(100);
+    let refused = cluster.call(leader, &["SET", "second", "1"]);
+    assert!(matches!(&refused, Response::Rejected(text) if text.contains("almost full")), "{refused:?}");
+
+    cluster.revive(healthy);
+    cluster.pass_ticks(100);
+    cluster.set(leader, "second", "1");
 }
