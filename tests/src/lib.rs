@@ -2,9 +2,8 @@
 //! faults. The tests are in `tests/stories/` and `tests/processes/`, test targets of `host/cli`, so
 //! that cargo builds the program first.
 //!
-//! `tests/nodes/` runs whole nodes in one process, `tests/layers.rs` checks the
-//! dependencies between crates and modules, and `tests/versus/` compares the performance with etcd,
-//! Redis, Valkey and Kvrocks.
+//! `tests/layers.rs` checks the dependencies between crates and modules, and `tests/versus/`
+//! compares the performance with etcd, Redis, Valkey and Kvrocks.
 //!
 //! - `program.rs` runs command lines and checks how they end. `cluster.rs` runs nodes as processes,
 //!   `status.rs` reads their status, and `demo.rs` controls the shell of `outboard demo`.
