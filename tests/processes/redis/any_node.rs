@@ -1,5 +1,4 @@
-//! What Redis clients get from any node: errors without a leader, WAIT, and increments
-//! while the leader fails.
+//! Increments through any node while the leader fails.
 
 use crate::OUTBOARD;
 use outboard_tests::{Cluster, Redis, Reply, wait_for};
@@ -10,37 +9,6 @@ use std::thread::JoinHandle;
 
 /// Number of connections that increment through each surviving node.
 const COUNTERS_EACH: usize = 3;
-
-#[test]
-fn without_a_leader_commands_return_clusterdown_and_readonly_allows_local_reads() {
-    let mut cluster = Cluster::start_with_redis(OUTBOARD, 3);
-    let leader = cluster.leader();
-    let survivor = cluster.all().into_iter().find(|n| *n != leader).expect("the cluster has three nodes");
-    let mut redis = cluster.redis_client(survivor);
-    assert_eq!(redis.call(["SET", "k", "before"]), Reply::ok());
-    cluster.settled();
-    for n in cluster.all() {
-        if n != survivor {
-            cluster.kill(n);
-        }
-    }
-    // The outcome of requests that were sent to the old leader may be unknown; later ones get a
-    // definite error.
-    wait_for("the error CLUSTERDOWN", || redis.call(["GET", "k"]).is_error_of("CLUSTERDOWN").then_some(()));
-    assert!(redis.call(["SET", "k", "x"]).is_error_of("CLUSTERDOWN"));
-    assert_eq!(redis.call(["READONLY"]), Reply::ok());
-    assert_eq!(redis.call(["GET", "k"]), Reply::bulk("before"));
-    assert!(redis.call(["SET", "k", "x"]).is_error_of("CLUSTERDOWN"), "READONLY allows only reads");
-    // The setting applies only to this connection.
-    let mut other = Redis::connect(cluster.redis(survivor)).expect("the node accepts connections");
-    assert!(other.call(["GET", "k"]).is_error_of("CLUSTERDOWN"));
-    assert_eq!(redis.call(["READWRITE"]), Reply::ok());
-    assert!(redis.call(["GET", "k"]).is_error_of("CLUSTERDOWN"));
-    // Commands that need no other node still work.
-    assert_eq!(redis.call(["ECHO", "here"]), Reply::bulk("here"));
-    cluster.start_all();
-    wait_for("a read after the restart", || (redis.call(["GET", "k"]) == Reply::bulk("before")).then_some(()));
-}
 
 #[test]
 fn acknowledged_increments_are_counted_once_when_the_leader_is_killed() {
@@ -127,18 +95,4 @@ fn count(at: SocketAddr, key: &str, shared: &Shared) -> Counted {
         }
     }
     counted
-}
-
-#[test]
-fn wait_counts_voters_but_not_learners() {
-    let cluster = Cluster::start_with_redis(OUTBOARD, 3);
-    let leader = cluster.leader();
-    let mut redis = cluster.redis_client(leader);
-    assert_eq!(redis.call(["WAIT", "1", "0"]), Reply::Integer(1), "two of three voters have every write");
-    for node in cluster.all().into_iter().filter(|node| *node != leader) {
-        // On a slow machine, a node can seem unreachable for a moment.
-        cluster.run(["member", "demote", &format!("n{node}"), "--force"]).ok();
-    }
-    // Two learners receive the log, but a write is acknowledged without them.
-    wait_for("WAIT to count no voters", || (redis.call(["WAIT", "1", "0"]) == Reply::Integer(0)).then_some(()));
 }

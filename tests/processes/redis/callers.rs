@@ -28,7 +28,7 @@ pub(crate) fn log_in(cluster: &Cluster, n: usize, name: &str) -> Redis {
     client
 }
 
-pub(super) fn upgrade(cluster: &Cluster, component: &[u8]) {
+fn upgrade(cluster: &Cluster, component: &[u8]) {
     let file = cluster.engine_file("notary", component);
     cluster.run(["engine", "upgrade", &file, "--trial", "0s", "--allow-removed", "SET", "--timeout", "120s"]).ok();
 }
@@ -162,15 +162,4 @@ fn the_log_has_callers_only_for_an_engine_that_asks_and_from_its_first_command_o
     });
     assert_eq!(run(&mut client, "DEED SIGN x"), Reply::bulk(format!("user:{USER}")));
     assert!(is_in_log(USER));
-}
-
-#[test]
-fn without_users_the_caller_is_the_default_user_as_in_a_test_script() {
-    let cluster = Cluster::start_with_redis(OUTBOARD, 1);
-    upgrade(&cluster, NOTARY);
-    let mut client = wait_for("the Redis listener", || Redis::connect(cluster.redis(1)).ok());
-    assert_eq!(run(&mut client, "DEED SIGN x"), Reply::bulk("user:default"));
-
-    let script = concat!(env!("CARGO_MANIFEST_DIR"), "/../../tests/engines/notary/tests/callers.txt");
-    cluster.run(["engine", "test", &cluster.engine_file("notary", NOTARY), script]).ok();
 }

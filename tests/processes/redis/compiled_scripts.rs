@@ -1,105 +1,19 @@
 //! The compiler of scripts in the sandbox, and what it shares with the engines of earlier releases.
 
-use super::engine::run;
-use crate::OUTBOARD;
 use crate::releases::built_redis;
 use outboard_sandbox::{Applier, Limits, Moment, Outcome};
 use outboard_store::{MemoryStore, Store, Transaction};
-use outboard_tests::{Cluster, Redis, Reply};
 
 /// Sets `verdict` to "wrong" if one of the released engines compiles it, and else to "right".
 const PROBE: &str = "local function f(a) a = nil return a end local verdict = f('wrong') or 'right'";
 
-/// Returns the SHA-1. The engines of the releases refuse to compile more than 1,000 additions.
-fn load_script(client: &mut Redis, additions: usize) -> String {
-    let source = format!("{PROBE} local n = 1 n = n{} return verdict", " + n".repeat(additions));
-    let Reply::Bulk(sha) = client.call(["SCRIPT", "LOAD", &source]) else { panic!("the script is valid") };
-    String::from_utf8_lossy(&sha).into_owned()
-}
-
 /// The verdict is computed while the library is loaded, so it is part of the image.
-fn library(name: &str, padding_bytes: usize) -> String {
+fn library(name: &str) -> String {
     format!(
-        "#!lua name={name}\n{PROBE} local padding = ('x'):rep({padding_bytes})
-        local function callback() return padding and verdict end
+        "#!lua name={name}\n{PROBE}
+        local function callback() return verdict end
         redis.register_function{{function_name = '{name}', callback = callback, flags = {{'no-writes'}}}}"
     )
-}
-
-#[track_caller]
-fn assert_verdicts(client: &mut Redis, command: &str, names: &[&str], verdict: &str) {
-    for name in names {
-        assert_eq!(run(client, &format!("{command} {name} 0")), Reply::bulk(verdict), "{command} {name}");
-    }
-}
-
-fn cluster_of(release: &str) -> Cluster {
-    let cluster = Cluster::create(OUTBOARD, 1).with_redis();
-    let released = cluster.engine_file("redis", &built_redis(release));
-    cluster.with_engine(&released).started()
-}
-
-fn upgrade(cluster: &Cluster) {
-    cluster.run(["engine", "upgrade", "redis", "--trial", "0", "--timeout", "200s"]).ok();
-}
-
-fn roll_back(cluster: &Cluster) {
-    cluster.run(["engine", "rollback", "--timeout", "200s"]).ok();
-}
-
-#[test]
-fn scripts_of_released_engines_are_compiled_again_and_stay_right_after_a_rollback() {
-    for release in ["e7a8f6e", "7c94ccb"] {
-        let cluster = cluster_of(release);
-        let client = &mut cluster.redis_client(1);
-        let [read, written, reloaded] = &[0, 1, 2].map(|additions| load_script(client, additions));
-        assert_verdicts(client, "EVALSHA", &[read, written, reloaded], "wrong");
-
-        upgrade(&cluster);
-        assert_verdicts(client, "EVALSHA_RO", &[read, written], "right");
-        assert_verdicts(client, "EVALSHA", &[written], "right");
-        let [_, new, large] = &[2, 2_000, 20_000].map(|additions| load_script(client, additions));
-
-        roll_back(&cluster);
-        assert_verdicts(client, "EVALSHA", &[written, reloaded, new, large], "right");
-        let between = &load_script(client, 3);
-        assert_verdicts(client, "EVALSHA", &[read, between], "wrong");
-
-        upgrade(&cluster);
-        for command in ["EVALSHA_RO", "EVALSHA"] {
-            assert_verdicts(client, command, &[read, written, reloaded, new, large, between], "right");
-        }
-    }
-}
-
-#[test]
-fn libraries_of_a_released_engine_are_built_again_and_stay_right_after_a_rollback() {
-    let cluster = cluster_of("7c94ccb");
-    let client = &mut cluster.redis_client(1);
-    let load = |client: &mut Redis, names: &[&str]| {
-        for name in names {
-            let source = library(name, if *name == "large" { 2 << 20 } else { 0 });
-            assert_eq!(client.call(["FUNCTION", "LOAD", "REPLACE", &source]), Reply::bulk(*name));
-        }
-    };
-    let first = ["read", "written", "large", "replaced"];
-    load(client, &first);
-    assert_verdicts(client, "FCALL", &first, "wrong");
-
-    upgrade(&cluster);
-    assert_verdicts(client, "FCALL_RO", &first, "right");
-    assert_verdicts(client, "FCALL", &first[1..], "right");
-    load(client, &["new"]);
-
-    roll_back(&cluster);
-    load(client, &["replaced", "between"]);
-    assert_verdicts(client, "FCALL", &["written", "large", "new"], "right");
-    assert_verdicts(client, "FCALL", &["read", "replaced", "between"], "wrong");
-
-    upgrade(&cluster);
-    for command in ["FCALL_RO", "FCALL", "FCALL_RO"] {
-        assert_verdicts(client, command, &["read", "written", "large", "replaced", "new", "between"], "right");
-    }
 }
 
 /// An instance of an engine with its tables.
@@ -132,9 +46,9 @@ impl Bench {
 #[test]
 fn a_write_builds_a_library_only_once_and_takes_no_new_names() {
     let mut old = Bench::new(&built_redis("7c94ccb"));
-    let slow = |name: &str| library(name, 0) + " for i = 1, 100000 do end";
-    let renaming = library("renaming", 0) + " redis.register_function(verdict, function() return 'taken' end)";
-    for source in [slow("called"), slow("reloaded"), renaming, library("right", 0)] {
+    let slow = |name: &str| library(name) + " for i = 1, 100000 do end";
+    let renaming = library("renaming") + " redis.register_function(verdict, function() return 'taken' end)";
+    for source in [slow("called"), slow("reloaded"), renaming, library("right")] {
         old.fuel(&["FUNCTION", "LOAD", &source], "$");
     }
     let mut new = Bench(Bench::new(outboard_embedded::REDIS).0, old.1);

@@ -1,11 +1,8 @@
-//! The expiry of hash fields in a cluster, in exports and imports, and after an upgrade.
+//! The expiry of hash fields in a cluster, and in exports and imports.
 
 use super::engine::{self, run};
 use super::programs::follower_of;
-use crate::OUTBOARD;
-use crate::releases::built_redis;
-use outboard_tests::{Cluster, Redis, RedisServer, Reply, wait_for, write_file};
-use serde_json::json;
+use outboard_tests::{Cluster, Redis, RedisServer, Reply, wait_for};
 
 /// A time in the year 2100, in milliseconds since 1970.
 const LATER_MS: usize = 4_102_444_800_000;
@@ -38,33 +35,6 @@ fn assert_is_filled(client: &mut Redis) {
         assert!(run(client, &format!("HMGET {key} {names}")) == values, "the values of {key}");
         assert_eq!(client.call(["HLEN", key]), Reply::Integer(count as i64));
     }
-}
-
-#[test]
-fn a_cluster_gets_expiring_fields_in_place_and_keeps_its_way_back_until_one_expires() {
-    let cluster = Cluster::create(OUTBOARD, 1).with_redis();
-    let released = cluster.engine_file("redis", &built_redis("e7a8f6e"));
-    let cluster = cluster.with_engine(&released).started();
-    let mut client = cluster.redis_client(1);
-    let upgrade = || cluster.run(["engine", "upgrade", "redis", "--trial", "0", "--timeout", "100s"]).ok();
-    let Reply::Error(refusal) = run(&mut client, "HEXPIRE h 10 FIELDS 1 a") else { panic!("the command is new") };
-    assert!(refusal.contains("outboard engine upgrade redis"), "{refusal}");
-    let file = cluster.folder().join("all.jsonl").display().to_string();
-    let elements = [json!({ "field": "a", "value": "1", "expires_ms": LATER_MS })];
-    let line = json!({ "$type": "expiring_hash", "key": "h", "elements": elements });
-    write_file(&file, line.to_string());
-    cluster.run(["import", &file]).assert_exit(1).assert_stderr(["outboard engine upgrade redis"]);
-
-    upgrade();
-    assert_eq!(run(&mut client, "HSETEX h FIELDS 2 a 1 b 2"), Reply::Integer(1));
-    assert_eq!(run(&mut client, "HGETDEL h FIELDS 1 a"), Reply::Array(vec![Reply::bulk("1")]));
-    cluster.run(["engine", "rollback", "--timeout", "100s"]).ok();
-    assert_eq!(run(&mut client, "HKEYS h"), Reply::Array(vec![Reply::bulk("b")]));
-
-    upgrade();
-    cluster.run(["import", &file]).ok();
-    let refused = cluster.run(["engine", "rollback", "--timeout", "100s"]);
-    assert!(refused.code != Some(0) && refused.stderr.contains("redis/2"), "{refused}");
 }
 
 #[test]

@@ -204,36 +204,6 @@ fn a_node_that_is_cut_off_names_no_master_and_sends_its_clients_away() {
 }
 
 #[test]
-fn in_cluster_mode_the_members_are_one_shard() {
-    let cluster = Cluster::create(OUTBOARD, 3).with_redis().with_arguments(["--redis-cluster"]).started();
-    wait_for_members(&cluster, &cluster.all());
-    let ids: Vec<String> =
-        cluster.all().iter().map(|n| text(&run(&mut connect(&cluster, *n), "CLUSTER MYID"))).collect();
-    assert_eq!(ids.iter().filter(|id| id.len() == 40).collect::<BTreeSet<_>>().len(), 3);
-    let mut client = connect(&cluster, 1);
-    let leader = wait_for_master(&cluster, &[1]);
-    let [slots, nodes, shards] = ["SLOTS", "NODES", "SHARDS"].map(|word| text(&client.call(["CLUSTER", word])));
-    let order: Vec<usize> = [leader].into_iter().chain(without(&cluster, leader)).collect();
-    let listed: Vec<String> = order.iter().map(|n| format!("{} {}", address(&cluster, *n), ids[n - 1])).collect();
-    assert_eq!(slots, format!("0 16383 {}", listed.join(" ")));
-    assert_eq!(nodes.lines().count(), 3);
-    for (line, n) in nodes.lines().zip(order) {
-        let myself = if n == 1 { "myself," } else { "" };
-        let role = if n == leader { "master -".to_owned() } else { format!("slave {}", ids[leader - 1]) };
-        assert!(line.starts_with(&format!("{} {}@0 {myself}{role} ", ids[n - 1], cluster.redis(n))), "{line}");
-        assert!(line.ends_with(if n == leader { " connected 0-16383" } else { " connected" }), "{line}");
-    }
-    assert!(shards.starts_with(&format!("slots 0 16383 nodes id {} ip 127.0.0.1 ", ids[leader - 1])), "{shards}");
-    assert_eq!(fields(&mut client, "server")["redis_mode"], "cluster");
-    assert_eq!(fields(&mut client, "cluster")["cluster_enabled"], "1");
-    assert_eq!(map(run(&mut client, "HELLO 2"))["mode"], "cluster");
-    assert_eq!(run(&mut client, "CLUSTER KEYSLOT {foo}bar"), Reply::Integer(12_182));
-    for n in cluster.all() {
-        assert_eq!(run(&mut cluster.redis_client(n), "MSET a 1 b 2"), Reply::ok(), "any node, and any slots");
-    }
-}
-
-#[test]
 #[ignore = "needs outside programs"]
 fn outside_cluster_clients_learn_the_keys_of_every_command() {
     let cluster = Cluster::create(OUTBOARD, 1).with_redis().with_engine("redis").with_arguments(["--redis-cluster"]);
@@ -273,16 +243,4 @@ fn outside_cluster_clients_learn_the_keys_of_every_command() {
         [python.folder.join("cluster_commands.py").into_os_string(), cluster.redis(1).port().to_string().into()];
     let result = Program::new(&python.program, cluster.folder()).run(arguments).ok();
     assert!(result.text().starts_with("verified "), "{result}");
-}
-
-#[test]
-fn an_address_that_no_client_can_use_is_refused() {
-    let cluster = Cluster::create(OUTBOARD, 1);
-    let listener = free_addresses(1)[0].to_string();
-    for address in ["localhost", "0.0.0.0:6379", "[::]:6379", "localhost:0", "redis://localhost:6379", "a b:1"] {
-        let refused = cluster.try_start_with(1, ["--redis", &listener, "--redis-advertise", address]);
-        refused.assert_exit(2).assert_stderr(["--redis-advertise", "HOST:PORT"]);
-    }
-    cluster.try_start_with(1, ["--redis", &listener, "--redis-master-names", "a,,b"]).assert_exit(2);
-    cluster.try_start_with(1, ["--redis-cluster"]).assert_exit(2).assert_stderr(["--redis IP:PORT"]);
 }

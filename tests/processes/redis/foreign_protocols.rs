@@ -45,23 +45,6 @@ fn a_tls_handshake_on_the_plain_port_is_closed_and_logged() {
 }
 
 #[test]
-fn a_value_over_the_limit_is_rejected_and_the_connection_stays_open() {
-    let cluster = Cluster::start_with_redis(OUTBOARD, 1);
-    let mut redis = cluster.redis_client(1);
-    let mut value = vec![b'x'; VALUE_BYTES_MAX];
-    assert_eq!(redis.call([&b"SET"[..], b"k", &value]), Reply::ok());
-    value.push(b'x');
-    let refused = redis.call([&b"SET"[..], b"k2", &value]);
-    assert!(matches!(&refused, Reply::Error(text) if text.contains("1048576")), "{refused:?}");
-    // The limit can't be bypassed with another command either.
-    assert!(redis.call(["APPEND", "k", "x"]).is_error());
-    let many = redis.call(std::iter::once("DEL".to_owned()).chain((0..1 << 20).map(|number| number.to_string())));
-    assert!(many.is_error_of("ERR"), "{many:?}");
-    assert_eq!(redis.call(["EXISTS", "k", "k2"]), Reply::Integer(1));
-    assert_eq!(redis.call(["STRLEN", "k"]), Reply::Integer(VALUE_BYTES_MAX as i64));
-}
-
-#[test]
 fn a_client_that_does_not_read_a_gigabyte_of_replies_costs_little_memory_and_delays_no_other() {
     let cluster = Cluster::start_with_redis(OUTBOARD, 1);
     let mut valid_client = cluster.redis_client(1);

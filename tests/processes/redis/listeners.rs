@@ -1,4 +1,4 @@
-//! Access control for Redis clients: passwords, TLS, and listeners that would be open to everyone.
+//! The Redis listener with passwords, with TLS, and with a config file.
 
 use crate::OUTBOARD;
 use outboard_tests::{Cluster, Redis, RedisTools, Reply, free_addresses, utf8, wait_for, write_file};
@@ -17,42 +17,6 @@ fn users_file(cluster: &Cluster, names: &[&str]) -> PathBuf {
     let path = cluster.folder().join("redis-users");
     write_file(&path, names.iter().map(line).collect::<Vec<_>>().join("\n"));
     path
-}
-
-#[test]
-fn a_public_listener_without_tls_or_users_is_rejected_with_help() {
-    let cluster = Cluster::create(OUTBOARD, 1);
-    let port = free_addresses(1)[0].port();
-    for open in [format!("0.0.0.0:{port}"), format!("[::]:{port}")] {
-        let refused = cluster.try_start_with(1, ["--redis", &open]).assert_exit(2);
-        refused.assert_stderr([&*open, "--redis-users FILE", "--redis-cert FILE", "127.0.0.1"]);
-        let file = cluster.folder().join("outboard.toml");
-        write_file(&file, format!("redis = \"{open}\"\n"));
-        cluster.try_start_with(1, ["--config", utf8(&file)]).assert_exit(2).assert_stderr([&*open]);
-    }
-    // The node did not create a log.
-    assert!(!cluster.dir(1).join("log").exists());
-}
-
-#[test]
-fn incomplete_tls_options_invalid_files_and_a_port_in_use_have_distinct_errors() {
-    let cluster = Cluster::create(OUTBOARD, 1);
-    let address = free_addresses(1)[0];
-    let at = address.to_string();
-    let identity = cluster.dir(1).join("identity");
-    let certificate = identity.join("certificate.pem");
-    let key = identity.join("key.pem");
-    let certificate = utf8(&certificate);
-    let key = utf8(&key);
-    let refused = |arguments: &[&str]| cluster.try_start_with(1, ["--redis", &at].iter().chain(arguments));
-    refused(&["--redis-cert", certificate]).assert_exit(2).assert_stderr(["TLS needs a certificate and its key"]);
-    // The key and the certificate are swapped.
-    refused(&["--redis-cert", key, "--redis-key", certificate]).assert_exit(6).assert_stderr(["certificate"]);
-    refused(&["--redis-users", "/no/such/file"]).assert_exit(1).assert_stderr(["/no/such/file"]);
-    refused(&["--redis-users", certificate]).assert_exit(6).assert_stderr(["certificate.pem", "line 1"]);
-    cluster.try_start_with(1, ["--redis-users", certificate]).assert_exit(2).assert_stderr(["--redis IP:PORT"]);
-    let _taken = std::net::TcpListener::bind(address).expect("the port is free");
-    refused(&[]).assert_exit(1).assert_stderr([&*at]);
 }
 
 #[test]

@@ -1,26 +1,25 @@
 //! Redis clients with real nodes. The tests use Debian's package redis-tools; without it, the tests
-//! that need it are skipped with a message.
+//! that need it are skipped with a message. The tests that only type commands and compare replies are
+//! in `tests/scripts/redis/` and `tests/scripts/acl/`.
 //!
 //! - `transcripts.rs`: the examples in the README of raft-kv, and the bugs of raft-kv.
 //! - `tools.rs`: each mode of redis-cli and redis-benchmark.
-//! - `any_node.rs`: every node serves clients in the same way, also without a leader.
+//! - `any_node.rs`: increments through any node while the leader fails.
 //! - `transactions.rs`: MULTI and WATCH across nodes.
 //! - `subscriptions.rs`, `tracking.rs`: publish and subscribe, and clients with a cache.
 //! - `subscriber_counts.rs`: scripts that act on the reply of PUBLISH, as those of Redisson do.
 //! - `cluster_counts.rs`: PUBLISH and PUBSUB cover the subscribers of all nodes.
 //! - `engine.rs`, `blocking.rs`: the engine `redis`, and its commands that wait.
-//! - `functions.rs`: libraries of functions on several nodes, for limited users, and in files.
-//! - `bounds.rs`: `maxmemory` and `min-replicas-to-write`, and the number of scripts.
+//! - `bounds.rs`: what counts towards `maxmemory`, and the number of scripts.
 //! - `transfer.rs`: exports, imports and other commands of the program with all types.
 //! - `field_expiry.rs`: fields of hashes that expire.
-//! - `conditions.rs`: conditional writes such as `SET IFEQ`, with patterns, WATCH and a rollback.
-//! - `streams.rs`: the stream commands of Redis 8, with waiting, a rollback, exports and imports.
-//! - `settings.rs`: the settings that the engine stores, and the order of fields.
-//! - `listeners.rs`: passwords, TLS, and listeners that would be open to everyone.
+//! - `streams.rs`: the stream commands of Redis 8, with waiting, exports and imports.
+//! - `settings.rs`: the order of fields, which depends on a setting.
+//! - `listeners.rs`: passwords, TLS, and the config file.
 //! - `unix_socket.rs`: the listener on a Unix socket.
-//! - `users.rs`: users that only read, and the reloading of users and certificates.
-//! - `patterns.rs`: applications that share a cluster, each within its key patterns.
-//! - `callers.rs`, `command_rules.rs`: commands know their callers, and users are limited to some.
+//! - `users.rs`: nodes with a users file, and the reloading of certificates.
+//! - `patterns.rs`: a job queue within the key patterns of its user.
+//! - `callers.rs`, `command_rules.rs`: commands know their callers, and who gets an RDB file.
 //! - `acl/`: users that the cluster stores.
 //! - `timer_limits.rs`: a timer has the limits of the user who has caused it.
 //! - `hooks.rs`: the optional interfaces, beside the commands that they replace.
@@ -37,8 +36,7 @@
 //! - `queue_maintenance.rs`: BullMQ and Sidekiq while nodes are restarted, replaced or upgraded.
 //! - `backlogs/`: job queues with large backlogs, and commands on large collections.
 //! - `installation.rs` installs the libraries for those tests.
-//! - `limits.rs`, `long_commands.rs`, `long_values.rs`: the limits of a command, and commands and
-//!   values that come near them.
+//! - `limits.rs`, `long_commands.rs`: the limits of a command, and commands that come near them.
 //! - `pops.rs`: large replies while the leader is killed.
 //! - `scripts_of_releases.rs`: what scripts for earlier releases expect of the program.
 //! - `rolling.rs`: a queue during an upgrade from a released program.
@@ -52,13 +50,11 @@ mod callers;
 mod cluster_counts;
 mod command_rules;
 mod compiled_scripts;
-mod conditions;
 pub(crate) mod engine;
 mod failover;
 mod field_expiry;
 pub(crate) mod finding;
 mod foreign_protocols;
-mod functions;
 mod glide;
 mod hooks;
 pub(crate) mod installation;
@@ -68,7 +64,6 @@ mod limits;
 mod listeners;
 mod loading;
 mod long_commands;
-mod long_values;
 mod many_connections;
 mod patterns;
 mod pops;

@@ -1,11 +1,8 @@
-//! The stream commands of Redis 8 on real nodes: after an upgrade, while a client waits, and in
-//! exports and imports.
+//! The stream commands of Redis 8 on real nodes: while a client waits, and in exports and imports.
 
-use super::engine::{cluster, fields, run, says};
-use crate::OUTBOARD;
-use crate::releases::built_redis;
+use super::engine::{cluster, fields, run};
 use outboard_client::Client;
-use outboard_tests::{Cluster, Redis, RedisServer, Reply, command as encode, runtime, wait_for};
+use outboard_tests::{Redis, RedisServer, Reply, command as encode, runtime, wait_for};
 use std::time::{Duration, Instant};
 
 /// Runs commands that are separated by `;`, and returns the last reply.
@@ -26,52 +23,6 @@ pub(crate) fn delivered(reply: &Reply) -> Vec<String> {
 
 fn claim(client: &mut Redis, options: &str) -> Vec<String> {
     delivered(&run_all(client, &format!("XREADGROUP GROUP g claimer CLAIM {options} STREAMS s >")))
-}
-
-#[test]
-fn a_cluster_gets_them_in_place_and_can_roll_back_until_it_stores_something_new() {
-    let cluster = Cluster::create(OUTBOARD, 1).with_redis();
-    let released = cluster.engine_file("redis", &built_redis("7c94ccb"));
-    let cluster = cluster.with_engine(&released).started();
-    let mut client = cluster.redis_client(1);
-    let upgrade = || cluster.run(["engine", "upgrade", "redis", "--trial", "0", "--timeout", "100s"]).ok();
-    let roll_back = || cluster.run(["engine", "rollback", "--timeout", "100s"]);
-    assert!(says(&run(&mut client, "XACKDEL s g IDS 1 1"), "outboard engine upgrade redis"));
-    let producers = r#"{"$type":"stream_producers","key":"p","duration_s":9,"size_max":9,"added":0,"duplicates":0,
-        "elements":[]}"#;
-    let refused = cluster.run_with_input(["import", "-"], producers.replace('\n', "").as_bytes());
-    refused.assert_exit(1).assert_stderr(["outboard engine upgrade redis"]);
-    let fill = "for i = 1, 3000 do redis.call('XADD', 's', i, 'f', 'v') end";
-    assert_eq!(client.call(["EVAL", fill, "0"]), Reply::Nil);
-    run_all(&mut client, "XGROUP CREATE s g 0; XGROUP CREATE s h $; XREADGROUP GROUP g c STREAMS s >");
-
-    upgrade();
-    run_all(&mut client, "SET lock a; SET lock b IFEQ a; DELEX lock IFEQ b; MSETEX 1 session x EX 60");
-    run_all(&mut client, "XADD jobs 1-1 kind mail; XGROUP CREATE jobs workers 0");
-    for line in ["XREADGROUP GROUP workers w1 CLAIM 1000 STREAMS jobs >", "XREAD STREAMS jobs +"] {
-        assert_eq!(delivered(&run(&mut client, line)), ["1-1"]);
-    }
-    assert_eq!(run(&mut client, "XACKDEL jobs workers IDS 1 1-1"), Reply::Array(vec![Reply::Integer(1)]));
-    assert_eq!(claim(&mut client, "0 COUNT 2"), ["1-0", "2-0"]);
-    roll_back().ok();
-    assert_eq!(run(&mut client, "XLEN jobs"), Reply::Integer(0));
-    assert_eq!(run(&mut client, "MGET lock session"), Reply::Array(vec![Reply::Nil, Reply::bulk("x")]));
-
-    // The released engine changes the pending entries behind the index that CLAIM has built.
-    assert_eq!(run_all(&mut client, "XCLAIM s g c 0 2999 TIME 5; XACK s g 1 3"), Reply::Integer(2));
-    upgrade();
-    assert_eq!(claim(&mut client, "0 COUNT 2"), ["2999-0", "4-0"]);
-    // Its trim copies the group, but not the index.
-    let acknowledge = "for i = 1, 2990 do redis.call('XACK', 's', 'g', i) end";
-    assert_eq!(client.call(["EVAL", acknowledge, "0"]), Reply::Nil);
-    roll_back().ok();
-    assert_eq!(run(&mut client, "XTRIM s MAXLEN 5"), Reply::Integer(2995));
-    upgrade();
-    assert_eq!(claim(&mut client, "0"), ["2996-0", "2997-0", "2998-0", "3000-0", "2999-0"]);
-
-    assert_eq!(run(&mut client, "XNACK s g FAIL IDS 1 3000"), Reply::Integer(1));
-    let refused = roll_back();
-    assert!(refused.code != Some(0) && refused.stderr.contains("redis/3"), "{refused}");
 }
 
 #[test]

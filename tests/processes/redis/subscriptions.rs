@@ -20,9 +20,9 @@ pub(super) fn subscriber(cluster: &Cluster, node: usize, command: &str, names: &
 }
 
 /// On a busy machine, a node may confirm a subscription before the others know of it.
-fn await_subscribers(client: &mut Redis, subcommand: &str, channel: &str, count: i64) {
+fn await_subscribers(client: &mut Redis, channel: &str, count: i64) {
     let expected = Reply::Array(vec![Reply::bulk(channel), Reply::Integer(count)]);
-    wait_for("the subscribers", || (client.call(["PUBSUB", subcommand, channel]) == expected).then_some(()));
+    wait_for("the subscribers", || (client.call(["PUBSUB", "NUMSUB", channel]) == expected).then_some(()));
 }
 
 #[test]
@@ -31,7 +31,7 @@ fn a_message_reaches_the_subscribers_of_every_node_in_one_order() {
     let mut subscribers: Vec<Redis> =
         cluster.all().into_iter().map(|node| subscriber(&cluster, node, "SUBSCRIBE", &["news", "results/1"])).collect();
     let [mut first, mut third] = [1, 3].map(|node| cluster.redis_client(node));
-    [&mut first, &mut third].into_iter().for_each(|client| await_subscribers(client, "NUMSUB", "results/1", 3));
+    [&mut first, &mut third].into_iter().for_each(|client| await_subscribers(client, "results/1", 3));
     assert_eq!(first.call(["PUBLISH", "nobody", "x"]), Reply::Integer(0));
     for number in 0..20 {
         let publisher = if number % 2 == 0 { &mut first } else { &mut third };
@@ -81,58 +81,6 @@ fn a_subscriber_of_a_restarted_node_gets_no_message_from_before_the_restart() {
     cluster.start_node(2);
     assert_eq!(cluster.redis_client(1).call(["PUBLISH", "news", "new"]), Reply::Integer(1));
     assert_eq!(client.reply().expect("a message"), bulks(&["message", "news", "new"]));
-}
-
-#[test]
-fn subscribers_learn_which_keys_change_and_expire() {
-    let cluster = on_threads(1);
-    let mut client = cluster.redis_client(1);
-    assert_eq!(client.call(["CONFIG", "SET", "notify-keyspace-events", "KEA"]), Reply::ok());
-    let mut events = subscriber(&cluster, 1, "PSUBSCRIBE", &["__keyevent@0__:*"]);
-    client.call(["SET", "a", "1"]);
-    client.call(["INCR", "a"]);
-    client.call(["RENAME", "a", "b"]);
-    client.call(["SET", "short", "x", "PX", "50"]);
-    client.call(["DEL", "b"]);
-    for (event, key) in [
-        ("set", "a"),
-        ("incrby", "a"),
-        ("rename_from", "a"),
-        ("rename_to", "b"),
-        ("set", "short"),
-        ("expire", "short"),
-        ("del", "b"),
-        ("expired", "short"),
-    ] {
-        let channel = format!("__keyevent@0__:{event}");
-        assert_eq!(events.reply().expect("a message"), bulks(&["pmessage", "__keyevent@0__:*", &channel, key]));
-    }
-}
-
-#[test]
-fn shard_channels_are_apart_from_the_others() {
-    let cluster = on_threads(3);
-    let mut sharded = subscriber(&cluster, 1, "SSUBSCRIBE", &["room"]);
-    let mut others =
-        [("SUBSCRIBE", "room"), ("PSUBSCRIBE", "*")].map(|(command, name)| subscriber(&cluster, 1, command, &[name]));
-    let [mut here, mut there] = [1, 2].map(|node| cluster.redis_client(node));
-    await_subscribers(&mut there, "SHARDNUMSUB", "room", 1);
-    assert_eq!(there.call(["SPUBLISH", "room", "one"]), Reply::Integer(1));
-    assert_eq!(here.call(["PUBLISH", "room", "two"]), Reply::Integer(2));
-    [&["MULTI"][..], &["SPUBLISH", "room", "three"]].iter().for_each(|command| drop(here.call(*command)));
-    assert_eq!(here.call(["EXEC"]), Reply::Array(vec![Reply::Integer(1)]));
-    for text in ["one", "three"] {
-        assert_eq!(sharded.reply().expect("a message"), bulks(&["smessage", "room", text]));
-    }
-    assert_eq!(others[0].reply().expect("a message"), bulks(&["message", "room", "two"]));
-    assert_eq!(others[1].reply().expect("a message"), bulks(&["pmessage", "*", "room", "two"]));
-    assert_eq!(here.call(["PUBSUB", "SHARDCHANNELS"]), bulks(&["room"]));
-    assert_eq!(
-        here.call(["PUBSUB", "SHARDNUMSUB", "room"]),
-        Reply::Array(vec![Reply::bulk("room"), Reply::Integer(1)])
-    );
-    let ended = [Reply::bulk("sunsubscribe"), Reply::bulk("room"), Reply::Integer(0)];
-    assert_eq!(sharded.call(["SUNSUBSCRIBE"]), Reply::Array(ended.into()));
 }
 
 fn small_node() -> Cluster {

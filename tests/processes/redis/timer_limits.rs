@@ -2,11 +2,10 @@
 
 use super::callers::{log_in, user_line};
 use super::engine::{run, says};
-use super::programs::follower_of;
 use super::users::start_with_users;
 use crate::OUTBOARD;
 use outboard_raft::SplitMix64;
-use outboard_test_engines::{CHORES, CHORES_KV, NOTARY_REDIS, RELAY};
+use outboard_test_engines::{CHORES, CHORES_KV, NOTARY_REDIS};
 use outboard_tests::{Cluster, Redis, Reply, wait_for};
 use outboard_wire::sender::WantedCallers;
 
@@ -37,14 +36,6 @@ fn ok(client: &mut Redis, line: &str) {
     assert_eq!(run(client, line), Reply::ok(), "{line}");
 }
 
-#[track_caller]
-fn assert_refused(client: &mut Redis, line: &str) {
-    let (alone, [.., together]) = (run(client, line), ["MULTI", line, "EXEC"].map(|line| run(client, line)));
-    for reply in [alone, together] {
-        assert!(format!("{reply:?}").contains("NOPERM cannot schedule the timer"), "{line}: {reply:?}");
-    }
-}
-
 fn await_reply(client: &mut Redis, line: &str, expected: &Reply) {
     wait_for(&format!("{line} to return {expected:?}"), || (run(client, line) == *expected).then_some(()));
 }
@@ -55,110 +46,10 @@ pub(crate) fn await_failure(cluster: &Cluster, text: &str) {
 }
 
 #[test]
-fn a_timer_for_another_key_is_refused_in_every_kind_of_engine() {
-    for (engine, write) in [(RELAY, "DEL"), (NOTARY_REDIS, "DEL"), (CHORES_KV, "DEL"), (CHORES, "NOTE")] {
-        let cluster = start(OUTBOARD, 1, engine);
-        let [mut ana, mut app, mut root] = clients(&cluster, 1);
-        assert_refused(&mut ana, &format!("AFTER a:t 0 {write} b:1"));
-        assert_refused(&mut ana, "AFTER a:t 0 HOUSEKEEPING");
-        ok(&mut ana, &format!("AFTER a:t 0 {write} x1"));
-        ok(&mut root, &format!("AFTER a:u 0 {write} b:1"));
-        // An allowed command can do what it likes, now or later.
-        ok(&mut app, &format!("AFTER t 0 {write} b:1"));
-        ok(&mut ana, &format!("AFTER a:v 0 AFTER a:v 0 AFTER a:v 0 {write} b:1"));
-        await_failure(&cluster, &format!("the timer AFTER has failed: NOPERM cannot schedule the timer {write}"));
-    }
-}
-
-#[test]
 fn an_engine_with_timers_needs_only_the_callers_that_have_limits() {
     let sandbox = outboard_test_engines::sandbox();
     let wanted = [CHORES, NOTARY_REDIS].map(|engine| sandbox.admit(engine).expect("an engine").wanted_callers());
     assert_eq!(wanted, [WantedCallers::Limited, WantedCallers::All]);
-}
-
-#[test]
-fn a_timer_without_keys_must_belong_to_the_engine_that_schedules_it() {
-    for engine in [CHORES, CHORES_KV] {
-        let cluster = start(OUTBOARD, 1, engine);
-        let [mut ana, _, mut root] = clients(&cluster, 1);
-        if engine == CHORES_KV {
-            assert_refused(&mut ana, "AFTER a:t 0 FLUSHALL");
-            assert_refused(&mut ana, "AFTER a:t 0 LITTER");
-        }
-        ok(&mut ana, "AFTER a:t 0 TICK 0");
-        await_reply(&mut root, "TICKS", &Reply::Integer(1));
-        ok(&mut ana, "AFTER a:t 0 LATER t 0 NOTE b:1");
-        await_failure(&cluster, "the timer LATER has failed: NOPERM");
-    }
-}
-
-#[test]
-fn redis_checks_the_keys_channels_and_calls_that_only_the_running_timer_finds() {
-    let cluster = start(OUTBOARD, 1, NOTARY_REDIS);
-    let [mut ana, mut app, mut root] = clients(&cluster, 1);
-    ok(&mut root, "MSET a:1 x b:1 x swept x");
-    ok(&mut ana, "SWEEP a:1");
-    await_reply(&mut root, "GET swept", &Reply::Nil);
-    assert_refused(&mut ana, "AFTER a:t 0 SWAPDB 0 1");
-    assert_refused(&mut ana, &format!("{CALL} AFTER a:t 0 DEL b:1"));
-    assert_refused(&mut app, &format!("AFTER t 0 HOUSEKEEPING-RULES +@all {CALL} DEL b:1"));
-    ok(&mut ana, "AFTER a:t 0 FLUSHALL");
-    await_reply(&mut root, "GET a:1", &Reply::Nil);
-
-    for (timer, failure) in [
-        ("RELAY DEL b:1".to_owned(), "RELAY has failed: NOPERM No permissions to access a key"),
-        (format!("{CALL} PUBLISH b:news x"), "No permissions to access a channel"),
-        (format!("{CALL} DEL b:1"), "in script: No permissions to access a key"),
-        (format!("{CALL} AFTER a:t 0 DEL b:1"), "cannot schedule the timer DEL"),
-    ] {
-        ok(&mut ana, &format!("AFTER a:t 0 {timer}"));
-        await_failure(&cluster, failure);
-    }
-    for (way, command) in [("", "del"), ("AFTER a:t 0 ", "unlink"), (&format!("{CALL} "), "getdel")] {
-        ok(&mut app, &format!("{way}AFTER a:t 0 {CALL} {command} b:1"));
-        await_failure(&cluster, &format!("no permissions to run the '{command}' command"));
-    }
-
-    ok(&mut ana, "AFTER a:t 0 RELAY INCR a:n");
-    ok(&mut app, &format!("AFTER 1 0 {CALL} INCR a:n"));
-    ok(&mut app, &format!("AFTER 2 0 RELAY {CALL} INCRBY a:n 1"));
-    await_reply(&mut root, "GET a:n", &Reply::bulk("3"));
-    assert_eq!(run(&mut root, "GET b:1"), Reply::bulk("x"));
-}
-
-#[test]
-fn the_limits_outlast_retries_a_restart_and_a_rollback() {
-    let mut cluster = start(OUTBOARD, 3, CHORES_KV);
-    // A custom section makes another component of it.
-    let next = cluster.engine_file("next", &[CHORES_KV, b"\0\x02\x01x"].concat());
-    cluster.run(["engine", "upgrade", &next, "--trial", "0s", "--timeout", "120s"]).ok();
-    let [mut ana, _, mut root] = clients(&cluster, follower_of(cluster.leader()));
-    ok(&mut root, "SET b:1 x");
-    ok(&mut ana, "AFTER a:t 0 AFTER a:t 0 DEL b:1");
-    ok(&mut ana, "AFTER a:u 0 RENAME a:from a:to");
-    await_failure(&cluster, "2 timers have failed");
-    cluster.run(["engine", "rollback", "--timeout", "120s"]).ok();
-    cluster.crash_and_restart_all();
-    cluster.settled();
-    let [.., mut root] = clients(&cluster, 1);
-    ok(&mut root, "SET a:from y");
-    // The other timer has been tried just before this one.
-    await_reply(&mut root, "GET a:to", &Reply::bulk("y"));
-    await_failure(&cluster, "the timer AFTER has failed: NOPERM");
-    assert_eq!(run(&mut root, "GET b:1"), Reply::bulk("x"));
-    cluster.settled();
-}
-
-#[test]
-fn an_export_carries_the_limits_to_another_cluster() {
-    let [from, to] = [(); 2].map(|()| start(OUTBOARD, 1, CHORES_KV));
-    let [mut ana, ..] = clients(&from, 1);
-    ok(&mut ana, "AFTER a:t 0 AFTER a:t 0 DEL b:1");
-    let file = from.folder().join("export.jsonl").display().to_string();
-    from.run(["export", &file]).ok();
-    to.run(["import", &file]).ok();
-    await_failure(&to, "the timer AFTER has failed: NOPERM");
 }
 
 /// The timers of several users run in the same entries, so limits that stay behind show too.

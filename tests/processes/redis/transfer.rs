@@ -2,7 +2,7 @@
 //! `watch` and backups; and upgrades that lead through `kv`.
 
 use super::engine::{cluster, run};
-use outboard_tests::{Cluster, Redis, Reply, free_addresses, runtime, wait_for, write_file};
+use outboard_tests::{Cluster, Redis, Reply, free_addresses, runtime, wait_for};
 use serde_json::{Value, json};
 
 /// More elements than two pieces have.
@@ -216,16 +216,4 @@ fn export_as_release_654df0a(cluster: &Cluster) -> Result<Vec<u8>, outboard_clie
         assert!(reader.info().layouts.iter().all(|layout| layout.to_string() == "kv/1"));
         Ok(bytes.split_off(bytes.len() - 64))
     })
-}
-
-#[test]
-fn the_cluster_returns_to_redis_if_the_step_after_kv_fails() {
-    let cluster = cluster(1);
-    cluster.run(["put", "a", "1"]).ok();
-    let file = cluster.folder().join("refusing.wasm");
-    write_file(&file, outboard_test_engines::misbehaving(b"sticks"));
-    let upgrade = ["engine", "upgrade", &file.display().to_string(), "--trial", "0s", "--timeout", "120s"];
-    cluster.run(upgrade).assert_exit(7).assert_stderr(["the cluster runs redis 0.4.0 again"]);
-    assert_eq!(cluster.run(["scan", "--values"]).ok().text(), "a\t1");
-    cluster.run(["call", "RPUSH", "q", "job"]).ok();
 }

@@ -47,17 +47,3 @@ fn the_socket_may_be_in_the_empty_directory_of_a_new_node() {
     let _node = Program::new(OUTBOARD, home.path()).spawn(line);
     wait_for("a write", || (talk(&socket, "SET k v") == "+OK\r\n+OK\r\n").then_some(()));
 }
-
-#[test]
-fn a_wrong_setting_names_the_way_out() {
-    let cluster = Cluster::create(OUTBOARD, 1);
-    let [socket, deep] = ["redis.sock", "missing/redis.sock"].map(|name| cluster.folder().join(name));
-    for (flags, text) in [
-        (&["--redis", utf8(&deep)][..], "in an existing directory"),
-        (&["--redis", utf8(cluster.context())], "the file is not a socket"),
-        (&["--redis", utf8(&socket), "--redis-cluster"], "use --redis IP:PORT,PATH"),
-        (&["--redis-unixsocketperm", "770"], "use --redis PATH"),
-    ] {
-        assert_ne!(cluster.try_start_with(1, flags).assert_stderr([text]).code, Some(0));
-    }
-}

@@ -1,4 +1,4 @@
-//! `maxmemory` and `min-replicas-to-write`. `tests/processes/redis/bounds.rs` has them on real nodes.
+//! `maxmemory` and `min-replicas-to-write`. `tests/scripts/redis/` has them on real nodes.
 
 use crate::fake::{Fake, Order};
 use crate::harness::Server;

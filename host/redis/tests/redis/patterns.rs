@@ -1,5 +1,5 @@
 //! What the listener does for users with key patterns. The tests of the engine `redis` and
-//! `tests/processes/redis/patterns.rs` cover the rest.
+//! `tests/scripts/acl/` cover the rest.
 
 use crate::by_hand::{self, reply, until};
 use crate::fake::{Fake, Order, manifest};

@@ -1,10 +1,9 @@
-//! Users that the cluster stores.
+//! Users that the cluster stores. The tests that are transcripts are in `tests/scripts/acl/`.
 //!
 //! - `passwords.rs`: a rotation under load, and where no password may show.
-//! - `rights.rs`: who may manage users, and what a change does to connections.
-//! - `nodes.rs`: nodes that start with older users, or with an older program.
-//! - `command_line.rs`: `outboard redis acl`.
-//! - `releases.rs`: an engine of the last release.
+//! - `rights.rs`: the rights to the commands of modules.
+//! - `nodes.rs`: nodes that have missed a change of the users.
+//! - `command_line.rs`: passwords in commands for the engine.
 //! - `logins.rs`: right and wrong passwords from one address.
 //! - `versus.rs`: random rules, compared with redis-server.
 //! - `paths/`: generated users on every path, compared with a model and with redis-server.
@@ -14,7 +13,6 @@ mod logins;
 mod nodes;
 mod passwords;
 mod paths;
-mod releases;
 mod rights;
 mod versus;
 

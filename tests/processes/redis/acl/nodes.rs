@@ -1,10 +1,9 @@
-//! Nodes that start with older users, or with an older program.
+//! Nodes that have missed a change of the users.
 
-use super::{acl, boss, connect, create_boss, fails, log_in, ok};
-use crate::OUTBOARD;
+use super::{boss, connect, create_boss, log_in, ok};
 use crate::redis::engine::run;
 use crate::redis::on_threads;
-use outboard_tests::{Cluster, Reply, wait_for};
+use outboard_tests::{Reply, wait_for};
 
 #[test]
 fn a_node_that_has_missed_a_change_passes_on_no_command_with_the_old_rights() {
@@ -63,56 +62,4 @@ fn a_leader_that_was_replaced_while_it_was_frozen_lets_no_old_password_write() {
     let is_app = (0..4).filter_map(|_| old.reply().ok()).last() == Some(Reply::bulk("app"));
     assert!(!is_app || old.try_call(["SET", "k", "v"]).ok() != Some(Reply::ok()));
     wait_for("the end of the deleted user", || leaked.try_call(["PING"]).is_err().then_some(()));
-}
-
-#[test]
-fn a_killed_node_has_its_users_without_a_leader() {
-    let mut cluster = on_threads(3);
-    create_boss(&cluster);
-    let before = cluster.settled().commit();
-    acl(&cluster, "setuser default off", "").ok();
-    wait_for("durable tables", || (cluster.try_status()?.nodes()[2].durable() > before).then_some(()));
-    cluster.kill_all();
-    cluster.start_node(3);
-    boss(&cluster, 3);
-    fails(&mut connect(&cluster, 3), "CLIENT LIST", "NOAUTH");
-}
-
-#[test]
-fn a_node_that_has_never_learnt_the_users_admits_nobody() {
-    let mut cluster = Cluster::create(OUTBOARD, 3).with_redis();
-    cluster.start_node(3);
-    let mut client = connect(&cluster, 3);
-    wait_for("PONG", || (run(&mut client, "PING") == Reply::Simple("PONG".into())).then_some(()));
-    assert!(!run(&mut client, "INFO persistence").is_error());
-    let lines = ["CONFIG SET maxmemory 1", "CLIENT PAUSE 100000", "CLIENT LIST", "MONITOR", "SUBSCRIBE news"];
-    std::thread::scope(|scope| {
-        for (line, mut client) in lines.map(|line| (line, connect(&cluster, 3))) {
-            scope.spawn(move || assert!(run(&mut client, line).is_error(), "{line}"));
-        }
-    });
-    cluster.start_all();
-    cluster.caught_up();
-    ok(&mut client, "SET k v");
-}
-
-#[test]
-fn users_wait_until_all_nodes_can_store_them() {
-    let mut cluster = Cluster::create(OUTBOARD, 3).with_redis();
-    cluster.set_environment(3, vec![("TEST_FORMAT_LEVEL".into(), "5".into())]);
-    let mut cluster = cluster.started();
-    cluster.settled();
-    ok(&mut cluster.redis_client(1), "SET k v");
-    acl(&cluster, "setuser default off", "").assert_exit(2).assert_stderr(["upgrade all members"]);
-    cluster.terminate(3);
-    cluster.set_environment(3, Vec::new());
-    cluster.start_node(3);
-    create_boss(&cluster);
-    acl(&cluster, "setuser default off", "").ok();
-    cluster.crash_and_restart_all();
-    cluster.settled();
-    for node in cluster.all() {
-        fails(&mut connect(&cluster, node), "GET k", "NOAUTH");
-        assert_eq!(run(&mut boss(&cluster, node), "GET k"), Reply::bulk("v"));
-    }
 }
