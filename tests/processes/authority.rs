@@ -79,20 +79,3 @@ fn a_leaked_key_is_useless_after_the_authority_was_replaced_and_no_write_fails_m
     cluster.settled();
     steal(&cluster).assert_exit(6).assert_stderr(["authority was replaced"]);
 }
-
-#[test]
-fn any_voter_replaces_a_lost_admin_context() {
-    let cluster = Cluster::start(OUTBOARD, 3);
-    let program = cluster.program();
-    let dir = cluster.dir(2).display().to_string();
-    let context = format!("{dir}/admin.toml");
-    program.run(["cluster", "admin", &dir, "--dry-run"]).ok();
-    assert!(!Path::new(&context).exists());
-    for _ in 0..2 {
-        assert_eq!(program.run(["cluster", "admin", &dir, "-o", "json"]).ok().document()["context"], context);
-        program.run(["-c", &context, "token", "create"]).ok();
-    }
-    let other = format!("{dir}/node.toml");
-    program.run(["cluster", "admin", &dir, "--out", &other]).assert_exit(4).assert_stderr(["is not a context"]);
-    program.run(["cluster", "admin", &dir, "--ca", &dir]).assert_exit(4).assert_stderr(["does not contain the key"]);
-}

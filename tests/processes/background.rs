@@ -3,7 +3,7 @@
 use crate::OUTBOARD;
 use crate::monitoring::get;
 use outboard_test_engines::{CHORES, CHORES_KV};
-use outboard_tests::{Cluster, Program, Redis, Reply, free_addresses, temp_dir, utf8, wait_for, write_file};
+use outboard_tests::{Cluster, Redis, Reply, free_addresses, utf8, wait_for, write_file};
 use serde_json::Value;
 use std::time::Duration;
 
@@ -145,51 +145,6 @@ fn idle_housekeeping_backs_off_and_a_new_leader_warns_too() {
 }
 
 #[test]
-fn timers_run_once_and_in_order_after_a_restart_and_a_lost_leader() {
-    for engine in [CHORES, CHORES_KV] {
-        let mut cluster = create(3, engine).started();
-        let mut client = connect(&cluster, cluster.leader());
-        // One entry gives them all the same start.
-        let lines = ["c 3001 NOTE c", "a 3000 NOTE a", "b 1 NOTE old", "b 3000 NOTE b", "x 3000 NOTE x"];
-        client.call(["MULTI"]);
-        lines.iter().for_each(|line| drop(client.call(["LATER"].into_iter().chain(line.split(' ')))));
-        client.call(["CANCEL", "x"]);
-        assert!(matches!(client.call(["EXEC"]), Reply::Array(replies) if replies[5] == Reply::Integer(1)));
-        cluster.crash_and_restart_all();
-        call(&cluster, "MANY 0 2000");
-        wait_for("the first timer", || (call(&cluster, "TICKS") != "0").then_some(()));
-        cluster.kill(cluster.leader());
-        await_reply(&cluster, "TICKS", "2000");
-        await_reply(&cluster, "NOTES", "a0,b0,c0,");
-        assert_eq!(faults(&cluster).unwrap_or_default(), [] as [Value; 0]);
-    }
-}
-
-#[test]
-fn a_timer_that_fails_keeps_nothing_holds_up_nobody_and_is_tried_again() {
-    for engine in [CHORES, CHORES_KV] {
-        let mut cluster = create(1, engine).started();
-        cluster.run(["limits", "set", "fuel", "100000000"]).ok();
-        for line in ["1 0 NOTE a", "2 0 FLAKY panics", "3 0 FLAKY errs", "4 0 FLAKY spins", "5 0 TICK 9", "6 0 NOTE b"]
-        {
-            call(&cluster, &format!("LATER {line}"));
-        }
-        await_reply(&cluster, "NOTES", "a0,b0,");
-        cluster.wait_for_log(1, "the timer FLAKY has failed");
-        assert_eq!(await_fault(&cluster, "4 timers have failed")["work"], "timers");
-        cluster.crash_and_restart_all();
-        for name in 3..=5 {
-            assert_eq!(call(&cluster, &format!("CANCEL {name}")), "1");
-        }
-        await_fault(&cluster, "the timer FLAKY has failed: ENGINE trapped (panicked at");
-        assert!(cluster.run(["status"]).ok().text().contains("timers of chores fail"));
-        call(&cluster, "FAULT mended");
-        await_no_fault(&cluster);
-        assert_eq!(call(&cluster, "NOTES"), "a0,b0,panics0,");
-    }
-}
-
-#[test]
 fn a_timer_changes_the_keys_of_its_database_and_clients_cannot_run_timers() {
     let cluster = create(1, CHORES).started();
     let (mut client, mut watcher) = (connect(&cluster, 1), connect(&cluster, 1));
@@ -222,22 +177,4 @@ fn a_backlog_of_timers_drains_in_bounded_steps() {
     let entries = cluster.status().commit() - before;
     assert!((100_000 / 512..5_000).contains(&entries), "{entries} entries");
     await_no_fault(&cluster);
-}
-
-#[test]
-fn the_scripts_of_a_component_run_its_timers() {
-    let folder = temp_dir();
-    let write = |name: &str, bytes: &[u8]| {
-        let path = folder.path().join(name);
-        write_file(&path, bytes);
-        path.display().to_string()
-    };
-    let component = write("chores.wasm", CHORES);
-    let test = |script: &str| {
-        Program::new(OUTBOARD, folder.path()).run(["engine", "test", &component, &write("1.txt", script.as_bytes())])
-    };
-    test("LATER t 500 NOTE a => OK\n.sleep 499\nNOTES => \"\"\n.sleep 1\nNOTES => \"a0,\"").ok();
-    let failed = test("LATER t 5 FLAKY panics => OK\n.sleep 5");
-    let shown = format!("{}{}", failed.text(), failed.stderr);
-    assert!(failed.code != Some(0) && shown.contains("the timer FLAKY has failed"), "{shown}");
 }

@@ -1,9 +1,9 @@
-//! Encrypted backups and archives in files and directories, and the arguments that name keys and stores.
+//! Encrypted backups and archives in files and directories.
 
 use crate::OUTBOARD;
 use crate::archives::{Archive, path_in, present};
 use outboard_test_support::require_program;
-use outboard_tests::{Cluster, Program, files_below, read_bytes, temp_dir, utf8, write_file};
+use outboard_tests::{Cluster, Program, files_below, read_bytes, utf8, write_file};
 use std::path::Path;
 
 /// A key from `age-keygen` that protects nothing.
@@ -93,24 +93,6 @@ fn an_archive_stays_encrypted_and_a_new_key_alone_restores_the_moments_after_its
     for ((index, content), key) in moments.into_iter().zip([&ana, &ben]) {
         let flags = ["--until", &index.to_string(), "--identity", key, "--data-dir", &format!("{key}.d"), "-o", "json"];
         assert_eq!(archive.run(&cluster, "restore", &flags).ok().document()["content"], content);
-    }
-}
-
-#[test]
-fn a_misplaced_key_or_an_unknown_scheme_is_refused_and_no_secret_is_printed() {
-    let folder = temp_dir();
-    let (program, key) = (Program::new(OUTBOARD, folder.path()), ANA.file(folder.path()));
-    for (line, text) in [
-        (&["save", "-", "--encrypt-to", ANA.secret][..], "this is a secret key"),
-        (&["save", "-", "--recipients-file", &key], "line 2: this is a secret key"),
-        (&["save", "-", "--recipients-file", "/dev/null"], "has no key"),
-        (&["save", "-", "--encrypt-to", ""], "not an X25519 key"),
-        (&["verify", "-", "--identity", ANA.secret], "in place of the name of a file"),
-        (&["follow", "gs://backups/jobs"], "gs:// are not supported"),
-        (&["save", "file:///backup"], "file:// are not supported"),
-    ] {
-        let refused = program.run(["backup"].iter().chain(line)).assert_exit(2).assert_stderr([text]);
-        assert!(!refused.stderr.contains(&ANA.secret[20..]), "{refused}");
     }
 }
 

@@ -1,6 +1,6 @@
 //! Changes of the engine while clients write and read.
 
-use crate::{OUTBOARD, title};
+use crate::OUTBOARD;
 use outboard_client::{Client, ClientError, Reply};
 use outboard_tests::{Cluster, Writer, runtime, wait_for};
 use outboard_wire::client::Upgraded;
@@ -8,31 +8,6 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
-
-#[test]
-fn a_database_in_the_sandbox_and_kv_follow_each_other() {
-    let cluster = Cluster::start(OUTBOARD, 3);
-    cluster.run(["bench", "put", "--distribution", "sequential", "--requests", "500", "--keys", "500"]).ok();
-    let mut visits = 0;
-    let mut count = || {
-        visits += 1;
-        assert_eq!(cluster.run(["call", "INCR", "visits"]).ok().text(), visits.to_string());
-    };
-    count();
-    for engine in ["redb", "kv"] {
-        let upgraded = cluster.run(["engine", "upgrade", engine, "--trial", "0s"]).ok();
-        assert!(upgraded.text().contains(&format!("-> {}", title(engine))), "{}", upgraded.text());
-        count();
-    }
-    assert!(cluster.run(["engine", "rollback"]).ok().text().starts_with(&format!(
-        "{} -> {}",
-        title("kv"),
-        title("redb")
-    )));
-    count();
-    assert_eq!(cluster.run(["call", "DBSIZE"]).ok().text(), "501");
-    cluster.settled();
-}
 
 #[test]
 fn an_upgrade_waits_for_a_node_that_still_applies_its_log_after_a_restart() {
@@ -48,17 +23,6 @@ fn an_upgrade_waits_for_a_node_that_still_applies_its_log_after_a_restart() {
     cluster.run(["engine", "upgrade", "redb", "--trial", "0s"]).ok();
     let acknowledged = writer.finish();
     assert_eq!(cluster.run(["call", "DBSIZE"]).ok().text(), acknowledged.len().to_string());
-}
-
-#[test]
-fn a_rollback_waits_for_a_node_that_still_applies_its_log_after_a_restart() {
-    let mut cluster = Cluster::start_with(OUTBOARD, 1, "redis");
-    // The node knows nothing of the change until it has run this script again.
-    cluster.run(["call", "EVAL", "for i = 1, 4e7 do end redis.call('SET', 'k', 'v')", "0"]).ok();
-    cluster.run(["engine", "upgrade", "kv", "--trial", "0s", "--allow-removed", "EVAL"]).ok();
-    cluster.crash_and_restart_all();
-    let plan = cluster.run(["engine", "rollback", "--dry-run"]);
-    assert_eq!(plan.ok().text(), format!("would return to {}", title("redis")));
 }
 
 #[test]

@@ -6,7 +6,6 @@ use outboard_client::{Client, ClientError, Context, Options};
 use outboard_identity::{Authority, ClusterId, Credentials, Principal, Token, Validity};
 use outboard_tests::{
     Cluster, CommandResult, Program, Running, TEST_TIMEOUT, free_addresses, runtime, temp_dir, utf8, wait_for,
-    write_file,
 };
 use outboard_wire::access::{NodeRole, TokenPurpose};
 use std::net::SocketAddr;
@@ -92,26 +91,6 @@ fn a_cluster_grows_from_one_to_five_nodes_and_shrinks_to_three_under_load_withou
     sorted.dedup();
     assert_eq!(sorted.len(), numbers.len(), "two increments returned the same value");
     assert_eq!(sorted.last().copied(), Some(numbers.len() as i64), "every increment is applied exactly once");
-}
-
-#[test]
-fn nodes_that_join_during_a_change_of_the_engine_fetch_both_engines() {
-    let mut grown = GrowingCluster::new(3);
-    grown.launch(1, None);
-    wait_for("the first write", || (grown.run(&["put", "k", "v", "--timeout", "5s"]).code == Some(0)).then_some(()));
-    let file = grown.folder.path().join("chaos-2.wasm").display().to_string();
-    write_file(&file, outboard_test_engines::CHAOS_2);
-    grown.run(&["engine", "upgrade", &file]).ok();
-    let token = grown.run(&["token", "create", "--uses", "2"]).ok().text().to_owned();
-    (2..=3).for_each(|n| grown.launch(n, Some(&token)));
-    grown.wait_for_voters(3);
-    // The new engine fails for this key. All nodes return to the old one, also a leader that has
-    // joined.
-    grown.run(&["leader", "transfer", "n3"]).ok();
-    grown.run(&["put", "trap", "answered by kv"]).ok();
-    assert!(grown.run(&["engine", "status"]).ok().text().contains("returned to kv"));
-    assert_eq!(grown.run(&["get", "trap"]).ok().text(), "answered by kv");
-    wait_for("all nodes to have the same state", || grown.run(&["status"]).text().contains("equal").then_some(()));
 }
 
 #[test]

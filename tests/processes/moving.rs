@@ -54,24 +54,6 @@ fn a_node_that_moves_after_a_crash_finds_a_leader_that_has_moved_too() {
 }
 
 #[test]
-fn an_admin_changes_the_address_of_a_node_by_hand() {
-    let cluster = Cluster::start(OUTBOARD, 2);
-    let taken = cluster.address(2).to_string();
-    cluster.run(["member", "address", "n1", &taken]).assert_exit(4).assert_stderr(["n2 has the address"]);
-    cluster.run(["member", "address", "n1", &taken, "--dry-run"]).assert_exit(4).assert_stderr(["n2 has the address"]);
-    let named = format!("localhost:{}", cluster.address(1).port());
-    let line = ["member", "address", "n1", &named, "-o", "json"];
-    let planned = cluster.run(line.iter().chain(&["--dry-run"])).ok().document();
-    assert_eq!((&planned["dry_run"], &planned["address"]), (&true.into(), &named.as_str().into()));
-    assert_eq!(registered(&cluster, 1), cluster.address(1).to_string());
-    let changed = cluster.run(line).ok().document();
-    assert_eq!((&changed["$type"], &changed["dry_run"]), (&planned["$type"], &serde_json::Value::Null));
-    assert_eq!(registered(&cluster, 1), named);
-    assert!(cluster.client_context().endpoints.contains(&named), "the context has the new address");
-    cluster.settled();
-}
-
-#[test]
 fn a_node_that_returns_before_its_move_was_confirmed_registers_its_old_address_again() {
     let mut cluster = Cluster::start(OUTBOARD, 3);
     let old = registered(&cluster, 3);

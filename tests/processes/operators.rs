@@ -1,5 +1,5 @@
-//! What operators and their scripts rely on: dry runs, JSON on stderr, and commands that are run
-//! again after a failure.
+//! What operators and their scripts rely on: dry runs, JSON on stderr, sorted keys, and messages to
+//! systemd.
 
 use crate::OUTBOARD;
 use outboard_tests::{Cluster, Program, free_addresses, temp_dir, wait_for, write_file};
@@ -63,37 +63,6 @@ fn with_json_logs_every_line_on_stderr_is_json() {
         assert!(serde_json::from_str::<Value>(line).is_ok(), "not JSON: {line}");
     }
     assert_eq!(second.error()["code"], "OB1005");
-}
-
-#[test]
-fn a_directory_of_an_unfinished_join_does_not_become_a_second_cluster() {
-    let cluster = Cluster::start(OUTBOARD, 1);
-    let token = cluster.run(["token", "create"]).ok().text().to_owned();
-    let addresses = free_addresses(2);
-    let [nobody, listen] = [&addresses[0], &addresses[1]].map(ToString::to_string);
-    let dir = cluster.folder().join("new").display().to_string();
-    let join = |seed: &str| ["join", seed, &token, "--data-dir", &dir, "--listen", &listen].map(str::to_owned);
-    cluster.program().run(join(&nobody).into_iter().chain(["--timeout=1s".to_owned()])).assert_exit(5);
-    let start = ["start", "--data-dir", &dir, "--listen", &listen];
-    cluster.program().run(start).assert_exit(4).assert_stderr(["OB4003", "outboard join"]);
-    let _node = cluster.program().spawn(join(&cluster.address(1).to_string()));
-    wait_for("the second node", || (cluster.status().0["nodes"].as_array()?.len() == 2).then_some(()));
-}
-
-#[test]
-fn a_revoked_client_can_join_again_as_a_new_client() {
-    let cluster = Cluster::start(OUTBOARD, 1);
-    let seed = cluster.address(1).to_string();
-    let join = |name: &str| {
-        let token = cluster.run(["token", "create", "--client", "reader"]).ok().text().to_owned();
-        cluster.program().run(["-c", "mine", "join", &seed, &token, "--name", name, "-o", "json"])
-    };
-    assert_eq!(join("ana").ok().document()["principal"], "client ana");
-    join("ana").ok().assert_stderr(["already joined"]);
-    cluster.run(["client", "revoke", "ana"]).ok();
-    let again = join("bea").ok().assert_stderr(["client ana was revoked"]);
-    assert_eq!(again.document()["principal"], "client bea");
-    cluster.program().run(["-c", "mine", "status"]).ok();
 }
 
 #[test]

@@ -20,19 +20,6 @@ fn refused(watch: CommandResult) -> String {
 }
 
 #[test]
-fn an_index_beyond_the_log_or_from_another_cluster_is_refused() {
-    let cluster = Cluster::start(OUTBOARD, 3);
-    cluster.run(["put", "k", "v"]).ok();
-    for n in cluster.all() {
-        refused(cluster.run(["watch", "--from", "100000", "--endpoint", &cluster.address(n).to_string()]));
-    }
-    cluster.run(["watch", "--from", "1", "--cluster", "c-other"]).assert_exit(4).assert_stderr(["OB4007", "c-other"]);
-    let id = cluster.status().0["cluster"].as_str().expect("the status names the cluster").to_owned();
-    let watch = cluster.spawn(["watch", "--from", "1", "--cluster", &id, "-o", "json"]);
-    wait_for("a change with the id of the cluster", || watch.stdout_text().contains(&id).then_some(()));
-}
-
-#[test]
 fn an_index_from_after_a_backup_is_refused_although_the_restored_cluster_has_written_more() {
     let cluster = Cluster::start(OUTBOARD, 1);
     let path = |name: &str| cluster.folder().join(name).display().to_string();

@@ -27,26 +27,6 @@ fn a_client_with_several_addresses_loses_no_request_while_each_node_is_restarted
 }
 
 #[test]
-fn a_single_node_exits_0_at_sigterm_and_keeps_its_data() {
-    let mut cluster = Cluster::start(OUTBOARD, 1);
-    cluster.run(["put", "k", "v"]).ok();
-    assert_eq!(cluster.terminate(1), Some(0));
-    cluster.start_all();
-    assert_eq!(cluster.run(["get", "k"]).ok().text(), "v");
-}
-
-#[test]
-fn leadership_moves_to_the_requested_node() {
-    let cluster = Cluster::start(OUTBOARD, 3);
-    cluster.settled();
-    let to = if cluster.leader() == 3 { "n2" } else { "n3" };
-    let moved = cluster.run(["leader", "transfer", to, "-o", "json"]).ok().document();
-    assert_eq!(moved["leader"], to);
-    assert_eq!(cluster.status().leader(), Some(to));
-    cluster.run(["leader", "transfer", "n9"]).assert_exit(2).assert_stderr(["n9", "n1, n2, n3"]);
-}
-
-#[test]
 fn a_leader_that_was_paused_while_another_one_led_serves_no_stale_read() {
     let cluster = Cluster::create(OUTBOARD, 3).with_default_election_timeout().started();
     for round in 0..2 {

@@ -103,14 +103,6 @@ fn passwords_users_and_certificates_of_the_redis_listener_are_read_in_every_enco
 }
 
 #[test]
-fn the_value_in_a_file_stays_as_it_is() {
-    let cluster = Cluster::start(OUTBOARD, 1);
-    let value = "\u{feff}a\r\nb\r";
-    cluster.run(["put", "k", &format!("@{}", write(cluster.folder(), "value", value))]).ok();
-    assert_eq!(cluster.run(["get", "k", "-o", "json"]).ok().document()["value"]["utf8"], value);
-}
-
-#[test]
 fn a_node_starts_with_settings_as_people_write_them() {
     let home = temp_dir();
     let program = Program::new(OUTBOARD, home.path());
@@ -149,36 +141,6 @@ fn a_data_directory_below_a_directory_named_tilde_is_still_found() {
     let init = init.current_dir(&folder).args(["cluster", "init", "--yes", "--nodes", &nodes, "--out", "~/data"]);
     assert!(init.output().expect("it runs").status.success());
     assert!(folder.join("~/data/n1").exists() && !home.path().join("data").exists());
-}
-
-#[test]
-fn a_variable_turns_a_switch_on_or_off_and_overrides_the_file() {
-    let home = temp_dir();
-    let program = Program::new(OUTBOARD, home.path());
-    let listen = free_addresses(1)[0].to_string();
-    // The port is taken, so the node never listens, and its error shows whether it was permitted to.
-    let taken = std::net::TcpListener::bind("127.0.0.1:0").expect("a port is free");
-    let http = format!("0.0.0.0:{}", taken.local_addr().expect("it is bound").port());
-    let is_public = |in_file: bool, variable: &str| {
-        let file = write(home.path(), "node.toml", format!("http-public = {in_file}"));
-        let mut start = program.command();
-        start.args(["start", "--config", &file, "--data-dir=~/data", "--listen", &listen, "--http", &http]);
-        let ended = start.args(["--engine", "none"]).env("OUTBOARD_HTTP_PUBLIC", variable).output().expect("it runs");
-        let error = String::from_utf8_lossy(&ended.stderr).into_owned();
-        assert!(error.contains("add --http-public") || error.contains("cannot serve"), "{error}");
-        error.contains("cannot serve")
-    };
-    assert!(["1", "true", "Yes", "ON"].into_iter().all(|on| is_public(false, on)));
-    assert!(["0", "false", "No", "off", ""].into_iter().all(|off| !is_public(true, off)));
-}
-
-#[test]
-fn config_show_names_every_wrong_setting() {
-    let home = temp_dir();
-    let settings = "memory = 'lots'\nlisten = 'nonsense'\ndurability = 'fast'\nadvertise = 'http://a'\nhttp-public = 2";
-    let file = write(home.path(), "node.toml", settings);
-    let shown = Program::new(OUTBOARD, home.path()).run(["config", "show", "--config", &file]);
-    shown.assert_exit(2).assert_stderr(["memory = ", "listen = ", "sync or none", "advertise = ", "http-public = "]);
 }
 
 #[test]

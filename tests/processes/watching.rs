@@ -3,7 +3,7 @@
 use crate::OUTBOARD;
 use bytes::Bytes;
 use outboard_client::{ChangeFilter, ChangeStream, Client, Effect, KeyFilter};
-use outboard_tests::{Cluster, Running, resident_kib, runtime, wait_for};
+use outboard_tests::{Cluster, resident_kib, runtime, wait_for};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::mpsc::channel;
@@ -89,29 +89,6 @@ async fn keys_until_last(mut changes: ChangeStream) -> Vec<Bytes> {
         }
         seen.push(keys[0].clone());
     }
-}
-
-#[test]
-fn a_watcher_continues_where_it_stopped_or_is_told_that_it_missed_something() {
-    let mut cluster = Cluster::start(OUTBOARD, 1);
-    for number in 0..3 {
-        cluster.run(["put", &format!("user/{number}"), "1"]).ok();
-    }
-    let watch = |from: &str| cluster.spawn(["watch", "user/", "--prefix", "--from", from]);
-    let lines = |watch: &mut Running, count: usize| {
-        wait_for("the changes", || {
-            let text = watch.stdout_text();
-            (text.lines().count() >= count).then(|| text.lines().map(str::to_owned).collect::<Vec<_>>())
-        })
-    };
-    let all = lines(&mut watch("1"), 3);
-    assert!(all[0].ends_with("SET  user/0") && all[2].ends_with("SET  user/2"), "{all:?}");
-    let index = all[1].split_whitespace().next().expect("a line begins with an index");
-    assert_eq!(lines(&mut watch(index), 2), all[1..]);
-    // The history is kept in memory.
-    cluster.terminate(1);
-    cluster.start_node(1);
-    cluster.run(["watch", "user/", "--prefix", "--from", index]).assert_exit(4).assert_stderr(["OB4007", "--from"]);
 }
 
 /// Measures the memory that waiting watchers need on a node.

@@ -3,9 +3,9 @@
 use super::{expect, records, summary};
 use crate::redis::acl::{boss, create_boss, log_in, ok};
 use crate::redis::engine::{cluster, cluster_of, run};
-use crate::{OUTBOARD, redis_stack};
+use crate::redis_stack;
 use outboard_raft::SplitMix64;
-use outboard_tests::{Cluster, Reply, wait_for};
+use outboard_tests::{Reply, wait_for};
 use std::collections::BTreeMap;
 
 const LIBRARY: &str =
@@ -126,17 +126,4 @@ fn a_script_that_runs_twice_is_recorded_once_with_its_user() {
     let long = "redis.call('flushall') for n = 1, 2e7 do end return 1";
     assert_eq!(cluster.redis_client(1).call(["EVAL", long, "0"]), Reply::Integer(1));
     assert_eq!(Vec::from_iter(records(&cluster).iter().map(summary)), ["user default: FLUSHALL in EVAL: ok"]);
-}
-
-#[test]
-fn the_engine_of_a_release_is_audited_too() {
-    let cluster = Cluster::create(OUTBOARD, 1).with_redis();
-    let engine = cluster.engine_file("old", &crate::releases::unpacked("7c4f287", "redis.wasm.gz"));
-    let cluster = cluster.with_engine(&engine).started();
-    assert!(records(&cluster).is_empty());
-    let mut client = cluster.redis_client(1);
-    ["FLUSHALL", "SELECT 2", "SET k v"].into_iter().for_each(|line| ok(&mut client, line));
-    assert_eq!(client.call(["EVAL", SCRIPT, "0", "FLUSHDB"]), Reply::ok());
-    let expected = ["user default: FLUSHALL: ok", "user default: FLUSHDB or SWAPDB @2 in EVAL: ok"];
-    assert_eq!(Vec::from_iter(records(&cluster).iter().map(summary)), expected);
 }

@@ -1,10 +1,11 @@
 //! The audit trail.
 //!
 //! - `commands.rs`: generated users and commands, compared with a model; text that tries to forge.
-//! - `operators.rs`: what the command line does to a cluster, and refused logins.
+//! - `operators.rs`: what the command line does to a cluster.
 //! - `files.rs`: the JSON lines of the nodes.
 //!
-//! `tests/sim/tests/sim/stepped/audit.rs` tests the trail under random faults.
+//! `tests/scripts/audit` has refusals and releases, and `tests/sim/tests/sim/stepped/audit.rs` tests
+//! the trail under random faults.
 
 mod commands;
 mod files;

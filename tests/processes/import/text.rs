@@ -75,17 +75,6 @@ fn every_format_is_read_with_any_mark_encoding_line_end_and_gzip() {
 }
 
 #[test]
-fn a_line_from_a_pipe_is_written_before_the_next_one_arrives() {
-    let cluster = Cluster::start(OUTBOARD, 1);
-    for (key, line) in [("a", "a\t1"), ("b", r#"{"key":"b","value":"1"}"#)] {
-        let mut import = cluster.spawn(["import", "-"]);
-        import.type_line(line);
-        wait_for("the key", || (cluster.run(["get", key]).text() == "1").then_some(()));
-        import.finish().ok();
-    }
-}
-
-#[test]
 fn tsv_from_a_spreadsheet_gets_a_warning_with_the_flags_that_read_it() {
     let mut importer = Importer::start();
     let expected = [("a", "say \"hi\""), ("b", "2")];
@@ -157,30 +146,6 @@ fn csv_is_read_as_spreadsheets_save_it() {
 }
 
 #[test]
-fn ambiguous_csv_is_refused_and_invalid_rows_are_named() {
-    let mut importer = Importer::start();
-    for (content, cause) in [
-        ("a;1,5\nb;2,5\n", "--separator ';'"),
-        ("id,name\n1,Ana\n", "--no-header"),
-        ("a,1\nkey,value\nb,2\n", "line 2 looks like a header"),
-        ("1,Ana,Lisbon\n", "3 columns"),
-    ] {
-        importer.expect("a.csv", content, 2, &[]).assert_stderr(["nothing was imported", cause]);
-    }
-    let rows = [CSV.as_bytes(), b"a,1,2\nb\nc,caf\xe9\nd,\"open\ne,\"x\"\n,v\nf,\"open\ng,1\n"].concat();
-    importer.expect("a.csv", rows, 1, USERS).assert_stderr([
-        "line 4: there are 3 columns",
-        "line 5: there is no column for the value",
-        "line 6: the value is not UTF-8",
-        "(lines 7 to 8 are skipped)",
-        "line 9: the key is empty",
-        "line 10: a quote is never closed (lines 10 to 11",
-    ]);
-    importer.expect("a.csv", "key,value,expires_ms\na,1,4.10244E+12\n", 1, &[]).assert_stderr(["all digits"]);
-    importer.expect("a.csv", "key,value,TTL\na,1,60\nb,2,\n", 1, &[("b", "2")]).assert_stderr(["\"ttl\""]);
-}
-
-#[test]
 fn json_records_may_span_lines_and_an_invalid_one_spares_the_others() {
     let mut importer = Importer::start();
     let indented = "{\n  \"Value\": \"Ana\",\n  \"Key\": {\n    \"utf8\": \"user/1\"\n  }\n}\n";
@@ -214,21 +179,6 @@ fn json_records_may_span_lines_and_an_invalid_one_spares_the_others() {
     importer
         .expect("-", r#"[{"key":"a","value":"1"},5,{"key":"b","#, 1, &[("a", "1")])
         .assert_stderr(["record 2", "ends too early"]);
-}
-
-#[test]
-fn expiries_in_seconds_and_unknown_fields_are_named() {
-    let mut importer = Importer::start();
-    let mut expect = |fields: &str, exit: i32, records: &[(&str, &str)]| {
-        importer.expect("-", format!(r#"{{"key":"a","value":"1",{fields}}}"#), exit, records)
-    };
-    expect(r#""expires_ms":4102444800"#, 1, &[]).assert_stderr(["1970", "seconds"]);
-    expect(r#""expires_ms":"soon""#, 1, &[]).assert_stderr(["\"expires_ms\" is soon"]);
-    expect(r#""expires_ms":1000000000000"#, 0, &[]).assert_stderr(["1 key had already expired"]);
-    expect(r#""ttl":60"#, 1, &[]).assert_stderr(["\"ttl\"", "\"expires_ms\""]);
-    expect(r#""expires":1797971009"#, 1, &[]).assert_stderr(["\"expires\""]);
-    let others = r#""ttl":-1,"$type":"list","database":"users","part":"two""#;
-    expect(others, 0, &[("a", "1")]).assert_stderr(["\"database\" is ignored", "\"part\" is ignored"]);
 }
 
 #[test]

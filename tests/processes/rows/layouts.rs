@@ -38,26 +38,3 @@ fn an_export_of_another_layout_is_refused_before_anything_is_written() {
         import(&new.cluster, run(&old.cluster, "table scan open -o jsonl").ok().text()).ok();
     }
 }
-
-#[test]
-#[ignore = "slow"]
-fn exports_of_all_versions_load_after_an_additive_change_and_lose_no_field() {
-    for (kind, lines) in [("plain", RELEASED), ("extension", CURRENT)] {
-        let extended = shop(kind, "extended");
-        import(&extended.cluster, lines).ok();
-        assert_eq!(extended.show(), "OPEN 2:5/-/3,1:70/-/3; IDS 4; PAID 3:9; DEBTS -42");
-        let smaller = shop(kind, "smaller");
-        import(&smaller.cluster, lines).assert_exit(1).assert_stderr(["there is no field state", "no table PAID"]);
-    }
-}
-
-#[test]
-#[ignore = "slow"]
-fn an_import_fails_if_the_tables_are_converted_meanwhile() {
-    let shop = shop("plain", "first");
-    let mut importing = shop.cluster.spawn(["import", "-"]);
-    importing.type_line(RELEASED.trim_end());
-    outboard_tests::wait_for("the rows", || shop.show().ends_with("-42").then_some(()));
-    shop.upgrade("wide", &[]).ok();
-    importing.finish().assert_exit(2).assert_stderr(["has changed from shop/1 to shop/2 during the import"]);
-}

@@ -1,4 +1,5 @@
 //! Rows and timers: `outboard table`, `outboard timer`, and their way through `export` and `import`.
+//! `tests/scripts/rows` and `tests/scripts/timers` have the tests that are transcripts.
 
 mod layouts;
 mod reading;

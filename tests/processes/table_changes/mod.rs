@@ -1,5 +1,5 @@
-//! Changes of declared tables in running clusters: the mistakes that are refused, and the additive
-//! changes that need no code. Each test runs for a plain engine and for an extension.
+//! Changes of declared tables in running clusters: the mistakes that the cluster itself refuses,
+//! and restored clusters. `tests/scripts/tables` has the tests that need only the command line, and
 //! `tests/engines/shop-versions` has the engines.
 
 mod losses;
@@ -97,21 +97,7 @@ use for_both_kinds;
 
 for_both_kinds! {
     tables_that_would_be_lost_or_misread_stop_an_upgrade
-    what_is_given_up_by_name_goes_and_the_rest_stays
-    empty_tables_can_change_but_a_rollback_does_not_lose_their_new_records
-    a_field_that_both_layouts_have_must_come_back
-    additive_changes_need_no_code_and_have_a_way_back
     the_first_upgrade_from_an_engine_without_a_description_is_checked_by_the_records
-    a_conversion_back_leaves_no_trace_of_the_later_layout
-}
-
-fn a_conversion_back_leaves_no_trace_of_the_later_layout(kind: &'static str) {
-    let shop = Shop::start(kind, "first", 1).filled();
-    for version in ["wide", "first", "extended"] {
-        shop.upgrade(version, &[]).ok();
-        shop.cluster.run(["engine", "finalize"]).ok();
-    }
-    assert!(shop.show().ends_with("IDS 4; PAID 3:9; DEBTS -42"));
 }
 
 fn tables_that_would_be_lost_or_misread_stop_an_upgrade(kind: &'static str) {
@@ -131,84 +117,6 @@ fn tables_that_would_be_lost_or_misread_stop_an_upgrade(kind: &'static str) {
     shop.upgrade("renamed_with_layout", &["--strict"]).assert_exit(7).assert_stderr([doubt]);
     shop.upgrade("renamed_with_layout", &[]).ok().assert_stderr([doubt]);
     assert_eq!(shop.show(), FILLED.replace("DEBTS", "OWED"));
-}
-
-fn what_is_given_up_by_name_goes_and_the_rest_stays(kind: &'static str) {
-    let shop = Shop::start(kind, "first", 1).filled();
-    shop.upgrade("smaller", &["--allow-loss", "piad"]).assert_exit(2).assert_stderr(["did you mean PAID?"]);
-    shop.upgrade("smaller", &["--allow-loss", "paid"]).assert_exit(7).assert_stderr(["OPEN would lose state"]);
-    shop.upgrade("smaller", &["--allow-loss", "paid,open"]).ok().assert_stderr(["given up"]);
-    assert_eq!(shop.show(), "OPEN 1:70,2:5; IDS 4; DEBTS -42");
-    shop.rollback(&[]).ok();
-    assert_eq!(shop.show(), FILLED);
-    // Without a default for the field that is gone, no change of a row can be converted back.
-    shop.upgrade("smaller", &["--allow-loss", "paid,open"]).ok();
-    shop.cluster.run(["call", "REMOVE", "1"]).ok();
-    shop.rollback(&[]).assert_exit(7).assert_stderr(["the row id 1 of OPEN"]);
-
-    // The entries in the index of such a field go with their rows.
-    let shop = Shop::start(kind, "noted", 1).filled();
-    shop.upgrade("first", &["--allow-loss", "open"]).ok();
-    shop.cluster.run(["call", "REMOVE", "1"]).ok();
-    shop.rollback(&[]).ok();
-    let by_note = shop.cluster.run(["table", "scan", "open", "--by", "note", "-o", "json"]).ok().documents();
-    assert_eq!(by_note.len(), 1, "{by_note:?}");
-    shop.add("OPEN", "6");
-    assert!(shop.show().starts_with("OPEN 2:new,5:new;"));
-}
-
-fn empty_tables_can_change_but_a_rollback_does_not_lose_their_new_records(kind: &'static str) {
-    for (version, table, reason) in [
-        ("moved", "DEBTS", "the counter IDS would not come back (the old engine gives it the number 1 instead of 5)"),
-        ("wide_moved", "PAID", "the row id 1 of PAID would not come back"),
-    ] {
-        let shop = Shop::start(kind, "first", 1);
-        shop.upgrade(version, &["--strict"]).ok();
-        shop.add(table, "7");
-        shop.rollback(&[]).assert_exit(7).assert_stderr([reason]);
-    }
-}
-
-fn a_field_that_both_layouts_have_must_come_back(kind: &'static str) {
-    for first in ["first", "first!"] {
-        let shop = Shop::start(kind, first, 1).filled();
-        shop.upgrade("wide", &["--strict"]).ok();
-        shop.add("OPEN", "2000000000");
-        shop.rollback(&["--dry-run"]).ok();
-        shop.add("OPEN", "3000000000");
-        let reason = "the row id 6 of OPEN would come back changed (its field total is 3000000000 and would become \
-                      -1294967296)";
-        shop.rollback(&[]).assert_exit(7).assert_stderr([reason, "--allow-loss OPEN"]);
-        assert!(shop.cluster.run(["engine", "status"]).ok().text().contains(reason));
-        shop.rollback(&["--allow-loss", "open"]).ok();
-        assert!(shop.show().starts_with("OPEN 1:70,2:5,5:2000000000,6:-1294967296;"));
-    }
-}
-
-fn additive_changes_need_no_code_and_have_a_way_back(kind: &'static str) {
-    let mut shop = Shop::start(kind, "first", 3).filled();
-    let changes = "OPEN: + note, + priority, + by_total, state is extended   PAID: + by_total";
-    assert!(shop.upgrade("extended", &["--dry-run"]).ok().text().contains(changes));
-    shop.upgrade("extended", &["--strict"]).ok().assert_stderr([changes, "every record comes back unchanged"]);
-    shop.add("OPEN", "8");
-    let leader = shop.cluster.leader();
-    shop.cluster.kill(leader);
-    assert_eq!(shop.show(), "OPEN 2:5/-/3,5:8/new/1,1:70/-/3; IDS 5; PAID 3:9; DEBTS -42");
-    shop.cluster.start_node(leader);
-    shop.rollback(&[]).ok();
-    assert_eq!(shop.show(), "OPEN 1:70,2:5,5:8; IDS 5; PAID 3:9; DEBTS -42");
-
-    shop.upgrade("extended", &[]).ok();
-    shop.add("OPEN", "-1");
-    let reason = "the row id 6 of OPEN cannot be converted: its field state is Refunded";
-    shop.rollback(&[]).assert_exit(7).assert_stderr([reason]);
-    shop.cluster.settled();
-
-    let shop = Shop::start(kind, "first", 1).filled();
-    shop.add("PAID", "9");
-    let reason =
-        "the row id 5 of PAID cannot be converted: another row has the same total, and the index by_total is unique";
-    shop.upgrade("extended", &[]).assert_exit(7).assert_stderr([reason]);
 }
 
 fn the_first_upgrade_from_an_engine_without_a_description_is_checked_by_the_records(kind: &'static str) {
@@ -265,10 +173,4 @@ fn changes_of_an_extension_leave_the_records_of_its_base_in_place() {
     restored.cluster.start_all();
     assert_eq!(restored.show(), "OPEN 1:70,2:5; IDS 4; DEBTS -42");
     assert_eq!(restored.cluster.run(["get", "wide"]).ok().text(), "after the switch");
-}
-
-#[test]
-fn a_plain_engine_that_gains_a_base_is_told_the_way_forward() {
-    let shop = Shop { kind: "extension", ..Shop::start("plain", "first", 1).filled() };
-    shop.upgrade("first", &[]).assert_exit(7).assert_stderr(["`outboard export` and `outboard import`"]);
 }

@@ -84,20 +84,3 @@ impl App {
         self.cluster.run_with_input(["import", "-", "--format", "jsonl"], lines.as_bytes())
     }
 }
-
-#[test]
-fn entries_of_a_map_that_would_merge_stop_a_rollback() {
-    let mut app = App::start("v111");
-    app.upgrade("v331", "").ok();
-    // The old engine has these two in the opposite order.
-    assert_eq!(app.call("BUY 10 shirt 1; BUY 5 hat 2"), "15");
-    let planned = app.run("engine rollback --dry-run").ok();
-    assert!(planned.text().contains("CARTS.items.size") && planned.text().lines().count() == 2, "{planned}");
-    assert_eq!(app.call("BUY 1 shirt 3"), "16");
-    for flags in ["", "--dry-run", "--allow-loss CARTS.items.size"] {
-        let refused = app.run(&format!("engine rollback {flags}")).assert_exit(7);
-        refused.assert_stderr(["entries of items would merge", "shirt", "10", "--allow-loss"]);
-    }
-    app.run("engine rollback --allow-loss CARTS.items").ok();
-    assert_eq!(app.call("BUY 1 hat"), "7", "the index has one entry for the cart");
-}

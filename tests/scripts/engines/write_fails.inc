@@ -1,0 +1,2 @@
+$ outboard call ${@command} => exit 7
+$ outboard get k => untouched

@@ -1,0 +1,3 @@
+# Checks one field of each row that `table scan` prints.
+$ outboard table scan ${@of} -o jsonl
+    jsonl .*.row.${field} ${@is}
