@@ -68,7 +68,7 @@ impl Edits {
         let rename = present_name(name, engine)?;
         let source = match origin {
             Origin::Folder(_) => manifest::at_path(&relative(&module_folder, &folder)),
-            Origin::Git(keys) => keys.iter().map(|(key, value)| ((*key).to_owned(), value.as_str().into())).collect(),
+            Origin::Git(keys) => keys.iter().map(|(key, value)| (*key, value.as_str())).collect(),
         };
         let mut edits = Edits(BTreeMap::new());
         let key = rename.unwrap_or(name);
