@@ -37,7 +37,7 @@
 //! | `joiner` | the joiner's side |
 //!
 //! Invariants: the private key of a joiner never leaves its directory. Every step of a join can be
-//! repeated with the same key. The tests are in `tests/nodes/enrolment.rs`.
+//! repeated with the same key. The tests are in `tests/processes/nodes/enrolment.rs`.
 
 mod authority;
 mod certificates;

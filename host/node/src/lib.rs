@@ -53,8 +53,8 @@
 //!   memory) halts the node ([`Halt`]). The node never retries such an operation. If other voters
 //!   exist, it replaces damaged tables instead.
 //!
-//! Unit tests are next to the code. The workspace's `tests/` runs whole nodes: step by step
-//! (`sim`), in one process (`nodes`), and as processes.
+//! Unit tests are next to the code, and `tests/running` starts nodes in the test's process. The
+//! workspace's `tests/` runs whole clusters: step by step (`sim`), and as processes.
 
 mod assembly;
 pub mod audit;

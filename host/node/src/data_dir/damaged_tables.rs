@@ -12,7 +12,7 @@
 //! `DIR/tables/damaged/tables-N/`.
 //!
 //! Each step is one rename, so a start after a crash continues with the next one. Tests:
-//! `tests/nodes/tables.rs`.
+//! `tests/processes/nodes/tables.rs`.
 
 use super::disk_space::bytes_in;
 use crate::error::StartError;

@@ -7,7 +7,8 @@
 //! explains why this is safe.
 //!
 //! If no other node has the data, the start fails without changing anything, and the error tells
-//! the operator. `tests/nodes/damage.rs` has more tests.
+//! the operator. More tests are in `tests/sim/tests/sim/stepped/damage.rs` and
+//! `tests/processes/nodes/logs.rs`.
 
 use super::Recovery;
 use crate::error::StartError;

@@ -14,8 +14,7 @@
 //! Invariants: making a plan changes nothing except what every start of a node does. Applying a
 //! plan ends with the single step that creates the new cluster. After a crash before that step, the
 //! cluster still has no quorum, and the plan can be applied again. More tests are in
-//! `tests/nodes/damage.rs` and, with real processes, in the workspace's
-//! `tests/processes/recovery.rs`.
+//! the workspace's `tests/processes/recovery.rs`.
 
 mod new_history;
 

@@ -2,8 +2,8 @@
 //! again and again, because a disk does not report a lost bit until it is read.
 //!
 //! A suspicious segment is reported to the append worker, which checks it, and damaged tables to
-//! the core. The workers limit their read rate. Tests are in `tests/nodes/damage.rs` and
-//! `tests/nodes/tables.rs`, and in the `tests/wal/scrubbing.rs` of the log.
+//! the core. The workers limit their read rate. Tests are in `tests/running/scrubbing.rs` and
+//! `tests/processes/nodes/tables.rs`, and in the `tests/wal/scrubbing.rs` of the log.
 
 use crate::loop_sender::LoopSender;
 use crate::settings::LogOptions;

@@ -1,4 +1,4 @@
-//! Callers in native tests. `tests/processes/redis/callers.rs` runs the script on the component.
+//! Callers in native tests. A script in `tests/scripts/redis` sends the same commands to a node.
 
 use notary::ENGINE;
 use outboard_sdk::Caller;
