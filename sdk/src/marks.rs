@@ -11,7 +11,7 @@ use std::panic::Location;
 use crate::guest::ExportedEngine;
 use crate::rows::declared::Declared;
 
-/// Begins the [`TableMark`] of a table that is not declared.
+/// Begins the `TableMark` of a table that is not declared.
 pub const TABLE_TAG: [u8; 8] = *b"\xf5OBtabl1";
 /// Precedes the pointer to the [`EngineMark`] of the exported engine.
 pub const ENGINE_TAG: [u8; 8] = *b"\xf5OBengn1";

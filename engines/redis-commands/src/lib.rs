@@ -79,7 +79,7 @@ pub use limits::{may_change_prefix, may_read_key, may_use_prefix};
 
 outboard_sdk::engine! {
     name: "redis",
-    version: "0.4.0",
+    version: "0.4.1",
     layout: "redis/1",
     reads: ["redis/2", "redis/3"],
     converts: [

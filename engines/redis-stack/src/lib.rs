@@ -7,7 +7,7 @@ use redis_commands as redis;
 
 outboard_sdk::engine! {
     name: "redis-stack",
-    version: "0.2.0",
+    version: "0.2.1",
     extends: redis::ENGINE,
     modules: [outboard_json::MODULE, outboard_search::MODULE],
 }

@@ -21,6 +21,7 @@ pub trait Like<T> {
 }
 
 impl<T: Field> Like<T> for T {
+    #[doc(hidden)]
     fn write_part(&self, out: &mut Vec<u8>) {
         self.write(out, Encoding::Sorted);
     }
@@ -145,6 +146,7 @@ ranges!((Bound<Q>, Bound<Q>));
 
 #[diagnostic::do_not_recommend]
 impl<A, Q: Like<A>> ExactKey<(A, ())> for Q {
+    #[doc(hidden)]
     fn write_fields(&self, out: &mut Vec<u8>) {
         self.write_part(out);
     }
@@ -152,6 +154,7 @@ impl<A, Q: Like<A>> ExactKey<(A, ())> for Q {
 
 #[diagnostic::do_not_recommend]
 impl<A, Rest, M, Q: Last<A, M>> Select<(A, Rest), [M; 1]> for Q {
+    #[doc(hidden)]
     fn span(&self, prefix: Vec<u8>) -> Span {
         self.last_span(prefix)
     }
