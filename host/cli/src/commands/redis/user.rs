@@ -18,7 +18,7 @@ pub(crate) struct UserArgs {
     /// What the user may do: reader runs only commands that change nothing, writer runs all
     #[arg(long, value_name = "ROLE", default_value = "writer", value_parser = role)]
     role: Role,
-    /// Limit the user to the keys and channels that match a pattern such as 'app1:*', or '%R~app1:*' to only read; repeatable
+    /// Limit the user to the keys and channels that match a pattern such as `'app1:*'`, or `'%R~app1:*'` to only read; repeatable
     #[arg(long, value_name = "PATTERN")]
     keys: Vec<String>,
     /// Give the user the channels that match a pattern, instead of those that match its keys; repeatable
