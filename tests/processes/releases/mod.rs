@@ -12,7 +12,7 @@ use std::io::Read;
 use std::path::PathBuf;
 
 /// All releases, the oldest first.
-const RELEASES: [&str; 5] = ["cf07655", "654df0a", "e7a8f6e", "7c94ccb", "7c4f287"];
+const RELEASES: [&str; 6] = ["cf07655", "654df0a", "e7a8f6e", "7c94ccb", "7c4f287", "2fe0645b"];
 
 /// The promise covers the crates in and below these folders.
 const LIBRARIES: [&str; 7] = [

@@ -1,7 +1,7 @@
 //! Compiles and runs the source programs of each release, and runs its built engine.
 
 use super::{RELEASES, built_redis, fixture, unpacked};
-use crate::OUTBOARD;
+use crate::{OUTBOARD, redis_stack};
 use outboard_tests::{Cluster, runtime, utf8};
 use serde_json::json;
 
@@ -45,6 +45,14 @@ mod of_7c4f287 {
     pub mod raft;
 }
 
+#[allow(deprecated, unreachable_pub, clippy::all, reason = "these programs never change")]
+#[path = "../../fixtures/releases/2fe0645b"]
+mod of_2fe0645b {
+    pub mod client;
+    pub mod engine;
+    pub mod raft;
+}
+
 #[test]
 fn the_sources_of_engines_run() {
     of_cf07655::engine::run();
@@ -52,6 +60,7 @@ fn the_sources_of_engines_run() {
     of_e7a8f6e::engine::run();
     of_7c94ccb::engine::run();
     of_7c4f287::engine::run();
+    of_2fe0645b::engine::run();
 }
 
 #[test]
@@ -66,6 +75,7 @@ fn the_users_of_raft_run() {
     of_e7a8f6e::raft::run().expect("the state is valid");
     of_7c94ccb::raft::run().expect("the state is valid");
     of_7c4f287::raft::run().expect("the state is valid");
+    of_2fe0645b::raft::run().expect("the state is valid");
 }
 
 #[test]
@@ -107,17 +117,31 @@ fn the_client_of_7c4f287_runs_with_the_engine_redis_of_that_release_and_of_this_
     }
 }
 
+/// Starts a node with the engine `redis-stack` of a release.
+fn with_built_stack(release: &str) -> Cluster {
+    let cluster = Cluster::create(OUTBOARD, 1);
+    let engine = cluster.engine_file("stack", &unpacked(release, "redis-stack.wasm.gz"));
+    cluster.with_engine(&engine).started()
+}
+
+#[test]
+fn the_client_of_2fe0645b_runs_with_the_engine_redis_stack_of_that_release_and_of_this_version() {
+    for cluster in [with_built_stack("2fe0645b"), Cluster::start_with(OUTBOARD, 1, redis_stack())] {
+        runtime().block_on(of_2fe0645b::client::run(&cluster.client_context())).expect("the client succeeds");
+    }
+}
+
 #[test]
 fn the_built_redis_stack_indexes_documents() {
-    let cluster = Cluster::create(OUTBOARD, 1);
-    let engine = cluster.engine_file("stack", &unpacked("7c4f287", "redis-stack.wasm.gz"));
-    let cluster = cluster.with_engine(&engine).started();
-    let call = |line: &str| cluster.run(["call"].into_iter().chain(line.split(' '))).ok();
-    call("FT.CREATE users ON JSON SCHEMA $.city AS city TAG");
-    call(r#"JSON.SET user:1 $ {"city":"Oslo"}"#);
-    call(r#"JSON.SET user:2 $ {"city":"Rome"}"#);
-    let found = call("FT.SEARCH users (@city:{Oslo}) NOCONTENT");
-    assert!(found.text().contains("user:1") && !found.text().contains("user:2"), "{found}");
+    for release in ["7c4f287", "2fe0645b"] {
+        let cluster = with_built_stack(release);
+        let call = |line: &str| cluster.run(["call"].into_iter().chain(line.split(' '))).ok();
+        call("FT.CREATE users ON JSON SCHEMA $.city AS city TAG");
+        call(r#"JSON.SET user:1 $ {"city":"Oslo"}"#);
+        call(r#"JSON.SET user:2 $ {"city":"Rome"}"#);
+        let found = call("FT.SEARCH users (@city:{Oslo}) NOCONTENT");
+        assert!(found.text().contains("user:1") && !found.text().contains("user:2"), "{release}: {found}");
+    }
 }
 
 #[test]

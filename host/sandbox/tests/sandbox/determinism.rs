@@ -125,6 +125,12 @@ fn commands_cost_the_same_fuel_as_in_release_7c4f287() {
     assert_eq!(fuel, [14_011, 11_515, 1_144_474, 1_135_214, 3_705, 652_398, 35_252, 4_397]);
 }
 
+#[test]
+fn commands_cost_the_same_fuel_as_in_release_2fe0645b() {
+    let fuel = fuel_of_commands(include_bytes!("../../../../tests/fixtures/releases/2fe0645b/kv-basic.wasm"));
+    assert_eq!(fuel, [14_134, 11_572, 1_144_712, 1_135_269, 3_906, 652_285, 35_265, 4_715]);
+}
+
 /// Returns the fuel of some commands, each on a fresh instance.
 fn fuel_of_commands(kv_basic: &[u8]) -> [u64; 8] {
     let sandbox = outboard_test_engines::sandbox();
