@@ -1,16 +1,21 @@
-# Runs .ci/run: the lints and both tiers of tests.
+# Runs .ci/run for every commit. Every night, for a tag and on request, it runs `.ci/run --full` instead. A full run of
+# the main branch also publishes the manual and the documentation of the libraries.
 name: CI
 
 on:
   push:
     branches: [main]
+    tags: ["v*"]
   pull_request:
+  schedule:
+    - cron: "17 2 * * *"
+  workflow_dispatch:
 
 permissions:
   contents: read
 
 concurrency:
-  group: ci-${{ github.ref }}
+  group: ci-${{ github.event_name }}-${{ github.ref }}
   cancel-in-progress: ${{ github.event_name == 'pull_request' }}
 
 jobs:
@@ -24,6 +29,7 @@ jobs:
       options: --privileged --init --shm-size 1g
     env:
       DEBIAN_FRONTEND: noninteractive
+      IS_FULL: ${{ github.event_name == 'schedule' || github.event_name == 'workflow_dispatch' || github.ref_type == 'tag' }}
       CACHED: |
         /var/cache/outboard-ci
         /usr/local/cargo/registry
@@ -51,9 +57,31 @@ jobs:
           restore-keys: ci-
       # The checkout belongs to the runner's user, and .ci/cache fetches from it as root.
       - run: git config --global --add safe.directory '*'
-      - run: .ci/run
+      - run: .ci/run ${{ env.IS_FULL == 'true' && '--full' || '' }}
       - uses: actions/cache/save@v4
-        if: github.event_name == 'push'
+        if: github.event_name == 'push' && github.ref_type == 'branch'
         with:
           path: ${{ env.CACHED }}
           key: ci-${{ github.sha }}
+      - id: site
+        uses: actions/upload-pages-artifact@v4
+        if: env.IS_FULL == 'true' && github.ref == 'refs/heads/main'
+        with:
+          path: /var/cache/outboard-ci/checkout/target/site
+    outputs:
+      site: ${{ steps.site.outputs.artifact_id }}
+
+  # The repository's settings must name GitHub Actions as the source of its Pages.
+  publish:
+    needs: check
+    if: needs.check.outputs.site != ''
+    runs-on: ubuntu-24.04
+    permissions:
+      pages: write
+      id-token: write
+    environment:
+      name: github-pages
+      url: ${{ steps.deployment.outputs.page_url }}
+    steps:
+      - id: deployment
+        uses: actions/deploy-pages@v4
