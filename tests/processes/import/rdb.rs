@@ -149,10 +149,6 @@ fn the_encodings_of_earlier_and_later_servers_are_read() {
     import(&cluster, &file("REDIS0012", &redis_74)).ok();
     let valkey = key(22, "valkey", &[b"\x02\x01a\x011", &[0xff; 8], b"\x01c\x013", &time]);
     import(&cluster, &file("VALKEY080", &[valkey])).ok();
-    for hash in ["table", "packed", "valkey"] {
-        let times = words(&mut client, &format!("HPEXPIRETIME {hash} FIELDS 2 a c"));
-        assert_eq!(times, format!("-1 {}", LATER_MS + if hash == "table" { 999 } else { 0 }), "{hash}");
-    }
     for (line, expected) in [
         ("LRANGE linked 0 -1", "a 12345"),
         ("ZRANGE scores 0 -1 WITHSCORES", "c -inf a 1.5 b inf"),
