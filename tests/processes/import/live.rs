@@ -4,7 +4,7 @@ use super::redis_server::{NO_SNAPSHOT, Source, Writer};
 use crate::OUTBOARD;
 use crate::redis::engine::cluster;
 use crate::redis::transfer::{fill, observe};
-use outboard_tests::{Cluster, Program, RedisServer, Reply, free_addresses, require_program, wait_for};
+use outboard_tests::{Cluster, Program, RedisServer, Reply, free_addresses, require_program, utf8, wait_for};
 use serde_json::json;
 
 #[test]
@@ -71,23 +71,17 @@ fn outside_a_user_who_may_only_read_imports_a_stream_with_released_entries() {
     let (mut server, cluster) = (Source::start(&RedisServer::newer_program(), &[]), cluster(1));
     server.run("XADD s 1-1 a b; XADD s 2-1 a b; XGROUP CREATE s g 0; XREADGROUP GROUP g ana STREAMS s >");
     server.run("XNACK s g FAIL IDS 1 1-1; SELECT 7; SET other 1 EX 1000; ACL SETUSER reader on >secret ~* +@read");
-    let import = |server: &Source| {
-        let url = format!("redis://reader@{}", server.address);
-        let mut command = cluster.program().command();
-        command.env("REDISCLI_AUTH", "secret").arg("-c").arg(cluster.context()).args(["import", "--from", &url]);
-        let output = command.output().expect("the program can be run");
-        let stderr = String::from_utf8_lossy(&output.stderr).into_owned();
-        assert!(output.status.success(), "{stderr}");
-        stderr
-    };
-    assert!(import(&server).contains("only database 0"));
+    let url = format!("redis://reader@{}", server.address);
+    let program = cluster.program().with_variables(&[("REDISCLI_AUTH", "secret")]);
+    let import = ["-c", utf8(cluster.context()), "import", "--from", &url];
+    program.run(import).ok().assert_stderr(["only database 0"]);
     let mut client = cluster.redis_client(1);
     let Reply::Array(pending) = client.call("XPENDING s g - + 9".split(' ')) else { panic!("it returns an array") };
     assert_eq!(pending.len(), 2);
     let claimed = client.call("XCLAIM s g ben 3600000 1-1 2-1 JUSTID".split(' '));
     assert_eq!(claimed, Reply::Array(vec![Reply::bulk("1-1")]), "only the released entry is due");
     server.run("ACL SETUSER reader +select");
-    import(&server);
+    program.run(import).ok();
     assert_eq!(cluster.run(["get", "other", "--database", "7"]).ok().text(), "1");
 }
 
