@@ -1,20 +1,11 @@
 //! Timers, and housekeeping that fails, in a plain engine and in an extension of an extension.
 
-use crate::OUTBOARD;
+use crate::engine_changes::cluster_with;
 use crate::monitoring::get;
 use outboard_test_engines::{CHORES, CHORES_KV};
-use outboard_tests::{Cluster, Redis, Reply, free_addresses, utf8, wait_for, write_file};
+use outboard_tests::{Cluster, Redis, Reply, free_addresses, wait_for};
 use serde_json::Value;
 use std::time::Duration;
-
-/// Creates a cluster whose first engine is this component.
-fn create(nodes: usize, engine: &[u8]) -> Cluster {
-    let cluster = Cluster::create(OUTBOARD, nodes);
-    let file = cluster.folder().join("engine.wasm");
-    write_file(&file, engine);
-    (1..=nodes).for_each(|n| outboard_test_engines::add_compiled(cluster.dir(n), engine));
-    cluster.with_engine(utf8(&file)).with_redis()
-}
 
 fn connect(cluster: &Cluster, n: usize) -> Redis {
     let mut redis = wait_for("the Redis listener", || Redis::connect(cluster.redis(n)).ok());
@@ -62,7 +53,7 @@ fn break_and_mend(cluster: &Cluster, ways: &[(&str, &str)], meanwhile: impl Fn()
 
 #[test]
 fn the_base_goes_on_while_the_housekeeping_of_an_extension_is_stuck() {
-    let cluster = create(1, CHORES_KV).started();
+    let cluster = cluster_with(1, CHORES_KV).started();
     cluster.run(["limits", "set", "fuel", "100000000"]).ok();
     let ways = [
         ("panics", "dropped the broom"),
@@ -82,7 +73,7 @@ fn the_base_goes_on_while_the_housekeeping_of_an_extension_is_stuck() {
 
 #[test]
 fn a_trigger_catches_up_after_an_absence_and_its_panic_does_not_stop_expiry() {
-    let mut cluster = create(1, CHORES_KV).started();
+    let mut cluster = cluster_with(1, CHORES_KV).started();
     let mut client = connect(&cluster, 1);
     let pairs = (0..700).flat_map(|number| [format!("k{number}"), String::new()]);
     assert_eq!(client.call(["MSET".to_owned()].into_iter().chain(pairs)), Reply::ok());
@@ -112,7 +103,7 @@ fn a_trigger_catches_up_after_an_absence_and_its_panic_does_not_stop_expiry() {
 #[test]
 fn faulty_housekeeping_of_a_plain_engine_is_reported_and_a_backlog_is_not() {
     let http = free_addresses(1)[0];
-    let cluster = create(1, CHORES).with_arguments(["--http", &http.to_string()]).started();
+    let cluster = cluster_with(1, CHORES).with_arguments(["--http", &http.to_string()]).started();
     let await_metric = |line: &str| wait_for(line, || get(http, "/metrics").filter(|(_, page)| page.contains(line)));
     // More steps than make idle work stuck, all with the same time.
     call(&cluster, "PILE 45");
@@ -130,7 +121,7 @@ fn faulty_housekeeping_of_a_plain_engine_is_reported_and_a_backlog_is_not() {
 
 #[test]
 fn idle_housekeeping_backs_off_and_a_new_leader_warns_too() {
-    let cluster = create(3, CHORES).started();
+    let cluster = cluster_with(3, CHORES).started();
     call(&cluster, "FAULT idles");
     call(&cluster, "PILE 1");
     await_fault(&cluster, "does not advance");
@@ -146,7 +137,7 @@ fn idle_housekeeping_backs_off_and_a_new_leader_warns_too() {
 
 #[test]
 fn a_timer_changes_the_keys_of_its_database_and_clients_cannot_run_timers() {
-    let cluster = create(1, CHORES).started();
+    let cluster = cluster_with(1, CHORES).started();
     let (mut client, mut watcher) = (connect(&cluster, 1), connect(&cluster, 1));
     for connection in [&mut client, &mut watcher] {
         assert_eq!(connection.call(["SELECT", "1"]), Reply::ok());
@@ -168,7 +159,7 @@ fn a_timer_changes_the_keys_of_its_database_and_clients_cannot_run_timers() {
 
 #[test]
 fn a_backlog_of_timers_drains_in_bounded_steps() {
-    let cluster = create(1, CHORES).started();
+    let cluster = cluster_with(1, CHORES).started();
     let before = cluster.status().commit();
     for first in (0..100_000).step_by(20_000) {
         call(&cluster, &format!("MANY {first} 20000"));

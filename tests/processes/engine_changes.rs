@@ -110,6 +110,24 @@ pub(crate) fn broken_engine(cluster: &Cluster, misbehaviour: &[u8; 6]) -> String
     cluster.engine_file(&misbehaviour.escape_ascii().to_string(), &outboard_test_engines::misbehaving(misbehaviour))
 }
 
+/// Creates a cluster with Redis listeners whose first engine is this component.
+pub(crate) fn cluster_with(nodes: usize, engine: &[u8]) -> Cluster {
+    let cluster = Cluster::create(OUTBOARD, nodes).with_redis();
+    let file = cluster.engine_file("first", engine);
+    cluster.with_engine(&file)
+}
+
+/// Requests an upgrade without the checks of the command line, and returns the cluster's refusal.
+#[track_caller]
+pub(crate) fn refusal_of_upgrade(cluster: &Cluster, digest: &str) -> String {
+    let upgraded = runtime().block_on(async {
+        let client = Client::new(&cluster.client_context(), cluster.client_options());
+        client.expect("a valid context").upgrade(digest, None, |_| {}).await
+    });
+    let Err(ClientError::Refused(why)) = upgraded else { panic!("{upgraded:?}") };
+    why
+}
+
 #[test]
 fn clients_notice_no_misbehaviour_of_a_new_engine_and_operators_read_about_it() {
     let cluster = Cluster::start(OUTBOARD, 3);

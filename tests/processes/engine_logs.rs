@@ -1,14 +1,9 @@
 //! `engine logs` shows each message of the engine once, whatever happens to the nodes.
 
-use crate::OUTBOARD;
+use crate::engine_changes::cluster_with;
+use outboard_test_engines::CHAOS;
 use outboard_tests::{Cluster, Running, wait_for};
 use serde_json::{Value, json};
-
-fn chaos(nodes: usize) -> Cluster {
-    let cluster = Cluster::create(OUTBOARD, nodes).with_redis();
-    let file = cluster.engine_file("chaos", outboard_test_engines::CHAOS);
-    cluster.with_engine(&file).started()
-}
 
 fn printed(logs: &Running) -> Vec<Value> {
     let text = logs.stdout_text();
@@ -27,7 +22,7 @@ fn until_length(cluster: &Cluster, logs: &Running, length: usize) -> Vec<Value> 
 
 #[test]
 fn each_message_appears_once_while_the_leader_dies_and_all_nodes_restart() {
-    let mut cluster = chaos(3);
+    let mut cluster = cluster_with(3, CHAOS).started();
     cluster.run(["call", "LOGSPAM", "k", "2", "1"]).ok();
     let logs = cluster.spawn(["engine", "logs", "--level", "info", "-o", "json"]);
     // Only one node has the message of a read, and a later message of another node can overtake it.
@@ -66,7 +61,7 @@ fn each_message_appears_once_while_the_leader_dies_and_all_nodes_restart() {
 
 #[test]
 fn a_flood_is_bounded_and_reported_and_only_an_admin_sees_it() {
-    let cluster = chaos(1);
+    let cluster = cluster_with(1, CHAOS).started();
     let mut redis = cluster.redis_client(1);
     for _ in 0..60 {
         redis.call(["LOGSPAM", "k", "15", "4000"]);

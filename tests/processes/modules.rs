@@ -3,10 +3,10 @@
 #[path = "../../sdk/tests/modules/model.rs"]
 mod model;
 
-use crate::OUTBOARD;
+use crate::engine_changes::cluster_with;
 use outboard_client::Client;
 use outboard_test_engines::module_list;
-use outboard_tests::{Cluster, CommandResult, Redis, Reply, runtime, wait_for, write_file};
+use outboard_tests::{Cluster, CommandResult, Redis, Reply, runtime};
 
 const BASE_KEYS: u64 = 20;
 
@@ -17,11 +17,8 @@ struct Node {
 
 impl Node {
     fn start() -> Node {
-        let cluster = Cluster::create(OUTBOARD, 1).with_redis();
-        let file = cluster.folder().join("first.wasm");
-        write_file(&file, module_list("l000"));
-        let cluster = cluster.with_engine(&file.display().to_string()).started();
-        let mut redis = wait_for("the Redis listener", || Redis::connect(cluster.redis(1)).ok());
+        let cluster = cluster_with(1, &module_list("l000")).started();
+        let mut redis = cluster.redis_client(1);
         (0..BASE_KEYS).for_each(|key| assert_eq!(redis.call(["SET", &key.to_string(), "7"]), Reply::ok()));
         Node { cluster, redis }
     }

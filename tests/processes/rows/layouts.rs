@@ -1,6 +1,6 @@
 //! An import takes only rows and timers whose layout the engine can use as it is.
 
-use super::{export, import, import_with, run, shop};
+use super::{export, import, import_with, run};
 use crate::table_changes::Shop;
 
 /// The same shop, as exported by the release 7c94ccb and, with timers, by version 0.4.0.
@@ -10,7 +10,7 @@ const CURRENT: &str = include_str!("../../fixtures/exports/shop-0.4.0.jsonl");
 #[test]
 fn an_export_of_another_layout_is_refused_before_anything_is_written() {
     for kind in ["plain", "extension"] {
-        let [old, new] = ["first", "wide"].map(|version| shop(kind, version));
+        let [old, new] = ["first", "wide"].map(|version| Shop::start(kind, version, 1));
         let refused = |shop: &Shop, lines: &str, why: &str| {
             import(&shop.cluster, lines).assert_exit(2).assert_stderr(["nothing was imported: line 1", why]);
         };

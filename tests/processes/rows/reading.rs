@@ -1,6 +1,7 @@
 //! `outboard table scan` while the rows change.
 
-use super::{import, start};
+use super::import;
+use crate::engine_changes::cluster_with;
 use outboard_test_engines::STOCK;
 use serde_json::json;
 
@@ -8,7 +9,7 @@ use serde_json::json;
 fn a_scan_shows_one_moment_however_slowly_it_is_read() {
     use std::io::{BufRead, BufReader};
     const ROWS: usize = 30_000;
-    let cluster = start(STOCK, 1);
+    let cluster = cluster_with(1, STOCK).started();
     let line = |id| format!("{}\n", json!({ "table": "items", "row": { "id": id, "owner": "ana", "state": "Open" } }));
     import(&cluster, &(0..ROWS).map(line).collect::<String>()).ok();
     let mut scan = cluster.program().command();

@@ -1,6 +1,7 @@
 //! Many timers are imported and cancelled while the leader changes.
 
-use super::{run, start};
+use super::run;
+use crate::engine_changes::cluster_with;
 use outboard_test_engines::CHORES_KV;
 use outboard_tests::{Cluster, wait_for, write_file};
 use serde_json::json;
@@ -24,7 +25,7 @@ fn await_text(cluster: &Cluster, line: &str, is_it: impl Fn(&str) -> bool) {
 #[test]
 #[ignore = "slow"]
 fn many_timers_are_imported_and_cancelled_once_despite_lost_leaders() {
-    let mut cluster = start(CHORES_KV, 3);
+    let mut cluster = cluster_with(3, CHORES_KV).started();
     let pair = |number| line(1, &format!("TICK {number}")) + &line(LATE_MS, "NOTE a");
     let (file, leader) = (cluster.folder().join("timers.jsonl"), cluster.leader());
     write_file(&file, (0..30_000).map(pair).collect::<String>());

@@ -1,6 +1,7 @@
 //! An import of rows while the leader changes.
 
-use super::{column, run, start};
+use super::{column, run};
+use crate::engine_changes::cluster_with;
 use outboard_test_engines::STOCK_KV;
 use serde_json::json;
 
@@ -10,7 +11,7 @@ fn item(id: u64, owner: &str, code: Option<&str>) -> String {
 
 #[test]
 fn an_import_of_rows_survives_the_loss_of_the_leader() {
-    let mut cluster = start(STOCK_KV, 3);
+    let mut cluster = cluster_with(3, STOCK_KV).started();
     let mut importing = cluster.spawn(["import", "-"]);
     (1..=500).for_each(|id| importing.type_line(item(id, "ana", Some(&id.to_string())).trim_end()));
     outboard_tests::wait_for("the first rows", || (run(&cluster, "table get items 1").code == Some(0)).then_some(()));

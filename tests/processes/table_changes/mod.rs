@@ -7,8 +7,8 @@ pub(crate) mod modules;
 mod random;
 
 use crate::OUTBOARD;
-use outboard_client::{Client, ClientError};
-use outboard_tests::{Cluster, CommandResult, runtime, write_file};
+use crate::engine_changes::refusal_of_upgrade;
+use outboard_tests::{Cluster, CommandResult};
 
 const FILLED: &str = "OPEN 1:70,2:5; IDS 4; PAID 3:9; DEBTS -42";
 
@@ -35,9 +35,8 @@ impl Shop {
     /// Starts a cluster with a version whose tables are empty.
     pub(crate) fn start(kind: &'static str, version: &str, nodes: usize) -> Shop {
         let cluster = Cluster::create(OUTBOARD, nodes);
-        let file = cluster.folder().join("first.wasm");
-        write_file(&file, outboard_test_engines::shop(&format!("{kind}::{version}")));
-        Shop { cluster: cluster.with_engine(&file.display().to_string()).started(), kind }
+        let file = cluster.engine_file("first", &outboard_test_engines::shop(&format!("{kind}::{version}")));
+        Shop { cluster: cluster.with_engine(&file).started(), kind }
     }
 
     pub(crate) fn filled(self) -> Shop {
@@ -75,14 +74,8 @@ impl Shop {
         self.upgrade(version, &["--dry-run"]).assert_exit(7).assert_stderr(reasons.iter().copied());
         self.upgrade(version, &[]).assert_exit(7).assert_stderr(reasons.iter().copied());
         let pushed = self.cluster.run(["engine", "push", &self.file(version), "-o", "json"]).ok().document();
-        let upgraded = runtime().block_on(async {
-            let client = Client::new(&self.cluster.client_context(), self.cluster.client_options());
-            client
-                .expect("a valid context")
-                .upgrade(pushed["engine"]["digest"].as_str().expect("a digest"), None, |_| {})
-                .await
-        });
-        assert!(matches!(&upgraded, Err(ClientError::Refused(why)) if why.contains(reasons[0])), "{upgraded:?}");
+        let why = refusal_of_upgrade(&self.cluster, pushed["engine"]["digest"].as_str().expect("a digest"));
+        assert!(why.contains(reasons[0]), "{why}");
         assert_eq!(self.show(), before);
     }
 }

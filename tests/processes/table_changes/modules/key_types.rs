@@ -1,8 +1,7 @@
 //! A change of a key type loses nothing, or the operator is told the type and a key.
 
 use super::App;
-use outboard_client::{Client, ClientError};
-use outboard_tests::runtime;
+use crate::engine_changes::refusal_of_upgrade;
 
 impl App {
     fn with_point() -> App {
@@ -19,11 +18,8 @@ impl App {
             self.upgrade(versions, flags).assert_exit(7).assert_stderr([keys, reason]);
         }
         let digest = outboard_sandbox::Digest::of(&outboard_test_engines::module_versions(versions)).to_string();
-        let upgraded = runtime().block_on(async {
-            let client = Client::new(&self.cluster.client_context(), self.cluster.client_options());
-            client.expect("a valid context").upgrade(&digest, None, |_| {}).await
-        });
-        assert!(matches!(&upgraded, Err(ClientError::Refused(why)) if why.contains(keys)), "{upgraded:?}");
+        let why = refusal_of_upgrade(&self.cluster, &digest);
+        assert!(why.contains(keys), "{why}");
     }
 }
 
