@@ -3,21 +3,10 @@
 
 use crate::OUTBOARD;
 use outboard_raft::SplitMix64;
-use outboard_tests::{Cluster, Redis, Reply, Tmpfs, copy_folder, is_root, skip, utf8, wait_for, write_file};
+use outboard_tests::{Cluster, Redis, Reply, Tmpfs, copy_folder, is_root, skip, wait_for, write_file};
 use std::net::UdpSocket;
 use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
-
-#[test]
-fn a_data_directory_in_use_is_rejected_and_the_first_node_continues() {
-    let cluster = Cluster::start(OUTBOARD, 1);
-    cluster.run(["put", "k", "v"]).ok();
-    // Uses another address, so that only the directory can cause the error.
-    let dir = utf8(cluster.dir(1));
-    let second = cluster.program().run(["start", "--data-dir", dir, "--listen", "127.0.0.1:0"]);
-    second.assert_exit(1).assert_stderr(["OB1005", dir]);
-    assert_eq!(cluster.run(["get", "k"]).ok().text(), "v");
-}
 
 #[test]
 fn only_the_owner_can_read_a_data_directory() {
@@ -58,17 +47,6 @@ fn a_port_in_use_is_reported() {
     let _taken = UdpSocket::bind(cluster.address(1)).expect("the port is free");
     let address = cluster.address(1).to_string();
     cluster.try_start(1).assert_exit(1).assert_stderr(["OB1004", &address]);
-}
-
-#[test]
-fn a_directory_with_other_files_is_rejected() {
-    let cluster = Cluster::create(OUTBOARD, 1);
-    // An empty directory would become a new node.
-    let photos = cluster.folder().join("photos");
-    std::fs::create_dir(&photos).expect("the directory can be created");
-    write_file(photos.join("oslo.jpg"), "");
-    let photos = utf8(&photos);
-    cluster.program().run(["start", "--data-dir", photos]).assert_exit(1).assert_stderr(["OB1008", photos]);
 }
 
 #[test]

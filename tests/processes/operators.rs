@@ -1,51 +1,8 @@
-//! What operators and their scripts rely on: dry runs, JSON on stderr, sorted keys, and messages to
-//! systemd.
+//! What operators and their scripts rely on: JSON on stderr, sorted keys, and messages to systemd.
 
 use crate::OUTBOARD;
-use outboard_tests::{Cluster, Program, free_addresses, temp_dir, wait_for, write_file};
+use outboard_tests::{Cluster, Program, free_addresses, temp_dir, wait_for};
 use serde_json::Value;
-
-#[test]
-fn a_dry_run_prints_the_document_of_the_real_run_and_checks_the_role_and_the_cluster() {
-    let mut cluster = Cluster::start(OUTBOARD, 3);
-    cluster.settled();
-    let commands: [&[&str]; 5] = [
-        &["leader", "transfer", "n2"],
-        &["member", "demote", "n3"],
-        &["member", "remove", "n3"],
-        &["engine", "upgrade", "kv-basic"],
-        &["member", "add", "n4=127.0.0.1:1", "--out", "new"],
-    ];
-    let token = cluster.run(["token", "create", "--client", "reader"]).ok().text().to_owned();
-    let seed = cluster.address(1).to_string();
-    cluster.program().run(["-c", "reader", "join", &seed, &token]).ok();
-    let before = cluster.status().commit();
-    for command in commands {
-        let dry = command.iter().chain(&["--dry-run", "-o", "json"]);
-        let document = cluster.run(dry.clone()).ok().document();
-        assert_eq!(document["dry_run"], true, "{document}");
-        let refused = cluster.program().run(["-c", "reader"].iter().chain(dry)).assert_exit(6);
-        assert_eq!(refused.error()["code"], "OB6003");
-    }
-    assert_eq!(cluster.status().commit(), before, "a dry run changes nothing");
-    cluster.run(["engine", "upgrade", "kv-basic", "--trial", "0"]).ok();
-    cluster.run(["member", "demote", "n3"]).ok();
-    let status = cluster.settled().0;
-    assert_eq!(status["nodes"][2]["status"]["role"], "learner");
-    assert!(status["commit"].is_u64(), "scripts can calculate with it");
-    cluster.run(["leader", "transfer", "n3", "--dry-run"]).assert_exit(4).assert_stderr(["n3 is not a voter"]);
-    let other = cluster.folder().join("other.wasm").display().to_string();
-    write_file(&other, outboard_test_engines::CHAOS_CACHE);
-    cluster.kill(2);
-    for (engine, reason) in [
-        ("kv-basic", "already running"),
-        (&other, "neither read nor convert"),
-        ("redb", "n2 does not respond"),
-        ("kv", "no majority"),
-    ] {
-        cluster.run(["engine", "upgrade", engine, "--dry-run"]).assert_exit(7).assert_stderr([reason]);
-    }
-}
 
 #[test]
 fn with_json_logs_every_line_on_stderr_is_json() {

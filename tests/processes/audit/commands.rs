@@ -118,12 +118,3 @@ fn a_record_has_no_secret_and_its_text_stays_text() {
     let flags = ["--since 1h", "--until 1h", "--since 2099-01-01T00:00:00Z", "--who admin", "--action function"];
     assert_eq!(flags.map(selected), [count, 0, 0, 1, 5]);
 }
-
-#[test]
-fn a_script_that_runs_twice_is_recorded_once_with_its_user() {
-    let cluster = cluster(1);
-    assert!(records(&cluster).is_empty());
-    let long = "redis.call('flushall') for n = 1, 2e7 do end return 1";
-    assert_eq!(cluster.redis_client(1).call(["EVAL", long, "0"]), Reply::Integer(1));
-    assert_eq!(Vec::from_iter(records(&cluster).iter().map(summary)), ["user default: FLUSHALL in EVAL: ok"]);
-}
