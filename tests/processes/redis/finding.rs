@@ -27,7 +27,7 @@ pub(super) fn map(reply: Reply) -> BTreeMap<String, String> {
 }
 
 /// Connects to a node, which need not have a leader.
-fn connect(cluster: &Cluster, n: usize) -> Redis {
+pub(super) fn connect(cluster: &Cluster, n: usize) -> Redis {
     wait_for("the Redis listener", || Redis::connect(cluster.redis(n)).ok())
 }
 

@@ -10,38 +10,20 @@ const VALUE_BYTES_MAX: usize = 1 << 20;
 /// buffers.
 const NEVER_READ_KIB_MAX: u64 = 96 << 10;
 
+/// `host/redis/tests/redis/foreign_protocols.rs` checks what such clients receive.
 #[test]
-fn http_requests_get_an_http_error_and_execute_no_command() {
+fn http_and_tls_on_the_plain_port_are_closed_and_logged() {
     let cluster = Cluster::start_with_redis(OUTBOARD, 1);
     let mut valid_client = cluster.redis_client(1);
-    for request in [
-        "GET / HTTP/1.1\r\nHost: localhost\r\n\r\n",
-        "POST / HTTP/1.1\r\nHost: localhost\r\nContent-Length: 20\r\n\r\nSET stolen 1\r\nFLUSHALL\r\n",
-        "OPTIONS / HTTP/1.1\r\n\r\nSET stolen 1\r\n",
-    ] {
-        let mut http_client = Redis::connect(cluster.redis(1)).expect("the node accepts connections");
-        http_client.send(request.as_bytes()).expect("the connection is open");
-        let response = String::from_utf8(http_client.rest()).expect("the response is valid UTF-8");
-        assert!(response.starts_with("HTTP/1.1 400 ") && response.contains("Redis"), "{response}");
-    }
-    // The body of an HTTP request, sent by itself.
-    let mut http_client = Redis::connect(cluster.redis(1)).expect("the node accepts connections");
-    http_client.send(b"Host: localhost\r\nSET stolen 1\r\n").expect("the connection is open");
-    assert_eq!(http_client.rest(), b"");
-    assert_eq!(valid_client.call(["EXISTS", "stolen"]), Reply::Integer(0));
-    cluster.wait_for_log(1, "disconnected: HTTP on the Redis port");
-}
-
-#[test]
-fn a_tls_handshake_on_the_plain_port_is_closed_and_logged() {
-    let cluster = Cluster::start_with_redis(OUTBOARD, 1);
-    let mut valid_client = cluster.redis_client(1);
-    let mut client = Redis::connect(cluster.redis(1)).expect("the node accepts connections");
     let hello = [&[0x16, 3, 1, 2, 0, 1, 0, 1, 0xfc, 3, 3][..], &[7; 500]].concat();
-    client.send(&hello).expect("the connection is open");
-    assert_eq!(client.rest(), b"");
-    cluster.wait_for_log(1, "disconnected: TLS on a port without TLS");
-    assert_eq!(valid_client.call(["PING"]), Reply::Simple("PONG".to_owned()));
+    let request = b"OPTIONS / HTTP/1.1\r\n\r\nSET stolen 1\r\n".to_vec();
+    for (bytes, reason) in [(request, "HTTP on the Redis port"), (hello, "TLS on a port without TLS")] {
+        let mut client = Redis::connect(cluster.redis(1)).expect("the node accepts connections");
+        client.send(&bytes).expect("the connection is open");
+        assert_eq!(client.rest().starts_with(b"HTTP/1.1 400 "), reason.starts_with("HTTP"));
+        cluster.wait_for_log(1, &format!("disconnected: {reason}"));
+    }
+    assert_eq!(valid_client.call(["EXISTS", "stolen"]), Reply::Integer(0));
 }
 
 #[test]

@@ -1,5 +1,6 @@
 //! A timer has the limits of the user who has caused it.
 
+use super::acl::ok;
 use super::callers::{log_in, user_line};
 use super::engine::{run, says};
 use super::users::start_with_users;
@@ -29,11 +30,6 @@ pub(crate) fn clients(cluster: &Cluster, n: usize) -> [Redis; 3] {
     let mut clients = USERS.map(|(name, _)| log_in(cluster, n, name));
     wait_for("the engine", || says(&run(&mut clients[2], "AFTER"), "wrong number").then_some(()));
     clients
-}
-
-#[track_caller]
-fn ok(client: &mut Redis, line: &str) {
-    assert_eq!(run(client, line), Reply::ok(), "{line}");
 }
 
 fn await_reply(client: &mut Redis, line: &str, expected: &Reply) {

@@ -3,18 +3,6 @@
 use crate::OUTBOARD;
 use outboard_tests::{Cluster, Redis, Reply};
 
-fn queued() -> Reply {
-    Reply::Simple("QUEUED".to_owned())
-}
-
-/// Sends MULTI and these commands; the caller sends EXEC.
-fn queue(redis: &mut Redis, commands: &[&[&str]]) {
-    assert_eq!(redis.call(["MULTI"]), Reply::ok());
-    for command in commands {
-        assert_eq!(redis.call(*command), queued(), "{command:?}");
-    }
-}
-
 #[test]
 fn concurrent_increments_with_watch_and_exec_are_all_counted() {
     const STEPS: i64 = 25;
@@ -44,7 +32,8 @@ fn step(redis: &mut Redis) -> usize {
                 panic!("GET returned {reply:?}")
             }
         };
-        queue(redis, &[&["SET", "counter", &(now + 1).to_string()]]);
+        assert_eq!(redis.call(["MULTI"]), Reply::ok());
+        assert_eq!(redis.call(["SET", "counter", &(now + 1).to_string()]), Reply::Simple("QUEUED".to_owned()));
         match redis.call(["EXEC"]) {
             Reply::Array(_) => return attempt,
             Reply::Nil => {}

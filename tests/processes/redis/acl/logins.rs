@@ -1,6 +1,7 @@
 //! Right and wrong passwords from one address, as behind a proxy.
 
-use super::{boss, connect, create_boss, log_in, ok, start};
+use super::{boss, connect, create_boss, log_in, ok};
+use crate::redis::engine::cluster;
 use outboard_tests::{Cluster, Reply, wait_for};
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::time::{Duration, Instant};
@@ -48,13 +49,13 @@ fn log_in_beside(cluster: &Cluster, wrong: impl Fn(usize) -> [String; 2] + Sync)
 
 #[test]
 fn right_passwords_overtake_clients_that_retry_an_old_one() {
-    let cluster = start(1);
+    let cluster = cluster(1);
     log_in_beside(&cluster, |_| ["u0".into(), "old".into()]);
 }
 
 #[test]
 fn right_passwords_overtake_guesses_which_stay_slow() {
-    let cluster = start(1);
+    let cluster = cluster(1);
     let guesses = log_in_beside(&cluster, |attempt| ["boss".into(), format!("guess-{attempt}")]);
     assert!(guesses <= 2 * USERS, "{guesses} guesses were checked");
 }

@@ -16,18 +16,12 @@ mod paths;
 mod rights;
 mod versus;
 
-use super::THREADS;
 use super::engine::run;
-use crate::OUTBOARD;
+use super::finding::{connect, items};
 use outboard_tests::{Cluster, CommandResult, Redis, Reply, wait_for};
 
 /// The rules of a user that manages the others.
 const MANAGER: &str = "on allkeys allchannels +@all +acl|setuser +acl|deluser";
-
-/// Starts a cluster with the engine `redis`, whose listeners have several threads.
-fn start(nodes: usize) -> Cluster {
-    Cluster::create(OUTBOARD, nodes).with_engine("redis").with_redis().with_arguments(THREADS).started()
-}
 
 /// Runs `outboard redis acl` with these words.
 pub(crate) fn acl(cluster: &Cluster, words: &str, input: &str) -> CommandResult {
@@ -39,10 +33,6 @@ pub(crate) fn create_boss(cluster: &Cluster) {
     // The format level rises a moment after the first election.
     let create = || acl(cluster, &format!("setuser boss --add-password {MANAGER}"), "boss-secret");
     wait_for("the first user", || (create().code == Some(0)).then_some(()));
-}
-
-fn connect(cluster: &Cluster, node: usize) -> Redis {
-    wait_for("the Redis listener", || Redis::connect(cluster.redis(node)).ok())
 }
 
 pub(crate) fn log_in(cluster: &Cluster, node: usize, name: &str, password: &str) -> Option<Redis> {
@@ -71,11 +61,6 @@ fn fails(client: &mut Redis, line: &str, error: &str) {
 fn field(reply: &Reply, name: &str) -> Reply {
     let Reply::Array(items) = reply else { panic!("{reply:?} is no map") };
     items.chunks(2).find(|pair| pair[0] == Reply::bulk(name)).expect("the map has the field")[1].clone()
-}
-
-fn items(reply: Reply) -> Vec<Reply> {
-    let Reply::Array(items) = reply else { panic!("{reply:?} is no array") };
-    items
 }
 
 fn text(reply: &Reply) -> String {

@@ -1,7 +1,7 @@
 //! Random rules, compared with redis-server.
 
-use super::{MANAGER, boss, create_boss, field, items, ok, start, text};
-use crate::redis::engine::run;
+use super::{MANAGER, boss, create_boss, field, items, ok, text};
+use crate::redis::engine::{cluster, run};
 use outboard_raft::SplitMix64;
 use outboard_tests::{Redis, RedisServer, Reply};
 use std::collections::BTreeSet;
@@ -36,7 +36,7 @@ fn outside_random_rules_allow_what_they_allow_in_redis() {
     let server = RedisServer::start(&RedisServer::newer_program(), &[]);
     let mut theirs = Redis::connect(server.address()).expect("it listens");
     ok(&mut theirs, &format!("ACL SETUSER default {MANAGER}"));
-    let cluster = start(1);
+    let cluster = cluster(1);
     create_boss(&cluster);
     let mut ours = boss(&cluster, 1);
 
