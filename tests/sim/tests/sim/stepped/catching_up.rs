@@ -1,26 +1,18 @@
 //! A node that needs a snapshot: the log that the others keep for it, and the room on its disk.
 
-use super::harness::SteppedCluster;
+use super::harness::{SteppedCluster, id};
 use outboard_node::stepped::{Offer, OfferAnswer, Reception, Room};
-use outboard_raft::{NodeId, SplitMix64};
+use outboard_raft::SplitMix64;
 use outboard_wire::client::{AdminRequest, RequestBody};
 
 const ROOMY: Room = Room { free: 1_000, margin: 0, tables: 700, set_aside: 0 };
-
-fn id(number: usize) -> NodeId {
-    NodeId(number as u64 + 1)
-}
 
 /// A cluster in which a snapshot is on its way, with its sender, its receiver and the third node.
 fn during_a_transfer() -> (SteppedCluster, [usize; 3]) {
     let mut cluster = SteppedCluster::new();
     let leader = cluster.until_leader();
     let (away, third) = ((leader + 1) % 3, (leader + 2) % 3);
-    cluster.disconnected = Some(away);
-    cluster.fill(leader);
-    cluster.persist();
-    (cluster.slow, cluster.disconnected) = (true, None);
-    cluster.until("a snapshot on its way", |cluster| (!cluster.streams.is_empty()).then_some(()));
+    cluster.begin_slow_snapshot(leader, away);
     (cluster, [leader, away, third])
 }
 
@@ -47,8 +39,7 @@ fn disturb(cluster: &mut SteppedCluster, random: &mut SplitMix64, healthy: [usiz
         return cluster.persist();
     }
     let next = healthy[usize::from(leader == healthy[0])];
-    let asked = cluster.request(leader, RequestBody::Admin(AdminRequest::LeaderTransfer { to: Some(id(next).0) }));
-    cluster.answer(asked);
+    cluster.submit(leader, RequestBody::Admin(AdminRequest::LeaderTransfer { to: Some(id(next).0) }));
 }
 
 #[test]

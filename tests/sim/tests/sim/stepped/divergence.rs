@@ -1,10 +1,9 @@
 //! A node whose state differs from that of a majority repairs itself. Without a majority, no node
 //! discards its state.
 
-use crate::stepped::harness::{SteppedCluster, command_with, ok, reply};
+use crate::stepped::harness::{SteppedCluster, command_with, ok, removal, reply};
 use outboard_raft::Index;
-use outboard_wire::access::MemberChange;
-use outboard_wire::client::{AdminRequest, Consistency, RequestBody, Response};
+use outboard_wire::client::{Consistency, Response};
 use outboard_wire::status::DivergenceStage;
 
 /// A cluster in which the counter `n` is 7, but has another value on one node. Returns its leader
@@ -53,8 +52,7 @@ fn a_follower_with_a_wrong_state_finds_the_first_difference_and_takes_a_snapshot
 fn a_leader_with_a_wrong_state_hands_over_first() {
     let (mut cluster, leader, victim) = with_wrong_counter(|leader| leader);
     let term = cluster.nodes[leader].raft().term();
-    let counted = cluster.ask((leader + 1) % 3, &["INCR", "n"]);
-    cluster.answer(counted);
+    cluster.call((leader + 1) % 3, &["INCR", "n"]);
     let next = cluster.until_leader_other_than(leader);
     assert!(cluster.discarded.is_empty(), "it must keep its state until another node leads");
     assert_eq!(cluster.nodes[next].raft().term(), term.next(), "there was one election, without a timeout");
@@ -65,8 +63,7 @@ fn a_leader_with_a_wrong_state_hands_over_first() {
 #[test]
 fn under_load_the_difference_is_found_as_well() {
     let (mut cluster, leader, victim) = with_wrong_counter(|leader| (leader + 2) % 3);
-    let counted = cluster.ask(leader, &["INCR", "n"]);
-    cluster.answer(counted);
+    cluster.call(leader, &["INCR", "n"]);
     let first = cluster.nodes[leader].raft().last().index;
     for _ in 0..200 {
         for _ in 0..30 {
@@ -91,8 +88,7 @@ fn three_different_states_are_left_as_they_are_and_shown() {
         let stage = node.status().diverged.map(|found| found.stage);
         assert_eq!(stage, Some(DivergenceStage::Undecided));
     }
-    let served = cluster.ask(leader, &["SET", "other", "1"]);
-    assert_eq!(cluster.answer(served), ok(), "the cluster still works");
+    assert_eq!(cluster.call(leader, &["SET", "other", "1"]), ok(), "the cluster still works");
 }
 
 /// `outboard explain OB8002` gives these steps.
@@ -105,10 +101,7 @@ fn the_operator_decides_between_two_states_by_removing_voters() {
     for number in [lost, victim] {
         cluster.pass_ticks(200);
         assert_eq!(cluster.nodes[leader].status().diverged.map(|found| found.stage), Some(DivergenceStage::Undecided));
-        let change = MemberChange::Remove { node: number as u64 + 1 };
-        let removal = AdminRequest::MemberChange { change, forced: false, dry_run: false };
-        let removed = cluster.request(leader, RequestBody::Admin(removal));
-        assert_eq!(cluster.answer(removed), Response::Done);
+        assert_eq!(cluster.submit(leader, removal(number as u64 + 1)), Response::Done);
     }
     cluster.until("a decision", |cluster| cluster.nodes[leader].status().diverged.is_none().then_some(()));
     assert!(cluster.discarded.iter().all(|(number, _)| *number != leader));
@@ -120,18 +113,14 @@ fn if_the_only_two_voters_differ_neither_discards_its_state() {
     let (mut cluster, leader, victim) = with_wrong_counter(|leader| (leader + 1) % 3);
     let third = (leader + 2) % 3;
     cluster.kill(third);
-    let change = MemberChange::Remove { node: third as u64 + 1 };
-    let removal = AdminRequest::MemberChange { change, forced: false, dry_run: false };
-    let removed = cluster.request(leader, RequestBody::Admin(removal));
-    assert_eq!(cluster.answer(removed), Response::Done);
+    assert_eq!(cluster.submit(leader, removal(third as u64 + 1)), Response::Done);
 
     assert_eq!(cluster.call(victim, &["INCR", "n"]), reply(":8\r\n"), "the leader's state gives the reply");
     cluster.pass_ticks(200);
     assert!(cluster.discarded.is_empty());
     for (number, value) in [(leader, "$1\r\n8\r\n"), (victim, "$1\r\n6\r\n")] {
         assert_eq!(cluster.nodes[number].status().diverged.map(|found| found.stage), Some(DivergenceStage::Undecided));
-        let read = cluster.request(number, command_with(&["GET", "n"], Consistency::Stale, None));
-        assert_eq!(cluster.answer(read), reply(value));
+        assert_eq!(cluster.submit(number, command_with(&["GET", "n"], Consistency::Stale, None)), reply(value));
     }
 }
 
@@ -181,8 +170,7 @@ fn a_wrong_state_does_not_win_a_majority_through_a_snapshot() {
         cluster.pass_ticks(200);
         assert!(cluster.discarded.is_empty(), "{:?}", cluster.discarded);
         assert_eq!(cluster.nodes[right].status().diverged.map(|found| found.stage), Some(DivergenceStage::Undecided));
-        let counted = cluster.ask(leader, &["INCR", "n"]);
-        cluster.answer(counted);
+        cluster.call(leader, &["INCR", "n"]);
         // The copy remembers its source.
         cluster.reopen(behind);
     }

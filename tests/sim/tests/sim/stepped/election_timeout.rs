@@ -1,7 +1,7 @@
 //! A long election timeout keeps a silent leader, and delays nothing else.
 
-use crate::stepped::harness::{SteppedCluster, ok};
-use outboard_raft::{NodeId, SplitMix64};
+use crate::stepped::harness::{SteppedCluster, id, ok};
+use outboard_raft::SplitMix64;
 use outboard_test_support::{Tier, both_tiers};
 use outboard_wire::client::Response;
 use std::time::Duration;
@@ -21,10 +21,6 @@ fn serve(cluster: &mut SteppedCluster) -> usize {
         cluster.set(number, "k", "v");
     }
     leader
-}
-
-fn id(number: usize) -> NodeId {
-    NodeId(number as u64 + 1)
 }
 
 /// Returns how long it takes until the cluster serves writes.

@@ -1,10 +1,9 @@
 //! Changes of the engine in a cluster whose nodes fail, fall behind or run out of disk space.
 
-use crate::stepped::harness::{SteppedCluster, ok, reply};
-use bytes::Bytes;
+use crate::stepped::harness::{SteppedCluster, command_with, ok, reply};
 use outboard_node::stepped::record;
 use outboard_raft::NodeId;
-use outboard_wire::client::{AdminRequest, CommandRequest, Consistency, LocalRequest, RequestBody, Response};
+use outboard_wire::client::{AdminRequest, Consistency, LocalRequest, RequestBody, Response};
 use outboard_wire::engine_change::EngineChange;
 use outboard_wire::peer::PeerMessage;
 use outboard_wire::status::DiskSpace;
@@ -18,11 +17,9 @@ fn filled(keys: u32) -> (SteppedCluster, usize) {
     let mut cluster = SteppedCluster::with_engine(KV);
     cluster.fetches = true;
     let leader = cluster.until_leader();
-    let keys = (0..keys).flat_map(|key| [format!("k{key:04}"), "v".to_owned()]);
-    let arguments = ["MSET".to_owned()].into_iter().chain(keys).map(Bytes::from).collect();
-    let fill = CommandRequest { arguments, consistency: Consistency::Linearizable, id: None };
-    let filled = cluster.request(leader, RequestBody::Command(fill));
-    assert_eq!(cluster.answer(filled), ok());
+    let keys = Vec::from_iter((0..keys).map(|key| format!("k{key:04}")));
+    let words = Vec::from_iter(["MSET"].into_iter().chain(keys.iter().flat_map(|key| [key.as_str(), "v"])));
+    assert_eq!(cluster.call(leader, &words), ok());
     cluster.stage(leader, CHAOS_2);
     cluster.pass_ticks(40);
     (cluster, leader)
@@ -92,9 +89,8 @@ impl Order {
         cluster.set(leader, "k0000", "w");
         cluster.pass_ticks(25);
         for node in 0..3 {
-            let size = CommandRequest { arguments: vec!["DBSIZE".into()], consistency: Consistency::Stale, id: None };
-            let size = cluster.request(node, RequestBody::Command(size));
-            assert_eq!(cluster.answer(size), Response::Reply(format!(":{keys}\r\n").into()), "{self:?}");
+            let size = cluster.submit(node, command_with(&["DBSIZE"], Consistency::Stale, None));
+            assert_eq!(size, Response::Reply(format!(":{keys}\r\n").into()), "{self:?}");
         }
         assert!(cluster.discarded.is_empty(), "the states differ after {self:?}");
         leader
@@ -208,8 +204,7 @@ fn a_disk_that_fills_up_during_a_conversion_cancels_it_and_no_write_is_lost() {
     }
     report(&mut cluster, 50);
     for (key, value) in [("k0000", "w"), ("k1999", "v")] {
-        let read = cluster.ask(leader, &["GET", key]);
-        assert_eq!(cluster.answer(read), Response::Reply(format!("$1\r\n{value}\r\n").into()));
+        assert_eq!(cluster.call(leader, &["GET", key]), Response::Reply(format!("$1\r\n{value}\r\n").into()));
     }
     assert_eq!(cluster.call(leader, &["DBSIZE"]), reply(":2000\r\n"));
 }

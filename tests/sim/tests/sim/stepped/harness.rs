@@ -7,6 +7,7 @@ use outboard_raft::{NodeId, RoleKind, SnapshotMeta, SnapshotRequest};
 use outboard_sandbox::{Component, Sandbox};
 use outboard_store::{Batch, MemoryStore, Store, Table};
 use outboard_wal::MemDisk;
+use outboard_wire::access::MemberChange;
 use outboard_wire::client::{
     AdminRequest, CommandRequest, Consistency, Owner, Request, RequestBody, RequestId, Response, UpdateRequest,
 };
@@ -239,8 +240,7 @@ impl SteppedCluster {
     /// Stages an engine.
     pub(crate) fn stage(&mut self, number: usize, engine: usize) {
         let record = record(&self.engines[engine]);
-        let staged = self.request(number, RequestBody::Update(UpdateRequest::EngineStage(record)));
-        assert_eq!(self.answer(staged), Response::Done);
+        assert_eq!(self.submit(number, RequestBody::Update(UpdateRequest::EngineStage(record))), Response::Done);
     }
 
     pub(crate) fn now(&self) -> Now {
@@ -377,18 +377,29 @@ impl SteppedCluster {
         self.nodes[number].raft().membership().members().contains(&node)
     }
 
-    pub(crate) fn ask(&mut self, number: usize, arguments: &[&'static str]) -> Waiting {
+    pub(crate) fn ask(&mut self, number: usize, arguments: &[&str]) -> Waiting {
         self.request(number, command(arguments))
     }
 
     /// Sends a command and waits for its response.
-    pub(crate) fn call(&mut self, number: usize, arguments: &[&'static str]) -> Response {
-        let waiting = self.ask(number, arguments);
+    pub(crate) fn call(&mut self, number: usize, arguments: &[&str]) -> Response {
+        self.submit(number, command(arguments))
+    }
+
+    /// Sends a request and waits for its response.
+    pub(crate) fn submit(&mut self, number: usize, body: RequestBody) -> Response {
+        let waiting = self.request(number, body);
         self.answer(waiting)
     }
 
+    pub(crate) fn open_session(&mut self, number: usize) -> u64 {
+        let opened = self.submit(number, RequestBody::Update(UpdateRequest::SessionOpen));
+        let Response::SessionOpened { session } = opened else { panic!("no session: {opened:?}") };
+        session
+    }
+
     #[track_caller]
-    pub(crate) fn set(&mut self, number: usize, key: &'static str, value: &'static str) {
+    pub(crate) fn set(&mut self, number: usize, key: &str, value: &str) {
         assert_eq!(self.call(number, &["SET", key, value]), ok());
     }
 
@@ -435,12 +446,21 @@ pub(crate) fn settings(id: u64, sandbox: &Sandbox, engine: &Arc<Component>) -> S
     Settings { compare_pause: COMPARE_PAUSE, log_keep_bytes: LOG_KEEP_BYTES, entry_fuel: 800_000_000, ..settings }
 }
 
+pub(crate) fn id(number: usize) -> NodeId {
+    NodeId(number as u64 + 1)
+}
+
 pub(crate) fn ok() -> Response {
     reply("+OK\r\n")
 }
 
 pub(crate) fn reply(text: &'static str) -> Response {
     Response::Reply(Bytes::from_static(text.as_bytes()))
+}
+
+pub(crate) fn removal(node: u64) -> RequestBody {
+    let change = MemberChange::Remove { node };
+    RequestBody::Admin(AdminRequest::MemberChange { change, forced: false, dry_run: false })
 }
 
 /// A linearizable command outside a session.

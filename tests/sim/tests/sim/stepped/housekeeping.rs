@@ -13,8 +13,7 @@ fn at_first_step() -> (SteppedCluster, usize) {
     let leader = cluster.leader().expect("a leader has answered");
     let set = |key: usize| vec!["SET".into(), key.to_string().into(), "x".into(), "EX".into(), "3".into()];
     let transaction = TransactionRequest { commands: (0..KEYS).map(set).collect(), watcher: None, id: None };
-    let written = cluster.request(leader, RequestBody::Transaction(transaction));
-    assert!(matches!(cluster.answer(written), Response::Replies(_)));
+    assert!(matches!(cluster.submit(leader, RequestBody::Transaction(transaction)), Response::Replies(_)));
     cluster.pass_ticks(40);
     let last = cluster.nodes[leader].raft().last();
     cluster.behind = Some(leader);

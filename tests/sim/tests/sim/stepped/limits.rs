@@ -84,8 +84,7 @@ fn commands_that_cannot_succeed_are_rejected_before_the_log() {
         (&["NOSUCH", "x"], "unknown command"),
         (&["SET", "k"], "wrong number of arguments"),
     ] {
-        let asked = cluster.request(0, command(words));
-        let response = cluster.answer(asked);
+        let response = cluster.call(0, words);
         assert!(matches!(&response, Response::Rejected(text) if text.contains(reason)), "{response:?}");
     }
     assert_eq!(cluster.nodes[0].raft().last(), last);
@@ -94,8 +93,7 @@ fn commands_that_cannot_succeed_are_rejected_before_the_log() {
 fn transact(cluster: &mut SteppedCluster, number: usize, lines: impl Iterator<Item = String>) -> Response {
     let words = |line: String| line.split(' ').map(|word| Bytes::copy_from_slice(word.as_bytes())).collect();
     let transaction = TransactionRequest { commands: lines.map(words).collect(), watcher: None, id: None };
-    let asked = cluster.request(number, RequestBody::Transaction(transaction));
-    cluster.answer(asked)
+    cluster.submit(number, RequestBody::Transaction(transaction))
 }
 
 /// These requests are small, but they write, read or return a lot of data.
@@ -106,13 +104,11 @@ fn a_heavy_entry_ends_within_its_limits_and_again_after_a_restart() {
     let keys = Vec::from_iter((0..10_000).map(|number| format!("n{number}")));
     for keys in keys.chunks(500) {
         let words = Vec::from_iter(["MSET"].into_iter().chain(keys.iter().flat_map(|key| [key, "v"])));
-        let asked = cluster.request(0, command(&words));
-        assert_eq!(cluster.answer(asked), ok());
+        assert_eq!(cluster.call(0, &words), ok());
     }
     cluster.pass_ticks(60);
     let fuel = AdminRequest::SetLimit { limit: Limit::Fuel, value: Some(1_500_000_000), dry_run: false };
-    let asked = cluster.request(0, RequestBody::Admin(fuel));
-    assert_eq!(cluster.answer(asked), Response::Done);
+    assert_eq!(cluster.submit(0, RequestBody::Admin(fuel)), Response::Done);
 
     let extend = |keys| (0..keys).map(|number| format!("SETRANGE big{number} 1048570 x"));
     let list = |times| std::iter::repeat_n("KEYS *".to_owned(), times);

@@ -114,8 +114,7 @@ fn an_applied_write_gets_its_reply_even_if_its_retry_exceeds_a_lowered_limit() {
     (cluster.disconnected, cluster.behind) = (Some(connection.node), Some(connection.node));
     connection.delay(&mut cluster)(&mut cluster);
     let lower = AdminRequest::SetLimit { limit: Limit::Arguments, value: Some(65_536), dry_run: false };
-    let lowered = cluster.request(leader, RequestBody::Admin(lower));
-    assert_eq!(cluster.answer(lowered), Response::Done);
+    assert_eq!(cluster.submit(leader, RequestBody::Admin(lower)), Response::Done);
     let (now, peer) = (cluster.now(), NodeId(leader as u64 + 1));
     cluster.nodes[connection.node].on_peer_down(peer, now);
     cluster.nodes[connection.node].on_peer_up(peer, now);

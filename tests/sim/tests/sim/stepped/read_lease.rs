@@ -1,9 +1,8 @@
 //! A read lease lasts as long as heartbeats do, delays an election by little, and a transfer not at
 //! all.
 
-use crate::stepped::harness::{SteppedCluster, command_with, reply};
+use crate::stepped::harness::{SteppedCluster, command_with, id, reply};
 use outboard_node::stepped::LeaseSetting;
-use outboard_raft::NodeId;
 use outboard_wire::client::{AdminRequest, Consistency, RequestBody};
 
 /// Returns a cluster whose leader has a lease, the leader, and the two followers.
@@ -20,10 +19,6 @@ fn has_lease(cluster: &SteppedCluster, number: usize) -> bool {
 
 fn until_lease(cluster: &mut SteppedCluster, number: usize) {
     cluster.until("a lease", |cluster| has_lease(cluster, number).then_some(()));
-}
-
-fn id(number: usize) -> NodeId {
-    NodeId(number as u64 + 1)
 }
 
 /// Reads the key before the next tick.

@@ -72,8 +72,7 @@ fn a_leader_proposes_no_report_that_its_log_holds_already() {
         RequestBody::Admin(AdminRequest::EngineReadiness(EngineReadiness { node: 3, digest, environment, refusal }))
     };
     // The leader knows the report from its tables.
-    let known = cluster.request(leader, report(None));
-    assert_eq!(cluster.answer(known), Response::Done);
+    assert_eq!(cluster.submit(leader, report(None)), Response::Done);
     assert_one_each(&mut cluster, leader);
     // The leader knows the report from its own unapplied proposals. A report with another result is
     // appended once.
@@ -98,8 +97,7 @@ fn a_node_tests_an_engine_that_it_has_refused_again_after_a_restart() {
     cluster.disconnected = Some(number);
     let refusal = Some("its machine code is too large".to_owned());
     let refused = AdminRequest::EngineReadiness(EngineReadiness { node, digest, environment, refusal });
-    let refused = cluster.request(leader, RequestBody::Admin(refused));
-    assert_eq!(cluster.answer(refused), Response::Done);
+    assert_eq!(cluster.submit(leader, RequestBody::Admin(refused)), Response::Done);
     assert_eq!(reports(&mut cluster, leader)[&(node, digest)], 2);
 
     cluster.restart_without_tables(number);

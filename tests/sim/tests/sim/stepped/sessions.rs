@@ -3,16 +3,10 @@
 
 use crate::stepped::harness::{SteppedCluster, command, command_with, ok, reply};
 use outboard_node::stepped::{ListenerClient, Waiting, record};
-use outboard_wire::client::{AdminRequest, Consistency, Request, RequestBody, RequestId, Response, UpdateRequest};
+use outboard_wire::client::{AdminRequest, Consistency, Request, RequestBody, RequestId, Response};
 
 /// Number of requests that are pending when the leader dies.
 const PENDING: usize = 20;
-
-fn open_session(cluster: &mut SteppedCluster, number: usize) -> u64 {
-    let asked = cluster.request(number, RequestBody::Update(UpdateRequest::SessionOpen));
-    let Response::SessionOpened { session } = cluster.answer(asked) else { panic!("no session") };
-    session
-}
 
 fn in_session(session: u64, sequence: u64, words: &[&str]) -> RequestBody {
     command_with(words, Consistency::Linearizable, Some(RequestId { session, sequence, acked_below: 0 }))
@@ -58,7 +52,7 @@ fn fail_over(send: fn(&mut SteppedCluster, usize, &[ListenerClient]) -> Vec<Wait
 #[test]
 fn d6_forwarded_writes_with_request_ids_are_applied_once_although_the_leader_fails() {
     let send = |cluster: &mut SteppedCluster, follower, _: &[ListenerClient]| {
-        let session = open_session(cluster, follower);
+        let session = cluster.open_session(follower);
         let increment = |sequence| cluster.request(follower, in_session(session, sequence, &["INCR", "n"]));
         (0..PENDING as u64).map(increment).collect()
     };
@@ -86,30 +80,25 @@ fn a_retry_over_an_upgrade_and_at_another_node_gets_the_first_reply() {
     let mut cluster = SteppedCluster::new();
     cluster.fetches = true;
     cluster.set(0, "k", "v");
-    let session = open_session(&mut cluster, 0);
-    let attempt = |cluster: &mut SteppedCluster, number, sequence, words: &[&str]| {
-        let asked = cluster.request(number, in_session(session, sequence, words));
-        cluster.answer(asked)
-    };
-    let refused = attempt(&mut cluster, 0, 0, &["INCR", "n"]);
+    let session = cluster.open_session(0);
+    let refused = cluster.submit(0, in_session(session, 0, &["INCR", "n"]));
     assert!(matches!(&refused, Response::Rejected(text) if text.contains("unknown command")), "{refused:?}");
-    assert_eq!(attempt(&mut cluster, 1, 1, &["SET", "n", "1"]), ok());
+    assert_eq!(cluster.submit(1, in_session(session, 1, &["SET", "n", "1"])), ok());
 
     cluster.stage(1, 1);
     cluster.pass_ticks(40);
     let digest = record(&cluster.engines[1]).digest.to_string();
     let upgrade = AdminRequest::EngineUpgrade { digest, change: None, switches: true };
-    let asked = cluster.request(2, RequestBody::Admin(upgrade));
-    let upgraded = cluster.answer(asked);
+    let upgraded = cluster.submit(2, RequestBody::Admin(upgrade));
     assert!(matches!(upgraded, Response::Upgraded(_)), "{upgraded:?}");
-    assert_eq!(attempt(&mut cluster, 2, 2, &["INCR", "n"]), reply(":2\r\n"));
-    assert_eq!(attempt(&mut cluster, 1, 0, &["INCR", "n"]), refused, "although kv has the command");
-    assert_eq!(attempt(&mut cluster, 2, 1, &["SET", "n", "1"]), ok());
+    assert_eq!(cluster.submit(2, in_session(session, 2, &["INCR", "n"])), reply(":2\r\n"));
+    assert_eq!(cluster.submit(1, in_session(session, 0, &["INCR", "n"])), refused, "although kv has the command");
+    assert_eq!(cluster.submit(2, in_session(session, 1, &["SET", "n", "1"])), ok());
 
     let leader = cluster.until_leader();
     cluster.kill(leader);
     let other = (leader + 1) % 3;
-    assert_eq!(attempt(&mut cluster, other, 2, &["INCR", "n"]), reply(":2\r\n"));
+    assert_eq!(cluster.submit(other, in_session(session, 2, &["INCR", "n"])), reply(":2\r\n"));
     assert_eq!(cluster.call(other, &["GET", "n"]), reply("$1\r\n2\r\n"), "each write was applied once");
     cluster.revive(leader);
     cluster.until_equal_states();

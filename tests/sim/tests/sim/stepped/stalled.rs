@@ -1,6 +1,6 @@
 //! Nodes with a blocked disk, and nodes whose tables are behind.
 
-use crate::stepped::harness::{SteppedCluster, command_with, ok, reply, settings};
+use crate::stepped::harness::{SteppedCluster, command_with, ok, removal, reply, settings};
 use outboard_node::stepped::{Now, Settings, SteppedNode, Waiting, record};
 use outboard_raft::{Config, NodeId};
 use outboard_store::MemoryStore;
@@ -55,8 +55,7 @@ fn a_leader_decides_about_an_upgrade_only_after_it_has_applied_the_reports_of_th
     let upgrade =
         RequestBody::Admin(AdminRequest::EngineUpgrade { digest: digest.to_string(), change: None, switches: true });
     cluster.stage(leader, 1);
-    let early = cluster.request(leader, upgrade.clone());
-    let early = cluster.answer(early);
+    let early = cluster.submit(leader, upgrade.clone());
     assert!(matches!(&early, Response::UpgradeRefused(why) if why.contains("ready")), "{early:?}");
 
     cluster.behind = Some(leader);
@@ -83,8 +82,7 @@ fn a_new_leader_lists_and_changes_members_only_after_it_has_applied_earlier_term
     let next = (first + 1) % 3;
     cluster.behind = Some(next);
     for body in [create_token(1), create_token(2), enrol_newcomer()] {
-        let waiting = cluster.request(first, body);
-        assert!(matches!(cluster.answer(waiting), Response::Done | Response::Enrolled(_)));
+        assert!(matches!(cluster.submit(first, body), Response::Done | Response::Enrolled(_)));
     }
     let _moved = cluster.force_transfer(first, next);
     assert_eq!(cluster.until_leader_other_than(first), next);
@@ -106,8 +104,7 @@ fn a_new_leader_lists_and_changes_members_only_after_it_has_applied_earlier_term
 fn a_leader_with_outdated_tables_does_not_add_a_removed_node_again() {
     let mut cluster = SteppedCluster::new();
     let leader = cluster.until_leader();
-    let created = cluster.request(leader, create_token(1));
-    assert_eq!(cluster.answer(created), Response::Done);
+    assert_eq!(cluster.submit(leader, create_token(1)), Response::Done);
     let mut enrolled = cluster.request(leader, enrol_newcomer());
     while enrolled.poll() == Ok(None) {
         assert!(cluster.step(), "the enrolment needs no tick");
@@ -115,9 +112,7 @@ fn a_leader_with_outdated_tables_does_not_add_a_removed_node_again() {
     cluster.behind = Some(leader);
     let newcomer = NodeId(4);
     cluster.until("the newcomer", |cluster| cluster.is_member(leader, newcomer).then_some(()));
-    let change = MemberChange::Remove { node: 4 };
-    let removed = cluster
-        .request(leader, RequestBody::Admin(AdminRequest::MemberChange { change, forced: false, dry_run: false }));
+    let removed = cluster.request(leader, removal(4));
     cluster.until("its removal", |cluster| (!cluster.is_member(leader, newcomer)).then_some(()));
     for _ in 0..40 {
         cluster.tick();
@@ -135,8 +130,7 @@ fn a_leader_with_outdated_tables_does_not_add_a_removed_node_again() {
 fn a_leader_that_lost_proposals_in_an_earlier_term_still_admits_new_nodes() {
     let mut cluster = SteppedCluster::new();
     let first = cluster.until_leader();
-    let created = cluster.request(first, create_token(1));
-    assert_eq!(cluster.answer(created), Response::Done);
+    assert_eq!(cluster.submit(first, create_token(1)), Response::Done);
     cluster.disconnected = Some(first);
     let lost: Vec<Waiting> = (2..60).map(|id| cluster.request(first, create_token(id))).collect();
     let second = cluster.until_leader_other_than(first);
@@ -161,8 +155,7 @@ fn a_leader_that_lost_proposals_in_an_earlier_term_still_admits_new_nodes() {
 fn writes_that_wait_for_slow_tables_get_a_response_after_a_snapshot() {
     let mut cluster = SteppedCluster::new();
     let first = cluster.until_leader();
-    let opened = cluster.request(first, RequestBody::Update(UpdateRequest::SessionOpen));
-    let Response::SessionOpened { session } = cluster.answer(opened) else { panic!("no session") };
+    let session = cluster.open_session(first);
     // After it the leader knows that the command is cheap, and proposes two at a time.
     cluster.set(first, "k", "known");
 

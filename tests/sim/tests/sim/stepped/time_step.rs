@@ -1,7 +1,6 @@
 //! An admin steps the log's time back, and no node undoes that with the time that it had before.
 
 use crate::stepped::harness::{SteppedCluster, command_with, ok, reply};
-use outboard_node::stepped::Waiting;
 use outboard_wire::client::{AdminRequest, Consistency, RequestBody, Response};
 use outboard_wire::peer::PeerMessage;
 use outboard_wire::status::LogTime;
@@ -23,8 +22,7 @@ fn ahead() -> (SteppedCluster, usize) {
 }
 
 fn log_time(cluster: &mut SteppedCluster, node: usize) -> LogTime {
-    let asked = cluster.request(node, RequestBody::Admin(AdminRequest::LogTime));
-    time_in(cluster.answer(asked))
+    time_in(cluster.submit(node, RequestBody::Admin(AdminRequest::LogTime)))
 }
 
 fn time_in(response: Response) -> LogTime {
@@ -32,12 +30,13 @@ fn time_in(response: Response) -> LogTime {
     time
 }
 
-fn step(cluster: &mut SteppedCluster, node: usize) -> Waiting {
-    cluster.request(node, RequestBody::Admin(AdminRequest::StepTimeBack))
+/// Returns the time before the step.
+fn step_back(cluster: &mut SteppedCluster, node: usize) -> LogTime {
+    time_in(cluster.submit(node, RequestBody::Admin(AdminRequest::StepTimeBack)))
 }
 
-fn get(cluster: &mut SteppedCluster, node: usize, consistency: Consistency) -> Waiting {
-    cluster.request(node, command_with(&["GET", "k"], consistency, None))
+fn get(consistency: Consistency) -> RequestBody {
+    command_with(&["GET", "k"], consistency, None)
 }
 
 fn value() -> Response {
@@ -49,11 +48,9 @@ fn assert_time_is_right(cluster: &mut SteppedCluster) {
     let nodes: Vec<usize> = (0..3).filter(|node| cluster.disconnected != Some(*node)).collect();
     for _ in 0..2 {
         for node in &nodes {
-            let written = cluster.ask(*node, &SET);
-            assert_eq!(cluster.answer(written), ok());
+            assert_eq!(cluster.call(*node, &SET), ok());
             assert!(!log_time(cluster, *node).is_ahead());
-            let read = get(cluster, *node, Consistency::Follower);
-            assert_eq!(cluster.answer(read), value());
+            assert_eq!(cluster.submit(*node, get(Consistency::Follower)), value());
         }
         cluster.pass_ticks(40);
     }
@@ -70,19 +67,17 @@ fn fail_over(cluster: &mut SteppedCluster, leader: usize, to: usize) {
 fn writes_that_arrive_during_the_step_get_the_new_time() {
     let (mut cluster, leader) = ahead();
     cluster.behind = Some(leader);
-    let stepped = step(&mut cluster, (leader + 1) % 3);
+    let stepped = cluster.request((leader + 1) % 3, RequestBody::Admin(AdminRequest::StepTimeBack));
     cluster.tick();
     let written = cluster.ask(leader, &SET);
     cluster.tick();
     cluster.behind = None;
     assert!(time_in(cluster.answer(stepped)).ahead_ms().abs_diff(DAY_MS) < 1_000);
     assert_eq!(cluster.answer(written), ok());
-    let read = get(&mut cluster, leader, Consistency::Linearizable);
-    assert_eq!(cluster.answer(read), value());
+    assert_eq!(cluster.submit(leader, get(Consistency::Linearizable)), value());
     assert_time_is_right(&mut cluster);
     let last = cluster.nodes[leader].raft().last();
-    let again = step(&mut cluster, leader);
-    assert!(!time_in(cluster.answer(again)).is_ahead());
+    assert!(!step_back(&mut cluster, leader).is_ahead());
     assert_eq!(cluster.nodes[leader].raft().last(), last, "there is nothing to do");
 }
 
@@ -91,8 +86,7 @@ fn a_new_leader_that_has_not_applied_the_step_does_not_undo_it() {
     let (mut cluster, leader) = ahead();
     let next = (leader + 1) % 3;
     cluster.behind = Some(next);
-    let stepped = step(&mut cluster, leader);
-    assert!(time_in(cluster.answer(stepped)).is_ahead());
+    assert!(step_back(&mut cluster, leader).is_ahead());
     fail_over(&mut cluster, leader, next);
     let written = cluster.ask(next, &SET);
     cluster.tick();
@@ -106,8 +100,7 @@ fn a_restarted_leader_does_not_take_the_time_of_a_node_that_has_missed_the_step(
     let (mut cluster, leader) = ahead();
     let (next, missed) = ((leader + 1) % 3, (leader + 2) % 3);
     cluster.disconnected = Some(missed);
-    let stepped = step(&mut cluster, leader);
-    assert!(time_in(cluster.answer(stepped)).is_ahead());
+    assert!(step_back(&mut cluster, leader).is_ahead());
     cluster.pass_ticks(5);
     cluster.disconnected = Some(leader);
     cluster.reopen(next);
@@ -118,8 +111,7 @@ fn a_restarted_leader_does_not_take_the_time_of_a_node_that_has_missed_the_step(
 #[test]
 fn nodes_that_apply_the_whole_log_again_end_at_the_new_time() {
     let (mut cluster, leader) = ahead();
-    let stepped = step(&mut cluster, leader);
-    assert!(time_in(cluster.answer(stepped)).is_ahead());
+    assert!(step_back(&mut cluster, leader).is_ahead());
     (0..3).for_each(|node| cluster.restart_without_tables(node));
     assert_time_is_right(&mut cluster);
 }
@@ -129,11 +121,9 @@ fn a_read_on_a_follower_that_has_yet_to_apply_the_step_gets_the_new_time() {
     let (mut cluster, leader) = ahead();
     let follower = (leader + 1) % 3;
     cluster.behind = Some(follower);
-    let stepped = step(&mut cluster, leader);
-    assert!(time_in(cluster.answer(stepped)).is_ahead());
-    let written = cluster.ask(leader, &SET);
-    assert_eq!(cluster.answer(written), ok());
-    let read = get(&mut cluster, follower, Consistency::Follower);
+    assert!(step_back(&mut cluster, leader).is_ahead());
+    assert_eq!(cluster.call(leader, &SET), ok());
+    let read = cluster.request(follower, get(Consistency::Follower));
     cluster.tick();
     cluster.behind = None;
     assert_eq!(cluster.answer(read), value());
@@ -144,8 +134,7 @@ fn a_node_that_gets_the_step_in_a_snapshot_leads_with_the_new_time() {
     let (mut cluster, leader) = ahead();
     let away = (leader + 1) % 3;
     cluster.disconnected = Some(away);
-    let stepped = step(&mut cluster, leader);
-    assert!(time_in(cluster.answer(stepped)).is_ahead());
+    assert!(step_back(&mut cluster, leader).is_ahead());
     cluster.fill(leader);
     cluster.persist();
     cluster.loses = |message| matches!(message, PeerMessage::Clock(_));
