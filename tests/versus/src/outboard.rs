@@ -132,13 +132,8 @@ impl Cluster {
         Ok(Cluster { _temporary: Some(temporary), ..cluster })
     }
 
-    /// Puts the compiled engines into a data directory.
-    pub(crate) fn add_compiled(&self, dir: &Path) -> Result<()> {
-        link_files(&self.compiled, &dir.join("compiled"))
-    }
-
     fn spawn(&mut self, number: usize) -> Result<Server> {
-        self.add_compiled(&self.dir(number))?;
+        link_files(&self.compiled, &self.dir(number).join("compiled"))?;
         Server::start(&mut self.commands[number - 1], &self.folder.join(format!("n{number}.log")))
     }
 
@@ -186,16 +181,13 @@ impl Cluster {
         &self.redis_ports
     }
 
-    /// Returns the number of the leader.
-    pub(crate) fn leader(&self) -> Result<usize> {
-        let status = self.document(&["status"])?;
-        let name = status["leader"].as_str().with_context(|| format!("the cluster has no leader: {status}"))?;
-        name.trim_start_matches('n').parse().with_context(|| format!("{name} is not a node of this cluster"))
-    }
-
     /// Returns the leader's port for Redis clients.
     pub(crate) fn leaders_redis_port(&self) -> Result<u16> {
-        self.redis_ports.get(self.leader()? - 1).copied().context("the nodes serve no Redis clients")
+        let status = self.document(&["status"])?;
+        let name = status["leader"].as_str().with_context(|| format!("the cluster has no leader: {status}"))?;
+        let number = name.trim_start_matches('n').parse::<usize>();
+        let number = number.with_context(|| format!("{name} is not a node of this cluster"))?;
+        self.redis_ports.get(number - 1).copied().context("the nodes serve no Redis clients")
     }
 
     /// Waits until the cluster is healthy, and makes the node with this Redis port the leader.
@@ -233,17 +225,12 @@ impl Cluster {
         Ok(serde_json::from_slice(&output(self.admin().args(["-o", "json"]).args(arguments))?)?)
     }
 
-    /// Returns the beginning of a command line of the administrator.
+    /// Returns the beginning of a command line of the administrator. It leaves the user's own
+    /// contexts alone.
     pub(crate) fn admin(&self) -> Command {
-        let mut command = self.program();
-        command.arg("-c").arg(self.folder.join("admin.toml"));
-        command
-    }
-
-    /// Returns a command line of the program that leaves the user's own contexts alone.
-    pub(crate) fn program(&self) -> Command {
         let mut command = Command::new(&self.program);
         command.env("XDG_CONFIG_HOME", &self.folder);
+        command.arg("-c").arg(self.folder.join("admin.toml"));
         command
     }
 }

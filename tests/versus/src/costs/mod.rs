@@ -3,7 +3,6 @@
 //!
 //! The second argument names one of [`MEASUREMENTS`]. `load.rs` has their clients.
 
-mod backup;
 mod collections;
 mod data;
 #[path = "../../../processes/space/documents.rs"]
@@ -14,7 +13,6 @@ mod keys;
 mod load;
 mod replacement;
 mod soak;
-mod waiters;
 
 use crate::files::Files;
 use crate::outboard::{self, Cluster};
@@ -28,18 +26,15 @@ use std::time::{Duration, Instant};
 type Measure = fn(&Settings) -> Result<()>;
 
 /// The name of each measurement, its flags with their defaults, and its function.
-const MEASUREMENTS: [(&str, &str, Measure); 14] = [
+const MEASUREMENTS: [(&str, &str, Measure); 11] = [
     ("curve", "--keys 20000000 --rounds 10 --requests 80000", keys::curve),
     ("scan", "--keys 1000000 --rounds 3", keys::scan),
     ("expiry", "--keys 1000000 --nodes 1", keys::expiry),
     ("collections", "--elements 10000000 --rounds 5 --requests 20000", collections::measure),
-    ("waiters", "--clients 10000 --rounds 5", waiters::idle),
-    ("handover", "--elements 2000", waiters::handover),
     ("data", "--megabytes 3000 --memory 512MiB,4GiB", data::cost),
     ("restart", "--rounds 5 --requests 100000", data::restart),
     ("replacement", "--megabytes 1000,10000 --rounds 3 --writes new", replacement::measure),
     ("follow", "--megabytes 2000 --nodes 1 --rate 10000 --seconds 60 --redis redis-server", follow::measure),
-    ("backup", "--keys 2500000 --rounds 5 --requests 50000", backup::measure),
     ("conversions", "--keys 1000000 --nodes 3 --rounds 3 --engine redis", engines::conversions),
     ("mirror", "--rounds 5 --requests 100000 --engine chaos-2", engines::mirror),
     ("soak", "--requests 100000000", soak::measure),
