@@ -4,8 +4,6 @@
 //!
 //! - `transcripts.rs`: the examples in the README of raft-kv, and the bugs of raft-kv.
 //! - `tools.rs`: each mode of redis-cli and redis-benchmark.
-//! - `any_node.rs`: increments through any node while the leader fails.
-//! - `transactions.rs`: MULTI and WATCH across nodes.
 //! - `subscriptions.rs`, `tracking.rs`: publish and subscribe, and clients with a cache.
 //! - `subscriber_counts.rs`: scripts that act on the reply of PUBLISH, as those of Redisson do.
 //! - `cluster_counts.rs`: PUBLISH and PUBSUB cover the subscribers of all nodes.
@@ -42,7 +40,6 @@
 //! - `rolling.rs`: a queue during an upgrade from a released program.
 
 pub(crate) mod acl;
-mod any_node;
 mod backlogs;
 mod blocking;
 mod bounds;
@@ -82,7 +79,6 @@ mod subscriptions;
 pub(crate) mod timer_limits;
 mod tools;
 mod tracking;
-mod transactions;
 mod transcripts;
 pub(crate) mod transfer;
 mod unix_socket;

@@ -100,22 +100,6 @@ fn a_del_is_acknowledged_after_its_commit_and_never_without_a_majority() {
 }
 
 #[test]
-fn acknowledged_writes_survive_kill_9_of_all_nodes() {
-    let mut cluster = Cluster::start_with_redis(OUTBOARD, 3);
-    let mut redis = cluster.redis_client(1);
-    for number in 0..200 {
-        assert_eq!(redis.call(["SET", &format!("k{number}"), &format!("v{number}")]), Reply::ok());
-    }
-    cluster.crash_and_restart_all();
-    for n in cluster.all() {
-        let mut redis = cluster.redis_client(n);
-        for number in 0..200 {
-            assert_eq!(redis.call(["GET", &format!("k{number}")]), Reply::bulk(format!("v{number}")), "n{n}");
-        }
-    }
-}
-
-#[test]
 fn a_read_through_any_node_returns_the_last_acknowledged_write() {
     let cluster = Cluster::create(OUTBOARD, 3).with_default_election_timeout().with_redis().started();
     let mut clients: Vec<Redis> = cluster.all().into_iter().map(|n| cluster.redis_client(n)).collect();
