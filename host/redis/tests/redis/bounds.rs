@@ -206,22 +206,6 @@ fn idle_newcomers_give_way_and_clients_that_have_asked_something_stay() {
 }
 
 #[test]
-fn a_connection_over_the_limit_gets_an_error_until_another_one_closes() {
-    let server = Server::start(Fake::start(Order::AsTheyCome), Options { connections_max: 2, ..Options::default() });
-    let mut one = server.client();
-    let mut two = server.client();
-    assert_eq!((one.ask("PING"), two.ask("PING")), ("+PONG\r\n".into(), "+PONG\r\n".into()));
-    let mut three = server.client();
-    assert_eq!(three.rest(), b"-ERR max number of clients reached\r\n");
-    drop(two);
-    while one.ask("INFO clients").contains("connected_clients:2") {
-        std::thread::yield_now();
-    }
-    assert_eq!(server.client().ask("PING"), "+PONG\r\n");
-    assert!(one.ask("INFO stats").contains("rejected_connections:1\r\n"));
-}
-
-#[test]
 fn a_thousand_connections_are_served_at_once() {
     let server = Server::plain(Order::AsTheyCome);
     let mut clients: Vec<_> = (0..400).map(|_| server.client()).collect();

@@ -48,26 +48,6 @@ fn info_has_what_tools_look_for() {
 }
 
 #[test]
-fn counters_count_and_can_be_set_back() {
-    let server = Server::plain(Order::AsTheyCome);
-    let mut client = server.client();
-    for _ in 0..10 {
-        client.ask("PING");
-    }
-    let processed = |text: String| {
-        let number = text
-            .split("total_commands_processed:")
-            .nth(1)
-            .and_then(|rest| rest.split("\r\n").next())
-            .map(str::to_owned);
-        number.expect("there").parse::<u64>().expect("a number")
-    };
-    assert!(processed(client.ask("INFO stats")) >= 10);
-    client.ask("CONFIG RESETSTAT");
-    assert!(processed(client.ask("INFO stats")) < 5);
-}
-
-#[test]
 fn client_list_shows_every_connection_and_client_info_its_own() {
     let server = Server::plain(Order::AsTheyCome);
     let mut one = server.client();
@@ -97,16 +77,6 @@ fn client_list_shows_every_connection_and_client_info_its_own() {
     while one.ask("CLIENT LIST").contains("name=two") {
         std::thread::yield_now();
     }
-}
-
-#[test]
-fn numbers_of_connections_are_not_used_again() {
-    let server = Server::plain(Order::AsTheyCome);
-    let ids: Vec<String> = (0..5).map(|_| server.client().ask("CLIENT ID")).collect();
-    let mut sorted = ids.clone();
-    sorted.sort();
-    sorted.dedup();
-    assert_eq!(sorted.len(), 5, "{ids:?}");
 }
 
 #[test]

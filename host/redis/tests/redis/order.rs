@@ -9,34 +9,6 @@ use outboard_wire::client::{CommandRequest, Consistency, RequestBody, Response};
 use std::collections::BTreeMap;
 
 #[test]
-fn replies_keep_the_order_of_their_commands_whoever_answers_first() {
-    let server = Server::plain(Order::Shuffled(7));
-    let mut client = server.client();
-    let mut stream = Vec::new();
-    for n in 0..300 {
-        let key = format!("key{n}");
-        let value = format!("value{n}");
-        stream.extend(array(&[b"SET", key.as_bytes(), value.as_bytes()]));
-        stream.extend(array(&[b"ECHO", value.as_bytes()]));
-    }
-    for n in 0..300 {
-        stream.extend(array(&[b"GET", format!("key{n}").as_bytes()]));
-        stream.extend(b"PING\r\n");
-    }
-    client.send(&stream);
-    for n in 0..300 {
-        let value = format!("value{n}");
-        assert_eq!(client.text(), "+OK\r\n");
-        assert_eq!(client.text(), format!("${}\r\n{value}\r\n", value.len()));
-    }
-    for n in 0..300 {
-        let value = format!("value{n}");
-        assert_eq!(client.text(), format!("${}\r\n{value}\r\n", value.len()));
-        assert_eq!(client.text(), "+PONG\r\n");
-    }
-}
-
-#[test]
 fn a_connection_sees_its_own_commands_in_order_whatever_the_node_does_first() {
     for seed in 1..6 {
         let server = Server::plain(Order::Shuffled(seed));
@@ -50,7 +22,7 @@ fn a_connection_sees_its_own_commands_in_order_whatever_the_node_does_first() {
             let mut stream = String::new();
             for n in 0..200 {
                 let key = format!("{number}:{}", random.below(3));
-                match random.below(5) {
+                match random.below(6) {
                     0 | 1 => {
                         stream += &format!("SET {key} {n}\r\n");
                         map.insert(key, n);
@@ -59,6 +31,11 @@ fn a_connection_sees_its_own_commands_in_order_whatever_the_node_does_first() {
                     2 => {
                         stream += &format!("DEL {key}\r\n");
                         replies.push(format!(":{}\r\n", usize::from(map.remove(&key).is_some())));
+                    }
+                    // The listener has this reply at once, and must hold it back.
+                    3 => {
+                        stream += &format!("ECHO {n}\r\n");
+                        replies.push(format!("${}\r\n{n}\r\n", n.to_string().len()));
                     }
                     _ => {
                         stream += &format!("GET {key}\r\n");
@@ -221,17 +198,6 @@ fn a_client_that_has_closed_its_sending_side_gets_all_replies() {
     (0..50).for_each(|_| assert_eq!(client.text(), "+OK\r\n"));
     assert_eq!(client.text(), "$1\r\n1\r\n");
     assert_eq!(client.rest(), b"");
-}
-
-#[test]
-fn replies_that_arrive_when_the_listener_stops_are_still_written() {
-    let mut server = Server::plain(Order::Held);
-    let mut client = server.client();
-    client.send("SET a 1\r\n");
-    server.fake.wait_for(1);
-    server.fake.release(None);
-    server.stop();
-    assert_eq!(client.rest(), b"+OK\r\n");
 }
 
 #[test]

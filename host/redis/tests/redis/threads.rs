@@ -276,6 +276,9 @@ fn the_limit_on_connections_counts_all_threads_and_a_newcomer_on_any_gives_way()
     assert_eq!(last.ask("PING"), "+PONG\r\n");
     assert!(idle.rest().is_empty());
     assert_eq!(server.client().rest(), b"-ERR max number of clients reached\r\n");
+    drop(last);
+    until(|| number(&mut first, "clients", "connected_clients") == THREADS - 1);
+    assert_eq!(server.client().ask("PING"), "+PONG\r\n");
     assert_eq!(number(&mut first, "stats", "rejected_connections"), 1);
 }
 
