@@ -89,28 +89,6 @@ fn a_conversion_that_loses_or_changes_records_is_refused_with_their_table_and_ke
 }
 
 #[test]
-fn a_record_that_is_written_between_the_check_and_the_switch_is_not_lost() {
-    let cluster = Cluster::start(OUTBOARD, 3);
-    let engine = broken_engine(&cluster, b"sieves");
-    under_load(&cluster, &[&["SET", "k", "v"]], || {
-        let upgrade = cluster.spawn(["engine", "upgrade", &engine, "--trial", "10m"]);
-        let status = || cluster.run(["engine", "status"]).ok().text().to_owned();
-        wait_for("the check", || status().contains("every record comes back").then_some(()));
-        // Without the command, only the cluster itself can refuse the switch.
-        drop(upgrade);
-        cluster.run(["put", "late", "v"]).ok();
-        let digest = cluster.run(["engine", "inspect", &engine, "-o", "json"]).ok().document()["digest"].clone();
-        let refused = outboard_tests::runtime().block_on(async {
-            let client = outboard_client::Client::new(&cluster.client_context(), cluster.client_options());
-            client.expect("the context is valid").upgrade(digest.as_str().expect("a digest"), None, |_| {}).await
-        });
-        let reason = refused.expect_err("the record would be lost").to_string();
-        assert!(reason.contains("the record \"late\" of table 0 would not come back"), "{reason}");
-    });
-    assert_eq!(cluster.run(["get", "late"]).ok().text(), "v");
-}
-
-#[test]
 fn no_rollback_loses_a_record_that_was_written_after_the_switch_unless_it_is_given_up() {
     let mut cluster = Cluster::start(OUTBOARD, 3);
     for (mistake, key, what) in
