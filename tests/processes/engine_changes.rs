@@ -3,7 +3,6 @@
 use crate::OUTBOARD;
 use outboard_client::{Client, ClientError, Reply};
 use outboard_tests::{Cluster, Writer, runtime, wait_for};
-use outboard_wire::client::Upgraded;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread::JoinHandle;
@@ -193,7 +192,7 @@ impl Clients {
         let thread = std::thread::spawn(move || {
             runtime().block_on(async {
                 let client = Client::new(&context, options).expect("the context is valid");
-                Load::start(&client, count, pause, &until).finish().await;
+                load(client, count, pause, until).await;
             })
         });
         Clients { is_stopped, thread: Some(thread) }
@@ -258,70 +257,44 @@ fn changes_under_load_manually() {
             let pushed = cluster.run(["engine", "push", target, "-o", "json"]).ok().document();
             pushed["engine"]["digest"].as_str().expect("a digest").to_owned()
         });
+        let fill = "bench put --distribution sequential --clients 512 --value-size 64";
+        let fill = format!("{fill} --keys {records} --requests {records}");
+        cluster.spawn(fill.split(' ')).finish_within(Duration::from_secs(3_600)).ok();
         let started = Instant::now();
         let term = cluster.status().term();
         runtime().block_on(async {
             let client =
                 Client::new(&cluster.client_context(), cluster.client_options()).expect("the context is valid");
-            fill(&client, records).await;
-            let is_stopped = Arc::default();
-            let load = Load::start(&client, CLIENTS, Duration::ZERO, &is_stopped);
+            let is_stopped = Arc::new(AtomicBool::new(false));
+            let clients = tokio::spawn(load(client.clone(), CLIENTS, Duration::ZERO, is_stopped.clone()));
             let mut results = Vec::new();
             for number in 1..=setting("CHANGES", changes) {
                 tokio::time::sleep(Duration::from_millis(2_600)).await;
                 let began = Instant::now();
-                let upgraded = upgrade(&client, &digests[number % 2]).await;
+                let upgraded = client.upgrade(&digests[number % 2], None, |_| {}).await.expect("the upgrade succeeds");
                 results.push((Instant::now(), began.elapsed(), upgraded.pause_us));
             }
             tokio::time::sleep(Duration::from_millis(1_500)).await;
             is_stopped.store(true, Ordering::Relaxed);
-            let latencies = load.finish().await;
+            let latencies = clients.await.expect("no client has panicked");
             report(&engines, &results, &latencies);
         });
         println!("  {} elections in {:.0?}", cluster.settled().term() - term, started.elapsed());
     }
 }
 
-async fn fill(client: &Client, records: usize) {
-    const WRITERS: usize = 512;
-    let tasks = (0..WRITERS).map(|task| {
-        let client = client.clone();
-        tokio::spawn(async move {
-            for key in (task..records).step_by(WRITERS) {
-                client.set(format!("key {key:09}"), [b'v'; 64]).await.expect("a write");
-            }
-        })
-    });
-    for task in tasks.collect::<Vec<_>>() {
-        task.await.expect("the task does not panic");
+/// Runs clients that write a number to a key of their own, read it and delete it. The replies show
+/// if a write is lost or a deletion runs twice. Returns the end and the latency of every request,
+/// in order, when the clients have stopped.
+async fn load(client: Client, count: usize, pause: Duration, is_stopped: Arc<AtomicBool>) -> Vec<(Instant, Duration)> {
+    let task = |number| tokio::spawn(write_and_read(client.clone(), number, pause, is_stopped.clone()));
+    let tasks: Vec<_> = (0..count).map(task).collect();
+    let mut latencies = Vec::new();
+    for task in tasks {
+        latencies.extend(task.await.expect("no request fails or returns an old value"));
     }
-}
-
-async fn upgrade(client: &Client, digest: &str) -> Upgraded {
-    client.upgrade(digest, None, |_| {}).await.expect("the upgrade succeeds")
-}
-
-/// Clients that write a number to a key of their own, read it and delete it. The replies show if a
-/// write is lost or a deletion runs twice.
-struct Load {
-    tasks: Vec<tokio::task::JoinHandle<Vec<(Instant, Duration)>>>,
-}
-
-impl Load {
-    fn start(client: &Client, clients: usize, pause: Duration, is_stopped: &Arc<AtomicBool>) -> Load {
-        let task = |number| tokio::spawn(write_and_read(client.clone(), number, pause, is_stopped.clone()));
-        Load { tasks: (0..clients).map(task).collect() }
-    }
-
-    /// The end and the latency of every request, in order, when the clients have stopped.
-    async fn finish(self) -> Vec<(Instant, Duration)> {
-        let mut latencies = Vec::new();
-        for task in self.tasks {
-            latencies.extend(task.await.expect("no request fails or returns an old value"));
-        }
-        latencies.sort();
-        latencies
-    }
+    latencies.sort();
+    latencies
 }
 
 async fn write_and_read(
