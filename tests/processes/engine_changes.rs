@@ -95,6 +95,23 @@ fn a_removed_engine_loses_its_compiled_form_and_keeps_its_file_while_the_log_may
     cluster.run(["engine", "upgrade", "kv-basic", "--trial", "0s"]).ok();
 }
 
+#[test]
+#[ignore = "slow"]
+fn a_backup_taken_after_a_change_of_the_engine_has_the_converted_tables() {
+    let cluster = Cluster::start(OUTBOARD, 1);
+    cluster.run(["put", "k", "v"]).ok();
+    cluster.run(["engine", "upgrade", "redb", "--timeout", "60s"]).ok();
+    let file = cluster.folder().join("redb.obk");
+    let saved = cluster.run(["backup", "save", &file.display().to_string(), "-o", "json"]).ok().document();
+    assert_eq!(saved["engine"]["name"], "redb");
+    let restored = crate::fixtures::restore(&file);
+    restored.run(["put", "k2", "v2", "--timeout", "100s"]).ok();
+    assert_eq!(restored.run(["get", "k"]).ok().text(), "v");
+    // The backup has no trace of the change, so the next one begins as on a new cluster.
+    restored.run(["engine", "upgrade", "kv", "--timeout", "60s"]).ok();
+    assert_eq!(restored.run(["export", "-"]).ok().documents().len(), 2);
+}
+
 /// How `chaos-2` can misbehave, and what the operator reads about it.
 const MISBEHAVIOURS: [(&[u8; 6], &str); 5] = [
     (b"panics", "this engine panics in every command"),

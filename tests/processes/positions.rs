@@ -1,7 +1,7 @@
 //! Positions that clients have kept from another history of the cluster.
 
 use crate::OUTBOARD;
-use outboard_tests::{Cluster, CommandResult, Running, free_addresses, wait_for};
+use outboard_tests::{Cluster, CommandResult, Running, utf8, wait_for};
 
 /// Waits until a watch has printed a change of this key, and returns the index after it.
 fn position_after(watch: &Running, key: &str) -> u64 {
@@ -22,21 +22,17 @@ fn refused(watch: CommandResult) -> String {
 #[test]
 fn an_index_from_after_a_backup_is_refused_although_the_restored_cluster_has_written_more() {
     let cluster = Cluster::start(OUTBOARD, 1);
-    let path = |name: &str| cluster.folder().join(name).display().to_string();
-    cluster.run(["backup", "save", &path("backup")]).ok();
+    let backup = cluster.folder().join("backup");
+    cluster.run(["backup", "save", utf8(&backup)]).ok();
     cluster.run(["put", "lost", "v"]).ok();
     let mut kept = position_after(&cluster.spawn(["watch", "--from", "1"]), "lost");
     // The second round loses the history of the first one.
-    for dir in [path("first"), path("second")] {
-        let (program, address) = (cluster.program(), free_addresses(1)[0].to_string());
-        program.run(["backup", "restore", &path("backup"), "--data-dir", &dir, "--listen", &address]).ok();
-        let _node = program.spawn(["start", "--data-dir", &dir, "--http", "off", "--disk-reserve", "0"]);
-        let context = format!("{dir}/admin.toml");
-        let spawn = |line: &[&str]| program.spawn(["-c", &context].iter().chain(line));
-        spawn(&["put", "new", "v"]).finish().ok();
-        spawn(&["bench", "put", "--clients", "2", "--requests", "50"]).finish().ok();
-        let oldest = refused(spawn(&["watch", "--from", &kept.to_string()]).finish());
-        kept = position_after(&spawn(&["watch", "new", "--from", &oldest]), "new");
+    for _ in 0..2 {
+        let restored = crate::fixtures::restore(&backup);
+        restored.run(["put", "new", "v"]).ok();
+        restored.run(["bench", "put", "--clients", "2", "--requests", "50"]).ok();
+        let oldest = refused(restored.run(["watch", "--from", &kept.to_string()]));
+        kept = position_after(&restored.spawn(["watch", "new", "--from", &oldest]), "new");
     }
 }
 

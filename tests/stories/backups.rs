@@ -1,22 +1,9 @@
 //! Backups and exports.
 
 use crate::OUTBOARD;
-use outboard_tests::{Cluster, Program, Running, Writer, free_addresses, read_bytes, utf8, wait_for, write_file};
+use outboard_tests::{Cluster, Writer, free_addresses, read_bytes, utf8, wait_for, write_file};
 use serde_json::Value;
 use std::collections::BTreeMap;
-
-/// A cluster that was restored from a backup.
-struct Restored<'a> {
-    program: &'a Program,
-    context: String,
-    nodes: Vec<Running>,
-}
-
-impl Restored<'_> {
-    fn run(&self, line: &[&str]) -> outboard_tests::CommandResult {
-        self.program.run(["-c", &self.context].iter().chain(line))
-    }
-}
 
 #[test]
 fn a_backup_under_load_is_one_consistent_state_and_becomes_a_cluster_that_others_join() {
@@ -39,16 +26,16 @@ fn a_backup_under_load_is_one_consistent_state_and_becomes_a_cluster_that_others
         .ok()
         .assert_stderr(["outboard start --data-dir"]);
     let context = utf8(&dirs[0].join("admin.toml")).to_owned();
-    let mut restored = Restored { program, context, nodes: Vec::new() };
-    restored.nodes.push(program.spawn(["start", "--data-dir", utf8(&dirs[0])]));
+    let on_restored = |line: &[&str]| program.run(["-c", &context].iter().chain(line));
+    let _first = program.spawn(["start", "--data-dir", utf8(&dirs[0])]);
     let token = wait_for("the restored node", || {
-        let created = restored.run(&["token", "create", "--timeout", "5s"]);
+        let created = on_restored(&["token", "create", "--timeout", "5s"]);
         (created.code == Some(0)).then(|| created.text().to_owned())
     });
     let join = ["join", &addresses[0], &token, "--data-dir", utf8(&dirs[1]), "--listen", &addresses[1]];
-    restored.nodes.push(program.spawn(join));
+    let _second = program.spawn(join);
     wait_for("a second voter with the same state", || {
-        let status = restored.run(&["status", "-o", "json"]);
+        let status = on_restored(&["status", "-o", "json"]);
         let status = (status.code == Some(0)).then(|| status.document())?;
         let nodes = status["nodes"].as_array()?;
         (nodes.len() == 2 && nodes.iter().all(|node| node["voter"] == true)).then_some(())
@@ -56,11 +43,11 @@ fn a_backup_under_load_is_one_consistent_state_and_becomes_a_cluster_that_others
 
     let again = cluster.folder().join("again.obk");
     let from_second = ["--endpoint", &addresses[1], "backup", "save", utf8(&again), "-o", "json"];
-    assert_eq!(restored.run(&from_second).ok().document()["content"], saved["content"]);
-    assert_eq!(restored.run(&["get", "before"]).ok().text(), "the backup");
+    assert_eq!(on_restored(&from_second).ok().document()["content"], saved["content"]);
+    assert_eq!(on_restored(&["get", "before"]).ok().text(), "the backup");
     // Each task of the writer writes its keys one after the other, so a state has all keys of a
     // task up to some number.
-    let lines = restored.run(&["export", "-", "--prefix", "written/"]).ok().documents();
+    let lines = on_restored(&["export", "-", "--prefix", "written/"]).ok().documents();
     let mut tasks: BTreeMap<String, Vec<u64>> = BTreeMap::new();
     for line in &lines {
         let key = line["key"]["utf8"].as_str().expect("the keys are text");
@@ -73,30 +60,6 @@ fn a_backup_under_load_is_one_consistent_state_and_becomes_a_cluster_that_others
         assert!(numbers.iter().copied().eq(0..numbers.len() as u64), "{task} has gaps");
     }
     assert!(lines.len() >= 2_000 && lines.len() < acknowledged.len() + 32);
-}
-
-#[test]
-#[ignore = "slow"]
-fn a_backup_taken_after_a_change_of_the_engine_has_the_converted_tables() {
-    let cluster = Cluster::start(OUTBOARD, 1);
-    cluster.run(["put", "k", "v"]).ok();
-    cluster.run(["engine", "upgrade", "redb", "--timeout", "60s"]).ok();
-    let file = cluster.folder().join("redb.obk");
-    let dir = cluster.folder().join("restored");
-    let saved = cluster.run(["backup", "save", utf8(&file), "-o", "json"]).ok().document();
-    assert_eq!(saved["engine"]["name"], "redb");
-    let address = free_addresses(1)[0].to_string();
-    let program = cluster.program();
-    program.run(["backup", "restore", utf8(&file), "--data-dir", utf8(&dir), "--listen", &address]).ok();
-    let context = utf8(&dir.join("admin.toml")).to_owned();
-    let nodes = vec![program.spawn(["start", "--data-dir", utf8(&dir)])];
-    let restored = Restored { program, context, nodes };
-    wait_for("the restored node", || (restored.run(&["get", "k", "--timeout", "2s"]).code == Some(0)).then_some(()));
-    restored.run(&["put", "k2", "v2"]).ok();
-    assert_eq!(restored.run(&["get", "k"]).ok().text(), "v");
-    // The backup has no trace of the change, so the next one begins as on a new cluster.
-    restored.run(&["engine", "upgrade", "kv", "--timeout", "60s"]).ok();
-    assert_eq!(restored.run(&["export", "-"]).ok().documents().len(), 2);
 }
 
 #[test]
