@@ -12,16 +12,29 @@ use std::time::Duration;
 /// Starts a move, and waits until it has caught up.
 pub(super) fn follow(cluster: &Cluster, url: &str, flags: &[&str]) -> Running {
     let mut import = cluster.spawn(["import", "--follow", "-o", "json", "--from", url].iter().chain(flags));
-    wait_for_step(&mut import, "import_following", 1);
+    wait_for_text(&mut import, "import_following", 1);
     import
 }
 
+/// Waits until a program has printed a text this often.
 #[track_caller]
-pub(super) fn wait_for_step(import: &mut Running, step: &str, count: usize) {
-    wait_for(step, || {
-        assert!(import.is_running(), "{}", import.stderr_text());
-        (import.stdout_text().matches(step).count() >= count).then_some(())
+pub(super) fn wait_for_text(program: &mut Running, text: &str, count: usize) {
+    wait_for(text, || {
+        let (is_running, printed) = (program.is_running(), program.stdout_text() + &program.stderr_text());
+        let is_there = printed.matches(text).count() >= count;
+        assert!(is_there || is_running, "it has ended without {text:?}:\n{printed}");
+        is_there.then_some(())
     });
+}
+
+/// Waits until `bullmq_move.mjs` has completed this many further jobs.
+pub(super) fn wait_for_jobs(queue: &mut Running, more: u64) {
+    let mut completed = || {
+        assert!(queue.is_running(), "{}", queue.stderr_text());
+        queue.stdout_text().lines().rev().find_map(|line| line.strip_prefix("progress ")?.parse::<u64>().ok())
+    };
+    let goal = completed().unwrap_or(0) + more;
+    wait_for("further jobs", || completed().filter(|count| *count >= goal));
 }
 
 /// Switches, and returns the summary.
@@ -34,7 +47,7 @@ pub(super) fn switch(import: Running) -> (Value, CommandResult) {
     (summary, result)
 }
 
-fn number(reply: &Reply) -> u64 {
+pub(super) fn number(reply: &Reply) -> u64 {
     if let Reply::Bulk(digits) = reply { String::from_utf8_lossy(digits).parse().expect("it is a number") } else { 0 }
 }
 
@@ -44,20 +57,12 @@ fn outside_bullmq_moves_to_three_nodes_while_the_leader_is_killed_and_every_job_
     let (node, server, mut cluster) = (installation::node(), Source::any(&[]), cluster(3));
     let script = node.folder.join("bullmq_move.mjs").display().to_string();
     let mut queue = Program::new(&node.program, cluster.folder()).spawn([script, server.address.port().to_string()]);
-    let mut wait_for_jobs = |more: u64| {
-        let mut completed = || {
-            assert!(queue.is_running(), "{}", queue.stderr_text());
-            queue.stdout_text().lines().rev().find_map(|line| line.strip_prefix("progress ")?.parse::<u64>().ok())
-        };
-        let goal = completed().unwrap_or(0) + more;
-        wait_for("further jobs", || completed().filter(|count| *count >= goal));
-    };
-    wait_for_jobs(10);
+    wait_for_jobs(&mut queue, 10);
     let import = follow(&cluster, &server.url(), &[]);
-    wait_for_jobs(50);
+    wait_for_jobs(&mut queue, 50);
     let leader = cluster.leader();
     cluster.kill(leader);
-    wait_for_jobs(50);
+    wait_for_jobs(&mut queue, 50);
     let (summary, result) = switch(import);
     assert_eq!(summary["copied_again"], 0, "{result}");
     queue.type_line(&cluster.redis(leader % 3 + 1).port().to_string());
@@ -93,7 +98,7 @@ fn outside_increments_pops_and_transactions_arrive_once_and_whole_through_broken
     for line in ["MULTI", "DEBUG CHANGE-REPL-ID", "CLIENT KILL TYPE replica", "DEL gone", "EXEC"] {
         assert!(!call(&mut admin, line).is_error(), "{line}");
     }
-    wait_for_step(&mut import, "import_following", 2);
+    wait_for_text(&mut import, "import_following", 2);
     wait_for_writes();
     let (summary, result) = switch(import);
     assert_eq!((&summary["copied_again"], &summary["keys"]), (&0.into(), &6.into()), "{result}");

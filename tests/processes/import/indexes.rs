@@ -2,9 +2,10 @@
 
 use super::follow::follow;
 use super::redis_server::Source;
-use super::save;
-use crate::redis::engine::{cluster, run};
-use outboard_tests::{Cluster, CommandResult, Reply};
+use super::{import, save};
+use crate::redis::engine::{cluster, cluster_of, run};
+use crate::redis_stack;
+use outboard_tests::{Cluster, Reply};
 use serde_json::json;
 
 const EXPORTED: &str = include_str!("../../fixtures/exports/search-0.5.0.jsonl");
@@ -12,16 +13,6 @@ const EXPORTED: &str = include_str!("../../fixtures/exports/search-0.5.0.jsonl")
 const COMMANDS: &str = include_str!("../../fixtures/exports/redisearch-2.10.txt");
 const SNAPSHOT: &[u8] = include_bytes!("../../fixtures/exports/redisearch-2.10.rdb");
 const CREATE_USERS: &str = "FT.CREATE users ON JSON PREFIX 1 user: SCHEMA $.name AS name TAG";
-
-fn with_search() -> Cluster {
-    let cluster = cluster(1);
-    cluster.run(["engine", "upgrade", crate::redis_stack(), "--trial", "0", "--timeout", "200s"]).ok();
-    cluster
-}
-
-fn import(cluster: &Cluster, content: impl AsRef<[u8]>) -> CommandResult {
-    cluster.run_with_input(["import", "-", "-o", "json"], content.as_ref())
-}
 
 fn export(cluster: &Cluster, flags: &[&str]) -> String {
     cluster.run(["export", "-"].iter().chain(flags)).ok().text().to_owned()
@@ -39,7 +30,7 @@ fn assert_finds_the_home(cluster: &Cluster) {
 
 #[test]
 fn indexes_travel_in_json_and_from_a_server_and_are_printed_where_they_cannot() {
-    let (stack, plain) = (with_search(), cluster(1));
+    let (stack, plain) = (cluster_of(redis_stack(), 1), cluster(1));
     for _ in 0..2 {
         assert_eq!(import(&stack, EXPORTED).ok().document()["search_indexes"], 2);
         assert_finds_the_home(&stack);
@@ -72,7 +63,7 @@ fn indexes_travel_in_json_and_from_a_server_and_are_printed_where_they_cannot() 
 
 #[test]
 fn vectors_and_aliases_come_along_and_an_alias_of_another_index_stays() {
-    let cluster = with_search();
+    let cluster = cluster_of(redis_stack(), 1);
     let (client, path) = (&mut cluster.redis_client(1), save(&cluster, "out", b""));
     assert_eq!(import(&cluster, SNAPSHOT).assert_exit(1).document()["search_indexes"], 2);
     let exported = export(&cluster, &[]);
@@ -110,7 +101,7 @@ fn every_index_that_is_left_out_has_its_commands_and_invalid_lines_are_refused()
 #[test]
 #[ignore = "needs outside programs"]
 fn outside_a_move_follows_the_changes_of_indexes_and_prints_those_that_the_cluster_refuses() {
-    let cluster = with_search();
+    let cluster = cluster_of(redis_stack(), 1);
     let client = &mut cluster.redis_client(1);
     // Under these names, a server without RediSearch replicates what RediSearch does.
     let renamed = "--rename-command LPUSH FT._CREATEIFNX --rename-command UNLINK FT._DROPINDEXIFX \

@@ -26,7 +26,7 @@ mod text;
 
 use crate::OUTBOARD;
 use flate2::{Compression, write::GzEncoder};
-use outboard_tests::{Cluster, read, require, wait_for, write_file};
+use outboard_tests::{Cluster, CommandResult, read, require, wait_for, write_file};
 use std::collections::BTreeMap;
 use std::io::Write;
 
@@ -68,6 +68,11 @@ fn save(cluster: &Cluster, name: &str, content: &[u8]) -> String {
     let path = cluster.folder().join(name);
     write_file(&path, content);
     path.display().to_string()
+}
+
+/// Imports from standard input, and prints the summary as JSON.
+fn import(cluster: &Cluster, content: impl AsRef<[u8]>) -> CommandResult {
+    cluster.run_with_input(["import", "-", "-o", "json"], content.as_ref())
 }
 
 fn gzip(content: &[u8]) -> Vec<u8> {

@@ -2,11 +2,12 @@
 //! the others byte by byte.
 
 use super::redis_server::Source;
-use super::{gzip, save};
+use super::{gzip, import, save};
 use crate::OUTBOARD;
 use crate::redis::engine::cluster;
+use crate::redis::finding::text;
 use crate::redis::transfer::{fill, full_stream, observe};
-use outboard_tests::{Cluster, CommandResult, Redis, RedisServer, Reply};
+use outboard_tests::{Cluster, Redis, RedisServer, Reply};
 use serde_json::json;
 
 /// A time in the year 2100, in milliseconds.
@@ -50,23 +51,11 @@ fn listpack(items: &[&str]) -> Vec<u8> {
     string([&(body.len() as u32 + 7).to_le_bytes()[..], &(items.len() as u16).to_le_bytes(), &body, b"\xff"].concat())
 }
 
-fn import(cluster: &Cluster, content: &[u8]) -> CommandResult {
-    cluster.run_with_input(["import", "-", "-o", "json"], content)
-}
-
 /// Runs a command, and returns all strings and numbers of its reply.
 fn words(client: &mut Redis, line: &str) -> String {
-    fn flatten(reply: Reply) -> String {
-        if let Reply::Array(items) = reply {
-            items.into_iter().map(flatten).collect::<Vec<_>>().join(" ")
-        } else if let Reply::Integer(number) = reply {
-            number.to_string()
-        } else {
-            let Reply::Bulk(bytes) = reply else { panic!("{reply:?} has no words") };
-            String::from_utf8_lossy(&bytes).into_owned()
-        }
-    }
-    flatten(client.call(line.split(' ')))
+    let reply = client.call(line.split(' '));
+    assert!(!reply.is_error(), "{line}: {reply:?}");
+    text(&reply)
 }
 
 #[test]
@@ -98,7 +87,7 @@ fn outside_a_snapshot_of_a_real_server_has_all_types_databases_and_expiries() {
         };
         assert!(deliveries(&mut client) == deliveries(&mut server.client), "{program}");
         assert_eq!(client.call(["FLUSHALL"]), Reply::ok());
-        import(&cluster, &gzip(&snapshot)).ok();
+        import(&cluster, gzip(&snapshot)).ok();
         assert!(cluster.run(["export", "-"]).ok().stdout == exported);
     }
 }
@@ -121,7 +110,7 @@ fn the_encodings_of_earlier_and_later_servers_are_read() {
             .concat(),
         [&[252][..], &1_000u64.to_le_bytes(), &key(0, "gone", &[b"\x01v"])].concat(),
     ];
-    assert_eq!(import(&cluster, &file("REDIS0003", &redis_2)).ok().document()["expired"], 1);
+    assert_eq!(import(&cluster, file("REDIS0003", &redis_2)).ok().document()["expired"], 1);
     let id = |sequence: u128| (5 << 64 | sequence).to_be_bytes();
     let node = "2 1 1 n 0 2 0 0 a 4 3 0 1 b 4 0 0 2 1 m c 6".split(' ').collect::<Vec<_>>();
     let (time, entries) =
@@ -135,7 +124,7 @@ fn the_encodings_of_earlier_and_later_servers_are_read() {
         ),
     ];
     // `redis-cli --rdb -` leaves a mark at the end.
-    import(&cluster, &[file("REDIS0009", &redis_5), vec![b'a'; 40]].concat()).ok();
+    import(&cluster, [file("REDIS0009", &redis_5), vec![b'a'; 40]].concat()).ok();
     let redis_74 = [
         b"\xf4\x01\x01\x00\xf8\x05".to_vec(),
         key(18, "plain", &[b"\x02\x01\x01a\x02", &listpack(&["b"])]),
@@ -146,9 +135,9 @@ fn the_encodings_of_earlier_and_later_servers_are_read() {
         ),
         key(25, "packed", &[&time, &listpack(&["a", "1", "0", "b", "2", "1000", "c", "3", &LATER_MS.to_string()])]),
     ];
-    import(&cluster, &file("REDIS0012", &redis_74)).ok();
+    import(&cluster, file("REDIS0012", &redis_74)).ok();
     let valkey = key(22, "valkey", &[b"\x02\x01a\x011", &[0xff; 8], b"\x01c\x013", &time]);
-    import(&cluster, &file("VALKEY080", &[valkey])).ok();
+    import(&cluster, file("VALKEY080", &[valkey])).ok();
     for (line, expected) in [
         ("LRANGE linked 0 -1", "a 12345"),
         ("ZRANGE scores 0 -1 WITHSCORES", "c -inf a 1.5 b inf"),

@@ -2,6 +2,7 @@
 
 use super::{gzip, save};
 use crate::OUTBOARD;
+use crate::redis::finding::{items, text};
 use outboard_tests::{Cluster, CommandResult, Redis, Reply, wait_for};
 
 type Records = Vec<(String, String)>;
@@ -35,13 +36,9 @@ impl Importer {
             (save(&self.cluster, name, content.as_ref()), &[][..])
         };
         let result = self.cluster.run_with_input(["import", &path].into_iter().chain(flags.split_whitespace()), input);
-        let text = |reply: Reply| {
-            let Reply::Bulk(bytes) = reply else { panic!("{reply:?} is no string") };
-            String::from_utf8_lossy(&bytes).into_owned()
-        };
-        let Reply::Array(keys) = self.client.call(["KEYS", "*"]) else { panic!("KEYS returns an array") };
-        let record = |key: String| (key.clone(), text(self.client.call(["GET", &key])));
-        (result, keys.into_iter().map(text).map(record).collect())
+        let keys = items(self.client.call(["KEYS", "*"]));
+        let record = |key: String| (key.clone(), text(&self.client.call(["GET", &key])));
+        (result, keys.iter().map(text).map(record).collect())
     }
 
     #[track_caller]

@@ -7,7 +7,7 @@ use crate::OUTBOARD;
 use outboard_tests::{Cluster, LinkConditions, Program, Redis, Reply, free_addresses, wait_for};
 use std::collections::{BTreeMap, BTreeSet};
 
-pub(super) fn text(reply: &Reply) -> String {
+pub(crate) fn text(reply: &Reply) -> String {
     match reply {
         Reply::Bulk(bytes) => String::from_utf8_lossy(bytes).into_owned(),
         Reply::Integer(number) => number.to_string(),

@@ -1,6 +1,6 @@
 //! Keys and fields that the source renews in time, while the cluster learns of that too late.
 
-use super::super::follow::{follow, switch, wait_for_step};
+use super::super::follow::{follow, number, switch, wait_for_text};
 use super::super::redis_server::{Source, Writer};
 use super::view::{assert_equal, wait_until_equal};
 use super::{eval, lagging, newer_programs, now_ms, wait_until};
@@ -18,10 +18,7 @@ fn outside_a_counter_in_a_busy_hash_keeps_its_value_although_the_lag_exceeds_its
         eval(&mut server, "for n = 1, 21000 do call('HSET', 'h', 'f' .. n, n) end call('HSET', 'h', 'hits', 1000000)");
         let writer = Writer::start(&server, "MULTI; HINCRBY h hits 1; HEXPIRE h 3 FIELDS 1 hits; EXEC; HINCRBY h f7 1");
         let import = follow(&cluster, &server.url(), &["--replace"]);
-        let count = |client: &mut Redis| {
-            let Reply::Bulk(digits) = call(client, "HGET h hits") else { return 0 };
-            String::from_utf8_lossy(&digits).parse::<u64>().expect("it is a number")
-        };
+        let count = |client: &mut Redis| number(&call(client, "HGET h hits"));
         lagging(&import, now_ms() + 3_200, || writer.wait_for_more());
         let reached = count(&mut server.client);
         wait_for("the counter, before any switch", || (count(&mut client) >= reached).then_some(()));
@@ -99,7 +96,7 @@ fn outside_what_has_expired_too_early_is_copied_again_before_any_switch_however_
             wait_for("the snapshot", || has_state(&mut server, &["state=online"]));
             eval(&mut server, &format!("{RENEW} call('INCR', 'early') call('EXPIRE', 'early', 900) renew('hash')"));
         });
-        wait_for_step(&mut import, "import_following", 2);
+        wait_for_text(&mut import, "import_following", 2);
         wait_until_equal(&mut server.client, &mut client);
         let (_, result) = switch(import);
         assert_equal(&mut server.client, &mut client, &result.to_string());

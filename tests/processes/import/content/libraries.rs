@@ -1,6 +1,6 @@
 //! One database is followed into a cluster that has the libraries of other applications.
 
-use super::super::follow::{follow, switch, wait_for_step};
+use super::super::follow::{follow, switch, wait_for_text};
 use super::super::redis_server::Source;
 use super::newer_programs;
 use super::view::{facts, items};
@@ -47,7 +47,7 @@ fn outside_a_source_removes_and_replaces_only_its_own_libraries() {
         assert_eq!(server.client.call([b"FUNCTION".as_slice(), b"RESTORE", &dump, b"FLUSH"]), Reply::ok());
         assert_eq!(names(&mut server, &mut client), "a b newer other shared");
         server.run("MULTI; DEBUG CHANGE-REPL-ID; CLIENT KILL TYPE replica; FUNCTION DELETE b; EXEC");
-        wait_for_step(&mut import, "import_following", 2);
+        wait_for_text(&mut import, "import_following", 2);
         assert_eq!(names(&mut server, &mut client), "a newer other shared");
         server.run("FUNCTION FLUSH");
         assert_eq!(names(&mut server, &mut client), "newer other shared");

@@ -12,8 +12,9 @@ mod rights;
 mod sentinels;
 mod servers;
 
+use super::follow::wait_for_text;
 use crate::OUTBOARD;
-use outboard_tests::{Cluster, CommandResult, Program, RedisServer, Running, wait_for};
+use outboard_tests::{Cluster, CommandResult, Program, RedisServer, Running};
 use serde_json::Value;
 
 /// Every installed version, from the oldest Redis to Valkey.
@@ -35,17 +36,6 @@ fn follow(cluster: &Cluster, url: &str, flags: &[&str]) -> Running {
     let mut import = start(cluster, url, &[flags, &["-o", "jsonl"]].concat());
     wait_for_text(&mut import, "import_following", 1);
     import
-}
-
-/// Waits until a program has printed a text this often.
-#[track_caller]
-fn wait_for_text(program: &mut Running, text: &str, count: usize) {
-    wait_for(text, || {
-        let (is_running, printed) = (program.is_running(), program.stdout_text() + &program.stderr_text());
-        let is_there = printed.matches(text).count() >= count;
-        assert!(is_there || is_running, "it has ended without {text:?}:\n{printed}");
-        is_there.then_some(())
-    });
 }
 
 fn switch(import: Running) -> CommandResult {

@@ -3,6 +3,7 @@
 use super::servers::{Pair, Sentinel};
 use super::{follow, programs, rights, start, summary, switch, wait_for_text};
 use crate::OUTBOARD;
+use crate::import::follow::wait_for_jobs;
 use crate::import::redis_server::Source;
 use crate::redis::engine::{cluster, fields, run};
 use crate::redis::installation;
@@ -229,17 +230,9 @@ fn outside_bullmq_moves_from_three_sentinels_to_three_nodes_and_every_job_comple
     let script = node.folder.join("bullmq_move.mjs").display().to_string();
     let arguments = [script, ports(sentinels.each_ref().map(|sentinel| sentinel.address)), "shop".to_owned()];
     let mut queue = Program::new(&node.program, cluster.folder()).spawn(arguments);
-    let mut wait_for_jobs = |more: u64| {
-        let mut completed = || {
-            assert!(queue.is_running(), "{}", queue.stderr_text());
-            queue.stdout_text().lines().rev().find_map(|line| line.strip_prefix("progress ")?.parse::<u64>().ok())
-        };
-        let goal = completed().unwrap_or(0) + more;
-        wait_for("further jobs", || completed().filter(|count| *count >= goal));
-    };
-    wait_for_jobs(10);
+    wait_for_jobs(&mut queue, 10);
     let import = follow(&cluster, &pair.primary.url(), &[]);
-    wait_for_jobs(50);
+    wait_for_jobs(&mut queue, 50);
     pair.replica.run("CONFIG SET replica-priority 0");
     let switched = switch(import).ok();
     assert_eq!(summary(&switched)["missing_commands"], json!([]), "{switched}");

@@ -5,25 +5,15 @@ mod own_engines;
 mod triggers;
 
 use crate::OUTBOARD;
+use crate::redis::finding::text;
 use outboard_test_engines::module_versions;
-use outboard_tests::{Cluster, CommandResult, Redis, Reply, wait_for};
+use outboard_tests::{Cluster, CommandResult, Redis, wait_for};
 use std::sync::atomic::{AtomicBool, Ordering};
 
 /// A cluster with one of these engines, and a client of its first node.
 pub(crate) struct App {
     pub(crate) cluster: Cluster,
     pub(crate) redis: Redis,
-}
-
-/// A reply without its type.
-fn text(reply: Reply) -> String {
-    match reply {
-        Reply::Bulk(bytes) => String::from_utf8_lossy(&bytes).into_owned(),
-        Reply::Simple(text) | Reply::Error(text) => text,
-        Reply::Integer(number) => number.to_string(),
-        Reply::Array(all) | Reply::Push(all) => all.into_iter().map(text).collect::<Vec<_>>().join(" "),
-        Reply::Nil => "nil".to_owned(),
-    }
 }
 
 impl App {
@@ -57,7 +47,7 @@ impl App {
 
     /// Sends commands with semicolons between them, and returns the last reply.
     pub(crate) fn call(&mut self, lines: &str) -> String {
-        lines.split("; ").fold(String::new(), |_, line| text(self.redis.call(line.split(' '))))
+        lines.split("; ").fold(String::new(), |_, line| text(&self.redis.call(line.split(' '))))
     }
 
     /// Repeats a read for as long as it says that it is behind.

@@ -2,6 +2,7 @@
 
 use super::App;
 use crate::OUTBOARD;
+use crate::redis::finding::text;
 use crate::releases::{built_redis, unpacked};
 use crate::stack::redis_stack;
 use outboard_tests::Cluster;
@@ -89,7 +90,7 @@ fn a_released_search_index_answers_through_an_upgrade_and_only_a_new_index_ends_
     std::thread::scope(|scope| {
         let upgrading = scope.spawn(|| app.run(&upgrade).ok());
         while !upgrading.is_finished() {
-            assert_eq!(super::text(reader.call(SEARCH.split(' '))), "602 d:long d:short");
+            assert_eq!(text(&reader.call(SEARCH.split(' '))), "602 d:long d:short");
             std::thread::sleep(std::time::Duration::from_millis(20));
         }
     });
