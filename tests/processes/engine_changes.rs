@@ -261,7 +261,7 @@ fn fallback_under_load_manually() {
 #[ignore = "a measurement that takes minutes"]
 fn changes_under_load_manually() {
     let setting = |name, default| std::env::var(name).map_or(default, |text| text.parse().expect("a number"));
-    let records = setting("CHANGES_RECORDS", 1_000_000);
+    let records: usize = setting("CHANGES_RECORDS", 1_000_000);
     let runs = [(["kv", "redb"], 2, records / 10), (["kv", "kv-basic"], 50, records), (["kv", "chaos-2"], 20, records)];
     for (engines, changes, records) in runs {
         if std::env::var("CHANGES_ENGINE").is_ok_and(|name| name != engines[1]) {

@@ -208,10 +208,10 @@ fn outside_nothing_of_a_cut_or_damaged_snapshot_is_written() {
         import(&cluster, &snapshot[..place]).assert_exit(1).assert_stderr(["nothing was imported", "cut short"]);
         let mut damaged = snapshot.clone();
         damaged[place] ^= 1 << (place % 8);
-        import(&cluster, &damaged).assert_exit(1).assert_stderr(["nothing was imported"]);
+        import(&cluster, damaged).assert_exit(1).assert_stderr(["nothing was imported"]);
     }
     cluster.run(["import", &save(&cluster, "dump.RDB", b"")]).assert_exit(1).assert_stderr(["like an RDB file"]);
     let newer = file("REDIS0099", &[key(0, "a", &[b"\x011"]), key(99, "b", &[])]);
-    import(&cluster, &newer).assert_exit(1).assert_stderr(["version 99", "--from"]);
+    import(&cluster, newer).assert_exit(1).assert_stderr(["version 99", "--from"]);
     assert_eq!(cluster.run(["scan"]).ok().text(), "");
 }
