@@ -29,6 +29,7 @@ mod distant;
 mod etcd;
 mod figures;
 mod files;
+mod flags;
 mod generator;
 mod large;
 mod outboard;

@@ -1,5 +1,6 @@
 //! Builds Outboard and runs a cluster of it.
 
+use crate::flags::Flags;
 use crate::pages;
 use crate::process::{self, Server, build_folder, free_ports, output};
 use crate::site::{Local, Site};
@@ -29,10 +30,22 @@ pub(crate) struct Cluster {
     _temporary: Option<tempfile::TempDir>,
 }
 
-/// Builds the program of this workspace in release mode.
-pub(crate) fn build() -> Result<PathBuf> {
+/// Returns the program of `--outboard`, or else builds that of this workspace.
+pub(crate) fn program(flags: &Flags) -> Result<PathBuf> {
+    if let Some(path) = flags.path("--outboard") {
+        return Ok(path);
+    }
     let executable = |message: &Value| message["executable"].as_str().map(PathBuf::from);
     build_package("outboard")?.iter().rev().find_map(executable).context("cargo did not report an executable")
+}
+
+/// Returns the name or the file that `--engine` gives, or else builds the engine `redis-stack`.
+pub(crate) fn engine_with_modules(program: &Path, flags: &Flags) -> Result<String> {
+    if let Some(engine) = flags.get("--engine") {
+        return Ok(engine.to_owned());
+    }
+    output(Command::new(program).args(["engine", "build", "redis-stack"]))?;
+    Ok("redis-stack".to_owned())
 }
 
 /// Builds a package of this workspace in release mode, and returns the messages of cargo.

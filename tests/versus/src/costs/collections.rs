@@ -54,10 +54,10 @@ fn filled(settings: &Settings, elements: u64) -> Result<Cluster> {
 
 /// Two nodes are measured in turn. A cost includes the flushes and merges that follow.
 pub(super) fn measure(settings: &Settings) -> Result<()> {
-    let many = settings.number("--elements")?;
+    let many = settings.flags.number("--elements")?;
     let few = many.min(100_000);
-    let rounds = settings.number("--rounds")?;
-    let requests = settings.number("--requests")?;
+    let rounds = settings.flags.number("--rounds")?;
+    let requests = settings.flags.number("--requests")?;
     let began = Instant::now();
     let nodes = [(filled(settings, few)?, few), (filled(settings, many)?, many)];
     println!("filled in {:.0?}", began.elapsed());

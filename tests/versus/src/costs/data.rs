@@ -21,11 +21,11 @@ pub(super) fn document(random: &mut Random) -> String {
 
 /// Loads JSON into a node with each of the values of `--memory`.
 pub(super) fn cost(settings: &Settings) -> Result<()> {
-    let keys = settings.number("--megabytes")? * DOCUMENTS_PER_MB;
+    let keys = settings.flags.number("--megabytes")? * DOCUMENTS_PER_MB;
     let data_bytes = keys as f64 * (documents::key(0).len() + documents::VALUE_BYTES) as f64;
     let line = |key, random: &mut _| format!("SET {} {}", documents::key(key), document(random));
     let load = Load { from_key: Some(0), pipeline: 50, line: &line, ..SETS };
-    for memory in settings.text("--memory").split(',') {
+    for memory in settings.flags.text("--memory").split(',') {
         let mut cluster = settings.start(1, "redis", memory)?;
         let node = cluster.node(1);
         let written = written_bytes(node)?;
@@ -57,12 +57,12 @@ pub(super) fn cost(settings: &Settings) -> Result<()> {
 /// The time from `kill -9` of a busy node until it answers again. Each round has more writes than
 /// the last, and `redb` gets a tenth of them.
 pub(super) fn restart(settings: &Settings) -> Result<()> {
-    let requests = settings.number("--requests")?;
+    let requests = settings.flags.number("--requests")?;
     for (engine, requests) in [("kv", requests), ("redb", requests.div_ceil(10))] {
         let mut cluster = Cluster::start_local(&settings.program, 1, &["--engine", engine])?;
         wait_for("the node to serve", || Ok(serves(cluster.port(1))))?;
         let mut times = Vec::new();
-        for round in 1..=settings.number("--rounds")? {
+        for round in 1..=settings.flags.number("--rounds")? {
             SETS.run(cluster.port(1), round * requests)?;
             times.push(crash(&mut cluster)?);
         }

@@ -20,10 +20,11 @@ struct Change {
 
 /// What the checks add to a conversion. Each round changes from `kv` to `--engine` and back.
 pub(super) fn conversions(settings: &Settings) -> Result<()> {
-    let other = settings.text("--engine");
-    let cluster = settings.filled(settings.number("--nodes")? as usize, "512MiB", settings.number("--keys")?)?;
+    let other = settings.flags.text("--engine");
+    let cluster =
+        settings.filled(settings.flags.number("--nodes")? as usize, "512MiB", settings.flags.number("--keys")?)?;
     let mut changes = [Vec::new(), Vec::new()];
-    for _ in 0..settings.number("--rounds")? {
+    for _ in 0..settings.flags.number("--rounds")? {
         for (engine, changes) in [other, "kv"].into_iter().zip(&mut changes) {
             settle(cluster.servers())?;
             let change = convert(&cluster, engine)?;
@@ -65,9 +66,9 @@ fn convert(cluster: &Cluster, engine: &str) -> Result<Change> {
 /// The cost of applying a SET while another engine stands by. Two nodes change from `kv` to
 /// `--engine` and back, and only one of them finalizes the changes.
 pub(super) fn mirror(settings: &Settings) -> Result<()> {
-    let rounds = settings.number("--rounds")? as usize;
-    let requests = settings.number("--requests")?;
-    let name = settings.text("--engine");
+    let rounds = settings.flags.number("--rounds")? as usize;
+    let requests = settings.flags.number("--requests")?;
+    let name = settings.flags.text("--engine");
     let other = if name == "chaos-2" { build_chaos_2()? } else { name.to_owned() };
     let nodes = [settings.filled(1, "1GiB", SETS.keys)?, settings.filled(1, "1GiB", SETS.keys)?];
     for (name, engine) in [(name, other.as_str()), ("kv", "kv")] {

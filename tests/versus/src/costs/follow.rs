@@ -24,12 +24,12 @@ const CAUGHT_UP_MS: u64 = 100;
 
 /// The source gets `--rate` writes per second, and the import follows it for `--seconds`.
 pub(super) fn measure(settings: &Settings) -> Result<()> {
-    let keys = settings.number("--megabytes")? * 1_000_000 / VALUE_BYTES;
-    let rate = settings.number("--rate")?;
-    let length = Duration::from_secs(settings.number("--seconds")?);
-    let cluster = settings.start(settings.number("--nodes")? as usize, "redis", "1GiB")?;
+    let keys = settings.flags.number("--megabytes")? * 1_000_000 / VALUE_BYTES;
+    let rate = settings.flags.number("--rate")?;
+    let length = Duration::from_secs(settings.flags.number("--seconds")?);
+    let cluster = settings.start(settings.flags.number("--nodes")? as usize, "redis", "1GiB")?;
     let flags = words("--enable-debug-command yes --rdbcompression no");
-    let source = Peer::Redis.start_with(Path::new(settings.text("--redis")), cluster.folder(), &Local, &flags)?;
+    let source = Peer::Redis.start_with(Path::new(settings.flags.text("--redis")), cluster.folder(), &Local, &flags)?;
     let port = source.port;
     Connection::open(port)?.text(&format!("DEBUG POPULATE {keys} key {VALUE_BYTES}"))?;
 

@@ -17,9 +17,9 @@ use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 /// the occasional flushes and merges.
 pub(super) fn curve(settings: &Settings) -> Result<()> {
     const FEW: u64 = 10_000;
-    let most = settings.number("--keys")?;
-    let rounds = settings.number("--rounds")?;
-    let requests = settings.number("--requests")?;
+    let most = settings.flags.number("--keys")?;
+    let rounds = settings.flags.number("--rounds")?;
+    let requests = settings.flags.number("--requests")?;
     let small = settings.filled(1, "1GiB", FEW)?;
     let large = settings.filled(1, "1GiB", FEW)?;
     let mut present = FEW;
@@ -59,8 +59,8 @@ pub(super) fn curve(settings: &Settings) -> Result<()> {
 /// The cost of a full SCAN. The node with ten times the keys has them in files, the other one in
 /// write buffers. A third of the keys has an expiry.
 pub(super) fn scan(settings: &Settings) -> Result<()> {
-    let many = settings.number("--keys")?;
-    let rounds = settings.number("--rounds")? as usize;
+    let many = settings.flags.number("--keys")?;
+    let rounds = settings.flags.number("--rounds")? as usize;
     let sizes = [many / 10, many];
     let line = |key, _: &mut _| format!("SET key:{key:012} {key:016x}{}", if key % 3 == 0 { " EX 86400" } else { "" });
     for engine in ["redis", "kv"] {
@@ -106,9 +106,9 @@ fn full_scan(cluster: &Cluster, keys: u64, options: &str) -> Result<[f64; 2]> {
 
 /// How long keys stay that have expired at once, without and with other clients.
 pub(super) fn expiry(settings: &Settings) -> Result<()> {
-    let keys = settings.number("--keys")?;
+    let keys = settings.flags.number("--keys")?;
     for engine in ["redis", "kv"] {
-        let cluster = settings.start(settings.number("--nodes")? as usize, engine, "1GiB")?;
+        let cluster = settings.start(settings.flags.number("--nodes")? as usize, engine, "1GiB")?;
         let port = cluster.leaders_redis_port()?;
         Connection::open(port)?.text("SET stays x")?;
         expire_together(port, keys)?;

@@ -15,11 +15,11 @@ mod replacement;
 mod soak;
 
 use crate::files::Files;
+use crate::flags::Flags;
 use crate::outboard::{self, Cluster};
 use crate::redis::protocol::replies;
-use anyhow::{Context, Result, bail, ensure};
+use anyhow::{Result, bail, ensure};
 use load::{Load, SETS};
-use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
@@ -50,36 +50,17 @@ pub(crate) fn measure(mut args: impl Iterator<Item = String>) -> Result<()> {
         let all = MEASUREMENTS.map(|(name, defaults, _)| format!("  {name} {defaults}")).join("\n");
         bail!("usage: costs NAME [--outboard PATH] [FLAGS]; these are the names, with their default flags:\n{all}");
     };
-    let words: Vec<&str> = defaults.split(' ').collect();
-    let mut values: BTreeMap<_, _> = words.chunks(2).map(|pair| (pair[0], pair[1].to_owned())).collect();
-    let mut program = None;
-    while let Some(flag) = args.next() {
-        let value = args.next().with_context(|| format!("{flag} needs a value"));
-        match values.get_mut(flag.as_str()) {
-            Some(default) => *default = value?,
-            None if flag == "--outboard" => program = Some(value?.into()),
-            None => bail!("unknown argument {flag}; usage: costs {name} [--outboard PATH] [{defaults}]"),
-        }
-    }
-    measure(&Settings { program: program.map_or_else(outboard::build, Ok)?, values })
+    let flags = Flags::parse(args, &["--outboard <path>", defaults])?;
+    measure(&Settings { program: outboard::program(&flags)?, flags })
 }
 
-/// The program to measure, and the values of the flags of one measurement.
+/// The program to measure, and the flags of one measurement.
 struct Settings {
     program: PathBuf,
-    values: BTreeMap<&'static str, String>,
+    flags: Flags,
 }
 
 impl Settings {
-    fn text(&self, flag: &str) -> &str {
-        &self.values[flag]
-    }
-
-    fn number(&self, flag: &str) -> Result<u64> {
-        let number = self.text(flag).parse().ok().filter(|number| *number > 0);
-        number.with_context(|| format!("{flag} needs a whole number above 0"))
-    }
-
     /// Starts a cluster, and waits until each node serves Redis clients.
     fn start(&self, nodes: usize, engine: &str, memory: &str) -> Result<Cluster> {
         // The small reserve leaves the disk to the data.

@@ -44,7 +44,7 @@ impl Client {
 
 /// `--megabytes` has ascending sizes.
 pub(super) fn measure(settings: &Settings) -> Result<()> {
-    let overwrites = match settings.text("--writes") {
+    let overwrites = match settings.flags.text("--writes") {
         "new" => false,
         "old" => true,
         _ => bail!("--writes needs `new` or `old`"),
@@ -58,7 +58,7 @@ pub(super) fn measure(settings: &Settings) -> Result<()> {
     let saved = |keys: u64, n: usize| folder.join(format!("saved-{keys}-{n}"));
     let mut loaded = 0;
     let mut sizes = Vec::new();
-    for megabytes in settings.text("--megabytes").split(',') {
+    for megabytes in settings.flags.text("--megabytes").split(',') {
         let keys = megabytes.parse::<u64>().context("--megabytes needs numbers")? * DOCUMENTS_PER_MB;
         ensure!(keys > loaded, "--megabytes needs ascending sizes");
         let load = Load { clients: 4, pipeline: 250, from_key: Some(loaded), line: &|key, _| client.set(key), ..SETS };
@@ -69,7 +69,7 @@ pub(super) fn measure(settings: &Settings) -> Result<()> {
         restart_two(&mut cluster, |n, dir| copy_node(dir, &saved(keys, n)))?;
         sizes.push((keys, Vec::new()));
     }
-    for _ in 0..settings.number("--rounds")? {
+    for _ in 0..settings.flags.number("--rounds")? {
         for (keys, seconds) in &mut sizes {
             restart_two(&mut cluster, |n, dir| {
                 std::fs::remove_dir_all(dir)?;

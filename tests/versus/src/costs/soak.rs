@@ -9,7 +9,7 @@ use anyhow::{Context, Result, ensure};
 use std::time::Instant;
 
 pub(super) fn measure(settings: &Settings) -> Result<()> {
-    let requests = settings.number("--requests")?;
+    let requests = settings.flags.number("--requests")?;
     // With the smallest budget, the caches are soon full, and any further growth is a leak.
     let cluster = settings.filled(NODES, "512MiB", SETS.keys)?;
     let port = cluster.leaders_redis_port()?;

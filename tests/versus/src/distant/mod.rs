@@ -13,22 +13,25 @@ mod rates;
 pub(crate) use counts::COUNTS;
 pub(crate) use rates::RATES;
 
+use crate::flags::Flags;
 use crate::process;
-use crate::redis::lineup::{self, Lineup};
+use crate::redis::lineup;
 use crate::redis::peer::Peer;
 use crate::results::Options;
-use anyhow::{Context, Result, bail};
+use anyhow::Result;
 use group::Group;
 
 const PAGE: &str = "host/docs/reference/latency.md";
-/// Help for the command-line arguments.
-const USAGE: &str = "distant [--only counts|rates]";
+/// raft-kv can't take part, because it never syncs.
+const USAGE: &str = "--only counts,rates --valkey <dir>";
 
 /// Runs the measurements and prints the results.
 pub(crate) fn compare(args: impl Iterator<Item = String>) -> Result<()> {
-    let Arguments { options, lineup, only } = Arguments::parse(args)?;
-    let programs =
-        lineup.programs(&[Peer::Leased, Peer::ValkeyThreaded, Peer::ValkeySeparateWait, Peer::RedisSynced])?;
+    let flags = Flags::parse(args, &[USAGE, lineup::USAGE, Options::USAGE])?;
+    let options = Options::new(&flags)?;
+    let parts = flags.chosen("--only", &[("counts", Part::Counts), ("rates", Part::Rates)])?;
+    let implied = [Peer::Leased, Peer::ValkeyThreaded, Peer::ValkeySeparateWait, Peer::RedisSynced];
+    let programs = lineup::programs(&flags, &implied)?;
     let peers = lineup::flags(&programs);
     let folder = process::folder()?;
     let mut groups = Vec::new();
@@ -36,12 +39,12 @@ pub(crate) fn compare(args: impl Iterator<Item = String>) -> Result<()> {
         groups.push(Group::start(peer, &program, &folder.path().join(index.to_string()))?);
     }
     let check = || groups.iter().try_for_each(|group| group.servers.check(group.peer));
-    if only != Some(Part::Rates) {
+    if parts.contains(&Part::Counts) {
         let mut run = options.new_run(&COUNTS, &format!("distant --only counts {peers}"))?;
         counts::measure(&mut run, &groups)?;
         COUNTS.finish(run, &options, check)?;
     }
-    if only != Some(Part::Counts) {
+    if parts.contains(&Part::Rates) {
         let mut run = options.new_run(&RATES, &format!("distant --only rates {} {peers}", options.flags()))?;
         rates::measure(&mut run, &groups, &options)?;
         RATES.finish(run, &options, check)?;
@@ -53,32 +56,4 @@ pub(crate) fn compare(args: impl Iterator<Item = String>) -> Result<()> {
 enum Part {
     Counts,
     Rates,
-}
-
-/// Command-line arguments.
-#[derive(Default, Debug)]
-struct Arguments {
-    lineup: Lineup,
-    only: Option<Part>,
-    options: Options,
-}
-
-impl Arguments {
-    fn parse(mut args: impl Iterator<Item = String>) -> Result<Arguments> {
-        let mut arguments = Arguments::default();
-        while let Some(argument) = args.next() {
-            let mut value = || args.next().with_context(|| format!("{argument} needs a value"));
-            match argument.as_str() {
-                "--only" => match value()?.as_str() {
-                    "counts" => arguments.only = Some(Part::Counts),
-                    "rates" => arguments.only = Some(Part::Rates),
-                    other => bail!("there is no part {other}; choose counts or rates"),
-                },
-                "--raft-kv" => bail!("raft-kv can't take part, because it never syncs"),
-                flag if lineup::FLAGS.contains(&flag) => arguments.lineup.set(flag, &value()?)?,
-                flag => arguments.options.set(flag, value, &format!("{USAGE} {}", lineup::USAGE))?,
-            }
-        }
-        Ok(arguments)
-    }
 }

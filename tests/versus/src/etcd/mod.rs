@@ -19,6 +19,7 @@ mod bench;
 mod cluster;
 mod page;
 
+use crate::flags::Flags;
 use crate::outboard;
 use crate::process::folder;
 use crate::redis::lineup;
@@ -26,8 +27,8 @@ use crate::redis::peer::Peer;
 use crate::results::ratios::Goal;
 use crate::results::{Benchmark, Figures, Options, P50_MS, P99_MS, RATE, figures};
 use crate::site::Local;
-use anyhow::{Context, Result, ensure};
-use std::path::PathBuf;
+use anyhow::Result;
+use std::path::Path;
 use std::time::Duration;
 
 pub(crate) const BENCHMARK: Benchmark = Benchmark { name: "etcd", sections: page::sections, goals: &GOALS };
@@ -36,6 +37,9 @@ const GOALS: [Goal; 3] = [
     Goal::new(LOADS[1].title, Peer::Etcd, 5.0),
     Goal::new(LOADS[2].title, Peer::Etcd, 5.0),
 ];
+const USAGE: &str = "--outboard <path> --against <[name=]path> --etcd etcd";
+/// Connections of etcd's client; `outboard bench` uses its own default.
+const DEFAULT_CONNECTIONS: usize = 16;
 /// The name under which a run records the lower bounds of the machine.
 const BASELINE: &str = "baseline";
 /// Size of a value, in bytes.
@@ -84,21 +88,26 @@ enum Contestant<'a> {
 
 /// Runs all measurements and prints the results.
 pub(crate) fn run(args: impl Iterator<Item = String>) -> Result<()> {
-    let arguments = Arguments::parse(args)?;
-    let (options, folder) = (&arguments.options, folder()?);
-    let program = arguments.outboard.clone().map_or_else(outboard::build, Ok)?;
+    let connections_usage = format!("--etcd-connections {DEFAULT_CONNECTIONS}");
+    let flags = Flags::parse(args, &[USAGE, connections_usage.as_str(), Options::USAGE])?;
+    let options = Options::new(&flags)?;
+    let connections = flags.number("--etcd-connections")? as usize;
+    let against = flags.get("--against").map(lineup::other_build).transpose()?;
+    let arguments = repeating_flags(&options, connections, against.as_ref().map(|(peer, _)| *peer));
+    let program = outboard::program(&flags)?;
+    let folder = folder()?;
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
     let etcd_folder = folder.path().join("etcd");
-    let etcd = runtime.block_on(cluster::Cluster::start(&arguments.etcd, &etcd_folder, arguments.connections))?;
+    let etcd = runtime.block_on(cluster::Cluster::start(Path::new(flags.text("--etcd")), &etcd_folder, connections))?;
     runtime.block_on(etcd.fill())?;
     let (engine, mut builds) = (["--engine", "kv"].map(str::to_owned), Vec::new());
-    for (peer, program) in [(Peer::Outboard, program)].into_iter().chain(arguments.against.clone()) {
+    for (peer, program) in [(Peer::Outboard, program)].into_iter().chain(against) {
         let folder = folder.path().join(builds.len().to_string());
         let cluster = outboard::Cluster::start(&program, &folder, Vec::new(), &Local, &engine)?;
         bench::fill(&cluster)?;
         builds.push((peer, cluster));
     }
-    let mut run = options.new_run(&BENCHMARK, &arguments.flags())?;
+    let mut run = options.new_run(&BENCHMARK, &arguments)?;
     run.set_fact("etcd", etcd.version());
     for load in LOADS {
         run.record(BASELINE, Peer::Outboard, baseline::measure(folder.path())?);
@@ -111,55 +120,15 @@ pub(crate) fn run(args: impl Iterator<Item = String>) -> Result<()> {
             Ok(measured.figures())
         })?;
     }
-    BENCHMARK.finish(run, options, || builds.iter().try_for_each(|(_, cluster)| cluster.check()))
+    BENCHMARK.finish(run, &options, || builds.iter().try_for_each(|(_, cluster)| cluster.check()))
 }
 
-/// Help for the command-line arguments.
-const USAGE: &str = "[--outboard PATH] [--against [NAME=]PATH] [--etcd PATH] [--etcd-connections 16]";
-const DEFAULT_CONNECTIONS: usize = 16;
-
-/// Command-line arguments.
-#[derive(Debug)]
-struct Arguments {
-    options: Options,
-    outboard: Option<PathBuf>,
-    /// Another build of Outboard, and its path.
-    against: Option<(Peer, PathBuf)>,
-    etcd: PathBuf,
-    /// Connections of etcd's client; `outboard bench` uses its own default.
-    connections: usize,
-}
-
-impl Arguments {
-    fn parse(mut args: impl Iterator<Item = String>) -> Result<Arguments> {
-        let mut arguments = Arguments {
-            options: Options::default(),
-            outboard: None,
-            against: None,
-            etcd: "etcd".into(),
-            connections: DEFAULT_CONNECTIONS,
-        };
-        while let Some(argument) = args.next() {
-            let mut value = || args.next().with_context(|| format!("{argument} needs a value"));
-            match argument.as_str() {
-                "--outboard" => arguments.outboard = Some(value()?.into()),
-                "--against" => arguments.against = Some(lineup::other_build(&value()?)?),
-                "--etcd" => arguments.etcd = value()?.into(),
-                "--etcd-connections" => arguments.connections = value()?.parse()?,
-                flag => arguments.options.set(flag, value, USAGE)?,
-            }
-        }
-        ensure!(arguments.connections > 0, "--etcd-connections must not be 0");
-        Ok(arguments)
+/// The flags that repeat the run, with placeholders for the paths of its machine.
+fn repeating_flags(options: &Options, connections: usize, against: Option<Peer>) -> String {
+    let mut flags = format!("{} --etcd PATH", options.flags());
+    if connections != DEFAULT_CONNECTIONS {
+        flags += &format!(" --etcd-connections {connections}");
     }
-
-    /// The flags that repeat the run, with placeholders for the paths of its machine.
-    fn flags(&self) -> String {
-        let mut flags = format!("{} --etcd PATH", self.options.flags());
-        if self.connections != DEFAULT_CONNECTIONS {
-            flags += &format!(" --etcd-connections {}", self.connections);
-        }
-        flags.extend(self.against.as_ref().map(|(peer, _)| lineup::path_flag(*peer)));
-        flags
-    }
+    flags.extend(against.map(lineup::path_flag));
+    flags
 }

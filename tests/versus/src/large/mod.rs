@@ -12,12 +12,13 @@ mod records;
 mod ycsb;
 
 use crate::figures::rounded;
+use crate::flags::Flags;
 use crate::process;
-use crate::redis::lineup::{self, Lineup};
+use crate::redis::lineup;
 use crate::redis::peer::Peer;
 use crate::results::ratios::Goal;
 use crate::results::{Benchmark, Options, Run};
-use anyhow::{Context, Result, bail, ensure};
+use anyhow::{Context, Result, ensure};
 use contestant::{Contestant, Load, PageCache};
 use records::{Records, VALUE_BYTES};
 use ycsb::{MIXES, Mix, READS_ONLY};
@@ -26,9 +27,8 @@ pub(crate) const BENCHMARK: Benchmark = Benchmark { name: "large", sections: pag
 const GOALS: [Goal; 2] = [Goal::new("B, evicted", Peer::Kvrocks, 0.9), Goal::new("C, evicted", Peer::Kvrocks, 0.9)];
 /// The name under which a run records what the data set costs.
 const LOADING: &str = "loading";
-/// Help for the command-line arguments.
-const USAGE: &str = "large [--memory 512MiB] [--data SIZE] [--mixes A,B,C] [--page-cache filled,evicted] \
-                     [--outboard PATH] [--against [NAME=]PATH]… [--kvrocks PATH] [--peers kvrocks,…]";
+/// Valkey and raft-kv can't take part, because they have no limit on their memory.
+const USAGE: &str = "--memory 512MiB --data <size> --mixes A,B,C --page-cache filled,evicted";
 const MIB: u64 = 1 << 20;
 /// The least that a node accepts.
 const MEMORY_MIB_MIN: u64 = 512;
@@ -37,8 +37,9 @@ const DATA_PER_MEMORY: u64 = 5;
 
 /// Runs the measurements and prints the results.
 pub(crate) fn compare(args: impl Iterator<Item = String>) -> Result<()> {
-    let arguments = Arguments::parse(args)?;
-    let programs = arguments.lineup.programs(&[])?;
+    let flags = Flags::parse(args, &[USAGE, lineup::USAGE, Options::USAGE])?;
+    let arguments = Arguments::new(&flags)?;
+    let programs = lineup::programs(&flags, &[])?;
     let command = format!("large {} {}", arguments.flags(), lineup::flags(&programs));
     let mut run = arguments.options.new_run(&BENCHMARK, &command)?;
     run.set_fact("memory_mib", arguments.memory_mib);
@@ -79,7 +80,6 @@ fn measure(run: &mut Run, arguments: &Arguments, contestants: &mut [Contestant])
 /// Command-line arguments.
 #[derive(Debug)]
 struct Arguments {
-    lineup: Lineup,
     /// The memory of each process.
     memory_mib: u64,
     /// The size of all values; `None` for the default.
@@ -90,27 +90,14 @@ struct Arguments {
 }
 
 impl Arguments {
-    fn parse(mut args: impl Iterator<Item = String>) -> Result<Arguments> {
-        let mut arguments = Arguments {
-            lineup: Lineup::default(),
-            memory_mib: MEMORY_MIB_MIN,
-            data_mib: None,
-            mixes: MIXES.to_vec(),
-            page_caches: PageCache::ALL.to_vec(),
-            options: Options::default(),
+    fn new(flags: &Flags) -> Result<Arguments> {
+        let arguments = Arguments {
+            memory_mib: mebibytes(flags.text("--memory"))?,
+            data_mib: flags.get("--data").map(mebibytes).transpose()?,
+            mixes: flags.chosen("--mixes", &MIXES.map(|mix| (mix.name, mix)))?,
+            page_caches: flags.chosen("--page-cache", &PageCache::ALL.map(|cache| (cache.name(), cache)))?,
+            options: Options::new(flags)?,
         };
-        while let Some(argument) = args.next() {
-            let mut value = || args.next().with_context(|| format!("{argument} needs a value"));
-            match argument.as_str() {
-                "--memory" => arguments.memory_mib = mebibytes(&value()?)?,
-                "--data" => arguments.data_mib = Some(mebibytes(&value()?)?),
-                "--mixes" => arguments.mixes = chosen(&value()?, &MIXES, |mix| mix.name)?,
-                "--page-cache" => arguments.page_caches = chosen(&value()?, &PageCache::ALL, PageCache::name)?,
-                "--valkey" | "--raft-kv" => bail!("{argument} names a server that has no limit on its memory"),
-                flag if lineup::FLAGS.contains(&flag) => arguments.lineup.set(flag, &value()?)?,
-                flag => arguments.options.set(flag, value, USAGE)?,
-            }
-        }
         ensure!(arguments.memory_mib >= MEMORY_MIB_MIN, "--memory must be at least {MEMORY_MIB_MIN}MiB");
         ensure!(arguments.data_mib() > 0, "--data must not be 0");
         Ok(arguments)
@@ -141,13 +128,4 @@ impl Arguments {
 fn mebibytes(size: &str) -> Result<u64> {
     let in_unit = |unit: &str, mib: u64| Some(u64::from(size.strip_suffix(unit)?.parse::<u32>().ok()?) * mib);
     in_unit("MiB", 1).or(in_unit("GiB", 1_024)).with_context(|| format!("{size} is not a size such as 512MiB or 2GiB"))
-}
-
-/// The choices that a list with commas names, in their own order.
-fn chosen<T: Copy>(list: &str, choices: &[T], name: fn(T) -> &'static str) -> Result<Vec<T>> {
-    let names: Vec<&str> = choices.iter().copied().map(name).collect();
-    if let Some(word) = list.split(',').find(|word| !names.contains(word)) {
-        bail!("there is no choice {word}; choose from {}", names.join(", "));
-    }
-    Ok(choices.iter().copied().filter(|choice| list.split(',').any(|word| word == name(*choice))).collect())
 }

@@ -1,73 +1,51 @@
 //! The flags that choose the servers of a run and name their programs.
 
 use super::peer::{LEASE_FLAG, Peer};
+use crate::flags::Flags;
 use crate::outboard;
 use anyhow::{Result, bail, ensure};
 use std::collections::BTreeMap;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 
-pub(crate) const FLAGS: [&str; 6] = ["--outboard", "--against", "--valkey", "--kvrocks", "--raft-kv", "--peers"];
-pub(crate) const USAGE: &str =
-    "[--outboard PATH] [--against [NAME=]PATH]… [--valkey DIR] [--kvrocks PATH] [--peers lease,valkey,…]";
+/// The flags for the servers that `redis`, `distant` and `large` have in common.
+pub(crate) const USAGE: &str = "--outboard <path> --against <[name=]path> --kvrocks <path> --peers <lease,valkey,…>";
 
-/// The values of [`FLAGS`].
-#[derive(Default, Debug)]
-pub(crate) struct Lineup {
-    programs: BTreeMap<Peer, PathBuf>,
-    /// Names of the servers that run beside Outboard; `None` for all.
-    chosen: Option<Vec<String>>,
-}
-
-impl Lineup {
-    pub(crate) fn set(&mut self, flag: &str, value: &str) -> Result<()> {
-        let (peer, program) = match flag {
-            "--outboard" => (Peer::Outboard, value.into()),
-            "--against" => other_build(value)?,
-            "--valkey" => (Peer::Valkey, Path::new(value).join("valkey-server")),
-            "--kvrocks" => (Peer::Kvrocks, value.into()),
-            "--raft-kv" => (Peer::RaftKv, value.into()),
-            "--peers" => {
-                self.chosen = Some(value.split(',').map(str::to_owned).collect());
-                return Ok(());
-            }
-            _ => bail!("unknown argument {flag}"),
-        };
-        ensure!(self.programs.insert(peer, program).is_none(), "{flag} names the server {} twice", peer.name());
-        Ok(())
+/// Returns the chosen servers, and builds Outboard if no flag names it. `implied` lists the
+/// servers that need no flag: redis-server, Outboard with a lease, and the variants of Valkey.
+pub(crate) fn programs(flags: &Flags, implied: &[Peer]) -> Result<BTreeMap<Peer, PathBuf>> {
+    let mut programs: BTreeMap<Peer, PathBuf> = BTreeMap::new();
+    for value in flags.all("--against") {
+        let (peer, program) = other_build(value)?;
+        ensure!(programs.insert(peer, program).is_none(), "--against names the server {} twice", peer.name());
     }
-
-    pub(super) fn valkey_benchmark(&self) -> Option<PathBuf> {
-        self.programs.get(&Peer::Valkey).map(|server| server.with_file_name("valkey-benchmark"))
-    }
-
-    /// Returns the chosen servers, and builds Outboard if no flag names it. `implied` lists the
-    /// servers that need no flag: redis-server, Outboard with a lease, and the variants of Valkey.
-    pub(crate) fn programs(&self, implied: &[Peer]) -> Result<BTreeMap<Peer, PathBuf>> {
-        let mut programs = self.programs.clone();
-        let outboard = programs.remove(&Peer::Outboard).map_or_else(outboard::build, Ok)?;
-        for &peer in implied {
-            if peer != peer.plain() {
-                programs.extend(self.programs.get(&peer.plain()).map(|program| (peer, program.clone())));
-            } else if peer != Peer::Leased {
-                programs.insert(peer, "redis-server".into());
-            } else if outboard::has_start_flag(&outboard, LEASE_FLAG)? {
-                programs.insert(peer, outboard.clone());
-            } else {
-                let is_chosen = self.chosen.iter().flatten().any(|name| name == peer.name());
-                ensure!(!is_chosen, "{} lacks {LEASE_FLAG}; remove lease from --peers", outboard.display());
-            }
+    programs.extend(flags.path("--valkey").map(|folder| (Peer::Valkey, folder.join("valkey-server"))));
+    programs.extend(flags.path("--kvrocks").map(|program| (Peer::Kvrocks, program)));
+    programs.extend(flags.path("--raft-kv").map(|program| (Peer::RaftKv, program)));
+    let chosen: Option<Vec<&str>> = flags.get("--peers").map(|names| names.split(',').collect());
+    let outboard = outboard::program(flags)?;
+    for &peer in implied {
+        if peer != peer.plain() {
+            let variant = programs.get(&peer.plain()).map(|program| (peer, program.clone()));
+            programs.extend(variant);
+        } else if peer != Peer::Leased {
+            programs.insert(peer, "redis-server".into());
+        } else if outboard::has_start_flag(&outboard, LEASE_FLAG)? {
+            programs.insert(peer, outboard.clone());
+        } else {
+            let is_chosen = chosen.as_ref().is_some_and(|names| names.contains(&peer.name()));
+            ensure!(!is_chosen, "{} lacks {LEASE_FLAG}; remove lease from --peers", outboard.display());
         }
-        programs.insert(Peer::Outboard, outboard);
-        if let Some(chosen) = &self.chosen {
-            let mut names: Vec<&str> = programs.keys().map(|peer| peer.name()).collect();
-            names.dedup();
-            if let Some(name) = chosen.iter().find(|name| !names.contains(&name.as_str())) {
-                bail!("there is no peer {name}; give its path, or choose from {}", names.join(", "));
-            }
-            programs.retain(|peer, _| *peer == Peer::Outboard || chosen.iter().any(|name| name == peer.name()));
-        }
-        Ok(programs)
     }
+    programs.insert(Peer::Outboard, outboard);
+    if let Some(chosen) = chosen {
+        let mut names: Vec<&str> = programs.keys().map(|peer| peer.name()).collect();
+        names.dedup();
+        if let Some(name) = chosen.iter().copied().find(|name| !names.contains(name)) {
+            bail!("there is no peer {name}; give its path, or choose from {}", names.join(", "));
+        }
+        programs.retain(|peer, _| *peer == Peer::Outboard || chosen.contains(&peer.name()));
+    }
+    Ok(programs)
 }
 
 /// Reads the value of `--against`.

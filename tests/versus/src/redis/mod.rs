@@ -19,6 +19,7 @@ mod picture;
 pub(crate) mod protocol;
 pub(crate) mod threads;
 
+use crate::flags::Flags;
 use crate::process;
 use crate::results::{Benchmark, Options};
 use crate::site::Local;
@@ -26,7 +27,6 @@ use anyhow::{Context, Result, bail};
 use bullmq::Bullmq;
 use contestant::Contestant;
 use goals::GOALS;
-use lineup::Lineup;
 use load::{BULLMQ, LOADS, Load};
 use peer::Peer;
 use std::time::Duration;
@@ -35,15 +35,15 @@ pub(crate) const BENCHMARK: Benchmark = Benchmark { name: "redis", sections: pag
 /// Number of keys. All of them are written before the first load.
 const KEYS: u64 = 100_000;
 const CLIENTS: usize = 50;
-/// Help for the command-line arguments.
-const USAGE: &str = "redis [--tests set,get:16,…] [--other-seconds N] [--raft-kv PATH]";
+const USAGE: &str = "--tests <set,get:16,…> --other-seconds <number> --valkey <dir> --raft-kv <path>";
 
 /// Runs all measurements and prints the results.
 pub(crate) fn compare(args: impl Iterator<Item = String>) -> Result<()> {
-    let arguments = Arguments::parse(args)?;
-    let Arguments { options, lineup, loads, .. } = &arguments;
+    let flags = Flags::parse(args, &[USAGE, lineup::USAGE, Options::USAGE])?;
+    let arguments = Arguments::new(&flags)?;
+    let Arguments { options, loads, .. } = &arguments;
     let implied = [Peer::Leased, Peer::ValkeyThreaded, Peer::ValkeySeparateWait, Peer::RedisSynced, Peer::Redis];
-    let programs = lineup.programs(&implied)?;
+    let programs = lineup::programs(&flags, &implied)?;
     let mut run = options.new_run(&BENCHMARK, &format!("redis {} {}", arguments.flags(), lineup::flags(&programs)))?;
     run.set_fact("other_seconds", arguments.other_length.unwrap_or(options.length).as_secs());
     let folder = process::folder()?;
@@ -64,28 +64,21 @@ pub(crate) fn compare(args: impl Iterator<Item = String>) -> Result<()> {
 }
 
 /// Command-line arguments.
-#[derive(Default, Debug)]
 struct Arguments {
     options: Options,
-    lineup: Lineup,
     loads: Vec<Load>,
     /// The length of a turn for the loads without a goal; zero leaves them out.
     other_length: Option<Duration>,
 }
 
 impl Arguments {
-    fn parse(mut args: impl Iterator<Item = String>) -> Result<Arguments> {
-        let mut arguments = Arguments { loads: LOADS.to_vec(), ..Arguments::default() };
-        while let Some(argument) = args.next() {
-            let mut value = || args.next().with_context(|| format!("{argument} needs a value"));
-            match argument.as_str() {
-                "--other-seconds" => arguments.other_length = Some(Duration::from_secs(value()?.parse()?)),
-                "--tests" => arguments.loads = chosen_loads(&value()?)?,
-                flag if lineup::FLAGS.contains(&flag) => arguments.lineup.set(flag, &value()?)?,
-                flag => arguments.options.set(flag, value, &format!("{USAGE} {}", lineup::USAGE))?,
-            }
-        }
-        Ok(arguments)
+    fn new(flags: &Flags) -> Result<Arguments> {
+        let other_seconds = flags.get("--other-seconds").map(str::parse::<u64>).transpose();
+        Ok(Arguments {
+            options: Options::new(flags)?,
+            loads: flags.get("--tests").map_or_else(|| Ok(LOADS.to_vec()), chosen_loads)?,
+            other_length: other_seconds.context("--other-seconds needs a whole number")?.map(Duration::from_secs),
+        })
     }
 
     fn length(&self, load: Load) -> Duration {

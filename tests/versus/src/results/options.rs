@@ -1,13 +1,11 @@
 //! The flags for the length of a run and for its results.
 
 use super::{Benchmark, Run};
+use crate::flags::Flags;
 use crate::pages;
 use crate::process::build_folder;
-use anyhow::{Context, Result, bail};
-use std::num::NonZero;
+use anyhow::Result;
 use std::time::Duration;
-
-const USAGE: &str = "[--seconds 5] [--rounds 5] [--json] [--publish] [--build NAME]";
 
 #[derive(Debug)]
 pub(crate) struct Options {
@@ -21,27 +19,17 @@ pub(crate) struct Options {
     build: Option<String>,
 }
 
-impl Default for Options {
-    fn default() -> Options {
-        Options { length: Duration::from_secs(5), rounds: 5, json: false, publish: false, build: None }
-    }
-}
-
 impl Options {
-    /// Takes a flag that is not among a benchmark's own, which `usage` lists.
-    pub(crate) fn set(&mut self, flag: &str, value: impl FnOnce() -> Result<String>, usage: &str) -> Result<()> {
-        let positive = |value: String| {
-            value.parse().map(NonZero::<u32>::get).with_context(|| format!("{flag} needs a whole number above 0"))
-        };
-        match flag {
-            "--seconds" => self.length = Duration::from_secs(positive(value()?)?.into()),
-            "--rounds" => self.rounds = positive(value()?)? as usize,
-            "--json" => self.json = true,
-            "--publish" => self.publish = true,
-            "--build" => self.build = Some(value()?),
-            _ => bail!("unknown argument {flag}; usage: {usage} {USAGE}"),
-        }
-        Ok(())
+    pub(crate) const USAGE: &str = "--seconds 5 --rounds 5 --json --publish --build <name>";
+
+    pub(crate) fn new(flags: &Flags) -> Result<Options> {
+        Ok(Options {
+            length: Duration::from_secs(flags.number("--seconds")?),
+            rounds: flags.number("--rounds")? as usize,
+            json: flags.get("--json").is_some(),
+            publish: flags.get("--publish").is_some(),
+            build: flags.get("--build").map(str::to_owned),
+        })
     }
 
     /// The flags that repeat the length of the run.

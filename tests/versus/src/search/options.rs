@@ -1,14 +1,22 @@
 //! The arguments of the benchmark.
 
 use super::vectors::QUERIES;
-use crate::{outboard, process};
-use anyhow::{Context, Result, bail, ensure};
+use crate::flags::Flags;
+use crate::outboard;
+use anyhow::{Result, ensure};
 use std::path::PathBuf;
-use std::process::Command;
 
-const PARTS: &str = "writes,nearest,filter,exact,text,scale";
-const USAGE: &str = "[--embeddings FILE] [--postgres BIN_DIR] [--vectors 100000] [--generated 1000000] \
-                     [--documents 200000] [--queries 300] [--rounds 5] [--outboard PATH] [--engine FILE]";
+const USAGE: &str = "--parts writes,nearest,filter,exact,text,scale --embeddings <file> --postgres <bin_dir> \
+                     --vectors 100000 --generated 1000000 --documents 200000 --queries 300 --rounds 5 \
+                     --outboard <path> --engine <file>";
+const PARTS: [(&str, Part); 6] = [
+    ("writes", Part::Writes),
+    ("nearest", Part::Nearest),
+    ("filter", Part::Filter),
+    ("exact", Part::Exact),
+    ("text", Part::Text),
+    ("scale", Part::Scale),
+];
 
 #[derive(Clone, Copy, PartialEq)]
 pub(super) enum Part {
@@ -42,34 +50,21 @@ pub(super) struct Options {
 
 impl Options {
     /// Reads the arguments, and builds the program and the engine unless they are given.
-    pub(super) fn parse(mut args: impl Iterator<Item = String>) -> Result<Options> {
-        let (mut outboard, mut engine, mut postgres, mut embeddings) = (None, None, None, None);
-        let (mut vectors, mut generated, mut documents) = (100_000, 1_000_000, 200_000);
-        let (mut parts, mut queries, mut rounds) = (parse_parts(PARTS)?, 300, 5);
-        while let Some(argument) = args.next() {
-            let mut value = || args.next().with_context(|| format!("{argument} needs a value"));
-            match argument.as_str() {
-                "--parts" => parts = parse_parts(&value()?)?,
-                "--outboard" => outboard = Some(value()?.into()),
-                "--engine" => engine = Some(value()?),
-                "--postgres" => postgres = Some(value()?.into()),
-                "--embeddings" => embeddings = Some(value()?.into()),
-                "--vectors" => vectors = value()?.parse()?,
-                "--generated" => generated = value()?.parse()?,
-                "--documents" => documents = value()?.parse()?,
-                "--queries" => queries = value()?.parse()?,
-                "--rounds" => rounds = value()?.parse()?,
-                _ => bail!("unknown argument {argument}; usage: search [--parts {PARTS}] {USAGE}"),
-            }
-        }
-        ensure!((1..=50).contains(&rounds), "--rounds must be 1 to 50");
-        ensure!((1..=QUERIES).contains(&queries), "--queries must be 1 to {QUERIES}");
+    pub(super) fn parse(args: impl Iterator<Item = String>) -> Result<Options> {
+        let flags = Flags::parse(args, &[USAGE])?;
+        let parts = flags.chosen("--parts", &PARTS)?;
+        let vectors = flags.number("--vectors")? as usize;
+        let generated = flags.number("--generated")? as usize;
+        let documents = flags.number("--documents")? as usize;
+        let queries = flags.number("--queries")? as usize;
+        let rounds = flags.number("--rounds")? as usize;
+        ensure!(rounds <= 50, "--rounds must be 1 to 50");
+        ensure!(queries <= QUERIES, "--queries must be 1 to {QUERIES}");
         ensure!([vectors, generated, documents].iter().all(|size| *size >= 1_000), "each size must be at least 1000");
-        let outboard = outboard.map_or_else(outboard::build, Ok)?;
-        if engine.is_none() {
-            process::output(Command::new(&outboard).args(["engine", "build", "redis-stack"]))?;
-        }
-        let engine = engine.unwrap_or_else(|| "redis-stack".into());
+        let outboard = outboard::program(&flags)?;
+        let engine = outboard::engine_with_modules(&outboard, &flags)?;
+        let postgres = flags.path("--postgres");
+        let embeddings = flags.path("--embeddings");
         Ok(Options { parts, outboard, engine, postgres, embeddings, vectors, generated, documents, queries, rounds })
     }
 
@@ -80,17 +75,4 @@ impl Options {
     pub(super) fn has_any(&self, parts: &[Part]) -> bool {
         parts.iter().any(|part| self.has(*part))
     }
-}
-
-fn parse_parts(names: &str) -> Result<Vec<Part>> {
-    let part = |name| match name {
-        "writes" => Ok(Part::Writes),
-        "nearest" => Ok(Part::Nearest),
-        "filter" => Ok(Part::Filter),
-        "exact" => Ok(Part::Exact),
-        "text" => Ok(Part::Text),
-        "scale" => Ok(Part::Scale),
-        _ => bail!("unknown part {name}; choose from {PARTS}"),
-    };
-    names.split(',').map(part).collect()
 }

@@ -7,19 +7,22 @@
 mod queries;
 mod rates;
 
-use super::lineup::{self, Lineup};
 use super::peer::{Peer, Servers};
 use super::protocol::words;
 use crate::figures::{in_turns, markdown, rounded};
+use crate::flags::Flags;
 use crate::site::{Local, Site};
-use crate::{pages, process};
-use anyhow::{Context, Result, bail, ensure};
+use crate::{outboard, pages, process};
+use anyhow::{Result, ensure};
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-const USAGE: &str = "[--parts queries,json,set] [--documents 1000000] [--seconds 3] [--rounds 5] [--engine FILE] \
-                     [--outboard PATH] [--valkey DIR] [--kvrocks PATH]";
-const PARTS: [&str; 3] = ["queries", "json", "set"];
+/// Measures, and returns a table.
+type Part = fn(&Bench) -> Result<String>;
+
+const USAGE: &str = "--parts queries,json,set --documents 1000000 --seconds 3 --rounds 5 --engine <file> \
+                     --outboard <path> --valkey <dir> --kvrocks <path>";
+const PARTS: [(&str, Part); 3] = [("queries", queries::compare), ("json", rates::json), ("set", rates::set)];
 
 /// The programs and the length of a run.
 struct Bench {
@@ -36,42 +39,25 @@ struct Bench {
 }
 
 /// Runs the chosen parts, and prints a table for each.
-pub(crate) fn compare(mut args: impl Iterator<Item = String>) -> Result<()> {
-    let (mut parts, mut lineup, mut engine) = (PARTS.join(","), Lineup::default(), None);
-    let (mut documents, mut seconds, mut rounds) = (1_000_000, 3, 5);
-    while let Some(argument) = args.next() {
-        let mut value = || args.next().with_context(|| format!("{argument} needs a value"));
-        match argument.as_str() {
-            "--parts" => parts = value()?,
-            "--documents" => documents = value()?.parse()?,
-            "--seconds" => seconds = value()?.parse()?,
-            "--rounds" => rounds = value()?.parse()?,
-            "--engine" => engine = Some(value()?),
-            flag if lineup::FLAGS.contains(&flag) => lineup.set(flag, &value()?)?,
-            _ => bail!("unknown argument {argument}; usage: modules {USAGE}"),
-        }
-    }
-    ensure!(rounds > 0 && seconds > 0, "--rounds and --seconds must not be 0");
+pub(crate) fn compare(args: impl Iterator<Item = String>) -> Result<()> {
+    let flags = Flags::parse(args, &[USAGE])?;
+    let parts = flags.chosen("--parts", &PARTS)?;
+    let documents = flags.number("--documents")?;
+    let seconds = flags.number("--seconds")?;
+    let rounds = flags.number("--rounds")? as usize;
+    let kvrocks = flags.path("--kvrocks");
+    let valkey_benchmark = flags.path("--valkey").map(|folder| folder.join("valkey-benchmark"));
+    let names = flags.text("--parts");
     ensure!(documents >= queries::FEW, "--documents must be at least {}", queries::FEW);
-    ensure!(parts.split(',').all(|part| PARTS.contains(&part)), "choose --parts from {}", PARTS.join(", "));
-    let mut programs = lineup.programs(&[])?;
-    let outboard = programs.remove(&Peer::Outboard).expect("Outboard always takes part");
-    let (kvrocks, valkey_benchmark) = (programs.remove(&Peer::Kvrocks), lineup.valkey_benchmark());
-    ensure!(kvrocks.is_some() || !parts.contains("json"), "the part json needs --kvrocks");
-    ensure!(valkey_benchmark.is_some() || parts == "queries", "the parts json and set need --valkey for their client");
-    if engine.is_none() {
-        process::output(Command::new(&outboard).args(["engine", "build", "redis-stack"]))?;
-    }
-    let (engine, folder) = (engine.unwrap_or_else(|| "redis-stack".into()), process::folder()?);
+    ensure!(kvrocks.is_some() || !names.contains("json"), "the part json needs --kvrocks");
+    ensure!(valkey_benchmark.is_some() || names == "queries", "the parts json and set need --valkey for their client");
+    let outboard = outboard::program(&flags)?;
+    let engine = outboard::engine_with_modules(&outboard, &flags)?;
+    let folder = process::folder()?;
     let bench = Bench { outboard, kvrocks, valkey_benchmark, engine, documents, seconds, rounds, folder };
     println!("{}, {}; medians of {rounds} rounds of {seconds} s", pages::checkout(), pages::machine());
-    for part in parts.split(',') {
-        let table = match part {
-            "queries" => queries::compare(&bench)?,
-            "json" => rates::json(&bench)?,
-            _ => rates::set(&bench)?,
-        };
-        println!("\n{table}");
+    for part in parts {
+        println!("\n{}", part(&bench)?);
     }
     Ok(())
 }
