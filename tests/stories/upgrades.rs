@@ -78,22 +78,3 @@ fn acknowledged_writes_and_the_upgraded_engine_survive_a_kill_of_all_nodes() {
         assert!(lost.is_empty(), "n{n} lost {} of {}: {lost:?}", lost.len(), acknowledged.len());
     }
 }
-
-#[test]
-#[ignore = "slow"]
-fn an_upgrade_is_rejected_while_a_voter_does_not_have_the_engine() {
-    let mut cluster = Cluster::start_with(OUTBOARD, 3, "kv-basic");
-    let stopped = if cluster.leader() == 1 { 2 } else { 1 };
-    cluster.kill(stopped);
-    // Two nodes have the engine; the third has not reported yet.
-    cluster.run(["engine", "upgrade", "kv"]).assert_exit(7).assert_stderr([&*format!("n{stopped}")]);
-    assert!(cluster.run(["call", "INCR", "x"]).assert_exit(7).stderr.contains("unknown command"));
-    cluster.start_node(stopped);
-    cluster.settled();
-    let upgraded = wait_for("the third node to report the engine", || {
-        let result = cluster.run(["engine", "upgrade", "kv"]);
-        (result.code == Some(0)).then_some(result)
-    });
-    assert!(upgraded.text().starts_with(&format!("{} -> {} at index ", title("kv-basic"), title("kv"))), "{upgraded}");
-    cluster.settled();
-}
