@@ -131,9 +131,7 @@ impl Cluster {
             let server = cluster.spawn(number)?;
             cluster.servers.push(server);
         }
-        cluster
-            .wait_until_healthy()
-            .with_context(|| format!("n1 has logged:\n{}", cluster.log(1).unwrap_or_default()))?;
+        cluster.check().with_context(|| format!("n1 has logged:\n{}", cluster.log(1).unwrap_or_default()))?;
         Ok(cluster)
     }
 
@@ -205,7 +203,7 @@ impl Cluster {
 
     /// Waits until the cluster is healthy, and makes the node with this Redis port the leader.
     pub(crate) fn restore_leader(&self, redis_port: u16) -> Result<()> {
-        self.wait_until_healthy()?;
+        self.check()?;
         if self.leaders_redis_port()? != redis_port {
             let index = self.redis_ports.iter().position(|port| *port == redis_port).context("no node has the port")?;
             self.document(&["leader", "transfer", &format!("n{}", index + 1)])?;
@@ -213,12 +211,8 @@ impl Cluster {
         Ok(())
     }
 
-    /// Checks that the states of all nodes are equal after the benchmark.
+    /// Waits until the cluster is healthy and the states of all nodes are equal.
     pub(crate) fn check(&self) -> Result<()> {
-        self.wait_until_healthy()
-    }
-
-    fn wait_until_healthy(&self) -> Result<()> {
         let deadline = Instant::now() + START_TIMEOUT;
         loop {
             let status = self.document(&["status"]);

@@ -1,12 +1,16 @@
-//! Child processes that end together with this one, and their ports and directory.
+//! Child processes that end together with this one, their ports and directory, and waits for them.
 
-use anyhow::{Context, Result, bail};
+use anyhow::{Context, Result, bail, ensure};
 use rustix::process::{Pid, Signal, kill_process};
 use std::fs::File;
 use std::net::{TcpListener, UdpSocket};
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, ExitStatus, Stdio};
 use std::sync::atomic::{AtomicU16, Ordering};
+use std::time::{Duration, Instant};
+
+const WAIT_TIMEOUT: Duration = Duration::from_secs(120);
+pub(crate) const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
 /// A server process. Dropping it kills the process; after Ctrl-C, the terminal signals it too.
 #[derive(Debug)]
@@ -69,6 +73,15 @@ pub(crate) fn output(command: &mut Command) -> Result<Vec<u8>> {
         bail!("{command:?} failed ({}): {}", output.status, String::from_utf8_lossy(&output.stderr).trim());
     }
     Ok(output.stdout)
+}
+
+pub(crate) fn wait_for(what: &str, mut holds: impl FnMut() -> Result<bool>) -> Result<()> {
+    let deadline = Instant::now() + WAIT_TIMEOUT;
+    while !holds()? {
+        ensure!(Instant::now() < deadline, "timed out waiting for {what}");
+        std::thread::sleep(POLL_INTERVAL);
+    }
+    Ok(())
 }
 
 /// Creates the data directory next to this build, because a temporary directory may be in memory,

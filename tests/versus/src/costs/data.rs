@@ -2,9 +2,9 @@
 //! `FLUSHALL`. With the default size, the disk needs 16 GiB.
 
 use super::load::{Load, SETS};
-use super::{Settings, documents, serves, tables, wait_for};
+use super::{Settings, documents, serves, tables};
 use crate::outboard::Cluster;
-use crate::process::{Server, output};
+use crate::process::{Server, output, wait_for};
 use crate::random::Random;
 use crate::redis::protocol::Connection;
 use crate::redis::threads::Clocks;

@@ -1,9 +1,10 @@
 //! What many keys cost: writes, a full scan, and their removal when they expire at once.
 
 use super::load::{Load, SETS, beside, percentiles};
-use super::{POLL_INTERVAL, Settings, tables};
+use super::{Settings, tables};
 use crate::figures::in_turns;
 use crate::outboard::Cluster;
+use crate::process::POLL_INTERVAL;
 use crate::redis::protocol::Connection;
 use crate::redis::threads::Clocks;
 use crate::usage::{resident_mib, settle};

@@ -17,11 +17,11 @@ mod soak;
 use crate::files::Files;
 use crate::flags::Flags;
 use crate::outboard::{self, Cluster};
+use crate::process::wait_for;
 use crate::redis::protocol::replies;
-use anyhow::{Result, bail, ensure};
+use anyhow::{Result, bail};
 use load::{Load, SETS};
 use std::path::PathBuf;
-use std::time::{Duration, Instant};
 
 type Measure = fn(&Settings) -> Result<()>;
 
@@ -39,9 +39,6 @@ const MEASUREMENTS: [(&str, &str, Measure); 11] = [
     ("mirror", "--rounds 5 --requests 100000 --engine chaos-2", engines::mirror),
     ("soak", "--requests 100000000", soak::measure),
 ];
-
-const WAIT_TIMEOUT: Duration = Duration::from_secs(120);
-const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
 /// Runs the measurement that the arguments name.
 pub(crate) fn measure(mut args: impl Iterator<Item = String>) -> Result<()> {
@@ -88,13 +85,4 @@ fn serves(port: u16) -> bool {
 /// Lists the files of the tables of n1.
 fn tables(cluster: &Cluster) -> Files {
     Files::below(&cluster.dir(1).join("tables"))
-}
-
-fn wait_for(what: &str, mut holds: impl FnMut() -> Result<bool>) -> Result<()> {
-    let deadline = Instant::now() + WAIT_TIMEOUT;
-    while !holds()? {
-        ensure!(Instant::now() < deadline, "timed out waiting for {what}");
-        std::thread::sleep(POLL_INTERVAL);
-    }
-    Ok(())
 }

@@ -6,10 +6,10 @@
 
 use super::data::{DOCUMENTS_PER_MB, document};
 use super::load::{Load, SETS, at_pace, beside, percentiles};
-use super::{Settings, documents, serves, tables, wait_for};
+use super::{Settings, documents, serves, tables};
 use crate::figures::median;
 use crate::outboard::{Cluster, NODES};
-use crate::process::output;
+use crate::process::{output, wait_for};
 use crate::random::Random;
 use crate::redis::protocol::Connection;
 use crate::usage::{peak_mib, settle};

@@ -1,15 +1,13 @@
 //! The servers that take part, their guarantees, and how each is started.
 
 use super::KEYS;
-use super::protocol::{Connection, REPLY_TIMEOUT, await_reply, await_set, set, words};
+use super::protocol::{Connection, PROBE, await_reply, await_set, words};
 use crate::outboard::{Cluster, NODES};
 use crate::process::{Server, free_ports, output};
 use crate::site::Site;
 use crate::usage::settle;
 use anyhow::{Context, Result, bail, ensure};
 use rustix::process::Signal;
-use std::io::{Read, Write};
-use std::net::TcpStream;
 use std::path::Path;
 use std::process::Command;
 use std::time::Instant;
@@ -79,20 +77,16 @@ impl Servers {
 
     /// Writes a value to every key of the benchmark, and waits until the server is idle.
     pub(crate) fn fill(&self, peer: Peer) -> Result<()> {
-        let mut stream = TcpStream::connect(("127.0.0.1", self.port))?;
-        stream.set_read_timeout(Some(REPLY_TIMEOUT))?;
+        let mut connection = Connection::open(self.port)?;
         for first in (0..KEYS).step_by(FILL_PIPELINE as usize) {
             // The key format of redis-benchmark.
-            let keys = (first..KEYS.min(first + FILL_PIPELINE)).map(|key| format!("key:{key:012}"));
-            let commands: Vec<String> = match peer {
+            let pairs = (first..KEYS.min(first + FILL_PIPELINE)).map(|key| format!(" key:{key:012} VXK"));
+            let commands: Vec<Vec<String>> = match peer {
                 // It would sync each SET of a pipeline.
-                Peer::Kvrocks => vec![format!("MSET{}\r\n", keys.map(|key| format!(" {key} VXK")).collect::<String>())],
-                _ => keys.map(|key| set(&key)).collect(),
+                Peer::Kvrocks => vec![words(&format!("MSET{}", pairs.collect::<String>()))],
+                _ => pairs.map(|pair| words(&format!("SET{pair}"))).collect(),
             };
-            stream.write_all(commands.concat().as_bytes())?;
-            let mut replies = vec![0; 5 * commands.len()];
-            stream.read_exact(&mut replies)?;
-            ensure!(replies.chunks(5).all(|reply| reply == b"+OK\r\n"), "{} rejected a SET", peer.title());
+            connection.call(&commands).with_context(|| format!("failed to fill {}", peer.title()))?;
         }
         settle(self.processes())
     }
@@ -274,7 +268,7 @@ fn valkey(program: &Path, folder: &Path, site: &dyn Site, flags: &[String]) -> R
             command.args(["--replicaof", "127.0.0.1", &port.to_string()]);
         }
     })?;
-    await_reply(servers.port, &format!("{}WAITAOF 1 2 500\r\n", set("k")), "+OK\r\n*2\r\n:1\r\n:2\r\n")?;
+    await_reply(servers.port, &format!("{PROBE}WAITAOF 1 2 500\r\n"), "+OK\r\n*2\r\n:1\r\n:2\r\n")?;
     Ok(servers)
 }
 
@@ -291,7 +285,7 @@ fn kvrocks(program: &Path, folder: &Path, site: &dyn Site, flags: &[String]) -> 
 
 /// Waits until both replicas of a primary acknowledge a write.
 fn await_replicas(port: u16) -> Result<()> {
-    await_reply(port, &format!("{}WAIT 2 500\r\n", set("k")), "+OK\r\n:2\r\n")
+    await_reply(port, &format!("{PROBE}WAIT 2 500\r\n"), "+OK\r\n:2\r\n")
 }
 
 /// Starts processes that have the flags of redis-server. `configure` adds further flags, and gets

@@ -1,18 +1,15 @@
 //! As much of the Redis protocol as it takes to wait for a server, to fill it and to time it.
 
+use crate::process::wait_for;
 use anyhow::{Context, Result, bail, ensure};
 use std::io::{Read, Write};
 use std::net::TcpStream;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
-const START_TIMEOUT: Duration = Duration::from_secs(60);
 /// Timeout after which a server counts as stuck.
-pub(super) const REPLY_TIMEOUT: Duration = Duration::from_secs(60);
-
-/// Encodes a SET with the value that redis-benchmark uses.
-pub(super) fn set(key: &str) -> String {
-    format!("*3\r\n$3\r\nSET\r\n${}\r\n{key}\r\n$3\r\nVXK\r\n", key.len())
-}
+const REPLY_TIMEOUT: Duration = Duration::from_secs(60);
+/// An encoded SET with the value that redis-benchmark uses.
+pub(super) const PROBE: &str = "*3\r\n$3\r\nSET\r\n$1\r\nk\r\n$3\r\nVXK\r\n";
 
 /// Divides a command at its spaces.
 pub(crate) fn words(command: &str) -> Vec<String> {
@@ -21,17 +18,12 @@ pub(crate) fn words(command: &str) -> Vec<String> {
 
 /// Waits until the server accepts a SET.
 pub(crate) fn await_set(port: u16) -> Result<()> {
-    await_reply(port, &set("k"), "+OK\r\n")
+    await_reply(port, PROBE, "+OK\r\n")
 }
 
 /// Repeats a request until its reply begins as expected.
 pub(super) fn await_reply(port: u16, request: &str, reply: &str) -> Result<()> {
-    let deadline = Instant::now() + START_TIMEOUT;
-    while !replies(port, request, reply).unwrap_or(false) {
-        ensure!(Instant::now() < deadline, "it accepted no write within {START_TIMEOUT:?}");
-        std::thread::sleep(Duration::from_millis(20));
-    }
-    Ok(())
+    wait_for("the server to accept a write", || Ok(replies(port, request, reply).unwrap_or(false)))
 }
 
 /// Returns whether the reply to a request begins as expected.

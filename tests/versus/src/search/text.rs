@@ -122,12 +122,9 @@ impl Corpus {
     }
 
     fn expired_keys(&mut self) -> Result<usize> {
-        let info = str::from_utf8(self.node.connection.call(&[words("INFO stats")])?)?;
-        Ok(info
-            .lines()
-            .find_map(|line| line.strip_prefix("expired_keys:"))
-            .context("INFO lacks expired_keys")?
-            .parse()?)
+        let info = self.node.connection.text("INFO stats")?;
+        let count = info.lines().find_map(|line| line.strip_prefix("expired_keys:"));
+        Ok(count.context("INFO lacks expired_keys")?.parse()?)
     }
 
     /// Times the first page of the newest documents, which are this share of all.

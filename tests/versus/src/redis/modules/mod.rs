@@ -11,11 +11,10 @@ use super::peer::{Peer, Servers};
 use super::protocol::words;
 use crate::figures::{in_turns, markdown, rounded};
 use crate::flags::Flags;
-use crate::site::{Local, Site};
+use crate::site::Local;
 use crate::{outboard, pages, process};
 use anyhow::{Result, ensure};
-use std::path::{Path, PathBuf};
-use std::process::Command;
+use std::path::PathBuf;
 
 /// Measures, and returns a table.
 type Part = fn(&Bench) -> Result<String>;
@@ -65,7 +64,8 @@ pub(crate) fn compare(args: impl Iterator<Item = String>) -> Result<()> {
 impl Bench {
     /// Starts three nodes in a directory of this name.
     fn start(&self, name: &str, engine: &str) -> Result<Servers> {
-        Peer::Outboard.start(&self.outboard, &self.folder.path().join(name), &WithEngine(engine))
+        let flags = ["--engine", engine, "--memory", "1GiB"].map(str::to_owned);
+        Peer::Outboard.start_with(&self.outboard, &self.folder.path().join(name), &Local, &flags)
     }
 
     /// Measures the sides 0 and 1 in turns. Returns a row for each of the figures that `measure`
@@ -87,23 +87,4 @@ impl Bench {
 
 fn table(head: [&str; 3], rows: Vec<Vec<String>>) -> String {
     markdown(&[head[0], head[1], head[2], "Ratio"], rows.into_iter())
-}
-
-/// Gives local nodes their first engine and their memory.
-struct WithEngine<'a>(&'a str);
-
-impl Site for WithEngine<'_> {
-    fn command(&self, program: &Path) -> Command {
-        let mut command = Local.command(program);
-        command.env("OUTBOARD_ENGINE", self.0).env("OUTBOARD_MEMORY", "1GiB");
-        command
-    }
-
-    fn udp_route(&self, port: u16) -> Result<u16> {
-        Local.udp_route(port)
-    }
-
-    fn tcp_route(&self, port: u16) -> Result<u16> {
-        Local.tcp_route(port)
-    }
 }
