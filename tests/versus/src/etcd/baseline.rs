@@ -1,6 +1,7 @@
 //! Measures the lower bounds that the machine sets: one sync to this disk, one round trip on the
 //! loopback, and a write that needs nothing but these.
 
+use crate::figures::median;
 use crate::results::{Figures, figures};
 use anyhow::Result;
 use std::fs::File;
@@ -11,7 +12,7 @@ use std::time::{Duration, Instant};
 
 const SYNCS: u64 = 500;
 const SYNC_BYTES: usize = 1 << 10;
-const ROUND_TRIPS: usize = 5_000;
+const ROUND_TRIPS: u64 = 5_000;
 
 pub(super) const SYNC_US: &str = "sync_us";
 pub(super) const ROUND_TRIP_US: &str = "round_trip_us";
@@ -29,13 +30,7 @@ pub(super) fn measure(folder: &Path) -> Result<Figures> {
 /// sequential in a preallocated file, which is the fastest way to write a log.
 fn sync_us(folder: &Path) -> Result<f64> {
     let log = Log::create(folder)?;
-    let mut times = Vec::new();
-    for index in 0..SYNCS {
-        let began = Instant::now();
-        log.append(index)?;
-        times.push(began.elapsed());
-    }
-    Ok(median_us(times))
+    median_us(SYNCS, |index| log.append(index))
 }
 
 /// Returns the median time of a write on two nodes that do nothing else, in microseconds. The
@@ -58,15 +53,9 @@ fn bare_write_us(folder: &Path) -> Result<f64> {
     std::thread::scope(|scope| {
         let leader = scope.spawn(|| serve(Log::create(folder)?, leader, Some(to_follower)));
         let follower = scope.spawn(|| serve(Log::create(folder)?, follower, None));
-        let mut times = Vec::new();
-        for _ in 0..SYNCS {
-            let began = Instant::now();
-            client.send(&[7; SYNC_BYTES])?;
-            client.recv(&mut [0])?;
-            times.push(began.elapsed());
-        }
+        let time_us = median_us(SYNCS, |_| exchange(&client))?;
         [leader, follower].into_iter().try_for_each(|node| node.join().expect("the thread does not panic"))?;
-        Ok(median_us(times))
+        Ok(time_us)
     })
 }
 
@@ -90,7 +79,6 @@ impl Log {
 /// Returns the median round-trip time of a 1 KiB datagram to another thread, in microseconds.
 fn round_trip_us() -> Result<f64> {
     let (client, server) = connected()?;
-    let mut times = Vec::new();
     std::thread::scope(|scope| {
         let echo = scope.spawn(move || -> Result<()> {
             let mut buffer = [0; 2_048];
@@ -100,16 +88,17 @@ fn round_trip_us() -> Result<f64> {
             }
             Ok(())
         });
-        let mut buffer = [0; 2_048];
-        for _ in 0..ROUND_TRIPS {
-            let began = Instant::now();
-            client.send(&[7; 1_024])?;
-            client.recv(&mut buffer)?;
-            times.push(began.elapsed());
-        }
-        echo.join().expect("the thread does not panic")
-    })?;
-    Ok(median_us(times))
+        let time_us = median_us(ROUND_TRIPS, |_| exchange(&client))?;
+        echo.join().expect("the thread does not panic")?;
+        Ok(time_us)
+    })
+}
+
+/// Sends 1 KiB, and waits for the answer.
+fn exchange(client: &UdpSocket) -> Result<()> {
+    client.send(&[7; SYNC_BYTES])?;
+    client.recv(&mut [0; SYNC_BYTES])?;
+    Ok(())
 }
 
 fn connected() -> Result<(UdpSocket, UdpSocket)> {
@@ -123,7 +112,13 @@ fn connected() -> Result<(UdpSocket, UdpSocket)> {
     Ok((client, server))
 }
 
-fn median_us(mut times: Vec<Duration>) -> f64 {
-    times.sort_unstable();
-    times[times.len() / 2].as_nanos() as f64 / 1_000.0
+/// Repeats a step, which gets the number of earlier steps, and returns its median time.
+fn median_us(count: u64, step: impl Fn(u64) -> Result<()>) -> Result<f64> {
+    let mut times_us = Vec::new();
+    for index in 0..count {
+        let began = Instant::now();
+        step(index)?;
+        times_us.push(began.elapsed().as_secs_f64() * 1e6);
+    }
+    Ok(median(times_us))
 }

@@ -1,7 +1,9 @@
 //! Runs three etcd servers with default settings, and a load on them.
 
 use super::{KEYS, Load, Measured, VALUE_BYTES, WARMUP};
+use crate::outboard::NODES;
 use crate::process::{Server, free_ports, output};
+use crate::random::Random;
 use anyhow::{Context, Result, bail};
 use etcd_client::{Client, KvClient};
 use std::cell::RefCell;
@@ -11,7 +13,6 @@ use std::rc::Rc;
 use std::time::{Duration, Instant};
 use tokio::task::LocalSet;
 
-const NODES: usize = 3;
 const START_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// The servers, and connections to the leader.
@@ -72,10 +73,11 @@ impl Cluster {
     pub(super) async fn measure(&self, load: Load, duration: Duration) -> Result<Measured> {
         let counted_from = Instant::now() + WARMUP;
         let tally = Rc::new(RefCell::new(Tally::default()));
+        let random = Rc::new(RefCell::new(Random::default()));
         let tasks = LocalSet::new();
         for number in 0..load.clients {
             let client = self.connections[number % self.connections.len()].clone();
-            let worker = Worker { client, load, counted_from, ends: counted_from + duration, state: number as u64 };
+            let worker = Worker { client, load, counted_from, ends: counted_from + duration, random: random.clone() };
             tasks.spawn_local(worker.run(tally.clone()));
         }
         tasks.await;
@@ -89,8 +91,7 @@ struct Worker {
     load: Load,
     counted_from: Instant,
     ends: Instant,
-    /// State of the random number generator.
-    state: u64,
+    random: Rc<RefCell<Random>>,
 }
 
 impl Worker {
@@ -100,7 +101,7 @@ impl Worker {
             if began >= self.ends {
                 return;
             }
-            let number = self.next();
+            let number = self.random.borrow_mut().number();
             let key = key(number % KEYS);
             let is_ok = if self.load.is_get {
                 self.client.get(key, None).await.is_ok()
@@ -112,14 +113,6 @@ impl Worker {
                 tally.borrow_mut().count(is_ok, ended - began);
             }
         }
-    }
-
-    /// Returns the next number (SplitMix64).
-    fn next(&mut self) -> u64 {
-        self.state = self.state.wrapping_add(0x9e37_79b9_7f4a_7c15);
-        let mixed = (self.state ^ (self.state >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
-        let mixed = (mixed ^ (mixed >> 27)).wrapping_mul(0x94d0_49bb_1331_11eb);
-        mixed ^ (mixed >> 31)
     }
 }
 

@@ -5,9 +5,8 @@ use super::load::{Load, NUMBER};
 use super::peer::Peer;
 use super::protocol::{Connection, Pipeline};
 use crate::generator::{Progress, Requests};
-use crate::random::mix;
+use crate::random::Random;
 use anyhow::Result;
-use std::hash::{BuildHasher, RandomState};
 
 pub(crate) struct Clients {
     request: Pipeline,
@@ -18,8 +17,8 @@ pub(crate) struct Clients {
     separate_wait: Option<&'static str>,
     /// The wait of each client that is between the replies to its writes and the reply to its wait.
     waits: Vec<Option<&'static str>>,
-    /// It starts at random, because a server can skip a write that repeats one of an earlier turn.
-    counter: u64,
+    /// It is unseeded, because a server can skip a write that repeats one of an earlier turn.
+    random: Random,
 }
 
 impl Clients {
@@ -30,14 +29,13 @@ impl Clients {
         let commands = std::iter::repeat_n(command.as_str(), load.pipeline).chain(wait);
         let request = Pipeline::new(commands.map(|command| command.split(' ')));
         let numbers = String::from_utf8_lossy(&request.bytes).match_indices(NUMBER).map(|(at, _)| at).collect();
-        let counter = RandomState::new().hash_one(0) / 2;
-        Clients { request, numbers, range: load.range, separate_wait, waits: vec![None; clients], counter }
+        let random = Random::unseeded();
+        Clients { request, numbers, range: load.range, separate_wait, waits: vec![None; clients], random }
     }
 
     fn next_request(&mut self) -> &Pipeline {
         for &offset in &self.numbers {
-            self.counter += 1;
-            let mut number = mix(self.counter) % self.range;
+            let mut number = self.random.number() % self.range;
             for digit in self.request.bytes[offset..][..NUMBER.len()].iter_mut().rev() {
                 *digit = b'0' + (number % 10) as u8;
                 number /= 10;
