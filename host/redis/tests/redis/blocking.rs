@@ -1,9 +1,9 @@
 //! Commands that let their client wait. The tests play the node.
 
-use crate::by_hand::{RESP2, reply, server, shown, until};
+use crate::by_hand::{RESP2, changes, reply, server, shown, until};
 use crate::harness::{Client, Server};
 use outboard_redis::Options;
-use outboard_wire::changes::{Change, Changes, Effect};
+use outboard_wire::changes::Effect;
 use outboard_wire::client::{RequestBody, Response, UpdateRequest};
 use outboard_wire::context::Context;
 use outboard_wire::gateway::GatewayRequest;
@@ -294,8 +294,7 @@ fn a_waiting_subscriber_gets_its_messages() {
     assert_eq!(shown(&first.arguments).0, Context { is_resp2: false, ..FIRST });
     let _asked = turn(&server, 10);
     let effect = Effect::Message { channel: "news".into(), text: "hi".into() };
-    let changes = vec![Change { index: 11, time_ms: crate::fake::NOW_MS, command: "PUBLISH".into(), effect }];
-    (following.reply)(Response::Changes(Box::new(Changes { next: 12, changes })));
+    (following.reply)(changes(11, "PUBLISH", &[effect]));
     assert_eq!(client.text(), ">3\r\n$7\r\nmessage\r\n$4\r\nnews\r\n$2\r\nhi\r\n");
     assert_eq!(server.client().ask("CLIENT UNBLOCK 1"), ":1\r\n");
     assert_eq!(client.text(), "_\r\n");

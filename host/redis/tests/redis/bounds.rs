@@ -2,7 +2,8 @@
 
 use crate::by_hand::until;
 use crate::fake::{Fake, Order};
-use crate::harness::{Client, Server, array};
+use crate::harness::{Server, array};
+use crate::threads::number;
 use outboard_redis::Options;
 use outboard_redis::limits::{PIPELINE_BYTES_MAX, PIPELINE_MAX, READ_BYTES, UNREAD_BYTES_MAX};
 use std::io::Write;
@@ -100,7 +101,7 @@ fn unread_replies_of_any_size_stay_within_the_budget_and_none_is_lost() {
     client.send(array(&[&[&b"MGET"[..]], &vec![&b"k"[..]; keys][..]].concat()).repeat(asked));
     let mut other = server.client();
     for _ in 0..100 {
-        let held = memory_of_clients(&mut other);
+        let held = number(&mut other, "memory", "used_memory_clients");
         // One reply has been sent, and some are on their way.
         assert!(held <= 3 * keys * (1 << 20) + (1 << 20), "{held} bytes are held for a client that does not read");
         std::thread::sleep(Duration::from_millis(5));
@@ -134,7 +135,7 @@ fn clients_that_do_not_read_give_way_to_those_that_do() {
         client.send(format!("MGET{}\r\n", " k".repeat(15)));
         assert_eq!(client.reply().len(), 5 + 15 * ((1 << 20) + 12));
         // Replies count twice for a moment while another thread hands them to its connections.
-        let held = (0..3).map(|_| memory_of_clients(&mut client)).min().expect("there are three");
+        let held = (0..3).map(|_| number(&mut client, "memory", "used_memory_clients")).min().expect("there are three");
         assert!(held <= reply_bytes_max + (1 << 20), "{held} bytes are held");
         // How much of a reply a socket leaves to the listener depends on the system.
         if held < 20 << 20 {
@@ -166,7 +167,7 @@ fn incomplete_commands_do_not_use_up_the_memory_for_complete_ones() {
     for n in 0..200 {
         assert_eq!(client.ask(&format!("SET small {n}")), "+OK\r\n");
         assert_eq!(client.ask("STRLEN small"), format!(":{}\r\n", n.to_string().len()));
-        let held = memory_of_clients(&mut client);
+        let held = number(&mut client, "memory", "used_memory_clients");
         // One read of each thread counts only when it is done.
         assert!(held <= request_bytes_max + threads * READ_BYTES + (100 << 10), "{held} bytes are held");
     }
@@ -184,13 +185,6 @@ fn incomplete_commands_do_not_use_up_the_memory_for_complete_ones() {
         assert_eq!(client.ask("PING"), "+PONG\r\n");
     }
     assert!(refused > 0);
-}
-
-/// Returns the memory that the listener holds for all clients, in bytes.
-fn memory_of_clients<S: std::io::Read + Write>(client: &mut Client<S>) -> usize {
-    let text = client.ask("INFO memory");
-    let number = text.split("used_memory_clients:").nth(1).and_then(|rest| rest.split("\r\n").next());
-    number.expect("INFO has the field").parse().expect("a number")
 }
 
 #[test]

@@ -1,9 +1,10 @@
 //! Helpers for tests that play the node themselves, with an engine of contract 0.3.
 
-use crate::fake::{Fake, Order, manifest};
+use crate::fake::{Fake, NOW_MS, Order, manifest};
 use crate::harness::Server;
 use bytes::Bytes;
 use outboard_redis::Options;
+use outboard_wire::changes::{Change, Changes, Effect};
 use outboard_wire::client::{RequestBody, RequestId, Response};
 use outboard_wire::context::Context;
 use outboard_wire::manifest::{CommandSpec, KeyPositions, Manifest};
@@ -42,6 +43,12 @@ pub(crate) fn fake() -> Fake {
 
 pub(crate) fn reply(value: &'static str) -> Response {
     Response::Reply(Bytes::from_static(value.as_bytes()))
+}
+
+/// Returns the changes of a command that has these effects at this index.
+pub(crate) fn changes(index: u64, command: &'static str, effects: &[Effect]) -> Response {
+    let change = |effect| Change { index, time_ms: NOW_MS, command: command.into(), effect };
+    Response::Changes(Box::new(Changes { next: index + 1, changes: effects.iter().cloned().map(change).collect() }))
 }
 
 /// Separates a command into its context and its words.

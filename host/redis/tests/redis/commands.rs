@@ -1,7 +1,9 @@
 //! Tests the commands of the listener that are not compared with a real Redis.
 
+use crate::by_hand::until;
 use crate::fake::Order;
 use crate::harness::Server;
+use crate::threads::number;
 
 #[test]
 fn info_has_what_tools_look_for() {
@@ -26,13 +28,7 @@ fn info_has_what_tools_look_for() {
     ] {
         assert!(text.contains(line), "{line} in {text}");
     }
-    let memory: u64 = text
-        .split("used_memory:")
-        .nth(1)
-        .and_then(|rest| rest.split("\r\n").next())
-        .expect("there")
-        .parse()
-        .expect("a number");
+    let memory = number(&mut client, "memory", "used_memory");
     assert!(memory > 100_000 || cfg!(not(target_os = "linux")), "{memory}");
     assert!(
         text.contains("used_memory_peak_human:") && text.contains("total_system_memory:")
@@ -74,9 +70,7 @@ fn client_list_shows_every_connection_and_client_info_its_own() {
     assert!(one.ask("CLIENT LIST").contains("cmd=get "));
     assert!(one.ask("HELLO 3").starts_with('%') && one.ask("CLIENT LIST").starts_with("="));
     drop(two);
-    while one.ask("CLIENT LIST").contains("name=two") {
-        std::thread::yield_now();
-    }
+    until(|| !one.ask("CLIENT LIST").contains("name=two"));
 }
 
 #[test]

@@ -1,11 +1,11 @@
 //! What a client chooses for its commands, and what engines of contract 0.3 add: databases,
 //! subcommands and events.
 
-use crate::by_hand::{RESP2, reply, server, shown};
+use crate::by_hand::{RESP2, changes, reply, server, shown};
 use crate::fake::{Fake, Order, manifest};
 use crate::harness::{Client, Server};
 use outboard_redis::{Options, UpgradeHint};
-use outboard_wire::changes::{Change, Changes, Effect, KeyEvent};
+use outboard_wire::changes::{Effect, KeyEvent};
 use outboard_wire::client::{LocalRequest, RequestBody, Response, UpdateRequest};
 use outboard_wire::command::Layout;
 use outboard_wire::context::Context;
@@ -167,10 +167,7 @@ fn events_come_from_the_engine_or_else_from_the_name_of_the_command() {
         Effect::Database(9),
         Effect::Keys(vec!["n".into()]),
     ];
-    let changes = effects
-        .map(|effect| Change { index: 1, time_ms: crate::fake::NOW_MS, command: "INCR".into(), effect })
-        .to_vec();
-    let body = server.answer(Response::Changes(Box::new(Changes { next: 2, changes })));
+    let body = server.answer(changes(1, "INCR", &effects));
     assert!(matches!(body, RequestBody::Local(LocalRequest::Events { from: Some(1), .. })), "{body:?}");
     for expected in [
         ["__keyspace@9__:k", "expired"],
@@ -213,10 +210,7 @@ fn a_mask_adds_events_to_other_patterns_and_removes_events_only_with_the_engine_
         let events = ["set", "expired"].map(|event| KeyEvent { event: event.into(), key: "k".into() }).to_vec();
         let effects =
             [Effect::Events { database: 0, events }, Effect::Message { channel: "end".into(), text: "".into() }];
-        let changes = effects
-            .map(|effect| Change { index: 1, time_ms: crate::fake::NOW_MS, command: "X".into(), effect })
-            .to_vec();
-        server.answer(Response::Changes(Box::new(Changes { next: 2, changes })));
+        server.answer(changes(1, "X", &effects));
         let messages = std::iter::repeat_with(|| client.text()).take_while(|text| text.contains("pmessage"));
         let channels: Vec<String> = messages.filter_map(|text| text.lines().nth(6).map(str::to_owned)).collect();
         assert_eq!(channels, expected, "{layout} {mask:?} {pattern}");

@@ -1,5 +1,6 @@
 //! Tests clients of other protocols, and malformed and random bytes.
 
+use crate::by_hand::until;
 use crate::damage::damaged;
 use crate::fake::Order;
 use crate::harness::{Server, array};
@@ -143,8 +144,6 @@ fn damage_of_every_kind_leaves_the_listener_unharmed_and_the_neighbours_served()
         assert_eq!(other.ask("ECHO here"), "$4\r\nhere\r\n", "after seed {seed}");
     }
     // The listener keeps nothing of all these connections.
-    while !other.ask("INFO clients").contains("connected_clients:1\r\n") {
-        std::thread::yield_now();
-    }
+    until(|| other.ask("INFO clients").contains("connected_clients:1\r\n"));
     assert!(other.ask("INFO memory").contains("used_memory_clients:"));
 }

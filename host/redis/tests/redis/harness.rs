@@ -118,11 +118,6 @@ fn with_timeouts(stream: TcpStream) -> TcpStream {
     stream
 }
 
-/// A byte stream of a client.
-pub(crate) trait Stream: Read + Write {}
-
-impl<S: Read + Write> Stream for S {}
-
 /// A client on any byte stream.
 pub(crate) struct Client<S: Read + Write> {
     stream: BufReader<S>,
@@ -162,14 +157,6 @@ impl<S: Read + Write> Client<S> {
             }
             Ok(_) | Err(_) => reply,
         }
-    }
-
-    /// Converts the client so that clients on different streams have the same type.
-    pub(crate) fn boxed(self) -> Client<Box<dyn Stream>>
-    where
-        S: Stream + 'static,
-    {
-        Client::new(Box::new(self.stream.into_inner()))
     }
 
     /// Returns the next reply as text.

@@ -1,6 +1,7 @@
 //! Tests that replies have the order of their commands, and that a connection sees its own commands
 //! in order.
 
+use crate::by_hand::until;
 use crate::fake::Order;
 use crate::harness::{Server, array};
 use bytes::Bytes;
@@ -211,9 +212,7 @@ fn replies_for_a_closed_connection_are_not_sent_to_another_client() {
     }
     server.fake.wait_for(6);
     let mut client = server.client();
-    while !client.ask("INFO clients").contains("connected_clients:1\r\n") {
-        std::thread::yield_now();
-    }
+    until(|| client.ask("INFO clients").contains("connected_clients:1\r\n"));
     client.send("INCR n\r\n");
     server.fake.wait_for(7);
     server.fake.release(None);

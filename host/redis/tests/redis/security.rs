@@ -2,6 +2,7 @@
 
 use crate::fake::{Fake, Order};
 use crate::harness::{Client, Server, array};
+use crate::threads::number;
 use outboard_redis::{Options, Users, tls_from_pem, user_line};
 use outboard_wire::listeners::Port;
 use rustls::pki_types::ServerName;
@@ -154,9 +155,7 @@ fn incomplete_logins_use_little_memory_and_do_not_delay_other_clients() {
     for n in 1..50 {
         assert_eq!(inside.ask("INCR n"), format!(":{n}\r\n"));
     }
-    let text = inside.ask("INFO memory");
-    let held = text.split("used_memory_clients:").nth(1).and_then(|rest| rest.split("\r\n").next());
-    let held: usize = held.expect("INFO has the field").parse().expect("a number");
+    let held = number(&mut inside, "memory", "used_memory_clients");
     assert!(held <= 300 << 10, "{held}");
 }
 

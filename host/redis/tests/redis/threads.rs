@@ -1,12 +1,12 @@
 //! A listener with several threads is one server. Each test puts its clients on different threads.
 
-use crate::by_hand::{self, RESP2, reply, until};
+use crate::by_hand::{self, RESP2, changes, reply, until};
 use crate::fake::{Fake, Order};
 use crate::harness::{Client, Server, array};
 use crate::security::HASH;
 use bytes::Bytes;
 use outboard_redis::{Options, Users};
-use outboard_wire::changes::{Change, Changes, Effect, KeyEvent};
+use outboard_wire::changes::{Effect, KeyEvent};
 use outboard_wire::client::{LocalRequest, RequestBody, Response};
 use outboard_wire::context::Context;
 use outboard_wire::gateway::GatewayRequest;
@@ -55,14 +55,7 @@ fn followers(server: &Server, count: usize) -> Vec<GatewayRequest> {
 }
 
 fn apply(followers: Vec<GatewayRequest>, effects: &[Effect]) {
-    let change = |effect: &Effect| Change {
-        index: 5,
-        time_ms: crate::fake::NOW_MS,
-        command: "SET".into(),
-        effect: effect.clone(),
-    };
-    let changes = Changes { next: 6, changes: effects.iter().map(change).collect() };
-    followers.into_iter().for_each(|request| (request.reply)(Response::Changes(Box::new(changes.clone()))));
+    followers.into_iter().for_each(|request| (request.reply)(changes(5, "SET", effects)));
 }
 
 fn set_event(key: &'static str) -> Effect {

@@ -1,5 +1,6 @@
 //! Tests of MULTI, EXEC and WATCH that are not a comparison with Redis.
 
+use crate::by_hand::until;
 use crate::fake::Order;
 use crate::harness::{Server, array};
 use outboard_wire::client::{RequestBody, Response, TransactionRequest, UpdateRequest};
@@ -144,9 +145,7 @@ fn a_watch_is_removed_when_its_transaction_or_connection_ends() {
         client.ask("WATCH k");
         ending.split(" | ").filter(|line| !line.is_empty()).for_each(|line| drop(client.ask(line)));
         drop(client);
-        while !requests(&server).contains(&RequestBody::Update(UpdateRequest::Unwatch { watcher: 1 })) {
-            std::thread::yield_now();
-        }
+        until(|| requests(&server).contains(&RequestBody::Update(UpdateRequest::Unwatch { watcher: 1 })));
         assert_eq!(requests(&server).len(), 2, "{ending}");
     }
 }
@@ -164,9 +163,7 @@ fn a_watch_is_removed_if_its_client_disconnects_before_the_response() {
             drop(client);
         }
         server.fake.release(None);
-        while !requests(&server).contains(&RequestBody::Update(UpdateRequest::Unwatch { watcher: 1 })) {
-            std::thread::yield_now();
-        }
+        until(|| requests(&server).contains(&RequestBody::Update(UpdateRequest::Unwatch { watcher: 1 })));
     }
 }
 

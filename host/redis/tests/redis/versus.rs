@@ -198,25 +198,27 @@ fn outside_streams_of_bytes_are_read_as_redis_reads_them() {
     ])
     .collect();
     for stream in streams {
-        // ECHO marks the end of a stream that does not end the connection.
-        let all = |client: &mut Client<_>| {
-            client.try_send(&stream);
-            // An endless line is refused because of its length, so nothing has to follow it.
-            if stream.len() < 1 << 16 {
-                client.try_send(b"\r\nECHO end-of-this\r\n");
-            }
-            let mut replies = Vec::new();
-            loop {
-                let reply = client.try_reply();
-                if reply.is_empty() || reply.ends_with(b"end-of-this\r\n") {
-                    return (replies, reply.is_empty());
-                }
-                replies.push(reply.escape_ascii().to_string());
-            }
-        };
-        let ours = all(&mut server.client().boxed());
-        let theirs = all(&mut redis.client().boxed());
+        let ours = all_replies(server.client(), &stream);
+        let theirs = all_replies(redis.client(), &stream);
         assert_eq!(ours, theirs, "{}", stream[..stream.len().min(60)].escape_ascii());
+    }
+}
+
+/// Returns the replies to a stream, and whether it has ended the connection.
+fn all_replies<S: Read + Write>(mut client: Client<S>, stream: &[u8]) -> (Vec<String>, bool) {
+    client.try_send(stream);
+    // ECHO marks the end of a stream that does not end the connection. An endless line is refused
+    // because of its length, so nothing has to follow it.
+    if stream.len() < 1 << 16 {
+        client.try_send(b"\r\nECHO end-of-this\r\n");
+    }
+    let mut replies = Vec::new();
+    loop {
+        let reply = client.try_reply();
+        if reply.is_empty() || reply.ends_with(b"end-of-this\r\n") {
+            return (replies, reply.is_empty());
+        }
+        replies.push(reply.escape_ascii().to_string());
     }
 }
 
