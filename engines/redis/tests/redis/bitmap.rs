@@ -31,8 +31,7 @@ fn sequence(dice: &mut Dice, offsets: &str, bytes: &str) -> Vec<Step> {
     ];
     let mut steps = ["SADD set 1", "SET empty \"\"", r#"SET b "\xff\xff\xff""#].map(Step::line).to_vec();
     steps.extend((0..150).map(|_| {
-        let pattern = dice.pick(COMMANDS);
-        let step = dice.step(pattern, &names);
+        let step = dice.step_of(COMMANDS, &names);
         dice.spoil(step, 8)
     }));
     steps
@@ -66,8 +65,7 @@ fn outside_the_operators_of_redis_8_combine_as_in_redis() {
         let names = [("key", "a|b|c|d"), ("source", "<key>|<key>|<key>|<key>|<key>|missing|set"), ("offset", offsets)];
         let mut steps = vec![Step::line("SADD set 1")];
         for _ in 0..60 {
-            let pattern = dice.pick(COMMANDS);
-            steps.extend([dice.step(pattern, &names), Step::line("MGET a b c d result")]);
+            steps.extend([dice.step_of(COMMANDS, &names), Step::line("MGET a b c d result")]);
         }
         steps
     });

@@ -51,11 +51,7 @@ fn sequence(dice: &mut Dice, own: &[&str]) -> Vec<Step> {
         ("pairs", "1,<key>,<value>|2,<key>,<value>,<key>,<value>|3,a,<value>,b,<value>,<key>,<value>"),
     ];
     let patterns = [COMMON, own].concat();
-    let step = |dice: &mut Dice| {
-        let pattern = dice.pick(&patterns);
-        dice.step(pattern, &names)
-    };
-    (0..300).map(|_| step(dice)).collect()
+    (0..300).map(|_| dice.step_of(&patterns, &names)).collect()
 }
 
 #[test]

@@ -33,7 +33,8 @@ fn same_shape(ours: &Value, theirs: &Value) -> bool {
 /// The first letter of the commands of each type, and the command that adds to it.
 const TYPES: [(char, &str); 3] = [('H', "HSET"), ('S', "SADD"), ('Z', "ZADD")];
 
-fn ask(engine: &mut TestEngine, line: &str) -> Value {
+/// Runs a command that must succeed.
+pub(crate) fn ask(engine: &mut TestEngine, line: &str) -> Value {
     Value::parse(&engine.call(&line.split(' ').collect::<Vec<_>>()).expect("the command succeeds"))
 }
 

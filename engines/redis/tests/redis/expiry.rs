@@ -3,7 +3,7 @@
 use outboard_sdk::testing::{continue_script, run_script};
 use redis_engine::ENGINE;
 
-use crate::harness::{self, Dice};
+use crate::harness;
 
 /// Only absolute times give the same replies on both sides, so relative ones are past or invalid.
 const COMMANDS: &[&str] = &[
@@ -26,11 +26,7 @@ fn outside_random_commands_are_answered_as_by_redis() {
         ("edge", "9223372036854775807|-9223372036854775808"),
         ("condition", "NX|XX|GT|LT|gt|lt|Other"),
     ];
-    let step = |dice: &mut Dice| {
-        let pattern = dice.pick(COMMANDS);
-        dice.step(pattern, &names)
-    };
-    harness::compare(10, |dice| (0..200).map(|_| step(dice)).collect());
+    harness::compare(10, |dice| (0..200).map(|_| dice.step_of(COMMANDS, &names)).collect());
 }
 
 #[test]

@@ -33,8 +33,7 @@ fn sequence(dice: &mut Dice) -> Vec<Step> {
         steps.push(dice.step(&format!("GEOADD a <point> m{number}"), &names));
     }
     steps.extend((0..120).map(|_| {
-        let pattern = dice.pick(COMMANDS);
-        let mut step = dice.step(pattern, &names);
+        let mut step = dice.step_of(COMMANDS, &names);
         // Redis quotes the command's name in some errors, and the engine has it in lower case.
         step.words[0].make_ascii_lowercase();
         dice.spoil(step, 8)

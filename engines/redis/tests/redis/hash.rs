@@ -30,8 +30,7 @@ fn sequence(dice: &mut Dice, is_large: bool) -> Vec<Step> {
         steps.push(Step::line("HSET a").args(fields));
     }
     steps.extend((0..150).map(|_| {
-        let pattern = dice.pick(COMMANDS);
-        let step = dice.step(pattern, &names);
+        let step = dice.step_of(COMMANDS, &names);
         let compare = match &step.words[0][..] {
             b"HRANDFIELD" => SAME_SHAPE,
             b"HGETALL" if is_large => Compare::UnorderedPairs,

@@ -124,10 +124,7 @@ fn outside_hashes_within_raised_settings_have_the_order_of_redis() {
         let settings = Step::line(&format!("HOUSEKEEPING-CONFIG {ENTRIES} 400 {VALUE} 5000"))
             .for_redis(|step, _| [&["CONFIG".into(), "SET".into()], &step.words[1..]].concat());
         let first = Step::line("HSET a").args((0..2 * 150).map(|_| format!("f{}", dice.below(300))));
-        let others = (0..150).map(|_| {
-            let pattern = dice.pick(COMMANDS);
-            dice.step(pattern, NAMES)
-        });
+        let others = (0..150).map(|_| dice.step_of(COMMANDS, NAMES));
         [settings, first].into_iter().chain(others).collect()
     });
 }

@@ -23,11 +23,7 @@ fn sequence(dice: &mut Dice, by: &str, numbers: &str) -> Vec<Step> {
         ("invalid", "EX,0|PX,-1|PX,x|EX,9223372036854775807|KEEPTTL|BYINT,1.5|BYFLOAT,nan|LBOUND,x|UBOUND,\"\""),
         ("option", "<by>,<number>|LBOUND,<number>|UBOUND,<number>|SATURATE|ENX|PERSIST|<lifetime>|<invalid>"),
     ];
-    let step = |dice: &mut Dice| {
-        let pattern = dice.pick(COMMANDS);
-        dice.step(pattern, &names)
-    };
-    (0..300).map(|_| step(dice)).collect()
+    (0..300).map(|_| dice.step_of(COMMANDS, &names)).collect()
 }
 
 #[test]

@@ -50,8 +50,7 @@ fn step(dice: &mut Dice) -> Step {
         }
         10..18 => dice.step(read, &names),
         _ => {
-            let pattern = dice.pick(COMMANDS);
-            let step = dice.step(pattern, &names);
+            let step = dice.step_of(COMMANDS, &names);
             match &step.words[0][..] {
                 b"SCAN" => step.compare(Compare::Custom(same_keys)),
                 b"KEYS" => dice.spoil(step, 8).compare(Compare::Unordered),

@@ -42,8 +42,7 @@ fn sequence(dice: &mut Dice, is_large: bool) -> Vec<Step> {
         steps.push(Step::new(["SADD", key]).args((0..len).map(|number| format!("{prefix}{}", number % 590))));
     }
     steps.extend((0..120).map(|_| {
-        let pattern = dice.pick(COMMANDS);
-        let step = dice.step(pattern, &names);
+        let step = dice.step_of(COMMANDS, &names);
         if step.words[0] == b"SSCAN" {
             return step.compare(whole_scan::<1>());
         }

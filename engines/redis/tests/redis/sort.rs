@@ -1,6 +1,6 @@
 //! Tests of SORT.
 
-use crate::harness::{Step, compare, compare_lines};
+use crate::harness::{compare, compare_lines};
 
 const NAMES: &[(&str, &str)] = &[
     ("key", "list|list|set|zset|words|none|w_1"),
@@ -25,13 +25,7 @@ const PATTERNS: &[&str] = &[
 #[test]
 #[ignore = "needs outside programs"]
 fn outside_random_commands_equal_redis() {
-    compare(10, |dice| {
-        let step = |_| {
-            let pattern = dice.pick(PATTERNS);
-            dice.step(pattern, NAMES)
-        };
-        (0..300).map(step).collect::<Vec<Step>>()
-    });
+    compare(10, |dice| (0..300).map(|_| dice.step_of(PATTERNS, NAMES)).collect());
 }
 
 #[test]

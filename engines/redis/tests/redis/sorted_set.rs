@@ -62,8 +62,7 @@ fn sequence(dice: &mut Dice, is_large: bool) -> Vec<Step> {
     }
     steps.extend((0..200).map(|_| {
         let is_lex = dice.one_in(6);
-        let pattern = dice.pick(if is_lex { LEX_COMMANDS } else { COMMANDS });
-        let step = dice.step(pattern, &names);
+        let step = dice.step_of(if is_lex { LEX_COMMANDS } else { COMMANDS }, &names);
         match &step.words[0][..] {
             b"ZRANDMEMBER" => dice.spoil(step, 8).compare(SAME_SHAPE),
             b"ZSCAN" if is_large => step.compare(whole_scan::<2>()),

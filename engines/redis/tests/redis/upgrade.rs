@@ -79,8 +79,7 @@ fn clients_of_kv_notice_neither_an_upgrade_nor_a_rollback() {
             150 => changing.rollback(),
             _ => {}
         }
-        let pattern = dice.pick(COMMANDS);
-        let step = dice.step(pattern, &[("key", "a|b|c|d|\"\"")]);
+        let step = dice.step_of(COMMANDS, &[("key", "a|b|c|d|\"\"")]);
         let step = dice.spoil(step, 10);
         assert_eq!(changing.call(&step.words), plain.call(&step.words), "step {number}: {step}");
         plain.advance_ms(1);
@@ -196,18 +195,14 @@ both_tiers!(redis_passes_the_checks_of_an_upgrade_to_kv_after_any_use);
 
 #[test]
 fn an_upgrade_to_kv_is_refused_for_a_key_that_it_cannot_hold() {
-    for (command, reason) in [("RPUSH b x", "has the type list"), ("MOVE a 15", "is in database 15")] {
-        let mut engine = run_script(&ENGINE, &format!("SET a 1 => OK\n{command} => (integer) 1"));
+    for (command, reason) in [
+        ("RPUSH b x => (integer) 1", "has the type list"),
+        ("MOVE a 15 => (integer) 1", "is in database 15"),
+        ("SETRANGE b 1048576 x => (integer) 1048577", "the key \"b\", which is a string of more than 1 MiB"),
+    ] {
+        let mut engine = run_script(&ENGINE, &format!("SET a 1 => OK\n{command}"));
         let panic = catch_unwind(AssertUnwindSafe(|| engine.upgrade(&kv::ENGINE))).expect_err("it is refused");
         let message = panic.downcast_ref::<String>().expect("the panic has a message");
         assert!(message.ends_with(reason), "{message}");
     }
-}
-
-#[test]
-fn an_upgrade_to_kv_names_a_string_that_is_too_long() {
-    let mut engine = run_script(&ENGINE, "SETRANGE b 1048576 x => (integer) 1048577");
-    let panic = catch_unwind(AssertUnwindSafe(|| engine.upgrade(&kv::ENGINE))).expect_err("it is refused");
-    let message = panic.downcast_ref::<String>().expect("the panic has a message");
-    assert!(message.ends_with("the key \"b\", which is a string of more than 1 MiB"), "{message}");
 }

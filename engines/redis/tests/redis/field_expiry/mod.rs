@@ -8,11 +8,8 @@ use std::ops::Range;
 use outboard_sdk::testing::{TestEngine, continue_script, run_script};
 use redis_engine::ENGINE;
 
+use crate::elements::ask;
 use crate::harness::{self, Runner, Unlimited, Value};
-
-fn ask(engine: &mut TestEngine, line: &str) -> Value {
-    Value::parse(&engine.call(&line.split(' ').collect::<Vec<_>>()).expect("the command succeeds"))
-}
 
 /// The text of a string or a number. That of nil is empty.
 fn text(value: &Value) -> String {

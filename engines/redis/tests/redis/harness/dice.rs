@@ -43,6 +43,12 @@ impl Dice {
         Step::from(words)
     }
 
+    /// Makes a command from one of these patterns.
+    pub(crate) fn step_of(&mut self, patterns: &[&str], names: &[(&str, &str)]) -> Step {
+        let pattern = self.pick(patterns);
+        self.step(pattern, names)
+    }
+
     /// Removes, repeats or replaces an argument in one of `one_in` cases.
     pub(crate) fn spoil(&mut self, mut step: Step, one_in: u64) -> Step {
         if step.words.len() > 1 && self.one_in(one_in) {

@@ -163,8 +163,7 @@ fn outside_repeated_messages_equal_redis() {
         // After an id in the far future, both sides choose the same ids, and no message expires.
         let start = ["SET text x", "XADD a 9999999999999 f v", "XADD b 9999999999999 f v"].map(Step::line);
         let step = |_| {
-            let pattern = dice.pick(PATTERNS);
-            let step = dice.step(pattern, &names);
+            let step = dice.step_of(PATTERNS, &names);
             let spoiled = dice.spoil(step.clone(), 12);
             comparable(if spoiled.words.get(1) == step.words.get(1) && !step.is("COPY") { spoiled } else { step })
         };
