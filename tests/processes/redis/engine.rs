@@ -2,7 +2,7 @@
 //! `kv`. `engines/redis/tests` compares its replies with those of Redis.
 
 use crate::OUTBOARD;
-use outboard_tests::{Cluster, Redis, Reply, command as encode, free_addresses, wait_for};
+use outboard_tests::{Cluster, Redis, Reply, command as encode, utf8, wait_for};
 use std::collections::BTreeMap;
 
 pub(crate) fn cluster(nodes: usize) -> Cluster {
@@ -80,17 +80,11 @@ fn scripts_and_databases_survive_a_flush_of_many_keys_a_restart_and_a_backup() {
     run(&mut client, "SELECT 6");
     assert_eq!(run(&mut client, "KEYS *"), Reply::Array(vec![Reply::bulk("user")]));
 
-    let [file, dir] = ["all.obk", "restored"].map(|name| cluster.folder().join(name).display().to_string());
-    cluster.run(["backup", "save", &file]).ok();
-    let (program, address) = (cluster.program(), free_addresses(1)[0].to_string());
-    program.run(["backup", "restore", &file, "--data-dir", &dir, "--listen", &address]).ok();
-    let _node = program.spawn(["start", "--data-dir", &dir]);
-    let context = format!("{dir}/admin.toml");
-    let name = wait_for("the restored node", || {
-        let found = program.run(["-c", &context, "--database", "6", "call", "HGET", "user", "name"]);
-        (found.code == Some(0)).then(|| found.text().to_owned())
-    });
-    assert!(name.contains("Ana"), "{name}");
+    let backup = cluster.folder().join("all.obk");
+    cluster.run(["backup", "save", utf8(&backup)]).ok();
+    let restored = crate::fixtures::restore(&backup);
+    let name = restored.run(["--database", "6", "call", "HGET", "user", "name"]).ok();
+    assert!(name.text().contains("Ana"), "{name}");
 }
 
 #[test]

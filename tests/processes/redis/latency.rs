@@ -1,17 +1,9 @@
 //! LATENCY, the refusal of SAVE, and the real redis_exporter.
 
-use super::THREADS;
-use super::engine::run;
+use super::engine::{self, run};
 use super::finding::items;
-use crate::OUTBOARD;
 use crate::monitoring::get;
-use outboard_tests::{
-    Cluster, Program, Redis, RedisServer, Reply, Value, command, free_addresses, require_program, wait_for,
-};
-
-fn start() -> Cluster {
-    Cluster::create(OUTBOARD, 1).with_engine("redis").with_redis().with_arguments(THREADS).started()
-}
+use outboard_tests::{Program, Redis, RedisServer, Reply, Value, command, free_addresses, require_program, wait_for};
 
 /// Runs one EVAL that takes longer than the threshold on any machine.
 fn cause_spike(client: &mut Redis) {
@@ -22,7 +14,7 @@ fn cause_spike(client: &mut Redis) {
 
 #[test]
 fn latency_has_the_histograms_of_all_threads_and_the_spikes_until_each_is_reset() {
-    let cluster = start();
+    let cluster = engine::cluster(1);
     let mut clients = [(); 3].map(|()| cluster.redis_client(1));
     for client in &mut clients {
         for line in ["SET a 1", "OBJECT ENCODING a", "GET a", "PING"] {
@@ -49,7 +41,7 @@ fn latency_has_the_histograms_of_all_threads_and_the_spikes_until_each_is_reset(
 
 #[test]
 fn the_refusals_of_save_and_its_relatives_name_the_backup_and_count_as_errors() {
-    let cluster = start();
+    let cluster = engine::cluster(1);
     let mut client = cluster.redis_client(1);
     for line in ["SAVE", "BGSAVE", "bgsave schedule", "BGREWRITEAOF"] {
         let reply = run(&mut client, line);
@@ -70,7 +62,7 @@ fn shape(value: Value) -> Value {
 #[test]
 #[ignore = "needs outside programs"]
 fn outside_latency_replies_have_the_shapes_and_the_categories_of_redis() {
-    let cluster = start();
+    let cluster = engine::cluster(1);
     for server in [RedisServer::of_version("7.2", &[]), RedisServer::start(&RedisServer::newer_program(), &[])] {
         let mut clients = [cluster.redis(1), server.address()].map(|at| Redis::connect(at).expect("it listens"));
         for client in &mut clients {
@@ -110,7 +102,7 @@ fn outside_latency_replies_have_the_shapes_and_the_categories_of_redis() {
 fn outside_redis_exporter_scrapes_a_node_without_an_error() {
     const EXPORTER: &str = "prometheus-redis-exporter";
     require_program(EXPORTER, EXPORTER);
-    let (cluster, address) = (start(), free_addresses(1)[0]);
+    let (cluster, address) = (engine::cluster(1), free_addresses(1)[0]);
     let mut client = cluster.redis_client(1);
     run(&mut client, "MSET b 2");
     // The exporter tries PFCOUNT on a string that it checks, which is an error in Redis too.

@@ -2,8 +2,9 @@
 //! programs are in `tests/clients/`, and the README.md there describes them.
 
 use super::installation::{self, Client};
+use super::programs::wait_for_count;
 use crate::OUTBOARD;
-use outboard_tests::{Cluster, Program, Running, wait_for};
+use outboard_tests::{Cluster, Program, Running};
 
 /// Number of writes that must be acknowledged before the leader is killed, and again afterwards.
 const ACKNOWLEDGED: u64 = 400;
@@ -38,7 +39,7 @@ fn test_leader_failure(client: &Client, script: &[&str]) {
     let scripts = script.iter().map(|name| client.folder.join(name).into_os_string());
     let addresses = cluster.all().into_iter().map(|n| cluster.redis(n).to_string().into());
     let mut load = Program::new(&client.program, cluster.folder()).spawn(scripts.chain(addresses));
-    wait_for_acknowledged(&mut load, ACKNOWLEDGED);
+    wait_for_count(&mut load, "acknowledged", ACKNOWLEDGED);
     let leader = cluster.leader();
     cluster.kill(leader);
     wait_for_further(&mut load, ACKNOWLEDGED);
@@ -52,16 +53,7 @@ fn test_leader_failure(client: &Client, script: &[&str]) {
 /// Waits for `count` commands that are acknowledged from now on. The last report lags, so the next
 /// one still adds earlier commands.
 fn wait_for_further(load: &mut Running, count: u64) {
-    let last = wait_for_acknowledged(load, 0);
-    let next = wait_for_acknowledged(load, last + 1);
-    wait_for_acknowledged(load, next + count);
-}
-
-fn wait_for_acknowledged(load: &mut Running, count: u64) -> u64 {
-    wait_for(&format!("{count} acknowledged commands"), || {
-        let printed = load.stdout_text();
-        assert!(load.is_running(), "the client program exited: {printed}{}", load.stderr_text());
-        let last = printed.lines().rev().find_map(|line| line.strip_prefix("acknowledged ")?.parse::<u64>().ok());
-        last.filter(|acknowledged| *acknowledged >= count)
-    })
+    let last = wait_for_count(load, "acknowledged", 1);
+    let next = wait_for_count(load, "acknowledged", last + 1);
+    wait_for_count(load, "acknowledged", next + count);
 }

@@ -1,31 +1,20 @@
 //! The Redis listener with passwords, with TLS, and with a config file.
 
+use super::users::{start_with_users, user_line};
 use crate::OUTBOARD;
 use outboard_tests::{Cluster, Redis, RedisTools, Reply, free_addresses, utf8, wait_for, write_file};
-use std::path::PathBuf;
 
 const PASSWORD: &str = "correct horse";
 const WRONG: &str = "battery staple";
-
-/// Writes a users file with these names and the same password. The program generates each line.
-fn users_file(cluster: &Cluster, names: &[&str]) -> PathBuf {
-    let line = |name: &&str| {
-        let output = cluster.program().run_with_input(["redis", "user", name], format!("{PASSWORD}\n").as_bytes()).ok();
-        assert!(output.text().starts_with(&format!("{name} $argon2id$")), "{output}");
-        output.text().to_owned()
-    };
-    let path = cluster.folder().join("redis-users");
-    write_file(&path, names.iter().map(line).collect::<Vec<_>>().join("\n"));
-    path
-}
 
 #[test]
 #[ignore = "needs outside programs"]
 fn outside_commands_require_a_login_with_the_right_password() {
     let tools = RedisTools::find();
-    let cluster = Cluster::create(OUTBOARD, 3).with_redis();
-    let users = users_file(&cluster, &["ana", "default"]);
-    let cluster = cluster.with_arguments(["--redis-users", utf8(&users)]).started();
+    let cluster = Cluster::create(OUTBOARD, 3);
+    let users = ["ana", "default"].map(|name| user_line(&cluster, name, &format!("{PASSWORD}\n"), "writer"));
+    assert!(users[0].starts_with("ana $argon2id$"), "{users:?}");
+    let cluster = start_with_users(cluster, &users.concat());
     for n in cluster.all() {
         let mut redis = Redis::connect(cluster.redis(n)).expect("the node accepts connections");
         assert!(redis.call(["AUTH", "ana", WRONG]).is_error_of("WRONGPASS"));

@@ -168,9 +168,9 @@ pub(super) fn wait_for_progress(queue: &mut Running, jobs: u64) {
     wait_for_count(queue, "progress", jobs);
 }
 
-/// Waits until a queue prints `label` with a number of at least `goal`. The timeout applies to each
-/// step, not to the whole.
-pub(super) fn wait_for_count(queue: &mut Running, label: &str, goal: u64) {
+/// Waits until a queue prints `label` with a number of at least `goal`, and returns that number.
+/// The timeout applies to each step, not to the whole.
+pub(super) fn wait_for_count(queue: &mut Running, label: &str, goal: u64) -> u64 {
     let mut reached = 0;
     while reached < goal {
         reached = wait_for(&format!("more than `{label} {reached}`"), || {
@@ -186,6 +186,7 @@ pub(super) fn wait_for_count(queue: &mut Running, label: &str, goal: u64) {
             more
         });
     }
+    reached
 }
 
 /// Checks that the program succeeds, and that all nodes have the same state afterwards.

@@ -3,8 +3,9 @@
 
 use super::finding::without;
 use super::installation::{self, Client};
+use super::users::{start_with_users, user_line};
 use crate::OUTBOARD;
-use outboard_tests::{Cluster, Program, Running, free_addresses, utf8, wait_for, write_file};
+use outboard_tests::{Cluster, Program, Running, free_addresses, wait_for};
 
 #[test]
 #[ignore = "needs outside programs"]
@@ -20,18 +21,14 @@ fn outside_redis_py_finds_the_master_and_a_replica_with_only_a_password() {
 
 /// Kills the replica that the program uses. Then restarts it, and kills the master.
 fn test_replicas(client: &Client, script: &str) {
-    let mut cluster = Cluster::create(OUTBOARD, 3).with_redis();
-    let users = cluster.folder().join("users");
-    write_file(
-        &users,
-        cluster.program().run_with_input(["redis", "user", "default"], b"a test password\n").ok().text(),
-    );
+    let mut cluster = Cluster::create(OUTBOARD, 3);
+    let users = user_line(&cluster, "default", "a test password", "writer");
     let sentinels = free_addresses(3);
     for (n, port) in (1..).zip(&sentinels) {
         cluster.set_environment(n, vec![("OUTBOARD_REDIS_SENTINEL".into(), port.to_string())]);
     }
-    let flags = ["--redis-users", utf8(&users), "--redis-sentinel-public", "--redis-sentinel-replicas"];
-    let mut cluster = cluster.with_arguments(flags).started();
+    let flags = ["--redis-sentinel-public", "--redis-sentinel-replicas"];
+    let mut cluster = start_with_users(cluster.with_arguments(flags), &users);
     let arguments = [client.folder.join(script).into_os_string(), "sentinel".into()];
     let arguments = arguments.into_iter().chain(sentinels.iter().map(|address| address.to_string().into()));
     let mut program = Program::new(&client.program, cluster.folder()).spawn(arguments);

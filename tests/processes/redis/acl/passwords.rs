@@ -3,7 +3,7 @@
 use super::{acl, boss, connect, create_boss, fails, field, items, log_in, ok, text};
 use crate::OUTBOARD;
 use crate::redis::engine::run;
-use crate::redis::{THREADS, on_threads};
+use crate::redis::{THREADS, finding, on_threads};
 use outboard_tests::{Cluster, Redis, Reply, wait_for};
 use std::net::SocketAddr;
 use std::path::Path;
@@ -153,7 +153,7 @@ fn no_password_or_digest_is_stored_logged_or_shown_and_a_backup_restores_the_use
     let backup = cluster.folder().join("all.backup");
     cluster.run(["backup".as_ref(), "save".as_ref(), backup.as_os_str()]).ok();
     cluster.kill(1);
-    let mut everything = [flat(&Reply::Array(shown)), cluster.log(1).into_bytes()].concat();
+    let mut everything = (finding::text(&Reply::Array(shown)) + &cluster.log(1)).into_bytes();
     [&backup, &cluster.dir(1).join("log"), &cluster.dir(1).join("tables")]
         .iter()
         .for_each(|it| read(it, &mut everything));
@@ -168,15 +168,6 @@ fn no_password_or_digest_is_stored_logged_or_shown_and_a_backup_restores_the_use
     fails(&mut connect(&restored, 1), "GET k", "NOAUTH");
     acl(&restored, &format!("setuser app !{}", DIGESTS[0]), "").ok();
     assert_eq!([PASSWORD, "hello"].map(|password| log_in(&restored, 1, "app", password).is_some()), [false, true]);
-}
-
-fn flat(reply: &Reply) -> Vec<u8> {
-    match reply {
-        Reply::Simple(text) | Reply::Error(text) => text.clone().into_bytes(),
-        Reply::Bulk(bytes) => bytes.clone(),
-        Reply::Array(items) | Reply::Push(items) => items.iter().flat_map(flat).collect(),
-        Reply::Integer(_) | Reply::Nil => Vec::new(),
-    }
 }
 
 /// Appends a file, or all files in a folder, without their zeros.
