@@ -2,17 +2,15 @@
 //! the operators' certificates.
 
 use crate::OUTBOARD;
-use outboard_client::{Client, ClientError, Context, Options};
+use outboard_client::Context;
 use outboard_identity::{Authority, ClusterId, Credentials, Principal, Token, Validity};
 use outboard_tests::{
-    Cluster, CommandResult, Program, Running, TEST_TIMEOUT, free_addresses, runtime, temp_dir, utf8, wait_for,
+    Cluster, CommandResult, Counted, Counter, Program, Running, free_addresses, temp_dir, utf8, wait_for,
 };
 use outboard_wire::access::{NodeRole, TokenPurpose};
 use std::net::SocketAddr;
 use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
-use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex};
 use std::time::{Duration, SystemTime};
 
 /// Nodes that are started one after another, as an operator would do it.
@@ -65,7 +63,9 @@ fn a_cluster_grows_from_one_to_five_nodes_and_shrinks_to_three_under_load_withou
     let mut grown = GrowingCluster::new(5);
     grown.launch(1, None);
     wait_for("the first write", || (grown.run(&["put", "k", "v", "--timeout", "5s"]).code == Some(0)).then_some(()));
-    let load = Load::start(&grown);
+    let endpoints = grown.addresses.iter().map(SocketAddr::to_string).collect();
+    let admin = Context::new(endpoints, load_credentials(&grown.dir(1).join("admin.toml")));
+    let load = Counter::start_with(admin, 1, "count");
     let token = grown.run(&["token", "create", "--uses", "4"]).ok().text().to_owned();
     for (nodes, voters) in [(2..=3, 3), (4..=5, 5)] {
         nodes.for_each(|n| grown.launch(n, Some(&token)));
@@ -84,13 +84,10 @@ fn a_cluster_grows_from_one_to_five_nodes_and_shrinks_to_three_under_load_withou
     });
     let logs: Vec<String> = grown.nodes.iter().flatten().map(Running::stderr_text).collect();
     assert_eq!(logs.iter().filter(|log| log.contains("OB6004")).count(), 2, "{logs:?}");
-    let (numbers, errors) = load.finish();
+    let Counted { mut numbers, errors } = load.finish();
     assert!(errors.is_empty(), "increments without an outcome: {errors:?}");
-    let mut sorted = numbers.clone();
-    sorted.sort_unstable();
-    sorted.dedup();
-    assert_eq!(sorted.len(), numbers.len(), "two increments returned the same value");
-    assert_eq!(sorted.last().copied(), Some(numbers.len() as i64), "every increment is applied exactly once");
+    numbers.sort_unstable();
+    assert!(numbers.iter().copied().eq(1..=numbers.len() as i64), "every increment is applied exactly once");
 }
 
 #[test]
@@ -214,57 +211,4 @@ fn with_an_offline_authority_no_node_can_join_and_certificates_are_renewed_by_ha
     );
     assert_eq!(as_admin(&["get", "k"]).ok().text(), "v");
     grown.run(&["cluster", "renew", &dir, "--ca", &ca]).ok().assert_stderr(["at its next start"]);
-}
-
-/// The values that the increments returned, and the errors of the others.
-type Results = Arc<Mutex<(Vec<i64>, Vec<ClientError>)>>;
-
-/// A load of increments, each of which must be applied exactly once.
-struct Load {
-    stop: Arc<AtomicBool>,
-    results: Results,
-    thread: std::thread::JoinHandle<()>,
-}
-
-impl Load {
-    fn start(grown: &GrowingCluster) -> Load {
-        let admin = Context::load_file(&grown.dir(1).join("admin.toml")).expect("the first start creates the context");
-        let endpoints = grown.addresses.iter().map(SocketAddr::to_string).collect();
-        let context = Context::new(endpoints, admin.credentials);
-        let stop = Arc::new(AtomicBool::new(false));
-        let results = Results::default();
-        let stopped = stop.clone();
-        let thread_results = results.clone();
-        let thread = std::thread::spawn(move || {
-            let runtime = runtime();
-            runtime.block_on(async {
-                let options = Options { timeout: TEST_TIMEOUT, ..Options::default() };
-                let client = Client::new(&context, options).expect("the client can be created");
-                while !stopped.load(Ordering::Relaxed) {
-                    let reply = client.incr("count").await;
-                    let mut results = thread_results.lock().expect("no thread panics while it holds this lock");
-                    match reply {
-                        Ok(number) => results.0.push(number),
-                        Err(error) => results.1.push(error),
-                    }
-                }
-            });
-        });
-        Load { stop, results, thread }
-    }
-
-    fn count(&self) -> usize {
-        self.results.lock().expect("no thread panics while it holds this lock").0.len()
-    }
-
-    fn wait_for_more(&self, more: usize) {
-        let before = self.count();
-        wait_for("more increments", || (self.count() >= before + more).then_some(()));
-    }
-
-    fn finish(self) -> (Vec<i64>, Vec<ClientError>) {
-        self.stop.store(true, Ordering::Relaxed);
-        self.thread.join().expect("the thread does not panic");
-        std::mem::take(&mut self.results.lock().expect("no thread panics while it holds this lock"))
-    }
 }

@@ -3,7 +3,7 @@
 
 use crate::Cluster;
 use crate::load::Load;
-use outboard_client::ClientError;
+use outboard_client::{ClientError, Context};
 
 /// Number of concurrent increments.
 const TASKS: usize = 16;
@@ -24,7 +24,12 @@ pub struct Counted {
 impl Counter {
     /// Starts to increment a key of a cluster.
     pub fn start(cluster: &Cluster, key: &'static str) -> Counter {
-        Counter(Load::start(cluster, TASKS, true, move |client, _, _| async move { client.incr(key).await }))
+        Counter::start_with(cluster.client_context(), TASKS, key)
+    }
+
+    /// Like [`Counter::start`], with a context and the number of concurrent increments.
+    pub fn start_with(context: Context, tasks: usize, key: &'static str) -> Counter {
+        Counter(Load::start(context, tasks, true, move |client, _, _| async move { client.incr(key).await }))
     }
 
     /// Waits until `count` more increments have succeeded.

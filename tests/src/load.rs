@@ -1,7 +1,7 @@
 //! Tasks that repeat a request in the background, and keep its results.
 
-use crate::{Cluster, wait_for};
-use outboard_client::{Client, ClientError};
+use crate::{TEST_TIMEOUT, wait_for};
+use outboard_client::{Client, ClientError, Context, Options};
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::sync::{Arc, Mutex};
 use std::thread::JoinHandle;
@@ -23,7 +23,7 @@ pub(crate) struct Load<T> {
 impl<T: Send + 'static> Load<T> {
     /// `request` gets the number of its task, and the number of that task's earlier requests.
     pub(crate) fn start<F: Future<Output = Result<T, ClientError>> + Send>(
-        cluster: &Cluster,
+        context: Context,
         tasks: usize,
         closes_sessions: bool,
         request: impl Fn(Client, usize, u64) -> F + Copy + Send + 'static,
@@ -38,7 +38,7 @@ impl<T: Send + 'static> Load<T> {
                 }
             }
         };
-        let (context, options) = (cluster.client_context(), cluster.client_options());
+        let options = Options { timeout: TEST_TIMEOUT, ..Options::default() };
         let run = async move {
             let client = Client::new(&context, options).expect("the context is valid");
             let tasks: JoinSet<()> = (0..tasks).map(|task| repeat.clone()(client.clone(), task)).collect();

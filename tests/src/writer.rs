@@ -14,7 +14,7 @@ pub struct Writer(Load<(String, String)>);
 impl Writer {
     /// Starts to write to a cluster.
     pub fn start(cluster: &Cluster) -> Writer {
-        Writer(Load::start(cluster, TASKS, false, |client, task, number| async move {
+        Writer(Load::start(cluster.client_context(), TASKS, false, |client, task, number| async move {
             let (key, value) = (format!("written/{task}/{number}"), format!("{task} wrote {number}"));
             // A write without a response is not recorded, because it may not have been applied.
             client.command(["SET", &key, &value]).await.map(|_| (key, value))
