@@ -4,7 +4,6 @@ use crate::{CommandResult, Program, Running};
 use outboard_test_support::{require_program, temp_dir};
 use std::ffi::{OsStr, OsString};
 use std::net::SocketAddr;
-use std::path::Path;
 use tempfile::TempDir;
 
 /// The tools, with their own home directory, so that they read no `.redisclirc` and leave no
@@ -53,11 +52,6 @@ impl RedisTools {
     /// Runs redis-benchmark with these arguments.
     pub fn benchmark<A: AsRef<OsStr>>(&self, at: SocketAddr, arguments: impl IntoIterator<Item = A>) -> CommandResult {
         self.program("redis-benchmark").run(to(at, arguments))
-    }
-
-    /// Returns the home directory of the tools.
-    pub fn home(&self) -> &Path {
-        self.home.path()
     }
 
     fn program(&self, name: &str) -> Program {

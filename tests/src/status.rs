@@ -79,11 +79,6 @@ impl<'a> NodeView<'a> {
         number(&self.0["status"]["applied"])
     }
 
-    /// Returns the index up to which its tables are durable.
-    pub fn durable(&self) -> u64 {
-        number(&self.0["status"]["applied_durable"])
-    }
-
     /// Returns the engine as `name version`.
     pub fn engine(&self) -> String {
         let engine = &self.0["status"]["engine"];
