@@ -1,10 +1,5 @@
-//! Acknowledged data survives killed nodes. `damage.rs` and `recovery.rs` test damaged logs and the
-//! loss of a majority.
-
-#[path = "damage.rs"]
-mod damage;
-#[path = "recovery.rs"]
-mod recovery;
+//! Acknowledged data survives killed nodes. `nodes/logs.rs` and `recovery.rs` test damaged logs and
+//! the loss of a majority.
 
 use crate::OUTBOARD;
 use outboard_tests::{Cluster, Writer};

@@ -42,6 +42,7 @@ mod operators;
 mod owners;
 mod positions;
 mod readmes;
+mod recovery;
 mod redis;
 mod releases;
 mod repairs;
