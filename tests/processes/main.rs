@@ -60,7 +60,6 @@ mod status_page;
 mod table_changes;
 mod takeover;
 mod typed_input;
-mod unauthorized;
 mod undeclared;
 mod vectors;
 mod versions;

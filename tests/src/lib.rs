@@ -58,7 +58,7 @@ pub use redis_tools::RedisTools;
 pub use sick_disk::{SickDisks, Sickness};
 pub use status::{NodeView, Status};
 pub use tmpfs::Tmpfs;
-pub use unauthorized::{datagrams_of_garbage, is_disconnected_for, is_rejected, is_rejected_without_certificate};
+pub use unauthorized::{is_disconnected_for, is_rejected, is_rejected_without_certificate};
 pub use usage::resident_kib;
 pub use wall_clock::WrongClocks;
 pub use writer::Writer;

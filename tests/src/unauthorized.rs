@@ -16,7 +16,7 @@ use std::time::Duration;
 
 /// Sends `count` datagrams of various lengths. Every second one looks like the start of a
 /// handshake.
-pub fn datagrams_of_garbage(to: SocketAddr, count: usize) {
+pub(crate) fn datagrams_of_garbage(to: SocketAddr, count: usize) {
     const LIKE_QUIC_1: [u8; 6] = [0xc3, 0, 0, 0, 1, 8];
     let socket = UdpSocket::bind((Ipv4Addr::LOCALHOST, 0)).expect("a socket can be opened");
     let mut random = outboard_sim::random::Random::new(1);

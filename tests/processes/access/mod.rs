@@ -32,7 +32,7 @@ mod unauthorized;
 
 use outboard_client::{Client, Consistency, Context, Options};
 use outboard_identity::{Authority, Credentials, Principal, Validity};
-use outboard_tests::{CommandResult, Program, Running, TEST_TIMEOUT, runtime, utf8, wait_for};
+use outboard_tests::{Cluster, CommandResult, Program, Running, TEST_TIMEOUT, runtime, utf8, wait_for};
 use outboard_wire::FORMAT_LEVEL;
 use outboard_wire::access::{AccessLists, MemberState};
 use outboard_wire::audit::Outcome;
@@ -97,6 +97,12 @@ struct State {
 }
 
 impl TargetCluster {
+    /// The target is the first node of the cluster.
+    fn of(cluster: &Cluster) -> TargetCluster {
+        let ca = cluster.dir(1).join("ca");
+        TargetCluster::new(cluster.program(), cluster.folder(), &ca, cluster.address(1), &cluster.client_context())
+    }
+
     /// `ca` is the directory of the certificate authority, which the tests use to create an
     /// attacker's certificates.
     fn new(program: &Program, folder: &Path, ca: &Path, address: SocketAddr, admin: &Context) -> TargetCluster {

@@ -6,11 +6,6 @@ use crate::OUTBOARD;
 use outboard_identity::Credentials;
 use outboard_tests::{Cluster, wait_for};
 
-fn target(cluster: &Cluster) -> TargetCluster {
-    let ca = cluster.dir(1).join("ca");
-    TargetCluster::new(cluster.program(), cluster.folder(), &ca, cluster.address(1), &cluster.client_context())
-}
-
 #[test]
 fn removed_nodes_and_nodes_excluded_by_a_recovery_get_no_access() {
     let mut cluster = Cluster::start(OUTBOARD, 3);
@@ -23,7 +18,7 @@ fn removed_nodes_and_nodes_excluded_by_a_recovery_get_no_access() {
 fn removed_node(cluster: &mut Cluster) {
     cluster.run(["member", "remove", "n3", "--timeout", "60s"]).ok();
     let identity = Credentials::load(&cluster.dir(3).join("identity")).expect("the node has an identity");
-    let target = target(cluster);
+    let target = TargetCluster::of(cluster);
     let before = target.content();
     // The node has not learned of its removal yet; the other nodes report it.
     cluster.start_node(3);
@@ -61,7 +56,7 @@ fn excluded_node(cluster: &mut Cluster) {
     let dir = utf8(cluster.dir(1)).to_owned();
     cluster.run(["recover", "apply", &dir, "--yes"]).ok();
     cluster.start_node(1);
-    let target = target(cluster);
+    let target = TargetCluster::of(cluster);
     let before = target.content();
     cluster.start_node(2);
     cluster.wait_for_log(2, "recovered without one of them");

@@ -39,9 +39,7 @@ fn a_redis_client_needs_a_password_and_has_access_to_data_only() {
     let users = cluster.folder().join("users");
     write_file(&users, generated.text());
     let cluster = cluster.with_arguments(["--redis-users", utf8(&users)]).started();
-    let ca = cluster.dir(1).join("ca");
-    let target =
-        TargetCluster::new(cluster.program(), cluster.folder(), &ca, cluster.address(1), &cluster.client_context());
+    let target = TargetCluster::of(&cluster);
     let mut redis = wait_for("the Redis listener", || Redis::connect(cluster.redis(1)).ok());
     let before = target.content();
     for (command, error) in WITHOUT_LOGIN {

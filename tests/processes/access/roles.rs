@@ -127,9 +127,7 @@ fn clients(cluster: &Cluster) -> Vec<(AnyRole, char, PathBuf)> {
 fn each_role_can_send_only_its_own_requests_and_a_revoked_client_none() {
     let cluster = Cluster::start(OUTBOARD, 1);
     let clients = clients(&cluster);
-    let ca = cluster.dir(1).join("ca");
-    let target =
-        TargetCluster::new(cluster.program(), cluster.folder(), &ca, cluster.address(1), &cluster.client_context());
+    let target = TargetCluster::of(&cluster);
     for (role, letter, context) in &clients {
         denied_commands(&target, *role, *letter, context);
         denied_requests(&target, *role, *letter, context);

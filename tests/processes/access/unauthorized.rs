@@ -1,10 +1,10 @@
 //! Certificates of other clusters, expired certificates, certificates for another purpose, and
 //! clients without a certificate.
 
-use super::{DeniedRequest, TargetCluster};
+use super::{DeniedRequest, TargetCluster, utf8};
 use crate::OUTBOARD;
 use outboard_identity::{Authority, ClusterId, Credentials, Principal, Validity};
-use outboard_tests::{Cluster, is_rejected, is_rejected_without_certificate};
+use outboard_tests::{Cluster, is_disconnected_for, is_rejected, is_rejected_without_certificate, wait_for};
 use std::time::{Duration, SystemTime};
 
 const HOUR: Duration = Duration::from_secs(3_600);
@@ -92,12 +92,19 @@ fn the_admin(target: &TargetCluster) -> Credentials {
     target.authority.issue_client("admin").expect("the authority can sign certificates")
 }
 
+/// Runs an attempt, and waits until the status has counted its rejection.
+fn counted<T>(cluster: &Cluster, attempt: impl FnOnce() -> T) -> T {
+    let refusals = || cluster.status().nodes()[0].refused();
+    let before = refusals();
+    let result = attempt();
+    wait_for("the rejection to be counted", || (refusals() > before).then_some(()));
+    result
+}
+
 #[test]
 fn unauthorized_clients_get_no_access_with_any_certificate_or_protocol() {
     let cluster = Cluster::start(OUTBOARD, 1);
-    let ca = cluster.dir(1).join("ca");
-    let target =
-        TargetCluster::new(cluster.program(), cluster.folder(), &ca, cluster.address(1), &cluster.client_context());
+    let target = TargetCluster::of(&cluster);
     for (label, credentials, stderr) in UNAUTHORIZED_USERS {
         let context = target.context(credentials(&target));
         for line in ATTEMPTS {
@@ -107,13 +114,18 @@ fn unauthorized_clients_get_no_access_with_any_certificate_or_protocol() {
     let trusted = the_admin(&target);
     for (label, credentials, protocol) in ENTRY_POINTS {
         let protocol = protocol.as_bytes();
-        let rejected = target.assert_unchanged(async {
+        let attempt = async {
             match credentials {
                 Some(credentials) => is_rejected(target.address, &credentials(&target), protocol).await,
                 None => is_rejected_without_certificate(target.address, &trusted, protocol).await,
             }
-        });
-        assert!(rejected, "{label} was accepted");
+        };
+        assert!(counted(&cluster, || target.assert_unchanged(attempt)), "{label} was accepted");
     }
+    let malformed = is_disconnected_for(target.address, &trusted, b"outboard-client/1", b"GET / HTTP/1.1\r\n\r\n");
+    assert!(counted(&cluster, || target.runtime.block_on(malformed)), "a malformed stream was accepted");
+    let foreign = target.context(of_another_cluster(&target));
+    let line = ["-c", utf8(&foreign), "get", "protected", "-o", "json"];
+    assert_eq!(counted(&cluster, || target.program.run(line)).assert_exit(6).error()["code"], "OB6001");
     cluster.run(["get", "protected"]).ok();
 }
