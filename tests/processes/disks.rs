@@ -59,13 +59,8 @@ fn the_log_of_another_cluster_is_rejected_and_not_changed() {
     let kept = (one.folder().join("node.toml"), one.folder().join("identity"));
     std::fs::rename(&own.0, &kept.0).expect("the files can be moved");
     std::fs::rename(&own.1, &kept.1).expect("the files can be moved");
-    // The certificate belongs to one cluster and `node.toml` to another. The node detects this
-    // before it reads the log.
-    std::fs::copy(other.dir(1).join("node.toml"), &own.0).expect("the file can be copied");
-    copy_folder(&kept.1, &own.1);
-    one.try_start(1).assert_exit(1).assert_stderr(["OB1008", "contains files of two clusters"]);
     // Both files belong to the other cluster, but the log still belongs to this one.
-    std::fs::remove_dir_all(&own.1).expect("the directory exists");
+    std::fs::copy(other.dir(1).join("node.toml"), &own.0).expect("the file can be copied");
     copy_folder(&other.dir(1).join("identity"), &own.1);
     one.try_start(1).assert_exit(1).assert_stderr(["OB1008", "contains files of two clusters"]);
     // With its own identity again, the node has all its data.

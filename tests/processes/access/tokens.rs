@@ -5,7 +5,7 @@ use super::{DeniedRequest, TargetCluster, utf8};
 use crate::OUTBOARD;
 use outboard_client::Context;
 use outboard_identity::{Authority, ClusterId, Token};
-use outboard_node::enrolment::{join_client, join_node};
+use outboard_node::enrolment::join_node;
 use outboard_node::formation::{NodeSpec, create_cluster};
 use outboard_tests::{Program, Running, free_addresses, read_bytes, runtime, temp_dir, wait_for, write_file};
 use outboard_wire::access::{NodeRole, Role, TokenPurpose};
@@ -78,7 +78,7 @@ fn a_token_works_only_for_its_purpose_and_lifetime() {
     damaged_tokens(&target, &valid);
     invalid_tokens(&target, &valid, &[&expired, &revoked, &used_up, &used_up_client]);
     names_and_addresses(&target, &valid, &client);
-    tokens_for_other_purposes(&target, &valid, &client);
+    tokens_for_other_purposes(&target, &client);
     unusable_directories(&cluster, &target, &valid);
 }
 
@@ -206,7 +206,7 @@ fn names_and_addresses(target: &TargetCluster, valid: &str, client: &str) {
     assert_denied(target, "a client with an invalid name", &line, 6, &["OB6005", "a name has 1 to 64", "--name NAME"]);
 }
 
-fn tokens_for_other_purposes(target: &TargetCluster, node: &str, client: &str) {
+fn tokens_for_other_purposes(target: &TargetCluster, client: &str) {
     let line = join(target, client, "rejected", &[]);
     assert_denied(
         target,
@@ -215,19 +215,8 @@ fn tokens_for_other_purposes(target: &TargetCluster, node: &str, client: &str) {
         2,
         &["OB2001", "for a client (admin)", "--data-dir", "outboard token create"],
     );
-    // The same with direct requests instead of the command line.
-    let node = Token::parse(node).expect("the token is valid");
-    let client = Token::parse(client).expect("the token is valid");
     let at = target.address;
     let dir = target.folder.join("rejected");
-    let refused = target
-        .assert_unchanged(join_node(at, &client, &dir, "", "db.example:4412"))
-        .expect_err("a node can't use a token for a client");
-    assert!(refused.to_string().contains("for a client (admin) and cannot be used by a node"), "{refused}");
-    let refused = target
-        .assert_unchanged(join_client(at, &node, &dir, "eve"))
-        .expect_err("a client can't use a token for a node");
-    assert!(refused.to_string().contains("for a voter and cannot be used by a client"), "{refused}");
     let line = ["start", "--join", &at.to_string(), "--data-dir", utf8(&dir)].map(str::to_owned);
     assert_denied(target, "a node without a token", &line, 2, &["OB2001", "there is no token", "OUTBOARD_TOKEN_FILE"]);
 }

@@ -3,14 +3,14 @@
 use super::enrolment::remove;
 use super::{as_admin, create_token, enrol, join, try_join, wait_for_voters, with_one_key};
 use crate::OUTBOARD;
+use crate::monitoring::get;
 use outboard_client::{Client, ClientError, Context, Options};
 use outboard_identity::{Authority, Credentials, Principal, Serial, Token, Validity};
 use outboard_raft::NodeId;
 use outboard_tests::{Cluster, TEST_TIMEOUT, free_addresses, runtime, wait_for};
 use outboard_wire::access::{Role, TokenPurpose, TokenSpec};
 use std::cell::Cell;
-use std::io::{Read, Write};
-use std::net::{SocketAddr, TcpStream};
+use std::net::SocketAddr;
 use std::time::{Duration, Instant, SystemTime};
 
 const DAY: Duration = Duration::from_secs(24 * 3_600);
@@ -164,13 +164,7 @@ fn a_running_client_renews_its_context_file() {
 
 /// Returns the lines of a node's metrics, or none if it does not serve them.
 fn metrics(page: SocketAddr) -> Vec<String> {
-    let fetch = || {
-        let mut stream = TcpStream::connect(page)?;
-        write!(stream, "GET /metrics HTTP/1.0\r\nHost: {page}\r\n\r\n")?;
-        let mut text = String::new();
-        stream.read_to_string(&mut text).map(|_| text)
-    };
-    fetch().map_or_else(|_| Vec::new(), |text| text.lines().map(str::to_owned).collect())
+    get(page, "/metrics").map_or_else(Vec::new, |(_, text)| text.lines().map(str::to_owned).collect())
 }
 
 /// Returns the counters of new connections of all nodes, once they are newer than this call.

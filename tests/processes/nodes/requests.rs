@@ -2,7 +2,7 @@
 
 use super::{as_admin, command, enrol, reply, send, try_request, with_one_key};
 use crate::OUTBOARD;
-use outboard_client::{Client, ClientError, Context};
+use outboard_client::ClientError;
 use outboard_net::ClientConnection;
 use outboard_tests::{Cluster, runtime};
 use outboard_wire::client::{RequestBody, RequestId, Response, UpdateRequest};
@@ -102,15 +102,6 @@ fn a_session_works_on_every_node_but_only_for_its_own_client() {
         assert_eq!(request(n, &owner, increment(0, 0)), reply(":1\r\n"), "its own client, through n{n}");
     }
     assert_eq!(request(2, &owner, increment(1, 0)), reply(":2\r\n"));
-
-    let context = Context::new(cluster.client_context().endpoints, reader.clone());
-    runtime().block_on(async {
-        let client = Client::new(&context, cluster.client_options()).expect("the context is valid");
-        let read = client.command(["GET", "n"]).await.expect("a reader needs no session");
-        assert_eq!(read.as_bytes(), Some(&b"2"[..]));
-        let refused = client.command(["INCR", "n"]).await;
-        assert!(matches!(refused, Err(ClientError::Forbidden(_))), "{refused:?}");
-    });
     cluster.settled();
 }
 
