@@ -4,7 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
-use outboard_identity::{Authority, Credentials, Principal};
+use outboard_identity::{Authority, Credentials};
 use outboard_net::{ClientConnection, Lane, NetError, NetEvent, RejectReason, RequestError, RevocationList};
 use outboard_raft::NodeId;
 
@@ -31,7 +31,7 @@ async fn a_revoked_client_is_disconnected_during_a_request_and_gets_the_reason()
     let ana = soon(ClientConnection::connect(address, &client(&authority, "ana"))).await.expect("a valid client");
     let asking = eve.clone();
     let asking = tokio::spawn(async move { asking.request(Bytes::from_static(b"secrets")).await });
-    let _held = request(&mut node).await;
+    node.request().await;
 
     node.net.set_access(revoked("eve"));
     let cut = soon(asking).await.expect("no panic");
@@ -61,19 +61,6 @@ async fn one_certificate_of_a_client_can_be_revoked() {
     assert_eq!(soon(on_lost.closed()).await, "this certificate was revoked");
     assert_eq!(soon(on_kept.request(Bytes::from_static(b"me"))).await.expect("an answer"), "me");
     assert_eq!(on_kept.reject_reason(), None);
-}
-
-#[tokio::test]
-async fn a_request_identifies_the_client_and_its_certificate() {
-    let authority = authority();
-    let mut node = Node::start(&authority, 1, socket(), &BTreeMap::new()).await;
-    let shows = client(&authority, "ana");
-    let ana = soon(ClientConnection::connect(node.net.local_addr(), &shows)).await.expect("a valid client");
-    let asking = tokio::spawn(async move { ana.request(Bytes::new()).await });
-    let info = request(&mut node).await;
-    assert_eq!(info.principal, Principal::Client { name: "ana".to_string() });
-    assert_eq!(info.serial, shows.serial());
-    asking.abort();
 }
 
 #[tokio::test]
@@ -131,13 +118,4 @@ async fn a_close_with_removed_peers_does_not_wait_for_them() {
     until(|| node.net.links().iter().all(|link| link.round_trip.is_none())).await;
     soon(node.net.close()).await;
     assert_eq!(node.net.counters().peers_connected, 0);
-}
-
-async fn request(node: &mut Node) -> std::sync::Arc<outboard_net::ClientInfo> {
-    loop {
-        if let NetEvent::Client { from, requests, .. } = node.event().await {
-            drop(requests);
-            return from;
-        }
-    }
 }

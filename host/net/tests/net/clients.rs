@@ -4,11 +4,11 @@ use std::collections::BTreeMap;
 
 use bytes::Bytes;
 use outboard_identity::Principal;
-use outboard_net::{ClientConnection, NetError, NetEvent, REQUEST_FRAME_BYTES_MAX, RequestError};
+use outboard_net::{ClientConnection, NetError, REQUEST_FRAME_BYTES_MAX, RequestError};
 use outboard_raft::NodeId;
 use tokio::task::JoinSet;
 
-use crate::harness::{EchoNode, Node, authority, socket, soon, until};
+use crate::harness::{EchoNode, Node, Request, authority, socket, soon, until};
 
 #[tokio::test]
 async fn many_requests_at_once_each_get_their_own_answer_in_any_order() {
@@ -45,10 +45,10 @@ async fn a_pending_request_does_not_delay_others_and_fails_when_the_node_closes(
     let first = client.clone();
     let second = client.clone();
     let first = tokio::spawn(async move { first.request(Bytes::from_static(b"first")).await });
-    let (held, info) = next_request(&mut node).await;
-    assert_eq!(info.principal, Principal::Client { name: "ana".to_string() });
+    let held = node.request().await;
+    assert_eq!(held.from.principal, Principal::Client { name: "ana".to_string() });
     let second = tokio::spawn(async move { second.request(Bytes::from_static(b"second")).await });
-    next_request(&mut node).await.0.1.send(Bytes::from_static(b"done"));
+    node.request().await.responder.send(Bytes::from_static(b"done"));
     assert_eq!(soon(second).await.expect("no panic").expect("an answer"), "done");
 
     node.net.close().await;
@@ -65,8 +65,8 @@ async fn responses_that_are_queued_go_out_before_a_close() {
     let mut node = Node::start(&authority, 1, socket(), &BTreeMap::new()).await;
     let client = connect(&node, &authority.issue_client("ana").expect("a certificate")).await;
     let asking = tokio::spawn(async move { client.request(Bytes::from_static(b"last words")).await });
-    let ((request, responder), _) = next_request(&mut node).await;
-    responder.send(request);
+    let Request { body, responder, .. } = node.request().await;
+    responder.send(body);
     node.net.close().await;
     assert_eq!(soon(asking).await.expect("no panic").expect("an answer"), "last words");
 }
@@ -78,8 +78,8 @@ async fn a_node_may_act_as_a_client_and_is_known_as_a_node() {
     let client = connect(&node, &authority.issue_node(NodeId(2)).expect("a certificate")).await;
     assert_eq!(client.node(), &Principal::Node(NodeId(1)));
     let asking = tokio::spawn(async move { client.request(Bytes::from_static(b"x")).await });
-    let ((_, responder), info) = next_request(&mut node).await;
-    assert_eq!(info.principal, Principal::Node(NodeId(2)));
+    let Request { from, responder, .. } = node.request().await;
+    assert_eq!(from.principal, Principal::Node(NodeId(2)));
     responder.send(Bytes::new());
     soon(asking).await.expect("no panic").expect("an answer");
 }
@@ -107,26 +107,15 @@ async fn a_request_that_is_given_up_leaves_room_for_others() {
         // The client gives up when the request has arrived.
         tokio::select! {
             answer = client.request(Bytes::from_static(b"given up")) => panic!("nobody answered: {answer:?}"),
-            _ = next_request(&mut node) => {}
+            _ = node.request() => {}
         }
     }
     let asking = tokio::spawn(async move { client.request(Bytes::from_static(b"wanted")).await });
-    let ((body, responder), _) = next_request(&mut node).await;
+    let Request { body, responder, .. } = node.request().await;
     responder.send(body);
     assert_eq!(soon(asking).await.expect("no panic").expect("an answer"), "wanted");
 }
 
 async fn connect(node: &Node, credentials: &outboard_identity::Credentials) -> ClientConnection {
     soon(ClientConnection::connect(node.net.local_addr(), credentials)).await.expect("the node accepts a valid client")
-}
-
-type Request = ((Bytes, outboard_net::Responder), std::sync::Arc<outboard_net::ClientInfo>);
-
-async fn next_request(node: &mut Node) -> Request {
-    loop {
-        if let NetEvent::Client { from, mut requests, .. } = node.event().await {
-            assert_eq!(requests.len(), 1, "one at a time here");
-            return (requests.remove(0), from);
-        }
-    }
 }

@@ -3,7 +3,7 @@
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
-use std::sync::{Arc, Mutex};
+use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::{Duration, SystemTime};
 
 use outboard_identity::join::{JoinAnswer, JoinRejection, fuzz};
@@ -33,7 +33,7 @@ async fn a_node_that_joins_with_a_token_becomes_a_peer() {
     assert_eq!(admitted.members, "n1=here");
     assert_eq!(admitted.credentials.principal(), &Principal::Node(NodeId(2)));
     assert_eq!(admitted.credentials.cluster(), registrar.authority.cluster());
-    assert_eq!(registrar.heard.lock().expect("the lock is not poisoned")[0], "n2 at 127.0.0.1:1 says [7, 7]");
+    assert_eq!(registrar.desk().heard[0], "n2 at 127.0.0.1:1 says [7, 7]");
     let peers = BTreeMap::from([(NodeId(1), registrar.address)]);
     let mut node = Node::start_with(admitted.credentials, socket(), &peers, Default::default()).await;
     node.up(1).await;
@@ -66,13 +66,13 @@ async fn a_join_can_be_repeated_with_the_same_key_after_the_token_is_used_up_or_
         credentials
     };
     let first = id_of().await;
-    registrar.pass(2 * HOUR_MS);
+    registrar.desk().now_ms += 2 * HOUR_MS;
     let again = id_of().await;
     assert_eq!(first.principal(), again.principal());
     assert_ne!(first.serial(), again.serial(), "a new certificate");
     again.save(dir.path()).expect("it is written");
     assert_eq!(Credentials::load(dir.path()).expect("the key matches the certificate").serial(), again.serial());
-    assert_eq!(registrar.record(&token).uses_left, 0);
+    assert_eq!(registrar.desk().records[&token.id()].uses_left, 0);
 }
 
 /// Each case has one mistake, and the error that the joining side gets.
@@ -86,9 +86,9 @@ async fn a_join_with_an_invalid_token_is_rejected_with_the_reason() {
 
     // The id is correct but the secret is not, so the record belongs to another token.
     let wrong_secret = Token::generate(VOTER, pin);
-    let mut record = TokenRecord::of(&Token::generate(VOTER, pin), registrar.now() + HOUR_MS, 1);
+    let mut record = TokenRecord::of(&Token::generate(VOTER, pin), registrar.desk().now_ms + HOUR_MS, 1);
     record.id = wrong_secret.id();
-    registrar.add(record);
+    registrar.desk().records.insert(record.id, record);
     assert_refused(&registrar, &wrong_secret, JoinRejection::WrongProof).await;
 
     let used = registrar.token(VOTER, 1);
@@ -96,7 +96,7 @@ async fn a_join_with_an_invalid_token_is_rejected_with_the_reason() {
     assert_refused(&registrar, &used, JoinRejection::UsedUp).await;
 
     let expired = registrar.token(VOTER, 1);
-    registrar.pass(HOUR_MS);
+    registrar.desk().now_ms += HOUR_MS;
     assert_refused(&registrar, &expired, JoinRejection::Expired).await;
 
     assert_eq!(registrar.admitted(), 1);
@@ -198,7 +198,7 @@ async fn a_join_request_that_was_modified_in_transit_is_rejected() {
 #[tokio::test]
 async fn a_loopback_address_is_rejected_if_the_other_members_are_on_other_machines() {
     let registrar = Registrar::start().await;
-    *registrar.members.lock().expect("the lock is not poisoned") = vec!["10.0.0.5:4410".to_string()];
+    registrar.desk().members = vec!["10.0.0.5:4410".to_string()];
     let token = registrar.token(VOTER, 1);
     let refused = join_with_new_key(registrar.address, &token).await.expect_err("the address is not reachable");
     let expected = JoinRejection::Loopback { advertised: "127.0.0.1:1".to_string() };
@@ -397,10 +397,7 @@ struct Registrar {
     net: Net,
     address: SocketAddr,
     authority: Arc<Authority>,
-    records: Arc<Mutex<BTreeMap<TokenId, TokenRecord>>>,
-    now_ms: Arc<Mutex<u64>>,
-    members: Arc<Mutex<Vec<String>>>,
-    heard: Arc<Mutex<Vec<String>>>,
+    desk: Arc<Mutex<TokenDesk>>,
 }
 
 impl Registrar {
@@ -415,84 +412,56 @@ impl Registrar {
         let (events, mut inbox) = mpsc::channel(16);
         let options = Options { joins: Some(joins), limits, ..Options::new(LOOPBACK, credentials, BTreeMap::new()) };
         let net = Net::bind(options, events).await.expect("the network layer starts");
-        let registrar = Registrar {
-            address: net.local_addr(),
-            net,
-            authority,
-            records: Arc::default(),
-            now_ms: Arc::new(Mutex::new(1_000_000)),
-            members: Arc::default(),
-            heard: Arc::default(),
-        };
-        let decisions = TokenDesk {
-            authority: registrar.authority.clone(),
-            records: registrar.records.clone(),
-            now_ms: registrar.now_ms.clone(),
-            members: registrar.members.clone(),
-            heard: registrar.heard.clone(),
-        };
+        let desk = Arc::new(Mutex::new(TokenDesk { now_ms: 1_000_000, ..TokenDesk::default() }));
+        let registrar = Registrar { address: net.local_addr(), net, authority: authority.clone(), desk: desk.clone() };
         tokio::spawn(async move { while inbox.recv().await.is_some() {} });
         tokio::spawn(async move {
             while let Some(join) = asked.recv().await {
-                decisions.decide(join);
+                desk.lock().expect("the lock is not poisoned").decide(&authority, join);
             }
         });
         registrar
     }
 
+    fn desk(&self) -> MutexGuard<'_, TokenDesk> {
+        self.desk.lock().expect("the lock is not poisoned")
+    }
+
     fn token(&self, enrols: TokenPurpose, uses: u32) -> Token {
         let token = Token::generate(enrols, self.authority.pin());
-        self.add(TokenRecord::of(&token, self.now() + HOUR_MS, uses));
+        let record = TokenRecord::of(&token, self.desk().now_ms + HOUR_MS, uses);
+        self.desk().records.insert(record.id, record);
         // Parses the token, as for a user who pastes it.
         Token::parse(&token.reveal()).expect("a token is read back")
     }
 
-    fn add(&self, record: TokenRecord) {
-        self.records.lock().expect("the lock is not poisoned").insert(record.id, record);
-    }
-
-    fn record(&self, token: &Token) -> TokenRecord {
-        self.records.lock().expect("the lock is not poisoned")[&token.id()].clone()
-    }
-
     fn admitted(&self) -> usize {
-        self.records.lock().expect("the lock is not poisoned").values().map(|record| record.used_by.len()).sum()
-    }
-
-    fn now(&self) -> u64 {
-        *self.now_ms.lock().expect("the lock is not poisoned")
-    }
-
-    fn pass(&self, ms: u64) {
-        *self.now_ms.lock().expect("the lock is not poisoned") += ms;
+        self.desk().records.values().map(|record| record.used_by.len()).sum()
     }
 }
 
 /// Decides about joins, in a separate task.
+#[derive(Default)]
 struct TokenDesk {
-    authority: Arc<Authority>,
-    records: Arc<Mutex<BTreeMap<TokenId, TokenRecord>>>,
-    now_ms: Arc<Mutex<u64>>,
-    members: Arc<Mutex<Vec<String>>>,
-    heard: Arc<Mutex<Vec<String>>>,
+    records: BTreeMap<TokenId, TokenRecord>,
+    now_ms: u64,
+    members: Vec<String>,
+    heard: Vec<String>,
 }
 
 impl TokenDesk {
-    fn decide(&self, join: JoinRequest) {
-        let mut records = self.records.lock().expect("the lock is not poisoned");
-        let members = self.members.lock().expect("the lock is not poisoned");
-        let now = *self.now_ms.lock().expect("the lock is not poisoned");
-        let judged = join.check_token(records.get(&join.token()), now);
+    fn decide(&mut self, authority: &Authority, join: JoinRequest) {
+        let judged = join.check_token(self.records.get(&join.token()), self.now_ms);
         let judged = judged.and_then(|permit| {
-            join.check_reach(members.iter().map(String::as_str))?;
+            join.check_reach(self.members.iter().map(String::as_str))?;
             Ok(permit)
         });
         let principal = match judged {
             Err(why) => return join.refuse(why),
             Ok(TokenUse::Resume(principal)) => principal,
             Ok(TokenUse::New) => {
-                let next = 2 + records.values().map(|record| record.used_by.len() as u64).sum::<u64>();
-                let record = records.get_mut(&join.token()).expect("the token was checked");
+                let next = 2 + self.records.values().map(|record| record.used_by.len() as u64).sum::<u64>();
+                let record = self.records.get_mut(&join.token()).expect("the token was checked");
                 let principal = match record.purpose {
                     TokenPurpose::Node(_) => Principal::Node(NodeId(next)),
                     TokenPurpose::Client(_) => Principal::Client { name: join.name().to_string() },
@@ -501,9 +470,8 @@ impl TokenDesk {
                 principal
             }
         };
-        let heard = format!("{} at {} says {:?}", join.name(), join.advertised(), join.details());
-        self.heard.lock().expect("the lock is not poisoned").push(heard);
-        join.admit(&self.authority, &principal, b"n1=here".to_vec()).expect("it can be signed");
+        self.heard.push(format!("{} at {} says {:?}", join.name(), join.advertised(), join.details()));
+        join.admit(authority, &principal, b"n1=here".to_vec()).expect("it can be signed");
     }
 }
 

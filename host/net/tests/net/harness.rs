@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use outboard_identity::{Authority, ClusterId, Credentials};
-use outboard_net::{ClientConnection, Limits, Net, NetEvent, Options};
+use outboard_net::{ClientConnection, ClientInfo, Limits, Net, NetEvent, Options, Responder};
 use outboard_raft::NodeId;
 use quinn::crypto::rustls::QuicClientConfig;
 use quinn::{Connection, Endpoint};
@@ -43,6 +43,13 @@ pub(crate) struct Node {
     pub(crate) id: NodeId,
     pub(crate) net: Net,
     pub(crate) events: mpsc::Receiver<NetEvent>,
+}
+
+/// A request that a node has received.
+pub(crate) struct Request {
+    pub(crate) from: Arc<ClientInfo>,
+    pub(crate) body: Bytes,
+    pub(crate) responder: Responder,
 }
 
 impl Node {
@@ -93,6 +100,17 @@ impl Node {
         loop {
             if let NetEvent::Peer { from, frames } = self.event().await {
                 return (from, frames);
+            }
+        }
+    }
+
+    /// Returns the next request of a client, and ignores other events.
+    pub(crate) async fn request(&mut self) -> Request {
+        loop {
+            if let NetEvent::Client { from, mut requests, .. } = self.event().await {
+                assert_eq!(requests.len(), 1, "the tests send one request at a time");
+                let (body, responder) = requests.remove(0);
+                return Request { from, body, responder };
             }
         }
     }

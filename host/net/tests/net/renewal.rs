@@ -7,10 +7,10 @@ use bytes::Bytes;
 use outboard_identity::{
     Authority, CERTIFICATE_LIFETIME, CertificateRequest, Credentials, Principal, Serial, Validity,
 };
-use outboard_net::{Connector, Lane, NetError, NetEvent};
+use outboard_net::{Connector, Lane, NetError};
 use outboard_raft::NodeId;
 
-use crate::harness::{EchoNode, Node, UntrustedClient, any_node, authority, pair, socket, soon, until};
+use crate::harness::{EchoNode, Node, Request, UntrustedClient, any_node, authority, pair, socket, soon, until};
 
 const DAY: Duration = Duration::from_secs(24 * 3_600);
 
@@ -80,7 +80,7 @@ async fn credentials_are_swapped_while_a_request_is_under_way() {
     let standing = soon(dialler.connect(address)).await.expect("a valid client");
     let asking = standing.clone();
     let asking = tokio::spawn(async move { asking.request(Bytes::from_static(b"slow")).await });
-    let (from, responder) = request(&mut node).await;
+    let Request { from, responder, .. } = node.request().await;
 
     let old = node.net.credentials();
     let new = renew(&authority, &node.net.credentials());
@@ -96,7 +96,7 @@ async fn credentials_are_swapped_while_a_request_is_under_way() {
     // The next connection uses the new certificate.
     let next = soon(dialler.connect(address)).await.expect("a valid client");
     let asking = tokio::spawn(async move { next.request(Bytes::new()).await });
-    let (info, responder) = request(&mut node).await;
+    let Request { from: info, responder, .. } = node.request().await;
     assert_eq!((info.serial, from.serial != info.serial), (client.serial(), true));
     responder.send(Bytes::new());
     soon(asking).await.expect("no panic").expect("an answer");
@@ -149,16 +149,6 @@ async fn credentials_of_another_identity_or_authority_are_rejected() {
     let dialler = Connector::new(&echo.authority.issue_client("ana").expect("a certificate")).expect("a dialler");
     dialler.set_credentials(&echo.authority.issue_client("eve").expect("a certificate")).expect_err("another client");
     soon(dialler.connect(echo.address)).await.expect("the old credentials are still valid");
-}
-
-type Asked = (std::sync::Arc<outboard_net::ClientInfo>, outboard_net::Responder);
-
-async fn request(node: &mut Node) -> Asked {
-    loop {
-        if let NetEvent::Client { from, mut requests, .. } = node.event().await {
-            return (from, requests.remove(0).1);
-        }
-    }
 }
 
 /// Returns the serial number of the certificate that a node currently presents.
