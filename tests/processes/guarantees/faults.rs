@@ -1,4 +1,4 @@
-//! The faults, and the cluster that suffers them. After each fault, all nodes serve again.
+//! The faults, and the cluster that suffers them. After each fault, all nodes run again.
 
 use super::run::{NODES, Shared};
 use crate::OUTBOARD;
@@ -143,7 +143,7 @@ impl Injector {
         Redis::connect(self.cluster.redis(node)).ok()?.try_call(command).ok()
     }
 
-    /// Injects a fault, reverts it, and waits until all nodes serve.
+    /// Injects a fault and reverts it.
     pub(super) fn inject(&mut self, fault: Fault, leader: usize, shared: &Shared) {
         let followers: Vec<usize> = self.cluster.all().into_iter().filter(|n| *n != leader).collect();
         let follower = *self.random.pick(&followers);
@@ -237,6 +237,10 @@ impl Injector {
             }
         }
         self.cluster.start_all();
+    }
+
+    /// Waits until each node answers a read.
+    pub(super) fn await_serving(&self) {
         for node in self.cluster.all() {
             wait_for(&format!("n{node} to serve"), || self.try_call(node, ["GET", ""]).filter(|it| !it.is_error()));
         }

@@ -85,17 +85,18 @@ impl Schedule {
             let mut order = faults.to_vec();
             order.sort_by_cached_key(|_| self.random.number());
             for fault in order {
-                self.inject(fault);
+                self.inject(fault, Injector::await_serving);
             }
         }
     }
 
-    /// Injects random faults until this time has passed.
+    /// Injects random faults until this time has passed. Between two faults, only the workloads
+    /// must get on, because a node refuses reads while it runs a hostile client's long command.
     pub(super) fn run_for(&mut self, faults: &[Fault], time: Duration) {
         let began = Instant::now();
         while began.elapsed() < time {
             let fault = *self.random.pick(faults);
-            self.inject(fault);
+            self.inject(fault, |_| {});
         }
     }
 
@@ -105,10 +106,11 @@ impl Schedule {
         self.runs.await_progress();
     }
 
-    fn inject(&mut self, fault: Fault) {
+    fn inject(&mut self, fault: Fault, await_recovery: impl FnOnce(&Injector)) {
         let (leader, term) = self.injector.leader();
         println!("{:.3?}: {fault:?}, while n{leader} leads in term {term}", self.shared.began.elapsed());
         self.injector.inject(fault, leader, &self.shared);
+        await_recovery(&self.injector);
         self.runs.await_progress();
         self.leader_changes.entry(fault).or_default().push(self.injector.leader().1 > term);
     }
