@@ -21,6 +21,8 @@ use std::time::{Duration, Instant};
 /// The client sends this many SETs at a time, every 20 ms.
 const PIPELINE: u64 = 100;
 const PIPELINE_INTERVAL: Duration = Duration::from_millis(20);
+/// With less data, the other nodes still have their whole log, and send it instead of a snapshot.
+const MEGABYTES_MIN: u64 = 500;
 
 struct Client {
     /// Prepared values, so that the client leaves the processors to the nodes. They are too many to
@@ -60,6 +62,7 @@ pub(super) fn measure(settings: &Settings) -> Result<()> {
     let mut sizes = Vec::new();
     for megabytes in settings.flags.text("--megabytes").split(',') {
         let keys = megabytes.parse::<u64>().context("--megabytes needs numbers")? * DOCUMENTS_PER_MB;
+        ensure!(keys >= MEGABYTES_MIN * DOCUMENTS_PER_MB, "--megabytes needs sizes of at least {MEGABYTES_MIN}");
         ensure!(keys > loaded, "--megabytes needs ascending sizes");
         let load = Load { clients: 4, pipeline: 250, from_key: Some(loaded), line: &|key, _| client.set(key), ..SETS };
         load.run(cluster.port(1), keys - loaded)?;
