@@ -50,6 +50,16 @@ fn the_refusals_of_save_and_its_relatives_name_the_backup_and_count_as_errors() 
     assert_eq!(run(&mut client, "INFO errorstats"), Reply::bulk("# Errorstats\r\nerrorstat_ERR:count=4\r\n"));
 }
 
+/// Leaves only the event `command`. On a busy machine, any other work of Redis can reach the threshold too.
+fn forget_other_events(client: &mut Redis) {
+    for spike in items(run(client, "LATENCY LATEST")) {
+        let Reply::Bulk(event) = items(spike).remove(0) else { panic!("a spike begins with its event") };
+        if event != b"command" {
+            assert_eq!(client.call([b"LATENCY".as_slice(), b"RESET", &event]), Reply::Integer(1));
+        }
+    }
+}
+
 /// A reply without the values of its integers.
 fn shape(value: Value) -> Value {
     match value {
@@ -70,8 +80,7 @@ fn outside_latency_replies_have_the_shapes_and_the_categories_of_redis() {
                 run(client, line);
             }
             cause_spike(client);
-            // A busy machine adds spikes of other events to Redis.
-            run(client, "LATENCY RESET expire-cycle fast-command");
+            forget_other_events(client);
         }
         let mut both = |line: &str| {
             clients.each_mut().map(|client| {
@@ -84,7 +93,11 @@ fn outside_latency_replies_have_the_shapes_and_the_categories_of_redis() {
         for hello in ["HELLO 2", "HELLO 3"] {
             both(hello);
             for line in lines.split(',') {
-                let [ours, theirs] = both(&format!("LATENCY {line}")).map(shape);
+                let [ours, mut theirs] = both(&format!("LATENCY {line}")).map(shape);
+                if let ("HISTORY command", Value::Many(_, seconds)) = (line, &mut theirs) {
+                    // Redis also times CONFIG SET, which can add a spike in the second before that of the script.
+                    seconds.dedup();
+                }
                 assert_eq!(ours, theirs, "{line} after {hello}");
             }
         }
