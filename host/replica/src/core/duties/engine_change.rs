@@ -22,7 +22,7 @@ const WATCH_US: u64 = 600_000_000;
 /// only a part of that time, so about three quarters of the time for applying entries are left to
 /// clients.
 const PAUSE_FACTOR: u64 = 1;
-/// Interval between two reports of a failed read, in microseconds.
+/// Interval between two reports of a failed read during the same change, in microseconds.
 const REPORT_US: u64 = 1_000_000;
 /// How long a report of a failed read can take, in milliseconds.
 const REPORT_TIMEOUT_MS: u32 = 5_000;
@@ -38,8 +38,8 @@ pub(crate) struct ChangeProgress {
     next_step_us: u64,
     /// The change that this leader watches after its switch, and since when.
     watched: Option<(u64, Now)>,
-    /// When this node last reported a failed read.
-    reported_us: Option<u64>,
+    /// The change for which this node last reported a failed read, and when.
+    reported: Option<(u64, u64)>,
     /// The change whose records this node checks, and the result once there is one.
     census: Option<(u64, Option<Box<Checked>>)>,
 }
@@ -56,10 +56,10 @@ impl ChangeProgress {
     /// Returns the report for the leader.
     pub(crate) fn on_read_failed(&mut self, node: &NodeState, change: u64, reason: String) -> Option<Request> {
         let now_us = node.now.mono_us;
-        if self.reported_us.is_some_and(|reported_us| now_us - reported_us < REPORT_US) {
+        if self.reported.is_some_and(|(reported, at_us)| reported == change && now_us - at_us < REPORT_US) {
             return None;
         }
-        self.reported_us = Some(now_us);
+        self.reported = Some((change, now_us));
         tracing::warn!(reason, "the new engine failed to answer a read; the old one has answered it");
         let body = RequestBody::Admin(AdminRequest::EngineFailed { change, reason });
         Some(Request { timeout_ms: REPORT_TIMEOUT_MS, body })

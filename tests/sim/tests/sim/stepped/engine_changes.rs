@@ -120,6 +120,25 @@ fn a_change_survives_a_crash_of_the_leader_at_every_kind_of_entry() {
 }
 
 #[test]
+fn one_failed_read_ends_a_change_however_soon_it_follows_the_last_one() {
+    let (mut cluster, leader) = filled(1);
+    let await_result = |cluster: &mut SteppedCluster, order: Order| {
+        cluster.until(&format!("{order:?}"), |cluster| {
+            (0..3).all(|node| last_change(cluster, node).is_some_and(|change| order.is_done(&change))).then_some(())
+        });
+    };
+    for reader in [0, 0, 1, 1, 2, 2] {
+        for order in [Order::Try(CHAOS_2), Order::Switch(CHAOS_2)] {
+            order.send(&mut cluster, leader);
+            await_result(&mut cluster, order);
+        }
+        let answer = cluster.submit(reader, command_with(&["GET", "trap"], Consistency::Stale, None));
+        assert_eq!(answer, reply("_\r\n"), "the old engine answers");
+        await_result(&mut cluster, Order::Rollback);
+    }
+}
+
+#[test]
 fn a_partitioned_node_without_either_engine_returns_by_snapshot_in_each_phase() {
     let (mut cluster, mut leader) = filled(300);
     for is_during_copy in [true, false] {
