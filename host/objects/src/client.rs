@@ -87,7 +87,7 @@ impl Client {
 
     /// Puts the action and its object before the reason of an error.
     pub(crate) fn cannot(&self, verb: &str, name: &str, error: &Error) -> Error {
-        Error::new(error.kind(), format!("cannot {verb} {}/{}: {error}", self.address, name.escape_debug()))
+        error.context(&format!("cannot {verb} {}/{}", self.address, name.escape_debug()))
     }
 
     /// Repeats `attempt` after transient failures, until the patience ends.

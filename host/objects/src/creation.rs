@@ -42,7 +42,7 @@ impl Creation {
     pub(crate) fn complete(&self, request: &Request) -> Result<(), Error> {
         match self.client.retry(|| self.client.document(request, "CompleteMultipartUploadResult").map(drop)) {
             Err(error) if error.kind() == ErrorKind::Aborted => {
-                let unknown = |why: Error| Error::new(why.kind(), format!("it may or may not be stored: {why}"));
+                let unknown = |why: Error| why.context("it may or may not be stored");
                 if self.client.retry(|| self.is_stored()).map_err(unknown)? { Ok(()) } else { Err(error) }
             }
             completed => completed,

@@ -8,6 +8,8 @@ use std::io;
 pub struct Error {
     kind: ErrorKind,
     message: String,
+    /// Replaces the advice that follows from the kind.
+    advice: Option<&'static str>,
 }
 
 /// The cause of a failure.
@@ -21,8 +23,10 @@ pub enum ErrorKind {
     NoCredentials,
     /// The credentials are unknown, wrong or expired.
     BadCredentials,
-    /// The credentials lack a permission.
+    /// A permission is missing, or a policy, a lock or a proxy forbids the request.
     Denied,
+    /// The store has no space, or a quota is used up. Deleting objects may help.
+    Full,
     /// The bucket does not exist.
     NoSuchBucket,
     /// The bucket is in another region.
@@ -54,7 +58,16 @@ pub enum ErrorKind {
 impl Error {
     /// Makes an error whose message says what has happened and why.
     pub fn new(kind: ErrorKind, message: impl Into<String>) -> Error {
-        Error { kind, message: message.into() }
+        Error { kind, message: message.into(), advice: None }
+    }
+
+    pub(crate) fn advise(self, advice: &'static str) -> Error {
+        Error { advice: Some(advice), ..self }
+    }
+
+    /// Puts `context` before the message, and keeps the kind and the advice.
+    pub(crate) fn context(&self, context: &str) -> Error {
+        Error { message: format!("{context}: {self}"), ..*self }
     }
 
     /// Finds the error that a download or an upload has returned through `Read` or `Write`.
@@ -74,6 +87,9 @@ impl Error {
 
     /// What an operator should do next, unless that depends on the caller.
     pub fn help(&self) -> Option<&'static str> {
+        if self.advice.is_some() {
+            return self.advice;
+        }
         Some(match self.kind {
             ErrorKind::Address => "write the address as s3://BUCKET/PREFIX",
             ErrorKind::Settings => "correct or unset the variable",
@@ -84,10 +100,11 @@ impl Error {
                 "check AWS_ACCESS_KEY_ID, AWS_SECRET_ACCESS_KEY and AWS_SESSION_TOKEN, or renew the profile's keys"
             }
             ErrorKind::Denied => {
-                "check the access key, and allow it s3:ListBucket, s3:GetObject, s3:PutObject, s3:DeleteObject, \
-                 s3:ListBucketMultipartUploads and s3:AbortMultipartUpload; reading needs only the first two, and \
-                 SSE-KMS needs the use of its key"
+                "allow s3:ListBucket, s3:GetObject, s3:PutObject, s3:DeleteObject, s3:ListBucketMultipartUploads and \
+                 s3:AbortMultipartUpload; reading needs only the first two; if the bucket's policy demands \
+                 encryption, set AWS_S3_SERVER_SIDE_ENCRYPTION"
             }
+            ErrorKind::Full => "free space in the bucket, or raise its quota",
             ErrorKind::NoSuchBucket => "create the bucket, or check its name and AWS_ENDPOINT_URL",
             ErrorKind::WrongRegion => "set AWS_REGION to the region of the bucket",
             ErrorKind::ClockSkew => "synchronize the clock of this machine: timedatectl set-ntp true",

@@ -56,7 +56,7 @@ fn authorities(settings: &Settings) -> Result<RootCerts, Error> {
 
 /// Explains a failed connection to the host of `url`.
 pub(crate) fn broken(url: &Url, error: &ureq::Error) -> Error {
-    use ureq::Error::{BadUri, BodyExceedsLimit, Http, Io, Rustls, Timeout, Tls};
+    use ureq::Error::{BadUri, BodyExceedsLimit, ConnectProxyFailed, Http, Io, Rustls, Timeout, Tls};
     let (kind, reason) = if let Io(error) = error {
         // Other errors of TLS, such as a damaged record, may not recur on a new connection.
         use rustls::Error::{InvalidCertificate, InvalidMessage, PeerIncompatible};
@@ -73,7 +73,9 @@ pub(crate) fn broken(url: &Url, error: &ureq::Error) -> Error {
     } else {
         (ErrorKind::Unreachable, error.to_string())
     };
-    Error::new(kind, format!("the connection to {} failed: {reason}", url.origin().ascii_serialization()))
+    let failure =
+        Error::new(kind, format!("the connection to {} failed: {reason}", url.origin().ascii_serialization()));
+    if matches!(error, ConnectProxyFailed(_)) { failure.advise(refusal::PROXY) } else { failure }
 }
 
 /// The value of a header, if it is text.

@@ -53,6 +53,7 @@ impl From<Error> for CliError {
             | Kind::ClockSkew
             | Kind::Throttled
             | Kind::Unavailable
+            | Kind::Full
             | Kind::Changed
             | Kind::Aborted
             | Kind::Unsupported

@@ -1,0 +1,5 @@
+//! The client against mocks of a store and of the services that give credentials, all on loopback.
+#![cfg(test)]
+
+mod mock;
+mod refusals;
