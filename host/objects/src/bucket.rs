@@ -24,7 +24,8 @@ impl Bucket {
     /// files. Sends no request.
     ///
     /// A request is retried until `patience` after its first failure. A connection fails if it is
-    /// silent for a third of that time, within the limits of 2 and 30 seconds.
+    /// silent for that time, or for a minute if that is less. With a patience above three minutes,
+    /// it may be silent for a third of the patience.
     pub fn from_environment(address: Address, patience: Duration) -> Result<Bucket, Error> {
         let all = std::env::vars_os().map(|(name, value)| (name.display().to_string(), value.display().to_string()));
         Bucket::new(address, patience, Values(all.collect()))

@@ -2,10 +2,11 @@
 
 use crate::address::{Address, check_key};
 use crate::credentials::Provider;
+use crate::encryption;
 use crate::error::{Error, ErrorKind};
 use crate::http::{self, Response};
 use crate::refusal::SIGNATURE_SECONDS;
-use crate::retry::Backoff;
+use crate::retry::{Backoff, Timeouts};
 use crate::settings::Settings;
 use crate::xml::Element;
 use md5::{Digest, Md5};
@@ -67,17 +68,26 @@ impl<'a> Request<'a> {
 pub(crate) struct Client {
     pub(crate) address: Address,
     pub(crate) patience: Duration,
+    /// The headers for server-side encryption.
+    pub(crate) encryption: Vec<(&'static str, String)>,
     location: rusty_s3::Bucket,
-    stall: Duration,
+    timeouts: Timeouts,
     agent: Agent,
     credentials: Provider,
 }
 
 impl Client {
     pub(crate) fn new(address: Address, patience: Duration, settings: Settings) -> Result<Client, Error> {
-        let stall = (patience / 3).clamp(Duration::from_secs(2), Duration::from_secs(30));
-        let (location, agent) = (settings.locate(address.bucket())?, http::agent(&settings, stall)?);
-        Ok(Client { address, patience, location, stall, agent, credentials: Provider::new(settings)? })
+        let timeouts = Timeouts::new(patience);
+        Ok(Client {
+            location: settings.locate(address.bucket())?,
+            encryption: encryption::headers(&settings.variables)?,
+            agent: http::agent(&settings, timeouts)?,
+            credentials: Provider::new(settings)?,
+            address,
+            patience,
+            timeouts,
+        })
     }
 
     /// The bucket's URL.
@@ -175,6 +185,6 @@ impl Client {
             head = head.header("expect", "100-continue");
         }
         let configured = self.agent.configure_request(head.body(body)?);
-        self.agent.run(configured.timeout_per_read(Some(self.stall + request.work)).build())
+        self.agent.run(configured.timeout_per_read(Some(self.timeouts.silence + request.work)).build())
     }
 }

@@ -28,7 +28,10 @@ impl Creation {
 
     /// A request that carries the metadata of the object.
     pub(crate) fn request(&self, method: Method) -> Request<'_> {
-        let request = Request::object(method, &self.name).header(ID_HEADER, &self.id);
+        let mut request = Request::object(method, &self.name).header(ID_HEADER, &self.id);
+        for (name, value) in &self.client.encryption {
+            request = request.header(name, value);
+        }
         request.header("content-type", "application/octet-stream")
     }
 

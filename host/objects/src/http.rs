@@ -1,11 +1,11 @@
 //! One exchange over HTTP: the connections, their timeouts, and the errors below S3's protocol.
 
 use crate::error::{Error, ErrorKind};
+use crate::retry::Timeouts;
 use crate::settings::{Settings, unusable};
 use crate::xml::{Element, lacks};
 use crate::{proxy, refusal};
 use std::sync::Arc;
-use std::time::Duration;
 use ureq::Agent;
 use ureq::tls::{Certificate, RootCerts, TlsConfig};
 use url::Url;
@@ -15,8 +15,8 @@ const MAX_DOCUMENT_BYTES: u64 = 8 << 20;
 
 pub(crate) type Response = ureq::http::Response<ureq::Body>;
 
-/// Makes a pool of connections that fail after `stall` without progress.
-pub(crate) fn agent(settings: &Settings, stall: Duration) -> Result<Agent, Error> {
+/// Makes a pool of connections.
+pub(crate) fn agent(settings: &Settings, timeouts: Timeouts) -> Result<Agent, Error> {
     let tls = TlsConfig::builder()
         .unversioned_rustls_crypto_provider(Arc::new(rustls::crypto::ring::default_provider()))
         .root_certs(authorities(settings)?);
@@ -28,10 +28,10 @@ pub(crate) fn agent(settings: &Settings, stall: Duration) -> Result<Agent, Error
         .max_redirects(0)
         .max_idle_connections(16)
         .max_idle_connections_per_host(16)
-        .timeout_resolve(Some(stall))
-        .timeout_connect(Some(stall))
-        .timeout_per_read(Some(stall))
-        .timeout_per_write(Some(stall));
+        .timeout_resolve(Some(timeouts.connect))
+        .timeout_connect(Some(timeouts.connect))
+        .timeout_per_read(Some(timeouts.silence))
+        .timeout_per_write(Some(timeouts.silence));
     Ok(config.build().new_agent())
 }
 

@@ -16,6 +16,7 @@ mod client;
 mod creation;
 mod credentials;
 mod download;
+mod encryption;
 mod error;
 mod http;
 mod listing;

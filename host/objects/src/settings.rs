@@ -5,6 +5,9 @@ use rusty_s3::UrlStyle;
 use std::collections::BTreeMap;
 use url::Url;
 
+/// The domains of Alibaba's OSS and Tencent's COS, which refuse a bucket in the path.
+const HOST_STYLE_DOMAINS: [&str; 3] = [".aliyuncs.com", ".myqcloud.com", ".tencentcos.cn"];
+
 /// Settings by name. An empty value counts as unset.
 #[derive(Clone, Default)]
 pub(crate) struct Values(pub(crate) BTreeMap<String, String>);
@@ -14,22 +17,29 @@ impl Values {
         self.0.get(name).map(|value| value.trim()).filter(|value| !value.is_empty())
     }
 
-    /// Adds the settings of one section of an INI file.
+    /// Adds the settings of one section of an INI file. A nested setting is named `BLOCK.NAME`.
     fn add_section(&mut self, text: &str, section: &str) {
-        let (mut inside, mut parent_indent) = (false, None);
+        let mut inside = false;
+        let mut block: Option<(String, usize)> = None;
         for line in text.lines() {
             let (indent, line) = (line.len() - line.trim_start().len(), line.trim());
             if let Some((header, _)) = line.strip_prefix('[').and_then(|rest| rest.split_once(']')) {
                 inside = header.strip_prefix("profile ").unwrap_or(header).trim().trim_matches('"') == section;
-                parent_indent = None;
+                block = None;
             } else if let Some((name, value)) = line.split_once('=')
                 && inside
                 && !line.starts_with(['#', ';'])
-                && parent_indent.is_none_or(|parent| indent <= parent)
             {
-                // A name without a value opens a block of indented settings for one service.
-                parent_indent = value.is_empty().then_some(indent);
-                self.0.insert(name.trim().to_ascii_lowercase(), value.to_owned());
+                let name = name.trim().to_ascii_lowercase();
+                if let Some((parent, parent_indent)) = &block
+                    && indent > *parent_indent
+                {
+                    self.0.insert(format!("{parent}.{name}"), value.to_owned());
+                } else {
+                    // A name without a value opens a block of indented settings for one service.
+                    block = value.is_empty().then(|| (name.clone(), indent));
+                    self.0.insert(name, value.to_owned());
+                }
             }
         }
     }
@@ -98,9 +108,17 @@ impl Settings {
     /// Where the bucket is. AWS's certificates cover a bucket's host only if its name is one label.
     pub(crate) fn locate(&self, bucket: &str) -> Result<rusty_s3::Bucket, Error> {
         let is_label = bucket.chars().all(|letter| matches!(letter, 'a'..='z' | '0'..='9' | '-'));
-        let is_host = is_label && self.custom_endpoint("s3").is_none();
-        let style = if is_host { UrlStyle::VirtualHost } else { UrlStyle::Path };
-        rusty_s3::Bucket::new(self.endpoint("s3")?, style, bucket.to_owned(), self.region()?.to_owned())
+        let endpoint = self.endpoint("s3")?;
+        let demands_host = HOST_STYLE_DOMAINS.iter().any(|domain| endpoint.domain().unwrap_or("").ends_with(domain));
+        let refuse = |reason| Err(unusable(format!("AWS_S3_ADDRESSING_STYLE (addressing_style) {reason}")));
+        let style = match self.get(&["AWS_S3_ADDRESSING_STYLE"], "s3.addressing_style").unwrap_or("auto") {
+            "virtual" if endpoint.domain().is_none() => return refuse("is virtual, but the endpoint is an IP address"),
+            "virtual" => UrlStyle::VirtualHost,
+            "auto" if is_label && (demands_host || self.custom_endpoint("s3").is_none()) => UrlStyle::VirtualHost,
+            "auto" | "path" => UrlStyle::Path,
+            _ => return refuse("must be auto, path or virtual"),
+        };
+        rusty_s3::Bucket::new(endpoint, style, bucket.to_owned(), self.region()?.to_owned())
             .map_err(|error| Error::new(ErrorKind::Address, format!("the bucket {bucket} has no URL: {error}")))
     }
 }
@@ -120,11 +138,14 @@ mod tests {
     }
 
     #[test]
-    fn only_plain_buckets_of_aws_have_their_own_host() {
+    fn only_plain_buckets_of_aws_alibaba_and_tencent_have_their_own_host() {
         for (bucket, variables, expected) in [
             ("b", "AWS_REGION=", "https://b.s3.us-east-1.amazonaws.com/"),
             ("b", "AWS_DEFAULT_REGION=cn-north-1", "https://b.s3.cn-north-1.amazonaws.com.cn/"),
             ("a.b", "AWS_REGION=eu-west-1 AWS_DEFAULT_REGION=x", "https://s3.eu-west-1.amazonaws.com/a.b/"),
+            ("b", "AWS_S3_ADDRESSING_STYLE=path", "https://s3.us-east-1.amazonaws.com/b/"),
+            ("b", "AWS_ENDPOINT_URL=https://oss-cn-beijing.aliyuncs.com", "https://b.oss-cn-beijing.aliyuncs.com/"),
+            ("b-1", "AWS_ENDPOINT_URL=https://cos.ap-seoul.myqcloud.com", "https://b-1.cos.ap-seoul.myqcloud.com/"),
             ("b", "AWS_ENDPOINT_URL=http://[::1]:9000", "http://[::1]:9000/b/"),
             ("b", "AWS_ENDPOINT_URL=http://all AWS_ENDPOINT_URL_S3=https://one/s3", "https://one/s3/b/"),
         ] {

@@ -144,7 +144,7 @@ fn outside_a_broken_download_resumes_or_fails_but_never_ends_early() {
     let (_store, proxy, bucket) = start("");
     let bytes = noise(&mut Random::new(1), 50_000);
     bucket.put("a", &bytes).unwrap();
-    let hasty = connect(proxy.address, "backups", Duration::from_secs(9), &[]);
+    let hasty = connect(proxy.address, "backups", Duration::from_secs(5), &[]);
     proxy.script(Operation::Get, [Fault::Stall, Fault::Cut(0), Fault::Cut(99), Fault::Reset]);
     assert!(download(&hasty, "a", 7) == bytes[7..]);
 
