@@ -17,6 +17,7 @@ use std::time::Duration;
 #[derive(Clone)]
 pub struct Bucket {
     client: Arc<Client>,
+    upload_memory_bytes: Option<usize>,
 }
 
 impl Bucket {
@@ -37,9 +38,19 @@ impl Bucket {
         Bucket::new(address, patience, Values(all.collect()))
     }
 
+    /// Limits the bytes of the parts that one upload fills and sends. With room for only one part,
+    /// that part is sent before the next is filled. The default is 40 MiB, or two larger parts.
+    ///
+    /// S3's rules make two exceptions. A part has at least 5 MiB. An object has at most 10,000
+    /// parts, so after 5,000 parts a single part may exceed the limit, up to 0.1 % of the object.
+    #[must_use]
+    pub fn with_upload_memory(self, bytes: usize) -> Bucket {
+        Bucket { upload_memory_bytes: Some(bytes), ..self }
+    }
+
     fn new(address: Address, patience: Duration, variables: Values) -> Result<Bucket, Error> {
         let client = Client::new(address, patience, Settings::read(variables)?)?;
-        Ok(Bucket { client: Arc::new(client) })
+        Ok(Bucket { client: Arc::new(client), upload_memory_bytes: None })
     }
 
     fn creation(&self, name: &str) -> Creation {
@@ -63,7 +74,7 @@ impl Store for Bucket {
 
     fn upload(&self, name: &str) -> Result<Box<dyn Upload>, Error> {
         check_key(name)?;
-        Ok(Box::new(Multipart::new(self.creation(name))))
+        Ok(Box::new(Multipart::new(self.creation(name), self.upload_memory_bytes)))
     }
 
     fn delete(&self, names: &[String]) -> Result<(), Error> {

@@ -21,6 +21,7 @@ mod error;
 mod http;
 mod listing;
 mod multipart;
+mod parts;
 mod proxy;
 mod refusal;
 mod removal;

@@ -1,61 +1,76 @@
-//! Uploads a stream in parts. A thread sends one part while the caller fills the next.
+//! Uploads a stream in parts. Threads send several parts while the caller fills the next.
 
 use crate::client::Request;
 use crate::creation::Creation;
 use crate::error::{Error, ErrorKind};
 use crate::http::header;
+use crate::parts::{MAX_PARTS, Sizing};
 use crate::retry::Backoff;
 use crate::store::Upload;
 use crate::xml::{escape, lacks};
 use crate::{listing, removal};
 use rusty_s3::Method;
+use std::collections::VecDeque;
 use std::io::{self, Write};
+use std::sync::{Arc, OnceLock};
 use std::thread::JoinHandle;
 use std::time::Duration;
 
-/// S3's limit for one upload.
-const MAX_PARTS: usize = 10_000;
 /// How long a dropped upload retries its abort, which must not hold up the report of an error.
 const ABORT_PATIENCE: Duration = Duration::from_secs(3);
-
-/// The size of the part after `sent` others. It doubles after each 1,000 parts.
-fn part_bytes(host: &str, sent: usize) -> usize {
-    // R2 requires parts of one size.
-    if host.ends_with(".r2.cloudflarestorage.com") { 64 << 20 } else { (8 << 20) << (sent / 1000).saturating_sub(1) }
-}
+/// A buffer grows step by step up to this size, and then takes the size of a part at once.
+const SMALL_OBJECT_BYTES: usize = 1 << 20;
 
 pub(crate) struct Multipart {
     creation: Creation,
+    sizing: Sizing,
     /// The store's ID, from the first full part until the upload is complete.
     id: Option<String>,
     /// How often the start was requested. A start whose answer is lost leaves an empty upload.
     starts: u32,
     buffer: Vec<u8>,
-    /// Returns the ETag of the part that is being sent.
-    sender: Option<JoinHandle<Result<String, Error>>>,
+    /// The parts in flight, in order. Each thread returns the ETag of its part.
+    senders: VecDeque<JoinHandle<Result<String, Error>>>,
     etags: Vec<String>,
-    failure: Option<Error>,
+    /// The first failure of any step or part. It ends the retries of all parts.
+    failure: Arc<OnceLock<Error>>,
 }
 
 impl Multipart {
-    pub(crate) fn new(creation: Creation) -> Multipart {
-        Multipart { creation, id: None, starts: 0, buffer: Vec::new(), sender: None, etags: Vec::new(), failure: None }
+    pub(crate) fn new(creation: Creation, memory_bytes: Option<usize>) -> Multipart {
+        Multipart {
+            sizing: Sizing::new(creation.client.url().host_str().unwrap_or(""), memory_bytes),
+            creation,
+            id: None,
+            starts: 0,
+            buffer: Vec::new(),
+            senders: VecDeque::new(),
+            etags: Vec::new(),
+            failure: Arc::default(),
+        }
+    }
+
+    /// The number of parts before the current part.
+    fn sent(&self) -> usize {
+        self.etags.len() + self.senders.len()
     }
 
     /// The bytes that the current part still takes.
     fn room(&self) -> usize {
-        let sent = self.etags.len() + usize::from(self.sender.is_some());
-        part_bytes(self.creation.client.url().host_str().unwrap_or(""), sent) - self.buffer.len()
+        self.sizing.part_bytes(self.sent()) - self.buffer.len()
     }
 
     /// Runs a step unless one has failed, because the object would lack that step's bytes.
     fn step(&mut self, step: fn(&mut Multipart) -> Result<(), Error>) -> Result<(), Error> {
-        if self.failure.is_none()
+        if self.failure.get().is_none()
             && let Err(error) = step(self)
         {
-            self.failure = Some(self.creation.client.cannot("write", &self.creation.name, &error));
+            self.failure.get_or_init(|| error);
         }
-        self.failure.clone().map_or(Ok(()), Err)
+        match self.failure.get() {
+            Some(error) => Err(self.creation.client.cannot("write", &self.creation.name, error)),
+            None => Ok(()),
+        }
     }
 
     /// Returns the ID of the upload, and starts the upload if it has none.
@@ -71,33 +86,46 @@ impl Multipart {
         Ok(self.id.insert(started.value("UploadId")?).clone())
     }
 
-    fn await_part(&mut self) -> Result<(), Error> {
-        if let Some(sender) = self.sender.take() {
+    /// Waits until at most `left` parts are in flight.
+    fn await_parts(&mut self, left: usize) -> Result<(), Error> {
+        while self.senders.len() > left
+            && let Some(sender) = self.senders.pop_front()
+        {
             self.etags.push(sender.join().expect("sending a part does not panic")?);
         }
         Ok(())
     }
 
+    /// Begins to send the current part, and waits until the memory has room for the next part.
     fn send_part(&mut self) -> Result<(), Error> {
-        self.await_part()?;
-        let (id, number, bytes) = (self.start()?, self.etags.len() + 1, std::mem::take(&mut self.buffer));
+        let id = self.start()?;
+        let number = self.sent() + 1;
         if number > MAX_PARTS {
             return Err(Error::new(ErrorKind::Other, "the object does not fit into 10,000 parts"));
         }
-        let (client, name) = (self.creation.client.clone(), self.creation.name.clone());
+        let bytes = std::mem::take(&mut self.buffer);
+        let client = self.creation.client.clone();
+        let name = self.creation.name.clone();
+        let failure = self.failure.clone();
         let sender = std::thread::Builder::new().name("upload".to_owned()).spawn(move || {
             let request = Request::object(Method::Put, &name).query("partNumber", &number.to_string());
             let request = request.query("uploadId", &id).body(&bytes);
-            header(&client.retry(|| client.send(&request))?, "etag").map(str::to_owned).ok_or_else(|| lacks("ETag"))
+            let etag = client.retry(|| {
+                if failure.get().is_some() {
+                    return Err(abandoned());
+                }
+                header(&client.send(&request)?, "etag").map(str::to_owned).ok_or_else(|| lacks("ETag"))
+            });
+            etag.map_err(|error| failure.get_or_init(|| error).clone())
         });
-        self.sender = Some(sender.map_err(|error| Error::new(ErrorKind::Other, format!("no thread: {error}")))?);
-        Ok(())
+        self.senders.push_back(sender.map_err(|error| Error::new(ErrorKind::Other, format!("no thread: {error}")))?);
+        self.await_parts(self.sizing.in_flight(number))
     }
 
     fn complete(&mut self) -> Result<(), Error> {
         let Some(id) = self.id.clone() else { return self.creation.put(&self.buffer) };
         self.send_part()?;
-        self.await_part()?;
+        self.await_parts(0)?;
         let parts = self.etags.iter().zip(1..).map(|(etag, number)| {
             format!("<Part><PartNumber>{number}</PartNumber><ETag>{}</ETag></Part>", escape(etag))
         });
@@ -123,12 +151,14 @@ impl Multipart {
 impl Write for Multipart {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
         // A full part waits for the next byte, so that the last part is never empty.
-        if self.failure.is_some() || (self.room() == 0 && !bytes.is_empty()) {
+        if self.failure.get().is_some() || (self.room() == 0 && !bytes.is_empty()) {
             self.step(Multipart::send_part)?;
         }
         let room = self.room();
         let count = bytes.len().min(room);
-        self.buffer.reserve_exact(room);
+        if self.id.is_some() || self.buffer.len() + count > SMALL_OBJECT_BYTES {
+            self.buffer.reserve_exact(room);
+        }
         self.buffer.extend_from_slice(&bytes[..count]);
         Ok(count)
     }
@@ -147,8 +177,9 @@ impl Upload for Multipart {
 
 impl Drop for Multipart {
     fn drop(&mut self) {
+        self.failure.get_or_init(abandoned);
         // A part that arrives after the abort may be kept. Whether it has failed no longer matters.
-        self.await_part().ok();
+        while self.await_parts(0).is_err() {}
         let Some(id) = &self.id else { return };
         let Creation { client, name, .. } = &self.creation;
         let mut backoff = Backoff::new(client.patience.min(ABORT_PATIENCE));
@@ -157,23 +188,27 @@ impl Drop for Multipart {
     }
 }
 
+fn abandoned() -> Error {
+    Error::new(ErrorKind::Aborted, "the upload was abandoned")
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::address::Address;
+    use crate::client::Client;
+    use crate::settings::Settings;
 
     #[test]
-    fn parts_hold_terabytes_and_stay_small_beside_the_object() {
-        let mut total = 0;
-        for sent in 0..MAX_PARTS {
-            let bytes = part_bytes("store", sent);
-            assert!((5 << 20..=5 << 30).contains(&bytes) && bytes <= (total / 1000).max(8 << 20), "part {sent}");
-            total += bytes;
+    fn the_buffer_is_small_for_a_small_object_and_never_larger_than_a_part() {
+        let settings = Settings::of("AWS_ENDPOINT_URL=http://127.0.0.1:0 AWS_ACCESS_KEY_ID=a AWS_SECRET_ACCESS_KEY=b");
+        let client = Client::new(Address::parse("s3://b").unwrap(), Duration::ZERO, settings.unwrap()).unwrap();
+        let mut upload = Multipart::new(Creation::new(Arc::new(client), "a"), None);
+        upload.write_all(&[0; 3000]).unwrap();
+        assert!(upload.buffer.capacity() <= 6000);
+        for _ in 0..2700 {
+            upload.write_all(&[0; 3000]).unwrap();
         }
-        assert_eq!(total >> 30, 4000);
-    }
-
-    #[test]
-    fn the_parts_for_r2_have_one_size() {
-        assert!((0..MAX_PARTS).all(|sent| part_bytes("account.r2.cloudflarestorage.com", sent) == 64 << 20));
+        assert_eq!(upload.buffer.capacity(), 8 << 20);
     }
 }

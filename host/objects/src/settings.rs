@@ -131,10 +131,17 @@ pub(crate) fn unusable(message: impl Into<String>) -> Error {
 mod tests {
     use super::*;
 
+    impl Settings {
+        /// Reads pairs `NAME=VALUE` that spaces separate.
+        pub(crate) fn of(variables: &str) -> Result<Settings, Error> {
+            let pairs = variables.split(' ').filter_map(|pair| pair.split_once('='));
+            let variables = Values(pairs.map(|(name, value)| (name.to_owned(), value.to_owned())).collect());
+            Settings::read(variables)
+        }
+    }
+
     fn url(bucket: &str, variables: &str) -> Result<String, Error> {
-        let pairs = variables.split(' ').filter_map(|pair| pair.split_once('='));
-        let variables = Values(pairs.map(|(name, value)| (name.to_owned(), value.to_owned())).collect());
-        Ok(Settings::read(variables)?.locate(bucket)?.base_url().to_string())
+        Ok(Settings::of(variables)?.locate(bucket)?.base_url().to_string())
     }
 
     #[test]

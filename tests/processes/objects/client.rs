@@ -113,7 +113,7 @@ fn outside_an_upload_survives_faults_in_each_phase_or_leaves_nothing() {
     proxy.script(Operation::Part, [Fault::Refuse(403, "AccessDenied")]);
     assert_eq!(failure(upload(&bucket, "denied", &bytes)), Some(ErrorKind::Denied));
     let [aborted, dropped, overtaken] = ["aborted", "dropped", "overtaken"].map(|name| {
-        let mut upload = bucket.upload(name).unwrap();
+        let mut upload = bucket.clone().with_upload_memory(PART).upload(name).unwrap();
         upload.write_all(two_parts).unwrap();
         upload
     });

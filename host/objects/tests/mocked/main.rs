@@ -4,3 +4,4 @@
 mod mock;
 mod refusals;
 mod requests;
+mod uploads;
