@@ -109,7 +109,9 @@ impl Error {
             ErrorKind::WrongRegion => "set AWS_REGION to the region of the bucket",
             ErrorKind::ClockSkew => "synchronize the clock of this machine: timedatectl set-ntp true",
             ErrorKind::Unreachable => "check the network, AWS_ENDPOINT_URL, AWS_REGION and any HTTP proxy",
-            ErrorKind::Tls => "check AWS_ENDPOINT_URL; for a private CA, set AWS_CA_BUNDLE to its PEM file",
+            ErrorKind::Tls => {
+                "check AWS_ENDPOINT_URL; for a private CA or a self-signed certificate, set AWS_CA_BUNDLE to its PEM file"
+            }
             ErrorKind::Throttled | ErrorKind::Unavailable => "check the health of the store, and try again",
             ErrorKind::Changed | ErrorKind::Aborted => "run the command again",
             ErrorKind::Unsupported | ErrorKind::Protocol => "check that AWS_ENDPOINT_URL names the store's S3 API",

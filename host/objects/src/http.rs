@@ -2,12 +2,13 @@
 
 use crate::error::{Error, ErrorKind};
 use crate::retry::Timeouts;
-use crate::settings::{Settings, unusable};
+use crate::settings::Settings;
+use crate::tls::Handshake;
 use crate::xml::{Element, lacks};
-use crate::{proxy, refusal};
-use std::sync::Arc;
+use crate::{proxy, refusal, trust};
 use ureq::Agent;
-use ureq::tls::{Certificate, RootCerts, TlsConfig};
+use ureq::unversioned::resolver::DefaultResolver;
+use ureq::unversioned::transport::{ConnectProxyConnector, Connector, TcpConnector};
 use url::Url;
 
 /// A page of 1,000 encoded keys of the greatest length fits twice.
@@ -17,11 +18,9 @@ pub(crate) type Response = ureq::http::Response<ureq::Body>;
 
 /// Makes a pool of connections.
 pub(crate) fn agent(settings: &Settings, timeouts: Timeouts) -> Result<Agent, Error> {
-    let tls = TlsConfig::builder()
-        .unversioned_rustls_crypto_provider(Arc::new(rustls::crypto::ring::default_provider()))
-        .root_certs(authorities(settings)?);
+    let handshake = Handshake::new(settings.get(&["AWS_CA_BUNDLE"], "ca_bundle"))?;
+    let connector = ().chain(ConnectProxyConnector::default()).chain(TcpConnector::default()).chain(handshake);
     let config = Agent::config_builder()
-        .tls_config(tls.build())
         .proxy(proxy::select(settings)?)
         .user_agent("outboard")
         .http_status_as_error(false)
@@ -32,35 +31,25 @@ pub(crate) fn agent(settings: &Settings, timeouts: Timeouts) -> Result<Agent, Er
         .timeout_connect(Some(timeouts.connect))
         .timeout_per_read(Some(timeouts.silence))
         .timeout_per_write(Some(timeouts.silence));
-    Ok(config.build().new_agent())
-}
-
-fn authorities(settings: &Settings) -> Result<RootCerts, Error> {
-    let found = match settings.get(&["AWS_CA_BUNDLE"], "ca_bundle") {
-        Some(path) => {
-            let found = rustls_native_certs::load_certs_from_paths(Some(path.as_ref()), None);
-            if found.certs.is_empty() {
-                let reason = found.errors.first().map_or("it has no certificate".to_owned(), ToString::to_string);
-                return Err(unusable(format!("cannot use {path} (AWS_CA_BUNDLE): {reason}")));
-            }
-            found.certs
-        }
-        None if settings.endpoint("s3")?.scheme() == "http" && settings.variables.get("AWS_ROLE_ARN").is_none() => {
-            Vec::new()
-        }
-        // If the system's CAs are unreadable, the handshake reports an unknown issuer.
-        None => rustls_native_certs::load_native_certs().certs,
-    };
-    Ok(found.iter().map(|der| Certificate::from_der(der).to_owned()).into())
+    Ok(Agent::with_parts(config.build(), connector, DefaultResolver::default()))
 }
 
 /// Explains a failed connection to the host of `url`.
 pub(crate) fn broken(url: &Url, error: &ureq::Error) -> Error {
     use ureq::Error::{BadUri, BodyExceedsLimit, ConnectProxyFailed, Http, Io, Rustls, Timeout, Tls};
+    let context = format!("the connection to {} failed", url.origin().ascii_serialization());
     let (kind, reason) = if let Io(error) = error {
+        if let Some(own) = Error::within(error) {
+            return own.context(&context);
+        }
         // Other errors of TLS, such as a damaged record, may not recur on a new connection.
         use rustls::Error::{InvalidCertificate, InvalidMessage, PeerIncompatible};
         let tls = error.get_ref().and_then(|inner| inner.downcast_ref());
+        if let Some(InvalidCertificate(cause)) = tls
+            && let Some(advice) = trust::advice(cause)
+        {
+            return Error::new(ErrorKind::Tls, error.to_string()).context(&context).advise(advice);
+        }
         let is_lasting = matches!(tls, Some(InvalidCertificate(_) | InvalidMessage(_) | PeerIncompatible(_)));
         (if is_lasting { ErrorKind::Tls } else { ErrorKind::Unreachable }, error.to_string())
     } else if matches!(error, Tls(_) | Rustls(_)) {
@@ -73,8 +62,7 @@ pub(crate) fn broken(url: &Url, error: &ureq::Error) -> Error {
     } else {
         (ErrorKind::Unreachable, error.to_string())
     };
-    let failure =
-        Error::new(kind, format!("the connection to {} failed: {reason}", url.origin().ascii_serialization()));
+    let failure = Error::new(kind, reason).context(&context);
     if matches!(error, ConnectProxyFailed(_)) { failure.advise(refusal::PROXY) } else { failure }
 }
 

@@ -28,6 +28,8 @@ mod removal;
 mod retry;
 mod settings;
 mod store;
+mod tls;
+mod trust;
 mod xml;
 
 pub use address::Address;

@@ -4,4 +4,5 @@
 mod mock;
 mod refusals;
 mod requests;
+mod tls;
 mod uploads;
