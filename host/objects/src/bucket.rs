@@ -4,25 +4,34 @@ use crate::address::{Address, check_key};
 use crate::client::Client;
 use crate::creation::Creation;
 use crate::download::Download;
-use crate::error::Error;
+use crate::error::{Error, ErrorKind};
 use crate::multipart::Multipart;
 use crate::settings::{Settings, Values};
 use crate::store::{Object, Store, Unfinished, Upload};
 use crate::{listing, removal};
 use std::io::Read;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 /// The objects below an address. Clones share their connections and credentials.
 #[derive(Clone)]
 pub struct Bucket {
-    client: Arc<Client>,
+    shared: Arc<Shared>,
     upload_memory_bytes: Option<usize>,
+}
+
+struct Shared {
+    address: Address,
+    patience: Duration,
+    variables: Values,
+    /// Empty until the settings name credentials. A profile that appears late may also name the
+    /// endpoint, so no setting is fixed before then.
+    client: OnceLock<Arc<Client>>,
 }
 
 impl Bucket {
     /// Takes the endpoint, the region and the credentials from the `AWS_` variables and the shared
-    /// files. Sends no request.
+    /// files. Sends no request. While there are no credentials, each call fails and looks again.
     ///
     /// A request is retried until `patience` after its first failure. A connection fails if it is
     /// silent for that time, or for a minute if that is less. With a patience above three minutes,
@@ -49,44 +58,60 @@ impl Bucket {
     }
 
     fn new(address: Address, patience: Duration, variables: Values) -> Result<Bucket, Error> {
-        let client = Client::new(address, patience, Settings::read(variables)?)?;
-        Ok(Bucket { client: Arc::new(client), upload_memory_bytes: None })
+        let shared = Arc::new(Shared { address, patience, variables, client: OnceLock::new() });
+        let bucket = Bucket { shared, upload_memory_bytes: None };
+        match bucket.client() {
+            Err(error) if error.kind() != ErrorKind::NoCredentials => Err(error),
+            Ok(_) | Err(_) => Ok(bucket),
+        }
     }
 
-    fn creation(&self, name: &str) -> Creation {
-        Creation::new(self.client.clone(), name)
+    fn client(&self) -> Result<&Arc<Client>, Error> {
+        let Shared { address, patience, variables, client } = &*self.shared;
+        if let Some(client) = client.get() {
+            return Ok(client);
+        }
+        let new = Client::new(address.clone(), *patience, Settings::read(variables.clone())?)?;
+        Ok(client.get_or_init(|| Arc::new(new)))
     }
 }
 
 impl Store for Bucket {
     fn list(&self, prefix: &str, start_after: Option<&str>) -> Result<Vec<Object>, Error> {
-        listing::objects(&self.client, prefix, start_after).map_err(|error| self.client.cannot("list", prefix, &error))
+        let client = self.client()?;
+        listing::objects(client, prefix, start_after).map_err(|error| client.cannot("list", prefix, &error))
     }
 
     fn read(&self, name: &str, offset: u64) -> Result<Box<dyn Read + Send>, Error> {
-        let download = Download::start(self.client.clone(), name, offset);
-        Ok(Box::new(download.map_err(|error| self.client.cannot("read", name, &error))?))
+        let client = self.client()?;
+        let download = Download::start(client.clone(), name, offset);
+        Ok(Box::new(download.map_err(|error| client.cannot("read", name, &error))?))
     }
 
     fn put(&self, name: &str, bytes: &[u8]) -> Result<(), Error> {
-        self.creation(name).put(bytes).map_err(|error| self.client.cannot("write", name, &error))
+        let client = self.client()?;
+        Creation::new(client.clone(), name).put(bytes).map_err(|error| client.cannot("write", name, &error))
     }
 
     fn upload(&self, name: &str) -> Result<Box<dyn Upload>, Error> {
+        let client = self.client()?;
         check_key(name)?;
-        Ok(Box::new(Multipart::new(self.creation(name), self.upload_memory_bytes)))
+        Ok(Box::new(Multipart::new(Creation::new(client.clone(), name), self.upload_memory_bytes)))
     }
 
     fn delete(&self, names: &[String]) -> Result<(), Error> {
-        removal::delete(&self.client, names)
+        let client = self.client()?;
+        removal::delete(client, names)
     }
 
     fn unfinished(&self) -> Result<Vec<Unfinished>, Error> {
-        listing::all_uploads(&self.client).map_err(|error| self.client.cannot("list the uploads to", "", &error))
+        let client = self.client()?;
+        listing::all_uploads(client).map_err(|error| client.cannot("list the uploads to", "", &error))
     }
 
     fn abort(&self, upload: &Unfinished) -> Result<(), Error> {
-        let aborted = self.client.retry(|| removal::abort(&self.client, &upload.name, &upload.id));
-        aborted.map_err(|error| self.client.cannot("abort the upload of", &upload.name, &error))
+        let client = self.client()?;
+        let aborted = client.retry(|| removal::abort(client, &upload.name, &upload.id));
+        aborted.map_err(|error| client.cannot("abort the upload of", &upload.name, &error))
     }
 }

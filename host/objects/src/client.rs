@@ -1,7 +1,7 @@
 //! Signs and sends the requests to one bucket.
 
 use crate::address::{Address, check_key};
-use crate::credentials::Provider;
+use crate::credentials::{self, Cache};
 use crate::encryption;
 use crate::error::{Error, ErrorKind};
 use crate::http::{self, Response};
@@ -73,17 +73,18 @@ pub(crate) struct Client {
     location: rusty_s3::Bucket,
     timeouts: Timeouts,
     agent: Agent,
-    credentials: Provider,
+    credentials: Cache,
 }
 
 impl Client {
     pub(crate) fn new(address: Address, patience: Duration, settings: Settings) -> Result<Client, Error> {
         let timeouts = Timeouts::new(patience);
+        let agent = http::agent(&settings, timeouts)?;
         Ok(Client {
             location: settings.locate(address.bucket())?,
             encryption: encryption::headers(&settings.variables)?,
-            agent: http::agent(&settings, timeouts)?,
-            credentials: Provider::new(settings)?,
+            credentials: credentials::find(settings, agent.clone(), timeouts)?,
+            agent,
             address,
             patience,
             timeouts,
@@ -123,11 +124,15 @@ impl Client {
     }
 
     fn exchange(&self, request: &Request) -> Result<(Response, Option<Element>), Error> {
-        let credentials = self.credentials.get(&self.agent, None)?;
+        let credentials = self.credentials.get(SystemTime::now(), None)?;
         match self.exchange_as(&credentials, request) {
             Err(error) if matches!(error.kind(), ErrorKind::BadCredentials | ErrorKind::Denied) => {
-                let renewed = self.credentials.get(&self.agent, Some(&credentials))?;
-                if renewed == credentials { Err(error) } else { self.exchange_as(&renewed, request) }
+                match self.credentials.get(SystemTime::now(), Some(&credentials)) {
+                    Ok(renewed) if renewed != credentials => self.exchange_as(&renewed, request),
+                    // A failed renewal explains bad credentials, but not a missing permission.
+                    Err(cause) if error.kind() == ErrorKind::BadCredentials => Err(cause),
+                    Ok(_) | Err(_) => Err(error),
+                }
             }
             answer => answer,
         }

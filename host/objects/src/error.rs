@@ -19,7 +19,7 @@ pub enum ErrorKind {
     Address,
     /// A variable, or a file that it names, is unusable.
     Settings,
-    /// Neither the variables nor the profile have credentials.
+    /// No source of credentials is configured, or the source gives none.
     NoCredentials,
     /// The credentials are unknown, wrong or expired.
     BadCredentials,
@@ -94,10 +94,12 @@ impl Error {
             ErrorKind::Address => "write the address as s3://BUCKET/PREFIX",
             ErrorKind::Settings => "correct or unset the variable",
             ErrorKind::NoCredentials => {
-                "set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or AWS_PROFILE; instance metadata is not consulted"
+                "set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or AWS_PROFILE; to take the role of an EC2 \
+                 instance from the instance metadata, set AWS_EC2_METADATA_DISABLED=false"
             }
             ErrorKind::BadCredentials => {
-                "check AWS_ACCESS_KEY_ID, AWS_SECRET_ACCESS_KEY and AWS_SESSION_TOKEN, or renew the profile's keys"
+                "check AWS_ACCESS_KEY_ID, AWS_SECRET_ACCESS_KEY and AWS_SESSION_TOKEN, or renew the keys of the \
+                 profile or the role"
             }
             ErrorKind::Denied => {
                 "allow s3:ListBucket, s3:GetObject, s3:PutObject, s3:DeleteObject, s3:ListBucketMultipartUploads and \

@@ -8,7 +8,7 @@
 //! program must switch off the log target `ureq`.
 //!
 //! `host/docs/operating/object-storage.md` lists what is assumed of a store. The tests against a
-//! real store are in `tests/processes/objects`.
+//! real store are in `tests/processes/objects`, and those against mocks in this crate.
 
 mod address;
 mod bucket;

@@ -55,21 +55,11 @@ impl Settings {
     /// Reads the profile from the shared files.
     pub(crate) fn read(variables: Values) -> Result<Settings, Error> {
         let name = variables.get("AWS_PROFILE");
-        let mut profile = Values::default();
-        for (variable, file) in [("AWS_CONFIG_FILE", "config"), ("AWS_SHARED_CREDENTIALS_FILE", "credentials")] {
-            let named = variables.get(variable);
-            let usual = variables.get("HOME").map(|home| format!("{home}/.aws/{file}"));
-            let Some(path) = named.or(usual.as_deref()) else { continue };
-            match std::fs::read_to_string(path) {
-                Ok(text) => profile.add_section(&text, name.unwrap_or("default")),
-                // A service often may not enter its home directory.
-                Err(_) if !std::path::Path::new(path).exists() => {}
-                Err(error) => return Err(unusable(format!("cannot read {path} ({variable}): {error}"))),
-            }
-        }
+        let profile = read_profile(&variables, name.unwrap_or("default"))?;
         match name {
             Some(name) if profile.0.is_empty() && name != "default" => {
-                Err(unusable(format!("AWS_PROFILE names the profile {name:?}, which the shared files do not have")))
+                let message = format!("AWS_PROFILE names the profile {name:?}, which the shared files do not have");
+                Err(Error::new(ErrorKind::NoCredentials, message).advise("add the profile, or correct AWS_PROFILE"))
             }
             Some(_) | None => Ok(Settings { variables, profile }),
         }
@@ -80,7 +70,7 @@ impl Settings {
         variables.iter().find_map(|name| self.variables.get(name)).or_else(|| self.profile.get(setting))
     }
 
-    fn region(&self) -> Result<&str, Error> {
+    pub(crate) fn region(&self) -> Result<&str, Error> {
         let region = self.get(&["AWS_REGION", "AWS_DEFAULT_REGION"], "region").unwrap_or("us-east-1");
         if !region.chars().all(|letter| letter.is_ascii_alphanumeric() || "-_".contains(letter)) {
             return Err(unusable(format!("AWS_REGION is {region:?}, which is not the name of a region")));
@@ -100,9 +90,8 @@ impl Settings {
             return Err(unusable("AWS_ENDPOINT_URL is not set, and the profile's `services` are not supported"));
         }
         let china = if region.starts_with("cn-") { ".cn" } else { "" };
-        let url = Url::parse(custom.unwrap_or(&format!("https://{service}.{region}.amazonaws.com{china}")));
-        let is_plain = |url: &Url| matches!(url.scheme(), "http" | "https") && !url.authority().contains('@');
-        url.ok().filter(is_plain).ok_or_else(|| unusable("AWS_ENDPOINT_URL is not of the form https://HOST[:PORT]"))
+        let url = plain_url(custom.unwrap_or(&format!("https://{service}.{region}.amazonaws.com{china}")));
+        url.ok_or_else(|| unusable("AWS_ENDPOINT_URL is not of the form https://HOST[:PORT]"))
     }
 
     /// Where the bucket is. AWS's certificates cover a bucket's host only if its name is one label.
@@ -121,6 +110,28 @@ impl Settings {
         rusty_s3::Bucket::new(endpoint, style, bucket.to_owned(), self.region()?.to_owned())
             .map_err(|error| Error::new(ErrorKind::Address, format!("the bucket {bucket} has no URL: {error}")))
     }
+}
+
+/// Reads a profile from the shared files. It is empty if they do not have it.
+pub(crate) fn read_profile(variables: &Values, name: &str) -> Result<Values, Error> {
+    let mut profile = Values::default();
+    for (variable, file) in [("AWS_CONFIG_FILE", "config"), ("AWS_SHARED_CREDENTIALS_FILE", "credentials")] {
+        let named = variables.get(variable);
+        let usual = variables.get("HOME").map(|home| format!("{home}/.aws/{file}"));
+        let Some(path) = named.or(usual.as_deref()) else { continue };
+        match std::fs::read_to_string(path) {
+            Ok(text) => profile.add_section(&text, name),
+            // A service often may not enter its home directory.
+            Err(_) if !std::path::Path::new(path).exists() => {}
+            Err(error) => return Err(unusable(format!("cannot read {path} ({variable}): {error}"))),
+        }
+    }
+    Ok(profile)
+}
+
+/// Reads a URL of HTTP or HTTPS that has no user and no password.
+pub(crate) fn plain_url(text: &str) -> Option<Url> {
+    Url::parse(text).ok().filter(|url| matches!(url.scheme(), "http" | "https") && !url.authority().contains('@'))
 }
 
 pub(crate) fn unusable(message: impl Into<String>) -> Error {
