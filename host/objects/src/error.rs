@@ -114,7 +114,9 @@ impl Error {
             ErrorKind::Tls => {
                 "check AWS_ENDPOINT_URL; for a private CA or a self-signed certificate, set AWS_CA_BUNDLE to its PEM file"
             }
-            ErrorKind::Throttled | ErrorKind::Unavailable => "check the health of the store, and try again",
+            ErrorKind::Throttled => "check the health of the store, and try again",
+            // A full SeaweedFS answers with a plain InternalError.
+            ErrorKind::Unavailable => "check the health, the free space and the quotas of the store, and try again",
             ErrorKind::Changed | ErrorKind::Aborted => "run the command again",
             ErrorKind::Unsupported | ErrorKind::Protocol => "check that AWS_ENDPOINT_URL names the store's S3 API",
             ErrorKind::NotFound | ErrorKind::Other => return None,
