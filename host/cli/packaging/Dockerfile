@@ -24,7 +24,11 @@ RUN --mount=type=cache,target=/usr/local/cargo/registry \
     && host/cli/packaging/documents /image/share/doc/outboard
 
 FROM debian:bookworm-slim
-RUN install -d -o 10001 -g 10001 -m 0700 /data /member
+# An object store at an https:// address needs the CA certificates.
+RUN apt-get update \
+    && apt-get install --yes --no-install-recommends ca-certificates \
+    && rm -rf /var/lib/apt/lists/* \
+    && install -d -o 10001 -g 10001 -m 0700 /data /member
 COPY --from=build /image /usr
 USER 10001:10001
 # Temporary files can be as large as the data, and the root may be read-only.

@@ -107,3 +107,10 @@ impl Container {
         self.spawn(line.split(' ')).finish()
     }
 }
+
+#[test]
+fn the_image_has_ca_certificates() {
+    let file = read(packaging("Dockerfile"));
+    let (_, image) = file.rsplit_once("\nFROM ").expect("the Dockerfile has a last stage");
+    assert!(image.lines().any(|line| line.contains("apt-get install") && line.contains(" ca-certificates")), "{image}");
+}

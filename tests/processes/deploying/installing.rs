@@ -21,6 +21,7 @@ fn outside_the_manual_leads_from_the_package_to_three_nodes_with_the_data_of_a_r
     let patiently = |script: &str| machine.spawn(["sh", "-ec", script]).finish_within(4 * TEST_TIMEOUT).ok();
     let built = patiently(&format!("{fast} '{}' --program '{OUTBOARD}' --out .", utf8(&script)));
     let [tarball, deb] = built.text().lines().collect::<Vec<_>>()[..] else { panic!("{built}") };
+    machine.sh(&format!("dpkg-deb --field {deb} Depends | grep -w ca-certificates"));
     // `.ci/run` installs this copy in the system.
     machine.sh(&format!("cp {deb} '{}/outboard.deb'", env!("CARGO_TARGET_TMPDIR")));
     let page = read(packaging("../../docs/getting-started/installing.md"));
