@@ -112,7 +112,8 @@ impl Error {
             ErrorKind::ClockSkew => "synchronize the clock of this machine: timedatectl set-ntp true",
             ErrorKind::Unreachable => "check the network, AWS_ENDPOINT_URL, AWS_REGION and any HTTP proxy",
             ErrorKind::Tls => {
-                "check AWS_ENDPOINT_URL; for a private CA or a self-signed certificate, set AWS_CA_BUNDLE to its PEM file"
+                "check AWS_ENDPOINT_URL; for a private CA or a self-signed certificate, set AWS_CA_BUNDLE to its \
+                 PEM file"
             }
             ErrorKind::Throttled => "check the health of the store, and try again",
             // A full SeaweedFS answers with a plain InternalError.
