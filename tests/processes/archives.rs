@@ -1,6 +1,9 @@
 //! `backup follow`, and going back in time. `host/node/src/backup/archive/tests.rs` tears and
 //! damages the files in every way, and `access/roles.rs` has what the role `backup` must not do.
 
+pub(crate) mod health;
+pub(crate) mod nodes;
+
 use crate::OUTBOARD;
 use outboard_tests::{
     Cluster, CommandResult, Reply, Running, Writer, free_addresses, read_bytes, wait_for, write_file,
@@ -12,6 +15,7 @@ use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 
 /// The directory of a follower with the role `backup`.
+#[derive(Clone)]
 pub(crate) struct Archive {
     pub(crate) dir: String,
     context: String,

@@ -16,7 +16,7 @@ pub(crate) const ANA: Key = Key {
     public: "age1gwuc9x6e0dcel8ua3zk7g6fkksc7wq5zz2aylmt8mpgvepn9847qd3y595",
     secret: "AGE-SECRET-KEY-1WKXNL72XV3J8JWEQC9YNVXNFD6722CEZWC9VLPVRM8MJJ7RZJRFQ73HVMK",
 };
-const BEN: Key = Key {
+pub(crate) const BEN: Key = Key {
     public: "age1z5h0vckw5xzj0pz0ng39lqxg9rp6a7px9tpqalcn0hlhhef6ts9sh30l6k",
     secret: "AGE-SECRET-KEY-10WNLW54YH600L52TPU2F5H83TKHZAGEWN8SZ8A9X6FY89KJ9LRNSD76Z6M",
 };

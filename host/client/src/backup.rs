@@ -11,7 +11,7 @@ use crate::client::Client;
 use crate::error::ClientError;
 use bytes::Bytes;
 use outboard_net::{BulkStream, ClientConnection, NetError};
-use outboard_wire::bulk::{BulkHeader, BulkReply, KeyPrefix, LogPoint};
+use outboard_wire::bulk::{BulkHeader, BulkReply, CopyKind, KeyPrefix, LogPoint};
 use outboard_wire::client::Consistency;
 use outboard_wire::table_change::{TablePlan, TablePlanRequest, TimerCommands};
 use tokio::time::{Instant, sleep_until, timeout, timeout_at};
@@ -65,6 +65,21 @@ impl Client {
     /// `outboard_node::backup::archive` describes. [`BackupStream::confirm`] counts it as a backup.
     pub async fn archive_base(&self) -> Result<BackupStream, ClientError> {
         self.begin_download(BulkHeader::Base).await
+    }
+
+    /// Requests a backup or a base for a store that may be slow: the node waits for `patience`
+    /// whenever the caller does not read. [`BackupStream::confirm`] counts it as a backup.
+    pub async fn copy(&self, kind: CopyKind, patience: Duration) -> Result<BackupStream, ClientError> {
+        let patience_ms = u32::try_from(patience.as_millis()).unwrap_or(u32::MAX);
+        match (self.open_stream(BulkHeader::Copy { kind, patience_ms }).await?, kind) {
+            ((BulkReply::Backup, stream), _) => Ok(BackupStream { stream }),
+            // The node runs an earlier release.
+            ((BulkReply::Refused(_), _), CopyKind::Base) => self.archive_base().await,
+            ((BulkReply::Refused(_), _), CopyKind::Backup { may_be_stale }) => {
+                self.begin_download(BulkHeader::Backup { may_be_stale, only: None }).await
+            }
+            ((other, _), _) => Err(refusal(other)),
+        }
     }
 
     /// Requests the log after an entry, or from the present on, in the pieces of an archive.
@@ -171,7 +186,7 @@ impl Client {
 
 /// The error for a response that is not the expected one.
 pub(crate) fn refusal(reply: BulkReply) -> ClientError {
-    if let BulkReply::Refused(why) = reply {
+    if let BulkReply::Refused(why) | BulkReply::Unavailable(why) = reply {
         ClientError::Unavailable(why)
     } else if let BulkReply::Forbidden(why) = reply {
         ClientError::Forbidden(why)

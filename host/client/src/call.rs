@@ -161,6 +161,7 @@ pub(crate) fn unexpected_response(question: &str, response: &Response) -> Client
         Response::Status(_) | Response::NodeStatus(_) => "a status",
         Response::Engines(_) => "a list of engines",
         Response::EngineChanges(_) => "a list of engine changes",
+        Response::Archives(_) => "a list of archives",
         Response::EngineModules(_) => "a list of modules",
         Response::EngineCommands(_) => "a list of commands",
         Response::EngineLogs(_) => "messages of the engine",

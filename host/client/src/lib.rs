@@ -110,7 +110,8 @@ pub use outboard_resp::{Reply, ReplyError};
 pub use tables::TablesView;
 pub use transaction::{Transaction, Watch};
 
-pub use outboard_wire::bulk::KeyPrefix;
+pub use outboard_wire::archives;
+pub use outboard_wire::bulk::{CopyKind, KeyPrefix};
 pub use outboard_wire::catch_up::{CatchUp, CatchUpStage};
 pub use outboard_wire::changes::{Change, ChangeFilter, Effect, KeyEvent, KeyFilter};
 pub use outboard_wire::client::Consistency;

@@ -432,6 +432,8 @@ tests:
     input_series:
       - series: 'outboard_archive_time_seconds{job="outboard", instance="n1"}'
         values: '0+60x20 1200x20'
+      - series: 'outboard_archives{job="outboard", instance="n1", state="unhealthy"}'
+        values: '0x20 1x20'
     alert_rule_test:
       - { eval_time: 20m, alertname: OutboardArchiveBehind, exp_alerts: [] }
       - eval_time: 35m
@@ -440,4 +442,12 @@ tests:
           - exp_labels: { job: outboard, severity: warning }
             exp_annotations:
               summary: 'The archive of outboard is more than five minutes behind'
-              description: 'Check outboard backup follow and its store. This alert ends after a week.'
+              description: 'Run outboard backup list. This alert ends after a week.'
+      - { eval_time: 20m, alertname: OutboardArchiveUnhealthy, exp_alerts: [] }
+      - eval_time: 35m
+        alertname: OutboardArchiveUnhealthy
+        exp_alerts:
+          - exp_labels: { job: outboard, severity: warning }
+            exp_annotations:
+              summary: 'An archive of outboard cannot restore the latest writes'
+              description: 'Run outboard backup list, which names the archive and the cause.'

@@ -213,7 +213,15 @@ groups:
           severity: warning
         annotations:
           summary: 'The archive of {{ $labels.job }} is more than five minutes behind'
-          description: 'Check outboard backup follow and its store. This alert ends after a week.'
+          description: 'Run outboard backup list. This alert ends after a week.'
+      - alert: OutboardArchiveUnhealthy
+        expr: min by (job) (outboard_archives{state="unhealthy"}) > 0
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: 'An archive of {{ $labels.job }} cannot restore the latest writes'
+          description: 'Run outboard backup list, which names the archive and the cause.'
       - alert: OutboardCertificateExpires
         expr: >-
           outboard_certificate_expiry_time_seconds - time() < 14 * 86400

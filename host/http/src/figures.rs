@@ -30,6 +30,10 @@ pub(crate) fn groups(
         let age_ms = age_ms(time_ms?, now_ms)?;
         Some(json!({ "of": "cluster", "age_ms": age_ms, "is_old": age_ms > old_ms }))
     };
+    let mut archive = age(metrics.archive_ms(), ARCHIVE_OLD_MS);
+    if metrics.archives().iter().any(|archive| archive.problem().is_some()) {
+        archive.get_or_insert(json!({ "of": "cluster" }))["is_old"] = true.into();
+    }
     let data = measured([
         ("of", Some("node".into())),
         ("bytes", backend.stored_bytes().map(Value::from)),
@@ -43,7 +47,7 @@ pub(crate) fn groups(
     measured([
         ("data", Some(data.into())),
         ("backup", age(times.backup_ms, BACKUP_OLD_MS)),
-        ("archive", age(times.archive_ms, ARCHIVE_OLD_MS)),
+        ("archive", archive),
         ("memory", Process::memory_bytes().map(memory)),
         ("clients", clients),
         ("errors", Some(errors(metrics, workload.as_ref()))),

@@ -259,16 +259,32 @@ fn redis(page: &mut Exposition, metrics: &Metrics) {
     page.counter("outboard_redis_errors_total", "Error replies to Redis clients.").value(redis.errors as f64);
 }
 
+fn archives(page: &mut Exposition, metrics: &Metrics) {
+    if let Some(time_ms) = metrics.archive_ms() {
+        let help =
+            "The time up to which the archive can be restored, in seconds since 1970; an unhealthy one counts first.";
+        page.gauge("outboard_archive_time_seconds", help).value(seconds(time_ms));
+    }
+    let archives = metrics.archives();
+    if archives.is_empty() {
+        return;
+    }
+    let unhealthy = archives.iter().filter(|archive| archive.problem().is_some()).count();
+    page.gauge("outboard_archives", "The cluster's archives, by whether their newest moment can be restored.")
+        .with(&[("state", "healthy")], (archives.len() - unhealthy) as f64)
+        .with(&[("state", "unhealthy")], unhealthy as f64);
+    let kept = archives.iter().filter_map(|archive| archive.log_bytes).max().unwrap_or(0);
+    page.gauge("outboard_archive_log_bytes", "Size of the log that this node keeps because an archive lacks it.")
+        .value(kept as f64);
+}
+
 fn times(page: &mut Exposition, metrics: &Metrics) {
     let time = |moment| Some(metrics.time(moment)?.duration_since(UNIX_EPOCH).ok()?.as_secs() as f64);
     if let Some(taken) = time(Moment::Backup) {
         let help = "When the last backup that a client has saved from this node was taken, in seconds since 1970.";
         page.gauge("outboard_backup_time_seconds", help).value(taken);
     }
-    if let Some(time_ms) = metrics.backup_times().archive_ms {
-        let help = "The time up to which the cluster's archive has every write, in seconds since 1970.";
-        page.gauge("outboard_archive_time_seconds", help).value(seconds(time_ms));
-    }
+    archives(page, metrics);
     let help = "When the certificates of the node, its CA and its Redis listener expire, in seconds since 1970.";
     let mut family = page.gauge("outboard_certificate_expiry_time_seconds", help);
     for (name, moment) in [

@@ -4,7 +4,9 @@ use crate::backend::{Backend, NodeState};
 use crate::serve::{Options, serve};
 use crate::testing::{report, state};
 use outboard_test_support::{assert_generated, files_below, read, require_program, root, table, temp_dir, write_file};
+use outboard_wire::archives::{ArchiveStatus, Report, Slot, Span, Survey};
 use outboard_wire::backup_times::BackupTimes;
+use outboard_wire::bulk::LogPoint;
 use outboard_wire::catch_up::{CatchUp, CatchUpStage};
 use outboard_wire::client::{LocalRequest, RequestBody, Response};
 use outboard_wire::gateway::GatewayRequest;
@@ -210,10 +212,29 @@ fn outside_prometheus_accepts_the_metrics_the_rules_and_the_expressions_of_the_d
     check(&["check", "rules", path.to_str().expect("a plain path")], "");
 }
 
+/// An archive that can be restored until this time.
+fn archive(time_ms: u64, flaw: Option<&str>) -> ArchiveStatus {
+    let span = Some(Span { first: LogPoint::default(), last: LogPoint { time_ms, ..LogPoint::default() } });
+    let survey = Some(Survey { span, flaw: flaw.map(str::to_owned), ..Survey::default() });
+    let slot = Slot { report: Report { survey, ..Report::default() }, ..Slot::default() };
+    ArchiveStatus { slot, now_ms: 0, log_bytes: Some(5) }
+}
+
+#[test]
+fn a_healthy_archive_does_not_hide_the_age_of_a_broken_one() {
+    let metrics = Metrics::default();
+    metrics.merge_backup_times(BackupTimes { backup_ms: None, archive_ms: Some(900) }, 900);
+    metrics.set_archives(vec![archive(800, None)]);
+    assert_eq!(metrics.archive_ms(), Some(900));
+    metrics.set_archives(vec![archive(800, None), archive(100, Some("a hole"))]);
+    assert_eq!(metrics.archive_ms(), Some(100));
+}
+
 fn exposition() -> String {
     let metrics = Metrics::default();
     metrics.set_redis(Default::default());
     metrics.merge_backup_times(BackupTimes { backup_ms: None, archive_ms: Some(1) }, 1);
+    metrics.set_archives(vec![archive(1, None)]);
     for moment in [Moment::Backup, Moment::NodeCertificateExpiry] {
         metrics.set_time(moment, Some(std::time::SystemTime::now()));
     }

@@ -65,8 +65,15 @@ pub(crate) fn offline(name: &str, details: &[&str]) -> (Event, u64) {
     (Action::new(Category::Cluster, name).with(details).by(actor, Outcome::Done), Clock::start().now().wall_ms)
 }
 
-/// Begins the trail of a cluster that is restored from a backup, and whose log begins after `index`.
-pub(crate) fn record_restore(backup: &BackupInfo, index: u64, txn: &mut Transaction) -> Result<(), StoreError> {
+/// Continues the trail of a backup in a restored cluster, whose log begins after `index`.
+pub(crate) fn record_restore(
+    backup: &BackupInfo,
+    trail: &[Record],
+    index: u64,
+    txn: &mut Transaction,
+) -> Result<(), StoreError> {
+    trail.iter().try_for_each(|record| audit::append(record, txn))?;
+    let number = trail.last().map_or(1, |last| last.number + 1);
     let (event, time_ms) = offline("backup restore", &[&backup.cluster, "entry", &backup.index.to_string()]);
-    audit::append(&Record { number: 1, index, time_ms, node: None, event }, txn)
+    audit::append(&Record { number, index, time_ms, node: None, event }, txn)
 }

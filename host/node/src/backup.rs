@@ -1,8 +1,10 @@
 //! Backups. [`outboard_state::backup`] describes their format. [`Restore`] creates a new one-node
-//! cluster from one, or from a moment of an [`archive`]. Other nodes join it as usual.
+//! cluster from one, or from a moment of an [`archive`]. Other nodes join it as usual. A [`keeper`]
+//! keeps an archive up to date.
 
 pub mod age;
 pub mod archive;
+pub mod keeper;
 mod restore;
 #[cfg(test)]
 mod tests;

@@ -19,6 +19,7 @@
 //! | [`stepped`] | the same node without threads, for the simulator |
 //! | `run` | the event loop: passes all input to the core, and carries out what it decides |
 //! | `assembly` | creates the core and the workers, and the queues between them |
+//! | `archiver` | keeps the archive of `--archive`, whenever it is this node's turn |
 //! | `transfer` | what is too long for one message: snapshots, components, backups, exports |
 //! | `subscribers` | hands the Redis listener the subscribers of the other nodes |
 //! | `opening` | checks for `status` that the engine can open its tables |
@@ -56,6 +57,7 @@
 //! Unit tests are next to the code, and `tests/running` starts nodes in the test's process. The
 //! workspace's `tests/` runs whole clusters: step by step (`sim`), and as processes.
 
+mod archiver;
 mod assembly;
 pub mod audit;
 pub mod backup;

@@ -5,6 +5,7 @@ mod open;
 mod startup;
 mod threads;
 
+use crate::backup::keeper::Plan;
 use crate::clock::{Clock, RealTime};
 use crate::data_dir::folder::DataFolder;
 use crate::data_dir::{addresses, fence};
@@ -48,6 +49,11 @@ impl Node {
     /// Opens the data directory and starts the node. Returns when the node accepts connections.
     /// This blocks while the end of the log is read.
     pub fn start(settings: NodeSettings) -> Result<Node, StartError> {
+        Node::start_with_archive(settings, None)
+    }
+
+    /// Like [`Node::start`], for a node that takes turns with the others to keep an archive.
+    pub fn start_with_archive(settings: NodeSettings, archive: Option<Plan>) -> Result<Node, StartError> {
         let folder = DataFolder::open(&settings.data_dir)?;
         fence::check(&folder.dir)?;
         let listen = addresses::listen_address(&folder.own.address, &settings)?;
@@ -62,7 +68,7 @@ impl Node {
         let (running, ended) = watch::channel(());
         let net = Arc::new(Mutex::new(Weak::new()));
         let inputs = LoopInputs { loop_sender: loop_sender.clone(), from_workers, gateway: receiver };
-        let lives = NodeRunner { settings, listen, inlets: inputs, net: net.clone(), restarts: false };
+        let lives = NodeRunner { settings, archive, listen, inlets: inputs, net: net.clone(), restarts: false };
         let thread = thread(&format!("{name}-loop"), move || {
             let _running = running;
             lives.run(folder, parts, &start_result)
@@ -203,6 +209,7 @@ fn lock<T>(shared: &Mutex<T>) -> MutexGuard<'_, T> {
 /// wrong. Listeners of other protocols keep running meanwhile.
 struct NodeRunner {
     settings: NodeSettings,
+    archive: Option<Plan>,
     listen: SocketAddr,
     inlets: LoopInputs,
     net: Arc<Mutex<Weak<Net>>>,
@@ -262,7 +269,9 @@ impl NodeRunner {
             *lock(&self.net) = Arc::downgrade(&bound.0);
             // After a restart, the receiver is gone, and the error is ignored.
             started.send(Ok(self.listen)).ok();
-            Ok(parts.run(folder, &self.settings, (clock, real_time), bound, &mut self.inlets).await)
+            Ok(parts
+                .run(folder, &self.settings, self.archive.as_ref(), (clock, real_time), bound, &mut self.inlets)
+                .await)
         });
         // Transfers may be blocked in disk I/O or in the compiler. Their results are not needed any
         // more.

@@ -297,6 +297,7 @@ impl SteppedNode {
             durability: settings.durability,
             read_lease: settings.read_lease,
             own_engine: outboard_state::inspect::record(&settings.engine),
+            own_archive: None,
             restoring: None,
             table_damage: None,
             repairs: Vec::new(),

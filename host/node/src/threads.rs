@@ -41,3 +41,14 @@ pub(crate) async fn blocking<T: Send + 'static>(work: impl FnOnce() -> T + Send 
         Err(error) => std::panic::resume_unwind(error.into_panic()),
     }
 }
+
+/// Runs `work` on a thread with low priority, so that it hardly delays the requests of clients.
+pub(crate) fn at_low_priority<T: Send>(work: impl FnOnce() -> Result<T, String> + Send) -> Result<T, String> {
+    std::thread::scope(|scope| {
+        let thread = scope.spawn(|| {
+            lower_priority();
+            work()
+        });
+        thread.join().unwrap_or_else(|_| Err("the thread that copies the data has panicked".to_owned()))
+    })
+}

@@ -57,6 +57,12 @@ impl Bucket {
         Bucket { upload_memory_bytes: Some(bytes), ..self }
     }
 
+    /// The host and the port of the store, or `unknown` while the profile is missing.
+    pub fn endpoint(&self) -> String {
+        let endpoint = Settings::read(self.shared.variables.clone()).and_then(|settings| settings.endpoint("s3"));
+        endpoint.map_or_else(|_| "unknown".to_owned(), |url| url.authority().to_owned())
+    }
+
     fn new(address: Address, patience: Duration, variables: Values) -> Result<Bucket, Error> {
         let shared = Arc::new(Shared { address, patience, variables, client: OnceLock::new() });
         let bucket = Bucket { shared, upload_memory_bytes: None };

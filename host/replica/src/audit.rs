@@ -4,6 +4,7 @@ use outboard_identity::TokenId;
 use outboard_raft::NodeId;
 use outboard_state::control::Control;
 use outboard_wire::access::{AccessCommand, MemberChange, TokenPurpose};
+use outboard_wire::archives::ArchiveChange;
 use outboard_wire::audit::{Action, Category};
 use outboard_wire::client::{AdminRequest, LocalRequest, RequestBody, UpdateRequest};
 use outboard_wire::redis_users::UserChange;
@@ -27,6 +28,11 @@ pub(crate) fn of_update(update: &UpdateRequest, control: &Control) -> Option<Act
         UpdateRequest::EngineStage(engine) => Some(Action::of_engine("engine push", Some(engine))),
         UpdateRequest::RedisUsers(change) => of_users(change),
         UpdateRequest::Rebuild(it) => Some(named("trigger rebuild").with([&it.module]).with(&it.name)),
+        UpdateRequest::Archive(change) => match &**change {
+            ArchiveChange::Report(_) => None,
+            ArchiveChange::WantBase(name) => Some(Action::new(Category::Copies, "backup base").with([name])),
+            ArchiveChange::Forget(name) => Some(named("backup forget").with([name])),
+        },
         UpdateRequest::Watch { .. }
         | UpdateRequest::WatchIn { .. }
         | UpdateRequest::Unwatch { .. }

@@ -11,8 +11,8 @@
 //! | writer | also commands that write, transactions, watches, sessions |
 //! | operator | change the membership, transfer leadership |
 //! | deployer | push and upgrade engines |
-//! | backup | copy the whole state and the log, for an archive |
-//! | admin | all of the above; tokens, roles of other clients, revocations; backups, exports, row imports, timers, Redis users, the audit trail |
+//! | backup | save backups; copy the whole state and the log for an archive, and report on it |
+//! | admin | all of the above; tokens, roles of other clients, revocations; exports, row imports, timers, Redis users, the audit trail |
 //!
 //! Sessions and watchers belong to the client that opened them. This is checked when the entry is
 //! applied (`state/src/control/leases.rs`).
@@ -43,8 +43,13 @@ pub fn push_denial_reason(control: &Control, principal: &Principal) -> Option<St
     check(control, principal, DEPLOY, "push an engine")
 }
 
-/// Returns an error text if `principal` may not take a backup, or export records.
+/// Returns an error text if `principal` may not take a backup.
 pub fn backup_denial_reason(control: &Control, principal: &Principal) -> Option<String> {
+    check(control, principal, RequiredRole::Backup, "copy all data")
+}
+
+/// Returns an error text if `principal` may not export records.
+pub fn export_denial_reason(control: &Control, principal: &Principal) -> Option<String> {
     check(control, principal, ADMINISTER, "copy all data")
 }
 
@@ -249,10 +254,11 @@ mod tests {
         for (body, able) in table() {
             assert_eq!(denial_reason(&control, Some(&kv), &backup, &body).is_none(), able == "RWODA", "{body:?}");
         }
-        for denial in [push_denial_reason, backup_denial_reason, tables_denial_reason] {
+        for denial in [push_denial_reason, export_denial_reason, tables_denial_reason] {
             assert!(denial(&control, &backup).is_some());
         }
         assert_eq!(archive_denial_reason(&control, &backup), None);
+        assert_eq!(backup_denial_reason(&control, &backup), None);
         for role in Role::ALL {
             let principal = Principal::Client { name: format!("a-{role}") };
             assert_eq!(archive_denial_reason(&control, &principal).is_none(), role == Role::Admin, "{role}");

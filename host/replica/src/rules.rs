@@ -2,6 +2,7 @@
 
 use outboard_sandbox::Component;
 use outboard_wire::access::{AccessCommand, Role};
+use outboard_wire::archives::ArchiveChange;
 use outboard_wire::client::{
     AdminRequest, CommandRequest, LocalRequest, RequestBody, TransactionRequest, UpdateRequest,
 };
@@ -134,6 +135,14 @@ fn update_rule(update: &UpdateRequest) -> Rule {
             Rule::new(ADMINISTER, "cancel or import timers", retry)
         }
         UpdateRequest::Rebuild(_) => Rule::new(ADMINISTER, "rebuild what triggers derive", RetryPolicy::Idempotent),
+        UpdateRequest::Archive(change) => {
+            let (role, action) = match **change {
+                ArchiveChange::Report(_) => (RequiredRole::Backup, "report on an archive"),
+                ArchiveChange::WantBase(_) => (RequiredRole::Backup, "ask for a base"),
+                ArchiveChange::Forget(_) => (ADMINISTER, "forget an archive"),
+            };
+            Rule::new(role, action, RetryPolicy::Idempotent)
+        }
         UpdateRequest::Subscribers { .. } => Rule::new(NODE, "report subscribers", RetryPolicy::Idempotent),
         UpdateRequest::RedisUsers(_) => Rule::new(NODE, "store Redis users", RetryPolicy::Idempotent),
         UpdateRequest::Audit(_) => Rule::new(NODE, "write to the audit trail", RetryPolicy::Idempotent),
@@ -176,7 +185,7 @@ fn local_rule(request: &LocalRequest) -> Rule {
         LocalRequest::Status | LocalRequest::NodeStatus => "see the cluster's status",
         LocalRequest::EngineList => "list the engines",
         LocalRequest::EngineCommands | LocalRequest::EngineModules => "list the commands",
-        LocalRequest::EngineOpens | LocalRequest::MemberFaults => "see the cluster's status",
+        LocalRequest::EngineOpens | LocalRequest::MemberFaults | LocalRequest::Archives => "see the cluster's status",
         // Messages can quote keys and values.
         LocalRequest::EngineLogs(_) | LocalRequest::NodeEngineLog(_) => {
             return Rule::new(ADMINISTER, "read the engine's messages", RetryPolicy::Idempotent);

@@ -23,6 +23,8 @@ pub struct CoreSettings {
     pub read_lease: LeaseSetting,
     /// The engine that this node proposes if the cluster does not have one yet.
     pub own_engine: EngineRecord,
+    /// The name of the archive that this node is told to keep.
+    pub own_archive: Option<String>,
     /// Set if the tables were discarded because they differed from a majority's, and no snapshot
     /// has replaced them yet.
     pub restoring: Option<Divergence>,

@@ -79,6 +79,12 @@ impl AdmittedEngine {
         Inspection { record: record(&self.component), commands, modules: self.component.manifest().modules.clone() }
     }
 
+    /// The keys among the words of a command. `None` if the engine cannot tell them.
+    pub fn keys_of<'a, W: AsRef<[u8]>>(&self, words: &'a [W]) -> Option<Vec<&'a W>> {
+        let spec = self.component.find(words)?;
+        outboard_wire::permission::key_rules(spec).find(words)
+    }
+
     /// The description of the engine's tables.
     pub fn tables(&self) -> &outboard_tables::Description {
         self.component.tables()

@@ -113,6 +113,27 @@ pub enum BulkHeader {
         /// The last entry that is safely in the archive, if there is one.
         upto: Option<LogPoint>,
     },
+    /// A client requests a whole copy that it stores, perhaps slowly. The response is
+    /// [`BulkReply::Backup`], followed by the bytes, or [`BulkReply::Unavailable`].
+    /// [`BulkReply::Refused`] means that the node does not know this header.
+    Copy {
+        /// What is copied.
+        kind: CopyKind,
+        /// Time for which the client may accept nothing, in milliseconds.
+        patience_ms: u32,
+    },
+}
+
+/// What a [`BulkHeader::Copy`] asks for.
+#[derive(Copy, Clone, Eq, PartialEq, Debug, Serialize, Deserialize)]
+pub enum CopyKind {
+    /// As [`BulkHeader::Backup`], but with the cluster's limits and its audit trail.
+    Backup {
+        /// As there.
+        may_be_stale: bool,
+    },
+    /// As [`BulkHeader::Base`].
+    Base,
 }
 
 /// A committed entry of the log, and with it the state after that entry. Archives store it.
@@ -222,6 +243,8 @@ pub enum BulkReply {
     Audit(Result<Option<Page>, String>),
     /// The times that the sender knows.
     BackupTimes(BackupTimes),
+    /// The node cannot send the copy now. The text says why.
+    Unavailable(String),
 }
 
 /// A private key in PEM. Its `Debug` output does not contain the key.
@@ -281,7 +304,7 @@ impl BulkReply {
     /// or that the response is of the wrong type.
     pub fn into_refusal(self) -> String {
         match self {
-            BulkReply::Refused(reason) | BulkReply::Forbidden(reason) => reason,
+            BulkReply::Refused(reason) | BulkReply::Forbidden(reason) | BulkReply::Unavailable(reason) => reason,
             BulkReply::NoAuthority => "it does not have the certificate authority's key".to_owned(),
             BulkReply::NoVoter => "it sends the certificate authority's key only to voters".to_owned(),
             BulkReply::Component { .. }

@@ -3,6 +3,7 @@
 //! it may have been. [`Response::Rejected`] is a final result, the same on every node.
 
 use crate::access::{AccessCommand, AccessLists, EnrolRejection, Enrolled, MemberChange, MemberInfo};
+use crate::archives::{ArchiveChange, ArchiveList};
 use crate::audit::NoteBatch;
 use crate::bulk::Readiness;
 use crate::changes::{ChangeFilter, Changes};
@@ -149,6 +150,8 @@ pub enum UpdateRequest {
     Rebuild(Box<Rebuild>),
     /// Adds events to the audit trail. Only nodes send this. Safe to retry.
     Audit(Box<NoteBatch>),
+    /// Changes the slots of archives. Safe to retry.
+    Archive(Box<ArchiveChange>),
 }
 
 /// A request to manage the cluster.
@@ -313,6 +316,8 @@ pub enum LocalRequest {
     RedisAcl(AclCommand),
     /// Lists the modules of the active engine.
     EngineModules,
+    /// Lists the archives, as the node that is asked knows them.
+    Archives,
 }
 
 impl LocalRequest {
@@ -479,6 +484,8 @@ pub enum Response {
     RedisUsers(Box<RedisUsers>),
     /// The modules of the active engine.
     EngineModules(Vec<ModuleSpec>),
+    /// The archives of the cluster.
+    Archives(Box<ArchiveList>),
 }
 
 /// The first variant of [`Response`], borrowing its bytes. Decoding any other variant fails.

@@ -7,6 +7,7 @@
 //! fixed bytes.
 
 use crate::access::AccessCommand;
+use crate::archives::ArchiveChange;
 use crate::audit::NoteBatch;
 use crate::codec::{self, Blob, CodecError};
 use crate::conversion_check::{Census, Losses, Return, TableName};
@@ -238,6 +239,8 @@ pub enum Command<'a> {
     Rebuild(Box<Rebuild>),
     /// Adds events of one node to the audit trail.
     Audit(Box<NoteBatch>),
+    /// Changes the slots of archives.
+    Archive(Box<ArchiveChange>),
 }
 
 /// A command has exceeded a limit that an admin can raise.
@@ -285,6 +288,7 @@ numbered!(Command<'a> {
     30 => RedisUsers(change),
     31 => Rebuild(selection),
     32 => Audit(notes),
+    33 => Archive(change),
 });
 
 /// Command numbers that are recognized in an entry without decoding it.
@@ -347,6 +351,7 @@ impl<'a> Command<'a> {
             | Command::RedisUsers(_)
             | Command::Rebuild(_)
             | Command::Audit(_)
+            | Command::Archive(_)
             | Command::StepTimeBack { .. } => None,
         }
     }
@@ -372,6 +377,7 @@ impl<'a> Command<'a> {
             Command::RedisUsers(_) => Feature::StoredUsers,
             Command::Rebuild(_) => Feature::ModuleData,
             Command::Audit(_) => Feature::Audit,
+            Command::Archive(_) => Feature::Archives,
             Command::EngineReturn(_) => Feature::NamedLoss,
             Command::EngineChecked { .. } | Command::EngineAllowLoss { .. } => Feature::ConversionCheck,
             Command::Engine(_)

@@ -71,6 +71,7 @@ impl Response {
             | Response::Certificate { .. }
             | Response::EngineCommands(_)
             | Response::EngineModules(_)
+            | Response::Archives(_)
             | Response::EngineLogs(_)
             | Response::Changes(_)
             | Response::LogTime(_)

@@ -5,7 +5,7 @@
 //! cluster uses that level. Other code names a feature, and never a number.
 
 /// The highest format level that this program reads and writes.
-pub const FORMAT_LEVEL: u8 = 7;
+pub const FORMAT_LEVEL: u8 = 8;
 
 macro_rules! features {
     ($($level:literal => { $($(#[$doc:meta])+ $name:ident,)+ })+) => {
@@ -123,6 +123,11 @@ features! {
         Audit,
         /// The state hashes use XXH3 instead of BLAKE3.
         Xxh3Chain,
+    }
+    8 => {
+        /// The cluster has a slot for each of its [`crate::archives`], and a backup can have the
+        /// limits and the audit trail.
+        Archives,
     }
 }
 

@@ -13,6 +13,7 @@
 
 pub mod access;
 pub mod adapter;
+pub mod archives;
 pub mod audit;
 pub mod backup_times;
 pub mod bulk;

@@ -233,11 +233,16 @@ pub const UNREAD_REPLY_TIMEOUT: Duration = Duration::from_secs(30);
 pub const BACKUPS_MAX: usize = 2;
 /// Maximum number of `backup follow` to which one node sends its log. Further ones are refused.
 pub const LOG_STREAMS_MAX: usize = 4;
+/// Maximum number of archives of a cluster. A further one is refused until `backup forget` makes room.
+pub const ARCHIVES_MAX: usize = 64;
+/// Maximum length of the name of an archive, and of each text in its report, in bytes. A longer name
+/// is refused, and a longer text is cut.
+pub const ARCHIVE_TEXT_BYTES_MAX: usize = 1 << 10;
 /// Maximum number of clients that read declared tables from one node at the same time. Further ones
 /// wait for a few seconds.
 pub const TABLE_VIEWS_MAX: usize = 8;
 /// Time for which the receiver of a backup or an export may accept nothing. After that, it is
-/// cancelled.
+/// cancelled. A longer `--timeout` extends the time for a backup.
 pub const UNREAD_BACKUP_TIMEOUT: Duration = Duration::from_secs(60);
 /// Maximum time that a node spends on QUIC clients before it handles its peers and its internal
 /// tasks again.
@@ -339,6 +344,11 @@ impl MemoryBudget {
     /// most is told to empty its cache.
     pub fn tracked_keys(self) -> u64 {
         self.total / 64
+    }
+
+    /// Memory for the entries and the parts that the writer of an archive uploads, in bytes.
+    pub fn archive(self) -> u64 {
+        (self.total / 16).min(160 * MIB)
     }
 
     /// Memory for the requests and unread replies of QUIC clients, in bytes: half of

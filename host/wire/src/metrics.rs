@@ -4,6 +4,7 @@
 //! The threads of a node add to [`Metrics`] while they handle requests. An observation is two
 //! relaxed atomic additions: it takes no lock, allocates nothing and reads no clock.
 
+use crate::archives::ArchiveStatus;
 use crate::backup_times::BackupTimes;
 use crate::client::Response;
 use crate::entry_limits::{EntryLimits, Limit};
@@ -158,6 +159,7 @@ pub struct Metrics {
     redis: Mutex<Option<RedisReport>>,
     workload: Mutex<Option<Workload>>,
     backup_times: Mutex<BackupTimes>,
+    archives: Mutex<Vec<ArchiveStatus>>,
 }
 
 /// A point in time that an operator watches.
@@ -252,6 +254,24 @@ impl Metrics {
     /// The times of the last backup and of the archive, whichever node has sent them.
     pub fn backup_times(&self) -> BackupTimes {
         *self.backup_times.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Replaces the list of the cluster's archives.
+    pub fn set_archives(&self, archives: Vec<ArchiveStatus>) {
+        *self.archives.lock().unwrap_or_else(PoisonError::into_inner) = archives;
+    }
+
+    /// The cluster's archives, as of the last second.
+    pub fn archives(&self) -> Vec<ArchiveStatus> {
+        self.archives.lock().unwrap_or_else(PoisonError::into_inner).clone()
+    }
+
+    /// The time up to which the archives can be restored, in milliseconds since 1970. An unhealthy
+    /// archive outweighs all others. `None` if an archive has nothing to restore, or there is none.
+    pub fn archive_ms(&self) -> Option<u64> {
+        let unhealthy = self.archives().into_iter().filter(|archive| archive.problem().is_some());
+        let oldest = unhealthy.map(|archive| Some(archive.span()?.last.time_ms)).min();
+        oldest.unwrap_or(self.backup_times().archive_ms)
     }
 
     /// Counts a command that has exceeded a limit.

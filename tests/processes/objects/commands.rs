@@ -12,7 +12,7 @@ use outboard_tests::{Cluster, Reply, wait_for, write_file};
 const BACKUP: &str = "s3://backups/single/a b+c.obk";
 
 /// A node with this much data, which does not compress.
-fn filled(site: &Site, mebibytes: usize) -> Cluster {
+pub(super) fn filled(site: &Site, mebibytes: usize) -> Cluster {
     let cluster = Cluster::start_with_redis(OUTBOARD, 1);
     let (mut client, mut random) = (cluster.redis_client(1), Random::new(1));
     for key in 0..4 * mebibytes {

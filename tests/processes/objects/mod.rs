@@ -3,6 +3,7 @@
 //! - `client.rs` and `answers.rs` test the crate `outboard-objects`.
 //! - `story.rs` loses a cluster after a FLUSHALL, and `seeded.rs` restores after random faults.
 //! - `commands.rs` has large objects and the errors of the command line.
+//! - `outages.rs` has stores that are full or slow, or refuse stale keys.
 //! - `cost.rs` measures the requests and the lag of an archive.
 //! - `seaweed.rs`, `proxy.rs`, `faults.rs` and `site.rs` are the fixtures.
 
@@ -11,6 +12,7 @@ mod client;
 mod commands;
 mod cost;
 mod faults;
+mod outages;
 mod proxy;
 mod seaweed;
 mod seeded;

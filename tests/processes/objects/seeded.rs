@@ -3,6 +3,8 @@
 //!
 //! The seed selects the writes and the faults. Their timing differs from run to run.
 
+mod health;
+
 use super::faults::{Fault, Operation, transient};
 use super::seaweed::{download, names};
 use super::site::{ARCHIVE, PREFIX, Site, number, wait_for_word};
@@ -123,7 +125,7 @@ impl Run {
 
     /// Restores moments through the faults, and returns their indexes and content hashes.
     fn check_intact(&mut self) -> [(u64, Value); 5] {
-        let verified = self.site.read(&["verify", ARCHIVE]).ok().document();
+        let verified = self.site.read(&["verify", ARCHIVE, "--allow-stale"]).ok().document();
         let [span] = &verified["spans"].as_array().expect("a list")[..] else { panic!("{verified}") };
         assert_eq!(verified["flaws"], json!([]));
         assert!(number(&span["last"]["time_ms"]) - number(&span["first"]["time_ms"]) >= KEEP_MS, "{verified}");
@@ -132,9 +134,7 @@ impl Run {
         let mut any = || self.random.pick(&self.moments);
         [&self.moments[0], any(), any(), any(), newest].map(|moment| {
             let (content, exported) = self.site.revive(moment.index, outboard_embedded::KV_BASIC);
-            let text = |value: &Value| value["utf8"].as_str().expect("text").to_owned();
-            let records = exported.iter().map(|line| (text(&line["key"]), text(&line["value"]))).collect();
-            assert!(moment.records == records, "entry {}", moment.index);
+            assert!(moment.records == records_of(&exported), "entry {}", moment.index);
             (moment.index, content)
         })
     }
@@ -157,7 +157,7 @@ impl Run {
                 _ => ("replaced", put(&download(&bucket, self.random.pick(&data).as_str(), 0))),
             };
             damaged.expect("the store works");
-            let verified = self.site.read(&["verify", ARCHIVE]);
+            let verified = self.site.read(&["verify", ARCHIVE, "--allow-stale"]);
             let case = format!("{name} is {how} (byte {at}) among {all:#?}: {verified}");
             assert!(matches!(verified.code, Some(0 | 6 | 8)), "{case}");
             let spans = if verified.code == Some(0) { verified.document()["spans"].clone() } else { json!([]) };
@@ -177,6 +177,17 @@ impl Run {
             put(&intact).expect("the store works");
         }
     }
+}
+
+fn records_of(exported: &[Value]) -> BTreeMap<String, String> {
+    let text = |value: &Value| value["utf8"].as_str().expect("text").to_owned();
+    exported.iter().map(|line| (text(&line["key"]), text(&line["value"]))).collect()
+}
+
+fn further_seeds() -> impl Iterator<Item = u64> {
+    let seeds = std::env::var("OBJECTS_SEEDS").unwrap_or_else(|_| "3 4 5 6 7 8".to_owned());
+    let seeds: Vec<u64> = seeds.split(' ').map(|seed| seed.parse().expect("a number")).collect();
+    seeds.into_iter().inspect(|seed| println!("OBJECTS_SEEDS={seed}"))
 }
 
 fn run(site: Site, seed: u64, rounds: usize) {
@@ -202,9 +213,7 @@ fn outside_an_encrypted_archive_restores_rightly_after_random_faults() {
 #[test]
 #[ignore = "a long run"]
 fn further_archives_restore_rightly_after_random_faults_manually() {
-    let seeds = std::env::var("OBJECTS_SEEDS").unwrap_or_else(|_| "3 4 5 6 7 8".to_owned());
-    for seed in seeds.split(' ').map(|seed| seed.parse().unwrap()) {
-        println!("OBJECTS_SEEDS={seed}");
+    for seed in further_seeds() {
         run(if seed % 2 == 0 { Site::plain() } else { Site::encrypted() }, seed, 12);
     }
 }

@@ -94,15 +94,20 @@ impl Site {
 
     /// Restores a moment and starts its node. Returns the content hash and the lines of an export.
     pub(super) fn revive(&self, index: u64, engine: &[u8]) -> (Value, Vec<Value>) {
+        let (restored, exported) = self.revive_with(&["--until", &index.to_string()], engine);
+        (restored["content"].clone(), exported)
+    }
+
+    /// The same with any flags. Returns the whole document of the restore.
+    pub(super) fn revive_with(&self, flags: &[&str], engine: &[u8]) -> (Value, Vec<Value>) {
         let (dir, address) = (self.path("restored"), free_addresses(1)[0].to_string());
-        let restored =
-            self.read(&["restore", ARCHIVE, "--until", &index.to_string(), "--data-dir", &dir, "--listen", &address]);
-        let content = restored.ok().document()["content"].clone();
+        let restored = self.read(&[&["restore", ARCHIVE, "--data-dir", &dir, "--listen", &address], flags].concat());
+        let restored = restored.ok().document();
         outboard_test_engines::add_compiled(Path::new(&dir), engine);
         let node = self.program.spawn(["start", "--data-dir", &dir]);
         let exported = self.program.run(["-c", &format!("{dir}/admin.toml"), "export", "-"]).ok().documents();
         drop(node);
         std::fs::remove_dir_all(dir).expect("the directory can be deleted");
-        (content, exported)
+        (restored, exported)
     }
 }

@@ -12,7 +12,8 @@
 //! | `data`, `scan`, `watch`, `table`, `timer`, `trigger`, `import`, `export`, `bench` | work with data |
 //! | `status`, `top`, `debug`, `limits`, `time`, `leader`, `member`, `client`, `audit` | manage a cluster |
 //! | `join`, `cluster`, `recover`, `config`, `redis` | set up nodes |
-//! | `start`, `token`, `backup` | commands of which those above use parts |
+//! | `start`, `token` | commands of which those above use parts |
+//! | `backup` | backups and archives, also those of `start` |
 //! | `explain`, `manual`, `precompile` | need no cluster |
 //! | `ask`, `show` | requests that print nothing; text and JSON that ask nothing |
 //! | `decide` | pure verdicts on the answers of a cluster |

@@ -6,6 +6,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use crate::commands::backup::node::BackupArgs;
 use crate::component::admission::{Compiled, check_first_engine};
 use crate::component::file;
 use crate::error::node::{halted, not_started};
@@ -28,6 +29,7 @@ use crate::remote::enrol;
 use crate::units;
 use clap::{Args, ValueEnum};
 use outboard_identity::Token;
+use outboard_node::backup::keeper::Plan;
 use outboard_node::{Durability, ELECTION_TIMEOUT, ELECTION_TIMEOUTS, Node, NodeSettings, StartError, formation};
 use outboard_wire::limits::MemoryBudget;
 use outboard_wire::limits::reads::SHORT_READ_THREADS_MAX;
@@ -109,6 +111,8 @@ pub(crate) struct StartArgs {
     #[arg(long, env = "OUTBOARD_AUDIT_LOG", value_name = "FILE")]
     audit_log: Option<PathBuf>,
     #[command(flatten)]
+    backup: BackupArgs,
+    #[command(flatten)]
     http: HttpArgs,
     #[command(flatten)]
     redis: RedisArgs,
@@ -165,6 +169,7 @@ impl StartArgs {
             read_threads: file.or(self.read_threads, "read-threads", read_threads)?,
             log_format: self.log_format.map_or_else(|| file.choice("log-format"), |choice| Ok(Some(choice)))?,
             audit_log: self.audit_log.or_else(|| file.path_of("audit-log")),
+            backup: self.backup.resolve(&file)?,
             http,
             redis,
             config: file.path,
@@ -186,6 +191,8 @@ impl StartArgs {
             (self.disk_reserve.is_some(), "--disk-reserve"),
             (self.read_threads.is_some(), "--read-threads"),
             (self.audit_log.is_some(), "--audit-log"),
+            (self.backup.has_archive(), "--archive"),
+            (self.backup.restores(), "--restore-from"),
             (self.http.http.is_some(), "--http"),
             (!self.redis.redis.is_empty(), "--redis"),
         ];
@@ -243,6 +250,7 @@ pub(crate) fn run(args: StartArgs, token: Option<Token>, global: &Global) -> Res
     })?;
     let durability = Durability::from(args.durability.unwrap_or(DurabilityArg::Sync));
     let memory = args.memory.unwrap_or_else(memory::default_budget);
+    let archive = args.backup.plan(&data_dir, memory)?;
     allow_files();
     let runtime = runtime()?;
     let hangups = Hangups::new(&runtime)?;
@@ -260,6 +268,13 @@ pub(crate) fn run(args: StartArgs, token: Option<Token>, global: &Global) -> Res
         opened => opened?,
     };
     let is_new = !formation::holds_node(&data_dir);
+    let restores = args.backup.restores() && is_new && args.join.is_none();
+    if args.backup.restores() && !restores {
+        hint!(
+            "--restore-from has no effect, because this node {}",
+            if is_new { "joins a cluster" } else { "has data" }
+        );
+    }
     let mut compiled = Compiled::default();
     match (is_new, &token) {
         (false, Some(token)) => new_node::check_same_cluster(&data_dir, token)?,
@@ -272,6 +287,7 @@ pub(crate) fn run(args: StartArgs, token: Option<Token>, global: &Global) -> Res
         (true, _) => {
             if args.join.is_none() {
                 cluster_file.iter().try_for_each(ClusterFile::check_founding)?;
+                args.backup.check_founding(archive.as_ref())?;
                 compiled = check_first_engine(&engine)?;
             }
             cluster_file.iter().try_for_each(ClusterFile::check_writable)?;
@@ -279,7 +295,11 @@ pub(crate) fn run(args: StartArgs, token: Option<Token>, global: &Global) -> Res
             let advertise = args.advertise.clone();
             let new = NewNode { dir: &data_dir, listen: args.listen, advertise, name: args.name };
             listener.iter().for_each(|listener| listener.set_joining(args.join.is_some()));
-            runtime.block_on(new.make(args.join.as_deref(), token, global.timeout))?;
+            if restores {
+                args.backup.restore(&new)?;
+            } else {
+                runtime.block_on(new.make(args.join.as_deref(), token, global.timeout))?;
+            }
             listener.iter().for_each(|listener| listener.set_joining(false));
         }
     }
@@ -313,7 +333,7 @@ pub(crate) fn run(args: StartArgs, token: Option<Token>, global: &Global) -> Res
         let mut signals = Signals::new()?;
         let node = tokio::select! {
             biased;
-            started = start_node(settings, global.timeout) => started?,
+            started = start_node(settings, archive, global.timeout) => started?,
             () = signals.next() => return Ok(()),
         };
         drop(compiled);
@@ -374,11 +394,11 @@ fn do_without(error: CliError, data_dir: &Path) -> Result<(), CliError> {
 
 /// Starts the node. Waits for its own name, which a platform may publish after it has started the
 /// process.
-async fn start_node(settings: NodeSettings, timeout: Duration) -> Result<Node, CliError> {
+async fn start_node(settings: NodeSettings, archive: Option<Plan>, timeout: Duration) -> Result<Node, CliError> {
     let deadline = Instant::now() + timeout;
     let mut is_told = false;
     loop {
-        match Node::start(settings.clone()) {
+        match Node::start_with_archive(settings.clone(), archive.clone()) {
             Err(StartError::Unresolved(why)) if Instant::now() < deadline => {
                 if !std::mem::replace(&mut is_told, true) {
                     hint!("{why}; trying again");

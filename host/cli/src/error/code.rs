@@ -279,7 +279,8 @@ codes! {
         "`outboard status` shows the reason. The cluster may have no leader. A node may be down, lack its engine, be \
          restoring data or lag behind. Its disk may be slow, hung, failing or almost full; the node catches up by \
          itself once the disk works again, or you can replace it with `outboard member replace`. Nodes may have \
-         diverged twice in 24 hours under the running engine; see `outboard explain OB8002`. Finally, the log's time \
+         diverged twice in 24 hours under the running engine; see `outboard explain OB8002`. An archive may be \
+         unable to restore the latest writes; see `outboard backup list`. Finally, the log's time \
          may be ahead of the voters' clocks, so that keys with a fixed expiry time expire too early. This happens if \
          the cluster starts with clocks that are ahead. Correct the clocks, then run `outboard time step-back` as an \
          admin.";

@@ -30,7 +30,7 @@ enum Content {
 
 impl ClusterFile {
     pub(crate) fn open(path: &Path, data_dir: &Path) -> Result<ClusterFile, CliError> {
-        if resolved(path).starts_with(resolved(data_dir)) {
+        if is_within(path, data_dir) {
             let text = format!("{} is in the data directory, and would be lost with it", path.display());
             return Err(CliError::new(Code::Usage, text).help("use --cluster-file FILE on another disk or volume"));
         }
@@ -122,6 +122,11 @@ fn parse(bytes: &[u8]) -> Option<Resident> {
     let cluster = words.next()?.parse().ok()?;
     let name = words.next().filter(|name| name.bytes().all(|byte| byte.is_ascii_graphic()))?;
     Some(Resident { cluster, name: name.to_owned() })
+}
+
+/// Whether a path leads into a directory.
+pub(crate) fn is_within(path: &Path, dir: &Path) -> bool {
+    resolved(path).starts_with(resolved(dir))
 }
 
 /// The absolute path without links, as far as it exists.

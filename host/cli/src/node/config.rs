@@ -31,7 +31,7 @@ pub(crate) struct Key {
 }
 
 /// All settings.
-pub(crate) const KEYS: [Key; 37] = [
+pub(crate) const KEYS: [Key; 45] = [
     Key { name: "data-dir", environment: "OUTBOARD_DATA_DIR", default: "" },
     Key { name: "cluster-file", environment: "OUTBOARD_CLUSTER_FILE", default: "" },
     Key { name: "engine", environment: "OUTBOARD_ENGINE", default: DEFAULT_ENGINE },
@@ -52,6 +52,18 @@ pub(crate) const KEYS: [Key; 37] = [
     },
     Key { name: "audit-log", environment: "OUTBOARD_AUDIT_LOG", default: "audit.jsonl in the data directory" },
     Key { name: "log-format", environment: "OUTBOARD_LOG_FORMAT", default: "text" },
+    Key { name: "archive", environment: "OUTBOARD_ARCHIVE", default: "" },
+    Key { name: "archive-encrypt-to", environment: "OUTBOARD_ARCHIVE_ENCRYPT_TO", default: "" },
+    Key { name: "archive-keep", environment: "OUTBOARD_ARCHIVE_KEEP", default: "7d" },
+    Key {
+        name: "archive-base-every",
+        environment: "OUTBOARD_ARCHIVE_BASE_EVERY",
+        default: "1d, or archive-keep if that is shorter",
+    },
+    Key { name: "archive-max-lag", environment: "OUTBOARD_ARCHIVE_MAX_LAG", default: "2m" },
+    Key { name: "restore-from", environment: "OUTBOARD_RESTORE_FROM", default: "" },
+    Key { name: "restore-until", environment: "OUTBOARD_RESTORE_UNTIL", default: "the newest moment" },
+    Key { name: "restore-identity", environment: "OUTBOARD_RESTORE_IDENTITY", default: "" },
     Key { name: "http", environment: "OUTBOARD_HTTP", default: "127.0.0.1:9410" },
     Key { name: "http-public", environment: "OUTBOARD_HTTP_PUBLIC", default: "false" },
     Key { name: "redis", environment: "OUTBOARD_REDIS", default: "" },

@@ -67,7 +67,7 @@ impl NewNode<'_> {
 
     /// Checks that the port is free before anything is created, so that a port that is in use
     /// neither leaves a half-made node behind nor uses up the token.
-    fn check_port(&self, advertised: &str) -> Result<(), CliError> {
+    pub(crate) fn check_port(&self, advertised: &str) -> Result<(), CliError> {
         let listens = self.listen.or_else(|| advertised.to_socket_addrs().ok()?.next());
         match listens.map(|listen| (listen, UdpSocket::bind(listen))) {
             Some((listen, Err(error))) if error.kind() == ErrorKind::AddrInUse => {

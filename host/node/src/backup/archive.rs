@@ -1,4 +1,5 @@
-//! Archives: what `backup follow` keeps in a directory or a bucket, for point-in-time recovery.
+//! Archives: what a *follower* keeps in a directory or a bucket, for point-in-time recovery. A follower
+//! is `backup follow`, or a node with `--archive`.
 //!
 //! An archive has *bases*, each the whole replicated state at one index, and the log in *segments*.
 //! Unlike a backup, a base has the control state and the tables of a standby engine, because the
@@ -12,6 +13,9 @@
 //! | `verify` | checks all files |
 //! | `reader` | finds a time, and the files that a moment needs |
 //! | `writer` | adds what nodes send |
+//! | `incoming` | reads the log as a node sends it |
+//! | `survey` | works out from a listing whether the newest moment can be restored |
+//! | `readback` | reads the files that this moment needs |
 //! | `upkeep` | drops old files, merges small ones, and aborts unfinished uploads |
 //! | `claim` | takes an archive over, and keeps the follower's head |
 //! | `tail` | finds the end of the log |
@@ -45,6 +49,7 @@
 //! head              kind 7    the cluster
 //! head-EPOCH        kind 8    the cluster, the last stored entry, the last gap, the bases, the floor,
 //!                             and whether the follower encrypts
+//!                   kind 14   optional: the time by which a live follower has replaced this head
 //! INDEX-EPOCH.base  kind 9    the cluster, the last applied entry, a hash of the recipients
 //!                   kind 10   the parts of a packed base of version 1
 //!                   kind 11   the hash of these parts
@@ -57,8 +62,10 @@
 //! block             plain and compressed length (4 bytes each, little-endian), a block of LZ4
 //! ```
 //!
-//! `EPOCH` has 16 hexadecimal digits: the number of the follower's start, and a random half. `COUNT`
-//! is the number of entries in 10 digits, and `TIME` their earliest time in milliseconds.
+//! `EPOCH` has 16 hexadecimal digits: the number of the follower's start, and a random half. If the
+//! follower encrypts, four digits of that half are a hash of its cluster and its recipients, so that a
+//! listing shows the segments for other keys. `COUNT` is the number of entries in 10 digits, and `TIME`
+//! their earliest time in milliseconds.
 //!
 //! Invariants:
 //! - Only applied, and so committed, entries are stored. A file appears whole or not at all.
@@ -66,7 +73,7 @@
 //! - Where files overlap, the highest epoch counts. Where two files meet, readers compare the index,
 //!   term and time of the entry between them, so they never join two histories.
 //! - A head names only what is stored. Whatever it names and the archive lacks is damage.
-//! - A file is deleted only when a merged segment has its entries, or it is below the *floor*: the
+//! - A file is deleted only when other segments have its entries, or it is below the *floor*: the
 //!   index of the oldest base that retention keeps. Readers ignore the files below the floor.
 
 mod base;
@@ -76,13 +83,16 @@ mod directory;
 mod drain;
 mod format;
 mod head;
+mod incoming;
 mod location;
 mod log;
 mod name;
 mod packing;
+mod readback;
 mod reader;
 mod replay;
 mod segment;
+mod survey;
 mod tail;
 #[cfg(test)]
 mod tests;
@@ -93,14 +103,20 @@ mod writer;
 pub use base::Tee;
 pub(crate) use format::write_base;
 pub use format::{Entries, Logged, check_file};
+pub(crate) use head::is_recorded;
+pub(crate) use incoming::start_of_log;
 pub use location::Location;
 pub use log::Log;
+pub use outboard_wire::archives::Span;
 pub use reader::Archive;
-pub use verify::{Depth, Span, Verified};
-pub use writer::{ArchiveWriter, Began, start_of_log};
+pub use survey::{Hole, Listing, Verdict};
+pub use verify::{Depth, Verified};
+pub(crate) use writer::Pace;
+pub use writer::{ArchiveWriter, Began};
 
 use super::age::DecryptError;
 use outboard_identity::ClusterId;
+use outboard_objects::ErrorKind;
 use outboard_wire::bulk::LogPoint;
 use std::io;
 use std::path::{Path, PathBuf};
@@ -145,7 +161,7 @@ pub enum ArchiveError {
     #[error("the archive has format {0}, and this program supports formats up to {max}", max = format::VERSION)]
     Newer(u8),
     /// Another process writes to the archive.
-    #[error("another `backup follow` writes to this archive")]
+    #[error("another `backup follow` or a node writes to this archive")]
     Locked,
     /// The archive is not of the cluster that is followed.
     #[error("this archive has the backups of the cluster {0}")]
@@ -154,7 +170,7 @@ pub enum ArchiveError {
     #[error("the archive has the entry {0}, which the cluster does not have: it has lost committed writes")]
     OtherHistory(u64),
     /// A follower without recipients would continue an encrypted archive.
-    #[error("the archive is encrypted, and this command would add unencrypted data")]
+    #[error("the archive is encrypted, and this writer would add unencrypted data")]
     Encrypted,
     /// No identity decrypts a file.
     #[error("{}: {error}", file.display())]
@@ -215,6 +231,33 @@ pub enum ArchiveError {
 }
 
 impl ArchiveError {
+    /// Whether the same attempt may succeed later, with no change by anybody.
+    pub fn is_transient(&self) -> bool {
+        matches!(self, ArchiveError::Gone) || matches!(self, ArchiveError::Store(error) if error.is_transient())
+    }
+
+    /// Whether the store or the disk may have no room. A full SeaweedFS reports only a server error.
+    pub fn may_be_full(&self) -> bool {
+        let is_full =
+            |error: &outboard_objects::Error| matches!(error.kind(), ErrorKind::Full | ErrorKind::Unavailable);
+        if let ArchiveError::Io { source, .. } = self {
+            return directory::is_full(source) || outboard_objects::Error::within(source).is_some_and(is_full);
+        }
+        matches!(self, ArchiveError::Store(error) if is_full(error))
+    }
+
+    /// The text for `status`, with the way out.
+    pub(super) fn with_help(&self) -> String {
+        let help = if let ArchiveError::Store(error) = self {
+            error.help()
+        } else if let ArchiveError::OtherCluster(_) | ArchiveError::OtherHistory(_) = self {
+            Some("use a new directory or prefix")
+        } else {
+            matches!(self, ArchiveError::Encrypted).then_some("give every writer the public key")
+        };
+        help.map_or_else(|| self.to_string(), |help| format!("{self}; {help}"))
+    }
+
     /// Adds to a flaw of the log how far the log could be read.
     fn after(self, reached: u64) -> ArchiveError {
         if let ArchiveError::Flaw(flaw) = self { ArchiveError::Log { flaw, reached } } else { self }
@@ -227,7 +270,7 @@ pub fn flaw_of<T>(result: Result<T, ArchiveError>) -> Result<Result<T, Flaw>, Ar
 }
 
 /// Locks a value that is valid at every point at which a thread could panic.
-fn locked<T>(value: &Mutex<T>) -> MutexGuard<'_, T> {
+pub(super) fn locked<T>(value: &Mutex<T>) -> MutexGuard<'_, T> {
     value.lock().unwrap_or_else(PoisonError::into_inner)
 }
 

@@ -22,7 +22,7 @@ use outboard_identity::{ClusterId, Credentials};
 use outboard_raft::{HardState, Membership, NodeId, Position, Term};
 use outboard_replica::settings::RELEASED_LEVEL_MIN;
 use outboard_state::component_store;
-use outboard_state::control::{AppliedState, Control, FullDisks, redis_users};
+use outboard_state::control::{Allowance, AppliedState, Control, FullDisks, redis_users};
 use outboard_store::{DiskStore, Store, StoreError, Transaction};
 use outboard_wal::{FileDisk, LockedLog, WalError};
 use outboard_wire::FORMAT_LEVEL;
@@ -207,7 +207,8 @@ impl Drop for Restore {
     }
 }
 
-/// The control state of the new cluster: its only member, the engine and the Redis users.
+/// The control state of the new cluster: its only member, the engine, the Redis users, the limits and
+/// the audit trail.
 fn control_records<R: Read>(
     backup: &BackupReader<R>,
     position: Position,
@@ -232,7 +233,8 @@ fn control_records<R: Read>(
     let mut txn = Transaction::new(store.view());
     Control::default().stage(&info.engine, &mut txn)?;
     redis_users::restore(&info.redis_users, &mut txn)?;
-    crate::audit::record_restore(info, position.index.0, &mut txn)?;
+    Allowance::restore(&backup.administration().limits, &mut txn)?;
+    crate::audit::record_restore(info, &backup.administration().trail, position.index.0, &mut txn)?;
     state.save(&mut txn)?;
     let batch = txn.into_batch(position.index.0);
     let written = batch.writes().filter_map(|(table, key, value)| Some((table, key, value?)));

@@ -4,8 +4,10 @@
 use super::LoopInputs;
 use super::open::NodeParts;
 use super::threads::Threads;
+use crate::archiver;
 use crate::assembly::{Jobs, WorkerSizes, assemble};
 use crate::audit;
+use crate::backup::keeper::Plan;
 use crate::clock::{Clock, RealTime};
 use crate::data_dir::damaged_tables::DamagedTables;
 use crate::data_dir::disk_space::NodeDisk;
@@ -64,6 +66,7 @@ impl NodeParts {
         self,
         folder: &DataFolder,
         settings: &NodeSettings,
+        archive: Option<&Plan>,
         (clock, real_time): (Clock, RealTime),
         (net, net_inputs): (Arc<Net>, NetInputs),
         inputs: &mut LoopInputs,
@@ -80,6 +83,7 @@ impl NodeParts {
             durability: settings.durability,
             read_lease: self.read_lease,
             own_engine: self.own_engine,
+            own_archive: archive.map(|plan| plan.id.name.clone()),
             restoring: self.restoring,
             table_damage: self.table_damage,
             repairs: self.repairs,
@@ -146,6 +150,7 @@ impl NodeParts {
         begin_task(&context, "audit log", audit::file::maintain(context.clone(), settings.audit_log.clone()));
         begin_task(&context, "RDB files", rdb::serve(context.clone(), inputs.gateway.rdb_requests()));
         begin_task(&context, "subscribers", subscribers::serve(context.clone(), inputs.gateway.lists_requests()));
+        let archiver = archive.map(|plan| archiver::Archiver::start(&context, plan.clone(), folder.own.name.clone()));
         let Member { name, address } = folder.own.clone();
         let last = addresses::last_listen(&folder.dir);
         let new = addresses::changed_address(&address, last, settings.listen, settings.advertise.as_deref());
@@ -187,6 +192,9 @@ impl NodeParts {
         };
         if let Next::Ended = next {
             inputs.gateway.close();
+        }
+        if let (LoopExit::Stopped, Some(archiver)) = (&ending, archiver) {
+            archiver.stop().await;
         }
         if let LoopExit::Removed(reason) = &ending {
             mark_removed(&folder.dir, reason).unwrap_or_else(

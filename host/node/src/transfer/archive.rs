@@ -1,9 +1,9 @@
-//! Sends what `backup follow` stores: bases, and the log. `backup::archive` describes the formats.
+//! Sends what an archive stores: bases, and the log. `backup::archive` describes the formats.
 //!
 //! Any node serves the log, up to the entry that it has applied, so only committed entries leave
-//! it. It reads one piece ahead, and keeps no entry for a client: one that is too slow finds them
-//! compacted. A node that has nothing to send confirms that it has the latest data, so that a
-//! client does not stay with a node that is cut off.
+//! it. It reads one piece at a time. Only the slot of an archive keeps entries from being compacted. A
+//! node that has nothing to send confirms that it has the latest data, so that a client does not stay
+//! with a node that is cut off.
 
 use super::answer;
 use super::archive_time::Sending;
@@ -14,6 +14,7 @@ use crate::backup::log_point;
 use crate::task_context::TaskContext;
 use crate::threads::blocking;
 use bytes::Bytes;
+use outboard_identity::Principal;
 use outboard_net::{BulkStream, NetError};
 use outboard_raft::{Entry, Payload, Position};
 use outboard_replica::jobs::{AppendJob, CommittedRead, Unreadable};
@@ -69,14 +70,14 @@ pub(super) async fn on_log(
         Err(Refusal::Unreadable(_) | Refusal::Other(_)) => Outcome::Failed,
     };
     audit::note(context, stream, &Action::new(Category::Copies, "backup follow").with(["log"]), outcome);
-    let (_turn, first) = match begun {
+    let (_turn, log) = match begun {
         Ok(begun) => begun,
         Err(refusal) => return answer(stream, refusal.into_reply()).await,
     };
     let from = stream.from().clone();
     tracing::info!(%from, "sending the log");
     // The stream is reset. The client asks again, and learns the reason then.
-    let Err(reason) = send(context, stream, first).await;
+    let Err(reason) = send(context, stream, log).await;
     tracing::info!(%from, reason, "stopped sending the log");
     Ok(())
 }
@@ -85,32 +86,66 @@ async fn begin<'a>(
     context: &'a TaskContext,
     stream: &mut BulkStream,
     after: Option<LogPoint>,
-) -> Result<(SemaphorePermit<'a>, Next), Refusal> {
+) -> Result<(SemaphorePermit<'a>, LogFeed), Refusal> {
     denial(context, stream).map_or(Ok(()), |why| Err(Refusal::Forbidden(why)))?;
     let busy = |_| Refusal::Other(format!("the node already sends its log to {LOG_STREAMS_MAX} clients"));
     let turn = context.log_streams.try_acquire().map_err(busy)?;
-    confirm(context).await.map_err(Refusal::Other)?;
-    let after = after.unwrap_or_else(|| log_point(&context.published.get().state));
-    Ok((turn, read(context, after).await?))
+    Ok((turn, LogFeed::begin(context, after).await?))
 }
 
-async fn send(context: &TaskContext, stream: &mut BulkStream, mut next: Next) -> Result<Infallible, String> {
+async fn send(context: &TaskContext, stream: &mut BulkStream, mut log: LogFeed) -> Result<Infallible, String> {
     let sending = Sending::begin(context);
     accepted(stream.write_frame(BulkReply::Backup.encode().into())).await?;
     loop {
-        let Next { piece, last, is_newest } = next;
-        accepted(stream.write_all(piece)).await?;
-        sending.on_sent(context, last, is_newest);
-        if is_newest {
-            await_entry(context, last).await?;
-        }
+        let Next { piece, last, is_newest } = log.next().await?;
         denial(context, stream).map_or(Ok(()), Err)?;
-        next = read(context, last).await.map_err(Refusal::into_reason)?;
+        accepted(stream.write_all(piece)).await?;
+        if !is_of_peer(stream) {
+            sending.on_sent(context, last, is_newest);
+        }
     }
 }
 
+fn is_of_peer(stream: &BulkStream) -> bool {
+    matches!(stream.from(), Principal::Node(_)) && stream.client_address().is_none()
+}
+
+/// A member gets every entry through Raft in any case.
 fn denial(context: &TaskContext, stream: &BulkStream) -> Option<String> {
-    archive_denial_reason(&context.control.borrow(), stream.from())
+    let control = context.control.borrow();
+    let is_member = control.directory.nodes().any(|node| *stream.from() == Principal::Node(node));
+    if is_member && is_of_peer(stream) { None } else { archive_denial_reason(&control, stream.from()) }
+}
+
+/// The committed log of this node, piece by piece and without an end.
+pub(crate) struct LogFeed {
+    context: TaskContext,
+    /// The first piece, until it is taken.
+    first: Option<Next>,
+    last: LogPoint,
+    is_newest: bool,
+}
+
+impl LogFeed {
+    /// Begins after an entry, or at the present.
+    pub(crate) async fn begin(context: &TaskContext, after: Option<LogPoint>) -> Result<LogFeed, Refusal> {
+        confirm(context).await.map_err(Refusal::Other)?;
+        let first = read(context, after.unwrap_or_else(|| log_point(&context.published.get().state))).await?;
+        Ok(LogFeed { context: context.clone(), last: first.last, is_newest: first.is_newest, first: Some(first) })
+    }
+
+    pub(crate) async fn next(&mut self) -> Result<Next, String> {
+        if let Some(first) = self.first.take() {
+            return Ok(first);
+        }
+        if self.is_newest {
+            await_entry(&self.context, self.last).await?;
+        }
+        let next = read(&self.context, self.last).await.map_err(Refusal::into_reason)?;
+        self.last = next.last;
+        self.is_newest = next.is_newest;
+        Ok(next)
+    }
 }
 
 async fn confirm(context: &TaskContext) -> Result<(), String> {
@@ -131,14 +166,14 @@ async fn await_entry(context: &TaskContext, after: LogPoint) -> Result<(), Strin
 }
 
 /// Why a client gets no more entries.
-enum Refusal {
+pub(crate) enum Refusal {
     Unreadable(Unreadable),
     Forbidden(String),
     Other(String),
 }
 
 impl Refusal {
-    fn into_reply(self) -> BulkReply {
+    pub(crate) fn into_reply(self) -> BulkReply {
         match self {
             Refusal::Unreadable(Unreadable::Compacted) => BulkReply::Compacted,
             Refusal::Unreadable(Unreadable::OtherHistory) => BulkReply::OtherHistory,
@@ -156,8 +191,8 @@ impl Refusal {
 }
 
 /// A piece that is ready to be sent.
-struct Next {
-    piece: Bytes,
+pub(crate) struct Next {
+    pub(crate) piece: Bytes,
     last: LogPoint,
     /// Whether it ends with the last entry that was applied.
     is_newest: bool,

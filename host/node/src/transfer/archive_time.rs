@@ -22,13 +22,18 @@ pub(super) async fn on_report(context: &TaskContext, from: &Principal, upto: Opt
         return BulkReply::Forbidden(why);
     }
     context.archive_reports.fetch_add(1, Ordering::Relaxed);
-    let Some(upto) = upto else { return BulkReply::Done };
+    on_stored(context, upto).await;
+    BulkReply::Done
+}
+
+/// An archive can be restored up to this entry.
+pub(crate) async fn on_stored(context: &TaskContext, upto: Option<LogPoint>) {
+    let Some(upto) = upto else { return };
     let asked_ms = context.real_time.now_or_wall_ms();
     let is_newest = || context.published.get().state.position.index.0 == upto.index;
     // An idle cluster has no recent entry, and its archive is complete all the same.
     let is_complete = is_newest() && context.await_read_index(READ_INDEX_TIMEOUT).await.is_ok() && is_newest();
     advance(context, if is_complete { asked_ms } else { upto.time_ms });
-    BulkReply::Done
 }
 
 /// One stream of the log.

@@ -2,8 +2,8 @@
 //!
 //! A backup is read from a view, so writes continue, and its index is that of the view. The node
 //! reads ahead by a few pieces only: if the client is slow, reading waits. A client that accepts
-//! nothing for [`UNREAD_BACKUP_TIMEOUT`] is given up, because the view prevents the tables from
-//! freeing disk space. `pace` limits the rate.
+//! nothing for [`UNREAD_BACKUP_TIMEOUT`] is given up, unless it has asked for more time, because the
+//! view prevents the tables from freeing disk space. `pace` limits the rate.
 
 use super::answer;
 use super::export::Pages;
@@ -14,18 +14,19 @@ use crate::backup::{add_access, describe};
 use crate::data_dir::last_backup;
 use crate::peers::backup_times;
 use crate::task_context::TaskContext;
-use crate::threads::lower_priority;
+use crate::threads::at_low_priority;
 use bytes::Bytes;
 use outboard_net::{BulkStream, NetError};
 use outboard_replica::permission;
 use outboard_sandbox::{Applier, TableMap};
-use outboard_state::backup;
+use outboard_state::backup::{self, Administration};
 use outboard_state::state_machine::Published;
 use outboard_store::{Change, RecordIter, StoreError, Table, Transaction};
 use outboard_wire::audit::{Action, Category, Outcome};
 use outboard_wire::backup_times::BackupTimes;
-use outboard_wire::bulk::{BulkReply, KeyPrefix};
+use outboard_wire::bulk::{BulkReply, CopyKind, KeyPrefix};
 use outboard_wire::command::Layout;
+use outboard_wire::level::Feature;
 use outboard_wire::limits::{BACKUPS_MAX, CONVERT_RECORDS_MAX, UNREAD_BACKUP_TIMEOUT};
 use outboard_wire::metrics::Moment;
 use std::io::{self, Read};
@@ -41,8 +42,9 @@ const CONFIRM_TIME_FACTOR: u32 = 4;
 
 /// What a client has asked for.
 pub(super) enum Wanted {
-    /// A backup that can be restored.
-    All,
+    /// A backup that can be restored. Clients of earlier releases cannot read one with limits and an
+    /// audit trail.
+    All { has_administration: bool },
     /// The base of an archive.
     Base,
     /// Records of one table.
@@ -52,10 +54,10 @@ pub(super) enum Wanted {
 }
 
 impl Wanted {
-    fn action(&self) -> Action {
+    pub(super) fn action(&self) -> Action {
         let named = |name| Action::new(Category::Copies, name);
         match self {
-            Wanted::All => named("backup save"),
+            Wanted::All { .. } => named("backup save"),
             Wanted::Base => named("backup follow").with(["base"]),
             Wanted::Records(_) => named("export"),
             Wanted::Export { database, .. } => Action { database: *database, ..named("export") },
@@ -70,7 +72,22 @@ pub(super) async fn on_backup(
     may_be_stale: bool,
     wanted: Wanted,
 ) -> Result<(), NetError> {
-    send_view(context, stream, wanted, latest(context, may_be_stale)).await
+    send_view(context, stream, wanted, None, latest(context, may_be_stale)).await
+}
+
+/// Sends a backup or a base to a client whose store may be slow.
+pub(super) async fn on_copy(
+    context: &TaskContext,
+    stream: &mut BulkStream,
+    kind: CopyKind,
+    patience_ms: u32,
+) -> Result<(), NetError> {
+    let (wanted, may_be_stale) = match kind {
+        CopyKind::Backup { may_be_stale } => (Wanted::All { has_administration: true }, may_be_stale),
+        CopyKind::Base => (Wanted::Base, false),
+    };
+    let patience = Duration::from_millis(patience_ms.into());
+    send_view(context, stream, wanted, Some(patience), latest(context, may_be_stale)).await
 }
 
 /// The tables of this node. Unless they may be stale, they have every acknowledged write.
@@ -81,17 +98,23 @@ pub(super) async fn latest(context: &TaskContext, may_be_stale: bool) -> Result<
     Ok(context.published.get())
 }
 
-/// Sends a backup of the tables that `view` returns.
+/// Sends a backup of the tables that `view` returns. `patience` is that of a request for a copy.
 pub(super) async fn send_view(
     context: &TaskContext,
     stream: &mut BulkStream,
     wanted: Wanted,
+    patience: Option<Duration>,
     view: impl Future<Output = Result<Published, String>>,
 ) -> Result<(), NetError> {
     let (action, actor) = (wanted.action(), audit::client_of(stream));
     let note = |outcome| context.notes.add(action.clone().by(actor.clone(), outcome));
-    let is_base = matches!(wanted, Wanted::Base);
-    let denial_reason = if is_base { permission::archive_denial_reason } else { permission::backup_denial_reason };
+    let refusal = if patience.is_some() { BulkReply::Unavailable } else { BulkReply::Refused };
+    let patience = patience.unwrap_or_default().max(UNREAD_BACKUP_TIMEOUT);
+    let denial_reason = match wanted {
+        Wanted::Base => permission::archive_denial_reason,
+        Wanted::All { .. } => permission::backup_denial_reason,
+        Wanted::Records(_) | Wanted::Export { .. } => permission::export_denial_reason,
+    };
     let denial = denial_reason(&context.control.borrow(), stream.from());
     if let Some(why) = denial {
         note(Outcome::Denied);
@@ -100,10 +123,10 @@ pub(super) async fn send_view(
     let Ok(turn) = context.backups.try_acquire() else {
         let text = format!("the node is already sending {BACKUPS_MAX} backups or exports; try again later");
         note(Outcome::Failed);
-        return answer(stream, BulkReply::Refused(text)).await;
+        return answer(stream, refusal(text)).await;
     };
     let published = view.await;
-    let is_whole = is_base || matches!(wanted, Wanted::All);
+    let is_whole = matches!(wanted, Wanted::Base | Wanted::All { .. });
     let taken_ms = context.real_time.now_or_wall_ms();
     let owned = context.clone();
     let frames = match crate::threads::blocking(move || read(&owned, published?, wanted))
@@ -111,13 +134,13 @@ pub(super) async fn send_view(
         .inspect_err(|_| note(Outcome::Failed))
     {
         Ok(frames) => frames,
-        Err(reason) => return answer(stream, BulkReply::Refused(reason)).await,
+        Err(reason) => return answer(stream, refusal(reason)).await,
     };
     let from = stream.from().clone();
     tracing::info!(%from, "sending a backup");
     note(Outcome::Started);
     let began = Instant::now();
-    if let Err(reason) = send(context, stream, frames).await {
+    if let Err(reason) = send(context, stream, frames, patience).await {
         // The stream is reset, so the client notices that the backup is incomplete.
         tracing::warn!(%from, reason, "the backup was not sent completely");
         note(Outcome::Failed);
@@ -126,32 +149,40 @@ pub(super) async fn send_view(
     note(Outcome::Done);
     // A client that has everything may exit before it confirms that.
     drop(turn);
-    if let Err(reason) = accepted(stream.finish()).await {
+    if let Err(reason) = accepted_within(patience, stream.finish()).await {
         tracing::debug!(%from, reason, "the client has not confirmed the end of the backup");
     }
-    let patience = UNREAD_BACKUP_TIMEOUT + began.elapsed() * CONFIRM_TIME_FACTOR;
+    let patience = patience + began.elapsed() * CONFIRM_TIME_FACTOR;
     // A client that could not save the backup resets its direction of the stream.
     if is_whole && matches!(timeout(patience, stream.read_frame()).await, Ok(Ok(None))) {
-        backup_times::learn(context, BackupTimes { backup_ms: Some(taken_ms), archive_ms: None });
-        let (dir, taken) = (context.dir.clone(), SystemTime::UNIX_EPOCH + Duration::from_millis(taken_ms));
-        // `save` logs its failure. An error here means that the node is stopping.
-        tokio::task::spawn_blocking(move || last_backup::save(&dir, taken)).await.ok();
-        context.metrics.set_time(Moment::Backup, Some(taken));
+        on_stored(context, taken_ms).await;
     }
     Ok(())
 }
 
+/// Lets the metrics count a whole backup of this time.
+pub(super) async fn on_stored(context: &TaskContext, taken_ms: u64) {
+    backup_times::learn(context, BackupTimes { backup_ms: Some(taken_ms), archive_ms: None });
+    let (dir, taken) = (context.dir.clone(), SystemTime::UNIX_EPOCH + Duration::from_millis(taken_ms));
+    // `save` logs its failure. An error here means that the node is stopping.
+    tokio::task::spawn_blocking(move || last_backup::save(&dir, taken)).await.ok();
+    context.metrics.set_time(Moment::Backup, Some(taken));
+}
+
 /// Begins to read a backup.
-fn read(context: &TaskContext, published: Published, wanted: Wanted) -> Result<Frames, String> {
+pub(super) fn read(context: &TaskContext, published: Published, wanted: Wanted) -> Result<Frames, String> {
     let state = &published.state;
     let mut info = describe(context.cluster, state).ok_or("the cluster has no engine yet, and no data")?;
-    info.is_complete = matches!(wanted, Wanted::All);
+    info.is_complete = matches!(wanted, Wanted::All { .. });
     let component: Box<dyn Read + Send> = if info.is_complete {
         add_access(&mut info, &context.control.borrow());
         Box::new(context.component_store.file(&info.engine.digest).ok_or("the node does not have the engine")?)
     } else {
         Box::new(io::empty())
     };
+    // Until the cluster has this level, an earlier release may have to restore the backup.
+    let has_administration = matches!(wanted, Wanted::All { has_administration: true }) && state.has(Feature::Archives);
+    let administration = has_administration.then(|| Administration::of(state, published.view.clone()));
     let sandbox = context.component_store.sandbox();
     let records = match (wanted, &info.engine.publishes) {
         (Wanted::Base, _) => {
@@ -176,22 +207,13 @@ fn read(context: &TaskContext, published: Published, wanted: Wanted) -> Result<F
             pages.into_strings()
         }
         (Wanted::Records(only), None) => records(&published, Some(only)).map_err(|error| error.to_string())?,
-        (Wanted::All, _) => records(&published, None).map_err(|error| error.to_string())?,
+        (Wanted::All { .. }, _) => records(&published, None).map_err(|error| error.to_string())?,
     };
     let records = context.loop_sender.reporting_damage(records);
-    let write = move |take: &mut (dyn FnMut(Bytes) -> bool + Send)| backup::write(&info, component, records, take);
+    let write = move |take: &mut (dyn FnMut(Bytes) -> bool + Send)| {
+        backup::write(&info, administration, component, records, take)
+    };
     Ok(Frames::from_reader(move |take| at_low_priority(|| write(take))))
-}
-
-/// Runs `work` on a thread with low priority, so that it hardly delays the requests of clients.
-pub(super) fn at_low_priority(work: impl FnOnce() -> Result<(), String> + Send) -> Result<(), String> {
-    std::thread::scope(|scope| {
-        let thread = scope.spawn(|| {
-            lower_priority();
-            work()
-        });
-        thread.join().unwrap_or_else(|_| Err("the thread that reads the tables has panicked".to_owned()))
-    })
 }
 
 /// The records of the active engine, or some of them. As in a snapshot, only the iterator is kept:
@@ -263,14 +285,19 @@ impl Iterator for Listing {
 }
 
 /// Sends all frames.
-async fn send(context: &TaskContext, stream: &mut BulkStream, mut frames: Frames) -> Result<(), String> {
+async fn send(
+    context: &TaskContext,
+    stream: &mut BulkStream,
+    mut frames: Frames,
+    patience: Duration,
+) -> Result<(), String> {
     accepted(stream.write_frame(BulkReply::Backup.encode().into())).await?;
     let mut pace = Pace::new(context);
     while let Some(mut frame) = frames.next().await {
         while !frame.is_empty() {
             // A short remainder is not worth a pause of its own.
             let length = frame.len() / (frame.len() / SLICE_BYTES).max(1);
-            accepted(stream.write_all(frame.split_to(length))).await?;
+            accepted_within(patience, stream.write_all(frame.split_to(length))).await?;
             pace.pause(length).await;
         }
     }
@@ -279,8 +306,15 @@ async fn send(context: &TaskContext, stream: &mut BulkStream, mut frames: Frames
 
 /// Waits until the client has accepted more data.
 pub(super) async fn accepted(sending: impl Future<Output = Result<(), NetError>>) -> Result<(), String> {
-    match timeout(UNREAD_BACKUP_TIMEOUT, sending).await {
+    accepted_within(UNREAD_BACKUP_TIMEOUT, sending).await
+}
+
+async fn accepted_within(
+    patience: Duration,
+    sending: impl Future<Output = Result<(), NetError>>,
+) -> Result<(), String> {
+    match timeout(patience, sending).await {
         Ok(sent) => sent.map_err(|error| error.to_string()),
-        Err(_) => Err(format!("the client accepted nothing for {} s", UNREAD_BACKUP_TIMEOUT.as_secs())),
+        Err(_) => Err(format!("the client accepted nothing for {} s", patience.as_secs())),
     }
 }

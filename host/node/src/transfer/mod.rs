@@ -2,14 +2,15 @@
 //! a task on the node's runtime with its own bulk stream. Blocking work, such as disk access and
 //! compilation, runs on separate threads.
 
-mod archive;
-mod archive_time;
+pub(crate) mod archive;
+pub(crate) mod archive_time;
 mod audit;
 mod backup;
 pub(crate) mod component;
 mod export;
 mod frames;
 mod modules;
+pub(crate) mod own_base;
 mod pace;
 pub(crate) mod rdb;
 pub(crate) mod snapshot;
@@ -51,12 +52,21 @@ pub(crate) async fn serve(context: TaskContext, mut stream: BulkStream) {
             }
         }
         (Ok(BulkHeader::Backup { may_be_stale, only }), _) => {
-            backup::on_backup(&context, &mut stream, may_be_stale, only.map_or(Wanted::All, Wanted::Records)).await
+            backup::on_backup(
+                &context,
+                &mut stream,
+                may_be_stale,
+                only.map_or(Wanted::All { has_administration: false }, Wanted::Records),
+            )
+            .await
         }
         (Ok(BulkHeader::Export { may_be_stale, prefix, database }), _) => {
             backup::on_backup(&context, &mut stream, may_be_stale, Wanted::Export { prefix, database }).await
         }
         (Ok(BulkHeader::Base), _) => backup::on_backup(&context, &mut stream, false, Wanted::Base).await,
+        (Ok(BulkHeader::Copy { kind, patience_ms }), _) => {
+            backup::on_copy(&context, &mut stream, kind, patience_ms).await
+        }
         (Ok(BulkHeader::Log { after }), _) => archive::on_log(&context, &mut stream, after).await,
         (Ok(BulkHeader::Archived { upto }), _) => {
             answer(&mut stream, archive_time::on_report(&context, &from, upto).await).await

@@ -25,18 +25,18 @@ const TURNS_PER_SLICE: u32 = 4;
 const DELAY_MAX: Duration = Duration::from_millis(2);
 
 /// Slows a transfer down.
-pub(super) struct Pace<'a> {
-    context: &'a TaskContext,
+pub(super) struct Pace {
+    context: TaskContext,
     began: Instant,
     /// Bytes that were sent since the last pause.
     bytes: usize,
     schedule: Schedule,
 }
 
-impl Pace<'_> {
-    pub(super) fn new(context: &TaskContext) -> Pace<'_> {
+impl Pace {
+    pub(super) fn new(context: &TaskContext) -> Pace {
         let schedule = Schedule { applied: applied(context), ..Schedule::default() };
-        Pace { context, began: Instant::now(), bytes: 0, schedule }
+        Pace { context: context.clone(), began: Instant::now(), bytes: 0, schedule }
     }
 
     /// Waits until more may follow the bytes that were just sent.
@@ -49,7 +49,7 @@ impl Pace<'_> {
         // In this turn, the event loop sends the slice and does all other work that is ready.
         tokio::task::yield_now().await;
         let turn = self.began.elapsed().saturating_sub(age);
-        let due = self.schedule.on_slice(std::mem::take(&mut self.bytes), applied(self.context), age, turn);
+        let due = self.schedule.on_slice(std::mem::take(&mut self.bytes), applied(&self.context), age, turn);
         if due > age + turn {
             sleep_until(self.began + due).await;
         }

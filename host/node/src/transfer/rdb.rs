@@ -3,11 +3,12 @@
 //! The file is made twice and stored nowhere. The first pass finds its length and its version, and
 //! every reason why it cannot be made, before the client gets a byte.
 
-use super::backup::{at_low_priority, latest};
+use super::backup::latest;
 use super::export::Pages;
 use super::frames::Frames;
 use super::pace::Pace;
 use crate::task_context::TaskContext;
+use crate::threads::at_low_priority;
 use bytes::Bytes;
 use outboard_resp::Reply;
 use outboard_state::state_machine::Published;

@@ -4,12 +4,13 @@
 //! As with a backup, the node reads ahead by a few pages only, limits the rate, and gives up a
 //! client that is silent for [`UNREAD_BACKUP_TIMEOUT`].
 
-use super::backup::{self, READ_INDEX_TIMEOUT, Wanted, accepted, at_low_priority};
+use super::backup::{self, READ_INDEX_TIMEOUT, Wanted, accepted};
 use super::frames::Frames;
 use super::pace::Pace;
 use super::{answer, timers};
 use crate::audit;
 use crate::task_context::TaskContext;
+use crate::threads::at_low_priority;
 use bytes::Bytes;
 use outboard_net::{BulkStream, NetError};
 use outboard_replica::permission;
@@ -84,7 +85,7 @@ pub(super) async fn on_tables(
                 continue;
             }
             Ok(TablesRequest::Used) => {
-                let denial = permission::backup_denial_reason(&context.control.borrow(), stream.from());
+                let denial = permission::export_denial_reason(&context.control.borrow(), stream.from());
                 let published = published.clone();
                 let list = move || used(&published).map(TablesReply::Used).map_err(|error| error.to_string());
                 sent = send(context, stream, move |_| denial.map(TablesReply::Forbidden).map_or_else(list, Ok)).await;
@@ -96,7 +97,7 @@ pub(super) async fn on_tables(
             }
         };
         drop(turn);
-        return backup::send_view(context, stream, wanted, async { Ok(published) }).await;
+        return backup::send_view(context, stream, wanted, None, async { Ok(published) }).await;
     }
     // A reset would discard the rows that a slow client has not read yet.
     drop((turn, published));

@@ -73,6 +73,7 @@ pub(super) fn on_pulse(server: &mut Server, handlers: &mut Handlers, duties: &mu
     shutdown::remedy(server, handlers, duties.state_check.check_state(&server.node, out), out);
     let node = &mut server.node;
     compact_log(node, duties, out);
+    duties.archives.on_pulse(node, &duties.log);
     out.extend(node.peers().into_iter().map(|to| node.send_clock(to)));
     node.clock.check_own_wall(node.now);
     if !node.awaits_time_step() {

@@ -2,7 +2,8 @@
 
 use super::piece::Pieces;
 use super::{
-    BackupError, BackupInfo, END, ENGINE, INFO, MAGIC, PIECE_BYTES_MAX, RECORDS, USER, VERSION, VERSION_WITHOUT_USERS,
+    Administration, BackupError, BackupInfo, END, ENGINE, INFO, MAGIC, PIECE_BYTES_MAX, RECORDS, USER, VERSION,
+    VERSION_WITH_USERS, VERSION_WITHOUT_USERS, administration,
 };
 use bytes::{Buf, Bytes};
 use outboard_store::{KEY_BYTES_MAX, Table};
@@ -16,6 +17,7 @@ use std::io::Read;
 pub struct BackupReader<R> {
     pieces: Pieces<R>,
     info: BackupInfo,
+    administration: Administration,
     engine: Vec<u8>,
     /// The records of the current piece that were not returned yet.
     rest: Bytes,
@@ -55,13 +57,16 @@ impl<R: Read> BackupReader<R> {
         let (kind, content) = pieces.require()?;
         let (mut info, users): (BackupInfo, u32) = match (postcard::take_from_bytes(&content), kind, version) {
             (Ok((info, [])), INFO, VERSION_WITHOUT_USERS) => (info, 0),
-            (Ok((info, &[a, b, c, d])), INFO, VERSION) => (info, u32::from_le_bytes([a, b, c, d])),
+            (Ok((info, &[a, b, c, d])), INFO, VERSION_WITH_USERS..) => (info, u32::from_le_bytes([a, b, c, d])),
             _ => return Err(pieces.damaged("the description cannot be decoded")),
         };
         info.redis_users = read_users(&mut pieces, users)?;
+        let administration =
+            if version == VERSION { administration::read(&mut pieces)? } else { Administration::default() };
         let mut reader = BackupReader {
             pieces,
             info,
+            administration,
             engine: Vec::new(),
             rest: Bytes::new(),
             last: None,
@@ -76,6 +81,11 @@ impl<R: Read> BackupReader<R> {
     /// What the backup contains, and where it comes from.
     pub fn info(&self) -> &BackupInfo {
         &self.info
+    }
+
+    /// The limits and the audit trail. Both are empty before version 3.
+    pub fn administration(&self) -> &Administration {
+        &self.administration
     }
 
     /// The engine component, which has the digest that [`BackupReader::info`] gives.

@@ -38,6 +38,34 @@ fn only_a_backup_with_users_has_version_2() {
 }
 
 #[test]
+fn version_3_has_the_limits_and_the_whole_audit_trail() {
+    use outboard_wire::audit::{Action, Actor, ActorKind, Outcome, Record};
+    use outboard_wire::entry_limits::Limit;
+    let event = Action::login().by(Actor::new(ActorKind::User, "ana"), Outcome::Denied);
+    let trail = [3, 4, 9].map(|number| Record { number, index: 5, time_ms: 6, node: None, event: event.clone() });
+    let written = |fuel| {
+        let mut parts = Vec::new();
+        let trail: Trail = Box::new(trail.clone().into_iter().map(Ok));
+        let administration = Some(Administration { limits: vec![(Limit::Fuel, fuel)], trail });
+        let take = |part| {
+            parts.push(part);
+            true
+        };
+        write(&with_users(), administration, COMPONENT, store(10).view().records(), take).expect("memory");
+        parts
+    };
+    let parts = written(1 << 30);
+    let bytes = parts.concat();
+    let expected = Administration { limits: vec![(Limit::Fuel, 1 << 30)], trail: trail.to_vec() };
+    assert_eq!(BackupReader::open(&bytes[..]).expect("a backup").administration(), &expected);
+    assert_eq!((bytes[MAGIC.len()], verify(&bytes).expect("whole").info), (3, with_users()));
+    for at in 0..parts.len() {
+        assert!(verify(&[&parts[..at], &parts[at + 1..]].concat().concat()).is_err(), "without the piece {at}");
+    }
+    assert!(verify(&written(0).concat()).is_err(), "no cluster has this limit");
+}
+
+#[test]
 fn the_content_hash_depends_on_the_records_only() {
     let hash = |info: &BackupInfo, records| verify(&parts(info, records).concat()).expect("whole").content_hash;
     let other = BackupInfo { index: 90, clients: Vec::new(), ..info("c-2") };

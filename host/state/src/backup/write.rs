@@ -2,8 +2,8 @@
 
 use super::piece::{Piece, length};
 use super::{
-    BackupInfo, END, ENGINE, INFO, MAGIC, PIECE_BYTES, RECORD_HEADER_BYTES, RECORDS, USER, VERSION,
-    VERSION_WITHOUT_USERS,
+    Administration, BackupInfo, END, ENGINE, INFO, MAGIC, PIECE_BYTES, RECORD_HEADER_BYTES, RECORDS, Trail, USER,
+    VERSION, VERSION_WITH_USERS, VERSION_WITHOUT_USERS,
 };
 use bytes::Bytes;
 use outboard_store::RecordIter;
@@ -14,16 +14,21 @@ use std::io::Read;
 /// returns false. The error is the reason why the backup cannot be completed.
 pub fn write(
     info: &BackupInfo,
+    administration: Option<Administration<Trail>>,
     mut engine: impl Read,
     records: RecordIter,
     mut take: impl FnMut(Bytes) -> bool,
 ) -> Result<(), String> {
     let mut begin = MAGIC.to_vec();
-    let has_users = !info.redis_users.is_empty();
-    begin.push(if has_users { VERSION } else { VERSION_WITHOUT_USERS });
+    let version = match administration {
+        Some(_) => VERSION,
+        None if info.redis_users.is_empty() => VERSION_WITHOUT_USERS,
+        None => VERSION_WITH_USERS,
+    };
+    begin.push(version);
     let mut piece = Piece::new(INFO);
     piece.0 = postcard::to_extend(info, piece.0).map_err(|error| error.to_string())?;
-    if has_users {
+    if version >= VERSION_WITH_USERS {
         let count = u32::try_from(info.redis_users.len()).map_err(|error| error.to_string())?;
         piece.0.extend_from_slice(&count.to_le_bytes());
     }
@@ -36,6 +41,11 @@ pub fn write(
         if !take(piece.end()) {
             return Ok(());
         }
+    }
+    if let Some(administration) = administration
+        && !administration.write(&mut take).map_err(|error| error.to_string())?
+    {
+        return Ok(());
     }
     loop {
         let mut piece = Piece::new(ENGINE);

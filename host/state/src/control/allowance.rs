@@ -7,7 +7,7 @@
 
 use super::{HEAD, decode_record, encode_record, put_record};
 use outboard_store::{StoreError, Transaction, View};
-use outboard_wire::entry_limits::{EntryLimits, LimitSetting};
+use outboard_wire::entry_limits::{EntryLimits, Limit, LimitChange, LimitSetting};
 use serde::{Deserialize, Serialize};
 
 /// The key in [`HEAD`]. It must sort behind that of the origin, which a snapshot sends first.
@@ -31,6 +31,22 @@ impl Allowance {
 
     pub(crate) fn save(&self, txn: &mut Transaction) -> Result<(), StoreError> {
         put_record(txn, HEAD, KEY, encode_record(self))
+    }
+
+    /// Writes the chosen limits of a backup into the tables of a new cluster. The other limits follow
+    /// the memory of its members.
+    pub fn restore(chosen: &[(Limit, u64)], txn: &mut Transaction) -> Result<(), StoreError> {
+        let mut setting = None;
+        for &(limit, value) in chosen {
+            setting = Some(LimitChange::Choose(limit, value).applied_to(setting.as_ref()));
+        }
+        if setting.is_some() { Allowance { setting, ..Allowance::default() }.save(txn) } else { Ok(()) }
+    }
+
+    /// The limits that an admin has chosen.
+    pub fn chosen(&self) -> Vec<(Limit, u64)> {
+        let Some(LimitSetting { limits, chosen }) = &self.setting else { return Vec::new() };
+        chosen.iter().map(|limit| (*limit, limits.get(*limit))).collect()
     }
 
     /// The limits; `None` until an entry has set them.

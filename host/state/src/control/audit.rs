@@ -7,6 +7,7 @@ use super::{decode_record, encode_record, key_of, put_record};
 use outboard_store::{StoreError, Table, Transaction, View};
 use outboard_wire::audit::{NoteBatch, RECORDS_KEPT, Record};
 use serde::de::DeserializeOwned;
+use std::sync::Arc;
 
 const RECORDS: Table = Table::control(12);
 const POSITIONS: Table = Table::control(13);
@@ -21,6 +22,11 @@ pub(crate) fn newest(view: &dyn View) -> Result<u64, StoreError> {
 pub fn read(view: &dyn View, after: u64, limit: usize) -> Result<Vec<Record>, StoreError> {
     let page = view.scan(RECORDS, &key_of(after.saturating_add(1)), None, limit, false)?;
     page.iter().map(|(_, value)| decode_record(WHAT, value)).collect()
+}
+
+/// All records, oldest first.
+pub fn all(view: Arc<dyn View>) -> impl Iterator<Item = Result<Record, StoreError>> + Send {
+    view.records_between((RECORDS, b""), POSITIONS).map(|record| decode_record(WHAT, &record?.2))
 }
 
 /// Stores the next record.

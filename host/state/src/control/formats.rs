@@ -14,6 +14,7 @@ use bytes::Bytes;
 use outboard_identity::{KeyHash, Principal, TokenId, TokenPublicKey, TokenRecord};
 use outboard_raft::NodeId;
 use outboard_wire::access::{NodeRole, Role, TokenPurpose};
+use outboard_wire::archives::Slot;
 use outboard_wire::audit::{Action, Actor, ActorKind, Category, Outcome, Record};
 use outboard_wire::command::{Conversion, Digest, EngineReadiness, EngineRecord, Layout, Owner};
 use outboard_wire::conversion_check::{Census, ConversionChecks, Loss, LossKind, TableName};
@@ -196,4 +197,10 @@ fn the_audit_trail_is_stored_as_fixed_bytes() {
     let actor = Actor::new(ActorKind::User, "ana").at(std::net::SocketAddr::from(([10, 0, 3, 7], 50_000)));
     let event = action.with(["a", "b"]).by(actor, Outcome::Failed);
     check("audit-record", &Record { number: 300, index: 70_000, time_ms: 5, node: Some("n1".into()), event });
+}
+
+/// The bytes of the report are fixed with those of its entry.
+#[test]
+fn the_slot_of_an_archive_is_stored_as_fixed_bytes() {
+    check("archive-slot", &Slot { reported_ms: 300, advanced_ms: 5, base_wanted: 7, ..Slot::default() });
 }

@@ -27,6 +27,7 @@
 //! | 13 | empty | the number of the newest such record |
 //! | 13 | `c`, category; then a slot (8 bytes, big-endian) | how many it has had; the number of a record |
 //! | 13 | `n`, node (8 bytes, big-endian) | the id of the last batch of its notes |
+//! | 14 | name and site of an archive | its slot ([`Archives`]) |
 //! | 103, 104 | number (8 bytes, big-endian) | session or watcher of format level 0 ([`level_zero`]) |
 //!
 //! Every value begins with a byte for the version of the record, except `next`, `generation` and
@@ -48,6 +49,7 @@
 mod access;
 mod allowance;
 mod applied_state;
+mod archives;
 pub mod audit;
 mod chain;
 pub mod content;
@@ -70,6 +72,7 @@ mod watchers;
 pub use access::{AccessState, principal_of};
 pub use allowance::Allowance;
 pub use applied_state::{ActiveEngine, AppliedState};
+pub use archives::Archives;
 pub(crate) use chain::Chain;
 pub use directory::{Directory, DirectoryEntry, InitialMembers, Member, is_name};
 pub use engine_changes::EngineChanges;
@@ -118,6 +121,8 @@ pub struct Control {
     pub access_state: Arc<AccessState>,
     /// The users of the Redis listeners.
     pub redis_users: Arc<RedisUsers>,
+    /// The slots of the archives.
+    pub archives: Arc<Archives>,
     /// As of the last entry that changed them. The bytes that commands have added since are counted
     /// in [`AppliedState`].
     pub full_disks: FullDisks,
@@ -147,6 +152,7 @@ impl Control {
             directory: Arc::new(Directory::load(view, initial_members)?),
             access_state: Arc::new(AccessState::load(view)?),
             redis_users: Arc::new(redis_users::load(view)?),
+            archives: Arc::new(Archives::load(view)?),
             full_disks: applied_state.full_disks.clone(),
             format_level: applied_state.format_level,
             allowance: applied_state.allowance.clone(),

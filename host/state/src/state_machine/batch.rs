@@ -243,6 +243,7 @@ pub(super) fn chained(response: &Response) -> Cow<'_, [u8]> {
         | Response::EngineChanges(_)
         | Response::EngineCommands(_)
         | Response::EngineModules(_)
+        | Response::Archives(_)
         | Response::EngineLogs(_)
         | Response::Transferred { .. }
         | Response::Members(_)

@@ -444,6 +444,11 @@ impl StateMachine {
                 let response = redis_users::change(&mut state.control.redis_users, change, &mut batch.txn)?;
                 Ok(batch.changes_control(response))
             }
+            Command::Archive(change) => {
+                let at = LogMoment { index: at.index, time_ms: at.time_ms };
+                let response = Arc::make_mut(&mut state.control.archives).change(change, at, &mut batch.txn)?;
+                Ok(batch.changes_control(response))
+            }
             Command::Audit(notes) => {
                 batch.notes = Some(notes.clone());
                 control(Response::Done)

@@ -19,6 +19,7 @@ impl RequestBody {
                 UpdateRequest::Access(_)
                 | UpdateRequest::EngineStage(_)
                 | UpdateRequest::RedisUsers(_)
+                | UpdateRequest::Archive(_)
                 | UpdateRequest::Rebuild(_),
             ) => true,
             RequestBody::Update(_) | RequestBody::Local(_) | RequestBody::Wait(_) => false,

@@ -3,7 +3,9 @@
 //! new number or a new format level, and its own line.
 
 use outboard_wire::access::{AccessCommand, Enrolment, NodeRole, Role, TokenPurpose, TokenSpec};
+use outboard_wire::archives::{ArchiveChange, ArchiveId, Report, Span, Survey};
 use outboard_wire::audit::{Action, Actor, ActorKind, Claim, NoteBatch, Origin, Outcome};
+use outboard_wire::bulk::LogPoint;
 use outboard_wire::command::{
     Command, Conversion, Digest, EngineReadiness, EngineRecord, Exceeded, Layout, Owner, RequestId, TimestampedCommand,
     Upgrade,
@@ -162,4 +164,27 @@ fn claims_and_notes_are_stored_as_fixed_bytes() {
     check_entry("claim", TimestampedCommand { command, time_ms: 5, behind_ms: 0, order: None, claim });
     let events = vec![(Action::login().by(actor, Outcome::Denied), 300)];
     check("audit", Command::Audit(Box::new(NoteBatch { node: 3, id: Some((7, 8)), events })));
+}
+
+#[test]
+fn changes_of_archives_are_stored_as_fixed_bytes() {
+    let point = |index| LogPoint { index, term: 2, time_ms: 300 };
+    let span = Some(Span { first: point(3), last: point(4) });
+    let report = Report {
+        id: ArchiveId { name: "s3://b/p".into(), site: "east".into() },
+        writer: "n1".into(),
+        run: 5,
+        predecessor: Some(6),
+        epoch: Some(7),
+        earlier_epoch: Some(8),
+        max_lag_ms: 120_000,
+        stored: Some(9),
+        survey: Some(Survey { checked_ms: 10, span, base: 11, flaw: Some("a".into()), gap: Some((12, 13)) }),
+        failure: Some("b".into()),
+        warning: Some("c".into()),
+        incident: Some((14, "d".into())),
+    };
+    check("archive-report", Command::Archive(Box::new(ArchiveChange::Report(Box::new(report)))));
+    check("archive-base", Command::Archive(Box::new(ArchiveChange::WantBase("/a".into()))));
+    check("archive-forget", Command::Archive(Box::new(ArchiveChange::Forget("/a".into()))));
 }

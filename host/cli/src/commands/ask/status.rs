@@ -28,16 +28,19 @@ pub(crate) async fn details(client: &Client, status: &ClusterStatus) -> Details 
 async fn besides_faults(client: &Client, status: &ClusterStatus) -> Details {
     let patience = |usual| if Health::of(status) == Health::Healthy { usual } else { UNHEALTHY_TIMEOUT };
     let of_leader = status.leader().map(|_| patience(Duration::MAX));
-    let (housekeeping, time, unopened, repairs, limits, modules) = tokio::join!(
+    let (housekeeping, time, unopened, repairs, limits, modules, archives) = tokio::join!(
         answer(of_leader, client.housekeeping_faults()),
         answer(of_leader, client.log_time()),
         answer(cluster::engine(status).map(|_| patience(client.options().timeout)), client.engine_open_failure()),
         repairs(client, status),
         answer(Some(patience(Duration::MAX)), client.limits()),
-        answer(Some(patience(Duration::MAX)), client.module_report(Consistency::Stale))
+        answer(Some(patience(Duration::MAX)), client.module_report(Consistency::Stale)),
+        timeout(patience(Duration::MAX), client.archives())
     );
     let triggers = modules.flatten().map(|report| report.triggers);
-    Details { faults: None, housekeeping, time, unopened: unopened.flatten(), repairs, limits, triggers }
+    let archives = archives.ok().filter(|listed| listed.is_ok() || Health::of(status) == Health::Healthy);
+    let archives = archives.map(|listed| listed.map(|list| list.archives).map_err(|error| error.to_string()));
+    Details { faults: None, housekeeping, time, unopened: unopened.flatten(), repairs, limits, triggers, archives }
 }
 
 /// The answer, if it comes within a time. Without a time, the request is not sent.

@@ -31,9 +31,12 @@ pub(super) fn verify(
     dir: &Path,
     mut archive: Archive,
     depth: Depth,
+    allow_stale: bool,
     bar: &ProgressBar,
     out: &mut Output,
 ) -> Result<(), CliError> {
+    // The check can take hours, so the age is that of the listing.
+    let is_stale = archive.deadline_ms().map(|deadline_ms| deadline_ms < units::now_ms());
     let verified = archive.verify(depth);
     bar.finish_and_clear();
     let Verified { spans, bases, entries, flaws, has_plaintext } = verified.map_err(|error| unusable(dir, error))?;
@@ -48,6 +51,7 @@ pub(super) fn verify(
         "cluster": cluster,
         "bases": Value::from_iter(bases.iter().copied().map(point)),
         "entries": entries,
+        "stale": is_stale,
         "spans": Value::from_iter(spans.iter().map(span)),
         "flaws": Value::from_iter(flaws.iter().map(flaw)),
     });
@@ -59,9 +63,19 @@ pub(super) fn verify(
         let help = "the listed spans can be restored, if you first move a damaged base out of the archive";
         return Err(CliError::new(Code::BackupUnusable, damage.to_string()).help(help));
     }
-    if spans.is_empty() {
+    let Some(Span { last, .. }) = spans.last() else {
         let text = format!("{} has no base yet, so nothing can be restored", dir.display());
-        return Err(CliError::new(Code::BackupUnusable, text).help("let outboard backup follow finish its first base"));
+        return Err(CliError::new(Code::BackupUnusable, text).help("let its writer finish the first base"));
+    };
+    let is_cut_off = flaws.iter().any(|flaw| matches!(flaw, Flaw::Gap { first, .. } if *first > last.index));
+    let why = match is_stale {
+        Some(true) => Some("its writer has stopped, or lags"),
+        Some(false) | None => is_cut_off.then_some("it has no base since its last gap"),
+    };
+    if let Some(why) = why.filter(|_| !allow_stale) {
+        let text = format!("{} is intact, but can restore only until {}: {why}", dir.display(), show(*last));
+        return Err(CliError::new(Code::Unhealthy, text)
+            .help("see outboard backup list; for a copy, or the archive of a lost cluster, add --allow-stale"));
     }
     Ok(())
 }

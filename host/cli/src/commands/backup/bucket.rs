@@ -8,7 +8,7 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
-/// How long one request is retried without `--timeout`. A node waits twice as long for its client.
+/// How long one request is retried without `--timeout`.
 const PATIENCE: Duration = Duration::from_secs(30);
 
 /// Returns the address that an argument names, or `None` for a path.
@@ -25,7 +25,13 @@ pub(super) fn address(argument: &Path) -> Result<Option<Address>, CliError> {
     }
 }
 
-fn open(address: Address) -> Result<Bucket, Error> {
+/// How long a store can hold up an upload without failing it: the start and one part can each be
+/// silent at first, and are then retried.
+pub(super) fn longest_stall() -> Duration {
+    timeout_or(PATIENCE).saturating_mul(4)
+}
+
+pub(super) fn open(address: Address) -> Result<Bucket, Error> {
     Bucket::from_environment(address, timeout_or(PATIENCE))
 }
 

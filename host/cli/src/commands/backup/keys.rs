@@ -27,13 +27,17 @@ pub(crate) struct RecipientArgs {
 }
 
 impl RecipientArgs {
+    /// Parses the values of a flag. The error never quotes them.
+    pub(super) fn parse(flag: &str, keys: &[String]) -> Result<Vec<Recipient>, CliError> {
+        let invalid = |error| CliError::new(Code::Input, format!("{flag}: {error}")).help(KEYGEN);
+        keys.iter().map(|key| key.trim().parse().map_err(invalid)).collect()
+    }
+
     pub(super) fn read(&self) -> Result<Vec<Recipient>, CliError> {
         let mut recipients = read_files(&self.recipients_file)?;
-        for key in &self.encrypt_to {
-            let help = if Path::new(key).is_file() { "name a file with --recipients-file" } else { KEYGEN };
-            let invalid = |error| CliError::new(Code::Input, format!("--encrypt-to: {error}")).help(help);
-            recipients.push(key.trim().parse().map_err(invalid)?);
-        }
+        let names_file = self.encrypt_to.iter().any(|key| Path::new(key).is_file());
+        let given = RecipientArgs::parse("--encrypt-to", &self.encrypt_to);
+        recipients.extend(given.map_err(|error| error.help_if(names_file, "name a file with --recipients-file"))?);
         recipients.sort_unstable();
         recipients.dedup();
         Ok(recipients)
@@ -45,7 +49,7 @@ impl RecipientArgs {
 pub(crate) struct IdentityArgs {
     /// Decrypt with the secret keys in this file, as age-keygen writes it; can be repeated
     #[arg(long, value_name = "FILE")]
-    identity: Vec<PathBuf>,
+    pub(super) identity: Vec<PathBuf>,
 }
 
 impl IdentityArgs {
@@ -82,7 +86,7 @@ pub(super) fn not_decrypted(file: &Path, error: DecryptError) -> CliError {
     let (code, help) = match error {
         DecryptError::NoKey => (Code::BackupKey, "add --identity FILE, with the secret key of one of its recipients"),
         DecryptError::WrongKey => {
-            (Code::BackupKey, "add the key that was in use at that time; --identity can be repeated")
+            (Code::BackupKey, "add the key that was in use at that time to the file of --identity")
         }
         DecryptError::Unsupported => {
             (Code::BackupKey, "age -d FILE | outboard backup verify -, and likewise for restore")

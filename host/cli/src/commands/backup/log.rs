@@ -1,5 +1,6 @@
 //! `backup log`: lists the entries of an archive around a time, so that a user finds a mistake.
 
+use super::filter::Filter;
 use super::keys::IdentityArgs;
 use super::{archive, moment};
 use crate::error::{CliError, Code};
@@ -17,6 +18,7 @@ use outboard_wire::invocation::Invocation;
 use outboard_wire::sender::Caller;
 use serde_json::{Value, json};
 use std::collections::VecDeque;
+use std::ffi::OsString;
 use std::path::PathBuf;
 use std::time::Duration;
 
@@ -36,6 +38,9 @@ pub(crate) struct LogArgs {
     /// List only this command, also inside transactions; upgrade lists the changes of the engine
     #[arg(long, value_name = "NAME")]
     command: Option<String>,
+    /// List only the commands that name this key, in any database; a flush names no key
+    #[arg(long, value_name = "KEY")]
+    key: Option<OsString>,
     /// How far to search before and after the time
     #[arg(long, value_name = "TIME", value_parser = units::parse_duration, default_value = "15m")]
     within: Duration,
@@ -86,6 +91,13 @@ fn search(archive: &Archive, args: &LogArgs, around_ms: u64) -> Result<Found, Ar
     let times = around_ms.saturating_sub(within_ms)..=around_ms.saturating_add(within_ms);
     let index_at = |time_ms| archive.last_until(time_ms).map(|at| at.map_or(archive.first_index(), |at| at.index));
     let (start, middle) = (index_at(times.start().saturating_sub(1))?, index_at(around_ms)?);
+    let mut filter = Filter::new(args.command.as_deref(), args.key.as_ref().map(|key| key.as_encoded_bytes()));
+    // Without an intact base, the filter lists too much rather than too little.
+    if args.key.is_some()
+        && let Ok(Some(component)) = flaw_of(archive.engine_near(start))?
+    {
+        filter.set_engine(component.into());
+    }
     let mut found = Found::default();
     let mut later = 0;
     for piece in archive.log_after(start) {
@@ -95,7 +107,7 @@ fn search(archive: &Archive, args: &LogArgs, around_ms: u64) -> Result<Found, Ar
             if is_later && logged.time_ms > *times.end() {
                 return Ok(found);
             }
-            let row = times.contains(&logged.time_ms).then(|| Row::of(logged, args.command.as_deref()));
+            let row = times.contains(&logged.time_ms).then(|| Row::of(logged, &filter));
             let Some(row) = row.flatten() else { continue };
             if is_later && later == args.limit {
                 return Ok(Found { has_more: true, ..found });
@@ -106,6 +118,9 @@ fn search(archive: &Archive, args: &LogArgs, around_ms: u64) -> Result<Found, Ar
                 found.has_more = true;
             }
             found.rows.push_back(row);
+        }
+        if let Some(component) = piece.engine {
+            filter.set_engine(component);
         }
     }
     Ok(found)
@@ -132,9 +147,8 @@ struct Shortened {
 }
 
 impl Row {
-    /// Returns `None` if the entry has no command with the wanted name.
-    fn of(logged: &Logged, wanted: Option<&str>) -> Option<Row> {
-        let is_wanted = |name: &[u8]| wanted.is_none_or(|wanted| name.eq_ignore_ascii_case(wanted.as_bytes()));
+    /// Returns `None` if the filter admits nothing of the entry.
+    fn of(logged: &Logged, filter: &Filter<'_>) -> Option<Row> {
         let decoded = logged.command().map(TimestampedCommand::decode);
         let (kind, commands, owner) = match &decoded {
             Some(Ok(stamped)) => parts(&stamped.command),
@@ -143,8 +157,8 @@ impl Row {
         };
         let claim = decoded.iter().flatten().find_map(|stamped| Claim::decode(stamped.claim));
         let decoded = || commands.iter().map(|command| Invocation::decode(command));
-        let mut listed = decoded().filter(|command| is_wanted(command.name())).peekable();
-        if listed.peek().is_none() && !(commands.is_empty() && is_wanted(kind.as_bytes())) {
+        let mut listed = decoded().filter(|command| filter.admits(command.words)).peekable();
+        if listed.peek().is_none() && !(commands.is_empty() && filter.admits_kind(kind)) {
             return None;
         }
         let shown: Vec<Shortened> = listed.by_ref().take(COMMANDS_MAX).map(Shortened::of).collect();
@@ -249,6 +263,7 @@ fn parts<'a>(command: &'a Command<'a>) -> (&'static str, &'a [Vec<Blob<'a>>], Op
         | Command::EngineChecked { .. }
         | Command::EngineAllowLoss { .. }
         | Command::EngineRemove(_) => ("engine", None),
+        Command::Archive(_) => ("archive", None),
         Command::Audit(_) => ("audit", None),
         Command::Rebuild(_) => ("rebuild", None),
         Command::RedisUsers(_) => ("users", None),

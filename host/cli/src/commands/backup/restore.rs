@@ -163,14 +163,45 @@ pub(super) async fn run(args: RestoreArgs, out: &mut Output) -> Result<(), CliEr
     };
     let Some(restore) = restore else { return report(format!("would restore {what} in {dir}"), None) };
     let cluster = restore.cluster().to_string();
-    let known = NewNode::save_admin(&data_dir, &address, restore.admin())?;
-    restore.finish().map_err(not_formed)?;
+    finish(restore, &data_dir, &address, &summary)?;
     report(format!("cluster {cluster}  {what}  in {dir}"), Some(&cluster))?;
-    NewNode::describe_cluster(&data_dir, &address, &cluster, known);
     hint!("next: outboard start --data-dir {}", data_dir.display());
+    Ok(())
+}
+
+/// Restores for `start`. A signal ends the process, and the next start begins again.
+pub(super) fn for_start(
+    file: &Path,
+    keys: &IdentityArgs,
+    until: Option<Until>,
+    node: &NewNode<'_>,
+) -> Result<(), CliError> {
+    let founder = node.founder();
+    node.check_port(&founder.address)?;
+    hint!("restoring {}", file.display());
+    let bar = progress::transfer("restore", Some(file));
+    let origin = Origin::new(Stored::open(file, keys, &bar, &Arc::default())?, file, until, &bar)?;
+    let restored = origin.restore(Some((node.dir, &founder)), &AtomicBool::new(false));
+    bar.finish_and_clear();
+    let (restore, summary) = restored.map_err(|error| not_restored(file, error))?;
+    let records = units::thousands(summary.records);
+    hint!(
+        "restored {records} records; the last entry is {} of {}",
+        summary.info.index,
+        moment::show(summary.info.time_ms)
+    );
+    finish(restore.expect("a directory was given"), node.dir, &founder.address, &summary)
+}
+
+/// Makes a node of the filled directory, and describes its cluster.
+fn finish(restore: Restore, dir: &Path, address: &str, summary: &BackupSummary) -> Result<(), CliError> {
+    let cluster = restore.cluster().to_string();
+    let known = NewNode::save_admin(dir, address, restore.admin())?;
+    restore.finish().map_err(not_formed)?;
+    NewNode::describe_cluster(dir, address, &cluster, known);
     let old = &summary.info.cluster;
     hint!("this is a second cluster beside {old}: if that one still runs, never give a client the addresses of both");
-    name_clients(&summary);
+    name_clients(summary);
     Ok(())
 }
 

@@ -14,6 +14,7 @@ use crate::units::now_ms;
 use clap::Args;
 use flate2::Compression;
 use flate2::write::GzEncoder;
+use outboard_client::{Consistency, CopyKind};
 use outboard_node::backup::age::{Encryptor, Recipient};
 use outboard_node::backup::archive::Tee;
 use outboard_node::backup::{BackupError, BackupReader, BackupSummary};
@@ -36,10 +37,16 @@ pub(crate) struct SaveArgs {
 
 pub(super) async fn run(global: &Global, args: &SaveArgs, out: &mut Output) -> Result<(), CliError> {
     let (file, recipients) = (&args.file, args.recipients.read()?);
+    if recipients.is_empty() && claims_encryption(file) {
+        let text = format!("the name {} says that the backup is encrypted, but no key was given", file.display());
+        return Err(CliError::new(Code::Usage, text).help("add --encrypt-to age1…, or use a name without .age"));
+    }
     let target = Target::create(file)?;
     let client = session::connect(global).await?;
     let bar = progress::transfer("save", None);
-    let begun = client.backup_to_save().await.map_err(|error| not_begun(error).with_context("no backup was saved"));
+    let kind = CopyKind::Backup { may_be_stale: client.options().consistency == Consistency::Stale };
+    let begun = client.copy(kind, bucket::longest_stall()).await;
+    let begun = begun.map_err(|error| not_begun(error).with_context("no backup was saved"));
     let mut stream = begun.inspect_err(|_| bar.finish_and_clear())?;
     let path = file.clone();
     let saved = tokio::select! {
@@ -54,6 +61,12 @@ pub(super) async fn run(global: &Global, args: &SaveArgs, out: &mut Output) -> R
         tracing::warn!(%error, "the node's metrics may not count this backup");
     }
     out.report_file(file, &text(file, &summary), document("backup_saved", file, &summary))
+}
+
+/// Whether any extension of a name is that of age, as in `a.obk.age` and `a.AGE.tmp`.
+fn claims_encryption(file: &Path) -> bool {
+    let name = file.file_name().unwrap_or_default().to_string_lossy();
+    name.split('.').skip(1).any(|extension| extension.trim().eq_ignore_ascii_case("age"))
 }
 
 async fn terminated() -> CliError {

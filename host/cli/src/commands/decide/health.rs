@@ -2,9 +2,10 @@
 
 use super::cluster::{self, name_of};
 use super::repairs::Repairs;
-use super::{limits, time, triggers};
+use super::{archives, limits, time, triggers};
 use crate::error::{CliError, Code};
 use crate::units;
+use outboard_client::archives::ArchiveStatus;
 use outboard_client::{HousekeepingFault, MemberFault, TriggerReport};
 use outboard_wire::entry_limits::LimitsReport;
 use outboard_wire::status::{
@@ -24,6 +25,8 @@ pub(crate) struct Details {
     pub(crate) repairs: Repairs,
     pub(crate) limits: Option<LimitsReport>,
     pub(crate) triggers: Option<Vec<TriggerReport>>,
+    /// The archives, or why an otherwise healthy cluster has not listed them.
+    pub(crate) archives: Option<Result<Vec<ArchiveStatus>, String>>,
 }
 
 impl Details {
@@ -33,6 +36,7 @@ impl Details {
         warnings.extend(status.members.iter().filter_map(low_disk).chain(mixed_versions(status)));
         warnings.extend(self.housekeeping.iter().flatten().map(stuck_work));
         warnings.extend(self.limits.iter().flat_map(limits::warnings));
+        warnings.extend(self.archives.iter().flatten().flat_map(|all| archives::warnings(all)));
         warnings
     }
 
@@ -48,11 +52,16 @@ impl Details {
             format!("{} cannot open its tables, so commands fail: {reason}; {advice}", engine.title())
         });
         let repairs = self.repairs.repeated(status).map(|repeated| repeated.warning());
+        let archives = self.archives.iter().flat_map(|listed| match listed {
+            Ok(all) => archives::alarms(all),
+            Err(why) => vec![format!("the state of the archives is unknown: {why}")],
+        });
         faults
             .chain(unopened)
             .chain(time::warning(self.time))
             .chain(repairs)
             .chain(self.triggers.iter().flat_map(|all| triggers::failures(all)))
+            .chain(archives)
             .collect()
     }
 
@@ -71,7 +80,7 @@ pub(crate) enum Health {
     /// data that its disk has lost; or a disk is so full that the cluster refuses writes that add
     /// data; or the log's time is ahead of the voters' clocks; or nodes diverge again and again; or
     /// the engine cannot open its tables; or a member has a sick disk or does not keep up; or a
-    /// trigger keeps failing.
+    /// trigger keeps failing; or the newest moment of an archive cannot be restored.
     Degraded,
     /// There is no leader, so the cluster does not accept writes.
     NoLeader,

@@ -6,10 +6,11 @@
 //! | `health`, `plan`, `upgrade`, `rollback` | the verdict of `status`, and of each change |
 //! | `checks` | whether the trial and the check of all records permit a switch |
 //! | `tables`, `commands`, `route`, `versions` | how two engines differ |
-//! | `repairs`, `limits`, `time`, `triggers` | the findings of `status` beyond the state of the nodes |
+//! | `repairs`, `limits`, `time`, `triggers`, `archives` | the findings of `status` beyond the state of the nodes |
 //! | `messages` | which messages of the engine are new |
 //! | `cluster`, `names` | facts in the status of the nodes, and the names of tables |
 
+pub(crate) mod archives;
 pub(crate) mod checks;
 pub(crate) mod cluster;
 pub(crate) mod commands;

@@ -6,9 +6,10 @@
 //! | `status`, `upgrade` | the output of `status`, and of `engine upgrade` |
 //! | `acl` | the Redis users, and what they were denied |
 //! | `changes` | a change of the engine, its history and its end |
-//! | `checks`, `engines`, `messages`, `limits`, `triggers` | parts that several commands show |
+//! | `checks`, `engines`, `messages`, `limits`, `triggers`, `archives` | parts that several commands show |
 
 pub(crate) mod acl;
+pub(crate) mod archives;
 pub(crate) mod changes;
 pub(crate) mod checks;
 pub(crate) mod engines;

@@ -1,6 +1,6 @@
 //! The output of `status`.
 
-use super::{changes, engines, limits, triggers};
+use super::{archives, changes, engines, limits, triggers};
 use crate::commands::decide::health::{self, Details, Health};
 use crate::commands::decide::repairs::Repeated;
 use crate::commands::decide::{self, cluster};
@@ -101,6 +101,7 @@ pub(crate) fn document(status: &ClusterStatus, details: &Details) -> Value {
         "refuses_writes_that_add_data": health::refused_writes(status).is_some(),
         "housekeeping_faults": details.housekeeping.as_ref().map(|all| Value::from_iter(all.iter().map(stuck_work))),
         "triggers": details.triggers.as_deref().map(triggers::documents),
+        "archives": details.archives.as_ref().and_then(|listed| listed.as_deref().ok()).map(archives::documents),
         "log_time_ahead_ms": details.time.map(|time| time.ahead_ms()),
         "repeated_repairs": details.repairs.repeated(status).map(repeated_repairs),
         "warnings": details.alarms(status).into_iter().chain(details.warnings(status)).collect::<Vec<_>>(),

@@ -15,14 +15,15 @@ pub(super) fn lines(view: &Value) -> Vec<Line<'static>> {
     let size = |bytes: &Value| units::size(number(bytes));
     let age = |name: &str, before: &str, after: &str| {
         let group = view.get(name)?;
-        Some(marked(format!("{before} {} {after}", units::age(number(&group["age_ms"]))), group["is_old"] == true))
+        Some(marked(format!("{before} {} {after}", units::age(group["age_ms"].as_u64()?)), group["is_old"] == true))
     };
     let bound = data.get("bytes_max").map_or_else(String::new, |max| format!(" of {}", size(max)));
     let cluster = [
         data.get("bytes").map(|bytes| format!("{}{bound}", size(bytes)).into()),
         data.get("keys").map(|keys| units::plural(number(keys), "key").into()),
         age("backup", "backup", "ago").or(Some("no backup known".into())),
-        age("archive", "archive", "behind"),
+        age("archive", "archive", "behind")
+            .or(view.get("archive").map(|_| marked("archive restores nothing".to_owned(), true))),
     ];
     let own = list(&view["members"]).iter().find(|member| member["node"] == view["node"]);
     let memory = view.get("memory").map(|memory| {

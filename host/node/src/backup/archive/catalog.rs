@@ -7,7 +7,7 @@ use super::name::{BaseName, FORMAT_1, Name, SegmentName};
 use super::segment::Segment;
 use super::{ArchiveError, flaw_of};
 use std::cmp::Reverse;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, HashMap};
 
 /// The entries that one segment supplies.
 #[derive(Copy, Clone, Debug)]
@@ -19,6 +19,13 @@ pub(super) struct Extent {
     pub(super) last: u64,
 }
 
+/// The size and the date of a file, which change when somebody replaces it.
+#[derive(Copy, Clone, Eq, PartialEq, Default)]
+pub(super) struct Stamp {
+    pub(super) bytes: u64,
+    modified_ms: u64,
+}
+
 /// One listing of an archive.
 pub(super) struct Catalog {
     pub(super) location: Location,
@@ -27,6 +34,8 @@ pub(super) struct Catalog {
     pub(super) cluster: Option<u128>,
     /// All files of followers, including those that nothing needs.
     pub(super) names: Vec<Name>,
+    /// The stamps of these files. A segment of format 1 may have none.
+    pub(super) stamps: HashMap<Name, Stamp>,
     /// One base for each index from the floor on, in ascending order.
     pub(super) bases: Vec<BaseName>,
     /// The log after the floor, in ascending order and without overlaps.
@@ -38,8 +47,11 @@ impl Catalog {
         // The heads are read first, so that the listing has all that they name.
         let mut heads = Heads::load(location)?;
         let (mut names, mut bases, mut segments) = (Vec::new(), BTreeMap::new(), Vec::new());
+        let mut stamps = HashMap::new();
         for object in location.list("")? {
-            match Name::parse(&object.name) {
+            let name = Name::parse(&object.name);
+            stamps.extend(name.map(|name| (name, Stamp { bytes: object.bytes, modified_ms: object.modified_ms })));
+            match name {
                 Some(Name::Segment(name)) => segments.push((name, object.bytes)),
                 Some(name @ Name::Base(base)) => {
                     names.push(name);
@@ -57,7 +69,7 @@ impl Catalog {
         let (floor, cluster) = (heads.newest.floor, heads.clusters.first().copied());
         let bases = bases.split_off(&floor).into_values().collect();
         let extents = extents(segments).filter(|extent| extent.last > floor).collect();
-        let mut catalog = Catalog { location: location.clone(), heads, cluster, names, bases, extents };
+        let mut catalog = Catalog { location: location.clone(), heads, cluster, names, stamps, bases, extents };
         if cluster.is_none() {
             catalog.cluster = catalog.cluster_of_files()?;
         }
@@ -77,6 +89,10 @@ impl Catalog {
     /// The epoch of the newest follower.
     pub(super) fn epoch(&self) -> u64 {
         self.names.iter().map(|name| name.epoch()).chain(self.heads.epochs.last().copied()).max().unwrap_or(FORMAT_1)
+    }
+
+    pub(super) fn stamp(&self, name: Name) -> Stamp {
+        self.stamps.get(&name).copied().unwrap_or_default()
     }
 
     pub(super) fn floor(&self) -> u64 {
@@ -111,7 +127,7 @@ fn bound_format_1(segments: &mut [(SegmentName, u64)]) {
 }
 
 /// Gives each entry to the newest follower that has stored it, and there to the longest segment.
-fn extents(mut segments: Vec<(SegmentName, u64)>) -> impl Iterator<Item = Extent> {
+pub(super) fn extents(mut segments: Vec<(SegmentName, u64)>) -> impl Iterator<Item = Extent> {
     segments.sort_by_key(|(name, _)| Reverse((name.epoch, name.last - name.after, name.last)));
     let mut by_last = BTreeMap::<u64, Extent>::new();
     for (segment, bytes) in segments {

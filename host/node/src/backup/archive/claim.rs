@@ -5,7 +5,7 @@
 
 use super::base::BaseLabel;
 use super::catalog::Catalog;
-use super::format::{self, CLUSTER, HEAD};
+use super::format::{self, CLUSTER};
 use super::head::{Head, Heads};
 use super::location::Location;
 use super::name::{BaseName, HEAD_FILE, Name};
@@ -15,15 +15,23 @@ use outboard_identity::ClusterId;
 use std::collections::BTreeMap;
 use std::sync::{Mutex, MutexGuard, OnceLock};
 
+/// The bits of an epoch that depend on the keys of a follower that encrypts.
+const KEY_BITS: u32 = 0xffff_0000;
+
 /// What a follower knows to be stored.
 #[derive(Default)]
 pub(super) struct Stored {
     pub(super) tail: Option<Tail>,
     /// The bases from the floor on whose labels can be read.
     pub(super) bases: BTreeMap<BaseName, BaseLabel>,
-    /// The bases that somebody else has deleted. The head keeps naming them, so readers notice.
-    lost: Vec<BaseName>,
+    /// The bases that somebody else has deleted. The head names them until the loss is reported
+    /// and the newest moment can be restored.
+    pub(super) lost: Vec<BaseName>,
     pub(super) floor: u64,
+    /// For the head.
+    pub(super) deadline_ms: Option<u64>,
+    /// The epoch of the follower from which the archive was taken over.
+    pub(super) earlier_epoch: Option<u64>,
 }
 
 impl Stored {
@@ -37,7 +45,8 @@ impl Stored {
 pub(super) struct Claim {
     pub(super) location: Location,
     pub(super) cluster: u128,
-    is_encrypted: bool,
+    /// The fingerprint of the recipients, if the follower encrypts.
+    pub(super) keys: Option<[u8; 32]>,
     /// The low half of the epoch. It tells apart followers that start at the same time.
     nonce: u32,
     epoch: OnceLock<u64>,
@@ -52,11 +61,16 @@ impl Claim {
     pub(super) fn open(
         location: &Location,
         cluster: u128,
-        is_encrypted: bool,
+        keys: Option<[u8; 32]>,
         nonce: u32,
     ) -> Result<Claim, ArchiveError> {
+        let is_encrypted = keys.is_some();
+        let nonce = keys.map_or(nonce, |keys| {
+            let [a, b, c, d, ..] = *blake3::keyed_hash(&keys, &cluster.to_le_bytes()).as_bytes();
+            u32::from_be_bytes([a, b, c, d]) & KEY_BITS | nonce & !KEY_BITS
+        });
         let (epoch, stored, written) = Default::default();
-        let claim = Claim { location: location.clone(), cluster, is_encrypted, nonce, epoch, stored, written };
+        let claim = Claim { location: location.clone(), cluster, keys, nonce, epoch, stored, written };
         let catalog = claim.list()?;
         let bases: Vec<BaseLabel> = claim.stored().bases.values().copied().collect();
         if !is_encrypted && bases.iter().any(|base| base.recipients.is_some()) {
@@ -65,6 +79,7 @@ impl Claim {
             tracing::warn!("the archive has unencrypted files, which stay until retention deletes them");
         }
         claim.find_tail(&catalog)?;
+        claim.stored().deadline_ms = catalog.heads.newest.deadline_ms;
         if catalog.is_empty() {
             claim.take()?;
         }
@@ -115,7 +130,7 @@ impl Claim {
     fn admit(&self, heads: &Heads, cluster: Option<u128>) -> Result<(), ArchiveError> {
         match heads.clusters.iter().chain(&cluster).find(|cluster| **cluster != self.cluster) {
             Some(other) => Err(ArchiveError::OtherCluster(ClusterId(*other))),
-            None if heads.newest.is_encrypted && !self.is_encrypted => Err(ArchiveError::Encrypted),
+            None if heads.newest.is_encrypted && self.keys.is_none() => Err(ArchiveError::Encrypted),
             None => Ok(()),
         }
     }
@@ -129,7 +144,9 @@ impl Claim {
         if let Some(epoch) = self.epoch() {
             return Ok(epoch);
         }
-        let starts = (self.list()?.epoch() | u64::from(u32::MAX)).checked_add(1).ok_or(ArchiveError::Locked)?;
+        let catalog = self.list()?;
+        self.stored().earlier_epoch = (!catalog.is_empty()).then(|| catalog.epoch());
+        let starts = (catalog.epoch() | u64::from(u32::MAX)).checked_add(1).ok_or(ArchiveError::Locked)?;
         let epoch = starts | u64::from(self.nonce);
         *written = None;
         self.put_head(epoch, &mut written)?;
@@ -141,11 +158,32 @@ impl Claim {
         // The floor of an earlier follower has to outlive its head.
         self.stored().raise_floor(heads.newest.floor);
         self.put_head(epoch, &mut written)?;
-        let earlier = heads.epochs.iter().filter(|other| **other < epoch);
-        if let Err(error) = self.location.delete(&Vec::from_iter(earlier.map(|other| Name::Head(*other).to_string()))) {
+        if let Err(error) = self.delete_heads_before(epoch, &heads) {
             tracing::warn!("cannot delete the heads of earlier followers yet: {error}");
         }
         Ok(*self.epoch.get_or_init(|| epoch))
+    }
+
+    fn delete_heads_before(&self, epoch: u64, heads: &Heads) -> Result<(), ArchiveError> {
+        let earlier = heads.epochs.iter().filter(|other| **other < epoch);
+        self.location.delete(&Vec::from_iter(earlier.map(|other| Name::Head(*other).to_string())))
+    }
+
+    /// Replaces heads that are lost or damaged. Returns whether there were any.
+    pub(super) fn repair_heads(&self, heads: &Heads) -> Result<bool, ArchiveError> {
+        let epoch = self.take()?;
+        if heads.flaw.is_none() && heads.epochs.contains(&epoch) {
+            return Ok(false);
+        }
+        tracing::warn!("a head of the archive is lost or damaged, and is written again");
+        self.rewrite_head()?;
+        self.mark(heads)?;
+        self.delete_heads_before(epoch, heads).map(|()| true)
+    }
+
+    /// Whether the segments of an epoch are for the keys of this follower.
+    pub(super) fn has_keys_of(&self, epoch: u64) -> bool {
+        self.keys.is_none() || (epoch as u32 ^ self.nonce) & KEY_BITS == 0
     }
 
     /// Writes the file `head`, unless it is intact.
@@ -179,11 +217,12 @@ impl Claim {
             end: stored.tail.map(|tail| (tail.last, tail.run)),
             bases: stored.bases.keys().chain(&stored.lost).map(|name| (name.index, name.epoch)).collect(),
             floor: stored.floor,
-            is_encrypted: self.is_encrypted,
+            is_encrypted: self.keys.is_some(),
+            deadline_ms: stored.deadline_ms,
         };
         drop(stored);
         if written.take().as_ref() != Some(&head) {
-            self.location.file(Name::Head(epoch)).put(&format::begin(HEAD, &head))?;
+            self.location.file(Name::Head(epoch)).put(&head.encode())?;
         }
         *written = Some(head);
         Ok(())

@@ -9,6 +9,7 @@ use std::io::ErrorKind::{InvalidInput, NotFound, PermissionDenied, ReadOnlyFiles
 use std::io::{self, Read, Seek, SeekFrom, Write};
 use std::os::unix::fs::{DirBuilderExt, MetadataExt, OpenOptionsExt};
 use std::path::{Path, PathBuf};
+use std::time::UNIX_EPOCH;
 use tempfile::NamedTempFile;
 
 const LOCK_FILE: &str = "lock";
@@ -52,8 +53,23 @@ fn names(dir: &Path, prefix: &str) -> io::Result<Vec<String>> {
     Ok(names)
 }
 
+/// Locks a directory again if somebody has deleted its lock, or the whole directory.
+pub(super) fn keep_locked(dir: &Path, held: &mut File) -> Result<(), ArchiveError> {
+    let inode = |file: fs::Metadata| (file.dev(), file.ino());
+    let found = fs::metadata(dir.join(LOCK_FILE)).ok().map(inode);
+    if found.is_none() || found != held.metadata().ok().map(inode) {
+        *held = lock(dir)?;
+    }
+    Ok(())
+}
+
+pub(super) fn is_full(error: &io::Error) -> bool {
+    matches!(error.kind(), io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded)
+}
+
 fn failed(error: io::Error) -> Error {
-    Error::new(if error.kind() == NotFound { ErrorKind::NotFound } else { ErrorKind::Other }, error.to_string())
+    let other = if is_full(&error) { ErrorKind::Full } else { ErrorKind::Other };
+    Error::new(if error.kind() == NotFound { ErrorKind::NotFound } else { other }, error.to_string())
 }
 
 impl Store for Directory {
@@ -67,8 +83,10 @@ impl Store for Directory {
         }
         let object = |name: String| {
             // Whoever opens the file learns why it has no size.
-            let (bytes, seconds) = fs::metadata(self.0.join(&name)).map_or((0, 0), |file| (file.len(), file.mtime()));
-            Object { name, bytes, modified_ms: seconds.unsigned_abs().saturating_mul(1_000) }
+            let file = fs::metadata(self.0.join(&name)).ok();
+            let age = file.as_ref().and_then(|file| file.modified().ok()?.duration_since(UNIX_EPOCH).ok());
+            let modified_ms = age.map_or(0, |age| age.as_millis() as u64);
+            Object { name, bytes: file.map_or(0, |file| file.len()), modified_ms }
         };
         Ok(found.into_iter().filter(|name| Some(name.as_str()) > start_after).map(object).collect())
     }

@@ -1,10 +1,11 @@
 //! The heads of an archive, which say whose it is and what it must contain.
 
-use super::format::{self, CLUSTER, FIRST_HEAD, FirstHead, HEAD, Run};
+use super::format::{self, CLUSTER, DEADLINE, FIRST_HEAD, FirstHead, HEAD, Run};
 use super::location::{File, Location};
 use super::name::{HEAD_FILE, Name};
 use super::{ArchiveError, Flaw, flaw_of};
 use outboard_state::backup::BackupError;
+use outboard_state::backup::piece::Piece;
 use outboard_wire::bulk::LogPoint;
 use serde::{Deserialize, Serialize};
 use std::io::Read;
@@ -26,6 +27,28 @@ pub(super) struct Head {
     /// Retention has given up all moments before this index.
     pub(super) floor: u64,
     pub(super) is_encrypted: bool,
+    /// A live follower replaces this head before this time, in milliseconds since 1970. It has a piece
+    /// of its own, which earlier releases do not read.
+    #[serde(skip)]
+    pub(super) deadline_ms: Option<u64>,
+}
+
+impl Head {
+    pub(super) fn encode(&self) -> Vec<u8> {
+        let deadline = self.deadline_ms.map(|time_ms| Piece::of(DEADLINE, &format::encode(&time_ms)));
+        [&format::begin(HEAD, self)[..], &deadline.unwrap_or_default()].concat()
+    }
+
+    fn decode(bytes: &[u8]) -> Result<Head, BackupError> {
+        let (head, mut pieces) = format::open(bytes, HEAD)?;
+        let piece = pieces.read()?.filter(|(kind, _)| *kind == DEADLINE);
+        Ok(Head { deadline_ms: piece.and_then(|(_, content)| postcard::from_bytes(&content).ok()), ..head })
+    }
+}
+
+/// Whether the newest follower has recorded this entry in its head.
+pub(crate) fn is_recorded(location: &Location, index: u64) -> Result<bool, ArchiveError> {
+    Ok(Heads::load(location)?.newest.end.is_some_and(|(end, _)| end.index >= index))
 }
 
 /// All heads together.
@@ -61,7 +84,7 @@ impl Heads {
             } else if let Some(Name::Head(epoch)) = Name::parse(&object.name) {
                 heads.epochs.push(epoch);
                 heads.is_empty = false;
-                let head = format::open::<_, Head>(&content(&file)?[..], HEAD).map(|(head, _)| head);
+                let head = Head::decode(&content(&file)?);
                 match flaw_of(head.map_err(|error| file.unreadable(error)))? {
                     Ok(head) if owner.is_none_or(|owner| owner == head.cluster) => heads.add(head),
                     Ok(_) => heads.flaw = Some(file.flaw(format::OTHER_CLUSTER)),

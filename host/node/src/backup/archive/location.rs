@@ -23,6 +23,12 @@ pub struct Location {
     on_read: Option<Arc<dyn Fn(u64) + Send + Sync>>,
 }
 
+impl std::fmt::Debug for Location {
+    fn fmt(&self, out: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        self.path.fmt(out)
+    }
+}
+
 impl Location {
     /// A directory on this machine.
     pub fn directory(dir: &Path) -> Location {

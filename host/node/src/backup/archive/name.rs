@@ -8,7 +8,7 @@ pub(super) const HEAD_FILE: &str = "head";
 pub(super) const FORMAT_1: u64 = 0;
 
 /// The name of a base.
-#[derive(Copy, Clone, Eq, PartialEq, Ord, PartialOrd, Debug)]
+#[derive(Copy, Clone, Eq, PartialEq, Ord, PartialOrd, Hash, Debug)]
 pub(super) struct BaseName {
     pub(super) index: u64,
     pub(super) epoch: u64,
@@ -16,7 +16,7 @@ pub(super) struct BaseName {
 
 /// The name of a segment. It sorts after the names of the segments that were merged into it, so a
 /// paged listing that misses those has this one.
-#[derive(Copy, Clone, Eq, PartialEq, Debug)]
+#[derive(Copy, Clone, Eq, PartialEq, Hash, Debug)]
 pub(super) struct SegmentName {
     /// The index before the first entry.
     pub(super) after: u64,
@@ -28,7 +28,7 @@ pub(super) struct SegmentName {
 }
 
 /// The name of a file that one follower has written.
-#[derive(Copy, Clone, Eq, PartialEq, Debug)]
+#[derive(Copy, Clone, Eq, PartialEq, Hash, Debug)]
 pub(super) enum Name {
     Head(u64),
     Base(BaseName),

@@ -30,6 +30,21 @@ impl Archive {
         self.catalog.cluster.map(ClusterId)
     }
 
+    /// The time from which the archive is stale, in milliseconds since 1970. `None` if its writer did
+    /// not report to the cluster, so that the archive stood still whenever the cluster was idle.
+    pub fn deadline_ms(&self) -> Option<u64> {
+        self.catalog.heads.newest.deadline_ms
+    }
+
+    /// The component of the engine that was active at the last base up to this index, or else at the
+    /// oldest base.
+    pub fn engine_near(&self, index: u64) -> Result<Option<bytes::Bytes>, ArchiveError> {
+        let bases = &self.catalog.bases;
+        let Some(name) = bases.iter().rfind(|base| base.index <= index).or(bases.first()) else { return Ok(None) };
+        let (file, mut base) = self.catalog.base(*name)?.unpack(&self.identities)?;
+        base.engine().map_err(|error| file.unreadable(error))
+    }
+
     /// The index before the oldest entry that the archive has or needs.
     pub fn first_index(&self) -> u64 {
         let Catalog { bases, extents, heads, .. } = &*self.catalog;

@@ -13,6 +13,7 @@ use crate::error::StartError;
 use crate::recovery::{not_applied, salt};
 use outboard_identity::ClusterId;
 use outboard_sandbox::{Limits, Sandbox};
+use outboard_state::backup::Administration;
 use outboard_state::component_store::{self, ComponentStore};
 use outboard_state::snapshot::unusable;
 use outboard_state::state_machine::StateMachine;
@@ -145,13 +146,16 @@ impl Replay<'_> {
         let component = machine.component_store().bytes(&info.engine.digest);
         let component = component.ok_or_else(|| ArchiveError::Engine(info.engine.title()))?;
         let generation = published.state.generation;
+        let mut administration = Administration::of(&published.state, published.view.clone());
+        // A reader of the trail would keep the files that are drained.
+        administration.trail = Box::new(Vec::from_iter(administration.trail).into_iter());
         drop((published, machine));
         let records = drain(store, generation).map_err(|error| StartError::store(error, self.scratch))?;
         let (reader, mut writer) = io::pipe().map_err(at(self.scratch))?;
         std::thread::scope(|scope| {
             let writing = scope.spawn(move || {
                 let pass = |part: bytes::Bytes| self.check_stop().is_ok() && writer.write_all(&part).is_ok();
-                outboard_state::backup::write(&info, &component[..], records, pass)
+                outboard_state::backup::write(&info, Some(administration), &component[..], records, pass)
             });
             let taken = BackupReader::open(reader).map_err(RestoreError::from).and_then(take);
             writing.join().expect("writing a backup doesn't panic").map_err(StartError::Storage)?;

@@ -64,14 +64,19 @@ impl NewBatch {
         self.plain.extend_from_slice(&piece.to_piece());
     }
 
+    pub(super) fn name(&self, epoch: u64) -> SegmentName {
+        let Bounds { after, last, earliest_ms } = self.bounds;
+        SegmentName { after: after.index, last: last.index, epoch, earliest_ms }
+    }
+
     /// Stores a segment that has only this batch. Returns its size in bytes.
     pub(super) fn store(&self, location: &Location, epoch: u64, recipients: &[Recipient]) -> Result<u64, ArchiveError> {
-        let Bounds { after, last, earliest_ms } = self.bounds;
-        let name = SegmentName { after: after.index, last: last.index, epoch, earliest_ms };
+        let name = self.name(epoch);
         let pack = || -> io::Result<Vec<u8>> {
             let mut packer = Packer::new(format::encode(&(self.bounds, !recipients.is_empty())), recipients)?;
             packer.write_all(&self.plain)?;
-            Ok([&begin(self.header, name)[..], &Piece::of(BATCH, &packer.finish()?)].concat())
+            let piece = Piece::of(BATCH, &packer.finish()?);
+            Ok([&begin(self.header, name)[..], &piece].concat())
         };
         let file = location.file(name);
         let bytes = pack().map_err(|error| file.failed(error))?;

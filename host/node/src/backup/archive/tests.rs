@@ -1,5 +1,6 @@
 //! Writing and reading archives of made-up entries. `tests/processes/archives.rs` replays real ones.
 
+mod healing;
 mod memory;
 mod seeded;
 
@@ -162,7 +163,7 @@ fn a_torn_tail_is_no_damage_and_the_next_follower_cuts_it_off() {
         assert_eq!(verify(dir.path()), (vec![(10, 40)], vec![]));
         let writer = open(dir.path());
         assert_eq!(writer.end(), Some(point(40)));
-        assert!(!writer.needs_base(0), "no node has continued this log yet");
+        assert!(!writer.needs_base(0, 0), "no node has continued this log yet");
         assert_eq!(append(&writer, 50, 55), Began { after: point(50), gap_after: Some(point(40)) });
         assert_eq!(verify(dir.path()), (vec![(10, 40)], vec![Flaw::Gap { first: 41, last: 50 }]));
     }
@@ -174,10 +175,10 @@ fn a_gap_needs_a_new_base_also_after_a_restart() {
     append(&open(dir.path()), 50, 50);
     let writer = open(dir.path());
     append(&writer, 50, 55);
-    assert!(writer.needs_base(u64::MAX));
+    assert!(writer.needs_base(u64::MAX, 0));
     writer.add_base(&base(52)[..base(52).len() - 1]).expect_err("incomplete");
     writer.add_base(&base(52)[..]).expect("stored");
-    assert!(!writer.needs_base(3_001) && writer.needs_base(3_000));
+    assert!(!writer.needs_base(3_001, 0) && writer.needs_base(3_000, 0));
     assert_eq!(verify(dir.path()), (vec![(10, 40), (52, 55)], vec![Flaw::Gap { first: 41, last: 50 }]));
     let archive = read(dir.path()).expect("an archive");
     assert!(matches!(archive.index_at(45_000), Err(ArchiveError::Log { flaw: Flaw::Gap { .. }, reached: 40 })));
@@ -212,9 +213,9 @@ fn entries_that_do_not_continue_the_log_are_not_stored() {
 fn only_what_no_later_moment_needs_is_dropped() {
     for dir in [format_1(), archive()] {
         let (writer, oldest) = (open(dir.path()), segment_path(dir.path(), 10));
-        writer.tidy(19_999, |first| panic!("dropped all before {first:?}")).expect("tidied");
+        assert_eq!(writer.make_room(19_999).expect("tidied"), None);
         change(&base_path(dir.path(), 30), |bytes| bytes[150] ^= 1);
-        writer.tidy(35_000, |first| assert_eq!(first, point(20), "the newer base is damaged")).expect("tidied");
+        assert_eq!(writer.make_room(35_000).expect("tidied"), Some(point(20)), "the newer base is damaged");
         assert_eq!(verify(dir.path()).0, [(20, 40)]);
         assert!(!oldest.exists());
     }
@@ -372,9 +373,9 @@ fn entries_that_the_store_has_refused_are_stored_later_without_a_node() {
     writer.append_log(&entries(10, 12)[..], |_| *locked(&fate) = Fate::Refused).expect_err("refused");
     assert!(writer.retry().is_err() && writer.end() == Some(point(10)));
     *locked(&fate) = Fate::Served;
-    assert!(!waiting.is_recorded(12).expect("served"));
+    assert!(!is_recorded(&location, 12).expect("served"));
     writer.retry().expect("served");
-    assert!(waiting.is_recorded(12).expect("served") && waiting.has_new_end().expect("served"));
+    assert!(is_recorded(&location, 12).expect("served") && waiting.has_new_end().expect("served"));
     assert_eq!(waiting.end(), Some(point(12)));
 }
 

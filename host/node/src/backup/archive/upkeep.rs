@@ -64,8 +64,9 @@ impl Upkeep {
         if !old.is_empty() {
             // Readers and later followers learn the floor before anything below it disappears.
             match claim.write_head().and_then(|()| claim.check()) {
-                // On a full disk, only the deletion makes room for the head.
-                Ok(()) | Err(ArchiveError::Io { .. }) => {}
+                Ok(()) => {}
+                // Only the deletion makes room for the head.
+                Err(error) if error.may_be_full() => {}
                 Err(error) => return Err(error),
             }
             claim.location.delete(&Vec::from_iter(old.iter().map(|name| name.to_string())))?;
@@ -82,7 +83,13 @@ impl Upkeep {
         let is_input = |&Extent { segment, bytes, after, last }: &Extent| {
             let is_whole = segment.epoch != FORMAT_1 && (after, last) == (segment.after, segment.last);
             let is_skipped = || self.skipped.contains(&claim.location.file(segment).path());
-            is_whole && bytes < LARGE_BYTES && floor < last && last <= end && !is_skipped()
+            // The name of a merged segment claims the keys of this follower.
+            is_whole
+                && claim.has_keys_of(segment.epoch)
+                && bytes < LARGE_BYTES
+                && floor < last
+                && last <= end
+                && !is_skipped()
         };
         let has_base =
             |extent: &Extent| catalog.bases.iter().any(|it| extent.after < it.index && it.index <= extent.last);
@@ -161,11 +168,11 @@ fn concatenate(catalog: &Catalog, group: &[Extent], epoch: u64) -> Result<Option
     upload.finish().map(|()| None).map_err(|error| file.failed(error))
 }
 
-/// Aborts the uploads of this follower and of earlier ones, except those that are still running.
-pub(super) fn abort_uploads(claim: &Claim, is_running: impl Fn(Name) -> bool) -> Result<(), ArchiveError> {
-    let (store, own) = (&claim.location.store, claim.take()?);
+/// Aborts the uploads of the followers up to an epoch, except those that are still running.
+pub(super) fn abort_uploads(claim: &Claim, epoch: u64, is_running: impl Fn(Name) -> bool) -> Result<(), ArchiveError> {
+    let store = &claim.location.store;
     for upload in store.unfinished().map_err(ArchiveError::Store)? {
-        if Name::parse(&upload.name).is_some_and(|name| name.epoch() <= own && !is_running(name)) {
+        if Name::parse(&upload.name).is_some_and(|name| name.epoch() <= epoch && !is_running(name)) {
             store.abort(&upload).map_err(ArchiveError::Store)?;
         }
     }

@@ -9,18 +9,10 @@ use super::reader::Archive;
 use super::segment::Batch;
 use super::{ArchiveError, Flaw, flaw_of};
 use crate::backup::age::Identity;
+use outboard_wire::archives::Span;
 use outboard_wire::bulk::LogPoint;
 use std::ops::Range;
 use std::sync::Arc;
-
-/// Consecutive moments that can be restored.
-#[derive(Copy, Clone, Eq, PartialEq, Debug)]
-pub struct Span {
-    /// The oldest one.
-    pub first: LogPoint,
-    /// The newest one.
-    pub last: LogPoint,
-}
 
 /// What the check of all files has found.
 #[derive(Debug, Default)]

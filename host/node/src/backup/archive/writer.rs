@@ -1,21 +1,21 @@
-//! Writes an archive. One thread appends the log, another adds bases, and a third does the upkeep,
-//! so that the log of a node is not compacted away during a long transfer. Each thread waits for the
-//! store, so a slow store slows the node's stream and takes no more memory.
+//! Writes an archive. The log, the bases, the upkeep and the surveys each have their own thread, so
+//! that the log keeps advancing during a long transfer. Each thread waits for the store, so a slow
+//! store slows the node's stream and takes no more memory.
 
 use super::base::{self, fingerprint};
 use super::claim::Claim;
-use super::format::{self, BASE, BATCH_BYTES, BaseHeader, ENTRIES, Entries, PIECE_BYTES_MAX, Run, SegmentHeader};
-use super::head::Heads;
+use super::format::{self, BASE, BATCH_BYTES, BaseHeader, Entries, Run, SegmentHeader};
+use super::incoming::{Incoming, unusable};
 use super::location::Location;
 use super::name::{BaseName, Name};
+use super::readback::Readings;
 use super::segment::NewBatch;
+use super::survey::{Hole, Inventory, Listing, Verdict};
 use super::tail::Tail;
 use super::upkeep::{LARGE_BYTES, Upkeep, abort_uploads};
 use super::{ArchiveError, directory, locked};
 use crate::backup::age::Recipient;
 use outboard_identity::ClusterId;
-use outboard_state::backup::BackupError;
-use outboard_state::backup::piece::Pieces;
 use outboard_wire::bulk::LogPoint;
 use std::fs::File;
 use std::hash::{BuildHasher, RandomState};
@@ -25,17 +25,28 @@ use std::time::{Duration, SystemTime};
 
 /// How often a writer makes its requests.
 #[derive(Copy, Clone)]
-pub(super) struct Pace {
+pub(crate) struct Pace {
     /// Minimum pause between two segments, unless a batch is full.
-    pub(super) segment: Duration,
+    pub(crate) segment: Duration,
     /// Minimum pause between two heads, and between two searches for a later follower.
-    pub(super) head: Duration,
+    pub(crate) head: Duration,
     /// Number of new segments after which they are merged.
-    pub(super) merge: usize,
+    pub(crate) merge: usize,
+    /// The size at which a batch is full, in bytes. It is at most [`BATCH_BYTES`].
+    pub(crate) batch_bytes: usize,
 }
 
-const DIRECTORY_PACE: Pace = Pace { segment: Duration::ZERO, head: Duration::ZERO, merge: 256 };
-const BUCKET_PACE: Pace = Pace { segment: Duration::from_secs(2), head: Duration::from_secs(30), merge: 64 };
+impl Pace {
+    pub(crate) fn of(location: &Location) -> Pace {
+        let batch_bytes = BATCH_BYTES;
+        if location.is_directory {
+            Pace { segment: Duration::ZERO, head: Duration::ZERO, merge: 256, batch_bytes }
+        } else {
+            Pace { segment: Duration::from_secs(2), head: Duration::from_secs(30), merge: 64, batch_bytes }
+        }
+    }
+}
+
 /// How often an archive is opened while its present follower replaces the last segments.
 const ATTEMPTS: usize = 5;
 
@@ -47,7 +58,8 @@ pub struct ArchiveWriter {
     /// It is never locked for long.
     progress: Mutex<Progress>,
     upkeep: Mutex<Upkeep>,
-    _lock: Option<File>,
+    readings: Readings,
+    lock: Option<Mutex<File>>,
 }
 
 #[derive(Default)]
@@ -77,7 +89,15 @@ pub struct Began {
 impl ArchiveWriter {
     /// Opens the archive of a cluster, or creates it. New files are encrypted to the recipients, if any.
     pub fn open(location: &Location, cluster: ClusterId, recipients: Vec<Recipient>) -> Result<Self, ArchiveError> {
-        let pace = if location.is_directory { DIRECTORY_PACE } else { BUCKET_PACE };
+        ArchiveWriter::open_paced(location, cluster, recipients, Pace::of(location))
+    }
+
+    pub(crate) fn open_paced(
+        location: &Location,
+        cluster: ClusterId,
+        recipients: Vec<Recipient>,
+        pace: Pace,
+    ) -> Result<Self, ArchiveError> {
         ArchiveWriter::open_with(location, cluster, recipients, pace, RandomState::new().hash_one(0) as u32)
     }
 
@@ -89,10 +109,10 @@ impl ArchiveWriter {
         nonce: u32,
     ) -> Result<Self, ArchiveError> {
         let lock = location.is_directory.then(|| directory::lock(&location.path)).transpose()?;
-        let mut attempts = (0..ATTEMPTS).map(|_| Claim::open(location, cluster.0, !recipients.is_empty(), nonce));
+        let mut attempts = (0..ATTEMPTS).map(|_| Claim::open(location, cluster.0, fingerprint(&recipients), nonce));
         let claim = attempts.find(|it| !matches!(it, Err(ArchiveError::Gone))).unwrap_or(Err(ArchiveError::Locked))?;
-        let (progress, upkeep) = Default::default();
-        Ok(ArchiveWriter { claim, recipients, pace, progress, upkeep, _lock: lock })
+        let (progress, upkeep, readings) = Default::default();
+        Ok(ArchiveWriter { claim, recipients, pace, progress, upkeep, readings, lock: lock.map(Mutex::new) })
     }
 
     /// The last entry that is stored.
@@ -112,7 +132,7 @@ impl ArchiveWriter {
     }
 
     /// Whether the end is of the cluster's history, and a base is stored since the last gap.
-    pub fn is_restorable(&self) -> bool {
+    pub fn has_base_since_gap(&self) -> bool {
         let (is_continued, stored) = (self.is_continued(), self.claim.stored());
         is_continued && stored.tail.is_some_and(|tail| stored.bases.keys().any(|base| base.index >= tail.run.since))
     }
@@ -126,9 +146,23 @@ impl ArchiveWriter {
         Ok(self.end() != known)
     }
 
-    /// Whether the newest follower has recorded this entry in its head.
-    pub fn is_recorded(&self, index: u64) -> Result<bool, ArchiveError> {
-        Ok(Heads::load(&self.claim.location)?.newest.end.is_some_and(|(end, _)| end.index >= index))
+    /// The epoch of this follower, once it has taken the archive.
+    pub fn epoch(&self) -> Option<u64> {
+        self.claim.epoch()
+    }
+
+    /// The epoch of the follower before this one. `None` if the archive was empty.
+    pub fn earlier_epoch(&self) -> Option<u64> {
+        self.claim.stored().earlier_epoch
+    }
+
+    /// Lets the next head say that the archive is stale from this time on, in milliseconds since 1970.
+    pub fn set_deadline(&self, time_ms: u64) {
+        self.claim.stored().deadline_ms = Some(time_ms);
+    }
+
+    fn keep_locked(&self) -> Result<(), ArchiveError> {
+        self.lock.iter().try_for_each(|lock| directory::keep_locked(&self.claim.location.path, &mut locked(lock)))
     }
 
     /// Whether a failure of the store has left entries for [`ArchiveWriter::retry`].
@@ -138,6 +172,7 @@ impl ArchiveWriter {
 
     /// Stores the entries that a failure has left, and checks that the store accepts writes.
     pub fn retry(&self) -> Result<(), ArchiveError> {
+        self.keep_locked()?;
         self.claim.check()?;
         let unstored = locked(&self.progress).unstored.take();
         if let Some(mut batch) = unstored.filter(|batch| Some(batch.bounds.after) == self.end()) {
@@ -149,7 +184,7 @@ impl ArchiveWriter {
     /// Stores the log that a node sends, until the source ends. The log begins at the overlap, at
     /// the end, or after a gap. `on_begin` is called when the archive has recorded that.
     pub fn append_log(&self, source: impl Read, on_begin: impl FnOnce(Began)) -> Result<(), ArchiveError> {
-        let mut log = Incoming { pieces: Pieces::new(source, PIECE_BYTES_MAX), last: None };
+        let mut log = Incoming::new(source, None);
         let known = self.claim.stored().tail;
         let Some(piece) = log.first_after(known)? else { return Ok(()) };
         let mut batch = NewBatch::new(self.begin(known, piece.after)?);
@@ -173,7 +208,7 @@ impl ArchiveWriter {
                 self.claim.check()?;
             }
             let has_entries = batch.bounds.last != batch.bounds.after;
-            if has_entries && (batch.plain.len() >= BATCH_BYTES || is_over(stored_at, self.pace.segment)) {
+            if has_entries && (batch.plain.len() >= self.pace.batch_bytes || is_over(stored_at, self.pace.segment)) {
                 self.store(batch)?;
                 stored_at = SystemTime::now();
             }
@@ -218,14 +253,16 @@ impl ArchiveWriter {
     }
 
     /// Whether the newest moments have no base for the present recipients, or one that is at least
-    /// this old in the log's time.
-    pub fn needs_base(&self, age_ms: u64) -> bool {
+    /// this old in the log's time, or one below `index_min` although the log has reached that.
+    pub fn needs_base(&self, age_ms: u64, index_min: u64) -> bool {
         let is_continued = self.is_continued();
         let stored = self.claim.stored();
         let Some(Tail { last, run, .. }) = stored.tail.filter(|_| is_continued) else { return false };
-        let newest = stored.bases.values().next_back().filter(|base| base.recipients == fingerprint(&self.recipients));
+        let newest = stored.bases.values().next_back().filter(|base| base.recipients == self.claim.keys);
         newest.map(|base| base.at).is_none_or(|base| {
-            base.index < run.since || base.index < last.index && base.time_ms.abs_diff(last.time_ms) >= age_ms
+            base.index < run.since
+                || base.index < index_min && index_min <= last.index
+                || base.index < last.index && base.time_ms.abs_diff(last.time_ms) >= age_ms
         })
     }
 
@@ -244,6 +281,7 @@ impl ArchiveWriter {
         // A lost answer can leave a second upload behind, even if this one has succeeded.
         locked(&self.progress).is_clean = false;
         let (label, bytes) = stored?;
+        self.readings.forget(Name::Base(name));
         self.claim.stored().bases.insert(name, label);
         if let Err(error) = self.claim.write_head() {
             tracing::warn!("cannot record the new base in the head yet: {error}");
@@ -258,9 +296,7 @@ impl ArchiveWriter {
         let mut upkeep = locked(&self.upkeep);
         let has_old = !upkeep.old_bases(&self.claim, time_ms).is_empty();
         let mut progress = locked(&self.progress);
-        // A full disk must not keep the only writer of a directory from making room.
-        let may_write = progress.is_continued || self.claim.location.is_directory && has_old;
-        if !may_write || progress.is_clean && progress.segments < self.pace.merge && !has_old {
+        if !progress.is_continued || progress.is_clean && progress.segments < self.pace.merge && !has_old {
             return Ok(());
         }
         progress.segments = 0;
@@ -271,7 +307,7 @@ impl ArchiveWriter {
             let dropped = upkeep.drop_before(&self.claim, &catalog, time_ms).map(|first| first.map(on_dropped));
             let merged = upkeep.merge(&self.claim, &catalog);
             let is_running = |name| locked(&self.progress).uploading == Some(name);
-            match if was_clean { Ok(()) } else { abort_uploads(&self.claim, is_running) } {
+            match if was_clean { Ok(()) } else { abort_uploads(&self.claim, self.claim.take()?, is_running) } {
                 Err(ArchiveError::Store(error)) if !error.is_transient() => {
                     tracing::warn!("cannot clean up unfinished uploads: {error}");
                 }
@@ -282,49 +318,67 @@ impl ArchiveWriter {
         };
         tidy().inspect_err(|_| locked(&self.progress).is_clean = false)
     }
-}
 
-/// The entry after which the log from a node begins.
-pub fn start_of_log(source: impl Read) -> Option<LogPoint> {
-    Some(Incoming { pieces: Pieces::new(source, PIECE_BYTES_MAX), last: None }.read().ok()??.after)
-}
-
-/// The log as a node sends it.
-struct Incoming<R> {
-    pieces: Pieces<R>,
-    last: Option<LogPoint>,
-}
-
-impl<R: Read> Incoming<R> {
-    fn read(&mut self) -> Result<Option<Entries>, ArchiveError> {
-        let Some((kind, content)) = self.pieces.read().map_err(|error| unusable(&error))? else { return Ok(None) };
-        let fits = |piece: &Entries| kind == ENTRIES && self.last.is_none_or(|last| last == piece.after);
-        let piece = Entries::decode(&content).filter(fits).ok_or_else(|| self.unfit())?;
-        self.last = Some(piece.last());
-        Ok(Some(piece))
+    /// The part of [`ArchiveWriter::tidy`] that frees space, for a store that is too full even for a
+    /// head. If files were too old, it returns the oldest moment that remains.
+    pub fn make_room(&self, time_ms: u64) -> Result<Option<LogPoint>, ArchiveError> {
+        let mut upkeep = locked(&self.upkeep);
+        let catalog = Arc::new(self.claim.list()?);
+        let first = upkeep.drop_before(&self.claim, &catalog, time_ms)?;
+        abort_uploads(&self.claim, catalog.epoch(), |name| locked(&self.progress).uploading == Some(name))?;
+        Ok(first)
     }
 
-    /// Skips the entries up to the tail, and compares the last of them. The result may be empty.
-    fn first_after(&mut self, tail: Option<Tail>) -> Result<Option<Entries>, ArchiveError> {
-        let Some(mut piece) = self.read()? else { return Ok(None) };
-        let Some(tail) = tail.filter(|tail| tail.last.index >= piece.after.index) else { return Ok(Some(piece)) };
-        if ![tail.overlap, tail.last].contains(&piece.after) {
-            return Err(self.unfit());
+    /// Begins a survey. Like its other steps, it fails with [`ArchiveError::Gone`] if files have changed,
+    /// so that the survey has to begin again.
+    pub fn list(&self) -> Result<Listing, ArchiveError> {
+        self.keep_locked()?;
+        let tail = self.claim.stored().tail.ok_or(ArchiveError::Gone)?;
+        let catalog = self.claim.list()?;
+        if self.claim.repair_heads(&catalog.heads)? { Err(ArchiveError::Gone) } else { Ok(Listing { catalog, tail }) }
+    }
+
+    /// Reads the files of a listing that the newest moment needs, unless they are known to be intact.
+    pub fn read_back(&self, listing: &Listing) -> Result<(), ArchiveError> {
+        self.readings.update(&listing.catalog)
+    }
+
+    /// Ends a survey, with what is known of the files by now.
+    pub fn judge(&self, listing: &Listing) -> Result<Verdict, ArchiveError> {
+        let inventory = Inventory::of(&self.claim, &self.readings, listing);
+        let replaced = inventory.replaced();
+        // Readers would prefer a damaged segment to its shorter copies. If the store keeps the segment
+        // all the same, the remedy is a base.
+        if !replaced.is_empty() && self.claim.location.delete(&replaced).is_ok() {
+            return Err(ArchiveError::Gone);
         }
-        // A node sends an empty piece only when it has confirmed that it has the latest entry.
-        while piece.last().index < tail.last.index && !piece.entries.is_empty() {
-            let Some(next) = self.read()? else { return Ok(None) };
-            piece = next;
+        inventory.judge()
+    }
+
+    /// Stores the entries of a hole from a log that begins with them.
+    pub fn mend(&self, hole: &Hole, source: impl Read) -> Result<(), ArchiveError> {
+        self.claim.check()?;
+        let epoch = self.claim.take()?;
+        let present_run = self.claim.stored().tail.map(|tail| tail.run).filter(|run| run.since <= hole.after.index);
+        let mut header =
+            SegmentHeader { cluster: self.claim.cluster, after: hole.after, run: present_run.unwrap_or_default() };
+        let mut log = Incoming::new(source, Some(hole.after));
+        while header.after.index < hole.last {
+            let mut batch = NewBatch::new(header);
+            while batch.bounds.last.index < hole.last && batch.plain.len() < self.pace.batch_bytes {
+                let piece = log.read()?.filter(|piece| !piece.entries.is_empty()).ok_or_else(|| log.unfit())?;
+                batch.push(&piece.between(0, hole.last));
+            }
+            batch.store(&self.claim.location, epoch, &self.recipients)?;
+            self.readings.forget(Name::Segment(batch.name(epoch)));
+            header.after = batch.bounds.last;
         }
-        let piece = piece.between(tail.last.index, u64::MAX);
-        if piece.after == tail.last { Ok(Some(piece)) } else { Err(ArchiveError::OtherHistory(tail.last.index)) }
+        Ok(())
     }
 
-    fn unfit(&self) -> ArchiveError {
-        unusable(&self.pieces.damaged("it does not continue the log"))
+    /// Stops naming the bases that others have deleted, once their loss is reported and healed.
+    pub fn forget_lost_bases(&self) -> Result<(), ArchiveError> {
+        let lost = std::mem::take(&mut self.claim.stored().lost);
+        if lost.is_empty() { Ok(()) } else { self.claim.write_head() }
     }
-}
-
-fn unusable(error: &BackupError) -> ArchiveError {
-    ArchiveError::Received(format::reason(error))
 }

@@ -8,6 +8,8 @@
 //!
 //! In each case, these entries take no more of the disk than stays free above the reserve. Every node
 //! keeps them, so that a change of the leader causes no second snapshot.
+//!
+//! The entries that an archive lacks take up to a quarter of the disk space above the reserve.
 
 use outboard_raft::{Index, NodeId};
 use outboard_wire::catch_up::{CatchUpStage, stall_timeout};
@@ -16,6 +18,8 @@ use std::collections::BTreeMap;
 
 /// Maximum size of the entries for a member that is away, in bytes. A start reads the whole log.
 const AWAY_BYTES_MAX: u64 = 4 << 30;
+/// For each byte that is kept for an archive, this many stay free above the reserve.
+const FREE_PER_ARCHIVE_BYTE: u64 = 3;
 
 /// What the other members need.
 #[derive(Default)]
@@ -60,6 +64,13 @@ pub(crate) struct Bounds {
     pub(crate) tables: u64,
     /// The free space above the reserve.
     pub(crate) room: u64,
+}
+
+impl Bounds {
+    /// Whether this many bytes of entries may stay for an archive.
+    pub(crate) fn fits_archive(self, bytes: u64) -> bool {
+        bytes.saturating_sub(self.keep) <= self.room / FREE_PER_ARCHIVE_BYTE
+    }
 }
 
 /// The result of [`LogHolds::review`].
@@ -180,6 +191,12 @@ mod tests {
         let mut holds = LogHolds::default();
         holds.on_reached(PEER, Index(10), 0);
         assert_eq!((held(&mut holds, 510, 9_999), held(&mut holds, 511, 9_999)), (Some(10), None));
+    }
+
+    #[test]
+    fn an_archive_holds_a_quarter_of_the_space_that_would_be_free() {
+        let fits = |extra: u64| Bounds { room: 60_000 - extra, ..BOUNDS }.fits_archive(BOUNDS.keep + extra);
+        assert!(fits(15_000) && !fits(15_001));
     }
 
     #[test]

@@ -1,7 +1,8 @@
 //! How much of its log a node keeps.
 //!
 //! Entries that the durable tables contain are not needed on this node any more. It keeps the
-//! newest of them for followers that lag, and more for members that catch up (`log_holds.rs`).
+//! newest of them for followers that lag, and more for members that catch up and for archives
+//! (`log_holds.rs`).
 //!
 //! Entries that the tables contain but that are not durable there must be kept, so the tables are
 //! made durable when there are too many.
@@ -114,6 +115,11 @@ impl LogRetention {
         self.committed_bytes - before.map_or(self.dropped_at, |(_, total)| *total)
     }
 
+    /// The same, if the log still has all of these entries.
+    pub(crate) fn kept_after(&self, node: &NodeState, index: Index) -> Option<u64> {
+        (index >= node.raft.base().index).then(|| self.bytes_after(index))
+    }
+
     /// Records damage. The damaged part is dropped as soon as the durable tables contain all of its
     /// entries. Returns false if the damage is already known.
     pub(crate) fn on_damaged(&mut self, what: String, upto: Index) -> bool {
@@ -151,7 +157,7 @@ impl LogRetention {
         upto.max(damaged)
     }
 
-    /// Returns the last of the entries that neither this node nor another one needs.
+    /// Returns the last of the entries that no node and no archive needs.
     pub(crate) fn compact(&mut self, node: &NodeState, disks: &Disks, is_witness_awaited: bool) -> Option<Index> {
         let is_new = node.uptime_us() < LEARNING_US;
         let may_be_held = is_new && self.was_long_at_start && self.room_bytes > 0;
@@ -165,14 +171,24 @@ impl LogRetention {
         self.holds.forget(|peer| node.control.directory.is_removed(peer));
         let bounds = Bounds { keep: self.keep_bytes, tables: disks.tables_bytes, room: self.room_bytes };
         let mut holds = std::mem::take(&mut self.holds);
-        let held = holds.review(|index| (index >= base).then(|| self.bytes_after(index)), bounds, now_us);
+        let held = holds.review(|index| self.kept_after(node, index), bounds, now_us);
         self.holds = holds;
         for (peer, reason) in held.released {
             let text = format!("stopped keeping the log for {}, which is catching up: {reason}", node.name_of(peer));
             tracing::warn!("{text}");
             node.add_event(text);
         }
-        self.droppable(held.after).filter(|upto| *upto > base)
+        let archives = || node.control.archives.slots().filter_map(|slot| Some((slot, Index(slot.report.stored?))));
+        let fits = |index: &Index| self.kept_after(node, *index).is_some_and(|bytes| bounds.fits_archive(bytes));
+        let after = archives().map(|(_, index)| index).filter(fits).chain(held.after).min();
+        let upto = self.droppable(after).filter(|upto| *upto > base)?;
+        for (slot, _) in archives().filter(|(_, index)| (base..upto).contains(index)) {
+            tracing::warn!(
+                archive = slot.report.id.name,
+                "stopped keeping the log for an archive, which may get a gap"
+            );
+        }
+        Some(upto)
     }
 }
 

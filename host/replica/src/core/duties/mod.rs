@@ -13,8 +13,9 @@
 //! | `succession` | asks the peers before a planned change whether they could lead, and have clients |
 //! | `health` | keeps members with sick disks from stopping the others |
 //! | `listeners` | knows which members serve Redis clients, and which of them clients should use |
+//! | `archives` | describes the archives, and warns of unhealthy ones |
 //! | `log_retention` | decides how much of the log this node keeps |
-//! | `log_holds` | decides for which members it keeps more |
+//! | `log_holds` | decides for which members and archives it keeps more |
 //! | `snapshots` | answers offers of snapshots, and has them installed |
 //! | `catch_up` | finds room for a snapshot, and tracks its progress |
 //! | `state_check` | compares this node's state with that of a majority, and isolates a wrong one |
@@ -22,6 +23,7 @@
 //! | `observations` | notices changes of the leader, and lag |
 //! | `disks` | tracks which members' disks are full |
 
+mod archives;
 mod catch_up;
 mod content_check;
 pub(crate) mod disks;
@@ -42,6 +44,7 @@ pub(crate) mod succession;
 use super::node::NodeState;
 use crate::action::Action;
 use crate::settings::CoreSettings;
+use archives::ArchiveWatch;
 use disks::Disks;
 use engine_change::ChangeProgress;
 use engines::Engines;
@@ -70,6 +73,7 @@ pub(crate) struct Duties {
     pub(crate) succession: Succession,
     pub(crate) listeners: Announcements,
     pub(crate) health: Health,
+    pub(crate) archives: ArchiveWatch,
     pub(crate) log: LogRetention,
     pub(crate) snapshots: Snapshots,
     pub(crate) state_check: StateCheck,
@@ -89,6 +93,7 @@ impl Duties {
             succession: Succession::default(),
             listeners: Announcements::default(),
             health: Health::default(),
+            archives: ArchiveWatch::new(settings.own_archive.clone()),
             log: LogRetention::new(settings.log_keep_bytes, settings.log_unpersisted_bytes),
             snapshots: Snapshots::default(),
             state_check: StateCheck::new(machine, settings),

@@ -98,6 +98,7 @@ impl LocalRequests {
             LocalRequest::NodeStatusWithReasons => Response::NodeStatus(Box::new(own.node_status(true))),
             LocalRequest::NodeReport(request) => Response::Reports(vec![own.engine_report(request)]),
             LocalRequest::NodeEngineLog(request) => own.engine_log(&request),
+            LocalRequest::Archives => Response::Archives(Box::new(duties.archives.list(node, &duties.log))),
             LocalRequest::MemberFaults => Response::MemberFaults(duties.health.member_faults(node)),
             LocalRequest::Limits => Response::Limits(Box::new(duties.limits.report(node))),
             LocalRequest::EngineList => Response::Engines(node.control.infos()),

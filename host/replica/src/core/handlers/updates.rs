@@ -1,5 +1,5 @@
 //! Requests that become one log entry each and change replicated state without running the engine:
-//! sessions, watchers, subscribers, tokens, clients, Redis users, timers and staged engines.
+//! sessions, watchers, subscribers, tokens, clients, Redis users, timers, archives and staged engines.
 
 use crate::audit;
 use crate::core::node::NodeState;
@@ -28,6 +28,11 @@ pub(crate) fn process_update(server: &mut Server, update: UpdateRequest, context
     {
         return server.replies.push(context.reply, Response::Invalid(why));
     }
+    if let UpdateRequest::Archive(change) = &update
+        && !change.is_well_formed()
+    {
+        return server.replies.push(context.reply, Response::Invalid("a text about an archive is too long".into()));
+    }
     if let Err((error, context)) = server.propose(to_entry(&update, &context.owner), action.as_ref(), context) {
         server.on_refused(error, RequestBody::Update(update), context);
     }
@@ -54,6 +59,7 @@ fn check_level(node: &NodeState, update: &UpdateRequest) -> Result<(), Response>
         UpdateRequest::Subscribers { .. } => ("a count of subscribers", "report them"),
         UpdateRequest::EditTimers { .. } => ("a change of timers", "run the command"),
         UpdateRequest::Rebuild(_) => ("a rebuild", "run the command"),
+        UpdateRequest::Archive(_) => ("the list of archives", "run the command"),
         UpdateRequest::Audit(_) => ("the audit trail", "report the events"),
         UpdateRequest::RedisUsers(_) => ("storing Redis users", "run the command"),
         UpdateRequest::WatchIn { .. } => ("another database", "watch the keys"),
@@ -81,6 +87,7 @@ fn to_entry<'a>(update: &'a UpdateRequest, owner: &Owner) -> Command<'a> {
         UpdateRequest::Subscribers { node, update } => Command::Subscribers { node: *node, update: update.clone() },
         UpdateRequest::EditTimers { id, edit } => Command::EditTimers { id: *id, owner, edit: edit.clone() },
         UpdateRequest::Rebuild(selection) => Command::Rebuild(selection.clone()),
+        UpdateRequest::Archive(change) => Command::Archive(change.clone()),
         UpdateRequest::Audit(notes) => Command::Audit(notes.clone()),
         UpdateRequest::RedisUsers(change) => Command::RedisUsers(change.clone()),
         UpdateRequest::EngineStage(engine) => Command::EngineStage(engine.clone()),

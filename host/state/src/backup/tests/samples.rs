@@ -52,6 +52,6 @@ pub(super) fn parts(info: &BackupInfo, records: u32) -> Vec<Bytes> {
         parts.push(part);
         true
     };
-    write(info, COMPONENT, store(records).view().records(), take).expect("memory");
+    write(info, None, COMPONENT, store(records).view().records(), take).expect("memory");
     parts
 }

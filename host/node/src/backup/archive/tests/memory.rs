@@ -4,6 +4,7 @@ use crate::backup::archive::packing::concatenate;
 use crate::backup::archive::{Location, locked};
 use outboard_objects::{Error, ErrorKind, Object, Store, Unfinished, Upload};
 use std::collections::{BTreeMap, BTreeSet};
+use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher};
 use std::io::{self, Read, Write};
 use std::sync::{Arc, Mutex};
 
@@ -57,7 +58,10 @@ impl Store for Memory {
         let mut page: Vec<Object> = self.request(|content| {
             let rest = content.objects.iter().filter(|(name, _)| Some(&name[..]) > start_after);
             let page = rest.filter(|(name, _)| name.starts_with(prefix)).take(PAGE_NAMES);
-            page.map(|(name, bytes)| Object { name: name.clone(), bytes: bytes.len() as u64, modified_ms: 0 }).collect()
+            // As in a real store, the date changes with the content.
+            let date = |bytes: &[u8]| BuildHasherDefault::<DefaultHasher>::default().hash_one(bytes);
+            page.map(|(name, bytes)| Object { name: name.clone(), bytes: bytes.len() as u64, modified_ms: date(bytes) })
+                .collect()
         })?;
         if let Some(last) = page.get(PAGE_NAMES - 1) {
             page.extend(self.list(prefix, Some(&last.name))?);

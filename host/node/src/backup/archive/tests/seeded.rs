@@ -114,7 +114,7 @@ impl World {
 
     fn start(self: &Arc<Self>) -> Result<Arc<Follower>, ArchiveError> {
         let pause = || [Duration::ZERO, Duration::MAX][self.below(2) as usize];
-        let pace = Pace { segment: pause(), head: pause(), merge: 3 };
+        let pace = Pace { segment: pause(), head: pause(), merge: 3, batch_bytes: format::BATCH_BYTES };
         let recipients = Vec::from_iter(self.keys.get(self.below(2) as usize).map(|key| key.public));
         let is_blocked = Arc::<AtomicBool>::default();
         let location = self.connect(100 << self.below(3), is_blocked.clone());
@@ -133,7 +133,7 @@ impl World {
         let result = match thread {
             0 if writer.has_unstored() && self.below(2) == 0 => writer.retry(),
             0 => self.append(follower),
-            1 if !writer.needs_base(15_000) => Ok(()),
+            1 if !writer.needs_base(15_000, 0) => Ok(()),
             1 => writer.add_base(&base_of(CLUSTER, now)[..]).map(|_| self.model().bases.push(now.index)),
             _ => writer.tidy(now.time_ms.saturating_sub(KEEP_MS), drop),
         };

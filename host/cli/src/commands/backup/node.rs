@@ -1,0 +1,135 @@
+//! The flags of `start` with which a node keeps an archive, and begins a new cluster from a backup.
+
+use super::keys::{IdentityArgs, RecipientArgs};
+use super::moment::{self, Until};
+use super::plan::{self, Choices, Writer, interval};
+use super::{bucket, restore};
+use crate::error::{CliError, Code};
+use crate::node::config::Config;
+use crate::node::new_node::NewNode;
+use clap::Args;
+use outboard_node::backup::keeper::Plan;
+use outboard_wire::limits::MemoryBudget;
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+/// How long a new cluster waits to learn whether its archive is taken.
+const LOOK_TIMEOUT: Duration = Duration::from_secs(5);
+
+#[derive(Args, Debug)]
+pub(crate) struct BackupArgs {
+    /// Keep an archive for point-in-time recovery at s3://BUCKET/PREFIX, or in a directory that all
+    /// nodes share; set it on all nodes, and one of them writes
+    #[arg(long, env = "OUTBOARD_ARCHIVE", value_name = "URL|DIR")]
+    archive: Option<PathBuf>,
+    /// Encrypt the archive to this public key of age (age1…); can be repeated
+    #[arg(
+        long,
+        env = "OUTBOARD_ARCHIVE_ENCRYPT_TO",
+        hide_env_values = true,
+        value_name = "KEY",
+        value_delimiter = ','
+    )]
+    archive_encrypt_to: Vec<String>,
+    /// How far back you can restore from the archive [default: 7d]
+    #[arg(long, env = "OUTBOARD_ARCHIVE_KEEP", value_name = "TIME", value_parser = interval)]
+    archive_keep: Option<Duration>,
+    /// How often the archive gets a new base [default: 1d, or --archive-keep if that is shorter]
+    #[arg(long, env = "OUTBOARD_ARCHIVE_BASE_EVERY", value_name = "TIME", value_parser = interval)]
+    archive_base_every: Option<Duration>,
+    /// How far the archive may lag before the cluster is degraded; it is checked four times as often
+    /// [default: 2m]
+    #[arg(long, env = "OUTBOARD_ARCHIVE_MAX_LAG", value_name = "TIME", value_parser = plan::max_lag)]
+    archive_max_lag: Option<Duration>,
+    /// Begin a new cluster with the data of this archive or backup; no effect on a node that joins, or
+    /// that has a data directory already
+    #[arg(long, env = "OUTBOARD_RESTORE_FROM", value_name = "URL|PATH")]
+    restore_from: Option<PathBuf>,
+    /// Last moment to restore from that archive: an index or a time [default: the newest]
+    #[arg(long, env = "OUTBOARD_RESTORE_UNTIL", value_name = "TIME|INDEX", value_parser = moment::parse_until)]
+    restore_until: Option<Until>,
+    /// File with the secret keys that decrypt that archive or backup
+    #[arg(long, env = "OUTBOARD_RESTORE_IDENTITY", hide_env_values = true, value_name = "FILE")]
+    restore_identity: Option<PathBuf>,
+}
+
+impl BackupArgs {
+    /// Takes settings from the configuration file if no flag or environment variable sets them.
+    pub(crate) fn resolve(mut self, file: &Config) -> Result<BackupArgs, CliError> {
+        if let (true, Some(keys)) = (self.archive_encrypt_to.is_empty(), file.text("archive-encrypt-to")) {
+            self.archive_encrypt_to = keys.split(',').map(str::to_owned).collect();
+        }
+        Ok(BackupArgs {
+            archive: self.archive.or_else(|| file.path_of("archive")),
+            archive_encrypt_to: self.archive_encrypt_to,
+            archive_keep: file.or(self.archive_keep, "archive-keep", interval)?,
+            archive_base_every: file.or(self.archive_base_every, "archive-base-every", interval)?,
+            archive_max_lag: file.or(self.archive_max_lag, "archive-max-lag", plan::max_lag)?,
+            restore_from: self.restore_from.or_else(|| file.path_of("restore-from")),
+            restore_until: file.or(self.restore_until, "restore-until", moment::parse_until)?,
+            restore_identity: self.restore_identity.or_else(|| file.path_of("restore-identity")),
+        })
+    }
+
+    pub(crate) fn has_archive(&self) -> bool {
+        self.archive.is_some()
+    }
+
+    pub(crate) fn restores(&self) -> bool {
+        self.restore_from.is_some()
+    }
+
+    /// The plan for the archive, if the node keeps one. It sends no request.
+    pub(crate) fn plan(&self, data_dir: &Path, memory: MemoryBudget) -> Result<Option<Plan>, CliError> {
+        let choices = Choices {
+            recipients: RecipientArgs::parse("--archive-encrypt-to", &self.archive_encrypt_to)?,
+            keep: self.archive_keep,
+            base_every: self.archive_base_every,
+            max_lag: self.archive_max_lag,
+        };
+        let Some(archive) = &self.archive else {
+            if !choices.recipients.is_empty() || choices.keep.or(choices.base_every).or(choices.max_lag).is_some() {
+                return Err(CliError::new(Code::Usage, "there are settings for an archive, but --archive is missing")
+                    .help("add --archive s3://BUCKET/PREFIX, or remove the other settings that begin with archive"));
+            }
+            return Ok(None);
+        };
+        if bucket::address(archive)?.is_none() && crate::node::cluster_file::is_within(archive, data_dir) {
+            let text = format!("{} is in the data directory, and would be lost with it", archive.display());
+            return Err(CliError::new(Code::Usage, text).help("use --archive s3://BUCKET/PREFIX"));
+        }
+        plan::make(archive, Writer::Nodes(memory), choices).map(Some)
+    }
+
+    /// Refuses to found a cluster that could never write its archive, or that lacks the data which
+    /// the operator wants back. A store that does not answer keeps no node from starting.
+    pub(crate) fn check_founding(&self, plan: Option<&Plan>) -> Result<(), CliError> {
+        if !self.restores() && (self.restore_until.is_some() || self.restore_identity.is_some()) {
+            return Err(CliError::new(Code::Usage, "there are settings for a restore, but --restore-from is missing")
+                .help("add --restore-from, or remove the other settings that begin with restore"));
+        }
+        let Some(Plan { id, location, .. }) = plan.cloned() else { return Ok(()) };
+        let (answer, answered) = std::sync::mpsc::channel();
+        std::thread::spawn(move || answer.send(location.has_archive()));
+        if answered.recv_timeout(LOOK_TIMEOUT) != Ok(Ok(true)) {
+            return Ok(());
+        }
+        let name = id.name;
+        let restore =
+            if self.restores() { String::new() } else { format!("; to get the data back, add --restore-from {name}") };
+        Err(CliError::new(Code::Usage, format!("{name} is the archive of an earlier cluster, and this is a new one"))
+            .help(format!("give the new cluster a new prefix or directory with --archive, on all its nodes{restore}")))
+    }
+
+    /// Fills the data directory of the first node.
+    pub(crate) fn restore(&self, node: &NewNode<'_>) -> Result<(), CliError> {
+        let Some(source) = &self.restore_from else { return Ok(()) };
+        let keys = IdentityArgs { identity: Vec::from_iter(self.restore_identity.clone()) };
+        restore::for_start(source, &keys, self.restore_until, node).map_err(|mut error| {
+            let rename =
+                |help: String| help.replace("--identity", "--restore-identity").replace("--until", "--restore-until");
+            error.help = error.help.map(rename);
+            error
+        })
+    }
+}
