@@ -1,6 +1,6 @@
 //! If `status` says healthy, the newest moment can be restored.
 //!
-//! The archive loses objects, its store fills, its keys change and its writers stop. Whenever the cluster
+//! The archive loses or withholds objects, its store fills, its keys change and its writers stop. Whenever the cluster
 //! says healthy, the archive is restored with the present key alone. The result must equal the model at
 //! a moment that is at most the maximum lag old. A loss that is younger than that may be unnoticed.
 
@@ -22,6 +22,7 @@ const MAX_LAG: Duration = Duration::from_secs(6);
 enum Harm {
     LostSegment,
     LostBase,
+    ColdBase,
     LostHeads,
     ChangedObject,
     EmptiedPrefix,
@@ -31,9 +32,10 @@ enum Harm {
     SuspendedWriter,
 }
 
-const HARMS: [Harm; 9] = [
+const HARMS: [Harm; 10] = [
     Harm::LostSegment,
     Harm::LostBase,
+    Harm::ColdBase,
     Harm::LostHeads,
     Harm::ChangedObject,
     Harm::EmptiedPrefix,
@@ -116,11 +118,30 @@ impl Trial {
                 self.restart_writers();
                 Ok(())
             }
+            Harm::ColdBase => return self.withhold_base(),
             Harm::FullStore => return self.fill_store(),
             Harm::KilledWriter | Harm::SuspendedWriter => return self.stop_writer(matches!(harm, Harm::KilledWriter)),
         };
         harmed.expect("the store works");
         self.harmed = Instant::now();
+    }
+
+    /// The store lists the base as before, but does not deliver it.
+    fn withhold_base(&mut self) {
+        self.await_restore();
+        let names = names(&self.run.site.store.bucket(PREFIX));
+        let base = names.into_iter().rfind(|name| name.ends_with(".base")).expect("the restore had a base");
+        self.run.site.proxy.set(move |operation, request| {
+            (operation == Operation::Get && request.head.contains(&base))
+                .then_some(Fault::Refuse(403, "InvalidObjectState"))
+        });
+        self.harmed = Instant::now();
+        self.await_restore();
+        self.run.site.proxy.set(|_, _| None);
+    }
+
+    fn await_restore(&mut self) {
+        wait_for("the archive to heal", || self.observe().then_some(()));
     }
 
     fn fill_store(&mut self) {
@@ -193,7 +214,7 @@ fn run(seed: u64, writers: Writers) {
         trial.observe();
         trial.harm(harm);
         if harms.is_empty() || trial.run.random.percent(60) {
-            wait_for("the archive to heal", || trial.observe().then_some(()));
+            trial.await_restore();
         }
     }
     println!("{} restores", trial.restores);

@@ -83,6 +83,12 @@ impl File {
         Ok(Box::new(BufReader::new(Download { source, file: self.clone() })))
     }
 
+    /// Whether the store delivers the bytes from an offset to the end.
+    pub(super) fn delivers(&self, offset: u64) -> bool {
+        let source = self.location.store.read(&self.name, offset);
+        source.is_ok_and(|mut source| io::copy(&mut source, &mut io::sink()).is_ok())
+    }
+
     pub(super) fn put(&self, bytes: &[u8]) -> Result<(), ArchiveError> {
         self.location.store.put(&self.name, bytes).map_err(|error| self.failed(error))
     }

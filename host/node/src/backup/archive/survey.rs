@@ -98,18 +98,25 @@ impl<'a> Inventory<'a> {
 
     /// The damaged segments that no moment needs any more, because other files have their entries.
     pub(super) fn replaced(&self) -> Vec<String> {
+        let Some(first) = self.first_intact() else { return Vec::new() };
         let lacks = self.lacks();
         let is_replaced = |segment: &&SegmentName| {
             let overlaps = |lack: &Lack| lack.after < segment.last && segment.after < lack.last;
-            segment.last <= self.tail.last.index && !lacks.iter().any(overlaps)
+            // An earlier segment is in nobody's way, and may return from cold storage.
+            first < segment.last && segment.last <= self.tail.last.index && !lacks.iter().any(overlaps)
         };
         self.damaged_segments.iter().map(|(segment, _)| segment).filter(is_replaced).map(ToString::to_string).collect()
     }
 
+    /// The index at which the intact files begin.
+    fn first_intact(&self) -> Option<u64> {
+        let firsts = [self.bases.first().map(|base| base.index), self.extents.first().map(|extent| extent.after)];
+        firsts.into_iter().flatten().min()
+    }
+
     /// What the log lacks, in ascending order. A lack ends at a base, from which a copy can begin.
     fn lacks(&self) -> Vec<Lack> {
-        let firsts = [self.bases.first().map(|base| base.index), self.extents.first().map(|extent| extent.after)];
-        let Some(first) = firsts.into_iter().flatten().min() else { return Vec::new() };
+        let Some(first) = self.first_intact() else { return Vec::new() };
         // The writer's own later segments are left to the next survey. A restore would also try to
         // reach those of others.
         let of_others = self.extents.iter().filter(|extent| Some(extent.segment.epoch) != self.claim.epoch());

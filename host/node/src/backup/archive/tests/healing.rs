@@ -1,10 +1,11 @@
-//! Surveys of an archive that loses and changes objects, while its writers and their keys change.
+//! Surveys of an archive that loses, changes and withholds objects, while its writers and their keys change.
 //!
 //! Whenever a survey finds no flaw, the newest entry is restored with the writer's key alone. After any
 //! history, the remedies that the surveys name lead to such a survey.
 
 use super::memory::Content;
 use super::*;
+use crate::backup::archive::readback::PROBES;
 use outboard_raft::SplitMix64;
 
 const STEPS: usize = 60;
@@ -31,7 +32,7 @@ fn start(content: &Arc<Mutex<Content>>, key: Option<u8>, nonce: u64) -> ArchiveW
 
 impl World {
     fn step(&mut self) {
-        match self.random.below(16) {
+        match self.random.below(17) {
             0..5 => self.append(),
             5 => drop(self.writer.add_base(&base(self.committed)[..]).expect("stored")),
             6 => self.writer.tidy(point(self.committed.saturating_sub(30)).time_ms, drop).expect("tidied"),
@@ -46,6 +47,7 @@ impl World {
                 self.append();
             }
             10..13 => self.harm(),
+            13 => self.withhold(),
             _ => drop(self.survey()),
         }
     }
@@ -72,6 +74,29 @@ impl World {
             _ => bytes.iter_mut().skip(at.max(17)).take(1).for_each(|byte| *byte ^= 1),
         }
         objects.insert(name, bytes);
+    }
+
+    /// Moves some objects to cold storage until the archive has healed. Their listing stays the same.
+    fn withhold(&mut self) {
+        self.heal();
+        let names = Vec::from_iter(locked(&self.content).objects.keys().cloned());
+        let cold = names.iter().filter(|name| !name.starts_with("head") && self.random.below(3) == 0);
+        locked(&self.content).cold = cold.cloned().collect();
+        // A survey probes only some of the objects.
+        for _ in 0..names.len().div_ceil(PROBES) {
+            self.writer.list().and_then(|listing| self.writer.read_back(&listing)).expect("the store works");
+        }
+        self.heal();
+        locked(&self.content).cold.clear();
+    }
+
+    fn heal(&mut self) {
+        // One base in four fails, so more rounds are allowed than a writer needs.
+        let is_healed = (0..3 * ROUNDS_MAX).any(|_| {
+            self.append();
+            self.survey()
+        });
+        assert!(is_healed);
     }
 
     /// Surveys the archive and applies the remedies. Returns whether there was no flaw.
@@ -117,12 +142,7 @@ fn run(seed: u64) -> usize {
     let mut world = World { random, content, writer, key, committed: 10, compacted: 0, restored: 0 };
     world.append();
     (0..STEPS).for_each(|_| world.step());
-    // One base in four fails, so more rounds are allowed than a writer needs.
-    let is_healed = (0..3 * ROUNDS_MAX).any(|_| {
-        world.append();
-        world.survey()
-    });
-    assert!(is_healed);
+    world.heal();
     world.restored
 }
 

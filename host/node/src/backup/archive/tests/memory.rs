@@ -14,6 +14,8 @@ const PAGE_NAMES: usize = 4;
 pub(super) struct Content {
     pub(super) objects: BTreeMap<String, Vec<u8>>,
     pub(super) uploads: BTreeSet<String>,
+    /// The objects that are listed, but not delivered until they are written again.
+    pub(super) cold: BTreeSet<String>,
     /// The writes of bases and segments that have failed, and may still take effect.
     pub(super) delayed: Vec<(String, Vec<u8>)>,
 }
@@ -49,6 +51,9 @@ impl Memory {
     }
 
     fn get(&self, name: &str) -> Result<Vec<u8>, Error> {
+        if locked(&self.content).cold.contains(name) {
+            return Err(Error::new(ErrorKind::Denied, "the object is in cold storage"));
+        }
         self.request(|content| content.objects.get(name).cloned())?.ok_or_else(|| Error::new(ErrorKind::NotFound, name))
     }
 }
@@ -79,8 +84,10 @@ impl Store for Memory {
 
     fn put(&self, name: &str, bytes: &[u8]) -> Result<(), Error> {
         let is_head = name.starts_with("head");
-        let stored =
-            self.meet((self.hook)(is_head), |content| drop(content.objects.insert(name.to_owned(), bytes.to_vec())));
+        let stored = self.meet((self.hook)(is_head), |content| {
+            content.cold.remove(name);
+            content.objects.insert(name.to_owned(), bytes.to_vec());
+        });
         if stored.is_err() && !is_head {
             locked(&self.content).delayed.push((name.to_owned(), bytes.to_vec()));
         }
