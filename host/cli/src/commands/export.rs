@@ -9,7 +9,7 @@ use crate::error::{CliError, Code, unwritable};
 use crate::hint::{self, hint};
 use crate::input::Encoding;
 use crate::input::global::Global;
-use crate::output::new_file::{NewFile, is_stdout};
+use crate::output::new_file::{NewFile, check_plain_name, is_stdout};
 use crate::output::{Output, progress};
 use crate::remote::download::{download, not_begun};
 use crate::remote::{session, tables};
@@ -111,6 +111,7 @@ impl ExportArgs {
 pub(crate) async fn run(global: &Global, args: &ExportArgs, out: &mut Output) -> Result<(), CliError> {
     let (file, format) = (&args.file, args.format()?);
     let prefix = if args.prefix.is_empty() { Vec::new() } else { args.encoding.read(&args.prefix)? };
+    check_plain_name(file, "run outboard export - | age -r age1… -o FILE")?;
     let target = NewFile::create(file)?;
     let client = session::connect(global).await?;
     let types = match Types::of(&client, global.timeout).await {

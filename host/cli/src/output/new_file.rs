@@ -8,6 +8,17 @@ use std::path::{Path, PathBuf};
 use crate::error::{CliError, Code, unwritable};
 use tempfile::NamedTempFile;
 
+/// Refuses to put plaintext under a name with the extension of age, as in `a.obk.age` and `a.AGE.tmp`.
+/// `remedy` says how to encrypt the data.
+pub(crate) fn check_plain_name(path: &Path, remedy: &str) -> Result<(), CliError> {
+    let name = path.file_name().unwrap_or_default().to_string_lossy();
+    if !name.split('.').skip(1).any(|extension| extension.trim().eq_ignore_ascii_case("age")) {
+        return Ok(());
+    }
+    let text = format!("the name {} says that the data is encrypted, but no key was given", path.display());
+    Err(CliError::new(Code::Usage, text).help(format!("{remedy}, or use a name without .age")))
+}
+
 /// The destination of a result.
 pub(crate) struct NewFile {
     path: PathBuf,

@@ -5,6 +5,7 @@ use super::moment::{self, Until};
 use super::plan::{self, Choices, Writer, interval};
 use super::{bucket, restore};
 use crate::error::{CliError, Code};
+use crate::hint::hint;
 use crate::node::config::Config;
 use crate::node::new_node::NewNode;
 use clap::Args;
@@ -108,7 +109,10 @@ impl BackupArgs {
             return Err(CliError::new(Code::Usage, "there are settings for a restore, but --restore-from is missing")
                 .help("add --restore-from, or remove the other settings that begin with restore"));
         }
-        let Some(Plan { id, location, .. }) = plan.cloned() else { return Ok(()) };
+        let Some(Plan { id, location, recipients, .. }) = plan.cloned() else { return Ok(()) };
+        if self.restore_identity.is_some() && recipients.is_empty() {
+            hint!("warning: the new archive will not be encrypted; add --archive-encrypt-to age1… on all nodes");
+        }
         let (answer, answered) = std::sync::mpsc::channel();
         std::thread::spawn(move || answer.send(location.has_archive()));
         if answered.recv_timeout(LOOK_TIMEOUT) != Ok(Ok(true)) {

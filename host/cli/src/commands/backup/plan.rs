@@ -2,6 +2,7 @@
 
 use super::bucket;
 use crate::error::{CliError, Code, unwritable};
+use crate::output::new_file::check_plain_name;
 use crate::units;
 use outboard_node::backup::age::Recipient;
 use outboard_node::backup::archive::Location;
@@ -61,6 +62,10 @@ pub(super) fn name_of(argument: &Path) -> Result<String, CliError> {
 
 pub(super) fn make(argument: &Path, writer: Writer<'_>, choices: Choices) -> Result<Plan, CliError> {
     let name = name_of(argument)?;
+    if choices.recipients.is_empty() {
+        let flag = if matches!(writer, Writer::Nodes(_)) { "--archive-encrypt-to" } else { "--encrypt-to" };
+        check_plain_name(argument, &format!("add {flag} age1…"))?;
+    }
     let mut store = bucket::address(argument)?.map(bucket::open).transpose()?;
     let (site, batch_bytes) = match writer {
         Writer::Client(client) => (store.as_ref().map_or_else(|| client.to_owned(), |it| it.endpoint()), usize::MAX),

@@ -6,7 +6,7 @@ use super::{archive, bucket};
 use crate::error::{CliError, Code, unwritable};
 use crate::input::global::Global;
 use crate::input::signals::listen;
-use crate::output::new_file::{NewFile, is_stdout};
+use crate::output::new_file::{NewFile, check_plain_name, is_stdout};
 use crate::output::{Output, progress};
 use crate::remote::download::{download, not_begun};
 use crate::remote::session;
@@ -37,9 +37,8 @@ pub(crate) struct SaveArgs {
 
 pub(super) async fn run(global: &Global, args: &SaveArgs, out: &mut Output) -> Result<(), CliError> {
     let (file, recipients) = (&args.file, args.recipients.read()?);
-    if recipients.is_empty() && claims_encryption(file) {
-        let text = format!("the name {} says that the backup is encrypted, but no key was given", file.display());
-        return Err(CliError::new(Code::Usage, text).help("add --encrypt-to age1…, or use a name without .age"));
+    if recipients.is_empty() {
+        check_plain_name(file, "add --encrypt-to age1…")?;
     }
     let target = Target::create(file)?;
     let client = session::connect(global).await?;
@@ -61,12 +60,6 @@ pub(super) async fn run(global: &Global, args: &SaveArgs, out: &mut Output) -> R
         tracing::warn!(%error, "the node's metrics may not count this backup");
     }
     out.report_file(file, &text(file, &summary), document("backup_saved", file, &summary))
-}
-
-/// Whether any extension of a name is that of age, as in `a.obk.age` and `a.AGE.tmp`.
-fn claims_encryption(file: &Path) -> bool {
-    let name = file.file_name().unwrap_or_default().to_string_lossy();
-    name.split('.').skip(1).any(|extension| extension.trim().eq_ignore_ascii_case("age"))
 }
 
 async fn terminated() -> CliError {
