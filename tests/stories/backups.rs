@@ -71,7 +71,11 @@ fn an_unusable_backup_is_refused_and_leaves_nothing_behind() {
     let dir = folder.join("restored");
     cluster.run(["backup", "save", utf8(&file)]).ok();
     let bytes = read_bytes(&file);
-    assert!(cluster.run(["backup", "save", "-"]).ok().stdout.len() == bytes.len());
+    // A later backup has a longer audit trail, and the same records.
+    let content = || cluster.run(["backup", "verify", utf8(&file), "-o", "json"]).ok().document()["content"].clone();
+    let saved = content();
+    write_file(&file, cluster.run(["backup", "save", "-"]).ok().stdout);
+    assert_eq!(content(), saved);
     let mut flipped = bytes.clone();
     flipped[bytes.len() / 2] ^= 1;
     let cut = bytes[..bytes.len() - 1].to_vec();

@@ -24,9 +24,9 @@
 //! | [`described`] | keeps the description of the tables, and compares it with a new engine's |
 //! | [`trial`] | results of trying a new engine beside the old one |
 //! | [`admission`] | checks commands against the limits and the engine's manifest |
+//! | [`backup`] | the format of backups |
 //! | [`control`] | replicated state besides the engine's data: engines, members, sessions, roles |
 //! | [`component_store`] | the engine components of a node |
-//! | [`backup`] | the format of backups |
 //! | [`snapshot`] | the format of snapshots |
 //! | [`command_costs`] | the fuel that commands have used on this node |
 //! | [`housekeeping`] | what the latest steps of background work have done on this node |

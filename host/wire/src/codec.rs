@@ -13,9 +13,9 @@ pub const VERSION: u8 = 4;
 
 /// The version of the program `outboard`, which a test compares with that of its package. The
 /// libraries have a version of their own.
-pub const PROGRAM_VERSION: &str = "0.5.0";
+pub const PROGRAM_VERSION: &str = "0.6.0";
 
-/// This program's version, protocol and highest format level: `0.5.0 (protocol 4, format level 7)`.
+/// This program's version, protocol and highest format level: `0.6.0 (protocol 4, format level 8)`.
 pub fn version_text() -> String {
     format!("{PROGRAM_VERSION} (protocol {VERSION}, format level {})", crate::FORMAT_LEVEL)
 }
