@@ -83,18 +83,15 @@ fn outside_the_guides_set_up_tls_replace_a_node_and_restore_a_moment() {
     let blocks = [
         ("cluster", "secure="),
         ("replacing-a-node", "--out n2"),
-        ("point-in-time-recovery", "follow archive"),
-        ("point-in-time-recovery", "--until 28"),
+        ("point-in-time-recovery", "grep flushall"),
+        ("point-in-time-recovery", "--restore-until 28"),
     ];
     let steps: Vec<_> =
         blocks.iter().flat_map(|(page, text)| examples(&format!("host/docs/operating/{page}.md"), text)).collect();
     let find = "outboard backup log archive --command flushall";
     let script = script_of(&steps, &format!("export TZ=CET-1; {credentials}"))
-        // A client's join refuses the variables that the tests set for nodes.
-        .replace("outboard -c backup.toml join", &format!("env -i OUTBOARD_TIMEOUT=1m {OUTBOARD} -c backup.toml join"))
         .replace("redis-cli ", "redis-cli --no-raw ")
-        .replace(find, &format!("until {find} | grep flushall; do sleep 1; done"))
-        .replace("--until 28", &format!("--until $({find} | awk '{{ print $1 - 1; exit }}')"));
+        .replace("until 28", &format!("until $({find} | awk '{{ print $1 - 1; exit }}')"));
     assert_printed(&steps, &run(&network.hub, &script));
 }
 
