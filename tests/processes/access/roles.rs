@@ -8,7 +8,8 @@ use outboard_identity::Credentials;
 use outboard_net::{ClientConnection, RejectReason};
 use outboard_tests::{Cluster, TEST_TIMEOUT};
 use outboard_wire::access::{AccessCommand, AnyRole, Enrolment, MemberChange, Role, TokenPurpose, TokenSpec};
-use outboard_wire::bulk::{BulkHeader, BulkReply, CertificateSubject, SigningRequest};
+use outboard_wire::archives::ArchiveChange;
+use outboard_wire::bulk::{BulkHeader, BulkReply, CertificateSubject, CopyKind, SigningRequest};
 use outboard_wire::client::{
     AdminRequest, CommandRequest, Consistency, Request, RequestBody, RequestId, Response, ResponseFrame,
     TransactionRequest, UpdateRequest,
@@ -20,7 +21,7 @@ use std::path::{Path, PathBuf};
 /// admin may run all. Then the arguments, and a part of the error for all other roles.
 type CommandAccess = (&'static str, &'static [&'static str], &'static str);
 
-const COMMANDS: [CommandAccess; 36] = [
+const COMMANDS: [CommandAccess; 37] = [
     ("RWODB", &["status"], ""),
     ("RWODB", &["engine", "list"], ""),
     ("RWODB", &["member", "list"], ""),
@@ -54,7 +55,8 @@ const COMMANDS: [CommandAccess; 36] = [
     ("", &["token", "revoke", "t-0000000000000"], "create or revoke tokens"),
     ("", &["token", "create", "--client", "backup"], "create or revoke tokens"),
     ("", &["client", "role", "reader", "backup"], "change the roles of clients"),
-    ("", &["backup", "save", "-"], "copy all data: that takes an admin"),
+    ("RWODB", &["backup", "list"], ""),
+    ("B", &["backup", "save", "-"], "copy all data: that takes a backup client or an admin"),
     ("", &["call", "--idempotent", "HOUSEKEEPING-ROWS"], "import rows: that takes an admin"),
     ("", &["export", "-"], "copy all data: that takes an admin"),
     ("", &["client", "list"], "list tokens and clients"),
@@ -64,7 +66,7 @@ const COMMANDS: [CommandAccess; 36] = [
 ];
 
 /// Requests that no command sends directly, with the roles that may send them.
-fn requests() -> [(&'static str, RequestBody); 14] {
+fn requests() -> [(&'static str, RequestBody); 17] {
     let words = |words: &[&str]| words.iter().map(|word| Bytes::copy_from_slice(word.as_bytes())).collect::<Vec<_>>();
     let write = || words(&["SET", PROTECTED_KEY.0, "changed"]);
     let spec =
@@ -73,6 +75,7 @@ fn requests() -> [(&'static str, RequestBody); 14] {
     let readiness = EngineReadiness { node: 1, digest: Digest([1; 32]), environment: 1, refusal: None };
     let enrolment = Enrolment { token: 1, key: [1; 32], name: "eve".to_owned(), address };
     let access = |command| RequestBody::Update(UpdateRequest::Access(command));
+    let archive = |change| RequestBody::Update(UpdateRequest::Archive(Box::new(change)));
     let remove = MemberChange::Remove { node: 1 };
     let id = Some(RequestId { session: 1, sequence: 1, acked_below: 1 });
     [
@@ -89,6 +92,9 @@ fn requests() -> [(&'static str, RequestBody); 14] {
         ),
         ("O", RequestBody::Admin(AdminRequest::MemberChange { change: remove, forced: true, dry_run: false })),
         ("O", access(AccessCommand::MemberForget { node: 1 })),
+        ("B", archive(ArchiveChange::Report(Box::default()))),
+        ("B", archive(ArchiveChange::WantBase("/archive".to_owned()))),
+        ("", archive(ArchiveChange::Forget("/archive".to_owned()))),
         ("", access(AccessCommand::TokenCreate(spec))),
         ("", access(AccessCommand::ClientRole { name: "reader".to_owned(), role: Role::Admin })),
         // Not even an admin may send this request; only nodes may.
@@ -178,7 +184,8 @@ fn denied_requests(target: &TargetCluster, role: AnyRole, letter: char, context:
         let refused = target.assert_unchanged(send_on_stream(&connection, &header));
         assert_eq!(refused, BulkReply::Refused("only a node may do this".to_owned()), "{role} {header:?}");
     }
-    for header in [BulkHeader::Base, BulkHeader::Log { after: None }].iter().filter(|_| role != AnyRole::Backup) {
+    let base = BulkHeader::Copy { kind: CopyKind::Base, patience_ms: 0 };
+    for header in [BulkHeader::Base, base, BulkHeader::Log { after: None }].iter().filter(|_| role != AnyRole::Backup) {
         let refused = target.assert_unchanged(send_on_stream(&connection, header));
         assert!(matches!(&refused, BulkReply::Forbidden(why) if why.contains("takes a backup client")), "{refused:?}");
     }

@@ -43,5 +43,9 @@ fn changes_and_copies_are_recorded_and_outlive_the_node_that_has_received_them()
     assert_eq!(after, before);
 
     let restored = records(&crate::fixtures::restore(&backup));
-    assert_eq!((&restored[0]["action"], &restored[0]["details"][0]), (&"backup restore".into(), &before[0]["cluster"]));
+    // The backup has the trail up to its own start.
+    let restore = restored.iter().position(|record| record["action"] == "backup restore").expect("it is recorded");
+    assert_eq!(restored[restore]["details"][0], before[0]["cluster"]);
+    assert!(restored[..restore].iter().any(|record| record["action"] == "export"));
+    assert!(restored[..restore].iter().map(summary).eq(before[..restore].iter().map(summary)));
 }

@@ -69,6 +69,7 @@ impl Trial {
             Writers::Follower(_) => site.join(&cluster, "backup"),
             Writers::Nodes => assert_eq!([cluster.add_learner(), cluster.add_learner()], [2, 3]),
         }
+        cluster.start_all();
         let run =
             Run { site, client: cluster.redis_client(1), cluster, random: Random::new(seed), moments: Vec::new() };
         let mut trial = Trial { run, writers, key: &ANA, written: Vec::new(), harmed: Instant::now(), restores: 0 };
