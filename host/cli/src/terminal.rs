@@ -24,6 +24,12 @@ pub(crate) fn one_line(text: &str) -> Cow<'_, str> {
     escaped(text, is_printable, escape)
 }
 
+/// Quotes a name for a command that the user can paste into a shell, unless it needs no quotes.
+pub(crate) fn shell_word(text: &str) -> Cow<'_, str> {
+    let is_plain = |character: char| character.is_ascii_alphanumeric() || "/:._-".contains(character);
+    if text.chars().all(is_plain) { Cow::Borrowed(text) } else { format!("'{}'", text.replace('\'', r"'\''")).into() }
+}
+
 /// Escapes the control characters that JSON allows in strings. The document keeps its value.
 pub(crate) fn printable_json(document: &str) -> Cow<'_, str> {
     let is_allowed = |character| character == '\n' || is_printable(character);

@@ -2,14 +2,14 @@
 //!
 //! The epochs in the archive keep two writers from harming each other. The slot spares them the
 //! contest: a node writes only while it has the slot, and takes it only from a writer that has fallen
-//! silent, or that fails where this node may succeed.
+//! silent, that fails where this node may succeed, or that does not encrypt although this node would.
 
 mod members;
 
 use crate::backup::keeper::{Ended, Keeper, Nodes, Plan, STORE_PAUSE};
 use crate::task_context::TaskContext;
 use members::Members;
-use outboard_wire::archives::ArchiveStatus;
+use outboard_wire::archives::{ArchiveChange, ArchiveStatus, REPORTS_PER_LAG, Recipients, Standby};
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 use tokio::sync::watch;
@@ -88,25 +88,50 @@ async fn write(keeper: &Keeper<Members>) {
 
 /// Waits until the archive needs a writer. Returns the run that has its slot.
 async fn await_turn(context: &TaskContext, plan: &Plan, name: &str) -> Option<u64> {
+    let members = Members(context.clone());
+    let standby = Standby { id: plan.id.clone(), node: name.to_owned(), recipients: plan.reported_keys() };
     let mut looks = 0;
     loop {
         sleep(LOOK_EVERY).await;
-        let Ok(list) = Members(context.clone()).archives().await else { continue };
+        let Ok(list) = members.archives().await else { continue };
         if !list.has_slots || context.control.borrow().active.is_none() {
             continue;
         }
         let is_own = |it: &ArchiveStatus| it.slot.report.id == plan.id && !it.slot.report.writer.is_empty();
         let archive = list.archives.into_iter().find(is_own)?;
         // A node that lags has not seen the latest reports.
-        let seems_lost = is_lost(&archive) && context.await_read_index(READ_INDEX_TIMEOUT).await.is_ok();
+        let seems_lost =
+            is_lost(&archive, &standby.recipients) && context.await_read_index(READ_INDEX_TIMEOUT).await.is_ok();
         looks = if seems_lost { looks + 1 } else { 0 };
         if looks >= LOOKS || archive.slot.report.writer == name {
             return Some(archive.slot.report.run);
         }
+        if is_news(&standby, &archive)
+            && let Err(reason) = members.change(ArchiveChange::Standby(Box::new(standby.clone()))).await
+        {
+            tracing::debug!(reason, "cannot report this node's keys for the archive yet");
+        }
     }
 }
 
-fn is_lost(archive: &ArchiveStatus) -> bool {
-    let is_stuck = archive.age_ms(archive.slot.advanced_ms) > archive.slot.report.max_lag_ms / 2;
-    archive.is_silent() || is_stuck && archive.slot.report.failure.is_some()
+/// Whether a node with these keys should replace the writer.
+fn is_lost(archive: &ArchiveStatus, keys: &Recipients) -> bool {
+    let report = &archive.slot.report;
+    let is_stuck = report.failure.is_some() && archive.age_ms(archive.slot.advanced_ms) > report.max_lag_ms / 2;
+    let would_encrypt = !keys.is_empty();
+    if would_encrypt == report.recipients.is_empty() {
+        // Of the two nodes, only one encrypts, and that node is preferred.
+        return would_encrypt || archive.is_silent();
+    }
+    is_stuck || archive.is_silent()
+}
+
+/// Whether the slot has other keys for this node, or does not show that they differ from the writer's.
+fn is_news(standby: &Standby, archive: &ArchiveStatus) -> bool {
+    let report = &archive.slot.report;
+    let differs = standby.recipients != report.recipients;
+    archive.slot.standbys.get(&standby.node).map_or(differs, |(told_ms, told)| {
+        let is_due = archive.age_ms(*told_ms) > report.max_lag_ms / u64::from(REPORTS_PER_LAG);
+        *told != standby.recipients || differs && is_due
+    })
 }

@@ -10,7 +10,7 @@ mod restore;
 mod tests;
 
 pub use outboard_state::backup::{BackupError, BackupInfo, BackupReader, BackupSummary};
-pub use restore::{Restore, RestoreError};
+pub use restore::{Restore, RestoreError, has_begun_restore};
 
 use outboard_identity::ClusterId;
 use outboard_state::control::{ActiveEngine, AppliedState, Control};

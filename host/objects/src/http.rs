@@ -50,6 +50,10 @@ pub(crate) fn broken(url: &Url, error: &ureq::Error) -> Error {
         {
             return Error::new(ErrorKind::Tls, error.to_string()).context(&context).advise(advice);
         }
+        if matches!(tls, Some(InvalidMessage(rustls::InvalidMessage::InvalidContentType))) {
+            let advice = "check the port in AWS_ENDPOINT_URL; a store without TLS needs http://";
+            return Error::new(ErrorKind::Tls, "the answer is not TLS").context(&context).advise(advice);
+        }
         let is_lasting = matches!(tls, Some(InvalidCertificate(_) | InvalidMessage(_) | PeerIncompatible(_)));
         (if is_lasting { ErrorKind::Tls } else { ErrorKind::Unreachable }, error.to_string())
     } else if matches!(error, Tls(_) | Rustls(_)) {

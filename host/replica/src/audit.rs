@@ -29,7 +29,7 @@ pub(crate) fn of_update(update: &UpdateRequest, control: &Control) -> Option<Act
         UpdateRequest::RedisUsers(change) => of_users(change),
         UpdateRequest::Rebuild(it) => Some(named("trigger rebuild").with([&it.module]).with(&it.name)),
         UpdateRequest::Archive(change) => match &**change {
-            ArchiveChange::Report(_) => None,
+            ArchiveChange::Report(_) | ArchiveChange::Standby(_) => None,
             ArchiveChange::WantBase(name) => Some(Action::new(Category::Copies, "backup base").with([name])),
             ArchiveChange::Forget(name) => Some(named("backup forget").with([name])),
         },

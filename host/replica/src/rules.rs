@@ -140,6 +140,7 @@ fn update_rule(update: &UpdateRequest) -> Rule {
                 ArchiveChange::Report(_) => (RequiredRole::Backup, "report on an archive"),
                 ArchiveChange::WantBase(_) => (RequiredRole::Backup, "ask for a base"),
                 ArchiveChange::Forget(_) => (ADMINISTER, "forget an archive"),
+                ArchiveChange::Standby(_) => (NODE, "report the keys of a node"),
             };
             Rule::new(role, action, RetryPolicy::Idempotent)
         }

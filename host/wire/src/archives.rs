@@ -9,12 +9,16 @@
 
 use crate::backup_times::age_ms;
 use crate::bulk::LogPoint;
-use crate::limits::ARCHIVE_TEXT_BYTES_MAX;
+use crate::limits::{ARCHIVE_KEYS_MAX, ARCHIVE_TEXT_BYTES_MAX};
 use crate::numbered;
 use serde::{Deserialize, Serialize};
+use std::collections::{BTreeMap, BTreeSet};
 
 /// A writer reports this often within the maximum lag of its archive.
 pub const REPORTS_PER_LAG: u32 = 12;
+
+/// The public keys of age to which a writer encrypts. Without any, it writes plaintext.
+pub type Recipients = BTreeSet<[u8; 32]>;
 
 /// Identifies an archive.
 #[derive(Clone, Eq, PartialEq, Ord, PartialOrd, Debug, Default, Serialize, Deserialize)]
@@ -78,17 +82,33 @@ pub struct Report {
     pub warning: Option<String>,
     /// The last loss of files that the writer has noticed, and when.
     pub incident: Option<(u64, String)>,
+    /// The keys of the writer.
+    pub recipients: Recipients,
 }
 
 impl Report {
-    /// Whether the report has a name, and no text that is too long.
+    /// Whether the report has a name, and nothing that is too long.
     pub fn is_well_formed(&self) -> bool {
         let flaw = self.survey.as_ref().and_then(|survey| survey.flaw.as_ref());
         let incident = self.incident.as_ref().map(|(_, text)| text);
         let findings = [self.failure.as_ref(), self.warning.as_ref(), flaw, incident].into_iter().flatten();
         let mut texts = findings.chain([&self.id.name, &self.id.site, &self.writer]);
-        !self.id.name.is_empty() && texts.all(|text| text.len() <= ARCHIVE_TEXT_BYTES_MAX)
+        !self.id.name.is_empty()
+            && texts.all(|text| text.len() <= ARCHIVE_TEXT_BYTES_MAX)
+            && self.recipients.len() <= ARCHIVE_KEYS_MAX
     }
+}
+
+/// A node that could become the writer says which keys it would use. It repeats this for as long as
+/// they differ from the keys of the writer.
+#[derive(Clone, Eq, PartialEq, Debug, Serialize, Deserialize)]
+pub struct Standby {
+    /// The archive.
+    pub id: ArchiveId,
+    /// The name of the node.
+    pub node: String,
+    /// Its keys.
+    pub recipients: Recipients,
 }
 
 /// The replicated state of one archive.
@@ -102,6 +122,8 @@ pub struct Slot {
     pub advanced_ms: u64,
     /// An operator wants a base at this index or a later one.
     pub base_wanted: u64,
+    /// By the name of the node, the time and the keys of each recent [`Standby`].
+    pub standbys: BTreeMap<String, (u64, Recipients)>,
 }
 
 /// The content of an entry about archives.
@@ -114,12 +136,15 @@ pub enum ArchiveChange {
     WantBase(String),
     /// Removes the slots with this name.
     Forget(String),
+    /// Records the keys of a node in a slot.
+    Standby(Box<Standby>),
 }
 
 numbered!(ArchiveChange {
     0 => Report(report),
     1 => WantBase(name),
     2 => Forget(name),
+    3 => Standby(standby),
 });
 
 impl ArchiveChange {
@@ -128,6 +153,7 @@ impl ArchiveChange {
         match self {
             ArchiveChange::Report(report) => report.is_well_formed(),
             ArchiveChange::WantBase(name) | ArchiveChange::Forget(name) => name.len() <= ARCHIVE_TEXT_BYTES_MAX,
+            ArchiveChange::Standby(standby) => standby.recipients.len() <= ARCHIVE_KEYS_MAX,
         }
     }
 }
@@ -178,9 +204,30 @@ impl ArchiveStatus {
         self.age_ms(self.slot.reported_ms) > self.slot.report.max_lag_ms / u64::from(REPORTS_PER_LAG / 2)
     }
 
+    /// The nodes that are told to use other keys than the writer, and their keys.
+    pub fn dissenters(&self) -> impl Iterator<Item = (&str, &Recipients)> {
+        let report = &self.slot.report;
+        self.slot.standbys.iter().filter_map(move |(node, (at_ms, recipients))| {
+            let is_current = *node != report.writer && self.age_ms(*at_ms) <= report.max_lag_ms;
+            (is_current && *recipients != report.recipients).then_some((node.as_str(), recipients))
+        })
+    }
+
     /// Why the archive is unhealthy. `None` means that a survey within the maximum lag has found
-    /// everything that a restore of its newest moment needs.
+    /// everything that a restore of its newest moment needs, and that each node with keys has one
+    /// that fits.
     pub fn problem(&self) -> Option<String> {
+        self.problem_of_files().or_else(|| self.problem_of_keys())
+    }
+
+    /// Nobody knows which of two keys has a secret key, so the operator has to decide.
+    fn problem_of_keys(&self) -> Option<String> {
+        let Report { writer, recipients, .. } = &self.slot.report;
+        let (node, _) = self.dissenters().find(|(_, keys)| !keys.is_empty() && keys.is_disjoint(recipients))?;
+        Some(format!("its writer {writer} uses no public key of {node}; give all nodes the same --archive-encrypt-to"))
+    }
+
+    fn problem_of_files(&self) -> Option<String> {
         let Report { writer, max_lag_ms, survey, failure, warning, .. } = &self.slot.report;
         let finding = match survey {
             None => Some("it has not been checked yet"),
@@ -217,6 +264,23 @@ mod tests {
         assert_eq!(problem(|slot, _| slot.report.failure = Some("full".into())).unwrap(), "full");
         assert_eq!(problem(|_, survey| survey.flaw = Some("a hole".into())).unwrap(), "a hole");
         assert_eq!(problem(|_, survey| survey.checked_ms -= 1).unwrap(), "its writer is behind");
+    }
+
+    #[test]
+    fn a_node_that_shares_no_key_with_the_writer_makes_the_archive_unhealthy() {
+        let is_healthy = |of_writer: &[u8], node: &str, of_node: &[u8], at_ms| {
+            let keys = |keys: &[u8]| keys.iter().map(|key| [*key; 32]).collect();
+            let problem = problem(|slot, _| {
+                slot.report.recipients = keys(of_writer);
+                slot.standbys.insert(node.to_owned(), (at_ms, keys(of_node)));
+            });
+            problem.is_none()
+        };
+        assert!(!is_healthy(&[1], "n1", &[2], NOW_MS) && !is_healthy(&[], "n1", &[2], NOW_MS));
+        assert!(is_healthy(&[1], "n1", &[1, 2], NOW_MS), "a rotation adds the new key first");
+        assert!(is_healthy(&[1], "n1", &[], NOW_MS), "such a node cannot continue the archive");
+        assert!(is_healthy(&[1], "n2", &[2], NOW_MS), "the node has become the writer, with new settings");
+        assert!(is_healthy(&[1], "n1", &[2], NOW_MS - 120_001), "the node is gone");
     }
 
     #[test]

@@ -238,6 +238,9 @@ pub const ARCHIVES_MAX: usize = 64;
 /// Maximum length of the name of an archive, and of each text in its report, in bytes. A longer name
 /// is refused, and a longer text is cut.
 pub const ARCHIVE_TEXT_BYTES_MAX: usize = 1 << 10;
+/// Maximum number of public keys of an archive that the cluster shows and compares. Further ones still
+/// get the data.
+pub const ARCHIVE_KEYS_MAX: usize = 64;
 /// Maximum number of clients that read declared tables from one node at the same time. Further ones
 /// wait for a few seconds.
 pub const TABLE_VIEWS_MAX: usize = 8;

@@ -8,7 +8,7 @@ use outboard_identity::Credentials;
 use outboard_net::{ClientConnection, RejectReason};
 use outboard_tests::{Cluster, TEST_TIMEOUT};
 use outboard_wire::access::{AccessCommand, AnyRole, Enrolment, MemberChange, Role, TokenPurpose, TokenSpec};
-use outboard_wire::archives::ArchiveChange;
+use outboard_wire::archives::{ArchiveChange, Standby};
 use outboard_wire::bulk::{BulkHeader, BulkReply, CertificateSubject, CopyKind, SigningRequest};
 use outboard_wire::client::{
     AdminRequest, CommandRequest, Consistency, Request, RequestBody, RequestId, Response, ResponseFrame,
@@ -66,7 +66,7 @@ const COMMANDS: [CommandAccess; 37] = [
 ];
 
 /// Requests that no command sends directly, with the roles that may send them.
-fn requests() -> [(&'static str, RequestBody); 17] {
+fn requests() -> [(&'static str, RequestBody); 18] {
     let words = |words: &[&str]| words.iter().map(|word| Bytes::copy_from_slice(word.as_bytes())).collect::<Vec<_>>();
     let write = || words(&["SET", PROTECTED_KEY.0, "changed"]);
     let spec =
@@ -76,6 +76,7 @@ fn requests() -> [(&'static str, RequestBody); 17] {
     let enrolment = Enrolment { token: 1, key: [1; 32], name: "eve".to_owned(), address };
     let access = |command| RequestBody::Update(UpdateRequest::Access(command));
     let archive = |change| RequestBody::Update(UpdateRequest::Archive(Box::new(change)));
+    let standby = Standby { id: Default::default(), node: "n1".to_owned(), recipients: Default::default() };
     let remove = MemberChange::Remove { node: 1 };
     let id = Some(RequestId { session: 1, sequence: 1, acked_below: 1 });
     [
@@ -97,7 +98,8 @@ fn requests() -> [(&'static str, RequestBody); 17] {
         ("", archive(ArchiveChange::Forget("/archive".to_owned()))),
         ("", access(AccessCommand::TokenCreate(spec))),
         ("", access(AccessCommand::ClientRole { name: "reader".to_owned(), role: Role::Admin })),
-        // Not even an admin may send this request; only nodes may.
+        // Not even an admin may send these requests; only nodes may.
+        ("-", archive(ArchiveChange::Standby(Box::new(standby)))),
         ("-", access(AccessCommand::Enrol(enrolment))),
         ("-", RequestBody::Admin(AdminRequest::EngineReadiness(readiness))),
     ]

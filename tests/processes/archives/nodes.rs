@@ -3,9 +3,9 @@
 use super::health::wait_for_status;
 use super::{number, path_in, present};
 use crate::OUTBOARD;
-use crate::encryption::ANA;
+use crate::encryption::{ANA, BEN};
 use outboard_tests::{Cluster, Writer, free_addresses, wait_for};
-use serde_json::Value;
+use serde_json::{Value, json};
 
 /// Waits until the only archive is healthy and has what is committed now, and returns its document.
 pub(crate) fn archived(cluster: &Cluster) -> Value {
@@ -82,6 +82,33 @@ fn slow_another_node_continues_the_archive_and_a_new_cluster_starts_with_its_dat
         wait_for("the node", || node.stderr_text().contains("the cluster is told").then_some(()));
         wait_for("the key", || (run(&["get", "after"]).text() == "the restore").then_some(()));
     }
+}
+
+#[test]
+#[ignore = "slow"]
+fn slow_a_node_with_a_key_replaces_a_writer_without_one_and_keys_that_differ_are_reported() {
+    let cluster = Cluster::create(OUTBOARD, 2).with_engine("kv-basic");
+    let dir = path_in(&cluster, "archive");
+    let mut cluster = cluster.with_arguments(["--archive", &dir, "--archive-max-lag", "30s"]).started();
+    let restart = |cluster: &mut Cluster, node, keys: &[&str]| {
+        cluster.terminate(node);
+        cluster.set_environment(node, vec![("OUTBOARD_ARCHIVE_ENCRYPT_TO".to_owned(), keys.join(","))]);
+        cluster.start_node(node);
+    };
+    let first = writer_of(&archived(&cluster));
+    wait_for_status(&cluster, 0, &["not encrypted"]);
+
+    restart(&mut cluster, 3 - first, &[ANA.public]);
+    wait_for_status(&cluster, 0, &[&format!("n{first} has other public keys"), "  encrypted"]);
+    assert_eq!(archived(&cluster)["encrypted_to"], json!([ANA.public]));
+    restart(&mut cluster, first, &[BEN.public]);
+    wait_for_status(&cluster, 10, &["uses no public key of"]);
+    restart(&mut cluster, first, &[ANA.public, BEN.public]);
+    wait_for_status(&cluster, 0, &["has other public keys"]);
+    restart(&mut cluster, 3 - first, &[BEN.public, ANA.public]);
+    wait_for("the same keys", || {
+        Some(cluster.run(["status"])).filter(|status| status.code == Some(0) && !status.text().contains("public key"))
+    });
 }
 
 #[test]

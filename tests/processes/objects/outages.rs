@@ -71,7 +71,7 @@ fn outside_a_backup_outlasts_a_slow_minute_of_the_store_with_several_parts_in_fl
     });
     let saved = site.write(&["save", "s3://backups/slow.obk", "--timeout", "10m"]);
     saved.finish_within(Duration::from_secs(240)).ok();
-    assert_eq!((site.proxy.faults(), site.proxy.take_requests()[&Operation::Part]), (4, 13));
+    assert_eq!((site.proxy.faults(), site.proxy.take_requests()[&Operation::Part]), (5, 13));
     assert_eq!(site.read(&["verify", "s3://backups/slow.obk"]).ok().document()["content"], present(&cluster).1);
 }
 
@@ -86,11 +86,12 @@ fn reach_store(cluster: &mut Cluster, node: usize, site: &Site, changes: &[(&str
 fn outside_a_node_that_the_store_refuses_leaves_the_archive_to_another() {
     let site = Site::plain();
     let mut cluster = Cluster::create(OUTBOARD, 3).with_arguments(["--archive", ARCHIVE, "--archive-max-lag", "5s"]);
-    for node in [1, 2] {
+    for node in cluster.all() {
         reach_store(&mut cluster, node, &site, &[("AWS_ACCESS_KEY_ID", "reader")]);
-        cluster.start_node(node);
     }
+    cluster.start_all();
     wait_for_status(&cluster, 10, &["can restore nothing", "s3:PutObject"]);
+    cluster.terminate(3);
     reach_store(&mut cluster, 3, &site, &[]);
     cluster.start_node(3);
     assert_eq!(writer_of(&archived(&cluster)), 3);

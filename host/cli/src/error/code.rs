@@ -269,7 +269,7 @@ codes! {
     BackupUnusable = "OB8003", "the backup cannot be used",
         "The file is not a backup, or it is cut off, or a byte in it has changed since it was written. Nothing was \
          restored. Use another copy of the file, or an older backup. `outboard backup verify FILE` checks a backup \
-         without restoring it. For a directory of `backup follow`, it prints the spans that can be restored; choose \
+         without restoring it. For an archive, it prints the spans that can be restored; choose \
          a moment in one of them with `--until`.";
     Unknown = "OB9001", "the outcome is unknown",
         "The write was sent, but no response arrived, so it may have been applied. Read the key before you retry, \

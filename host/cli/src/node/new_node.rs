@@ -145,6 +145,10 @@ pub(crate) fn check_vacant(dir: &Path) -> Result<(), CliError> {
     if !formation::holds_node(dir) && formation::is_vacant(dir).map_err(not_formed)? {
         return Ok(());
     }
+    if !formation::holds_node(dir) && outboard_node::backup::has_begun_restore(dir) {
+        let text = format!("{} has an unfinished restore", dir.display());
+        return Err(CliError::new(Code::NotANode, text).help("run the same restore again, or empty the directory"));
+    }
     let text = FormError::NotEmpty(dir.to_owned()).to_string();
     Err(CliError::new(Code::NotANode, text).help("use a new or empty directory"))
 }

@@ -53,6 +53,13 @@ impl Members {
     async fn request(&self, body: RequestBody) -> Result<Response, String> {
         self.0.request(body, REQUEST_TIMEOUT).await.map_err(|error| error.to_string())
     }
+
+    /// Changes a slot. Returns false if another run has it.
+    pub(super) async fn change(&self, change: ArchiveChange) -> Result<bool, String> {
+        let response = self.request(RequestBody::Update(UpdateRequest::Archive(Box::new(change)))).await?;
+        let is_decided = matches!(response, Response::Done | Response::WatchFailed);
+        if is_decided { Ok(response == Response::Done) } else { Err(reason(response)) }
+    }
 }
 
 fn reason(response: Response) -> String {
@@ -114,10 +121,7 @@ impl Nodes for Members {
     }
 
     async fn report(&self, report: Report) -> Result<bool, String> {
-        let change = Box::new(ArchiveChange::Report(Box::new(report)));
-        let response = self.request(RequestBody::Update(UpdateRequest::Archive(change))).await?;
-        let is_decided = matches!(response, Response::Done | Response::WatchFailed);
-        if is_decided { Ok(response == Response::Done) } else { Err(reason(response)) }
+        self.change(ArchiveChange::Report(Box::new(report))).await
     }
 
     fn tell(&self, event: Event) {

@@ -155,7 +155,7 @@ pub enum Flaw {
 #[derive(Debug, thiserror::Error)]
 pub enum ArchiveError {
     /// The location has no file of an archive.
-    #[error("there is no backup and no archive of `backup follow` here")]
+    #[error("there is no backup and no archive here")]
     Foreign,
     /// A later release has written the archive.
     #[error("the archive has format {0}, and this program supports formats up to {max}", max = format::VERSION)]

@@ -25,7 +25,8 @@ use super::archive::{ArchiveError, ArchiveWriter, Location, Pace, locked};
 use crate::threads::blocking;
 use board::{Board, Task};
 use outboard_identity::ClusterId;
-use outboard_wire::archives::{ArchiveId, REPORTS_PER_LAG};
+use outboard_wire::archives::{ArchiveId, REPORTS_PER_LAG, Recipients};
+use outboard_wire::limits::ARCHIVE_KEYS_MAX;
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 
@@ -57,6 +58,12 @@ impl Plan {
     /// The interval of the reports to the cluster.
     pub fn report_every(&self) -> Duration {
         self.max_lag / REPORTS_PER_LAG
+    }
+
+    /// The keys as the cluster knows them.
+    pub(crate) fn reported_keys(&self) -> Recipients {
+        let all: Recipients = self.recipients.iter().map(|recipient| recipient.0).collect();
+        all.into_iter().take(ARCHIVE_KEYS_MAX).collect()
     }
 
     fn survey_every(&self) -> Duration {

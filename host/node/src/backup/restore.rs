@@ -48,6 +48,11 @@ const TERM: Term = Term(1);
 const INDEX_MAX: u64 = 1 << 53;
 const TIME_MS_MAX: u64 = 32_503_680_000_000;
 
+/// Whether a directory has what a restore has left, or is still writing.
+pub fn has_begun_restore(dir: &Path) -> bool {
+    dir.join(MARKER).exists()
+}
+
 /// Why a backup could not be restored. Nothing is left of the attempt.
 #[derive(Debug, thiserror::Error)]
 pub enum RestoreError {

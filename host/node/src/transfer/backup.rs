@@ -54,7 +54,7 @@ pub(super) enum Wanted {
 }
 
 impl Wanted {
-    pub(super) fn action(&self) -> Action {
+    fn action(&self) -> Action {
         let named = |name| Action::new(Category::Copies, name);
         match self {
             Wanted::All { .. } => named("backup save"),

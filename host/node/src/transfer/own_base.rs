@@ -8,7 +8,7 @@ use crate::task_context::TaskContext;
 use crate::threads::blocking;
 use bytes::Bytes;
 use outboard_identity::Principal;
-use outboard_wire::audit::Outcome;
+use outboard_wire::audit::{Action, Category, Outcome};
 use tokio::sync::OwnedSemaphorePermit;
 
 pub(crate) struct OwnBase {
@@ -43,7 +43,7 @@ impl Feed for OwnBase {
 
     async fn confirm(&mut self) {
         let actor = crate::audit::actor_of(&Principal::Node(self.context.id));
-        self.context.notes.add(Wanted::Base.action().by(actor, Outcome::Done));
+        self.context.notes.add(Action::new(Category::Copies, "backup base").by(actor, Outcome::Done));
         backup::on_stored(&self.context, self.taken_ms).await;
     }
 }

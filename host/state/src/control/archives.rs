@@ -39,6 +39,14 @@ impl Archives {
         match change {
             ArchiveChange::Report(report) => return self.on_report(report, at.time_ms, txn),
             ArchiveChange::Forget(name) => self.remove(|known| known.id.name == *name, txn)?,
+            ArchiveChange::Standby(standby) => {
+                if let Some(slot) = self.0.get_mut(&standby.id) {
+                    let max_lag_ms = slot.report.max_lag_ms;
+                    slot.standbys.retain(|_, (told_ms, _)| told_ms.abs_diff(at.time_ms) <= max_lag_ms);
+                    slot.standbys.insert(standby.node.clone(), (at.time_ms, standby.recipients.clone()));
+                    save(slot, txn)?;
+                }
+            }
             ArchiveChange::WantBase(name) => {
                 for slot in self.0.values_mut().filter(|slot| slot.report.id.name == *name) {
                     slot.base_wanted = at.index;
@@ -72,6 +80,10 @@ impl Archives {
         slot.report.epoch = report.epoch.or(before.epoch);
         slot.report.survey = slot.report.survey.take().or(before.survey);
         slot.report.incident = slot.report.incident.take().or(before.incident);
+        // A new writer may take long to meet the failure that has ended the turn of the last one.
+        if report.stored.is_none() {
+            slot.report.failure = slot.report.failure.take().or(before.failure);
+        }
         slot.reported_ms = now_ms;
         if before.run != report.run || before.stored != slot.report.stored {
             slot.advanced_ms = now_ms;
@@ -132,6 +144,17 @@ mod tests {
         assert_eq!(stored.report(Report { predecessor: Some(1), ..run("", 3) }), Response::WatchFailed);
         assert_eq!(stored.report(run("", 1)), Response::WatchFailed);
         assert!(stored.archives.slots().map(|slot| (slot.report.run, slot.report.stored)).eq([(2, Some(7))]));
+    }
+
+    #[test]
+    fn a_failure_stays_until_a_writer_has_continued_the_archive() {
+        let mut stored = Stored::default();
+        let failure = |stored: &Stored| stored.archives.slots().next().unwrap().report.failure.clone();
+        stored.report(Report { failure: Some("refused".into()), ..run("", 1) });
+        stored.report(Report { predecessor: Some(1), ..run("", 2) });
+        assert_eq!(failure(&stored).as_deref(), Some("refused"));
+        stored.report(Report { stored: Some(7), ..run("", 2) });
+        assert_eq!(failure(&stored), None);
     }
 
     #[test]

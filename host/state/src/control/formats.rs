@@ -202,5 +202,6 @@ fn the_audit_trail_is_stored_as_fixed_bytes() {
 /// The bytes of the report are fixed with those of its entry.
 #[test]
 fn the_slot_of_an_archive_is_stored_as_fixed_bytes() {
-    check("archive-slot", &Slot { reported_ms: 300, advanced_ms: 5, base_wanted: 7, ..Slot::default() });
+    let standbys = [("n2".to_owned(), (8, [[9; 32]].into()))].into();
+    check("archive-slot", &Slot { reported_ms: 300, advanced_ms: 5, base_wanted: 7, standbys, ..Slot::default() });
 }

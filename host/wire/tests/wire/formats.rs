@@ -3,7 +3,7 @@
 //! new number or a new format level, and its own line.
 
 use outboard_wire::access::{AccessCommand, Enrolment, NodeRole, Role, TokenPurpose, TokenSpec};
-use outboard_wire::archives::{ArchiveChange, ArchiveId, Report, Span, Survey};
+use outboard_wire::archives::{ArchiveChange, ArchiveId, Report, Span, Standby, Survey};
 use outboard_wire::audit::{Action, Actor, ActorKind, Claim, NoteBatch, Origin, Outcome};
 use outboard_wire::bulk::LogPoint;
 use outboard_wire::command::{
@@ -183,7 +183,10 @@ fn changes_of_archives_are_stored_as_fixed_bytes() {
         failure: Some("b".into()),
         warning: Some("c".into()),
         incident: Some((14, "d".into())),
+        recipients: [[15; 32]].into(),
     };
+    let standby = Standby { id: report.id.clone(), node: "n2".into(), recipients: [[16; 32]].into() };
+    check("archive-standby", Command::Archive(Box::new(ArchiveChange::Standby(Box::new(standby)))));
     check("archive-report", Command::Archive(Box::new(ArchiveChange::Report(Box::new(report)))));
     check("archive-base", Command::Archive(Box::new(ArchiveChange::WantBase("/a".into()))));
     check("archive-forget", Command::Archive(Box::new(ArchiveChange::Forget("/a".into()))));

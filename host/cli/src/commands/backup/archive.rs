@@ -109,7 +109,10 @@ pub(super) fn unusable(dir: &Path, error: ArchiveError) -> CliError {
     let with = |code, help: &str| CliError::new(code, message.clone()).help(help);
     let spans = format!("outboard backup verify {} prints the spans that can be restored", dir.display());
     match error {
-        ArchiveError::Foreign => with(Code::BackupUnusable, "name a backup file, or run: outboard backup follow DIR"),
+        ArchiveError::Foreign => with(
+            Code::BackupUnusable,
+            "check the path or the prefix; outboard backup list shows the archives of a running cluster",
+        ),
         ArchiveError::Newer(_) => crate::error::node::unknown_format(message, "use a newer version of outboard"),
         ArchiveError::Locked => with(Code::Locked, "stop the other one first, or use another directory or prefix"),
         ArchiveError::OtherCluster(_) => {

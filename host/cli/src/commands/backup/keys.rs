@@ -27,17 +27,22 @@ pub(crate) struct RecipientArgs {
 }
 
 impl RecipientArgs {
-    /// Parses the values of a flag. The error never quotes them.
-    pub(super) fn parse(flag: &str, keys: &[String]) -> Result<Vec<Recipient>, CliError> {
-        let invalid = |error| CliError::new(Code::Input, format!("{flag}: {error}")).help(KEYGEN);
-        keys.iter().map(|key| key.trim().parse().map_err(invalid)).collect()
+    /// Parses the values of a flag. The error never quotes them. `for_file` is its help for a path.
+    pub(super) fn parse(flag: &str, keys: &[String], for_file: &str) -> Result<Vec<Recipient>, CliError> {
+        let parse = |key: &String| {
+            let help = if Path::new(key).is_file() { for_file } else { KEYGEN };
+            key.trim().parse().map_err(|error| CliError::new(Code::Input, format!("{flag}: {error}")).help(help))
+        };
+        keys.iter().map(parse).collect()
     }
 
     pub(super) fn read(&self) -> Result<Vec<Recipient>, CliError> {
         let mut recipients = read_files(&self.recipients_file)?;
-        let names_file = self.encrypt_to.iter().any(|key| Path::new(key).is_file());
-        let given = RecipientArgs::parse("--encrypt-to", &self.encrypt_to);
-        recipients.extend(given.map_err(|error| error.help_if(names_file, "name a file with --recipients-file"))?);
+        recipients.extend(RecipientArgs::parse(
+            "--encrypt-to",
+            &self.encrypt_to,
+            "name a file with --recipients-file",
+        )?);
         recipients.sort_unstable();
         recipients.dedup();
         Ok(recipients)
@@ -54,7 +59,11 @@ pub(crate) struct IdentityArgs {
 
 impl IdentityArgs {
     pub(super) fn read(&self) -> Result<Vec<Identity>, CliError> {
-        read_files(&self.identity)
+        // A new key would not decrypt anything.
+        read_files(&self.identity).map_err(|error| {
+            let advises_new_key = error.help.as_deref() == Some(KEYGEN);
+            error.help_if(advises_new_key, "name the file that `age-keygen -o` has written, such as key.txt")
+        })
     }
 }
 

@@ -8,6 +8,7 @@ use crate::error::{CliError, Code};
 use crate::hint::hint;
 use crate::node::config::Config;
 use crate::node::new_node::NewNode;
+use crate::terminal::shell_word;
 use clap::Args;
 use outboard_node::backup::keeper::Plan;
 use outboard_wire::limits::MemoryBudget;
@@ -16,11 +17,13 @@ use std::time::Duration;
 
 /// How long a new cluster waits to learn whether its archive is taken.
 const LOOK_TIMEOUT: Duration = Duration::from_secs(5);
+/// The value of `--archive` that overrides all settings for an archive.
+const OFF: &str = "off";
 
 #[derive(Args, Debug)]
 pub(crate) struct BackupArgs {
     /// Keep an archive for point-in-time recovery at s3://BUCKET/PREFIX, or in a directory that all
-    /// nodes share; set it on all nodes, and one of them writes
+    /// nodes share, or off; set it on all nodes, and one of them writes
     #[arg(long, env = "OUTBOARD_ARCHIVE", value_name = "URL|DIR")]
     archive: Option<PathBuf>,
     /// Encrypt the archive to this public key of age (age1…); can be repeated
@@ -82,8 +85,12 @@ impl BackupArgs {
 
     /// The plan for the archive, if the node keeps one. It sends no request.
     pub(crate) fn plan(&self, data_dir: &Path, memory: MemoryBudget) -> Result<Option<Plan>, CliError> {
+        if self.archive.as_deref() == Some(Path::new(OFF)) {
+            return Ok(None);
+        }
+        let for_file = "pass the public key itself, which `age-keygen -y key.txt` prints";
         let choices = Choices {
-            recipients: RecipientArgs::parse("--archive-encrypt-to", &self.archive_encrypt_to)?,
+            recipients: RecipientArgs::parse("--archive-encrypt-to", &self.archive_encrypt_to, for_file)?,
             keep: self.archive_keep,
             base_every: self.archive_base_every,
             max_lag: self.archive_max_lag,
@@ -119,10 +126,13 @@ impl BackupArgs {
             return Ok(());
         }
         let name = id.name;
-        let restore =
-            if self.restores() { String::new() } else { format!("; to get the data back, add --restore-from {name}") };
-        Err(CliError::new(Code::Usage, format!("{name} is the archive of an earlier cluster, and this is a new one"))
-            .help(format!("give the new cluster a new prefix or directory with --archive, on all its nodes{restore}")))
+        let more = if self.restores() {
+            "a temporary node needs --archive off".to_owned()
+        } else {
+            format!("to get the data back, add --restore-from {}", shell_word(&name))
+        };
+        Err(CliError::new(Code::Usage, format!("{name} is the archive of another cluster, and this is a new one"))
+            .help(format!("give the new cluster a new prefix or directory with --archive, on all its nodes; {more}")))
     }
 
     /// Fills the data directory of the first node.

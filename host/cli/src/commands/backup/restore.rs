@@ -83,7 +83,7 @@ impl Origin {
             Stored::Backup(source) if until.is_none() => return Ok(Origin::File(source)),
             Stored::Backup(_) => {
                 return Err(CliError::new(Code::Usage, format!("{} has only one moment", path.display()))
-                    .help("leave out --until, or name an archive of outboard backup follow"));
+                    .help("leave out --until, or name an archive"));
             }
         };
         let failed = |error: ArchiveError| not_restored(path, error.into());

@@ -1,5 +1,6 @@
 //! What `status` and `backup list` say about archives.
 
+use crate::terminal::shell_word;
 use crate::units;
 use outboard_client::archives::ArchiveStatus;
 use std::time::{Duration, UNIX_EPOCH};
@@ -17,8 +18,13 @@ pub(crate) fn title(archive: &ArchiveStatus, all: &[ArchiveStatus]) -> String {
 }
 
 /// Formats a time as `--until` accepts it.
-pub(crate) fn time(time_ms: u64) -> String {
+fn time(time_ms: u64) -> String {
     humantime::format_rfc3339_seconds(UNIX_EPOCH + Duration::from_millis(time_ms.min(TIME_MS_MAX))).to_string()
+}
+
+/// The first whole second of the newest span.
+pub(crate) fn oldest(archive: &ArchiveStatus) -> Option<String> {
+    archive.span().map(|span| time(span.first.time_ms.div_ceil(1_000).saturating_mul(1_000)))
 }
 
 pub(crate) fn ago(archive: &ArchiveStatus, time_ms: u64) -> String {
@@ -38,7 +44,7 @@ pub(crate) fn alarms(all: &[ArchiveStatus]) -> Vec<String> {
             line += "; the log is no longer kept for it, so it may get a gap";
         }
         if archive.is_silent() && !archive.slot.report.writer.is_empty() {
-            line += &format!("; start the writer, or run: outboard backup forget {}", archive.name());
+            line += &format!("; start a writer, or run: outboard backup forget {}", shell_word(archive.name()));
         }
         Some(line)
     };
@@ -56,7 +62,11 @@ pub(crate) fn warnings(all: &[ArchiveStatus]) -> Vec<String> {
         }
         if let Some((at_ms, what)) = report.incident.as_ref().filter(|(at, _)| archive.age_ms(*at) < INCIDENT_SHOWN_MS)
         {
-            findings.push(format!("has recovered from a loss {}: {what}", ago(archive, *at_ms)));
+            let oldest = oldest(archive).map(|time| format!("; it restores from {time} on")).unwrap_or_default();
+            findings.push(format!("has recovered from a loss {}: {what}{oldest}", ago(archive, *at_ms)));
+        }
+        for (node, _) in archive.dissenters() {
+            findings.push(format!("{node} has other public keys than {}; see --archive-encrypt-to", report.writer));
         }
         lines.extend(findings.iter().map(|finding| format!("archive {}  {finding}", title(archive, all))));
     }

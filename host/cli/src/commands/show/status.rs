@@ -36,6 +36,7 @@ pub(crate) fn text(status: &ClusterStatus, details: &Details) -> Vec<String> {
         lines.push(format!("change  {change}{}", amount.unwrap_or_default()));
     }
     lines.extend(engines::update(status).map(|(text, _)| text));
+    lines.extend(details.archives.iter().flatten().flat_map(|all| archives::summaries(all)));
     lines.extend(health::problems(status, &details.repairs));
     lines.extend(details.alarms(status));
     lines.extend(details.repairs.repeated(status).map(|_| ADVICE.to_owned()));

@@ -1,8 +1,9 @@
 //! Public and secret keys, as `age-keygen` prints them. No error repeats the text of a key.
 
-use bech32::Bech32;
 use bech32::primitives::decode::CheckedHrpstring;
+use bech32::{Bech32, Hrp};
 use curve25519_dalek::MontgomeryPoint;
+use std::fmt;
 use std::str::FromStr;
 
 const PUBLIC: &str = "age";
@@ -62,6 +63,18 @@ impl FromStr for Recipient {
     fn from_str(text: &str) -> Result<Recipient, KeyError> {
         let recipient = Recipient(decode(text, PUBLIC)?);
         Identity::new([1; 32]).agree(recipient).map(|_| recipient).ok_or(KeyError::Mistyped)
+    }
+}
+
+impl From<[u8; 32]> for Recipient {
+    fn from(bytes: [u8; 32]) -> Recipient {
+        Recipient(bytes)
+    }
+}
+
+impl fmt::Display for Recipient {
+    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
+        bech32::encode_lower_to_fmt::<Bech32, _>(out, Hrp::parse_unchecked(PUBLIC), &self.0).map_err(|_| fmt::Error)
     }
 }
 

@@ -65,8 +65,14 @@ pub(super) struct Board {
 impl Board {
     pub(super) fn new(plan: &Plan, writer: String) -> Board {
         let run = RandomState::new().hash_one(&writer);
-        let identity =
-            Report { id: plan.id.clone(), writer, run, max_lag_ms: millis(plan.max_lag), ..Report::default() };
+        let identity = Report {
+            id: plan.id.clone(),
+            writer,
+            run,
+            max_lag_ms: millis(plan.max_lag),
+            recipients: plan.reported_keys(),
+            ..Report::default()
+        };
         Board { identity, ..Board::default() }
     }
 
