@@ -158,6 +158,24 @@ fn outside_the_services_start_on_a_new_machine_and_the_node_may_open_many_files(
 
 #[test]
 #[ignore = "needs outside programs"]
+fn outside_the_service_starts_a_new_cluster_from_an_archive_as_the_manual_says() {
+    let system = System::boot(&packaging(""));
+    system.start();
+    system.count_to(1);
+    let page = read(packaging("../../docs/operating/point-in-time-recovery.md"));
+    let mut blocks = page.split("```sh").filter_map(|rest| rest.split("```").next());
+    system.sh(blocks.find(|block| block.contains("outboard.old")).expect("the page stops the old cluster"));
+    system.sh(&format!(
+        "systemctl stop outboard-backup; cp -r {ARCHIVE} /var/lib/saved; chown -R outboard /var/lib/saved
+        echo OUTBOARD_RESTORE_FROM=/var/lib/saved >>/etc/default/outboard; systemctl start outboard"
+    ));
+    assert_eq!(system.sh(&format!("{ADMIN} call incr visits")), "2");
+    system.sh("systemctl restart outboard");
+    assert_eq!(system.sh(&format!("{ADMIN} get visits")), "2");
+}
+
+#[test]
+#[ignore = "needs outside programs"]
 fn outside_services_with_dynamic_users_keep_their_data_across_an_upgrade_and_back() {
     for (has_disks, restart) in [(false, "restart"), (true, "kill --signal KILL")] {
         let system = System::boot(&beside("units-0.3.0"));

@@ -111,7 +111,7 @@ fn outside_a_node_takes_more_writes_than_its_memory_while_the_store_hangs_and_ar
     let mut client = cluster.redis_client(1);
     let value = noise(&mut Random::new(1), 512 << 10);
     for number in 0..1_100 {
-        assert_eq!(client.call([b"SET", (number % 200).to_string().as_bytes(), &value]), Reply::ok());
+        assert_eq!(client.call([b"SET", (number % 40).to_string().as_bytes(), &value]), Reply::ok());
     }
     wait_for_status(&cluster, 10, &["can restore only until"]);
     site.proxy.set(|_, _| None);
