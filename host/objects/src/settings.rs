@@ -21,7 +21,7 @@ impl Values {
     fn add_section(&mut self, text: &str, section: &str) {
         let mut inside = false;
         let mut block: Option<(String, usize)> = None;
-        for line in text.lines() {
+        for line in text.trim_start_matches('\u{feff}').split(['\n', '\r']) {
             let (indent, line) = (line.len() - line.trim_start().len(), line.trim());
             if let Some((header, _)) = line.strip_prefix('[').and_then(|rest| rest.split_once(']')) {
                 inside = header.strip_prefix("profile ").unwrap_or(header).trim().trim_matches('"') == section;
@@ -31,6 +31,8 @@ impl Values {
                 && !line.starts_with(['#', ';'])
             {
                 let name = name.trim().to_ascii_lowercase();
+                // The shell finds the comments of a command, and knows its quotes.
+                let value = if name == "credential_process" { value } else { without_comment(value) };
                 if let Some((parent, parent_indent)) = &block
                     && indent > *parent_indent
                 {
@@ -43,6 +45,12 @@ impl Values {
             }
         }
     }
+}
+
+/// As in the SDK for Go, `#` and `;` begin a comment only after a blank.
+fn without_comment(value: &str) -> &str {
+    let mut prefixes = value.match_indices(['#', ';']).map(|(at, _)| &value[..at]);
+    prefixes.find(|before| before.ends_with([' ', '\t'])).map_or(value, str::trim_end)
 }
 
 /// The variables, and the profile that they select. A variable overrides the profile.
@@ -177,6 +185,15 @@ mod tests {
             let error = url("b", pair).unwrap_err().to_string();
             assert!(error.starts_with(pair.split_once('=').unwrap().0) && !error.contains("hush"), "{error}");
         }
+    }
+
+    #[test]
+    fn a_profile_may_have_a_byte_order_mark_any_line_ends_and_comments_after_values() {
+        let mut profile = Values::default();
+        let text = "\u{feff}[default]\ra = 1  # x\r\nb = 2#;3\t; y\ns3 = # z\r\n c = 4\ncredential_process = d ' #'";
+        profile.add_section(text, "default");
+        let values = ["a", "b", "s3.c", "credential_process"].map(|name| profile.get(name));
+        assert_eq!(values, ["1", "2#;3", "4", "d ' #'"].map(Some));
     }
 
     #[test]
