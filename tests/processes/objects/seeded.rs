@@ -2,6 +2,7 @@
 //! Whatever it restores must equal a model of the acknowledged writes.
 //!
 //! The seed selects the writes and the faults. Their timing differs from run to run.
+#![allow(clippy::print_stdout, reason = "a failed test shows its seed and its steps")]
 
 mod health;
 

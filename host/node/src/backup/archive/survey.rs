@@ -123,7 +123,9 @@ impl<'a> Inventory<'a> {
         let end = of_others.map(|extent| extent.after).fold(self.tail.last.index, u64::max);
         let mut lacks = Vec::new();
         let mut reached = first.max(self.floor);
-        for stored in self.extents.iter().map(|extent| extent.after.min(end)..extent.last).chain([end..end]) {
+        for stored in
+            self.extents.iter().map(|extent| extent.after.min(end)..extent.last).chain(std::iter::once(end..end))
+        {
             while reached < stored.start {
                 let next_base = self.bases.iter().map(|base| base.index).find(|index| *index > reached);
                 let last = next_base.map_or(stored.start, |base| base.min(stored.start));
