@@ -128,6 +128,14 @@ features! {
         /// The cluster has a slot for each of its [`crate::archives`], and a backup can have the
         /// limits and the audit trail.
         Archives,
+        /// The length of an argument follows the [`crate::entry_limits`], and entries can be longer.
+        LongerValues,
+        /// A watcher and a blocked command can have many keys.
+        ManyKeys,
+        /// Consumers can use a reserve while a disk is full.
+        ConsumerReserve,
+        /// Listeners list, close and invalidate the connections of other nodes.
+        ClusterClients,
     }
 }
 
