@@ -30,6 +30,29 @@ pub(crate) fn get(address: SocketAddr, path: &str) -> Option<(u16, String)> {
 }
 
 #[test]
+fn a_follower_measures_only_writes_as_the_latency_of_writes() {
+    let (cluster, pages) = with_pages(Cluster::create(OUTBOARD, 2).with_redis());
+    let follower = 3 - cluster.leader();
+    let mut client = cluster.redis_client(follower);
+    let counts = || {
+        let (_, metrics) = wait_for("the metrics", || get(pages[follower - 1], "/metrics"));
+        ["forward", "forwarded_write"].map(|name| {
+            let name = format!("outboard_{name}_duration_seconds_count ");
+            metrics.lines().find_map(|line| line.strip_prefix(&name)?.parse::<u64>().ok()).expect("the metric exists")
+        })
+    };
+    (0..20).for_each(|_| _ = client.call(["GET", "k"]));
+    (0..3).for_each(|_| _ = client.call(["SET", "k", "v"]));
+    let [all, writes] = counts();
+    assert!(all >= 23 && writes == 3, "{all} {writes}");
+    wait_for("a sample with the writes", || {
+        let status: Value = serde_json::from_str(&get(pages[follower - 1], "/status")?.1).ok()?;
+        client.call(["SET", "k", "v"]);
+        status["history"]["forwarded_write_us"].as_array()?.iter().any(Value::is_array).then_some(())
+    });
+}
+
+#[test]
 fn nodes_are_ready_while_they_have_a_leader_and_alive_without_one() {
     let (mut cluster, pages) = with_pages(Cluster::create(OUTBOARD, 3));
     for page in &pages {

@@ -27,6 +27,7 @@ struct Reading {
     writes: Durations,
     reads: Durations,
     forwards: Durations,
+    forwarded_writes: Durations,
     log_syncs: Durations,
 }
 
@@ -41,6 +42,7 @@ struct Sample {
     write: Quantiles,
     read: Quantiles,
     forward: Quantiles,
+    forwarded_write: Quantiles,
     log_sync: Quantiles,
 }
 
@@ -57,6 +59,7 @@ impl History {
             writes: metrics.writes.read(),
             reads: metrics.reads.read(),
             forwards: metrics.forwards.read(),
+            forwarded_writes: metrics.forwarded_writes.read(),
             log_syncs: metrics.log_syncs.read(),
         };
         if let Some(last) = &self.last {
@@ -80,6 +83,7 @@ impl History {
             "write_us": list(|sample| json!(sample.write)),
             "read_us": list(|sample| json!(sample.read)),
             "forward_us": list(|sample| json!(sample.forward)),
+            "forwarded_write_us": list(|sample| json!(sample.forwarded_write)),
             "log_sync_us": list(|sample| json!(sample.log_sync)),
         })
     }
@@ -103,6 +107,7 @@ impl Reading {
             write: quantiles(&self.writes, &last.writes),
             read: quantiles(&self.reads, &last.reads),
             forward: quantiles(&self.forwards, &last.forwards),
+            forwarded_write: quantiles(&self.forwarded_writes, &last.forwarded_writes),
             log_sync: quantiles(&self.log_syncs, &last.log_syncs),
         }
     }

@@ -127,6 +127,9 @@ fn requests(page: &mut Exposition, report: &NodeReport, metrics: &Metrics) {
     page.counter("outboard_lease_reads_total", leased).value(metrics.lease_reads() as f64);
     let forward = "Requests that the node forwarded to the leader, from their arrival until the reply.";
     page.histogram("outboard_forward_duration_seconds", forward).durations(&[], &metrics.forwards.read());
+    let forward = "The writes among the requests that the node forwarded to the leader.";
+    page.histogram("outboard_forwarded_write_duration_seconds", forward)
+        .durations(&[], &metrics.forwarded_writes.read());
     let mut responses = page.counter(
         "outboard_responses_total",
         "Responses to clients by kind: ok, rejected by the engine or a limit, failed in the engine, not_done and safe \

@@ -145,6 +145,8 @@ pub struct Metrics {
     pub read_run: Histogram,
     /// Requests that this node forwarded to the leader, from their arrival until the reply.
     pub forwards: Histogram,
+    /// The writes of clients among them.
+    pub forwarded_writes: Histogram,
     /// Syncs of the log to the disk.
     pub log_syncs: Histogram,
     /// What engines have reported in the commands that this node has run.

@@ -29,6 +29,8 @@ pub(crate) struct Forwarded {
 pub(crate) struct ForwardedRequest {
     pub(crate) to: NodeId,
     pub(crate) retry: RetryPolicy,
+    /// Whether it is a command that writes, or a transaction.
+    pub(crate) is_write: bool,
     /// The request as it was sent.
     pub(crate) encoded: Bytes,
     pub(crate) context: RequestContext,

@@ -65,7 +65,7 @@ fn draw_charts(frame: &mut Frame<'_>, area: Rect, view: &Value) {
     let latency = |name: &str| (history[name].clone(), true);
     let charts = [
         ("Writes", (history["entries"].clone(), false), "/s cluster"),
-        ("Write latency", latency(if leads { "write_us" } else { "forward_us" }), " p99"),
+        ("Write latency", latency(if leads { "write_us" } else { "forwarded_write_us" }), " p99"),
         ("Log sync", latency("log_sync_us"), " p99"),
         ("Reads", (history["reads"].clone(), false), "/s this node"),
         ("Read latency", latency("read_us"), " p99"),

@@ -64,6 +64,8 @@ impl Forwarder {
         }
         parked.await_reply(body.id(), &mut context);
         let retry = retry_policy(node, &body);
+        // Reads and the requests of the node itself are idempotent.
+        let is_write = retry != RetryPolicy::Idempotent && body.can_have_id();
         if context.is_incidental {
             body = incidental(body, node.control.format_level);
         }
@@ -77,7 +79,7 @@ impl Forwarder {
         let actor = context.actor.clone().filter(|_| is_understood());
         let ticket = self.send(node, to, (context.owner.clone(), actor, &context.reply), encoded.clone(), out);
         let forwarded = if is_wait { &mut self.forwarded.waits } else { &mut self.forwarded.requests };
-        forwarded.insert(ticket, ForwardedRequest { to, retry, encoded, context });
+        forwarded.insert(ticket, ForwardedRequest { to, retry, is_write, encoded, context });
         None
     }
 
@@ -184,8 +186,7 @@ impl Forwarder {
             | ForwardOutcome::NotDone
             | ForwardOutcome::Overloaded
             | ForwardOutcome::Unknown => {
-                let waited_us = node.now.mono_us.saturating_sub(forwarded.context.received_us);
-                node.metrics.forwards.observe_us(waited_us);
+                observe_duration(node, &forwarded);
                 replies.push_answer(forwarded.context.reply, Answer::Forwarded(answer));
             }
         }
@@ -249,10 +250,9 @@ impl Forwarder {
             let outcome = context.outcome();
             outcome.is_some_and(|outcome| context.maybe_applied || outcome.reply_bytes() > SESSION_REPLY_BYTES_MAX)
         };
-        for (_, ForwardedRequest { context, .. }) in self.forwarded.requests.extract_if(.., |_, it| is_due(&it.context))
-        {
-            node.metrics.forwards.observe_us(node.now.mono_us.saturating_sub(context.received_us));
-            context.answer(Response::ReplyEvicted, replies);
+        for (_, forwarded) in self.forwarded.requests.extract_if(.., |_, it| is_due(&it.context)) {
+            observe_duration(node, &forwarded);
+            forwarded.context.answer(Response::ReplyEvicted, replies);
         }
     }
 
@@ -276,6 +276,15 @@ impl Forwarder {
             into_pending(forwarded, replies)
         });
         again.collect()
+    }
+}
+
+/// Measures a forwarded request that is answered now.
+fn observe_duration(node: &NodeState, forwarded: &ForwardedRequest) {
+    let waited_us = node.now.mono_us.saturating_sub(forwarded.context.received_us);
+    node.metrics.forwards.observe_us(waited_us);
+    if forwarded.is_write {
+        node.metrics.forwarded_writes.observe_us(waited_us);
     }
 }
 
