@@ -6,22 +6,25 @@
 //! are answered with [`Response::Overloaded`] at once. One turn of the loop takes only a limited
 //! number of requests, so that heartbeats are never late.
 
+use crate::listener_calls::ListenerCalls;
 use crate::workers::backlog::ReplyBacklog;
 use crate::workers::changes::ChangeHistory;
 use crate::workers::persist::StoredSize;
+use bytes::Bytes;
 use outboard_net::Counters;
+use outboard_raft::NodeId;
 use outboard_sandbox::{Component, Digest, Manifest};
 use outboard_wire::audit::Notes;
 use outboard_wire::client::Response;
 use outboard_wire::entry_limits::EntryLimits;
-use outboard_wire::gateway::{GatewayRequest, NodeSummary, RdbPart, Service, Submission};
+use outboard_wire::gateway::{GatewayRequest, NodeSummary, PeerCall, RdbPart, Service, Submission};
 use outboard_wire::key_stats::KeyStats;
 use outboard_wire::limits::{BACKUPS_MAX, GATEWAY_TURN_BYTES, GATEWAY_TURN_REQUESTS, PENDING_REQUESTS_MAX};
 use outboard_wire::listeners::{Advertised, FurtherPorts};
 use outboard_wire::metrics::{Metrics, NodeReport};
 use outboard_wire::redis_users::{AclRequest, NO_LISTENER, RedisUsers};
 use outboard_wire::subscribers::CurrentLists;
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, VecDeque};
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
@@ -56,6 +59,7 @@ struct SharedState {
     notes: Arc<Notes>,
     backlog: Arc<ReplyBacklog>,
     stored: Arc<StoredSize>,
+    listener_calls: Arc<ListenerCalls>,
 }
 
 /// The state that the event loop and the gateways publish to each other.
@@ -198,6 +202,22 @@ impl Gateway {
         lists
     }
 
+    /// The numbers of the other nodes, each with whether it is connected.
+    pub fn peers(&self) -> BTreeMap<u64, bool> {
+        self.shared.listener_calls.peers()
+    }
+
+    /// Sends a request to the listener of another node. Returns `None` if there is no reply in time,
+    /// which takes about a second for a dead node.
+    pub async fn ask_peer(&self, node: u64, request: Bytes) -> Option<Bytes> {
+        self.shared.listener_calls.ask(NodeId(node), request).await
+    }
+
+    /// From now on, passes the requests of other nodes' listeners to this one.
+    pub fn take_peer_calls(&self, calls: Sender<PeerCall>) {
+        self.shared.listener_calls.set_listener(calls);
+    }
+
     /// From now on, passes the Redis users that the node has applied and the ACL commands of admins
     /// to a listener.
     pub fn share_users(&self, users: watch::Sender<Option<Arc<RedisUsers>>>, acl_requests: Sender<AclRequest>) {
@@ -282,6 +302,7 @@ pub(crate) fn open() -> (Gateway, GatewayReceiver) {
         notes: Arc::default(),
         backlog: Arc::default(),
         stored: Arc::default(),
+        listener_calls: Arc::default(),
     });
     (
         Gateway { requests: sender, shared: shared.clone() },
@@ -400,6 +421,10 @@ impl GatewayReceiver {
         self.shared.stored.clone()
     }
 
+    pub(crate) fn listener_calls(&self) -> Arc<ListenerCalls> {
+        self.shared.listener_calls.clone()
+    }
+
     pub(crate) fn notes(&self) -> Arc<Notes> {
         self.shared.notes.clone()
     }
@@ -450,7 +475,6 @@ fn publish_users(to: &watch::Sender<Option<Arc<RedisUsers>>>, users: &Arc<RedisU
 #[cfg(test)]
 mod tests {
     use super::*;
-    use bytes::Bytes;
     use outboard_wire::client::{CommandRequest, Consistency, RequestBody};
     use std::sync::Weak;
 

@@ -30,6 +30,7 @@
 //! | [`audit`] | passes this node's events to the audit trail, and the trail to a file |
 //! | `gateway` | where listeners for other protocols, such as Redis, submit requests |
 //! | `task_context` | the handles that async tasks beside the event loop need |
+//! | `listener_calls` | carries requests between the Redis listeners of two nodes |
 //! | `workers` | the threads that write the log, apply entries, run reads and check files |
 //! | `reply_sender` | delivers answers to clients, listeners and other nodes |
 //! | [`formation`] | the public functions for data directories |
@@ -69,6 +70,7 @@ mod error;
 mod files;
 pub mod formation;
 mod gateway;
+mod listener_calls;
 mod loop_sender;
 mod node;
 mod opening;

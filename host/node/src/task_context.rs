@@ -3,6 +3,7 @@
 
 use crate::clock::RealTime;
 use crate::data_dir::incoming::Incoming;
+use crate::listener_calls::ListenerCalls;
 use crate::loop_sender::LoopSender;
 use crate::published::PublishedState;
 use crate::reply_sender::task_handle;
@@ -44,6 +45,7 @@ pub(crate) struct TaskContext {
     /// Takes the events for the audit trail.
     pub(crate) notes: Arc<Notes>,
     pub(crate) net: Arc<Net>,
+    pub(crate) listener_calls: Arc<ListenerCalls>,
     pub(crate) component_store: ComponentStore,
     pub(crate) component_turns: Arc<ComponentTurns>,
     /// Sends messages to the event loop.

@@ -20,7 +20,7 @@
 //! Unit tests are below. `tests/processes/access/` has a table of forbidden actions and their
 //! errors, which it checks against real nodes.
 
-use crate::rules::{ADMINISTER, DEPLOY, READ, RequiredRole, Rule, rule};
+use crate::rules::{ADMINISTER, DEPLOY, READ, RequiredRole, Rule, WRITE, rule};
 use outboard_identity::Principal;
 use outboard_sandbox::Component;
 use outboard_state::control::Control;
@@ -51,6 +51,11 @@ pub fn backup_denial_reason(control: &Control, principal: &Principal) -> Option<
 /// Returns an error text if `principal` may not export records.
 pub fn export_denial_reason(control: &Control, principal: &Principal) -> Option<String> {
     check(control, principal, ADMINISTER, "copy all data")
+}
+
+/// Returns an error text if `principal` may not import records.
+pub fn import_denial_reason(control: &Control, principal: &Principal) -> Option<String> {
+    check(control, principal, WRITE, "import data")
 }
 
 /// Returns an error text if `principal` may not copy the state and the log for an archive.

@@ -24,7 +24,7 @@ pub(crate) enum RequiredRole {
 
 const ANY: RequiredRole = RequiredRole::Any;
 pub(crate) const READ: RequiredRole = RequiredRole::One(&[Role::Reader, Role::Writer]);
-const WRITE: RequiredRole = RequiredRole::One(&[Role::Writer]);
+pub(crate) const WRITE: RequiredRole = RequiredRole::One(&[Role::Writer]);
 const OPERATE: RequiredRole = RequiredRole::One(&[Role::Operator]);
 pub(crate) const DEPLOY: RequiredRole = RequiredRole::One(&[Role::Deployer]);
 const DATA: RequiredRole = RequiredRole::One(&[Role::Reader, Role::Writer, Role::Deployer]);

@@ -1,7 +1,7 @@
 //! Messages that begin and end a bulk transfer: the header of the stream, and the replies. The data
 //! between them is sent in raw chunks by `outboard-net`.
 
-use crate::audit::Page;
+use crate::audit::{Outcome, Page};
 use crate::backup_times::BackupTimes;
 use crate::catch_up::{SnapshotOffer, SnapshotReply};
 use crate::codec::{self, CodecError};
@@ -121,6 +121,18 @@ pub enum BulkHeader {
         kind: CopyKind,
         /// Time for which the client may accept nothing, in milliseconds.
         patience_ms: u32,
+    },
+    /// The listener of a node asks that of the receiver. A frame with the request follows. The response
+    /// is [`BulkReply::Done`] at once, and later the bytes of the reply. [`BulkReply::Refused`] means
+    /// that the receiver has no listener, or does not know this header.
+    Listener,
+    /// A client reports a step of an import, for the audit trail. The response is [`BulkReply::Done`].
+    /// [`BulkReply::Refused`] means that the node does not know this header.
+    Import {
+        /// The file or the server from which the data comes.
+        source: String,
+        /// Whether the import has started, or how it has ended.
+        outcome: Outcome,
     },
 }
 

@@ -39,6 +39,16 @@ pub enum RdbPart {
     Failed(String),
 }
 
+/// A request from the listener of another node. Only listeners know what its bytes mean.
+pub struct PeerCall {
+    /// The number of that node.
+    pub from: u64,
+    /// The request.
+    pub request: bytes::Bytes,
+    /// Takes the reply. If it is dropped, the other listener gets none.
+    pub reply: Box<dyn FnOnce(bytes::Bytes) + Send>,
+}
+
 /// Like [`GatewayRequest`], but its way back needs no allocation.
 pub struct Submission {
     /// See [`GatewayRequest::body`].

@@ -134,7 +134,7 @@ features! {
         ManyKeys,
         /// Consumers can use a reserve while a disk is full.
         ConsumerReserve,
-        /// Listeners list, close and invalidate the connections of other nodes.
+        /// Nodes understand the requests of each other's [listeners](crate::bulk::BulkHeader::Listener).
         ClusterClients,
     }
 }

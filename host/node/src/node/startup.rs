@@ -122,6 +122,7 @@ impl NodeParts {
             metrics: inputs.gateway.metrics().clone(),
             notes: inputs.gateway.notes(),
             net: net.clone(),
+            listener_calls: inputs.gateway.listener_calls(),
             component_store,
             component_turns: Arc::default(),
             loop_sender,
@@ -146,6 +147,7 @@ impl NodeParts {
         }
         tracing::info!(node = %folder.own.name, address = %net.local_addr(), cluster = %folder.cluster, "listening");
         context.metrics.set_time(Moment::Backup, last_backup::load(&folder.dir));
+        context.listener_calls.set_net(&net);
         begin_tasks(&context, folder, settings.seed.clone(), net_inputs.joins);
         begin_task(&context, "audit log", audit::file::maintain(context.clone(), settings.audit_log.clone()));
         begin_task(&context, "RDB files", rdb::serve(context.clone(), inputs.gateway.rdb_requests()));

@@ -75,6 +75,9 @@ pub(crate) async fn serve(context: TaskContext, mut stream: BulkStream) {
         (Ok(BulkHeader::Audit { may_be_stale, after }), _) => {
             audit::on_request(&context, &mut stream, may_be_stale, after).await
         }
+        (Ok(BulkHeader::Import { source, outcome }), _) => {
+            audit::on_import(&context, &mut stream, &source, outcome).await
+        }
         (Ok(BulkHeader::TablePlan), _) => table_plan::on_request(&context, &mut stream).await,
         (Ok(BulkHeader::Tables { may_be_stale }), _) => tables::on_tables(&context, &mut stream, may_be_stale).await,
         (Ok(BulkHeader::Certify(certify)), Principal::Node(node)) => {
@@ -101,6 +104,10 @@ pub(crate) async fn serve(context: TaskContext, mut stream: BulkStream) {
         (Ok(BulkHeader::SnapshotOffer(_)), _) if !Feature::SnapshotOffers.is_in(context.format_level) => {
             answer(&mut stream, BulkReply::Refused("the format level of this node is too low".into())).await
         }
+        (Ok(BulkHeader::Listener), _) if !Feature::ClusterClients.is_in(context.format_level) => {
+            answer(&mut stream, BulkReply::Refused("the format level of this node is too low".into())).await
+        }
+        (Ok(BulkHeader::Listener), Principal::Node(node)) => context.listener_calls.serve(&mut stream, *node).await,
         (Ok(BulkHeader::SnapshotOffer(offer)), Principal::Node(node)) => {
             snapshot::on_offer(&context, &mut stream, *node, offer).await
         }
@@ -112,6 +119,7 @@ pub(crate) async fn serve(context: TaskContext, mut stream: BulkStream) {
                 | BulkHeader::Certify(_)
                 | BulkHeader::Addresses
                 | BulkHeader::BackupTimes(_)
+                | BulkHeader::Listener
                 | BulkHeader::Authority,
             ),
             Principal::Client { .. },

@@ -25,10 +25,14 @@ use crate::remote::{session, tables};
 use bar::Bar;
 pub(crate) use flags::ImportArgs;
 use outboard_interchange::import::{self, ImportError, Opened, Outcome, Progress, Redis, Source, Target};
+use outboard_wire::audit;
 use serde_json::json;
+use tokio::time::timeout;
 
 /// Minimum timeout of a write. An election or a restart of a node must not end the import.
 const TIMEOUT_MIN: Duration = Duration::from_secs(60);
+/// Time for the record of an import's end in the audit trail. The cluster may be why it has failed.
+const LAST_RECORD_TIMEOUT: Duration = Duration::from_secs(2);
 
 pub(crate) async fn run(global: &Global, args: ImportArgs, out: &mut Output) -> Result<(), CliError> {
     let global = &global.without_stale_reads();
@@ -60,41 +64,52 @@ pub(crate) async fn run(global: &Global, args: ImportArgs, out: &mut Output) -> 
         assumed_layouts: args.assume_layout,
         timers: args.timers.into(),
     };
-    let mut fields = json!({ "other_databases": {} });
-    let source = match source {
-        Source::Redis(redis) if args.follow.follow => {
-            let moved = follow::run(redis, &target, &args.follow, bar, out).await;
-            if let Some(client) = target.client {
-                client.close().await;
-            }
-            return moved;
-        }
-        Source::Redis(ref redis) => {
-            let (address, other_databases) = (redis.address(), redis.other_databases());
-            hint::warn(findings::about_databases(&address, &other_databases).as_slice());
-            fields["other_databases"] = json!(other_databases);
-            if args.dry_run {
-                match redis.missing_commands(&follow::commands_of_cluster(&target).await?) {
-                    Some(commands) => {
-                        hint::warn(&findings::about_commands(&address, &commands));
-                        fields["missing_commands"] = findings::command_list(&commands);
-                    }
-                    None => hint!("commands that the cluster lacks are not listed, because {address} refuses INFO"),
-                }
-            }
-            source
-        }
-        Source::File(_) => source,
+    let origin = match (&source, &args.file) {
+        (Source::Redis(redis), _) => redis.address(),
+        (Source::File(_), path) => path.iter().map(|path| path.display().to_string()).collect(),
     };
-    let began = Instant::now();
-    let Outcome { tally, ended } = import::run(source, &target, bar.clone()).await?;
+    if let Some(client) = &target.client {
+        client.record_import(&origin, audit::Outcome::Started).await?;
+    }
+    let imported = match source {
+        Source::Redis(redis) if args.follow.follow => follow::run(redis, &target, &args.follow, bar, out).await,
+        Source::Redis(_) | Source::File(_) => copy(source, &target, bar, out).await,
+    };
     if let Some(client) = target.client {
-        tables::release(&client).await;
+        let outcome = if imported.is_ok() { audit::Outcome::Done } else { audit::Outcome::Failed };
+        // The result of the import matters more than its second record.
+        _ = timeout(LAST_RECORD_TIMEOUT, client.record_import(&origin, outcome)).await;
         client.close().await;
+    }
+    imported
+}
+
+/// Writes what the source has now. A target without a client is that of a dry run.
+async fn copy(source: Source, target: &Target, bar: Arc<Bar>, out: &mut Output) -> Result<(), CliError> {
+    let is_dry_run = target.client.is_none();
+    let mut fields = json!({ "other_databases": {} });
+    if let Source::Redis(redis) = &source {
+        let (address, other_databases) = (redis.address(), redis.other_databases());
+        hint::warn(findings::about_databases(&address, &other_databases).as_slice());
+        fields["other_databases"] = json!(other_databases);
+        if is_dry_run {
+            match redis.missing_commands(&follow::commands_of_cluster(target).await?) {
+                Some(commands) => {
+                    hint::warn(&findings::about_commands(&address, &commands));
+                    fields["missing_commands"] = findings::command_list(&commands);
+                }
+                None => hint!("commands that the cluster lacks are not listed, because {address} refuses INFO"),
+            }
+        }
+    }
+    let began = Instant::now();
+    let Outcome { tally, ended } = import::run(source, target, bar.clone()).await?;
+    if let Some(client) = &target.client {
+        tables::release(client).await;
     }
     bar.line.finish_and_clear();
     if !matches!(ended, Err(ImportError::Unfit { has_written: false, .. })) {
-        report::print(&tally, began.elapsed(), args.dry_run, fields, out)?;
+        report::print(&tally, began.elapsed(), is_dry_run, fields, out)?;
     }
     out.flush()?;
     ended?;
