@@ -312,7 +312,7 @@ tests:
           - exp_labels: { severity: warning, job: outboard, instance: n1, certificate: redis }
             exp_annotations:
               summary: 'The redis certificate of n1 expires within two weeks'
-              description: 'A node renews its own, so its log says why that fails. Replace that of the Redis listener and send SIGHUP; for the authority see outboard cluster authority.'
+              description: 'A node renews its own, so its log says why that fails. Replace the files of the Redis listener; for the authority see outboard cluster authority.'
   - interval: 1m
     input_series:
       - series: 'up{job="outboard", instance="n1"}'

@@ -230,4 +230,4 @@ groups:
           severity: warning
         annotations:
           summary: 'The {{ $labels.certificate }} certificate of {{ $labels.instance }} expires within two weeks'
-          description: 'A node renews its own, so its log says why that fails. Replace that of the Redis listener and send SIGHUP; for the authority see outboard cluster authority.'
+          description: 'A node renews its own, so its log says why that fails. Replace the files of the Redis listener; for the authority see outboard cluster authority.'

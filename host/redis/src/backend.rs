@@ -1,18 +1,27 @@
 //! The interface through which the listener uses the node.
 
+use bytes::Bytes;
 use outboard_wire::audit::Event;
 use outboard_wire::entry_limits::Limit;
-use outboard_wire::gateway::{GatewayRequest, NodeSummary, RdbPart, Submission};
+use outboard_wire::gateway::{GatewayRequest, NodeSummary, PeerCall, RdbPart, Submission};
 use outboard_wire::key_stats::KeyStats;
 use outboard_wire::manifest::Manifest;
 use outboard_wire::metrics::RedisReport;
 use outboard_wire::redis_users::{AclRequest, RedisUsers};
 use outboard_wire::subscribers::CurrentLists;
 use outboard_wire::workload::Workload;
+use std::collections::BTreeMap;
+use std::pin::Pin;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::mpsc::Receiver;
 use tokio::sync::{oneshot, watch};
+
+/// Interval at which a thread looks whether the node has started.
+const START_CHECK_EVERY: Duration = Duration::from_millis(10);
+
+/// The future reply of another node's listener; `None` if there is none in time.
+pub type PeerAnswer = Pin<Box<dyn Future<Output = Option<Bytes>>>>;
 
 /// The node, as the listener uses it. The methods are called on the listener's threads and must
 /// never block.
@@ -66,6 +75,19 @@ pub trait Backend: Clone + 'static {
     fn acl_requests(&self) -> Option<Receiver<AclRequest>> {
         None
     }
+    /// Returns the numbers of the other nodes, each with whether it is connected. `None` if there can
+    /// never be any.
+    fn peers(&self) -> Option<BTreeMap<u64, bool>> {
+        None
+    }
+    /// Sends a request to the listener of another node.
+    fn ask_peer(&self, _node: u64, _request: Bytes) -> PeerAnswer {
+        Box::pin(std::future::ready(None))
+    }
+    /// Returns the requests that the listeners of other nodes send. This is called once.
+    fn peer_calls(&self) -> Option<Receiver<PeerCall>> {
+        None
+    }
     /// Returns the size of the node's data, in bytes.
     fn stored_bytes(&self) -> u64 {
         0
@@ -101,6 +123,9 @@ pub(crate) trait DynBackend {
     fn rdb_file(&self) -> Option<Receiver<RdbPart>>;
     fn users(&self) -> Option<watch::Receiver<Option<Arc<RedisUsers>>>>;
     fn acl_requests(&self) -> Option<Receiver<AclRequest>>;
+    fn peers(&self) -> Option<BTreeMap<u64, bool>>;
+    fn ask_peer(&self, node: u64, request: Bytes) -> PeerAnswer;
+    fn peer_calls(&self) -> Option<Receiver<PeerCall>>;
     fn stored_bytes(&self) -> u64;
     fn bound_stored_bytes(&self, bound: u64);
     fn set_has_clients(&self, has_clients: bool);
@@ -110,6 +135,15 @@ pub(crate) trait DynBackend {
     fn on_refusal(&self, limit: Limit);
     fn report(&self, report: RedisReport);
     fn report_workload(&self, workload: Workload);
+}
+
+impl dyn DynBackend {
+    /// Waits until the node takes commands.
+    pub(crate) async fn until_started(&self) {
+        while self.is_starting() {
+            tokio::time::sleep(START_CHECK_EVERY).await;
+        }
+    }
 }
 
 /// Hides the type of a backend.
@@ -154,6 +188,18 @@ impl<B: Backend> DynBackend for Erased<B> {
 
     fn acl_requests(&self) -> Option<Receiver<AclRequest>> {
         self.0.acl_requests()
+    }
+
+    fn peers(&self) -> Option<BTreeMap<u64, bool>> {
+        self.0.peers()
+    }
+
+    fn ask_peer(&self, node: u64, request: Bytes) -> PeerAnswer {
+        self.0.ask_peer(node, request)
+    }
+
+    fn peer_calls(&self) -> Option<Receiver<PeerCall>> {
+        self.0.peer_calls()
     }
 
     fn stored_bytes(&self) -> u64 {

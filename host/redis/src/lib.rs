@@ -24,7 +24,7 @@
 //! | module | job |
 //! | --- | --- |
 //! | `server` | starts the threads and their tasks, accepts connections, and ends them when the node leaves |
-//! | `tasks` | work beside the connections: waiting clients, messages, long lists, users |
+//! | `tasks` | work beside the connections: waiting clients, messages, long lists, users, other nodes |
 //! | `worker` | the connections of one thread, and the delivery of their responses |
 //! | `connection` | one client: reads, starts commands in order, writes, and ends |
 //! | `commands` | the command table, what a command does, and the listener's own commands |
@@ -34,6 +34,7 @@
 //! | `options` | the options of the listener |
 //! | `access` | users, their valid rules, logins, and clients without a login |
 //! | `protocol` | bytes to commands and back, with or without TLS |
+//! | `tls` | the certificates of the listener and of its clients |
 //! | `backend` | the node, as the listener uses it |
 //! | `memory` | memory budgets, and the connections that wait for them |
 //! | `lock` | the locks that the threads share |
@@ -43,6 +44,7 @@
 //!
 //! - Replies have the order of their commands, and a connection sees its own writes.
 //! - No reply depends on the thread of a connection, and no limit on the number of threads.
+//! - The ID of a connection is unique in the cluster, and a command can name it on any node.
 //! - Bytes from clients cause errors, never panics.
 //! - Everything that a client can make grow has a bound in [`limits`].
 //! - A turn of one connection is short, whatever the client sends.
@@ -67,6 +69,7 @@ mod state;
 mod tasks;
 #[cfg(test)]
 mod testing;
+mod tls;
 mod worker;
 
 pub use access::credentials::Reloads;
@@ -74,11 +77,12 @@ pub use access::patterns::{PatternsError, parse_channels, parse_keys};
 pub use access::rules::{RulesError, parse_rules};
 pub use access::user::Role;
 pub use access::users::{Users, UsersError, user_line};
-pub use backend::Backend;
+pub use backend::{Backend, PeerAnswer};
 pub use commands::table::builtins::is_answered_by_listener;
 pub use commands::table::names::listener_commands;
 pub use features::discovery::is_master_name;
-pub use options::{InsecureListener, Options, TlsConfig, TlsError, UpgradeHint, check_exposure, tls_from_pem};
+pub use options::{InsecureListener, Options, UpgradeHint, check_exposure};
 pub use outboard_wire::limits::redis as limits;
 pub use protocol::input::fuzz_requests;
 pub use server::{Sockets, default_threads, serve, serve_on_sockets, serve_on_threads};
+pub use tls::{AuthClients, ClientCertificates, TlsConfig, TlsError, tls_from_pem, tls_with_clients};

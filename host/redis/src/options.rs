@@ -3,23 +3,23 @@
 
 use crate::access::credentials::Reloads;
 use crate::access::users::Users;
+use crate::tls::AuthClients;
 use outboard_wire::limits::MemoryBudget;
 use outboard_wire::limits::redis::CONNECTIONS_MAX;
 use rustls::ServerConfig;
-use rustls::pki_types::pem::PemObject;
-use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use std::fmt;
 use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 
-/// A certificate and its key, ready for new connections.
-pub type TlsConfig = Arc<ServerConfig>;
-
 /// Options of the listener.
 #[derive(Clone)]
 pub struct Options {
-    /// Server configuration for TLS, which then applies to all connections. See [`tls_from_pem`].
+    /// Server configuration for TLS, which then applies to all connections. See [`tls_from_pem`](crate::tls_from_pem).
     pub tls: Option<Arc<ServerConfig>>,
+    /// Whether `tls` asks clients for certificates, for CONFIG GET.
+    pub auth_clients: AuthClients,
+    /// Whether a client is logged in as the user that the common name in its certificate names.
+    pub takes_user_from_certificate: bool,
     /// The users of the node's file, beside those of the cluster. With any, clients need a login.
     pub users: Users,
     /// Whether clients need a login even without a users file.
@@ -36,6 +36,10 @@ pub struct Options {
     pub has_replicas: bool,
     /// Maximum number of connections at the same time.
     pub connections_max: usize,
+    /// Time after which an idle connection is closed, in seconds. 0 is never.
+    pub idle_timeout_s: u64,
+    /// The version of Redis to report, in place of that which fits the engine.
+    pub redis_version: Option<String>,
     /// Memory budget of all connections for requests that are incomplete or in progress, in bytes.
     pub request_bytes_max: usize,
     /// Memory budget of all connections for replies that clients have not read, in bytes.
@@ -75,6 +79,8 @@ impl Options {
         let half = |bytes: u64| usize::try_from(bytes / 2).unwrap_or(usize::MAX);
         Options {
             tls: None,
+            auth_clients: AuthClients::No,
+            takes_user_from_certificate: false,
             users: Users::no_login(),
             requires_login: false,
             reloads: Reloads::default(),
@@ -83,6 +89,8 @@ impl Options {
             is_sentinel_public: false,
             has_replicas: false,
             connections_max: CONNECTIONS_MAX,
+            idle_timeout_s: 0,
+            redis_version: None,
             request_bytes_max: half(memory.requests()),
             reply_bytes_max: half(memory.replies()),
             subscription_bytes_max: usize::try_from(memory.subscriptions()).unwrap_or(usize::MAX),
@@ -116,6 +124,8 @@ impl fmt::Debug for Options {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Options")
             .field("tls", &self.tls.is_some())
+            .field("auth_clients", &self.auth_clients)
+            .field("takes_user_from_certificate", &self.takes_user_from_certificate)
             .field("users", &self.users)
             .field("requires_login", &self.requires_login)
             .field("is_cluster", &self.is_cluster)
@@ -123,6 +133,8 @@ impl fmt::Debug for Options {
             .field("is_sentinel_public", &self.is_sentinel_public)
             .field("has_replicas", &self.has_replicas)
             .field("connections_max", &self.connections_max)
+            .field("idle_timeout_s", &self.idle_timeout_s)
+            .field("redis_version", &self.redis_version)
             .field("request_bytes_max", &self.request_bytes_max)
             .field("reply_bytes_max", &self.reply_bytes_max)
             .field("subscription_bytes_max", &self.subscription_bytes_max)
@@ -156,39 +168,6 @@ pub fn check_exposure(address: SocketAddr, options: &Options) -> Result<(), Inse
     if loopback || options.tls.is_some() || !options.is_open() { Ok(()) } else { Err(InsecureListener { address }) }
 }
 
-/// Why a certificate and key cannot be used for TLS. The error never contains any part of the key.
-#[derive(Debug, thiserror::Error)]
-pub enum TlsError {
-    /// The certificate file is invalid.
-    #[error("cannot use the certificate: {0}")]
-    Certificate(String),
-    /// The key file is invalid.
-    #[error("cannot use the private key: expected a PEM file with one PKCS #8, SEC 1 or PKCS #1 key")]
-    Key,
-    /// The certificate and the key do not work together.
-    #[error("cannot use the certificate with this private key: {0}")]
-    Pair(String),
-}
-
-/// Returns a configuration for TLS 1.2 and 1.3 with a certificate chain and its key, both in PEM
-/// format. Clients do not need a certificate; they can log in as users.
-pub fn tls_from_pem(certificates: &[u8], key: &[u8]) -> Result<Arc<ServerConfig>, TlsError> {
-    let chain: Result<Vec<CertificateDer<'static>>, _> = CertificateDer::pem_slice_iter(certificates).collect();
-    let chain = chain.map_err(|error| TlsError::Certificate(error.to_string()))?;
-    if chain.is_empty() {
-        return Err(TlsError::Certificate("the file contains no certificate in PEM format".to_owned()));
-    }
-    let key = PrivateKeyDer::from_pem_slice(key).map_err(|_| TlsError::Key)?;
-    let pair = |error: rustls::Error| TlsError::Pair(error.to_string());
-    let config = ServerConfig::builder_with_provider(Arc::new(rustls::crypto::ring::default_provider()))
-        .with_protocol_versions(&[&rustls::version::TLS13, &rustls::version::TLS12])
-        .map_err(pair)?
-        .with_no_client_auth()
-        .with_single_cert(chain, key)
-        .map_err(pair)?;
-    Ok(Arc::new(config))
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -211,7 +190,7 @@ mod tests {
         let users = Options { users: users.expect("a hash"), ..Options::default() };
         assert!(!exposed("0.0.0.0:1", &users));
         let (certificate, key) = crate::testing::certificate();
-        let tls = tls_from_pem(certificate.as_bytes(), key.as_bytes()).expect("a pair");
+        let tls = crate::tls_from_pem(certificate.as_bytes(), key.as_bytes()).expect("a pair");
         assert!(!exposed("0.0.0.0:1", &Options { tls: Some(tls), ..Options::default() }));
     }
 
@@ -221,18 +200,5 @@ mod tests {
         for word in ["10.0.0.5:6379", "certificate", "users", "127.0.0.1"] {
             assert!(text.contains(word), "{text}");
         }
-    }
-
-    #[test]
-    fn invalid_certificates_invalid_keys_and_mismatched_pairs_have_different_errors() {
-        let (certificate, key) = crate::testing::certificate();
-        let (_, other_key) = crate::testing::certificate();
-        let of = |certificate: &str, key: &str| {
-            tls_from_pem(certificate.as_bytes(), key.as_bytes()).map(drop).expect_err("no listener").to_string()
-        };
-        assert!(of("", &key).starts_with("cannot use the certificate: "));
-        assert!(of(&certificate, "").starts_with("cannot use the private key: "));
-        assert!(of(&certificate, &certificate).starts_with("cannot use the private key: "));
-        assert!(of(&certificate, &other_key).starts_with("cannot use the certificate with this private key: "));
     }
 }

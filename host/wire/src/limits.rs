@@ -425,10 +425,13 @@ pub mod reads {
 pub mod redis {
     use std::time::Duration;
 
-    /// Maximum number of connections. At the limit, a new connection replaces an unverified one:
-    /// one that has not logged in or, on a listener without users, has not sent a valid command. If
-    /// there is none, the new connection is refused.
+    /// Maximum number of connections without `--redis-maxclients`. At the limit, a new connection
+    /// replaces an unverified one: one that has not logged in or, on a listener without users, has not
+    /// sent a valid command. If there is none, the new connection is refused.
     pub const CONNECTIONS_MAX: usize = 16_384;
+    /// The part of a node's memory budget that `--redis-maxclients` needs for each connection, in
+    /// bytes. A higher number of connections is refused.
+    pub const MEMORY_PER_CONNECTION: u64 = 32 << 10;
     /// Maximum number of unverified connections from one source address. At the limit, a new
     /// connection replaces the one that has been idle for longest.
     pub const NEWCOMERS_PER_SOURCE_MAX: usize = 8_192;
@@ -493,7 +496,7 @@ pub mod redis {
     /// Time after which such an error is sent at the end of a command, even if more follow.
     pub const REFUSAL_TIME_MAX: Duration = Duration::from_millis(250);
     /// Maximum size of the names of a connection's subscriptions, with 400 bytes for each, in
-    /// bytes. Further ones are refused.
+    /// bytes, unless half of the memory for subscriptions is more. Further ones are refused.
     pub const SUBSCRIPTION_BYTES_MAX: usize = 8 << 20;
     /// Maximum length of a pattern of `PSUBSCRIBE` or `PUBSUB`, and of a prefix of `CLIENT
     /// TRACKING`, in bytes. A longer one is refused.
@@ -543,7 +546,7 @@ pub mod redis {
     pub const NAMES_MAX: usize = 128;
     /// Maximum number of commands in a transaction that describe the server, such as `INFO` and
     /// `COMMAND DOCS`. More are rejected.
-    pub const TRANSACTION_DESCRIPTIONS_MAX: usize = 8;
+    pub const TRANSACTION_DESCRIPTIONS_MAX: usize = 32;
     /// Maximum number of connection ids in one `CLIENT LIST ID`. More are rejected.
     pub const CLIENT_IDS_MAX: usize = 1_024;
     /// Maximum length of the name that a client sets for its connection, in bytes. A longer one is

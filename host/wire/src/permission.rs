@@ -147,6 +147,14 @@ impl Judge {
             || self.checks_rules && runs_script(self.manifest.commands[place].name.as_bytes())
     }
 
+    /// Returns keys whose readers may see a call: all that it concerns. `None` if only the engine knows
+    /// them. That holds for a command that Redis lacks, because its argument may stand for other keys,
+    /// as the name of an index does.
+    pub fn all_keys<'a>(&self, place: usize, words: &'a [Bytes]) -> Option<Vec<&'a Bytes>> {
+        let arguments_tell_all = self.facts(place).is_of_redis || !self.checks_patterns;
+        all_keys(&self.manifest.commands[place], words).filter(|_| arguments_tell_all)
+    }
+
     /// Returns the text of the limits for the engine; `None` if it would limit nothing.
     pub fn text_for_engine(&self, limits: &Limits) -> Option<String> {
         let of_listener = CALLABLE.split(' ').map(|name| {

@@ -1,193 +1,17 @@
-//! The flags of the Redis listener, and its ports. The listener binds them before the node starts,
-//! and `redis_serving` runs it.
+//! The ports of the Redis listener. It binds them before the node starts, and `redis_serving` runs it.
 
-use std::net::{IpAddr, SocketAddr, TcpListener};
+use std::net::{SocketAddr, TcpListener};
 use std::os::unix::net::UnixListener;
-use std::path::PathBuf;
 
 use crate::error::{CliError, Code};
-use crate::input::address;
-use crate::node::config::Config;
+use crate::node::redis_args::{PROTECT, RedisArgs};
 use crate::node::redis_serving::Serving;
 use crate::node::redis_sockets::{self, DEFAULT_PERMISSIONS, Places, SocketFile};
-use crate::node::reload::CredentialFiles;
-use crate::units::{self, parse_size};
-use clap::Args;
+use crate::node::reload::{CredentialFiles, TlsFiles};
 use outboard_node::Node;
-use outboard_redis::limits::{MASTER_NAME_BYTES_MAX, MASTER_NAMES_MAX, THREADS_MAX};
-use outboard_redis::{Options, Sockets, UpgradeHint};
+use outboard_redis::{AuthClients, Options, Sockets, UpgradeHint};
 use outboard_wire::limits::MemoryBudget;
 use outboard_wire::listeners::{Advertised, Endpoint, Port};
-
-/// Flags of the Redis listener.
-#[derive(Args, Clone, Debug, Default)]
-pub(crate) struct RedisArgs {
-    /// Serve Redis clients at this address, on this Unix socket, or on both with a comma between
-    /// them; an address requires TLS or logins unless it is a loopback address
-    #[arg(long, env = "OUTBOARD_REDIS", value_name = "IP:PORT|PATH", value_parser = Places::parse)]
-    pub(crate) redis: Vec<Places>,
-    /// Permissions of the Unix socket, in octal; 770 also admits the node's group [default: 700]
-    #[arg(long, env = "OUTBOARD_REDIS_UNIXSOCKETPERM", value_name = "MODE", value_parser = redis_sockets::permissions)]
-    pub(crate) redis_unixsocketperm: Option<u32>,
-    /// Address to which clients of Sentinel and Redis Cluster are sent [default: that of --redis;
-    /// for 0.0.0.0, the node's host]
-    #[arg(long, env = "OUTBOARD_REDIS_ADVERTISE", value_name = "HOST:PORT", value_parser = advertised)]
-    pub(crate) redis_advertise: Option<Endpoint>,
-    /// Also listen at this address as a Sentinel that serves no data, with the same TLS and users
-    #[arg(long, env = "OUTBOARD_REDIS_SENTINEL", value_name = "IP:PORT", value_parser = address::listener)]
-    pub(crate) redis_sentinel: Option<SocketAddr>,
-    /// Address at which clients reach the Sentinel port [default: its port, at the host of
-    /// --redis-advertise]
-    #[arg(long, env = "OUTBOARD_REDIS_SENTINEL_ADVERTISE", value_name = "HOST:PORT", value_parser = advertised)]
-    pub(crate) redis_sentinel_advertise: Option<Endpoint>,
-    /// Let clients of the Sentinel port find the nodes without a login
-    #[arg(long, env = "OUTBOARD_REDIS_SENTINEL_PUBLIC")]
-    pub(crate) redis_sentinel_public: bool,
-    /// Show Sentinel clients the nodes beside the master as its replicas; set it on every node
-    #[arg(long, env = "OUTBOARD_REDIS_SENTINEL_REPLICAS")]
-    pub(crate) redis_sentinel_replicas: bool,
-    /// Open this extra Redis port for clients that connect through HOST, such as the host of a
-    /// container
-    #[arg(long, env = "OUTBOARD_REDIS_FORWARDED", value_name = "HOST:PORT", value_parser = advertised)]
-    pub(crate) redis_forwarded: Option<Endpoint>,
-    /// Open this extra Sentinel port for the clients of --redis-forwarded
-    #[arg(long, env = "OUTBOARD_REDIS_SENTINEL_FORWARDED", value_name = "HOST:PORT", value_parser = advertised)]
-    pub(crate) redis_sentinel_forwarded: Option<Endpoint>,
-    /// Appear to Redis clients as a Redis Cluster with one shard
-    #[arg(long, env = "OUTBOARD_REDIS_CLUSTER")]
-    pub(crate) redis_cluster: bool,
-    /// Master names for Sentinel clients that choose from a list, such as redis-py [default:
-    /// mymaster,outboard]
-    #[arg(long, env = "OUTBOARD_REDIS_MASTER_NAMES", value_name = "NAME,…", value_parser = master_names)]
-    pub(crate) redis_master_names: Option<MasterNames>,
-    /// File with the users of the Redis listener; outboard redis user NAME prints a line for it,
-    /// and SIGHUP reloads it
-    #[arg(long, env = "OUTBOARD_REDIS_USERS_FILE", value_name = "FILE")]
-    pub(crate) redis_users: Option<PathBuf>,
-    /// Admit only Redis clients with a password, even without --redis-users; outboard redis acl
-    /// creates their users
-    #[arg(long, env = "OUTBOARD_REDIS_REQUIRE_LOGIN")]
-    pub(crate) redis_require_login: bool,
-    /// TLS certificate chain of the Redis listener (PEM); SIGHUP reloads it and its key
-    #[arg(long, env = "OUTBOARD_REDIS_CERT_FILE", value_name = "FILE")]
-    pub(crate) redis_cert: Option<PathBuf>,
-    /// TLS private key of the Redis listener (PEM)
-    #[arg(long, env = "OUTBOARD_REDIS_KEY_FILE", value_name = "FILE")]
-    pub(crate) redis_key: Option<PathBuf>,
-    /// If a command fails inside a MULTI or a script, keep the other writes, as Redis does
-    #[arg(long, env = "OUTBOARD_REDIS_KEEP_GOING")]
-    pub(crate) redis_keep_going: bool,
-    /// Number of threads that serve Redis clients [default: half of the cores, 1 to 8]
-    #[arg(long, env = "OUTBOARD_REDIS_THREADS", value_name = "N", value_parser = threads)]
-    pub(crate) redis_threads: Option<usize>,
-    /// Refuse the writes of Redis clients that add data while the node stores more than this
-    /// [default: 0, no bound]
-    #[arg(long, env = "OUTBOARD_REDIS_MAXMEMORY", value_name = "SIZE", value_parser = parse_size)]
-    pub(crate) redis_maxmemory: Option<u64>,
-    /// Refuse the writes of Redis clients while fewer than this many other voters are up [default: 0]
-    #[arg(long, env = "OUTBOARD_REDIS_MIN_REPLICAS_TO_WRITE", value_name = "N", value_parser = replicas)]
-    pub(crate) redis_min_replicas_to_write: Option<u32>,
-}
-
-impl RedisArgs {
-    /// Takes settings from the configuration file if no flag or environment variable sets them.
-    pub(crate) fn resolve(self, file: &Config) -> Result<RedisArgs, CliError> {
-        let endpoint = |flag, key| file.or(flag, key, advertised);
-        Ok(RedisArgs {
-            redis: if self.redis.is_empty() {
-                Vec::from_iter(file.or(None, "redis", Places::parse)?)
-            } else {
-                self.redis
-            },
-            redis_unixsocketperm: file.or(
-                self.redis_unixsocketperm,
-                "redis-unixsocketperm",
-                redis_sockets::permissions,
-            )?,
-            redis_advertise: endpoint(self.redis_advertise, "redis-advertise")?,
-            redis_sentinel: file.or(self.redis_sentinel, "redis-sentinel", address::listener)?,
-            redis_sentinel_advertise: endpoint(self.redis_sentinel_advertise, "redis-sentinel-advertise")?,
-            redis_sentinel_public: file.is_on("redis-sentinel-public")? || self.redis_sentinel_public,
-            redis_sentinel_replicas: file.is_on("redis-sentinel-replicas")? || self.redis_sentinel_replicas,
-            redis_forwarded: endpoint(self.redis_forwarded, "redis-forwarded")?,
-            redis_sentinel_forwarded: endpoint(self.redis_sentinel_forwarded, "redis-sentinel-forwarded")?,
-            redis_cluster: file.is_on("redis-cluster")? || self.redis_cluster,
-            redis_master_names: file.or(self.redis_master_names, "redis-master-names", master_names)?,
-            redis_users: self.redis_users.or_else(|| file.path_of("redis-users")),
-            redis_require_login: file.is_on("redis-require-login")? || self.redis_require_login,
-            redis_cert: self.redis_cert.or_else(|| file.path_of("redis-cert")),
-            redis_key: self.redis_key.or_else(|| file.path_of("redis-key")),
-            redis_keep_going: file.is_on("redis-keep-going")? || self.redis_keep_going,
-            redis_threads: file.or(self.redis_threads, "redis-threads", threads)?,
-            redis_maxmemory: file.or(self.redis_maxmemory, "redis-maxmemory", parse_size)?,
-            redis_min_replicas_to_write: file.or(
-                self.redis_min_replicas_to_write,
-                "redis-min-replicas-to-write",
-                replicas,
-            )?,
-        })
-    }
-
-    /// Returns where to listen, unless a setting lacks the port or socket that it belongs to.
-    fn places(&self) -> Result<Places, CliError> {
-        let places = self.redis.iter().try_fold(Places::default(), Places::and);
-        let places = places.map_err(|why| CliError::new(Code::Usage, format!("--redis: {why}")))?;
-        let of_sentinel = self.redis_sentinel_advertise.is_some()
-            || self.redis_sentinel_forwarded.is_some()
-            || self.redis_sentinel_public;
-        let of_port = self.redis_cert.is_some() || self.redis_key.is_some() || self.redis_advertise.is_some();
-        let of_port = of_port || self.redis_cluster || self.redis_sentinel_replicas;
-        let of_port = of_port || self.redis_sentinel.is_some() || self.redis_forwarded.is_some();
-        let of_any = self.redis_users.is_some() || self.redis_require_login;
-        let of_any = of_any || self.redis_master_names.is_some() || self.redis_threads.is_some();
-        let of_any = of_any || self.redis_maxmemory.is_some() || self.redis_min_replicas_to_write.is_some();
-        let (text, help) = if of_sentinel && self.redis_sentinel.is_none() {
-            ("the settings of the Sentinel port need its address", "use --redis-sentinel IP:PORT")
-        } else if self.redis_sentinel_forwarded.is_some() && self.redis_forwarded.is_none() {
-            ("a forwarded Sentinel port sends its clients to a forwarded Redis port", "use --redis-forwarded HOST:PORT")
-        } else if self.redis_unixsocketperm.is_some() && places.path.is_none() {
-            ("the permissions of the Unix socket need its path", "use --redis PATH")
-        } else if (of_port || of_any) && self.redis.is_empty() {
-            ("the settings of the Redis listener need its address", "use --redis IP:PORT")
-        } else if of_port && places.address.is_none() {
-            ("TLS, Sentinel and cluster mode need an address beside the Unix socket", "use --redis IP:PORT,PATH")
-        } else if self.redis_cert.is_some() != self.redis_key.is_some() {
-            ("TLS needs a certificate and its key", PROTECT)
-        } else {
-            return Ok(places);
-        };
-        Err(CliError::new(Code::Usage, text).help(help))
-    }
-}
-
-fn advertised(text: &str) -> Result<Endpoint, String> {
-    let is_reachable = |at: &Endpoint| at.port != 0 && !at.host.parse().is_ok_and(|ip: IpAddr| ip.is_unspecified());
-    let expected = || "expected HOST:PORT to which a client can connect, such as db1.example.com:6379".to_owned();
-    Endpoint::parse(text.trim()).filter(is_reachable).ok_or_else(expected)
-}
-
-fn threads(text: &str) -> Result<usize, String> {
-    units::parse_threads(text, THREADS_MAX)
-}
-
-fn replicas(text: &str) -> Result<u32, String> {
-    text.trim().parse().map_err(|_| "expected a number of voters, such as 2".to_owned())
-}
-
-/// The value of `--redis-master-names`.
-#[derive(Clone, Debug)]
-pub(crate) struct MasterNames(Vec<String>);
-
-fn master_names(text: &str) -> Result<MasterNames, String> {
-    let names: Vec<String> = text.split(',').map(|name| name.trim().to_owned()).collect();
-    if names.len() > MASTER_NAMES_MAX || !names.iter().all(|name| outboard_redis::is_master_name(name.as_bytes())) {
-        return Err(format!(
-            "expected up to {MASTER_NAMES_MAX} names with commas between them, each of 1 to {MASTER_NAME_BYTES_MAX} \
-             printable ASCII characters without spaces"
-        ));
-    }
-    Ok(MasterNames(names))
-}
 
 /// One port of a listener.
 struct Socket {
@@ -265,10 +89,23 @@ impl Listener {
         if args.redis.is_empty() {
             return Ok(None);
         }
-        let files = CredentialFiles::new(args.redis_cert.clone().zip(args.redis_key.clone()), args.redis_users.clone());
+        let connections_max = args.connections_max(memory)?;
+        let auth_clients = args.auth_clients();
+        let tls = args.redis_cert.clone().zip(args.redis_key.clone()).map(|(certificate, key)| TlsFiles {
+            certificate,
+            key,
+            authorities: args.redis_ca_cert.clone().filter(|_| auth_clients != AuthClients::No),
+            are_clients_optional: auth_clients == AuthClients::Optional,
+        });
+        let files = CredentialFiles::new(tls, args.redis_users.clone());
         let usual = files.read_into(usual_options(memory))?;
         let master_names = args.redis_master_names.clone().map_or_else(|| usual.master_names.clone(), |names| names.0);
         let options = Options {
+            auth_clients,
+            takes_user_from_certificate: args.redis_tls_auth_clients_user == Some(true),
+            connections_max,
+            idle_timeout_s: args.redis_timeout.unwrap_or(0),
+            redis_version: args.redis_version.clone(),
             requires_login: args.redis_require_login,
             keeps_going: args.redis_keep_going,
             is_cluster: args.redis_cluster,
@@ -320,7 +157,7 @@ impl Listener {
         ports.chain(self.unix.iter().map(|(_, file)| ("local Redis clients", file.0.display().to_string()))).collect()
     }
 
-    /// Returns the files that SIGHUP reloads.
+    /// Returns the files that the node reloads.
     pub(crate) fn credential_files(&self) -> CredentialFiles {
         self.files.clone()
     }
@@ -352,8 +189,6 @@ impl Listener {
         self.open().serve(node);
     }
 }
-
-const PROTECT: &str = "use --redis-cert FILE and --redis-key FILE, or --redis-require-login, or --redis-users FILE";
 
 fn usual_options(memory: MemoryBudget) -> Options {
     let databases = "the engine `redis` has this; see: outboard engine upgrade redis --dry-run";
@@ -392,12 +227,24 @@ mod tests {
     }
 
     #[test]
-    fn the_number_of_threads_has_bounds_and_needs_a_listener() {
-        assert_eq!(["1", " 64 "].map(threads), [Ok(1), Ok(64)]);
-        for wrong in ["0", "65", "-1", "", "two", "1.5"] {
-            assert_eq!(threads(wrong), Err("expected a number of threads from 1 to 64".to_owned()), "{wrong}");
-        }
+    fn the_number_of_threads_needs_a_listener() {
         assert_eq!(options_error(RedisArgs { redis_threads: Some(2), ..RedisArgs::default() }).code, Code::Usage);
+    }
+
+    #[test]
+    fn client_certificates_need_their_ca_and_many_connections_need_memory() {
+        let plain = RedisArgs { redis: places("127.0.0.1:0"), ..RedisArgs::default() };
+        let tls = RedisArgs { redis_cert: Some("c".into()), redis_key: Some("k".into()), ..plain.clone() };
+        for (args, advice) in [
+            (RedisArgs { redis_ca_cert: Some("ca".into()), ..plain.clone() }, "--redis-cert FILE"),
+            (RedisArgs { redis_tls_auth_clients: Some(AuthClients::Yes), ..plain.clone() }, "--redis-ca-cert FILE"),
+            (RedisArgs { redis_tls_auth_clients: Some(AuthClients::Optional), ..tls.clone() }, "--redis-ca-cert FILE"),
+            (RedisArgs { redis_tls_auth_clients_user: Some(true), ..tls }, "--redis-ca-cert FILE"),
+            (RedisArgs { redis_maxclients: Some(65_536), ..plain }, "--memory 2GiB"),
+        ] {
+            let error = options_error(args);
+            assert!(error.code == Code::Usage && error.help.is_some_and(|help| help.contains(advice)), "{advice}");
+        }
     }
 
     fn with_sentinel(address: [u8; 4]) -> RedisArgs {

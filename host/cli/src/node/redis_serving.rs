@@ -3,19 +3,21 @@
 //! compiles its engine. Its clients keep their connections when the node has started.
 
 use crate::units::now_ms;
+use bytes::Bytes;
 use outboard_node::{Gateway, Node};
-use outboard_redis::Backend;
+use outboard_redis::{Backend, PeerAnswer};
 use outboard_sandbox::Manifest;
 use outboard_wire::audit::Event;
 use outboard_wire::client::Response;
 use outboard_wire::entry_limits::Limit;
-use outboard_wire::gateway::{GatewayRequest, NodeSummary, RdbPart, Submission};
+use outboard_wire::gateway::{GatewayRequest, NodeSummary, PeerCall, RdbPart, Submission};
 use outboard_wire::key_stats::KeyStats;
 use outboard_wire::listeners::{Advertised, FurtherPorts};
 use outboard_wire::metrics::RedisReport;
 use outboard_wire::redis_users::{AclRequest, RedisUsers};
 use outboard_wire::subscribers::CurrentLists;
 use outboard_wire::workload::Workload;
+use std::collections::BTreeMap;
 use std::convert::Infallible;
 use std::io;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -28,6 +30,8 @@ use tokio::sync::{mpsc, oneshot, watch};
 const LOOP_CHECK_EVERY: Duration = Duration::from_millis(2);
 /// Maximum number of ACL commands of admins that wait for the listener.
 const ACL_REQUESTS_MAX: usize = 64;
+/// Maximum number of requests of other nodes' listeners that wait for this one.
+const PEER_CALLS_MAX: usize = 64;
 
 /// A listener that accepts clients until this is dropped.
 pub(crate) struct Serving {
@@ -207,6 +211,21 @@ impl Backend for NodeBackend {
 
     fn acl_requests(&self) -> Option<mpsc::Receiver<AclRequest>> {
         self.0.acl_requests.lock().unwrap_or_else(PoisonError::into_inner).take()
+    }
+
+    fn peers(&self) -> Option<BTreeMap<u64, bool>> {
+        Some(self.gateway().map_or_else(BTreeMap::new, Gateway::peers))
+    }
+
+    fn ask_peer(&self, node: u64, request: Bytes) -> PeerAnswer {
+        let gateway = self.gateway().cloned();
+        Box::pin(async move { gateway?.ask_peer(node, request).await })
+    }
+
+    fn peer_calls(&self) -> Option<mpsc::Receiver<PeerCall>> {
+        let (calls, received) = mpsc::channel(PEER_CALLS_MAX);
+        self.tell(move |gateway| gateway.take_peer_calls(calls));
+        Some(received)
     }
 
     fn stored_bytes(&self) -> u64 {

@@ -1,34 +1,55 @@
-//! The files with the certificate and the users of the Redis listener. A node reads them at its
-//! start, and again at each SIGHUP. That signal never ends a node.
+//! The files with the certificates and the users of the Redis listener. A node reads them at its start,
+//! and again when they have changed or at SIGHUP. That signal never ends a node.
 
 use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
+use std::sync::mpsc::{Receiver, RecvTimeoutError};
 use std::sync::{Arc, Mutex, PoisonError};
-use std::time::SystemTime;
+use std::time::{Duration, SystemTime};
 
 use crate::error::{CliError, Code, unreadable};
 use crate::input::signals;
+use crate::node::watched_files::WatchedFiles;
 use outboard_interchange::text;
 use outboard_node::Gateway;
-use outboard_redis::{Options, Reloads, TlsConfig, TlsError, Users};
+use outboard_redis::{ClientCertificates, Options, Reloads, TlsConfig, TlsError, Users};
 use outboard_wire::metrics::Moment;
 use tokio::runtime::Runtime;
 use tokio::signal::unix::{Signal, SignalKind};
 
-/// The files with the certificate and the users of a listener.
+/// Interval at which the node looks whether the files have changed.
+const CHECK_EVERY: Duration = Duration::from_secs(1);
+
+/// The files for TLS.
+#[derive(Clone)]
+pub(crate) struct TlsFiles {
+    pub(crate) certificate: PathBuf,
+    pub(crate) key: PathBuf,
+    /// The CAs of the clients, if the listener asks for their certificates.
+    pub(crate) authorities: Option<PathBuf>,
+    /// Whether a client may come without a certificate all the same.
+    pub(crate) are_clients_optional: bool,
+}
+
+/// The files with the certificates and the users of a listener.
 #[derive(Clone, Default)]
 pub(crate) struct CredentialFiles {
-    /// The certificate chain and its key.
-    tls: Option<(PathBuf, PathBuf)>,
+    tls: Option<TlsFiles>,
     users: Option<PathBuf>,
+    watched_tls: WatchedFiles,
+    watched_users: WatchedFiles,
     reloads: Reloads,
     /// When the certificate in use expires.
     expiry: Arc<Mutex<Option<SystemTime>>>,
 }
 
 impl CredentialFiles {
-    pub(crate) fn new(tls: Option<(PathBuf, PathBuf)>, users: Option<PathBuf>) -> CredentialFiles {
-        CredentialFiles { tls, users, ..CredentialFiles::default() }
+    /// Begins to watch the files, which have yet to be read.
+    pub(crate) fn new(tls: Option<TlsFiles>, users: Option<PathBuf>) -> CredentialFiles {
+        let of_tls = tls.iter().flat_map(|it| [&it.certificate, &it.key].into_iter().chain(&it.authorities));
+        let watched_tls = WatchedFiles::new(of_tls.cloned().collect());
+        let watched_users = WatchedFiles::new(Vec::from_iter(users.clone()));
+        CredentialFiles { tls, users, watched_tls, watched_users, ..CredentialFiles::default() }
     }
 
     /// Reads the files, and returns the options with their content.
@@ -38,27 +59,48 @@ impl CredentialFiles {
         Ok(Options { reloads: self.reloads.clone(), ..options })
     }
 
-    /// Reads the files again. The listener keeps what it has in place of a file with an error.
-    fn reload(&self) {
-        if self.tls.is_none() && self.users.is_none() {
-            return tracing::info!("SIGHUP reloads nothing: this node has no certificate or users for Redis clients");
-        }
-        if let Err(error) = self.read_tls(|tls| self.reloads.replace_tls(tls)) {
-            tracing::error!("the Redis listener keeps its certificate: {}", error.message);
-        }
-        if let Err(error) = self.read_users(|users| self.reloads.replace_users(users)) {
-            tracing::error!("the Redis listener keeps its users: {}", error.message);
+    /// Reloads the files that change, and all of them at each hangup, until the node ends. The listener
+    /// keeps what it has in place of a file with an error.
+    fn keep_current(mut self, hangups: &Receiver<()>, node: &Gateway) {
+        loop {
+            let is_asked = match hangups.recv_timeout(CHECK_EVERY) {
+                Ok(()) => true,
+                Err(RecvTimeoutError::Timeout) => false,
+                Err(RecvTimeoutError::Disconnected) => return,
+            };
+            if is_asked && self.tls.is_none() && self.users.is_none() {
+                tracing::info!("SIGHUP reloads nothing: this node has no certificate or users for Redis clients");
+            }
+            if self.watched_tls.are_due(is_asked) {
+                match self.read_tls(|tls| self.reloads.replace_tls(tls)) {
+                    Ok(()) => self.publish_expiry(node),
+                    Err(error) => tracing::error!("the Redis listener keeps its certificate: {}", error.message),
+                }
+            }
+            if self.watched_users.are_due(is_asked)
+                && let Err(error) = self.read_users(|users| self.reloads.replace_users(users))
+            {
+                tracing::error!("the Redis listener keeps its users: {}", error.message);
+            }
         }
     }
 
     fn read_tls(&self, take: impl FnOnce(TlsConfig)) -> Result<(), CliError> {
-        let Some((certificate, key)) = &self.tls else { return Ok(()) };
+        let Some(TlsFiles { certificate, key, authorities, are_clients_optional }) = &self.tls else { return Ok(()) };
         let unusable = |error: TlsError| {
-            let path = if matches!(error, TlsError::Key) { key } else { certificate };
+            let path = match error {
+                TlsError::Key => key,
+                TlsError::Authority(_) => authorities.as_ref().unwrap_or(certificate),
+                TlsError::Certificate(_) | TlsError::Pair(_) => certificate,
+            };
             CliError::new(Code::Credentials, format!("{}: {error}", path.display()))
         };
         let chain = read_pem(certificate)?;
-        take(outboard_redis::tls_from_pem(&chain, &read_pem(key)?).map_err(unusable)?);
+        let of_clients = authorities.as_deref().map(read_pem).transpose()?;
+        let clients = of_clients
+            .as_deref()
+            .map(|authorities| ClientCertificates { authorities, are_optional: *are_clients_optional });
+        take(outboard_redis::tls_with_clients(&chain, &read_pem(key)?, clients).map_err(unusable)?);
         *self.expiry.lock().unwrap_or_else(PoisonError::into_inner) = outboard_identity::first_expiry(&chain);
         Ok(())
     }
@@ -96,19 +138,14 @@ impl Hangups {
         signals::listen(SignalKind::hangup()).map(Hangups)
     }
 
-    /// Reloads the files after each signal, on a thread of its own: a read can hang, and must delay
-    /// neither the watchdog nor the end of the process. Call it inside the runtime.
+    /// Reloads the files on a thread of its own: a read can hang, and must delay neither the watchdog
+    /// nor the end of the process. Call it inside the runtime.
     pub(crate) fn serve(mut self, files: CredentialFiles, node: Gateway) {
         files.publish_expiry(&node);
         let (wake, woken) = std::sync::mpsc::sync_channel(1);
-        let reload = move || {
-            for () in woken {
-                files.reload();
-                files.publish_expiry(&node);
-            }
-        };
+        let reload = move || files.keep_current(&woken, &node);
         if let Err(error) = std::thread::Builder::new().name("reload".into()).spawn(reload) {
-            return tracing::error!(%error, "cannot start a thread; SIGHUP reloads nothing");
+            return tracing::error!(%error, "cannot start a thread; the Redis listener keeps its certificate and its users");
         }
         tokio::spawn(async move {
             while self.0.recv().await.is_some() {

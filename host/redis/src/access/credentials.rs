@@ -61,13 +61,20 @@ pub(crate) struct Credentials {
     users: Lock<Arc<Directory>>,
     /// Whether a connection has ever had a user from which keys or channels are hidden.
     has_patterns: AtomicBool,
+    /// Whether the node can store users.
+    pub(crate) has_stored_users: bool,
     is_confirmed: AtomicBool,
 }
 
 impl Credentials {
-    pub(crate) fn new(tls: Option<Arc<ServerConfig>>, users: Directory) -> Credentials {
-        let (tls, users) = (Lock::new(tls), Lock::new(Arc::new(users)));
-        Credentials { tls, users, has_patterns: AtomicBool::new(false), is_confirmed: AtomicBool::new(false) }
+    pub(crate) fn new(tls: Option<Arc<ServerConfig>>, users: Directory, has_stored_users: bool) -> Credentials {
+        Credentials {
+            tls: Lock::new(tls),
+            users: Lock::new(Arc::new(users)),
+            has_patterns: AtomicBool::new(false),
+            has_stored_users,
+            is_confirmed: AtomicBool::new(!has_stored_users),
+        }
     }
 
     pub(crate) fn tls(&self) -> Option<Arc<ServerConfig>> {

@@ -35,6 +35,15 @@ pub(crate) enum Proof {
     /// It has logged in as a user that needs no password.
     Any,
     Password(PasswordId),
+    /// Its certificate has the name of the user.
+    Certificate,
+}
+
+impl Proof {
+    /// Returns whether the client has shown that it has a password or a private key.
+    pub(crate) fn is_secret(self) -> bool {
+        matches!(self, Proof::Password(_) | Proof::Certificate)
+    }
 }
 
 impl Directory {
@@ -93,6 +102,7 @@ impl Directory {
         self.get(name).filter(|user| user.is_on).filter(|user| match proof {
             Proof::None | Proof::Any => user.needs_no_password && self.open_default.is_some(),
             Proof::Password(id) => user.has_password(id),
+            Proof::Certificate => true,
         })
     }
 

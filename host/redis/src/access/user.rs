@@ -3,6 +3,7 @@
 use super::passwords::{Password, PasswordId, random};
 use super::rules::{MANAGING, grant};
 use outboard_access::{Dialect, Limits};
+use serde::{Deserialize, Serialize};
 
 /// Maximum length of a name, in bytes.
 const NAME_BYTES_MAX: usize = 128;
@@ -35,7 +36,7 @@ pub enum Role {
 }
 
 /// Identifies a user by its name.
-#[derive(Copy, Clone, Eq, PartialEq, Debug)]
+#[derive(Copy, Clone, Eq, PartialEq, Ord, PartialOrd, Debug, Serialize, Deserialize)]
 pub(crate) struct UserId([u8; 16]);
 
 impl Role {

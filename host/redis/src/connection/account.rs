@@ -11,11 +11,12 @@
 //! In the last two cases, a connection that may receive what is now hidden from it is closed too.
 
 use super::Connection;
+use crate::access::credentials::Credentials;
 use crate::access::directory::{Directory, Proof};
 use crate::access::user::User;
 use crate::features::command_stats::CommandName;
 use crate::features::subscriptions::Topic;
-use crate::state::ListenerState;
+use crate::state::accounts::Accounts;
 use crate::state::log_throttle::LogTopic;
 use outboard_access::Limits;
 use std::sync::Arc;
@@ -24,20 +25,20 @@ const WHY: &str = "its user was changed or removed";
 
 impl Connection {
     /// Gives the session its user as it is now. Returns false if that ends the connection.
-    pub(crate) fn update_user(&mut self, listener: &ListenerState) -> bool {
+    pub(crate) fn update_user(&mut self, credentials: &Credentials, accounts: &Accounts) -> bool {
         // It is read while the connection is locked, so that no thread applies older users later.
-        let users = listener.shared.credentials.users();
+        let users = credentials.users();
         let Some(before) = self.session.user.clone() else { return true };
         let Some(after) = self.next_user(&users, &before) else {
             // The client that has deleted its own user still gets the reply.
             if matches!(self.session.last, CommandName::Builtin("acl|setuser" | "acl|deluser")) && self.is_busy() {
-                self.dismiss(WHY, listener);
+                self.dismiss(WHY, accounts);
             } else {
-                self.disconnect(LogTopic::Login, WHY, listener);
+                self.disconnect(LogTopic::Login, WHY, accounts);
             }
             return false;
         };
-        self.session.set_user(after, &users, &listener.shared.credentials);
+        self.session.set_user(after, &users, credentials);
         true
     }
 
@@ -50,7 +51,7 @@ impl Connection {
         let after = match session.proof {
             Proof::None if users.admit(name, Proof::None).is_none() => return (!receives).then_some(None),
             Proof::Password(_) if session.is_confirmed => users.get(name).filter(|user| user.is_on)?,
-            Proof::None | Proof::Any | Proof::Password(_) => users.admit(name, session.proof)?,
+            Proof::None | Proof::Any | Proof::Password(_) | Proof::Certificate => users.admit(name, session.proof)?,
         };
         let (old, new) = (&before.rights, &after.rights);
         let stays = if session.proof != Proof::None && before.epoch != after.epoch {

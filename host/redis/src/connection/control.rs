@@ -4,15 +4,16 @@
 use super::Connection;
 use super::Stage;
 use super::memory::charged;
-use crate::access::directory::Proof;
 use crate::commands::context::expected::{Expected, ReplyKind};
+use crate::commands::handlers::client::is_subscriber;
 use crate::features::blocking::Stop;
+use crate::features::pause::PausedClients;
 use crate::features::subscriptions::message::Message;
 use crate::features::subscriptions::unread::Offer;
 use crate::features::tracking::write_invalidation;
 use crate::memory::Need;
 use crate::protocol::output::Output;
-use crate::state::ListenerState;
+use crate::state::accounts::Accounts;
 use crate::state::log_throttle::LogTopic;
 use bytes::Bytes;
 use outboard_resp::{Protocol, Writer};
@@ -41,35 +42,36 @@ impl Connection {
     // ---- Messages
 
     /// Sends a message for one subscription: these words, and then the channel and the text.
-    pub(crate) fn push_message(&mut self, words: &[&[u8]], message: &Message, listener: &ListenerState) -> Pushed {
-        self.push(Some(message), listener, |writer| {
+    pub(crate) fn push_message(&mut self, words: &[&[u8]], message: &Message, accounts: &Accounts) -> Pushed {
+        self.push(Some(message), accounts, |writer| {
             writer.push(words.len() + 2);
             words.iter().for_each(|word| writer.bulk(word));
         })
     }
 
     /// Sends a line of MONITOR.
-    pub(crate) fn push_line(&mut self, line: &Message, listener: &ListenerState) -> Pushed {
-        self.push(Some(line), listener, |_| {})
+    pub(crate) fn push_line(&mut self, line: &Message, accounts: &Accounts) -> Pushed {
+        self.push(Some(line), accounts, |_| {})
     }
 
     /// Sends an invalidation of some keys or, without a message, of all.
-    pub(crate) fn push_invalidation(&mut self, keys: Option<&Message>, listener: &ListenerState) -> Pushed {
+    pub(crate) fn push_invalidation(&mut self, keys: Option<&Message>, accounts: &Accounts) -> Pushed {
         let protocol = self.session.protocol;
         // Such a client could not tell it from a reply.
         if protocol == Protocol::Resp2 && self.session.subscribed.count() == 0 {
             return Pushed::Done(None);
         }
         self.session.wait.iter_mut().for_each(|wait| wait.is_overtaken = true);
-        self.push(keys, listener, |writer| write_invalidation(writer, protocol, keys.is_none()))
+        self.push(keys, accounts, |writer| write_invalidation(writer, protocol, keys.is_none()))
     }
 
     /// Tells the client that the connection for its invalidations has ended.
-    pub(crate) fn push_broken_redirect(&mut self, id: u64, listener: &ListenerState) -> Pushed {
+    pub(crate) fn push_broken_redirect(&mut self, id: u64, accounts: &Accounts) -> Pushed {
+        self.session.tracking.iter_mut().for_each(|options| options.is_redirect_broken = true);
         if self.session.protocol == Protocol::Resp2 {
             return Pushed::Done(None);
         }
-        self.push(None, listener, |writer| {
+        self.push(None, accounts, |writer| {
             writer.push(2);
             writer.bulk("tracking-redir-broken");
             writer.integer(id.cast_signed());
@@ -78,7 +80,7 @@ impl Connection {
 
     /// Sends what `start` writes, and then the end of the message. Disconnects a client that reads
     /// too slowly.
-    fn push(&mut self, end: Option<&Message>, listener: &ListenerState, start: impl FnOnce(&mut Writer<'_>)) -> Pushed {
+    fn push(&mut self, end: Option<&Message>, accounts: &Accounts, start: impl FnOnce(&mut Writer<'_>)) -> Pushed {
         if self.stage != Stage::Open {
             return Pushed::Done(None);
         }
@@ -87,14 +89,14 @@ impl Connection {
         // A request that the client has not made holds its messages back for a moment at most.
         let is_held = matches!(self.replies.order.first_expected(), Some(Expected { kind: ReplyKind::Ignored, .. }));
         let is_stuck = self.socket.is_full || self.replies.output.is_empty() && !is_held;
-        match self.messages.offer(&mut self.replies, listener.reply_memory(), is_stuck, start, end) {
+        match self.messages.offer(&mut self.replies, &accounts.budgets.replies, is_stuck, start, end) {
             Offer::Taken { is_first } => {
-                self.account(listener);
+                self.account(accounts);
                 Pushed::Done(if is_first { self.task.clone() } else { None })
             }
             Offer::Later => Pushed::Later,
             Offer::TooSlow => {
-                self.disconnect(LogTopic::SlowReader, "it reads its messages too slowly", listener);
+                self.disconnect(LogTopic::SlowReader, "it reads its messages too slowly", accounts);
                 Pushed::Done(None)
             }
         }
@@ -102,11 +104,11 @@ impl Connection {
 
     /// Writes a part of the reply to the first command in progress. Returns false and writes nothing
     /// if more than `unread_max` bytes are unread.
-    pub(crate) fn push_part_of_reply(&mut self, part: &Bytes, unread_max: usize, listener: &ListenerState) -> bool {
+    pub(crate) fn push_part_of_reply(&mut self, part: &Bytes, unread_max: usize, accounts: &Accounts) -> bool {
         let has_room = self.stage != Stage::Over && self.replies.output.bytes() <= unread_max;
         if has_room && !part.is_empty() {
             self.replies.output.large(part.clone());
-            self.account(listener);
+            self.account(accounts);
             self.wake();
         }
         has_room
@@ -115,28 +117,28 @@ impl Connection {
     // ---- Timeouts
 
     /// Disconnects the client if it has exceeded a timeout.
-    pub(crate) fn check_timeouts(&mut self, now: Instant, listener: &ListenerState) {
+    pub(crate) fn check_timeouts(&mut self, now: Instant, paused: &PausedClients, accounts: &Accounts) {
         let over = |since: Instant, limit| now.saturating_duration_since(since) >= limit;
         self.check_waiting_client();
-        self.check_backlog(now, listener);
+        self.check_backlog(now, accounts);
         // A client that has given up during a pause does not expect its commands to run.
-        if listener.paused.has(self.info.id) && self.socket.transport.is_closed_by_peer() {
+        if paused.has(self.info.id) && self.socket.transport.is_closed_by_peer() {
             self.stage = Stage::Over;
             self.wake();
         }
         match self.stage {
             Stage::Open | Stage::Ending { .. } => {
                 if self.socket.transport.is_handshaking() && over(self.info.opened, HANDSHAKE_TIMEOUT) {
-                    self.disconnect(LogTopic::Tls, "the client did not complete its TLS handshake", listener);
+                    self.disconnect(LogTopic::Tls, "the client did not complete its TLS handshake", accounts);
                 } else if self.socket.stuck_since.is_some_and(|since| over(since, STUCK_READER_TIMEOUT)) {
                     let seconds = STUCK_READER_TIMEOUT.as_secs();
                     let why = format!("the client has not read its replies for {seconds} s");
-                    self.disconnect(LogTopic::SlowReader, &why, listener);
+                    self.disconnect(LogTopic::SlowReader, &why, accounts);
                 } else if self.intake.needs_input
                     && self.intake.input.is_half()
                     && over(self.info.active, HALF_COMMAND_TIMEOUT)
                 {
-                    self.disconnect(LogTopic::IdleClient, "the client did not complete its command", listener);
+                    self.disconnect(LogTopic::IdleClient, "the client did not complete its command", accounts);
                 }
             }
             Stage::Lingering { since } if over(since, LINGER) => {
@@ -144,6 +146,18 @@ impl Connection {
                 self.wake();
             }
             Stage::Lingering { .. } | Stage::Over => {}
+        }
+    }
+
+    /// Closes the connection if nothing has happened on it for this time. As in Redis, a client may
+    /// wait for a reply or for messages for any time.
+    pub(crate) fn close_if_idle(&mut self, now: Instant, timeout: Duration) {
+        let receives = is_subscriber(&self.session) || self.session.is_monitor;
+        let is_busy = self.awaits_reply() || self.intake.waiting.is_some() || !self.replies.output.is_empty();
+        // `self.now` is the time of the last reply, unless data has arrived since.
+        let idle = now.saturating_duration_since(self.info.active.max(self.now));
+        if self.stage == Stage::Open && !receives && !is_busy && idle >= timeout {
+            self.close_after_replies();
         }
     }
 
@@ -164,14 +178,14 @@ impl Connection {
     }
 
     /// Refuses the pipeline of a client that can neither finish sending it, nor reads.
-    fn check_backlog(&mut self, now: Instant, listener: &ListenerState) {
+    fn check_backlog(&mut self, now: Instant, accounts: &Accounts) {
         if !self.is_parked() || !self.socket.transport.has_input() {
             return;
         }
-        if self.has_memory_for_backlog(listener) {
+        if self.has_memory_for_backlog(accounts) {
             self.wake();
         } else if self.has_stuck_commands(now) {
-            self.refuse_long_pipeline(listener);
+            self.refuse_long_pipeline(accounts);
         }
     }
 
@@ -185,9 +199,9 @@ impl Connection {
     }
 
     /// Refuses the waiting commands, because they need too much memory.
-    fn refuse_long_pipeline(&mut self, listener: &ListenerState) {
+    fn refuse_long_pipeline(&mut self, accounts: &Accounts) {
         let what = format_args!("refused the rest of a pipeline: its waiting commands need too much memory");
-        listener.log_event(LogTopic::Memory, self.info.peer, what);
+        accounts.log_event(LogTopic::Memory, self.info.peer, what);
         self.refuse_pipeline(TOO_LONG.to_owned());
     }
 
@@ -195,8 +209,7 @@ impl Connection {
 
     /// Returns whether the connection has to give way to new ones.
     pub(crate) fn is_newcomer(&self) -> bool {
-        !self.session.is_logged_in()
-            || !matches!(self.session.proof, Proof::Password(_)) && !self.standing.has_commanded
+        !self.session.is_logged_in() || !self.session.proof.is_secret() && !self.standing.has_commanded
     }
 
     /// Returns the memory that the connection has to give up for others with this need, in bytes:
@@ -214,11 +227,11 @@ impl Connection {
 
     /// Drops what [`Connection::overdue_bytes`] has counted, because other connections need the
     /// memory.
-    pub(crate) fn discard_request(&mut self, listener: &ListenerState) {
+    pub(crate) fn discard_request(&mut self, accounts: &Accounts) {
         if self.has_stuck_commands(Instant::now()) {
-            return self.refuse_long_pipeline(listener);
+            return self.refuse_long_pipeline(accounts);
         }
-        listener.log_event(
+        accounts.log_event(
             LogTopic::Memory,
             self.info.peer,
             format_args!("refused a large incomplete request: other clients need the memory"),
@@ -226,10 +239,10 @@ impl Connection {
         self.session.mark_aborted();
         if !self.intake.input.is_half() || self.session.is_logged_in() && self.intake.input.discard_request() {
             self.memory.cancel_reservation();
-            self.account(listener);
+            self.account(accounts);
             self.wake();
         } else {
-            self.disconnect(LogTopic::Memory, "its request is incomplete, and other clients need the memory", listener);
+            self.disconnect(LogTopic::Memory, "its request is incomplete, and other clients need the memory", accounts);
         }
     }
 
@@ -250,10 +263,10 @@ impl Connection {
 
     /// Closes the connection after the replies to its commands in progress, and logs the reason.
     /// Returns false if it was ending already.
-    pub(crate) fn dismiss(&mut self, why: &str, listener: &ListenerState) -> bool {
+    pub(crate) fn dismiss(&mut self, why: &str, accounts: &Accounts) -> bool {
         let was_open = self.stage == Stage::Open;
         if was_open {
-            listener.log_event(LogTopic::Moved, self.info.peer, format_args!("closing the connection: {why}"));
+            accounts.log_event(LogTopic::Moved, self.info.peer, format_args!("closing the connection: {why}"));
             self.close_after_replies();
         }
         was_open
@@ -286,23 +299,23 @@ impl Connection {
     }
 
     /// Closes the connection at once and logs the reason. Any thread may call this.
-    pub(crate) fn disconnect(&mut self, topic: LogTopic, why: &str, listener: &ListenerState) {
+    pub(crate) fn disconnect(&mut self, topic: LogTopic, why: &str, accounts: &Accounts) {
         // Its memory may have been released, and must not count again.
         if self.stage == Stage::Over {
             return;
         }
         let output_bytes = self.replies.output.bytes();
-        listener.log_event(
+        accounts.log_event(
             topic,
             self.info.peer,
             format_args!("disconnected: {why} ({output_bytes} bytes of replies unread)"),
         );
-        listener.counters.cut_off.add(1);
-        listener.counters.cut_off_for_requests.add(matches!(topic, LogTopic::Memory).into());
-        listener.counters.cut_off_for_replies.add(matches!(topic, LogTopic::SlowReader).into());
+        accounts.counters.cut_off.add(1);
+        accounts.counters.cut_off_for_requests.add(matches!(topic, LogTopic::Memory).into());
+        accounts.counters.cut_off_for_replies.add(matches!(topic, LogTopic::SlowReader).into());
         self.stage = Stage::Over;
         self.replies.output = Output::default();
-        self.account(listener);
+        self.account(accounts);
         self.wake();
     }
 }

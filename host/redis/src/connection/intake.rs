@@ -1,12 +1,13 @@
 //! What a client has sent and the connection has not started yet.
 
+use crate::access::credentials::Credentials;
+use crate::backend::DynBackend;
 use crate::commands::context::session::Session;
 use crate::commands::dispatch::early::is_answered_early;
 use crate::commands::dispatch::parse::{ParsedCommand, parse_command, parse_for_sentinel};
 use crate::commands::engine::catalog::Commands;
 use crate::protocol::input::{InputBuffer, Request};
 use crate::protocol::request::{Bounds, ProtocolError, TooLarge};
-use crate::state::ListenerState;
 use bytes::Bytes;
 
 /// The first byte of a TLS handshake. No command begins with it.
@@ -56,7 +57,8 @@ impl Intake {
         &mut self,
         session: &Session,
         commands: &Commands,
-        listener: &ListenerState,
+        credentials: &Credentials,
+        backend: &dyn DynBackend,
     ) -> Result<Option<ParsedCommand>, Fault> {
         if std::mem::take(&mut self.is_new) && self.input.unused().first() == Some(&TLS_HANDSHAKE) {
             return Err(Fault::Tls);
@@ -68,8 +70,8 @@ impl Intake {
             Request::Command(arguments) => {
                 self.received = self.input.last_command();
                 if session.discovery.port.is_sentinel() {
-                    parse_for_sentinel(commands, arguments, listener)
-                } else if commands.is_starting && !is_answered_early(&arguments, listener) {
+                    parse_for_sentinel(commands, arguments, backend)
+                } else if commands.is_starting && !is_answered_early(&arguments, credentials) {
                     ParsedCommand::Postponed { arguments }
                 } else {
                     parse_command(commands, arguments)
@@ -79,7 +81,7 @@ impl Intake {
             // The node does not know the limits yet.
             Request::Refused(TooLarge::Limit(_)) if commands.manifest().is_none() => ParsedCommand::NoEngineYet,
             Request::Refused(TooLarge::Limit(how)) => {
-                ParsedCommand::Rejected { error: commands.refusal(how, listener).into_bytes(), exec: false }
+                ParsedCommand::Rejected { error: commands.refusal(how, backend).into_bytes(), exec: false }
             }
             Request::Http => return Err(Fault::Http),
         }))

@@ -14,8 +14,7 @@ use crate::protocol::input::InputBuffer;
 use crate::protocol::transport::Transport;
 use crate::replies::Replies;
 use crate::replies::order::RetryRead;
-use crate::state::ListenerState;
-use crate::state::shared::SharedState;
+use crate::state::accounts::Budgets;
 use outboard_wire::gateway::Submission;
 use outboard_wire::limits::redis::{
     MEMORY_WAIT_TIMEOUT, READ_BYTES, SMALL_BYTES, UNFINISHED_MEMORY_WAIT_TIMEOUT, UNFINISHED_TIMEOUT,
@@ -52,13 +51,13 @@ impl MemoryUse {
         info: &mut ConnectionInfo,
         input: &InputBuffer,
         transport: &Transport,
-        shared: &SharedState,
+        budgets: &Budgets,
         task: &Waker,
     ) -> Room {
         let (held, missing) = (info.request_bytes, input.missing());
         // Memory is reserved for a long argument, so that some of many can always be completed.
         let more = if missing > READ_BYTES { missing.saturating_sub(self.reserved_bytes) } else { 0 };
-        let memory = &shared.request_memory;
+        let memory = &budgets.requests;
         let room = if input.has_backlog() {
             Room::Free(READ_BYTES)
         } else if more == 0 && memory.allows(held, READ_BYTES) {
@@ -79,10 +78,10 @@ impl MemoryUse {
             Room::Free(1)
         } else {
             let need = if more == 0 && held <= READ_BYTES { Need::Small } else { Need::Large };
-            shared.requests_waiting.wait(&mut self.waits_to_read, need, task);
+            budgets.requests_waiting.wait(&mut self.waits_to_read, need, task);
             return Room::None;
         };
-        shared.requests_waiting.leave(&mut self.waits_to_read);
+        budgets.requests_waiting.leave(&mut self.waits_to_read);
         room
     }
 
@@ -123,24 +122,25 @@ impl MemoryUse {
         &mut self,
         replies: &mut Replies<Expected>,
         task: Option<&Waker>,
-        listener: &ListenerState,
+        budgets: &Budgets,
+        timeout_ms: u32,
         requests: &mut Vec<Submission>,
     ) {
         while let Some(RetryRead { sequence, expect, reply_bytes }) = replies.order.next_retry() {
             if !replies.has_room_for(sequence, reply_bytes) {
                 return;
             }
-            let claim = listener.reply_memory().claim_free(reply_bytes);
+            let claim = budgets.replies.claim_free(reply_bytes);
             if claim.is_none() && reply_bytes > SMALL_BYTES {
                 if let Some(task) = task {
-                    listener.shared.replies_waiting.wait(&mut self.waits_to_retry, Need::Large, task);
+                    budgets.replies_waiting.wait(&mut self.waits_to_retry, Need::Large, task);
                 }
                 return;
             }
             let body = expect.repeated_read();
-            requests.push(replies.repeat(sequence, body, reply_bytes, listener.options.timeout_ms));
+            requests.push(replies.repeat(sequence, body, reply_bytes, timeout_ms));
         }
-        listener.shared.replies_waiting.leave(&mut self.waits_to_retry);
+        budgets.replies_waiting.leave(&mut self.waits_to_retry);
     }
 
     /// Reports to the listener how much memory the connection holds.
@@ -150,7 +150,7 @@ impl MemoryUse {
         intake: &Intake,
         session: &Session,
         replies: &Replies<Expected>,
-        listener: &ListenerState,
+        budgets: &Budgets,
     ) {
         if intake.input.missing() == 0 {
             self.reserved_bytes = 0;
@@ -164,26 +164,25 @@ impl MemoryUse {
         let unstarted = intake.held_bytes() + self.reserved_bytes + session.held_bytes();
         let (requests, replies) = (unstarted + replies.admission.argument_bytes(), replies.own_bytes());
         let before = std::mem::replace(&mut info.request_bytes, requests);
-        listener.shared.request_memory.change(charged(before), charged(requests));
+        budgets.requests.change(charged(before), charged(requests));
         if charged(requests) < charged(before) {
-            listener.shared.requests_waiting.wake_next();
+            budgets.requests_waiting.wake_next();
         }
         let before = std::mem::replace(&mut info.output_bytes, replies);
-        listener.reply_memory().change(before, replies);
+        budgets.replies.change(before, replies);
         if replies < before {
-            listener.shared.replies_waiting.wake_next();
+            budgets.replies_waiting.wake_next();
         }
         info.input_bytes = intake.input.unused().len();
     }
 
     /// Releases all memory of a connection that has ended.
-    pub(super) fn release(&mut self, info: &mut ConnectionInfo, listener: &ListenerState) {
-        listener.shared.request_memory.change(charged(std::mem::take(&mut info.request_bytes)), 0);
-        listener.reply_memory().change(std::mem::take(&mut info.output_bytes), 0);
-        for (list, place) in [
-            (&listener.shared.requests_waiting, &mut self.waits_to_read),
-            (&listener.shared.replies_waiting, &mut self.waits_to_retry),
-        ] {
+    pub(super) fn release(&mut self, info: &mut ConnectionInfo, budgets: &Budgets) {
+        budgets.requests.change(charged(std::mem::take(&mut info.request_bytes)), 0);
+        budgets.replies.change(std::mem::take(&mut info.output_bytes), 0);
+        for (list, place) in
+            [(&budgets.requests_waiting, &mut self.waits_to_read), (&budgets.replies_waiting, &mut self.waits_to_retry)]
+        {
             list.leave(place);
             list.wake_next();
         }

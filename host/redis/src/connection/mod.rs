@@ -34,19 +34,23 @@ mod socket;
 #[cfg(test)]
 mod tests;
 
+use crate::access::credentials::Credentials;
 use crate::access::newcomers::Standing;
 use crate::commands::context::expected::Expected;
 use crate::commands::context::session::{ConnectionInfo, Session};
 use crate::commands::dispatch::active::ActiveCommands;
 use crate::commands::handlers::client::end_session;
+use crate::commands::handlers::login::log_in_with_certificate;
 use crate::features::blocking::Stop;
 use crate::features::subscriptions::unread::UnreadMessages;
 use crate::protocol::stream::Address;
 use crate::protocol::transport::Transport;
 use crate::replies::Replies;
 use crate::replies::route::ReplyRoute;
-use crate::state::ListenerState;
+use crate::state::accounts::Accounts;
 use crate::state::log_throttle::LogTopic;
+use crate::state::{Buffers, ListenerState};
+use crate::tls::{advice_for, common_name};
 use intake::Intake;
 use memory::{MemoryUse, Room};
 use outboard_wire::gateway::Submission;
@@ -110,7 +114,8 @@ impl Connection {
         route: Arc<ReplyRoute>,
         peer: Address,
         local: Address,
-        listener: &ListenerState,
+        credentials: &Credentials,
+        accounts: &Accounts,
     ) -> Connection {
         let now = Instant::now();
         let id = route.connection();
@@ -126,7 +131,7 @@ impl Connection {
         };
         Connection {
             info,
-            session: Session::new(&listener.shared.credentials),
+            session: Session::new(credentials),
             stage: Stage::Open,
             socket: Socket::new(transport),
             intake: Intake::new(),
@@ -134,7 +139,7 @@ impl Connection {
             messages: UnreadMessages::default(),
             refusal: Refusal::default(),
             memory: MemoryUse::default(),
-            standing: Standing::new(&listener.shared.newcomers, peer.into(), id),
+            standing: Standing::new(&accounts.newcomers, peer.into(), id),
             now,
             task: None,
         }
@@ -184,17 +189,17 @@ impl Connection {
                 continue;
             }
             if !self.intake.needs_input {
-                return self.read_ahead(cx, turn.listener);
+                return self.read_ahead(cx, &turn.listener.buffers, &turn.listener.accounts);
             }
-            let Some(bytes_max) = self.readable_bytes(cx, turn.listener) else { return Ok(()) };
-            let mut scratch = turn.listener.scratch.borrow_mut();
+            let Some(bytes_max) = self.readable_bytes(cx, &turn.listener.accounts) else { return Ok(()) };
+            let mut scratch = turn.listener.buffers.input.borrow_mut();
             let Poll::Ready(count) =
                 self.intake.input.poll_read(cx, &mut self.socket.transport, &mut scratch, bytes_max)
             else {
                 return Ok(());
             };
             drop(scratch);
-            match count.inspect_err(|error| self.on_read_error(error, turn.listener))? {
+            match count.inspect_err(|error| self.on_read_error(error, &turn.listener.accounts))? {
                 0 => {
                     self.stop_waiting();
                     self.stop_reading(Stage::Ending { by_client: true });
@@ -203,8 +208,15 @@ impl Connection {
                     self.now = Instant::now();
                     self.info.active = self.now;
                     (self.intake.has_caught_up, self.intake.has_current_users) = (false, false);
-                    self.standing.on_activity(&turn.listener.shared.newcomers);
-                    turn.listener.counters.input_bytes.add(count as u64);
+                    self.standing.on_activity(&turn.listener.accounts.newcomers);
+                    turn.listener.accounts.counters.input_bytes.add(count as u64);
+                    if let Some(certificate) = self.socket.transport.take_certificate()
+                        && turn.listener.options.takes_user_from_certificate
+                        && let Some(name) = common_name(certificate)
+                    {
+                        let commands = turn.commands.known();
+                        log_in_with_certificate(&mut self.call(turn, &commands), name.into());
+                    }
                     self.pump_now(turn)?;
                 }
             }
@@ -214,23 +226,24 @@ impl Connection {
         Ok(())
     }
 
-    fn on_read_error(&self, error: &io::Error, listener: &ListenerState) {
+    fn on_read_error(&self, error: &io::Error, accounts: &Accounts) {
         if error.kind() == io::ErrorKind::InvalidData {
-            listener.log_event(LogTopic::Tls, self.info.peer, format_args!("the TLS connection failed: {error}"));
+            let what = format_args!("the TLS connection failed: {error}{}", advice_for(error));
+            accounts.log_event(LogTopic::Tls, self.info.peer, what);
         }
     }
 
     /// Returns how many bytes may be read now. If there is no memory, returns `None`, and the
     /// connection is woken when it can try again.
-    fn readable_bytes(&mut self, cx: &Context<'_>, listener: &ListenerState) -> Option<usize> {
+    fn readable_bytes(&mut self, cx: &Context<'_>, accounts: &Accounts) -> Option<usize> {
         if !self.session.is_logged_in() {
             return Some(SMALL_BYTES);
         }
         let (input, transport) = (&self.intake.input, &self.socket.transport);
-        match self.memory.room_to_read(&mut self.info, input, transport, &listener.shared, cx.waker()) {
+        match self.memory.room_to_read(&mut self.info, input, transport, &accounts.budgets, cx.waker()) {
             Room::Free(bytes) => Some(bytes),
             Room::Reserved(bytes) => {
-                self.account(listener);
+                self.account(accounts);
                 Some(bytes)
             }
             Room::None => None,
@@ -238,19 +251,19 @@ impl Connection {
     }
 
     /// Reads what the client sends after its blocking command. More than one read is a backlog.
-    fn read_ahead(&mut self, cx: &mut Context<'_>, listener: &ListenerState) -> io::Result<()> {
+    fn read_ahead(&mut self, cx: &mut Context<'_>, buffers: &Buffers, accounts: &Accounts) -> io::Result<()> {
         let Some(signal) = self.session.wait.as_ref().map(|wait| &wait.signal).filter(|signal| !signal.has_left())
         else {
             return Ok(());
         };
-        let has_memory = listener.shared.request_memory.allows(self.info.request_bytes, READ_BYTES);
+        let has_memory = accounts.budgets.requests.allows(self.info.request_bytes, READ_BYTES);
         let held_max = if has_memory { READ_BYTES } else { SMALL_BYTES };
         for _ in 0..READS_PER_TURN {
             let room = held_max.saturating_sub(self.intake.input.held_bytes());
             if room == 0 {
-                return self.read_backlog(cx, listener);
+                return self.read_backlog(cx, accounts);
             }
-            let mut scratch = listener.scratch.borrow_mut();
+            let mut scratch = buffers.input.borrow_mut();
             let Poll::Ready(count) = self.intake.input.poll_read(cx, &mut self.socket.transport, &mut scratch, room)?
             else {
                 return Ok(());
@@ -260,16 +273,16 @@ impl Connection {
                 signal.send(Stop::Left);
                 return Ok(());
             }
-            listener.counters.input_bytes.add(count as u64);
+            accounts.counters.input_bytes.add(count as u64);
         }
         cx.waker().wake_by_ref();
         Ok(())
     }
 
     /// Reads commands that can't start yet, as far as there is memory.
-    fn read_backlog(&mut self, cx: &mut Context<'_>, listener: &ListenerState) -> io::Result<()> {
+    fn read_backlog(&mut self, cx: &mut Context<'_>, accounts: &Accounts) -> io::Result<()> {
         for _ in 0..READS_PER_TURN {
-            if !self.is_parked() || !self.has_memory_for_backlog(listener) {
+            if !self.is_parked() || !self.has_memory_for_backlog(accounts) {
                 return Ok(());
             }
             let Poll::Ready(count) = self.intake.input.poll_read_backlog(cx, &mut self.socket.transport)? else {
@@ -280,7 +293,7 @@ impl Connection {
                 self.stop_waiting();
                 return Ok(());
             }
-            self.account(listener);
+            self.account(accounts);
         }
         cx.waker().wake_by_ref();
         Ok(())
@@ -294,8 +307,8 @@ impl Connection {
             && !self.refusal.is_open()
     }
 
-    fn has_memory_for_backlog(&self, listener: &ListenerState) -> bool {
-        self.session.is_logged_in() && listener.shared.request_memory.allows(self.info.request_bytes, READ_BYTES)
+    fn has_memory_for_backlog(&self, accounts: &Accounts) -> bool {
+        self.session.is_logged_in() && accounts.budgets.requests.allows(self.info.request_bytes, READ_BYTES)
     }
 
     /// Stops the blocking command, if there is one, because the client has closed its side.
@@ -308,12 +321,12 @@ impl Connection {
     /// Writes the data of one turn. When everything is written, continues with waiting commands or
     /// with closing the connection.
     fn write(&mut self, cx: &mut Context<'_>, turn: &mut Turn<'_>) -> io::Result<()> {
-        if !self.flush(turn.listener)? {
+        if !self.flush(&turn.listener.accounts)? {
             // The socket can accept more: continue in the next turn.
             if self.socket.transport.poll_write_ready(cx)?.is_ready() {
                 cx.waker().wake_by_ref();
             }
-            return self.read_backlog(cx, turn.listener);
+            return self.read_backlog(cx, &turn.listener.accounts);
         }
         match self.stage {
             Stage::Open | Stage::Ending { .. } if self.refusal.is_active() => self.continue_refusal(cx, turn),
@@ -326,12 +339,12 @@ impl Connection {
                 if let Poll::Ready(result) = self.socket.transport.poll_shutdown(cx) {
                     result?;
                     self.stage = Stage::Lingering { since: Instant::now() };
-                    self.linger(cx, turn.listener);
+                    self.linger(cx, &turn.listener.buffers);
                 }
                 Ok(())
             }
             Stage::Lingering { .. } => {
-                self.linger(cx, turn.listener);
+                self.linger(cx, &turn.listener.buffers);
                 Ok(())
             }
             Stage::Ending { .. } | Stage::Over => Ok(()),
@@ -351,8 +364,8 @@ impl Connection {
     }
 
     /// Writes what the socket accepts in one turn. Returns true if nothing is left.
-    fn flush(&mut self, listener: &ListenerState) -> io::Result<bool> {
-        self.socket.flush(&mut self.replies.output, &listener.counters)
+    fn flush(&mut self, accounts: &Accounts) -> io::Result<bool> {
+        self.socket.flush(&mut self.replies.output, &accounts.counters)
     }
 
     // ---- The end
@@ -367,8 +380,8 @@ impl Connection {
         self.intake.input.clear();
     }
 
-    fn linger(&mut self, cx: &mut Context<'_>, listener: &ListenerState) {
-        if self.socket.poll_discard(cx, &mut listener.scratch.borrow_mut()).is_ready() {
+    fn linger(&mut self, cx: &mut Context<'_>, buffers: &Buffers) {
+        if self.socket.poll_discard(cx, &mut buffers.input.borrow_mut()).is_ready() {
             self.stage = Stage::Over;
         }
     }
@@ -380,9 +393,9 @@ impl Connection {
         if !self.session.is_logged_in() && !self.replies.order.is_empty() {
             listener.shared.logins.cancel(self.info.peer.into(), self.info.id);
         }
-        listener.paused.remove(self.info.id);
-        self.standing.leave(&listener.shared.newcomers);
-        self.memory.release(&mut self.info, listener);
+        listener.jobs.paused.remove(self.info.id);
+        self.standing.leave(&listener.accounts.newcomers);
+        self.memory.release(&mut self.info, &listener.accounts.budgets);
         self.stage = Stage::Over;
     }
 
@@ -390,18 +403,20 @@ impl Connection {
 
     fn end_turn(&mut self, turn: &mut Turn<'_>) {
         if self.stage != Stage::Over {
-            self.memory.repeat_reads(&mut self.replies, self.task.as_ref(), turn.listener, turn.requests);
+            let budgets = &turn.listener.accounts.budgets;
+            let timeout_ms = turn.listener.options.timeout_ms;
+            self.memory.repeat_reads(&mut self.replies, self.task.as_ref(), budgets, timeout_ms, turn.requests);
         }
-        self.account(turn.listener);
+        self.account(&turn.listener.accounts);
     }
 
     /// Reports to the listener how much memory the connection holds, and whether it is a newcomer.
-    fn account(&mut self, listener: &ListenerState) {
-        self.memory.account(&mut self.info, &self.intake, &self.session, &self.replies, listener);
+    fn account(&mut self, accounts: &Accounts) {
+        self.memory.account(&mut self.info, &self.intake, &self.session, &self.replies, &accounts.budgets);
         if self.is_newcomer() {
-            self.standing.join(&listener.shared.newcomers, self.info.peer.into(), self.info.id);
+            self.standing.join(&accounts.newcomers, self.info.peer.into(), self.info.id);
         } else {
-            self.standing.leave(&listener.shared.newcomers);
+            self.standing.leave(&accounts.newcomers);
         }
     }
 

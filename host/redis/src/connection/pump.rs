@@ -5,6 +5,7 @@ use super::Stage;
 use super::intake::Fault;
 use super::refusal::Errors;
 use super::{Connection, Turn};
+use crate::backend::DynBackend;
 use crate::commands::context::call::Call;
 use crate::commands::context::expected::{Expected, ReplyKind};
 use crate::commands::dispatch::execute::{Then, execute, refuse};
@@ -15,7 +16,6 @@ use crate::commands::engine::catalog::Commands;
 use crate::protocol::http;
 use crate::replies::admission::Concurrency;
 use crate::replies::inbox::Completion;
-use crate::state::ListenerState;
 use crate::state::log_throttle::LogTopic;
 use bytes::Bytes;
 use outboard_wire::limits::redis::{SMALL_BYTES, TURN_TIME};
@@ -51,10 +51,10 @@ impl Connection {
     pub(super) fn pump_now(&mut self, turn: &mut Turn<'_>) -> io::Result<()> {
         let stop = self.advance(turn);
         self.intake.needs_input = stop == Stall::NeedsInput;
-        let written = self.flush(turn.listener)?;
+        let written = self.flush(&turn.listener.accounts)?;
         if stop == Stall::TimeSliceOver {
             self.wake_after_others();
-        } else if stop == Stall::Full && written && !self.replies.is_full(turn.listener.reply_memory()) {
+        } else if stop == Stall::Full && written && !self.replies.is_full(&turn.listener.accounts.budgets.replies) {
             // Continue in the next turn.
             self.wake();
         }
@@ -63,10 +63,10 @@ impl Connection {
 
     fn advance(&mut self, turn: &mut Turn<'_>) -> Stall {
         let listener = turn.listener;
-        let commands = turn.commands.current(listener);
+        let commands = turn.commands.current(&*listener.backend);
         let mut started = 0;
         loop {
-            match self.refusal.write_errors(&mut self.replies, self.session.protocol, &listener.counters) {
+            match self.refusal.write_errors(&mut self.replies, self.session.protocol, &listener.accounts.counters) {
                 Errors::None => {}
                 Errors::BehindReplies => return Stall::Blocked,
                 Errors::Unfinished => return Stall::Full,
@@ -77,7 +77,7 @@ impl Connection {
                 return Stall::Ended;
             }
             let is_refusing = self.refusal.is_open();
-            if !is_refusing && self.replies.is_full(listener.reply_memory()) {
+            if !is_refusing && self.replies.is_full(&listener.accounts.budgets.replies) {
                 return Stall::Full;
             }
             // Commands after one that runs alone may depend on it, even in how they have to be
@@ -87,18 +87,20 @@ impl Connection {
             }
             let mut command = match self.intake.waiting.take() {
                 Some(command) => command,
-                None => match self.intake.next(&self.session, &commands, listener) {
-                    Ok(Some(command)) => {
-                        self.memory.on_request_end();
-                        command
+                None => {
+                    match self.intake.next(&self.session, &commands, &listener.shared.credentials, &*listener.backend) {
+                        Ok(Some(command)) => {
+                            self.memory.on_request_end();
+                            command
+                        }
+                        Ok(None) => return Stall::NeedsInput,
+                        Err(fault) => {
+                            self.memory.on_request_end();
+                            self.on_fault(fault, &commands, turn);
+                            return Stall::Ended;
+                        }
                     }
-                    Ok(None) => return Stall::NeedsInput,
-                    Err(fault) => {
-                        self.memory.on_request_end();
-                        self.on_fault(fault, &commands, turn);
-                        return Stall::Ended;
-                    }
-                },
+                }
             };
             if let Some(error) = self.refusal.take_half() {
                 self.refuse_pipeline(error);
@@ -173,18 +175,26 @@ impl Connection {
         let (listener, peer) = (turn.listener, self.info.peer);
         match fault {
             Fault::Tls => {
-                listener.log_event(LogTopic::Tls, peer, format_args!("disconnected: TLS on a port without TLS"));
+                listener.accounts.log_event(
+                    LogTopic::Tls,
+                    peer,
+                    format_args!("disconnected: TLS on a port without TLS"),
+                );
                 self.stage = Stage::Over;
             }
             Fault::Http => {
-                listener.log_event(LogTopic::Http, peer, format_args!("disconnected: HTTP on the Redis port"));
+                listener.accounts.log_event(LogTopic::Http, peer, format_args!("disconnected: HTTP on the Redis port"));
                 self.replies.append(|out| out.extend_from_slice(http::ANSWER));
                 self.close();
             }
             Fault::Protocol(error) => {
                 let text = error.text();
                 let shown = String::from_utf8_lossy(&text).replace(char::is_control, "?");
-                listener.log_event(LogTopic::Protocol, peer, format_args!("disconnected: protocol error: {shown}"));
+                listener.accounts.log_event(
+                    LogTopic::Protocol,
+                    peer,
+                    format_args!("disconnected: protocol error: {shown}"),
+                );
                 // It would precede the errors of the refused commands.
                 if !self.refusal.is_active() {
                     let error = [b"ERR Protocol error: ", text.as_slice()].concat();
@@ -204,14 +214,14 @@ impl Connection {
         sequence: u64,
         mut completion: Completion,
         now: Instant,
-        listener: &ListenerState,
+        backend: &dyn DynBackend,
     ) -> bool {
         self.now = now;
         let (kind, bytes) = (&self.replies.order.expected(sequence).kind, completion.bytes());
         if bytes > SMALL_BYTES && matches!(kind, ReplyKind::Read(..)) && !self.replies.has_room_for(sequence, bytes) {
             completion = Completion::NoMemory(bytes);
         }
-        if let Some(error) = retryable_error(kind, &completion, listener) {
+        if let Some(error) = retryable_error(kind, &completion, backend) {
             self.refuse_pipeline(error);
         }
         self.replies.on_completion(sequence, completion, now);
@@ -228,7 +238,8 @@ impl Connection {
         let was_starved = self.intake.needs_input;
         self.write_replies(turn);
         // There are no commands to execute.
-        let result = if self.intake.needs_input { self.flush(turn.listener).map(drop) } else { self.pump(turn) };
+        let result =
+            if self.intake.needs_input { self.flush(&turn.listener.accounts).map(drop) } else { self.pump(turn) };
         self.end_turn(turn);
         let blocked = result.is_err() || !self.replies.output.is_empty() || self.socket.transport.wants_write();
         if result.is_err() {
@@ -245,11 +256,11 @@ impl Connection {
         let (listener, tables) = (turn.listener, turn.commands);
         let mut commands = tables.known();
         while let Some((Expected { kind, .. }, completion)) = self.replies.order.first_answered()
-            && !(self.refusal.is_open() && retryable_error(kind, completion, listener).is_some())
+            && !(self.refusal.is_open() && retryable_error(kind, completion, &*listener.backend).is_some())
             && let Some((expected, completion, after)) = self.replies.order.pop()
         {
             if expected.kind.describes_engine() {
-                commands = tables.current(listener);
+                commands = tables.current(&*listener.backend);
             }
             if matches!(completion, Completion::Abandoned) && self.stage == Stage::Open {
                 self.stop_reading(Stage::Ending { by_client: true });
@@ -276,7 +287,7 @@ impl Connection {
                 return Ok(());
             }
             let is_half = self.intake.input.is_half();
-            self.refusal.close(is_half, &mut self.session, &mut self.replies.order, turn.listener);
+            self.refusal.close(is_half, &mut self.session, &mut self.replies.order, &*turn.listener.backend);
             self.write_replies(turn);
         }
         self.pump(turn)?;

@@ -9,6 +9,7 @@
 //! and the error that has caused it is held back. So a client that has seen an error is served
 //! again.
 
+use crate::backend::DynBackend;
 use crate::commands::context::expected::Expected;
 use crate::commands::context::session::Session;
 use crate::commands::dispatch::execute::Refused;
@@ -20,7 +21,6 @@ use crate::replies::Replies;
 use crate::replies::admission::Concurrency;
 use crate::replies::inbox::Completion;
 use crate::replies::order::ReplyOrder;
-use crate::state::ListenerState;
 use outboard_resp::{Protocol, Writer};
 use outboard_wire::client::Response;
 use outboard_wire::limits::redis::{READ_BYTES, REFUSAL_QUIET_TIME, REFUSAL_TIME_MAX, TURN_TIME};
@@ -117,7 +117,7 @@ impl Refusal {
         is_half: bool,
         session: &mut Session,
         order: &mut ReplyOrder<Expected>,
-        listener: &ListenerState,
+        backend: &dyn DynBackend,
     ) {
         if let Some(active) = &mut self.active {
             active.open_since = None;
@@ -131,7 +131,7 @@ impl Refusal {
         // an earlier one must then not invite a retry of both.
         let mut has_later_write = false;
         order.change_from_last(|Expected { kind, .. }, concurrency, completion| {
-            match retryable_error(kind, completion, listener) {
+            match retryable_error(kind, completion, backend) {
                 Some(error) if has_later_write => {
                     let why = error.split_once(' ').map_or("", |(_, why)| why);
                     let text = format!("this command was not executed, but later ones of this connection were: {why}");

@@ -2,11 +2,12 @@
 
 use super::Stage;
 use crate::backend::Backend;
-use crate::options::{Options, tls_from_pem};
+use crate::options::Options;
 use crate::protocol::stream::{Address, Stream};
 use crate::protocol::transport::Transport;
 use crate::server::accept::register;
 use crate::testing::{certificate, manifest};
+use crate::tls::tls_from_pem;
 use crate::worker::connections::ConnectionRef;
 use crate::worker::{Common, Worker};
 use outboard_wire::client::Response;
@@ -63,7 +64,7 @@ impl Pair {
         } else {
             Transport::plain(stream)
         };
-        let worker = Worker::new(Common::new(Options::default(), address, 1, 0), 0, Large);
+        let worker = Worker::new(Common::new(Options::default(), address, 1, &Large), 0, Large);
         let shared = register(&worker, 0, 1, transport, Address::Tcp(peer), Address::Tcp(address));
         worker.adopt(1, shared.clone());
         Pair { worker, shared, client, created }
@@ -78,10 +79,10 @@ impl Pair {
                 Poll::Ready(())
             })
             .await;
-            self.worker.listener.flush_submitted();
+            self.worker.listener.requests.flush(&*self.worker.listener.backend);
             let mut words = self.worker.listener.inbox.take();
             self.worker.deliver(&mut words);
-            self.worker.listener.flush_submitted();
+            self.worker.listener.requests.flush(&*self.worker.listener.backend);
             if over {
                 return;
             }
@@ -99,7 +100,7 @@ impl Pair {
     }
 
     fn is_over_at(&self, now: Instant) -> bool {
-        self.shared.lock().check_timeouts(now, &self.worker.listener);
+        self.shared.lock().check_timeouts(now, &self.worker.listener.jobs.paused, &self.worker.listener.accounts);
         self.shared.lock().stage == Stage::Over
     }
 }
@@ -150,7 +151,7 @@ async fn a_client_that_reads_nothing_is_disconnected_but_a_slow_one_is_not() {
         pair.drive().await;
     }
     assert!(pair.is_over_after(STUCK_READER_TIMEOUT + MOMENT));
-    assert_eq!(pair.worker.listener.counters.cut_off.get(), 1);
+    assert_eq!(pair.worker.listener.accounts.counters.cut_off.get(), 1);
 }
 
 #[tokio::test]
@@ -196,10 +197,10 @@ async fn one_turn_of_a_connection_is_short_however_much_it_has_sent() {
     pair.client.write_all(&b"COMMAND INFO get\r\n".repeat(commands)).await.expect("the sockets hold it");
     pair.client.readable_soon().await;
     poll_fn(|cx| Poll::Ready(pair.worker.turn(|turn| pair.shared.lock().poll(cx, turn)).is_ready())).await;
-    let done = pair.worker.listener.counters.commands.get();
+    let done = pair.worker.listener.accounts.counters.commands.get();
     assert!((1..commands as u64 / 2).contains(&done), "{done} of {commands} in one turn");
     // The connection continues on its own in further turns.
-    while pair.worker.listener.counters.commands.get() < commands as u64 {
+    while pair.worker.listener.accounts.counters.commands.get() < commands as u64 {
         pair.drive().await;
         // There may be no reply yet.
         pair.client.try_read(&mut vec![0; 1 << 20]).ok();

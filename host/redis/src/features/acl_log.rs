@@ -17,6 +17,8 @@ pub(crate) enum Reason {
     Key,
     Channel,
     Auth,
+    /// Its certificate names no user that is on.
+    Certificate,
 }
 
 /// What equal denials have in common.
@@ -58,6 +60,7 @@ impl Reason {
             Reason::Key => "key",
             Reason::Channel => "channel",
             Reason::Auth => "auth",
+            Reason::Certificate => "tls-cert",
         }
     }
 }

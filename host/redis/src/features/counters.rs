@@ -33,6 +33,27 @@ impl Counter {
     }
 }
 
+/// How fast a counter has risen lately.
+#[derive(Debug, Default)]
+pub(crate) struct Rate {
+    per_second: AtomicU64,
+    /// The total of the counter when the rate was last computed.
+    measured: AtomicU64,
+}
+
+impl Rate {
+    fn measure(&self, counter: &Counter, since: Duration) {
+        let total = counter.total.load(Relaxed);
+        let count = total.saturating_sub(self.measured.swap(total, Relaxed));
+        let rate = count as f64 / since.as_secs_f64().max(0.001);
+        self.per_second.store(rate as u64, Relaxed);
+    }
+
+    pub(crate) fn per_second(&self) -> u64 {
+        self.per_second.load(Relaxed)
+    }
+}
+
 /// The counters of one thread, in cache lines of their own.
 #[derive(Debug, Default)]
 #[repr(align(128))]
@@ -49,9 +70,9 @@ pub(crate) struct Counters {
     /// The part of `cut_off` that fell behind with its replies or messages.
     pub(crate) cut_off_for_replies: Counter,
     errors_by_code: Lock<BTreeMap<String, u64>>,
-    commands_per_second: AtomicU64,
-    /// The total of `commands` when their rate was last computed.
-    measured: AtomicU64,
+    pub(crate) command_rate: Rate,
+    pub(crate) input_rate: Rate,
+    pub(crate) output_rate: Rate,
 }
 
 impl Counters {
@@ -80,16 +101,11 @@ impl Counters {
         self.errors_by_code.lock().iter().for_each(|(code, count)| add_errors(counts, code, *count));
     }
 
-    /// Computes the rate of commands since the last call.
+    /// Computes the rates since the last call.
     pub(crate) fn measure(&self, since: Duration) {
-        let total = self.commands.total.load(Relaxed);
-        let count = total.saturating_sub(self.measured.swap(total, Relaxed));
-        let rate = count as f64 / since.as_secs_f64().max(0.001);
-        self.commands_per_second.store(rate as u64, Relaxed);
-    }
-
-    pub(crate) fn commands_per_second(&self) -> u64 {
-        self.commands_per_second.load(Relaxed)
+        self.command_rate.measure(&self.commands, since);
+        self.input_rate.measure(&self.input_bytes, since);
+        self.output_rate.measure(&self.output_bytes, since);
     }
 }
 

@@ -7,6 +7,8 @@
 //! | `blocking` `request_ids` | clients that wait for data |
 //! | `subscriptions/` | who is subscribed to what, and the messages for them |
 //! | `tracking` | the keys that clients with a cache have read |
+//! | `redirects` | the invalidations for connections on other nodes |
+//! | `client_ids` | the IDs of connections |
 //! | `monitor` `pause` | the lines of MONITOR, and the state of CLIENT PAUSE |
 //! | `guards` | whether `maxmemory` or `min-replicas-to-write` refuses writes |
 //! | `acl_log` | the commands and logins that were denied |
@@ -19,6 +21,7 @@
 pub(crate) mod acl_log;
 pub(crate) mod blocking;
 pub(crate) mod client_counts;
+pub(crate) mod client_ids;
 pub(crate) mod command_stats;
 pub(crate) mod counters;
 pub(crate) mod discovery;
@@ -27,6 +30,7 @@ pub(crate) mod latency;
 pub(crate) mod long_counts;
 pub(crate) mod monitor;
 pub(crate) mod pause;
+pub(crate) mod redirects;
 pub(crate) mod request_ids;
 pub(crate) mod sentinel_events;
 pub(crate) mod slow_log;

@@ -30,6 +30,10 @@ pub(crate) struct TrackingOptions {
     pub(crate) keys: TrackedKeys,
     /// The ID of the connection that gets the invalidations instead.
     pub(crate) redirect: Option<u64>,
+    /// The node that has that connection, if it is another one.
+    pub(crate) redirect_node: Option<u64>,
+    /// Whether an invalidation has not found that connection.
+    pub(crate) is_redirect_broken: bool,
     /// Has no effect: the log does not say which connection has written.
     pub(crate) no_loop: bool,
     /// Whether CLIENT CACHING has made an exception for the next command or transaction.

@@ -23,6 +23,8 @@ pub(crate) enum Transport {
 pub(crate) struct Tls {
     stream: Stream,
     session: ServerConnection,
+    /// Whether the client's certificate has been taken.
+    is_identified: bool,
 }
 
 impl Transport {
@@ -31,7 +33,7 @@ impl Transport {
     }
 
     pub(crate) fn tls(stream: Stream, session: ServerConnection) -> Transport {
-        Transport::Tls(Box::new(Tls { stream, session }))
+        Transport::Tls(Box::new(Tls { stream, session, is_identified: false }))
     }
 
     /// Reads once into the free part of the buffer: up to `bytes_max` bytes, or the content of one
@@ -117,6 +119,17 @@ impl Transport {
             Transport::Plain(_) => false,
             Transport::Tls(tls) => tls.session.is_handshaking(),
         }
+    }
+
+    /// Returns the verified certificate of the client, in DER. Call it after data has arrived. Only the
+    /// first call returns it.
+    #[inline]
+    pub(crate) fn take_certificate(&mut self) -> Option<&[u8]> {
+        let Transport::Tls(tls) = self else { return None };
+        if std::mem::replace(&mut tls.is_identified, true) {
+            return None;
+        }
+        Some(tls.session.peer_certificates()?.first()?)
     }
 
     fn stream(&self) -> &Stream {

@@ -48,6 +48,8 @@ pub(crate) enum Completion {
     Text(Bytes),
     /// What the engine has counted in time.
     KeyCounts(Counts),
+    /// The other node that has a connection, if any has it.
+    Node(Option<u64>),
     /// A blocking command has ended without a reply, because its client has left.
     Abandoned,
 }
@@ -74,7 +76,11 @@ impl Completion {
         match self {
             Completion::Answer(response) | Completion::Read(response, _) => response_bytes(response),
             Completion::Text(text) => text.len(),
-            Completion::NoMemory(_) | Completion::Login(_) | Completion::KeyCounts(_) | Completion::Abandoned => 0,
+            Completion::NoMemory(_)
+            | Completion::Login(_)
+            | Completion::KeyCounts(_)
+            | Completion::Node(_)
+            | Completion::Abandoned => 0,
         }
     }
 

@@ -5,6 +5,7 @@ use super::sockets::Sockets;
 use crate::access::newcomers::Newcomers;
 use crate::access::source::Source;
 use crate::connection::Connection;
+use crate::features::client_ids::ClientIds;
 use crate::lock::FairLock;
 use crate::protocol::stream::{Address, Stream};
 use crate::protocol::transport::Transport;
@@ -64,17 +65,17 @@ pub(crate) fn allow_files(connections_max: usize) -> usize {
 pub(crate) struct Acceptor {
     pub(super) sockets: Sockets,
     entrances: Vec<Entrance>,
-    last_id: u64,
+    ids: ClientIds,
 }
 
 impl Acceptor {
-    pub(super) fn new(sockets: Sockets, entrances: Vec<Entrance>) -> Acceptor {
-        Acceptor { sockets, entrances, last_id: 0 }
+    pub(super) fn new(sockets: Sockets, entrances: Vec<Entrance>, ids: ClientIds) -> Acceptor {
+        Acceptor { sockets, entrances, ids }
     }
 
     /// Accepts connections until the future is dropped.
     pub(super) async fn accept(&mut self, worker: &Worker) -> Infallible {
-        let Acceptor { sockets, entrances, last_id } = self;
+        let Acceptor { sockets, entrances, ids } = self;
         loop {
             let (thread, accepted) = poll_fn(|cx| {
                 let thread = worker.clients.next_thread();
@@ -86,15 +87,16 @@ impl Acceptor {
             match accepted {
                 Ok((port, stream, peer)) => {
                     let Some((transport, local)) = welcome(worker, stream, peer) else { continue };
-                    *last_id += 1;
-                    let connection = register(worker, thread, *last_id, transport, peer, local);
+                    let summary = worker.listener.backend.summary();
+                    let id = ids.next(summary.node, summary.time_us / 1_000);
+                    let connection = register(worker, thread, id, transport, peer, local);
                     connection.lock().set_port(port);
                     // An error means that the thread has ended, which ends the listener.
-                    entrances[thread].connections.send((*last_id, connection)).ok();
+                    entrances[thread].connections.send((id, connection)).ok();
                 }
                 Err(error) => {
                     let address = Address::Tcp(worker.listener.shared.address);
-                    worker.listener.log_event(
+                    worker.listener.accounts.log_event(
                         LogTopic::Accept,
                         address,
                         format_args!("cannot accept a connection: {error}"),
@@ -111,12 +113,12 @@ impl Acceptor {
 /// Prepares the socket of a client that can be served, and returns it with its local address.
 fn welcome(worker: &Worker, mut stream: Stream, peer: Address) -> Option<(Transport, Address)> {
     if !make_room(worker, peer.into()) {
-        worker.listener.counters.rejected.add(1);
+        worker.listener.accounts.counters.rejected.add(1);
         let limit = worker.listener.options.connections_max;
-        worker.listener.log_event(
+        worker.listener.accounts.log_event(
             LogTopic::Full,
             peer,
-            format_args!("connection refused: the limit of {limit} connections is reached"),
+            format_args!("connection refused: the limit of {limit} connections is reached; see --redis-maxclients"),
         );
         if worker.listener.options.tls.is_none() || peer.tcp().is_none() {
             // The connection is closed even if the client does not get the reason.
@@ -133,7 +135,11 @@ fn welcome(worker: &Worker, mut stream: Stream, peer: Address) -> Option<(Transp
         None => Some((Transport::plain(stream), local)),
         Some(Ok(session)) => Some((Transport::tls(stream, session), local)),
         Some(Err(error)) => {
-            worker.listener.log_event(LogTopic::Tls, peer, format_args!("cannot start a TLS session: {error}"));
+            worker.listener.accounts.log_event(
+                LogTopic::Tls,
+                peer,
+                format_args!("cannot start a TLS session: {error}"),
+            );
             None
         }
     }
@@ -149,9 +155,11 @@ pub(crate) fn register(
     local: Address,
 ) -> ConnectionRef {
     let route = ReplyRoute::new(&worker.listener.shared.threads[thread].inbox, id);
-    let connection = Arc::new(FairLock::new(Connection::new(transport, route, peer, local, &worker.listener)));
+    let credentials = &worker.listener.shared.credentials;
+    let connection = Connection::new(transport, route, peer, local, credentials, &worker.listener.accounts);
+    let connection = Arc::new(FairLock::new(connection));
     worker.clients.add(thread, id, connection.clone());
-    worker.listener.counters.connections.add(1);
+    worker.listener.accounts.counters.connections.add(1);
     connection
 }
 
@@ -165,7 +173,7 @@ fn make_room(worker: &Worker, source: Source) -> bool {
 /// false if there is none.
 fn close_newcomer(worker: &Worker, choose: impl Fn(&Newcomers) -> Option<Source>) -> bool {
     loop {
-        let mut newcomers = worker.listener.shared.newcomers.lock();
+        let mut newcomers = worker.listener.accounts.newcomers.lock();
         let Some(id) = choose(&newcomers).and_then(|source| newcomers.give_way(source)) else { return false };
         drop(newcomers);
         // On its own thread, the connection may have ended or logged in since.
@@ -173,7 +181,7 @@ fn close_newcomer(worker: &Worker, choose: impl Fn(&Newcomers) -> Option<Source>
         let mut connection = connection.lock();
         if connection.is_newcomer() {
             let why = "it was idle and not logged in, and a new client needs its place";
-            connection.disconnect(LogTopic::Full, why, &worker.listener);
+            connection.disconnect(LogTopic::Full, why, &worker.listener.accounts);
             return true;
         }
     }

@@ -9,6 +9,7 @@ mod sockets;
 pub use sockets::Sockets;
 
 use crate::backend::Backend;
+use crate::features::client_ids::ClientIds;
 use crate::options::Options;
 use crate::worker::{Common, Worker};
 use accept::{Acceptor, Entrance, allow_files};
@@ -79,7 +80,7 @@ pub fn default_threads(cores: usize) -> usize {
 
 fn share(sockets: &Sockets, mut options: Options, backend: &impl Backend, threads: usize) -> Common {
     options.connections_max = allow_files(options.connections_max);
-    let common = Common::new(options, sockets.address(), threads, backend.summary().time_us);
+    let common = Common::new(options, sockets.address(), threads, backend);
     let replies = common.shared.threads[0].inbox.quota.clone();
     backend.watch_unread_replies(Box::new(move || replies.overdraft()));
     common
@@ -94,7 +95,8 @@ async fn run_first(
 ) -> Infallible {
     let (own, arrivals) = Entrance::open();
     entrances.insert(0, own);
-    run::run(Worker::new(common, 0, backend), arrivals, Some(Acceptor::new(sockets, entrances))).await
+    let acceptor = Acceptor::new(sockets, entrances, ClientIds::new(backend.peers().is_some()));
+    run::run(Worker::new(common, 0, backend), arrivals, Some(acceptor)).await
 }
 
 /// The threads after the first. They end when this is dropped.

@@ -14,8 +14,11 @@ use crate::tasks::key_counts::{count_all_pages, count_keys};
 use crate::tasks::lists::list_clients;
 use crate::tasks::logins::check_logins;
 use crate::tasks::monitor::{show_changes, show_commands};
+use crate::tasks::peer_calls::answer_peers;
+use crate::tasks::peers::reach_remote_clients;
 use crate::tasks::rdb::send_rdb_files;
 use crate::tasks::reclaim::reclaim_memory;
+use crate::tasks::redirects::{forward_invalidations, watch_trackers};
 use crate::tasks::reload::reload;
 use crate::tasks::report::report;
 use crate::tasks::subscribers::report_subscribers;
@@ -28,8 +31,9 @@ use std::convert::Infallible;
 use std::future::{Future, poll_fn};
 use std::pin::Pin;
 use std::rc::Rc;
+use std::sync::atomic::Ordering;
 use std::task::{Context, Poll};
-use std::time::Instant;
+use std::time::{Duration, Instant};
 use tokio::task::{JoinSet, LocalSet, spawn_local};
 
 /// Runs the tasks of a thread until the future is dropped. The first thread accepts the connections
@@ -47,6 +51,9 @@ pub(crate) async fn run(worker: Worker, arrivals: Arrivals, acceptor: Option<Acc
         running.spawn_local_on(report(worker.clone()), &tasks);
         running.spawn_local_on(reclaim_memory(worker.clone()), &tasks);
         running.spawn_local_on(report_subscribers(worker.clone()), &tasks);
+        running.spawn_local_on(answer_peers(worker.clone()), &tasks);
+        running.spawn_local_on(forward_invalidations(worker.clone()), &tasks);
+        running.spawn_local_on(watch_trackers(worker.clone()), &tasks);
     }
     running.spawn_local_on(adopt(worker.clone(), arrivals), &tasks);
     running.spawn_local_on(deliver(worker.clone()), &tasks);
@@ -61,6 +68,7 @@ pub(crate) async fn run(worker: Worker, arrivals: Arrivals, acceptor: Option<Acc
     running.spawn_local_on(run_surveys(worker.clone()), &tasks);
     running.spawn_local_on(send_rdb_files(worker.clone()), &tasks);
     running.spawn_local_on(kill_clients(worker.clone()), &tasks);
+    running.spawn_local_on(reach_remote_clients(worker.clone()), &tasks);
     running.spawn_local_on(end_pauses(worker.clone()), &tasks);
     running.spawn_local_on(show_commands(worker.clone()), &tasks);
     running.spawn_local_on(show_changes(worker.clone()), &tasks);
@@ -111,8 +119,8 @@ impl Drop for Serving {
 /// request was made.
 async fn submit(worker: Rc<Worker>) -> Infallible {
     loop {
-        worker.listener.wait_for_submitted().await;
-        worker.listener.flush_submitted();
+        worker.listener.requests.until_queued().await;
+        worker.listener.requests.flush(&*worker.listener.backend);
     }
 }
 
@@ -127,14 +135,20 @@ async fn deliver(worker: Rc<Worker>) -> Infallible {
 }
 
 async fn sweep(worker: Rc<Worker>) -> Infallible {
+    let listener = &worker.listener;
     let mut last = Instant::now();
     loop {
         tokio::time::sleep(SWEEP_EVERY).await;
         let now = Instant::now();
-        worker.listener.counters.measure(now - last);
+        listener.accounts.counters.measure(now - last);
         last = now;
+        let idle_timeout_s = listener.shared.idle_timeout_s.load(Ordering::Relaxed);
         for connection in worker.connections() {
-            connection.lock().check_timeouts(now, &worker.listener);
+            let mut connection = connection.lock();
+            connection.check_timeouts(now, &listener.jobs.paused, &listener.accounts);
+            if idle_timeout_s > 0 {
+                connection.close_if_idle(now, Duration::from_secs(idle_timeout_s));
+            }
         }
     }
 }

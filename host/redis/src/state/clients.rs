@@ -2,6 +2,7 @@
 
 use crate::access::user::UserId;
 use crate::protocol::stream::Address;
+use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
 use std::time::Duration;
 
@@ -14,7 +15,7 @@ pub(crate) trait Clients: Send + Sync {
 }
 
 /// The type of a connection, as Redis names it.
-#[derive(Copy, Clone, Eq, PartialEq, Debug)]
+#[derive(Copy, Clone, Eq, PartialEq, Ord, PartialOrd, Debug, Serialize, Deserialize)]
 pub(crate) enum ClientType {
     Normal,
     Subscriber,
@@ -34,7 +35,7 @@ pub(crate) struct ClientFacts {
 }
 
 /// The connections that CLIENT LIST shows, or CLIENT KILL closes. The default is all.
-#[derive(Debug, Default)]
+#[derive(Clone, Eq, PartialEq, Ord, PartialOrd, Debug, Default, Serialize, Deserialize)]
 pub(crate) struct Wanted {
     pub(crate) ids: Option<BTreeSet<u64>>,
     pub(crate) except_id: Option<u64>,

@@ -30,10 +30,16 @@ pub(crate) enum LogTopic {
     Control,
     /// A client has changed when writes are refused.
     Guards,
+    /// A client has asked for eviction.
+    Eviction,
+    /// A client has asked for a file with the data.
+    Save,
 }
 
-const TOPICS: usize = 12;
+const TOPICS: usize = 14;
 const LOG_INTERVAL: Duration = Duration::from_secs(1);
+/// The interval for what programs do all the time, and what does no harm.
+const RARE_INTERVAL: Duration = Duration::from_secs(3_600);
 
 /// Time of the last line of each topic, and the number of lines suppressed since.
 #[derive(Debug, Default)]
@@ -47,7 +53,8 @@ impl LogThrottle {
     /// since the last one.
     pub(crate) fn allow(&mut self, topic: LogTopic, now: Instant) -> Option<u64> {
         let place = topic as usize;
-        if self.last[place].is_some_and(|last| now.saturating_duration_since(last) < LOG_INTERVAL) {
+        let interval = if topic == LogTopic::Save { RARE_INTERVAL } else { LOG_INTERVAL };
+        if self.last[place].is_some_and(|last| now.saturating_duration_since(last) < interval) {
             self.suppressed[place] += 1;
             return None;
         }

@@ -4,12 +4,13 @@
 //! only reads the memory budgets, and changes them if its connection holds more than
 //! [`SMALL_BYTES`](outboard_wire::limits::redis::SMALL_BYTES).
 
+use super::accounts::Accounts;
 use super::clients::Clients;
-use super::log_throttle::LogThrottle;
 use crate::access::credentials::Credentials;
 use crate::access::directory::Directory;
 use crate::access::logins::Logins;
-use crate::access::newcomers::Newcomers;
+use crate::access::passwords::{hex, random};
+use crate::backend::Backend;
 use crate::features::acl_log::AclLog;
 use crate::features::blocking::BlockedClients;
 use crate::features::client_counts::{Headcount, Watches};
@@ -21,12 +22,12 @@ use crate::features::latency::LatencyMonitor;
 use crate::features::long_counts::LongCounts;
 use crate::features::monitor::Backlog;
 use crate::features::pause::Pause;
+use crate::features::redirects::Redirects;
 use crate::features::slow_log::SlowLog;
 use crate::features::subscriptions::SubscriptionTables;
 use crate::features::subscriptions::message::LongMessages;
 use crate::features::tracking::TrackingTables;
 use crate::lock::Lock;
-use crate::memory::{MemoryQuota, WaitingList};
 use crate::options::Options;
 use crate::replies::inbox::Inbox;
 use outboard_wire::key_stats::KeyStats;
@@ -34,27 +35,24 @@ use outboard_wire::manifest::Manifest;
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::sync::Arc;
+use std::sync::atomic::AtomicU64;
 
 /// The state of the whole listener.
 pub(crate) struct SharedState {
     pub(crate) options: Options,
     /// The address of the listener.
     pub(crate) address: SocketAddr,
+    /// Differs at each start.
+    pub(crate) run_id: String,
     pub(crate) threads: Box<[ThreadHandle]>,
     pub(crate) clients: Arc<dyn Clients>,
-    pub(crate) newcomers: Lock<Newcomers>,
     pub(crate) logins: Logins,
     pub(crate) credentials: Credentials,
     pub(crate) acl_log: AclLog,
-    /// Memory budget for requests, from their first byte until they are answered.
-    pub(crate) request_memory: MemoryQuota,
-    /// Connections that wait for memory to read the rest of a request.
-    pub(crate) requests_waiting: WaitingList,
-    /// Connections that wait for memory to repeat a read whose reply was dropped.
-    pub(crate) replies_waiting: WaitingList,
     pub(crate) subscriptions: Arc<SubscriptionTables>,
     pub(crate) long_messages: Arc<LongMessages>,
     pub(crate) tracking: Arc<TrackingTables>,
+    pub(crate) redirects: Redirects,
     pub(crate) blocked: BlockedClients,
     pub(crate) subscribers: Headcount,
     pub(crate) watches: Arc<Watches>,
@@ -71,50 +69,51 @@ pub(crate) struct SharedState {
     pub(crate) guards: Guards,
     /// The values that CONFIG SET has given to the settings that only tune Redis, by their index.
     pub(crate) tuning: Lock<BTreeMap<usize, String>>,
-    pub(crate) log_throttle: Lock<LogThrottle>,
+    /// Time after which an idle connection is closed, in seconds; 0 if it never is.
+    pub(crate) idle_timeout_s: AtomicU64,
 }
 
 /// What other threads use of one thread.
 pub(crate) struct ThreadHandle {
     pub(crate) inbox: Arc<Inbox>,
-    pub(crate) counters: Arc<Counters>,
+    pub(crate) accounts: Accounts,
     /// The counts of the thread's latest command table.
     pub(crate) command_stats: Lock<Arc<CommandStats>>,
 }
 
 impl SharedState {
-    /// `time_us` is the log's time.
     pub(crate) fn new(
         options: Options,
         address: SocketAddr,
         threads: usize,
-        time_us: u64,
+        backend: &impl Backend,
         clients: Arc<dyn Clients>,
     ) -> SharedState {
-        let reply_memory = Arc::new(MemoryQuota::new(options.reply_bytes_max));
+        backend.bound_stored_bytes(options.stored_bytes_max);
+        let accounts = Accounts::new(&options);
+        let reply_memory = accounts.budgets.replies.clone();
         let handle = |_| ThreadHandle {
             inbox: Arc::new(Inbox::new(reply_memory.clone())),
-            counters: Arc::default(),
+            accounts: accounts.with_own_counters(),
             command_stats: Lock::default(),
         };
         SharedState {
             address,
+            run_id: hex(&random::<20>()),
             threads: (0..threads).map(handle).collect(),
             clients,
-            newcomers: Lock::default(),
             logins: Logins::new(),
             credentials: Credentials::new(
                 options.tls.clone(),
                 Directory::new(options.users.clone(), options.is_open()),
+                backend.users().is_some(),
             ),
             acl_log: AclLog::default(),
-            request_memory: MemoryQuota::new(options.request_bytes_max),
-            requests_waiting: WaitingList::default(),
-            replies_waiting: WaitingList::default(),
             subscriptions: Arc::new(SubscriptionTables::new(options.subscription_bytes_max)),
             long_messages: Arc::new(LongMessages::new(reply_memory)),
             tracking: Arc::new(TrackingTables::new(options.tracking_bytes_max, threads)),
-            blocked: BlockedClients::new(time_us, options.request_bytes_max / 2),
+            redirects: Redirects::default(),
+            blocked: BlockedClients::new(backend.summary().time_us, options.request_bytes_max / 2),
             subscribers: Headcount::default(),
             watches: Arc::default(),
             asked_names: AskedNames::default(),
@@ -127,7 +126,7 @@ impl SharedState {
             pause: Pause::default(),
             guards: Guards::new(&options),
             tuning: Lock::default(),
-            log_throttle: Lock::default(),
+            idle_timeout_s: options.idle_timeout_s.into(),
             options,
         }
     }
@@ -140,13 +139,13 @@ impl SharedState {
 
     /// Adds up a number of all threads.
     pub(crate) fn sum(&self, number: impl Fn(&Counters) -> u64) -> u64 {
-        self.threads.iter().map(|thread| number(&thread.counters)).sum()
+        self.threads.iter().map(|thread| number(&thread.accounts.counters)).sum()
     }
 
     /// Returns the number of error replies by their codes.
     pub(crate) fn errors_by_code(&self) -> BTreeMap<String, u64> {
         let mut counts = BTreeMap::new();
-        self.threads.iter().for_each(|thread| thread.counters.add_errors_to(&mut counts));
+        self.threads.iter().for_each(|thread| thread.accounts.counters.add_errors_to(&mut counts));
         counts
     }
 
@@ -163,7 +162,7 @@ impl SharedState {
     /// Resets all counters, for CONFIG RESETSTAT.
     pub(crate) fn reset_counters(&self) {
         for thread in &self.threads {
-            thread.counters.reset();
+            thread.accounts.counters.reset();
             let stats = thread.command_stats.lock().clone();
             stats.reset();
         }

@@ -9,9 +9,10 @@ use crate::access::modifiers::Modifiers;
 use crate::access::user::{DEFAULT, User};
 use crate::commands::context::errors::{failure, read_failure};
 use crate::commands::dispatch::acl::{self, AclWork};
-use crate::commands::handlers::acl::Asker;
+use crate::commands::handlers::acl::{Asker, reset_of_log};
 use crate::replies::inbox::Completion;
 use crate::state::jobs::AclJob;
+use crate::state::shared::SharedState;
 use crate::worker::Worker;
 use bytes::Bytes;
 use outboard_access::Patterns;
@@ -43,7 +44,7 @@ struct Sender<'a> {
 pub(crate) async fn run_acl_of_clients(worker: Rc<Worker>) -> Infallible {
     let listener = &worker.listener;
     loop {
-        for AclJob { ticket, user, actor, protocol, database, arguments } in listener.acl_jobs.take().await {
+        for AclJob { ticket, user, actor, protocol, database, arguments } in listener.jobs.acl.take().await {
             let reply = run(&worker, (Some(&user), actor), (protocol, database), &arguments).await;
             listener.inbox.push(ticket, Completion::Answer(Response::Reply(reply)));
         }
@@ -76,9 +77,13 @@ async fn run(
             work @ (AclWork::DryRun | AclWork::Show) => {
                 let has_leader = refresh_briefly(worker).await;
                 check_unchanged(worker, user)?;
-                let asker = Asker { listener: &worker.listener, commands: &worker.commands(), user, protocol };
+                let SharedState { credentials, acl_log, .. } = &*worker.listener.shared;
+                let asker = Asker { credentials, log: acl_log, commands: &worker.commands(), user, protocol };
                 if let AclWork::Show = work {
                     acl::show(&asker, arguments, &mut writer);
+                    if let Some(action) = reset_of_log(arguments) {
+                        worker.listener.backend.audit(action.by(Actor::clone(&by.actor), Outcome::Done));
+                    }
                 } else if let Some(question) = acl::dry_run(&asker, database, arguments, &mut writer) {
                     match ask_engine(worker, question, has_leader).await? {
                         Some(denial) => writer.bulk(denial),
@@ -114,13 +119,13 @@ async fn ask_engine(worker: &Worker, command: OwnedInvocation, has_leader: bool)
     let listener = &worker.listener;
     let consistency = if has_leader { Consistency::Linearizable } else { Consistency::Stale };
     let body = RequestBody::IncidentalRead(CommandRequest::new(command, consistency));
-    let response = listener.ask(body, listener.options.timeout_ms).await;
+    let response = listener.requests.ask(body, listener.options.timeout_ms).await;
     if let Response::Rejected(error) = &response {
         Ok(error.strip_prefix("NOPERM ").map(str::to_owned))
     } else if let Response::Reply(_) = response {
         Ok(None)
     } else {
-        Err(read_failure(&response, listener))
+        Err(read_failure(&response, &*listener.backend))
     }
 }
 
@@ -174,17 +179,17 @@ async fn delete(worker: &Worker, by: &Sender<'_>, names: &[Bytes]) -> Result<usi
 
 async fn read(worker: &Worker) -> Result<(), String> {
     let listener = &worker.listener;
-    if !listener.has_stored_users {
+    if !listener.shared.credentials.has_stored_users {
         return Err("ERR this node stores no users; change its users file".into());
     }
-    refresh(worker, listener.options.timeout_ms).await.map_err(|response| read_failure(&response, listener))
+    refresh(worker, listener.options.timeout_ms).await.map_err(|response| read_failure(&response, &*listener.backend))
 }
 
 /// Stores a change, and applies it to this node's connections. Returns false if the user has changed.
 async fn store(worker: &Worker, by: &Sender<'_>, change: UserChange) -> Result<bool, String> {
     let listener = &worker.listener;
     let body = RequestBody::Update(UpdateRequest::RedisUsers(Box::new(change)));
-    let response = listener.ask_as(Some(by.actor.clone()), body, listener.options.timeout_ms).await;
+    let response = listener.requests.ask_as(Some(by.actor.clone()), body, listener.options.timeout_ms).await;
     by.has_submitted.set(response != Response::WatchFailed);
     if let Response::Done = response {
         // Otherwise the change arrives when this node applies it.
@@ -197,6 +202,6 @@ async fn store(worker: &Worker, by: &Sender<'_>, change: UserChange) -> Result<b
     } else if let Response::Unknown(why) = response {
         Err(format!("UNKNOWN the user may have been changed; check it with ACL GETUSER before you retry: {why}"))
     } else {
-        Err(failure(&response, listener))
+        Err(failure(&response, &*listener.backend))
     }
 }

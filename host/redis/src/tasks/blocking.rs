@@ -47,7 +47,7 @@ pub(crate) async fn run_blocking(worker: Rc<Worker>) -> Infallible {
                     std::panic::resume_unwind(tokio::task::JoinError::into_panic(error));
                 }
             }
-            commands = listener.blocking.take() => {
+            commands = listener.jobs.blocking.take() => {
                 for command in commands {
                     let number = listener.shared.blocked.next_number();
                     tasks.spawn_local(Task { worker: worker.clone(), command }.run(number));
@@ -243,7 +243,7 @@ impl Task {
         reply: impl FnOnce(Response) + Send + 'static,
     ) {
         let request = Submission { actor: None, body, timeout_ms, client, reply: ReplyTo::callback(Box::new(reply)) };
-        self.worker.listener.submit(|requests| requests.push(request));
+        self.worker.listener.requests.submit(|requests| requests.push(request));
     }
 
     /// Returns when the client no longer wants to wait.

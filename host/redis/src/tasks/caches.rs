@@ -8,7 +8,7 @@ use std::rc::Rc;
 
 /// Does this for the clients of one thread, and frees the entries that are no longer needed.
 pub(crate) async fn keep_caches_right(worker: Rc<Worker>) -> Infallible {
-    let tracking = &worker.listener.tracking;
+    let tracking = &worker.listener.recipients.tracking;
     let mut had_leader = true;
     loop {
         tracking.tidy().await;

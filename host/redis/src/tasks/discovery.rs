@@ -38,7 +38,7 @@ pub(crate) async fn follow_master(worker: Rc<Worker>) -> Infallible {
     let mut outage = Outage::None;
     let (mut was_withdrawn, mut was_stuck) = (false, false);
     let mut leaving = VecDeque::new();
-    worker.listener.until_started().await;
+    worker.listener.backend.until_started().await;
     loop {
         for (port, history) in &mut histories {
             report(&worker, *port, history).await;
@@ -53,7 +53,7 @@ pub(crate) async fn follow_master(worker: Rc<Worker>) -> Infallible {
         }
         while let Some((id, _)) = leaving.pop_front_if(|(_, since)| since.elapsed() >= LAST_REPLIES_TIME) {
             if let Some(connection) = worker.connection(id).filter(|it| it.lock().awaits_reply()) {
-                connection.lock().disconnect(LogTopic::Moved, SICK, &worker.listener);
+                connection.lock().disconnect(LogTopic::Moved, SICK, &worker.listener.accounts);
             }
         }
         (was_withdrawn, was_stuck) = (is_withdrawn, is_withdrawn && is_hung);
@@ -88,7 +88,7 @@ async fn report(worker: &Worker, port: Port, history: &mut MasterHistory) {
 fn take_corrections(worker: &Worker, port: Port, master: &Endpoint) -> Vec<(u64, String, Event)> {
     let is_due =
         |id, answer: &Answer| answer.master != *master && !subscriptions(worker, id, Event::SWITCH_MASTER).is_empty();
-    let due = worker.listener.answers.take(port, Instant::now(), is_due).into_iter();
+    let due = worker.listener.recipients.answers.take(port, Instant::now(), is_due).into_iter();
     due.map(|(id, answer)| (id, answer.name, Event::Switch { old: answer.master, new: master.clone() })).collect()
 }
 
@@ -101,7 +101,7 @@ async fn broadcast(worker: &Worker, sender: &mut Sender<'_>, port: Port, event: 
     // Without Sentinel clients on a Redis port, its subscribers of `*` are applications that don't
     // expect this.
     if listener.shared.asked_names(false).has_any_of_redis_port()
-        || listener.subscriptions.subscribers(Topic::Channel, channel) > 0
+        || listener.recipients.subscriptions.subscribers(Topic::Channel, channel) > 0
     {
         for name in &names {
             let (text, is_meant) = (event.text(name), |id| port_of(id) == Some(port));
@@ -126,7 +126,7 @@ async fn broadcast(worker: &Worker, sender: &mut Sender<'_>, port: Port, event: 
 /// Returns the subscriptions with which a connection gets a channel. On a Redis port, only that to
 /// the channel itself counts.
 fn subscriptions(worker: &Worker, id: u64, channel: &'static [u8]) -> Vec<(Topic, Bytes)> {
-    if worker.listener.subscriptions.next_subscriber(Topic::Channel, channel, id, u64::MAX) == Some(id) {
+    if worker.listener.recipients.subscriptions.next_subscriber(Topic::Channel, channel, id, u64::MAX) == Some(id) {
         return vec![(Topic::Channel, Bytes::from_static(channel))];
     }
     worker.connection(id).map_or_else(Vec::new, |it| it.lock().session().discovery.events.fitting(channel))
@@ -149,7 +149,7 @@ fn withdraw(worker: &Worker, closes_all: bool, closes_busy: bool) -> Vec<u64> {
         let session = connection.session();
         let follows_changes = session.subscribed.count() > 0 || session.tracking.is_some();
         let has_to_go = closes_all || follows_changes || closes_busy && connection.awaits_reply();
-        if has_to_go && !session.discovery.port.is_sentinel() && connection.dismiss(SICK, &worker.listener) {
+        if has_to_go && !session.discovery.port.is_sentinel() && connection.dismiss(SICK, &worker.listener.accounts) {
             dismissed.push(connection.connection_info().id);
         }
     }
@@ -164,7 +164,7 @@ fn close_connections(worker: &Worker) {
             connection.disconnect(
                 LogTopic::Moved,
                 "this node has no leader, and the client may find another",
-                &worker.listener,
+                &worker.listener.accounts,
             );
         }
     }

@@ -27,14 +27,14 @@ fn changes_from(index: u64) -> RequestBody {
 
 /// Follows the changes of the cluster while this thread has subscribers.
 pub(crate) async fn follow(worker: Rc<Worker>) -> Infallible {
-    let (subscriptions, mut revision) = (&worker.listener.subscriptions, None);
+    let (subscriptions, mut revision) = (&worker.listener.recipients.subscriptions, None);
     loop {
         let mut next = subscriptions.until_first().await;
         let mut was_answered = true;
         while !subscriptions.is_empty() {
             subscriptions.unsent.set(next);
             let asked = Instant::now();
-            let response = worker.listener.ask(changes_from(next), CHANGES_WAIT_MAX.as_millis() as u32).await;
+            let response = worker.listener.requests.ask(changes_from(next), CHANGES_WAIT_MAX.as_millis() as u32).await;
             let mut sender = Sender::new(&worker);
             let is_answered = matches!(response, Response::Changes(_));
             // Clients must not rely on their caches while they learn of no writes.
@@ -69,7 +69,7 @@ pub(crate) async fn follow(worker: Rc<Worker>) -> Infallible {
 pub(crate) async fn await_messages(worker: Rc<Worker>) -> Infallible {
     let listener = &worker.listener;
     loop {
-        let waiting = listener.awaited_messages.take().await;
+        let waiting = listener.jobs.awaited_messages.take().await;
         let deadline = Instant::now() + Duration::from_millis(listener.options.timeout_ms.into());
         let Some(last) = waiting.iter().map(|(_, index)| *index).max() else { continue };
         while has_unsent(&worker, last).await && Instant::now() < deadline {
@@ -81,12 +81,13 @@ pub(crate) async fn await_messages(worker: Rc<Worker>) -> Infallible {
 
 /// Returns whether messages of entries up to `last` can still be expected.
 async fn has_unsent(worker: &Worker, last: u64) -> bool {
-    let subscriptions = &worker.listener.subscriptions;
+    let subscriptions = &worker.listener.recipients.subscriptions;
     if subscriptions.is_empty() || subscriptions.unsent.get() > last {
         return false;
     }
     // `follow` does not learn of entries that have changed nothing.
-    let Response::Changes(unsent) = worker.listener.ask(changes_from(subscriptions.unsent.get()), 0).await else {
+    let Response::Changes(unsent) = worker.listener.requests.ask(changes_from(subscriptions.unsent.get()), 0).await
+    else {
         return false;
     };
     unsent.changes.first().map_or(unsent.next, |change| change.index) <= last
@@ -95,7 +96,7 @@ async fn has_unsent(worker: &Worker, last: u64) -> bool {
 /// Lets the subscriptions begin that are older than this change. A node that has just started first
 /// has to learn the log's time.
 async fn note_age(worker: &Worker, change: &Change) {
-    let arrival = &worker.listener.subscriptions.arrival;
+    let arrival = &worker.listener.recipients.subscriptions.arrival;
     while arrival.is_awaited() {
         let summary = worker.listener.backend.summary();
         if !summary.awaits_time {
@@ -111,7 +112,7 @@ async fn note_age(worker: &Worker, change: &Change) {
 fn note_silence(worker: &Worker, since: Instant) {
     let summary = worker.listener.backend.summary();
     if since.elapsed() >= CHANGES_WAIT_MAX / 2 && summary.leader.is_some() && summary.applied >= summary.commit {
-        worker.listener.subscriptions.arrival.advance(since, Duration::ZERO);
+        worker.listener.recipients.subscriptions.arrival.advance(since, Duration::ZERO);
     }
 }
 
@@ -123,14 +124,14 @@ fn disconnect_subscribers(worker: &Worker) {
             connection.disconnect(
                 LogTopic::SlowReader,
                 "this node does not know all messages for it",
-                &worker.listener,
+                &worker.listener.accounts,
             );
         }
     }
 }
 
 async fn send_messages(worker: &Worker, sender: &mut Sender<'_>, change: &Change) {
-    let wants_keys = worker.listener.subscriptions.wants_keys();
+    let wants_keys = worker.listener.recipients.subscriptions.wants_keys();
     match &change.effect {
         Effect::Message { channel, text } => sender.publish(change.index, channel, text).await,
         Effect::Events { database, events } if wants_keys => {
@@ -149,7 +150,7 @@ async fn send_messages(worker: &Worker, sender: &mut Sender<'_>, change: &Change
 }
 
 async fn send_event(worker: &Worker, sender: &mut Sender<'_>, index: u64, database: u8, event: &[u8], key: &[u8]) {
-    let mask = worker.listener.subscriptions.mask();
+    let mask = worker.listener.recipients.subscriptions.mask();
     for (kind, word, name, text) in [(b'K', "space", key, event), (b'E', "event", event, key)] {
         let audience = match mask.map(|mask| mask.selects(kind, event)) {
             Some(true) => Audience::All,
@@ -164,7 +165,7 @@ async fn send_event(worker: &Worker, sender: &mut Sender<'_>, index: u64, databa
 
 /// As in Redis, a cached key belongs to no database.
 async fn send_invalidations(worker: &Worker, sender: &mut Sender<'_>, change: &Change) {
-    if !worker.listener.subscriptions.has(Topic::Flush) {
+    if !worker.listener.recipients.subscriptions.has(Topic::Flush) {
         return;
     }
     let mut keys: Vec<&Bytes> = match &change.effect {

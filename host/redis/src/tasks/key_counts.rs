@@ -27,7 +27,7 @@ const PAUSE_FACTOR: u32 = 20;
 pub(crate) async fn count_keys(worker: Rc<Worker>) -> Infallible {
     let listener = &worker.listener;
     loop {
-        let waiting = listener.key_counts.take().await;
+        let waiting = listener.jobs.key_counts.take().await;
         if waiting.is_empty() {
             continue;
         }
@@ -83,14 +83,15 @@ pub(crate) async fn count_all_pages(worker: Rc<Worker>) -> Infallible {
 /// Sends a read at once, if the engine has it. A prompt reply is more useful than an exact one.
 fn read(worker: &Worker, database: u8, command: Vec<Bytes>) -> impl Future<Output = Option<Reply>> + use<> {
     let listener = &worker.listener;
-    let response =
-        if let ParsedCommand::Engine { writes: false, arguments, .. } = parse_command(&worker.commands(), command) {
-            let command = OwnedInvocation::new(Context { database, ..Context::default() }, arguments);
-            let request = CommandRequest::new(command, Consistency::Stale);
-            Some(listener.ask(RequestBody::IncidentalRead(request), listener.options.timeout_ms.min(TIMEOUT_MS)))
-        } else {
-            None
-        };
+    let response = if let ParsedCommand::Engine { writes: false, arguments, .. } =
+        parse_command(&worker.commands(), command)
+    {
+        let command = OwnedInvocation::new(Context { database, ..Context::default() }, arguments);
+        let request = CommandRequest::new(command, Consistency::Stale);
+        Some(listener.requests.ask(RequestBody::IncidentalRead(request), listener.options.timeout_ms.min(TIMEOUT_MS)))
+    } else {
+        None
+    };
     async {
         let Response::Reply(value) = response?.await else { return None };
         Reply::parse(&value).ok()

@@ -4,6 +4,8 @@
 //! The leader is asked before the check, but only briefly, because a login needs no leader. A user
 //! from the file does without that. Without the leader's answer, a right password leaves its session
 //! unconfirmed. A wrong one waits longer for the answer, and gets a second check if its user has changed.
+//!
+//! The name in a certificate takes the same way. It is right if that user exists and is on.
 
 use super::users::{refresh, refresh_briefly};
 use crate::access::directory::{Directory, Proof};
@@ -32,7 +34,7 @@ pub(crate) async fn check_logins(worker: Rc<Worker>) -> Infallible {
 
 async fn check_first(worker: &Worker, doubts: UnboundedSender<Doubt>) -> Infallible {
     loop {
-        let logins = worker.listener.logins.take().await;
+        let logins = worker.listener.jobs.logins.take().await;
         let users = worker.listener.shared.credentials.users();
         let is_of_file = |login: &LoginJob| users.get(&login.name).is_some_and(|it| it.is_of_file());
         let (of_file, others): (Vec<_>, Vec<_>) = logins.into_iter().partition(is_of_file);
@@ -47,7 +49,7 @@ async fn check_again(worker: &Worker, mut received: UnboundedReceiver<Doubt>) ->
     let (listener, mut doubts) = (&worker.listener, Vec::new());
     loop {
         received.recv_many(&mut doubts, usize::MAX).await;
-        listener.until_started().await;
+        listener.backend.until_started().await;
         let credentials = &listener.shared.credentials;
         let has_had_users = !credentials.is_confirmed() || credentials.users().revision != Some(0);
         let timeout_ms = if has_had_users { listener.options.timeout_ms } else { WITHOUT_USERS_MS };
@@ -71,8 +73,9 @@ fn check(worker: &Worker, login: LoginJob, is_current: bool, doubts: Option<&Unb
     }
     let (shared, inbox) = (&worker.listener.shared, worker.listener.inbox.clone());
     let (name, password, users) = (login.name.clone(), login.password.clone(), shared.credentials.users());
+    let is_certified = password.is_none() && users.admit(&name, Proof::Certificate).is_some();
     let doubt = doubts.map(|doubts| (doubts.clone(), users.clone()));
-    let answer = Box::new(move |outcome| {
+    let answer: Box<dyn FnOnce(LoginOutcome) + Send> = Box::new(move |outcome| {
         // AUTH with only a password is an error if `default` needs none.
         let fails = outcome == LoginOutcome::Wrong || outcome == LoginOutcome::Right(Proof::Any) && !login.has_name;
         let outcome = if let (LoginOutcome::Right(proof), false) = (outcome, is_current) {
@@ -86,5 +89,9 @@ fn check(worker: &Worker, login: LoginJob, is_current: bool, doubts: Option<&Unb
             None => inbox.push(login.ticket, Completion::Login(outcome)),
         }
     });
-    shared.logins.check(source, Check { connection, failures, name, password, users, answer });
+    match password {
+        Some(password) => shared.logins.check(source, Check { connection, failures, name, password, users, answer }),
+        None if is_certified => answer(LoginOutcome::Right(Proof::Certificate)),
+        None => answer(LoginOutcome::Wrong),
+    }
 }

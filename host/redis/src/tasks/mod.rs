@@ -8,6 +8,8 @@
 //! | `follow` `sender` | turns the node's changes into messages, and hands them to subscribers |
 //! | `monitor` | hands commands and changes to the clients of MONITOR |
 //! | `control` | closes connections for CLIENT KILL, and ends pauses |
+//! | `peers` `peer_calls` | asks the listeners of other nodes about their connections, and answers them |
+//! | `redirects` | carries invalidations to connections on other nodes |
 //! | `subscribers` | tells the cluster how many subscribers this node has |
 //! | `caches` | tells clients when they can no longer rely on their caches |
 //! | `discovery` | tells clients when they should use another node |
@@ -27,8 +29,11 @@ pub(crate) mod key_counts;
 pub(crate) mod lists;
 pub(crate) mod logins;
 pub(crate) mod monitor;
+pub(crate) mod peer_calls;
+pub(crate) mod peers;
 pub(crate) mod rdb;
 pub(crate) mod reclaim;
+pub(crate) mod redirects;
 pub(crate) mod reload;
 pub(crate) mod report;
 mod sender;

@@ -20,7 +20,7 @@ const PAUSE: Duration = Duration::from_millis(50);
 
 /// Shows the commands of this node's clients.
 pub(crate) async fn show_commands(worker: Rc<Worker>) -> Infallible {
-    let (monitors, backlog) = (&worker.listener.command_monitors, &worker.listener.shared.monitored);
+    let (monitors, backlog) = (&worker.listener.recipients.command_monitors, &worker.listener.shared.monitored);
     let mut next = 0;
     loop {
         next = monitors.until_first().await.max(next);
@@ -41,13 +41,13 @@ pub(crate) async fn show_commands(worker: Rc<Worker>) -> Infallible {
 
 /// Shows the changes that the node applies.
 pub(crate) async fn show_changes(worker: Rc<Worker>) -> Infallible {
-    let monitors = &worker.listener.change_monitors;
+    let monitors = &worker.listener.recipients.change_monitors;
     let mut next = 0;
     loop {
         next = monitors.until_first().await.max(next);
         let filter = ChangeFilter { keys: KeyFilter::Prefix(Bytes::new()), messages: true };
         let body = RequestBody::Local(LocalRequest::Events { from: Some(next), filter });
-        let response = worker.listener.ask(body, CHANGES_WAIT_MAX.as_millis() as u32).await;
+        let response = worker.listener.requests.ask(body, CHANGES_WAIT_MAX.as_millis() as u32).await;
         let mut sender = Sender::new(&worker);
         if let Response::Changes(changes) = response {
             next = changes.next;
@@ -112,7 +112,7 @@ async fn show(
             let mut connection = connection.lock();
             let may_see =
                 is_public || connection.session().user.as_ref().is_some_and(|user| line.is_within(&user.rights));
-            if may_see { connection.push_line(&line.text, &worker.listener) } else { Pushed::Done(None) }
+            if may_see { connection.push_line(&line.text, &worker.listener.accounts) } else { Pushed::Done(None) }
         };
         start = if sender.try_push(push).await { id + 1 } else { id };
     }

@@ -28,7 +28,7 @@ pub(crate) async fn send_rdb_files(worker: Rc<Worker>) -> Infallible {
     let mut sending = JoinSet::new();
     loop {
         tokio::select! {
-            jobs = worker.listener.rdb_files.take() => {
+            jobs = worker.listener.jobs.rdb_files.take() => {
                 jobs.into_iter().for_each(|job| drop(sending.spawn_local(answer(worker.clone(), job))));
             }
             Some(ended) = sending.join_next() => ended.expect("sending a file does not panic"),
@@ -50,7 +50,7 @@ async fn answer(worker: Rc<Worker>, (ticket, actor): (Ticket, Arc<Actor>)) {
         // The client would take an error for a part of the file.
         (Err(reason), Some(connection)) => {
             let why = format!("its RDB file is incomplete: {reason}");
-            return connection.lock().disconnect(LogTopic::Control, &why, listener);
+            return connection.lock().disconnect(LogTopic::Control, &why, &listener.accounts);
         }
     };
     listener.inbox.push(ticket, Completion::Text(error.into()));
@@ -74,7 +74,7 @@ async fn send(worker: &Worker, id: u64, left_bytes: &mut Option<u64>) -> Result<
         };
         loop {
             let Some(connection) = worker.connection(id) else { return Ok(()) };
-            if connection.lock().push_part_of_reply(&bytes, UNREAD_BYTES_MAX, &worker.listener) {
+            if connection.lock().push_part_of_reply(&bytes, UNREAD_BYTES_MAX, &worker.listener.accounts) {
                 break;
             }
             sleep(UNREAD_PAUSE).await;

@@ -14,31 +14,30 @@ use std::time::{Duration, Instant};
 
 /// Frees memory at intervals. One thread does this for all.
 pub(crate) async fn reclaim_memory(worker: Rc<Worker>) -> Infallible {
-    let shared = &worker.listener.shared;
+    let budgets = &worker.listener.accounts.budgets;
     loop {
         tokio::time::sleep(MEMORY_WAIT_TIMEOUT).await;
         let now = Instant::now();
-        let is_overdue = |need: &Need| shared.requests_waiting.longest(*need, now) >= MEMORY_WAIT_TIMEOUT;
+        let is_overdue = |need: &Need| budgets.requests_waiting.longest(*need, now) >= MEMORY_WAIT_TIMEOUT;
         if let Some(need) = [Need::Small, Need::Large].into_iter().find(is_overdue) {
             free_request_memory(&worker, now, need);
         }
         // The node itself waits while the replies exceed their budget.
-        let node_waits =
-            if worker.listener.reply_memory().overdraft() > 0 { MEMORY_WAIT_TIMEOUT } else { Duration::ZERO };
-        free_reply_memory(&worker, now, shared.replies_waiting.longest(Need::Large, now).max(node_waits));
+        let node_waits = if budgets.replies.overdraft() > 0 { MEMORY_WAIT_TIMEOUT } else { Duration::ZERO };
+        free_reply_memory(&worker, now, budgets.replies_waiting.longest(Need::Large, now).max(node_waits));
         // Shared messages release their memory without waking anybody, and so does a thread just
         // before a connection of another thread begins to wait.
-        shared.requests_waiting.wake_next();
-        shared.replies_waiting.wake_next();
+        budgets.requests_waiting.wake_next();
+        budgets.replies_waiting.wake_next();
     }
 }
 
 fn free_request_memory(worker: &Worker, now: Instant, need: Need) {
     // Other threads take the freed memory at once, which must not make more requests give way.
-    let mut excess = worker.listener.shared.request_memory.excess();
+    let mut excess = worker.listener.accounts.budgets.requests.excess();
     // Half of a small budget may not be enough for the next request, which then holds up all
     // others.
-    if worker.listener.shared.requests_waiting.longest(need, now) >= UNFINISHED_TIMEOUT {
+    if worker.listener.accounts.budgets.requests_waiting.longest(need, now) >= UNFINISHED_TIMEOUT {
         excess = excess.max(1);
     }
     for connection in holders(worker, |connection| connection.overdue_bytes(now, need)) {
@@ -48,7 +47,7 @@ fn free_request_memory(worker: &Worker, now: Instant, need: Need) {
         let mut connection = connection.lock();
         // Its own thread may have completed the request in the meantime.
         let bytes @ 1.. = connection.overdue_bytes(now, need) else { continue };
-        connection.discard_request(&worker.listener);
+        connection.discard_request(&worker.listener.accounts);
         excess = excess.saturating_sub(bytes);
     }
 }
@@ -60,12 +59,12 @@ pub(crate) fn free_reply_memory(worker: &Worker, now: Instant, waited: Duration)
     }
     for connection in holders(worker, |connection| connection.overdue_reply_bytes(now, waited)) {
         let mut connection = connection.lock();
-        if worker.listener.reply_memory().excess() == 0 {
+        if worker.listener.accounts.budgets.replies.excess() == 0 {
             break;
         }
         if connection.overdue_reply_bytes(now, waited) > 0 {
             let why = "it has the most unread replies, and other clients need the memory";
-            connection.disconnect(LogTopic::SlowReader, why, &worker.listener);
+            connection.disconnect(LogTopic::SlowReader, why, &worker.listener.accounts);
         }
     }
 }

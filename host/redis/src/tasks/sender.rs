@@ -99,12 +99,12 @@ impl<'a> Sender<'a> {
         let worker = self.worker;
         let mut by_prefix: BTreeMap<Bytes, Vec<&[u8]>> = BTreeMap::new();
         for key in keys {
-            let hash = worker.listener.tracking.hash(key);
+            let hash = worker.listener.recipients.tracking.hash(key);
             let message = LazyCell::new(|| Message::new(&worker.listener.shared.long_messages, &[key], true));
             let mut start = 0;
-            while let Some((reader, id)) = worker.listener.tracking.next_reader(hash, start, index) {
+            while let Some((reader, id)) = worker.listener.recipients.tracking.next_reader(hash, start, index) {
                 if self.push(|| worker.push_changed_keys(id, &[key], Access::ANY, &message)) {
-                    worker.listener.tracking.remove(hash, reader);
+                    worker.listener.recipients.tracking.remove(hash, reader);
                     start = reader + 1;
                     self.end_long_turn().await;
                 } else {
@@ -142,9 +142,10 @@ impl<'a> Sender<'a> {
     async fn search(&mut self, topic: Topic, name: &[u8], audience: Audience) -> Vec<Bytes> {
         let mut search = Search::new();
         let mut keys = Vec::new();
-        while self.worker.listener.subscriptions.has(topic) && !search.is_over() {
+        while self.worker.listener.recipients.subscriptions.has(topic) && !search.is_over() {
             self.worker
                 .listener
+                .recipients
                 .subscriptions
                 .search(topic, name, audience, &mut search, |key, _| keys.push(key.clone()));
             self.end_long_turn().await;
@@ -156,7 +157,7 @@ impl<'a> Sender<'a> {
     /// up just before its use.
     async fn push_each(&mut self, topic: Topic, key: &[u8], index: u64, push: impl Fn(u64) -> Pushed) {
         let mut start = 0;
-        while let Some(id) = self.worker.listener.subscriptions.next_subscriber(topic, key, start, index) {
+        while let Some(id) = self.worker.listener.recipients.subscriptions.next_subscriber(topic, key, start, index) {
             start = if self.try_push(|| push(id)).await { id + 1 } else { id };
         }
         self.end_long_turn().await;

@@ -4,10 +4,12 @@
 //! One report is in progress at a time. It has all changes since the last one, and each of its
 //! updates is repeated until it has an outcome.
 
+use crate::backend::DynBackend;
+use crate::features::subscriptions::Subscriptions;
 use crate::features::subscriptions::Topic;
 use crate::features::subscriptions::unreported::Waiting;
 use crate::replies::inbox::Completion;
-use crate::state::ListenerState;
+use crate::state::shared::ThreadHandle;
 use crate::worker::Worker;
 use bytes::Bytes;
 use outboard_wire::client::{RequestBody, Response, UpdateRequest};
@@ -47,35 +49,35 @@ struct List {
 /// Reports the changes of the subscriptions of all threads.
 pub(crate) async fn report_subscribers(worker: Rc<Worker>) -> Infallible {
     let listener = &worker.listener;
-    let unreported = listener.subscriptions.unreported();
+    let unreported = listener.recipients.subscriptions.unreported();
     let mut list = None;
     let mut turns = Turns { counted_at: Instant::now(), report_time: REPORT_PAUSE, counted_messages: 0 };
     loop {
         let began = Instant::now();
         let waiting = RefCell::new(Vec::new());
-        let mut report = pin!(report(listener, &mut list, &waiting));
+        let mut report = pin!(report(&worker, &mut list, &waiting));
         if timeout(PATIENCE, &mut report).await.is_err() {
-            confirm(listener, waiting.take().into_iter().chain(unreported.set_late(true)));
+            confirm(&listener.shared.threads, waiting.take().into_iter().chain(unreported.set_late(true)));
             report.await;
             unreported.set_late(false);
         }
         let waiting = waiting.take();
-        unreported.add_turns(turns.earned(listener, (!waiting.is_empty()).then(|| began.elapsed())));
-        confirm(listener, waiting);
+        unreported.add_turns(turns.earned(&*listener.backend, (!waiting.is_empty()).then(|| began.elapsed())));
+        confirm(&listener.shared.threads, waiting);
         _ = timeout(REPORT_PAUSE, unreported.until_awaited()).await;
         _ = timeout(CHECK_EVERY, unreported.until_news()).await;
     }
 }
 
-fn confirm(listener: &ListenerState, waiting: impl IntoIterator<Item = Waiting>) {
+fn confirm(threads: &[ThreadHandle], waiting: impl IntoIterator<Item = Waiting>) {
     for (thread, ticket) in waiting {
-        listener.shared.threads[thread].inbox.push(ticket, Completion::Answer(Response::Done));
+        threads[thread].inbox.push(ticket, Completion::Answer(Response::Done));
     }
 }
 
 /// Brings the list up to date, and adds the confirmations that have waited for that to `waiting`.
-async fn report(listener: &ListenerState, list: &mut Option<List>, waiting: &RefCell<Vec<Waiting>>) {
-    let (subscriptions, summary) = (&listener.subscriptions, listener.backend.summary());
+async fn report(worker: &Worker, list: &mut Option<List>, waiting: &RefCell<Vec<Waiting>>) {
+    let (subscriptions, summary) = (&worker.listener.recipients.subscriptions, worker.listener.backend.summary());
     let has_subscribers = || Topic::OF_MESSAGES.into_iter().any(|topic| subscriptions.count(topic) > 0);
     let has_names = Feature::ClusterCounts.is_in(summary.format_level);
     // The list of an earlier run of this node has to go, even if there are no subscribers now.
@@ -86,11 +88,11 @@ async fn report(listener: &ListenerState, list: &mut Option<List>, waiting: &Ref
     }
     if let Some(list) = list.as_mut().filter(|list| has_names && !list.has_names) {
         list.has_names = true;
-        report_all_again(listener).await;
+        report_all_again(subscriptions).await;
     }
     loop {
         if list.is_none() && summary.subscribers.is_some() && (is_stale || has_subscribers()) {
-            *list = Some(open(listener, summary.node, has_names).await);
+            *list = Some(open(worker, summary.node, has_names).await);
         }
         let (counts, more) = subscriptions.unreported().take();
         waiting.borrow_mut().extend(more);
@@ -100,7 +102,7 @@ async fn report(listener: &ListenerState, list: &mut Option<List>, waiting: &Ref
             let counts = counts.by_ref().take(UPDATE_COUNTS_MAX).collect();
             let update = ListUpdate::Counts { list: *number, sequence: *sequence, counts };
             *sequence += 1;
-            if send(listener, summary.node, update).await == Response::SessionExpired {
+            if send(worker, summary.node, update).await == Response::SessionExpired {
                 *list = None;
             }
         }
@@ -115,21 +117,21 @@ fn without_name(subject: Subject) -> Subject {
 }
 
 /// Opens an empty list, and notes all subscribers as unreported.
-async fn open(listener: &ListenerState, node: u64, has_names: bool) -> List {
+async fn open(worker: &Worker, node: u64, has_names: bool) -> List {
     let number = loop {
-        if let Response::SessionOpened { session } = send(listener, node, ListUpdate::Open).await {
+        if let Response::SessionOpened { session } = send(worker, node, ListUpdate::Open).await {
             break session;
         }
     };
-    report_all_again(listener).await;
+    report_all_again(&worker.listener.recipients.subscriptions).await;
     List { number, sequence: 0, has_names }
 }
 
-async fn report_all_again(listener: &ListenerState) {
-    listener.subscriptions.unreported().start_over();
+async fn report_all_again(subscriptions: &Subscriptions) {
+    subscriptions.unreported().start_over();
     for topic in Topic::OF_MESSAGES {
         let mut start = Bytes::new();
-        while let Some(next) = listener.subscriptions.report_again(topic, &start) {
+        while let Some(next) = subscriptions.report_again(topic, &start) {
             start = next;
             tokio::task::yield_now().await;
         }
@@ -137,10 +139,10 @@ async fn report_all_again(listener: &ListenerState) {
 }
 
 /// Repeats an update until it is applied.
-async fn send(listener: &ListenerState, node: u64, update: ListUpdate) -> Response {
+async fn send(worker: &Worker, node: u64, update: ListUpdate) -> Response {
     loop {
         let body = RequestBody::Update(UpdateRequest::Subscribers { node, update: update.clone() });
-        let response = listener.ask(body, listener.options.timeout_ms).await;
+        let response = worker.listener.requests.ask(body, worker.listener.options.timeout_ms).await;
         if matches!(response, Response::Done | Response::SessionOpened { .. } | Response::SessionExpired) {
             return response;
         }
@@ -159,14 +161,14 @@ struct Turns {
 }
 
 impl Turns {
-    fn earned(&mut self, listener: &ListenerState, report_time: Option<Duration>) -> u64 {
+    fn earned(&mut self, backend: &dyn DynBackend, report_time: Option<Duration>) -> u64 {
         if let Some(report_time) = report_time {
             self.report_time = report_time.max(self.report_time - self.report_time / 16);
         }
         let interval = self.report_time * TURN_FACTOR;
         let by_time = self.counted_at.elapsed().div_duration_f64(interval) as u32;
         self.counted_at += interval * by_time;
-        let total = listener.backend.key_stats().map_or(self.counted_messages, |stats| stats.counted_messages);
+        let total = backend.key_stats().map_or(self.counted_messages, |stats| stats.counted_messages);
         let messages = total.saturating_sub(std::mem::replace(&mut self.counted_messages, total));
         u64::from(by_time) + messages * TURNS_PER_MESSAGE
     }

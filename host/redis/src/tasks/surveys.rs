@@ -1,9 +1,9 @@
 //! Creates the replies to PUBSUB. The commands that wait at the same time share one confirmation that
 //! the lists of the other nodes are current.
 
+use crate::backend::DynBackend;
 use crate::features::subscriptions::survey::{Survey, Surveys};
 use crate::replies::inbox::Ticket;
-use crate::state::ListenerState;
 use crate::worker::Worker;
 use bytes::Bytes;
 use outboard_resp::{Protocol, Writer};
@@ -20,8 +20,8 @@ const TOO_MANY: &[u8] = b"-ERR there are too many channels to list them inside a
 pub(crate) async fn run_surveys(worker: Rc<Worker>) -> Infallible {
     let listener = &worker.listener;
     loop {
-        let waiting = listener.surveys.take().await;
-        let others = current_lists(listener).await;
+        let waiting = listener.jobs.surveys.take().await;
+        let others = current_lists(&*listener.backend, listener.options.timeout_ms).await;
         for (ticket, surveys) in waiting {
             let response = respond(&worker, ticket, surveys, others.as_ref()).await;
             listener.inbox.answer_once(ticket, response.unwrap_or_else(|error| Response::NotDone(error.to_string())));
@@ -29,8 +29,8 @@ pub(crate) async fn run_surveys(worker: Rc<Worker>) -> Infallible {
     }
 }
 
-async fn current_lists(listener: &ListenerState) -> Option<CurrentLists> {
-    let lists = listener.backend.other_subscribers(Duration::from_millis(listener.options.timeout_ms.into()))?;
+async fn current_lists(backend: &dyn DynBackend, timeout_ms: u32) -> Option<CurrentLists> {
+    let lists = backend.other_subscribers(Duration::from_millis(timeout_ms.into()))?;
     Some(lists.await.unwrap_or_else(|_| Err(ListsError::Unconfirmed("the node is starting or stopping".into()))))
 }
 
@@ -63,7 +63,8 @@ async fn reply(
     mut survey: Survey,
     others: Option<&CurrentLists>,
 ) -> Result<Bytes, ListsError> {
-    let (own, is_awaited) = (&worker.listener.subscriptions, || worker.connection(ticket.connection).is_some());
+    let (own, is_awaited) =
+        (&worker.listener.recipients.subscriptions, || worker.connection(ticket.connection).is_some());
     if let Some(others) = others.filter(|_| is_awaited()).cloned().transpose()? {
         let added = tokio::task::spawn_blocking(move || survey.add_others(&*others).map(|()| survey));
         survey = added.await.map_err(|_| ListsError::Unreadable)??;

@@ -5,7 +5,7 @@
 //! that `dispatch/rights.rs` names. It also asks once a second, because its node may lag.
 
 use crate::replies::inbox::{Completion, Ticket};
-use crate::state::jobs::Jobs;
+use crate::state::jobs::{Jobs, Unconfirmed};
 use crate::worker::Worker;
 use outboard_wire::client::{AdminRequest, RequestBody, Response};
 use outboard_wire::gateway::NodeSummary;
@@ -48,8 +48,8 @@ pub(crate) async fn follow_users(worker: Rc<Worker>) -> Infallible {
 
 /// Asks the leader for the users whenever a command waits for that.
 pub(crate) async fn confirm_users(worker: Rc<Worker>) -> Infallible {
-    let [brief, patient] = &worker.listener.unconfirmed;
-    tokio::join!(confirm(&worker, brief), confirm(&worker, patient)).0
+    let Unconfirmed { proceed_on_timeout, fail_on_timeout } = &worker.listener.jobs.unconfirmed;
+    tokio::join!(confirm(&worker, proceed_on_timeout), confirm(&worker, fail_on_timeout)).0
 }
 
 async fn confirm(worker: &Worker, jobs: &Jobs<(Ticket, Instant)>) -> Infallible {
@@ -61,7 +61,7 @@ async fn confirm(worker: &Worker, jobs: &Jobs<(Ticket, Instant)>) -> Infallible 
             let until = deadline.max(Instant::now());
             for (ticket, _) in waiting.extract_if(.., |(_, deadline)| failure.is_none() || *deadline <= until) {
                 // Another thread may have taken the users over, and not have reached this connection.
-                worker.connection(ticket.connection).inspect(|it| _ = it.lock().update_user(listener));
+                worker.connection(ticket.connection).inspect(|it| _ = worker.update_user(it));
                 listener.inbox.push(ticket, Completion::Answer(failure.clone().unwrap_or(Response::Done)));
             }
             waiting.extend(jobs.take_now());
@@ -72,7 +72,7 @@ async fn confirm(worker: &Worker, jobs: &Jobs<(Ticket, Instant)>) -> Infallible 
 /// Takes over every change of users that was acknowledged before. An error says that nothing was done.
 pub(super) async fn refresh(worker: &Worker, timeout_ms: u32) -> Result<(), Response> {
     let listener = &worker.listener;
-    if !listener.has_stored_users {
+    if !listener.shared.credentials.has_stored_users {
         return Ok(());
     }
     take_over_applied(worker);
@@ -81,7 +81,8 @@ pub(super) async fn refresh(worker: &Worker, timeout_ms: u32) -> Result<(), Resp
     let mut retries = 0..RETRIES_MAX;
     loop {
         let known = credentials.users().revision.unwrap_or(0);
-        let response = listener.ask(RequestBody::Admin(AdminRequest::RedisUsers { known }), ms_until(deadline)).await;
+        let response =
+            listener.requests.ask(RequestBody::Admin(AdminRequest::RedisUsers { known }), ms_until(deadline)).await;
         if let Response::Done | Response::Invalid(_) = response {
             // A leader that does not know the request has no users.
             take_over(worker, &RedisUsers::default());
@@ -107,7 +108,7 @@ pub(super) async fn refresh(worker: &Worker, timeout_ms: u32) -> Result<(), Resp
 pub(super) async fn refresh_briefly(worker: &Worker) -> bool {
     let listener = &worker.listener;
     take_over_applied(worker);
-    !listener.has_stored_users
+    !listener.shared.credentials.has_stored_users
         || listener.backend.summary().leader.is_some() && refresh(worker, BRIEFLY_MS).await.is_ok()
 }
 
@@ -121,7 +122,7 @@ pub(super) fn catch_up(worker: &Worker, revision: &mut Option<u64>) {
     take_over_applied(worker);
     let newest = worker.listener.shared.credentials.users().revision;
     if std::mem::replace(revision, newest) != newest {
-        worker.connections().iter().for_each(|connection| _ = connection.lock().update_user(&worker.listener));
+        worker.connections().iter().for_each(|connection| _ = worker.update_user(connection));
     }
 }
 

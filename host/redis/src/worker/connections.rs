@@ -9,7 +9,7 @@
 use crate::connection::Connection;
 use crate::lock::{FairLock, Lock};
 use crate::state::clients::Clients;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 /// A connection, which its own task, the delivery task and other threads use in turns.
@@ -53,6 +53,13 @@ impl AllConnections {
 
     pub(crate) fn with_id(&self, id: u64) -> Option<ConnectionRef> {
         self.0.lock().by_id.get(&id).cloned()
+    }
+
+    /// Like [`Self::all`], but only those with these IDs if there are any.
+    pub(crate) fn among(&self, ids: Option<&BTreeSet<u64>>) -> Vec<ConnectionRef> {
+        let Some(ids) = ids else { return self.all() };
+        let open = self.0.lock();
+        ids.iter().filter_map(|id| open.by_id.get(id).cloned()).collect()
     }
 
     /// Returns all connections in the order of their IDs. Some may end before they are used.

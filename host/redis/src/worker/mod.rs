@@ -2,12 +2,13 @@
 
 pub(crate) mod connections;
 
-use crate::access::user::User;
+use crate::access::user::{User, UserId};
 use crate::backend::Backend;
 use crate::commands::dispatch::active::ActiveCommands;
 use crate::commands::engine::catalog::Commands;
 use crate::connection::Turn;
 use crate::connection::control::Pushed;
+use crate::features::redirects::Route;
 use crate::features::subscriptions::message::Message;
 use crate::options::Options;
 use crate::replies::inbox::{Completion, Ticket};
@@ -31,10 +32,9 @@ pub(crate) struct Common {
 }
 
 impl Common {
-    /// `time_us` is the log's time.
-    pub(crate) fn new(options: Options, address: SocketAddr, threads: usize, time_us: u64) -> Common {
+    pub(crate) fn new(options: Options, address: SocketAddr, threads: usize, backend: &impl Backend) -> Common {
         let clients = Arc::new(AllConnections::new(threads));
-        Common { shared: Arc::new(SharedState::new(options, address, threads, time_us, clients.clone())), clients }
+        Common { shared: Arc::new(SharedState::new(options, address, threads, backend, clients.clone())), clients }
     }
 }
 
@@ -50,19 +50,20 @@ pub(crate) struct Worker {
 
 impl Worker {
     pub(crate) fn new(Common { shared, clients }: Common, thread: usize, backend: impl Backend) -> Worker {
-        let listener = ListenerState::new(shared, thread, backend);
-        Worker { commands: ActiveCommands::new(&listener), listener, clients, served: RefCell::default() }
+        let listener = ListenerState::new(shared.clone(), thread, backend);
+        let commands = ActiveCommands::new(shared, thread, &*listener.backend);
+        Worker { commands, listener, clients, served: RefCell::default() }
     }
 
     /// Returns the command table for the active engine.
     pub(crate) fn commands(&self) -> Rc<Commands> {
-        self.commands.current(&self.listener)
+        self.commands.current(&*self.listener.backend)
     }
 
     /// Gives a connection a turn, and queues the requests that it makes.
     pub(crate) fn turn<T>(&self, work: impl FnOnce(&mut Turn<'_>) -> T) -> T {
         let listener = &self.listener;
-        listener.submit(|requests| work(&mut Turn { listener, commands: &self.commands, requests }))
+        listener.requests.submit(|requests| work(&mut Turn { listener, commands: &self.commands, requests }))
     }
 
     /// Delivers responses to their connections. Each connection is written to once, and the
@@ -73,17 +74,17 @@ impl Worker {
         let mut touched = Vec::with_capacity(completions.len().min(served.len()));
         let mut bytes = 0;
         let mut completions = completions.drain(..).peekable();
-        listener.submit(|requests| {
+        listener.requests.submit(|requests| {
             while let Some(id) = completions.peek().map(|(ticket, _)| ticket.connection) {
                 let mut open = served.get(&id).map(|connection| (connection, connection.lock()));
                 while let Some((ticket, completion)) = completions.next_if(|(ticket, _)| ticket.connection == id) {
                     bytes += completion.counted_bytes();
                     if let Some((connection, locked)) = &mut open {
-                        if locked.on_completion(ticket.sequence, completion, now, listener) {
+                        if locked.on_completion(ticket.sequence, completion, now, &*listener.backend) {
                             touched.push(*connection);
                         }
                     } else if let Completion::Answer(Response::Watching { watcher }) = completion {
-                        listener.unwatch(watcher, requests);
+                        listener.requests.unwatch(watcher, requests);
                     }
                 }
             }
@@ -91,13 +92,13 @@ impl Worker {
             touched.into_iter().for_each(|connection| connection.lock().process_completions(&mut turn));
         });
         // The connections count these bytes now.
-        listener.reply_memory().change(bytes, 0);
+        listener.accounts.budgets.replies.change(bytes, 0);
     }
 
     /// Begins to serve a connection that was accepted for this thread.
     pub(crate) fn adopt(&self, id: u64, connection: ConnectionRef) {
         // The users may have changed before other threads could see the connection.
-        connection.lock().update_user(&self.listener);
+        self.update_user(&connection);
         self.served.borrow_mut().insert(id, connection);
     }
 
@@ -106,15 +107,21 @@ impl Worker {
     pub(crate) fn update_connections(&self) -> usize {
         let shared = &self.listener.shared;
         shared.logins.keep_to(&shared.credentials.users());
-        self.clients.all().iter().filter(|connection| !connection.lock().update_user(&self.listener)).count()
+        self.clients.all().iter().filter(|connection| !self.update_user(connection)).count()
+    }
+
+    /// Gives a connection its user as it is now. Returns false if that ends the connection.
+    pub(crate) fn update_user(&self, connection: &ConnectionRef) -> bool {
+        connection.lock().update_user(&self.listener.shared.credentials, &self.listener.accounts)
     }
 
     /// Releases everything that a connection of this thread holds, and forgets it.
     pub(crate) fn remove(&self, id: u64) {
         let connection = self.served.borrow_mut().remove(&id).expect("a connection is removed once");
         self.turn(|turn| connection.lock().release(turn));
-        self.listener.answers.remove(id);
+        self.listener.recipients.answers.remove(id);
         self.clients.remove(self.listener.thread, id);
+        self.listener.shared.redirects.remove_target(id);
     }
 
     /// Returns the connections of this thread.
@@ -157,27 +164,40 @@ impl Worker {
         self.served
             .borrow()
             .get(&id)
-            .map_or(Pushed::Done(None), |it| it.lock().push_message(words, message, &self.listener))
+            .map_or(Pushed::Done(None), |it| it.lock().push_message(words, message, &self.listener.accounts))
     }
 
     /// Tells a client of this thread that some keys have changed or, without a message, that all
-    /// may have. The connection to which it redirects may belong to any thread, but with key
-    /// patterns only to the same user.
+    /// may have. The connection to which it redirects may belong to any thread or node.
     pub(crate) fn push_invalidation(&self, id: u64, keys: Option<&Message>) -> Pushed {
         let Some(connection) = self.connection(id) else { return Pushed::Done(None) };
         let Some(options) = connection.lock().session().tracking else { return Pushed::Done(None) };
-        let is_allowed = |other: &ConnectionRef| {
-            let only_user = connection.lock().session().only_user();
-            only_user.is_none() || other.lock().session().user_id() == only_user
-        };
-        let pushed = match options.redirect.map(|other| (other, self.clients.with_id(other).filter(is_allowed))) {
-            None => connection.lock().push_invalidation(keys, &self.listener),
-            Some((_, Some(other))) => other.lock().push_invalidation(keys, &self.listener),
-            Some((other, None)) => connection.lock().push_broken_redirect(other, &self.listener),
+        let accounts = &self.listener.accounts;
+        let only_user = || connection.lock().session().only_user();
+        let pushed = match (options.redirect, options.redirect_node) {
+            (None, _) => connection.lock().push_invalidation(keys, accounts),
+            (Some(target), None) => match self.target(target, only_user()) {
+                Some(target) => target.lock().push_invalidation(keys, accounts),
+                None => connection.lock().push_broken_redirect(target, accounts),
+            },
+            (Some(target), Some(node)) => {
+                let route = Route { tracker: id, target, only_user: only_user() };
+                self.listener.shared.redirects.add(node, route, keys.map(Message::bytes));
+                Pushed::Done(None)
+            }
         };
         if keys.is_none() && matches!(pushed, Pushed::Done(_)) {
-            self.listener.tracking.remove_all(id);
+            self.listener.recipients.tracking.remove_all(id);
         }
         pushed
+    }
+
+    /// Returns the connection of this node to which a client redirects its invalidations. A client with
+    /// key patterns reaches only the connections of its own user.
+    pub(crate) fn target(&self, id: u64, only_user: Option<UserId>) -> Option<ConnectionRef> {
+        self.clients.with_id(id).filter(|target| {
+            let target = target.lock();
+            !target.is_over() && (only_user.is_none() || target.session().user_id() == only_user)
+        })
     }
 }

@@ -32,6 +32,25 @@ fn above_maxmemory_only_the_writes_that_can_add_data_are_refused() {
 }
 
 #[test]
+fn the_size_of_a_cache_never_lowers_the_bound_of_the_operator() {
+    let server =
+        Server::start(Fake::start(Order::AsTheyCome), Options { stored_bytes_max: 1_000, ..Options::default() });
+    let mut client = server.client();
+    for (settings, bound) in [
+        ("maxmemory 10", 10),
+        ("maxmemory-policy ALLKEYS-LRU", 1_000),
+        ("maxmemory 20", 1_000),
+        ("maxmemory 2000", 2_000),
+        ("maxmemory 0", 0),
+        ("maxmemory 30 maxmemory-policy volatile-ttl", 1_000),
+        ("maxmemory-policy noeviction", 30),
+    ] {
+        assert_eq!(client.ask(&format!("CONFIG SET {settings}")), OK);
+        assert_eq!(server.fake.state().stored_bytes_max.load(Ordering::SeqCst), bound, "{settings}");
+    }
+}
+
+#[test]
 fn with_too_few_replicas_every_write_is_refused() {
     let server = Server::start(Fake::start(Order::AsTheyCome), Options { replicas_min: 1, ..Options::default() });
     let mut client = server.client();

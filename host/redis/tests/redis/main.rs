@@ -6,6 +6,7 @@
 mod blocking;
 mod bounds;
 mod by_hand;
+mod certificates;
 mod commands;
 mod contexts;
 mod damage;

@@ -209,9 +209,10 @@ fn invalidations_are_redirected_to_another_thread_until_that_connection_ends() {
     assert_eq!(target.text(), "*3\r\n$7\r\nmessage\r\n$20\r\n__redis__:invalidate\r\n*1\r\n$1\r\na\r\n");
     let second = followers(&server, 2);
     drop(target);
-    until(|| reader.ask("CLIENT TRACKINGINFO").contains("broken_redirect"));
+    until(|| reader.ask("CLIENT LIST ID 2") == "=4\r\ntxt:\r\n");
     apply(second, &[set_event("b")]);
     assert_eq!(reader.text(), ">2\r\n$21\r\ntracking-redir-broken\r\n:2\r\n");
+    assert!(reader.ask("CLIENT TRACKINGINFO").contains("broken_redirect"));
 }
 
 #[test]

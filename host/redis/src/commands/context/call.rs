@@ -4,6 +4,7 @@ use super::errors::{failure, read_failure};
 use super::expected::{Expected, Receivers, ReplyKind, Timed};
 use super::session::{ConnectionInfo, Session};
 use crate::commands::engine::catalog::Commands;
+use crate::features::discovery::seen_from;
 use crate::replies::Replies;
 use crate::replies::admission::Concurrency;
 use crate::replies::inbox::Ticket;
@@ -15,6 +16,7 @@ use outboard_wire::client::{RequestBody, Response};
 use outboard_wire::context::Context;
 use outboard_wire::gateway::Submission;
 use outboard_wire::limits::redis::REPLY_BYTES_COPIED;
+use outboard_wire::listeners::Endpoint;
 use std::sync::Arc;
 use std::time::Instant;
 
@@ -39,7 +41,21 @@ pub(crate) struct Call<'a> {
     pub(crate) is_muted: bool,
 }
 
-impl Call<'_> {
+impl<'a> Call<'a> {
+    // ---- What the client is told about the server
+
+    /// Returns the version of Redis to report.
+    pub(crate) fn redis_version(&self) -> &'a str {
+        self.listener.options.redis_version.as_deref().unwrap_or(self.commands.redis_version())
+    }
+
+    /// Returns the master, as this client reaches it, if this node appears as its replica.
+    pub(crate) fn followed_master(&self) -> Option<Endpoint> {
+        let port = self.session.discovery.port;
+        let summary = self.listener.options.has_replicas.then(|| seen_from(port, self.listener.backend.summary()))?;
+        summary.listeners.master().filter(|master| master.node != summary.node).map(|master| master.endpoint.clone())
+    }
+
     // ---- A command that is answered when it starts
 
     /// Writes a reply in its place, after the replies that have not arrived yet.
@@ -57,12 +73,12 @@ impl Call<'_> {
 
     /// Replies with what `answer` writes, which may be long.
     pub(crate) fn reply_with(&mut self, answer: impl FnOnce(&mut Self, &mut Writer<'_>)) {
-        let mut reply = self.listener.reply_buffer.take();
+        let mut reply = self.listener.buffers.reply.take();
         reply.clear();
         let protocol = self.session.protocol;
         answer(self, &mut Writer::new(&mut reply, protocol));
         if let [b'-', error @ ..] = &reply[..] {
-            self.listener.counters.count_error(error);
+            self.listener.accounts.counters.count_error(error);
         }
         if reply.len() >= REPLY_BYTES_COPIED && self.replies.order.is_empty() && !self.is_muted {
             return self.replies.output.large(reply.into());
@@ -70,7 +86,7 @@ impl Call<'_> {
         self.reply(|writer| writer.raw(&reply));
         // Do not keep a long buffer forever.
         if reply.capacity() <= REPLY_BYTES_COPIED {
-            self.listener.reply_buffer.replace(reply);
+            self.listener.buffers.reply.replace(reply);
         }
     }
 
@@ -82,7 +98,7 @@ impl Call<'_> {
 
     /// Answers with an error that, as in Redis, does not abort a transaction.
     pub(crate) fn reply_harmless_error(&mut self, error: &[u8]) {
-        self.listener.counters.count_error(error);
+        self.listener.accounts.counters.count_error(error);
         self.reply(|writer| writer.error(error));
     }
 
@@ -156,7 +172,7 @@ impl Call<'_> {
     }
 
     pub(crate) fn write_error(&mut self, error: &str) {
-        self.listener.counters.count_error(error.as_bytes());
+        self.listener.accounts.counters.count_error(error.as_bytes());
         self.write(|writer| writer.error(error));
     }
 
@@ -164,7 +180,7 @@ impl Call<'_> {
     pub(crate) fn write_value(&mut self, value: Bytes) {
         match &value[..] {
             b"*-1\r\n" => return self.write(|writer| writer.nil_array()),
-            [b'-', error @ ..] => self.listener.counters.count_error(error),
+            [b'-', error @ ..] => self.listener.accounts.counters.count_error(error),
             _ => {}
         }
         let is_ready = self.session.protocol == Protocol::Resp3 || is_resp2(&value);
@@ -187,12 +203,12 @@ impl Call<'_> {
     }
 
     pub(crate) fn write_failure(&mut self, response: &Response) {
-        self.write_error(&failure(response, self.listener));
+        self.write_error(&failure(response, &*self.listener.backend));
     }
 
     /// Like [`Self::write_failure`], for a command that changes no data.
     pub(crate) fn write_read_failure(&mut self, response: &Response) {
-        self.write_error(&read_failure(response, self.listener));
+        self.write_error(&read_failure(response, &*self.listener.backend));
     }
 
     /// Runs `write` for its other effects, and drops the reply.

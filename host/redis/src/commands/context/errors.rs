@@ -1,6 +1,6 @@
 //! The errors that several commands share, and those for a response that is not a reply.
 
-use crate::state::ListenerState;
+use crate::backend::DynBackend;
 use outboard_wire::client::Response;
 use outboard_wire::failure::Failure;
 
@@ -22,18 +22,18 @@ pub(crate) fn wrong_arguments(container: &str, subcommand: &[u8]) -> String {
 }
 
 /// Like [`failure`], for a command that changes no data.
-pub(crate) fn read_failure(response: &Response, listener: &ListenerState) -> String {
-    let Response::Unknown(text) = response else { return failure(response, listener) };
+pub(crate) fn read_failure(response: &Response, backend: &dyn DynBackend) -> String {
+    let Response::Unknown(text) = response else { return failure(response, backend) };
     format!("TRYAGAIN the request failed and changed nothing: {text}")
 }
 
 /// Returns the error for a response that is not a reply.
-pub(crate) fn failure(response: &Response, listener: &ListenerState) -> String {
+pub(crate) fn failure(response: &Response, backend: &dyn DynBackend) -> String {
     let unknown = |why| format!("UNKNOWN the write may have been applied; read the key before you retry: {why}");
     match response.failure() {
         Some(Failure::Rejected(text)) => text.to_owned(),
         Some(Failure::Failed(text) | Failure::Invalid(text)) => format!("ERR {text}"),
-        Some(Failure::NotDone(_)) if listener.backend.manifest().is_none() => LOADING.to_owned(),
+        Some(Failure::NotDone(_)) if backend.manifest().is_none() => LOADING.to_owned(),
         Some(Failure::NotDone(text)) => format!("CLUSTERDOWN {text}"),
         Some(Failure::Overloaded) => {
             "TRYAGAIN this node has too many pending requests, or waits for a long command; nothing was changed"

@@ -1,6 +1,7 @@
 //! What a connection remembers about a command in progress, to turn its response into the reply.
 
 use crate::features::command_stats::CommandName;
+use crate::features::tracking::TrackingOptions;
 use crate::protocol::input;
 use bytes::Bytes;
 use outboard_resp::Protocol;
@@ -56,6 +57,10 @@ pub(crate) enum ReplyKind {
     /// The result of a login, for AUTH, or for HELLO with its other options. It has the name of the
     /// user, if the client has given one.
     Login(Option<Bytes>, Option<Hello>),
+    /// The result of the login with the name in the client's certificate. It has no reply.
+    CertificateLogin(Bytes),
+    /// The node of the connection to which CLIENT TRACKING redirects, with the options and the prefixes.
+    Redirect(Box<(TrackingOptions, Vec<Bytes>)>),
     /// The end of the wait for a leader to confirm the users. It has no reply.
     Confirmation,
     /// A text that the listener has created.

@@ -77,7 +77,7 @@ fn build(
             epoch: user.epoch as u32,
             is_stored: user.stored.is_some(),
             has_logged_in: session.proof != Proof::None,
-            has_password: matches!(session.proof, Proof::Password(_)),
+            has_password: session.proof.is_secret(),
             limits: None,
         };
         return permission::preamble(context, login, text.as_deref(), enforced.is_some());

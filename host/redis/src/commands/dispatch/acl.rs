@@ -101,7 +101,7 @@ pub(crate) fn dry_run(
 ) -> Option<OwnedInvocation> {
     let (name, words, commands) = (&arguments[2], &arguments[3..], asker.commands);
     let short = |word: &[u8]| word[..word.len().min(128)].to_vec();
-    let users = asker.listener.shared.credentials.users();
+    let users = asker.credentials.users();
     let Some(user) = asker.find(&users, name) else {
         writer.error([b"ERR User '", &short(name)[..], b"' not found"].concat());
         return None;

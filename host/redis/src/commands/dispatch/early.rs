@@ -2,14 +2,14 @@
 //! asks whether the node is ready. The replies to all others depend on what the node has yet to
 //! open, so they wait.
 
+use crate::access::credentials::Credentials;
 use crate::access::user::DEFAULT;
-use crate::state::ListenerState;
 use bytes::Bytes;
 
 /// Returns whether this command need not wait for the start of the node.
-pub(crate) fn is_answered_early(arguments: &[Bytes], listener: &ListenerState) -> bool {
+pub(crate) fn is_answered_early(arguments: &[Bytes], credentials: &Credentials) -> bool {
     // Any other login is judged when the node has started.
-    is_greeting(arguments, |user| listener.shared.credentials.users().get(user).is_some_and(|it| it.is_of_file()))
+    is_greeting(arguments, |user| credentials.users().get(user).is_some_and(|it| it.is_of_file()))
 }
 
 /// Returns whether this is one of these commands, and has no login.

@@ -143,7 +143,7 @@ pub(super) fn write_exec(call: &mut Call<'_>, steps: Vec<Step>, response: Respon
     } else if let Response::WatchFailed = response {
         call.write(|writer| writer.nil_array());
     } else if let Response::Rejected(_) | Response::Failed(_) = response {
-        let why = failure(&response, call.listener);
+        let why = failure(&response, &*call.listener.backend);
         let why = why.strip_prefix("ERR ").unwrap_or(&why);
         call.write_error(&format!("EXECABORT Transaction discarded because of: {why}"));
     } else {

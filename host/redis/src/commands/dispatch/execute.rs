@@ -12,7 +12,7 @@ use crate::commands::context::expected::{Deferred, ReplyKind};
 use crate::commands::context::sender;
 use crate::commands::context::session::ReplyMode;
 use crate::commands::engine::guards;
-use crate::commands::handlers::{login, monitor, pubsub, sentinel, surveys, tracking, transaction};
+use crate::commands::handlers::{acl, login, monitor, pubsub, sentinel, surveys, tracking, transaction};
 use crate::commands::spec::{Handler, IfRefused, Spec, flag};
 use crate::commands::table::sentinel_port::PUBLIC;
 use crate::features::blocking::BlockingCommand;
@@ -43,7 +43,7 @@ pub(crate) enum Then {
 
 /// Executes a command that `prepare` has admitted.
 pub(crate) fn execute(call: &mut Call<'_>, command: ParsedCommand, Prepared { concurrency, denied }: Prepared) -> Then {
-    call.listener.counters.commands.add(1);
+    call.listener.accounts.counters.commands.add(1);
     if let Some(Err(error)) = call.session.confirmation.take()
         && needs_users(call, &command, denied.is_some())
     {
@@ -68,7 +68,7 @@ pub(crate) fn execute(call: &mut Call<'_>, command: ParsedCommand, Prepared { co
         ParsedCommand::NoMemory => then = fail_for_now(call, NO_MEMORY),
         ParsedCommand::HttpRequest => {
             let what = format_args!("disconnected: HTTP content on the Redis port");
-            call.listener.log_event(LogTopic::Http, call.info.peer, what);
+            call.listener.accounts.log_event(LogTopic::Http, call.info.peer, what);
             then = Then::Close;
         }
     }
@@ -150,7 +150,7 @@ fn start_blocking(call: &mut Call<'_>, command: OwnedInvocation, writes: bool) -
     let signal = call.session.wait.insert(wait).signal.clone();
     let (consistency, client) = (call.session.consistency(), call.replies.client());
     let user = call.session.user_id();
-    call.listener.blocking.push(BlockingCommand {
+    call.listener.jobs.blocking.push(BlockingCommand {
         ticket,
         invocation: command,
         writes,
@@ -174,7 +174,10 @@ fn execute_builtin(
     }
     if let Some(denied) = denied {
         let action = match spec.name {
-            "config|set" => Some(Action::new(Category::Settings, "CONFIG SET")),
+            "config|set" | "client|kill" | "client|pause" | "client|unpause" => {
+                Some(Action::new(Category::Settings, spec.name.replace('|', " ").to_ascii_uppercase()))
+            }
+            "acl|log" => acl::reset_of_log(&arguments),
             "sync" => Some(Action::new(Category::Copies, "SYNC")),
             name => name.strip_prefix("acl|").and_then(|subcommand| Action::of_acl(subcommand.as_bytes())),
         };

@@ -1,12 +1,12 @@
 //! Finds a command of the listener or of the engine, and checks its number of arguments.
 
+use crate::backend::DynBackend;
 use crate::commands::context::errors::wrong_number;
 use crate::commands::engine::catalog::{CommandRef, Commands};
 use crate::commands::spec::{Spec, added_to, flag};
 use crate::commands::table::builtins::BUILTINS;
 use crate::commands::table::sentinel_port::{HANG_UP, OWN, SHARED, SHARED_OF_CLIENT};
 use crate::features::discovery::is_cut_off;
-use crate::state::ListenerState;
 use bytes::Bytes;
 use outboard_wire::client::argument_bytes;
 
@@ -100,9 +100,9 @@ fn engine_call(commands: &Commands, place: usize, arguments: Vec<Bytes>) -> Pars
 pub(crate) fn parse_for_sentinel(
     commands: &Commands,
     arguments: Vec<Bytes>,
-    listener: &ListenerState,
+    backend: &dyn DynBackend,
 ) -> ParsedCommand {
-    if commands.is_starting || is_cut_off(&listener.backend.summary()) {
+    if commands.is_starting || is_cut_off(&backend.summary()) {
         return ParsedCommand::Builtin { spec: &HANG_UP, arguments };
     }
     let is = |word: &Bytes, name: &str| word.eq_ignore_ascii_case(name.as_bytes());

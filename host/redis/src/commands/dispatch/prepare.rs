@@ -35,7 +35,7 @@ pub(crate) fn prepare(call: &mut Call<'_>, command: &ParsedCommand) -> Result<Pr
         return Err(Delay::EarlierCommands);
     }
     if is_paused(call, command) || matches!(command, ParsedCommand::Postponed { .. }) {
-        call.listener.paused.add(call.info.id);
+        call.listener.jobs.paused.add(call.info.id);
         return Err(Delay::Pause);
     }
     let denied = rights::judge(call, command);
@@ -45,7 +45,7 @@ pub(crate) fn prepare(call: &mut Call<'_>, command: &ParsedCommand) -> Result<Pr
     if let ParsedCommand::Builtin { spec, arguments } = command
         && spec.has(flag::RECEIVERS)
         && call.session.is_logged_in()
-        && !call.listener.subscriptions.count_receivers(&arguments[1], &mut call.session.receivers)
+        && !call.listener.recipients.subscriptions.count_receivers(&arguments[1], &mut call.session.receivers)
     {
         return Err(Delay::NextTurn);
     }

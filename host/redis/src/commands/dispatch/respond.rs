@@ -3,13 +3,13 @@
 use super::answer::write_deferred;
 use super::exec::write_exec;
 use crate::access::logins::LoginOutcome;
+use crate::backend::DynBackend;
 use crate::commands::context::call::Call;
 use crate::commands::context::errors::{LOGINS_BUSY, read_failure};
 use crate::commands::context::expected::{Expected, Need, ReplyKind, Timed};
-use crate::commands::handlers::{info, login, memory, surveys, transaction};
+use crate::commands::handlers::{info, login, memory, surveys, tracking, transaction};
 use crate::features::tracking::write_invalidation;
 use crate::replies::inbox::Completion;
-use crate::state::ListenerState;
 use bytes::Bytes;
 use outboard_wire::client::{Response, in_transaction};
 use std::time::Instant;
@@ -51,7 +51,7 @@ fn write_completion(call: &mut Call<'_>, kind: ReplyKind, completion: Completion
         }
         (ReplyKind::Confirmation, Completion::Answer(response)) => {
             *call.has_current_users = false;
-            call.session.confirmation = Some(Err(read_failure(&response, call.listener)));
+            call.session.confirmation = Some(Err(read_failure(&response, &*call.listener.backend)));
         }
         (ReplyKind::ReadInLog, Completion::Answer(response)) => match only_reply(response) {
             Ok(value) => call.write_value(value),
@@ -72,10 +72,15 @@ fn write_completion(call: &mut Call<'_>, kind: ReplyKind, completion: Completion
             call.write(|writer| writer.text(&text));
         }
         (ReplyKind::MemoryStats, Completion::KeyCounts(counts)) => {
-            let (listener, keys) = (call.listener, counts.databases.values().map(|count| count.keys).sum());
-            call.write(|writer| memory::write_stats(listener, Some(keys), writer));
+            let held_bytes = call.listener.held_bytes();
+            let keys = counts.databases.values().map(|count| count.keys).sum();
+            call.write(|writer| memory::write_stats(held_bytes, Some(keys), writer));
         }
         (ReplyKind::Login(user, hello), Completion::Login(outcome)) => login::write_login(call, user, outcome, hello),
+        (ReplyKind::CertificateLogin(name), Completion::Login(outcome)) => {
+            login::end_certificate_login(call, &name, outcome)
+        }
+        (ReplyKind::Redirect(wish), Completion::Node(node)) => tracking::write_redirect(call, wish.0, wish.1, node),
         (ReplyKind::Text, Completion::Text(text)) => write_text(call, text),
         (ReplyKind::RdbFile, Completion::Text(error)) if error.is_empty() => {}
         (ReplyKind::RdbFile, Completion::Text(error)) => call.write_error(&String::from_utf8_lossy(&error)),
@@ -110,6 +115,7 @@ fn write_blocking(call: &mut Call<'_>, writes: bool, completion: Completion) {
         | Completion::NoMemory(_)
         | Completion::Login(_)
         | Completion::Text(_)
+        | Completion::Node(_)
         | Completion::KeyCounts(_) => unreachable!("a blocking command never gets {completion:?}"),
     }
     // Messages do not wait for the reply to a blocking command. If that was a read, the client has
@@ -137,7 +143,7 @@ fn only_reply(mut response: Response) -> Result<Bytes, Response> {
 }
 
 /// Returns the client's error if it says that nothing was changed, and that a retry may succeed.
-pub(crate) fn retryable_error(kind: &ReplyKind, completion: &Completion, listener: &ListenerState) -> Option<String> {
+pub(crate) fn retryable_error(kind: &ReplyKind, completion: &Completion, backend: &dyn DynBackend) -> Option<String> {
     let reads = match kind {
         ReplyKind::Read(..) | ReplyKind::ReadInLog | ReplyKind::Watch | ReplyKind::Survey => true,
         ReplyKind::Write | ReplyKind::Publish(_) | ReplyKind::Transaction(_) => false,
@@ -153,10 +159,12 @@ pub(crate) fn retryable_error(kind: &ReplyKind, completion: &Completion, listene
         | ReplyKind::RdbFile
         | ReplyKind::Muted(_)
         | ReplyKind::Confirmation
+        | ReplyKind::CertificateLogin(_)
+        | ReplyKind::Redirect(_)
         | ReplyKind::Surveys
         | ReplyKind::Ignored => return None,
     };
     let (Completion::Answer(response) | Completion::Read(response, _)) = completion else { return None };
     (response.is_safe_to_retry() || reads && matches!(response, Response::Unknown(_)))
-        .then(|| read_failure(response, listener))
+        .then(|| read_failure(response, backend))
 }

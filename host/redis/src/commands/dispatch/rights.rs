@@ -53,7 +53,10 @@ pub(super) fn awaits_users(call: &mut Call<'_>, command: &ParsedCommand, is_deni
 #[cold]
 fn ask_leader(call: &mut Call<'_>, command: &ParsedCommand, is_denied: bool) -> bool {
     let (listener, session) = (call.listener, &*call.session);
-    if !listener.has_stored_users || session.confirmation.is_some() || session.is_confirmed && *call.has_current_users {
+    if !listener.shared.credentials.has_stored_users
+        || session.confirmation.is_some()
+        || session.is_confirmed && *call.has_current_users
+    {
         return false;
     }
     let is_local_read = matches!(command, ParsedCommand::Engine { .. } if session.transaction.is_none());
@@ -71,7 +74,9 @@ fn ask_leader(call: &mut Call<'_>, command: &ParsedCommand, is_denied: bool) -> 
     if call.replies.admission.is_idle() {
         *call.has_current_users = true;
         let ticket = call.expect(ReplyKind::Confirmation, Concurrency::Alone, 0);
-        listener.unconfirmed[usize::from(is_patient)].push((ticket, call.now + timeout));
+        let unconfirmed = &listener.jobs.unconfirmed;
+        let queue = if is_patient { &unconfirmed.fail_on_timeout } else { &unconfirmed.proceed_on_timeout };
+        queue.push((ticket, call.now + timeout));
     }
     true
 }

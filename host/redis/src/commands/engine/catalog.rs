@@ -1,8 +1,8 @@
 //! The catalog: which command each name refers to, and what the active engine can do.
 
+use crate::backend::DynBackend;
 use crate::features::command_stats::CommandStats;
 use crate::options::UpgradeHint;
-use crate::state::ListenerState;
 use bytes::Bytes;
 use hashbrown::HashMap;
 use outboard_access::Categories;
@@ -184,8 +184,8 @@ impl Commands {
     }
 
     /// Returns the error for a command that exceeds a limit, and reports it to the node.
-    pub(crate) fn refusal(&self, how: Oversize, listener: &ListenerState) -> String {
-        how.limit().into_iter().for_each(|limit| listener.backend.on_refusal(limit));
+    pub(crate) fn refusal(&self, how: Oversize, backend: &dyn DynBackend) -> String {
+        how.limit().into_iter().for_each(|limit| backend.on_refusal(limit));
         self.limits.refusal(how)
     }
 

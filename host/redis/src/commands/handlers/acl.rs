@@ -2,6 +2,7 @@
 //! only itself. `tasks/acl.rs` changes users, and first asks the leader for the current ones.
 
 use super::{docs, fields};
+use crate::access::credentials::Credentials;
 use crate::access::directory::Directory;
 use crate::access::passwords::{hex, random};
 use crate::access::user::{DEFAULT, User};
@@ -10,14 +11,15 @@ use crate::commands::context::errors::{NOT_AN_INTEGER, wrong_arguments};
 use crate::commands::context::expected::ReplyKind;
 use crate::commands::engine::catalog::Commands;
 use crate::commands::spec::Spec;
-use crate::features::acl_log::Entry;
+use crate::features::acl_log::{AclLog, Entry};
 use crate::protocol::request::integer;
 use crate::replies::admission::Concurrency;
-use crate::state::ListenerState;
 use crate::state::jobs::AclJob;
+use crate::state::shared::SharedState;
 use bytes::Bytes;
 use outboard_access::{Access, Categories, Dialect, Limits};
 use outboard_resp::{Protocol, Writer};
+use outboard_wire::audit::{Action, Category, Outcome};
 use std::time::SystemTime;
 
 /// Maximum size of a password from GENPASS, in bits.
@@ -25,7 +27,8 @@ const PASSWORD_BITS_MAX: usize = 4_096;
 
 /// Who asks, and what it can ask about.
 pub(crate) struct Asker<'a> {
-    pub(crate) listener: &'a ListenerState,
+    pub(crate) credentials: &'a Credentials,
+    pub(crate) log: &'a AclLog,
     pub(crate) commands: &'a Commands,
     /// `None` for an admin of the cluster.
     pub(crate) user: Option<&'a User>,
@@ -48,13 +51,22 @@ pub(crate) fn start(call: &mut Call<'_>, arguments: Vec<Bytes>) {
     let ticket = call.expect(ReplyKind::Write, Concurrency::Alone, 0);
     let user = call.session.user.clone().expect("ACL needs a login");
     let (protocol, database) = (call.session.protocol, call.session.database);
-    call.listener.acl_jobs.push(AclJob { ticket, user, actor: call.actor(), protocol, database, arguments });
+    call.listener.jobs.acl.push(AclJob { ticket, user, actor: call.actor(), protocol, database, arguments });
 }
 
 /// Answers with what this node knows.
 pub(crate) fn answer(call: &mut Call<'_>, arguments: &[Bytes], writer: &mut Writer<'_>) {
     let (user, protocol) = (call.session.user.as_deref(), call.session.protocol);
-    show(&Asker { listener: call.listener, commands: call.commands, user, protocol }, arguments, writer);
+    let SharedState { credentials, acl_log, .. } = &*call.listener.shared;
+    show(&Asker { credentials, log: acl_log, commands: call.commands, user, protocol }, arguments, writer);
+    call.audit(reset_of_log(arguments), Outcome::Done);
+}
+
+/// Returns the action for the audit trail if this subcommand is LOG RESET.
+pub(crate) fn reset_of_log(arguments: &[Bytes]) -> Option<Action> {
+    let [_, subcommand, word] = arguments else { return None };
+    let is_reset = subcommand.eq_ignore_ascii_case(b"log") && word.eq_ignore_ascii_case(b"reset");
+    is_reset.then(|| Action::new(Category::Settings, "ACL LOG RESET"))
 }
 
 pub(crate) fn cat(call: &Call<'_>, table: &'static [Spec], arguments: &[Bytes], writer: &mut Writer<'_>) {
@@ -63,7 +75,7 @@ pub(crate) fn cat(call: &Call<'_>, table: &'static [Spec], arguments: &[Bytes], 
 
 /// Answers GENPASS, GETUSER, LIST, LOG, USERS or WHOAMI.
 pub(crate) fn show(asker: &Asker<'_>, arguments: &[Bytes], writer: &mut Writer<'_>) {
-    let users = asker.listener.shared.credentials.users();
+    let users = asker.credentials.users();
     let visible = || users.all().filter(|user| asker.sees(user));
     match (&arguments[1].to_ascii_lowercase()[..], &arguments[2..]) {
         (b"genpass", [] | [_]) => generate_password(arguments.get(2), writer),
@@ -157,7 +169,7 @@ fn write_user(user: &User, writer: &mut Writer<'_>) {
 }
 
 fn log(asker: &Asker<'_>, argument: Option<&Bytes>, writer: &mut Writer<'_>) {
-    let log = &asker.listener.shared.acl_log;
+    let log = asker.log;
     if argument.is_some_and(|word| word.eq_ignore_ascii_case(b"reset")) {
         log.reset();
         return writer.ok();

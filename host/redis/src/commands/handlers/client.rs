@@ -7,15 +7,18 @@ use crate::commands::context::errors::{LOADING, NOT_AN_INTEGER, SYNTAX, wrong_ar
 use crate::commands::context::expected::ReplyKind;
 use crate::commands::context::session::{ConnectionInfo, ReplyMode, Session};
 use crate::commands::engine::catalog::Commands;
-use crate::features::blocking::Stop;
+use crate::features::blocking::{BlockedClients, Stop};
+use crate::features::client_ids::may_be_of;
 use crate::features::command_stats::CommandName;
 use crate::features::subscriptions::Topic;
+use crate::features::tracking::TrackedKeys;
 use crate::protocol::request::integer;
 use crate::replies::admission::Concurrency;
-use crate::state::ListenerState;
 use crate::state::clients::{ClientFacts, ClientType, KillReply, Wanted};
+use crate::state::jobs::{KillJob, RemoteJob, RemoteWork};
 use bytes::Bytes;
 use outboard_resp::Writer;
+use outboard_wire::audit::{Action, Category};
 use outboard_wire::limits::redis::{CLIENT_IDS_MAX, CLIENT_NAME_BYTES_MAX};
 use std::collections::BTreeSet;
 use std::fmt::Write;
@@ -70,7 +73,7 @@ pub(crate) fn end_session(call: &mut Call<'_>) {
     transaction::clear_watch(call);
     tracking::end(call);
     monitor::end(call);
-    call.listener.subscriptions.remove_all(&mut call.session.subscribed, call.info.id, None);
+    call.listener.recipients.subscriptions.remove_all(&mut call.session.subscribed, call.info.id, None);
     call.session.as_subscriber = None;
     call.end_wait();
 }
@@ -93,7 +96,7 @@ pub(crate) fn id(call: &mut Call<'_>, _: &[Bytes], writer: &mut Writer<'_>) {
 }
 
 pub(crate) fn info(call: &mut Call<'_>, _: &[Bytes], writer: &mut Writer<'_>) {
-    writer.text(&line(call.info, call.session, call.commands, call.listener));
+    writer.text(&line(call.info, call.session, call.commands, &call.listener.shared.blocked));
 }
 
 pub(crate) fn get_name(call: &mut Call<'_>, _: &[Bytes], writer: &mut Writer<'_>) {
@@ -154,27 +157,51 @@ pub(crate) fn switch(_: &mut Call<'_>, arguments: &[Bytes], writer: &mut Writer<
     }
 }
 
-/// Answers CLIENT UNBLOCK.
-pub(crate) fn unblock(call: &mut Call<'_>, arguments: &[Bytes], writer: &mut Writer<'_>) {
+/// Answers CLIENT UNBLOCK. Another task looks for a connection that this node lacks on the other nodes.
+pub(crate) fn unblock(call: &mut Call<'_>, arguments: Vec<Bytes>) {
+    let only_user = call.session.only_user();
+    match parse_unblock(&arguments) {
+        Ok((id, stop)) if !call.listener.shared.clients.has(id) => {
+            let ticket = call.expect(ReplyKind::Write, Concurrency::Alone, 0);
+            let work = RemoteWork::Unblock { with_error: stop == Stop::Error };
+            call.listener.jobs.remote_clients.push(RemoteJob { ticket, id, only_user, work });
+        }
+        Ok(_) | Err(_) => call.reply_with(|call, writer| unblock_here(call, &arguments, writer)),
+    }
+}
+
+/// Answers CLIENT UNBLOCK without other nodes, for which a transaction cannot wait.
+pub(crate) fn unblock_here(call: &mut Call<'_>, arguments: &[Bytes], writer: &mut Writer<'_>) {
+    let (id, stop) = match parse_unblock(arguments) {
+        Ok(parsed) => parsed,
+        Err(error) => return writer.error(error),
+    };
+    let shared = &call.listener.shared;
+    let peers = if shared.clients.has(id) { None } else { call.listener.backend.peers() };
+    if peers.is_some_and(|peers| peers.into_keys().any(|node| may_be_of(id, node))) {
+        return writer.error("ERR that client is on another node; send CLIENT UNBLOCK outside of a transaction");
+    }
+    writer.integer(shared.blocked.unblock(id, stop, call.session.only_user()).into());
+}
+
+fn parse_unblock(arguments: &[Bytes]) -> Result<(u64, Stop), String> {
     let stop = match &arguments[3..] {
         [] => Stop::Timeout,
         [reason] if reason.eq_ignore_ascii_case(b"timeout") => Stop::Timeout,
         [reason] if reason.eq_ignore_ascii_case(b"error") => Stop::Error,
-        [_] => return writer.error("ERR CLIENT UNBLOCK reason should be TIMEOUT or ERROR"),
-        _ => return writer.error(wrong_arguments("CLIENT", &arguments[1])),
+        [_] => return Err("ERR CLIENT UNBLOCK reason should be TIMEOUT or ERROR".into()),
+        _ => return Err(wrong_arguments("CLIENT", &arguments[1])),
     };
-    let (blocked, only_user) = (&call.listener.shared.blocked, call.session.only_user());
-    match integer(&arguments[2]) {
-        Some(id) => writer.integer(blocked.unblock(id.cast_unsigned(), stop, only_user).into()),
-        None => writer.error(NOT_AN_INTEGER),
-    }
+    Ok((integer(&arguments[2]).ok_or(NOT_AN_INTEGER)?.cast_unsigned(), stop))
 }
 
 /// Answers CLIENT LIST. Another task creates the list, because there may be thousands of
 /// connections.
 pub(crate) fn list(call: &mut Call<'_>, arguments: Vec<Bytes>) {
     match parse_list(&arguments[2..], Wanted { user: call.session.only_user(), ..Wanted::default() }) {
-        Ok(wanted) => call.listener.client_lists.push((call.expect(ReplyKind::Text, Concurrency::Alone, 0), wanted)),
+        Ok(wanted) => {
+            call.listener.jobs.client_lists.push((call.expect(ReplyKind::Text, Concurrency::Alone, 0), wanted))
+        }
         Err(error) => call.reply_error(&error),
     }
 }
@@ -210,7 +237,9 @@ fn parse_type(kind: &[u8]) -> Result<ClientType, Vec<u8>> {
 pub(crate) fn kill(call: &mut Call<'_>, arguments: Vec<Bytes>) {
     match parse_kill(call, &arguments[2..]) {
         Ok((wanted, reply)) => {
-            call.listener.client_kills.push((call.expect(ReplyKind::Write, Concurrency::Alone, 0), wanted, reply));
+            let ticket = call.expect(ReplyKind::Write, Concurrency::Alone, 0);
+            let action = Action::new(Category::Settings, "CLIENT KILL").with(&arguments[2..]);
+            call.listener.jobs.client_kills.push(KillJob { ticket, wanted, reply, actor: call.actor(), action });
         }
         Err(error) => call.reply_error(&error),
     }
@@ -261,7 +290,7 @@ fn shortened(word: &[u8]) -> &[u8] {
     &word[..word.len().min(128)]
 }
 
-pub(super) fn is_subscriber(session: &Session) -> bool {
+pub(crate) fn is_subscriber(session: &Session) -> bool {
     session.subscribed.count() + session.discovery.events.count() > 0
 }
 
@@ -280,17 +309,9 @@ pub(crate) fn facts(info: &ConnectionInfo, session: &Session) -> ClientFacts {
 
 /// Describes a connection in the format of Redis. Fields that have no meaning here are included for
 /// programs that expect them.
-pub(crate) fn line(info: &ConnectionInfo, session: &Session, commands: &Commands, listener: &ListenerState) -> String {
-    let (flags, queued) = match &session.transaction {
-        Some(queue) => ("x", i64::try_from(queue.commands.len()).unwrap_or(i64::MAX)),
-        None if listener.shared.blocked.is_blocked(info.id) => ("b", -1),
-        None if session.is_monitor => ("O", -1),
-        None if is_subscriber(session) => ("P", -1),
-        None if session.tracking.is_some() => ("t", -1),
-        None if info.peer.tcp().is_none() => ("", -1),
-        None => ("N", -1),
-    };
-    let unix = if info.peer.tcp().is_none() { "U" } else { "" };
+pub(crate) fn line(info: &ConnectionInfo, session: &Session, commands: &Commands, blocked: &BlockedClients) -> String {
+    let flags = flags(info, session, blocked);
+    let queued = session.transaction.as_ref().map_or(-1, |queue| queue.commands.len().cast_signed());
     let last = match session.last {
         CommandName::None => "NULL".to_owned(),
         CommandName::Builtin(name) => name.to_owned(),
@@ -301,7 +322,7 @@ pub(crate) fn line(info: &ConnectionInfo, session: &Session, commands: &Commands
     let mut line = String::with_capacity(320);
     writeln!(
         line,
-        "id={} addr={} laddr={} fd=-1 name={} age={} idle={} flags={flags}{unix} db={} sub={} psub={} ssub={} \
+        "id={} addr={} laddr={} fd=-1 name={} age={} idle={} flags={flags} db={} sub={} psub={} ssub={} \
          multi={queued} watch={} qbuf={} qbuf-free=0 argv-mem=0 multi-mem={} rbs=0 rbp=0 obl=0 oll=0 omem={} \
          tot-mem={} events=r cmd={last} user={} redir={} resp={} lib-name={} lib-ver={}",
         info.id,
@@ -327,4 +348,20 @@ pub(crate) fn line(info: &ConnectionInfo, session: &Session, commands: &Commands
     )
     .expect("writing to a string does not fail");
     line
+}
+
+/// Returns the letters that describe a connection, in the order of Redis.
+fn flags(info: &ConnectionInfo, session: &Session, blocked: &BlockedClients) -> String {
+    let letters = [
+        ('O', session.is_monitor),
+        ('P', is_subscriber(session)),
+        ('x', session.transaction.is_some()),
+        ('b', blocked.is_blocked(info.id)),
+        ('t', session.tracking.is_some()),
+        ('R', session.tracking.is_some_and(|options| options.is_redirect_broken)),
+        ('B', session.tracking.is_some_and(|options| options.keys == TrackedKeys::Broadcast)),
+        ('U', info.peer.tcp().is_none()),
+    ];
+    let flags: String = letters.into_iter().filter_map(|(letter, is_set)| is_set.then_some(letter)).collect();
+    if flags.is_empty() { "N".to_owned() } else { flags }
 }

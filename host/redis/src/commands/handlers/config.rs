@@ -1,7 +1,7 @@
 //! CONFIG: settings that Redis clients ask for, under the names that Redis uses. They are
 //! read-only, because a node is configured by its own files and flags. The exceptions are those of
-//! `tuning.rs`, and `notify-keyspace-events`, `maxmemory`, `min-replicas-to-write` and the settings
-//! of SLOWLOG and LATENCY, which hold for one node until it restarts.
+//! `tuning.rs`, and `notify-keyspace-events`, `maxmemory` with its policy, `min-replicas-to-write`,
+//! `timeout` and the settings of SLOWLOG and LATENCY, which hold for one node until it restarts.
 
 use super::fields;
 use super::tuning::{self, Tuning, size};
@@ -9,6 +9,7 @@ use crate::commands::context::call::Call;
 use crate::commands::context::errors::SYNTAX;
 use crate::commands::context::expected::Need;
 use crate::commands::spec::Question;
+use crate::features::guards::{MemoryWish, NO_EVICTION, POLICIES};
 use crate::features::subscriptions::event_mask::EventMask;
 use crate::protocol::glob::{check_pattern, fits};
 use crate::protocol::request::integer;
@@ -17,6 +18,7 @@ use bytes::Bytes;
 use outboard_resp::Writer;
 use outboard_wire::audit::{Action, Category, Outcome};
 use outboard_wire::limits::redis::{KEEPALIVE, NAMES_MAX, SLOWLOG_ENTRIES_MAX};
+use std::sync::atomic::Ordering;
 
 /// The names of the settings, sorted.
 const NAMES: &[&str] = &[
@@ -39,6 +41,8 @@ const NAMES: &[&str] = &[
     "slowlog-max-len",
     "tcp-keepalive",
     "timeout",
+    "tls-auth-clients",
+    "tls-auth-clients-user",
     "tls-port",
 ];
 
@@ -67,17 +71,19 @@ fn value(name: &str, call: &Call<'_>) -> String {
         "databases" => number(call.commands.databases()),
         "latency-monitor-threshold" => call.listener.shared.latency.threshold_ms().to_string(),
         "maxclients" => number(call.listener.options.connections_max),
-        "maxmemory" => call.listener.shared.guards.stored_bytes_max().to_string(),
+        "maxmemory" => call.listener.shared.guards.wish().bytes_max.to_string(),
         "min-replicas-to-write" | "min-slaves-to-write" => call.listener.shared.guards.replicas_min().to_string(),
-        "timeout" => of("0"),
-        "maxmemory-policy" => of("noeviction"),
+        "timeout" => call.listener.shared.idle_timeout_s.load(Ordering::Relaxed).to_string(),
+        "tls-auth-clients" => of(call.listener.options.auth_clients.name()),
+        "tls-auth-clients-user" => of(if call.listener.options.takes_user_from_certificate { "CN" } else { "off" }),
+        "maxmemory-policy" => of(call.listener.shared.guards.wish().policy),
         "proto-max-bulk-len" => number(call.commands.limits.value_bytes()),
         "slowlog-log-slower-than" => call.listener.shared.slow_log.threshold_us().to_string(),
         "slowlog-max-len" => number(call.listener.shared.slow_log.length_max()),
         "tcp-keepalive" => KEEPALIVE.as_secs().to_string(),
         // Without a mask, messages about keys are sent to everybody who subscribes to them.
         "notify-keyspace-events" => {
-            call.listener.subscriptions.mask().map_or_else(|| of("AKE"), |mask| mask.to_string())
+            call.listener.recipients.subscriptions.mask().map_or_else(|| of("AKE"), |mask| mask.to_string())
         }
         // There are no scheduled snapshots.
         _ => String::new(),
@@ -150,27 +156,48 @@ pub(crate) fn set(call: &mut Call<'_>, arguments: &[Bytes], of_engine: Option<By
     audit(call, arguments, if changes.is_ok() { Outcome::Done } else { Outcome::Failed });
     match changes {
         Ok(changes) => {
+            let mut bytes_max = None;
+            let mut policy = None;
             for change in changes {
                 match change {
                     Change::Tuning(setting, value) => drop(call.listener.shared.tuning.lock().insert(setting.0, value)),
-                    Change::Mask(mask) => call.listener.subscriptions.set_mask(mask),
+                    Change::Mask(mask) => call.listener.recipients.subscriptions.set_mask(mask),
                     Change::SlowThreshold(time_us) => call.listener.shared.slow_log.set_threshold_us(time_us),
                     Change::SpikeThreshold(time_ms) => call.listener.shared.latency.set_threshold_ms(time_ms),
                     Change::SlowLength(length) => call.listener.shared.slow_log.set_length_max(length),
-                    Change::StoredBytes(bytes) => {
-                        call.listener.shared.guards.set_stored_bytes_max(bytes, &*call.listener.backend);
-                        log_change(call, "maxmemory", bytes);
-                    }
+                    Change::StoredBytes(bytes) => bytes_max = Some(bytes),
+                    Change::Policy(name) => policy = Some(name),
+                    Change::IdleTimeout(time_s) => call.listener.shared.idle_timeout_s.store(time_s, Ordering::Relaxed),
                     Change::Replicas(count) => {
                         call.listener.shared.guards.set_replicas_min(count);
                         log_change(call, "min-replicas-to-write", count.into());
                     }
                 }
             }
+            change_maxmemory(call, bytes_max, policy);
             writer.ok();
         }
         Err(error) => writer.error(error),
     }
+}
+
+fn change_maxmemory(call: &Call<'_>, bytes_max: Option<u64>, policy: Option<&'static str>) {
+    let guards = &call.listener.shared.guards;
+    let Some(MemoryWish { bytes_max, policy }) = guards.change_wish(bytes_max, policy, &*call.listener.backend) else {
+        return;
+    };
+    if policy == NO_EVICTION {
+        return log_change(call, "maxmemory", bytes_max);
+    }
+    let bound = match guards.stored_bytes_max() {
+        0 => "refuses no write because of maxmemory".to_owned(),
+        bytes => format!("refuses writes only above {bytes} bytes"),
+    };
+    let what = format_args!(
+        "has set maxmemory-policy {policy} with maxmemory {bytes_max}, but Outboard evicts no keys; this node {bound}. \
+         Give the keys of a cache an expiry"
+    );
+    call.listener.accounts.log_event(LogTopic::Eviction, call.info.peer, what);
 }
 
 /// Records the names of the settings that exist. An entry has recorded those that the engine has taken.
@@ -186,7 +213,11 @@ fn audit(call: &mut Call<'_>, arguments: &[Bytes], outcome: Outcome) {
 }
 
 fn log_change(call: &Call<'_>, name: &str, value: u64) {
-    call.listener.log_event(LogTopic::Guards, call.info.peer, format_args!("has set {name} to {value} on this node"));
+    call.listener.accounts.log_event(
+        LogTopic::Guards,
+        call.info.peer,
+        format_args!("has set {name} to {value} on this node"),
+    );
 }
 
 pub(crate) fn reset_stat(call: &mut Call<'_>, _: &[Bytes], writer: &mut Writer<'_>) {
@@ -211,6 +242,9 @@ enum Change {
     /// In milliseconds.
     SpikeThreshold(u64),
     StoredBytes(u64),
+    Policy(&'static str),
+    /// In seconds.
+    IdleTimeout(u64),
     Replicas(u32),
 }
 
@@ -242,10 +276,17 @@ fn change(name: &[u8], new: &[u8], call: &Call<'_>) -> Result<Option<Change>, Ve
             None => Err(failed("argument couldn't be parsed into an integer")),
         },
         Some("maxmemory") => match size(new) {
-            Some(bytes) => {
-                Ok((bytes != call.listener.shared.guards.stored_bytes_max()).then_some(Change::StoredBytes(bytes)))
-            }
+            Some(bytes) => Ok(Some(Change::StoredBytes(bytes))),
             None => Err(failed("argument must be a memory value")),
+        },
+        Some("maxmemory-policy") => match POLICIES.into_iter().find(|it| it.as_bytes().eq_ignore_ascii_case(new)) {
+            Some(policy) => Ok(Some(Change::Policy(policy))),
+            None => Err(failed(&format!("argument(s) must be one of the following: {}", POLICIES.join(", ")))),
+        },
+        Some("timeout") => match integer(new) {
+            Some(time_s @ 0..=0x7fff_ffff) => Ok(Some(Change::IdleTimeout(time_s.cast_unsigned()))),
+            Some(_) => Err(failed("argument must be between 0 and 2147483647 inclusive")),
+            None => Err(failed("argument couldn't be parsed into an integer")),
         },
         Some("min-replicas-to-write" | "min-slaves-to-write") => match integer(new) {
             Some(count @ 0..=0x7fff_ffff) => Ok(Some(Change::Replicas(count as u32))),
@@ -253,7 +294,10 @@ fn change(name: &[u8], new: &[u8], call: &Call<'_>) -> Result<Option<Change>, Ve
             None => Err(failed("argument couldn't be parsed into an integer")),
         },
         // Programs may ask for what is the case anyway.
-        Some(known @ ("appendonly" | "maxmemory-policy" | "save")) if value(known, call).as_bytes() == new => Ok(None),
+        Some(known @ ("appendonly" | "save")) if value(known, call).as_bytes() == new => Ok(None),
+        Some(known @ ("maxclients" | "tls-auth-clients" | "tls-auth-clients-user")) => {
+            Err(failed(&format!("can't set immutable config; start the node with --redis-{known}")))
+        }
         Some(_) => Err(failed("can't set immutable config")),
         None => Err([b"ERR Unknown option or number of arguments for CONFIG SET - '", name, b"'"].concat()),
     }

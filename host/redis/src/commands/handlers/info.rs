@@ -5,19 +5,16 @@
 //! replicas. The section `outboard` names the actual leader. A number that the node does not know
 //! is left out.
 
+use super::server::saved_until_s;
 use crate::commands::context::call::Call;
 use crate::commands::context::expected::ReplyKind;
-use crate::commands::engine::catalog::Commands;
-use crate::features::counters::Counters;
 use crate::features::guards::replicas;
 use crate::features::subscriptions::Topic;
 use crate::replies::admission::Concurrency;
 use crate::replies::inbox::{Counts, KeyCount};
-use crate::state::ListenerState;
 use bytes::Bytes;
 use outboard_resp::Writer;
 use outboard_wire::hooks::Hook;
-use outboard_wire::listeners::Port;
 use std::fmt::Write;
 
 /// All sections, in order. The default includes all but `commandstats`.
@@ -50,7 +47,7 @@ pub(crate) fn start(call: &mut Call<'_>, arguments: Vec<Bytes>) {
     let sections = sections(&arguments[1..]);
     let wants_scripts = sections.contains(&"memory") && call.commands.offers(Hook::CountScripts);
     if sections.contains(&"keyspace") || wants_scripts {
-        call.listener.key_counts.push(call.expect(ReplyKind::Info(sections), Concurrency::Alone, 0));
+        call.listener.jobs.key_counts.push(call.expect(ReplyKind::Info(sections), Concurrency::Alone, 0));
     } else {
         let text = text(&sections, call, &Counts::default());
         call.reply(|writer| writer.text(&text));
@@ -76,12 +73,12 @@ pub(crate) fn text(sections: &[&str], call: &Call<'_>, counts: &Counts) -> Strin
             write!(text, "{name}:{value}\r\n").expect("writing to a string does not fail");
         };
         match *section {
-            "server" => server(listener, commands, &mut line),
+            "server" => server(call, &mut line),
             "clients" => {
                 line("connected_clients", &listener.shared.clients.count());
                 line("maxclients", &listener.options.connections_max);
                 line("blocked_clients", &listener.shared.blocked.blocked_count());
-                line("tracking_clients", &listener.subscriptions.subscribers(Topic::Flush, b""));
+                line("tracking_clients", &listener.recipients.subscriptions.subscribers(Topic::Flush, b""));
                 line("pubsub_clients", &listener.shared.subscribers.get());
                 line("watching_clients", &listener.shared.watches.clients.get());
                 line("total_watched_keys", &listener.shared.watches.key_count());
@@ -89,17 +86,21 @@ pub(crate) fn text(sections: &[&str], call: &Call<'_>, counts: &Counts) -> Strin
                 line("total_blocking_keys", &all);
                 line("total_blocking_keys_on_nokey", &needed);
             }
-            "memory" => memory(listener, counts.scripts, &mut line),
+            "memory" => memory(call, counts.scripts, &mut line),
             "persistence" => {
                 line("loading", &u8::from(commands.manifest().is_none() || listener.backend.is_loading()));
                 line("async_loading", &0);
+                line("rdb_changes_since_last_save", &0);
                 line("rdb_bgsave_in_progress", &0);
+                line("rdb_last_save_time", &saved_until_s(&listener.backend.summary()));
+                line("rdb_last_bgsave_status", &"ok");
                 line("aof_enabled", &1);
                 line("aof_rewrite_in_progress", &0);
+                line("aof_last_bgrewrite_status", &"ok");
                 line("aof_last_write_status", &"ok");
             }
-            "stats" => stats(listener, &mut line),
-            "replication" => replication(listener, call.session.discovery.port, &mut line),
+            "stats" => stats(call, &mut line),
+            "replication" => replication(call, &mut line),
             "cpu" => {
                 let (user, system) = processor_seconds();
                 line("used_cpu_sys", &format_args!("{system:.6}"));
@@ -138,7 +139,7 @@ pub(crate) fn text(sections: &[&str], call: &Call<'_>, counts: &Counts) -> Strin
                     line(&format!("db{database}"), &format_args!("keys={keys}{expires}"));
                 }
             }
-            _ => outboard(listener, commands, &mut line),
+            _ => outboard(call, &mut line),
         }
     }
     text
@@ -146,22 +147,25 @@ pub(crate) fn text(sections: &[&str], call: &Call<'_>, counts: &Counts) -> Strin
 
 type Line<'a> = dyn FnMut(&str, &dyn std::fmt::Display) + 'a;
 
-fn server(listener: &ListenerState, commands: &Commands, line: &mut Line<'_>) {
+fn server(call: &Call<'_>, line: &mut Line<'_>) {
+    let listener = call.listener;
     let summary = listener.backend.summary();
     let uptime_s = summary.uptime_ms / 1_000;
-    line("redis_version", &commands.redis_version());
+    line("redis_version", &call.redis_version());
     line("redis_mode", &listener.options.mode());
     line("outboard_version", &summary.version);
     line("os", &std::env::consts::OS);
     line("arch_bits", &usize::BITS);
     line("process_id", &std::process::id());
+    line("run_id", &listener.shared.run_id);
     line("tcp_port", &listener.shared.address.port());
     line("server_time_usec", &summary.time_us);
     line("uptime_in_seconds", &uptime_s);
     line("uptime_in_days", &(uptime_s / 86_400));
 }
 
-fn memory(listener: &ListenerState, scripts: Option<u64>, line: &mut Line<'_>) {
+fn memory(call: &Call<'_>, scripts: Option<u64>, line: &mut Line<'_>) {
+    let listener = call.listener;
     let resident = resident_bytes();
     line("used_memory", &resident);
     line("used_memory_human", &human(resident));
@@ -188,13 +192,20 @@ fn memory(listener: &ListenerState, scripts: Option<u64>, line: &mut Line<'_>) {
     line("maxmemory_policy", &"noeviction");
 }
 
-fn stats(listener: &ListenerState, line: &mut Line<'_>) {
+fn stats(call: &Call<'_>, line: &mut Line<'_>) {
+    let listener = call.listener;
     let shared = &listener.shared;
     line("total_connections_received", &shared.sum(|counters| counters.connections.get()));
     line("total_commands_processed", &shared.sum(|counters| counters.commands.get()));
-    line("instantaneous_ops_per_sec", &shared.sum(Counters::commands_per_second));
+    line("instantaneous_ops_per_sec", &shared.sum(|counters| counters.command_rate.per_second()));
     line("total_net_input_bytes", &shared.sum(|counters| counters.input_bytes.get()));
     line("total_net_output_bytes", &shared.sum(|counters| counters.output_bytes.get()));
+    let kib = |bytes: u64| format!("{:.2}", bytes as f64 / 1_024.0);
+    line("instantaneous_input_kbps", &kib(shared.sum(|counters| counters.input_rate.per_second())));
+    line("instantaneous_output_kbps", &kib(shared.sum(|counters| counters.output_rate.per_second())));
+    // There are no Redis replicas.
+    line("instantaneous_input_repl_kbps", &kib(0));
+    line("instantaneous_output_repl_kbps", &kib(0));
     line("rejected_connections", &shared.sum(|counters| counters.rejected.get()));
     line("total_error_replies", &shared.sum(|counters| counters.errors.get()));
     line("evicted_keys", &0);
@@ -204,21 +215,22 @@ fn stats(listener: &ListenerState, line: &mut Line<'_>) {
         line("keyspace_hits", &stats.hits);
         line("keyspace_misses", &stats.misses);
     }
-    line("pubsub_channels", &listener.subscriptions.count(Topic::Channel));
-    line("pubsub_patterns", &listener.subscriptions.count(Topic::Pattern));
-    line("pubsubshard_channels", &listener.subscriptions.count(Topic::Shard));
+    line("pubsub_channels", &listener.recipients.subscriptions.count(Topic::Channel));
+    line("pubsub_patterns", &listener.recipients.subscriptions.count(Topic::Pattern));
+    line("pubsubshard_channels", &listener.recipients.subscriptions.count(Topic::Shard));
     // There is no MIGRATE.
     line("migrate_cached_sockets", &0);
-    line("tracking_total_items", &listener.tracking.entries());
-    line("tracking_total_prefixes", &listener.subscriptions.count(Topic::Prefix));
+    line("tracking_total_items", &listener.recipients.tracking.entries());
+    line("tracking_total_prefixes", &listener.recipients.subscriptions.count(Topic::Prefix));
     line("client_query_buffer_limit_disconnections", &shared.sum(|counters| counters.cut_off_for_requests.get()));
     line("client_output_buffer_limit_disconnections", &shared.sum(|counters| counters.cut_off_for_replies.get()));
     line("cut_off_connections", &shared.sum(|counters| counters.cut_off.get()));
 }
 
-fn replication(listener: &ListenerState, port: Port, line: &mut Line<'_>) {
+fn replication(call: &Call<'_>, line: &mut Line<'_>) {
+    let listener = call.listener;
     let applied = listener.backend.summary().applied;
-    if let Some(master) = listener.followed_master(port) {
+    if let Some(master) = call.followed_master() {
         line("role", &"slave");
         line("master_host", &master.host);
         line("master_port", &master.port);
@@ -236,7 +248,8 @@ fn replication(listener: &ListenerState, port: Port, line: &mut Line<'_>) {
     line("master_repl_offset", &applied);
 }
 
-fn outboard(listener: &ListenerState, commands: &Commands, line: &mut Line<'_>) {
+fn outboard(call: &Call<'_>, line: &mut Line<'_>) {
+    let listener = call.listener;
     let summary = listener.backend.summary();
     line("cluster", &summary.cluster);
     line("node", &summary.name);
@@ -247,7 +260,7 @@ fn outboard(listener: &ListenerState, commands: &Commands, line: &mut Line<'_>) 
     line("voters", &summary.voters);
     line("durability", &summary.durability);
     line("engine", &summary.engine.map_or_else(|| "none".to_owned(), |engine| engine.title()));
-    line("engine_commands", &(commands.of_engine().count() + commands.containers().count()));
+    line("engine_commands", &(call.commands.of_engine().count() + call.commands.containers().count()));
     let counts: Vec<String> = listener.shared.clients.counts().iter().map(usize::to_string).collect();
     line("redis_threads", &counts.len());
     line("redis_thread_clients", &counts.join(" "));

@@ -56,8 +56,8 @@ fn log_in(call: &mut Call<'_>, Login { name, password }: Login, hello: Option<He
     let (user, source) = (name.as_deref().unwrap_or(DEFAULT.as_bytes()).to_vec(), call.info.peer.into());
     let has_name = name.is_some();
     let ticket = call.expect(ReplyKind::Login(name, hello), Concurrency::Alone, 0);
-    let (failures, password) = (call.session.failed_logins, password.to_vec());
-    call.listener.logins.push(LoginJob { ticket, source, failures, name: user, has_name, password });
+    let (failures, password) = (call.session.failed_logins, Some(password.to_vec()));
+    call.listener.jobs.logins.push(LoginJob { ticket, source, failures, name: user, has_name, password });
 }
 
 /// Logs the client in if its password was right and its user still has it, and writes the reply.
@@ -88,7 +88,7 @@ pub(crate) fn write_login(call: &mut Call<'_>, name: Option<Bytes>, outcome: Log
             let attempt = Action::login().with(["user"]).with(users.get(name).map(|user| &user.name));
             call.listener.backend.audit(attempt.by(Actor::UNKNOWN.at(call.info.peer), Outcome::Denied));
             log(call, Denied { reason: Reason::Auth, context: "toplevel", object: b"AUTH".into(), user });
-            call.listener.log_event(
+            call.listener.accounts.log_event(
                 LogTopic::Login,
                 call.info.peer,
                 format_args!("login failed: wrong name or password"),
@@ -97,6 +97,31 @@ pub(crate) fn write_login(call: &mut Call<'_>, name: Option<Bytes>, outcome: Log
         }
         LoginOutcome::Busy => call.write_error(LOGINS_BUSY),
     }
+}
+
+/// Begins the login with the name in the client's certificate. Its first command waits for the outcome.
+pub(crate) fn log_in_with_certificate(call: &mut Call<'_>, name: Bytes) {
+    let source = call.info.peer.into();
+    let ticket = call.expect(ReplyKind::CertificateLogin(name.clone()), Concurrency::Alone, 0);
+    let job = LoginJob { ticket, source, failures: 0, name: name.into(), has_name: true, password: None };
+    call.listener.jobs.logins.push(job);
+}
+
+/// Logs the client in if its certificate names a user. As in Redis, any other client stays one that has
+/// not logged in.
+pub(crate) fn end_certificate_login(call: &mut Call<'_>, name: &[u8], outcome: LoginOutcome) {
+    let credentials = &call.listener.shared.credentials;
+    let users = credentials.users();
+    if let Some(user) = users.admit(name, Proof::Certificate) {
+        call.session.set_user(Some(user), &users, credentials);
+        call.session.proof = Proof::Certificate;
+        call.session.is_confirmed = outcome == LoginOutcome::Right(Proof::Certificate);
+        return;
+    }
+    let user = name.escape_ascii().to_string();
+    log(call, Denied { reason: Reason::Certificate, context: "toplevel", object: b"TLS-CERT".into(), user });
+    let attempt = Action::login().with([b"certificate".as_slice(), name]);
+    call.listener.backend.audit(attempt.by(Actor::UNKNOWN.at(call.info.peer), Outcome::Denied));
 }
 
 /// Adds a denied command to ACL LOG, and returns its error.
@@ -127,7 +152,7 @@ fn log_lack(
 }
 
 fn log(call: &Call<'_>, denied: Denied) {
-    let client = client::line(call.info, call.session, call.commands, call.listener);
+    let client = client::line(call.info, call.session, call.commands, &call.listener.shared.blocked);
     call.listener.shared.acl_log.add(denied, client.trim_end());
 }
 
@@ -175,6 +200,8 @@ fn parse_hello(arguments: &[Bytes]) -> Result<(Hello, Option<Login>), Vec<u8>> {
 
 /// Applies the options and writes the reply, or an error if the client is not logged in.
 fn settle(hello: Hello, call: &mut Call<'_>, out: &mut Vec<u8>) {
+    let version = call.redis_version();
+    let is_replica = call.followed_master().is_some();
     let (session, commands) = (&mut *call.session, call.commands);
     if !session.is_logged_in() && !session.is_guest(&call.listener.options) {
         return Writer::new(out, session.protocol).error(NO_LOGIN_IN_HELLO);
@@ -183,10 +210,10 @@ fn settle(hello: Hello, call: &mut Call<'_>, out: &mut Vec<u8>) {
     session.protocol = hello.protocol.unwrap_or(session.protocol);
     let mut writer = Writer::new(out, session.protocol);
     writer.map(7);
-    fields::texts(&mut writer, &[("server", "redis"), ("version", commands.redis_version())]);
+    fields::texts(&mut writer, &[("server", "redis"), ("version", version)]);
     fields::numbers(&mut writer, &[("proto", session.protocol.number()), ("id", call.info.id.cast_signed())]);
     let is_sentinel = session.discovery.port.is_sentinel();
-    let role = if call.listener.followed_master(session.discovery.port).is_some() { "replica" } else { "master" };
+    let role = if is_replica { "replica" } else { "master" };
     let (mode, role) = if is_sentinel { ("sentinel", "sentinel") } else { (call.listener.options.mode(), role) };
     fields::texts(&mut writer, &[("mode", mode), ("role", role)]);
     writer.bulk("modules");

@@ -9,7 +9,8 @@
 //! | `pubsub` | the subscriptions of a session |
 //! | `client` | the session |
 //! | `monitor`, `tracking`, `transaction` | what a session may have begun |
-//! | `info`, `module`, `sentinel`, `server`, `tuning` | facts and settings of the node |
+//! | `info` | the statistics of the node |
+//! | `module`, `sentinel`, `server`, `tuning` | facts and settings of the node |
 //! | `fields` | writes the entries of a map |
 
 pub(crate) mod acl;
@@ -21,7 +22,7 @@ mod fields;
 pub(super) mod help;
 pub(super) mod info;
 pub(super) mod latency;
-pub(super) mod login;
+pub(crate) mod login;
 pub(super) mod memory;
 pub(super) mod module;
 pub(super) mod monitor;

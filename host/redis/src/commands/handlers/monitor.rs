@@ -6,7 +6,6 @@ use crate::commands::spec::{Spec, flag};
 use crate::features::monitor::Line;
 use crate::protocol::request::integer;
 use bytes::Bytes;
-use outboard_wire::permission::all_keys;
 use std::time::SystemTime;
 
 pub(crate) const NO_KEYSPACE: &str =
@@ -21,9 +20,9 @@ pub(crate) fn start(call: &mut Call<'_>, arguments: Vec<Bytes>) {
     };
     end(call);
     if is_of_cluster {
-        listener.change_monitors.add(id, listener.backend.summary().applied + 1);
+        listener.recipients.change_monitors.add(id, listener.backend.summary().applied + 1);
     } else {
-        listener.command_monitors.add(id, listener.shared.monitored.join());
+        listener.recipients.command_monitors.add(id, listener.shared.monitored.join());
     }
     call.session.is_monitor = true;
     call.reply(|writer| writer.ok());
@@ -31,8 +30,8 @@ pub(crate) fn start(call: &mut Call<'_>, arguments: Vec<Bytes>) {
 
 pub(crate) fn end(call: &mut Call<'_>) {
     if std::mem::take(&mut call.session.is_monitor) {
-        call.listener.change_monitors.remove(call.info.id);
-        if call.listener.command_monitors.remove(call.info.id) {
+        call.listener.recipients.change_monitors.remove(call.info.id);
+        if call.listener.recipients.command_monitors.remove(call.info.id) {
             call.listener.shared.monitored.leave();
         }
     }
@@ -42,7 +41,8 @@ pub(crate) fn end(call: &mut Call<'_>) {
 #[inline]
 pub(crate) fn show_engine(call: &Call<'_>, arguments: &[Bytes]) {
     if call.listener.shared.monitored.has_readers() {
-        let keys = call.commands.spec_of(arguments).and_then(|(_, spec)| all_keys(spec, arguments));
+        let known = call.commands.spec_of(arguments).zip(call.commands.judge.as_ref());
+        let keys = known.and_then(|((place, _), judge)| judge.all_keys(place, arguments));
         show(call, arguments, &keys.unwrap_or_default(), false);
     }
 }

@@ -7,6 +7,7 @@ use crate::protocol::request::integer;
 use crate::state::log_throttle::LogTopic;
 use bytes::Bytes;
 use outboard_resp::Writer;
+use outboard_wire::audit::{Action, Category, Outcome};
 use std::time::Duration;
 
 pub(crate) fn pause(call: &mut Call<'_>, arguments: &[Bytes], writer: &mut Writer<'_>) {
@@ -25,7 +26,8 @@ pub(crate) fn pause(call: &mut Call<'_>, arguments: &[Bytes], writer: &mut Write
         Some(time_ms) => {
             call.listener.shared.pause.begin(paused, Duration::from_millis(time_ms.cast_unsigned()));
             let what = format_args!("has paused the clients of this node for {time_ms} ms: {paused:?}");
-            call.listener.log_event(LogTopic::Control, call.info.peer, what);
+            call.listener.accounts.log_event(LogTopic::Control, call.info.peer, what);
+            call.audit(Some(Action::new(Category::Settings, "CLIENT PAUSE").with(&arguments[2..])), Outcome::Done);
             writer.ok();
         }
     }
@@ -33,5 +35,6 @@ pub(crate) fn pause(call: &mut Call<'_>, arguments: &[Bytes], writer: &mut Write
 
 pub(crate) fn unpause(call: &mut Call<'_>, _: &[Bytes], writer: &mut Writer<'_>) {
     call.listener.shared.pause.end();
+    call.audit(Some(Action::new(Category::Settings, "CLIENT UNPAUSE")), Outcome::Done);
     writer.ok();
 }

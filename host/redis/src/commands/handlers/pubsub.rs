@@ -46,7 +46,7 @@ pub(crate) fn catch_up(call: &mut Call<'_>, unsubscribes: bool) -> bool {
     }
     if call.replies.admission.is_idle() {
         call.session.subscribed.sent_upto = last;
-        call.listener.awaited_messages.push((call.expect(ReplyKind::Ignored, Concurrency::Alone, 0), last));
+        call.listener.jobs.awaited_messages.push((call.expect(ReplyKind::Ignored, Concurrency::Alone, 0), last));
     }
     false
 }
@@ -59,7 +59,7 @@ pub(crate) fn subscribe(call: &mut Call<'_>, arguments: Vec<Bytes>) {
         Topic::Channel if name.starts_with(SHARD_PREFIX) => Err("ERR this name is reserved for SSUBSCRIBE".into()),
         Topic::Channel | Topic::Shard | Topic::Prefix | Topic::Flush => Ok(()),
     };
-    let subscriptions = &call.listener.subscriptions;
+    let subscriptions = &call.listener.recipients.subscriptions;
     let claim_room = |()| subscriptions.claim_room(&call.session.subscribed, topic, names);
     let mut claim = match names.iter().try_for_each(check).and_then(claim_room) {
         Ok(claim) => claim,
@@ -85,7 +85,7 @@ pub(crate) fn unsubscribe(call: &mut Call<'_>, arguments: Vec<Bytes>) {
     let names = if names.is_empty() { &call.session.subscribed.names(topic) } else { names };
     let hold = hold_confirmations(call, |subscribed| names.iter().any(|name| subscribed.has(topic, name)));
     for name in names {
-        call.listener.subscriptions.remove(&mut call.session.subscribed, call.info.id, topic, name);
+        call.listener.recipients.subscriptions.remove(&mut call.session.subscribed, call.info.id, topic, name);
         confirm(call, topic, &word, Some(name));
     }
     if names.is_empty() {
@@ -97,12 +97,12 @@ pub(crate) fn unsubscribe(call: &mut Call<'_>, arguments: Vec<Bytes>) {
 /// Lets the next replies wait until the cluster counts the subscribers anew, if the command changes
 /// them and that can be expected soon.
 fn hold_confirmations(call: &mut Call<'_>, changes: impl FnOnce(&Subscribed) -> bool) -> Option<Ticket> {
-    if !changes(&call.session.subscribed) || !call.listener.subscriptions.unreported().take_turn() {
+    if !changes(&call.session.subscribed) || !call.listener.recipients.subscriptions.unreported().take_turn() {
         return None;
     }
     let NodeSummary { leader, subscribers, .. } = call.listener.backend.summary();
     if leader.is_none() || subscribers.is_none() {
-        call.listener.subscriptions.unreported().add_turns(1);
+        call.listener.recipients.subscriptions.unreported().add_turns(1);
         return None;
     }
     // As a read, it also holds back the scripts that follow it.
@@ -111,7 +111,9 @@ fn hold_confirmations(call: &mut Call<'_>, changes: impl FnOnce(&Subscribed) -> 
 
 fn release_when_reported(call: &Call<'_>, hold: Option<Ticket>) {
     let listener = call.listener;
-    if let Some(ticket) = hold.filter(|ticket| !listener.subscriptions.unreported().wait((listener.thread, *ticket))) {
+    if let Some(ticket) =
+        hold.filter(|ticket| !listener.recipients.subscriptions.unreported().wait((listener.thread, *ticket)))
+    {
         listener.inbox.push(ticket, Completion::Answer(Response::Done));
     }
 }
@@ -158,7 +160,7 @@ pub(crate) fn ping(call: &mut Call<'_>, arguments: Vec<Bytes>) {
 }
 
 pub(crate) fn spublish(call: &mut Call<'_>, arguments: Vec<Bytes>) {
-    call.session.receivers.total = call.listener.subscriptions.subscribers(Topic::Shard, &arguments[1]);
+    call.session.receivers.total = call.listener.recipients.subscriptions.subscribers(Topic::Shard, &arguments[1]);
     let channel = [SHARD_PREFIX, &arguments[1]].concat().into();
     publish(call, vec![Bytes::from_static(b"PUBLISH"), channel, arguments[2].clone()]);
 }

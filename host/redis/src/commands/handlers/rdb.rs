@@ -26,6 +26,6 @@ pub(crate) fn sync(call: &mut Call<'_>, _: Vec<Bytes>) {
     if !call.session.wants_only_rdb {
         call.reply_error(NO_REPLICAS);
     } else if !call.is_muted {
-        call.listener.rdb_files.push((call.expect(ReplyKind::RdbFile, Concurrency::Alone, 0), call.actor()));
+        call.listener.jobs.rdb_files.push((call.expect(ReplyKind::RdbFile, Concurrency::Alone, 0), call.actor()));
     }
 }

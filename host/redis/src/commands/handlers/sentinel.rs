@@ -44,13 +44,13 @@ pub(crate) fn greet(call: &mut Call<'_>, arguments: &[Bytes]) -> ControlFlow<()>
 /// Logs that a connection is closed so that its client asks another Sentinel.
 pub(crate) fn log_refusal(call: &Call<'_>) {
     let what = format_args!("disconnected: this node knows no master, and another Sentinel may");
-    call.listener.log_event(LogTopic::Moved, call.info.peer, what);
+    call.listener.accounts.log_event(LogTopic::Moved, call.info.peer, what);
 }
 
 /// Answers ROLE.
 pub(crate) fn role(call: &mut Call<'_>, _: &[Bytes], writer: &mut Writer<'_>) {
     let applied = call.listener.backend.summary().applied.cast_signed();
-    if let Some(master) = call.listener.followed_master(call.session.discovery.port) {
+    if let Some(master) = call.followed_master() {
         writer.array(5);
         writer.bulk("slave");
         writer.bulk(&master.host);
@@ -96,7 +96,7 @@ pub(crate) fn master_address(call: &mut Call<'_>, arguments: &[Bytes], writer: &
     };
     let port = call.session.discovery.port.for_data();
     let answer = Answer { name, port, master: master.endpoint.clone(), at: call.now };
-    call.listener.answers.add(call.info.id, answer);
+    call.listener.recipients.answers.add(call.info.id, answer);
     writer.array(2);
     writer.bulk(&master.endpoint.host);
     writer.bulk(master.endpoint.port.to_string());

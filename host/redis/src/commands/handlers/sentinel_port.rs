@@ -27,7 +27,7 @@ pub(crate) fn info(call: &mut Call<'_>, arguments: &[Bytes], writer: &mut Writer
     let (listener, port) = (call.listener, call.session.discovery.port);
     let summary = seen_from(port, listener.backend.summary());
     let mut server = vec![
-        format!("redis_version:{}", call.commands.redis_version()),
+        format!("redis_version:{}", call.redis_version()),
         "redis_mode:sentinel".to_owned(),
         format!("run_id:{}", member_id(&summary, summary.node)),
         format!("tcp_port:{}", call.info.local.tcp().map_or(0, |local| local.port())),

@@ -1,10 +1,12 @@
-//! PING, ECHO, TIME, LASTSAVE, WAIT and the commands that are only accepted or refused.
+//! PING, ECHO, TIME, SAVE, LASTSAVE, WAIT and the commands that are only accepted.
 
 use crate::commands::context::call::Call;
-use crate::commands::context::errors::{NOT_AN_INTEGER, wrong_number};
+use crate::commands::context::errors::{NOT_AN_INTEGER, SYNTAX, wrong_number};
 use crate::protocol::request::integer;
+use crate::state::log_throttle::LogTopic;
 use bytes::Bytes;
 use outboard_resp::Writer;
+use outboard_wire::gateway::NodeSummary;
 
 /// Answers a command that has no effect.
 pub(crate) fn ok(_: &mut Call<'_>, _: &[Bytes], writer: &mut Writer<'_>) {
@@ -40,28 +42,46 @@ pub(crate) fn time(call: &mut Call<'_>, _: &[Bytes], writer: &mut Writer<'_>) {
     writer.bulk((now_us % 1_000_000).to_string());
 }
 
-/// Answers LASTSAVE. Every acknowledged write is on disk, so that is now. A node that does not sync
-/// can promise it only for its start.
-pub(crate) fn last_save(call: &mut Call<'_>, _: &[Bytes], writer: &mut Writer<'_>) {
-    let summary = call.listener.backend.summary();
+/// Returns the time up to which every acknowledged write is on disk, in seconds since 1970. That is
+/// now. A node that does not sync can promise it only for its start.
+pub(super) fn saved_until_s(summary: &NodeSummary) -> u64 {
     let unsynced_ms = if summary.durability == "none" { summary.uptime_ms } else { 0 };
-    writer.integer(((summary.time_us / 1_000).saturating_sub(unsynced_ms) / 1_000).cast_signed());
+    (summary.time_us / 1_000).saturating_sub(unsynced_ms) / 1_000
 }
 
-/// Answers SAVE and BGSAVE. A script that got `OK` would go on to copy a file that does not exist.
-pub(crate) fn refuse_save(_: &mut Call<'_>, _: &[Bytes], writer: &mut Writer<'_>) {
-    writer.error(
-        "ERR Outboard writes no dump.rdb, because its log has every acknowledged write. For a backup, run: \
-         outboard backup save FILE. For an RDB file, run: redis-cli --rdb FILE",
-    );
+/// Answers LASTSAVE.
+pub(crate) fn last_save(call: &mut Call<'_>, _: &[Bytes], writer: &mut Writer<'_>) {
+    writer.integer(saved_until_s(&call.listener.backend.summary()).cast_signed());
+}
+
+/// Answers SAVE.
+pub(crate) fn save(call: &mut Call<'_>, _: &[Bytes], writer: &mut Writer<'_>) {
+    log_save(call, "SAVE");
+    writer.ok();
+}
+
+/// Answers BGSAVE.
+pub(crate) fn save_in_background(call: &mut Call<'_>, arguments: &[Bytes], writer: &mut Writer<'_>) {
+    if arguments.len() > 2 || arguments.get(1).is_some_and(|word| !word.eq_ignore_ascii_case(b"schedule")) {
+        return writer.error(SYNTAX);
+    }
+    log_save(call, "BGSAVE");
+    writer.simple("Background saving started");
 }
 
 /// Answers BGREWRITEAOF.
-pub(crate) fn refuse_rewrite(_: &mut Call<'_>, _: &[Bytes], writer: &mut Writer<'_>) {
-    writer.error(
-        "ERR Outboard has no append-only file, and compacts its log by itself. For a backup, run: \
-         outboard backup save FILE",
+pub(crate) fn rewrite_log(call: &mut Call<'_>, _: &[Bytes], writer: &mut Writer<'_>) {
+    log_save(call, "BGREWRITEAOF");
+    writer.simple("Background append only file rewriting started");
+}
+
+/// The client may be a script that goes on to copy a file, which does not exist.
+fn log_save(call: &Call<'_>, command: &str) {
+    let what = format_args!(
+        "{command} writes no file, because the log has every acknowledged write; for a backup, run: outboard \
+         backup save FILE, and for an RDB file: redis-cli --rdb FILE"
     );
+    call.listener.accounts.log_event(LogTopic::Save, call.info.peer, what);
 }
 
 /// Answers WAIT immediately: every acknowledged write is already on a majority of the voters, and

@@ -17,7 +17,7 @@ pub(crate) fn start(call: &mut Call<'_>, surveys: Surveys, bytes: usize) {
         Surveys::One(_) => ReplyKind::Survey,
         Surveys::OfTransaction(_) => ReplyKind::Surveys,
     };
-    call.listener.surveys.push((call.expect(kind, Concurrency::Alone, bytes), surveys));
+    call.listener.jobs.surveys.push((call.expect(kind, Concurrency::Alone, bytes), surveys));
 }
 
 /// Keeps the replies for the EXEC that has waited for them.
@@ -25,7 +25,7 @@ pub(crate) fn keep_replies(call: &mut Call<'_>, response: Response) {
     let replies = if let Response::Replies(replies) = response {
         Ok(replies)
     } else {
-        Err(read_failure(&response, call.listener))
+        Err(read_failure(&response, &*call.listener.backend))
     };
     if let Some(queue) = &mut call.session.transaction {
         queue.surveyed = Some(replies);

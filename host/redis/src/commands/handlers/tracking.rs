@@ -13,35 +13,52 @@ use crate::features::tracking::{TrackedKeys, TrackingOptions};
 use crate::protocol::glob::check_pattern;
 use crate::protocol::request::integer;
 use crate::replies::admission::Concurrency;
+use crate::state::jobs::{RemoteJob, RemoteWork};
 use bytes::Bytes;
 use outboard_resp::Writer;
-use outboard_wire::client::{CommandRequest, Consistency, RequestBody};
+use outboard_wire::client::{CommandRequest, Consistency, RequestBody, argument_bytes};
 
 /// Time for which a read waits until its node has caught up with the leader, in milliseconds.
 const CATCH_UP_TIMEOUT_MS: u32 = 500;
 
-/// Answers CLIENT TRACKING.
+/// Answers CLIENT TRACKING. If it redirects to a connection that this node lacks, another task first
+/// looks for that connection on the other nodes.
 pub(crate) fn switch(call: &mut Call<'_>, arguments: Vec<Bytes>) {
-    let result = parse(&arguments[3..]).and_then(|(options, prefixes)| {
-        if arguments[2].eq_ignore_ascii_case(b"on") {
-            start(call, options, prefixes)
-        } else if arguments[2].eq_ignore_ascii_case(b"off") {
-            end(call);
-            Ok(())
-        } else {
-            Err(SYNTAX.into())
-        }
-    });
+    let (options, prefixes) = match parse(&arguments[3..]) {
+        Ok(parsed) => parsed,
+        Err(error) => return call.reply_error(error.as_bytes()),
+    };
+    let result = if arguments[2].eq_ignore_ascii_case(b"off") {
+        end(call);
+        Ok(())
+    } else if !arguments[2].eq_ignore_ascii_case(b"on") {
+        Err(SYNTAX.into())
+    } else if let Some(id) = options.redirect.filter(|id| !call.listener.shared.clients.has(*id)) {
+        let bytes = argument_bytes(&arguments);
+        let ticket = call.expect(ReplyKind::Redirect(Box::new((options, prefixes))), Concurrency::Alone, bytes);
+        let job = RemoteJob { ticket, id, only_user: call.session.only_user(), work: RemoteWork::Redirect };
+        return call.listener.jobs.remote_clients.push(job);
+    } else {
+        start(call, options, prefixes)
+    };
     match result {
         Ok(()) => call.reply(|writer| writer.ok()),
         Err(error) => call.reply_error(error.as_bytes()),
     }
 }
 
-fn start(call: &mut Call<'_>, options: TrackingOptions, mut prefixes: Vec<Bytes>) -> Result<(), String> {
-    if options.redirect.is_some_and(|id| !call.listener.shared.clients.has(id)) {
-        return Err("ERR The client ID you want redirect to does not exist".into());
+/// Ends CLIENT TRACKING … REDIRECT, given the node that has the connection.
+pub(crate) fn write_redirect(call: &mut Call<'_>, options: TrackingOptions, prefixes: Vec<Bytes>, node: Option<u64>) {
+    if node.is_none() {
+        return call.write_error("ERR The client ID you want redirect to does not exist");
     }
+    match start(call, TrackingOptions { redirect_node: node, ..options }, prefixes) {
+        Ok(()) => call.write(|writer| writer.ok()),
+        Err(error) => call.write_error(&error),
+    }
+}
+
+fn start(call: &mut Call<'_>, options: TrackingOptions, mut prefixes: Vec<Bytes>) -> Result<(), String> {
     if call.session.tracking.is_some_and(|before| before.keys != options.keys) {
         return Err("ERR You can't switch the mode of tracking before disabling it for this client".into());
     }
@@ -57,12 +74,19 @@ fn start(call: &mut Call<'_>, options: TrackingOptions, mut prefixes: Vec<Bytes>
             "ERR Prefix '{long}' overlaps with '{short}'. Prefixes for a single client must not overlap."
         ));
     }
-    let mut claim = call.listener.subscriptions.claim_room(&call.session.subscribed, Topic::Prefix, &prefixes)?;
+    let mut claim =
+        call.listener.recipients.subscriptions.claim_room(&call.session.subscribed, Topic::Prefix, &prefixes)?;
     let terms = Terms::after(call.listener.backend.summary().applied);
     let subscribed = &mut call.session.subscribed;
-    call.listener.subscriptions.add(subscribed, call.info.id, Topic::Flush, b"", terms);
+    call.listener.recipients.subscriptions.add(subscribed, call.info.id, Topic::Flush, b"", terms);
     for prefix in &prefixes {
-        claim.release(call.listener.subscriptions.add(subscribed, call.info.id, Topic::Prefix, prefix, terms));
+        claim.release(call.listener.recipients.subscriptions.add(
+            subscribed,
+            call.info.id,
+            Topic::Prefix,
+            prefix,
+            terms,
+        ));
     }
     call.session.tracking = Some(options);
     Ok(())
@@ -71,9 +95,9 @@ fn start(call: &mut Call<'_>, options: TrackingOptions, mut prefixes: Vec<Bytes>
 pub(crate) fn end(call: &mut Call<'_>) {
     if call.session.tracking.take().is_some() {
         for topic in [Topic::Prefix, Topic::Flush] {
-            call.listener.subscriptions.remove_all(&mut call.session.subscribed, call.info.id, Some(topic));
+            call.listener.recipients.subscriptions.remove_all(&mut call.session.subscribed, call.info.id, Some(topic));
         }
-        call.listener.tracking.remove_all(call.info.id);
+        call.listener.recipients.tracking.remove_all(call.info.id);
     }
 }
 
@@ -108,7 +132,7 @@ pub(crate) fn track(call: &Call<'_>, place: usize, arguments: &[Bytes]) {
     };
     let up_to_last = arguments.iter().take(usize::try_from(last + 1).unwrap_or(0));
     for key in up_to_last.skip(first as usize).step_by(step as usize) {
-        call.listener.tracking.add(call.info.id, key, applied);
+        call.listener.recipients.tracking.add(call.info.id, key, applied);
     }
 }
 
@@ -152,7 +176,7 @@ pub(crate) fn info(call: &mut Call<'_>, _: &[Bytes], writer: &mut Writer<'_>) {
         ("optout", options.keys == TrackedKeys::OptOut),
         ("caching-no", options.keys == TrackedKeys::OptOut && options.is_exception),
         ("noloop", options.no_loop),
-        ("broken_redirect", options.redirect.is_some_and(|id| !call.listener.shared.clients.has(id))),
+        ("broken_redirect", options.is_redirect_broken),
     ];
     let flags: Vec<&str> = flags.into_iter().filter_map(|(flag, is_set)| is_set.then_some(flag)).collect();
     let prefixes = session.subscribed.names(Topic::Prefix);

@@ -34,7 +34,7 @@ pub(crate) fn queue(call: &mut Call<'_>, command: QueuedCommand) {
     queue.add_bytes(preamble_bytes.saturating_sub(size_of::<Bytes>() * 2 / 3));
     match queue.push(command, &call.commands.limits) {
         Ok(()) => call.reply(|writer| writer.simple("QUEUED")),
-        Err(QueueError::Limit(how)) => call.reply_error(call.commands.refusal(how, call.listener).as_bytes()),
+        Err(QueueError::Limit(how)) => call.reply_error(call.commands.refusal(how, &*call.listener.backend).as_bytes()),
         Err(error) => call.reply_error(error.to_string().as_bytes()),
     }
 }
@@ -91,7 +91,7 @@ pub(crate) fn write_watch(call: &mut Call<'_>, response: &Response) {
 /// Ends the watch, if there is one.
 pub(crate) fn clear_watch(call: &mut Call<'_>) {
     if let Watch::By(watcher) = call.session.take_watch() {
-        call.listener.unwatch(watcher, call.requests);
+        call.listener.requests.unwatch(watcher, call.requests);
     }
 }
 

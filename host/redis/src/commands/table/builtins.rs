@@ -58,10 +58,10 @@ pub(crate) static BUILTINS: &[Spec] = &[
         .doc("", "Accepted for compatibility; has no effect."),
     command("auth", -2, CONNECTION, READER | NO_AUTH | NO_MULTI | ALONE | SECRET | NO_PAUSE, Start(login::auth))
         .doc("[username] password", "Authenticates the connection."),
-    command("bgrewriteaof", 1, SERVER, READER | UNSUPPORTED | REPLACEABLE, Answer(server::refuse_rewrite))
-        .doc("", "Not supported: a node compacts its log by itself."),
-    command("bgsave", -1, SERVER, READER | UNSUPPORTED | REPLACEABLE, Answer(server::refuse_save))
-        .doc("[SCHEDULE]", "Not supported: use outboard backup save."),
+    command("bgrewriteaof", 1, SERVER, READER | SHORT | REPLACEABLE, Answer(server::rewrite_log))
+        .doc("", "Has no effect, because a node compacts its log by itself."),
+    command("bgsave", -1, SERVER, READER | SHORT | REPLACEABLE, Answer(server::save_in_background))
+        .doc("[SCHEDULE]", "Like SAVE."),
     container("client", CONNECTION, 0)
         .doc("", "A container for commands about client connections.").with(&[
         command("client|caching", 3, CONNECTION, READER | NO_MULTI | CACHING, Start(tracking::caching))
@@ -73,16 +73,16 @@ pub(crate) static BUILTINS: &[Spec] = &[
         command("client|help", 2, CONNECTION, READER, Describe(help::help))
             .doc("", "Lists the subcommands of CLIENT."),
         command("client|id", 2, CONNECTION, READER | SHORT, Answer(client::id))
-            .doc("", "Returns the ID of this connection."),
+            .doc("", "Returns the ID of this connection, which is unique in the cluster."),
         command("client|info", 2, CONNECTION, READER | SHORT | NAMES, Answer(client::info))
             .doc("", "Returns information about this connection."),
         command("client|kill", -3, CONNECTION, NO_MULTI | ALONE | OTHERS, Start(client::kill))
             .doc("[ip:port] [ID client-id] [TYPE NORMAL|MASTER|REPLICA|PUBSUB] [USER username] [ADDR ip:port] \
                   [LADDR ip:port] [SKIPME YES|NO] [MAXAGE maxage]",
-                 "Closes connections to this node."),
+                 "Closes connections to any node."),
         command("client|list", -2, CONNECTION, READER | NO_MULTI | ALONE, Start(client::list))
             .doc("[TYPE NORMAL|MASTER|REPLICA|PUBSUB] [ID client-id [client-id ...]]",
-                 "Lists the connections to this node."),
+                 "Lists the connections to all nodes."),
         command("client|no-evict", 3, CONNECTION, READER | SHORT, Answer(client::switch))
             .doc("ON|OFF", "Accepted for compatibility; has no effect."),
         command("client|no-touch", 3, CONNECTION, READER | SHORT, Answer(client::switch))
@@ -95,13 +95,13 @@ pub(crate) static BUILTINS: &[Spec] = &[
             .doc("LIB-NAME libname|LIB-VER libver", "Sets the name or the version of the client library."),
         command("client|setname", 3, CONNECTION, READER | SHORT, Answer(client::set_name))
             .doc("connection-name", "Sets the connection name."),
-        command("client|tracking", -3, CONNECTION, READER | NO_MULTI, Start(tracking::switch))
+        command("client|tracking", -3, CONNECTION, READER | NO_MULTI | ALONE, Start(tracking::switch))
             .doc("ON|OFF [REDIRECT client-id] [PREFIX prefix ...] [BCAST] [OPTIN] [OPTOUT] [NOLOOP]",
                  "Tells a client with a cache when its keys change on any node."),
         command("client|trackinginfo", 2, CONNECTION, READER, Answer(tracking::info))
             .doc("", "Returns the options of CLIENT TRACKING."),
-        command("client|unblock", -3, CONNECTION, SHORT | OTHERS, Answer(client::unblock))
-            .doc("client-id [TIMEOUT|ERROR]", "Ends the waiting of a blocked client of this node."),
+        command("client|unblock", -3, CONNECTION, SHORT | OTHERS | ALONE, Either(client::unblock, client::unblock_here))
+            .doc("client-id [TIMEOUT|ERROR]", "Ends the waiting of a blocked client on any node."),
         command("client|unpause", 2, CONNECTION, ADMIN | SHORT | NO_PAUSE, Answer(pause::unpause))
             .doc("", "Ends CLIENT PAUSE on this node."),
     ]),
@@ -252,8 +252,8 @@ pub(crate) static BUILTINS: &[Spec] = &[
         .doc("", "Resets the state of the connection."),
     command("role", 1, SERVER, READER | SHORT | REPLACEABLE, Answer(sentinel::role))
         .doc("", "Returns the role that Sentinel gives this node, and the index that the node has applied."),
-    command("save", 1, SERVER, READER | NO_MULTI | UNSUPPORTED | REPLACEABLE, Answer(server::refuse_save))
-        .doc("", "Not supported: use outboard backup save."),
+    command("save", 1, SERVER, READER | NO_MULTI | REPLACEABLE, Answer(server::save))
+        .doc("", "Has no effect, because every write is on disk already. For a file, use outboard backup save."),
     command("select", 2, CONNECTION, READER | SHORT | SELECTS, Answer(client::select)).refused(EndsConnection)
         .doc("index", "Selects one of the engine's databases."),
     container("sentinel", SENTINEL, REPLACEABLE)

@@ -33,6 +33,11 @@ impl Message {
             writer.array(strings.len());
         }
         strings.iter().for_each(|string| writer.bulk(string));
+        Message::encoded(all, bytes)
+    }
+
+    /// Takes bytes that are encoded already.
+    pub(crate) fn encoded(all: &Arc<LongMessages>, bytes: Vec<u8>) -> Message {
         if bytes.len() < SHARED_BYTES_MIN { Message::Short(bytes) } else { Message::Long(all.find_or_add(bytes)) }
     }
 

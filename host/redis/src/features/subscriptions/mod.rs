@@ -194,6 +194,8 @@ type Table = BTreeMap<Bytes, Subscribers>;
 pub(crate) struct SubscriptionTables {
     by_topic: [RwLock<Table>; Topic::ALL.len()],
     memory: MemoryQuota,
+    /// Maximum memory of one connection's subscriptions, in bytes.
+    connection_bytes_max: usize,
     /// What CONFIG SET has chosen for `notify-keyspace-events`.
     mask: Lock<Option<EventMask>>,
     unreported: Unreported,
@@ -201,8 +203,13 @@ pub(crate) struct SubscriptionTables {
 
 impl SubscriptionTables {
     pub(crate) fn new(bytes_max: usize) -> SubscriptionTables {
-        let (memory, unreported) = (MemoryQuota::new(bytes_max), Unreported::default());
-        SubscriptionTables { by_topic: Default::default(), memory, mask: Lock::default(), unreported }
+        SubscriptionTables {
+            by_topic: Default::default(),
+            memory: MemoryQuota::new(bytes_max),
+            connection_bytes_max: SUBSCRIPTION_BYTES_MAX.max(bytes_max / 2),
+            mask: Lock::default(),
+            unreported: Unreported::default(),
+        }
     }
 
     // Like the other locks, these ignore poisoning.
@@ -391,8 +398,9 @@ impl Subscriptions {
         names: &[Bytes],
     ) -> Result<Claim<'_>, String> {
         let (held, more) = (subscribed.held_bytes(), subscribed.bytes_for(topic, names));
-        if held + more > SUBSCRIPTION_BYTES_MAX {
-            return Err("ERR the subscriptions of this connection are too long".into());
+        if held + more > self.tables.connection_bytes_max {
+            let remedy = "spread them over several connections, or start the node with more --memory";
+            return Err(format!("ERR the subscriptions of this connection are too long; {remedy}"));
         }
         // Repeating a subscription is always allowed.
         let claim = self.memory().claim(if more > 0 { held } else { 0 }, more);
