@@ -1,4 +1,4 @@
-//! LATENCY, the refusal of SAVE, and the real redis_exporter.
+//! LATENCY, and the real redis_exporter.
 
 use super::engine::{self, run};
 use super::finding::items;
@@ -37,17 +37,6 @@ fn latency_has_the_histograms_of_all_threads_and_the_spikes_until_each_is_reset(
     assert_eq!(items(run(client, "LATENCY HISTORY command")), [Reply::Array(latest[1..3].to_vec())]);
     let resets = ["LATENCY RESET fork", "LATENCY RESET command", "LATENCY RESET"].map(|line| run(client, line));
     assert_eq!((resets, items(run(client, "LATENCY LATEST"))), ([0, 1, 0].map(Reply::Integer), vec![]));
-}
-
-#[test]
-fn the_refusals_of_save_and_its_relatives_name_the_backup_and_count_as_errors() {
-    let cluster = engine::cluster(1);
-    let mut client = cluster.redis_client(1);
-    for line in ["SAVE", "BGSAVE", "bgsave schedule", "BGREWRITEAOF"] {
-        let reply = run(&mut client, line);
-        assert!(matches!(&reply, Reply::Error(text) if text.contains("outboard backup save")), "{reply:?}");
-    }
-    assert_eq!(run(&mut client, "INFO errorstats"), Reply::bulk("# Errorstats\r\nerrorstat_ERR:count=4\r\n"));
 }
 
 /// Leaves only the event `command`. On a busy machine, any other work of Redis can reach the threshold too.

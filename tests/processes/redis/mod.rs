@@ -5,6 +5,7 @@
 //! - `transcripts.rs`: the examples in the README of raft-kv, and the bugs of raft-kv.
 //! - `tools.rs`: each mode of redis-cli and redis-benchmark.
 //! - `subscriptions.rs`, `tracking.rs`: publish and subscribe, and clients with a cache.
+//! - `connections/`: commands about connections cover all nodes; client certificates.
 //! - `subscriber_counts.rs`: scripts that act on the reply of PUBLISH, as those of Redisson do.
 //! - `cluster_counts.rs`: PUBLISH and PUBSUB cover the subscribers of all nodes.
 //! - `engine.rs`, `blocking.rs`: the engine `redis`, and its commands that wait.
@@ -47,6 +48,7 @@ mod callers;
 mod cluster_counts;
 mod command_rules;
 mod compiled_scripts;
+mod connections;
 pub(crate) mod engine;
 mod failover;
 mod field_expiry;

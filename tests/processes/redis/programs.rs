@@ -36,6 +36,21 @@ fn outside_bullmq_completes_every_job_once_when_the_leader_fails() {
 
 #[test]
 #[ignore = "needs outside programs"]
+fn outside_bullmq_counts_its_workers_after_the_leader_is_transferred() {
+    let node = installation::node();
+    let cluster = start_cluster("redis");
+    let old = cluster.leader();
+    let script = node.folder.join("bullmq_workers.mjs");
+    let mut program = Program::new(&node.program, cluster.folder())
+        .spawn([utf8(&script).to_owned(), cluster.redis(old).port().to_string()]);
+    wait_for_progress(&mut program, 1);
+    cluster.make_leader(follower_of(old));
+    program.type_line("continue");
+    verify(&cluster, program);
+}
+
+#[test]
+#[ignore = "needs outside programs"]
 fn outside_redis_om_finds_what_it_has_saved_when_the_leader_fails() {
     let python = installation::python_modules();
     test_leader_failure(crate::redis_stack(), &python, "object_mapper.py", 0, STEPS);

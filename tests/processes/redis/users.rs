@@ -1,4 +1,4 @@
-//! Nodes with a users file, and the reloading of certificates at SIGHUP.
+//! Nodes with a users file, and the reloading of certificates.
 
 use crate::OUTBOARD;
 use outboard_tests::{Cluster, RedisTools, wait_for, write_file};
@@ -24,7 +24,7 @@ fn reload(cluster: &Cluster, text: &str) {
 
 #[test]
 #[ignore = "needs outside programs"]
-fn outside_sighup_reloads_the_certificate_unless_its_files_are_wrong() {
+fn outside_sighup_or_a_change_reloads_the_certificate_unless_its_files_are_wrong() {
     let tools = RedisTools::find();
     let (cluster, other) = (Cluster::create(OUTBOARD, 1), Cluster::create(OUTBOARD, 1));
     // Any certificate works; those of nodes come with their authorities.
@@ -52,4 +52,7 @@ fn outside_sighup_reloads_the_certificate_unless_its_files_are_wrong() {
     install(&new, &key);
     reload(&cluster, "reloaded the certificate of the Redis listener");
     assert_eq!(trusted(), [false, true]);
+    install(&old, &certificate);
+    install(&old, &key);
+    wait_for("a reload without a signal", || (trusted() == [true, false]).then_some(()));
 }

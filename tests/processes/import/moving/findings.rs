@@ -61,13 +61,13 @@ fn outside_the_switch_lists_the_commands_that_have_worked_at_the_source_and_that
 #[ignore = "needs outside programs"]
 fn outside_missing_commands_that_are_in_use_are_listed_without_a_cluster_and_stop_an_automatic_switch() {
     let (mut server, home) = (Source::start(&RedisServer::newer_program(), &[]), tempfile::tempdir().unwrap());
-    server.run("HSET h a 1; XINFO HELP; BGSAVE");
+    server.run("HSET h a 1; XINFO HELP; LATENCY DOCTOR");
     let (url, reader) = (server.url(), Writer::start(&server, "ARGET list 0"));
     let dry_run = ["import", "--from", &url, "--follow", "--dry-run", "-o", "jsonl"];
     let rehearsed = Program::new(OUTBOARD, home.path()).run(dry_run).ok().assert_stderr(["have used: ARGET ("]);
-    assert_eq!(names(&summary(&rehearsed)), ["ARGET", "BGSAVE"]);
+    assert_eq!(names(&summary(&rehearsed)), ["ARGET", "LATENCY DOCTOR"]);
     let plain = Program::new(OUTBOARD, home.path()).run(dry_run.into_iter().filter(|word| *word != "--follow"));
-    assert_eq!(names(&summary(&plain.ok().assert_stderr(["have used: ARGET ("]))), ["ARGET", "BGSAVE"]);
+    assert_eq!(names(&summary(&plain.ok().assert_stderr(["have used: ARGET ("]))), ["ARGET", "LATENCY DOCTOR"]);
 
     let cluster = cluster(1);
     let refused = start(&cluster, &url, &["--switch"]).finish().assert_exit(1);
@@ -81,7 +81,7 @@ fn outside_missing_commands_that_are_in_use_are_listed_without_a_cluster_and_sto
     let import = follow(&cluster, &url, &[]);
     server.run("MULTI; ARSET list 0 a; DEL list; CONFIG RESETSTAT; EXEC");
     let summary = summary(&switch(import).ok());
-    assert_eq!(names(&summary), ["ARGET", "ARSET", "BGSAVE"]);
+    assert_eq!(names(&summary), ["ARGET", "ARSET", "LATENCY DOCTOR"]);
     assert_eq!(
         summary["missing_commands"][1],
         json!({ "name": "ARSET", "calls": 1, "in_use": true, "administration": false })
