@@ -16,7 +16,11 @@ const KEY_LIMITS: [&str; 3] = [
 
 /// The limits that users meet: what is limited, the constant, and what happens beyond it.
 const FOR_USERS: [(&str, &str, &str); 9] = [
-    ("a value, an element, a message or another argument, with `redis`", "LONG_VALUE_BYTES_MAX", "refused"),
+    (
+        "a value or another argument with `redis`, once an admin [allows it](#long-values)",
+        "RAISED_VALUE_BYTES_MAX",
+        "refused",
+    ),
     ("the same with an engine that does not declare long arguments, such as `kv`", "VALUE_BYTES_MAX", "refused"),
     ("the keys that a connection watches", "WATCHER_KEYS_MAX", "refused"),
     ("the idle time between WATCH and EXEC", "WATCHER_AGE_MS_MAX", "EXEC fails, as if a key had changed"),

@@ -198,8 +198,9 @@ pub use outboard_sdk_macros::module;
 /// - `databases: 16` lets clients select one of several databases: see [`Context`].
 /// - `reports_keys: true` declares that the commands call [`Store::notify`] for every key that they
 ///   change. Otherwise the node assumes that a write has changed the keys among its arguments.
-/// - `long_arguments: true` lets clients send arguments of up to 17 MiB instead of 1 MiB. A record
-///   still has 1 MiB, so the engine divides longer values. An extension follows its base.
+/// - `long_arguments: true` lets clients send arguments of more than 1 MiB: as many bytes as the
+///   cluster's limits allow, up to 256 MiB. A record still has 1 MiB, so the engine divides longer
+///   values. An extension follows its base.
 /// - `caches: true` declares that the engine keeps data in its own memory between commands.
 /// - `open: function` runs when an instance starts, to fill such caches.
 /// - `storage: STORAGE` keeps the records in another storage library: see [`Storage`].

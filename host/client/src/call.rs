@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use crate::client::Client;
 use crate::error::ClientError;
+use crate::limits::UNCHECKED_BYTES_MAX;
 use crate::retry_decision::RetryPolicy;
 use crate::waiting::Waiting;
 use bytes::Bytes;
@@ -78,6 +79,9 @@ impl<'a> Call<'a> {
     /// Sends the command and returns the reply as the bytes that the engine wrote.
     pub async fn send_raw(mut self) -> Result<Bytes, ClientError> {
         self.client.keep_passwords(&self.arguments).await?;
+        if self.arguments.iter().map(Bytes::len).sum::<usize>() > UNCHECKED_BYTES_MAX {
+            Box::pin(self.client.check_size(&[&self.arguments])).await?;
+        }
         let command = OwnedInvocation::new(self.context, std::mem::take(&mut self.arguments));
         let response = if self.context.may_wait {
             Box::pin(self.wait(command)).await?

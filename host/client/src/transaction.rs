@@ -8,6 +8,7 @@ use std::time::Duration;
 use crate::call::{expect_response, unexpected_response};
 use crate::client::Client;
 use crate::error::ClientError;
+use crate::limits::UNCHECKED_BYTES_MAX;
 use crate::retry_decision::RetryPolicy;
 use bytes::Bytes;
 use outboard_resp::Reply;
@@ -122,6 +123,11 @@ impl<'a> Transaction<'a> {
     pub async fn send(self) -> Result<Vec<Reply>, ClientError> {
         for command in &self.commands {
             self.client.keep_passwords(&command.words).await?;
+        }
+        if self.commands.iter().flat_map(|command| &command.words).map(Bytes::len).sum::<usize>() > UNCHECKED_BYTES_MAX
+        {
+            let commands: Vec<&[Bytes]> = self.commands.iter().map(|command| &command.words[..]).collect();
+            Box::pin(self.client.check_size(&commands)).await?;
         }
         let body = RequestBody::Transaction(TransactionRequest::new(self.commands, self.watch));
         let repeat = self.client.retry_policy(false);

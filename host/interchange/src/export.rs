@@ -17,7 +17,7 @@ use bytes::Bytes;
 use outboard_client::{BackupStream, Client, ClientError, KeyPrefix, Reply, TablesView};
 use outboard_state::backup::{BackupError, BackupInfo, BackupReader};
 use outboard_wire::command::EngineRecord;
-use outboard_wire::limits::LONG_VALUE_BYTES_MAX;
+use outboard_wire::limits::RAISED_VALUE_BYTES_MAX;
 use outboard_wire::tables::TablesRequest;
 pub use redis_rdb::Version as RdbVersion;
 use redis_rdb::write::File as RdbFile;
@@ -30,7 +30,7 @@ const RECORDS: u32 = 0;
 const SENT_PREFIX_BYTES_MAX: usize = 512;
 /// Maximum size of a page that an engine lists, in bytes. It may end with a field and a value that
 /// both have the greatest length.
-const PAGE_BYTES_MAX: usize = 3 * LONG_VALUE_BYTES_MAX;
+const PAGE_BYTES_MAX: usize = 3 * RAISED_VALUE_BYTES_MAX;
 const FILE_BUFFER_BYTES: usize = 256 << 10;
 
 /// The format of an export.

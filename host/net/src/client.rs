@@ -42,7 +42,6 @@ pub const CONNECT_TIMEOUT: Duration = Duration::from_secs(3);
 const REQUEST_UNITS_MAX: usize = REQUESTS_PER_CONNECTION_MAX;
 /// Request bytes that count as one more unit.
 const UNIT_BYTES: usize = 8 << 10;
-const _: () = assert!(REQUEST_FRAME_BYTES_MAX < REQUEST_UNITS_MAX * UNIT_BYTES, "every request gets its room");
 
 /// Opens connections to nodes with one identity. It uses one UDP socket for each IP version that is
 /// needed.
@@ -322,7 +321,8 @@ impl Drop for Waiting<'_> {
 
 /// The number of units that a request of this length counts for.
 fn units(bytes: usize) -> usize {
-    1 + bytes / UNIT_BYTES
+    // A longer request takes nearly all units. The rest lets short ones pass while it is executed.
+    (1 + bytes / UNIT_BYTES).min(REQUEST_UNITS_MAX / 16 * 15)
 }
 
 struct CloseOnDrop(Connection);

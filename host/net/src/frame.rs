@@ -14,12 +14,14 @@ use quinn::{RecvStream, SendStream};
 use crate::clients::Charge;
 use crate::error::NetError;
 
-/// Maximum length of a frame between nodes, in bytes.
-pub const PEER_FRAME_BYTES_MAX: usize = 80 << 20;
-/// Maximum length of a response with its id, in bytes.
-pub const CLIENT_FRAME_BYTES_MAX: usize = 80 << 20;
+/// Maximum length of a frame between nodes, in bytes. It holds the longest entry, and the replies
+/// that go with the longest value. Nodes before format level 8 read 80 MiB.
+pub const PEER_FRAME_BYTES_MAX: usize = 512 << 20;
+/// Maximum length of a response with its id, in bytes. It holds the longest reply that an admin
+/// can allow.
+pub const CLIENT_FRAME_BYTES_MAX: usize = 2_064 << 20;
 /// Maximum length of a request with its id, in bytes. A node with little memory reads less.
-pub const REQUEST_FRAME_BYTES_MAX: usize = 60 << 20;
+pub const REQUEST_FRAME_BYTES_MAX: usize = 264 << 20;
 
 /// Length of the request id before each body on a request stream, in bytes.
 pub(crate) const ID_BYTES: usize = 8;

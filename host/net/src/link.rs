@@ -30,7 +30,7 @@ use crate::socket::ClosedPorts;
 /// Limits of the queue for a peer's control lane.
 const CONTROL_LIMITS: QueueLimits = QueueLimits { frames_max: 4_096, bytes_max: 8 << 20 };
 /// Limits of the queue for a peer's append lane, in addition to what QUIC has buffered.
-const APPEND_LIMITS: QueueLimits = QueueLimits { frames_max: 4_096, bytes_max: PEER_FRAME_BYTES_MAX };
+const APPEND_LIMITS: QueueLimits = QueueLimits { frames_max: 4_096, bytes_max: 80 << 20 };
 /// Limits of the queue for a peer's forward lane. The peer's account bounds its bytes.
 const FORWARD_LIMITS: QueueLimits = QueueLimits { frames_max: 1 << 17, bytes_max: usize::MAX };
 

@@ -49,15 +49,15 @@ impl Outbox {
         Outbox { limits, state: Mutex::new(state) }
     }
 
-    /// Adds a frame. An empty queue accepts a frame of any size, so that every valid frame can be
-    /// sent.
+    /// Adds a frame. A queue that is at most half full accepts a frame of any size, so that a long
+    /// entry is not dropped because a few short ones wait.
     pub(crate) fn push(&self, frame: Frame) -> Result<(), PushError> {
         let mut state = self.lock();
         if !state.open || state.finishing {
             return Err(PushError::Closed);
         }
-        let full = state.frames.len() >= self.limits.frames_max || state.bytes + frame.bytes() > self.limits.bytes_max;
-        if full && !state.frames.is_empty() {
+        let has_room = state.bytes + frame.bytes() <= self.limits.bytes_max || state.bytes <= self.limits.bytes_max / 2;
+        if state.frames.len() >= self.limits.frames_max || !has_room {
             return Err(PushError::Full);
         }
         state.bytes += frame.bytes();
@@ -146,7 +146,7 @@ mod tests {
         assert_eq!(queue.close().len(), 3);
         assert_eq!(queue.push(frame(0)), Err(PushError::Closed));
         queue.open();
-        assert_eq!(queue.push(frame(11)), Ok(()), "an empty queue accepts a frame above the limit");
+        assert_eq!([1, 11, 1].map(|bytes| queue.push(frame(bytes))), [Ok(()), Ok(()), Err(PushError::Full)]);
     }
 
     #[tokio::test]

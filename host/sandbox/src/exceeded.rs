@@ -34,10 +34,17 @@ impl Failure {
 
     /// The error for a client of a cluster that has set these limits.
     pub fn error(self, limits: Option<EntryLimits>) -> String {
+        self.error_at(limits, outboard_wire::level::FORMAT_LEVEL)
+    }
+
+    /// The same as the outcome of an entry, in a cluster with this format level.
+    pub fn error_at(self, limits: Option<EntryLimits>, format_level: u8) -> String {
         let Some(limits) = limits else { return self.to_string() };
         let what = if let Failure::TooLarge(part) = self { part.error() } else { self.short().to_owned() };
         match self.limit() {
-            Some(limit) => format!("ENGINE {what} and changed nothing: {}", limit.explain(limits.get(limit))),
+            Some(limit) => {
+                format!("ENGINE {what} and changed nothing: {}", limit.explain_at(limits.get(limit), format_level))
+            }
             None => format!("ENGINE {what}"),
         }
     }

@@ -1,13 +1,14 @@
 //! Checks commands before they reach the log, against the size limits and the manifest of the
 //! active engine.
 
+use crate::control::Control;
 use crate::keys::keys;
 use bytes::Bytes;
 use outboard_sandbox::{CommandSpec, Component};
 use outboard_wire::client::{RequestId, Response, in_transaction};
 use outboard_wire::entry_limits::{EntryLimits, Oversize, RequestLimits};
 use outboard_wire::invocation::{Invocation, OwnedInvocation};
-use outboard_wire::limits::{KEY_BYTES_MAX, VALUE_BYTES_MAX, WATCHER_KEYS_MAX};
+use outboard_wire::limits::{ARGUMENTS_MAX, KEY_BYTES_MAX, VALUE_BYTES_MAX, WATCHER_KEYS_MAX};
 use outboard_wire::passwords::WithPassword;
 use outboard_wire::subscribers::Publish;
 
@@ -26,9 +27,29 @@ impl From<Response> for NotAdmitted {
     }
 }
 
-/// The limits of a request for this engine, in a cluster with these limits.
-pub fn request_limits(component: &Component, entry: Option<EntryLimits>) -> RequestLimits {
-    RequestLimits { entry, long_arguments: component.manifest().long_arguments }
+/// What decides how large a request may be, beside the engine.
+pub trait ClusterLimits {
+    /// The limits that entries have set, if any.
+    fn entry_limits(&self) -> Option<EntryLimits>;
+
+    /// The format level of the cluster.
+    fn format_level(&self) -> u8;
+}
+
+impl ClusterLimits for Control {
+    fn entry_limits(&self) -> Option<EntryLimits> {
+        self.allowance.limits()
+    }
+
+    fn format_level(&self) -> u8 {
+        self.format_level
+    }
+}
+
+/// The limits of a request for this engine, in this cluster.
+pub fn request_limits(component: &Component, cluster: &dyn ClusterLimits) -> RequestLimits {
+    let long_arguments = component.manifest().long_arguments;
+    RequestLimits { entry: cluster.entry_limits(), long_arguments, format_level: cluster.format_level() }
 }
 
 /// Whether an engine has a command, and accepts its sender and the length of its arguments.
@@ -48,15 +69,15 @@ pub enum Access {
     Write,
 }
 
-/// Checks the words of one command, in a cluster with these limits.
+/// Checks the words of one command.
 pub fn admit(
     component: &Component,
-    limits: Option<EntryLimits>,
+    cluster: &dyn ClusterLimits,
     arguments: &[Bytes],
     id: Option<RequestId>,
 ) -> Result<Access, NotAdmitted> {
     let Some(name) = arguments.first() else { return Err(Response::Invalid("the command is empty".into()).into()) };
-    within_limits(&request_limits(component, limits), arguments)?;
+    within_limits(component, cluster, arguments)?;
     let Some(spec) = component.find(arguments) else {
         if let Some(secret) = WithPassword::find(arguments) {
             return Err(Response::Rejected(secret.rejection()).into());
@@ -79,12 +100,12 @@ pub fn admit(
 /// without commands is valid if it has a watcher to check.
 pub fn admit_all(
     component: &Component,
-    limits: Option<EntryLimits>,
+    cluster: &dyn ClusterLimits,
     commands: &[OwnedInvocation],
     watcher: Option<u64>,
     id: Option<RequestId>,
 ) -> Result<(), NotAdmitted> {
-    let request = request_limits(component, limits);
+    let request = request_limits(component, cluster);
     if commands.is_empty() && watcher.is_none() {
         let text = format!("ERR a transaction has 1 to {} commands, or a watcher to check", request.arguments());
         return Err(Response::Rejected(text).into());
@@ -94,12 +115,12 @@ pub fn admit_all(
     }
     // An entry also has a length for each argument.
     let lengths = || commands.iter().flat_map(|command| command.view().lengths());
-    let length_bytes = limits.map_or(0, |_| lengths().count().saturating_sub(request.arguments()));
+    let length_bytes = request.entry.map_or(0, |_| lengths().count().saturating_sub(request.arguments()));
     if lengths().sum::<usize>() + length_bytes > request.command_bytes() {
         return Err(too_large(&request, Oversize::Transaction));
     }
     for (place, command) in commands.iter().enumerate() {
-        admit(component, limits, &command.words, id).map_err(|mut refusal| {
+        admit(component, cluster, &command.words, id).map_err(|mut refusal| {
             if let Response::Rejected(text) = &mut refusal.response {
                 text.push_str(&in_transaction(place));
             }
@@ -130,17 +151,14 @@ fn reject_without_id(id: Option<RequestId>, text: impl FnOnce() -> String) -> Re
     if was_never_done { Err(Response::Rejected(text())) } else { Ok(Access::Write) }
 }
 
-fn within_limits(limits: &RequestLimits, arguments: &[Bytes]) -> Result<(), NotAdmitted> {
-    let oversize = if arguments.len() > limits.arguments() {
-        Oversize::Arguments
-    } else if arguments.iter().any(|argument| argument.len() > limits.value_bytes()) {
-        Oversize::Value
-    } else if arguments.iter().map(Bytes::len).sum::<usize>() > limits.command_bytes() {
-        Oversize::Command
-    } else {
+fn within_limits(component: &Component, cluster: &dyn ClusterLimits, arguments: &[Bytes]) -> Result<(), NotAdmitted> {
+    let lengths = arguments.iter().map(Bytes::len);
+    // Every cluster and every engine takes this much.
+    if arguments.len() <= ARGUMENTS_MAX && lengths.clone().sum::<usize>() <= VALUE_BYTES_MAX {
         return Ok(());
-    };
-    Err(too_large(limits, oversize))
+    }
+    let limits = request_limits(component, cluster);
+    limits.oversize(lengths).map_or(Ok(()), |oversize| Err(too_large(&limits, oversize)))
 }
 
 fn too_large(limits: &RequestLimits, oversize: Oversize) -> NotAdmitted {

@@ -15,7 +15,7 @@ use outboard_wire::client::Response;
 use outboard_wire::entry_limits::EntryLimits;
 use outboard_wire::invocation::{Invocation, OwnedInvocation};
 
-use crate::admission::{self, NotAdmitted};
+use crate::admission::{self, ClusterLimits, NotAdmitted};
 use crate::inspect::{AdmittedEngine, FIRST_GENERATION};
 use crate::state_machine::rejection_by_reply;
 pub use log::LogLine;
@@ -61,6 +61,16 @@ pub enum Difference<T> {
     },
 }
 
+impl ClusterLimits for Rehearsal {
+    fn entry_limits(&self) -> Option<EntryLimits> {
+        self.limits
+    }
+
+    fn format_level(&self) -> u8 {
+        outboard_wire::level::FORMAT_LEVEL
+    }
+}
+
 impl Rehearsal {
     /// Creates empty tables for an engine. It has the limits of format level 4 until others are set.
     pub fn new(engine: &AdmittedEngine) -> Rehearsal {
@@ -95,18 +105,18 @@ impl Rehearsal {
 
     /// Checks the words of a command as a leader does. The error is the client's.
     pub fn admit(&self, words: &[Bytes]) -> Result<(), String> {
-        admission::admit(&self.component, self.limits, words, None).map(drop).map_err(|refusal| self.error(refusal))
+        admission::admit(&self.component, self, words, None).map(drop).map_err(|refusal| self.error(refusal))
     }
 
     /// The same for the commands of a transaction.
     pub fn admit_all(&self, commands: &[OwnedInvocation]) -> Result<(), String> {
-        admission::admit_all(&self.component, self.limits, commands, None, None).map_err(|refusal| self.error(refusal))
+        admission::admit_all(&self.component, self, commands, None, None).map_err(|refusal| self.error(refusal))
     }
 
     /// The error of a client, without the advice for an admin.
     fn error(&self, NotAdmitted { response, oversize }: NotAdmitted) -> String {
         let (Response::Rejected(text) | Response::Invalid(text)) = response else { return format!("{response:?}") };
-        oversize.map_or(text, |oversize| admission::request_limits(&self.component, self.limits).excess(oversize))
+        oversize.map_or(text, |oversize| admission::request_limits(&self.component, self).excess(oversize))
     }
 
     /// Runs a command that reads.

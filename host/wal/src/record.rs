@@ -11,7 +11,7 @@ use outboard_raft::{Entry, HardState, Index, Membership, NodeId, Payload, Positi
 
 /// Maximum size of a command in an entry, in bytes. The node must reject larger ones before they
 /// reach the log.
-pub const ENTRY_BYTES_MAX: usize = 64 << 20;
+pub const ENTRY_BYTES_MAX: usize = 272 << 20;
 
 /// Format version in the header of every segment.
 pub(crate) const FORMAT: u32 = 1;

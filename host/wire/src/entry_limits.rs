@@ -5,10 +5,15 @@
 //!
 //! Each size is a share of a node's memory budget. The leader sets the defaults as far as the
 //! smallest member can hold them, and raises them when the members grow. It never lowers a limit.
+//!
+//! The length of one value is not a limit of its own. From format level 8 on, it follows `command`
+//! and `replies`, so that a node accepts no value that it cannot return.
 
+use crate::level::{FORMAT_LEVEL, Feature};
 use crate::limits::{
     ARGUMENTS_MAX, COMMAND_BYTES_MAX, ENGINE_MEMORY_BYTES_MAX, ENTRY_FUEL_MAX, ENTRY_REPLY_BYTES_MAX,
-    ENTRY_WRITE_BYTES_MAX, FUEL_PER_SECOND, LONG_VALUE_BYTES_MAX, MemoryBudget, SHORT_ENTRY_FUEL_MAX, VALUE_BYTES_MAX,
+    ENTRY_WRITE_BYTES_MAX, FUEL_PER_SECOND, LONG_VALUE_BYTES_MAX, MemoryBudget, RAISED_VALUE_BYTES_MAX,
+    SHORT_ENTRY_FUEL_MAX, VALUE_BYTES_MAX,
 };
 use crate::numbered;
 use serde::{Deserialize, Serialize};
@@ -22,6 +27,14 @@ const DEFAULT_MEMORY: u64 = 1 << 30;
 /// Budgets count in steps of this size, in bytes. The default budget is a part of the machine's
 /// memory, which differs a little from one boot to the next.
 const MEMORY_STEP: u64 = 128 * MIB;
+/// Room in a command or a reply beside the longest value, in bytes: for its key and other words.
+const BESIDE_VALUE_BYTES: u64 = MIB;
+/// The highest value of the limit `command` before [`Feature::LongerValues`], in bytes. A longer
+/// entry would not fit into the log of an older node.
+const OLD_COMMAND_BYTES_MAX: u64 = 56 * MIB;
+
+/// The lengths of the longest value that an admin may allow, in bytes.
+pub const VALUE_RANGE: RangeInclusive<u64> = LONG_VALUE_BYTES_MAX as u64..=RAISED_VALUE_BYTES_MAX as u64;
 
 /// One of the limits of an entry.
 #[derive(Copy, Clone, Eq, PartialEq, Ord, PartialOrd, Debug)]
@@ -78,13 +91,13 @@ impl Limit {
         }
     }
 
-    /// The values that an admin may set. With the lowest sizes, the longest value can still be
+    /// The values that an admin may set. With the lowest sizes, a value of 17 MiB can still be
     /// stored and read. The highest fit into a record of the log, and into 32 bits.
     pub fn range(self) -> RangeInclusive<u64> {
         match self {
             Limit::Fuel => 100_000_000..=3_600 * FUEL_PER_SECOND,
             Limit::Arguments => ARGUMENTS_MAX as u64..=1 << 21,
-            Limit::Command => self.default() / 2..=56 * MIB,
+            Limit::Command => self.default() / 2..=*VALUE_RANGE.end() + BESIDE_VALUE_BYTES,
             Limit::Writes | Limit::Replies => self.default() / 2..=2048 * MIB,
             Limit::Memory => self.default() / 2..=3072 * MIB,
         }
@@ -111,7 +124,12 @@ impl Limit {
 
     /// Says how to get beyond the limit, which has this value.
     pub fn way_out(self, value: u64) -> String {
-        let max = *self.range().end();
+        self.way_out_at(value, FORMAT_LEVEL)
+    }
+
+    fn way_out_at(self, value: u64, format_level: u8) -> String {
+        let is_old_command = self == Limit::Command && !Feature::LongerValues.is_in(format_level);
+        let max = if is_old_command { OLD_COMMAND_BYTES_MAX } else { *self.range().end() };
         let next = value.saturating_mul(if self == Limit::Fuel { 12 } else { 2 }).min(max);
         let next = match self {
             _ if value >= max => return "it cannot be raised, so divide the work".to_owned(),
@@ -124,7 +142,13 @@ impl Limit {
 
     /// The end of an error about this limit: its name, its value and the way out.
     pub fn explain(self, value: u64) -> String {
-        format!("the limit '{self}' is {}; {}", self.show(value), self.way_out(value))
+        self.explain_at(value, FORMAT_LEVEL)
+    }
+
+    /// The same in a cluster with this format level. Sessions store this text, so it never changes
+    /// for a released level.
+    pub fn explain_at(self, value: u64, format_level: u8) -> String {
+        format!("the limit '{self}' is {}; {}", self.show(value), self.way_out_at(value, format_level))
     }
 }
 
@@ -185,6 +209,21 @@ impl EntryLimits {
         self
     }
 
+    /// Returns these limits with room for a value of this many bytes: `command` holds just that
+    /// value, and the other sizes rise in proportion, unless they are higher already. The length is
+    /// rounded up to whole MiB, within what an admin may allow.
+    pub fn with_value_bytes(self, bytes: u64) -> EntryLimits {
+        let value = bytes.clamp(*VALUE_RANGE.start(), *VALUE_RANGE.end()).next_multiple_of(MIB);
+        let command = value + BESIDE_VALUE_BYTES;
+        let mut limits = self.with(Limit::Command, command);
+        for limit in [Limit::Writes, Limit::Replies, Limit::Memory] {
+            // Rounded down, so that it needs no more memory than `command` does.
+            let share = limit.default() * command / Limit::Command.default() / MIB * MIB;
+            limits = limits.with(limit, share.max(self.get(limit)));
+        }
+        limits
+    }
+
     /// The memory budget that a node needs for these limits, in bytes.
     pub fn memory_needed(&self) -> u64 {
         Limit::ALL.iter().map(|limit| limit.memory_needed(self.get(*limit))).fold(0, u64::max)
@@ -235,6 +274,12 @@ numbered!(LimitChange {
 });
 
 impl LimitChange {
+    /// What all members must support for this change.
+    pub fn feature(&self) -> Feature {
+        let is_long = matches!(*self, LimitChange::Choose(Limit::Command, bytes) if bytes > OLD_COMMAND_BYTES_MAX);
+        if is_long { Feature::LongerValues } else { Feature::EntryLimits }
+    }
+
     /// The setting after this change.
     pub fn applied_to(&self, before: Option<&LimitSetting>) -> LimitSetting {
         let first = if let LimitChange::Fit(limits) = self { *limits } else { EntryLimits::fitting(0) };
@@ -266,13 +311,15 @@ pub struct RequestLimits {
     pub entry: Option<EntryLimits>,
     /// Whether the active engine accepts long arguments.
     pub long_arguments: bool,
+    /// The cluster's format level.
+    pub format_level: u8,
 }
 
 /// How a request exceeds its [`RequestLimits`].
 #[derive(Copy, Clone, Eq, PartialEq, Debug)]
 pub enum Oversize {
-    /// One argument is too long.
-    Value,
+    /// One argument is too long. It has this many bytes.
+    Value(u32),
     /// A command has too many arguments.
     Arguments,
     /// The arguments of a command are too long together.
@@ -284,10 +331,15 @@ pub enum Oversize {
 }
 
 impl Oversize {
+    /// An argument of this many bytes is too long.
+    pub fn value(bytes: usize) -> Oversize {
+        Oversize::Value(u32::try_from(bytes).unwrap_or(u32::MAX))
+    }
+
     /// The limit that an admin can raise for such a request.
     pub fn limit(self) -> Option<Limit> {
         match self {
-            Oversize::Value => None,
+            Oversize::Value(_) => None,
             Oversize::Arguments | Oversize::Commands => Some(Limit::Arguments),
             Oversize::Command | Oversize::Transaction => Some(Limit::Command),
         }
@@ -295,9 +347,19 @@ impl Oversize {
 }
 
 impl RequestLimits {
+    /// The limits before an entry has set any.
+    pub const FIXED: RequestLimits = RequestLimits { entry: None, long_arguments: false, format_level: 0 };
+
     /// Maximum length of one argument, in bytes.
     pub fn value_bytes(&self) -> usize {
-        if self.long_arguments && self.entry.is_some() { LONG_VALUE_BYTES_MAX } else { VALUE_BYTES_MAX }
+        match &self.entry {
+            Some(limits) if self.long_arguments && Feature::LongerValues.is_in(self.format_level) => {
+                let room = limits.size(Limit::Command).min(limits.size(Limit::Replies));
+                room.saturating_sub(BESIDE_VALUE_BYTES as usize)
+            }
+            Some(_) if self.long_arguments => LONG_VALUE_BYTES_MAX,
+            Some(_) | None => VALUE_BYTES_MAX,
+        }
     }
 
     /// Maximum number of arguments of a command with its name, and of commands in a transaction.
@@ -310,10 +372,22 @@ impl RequestLimits {
         self.entry.unwrap_or(EntryLimits::FIXED).size(Limit::Command)
     }
 
+    /// Returns how a command with arguments of these lengths exceeds the limits, if it does.
+    pub fn oversize(&self, lengths: impl ExactSizeIterator<Item = usize> + Clone) -> Option<Oversize> {
+        let longest = lengths.clone().max().unwrap_or(0);
+        if lengths.len() > self.arguments() {
+            Some(Oversize::Arguments)
+        } else if longest > self.value_bytes() {
+            Some(Oversize::value(longest))
+        } else {
+            (lengths.sum::<usize>() > self.command_bytes()).then_some(Oversize::Command)
+        }
+    }
+
     /// The error for the client, without the way out.
     pub fn excess(&self, oversize: Oversize) -> String {
         match oversize {
-            Oversize::Value => format!("ERR a value is longer than {} bytes", self.value_bytes()),
+            Oversize::Value(_) => format!("ERR a value is longer than {} bytes", self.value_bytes()),
             Oversize::Arguments => format!("ERR a command has at most {} arguments", self.arguments()),
             Oversize::Command => format!("ERR a command is longer than {} bytes", self.command_bytes()),
             Oversize::Commands => format!("ERR a transaction has at most {} commands", self.arguments()),
@@ -323,15 +397,38 @@ impl RequestLimits {
 
     /// The error for the client.
     pub fn refusal(&self, oversize: Oversize) -> String {
-        let way_out = match (self.entry, oversize.limit()) {
-            (None, _) => return self.excess(oversize),
-            (Some(limits), Some(limit)) => limit.explain(limits.get(limit)),
-            (Some(_), None) if self.long_arguments => "this limit is fixed, so divide the value".to_owned(),
-            (Some(_), None) => "the running engine takes no more; `outboard engine upgrade redis` installs one \
-                                that takes 16 MiB, as do extensions that are built on it"
-                .to_owned(),
+        let Some(limits) = self.entry else { return self.excess(oversize) };
+        let explain = |limit: Limit| limit.explain_at(limits.get(limit), self.format_level);
+        let way_out = match oversize {
+            Oversize::Value(bytes) => self.way_out_for_value(limits, bytes.into()),
+            Oversize::Arguments | Oversize::Commands => explain(Limit::Arguments),
+            Oversize::Command | Oversize::Transaction => explain(Limit::Command),
         };
         format!("{}; {way_out}", self.excess(oversize))
+    }
+
+    /// Says how to store a value of this many bytes.
+    fn way_out_for_value(&self, limits: EntryLimits, bytes: u64) -> String {
+        let max = *VALUE_RANGE.end();
+        if bytes > max {
+            return format!("no cluster takes more than {} MiB, so divide the value", max / MIB);
+        }
+        if !self.long_arguments {
+            return "the running engine takes no more; `outboard engine upgrade redis` installs one that takes \
+                    longer values, as do extensions that are built on it"
+                .to_owned();
+        }
+        if !Feature::LongerValues.is_in(self.format_level) {
+            let level = Feature::LongerValues.level();
+            return format!("this limit is fixed until all nodes support format level {level}");
+        }
+        // A little more than the value, so that its DUMP can be restored.
+        let allowed = (bytes + 1024).next_multiple_of(MIB).min(max);
+        format!(
+            "with {} on every node, an admin can raise it with: outboard limits set value {}MiB",
+            memory_flag(limits.with_value_bytes(allowed).memory_needed()),
+            allowed / MIB
+        )
     }
 }
 
@@ -371,12 +468,15 @@ pub struct LimitsReport {
 }
 
 impl LimitsReport {
-    /// The limits of a request.
+    /// The limits of a request, if the cluster has the newest format level.
     pub fn request_limits(&self) -> RequestLimits {
-        RequestLimits {
-            entry: self.setting.as_ref().map(|setting| setting.limits),
-            long_arguments: self.long_arguments,
-        }
+        self.request_limits_at(FORMAT_LEVEL)
+    }
+
+    /// The limits of a request, if the cluster has this format level.
+    pub fn request_limits_at(&self, format_level: u8) -> RequestLimits {
+        let entry = self.setting.as_ref().map(|setting| setting.limits);
+        RequestLimits { entry, long_arguments: self.long_arguments, format_level }
     }
 }
 
@@ -418,6 +518,51 @@ mod tests {
         );
         assert!(Limit::Fuel.explain(Limit::Fuel.default()).contains("(about 5 s); an admin can raise it with"));
         assert!(Limit::Fuel.explain(Limit::Fuel.default()).ends_with("outboard limits set fuel 60s"));
-        assert!(Limit::Command.explain(56 * MIB).ends_with("cannot be raised, so divide the work"));
+        assert!(Limit::Command.explain(56 * MIB).ends_with("set command 112MiB"));
+        assert!(Limit::Command.explain(257 * MIB).ends_with("cannot be raised, so divide the work"));
+    }
+
+    const OLD_LEVEL: u8 = Feature::LongerValues.level() - 1;
+
+    fn request_limits(limits: EntryLimits, format_level: u8) -> RequestLimits {
+        RequestLimits { entry: Some(limits), long_arguments: true, format_level }
+    }
+
+    #[test]
+    fn an_older_format_level_keeps_its_sizes_and_its_errors() {
+        assert!(Limit::Command.explain_at(36 * MIB, OLD_LEVEL).ends_with("set command 56MiB"));
+        assert!(Limit::Command.explain_at(56 * MIB, OLD_LEVEL).ends_with("cannot be raised, so divide the work"));
+        assert_eq!(request_limits(EntryLimits::default(), OLD_LEVEL).value_bytes(), 17 << 20);
+        assert_eq!(LimitChange::Choose(Limit::Command, 56 * MIB).feature(), Feature::EntryLimits);
+        assert_eq!(LimitChange::Choose(Limit::Command, 56 * MIB + 1).feature(), Feature::LongerValues);
+    }
+
+    #[test]
+    fn the_longest_value_fits_into_a_command_and_into_a_reply() {
+        let value_mib = |limits| request_limits(limits, FORMAT_LEVEL).value_bytes() >> 20;
+        assert_eq!(value_mib(EntryLimits::fitting(0)), 17);
+        assert_eq!(value_mib(EntryLimits::default()), 35);
+        assert_eq!(value_mib(EntryLimits::default().with(Limit::Command, 200 * MIB)), 63);
+        for mib in 17..=256 {
+            let limits = EntryLimits::fitting(0).with_value_bytes(mib * MIB);
+            assert_eq!(value_mib(limits) as u64, mib);
+            assert!(Limit::ALL.iter().all(|limit| limit.range().contains(&limits.get(*limit))), "{mib}");
+            assert_eq!(limits.memory_needed(), Limit::Command.memory_needed(limits.get(Limit::Command)), "{mib}");
+        }
+        let generous = EntryLimits::default().with(Limit::Writes, 1024 * MIB);
+        assert_eq!(generous.with_value_bytes(100 * MIB).get(Limit::Writes), 1024 * MIB);
+    }
+
+    #[test]
+    fn the_refusal_of_a_value_names_the_memory_and_the_command_for_its_length() {
+        let refusal = |level, bytes| request_limits(EntryLimits::default(), level).refusal(Oversize::value(bytes));
+        assert_eq!(
+            refusal(FORMAT_LEVEL, 128 << 20),
+            "ERR a value is longer than 36700160 bytes; with --memory 3712MiB on every node, an admin can raise it \
+             with: outboard limits set value 129MiB"
+        );
+        assert!(refusal(FORMAT_LEVEL, 256 << 20).ends_with("set value 256MiB"));
+        assert!(refusal(FORMAT_LEVEL, (256 << 20) + 1).ends_with("more than 256 MiB, so divide the value"));
+        assert!(refusal(OLD_LEVEL, 20 << 20).ends_with("until all nodes support format level 8"));
     }
 }

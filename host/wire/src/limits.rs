@@ -16,8 +16,10 @@ pub const KEY_BYTES_MAX: usize = (64 << 10) - 9;
 /// accepts long arguments.
 pub const VALUE_BYTES_MAX: usize = 1 << 20;
 /// Maximum length of an argument for an engine that accepts long ones, in bytes: 16 MiB, and room
-/// for what a library wraps around such a value.
+/// for what a library wraps around such a value. From format level 8 on, the limits can allow more.
 pub const LONG_VALUE_BYTES_MAX: usize = 17 << 20;
+/// Maximum length of an argument that an admin can allow, in bytes.
+pub const RAISED_VALUE_BYTES_MAX: usize = 256 << 20;
 /// Maximum number of arguments of a command, including its name, before format level 5.
 pub const ARGUMENTS_MAX: usize = 1 << 16;
 /// Maximum total size of the arguments of one command, in bytes, before format level 5.

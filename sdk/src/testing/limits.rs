@@ -83,7 +83,7 @@ impl Sizes {
         fuel: 25_000_000_000,
         price_factor: 3,
         arguments: 1 << 20,
-        argument_bytes: 17 << 20,
+        argument_bytes: 35 << 20,
         command_bytes: 36 << 20,
         write_bytes: 128 << 20,
         reply_bytes: 64 << 20,

@@ -182,7 +182,7 @@ fn outside_a_move_that_cannot_succeed_says_why_and_leaves_the_writers_running() 
     assert_eq!(call(&mut client, "KEYS *"), Reply::Array(vec![Reply::bulk("mine")]));
 
     let import = follow(&cluster, &url, &["--replace"]);
-    server.run(&format!("RPUSH queue {}", "x".repeat(18 << 20)));
+    server.run(&format!("RPUSH queue {}", "x".repeat(36 << 20)));
     let writer = Writer::start(&server, "RPUSH queue a; RPOP queue");
     import.signal("USR1");
     import.finish().assert_exit(1).assert_stderr(["cannot be made equal on both sides: queue in database 0"]);

@@ -30,10 +30,10 @@ fn import_all_types(cluster: &Cluster, mut server: Source) {
     assert_eq!(cluster.run(["scan", "--database", "2"]).ok().text(), "jobs\nplain");
 
     // The list is left out whole, although its first pieces were written.
-    let (short, long) = ("a ".repeat(2_000), "x".repeat(18 << 20));
+    let (short, long) = ("a ".repeat(2_000), "x".repeat(36 << 20));
     server.run(&format!("FLUSHDB; SET a 1; RPUSH queue {short}{long}; SET {} v", "k".repeat(70_000)));
     server.load_library();
-    let named = ["queue: an element is longer", "a key is longer", "2 keys in database 15"];
+    let named = ["outboard limits set value 37MiB", "a key is longer", "2 keys in database 15"];
     cluster.run(["import", "--from", &url, "--database", "4"]).assert_exit(1).assert_stderr(named);
     assert_eq!(cluster.run(["scan", "--database", "4"]).ok().text(), "a");
     assert_eq!(client.call(["FCALL", "one", "0"]), Reply::Integer(1));

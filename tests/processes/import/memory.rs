@@ -1,5 +1,5 @@
-//! An import takes at most 200 MiB of memory, whatever its input is. Where only the reading
-//! matters, a dry run spares the time for the writes.
+//! An import takes at most 200 MiB of memory if no value has more than 17 MiB, and a bounded amount
+//! whatever its input is. Where only the reading matters, a dry run spares the time for the writes.
 
 use super::rdb::{file, key, length, string};
 use super::redis_server::{NO_SNAPSHOT, Source};
@@ -9,11 +9,18 @@ use outboard_tests::{Cluster, CommandResult, TEST_TIMEOUT};
 use std::time::{Duration, Instant};
 
 const RESIDENT_KIB_MAX: u64 = 200 << 10;
+/// The same for an input with longer values, which a cluster may accept.
+const RESIDENT_KIB_MAX_IF_LONG: u64 = 800 << 10;
 const MIB: usize = 1 << 20;
 
 /// Runs an import, and checks the peak of its memory.
 #[track_caller]
 pub(super) fn import(cluster: &Cluster, arguments: &[&str]) -> CommandResult {
+    import_within(RESIDENT_KIB_MAX, cluster, arguments)
+}
+
+#[track_caller]
+fn import_within(kib_max: u64, cluster: &Cluster, arguments: &[&str]) -> CommandResult {
     let mut import = cluster.spawn(["import", "-o", "json"].iter().chain(arguments));
     let (mut peak_kib, deadline) = (0, Instant::now() + 3 * TEST_TIMEOUT);
     while import.is_running() && Instant::now() < deadline {
@@ -24,13 +31,18 @@ pub(super) fn import(cluster: &Cluster, arguments: &[&str]) -> CommandResult {
         peak_kib = kib.unwrap_or(peak_kib);
         std::thread::sleep(Duration::from_millis(5));
     }
-    assert!((1..=RESIDENT_KIB_MAX).contains(&peak_kib), "{arguments:?} took {peak_kib} KiB");
+    assert!((1..=kib_max).contains(&peak_kib), "{arguments:?} took {peak_kib} KiB");
     import.finish()
 }
 
 #[track_caller]
 fn check(cluster: &Cluster, name: &str, content: &[u8]) -> CommandResult {
     import(cluster, &[&save(cluster, name, content), "--dry-run"])
+}
+
+#[track_caller]
+fn check_long(cluster: &Cluster, name: &str, content: &[u8]) -> CommandResult {
+    import_within(RESIDENT_KIB_MAX_IF_LONG, cluster, &[&save(cluster, name, content), "--dry-run"])
 }
 
 #[test]
@@ -54,10 +66,9 @@ fn json_of_any_shape_is_read() {
     check(&cluster, "nested", nested.as_bytes()).assert_exit(1).assert_stderr(["too many items"]);
     let item = format!(r#"{{"key":"YQ==","create_revision":2,"mod_revision":2,"value":"{}"}},"#, "QUFB".repeat(250));
     let etcd = format!(r#"{{"header":{{}},"kvs":[{}]}}"#, item.repeat(48_000));
-    assert!(etcd.len() > 48 * MIB, "it is larger than a record can be");
     assert_eq!(check(&cluster, "etcd", etcd.as_bytes()).ok().document()["records"], 48_000);
     let longest = format!(r#"{{"key":"k","value":"\n{}"}}"#, "x".repeat(47 * MIB));
-    check(&cluster, "longest", longest.as_bytes()).assert_exit(1).assert_stderr(["k: a value is longer"]);
+    assert_eq!(check_long(&cluster, "longest", longest.as_bytes()).ok().document()["bytes"], 47 * MIB + 2);
     let escaped = format!(r#"{{"key":"k","value":"{}"}}"#, r#"\u0000\"\\"#.repeat(4 * MIB));
     assert_eq!(check(&cluster, "escaped", escaped.as_bytes()).ok().document()["bytes"], 12 * MIB + 1);
     let name = "k".repeat(60_000);
@@ -69,10 +80,10 @@ fn json_of_any_shape_is_read() {
 #[test]
 fn what_expands_without_end_is_refused_or_read_in_parts() {
     let cluster = Cluster::create(OUTBOARD, 1);
-    let bomb = |start: &[u8]| [gzip(start), gzip(&vec![b'x'; MIB]).repeat(210)].concat();
-    check(&cluster, "a.gz", &bomb(b"k\t")).assert_exit(1).assert_stderr(["too long"]);
-    check(&cluster, "a.csv.gz", &bomb(b"key,value\nk,\"")).assert_exit(1).assert_stderr(["never closed"]);
-    check(&cluster, "a.gz", &bomb(b"{\"key\":\"")).assert_exit(1).assert_stderr(["ends too early"]);
+    let bomb = |start: &[u8]| [gzip(start), gzip(&vec![b'x'; MIB]).repeat(820)].concat();
+    check_long(&cluster, "a.gz", &bomb(b"k\t")).assert_exit(1).assert_stderr(["too long"]);
+    check_long(&cluster, "a.csv.gz", &bomb(b"key,value\nk,\"")).assert_exit(1).assert_stderr(["never closed"]);
+    check_long(&cluster, "a.gz", &bomb(b"{\"key\":\"")).assert_exit(1).assert_stderr(["ends too early"]);
     // Each reference repeats one byte 264 times.
     let compressed = [&b"\0x"[..], &b"\xe0\xff\0".repeat(MIB)].concat();
     let value = [vec![0xc3], length(compressed.len() as u64), length(264 * MIB as u64 + 1), compressed].concat();

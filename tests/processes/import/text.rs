@@ -105,11 +105,11 @@ fn tsv_and_an_explicit_separator_are_read_literally() {
     importer.expect("-", "REDIS0011\tAna\n", 0, &[("REDIS0011", "Ana")]);
     importer.expect("a.csv --separator ,", "key,value\n\"a,b\",c\n", 0, &[("\"a", "b\",c"), ("key", "value")]);
     importer.expect("-", CSV, 1, &[]).assert_stderr(["line 1", "--format csv"]);
-    let long = format!("\tno key\n{}\tv\nk\t{}\n{TSV}", "k".repeat(65_528), "v".repeat(18 << 20));
+    let long = format!("\tno key\n{}\tv\nk\t{}\n{TSV}", "k".repeat(65_528), "v".repeat(2 << 20));
     importer.expect("-", long, 1, USERS).assert_stderr([
         "line 1: the key is empty",
         "a key is longer",
-        "line 3: the line is too long",
+        "k: a value is longer than 1048576 bytes",
     ]);
 }
 

@@ -36,6 +36,7 @@
 //! - `backlogs/`: job queues with large backlogs, and commands on large collections.
 //! - `installation.rs` installs the libraries for those tests.
 //! - `limits.rs`, `long_commands.rs`: the limits of a command, and commands that come near them.
+//! - `long_values.rs`: values as long as those limits allow.
 //! - `pops.rs`: large replies while the leader is killed.
 //! - `scripts_of_releases.rs`: what scripts for earlier releases expect of the program.
 //! - `rolling.rs`: a queue during an upgrade from a released program.
@@ -63,6 +64,7 @@ mod limits;
 mod listeners;
 mod loading;
 mod long_commands;
+mod long_values;
 mod many_connections;
 mod patterns;
 mod pops;

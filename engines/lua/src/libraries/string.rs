@@ -27,8 +27,8 @@ pub const LIBRARY: Members = &[
     ("dump", Function(chunks::dump)),
 ];
 
-/// `string.rep` refuses longer results, which no reply could hold.
-const REPEATED_BYTES_MAX: u64 = 64 << 20;
+/// `string.rep` refuses longer results, which no string of Redis could hold.
+const REPEATED_BYTES_MAX: u64 = 512 << 20;
 
 /// Turns a position that may count from the end into one that counts from 1.
 fn absolute(position: i64, length: usize) -> i64 {

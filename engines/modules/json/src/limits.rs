@@ -1,13 +1,13 @@
-//! The limits of documents and paths, and the errors for exceeding them. They keep a command
-//! within the memory, stack and fuel that a cluster has by default. `host/docs/using/json.md` lists
-//! them.
+//! The limits of documents and paths, and the errors for exceeding them. They keep a command on
+//! a document of 16 MiB within the memory, stack and fuel that a cluster has by default. A larger
+//! document may need higher limits. `host/docs/using/json.md` lists them.
 
 use outboard_sdk::Error;
 
 /// Maximum size of a document's compact text, in bytes.
-pub(crate) const DOCUMENT_BYTES_MAX: usize = 16 << 20;
+pub(crate) const DOCUMENT_BYTES_MAX: usize = 256 << 20;
 pub(crate) const TOO_LARGE: Error =
-    Error::constant("ERR the document would be larger than 16 MiB; divide it among several keys");
+    Error::constant("ERR the document would be larger than 256 MiB; divide it among several keys");
 
 /// Maximum number of arrays and objects that are nested in each other.
 pub(crate) const LEVELS_MAX: usize = 128;
@@ -15,9 +15,9 @@ pub(crate) const TOO_DEEP: Error =
     Error::constant("ERR recursion limit exceeded: a document can have at most 128 levels");
 
 /// Maximum size of a reply about one document, in bytes.
-pub(crate) const REPLY_BYTES_MAX: usize = 64 << 20;
+pub(crate) const REPLY_BYTES_MAX: usize = 512 << 20;
 pub(crate) const REPLY_TOO_LARGE: Error =
-    Error::constant("ERR the reply would be larger than 64 MiB; use a path that matches less");
+    Error::constant("ERR the reply would be larger than 512 MiB; use a path that matches less");
 
 /// Maximum number of arrays that are nested in a reply. A node accepts no more.
 pub(crate) const REPLY_LEVELS_MAX: usize = 32;

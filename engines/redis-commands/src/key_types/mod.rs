@@ -152,7 +152,7 @@ impl<T: KeyValue> KeyType<T> {
         Ok(Some((self.take_value(view, &mut record)?, Parts::new(view, record.owner))))
     }
 
-    /// Sets the value of a key, which can have 17 MiB, and reports the event. The key keeps its
+    /// Sets the value of a key, which can have 256 MiB, and reports the event. The key keeps its
     /// expiry and loses its parts.
     pub fn put(&self, store: &mut Store<'_>, key: &(impl AsRef<[u8]> + ?Sized), value: &T, event: &str) -> Result<()> {
         let mut store = ENGINE.store(store);

@@ -149,7 +149,7 @@ impl Write<'_> {
             return Err(self.form.unreadable());
         }
         if self.value.is_some_and(|value| value.len() > VALUE_BYTES_MAX) {
-            return Err(format!("ERR value is too long: one of the type {name} has at most 17 MiB").into());
+            return Err(format!("ERR value is too long: one of the type {name} has at most 256 MiB").into());
         }
         self.parts.iter().try_for_each(|(name, value)| check_part(name, value.as_deref().unwrap_or_default()))
     }

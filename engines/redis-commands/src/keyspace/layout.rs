@@ -56,8 +56,9 @@ pub(crate) const KEY_BYTES_MAX: usize = (64 << 10) - 256;
 pub(crate) const RECORD_BYTES_MAX: usize = (1 << 20) + 256;
 
 /// Maximum length of a string that is written at once, and of a field, value or member, in bytes:
-/// that of an argument.
-pub(crate) const VALUE_BYTES_MAX: usize = 17 << 20;
+/// that of the longest argument that an admin can allow. Engines that stored at most 17 MiB read
+/// longer values correctly, so these need no layout of their own.
+pub(crate) const VALUE_BYTES_MAX: usize = 256 << 20;
 
 /// Tells the node that the tables now have the layout `redis/2`. That ends the way back to an
 /// engine that reads only `redis/1`.

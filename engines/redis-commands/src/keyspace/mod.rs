@@ -56,7 +56,7 @@ pub(crate) fn check_key(key: &[u8]) -> Result<()> {
 
 /// Fails if a value is too long to be stored. Only a script or an extension can pass one.
 pub(crate) fn check_value(value: &[u8]) -> Result<()> {
-    const TOO_LONG: Error = Error::constant("ERR value is too long: a string, field or member has at most 17 MiB");
+    const TOO_LONG: Error = Error::constant("ERR value is too long: a string, field or member has at most 256 MiB");
     if value.len() > VALUE_BYTES_MAX { Err(TOO_LONG) } else { Ok(()) }
 }
 

@@ -21,10 +21,6 @@ use outboard_lua::codec::Reader;
 pub(crate) const COMMANDS: &[Command] =
     concat_commands![ends::COMMANDS, commands![llen, lrange, lindex, lrem, ltrim, lpos, lset, linsert]];
 
-/// Maximum length of a new element, in bytes. It is less than that of other values, so a client can
-/// wrap an element that it has popped, and store it in a hash or sorted set.
-const ELEMENT_BYTES_MAX: usize = 16 << 20;
-
 #[derive(Default)]
 pub(crate) struct List(Deque);
 
@@ -127,8 +123,8 @@ pub(crate) fn replace(database: &mut Database<'_, '_>, slot: Slot<'_>, elements:
 
 /// Fails if an element is too long to be added to a list.
 pub(crate) fn check_element(element: &[u8]) -> Result<()> {
-    const TOO_LONG: Error = Error::constant("ERR element is too long: an element of a list has at most 16 MiB");
-    if element.len() > ELEMENT_BYTES_MAX { Err(TOO_LONG) } else { Ok(()) }
+    const TOO_LONG: Error = Error::constant("ERR element is too long: an element of a list has at most 256 MiB");
+    if element.len() > crate::keyspace::VALUE_BYTES_MAX { Err(TOO_LONG) } else { Ok(()) }
 }
 
 /// Saves a list, and tells the clients that wait for it how many elements it has.

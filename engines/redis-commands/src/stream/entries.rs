@@ -37,7 +37,7 @@ pub(super) fn encode_fields(args: &mut Args, count: usize) -> Result<Vec<u8>> {
     for _ in 0..count {
         let word = args.take()?;
         if fields.len() + word.len() > FIELDS_BYTES_MAX {
-            return Err("ERR Elements are too large to be stored: an entry of a stream has at most 17 MiB".into());
+            return Err("ERR Elements are too large to be stored: an entry of a stream has at most 256 MiB".into());
         }
         if word.len() > SPARE_BYTES {
             fields.reserve_exact(word.len() + SPARE_BYTES);

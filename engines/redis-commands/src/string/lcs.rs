@@ -7,9 +7,9 @@ use crate::keyspace::{self, Record};
 use crate::output::Output;
 use crate::rest::Rest;
 
-/// Maximum product of the two lengths. The search takes a step for each pair of bytes, and more
-/// would not fit into the fuel of a command.
-const PAIRS_MAX: u64 = 4 << 20;
+/// Maximum product of the two lengths, each plus 1, as in Redis. The search takes a step and a byte
+/// of memory for each pair.
+const PAIRS_MAX: u64 = 128 << 20;
 
 /// Bytes of the subsequence that are adjacent in both strings.
 struct Run {
@@ -39,7 +39,7 @@ pub(super) fn lcs(store: &View, one: Key, other: Key, options: Rest<0>) -> Resul
     if wants_len && wants_runs {
         return Err(Error::constant("ERR If you want both the length and indexes, please just use IDX."));
     }
-    if one_len * other_len > PAIRS_MAX {
+    if (one_len + 1) * (other_len + 1) > PAIRS_MAX {
         return Err(Error::constant("ERR Insufficient memory, transient memory for LCS exceeds proto-max-bulk-len"));
     }
     let one = bytes(*store, &one)?;

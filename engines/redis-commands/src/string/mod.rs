@@ -8,14 +8,13 @@ mod lcs;
 mod set;
 
 use std::borrow::Cow;
-use std::ops::Range;
 
 use outboard_sdk::{
     Command, Error, Key, OneOrMore, ReadAccess, Reply, Result, Store, Value, View, command, commands, concat_commands,
     reply,
 };
 
-use crate::keyspace::{self, Database, Kind, Record, Slot, VALUE_BYTES_MAX};
+use crate::keyspace::{self, Database, Kind, Record, Slot};
 use crate::long_string;
 
 pub(crate) const COMMANDS: &[Command] = concat_commands![
@@ -34,7 +33,7 @@ impl Text {
         if record.kind == Kind::String {
             return Ok(Text(record));
         }
-        check_reply(length(Some(&record))?)?;
+        long_string::expect(&record)?;
         Ok(Text(long_string::gathered(view, &record)))
     }
 
@@ -65,20 +64,7 @@ fn bytes<'r>(view: View<'_>, record: &'r Record) -> Result<Cow<'r, [u8]>> {
     if record.kind == Kind::String {
         return Ok(Cow::Borrowed(record.body()));
     }
-    part(view, record, 0..length(Some(record))?).map(Cow::Owned)
-}
-
-fn part(view: View<'_>, record: &Record, range: Range<u64>) -> Result<Vec<u8>> {
-    check_reply(range.end - range.start)?;
-    Ok(long_string::read(view, record, range))
-}
-
-/// Fails if a reply would hold more bytes of a string than a command can write at once.
-fn check_reply(bytes: u64) -> Result<()> {
-    if bytes > VALUE_BYTES_MAX as u64 {
-        return Err(Error::constant("ERR the string is too long for one reply; read it in parts, with GETRANGE"));
-    }
-    Ok(())
+    Ok(Cow::Owned(long_string::read(view, record, 0..length(Some(record))?)))
 }
 
 /// Returns the value of a key if it is a string.
@@ -145,7 +131,7 @@ fn getrange(store: &View, key: Key, start: i64, end: i64) -> Result<Vec<u8>> {
     if first > last || (end < start && start < 0) {
         return Ok(Vec::new());
     }
-    part(*store, &record, first as u64..last as u64 + 1)
+    Ok(long_string::read(*store, &record, first as u64..last as u64 + 1))
 }
 
 /// SUBSTR key start end -- the same as GETRANGE.

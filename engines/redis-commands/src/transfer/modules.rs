@@ -83,7 +83,7 @@ pub(super) fn fill(piece: &mut Piece, view: View<'_>, record: &Record, from: Opt
 /// Returns the type and the fields of a key's payload.
 pub(super) fn dump(view: View<'_>, record: &Record) -> Result<(TypeId, Vec<u8>)> {
     const TOO_LARGE: Error =
-        Error::constant("ERR the value is too large for RESTORE, which takes up to 17 MiB; use outboard export");
+        Error::constant("ERR the value is too large for RESTORE, which takes up to 256 MiB; use outboard export");
     if let Some(saved) = as_in_redis(view, record) {
         return Ok(saved);
     }

@@ -21,13 +21,13 @@ pub(super) const COMMANDS: &[Command] = commands![restore, restore_asking];
 
 pub(crate) const BAD_DATA: Error = Error::constant("ERR Bad data format");
 const TOO_LARGE: Error = Error::constant(
-    "ERR the payload holds too large a value: RESTORE takes up to 96 MiB, and elements of up to 17 MiB; \
+    "ERR the payload holds too large a value: RESTORE takes up to 512 MiB, and elements of up to 256 MiB; \
      use outboard import",
 );
 
 /// Maximum size of a decoded value, in bytes. Compression and the shared names of a stream's
-/// entries let a short payload stand for any size.
-const DECODED_BYTES_MAX: usize = 96 << 20;
+/// entries let a short payload stand for any size. Usually the limit `memory` is reached first.
+const DECODED_BYTES_MAX: usize = 512 << 20;
 /// What a word takes in memory beside its bytes.
 const WORD_OVERHEAD_BYTES: usize = 24;
 

@@ -19,7 +19,7 @@ pub(crate) use stream::HAS_NAMES_OF_NODE;
 pub use value::{Kind, Type};
 
 /// Maximum length of a [`Word`], in bytes.
-pub const WORD_BYTES_MAX: usize = 17 << 20;
+pub const WORD_BYTES_MAX: usize = 256 << 20;
 
 /// Bytes that were too long to be kept.
 #[derive(Copy, Clone, Eq, PartialEq, Debug)]

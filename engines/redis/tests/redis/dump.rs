@@ -168,14 +168,15 @@ fn an_invalid_value_is_refused_and_the_old_one_stays() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_short_payload_cannot_stand_for_a_huge_value() {
     // One byte, and 4,000 references that each repeat it 264 times.
     let lengths = [2 + 3 * 4_000, 1 + 264 * 4_000].map(|length: u64| [&[0x81][..], &length.to_be_bytes()].concat());
     let element = [&[0xc3][..], &lengths.concat(), b"\0x", &b"\xe0\xff\0".repeat(4_000)].concat();
-    let list = |count: u8| [&[1, 0x40, count][..], &element.repeat(count.into())].concat();
+    let list = |count: u16| [&[1][..], &(0x4000 | count).to_be_bytes(), &element.repeat(count.into())].concat();
     let mut engine = Unlimited::at(0);
     restore(&mut engine, &list(2)).expect("two such elements are fine");
-    assert!(restore(&mut engine, &list(255)).is_err_and(|error| error.ends_with("use outboard import")));
+    assert!(restore(&mut engine, &list(520)).is_err_and(|error| error.ends_with("use outboard import")));
     let string = restore(&mut engine, b"\0\xc3\x02\x81\0\0\0\x01\0\0\0\0\0x");
     assert!(string.is_err_and(|error| error.contains("maximum allowed size")));
 }

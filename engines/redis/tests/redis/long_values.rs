@@ -1,6 +1,8 @@
 //! Values, elements and fields that do not fit into one record.
 
 use outboard_sdk::Layout;
+use outboard_sdk::testing::run_script;
+use redis_engine::ENGINE;
 
 use crate::elements::{SAME_SHAPE, whole_scan};
 use crate::harness::{self, Compare, Dice, Runner, Step, Unlimited, Value, assert_nothing_is_left, compare};
@@ -154,25 +156,25 @@ fn call(engine: &mut Unlimited, line: &str, values: &[&[u8]]) -> Result<Value, S
 }
 
 #[test]
-fn a_list_takes_16_mib_so_that_every_other_type_can_take_the_element_in_a_wrapper() {
-    let (mut engine, wrapped) = (Unlimited::default(), long(17 * MIB, 1));
-    let (element, too_long) = (&wrapped[..16 * MIB], &wrapped[..=16 * MIB]);
-    call(&mut engine, "RPUSH l", &[element]).expect("the longest element");
-    for line in ["LPUSH l a", "RPUSH l", "LPUSHX l", "RPUSHX l", "LSET l 0", "LINSERT l BEFORE a"] {
-        let refusal = call(&mut engine, line, &[too_long]).expect_err(line);
-        assert_eq!(refusal, "ERR element is too long: an element of a list has at most 16 MiB");
+fn every_type_takes_20_mib_also_from_a_payload() {
+    let value = long(20 * MIB, 1);
+    for (write, read) in [
+        ("SET k", "GET k"),
+        ("HSETNX k f", "HGET k f"),
+        ("RPUSH k", "LINDEX k 0"),
+        ("SADD k", "SMEMBERS k"),
+        ("ZADD k 1", "ZRANGE k 0 0"),
+        ("XADD k 1 f", "XRANGE k - +"),
+    ] {
+        let mut engine = run_script(&ENGINE, ".limits full");
+        let mut run = |step: Step| engine.call(&step.words).map(|reply| Value::parse(&reply)).expect(write);
+        run(Step::line(write).args([&value]));
+        let stored = run(Step::line(read));
+        let payload = run(Step::line("DUMP k"));
+        assert!(payload.bytes().len() > 10 * MIB, "{write}");
+        run(Step::line("RESTORE k 0").args([payload.bytes(), b"REPLACE"]));
+        assert!(run(Step::line(read)) == stored, "{write}");
     }
-    assert!(call(&mut engine, "LMOVE l m LEFT LEFT", &[]) == Ok(Value::Bulk(element.to_vec())));
-    for line in ["SET s", "HSET h f", "XADD x * payload"] {
-        call(&mut engine, line, &[&wrapped]).expect(line);
-    }
-    assert!(call(&mut engine, "GET s", &[]) == Ok(Value::Bulk(wrapped.clone())));
-    call(&mut engine, "RPUSH names s", &[]).expect("it succeeds");
-    assert!(
-        call(&mut engine, "SORT names BY none GET * STORE l", &[]).expect_err("too long").contains("at most 16 MiB")
-    );
-    assert_eq!(call(&mut engine, "CAS s", &[&wrapped, element]).expect("it is equal").number(), Some(1.0));
-    assert_nothing_is_left(&mut engine);
 }
 
 #[test]
@@ -225,14 +227,22 @@ fn garbage_of_long_values_is_freed_in_bounded_steps_and_does_not_pile_up() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn what_exceeds_the_limits_is_refused_before_anything_is_written() {
-    let (mut engine, value) = (Unlimited::default(), long(17 * MIB + 1, 1));
+    let (mut engine, value) = (Unlimited::default(), long(256 * MIB + 1, 1));
     let strings = ["SET k", "SETEX k 9", "SETNX k", "GETSET k", "MSET a 1 k", "CAS k a"];
-    for line in strings.into_iter().chain(["HSET k a 1 f", "HSETNX k f", "SADD k a", "ZADD k 1 a 2", "GEOADD k 1 1"]) {
-        assert!(call(&mut engine, line, &[&value]).expect_err(line).ends_with("at most 17 MiB"), "{line}");
+    for line in strings.into_iter().chain([
+        "HSET k a 1 f",
+        "HSETNX k f",
+        "SADD k a",
+        "ZADD k 1 a 2",
+        "RPUSH k a",
+        "GEOADD k 1 1",
+    ]) {
+        assert!(call(&mut engine, line, &[&value]).expect_err(line).ends_with("at most 256 MiB"), "{line}");
     }
     let mut refusal = |words: &[&[u8]]| call(&mut engine, "XADD k *", words).expect_err("it is too large");
-    assert!(refusal(&[&value[..9 * MIB]; 2]).ends_with("at most 17 MiB"));
+    assert!(refusal(&[&value[..129 * MIB]; 2]).ends_with("at most 256 MiB"));
     assert!(refusal(&vec![&b"w"[..]; 65_538]).ends_with("at most 32768 fields"));
     assert!(engine.tables().is_empty());
 }

@@ -125,6 +125,18 @@ fn strings_and_keys_have_limits() {
 }
 
 #[test]
+fn a_string_that_has_grown_beyond_the_longest_argument_is_read_whole() {
+    let mut engine = run_script(&ENGINE, ".limits full\nSETRANGE a 41943039 x => (integer) 41943040");
+    let expected = [&b"$41943040\r\n"[..], &vec![0; (40 << 20) - 1], b"x\r\n"].concat();
+    assert!(engine.call(&["GET", "a"]) == Ok(expected));
+}
+
+#[test]
+fn lcs_compares_strings_of_some_kibibytes() {
+    run_script(&ENGINE, "SETRANGE a 2999 x => (integer) 3000\nLCS a a LEN => (integer) 3000");
+}
+
+#[test]
 #[ignore = "needs outside programs"]
 fn outside_a_large_bitmap_is_a_string() {
     let commands = ["GET a", "MGET a", "STRLEN a", "GETRANGE a -3 -1", "APPEND a x", "SETRANGE a 5 x", "INCR a"];
@@ -138,7 +150,6 @@ fn outside_a_large_bitmap_is_a_string() {
         SETBIT a 4294967289 1  => (integer) 0
         STRLEN a               => (integer) 536870912
         GETRANGE a -1 -1       => "@"
-        GET a                  => (error) ERR the string is too long for one reply; read it in parts, with GETRANGE
         SETRANGE a 4094 four   => (integer) 536870912
         GETRANGE a 4094 4097   => "four"
         APPEND a x             => (error) ERR string exceeds maximum allowed size (proto-max-bulk-len)

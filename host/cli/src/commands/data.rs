@@ -11,7 +11,7 @@ use crate::remote::session;
 use crate::remote::value::{self, Collection, Found};
 use bytes::Bytes;
 use clap::Args;
-use outboard_client::{Client, ClientError, LimitsReport, Reply};
+use outboard_client::{Client, ClientError, Reply};
 use outboard_interchange::encoding::show;
 use outboard_wire::limits::VALUE_BYTES_MAX;
 use serde_json::{Value, json};
@@ -193,8 +193,9 @@ async fn not_put(client: &Client, longest: usize, is_conditional: bool, error: C
 /// Whether the running engine refuses an argument of this many bytes. A node of an earlier release
 /// does not know the request, and has the fixed limit.
 async fn is_too_long(client: &Client, bytes: usize) -> bool {
-    let exceeds = |report: LimitsReport| bytes > report.request_limits().value_bytes();
-    bytes > VALUE_BYTES_MAX && client.limits().await.map_or_else(|it| matches!(it, ClientError::Invalid(_)), exceeds)
+    let exceeds = |bytes_max| bytes > bytes_max;
+    bytes > VALUE_BYTES_MAX
+        && client.argument_bytes_max().await.map_or_else(|it| matches!(it, ClientError::Invalid(_)), exceeds)
 }
 
 /// Converts an error of the engine. `get`, `put` and `del` need the commands of the kv engines,

@@ -10,7 +10,7 @@ use crate::units;
 use clap::builder::{PossibleValuesParser, TypedValueParser};
 use clap::{Args, Subcommand};
 use outboard_client::Client;
-use outboard_wire::entry_limits::{EntryLimits, Limit, memory_flag};
+use outboard_wire::entry_limits::{EntryLimits, Limit, Oversize, RequestLimits, VALUE_RANGE, memory_flag};
 use outboard_wire::limits::{FUEL_PER_SECOND, MemoryBudget};
 use serde_json::json;
 
@@ -27,9 +27,9 @@ enum LimitsCommand {
     Show,
     /// Change a limit for the whole cluster
     Set {
-        /// The limit
+        /// The limit, or `value` for all limits that the longest value needs
         #[arg(value_parser = limit_parser())]
-        limit: Limit,
+        limit: Named,
         /// For fuel a time such as 60s or a number of units; for arguments a number; else a size such as 256MiB
         value: String,
         /// Check whether all nodes have enough memory for the value; change nothing
@@ -40,7 +40,7 @@ enum LimitsCommand {
     Reset {
         /// The limit [default: all]
         #[arg(value_parser = limit_parser())]
-        limit: Option<Limit>,
+        limit: Option<Named>,
         /// Check the role of the client; change nothing
         #[arg(long)]
         dry_run: bool,
@@ -56,24 +56,46 @@ enum LimitsCommand {
     },
 }
 
-fn limit_parser() -> impl TypedValueParser<Value = Limit> {
-    PossibleValuesParser::new(Limit::ALL.map(Limit::name))
-        .map(|name| Limit::ALL.into_iter().find(|limit| limit.name() == name).expect("it is a possible value"))
+/// What a name on the command line stands for.
+#[derive(Copy, Clone, Debug)]
+enum Named {
+    Limit(Limit),
+    /// The length of the longest value, which follows [`OF_VALUE`].
+    Value,
+}
+
+/// The limits that a long value needs. `command` admits the value, so it rises last.
+const OF_VALUE: [Limit; 4] = [Limit::Writes, Limit::Replies, Limit::Memory, Limit::Command];
+
+fn limit_parser() -> impl TypedValueParser<Value = Named> {
+    PossibleValuesParser::new(Limit::ALL.map(Limit::name).into_iter().chain(["value"]))
+        .map(|name| Limit::ALL.into_iter().find(|limit| limit.name() == name).map_or(Named::Value, Named::Limit))
 }
 
 pub(crate) async fn run(global: &Global, args: LimitsArgs, out: &mut Output) -> Result<(), CliError> {
     let usage = |message: String| CliError::new(Code::Usage, message);
     let (changes, dry_run): (Vec<(Limit, Option<u64>)>, bool) = match args.command {
         None | Some(LimitsCommand::Show) => {
-            let report = session::client(global).await?.limits().await.map_err(not_known)?;
-            return out.report(show::limits::text(&report), show::limits::document(&report));
+            let client = session::client(global).await?;
+            let report = client.limits().await.map_err(not_known)?;
+            let bytes = client.argument_bytes_max().await?;
+            return out.report(show::limits::text(&report, bytes), show::limits::document(&report, bytes));
         }
-        Some(LimitsCommand::Set { limit, value, dry_run }) => {
+        Some(LimitsCommand::Set { limit: Named::Value, value, dry_run }) => {
+            let bytes = parse_length(&value).map_err(usage)?;
+            let client = session::client(global).await?;
+            return change(&client, &changes_for_value(&client, bytes).await?, dry_run, out).await;
+        }
+        Some(LimitsCommand::Set { limit: Named::Limit(limit), value, dry_run }) => {
             (vec![(limit, Some(parse_value(limit, &value).map_err(usage)?))], dry_run)
         }
         Some(LimitsCommand::Reset { limit, dry_run }) => {
-            let is_meant = |it: &Limit| limit.is_none_or(|limit| limit == *it);
-            (Limit::ALL.into_iter().filter(is_meant).map(|limit| (limit, None)).collect(), dry_run)
+            let limits = match limit {
+                None => Limit::ALL.to_vec(),
+                Some(Named::Limit(limit)) => vec![limit],
+                Some(Named::Value) => OF_VALUE.into_iter().rev().collect(),
+            };
+            (limits.into_iter().map(|limit| (limit, None)).collect(), dry_run)
         }
         Some(LimitsCommand::Fit { memory: ..MemoryBudget::MIN, .. }) => {
             return Err(usage(format!("a node needs at least {}", memory_flag(MemoryBudget::MIN))));
@@ -85,6 +107,24 @@ pub(crate) async fn run(global: &Global, args: LimitsArgs, out: &mut Output) -> 
         }
     };
     change(&session::client(global).await?, &changes, dry_run, out).await
+}
+
+/// Returns the changes after which the longest value has this many bytes.
+async fn changes_for_value(client: &Client, bytes: u64) -> Result<Vec<(Limit, Option<u64>)>, CliError> {
+    let report = client.limits().await.map_err(not_known)?;
+    let level = client.node_status().await?.format_level;
+    let before = decide::limits::limits_of(&report);
+    let after = before.with_value_bytes(bytes);
+    let allowed = RequestLimits { entry: Some(after), ..report.request_limits_at(level) };
+    if (allowed.value_bytes() as u64) < bytes {
+        // The engine or an older member is the reason.
+        let refusal = allowed.refusal(Oversize::value(bytes as usize));
+        return Err(CliError::new(Code::InvalidRequest, refusal.trim_start_matches("ERR ")));
+    }
+    // No other limit needs more memory, so a refusal comes before the first change.
+    client.set_limit(Limit::Command, Some(after.get(Limit::Command)), true).await?;
+    let changes = OF_VALUE.into_iter().filter(|it| *it == Limit::Command || after.get(*it) != before.get(*it));
+    Ok(changes.map(|limit| (limit, Some(after.get(limit)))).collect())
 }
 
 async fn change(
@@ -114,6 +154,13 @@ async fn change(
         hint!("other writes wait while a long command runs; after the clean-up, run: outboard limits reset fuel");
     }
     out.report(lines, document)
+}
+
+/// Parses the length of the longest value, in bytes.
+fn parse_length(text: &str) -> Result<u64, String> {
+    let [low, high] = [*VALUE_RANGE.start(), *VALUE_RANGE.end()].map(|bound| Limit::Command.show(bound));
+    let bytes = units::parse_size(text).ok().filter(|bytes| VALUE_RANGE.contains(bytes));
+    bytes.ok_or_else(|| format!("the longest value must be between {low} and {high}, not '{text}'; give its unit too"))
 }
 
 /// Parses a value of a limit, and checks its range.

@@ -116,7 +116,7 @@ codes! {
          redis-stack` builds that file.";
     InvalidRequest = "OB2006", "the request is invalid",
         "An argument is missing or too long, so the request never reached the log. A key can have almost 64 KiB. A \
-         value can have 17 MiB with the engine redis, and 1 MiB with kv.";
+         value can have 1 MiB with the engine kv. With redis, `outboard limits` shows its length.";
     NotConfirmed = "OB2007", "the command was not confirmed",
         "The question was not answered with yes, so nothing was changed. Use --yes to skip the question.";
     Token = "OB2008", "the token is invalid",

@@ -8,7 +8,7 @@ use std::path::Path;
 use crate::error::{CliError, Code, unreadable};
 use clap::Args;
 use outboard_interchange::encoding;
-use outboard_wire::limits::{KEY_BYTES_MAX, LONG_VALUE_BYTES_MAX};
+use outboard_wire::limits::{KEY_BYTES_MAX, RAISED_VALUE_BYTES_MAX};
 
 /// The encoding of literal arguments.
 #[derive(Args, Copy, Clone, Default, Debug)]
@@ -29,7 +29,7 @@ impl Encoding {
 
     /// Reads a value. A value that every node would reject is rejected here.
     pub(crate) fn value(self, argument: &OsStr) -> Result<Vec<u8>, CliError> {
-        within("value", LONG_VALUE_BYTES_MAX, self.read(argument)?)
+        within("value", RAISED_VALUE_BYTES_MAX, self.read(argument)?)
     }
 
     /// Returns the bytes that an argument stands for. `@@x` is the literal `@x`.
@@ -69,10 +69,10 @@ fn within(what: &str, bytes_max: usize, bytes: Vec<u8>) -> Result<Vec<u8>, CliEr
 /// memory.
 fn read_bounded(from: &mut impl Read, path: &Path) -> Result<Vec<u8>, CliError> {
     let mut bytes = Vec::new();
-    from.take(LONG_VALUE_BYTES_MAX as u64 + 1).read_to_end(&mut bytes).map_err(|error| unreadable(path, &error))?;
-    if bytes.len() > LONG_VALUE_BYTES_MAX {
+    from.take(RAISED_VALUE_BYTES_MAX as u64 + 1).read_to_end(&mut bytes).map_err(|error| unreadable(path, &error))?;
+    if bytes.len() > RAISED_VALUE_BYTES_MAX {
         let message =
-            format!("{} is longer than {LONG_VALUE_BYTES_MAX} bytes, the limit for an argument", path.display());
+            format!("{} is longer than {RAISED_VALUE_BYTES_MAX} bytes, the limit for an argument", path.display());
         return Err(CliError::new(Code::InvalidRequest, message).help("outboard explain OB2006"));
     }
     Ok(bytes)
@@ -104,10 +104,10 @@ mod tests {
         for (bytes, key, value) in [
             (KEY_BYTES_MAX, None, None),
             (KEY_BYTES_MAX + 1, Some(Code::InvalidRequest), None),
-            (LONG_VALUE_BYTES_MAX, Some(Code::InvalidRequest), None),
-            (LONG_VALUE_BYTES_MAX + 1, Some(Code::InvalidRequest), Some(Code::InvalidRequest)),
+            (RAISED_VALUE_BYTES_MAX, Some(Code::InvalidRequest), None),
+            (RAISED_VALUE_BYTES_MAX + 1, Some(Code::InvalidRequest), Some(Code::InvalidRequest)),
         ] {
-            write_file(file.path(), vec![b'x'; bytes]);
+            file.as_file().set_len(bytes as u64).expect("a file of zeros");
             let plain = Encoding::default();
             assert_eq!((code(plain.key(argument)), code(plain.value(argument))), (key, value), "{bytes}");
         }

@@ -54,7 +54,7 @@ async fn read_with(client: &Client, key: &[u8], is_incidental: bool) -> Result<F
     Ok(match pieces.into_iter().next() {
         None => Found::Plain(Reply::Nil),
         Some((mut first, _)) if first.kind == STRING => Found::Plain(Reply::Bytes(first.header.swap_remove(0))),
-        // GET returns such a string, so it has failed for another reason, such as its deadline.
+        // GET returns such a string with any limits, so it has failed for another reason, such as its deadline.
         Some((first, length))
             if first.kind == BITMAP
                 && length <= LONG_VALUE_BYTES_MAX as u64

@@ -8,18 +8,18 @@ use crate::encoding::show;
 use crate::piece::{BITMAP, EXPIRING_HASH, Kind, Piece, STREAM_PENDING, STREAM_PRODUCERS};
 use crate::types::Types;
 use bytes::Bytes;
-use outboard_wire::limits::{KEY_BYTES_MAX, LONG_VALUE_BYTES_MAX};
+use outboard_wire::limits::{KEY_BYTES_MAX, RAISED_VALUE_BYTES_MAX};
 use redis_rdb::Producers;
 pub(super) use redis_rdb::read::TooLong;
 
-const _: () = assert!(redis_rdb::read::WORD_BYTES_MAX == LONG_VALUE_BYTES_MAX);
+const _: () = assert!(redis_rdb::read::WORD_BYTES_MAX == RAISED_VALUE_BYTES_MAX);
 
 /// A piece ends after this many elements.
 const PIECE_ELEMENTS: usize = 512;
 /// A piece ends when its elements take this much memory, in bytes.
 const PIECE_BYTES: usize = 256 << 10;
 /// Maximum total length of the words of an element, in bytes: a field of a hash and its value.
-pub(super) const ELEMENT_BYTES_MAX: usize = 2 * LONG_VALUE_BYTES_MAX;
+pub(super) const ELEMENT_BYTES_MAX: usize = 2 * RAISED_VALUE_BYTES_MAX;
 /// Maximum number of names and values in an entry of a stream.
 pub(super) const ENTRY_WORDS_MAX: usize = 1 << 16;
 /// Size of a range of a long string, in bytes.
@@ -165,7 +165,7 @@ impl Collector {
 
     pub(super) fn push(&mut self, element: impl IntoIterator<Item = Word>) {
         let Ok(element) = element.into_iter().collect::<Result<Vec<Bytes>, TooLong>>() else {
-            return self.refuse(&format!("an element is longer than {LONG_VALUE_BYTES_MAX} bytes"));
+            return self.refuse(&format!("an element is longer than {RAISED_VALUE_BYTES_MAX} bytes"));
         };
         self.bytes += weight(&element);
         self.piece.elements.push(element);

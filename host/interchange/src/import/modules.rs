@@ -9,7 +9,7 @@ use super::collector::{Collector, Scope, word};
 use super::sink::Sink;
 use crate::search::{self, Definition, RDB_TYPE, Unreadable};
 use outboard_client::{Client, ClientError};
-use outboard_wire::limits::LONG_VALUE_BYTES_MAX;
+use outboard_wire::limits::RAISED_VALUE_BYTES_MAX;
 use redis_rdb::module::{Field, TypeId};
 use redis_rdb::read::{Fixed, Input, Item, Kind, Type, Word};
 
@@ -41,7 +41,7 @@ pub(super) fn remember(names: &mut TypeNames, id: TypeId) {
 pub(super) fn set_value(key: &mut Collector, id: TypeId, fields: Word) {
     match fields {
         Ok(fields) => key.set_header(vec![id.name().into(), word(id.version()), fields.into()]),
-        Err(_) => key.refuse(&format!("its value of type {} is longer than {LONG_VALUE_BYTES_MAX} bytes", id.name())),
+        Err(_) => key.refuse(&format!("its value of type {} is longer than {RAISED_VALUE_BYTES_MAX} bytes", id.name())),
     }
 }
 

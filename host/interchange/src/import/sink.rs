@@ -13,7 +13,7 @@ use crate::encoding::show;
 use crate::piece::Piece;
 use crate::search::{self, SearchIndex};
 use bytes::Bytes;
-use outboard_wire::limits::{KEY_BYTES_MAX, LONG_VALUE_BYTES_MAX};
+use outboard_wire::limits::{KEY_BYTES_MAX, RAISED_VALUE_BYTES_MAX};
 use outboard_wire::timers::Timer;
 use tokio::sync::mpsc;
 
@@ -248,7 +248,7 @@ pub(super) fn check_lengths(piece: &Piece) -> Result<(), String> {
     if piece.key.len() > KEY_BYTES_MAX {
         return Err(format!("{}: a key is longer than {KEY_BYTES_MAX} bytes", show(&piece.key)));
     }
-    if piece.words().any(|word| word.len() > LONG_VALUE_BYTES_MAX) {
+    if piece.words().any(|word| word.len() > RAISED_VALUE_BYTES_MAX) {
         return Err(long_value(&piece.key));
     }
     Ok(())
@@ -256,7 +256,7 @@ pub(super) fn check_lengths(piece: &Piece) -> Result<(), String> {
 
 /// Says that a value of this key is too long for every cluster.
 pub(super) fn long_value(key: &[u8]) -> String {
-    format!("{}: a value is longer than {LONG_VALUE_BYTES_MAX} bytes", show(key))
+    format!("{}: a value is longer than {RAISED_VALUE_BYTES_MAX} bytes", show(key))
 }
 
 #[derive(Default)]

@@ -8,10 +8,10 @@ use super::sink::Sink;
 use crate::piece::Piece;
 use crate::text::{Line, Lines};
 use bytes::Bytes;
-use outboard_wire::limits::{KEY_BYTES_MAX, LONG_VALUE_BYTES_MAX};
+use outboard_wire::limits::{KEY_BYTES_MAX, RAISED_VALUE_BYTES_MAX};
 
 /// Maximum length of a line, in bytes.
-const LINE_BYTES_MAX: usize = KEY_BYTES_MAX + 1 + LONG_VALUE_BYTES_MAX;
+const LINE_BYTES_MAX: usize = KEY_BYTES_MAX + 1 + RAISED_VALUE_BYTES_MAX;
 /// A header is sought among this many records, because titles may stand above it.
 const HEADER_RECORDS_MAX: u64 = 100;
 /// Maximum length of a header, in bytes.
@@ -22,7 +22,7 @@ pub(super) fn read(text: impl BufRead, separator: u8, sink: &Sink) -> io::Result
     for line in Lines::new(text, LINE_BYTES_MAX) {
         let Line { number, bytes } = line?;
         let Some(line) = bytes.map(Bytes::from) else {
-            sink.refuse(number, format!("the line is too long; a value has at most {LONG_VALUE_BYTES_MAX} bytes"));
+            sink.refuse(number, format!("the line is too long; a value has at most {RAISED_VALUE_BYTES_MAX} bytes"));
             continue;
         };
         let is_blank = || line.iter().all(|byte| *byte == separator || byte.is_ascii_whitespace());

@@ -6,20 +6,21 @@ use crate::piece::{EXPIRING_HASH, Kind, MODULE_VALUE, Piece, STREAM_PRODUCERS, S
 use bytes::Bytes;
 use outboard_client::{Client, ClientError};
 use outboard_wire::hooks::HookCall;
-use outboard_wire::limits::{LONG_VALUE_BYTES_MAX, VALUE_BYTES_MAX};
+use outboard_wire::limits::{RAISED_VALUE_BYTES_MAX, VALUE_BYTES_MAX};
 
 /// Maximum number of elements in one write, so that it has enough fuel and delays no other client.
 const WRITE_ELEMENTS_MAX: usize = 512;
 /// A write ends when its elements have reached this size, in bytes.
 const WRITE_BYTES: usize = 128 << 10;
 
-/// Asks for the length of the longest argument that reaches the engine, in bytes. An older node
+/// Asks for the length of the longest argument that can reach the engine, in bytes. An older node
 /// closes the connection at a request that is far above its limit, so the question exceeds only the
-/// limit of an argument.
+/// limit of an argument. If the cluster's limits allow less, the refusal of a write names the way
+/// out.
 pub(super) async fn argument_bytes_max(client: &Client, timeout: Duration) -> Result<usize, ClientError> {
     let command = HookCall::export_key(&vec![0; VALUE_BYTES_MAX + 1], b"").words();
     match client.select(0).command_bytes(command).idempotent(true).timeout(timeout).await {
-        Ok(_) => Ok(LONG_VALUE_BYTES_MAX),
+        Ok(_) => Ok(RAISED_VALUE_BYTES_MAX),
         Err(ClientError::Rejected(_) | ClientError::Invalid(_)) => Ok(VALUE_BYTES_MAX),
         Err(error) => Err(error),
     }

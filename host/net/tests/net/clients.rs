@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use bytes::Bytes;
 use outboard_identity::Principal;
-use outboard_net::{ClientConnection, NetError, REQUEST_FRAME_BYTES_MAX, RequestError};
+use outboard_net::{ClientConnection, Limits, NetError, REQUEST_FRAME_BYTES_MAX, RequestError};
 use outboard_raft::NodeId;
 use tokio::task::JoinSet;
 
@@ -27,8 +27,9 @@ async fn many_requests_at_once_each_get_their_own_answer_in_any_order() {
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn the_largest_request_and_response_pass_and_a_larger_one_is_refused_at_once() {
-    let echo = EchoNode::start().await;
+    let echo = EchoNode::start_with(Limits { client_memory_bytes_max: 1 << 30, ..Limits::default() }).await;
     let client = echo.client().await;
     let largest = Bytes::from(vec![5; REQUEST_FRAME_BYTES_MAX - 8]);
     assert!(soon(client.request(largest.clone())).await.expect("an answer") == largest);

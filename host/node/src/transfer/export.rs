@@ -7,6 +7,7 @@ use outboard_sandbox::{Call, Moment, NodeFault, Outcome, Querier, Sandbox};
 use outboard_state::state_machine::Published;
 use outboard_store::{RecordIter, StoreError, Table, View};
 use outboard_wire::context::Context;
+use outboard_wire::entry_limits::VALUE_RANGE;
 use outboard_wire::hooks::{ExportScope, Hook, HookCall};
 use outboard_wire::invocation::OwnedInvocation;
 use std::io;
@@ -44,8 +45,10 @@ impl Pages {
         let (state, scope) =
             (&published.state, if database.is_some() { ExportScope::Database } else { ExportScope::All });
         let context = Context { database: database.unwrap_or(0), ..Context::default() };
+        // The limits may have been lowered since a long value was stored.
+        let limits = published.limits().map(|limits| limits.with_value_bytes(*VALUE_RANGE.end()));
         Some(Pages {
-            querier: Querier::new(sandbox, component, state.generation).with_limits(published.limits()),
+            querier: Querier::new(sandbox, component, state.generation).with_limits(limits),
             view: published.view.clone(),
             at: Moment { index: state.position.index.0, time_ms: state.time_ms, seed: 0 },
             context,

@@ -175,7 +175,7 @@ mod tests {
     use crate::testing::words;
     use outboard_wire::limits::{LONG_TRANSACTION_COMMANDS_MAX, TRANSACTION_BYTES_MAX};
 
-    const FIXED: &RequestLimits = &RequestLimits { entry: None, long_arguments: false };
+    const FIXED: &RequestLimits = &RequestLimits::FIXED;
 
     #[test]
     fn a_queued_transaction_is_limited_and_copies_its_arguments() {

@@ -295,7 +295,7 @@ impl Parser {
     fn announce(&mut self, length: usize, bounds: &Bounds) {
         self.argument_bytes += length;
         if length > bounds.value_bytes {
-            self.refuse(TooLarge::Limit(Oversize::Value));
+            self.refuse(TooLarge::Limit(Oversize::value(length)));
         } else if self.argument_bytes > bounds.command_bytes {
             self.refuse(TooLarge::Limit(Oversize::Command));
         } else if length > READ_BYTES && self.argument_bytes + bounds.queued_bytes > bounds.command_bytes {

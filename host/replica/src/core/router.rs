@@ -123,7 +123,7 @@ impl Router<'_> {
     fn is_plain_read(&self, body: &RequestBody, reply: &GatewayReply) -> bool {
         let Server { node, parked, .. } = &*self.server;
         let (RequestBody::Command(command), Some(component)) = (body, &node.component) else { return false };
-        let access = || admit(component, node.control.allowance.limits(), command.command().words, command.id);
+        let access = || admit(component, &*node.control, command.command().words, command.id);
         node.is_leader()
             && matches!(access(), Ok(Access::Read))
             && !self.handlers.waiters.must_hold(command)

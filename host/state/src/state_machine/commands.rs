@@ -224,7 +224,8 @@ impl CommandEntry<'_> {
         }
         let index = self.at.index;
         self.batch.refused.extend(failure.limit().map(|limit| Refused { index, limit, command: title(command) }));
-        Ok((outcome::FAILED, Response::Failed(failure.error(self.state.applied.allowance.limits()) + location)))
+        let error = failure.error_at(self.state.applied.allowance.limits(), self.state.applied.format_level);
+        Ok((outcome::FAILED, Response::Failed(error + location)))
     }
 
     /// Whether commands can have a context, and transactions can be long. Released programs know

@@ -52,21 +52,16 @@ fn a_reply_is_no_deeper_than_a_node_allows() {
 }
 
 #[test]
-fn no_write_makes_a_document_larger_than_16_mib() {
-    let document = format!(r#"{{"a":[],"b":9,"c":"{}"}}"#, "x".repeat((16 << 20) - 21));
-    assert_eq!(document.len(), 16 << 20);
+fn a_document_can_have_20_mib_and_no_write_makes_it_larger_than_256_mib() {
+    let document = format!(r#"{{"a":[{}[]],"c":"{}"}}"#, "[],".repeat(300), "x".repeat(20 << 20));
     let engine = &mut engine_with(&format!(" {document} "));
-    for command in [
-        &["JSON.SET", "doc", "$", &format!("[{document}]")][..],
-        &["JSON.SET", "doc", "$.d", "1"],
-        &["JSON.ARRAPPEND", "doc", "$.a", "1"],
-        &["JSON.NUMINCRBY", "doc", "$.b", "1"],
-    ] {
-        assert_refused(engine, command, "larger than 16 MiB");
+    let long = format!(r#""{}""#, "y".repeat(1 << 20));
+    for command in ["JSON.SET", "JSON.ARRAPPEND"] {
+        assert_refused(engine, &[command, "doc", "$.a[*]", &long], "larger than 256 MiB");
     }
-    assert_eq!(engine.call(&["JSON.GET", "doc"]), Ok(encode(&document)));
-    assert_eq!(engine.run("JSON.SET doc $.b 8"), "OK");
-    assert_refused(engine, &["JSON.GET", "doc", ".", "$", "$[*]", "$.*"], "larger than 64 MiB");
+    assert!(engine.call(&["JSON.GET", "doc"]) == Ok(encode(&document)));
+    let indent = " ".repeat(1 << 20);
+    assert_refused(engine, &["JSON.GET", "doc", "INDENT", &indent, "$.a"], "larger than 512 MiB");
 }
 
 #[test]

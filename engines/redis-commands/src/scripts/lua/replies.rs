@@ -11,8 +11,8 @@ use crate::numbers::format_double;
 /// The node accepts no longer error.
 const ERROR_BYTES_MAX: usize = 4 << 10;
 
-/// No node accepts a longer reply.
-const REPLY_BYTES_MAX: usize = 64 << 20;
+/// Maximum length of a reply, in bytes. Usually the limit `memory` or `replies` is reached first.
+const REPLY_BYTES_MAX: usize = 512 << 20;
 
 /// The deepest nesting of a reply. The node accepts 32 levels, and EXEC adds one.
 const DEPTH_MAX: u32 = 31;

@@ -67,7 +67,7 @@ fn a_type_that_differs_from_the_declared_one_neither_writes_nor_misreads() {
 }
 
 #[test]
-fn a_value_grows_to_17_mib_and_shrinks_without_leaving_records() {
+fn a_value_grows_beyond_17_mib_and_shrinks_without_leaving_records() {
     let mut engine = run_script(
         &notes::ENGINE,
         "
@@ -75,15 +75,15 @@ fn a_value_grows_to_17_mib_and_shrinks_without_leaving_records() {
         NOTE.APPEND n x 1048576  => (integer) 1048576
         PEXPIRE n 900            => (integer) 1
         NOTE.APPEND n y          => (integer) 1048577
-        NOTE.APPEND n z 16777215 => (integer) 17825792
-        NOTE.APPEND n z          => (error) ERR value is too long: one of the type Note-RL_1 has at most 17 MiB
+        NOTE.APPEND n z 16777216 => (integer) 17825793
+        NOTE.APPEND n zz 125304832 => (error) ERR value is too long: one of the type Note-RL_1 has at most 256 MiB
         COPY n copy              => (integer) 1
-        MEMORY USAGE copy        => (integer) 17825867
+        MEMORY USAGE copy        => (integer) 17825868
         NOTE.SET n short         => OK
         PTTL n                   => (integer) 900
     ",
     );
-    let expected = [b"$17825792\r\n", &b"x".repeat(1 << 20)[..], b"y", &b"z".repeat((16 << 20) - 1), b"\r\n"].concat();
+    let expected = [b"$17825793\r\n", &b"x".repeat(1 << 20)[..], b"y", &b"z".repeat(16 << 20), b"\r\n"].concat();
     assert!(engine.call(&["NOTE.GET", "copy"]) == Ok(expected));
     let too_long = Err("ERR a part of a value has at most 1 MiB, and its name 1 KiB".to_owned());
     assert_eq!(engine.call(&["FILE", "f", "a", &"x".repeat((1 << 20) + 1)]), too_long);

@@ -8,7 +8,7 @@ use std::sync::mpsc;
 use super::prompt::Prompt;
 use crate::error::{CliError, Code};
 use outboard_interchange::text;
-use outboard_wire::limits::LONG_VALUE_BYTES_MAX;
+use outboard_wire::limits::RAISED_VALUE_BYTES_MAX;
 use rustyline::Editor;
 use rustyline::error::ReadlineError;
 use rustyline::history::DefaultHistory;
@@ -16,7 +16,7 @@ use tokio::sync::mpsc::{UnboundedReceiver, unbounded_channel};
 
 /// Maximum length of a line of a script, in bytes. It holds the longest value, even if each byte
 /// is an escape of four.
-const LINE_BYTES_MAX: usize = 5 * LONG_VALUE_BYTES_MAX;
+const LINE_BYTES_MAX: usize = 5 * RAISED_VALUE_BYTES_MAX;
 
 /// A source of input lines.
 pub(super) struct Lines {

@@ -18,11 +18,12 @@ fn meaning(limit: Limit) -> &'static str {
     }
 }
 
-pub(crate) fn text(report: &LimitsReport) -> Vec<String> {
+/// `argument_bytes` is the length of the longest argument.
+pub(crate) fn text(report: &LimitsReport, argument_bytes: usize) -> Vec<String> {
     let limits = limits_of(report);
     let row = |it: Limit| [it.name(), &it.show(limits.get(it)), source(report, it), meaning(it)].map(str::to_owned);
     let mut lines = table::titled(["LIMIT", "VALUE", "SOURCE", "OF ONE COMMAND"], Limit::ALL.map(row));
-    let value = units::size(report.request_limits().value_bytes() as u64);
+    let value = units::size(argument_bytes as u64);
     lines.push(match report.setting {
         Some(_) => format!("an argument has at most {value}; every node needs {}", memory_flag(limits.memory_needed())),
         None => format!("the limits are fixed until all nodes support format level {}", Feature::EntryLimits.level()),
@@ -31,7 +32,8 @@ pub(crate) fn text(report: &LimitsReport) -> Vec<String> {
     lines
 }
 
-pub(crate) fn document(report: &LimitsReport) -> Value {
+/// The limits as a JSON array.
+pub(crate) fn list(report: &LimitsReport) -> Value {
     let limits = limits_of(report);
     let limit = |limit: Limit| {
         let refusals = refusals(report, limit)
@@ -39,15 +41,19 @@ pub(crate) fn document(report: &LimitsReport) -> Value {
         let source = source(report, limit);
         json!({ "name": limit.name(), "value": limits.get(limit), "source": source, "refusals": refusals })
     };
+    json!(Limit::ALL.map(limit))
+}
+
+pub(crate) fn document(report: &LimitsReport, argument_bytes: usize) -> Value {
     let members = report
         .members
         .iter()
         .map(|(name, it)| json!({ "name": name, "memory_bytes": it.as_ref().map(|it| it.memory) }));
     json!({
         "$type": "limits",
-        "limits": Limit::ALL.map(limit),
-        "argument_bytes": report.request_limits().value_bytes(),
-        "memory_needed_bytes": limits.memory_needed(),
+        "limits": list(report),
+        "argument_bytes": argument_bytes,
+        "memory_needed_bytes": limits_of(report).memory_needed(),
         "nodes": members.collect::<Vec<_>>(),
         "warnings": warnings(report),
     })

@@ -106,7 +106,7 @@ pub(crate) fn document(status: &ClusterStatus, details: &Details) -> Value {
         "log_time_ahead_ms": details.time.map(|time| time.ahead_ms()),
         "repeated_repairs": details.repairs.repeated(status).map(repeated_repairs),
         "warnings": details.alarms(status).into_iter().chain(details.warnings(status)).collect::<Vec<_>>(),
-        "limits": details.limits.as_ref().map(|report| limits::document(report)["limits"].take()),
+        "limits": details.limits.as_ref().map(limits::list),
         "nodes": status.members.iter().map(|member| node(member, details)).collect::<Vec<_>>(),
     })
 }

@@ -4,10 +4,10 @@ use std::io::{self, BufRead};
 
 use crate::import::position::Position;
 use csv_core::{ReadFieldResult, Reader, ReaderBuilder};
-use outboard_wire::limits::LONG_VALUE_BYTES_MAX;
+use outboard_wire::limits::RAISED_VALUE_BYTES_MAX;
 
 /// Maximum size of a row, in bytes. A value that consists of quotes takes twice its length.
-const ROW_BYTES_MAX: usize = 2 * LONG_VALUE_BYTES_MAX + (2 << 20);
+const ROW_BYTES_MAX: usize = 2 * RAISED_VALUE_BYTES_MAX + (2 << 20);
 /// The memory that a cell takes in addition to its bytes.
 const CELL_OVERHEAD_BYTES: usize = 32;
 
@@ -77,7 +77,7 @@ impl<R: BufRead> Rows<R> {
                 cells.push(std::mem::take(&mut cell));
             }
             if record_end && bytes > ROW_BYTES_MAX {
-                return Ok(Err(format!("the row is too long; a value has at most {LONG_VALUE_BYTES_MAX} bytes")));
+                return Ok(Err(format!("the row is too long; a value has at most {RAISED_VALUE_BYTES_MAX} bytes")));
             } else if record_end && has_wrong_quote {
                 return Ok(Err("text follows a closing quote; within quotes, write a quote as \"\"".to_owned()));
             } else if record_end {

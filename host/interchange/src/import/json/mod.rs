@@ -20,7 +20,7 @@ use serde_json::Value;
 
 /// Maximum size of a record, in bytes. It holds the longest field of a hash and the longest value
 /// in base64, and the short elements before them.
-const RECORD_BYTES_MAX: usize = 48 << 20;
+const RECORD_BYTES_MAX: usize = 688 << 20;
 const _: () = assert!(ELEMENT_BYTES_MAX / 3 * 4 + (2 << 20) <= RECORD_BYTES_MAX);
 /// Maximum length of the name of a field, in bytes.
 const NAME_BYTES_MAX: usize = 1024;

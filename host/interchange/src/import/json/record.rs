@@ -15,7 +15,7 @@ use crate::piece::{self, HASH, Kind, LIBRARY, Piece};
 use crate::rows::value_from_json;
 use bytes::Bytes;
 use outboard_tables::{Type, Value as Typed};
-use outboard_wire::limits::LONG_VALUE_BYTES_MAX;
+use outboard_wire::limits::RAISED_VALUE_BYTES_MAX;
 use serde_json::{Map, Value};
 
 /// Elements of up to this size, in bytes of JSON, are parsed once and held in memory together.
@@ -215,8 +215,8 @@ impl<'a> Records<'a> {
                 Ok(words) if words.iter().map(Bytes::len).sum::<usize>() > ELEMENT_BYTES_MAX => {
                     problem = Some(format!("it is longer than {ELEMENT_BYTES_MAX} bytes"));
                 }
-                Ok(words) if words.iter().all(|word| word.len() <= LONG_VALUE_BYTES_MAX) => add(words),
-                Ok(_) => problem = Some(format!("a value is longer than {LONG_VALUE_BYTES_MAX} bytes")),
+                Ok(words) if words.iter().all(|word| word.len() <= RAISED_VALUE_BYTES_MAX) => add(words),
+                Ok(_) => problem = Some(format!("a value is longer than {RAISED_VALUE_BYTES_MAX} bytes")),
                 Err(what) => problem = Some(what),
             }
             if problem.is_none() { Ok(()) } else { Err(Fault::Syntax("an element is invalid")) }

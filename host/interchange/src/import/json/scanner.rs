@@ -5,7 +5,7 @@ use std::io::{self, BufRead};
 
 use crate::import::collector::ENTRY_WORDS_MAX;
 use crate::import::position::Position;
-use outboard_wire::limits::LONG_VALUE_BYTES_MAX;
+use outboard_wire::limits::RAISED_VALUE_BYTES_MAX;
 use serde_json::Value;
 
 /// A parsed object takes about as much memory as this many other values.
@@ -14,7 +14,7 @@ const OBJECT_NODES: usize = 10;
 const NODES_MAX: usize = (OBJECT_NODES + 2) * (ENTRY_WORDS_MAX + 8);
 /// Maximum length of a string that is parsed, which takes two copies of it. The longest value fits
 /// as base64 with line breaks.
-const STRING_BYTES_MAX: usize = LONG_VALUE_BYTES_MAX / 2 * 3;
+const STRING_BYTES_MAX: usize = RAISED_VALUE_BYTES_MAX / 2 * 3;
 /// A longer text gets all of its room at once. Growing would copy it, and unused room takes no
 /// memory.
 const GROWING_BYTES_MAX: usize = 4 << 20;
@@ -54,7 +54,7 @@ impl Raw {
             return Err("it has too many items".to_owned());
         }
         if self.has_long_string {
-            return Err(format!("a value is longer than {LONG_VALUE_BYTES_MAX} bytes"));
+            return Err(format!("a value is longer than {RAISED_VALUE_BYTES_MAX} bytes"));
         }
         if std::str::from_utf8(text).is_err() {
             return Err("it is not UTF-8; save the file as UTF-8".to_owned());

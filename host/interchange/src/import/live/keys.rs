@@ -17,7 +17,7 @@ use crate::import::sink::{Event, Omission, Sink, weight};
 use crate::piece::{HASH, LIST, Piece, RDB_VALUE, SET, SORTED_SET, STREAM, STRING};
 use crate::types::Types;
 use bytes::Bytes;
-use outboard_wire::limits::{LONG_VALUE_BYTES_MAX, VALUE_BYTES_MAX};
+use outboard_wire::limits::{RAISED_VALUE_BYTES_MAX, VALUE_BYTES_MAX};
 use redis_rdb::module::TypeId;
 
 /// Number of keys that the server examines for one page.
@@ -211,7 +211,7 @@ impl<'a> Keys<'a> {
                 // The key was deleted meanwhile.
                 Value::Nil => {}
                 Value::Error(why) => self.refuse(&piece.key, &format!("its type {} needs DUMP: {why}", show(&name))),
-                Value::TooLong => self.refuse(&piece.key, &format!("it is longer than {LONG_VALUE_BYTES_MAX} bytes")),
+                Value::TooLong => self.refuse(&piece.key, &format!("it is longer than {RAISED_VALUE_BYTES_MAX} bytes")),
                 Value::Integer(_) | Value::Array(_) => return Err(unexpected("DUMP")),
             }
         }

@@ -38,8 +38,9 @@ pub(super) const OTHER_CLUSTER: &str = "it is of another cluster";
 pub(super) const OTHER_HISTORY: &str = "it is of another history of the cluster than the files beside it";
 pub(super) const OTHER_CONTENT: &str = "its content does not match its label";
 
-/// Maximum length of the content of a piece, in bytes. It is part of the format.
-pub(super) const PIECE_BYTES_MAX: usize = 128 << 20;
+/// Maximum length of the content of a piece, in bytes. It is part of the format. Before format
+/// level 8, no piece has more than 128 MiB.
+pub(super) const PIECE_BYTES_MAX: usize = 336 << 20;
 const _: () = assert!(outboard_wal::ENTRY_BYTES_MAX + COMPONENT_BYTES_MAX <= PIECE_BYTES_MAX);
 /// A batch ends when its pieces have reached this size before compression, in bytes.
 pub(super) const BATCH_BYTES: usize = 8 << 20;

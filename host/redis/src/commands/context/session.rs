@@ -217,7 +217,7 @@ mod tests {
     use crate::testing::words;
     use outboard_wire::entry_limits::RequestLimits;
 
-    const FIXED: &RequestLimits = &RequestLimits { entry: None, long_arguments: false };
+    const FIXED: &RequestLimits = &RequestLimits::FIXED;
 
     #[test]
     fn an_aborted_transaction_drops_its_commands() {

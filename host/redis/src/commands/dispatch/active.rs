@@ -59,7 +59,7 @@ fn build(
     let has_publish = manifest.iter().flat_map(|it| &it.commands).any(|command| command.name == "PUBLISH");
     let mut commands = catalog(manifest, shared.options.upgrade_hint);
     let summary = backend.summary();
-    commands.limits = RequestLimits { entry: summary.limits, long_arguments };
+    commands.limits = RequestLimits { entry: summary.limits, long_arguments, format_level: summary.format_level };
     commands.is_starting = is_starting;
     commands.format_level = summary.format_level;
     let counts_others = Feature::ClusterCounts.is_in(summary.format_level) && !has_publish;

@@ -93,8 +93,9 @@ impl Capacities {
             }
             None => LimitChange::Reset(limit, self.default_fuel),
         };
+        let what = if change.feature() == Feature::LongerValues { "so high a limit" } else { "a limit" };
         let command = Command::Limits(change);
-        node.check_format_level(&command, "a limit", "set the limit")?;
+        node.check_format_level(&command, what, "set the limit")?;
         value.map_or(Ok(()), |value| self.check_limit(node, limit, value))?;
         Ok(command)
     }

@@ -13,7 +13,7 @@ pub(super) fn admit_transaction(node: &NodeState, write: &WriteCommands) -> Resu
     let (WriteCommands::Transaction { commands, watcher, id }, Some(component)) = (write, &node.component) else {
         return Ok(());
     };
-    admission::admit_all(component, node.control.allowance.limits(), commands, *watcher, *id)
+    admission::admit_all(component, &*node.control, commands, *watcher, *id)
 }
 
 /// Answers a request that does not reach the log. If a limit is the reason, it is counted with the

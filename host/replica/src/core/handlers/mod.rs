@@ -88,7 +88,7 @@ impl Handlers {
         let Some(component) = &server.node.component else {
             return server.queue_until_leader(RequestBody::Command(request), context);
         };
-        match admit(component, server.node.control.allowance.limits(), request.command().words, request.id) {
+        match admit(component, &*server.node.control, request.command().words, request.id) {
             Err(refusal) => refuse(&server.node, refusal, || title(request.command()), context, &mut server.replies),
             Ok(Access::Write) if request.id == Some(RequestId::READ_ONLY) => {
                 server.replies.push(context.reply, Response::SessionExpired)

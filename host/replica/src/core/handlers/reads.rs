@@ -115,7 +115,7 @@ impl Reads {
         out: &mut Vec<Action>,
     ) -> Option<(RaftError, PendingRequest)> {
         if let Some(component) = &node.component
-            && let Err(refusal) = admit(component, node.control.allowance.limits(), request.command().words, request.id)
+            && let Err(refusal) = admit(component, &*node.control, request.command().words, request.id)
         {
             refuse(node, refusal, || title(request.command()), context, replies);
         } else if request.consistency == Consistency::Stale {
@@ -271,7 +271,7 @@ pub(crate) fn can_read_here(node: &NodeState, request: &CommandRequest) -> bool 
         let words = request.command().words;
         // A request with an id may have been applied by an earlier engine, in which the command
         // wrote. Only the leader can tell.
-        let access = admit(component, node.control.allowance.limits(), words, request.id);
+        let access = admit(component, &*node.control, words, request.id);
         component.find(words).is_some_and(|spec| !spec.writes) && !matches!(access, Ok(Access::Write))
     };
     is_permitted && !node.is_leader() && node.component.as_deref().is_some_and(reads)

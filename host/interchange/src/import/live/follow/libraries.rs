@@ -138,7 +138,8 @@ fn codes(payload: &[u8]) -> Option<Vec<Bytes>> {
     let mut input = Input::of_payload(&mut body);
     while input.offset() < length {
         input.byte().ok().filter(|code| *code == redis_rdb::code::LIBRARY)?;
-        let code = input.word().ok()?.ok().filter(|code| bytes + code.len() <= redis_rdb::read::WORD_BYTES_MAX)?;
+        let code =
+            input.word().ok()?.ok().filter(|code| bytes + code.len() <= outboard_wire::limits::LONG_VALUE_BYTES_MAX)?;
         bytes += code.len();
         codes.push(code.into());
     }
