@@ -6,7 +6,8 @@
 //! another node if there is one, and so do pending requests that are safe to repeat. A write that
 //! must not be repeated keeps waiting for its own response. Before such a write is sent to an idle
 //! or avoided node, the client therefore checks that the node still responds. If the machine of
-//! a silent node reports that its port is closed, the client does not wait that long.
+//! a silent node reports that its port is closed, the client does not wait that long. A long
+//! request gets more time, and a node is not silent while a long response arrives from it.
 //!
 //! A read-only client gets no session. It sends its commands with `RequestId::READ_ONLY`, an ID
 //! with which the cluster executes no write.
@@ -41,6 +42,9 @@ const PAUSE_MAX: Duration = Duration::from_millis(100);
 /// attempt. The limit is needed because a node may have forwarded the request to a leader that has
 /// failed, while it still responds to other requests.
 const ATTEMPT_MIN: Duration = Duration::from_secs(2);
+/// Time that a node gets in addition for each MiB of a request, which it has to receive and
+/// replicate. A second copy of the request would only slow the first one down.
+const TIME_PER_MIB: Duration = Duration::from_millis(125);
 /// Idle time after which a node must first prove that it responds before it is sent a write that
 /// must not be repeated.
 const IDLE: Duration = Duration::from_secs(1);
@@ -72,13 +76,14 @@ impl Inner {
         timeout: Duration,
     ) -> Result<Response, ClientError> {
         let timeout = timeout.min(Duration::from_millis(REQUEST_TIMEOUT_MS_MAX.into()));
+        let transfer = TIME_PER_MIB * u32::try_from(body.argument_bytes() >> 20).unwrap_or(u32::MAX);
         let mut state = CallState {
             request: Request { timeout_ms: 0, body },
             repeat: policy,
             timeout,
             deadline: Instant::now() + timeout,
-            response_timeout: RESPONSE_TIMEOUT_MIN,
-            attempt: ATTEMPT_MIN,
+            response_timeout: RESPONSE_TIMEOUT_MIN + transfer,
+            attempt: ATTEMPT_MIN + transfer,
             attempts: 0,
             sent: false,
             may_probe: true,
@@ -205,6 +210,15 @@ impl Inner {
                 Ok(answered) => break answered,
                 Err(_) => {
                     let now = Instant::now();
+                    let receiving_until =
+                        connection.long_response_at().map(|at| Instant::from_std(at) + state.response_timeout);
+                    if let Some(until) = receiving_until.map(|until| until.min(state.deadline + GRACE))
+                        && now < until
+                    {
+                        // It may be the response to this request, or hold that one up.
+                        wake = until;
+                        continue;
+                    }
                     let silent_since = link.last_response().max(sent_at);
                     if now >= expires {
                         return if deadline < state.deadline { Outcome::NoResponse } else { Outcome::Expired };
@@ -214,7 +228,8 @@ impl Inner {
                         continue;
                     }
                     self.lock().selector.on_unresponsive(node, now);
-                    state.response_timeout = (state.response_timeout * 2).min(RESPONSE_TIMEOUT_MAX);
+                    state.response_timeout =
+                        (state.response_timeout * 2).min(RESPONSE_TIMEOUT_MAX).max(state.response_timeout);
                     if may_leave && self.lock().selector.len() > 1 {
                         return Outcome::NoResponse;
                     }

@@ -42,6 +42,8 @@ pub const CONNECT_TIMEOUT: Duration = Duration::from_secs(3);
 const REQUEST_UNITS_MAX: usize = REQUESTS_PER_CONNECTION_MAX;
 /// Request bytes that count as one more unit.
 const UNIT_BYTES: usize = 8 << 10;
+/// Length from which the arrival of a part of a response is noted, in bytes.
+const LONG_RESPONSE_BYTES: usize = 1 << 20;
 
 /// Opens connections to nodes with one identity. It uses one UDP socket for each IP version that is
 /// needed.
@@ -186,6 +188,12 @@ impl ClientConnection {
         }
     }
 
+    /// When a part of a long response has last arrived. That shows that the node works, although no
+    /// request has its response yet.
+    pub fn long_response_at(&self) -> Option<std::time::Instant> {
+        *self.shared.long_response_at.lock().expect("no thread panics while it holds this lock")
+    }
+
     /// Opens a bulk stream on this connection.
     pub async fn open_bulk(&self, header: Bytes) -> Result<BulkStream, NetError> {
         let keep = Some(self._last.clone() as _);
@@ -249,6 +257,7 @@ impl ClientConnection {
             capacity: Semaphore::new(REQUEST_UNITS_MAX),
             next_id: AtomicU64::new(0),
             waiting: Mutex::default(),
+            long_response_at: Mutex::default(),
         });
         tokio::spawn(drive(shared.clone(), send, receive));
         Ok(ClientConnection { shared, _last: Arc::new(CloseOnDrop(connection)) })
@@ -288,6 +297,8 @@ struct Shared {
     capacity: Semaphore,
     next_id: AtomicU64,
     waiting: Mutex<HashMap<u64, ResponseSender>>,
+    /// See [`ClientConnection::long_response_at`].
+    long_response_at: Mutex<Option<std::time::Instant>>,
 }
 
 impl Shared {
@@ -370,16 +381,21 @@ async fn write(shared: &Shared, mut send: SendStream) {
 
 async fn read(shared: &Shared, receive: RecvStream) {
     let mut reader = FrameReader::new(receive, CLIENT_FRAME_BYTES_MAX);
+    let mut frames = Vec::new();
     loop {
-        let frames = match reader.next().await {
-            Ok(frames) => frames,
+        match reader.read(&mut frames).await {
+            Ok(_) => {}
             Err(ReadEnd::Closed) => return,
             Err(ReadEnd::Malformed(malformed)) => {
                 return CloseCode::Malformed.close(&shared.connection, Some(&malformed));
             }
-        };
+        }
+        if reader.unfinished().is_some_and(|bytes| bytes >= LONG_RESPONSE_BYTES) {
+            let now = std::time::Instant::now();
+            *shared.long_response_at.lock().expect("no thread panics while it holds this lock") = Some(now);
+        }
         let mut waiting = shared.waiting.lock().expect("no thread panics while it holds this lock");
-        for mut body in frames {
+        for mut body in frames.drain(..) {
             if body.len() < ID_BYTES {
                 return CloseCode::Malformed.close(&shared.connection, None);
             }

@@ -7,7 +7,7 @@
 use std::sync::Arc;
 
 use bytes::{Buf, Bytes};
-use outboard_wire::limits::REQUESTS_BEFORE_LOOP_MAX;
+use outboard_wire::limits::{REQUESTS_BEFORE_LOOP_MAX, VALUE_BYTES_MAX};
 use quinn::{RecvStream, SendStream};
 
 use crate::clients::Charge;
@@ -68,7 +68,8 @@ async fn read(
             Err(ReadEnd::Closed) => return std::future::pending().await,
         };
         add(&shared.counters.bytes_received, bytes);
-        if account.received(bytes) {
+        // Once a long request is charged, the client has no room for the larger window.
+        if account.received(bytes) || reader.unfinished().is_some_and(|length| length > VALUE_BYTES_MAX) {
             account.widen(&exchange.connection);
         }
         let mut requests = Vec::with_capacity(frames.len().min(BATCH_MAX));

@@ -281,6 +281,15 @@ impl EventLoop<'_> {
         if requests.is_empty() {
             return;
         }
+        let slowdown = self.core.slowdown();
+        if slowdown > 1 {
+            // A command may have a very long value, or wait behind one.
+            for request in requests.iter_mut() {
+                if matches!(request.body, RequestBody::Command(_) | RequestBody::Transaction(_)) {
+                    request.timeout_ms = request.timeout_ms.saturating_mul(slowdown);
+                }
+            }
+        }
         let requests = requests.drain(..).map(|Submission { body, timeout_ms, client, reply, actor }| {
             ListenerRequest { request: Request { timeout_ms, body }, actor, reply: GatewayReply::new(client, reply) }
         });

@@ -6,7 +6,7 @@ use crate::archives::{Archive, path_in, present};
 use outboard_client::{Client, ClientError};
 use outboard_tests::{Cluster, Redis, Reply, free_addresses, resident_kib, runtime, wait_for, write_file};
 use std::path::Path;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 const MIB: usize = 1 << 20;
 /// In a command, this word stands for the long value.
@@ -207,6 +207,27 @@ fn the_client_and_the_program_name_the_way_out_for_a_request_that_no_node_would_
     write_file(&file, value);
     cluster.run(["put", "k", &format!("@{file}")]).assert_exit(2).assert_stderr([advice]);
     cluster.run(["limits", "set", "value", "41MiB"]).assert_exit(4).assert_stderr(["needs --memory 1280MiB"]);
+}
+
+#[test]
+fn a_leader_may_pause_as_long_as_a_long_value_takes_and_is_replaced_if_it_hangs() {
+    let cluster = Cluster::create(OUTBOARD, 3).with_redis().with_default_election_timeout();
+    let cluster = cluster.with_arguments(["--memory", "8GiB"]).started();
+    wait_for("the limit", || (cluster.run(["limits", "set", "command", "257MiB"]).code == Some(0)).then_some(()));
+    cluster.make_leader(1);
+    let term = cluster.settled().term();
+    cluster.freeze(1);
+    // This is longer than the longest usual election timeout.
+    std::thread::sleep(Duration::from_millis(1_500));
+    cluster.thaw(1);
+    assert_eq!(cluster.settled().term(), term);
+
+    let (mut client, began) = (cluster.redis_client(2), Instant::now());
+    cluster.freeze(1);
+    wait_for("a new leader", || (client.call(["SET", "k", "v"]) == Reply::ok()).then_some(()));
+    println!("the leader was replaced after {:.2?}", began.elapsed());
+    assert!(began.elapsed() < Duration::from_secs(10), "{:?}", began.elapsed());
+    cluster.thaw(1);
 }
 
 /// Takes a value through all of its life, on nodes with the least memory that allows it.

@@ -340,7 +340,7 @@ impl Core {
         let Core { server, duties, handlers, elections, .. } = self;
         let node = &mut server.node;
         handlers.local.facts.rejected = refused;
-        if duties.health.passes_tick() {
+        if duties.health.passes_tick() && duties.limits.passes_tick(node) {
             node.raft.tick();
             elections.on_tick(&mut node.raft);
         }
@@ -549,6 +549,11 @@ impl Core {
     /// Whether this node would confirm a read with its read lease at this time.
     pub fn has_read_lease(&self, now: Now) -> bool {
         self.server.node.read_lease.is_valid(self.raft(), now.mono_us)
+    }
+
+    /// The factor by which a command may take longer, because the limits allow very long entries.
+    pub fn slowdown(&self) -> u32 {
+        duties::limits::slowdown(self.server.node.control.allowance.limits())
     }
 
     /// The control state as of the last applied entry.

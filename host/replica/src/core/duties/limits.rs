@@ -1,5 +1,10 @@
 //! The cluster's limits of entries (`outboard_wire::entry_limits`): fits them to the members' memory,
 //! lets an admin change them, and reports what they refuse.
+//!
+//! The event loop copies an entry in one step, and sends no heartbeat meanwhile. The log writes it in
+//! one step too. So if the limits allow very long entries, Raft's clock runs slower ([`slowdown`]).
+//! Neither Raft nor the read lease relies on ticks for safety. The clock runs at full speed without a
+//! connection to a leader, so a failed leader is still replaced within seconds.
 
 use crate::action::{Action, StopReason};
 use crate::core::node::NodeState;
@@ -20,6 +25,17 @@ const LOG_EVERY_US: u64 = 10_000_000;
 /// How long `status` warns of a refusal, in microseconds: an hour.
 const REFUSAL_SHOWN_US: u64 = 3_600_000_000;
 
+/// The usual timeouts suffice for commands of up to this many bytes.
+const USUAL_COMMAND_BYTES_MAX: u64 = 56 << 20;
+/// With longer commands, the timeouts count once for each this many bytes.
+const BYTES_PER_TIMEOUT: u64 = 32 << 20;
+
+/// The factor by which timeouts are longer with these limits.
+pub(crate) fn slowdown(limits: Option<EntryLimits>) -> u32 {
+    let bytes = limits.map(|limits| limits.get(Limit::Command)).filter(|bytes| *bytes > USUAL_COMMAND_BYTES_MAX);
+    bytes.map_or(1, |bytes| bytes.div_ceil(BYTES_PER_TIMEOUT) as u32)
+}
+
 /// What this node knows about the members' memory, and its own refusals.
 pub(crate) struct Capacities {
     /// The memory budget of this node, in bytes.
@@ -29,6 +45,8 @@ pub(crate) struct Capacities {
     /// The defaults that this node has proposed last, and when.
     proposed: Option<(EntryLimits, u64)>,
     refusals: [Noted; Limit::ALL.len()],
+    /// The ticks that Raft has not got since its last one.
+    skipped_ticks: u32,
 }
 
 /// The refusals of one limit that the core has noticed.
@@ -44,7 +62,16 @@ struct Noted {
 
 impl Capacities {
     pub(crate) fn new(memory: u64, default_fuel: u64) -> Capacities {
-        Capacities { memory, default_fuel, peers: BTreeMap::new(), proposed: None, refusals: Default::default() }
+        let peers = BTreeMap::new();
+        Capacities { memory, default_fuel, peers, proposed: None, refusals: Default::default(), skipped_ticks: 0 }
+    }
+
+    /// Counts a tick, and returns whether Raft gets it.
+    pub(crate) fn passes_tick(&mut self, node: &NodeState) -> bool {
+        let has_leader = node.is_leader() || node.raft.leader().is_some_and(|it| node.connected_peers.contains(&it));
+        let period = if has_leader { slowdown(node.control.allowance.limits()) } else { 1 };
+        self.skipped_ticks = (self.skipped_ticks + 1) % period;
+        self.skipped_ticks == 0
     }
 
     pub(crate) fn on_peer_down(&mut self, peer: NodeId) {
