@@ -161,19 +161,18 @@ impl World<'_> {
     }
 
     /// Waits until the lists are equal, because a server takes a moment to notice a closed connection.
-    fn compare_lists(&mut self, options: &str) -> String {
+    fn compare_lists(&mut self, options: &str) -> BTreeSet<String> {
         let observer = self.below(OBSERVERS);
         let length = self.history.len();
         let mut attempts = 0;
-        let list = wait_for("equal lists", || {
+        wait_for("equal lists", || {
             let replies = self.replies(observer, &format!("CLIENT LIST{options}"));
             let [ours, theirs] = [OURS, THEIRS].map(|side| describe(&replies[side], &self.ids[side]));
             self.history.truncate(length);
             attempts += 1;
             assert!(attempts < 300, "CLIENT LIST{options}: {ours:#?} {theirs:#?} {:#?}", self.history);
             (ours == theirs).then_some(ours)
-        });
-        format!("{list:?}")
+        })
     }
 
     /// Forgets the connections that Redis has closed, which ours must have closed too, and compares the
@@ -290,9 +289,8 @@ impl World<'_> {
         for end in &mut self.pair(own).ends {
             end.redis.send(&command(["BLPOP", "empty", "0"])).expect("it is connected");
         }
-        wait_for("the blocked client", || {
-            self.compare_lists(&format!(" ID #{number}")).contains("flags=b").then_some(())
-        });
+        let is_blocked = |line: &String| line.split(' ').any(|word| word.starts_with("flags=") && word.contains('b'));
+        wait_for("the blocked client", || self.compare_lists(&format!(" ID #{number}")).into_iter().find(is_blocked));
         let observer = self.below(OBSERVERS);
         let reason = self.pick(&["", " TIMEOUT", " ERROR"]);
         assert_eq!(self.same(observer, &format!("CLIENT UNBLOCK #{number}{reason}")), Reply::Integer(1));
