@@ -26,6 +26,11 @@ pub(super) fn python_modules() -> Client {
     install("python-modules", &[("python3", "python3-venv")], "requirements.txt", install_python)
 }
 
+/// LlamaIndex needs an older RedisVL than the other programs.
+pub(super) fn llama_index() -> Client {
+    install("python-llama-index", &[("python3", "python3-venv")], "requirements.txt", install_python)
+}
+
 pub(crate) fn node() -> Client {
     install("node", &[("node", "nodejs"), ("npm", "npm")], "package-lock.json", install_node)
 }

@@ -79,6 +79,13 @@ fn outside_the_store_of_langgraph_finds_every_item_when_the_leader_fails() {
 
 #[test]
 #[ignore = "needs outside programs"]
+fn outside_llama_index_persists_its_vector_store() {
+    let python = installation::llama_index();
+    test_program(crate::redis_stack(), &python, "persist.py", 0);
+}
+
+#[test]
+#[ignore = "needs outside programs"]
 fn outside_redisvl_ranks_texts_and_routes_questions() {
     let python = installation::python_modules();
     test_program(crate::redis_stack(), &python, "retrieval.py", 0);
