@@ -40,6 +40,9 @@ pub(crate) use outboard_wire::subscribers::SHARD_PREFIX;
 
 /// Memory for each subscription in addition to its name, in bytes.
 const OVERHEAD: usize = 400;
+/// Maximum memory of one connection's subscriptions with any budget, in bytes. They are all removed in
+/// the turn in which the connection ends.
+const CONNECTION_BYTES_MAX: usize = 64 << 20;
 /// Number of bytes after which a search pauses.
 pub(crate) const STEP_BYTES: usize = 128 << 10;
 
@@ -206,7 +209,7 @@ impl SubscriptionTables {
         SubscriptionTables {
             by_topic: Default::default(),
             memory: MemoryQuota::new(bytes_max),
-            connection_bytes_max: SUBSCRIPTION_BYTES_MAX.max(bytes_max / 2),
+            connection_bytes_max: (bytes_max / 2).clamp(SUBSCRIPTION_BYTES_MAX, CONNECTION_BYTES_MAX),
             mask: Lock::default(),
             unreported: Unreported::default(),
         }
@@ -399,8 +402,11 @@ impl Subscriptions {
     ) -> Result<Claim<'_>, String> {
         let (held, more) = (subscribed.held_bytes(), subscribed.bytes_for(topic, names));
         if held + more > self.tables.connection_bytes_max {
-            let remedy = "spread them over several connections, or start the node with more --memory";
-            return Err(format!("ERR the subscriptions of this connection are too long; {remedy}"));
+            let can_rise = self.tables.connection_bytes_max < CONNECTION_BYTES_MAX;
+            let remedy = if can_rise { ", or start the node with more --memory" } else { "" };
+            return Err(format!(
+                "ERR the subscriptions of this connection are too long; use several connections{remedy}"
+            ));
         }
         // Repeating a subscription is always allowed.
         let claim = self.memory().claim(if more > 0 { held } else { 0 }, more);
@@ -540,6 +546,16 @@ mod tests {
         assert_eq!(counted(&subscriptions, "user:777:mail"), (1, 1));
         let (subscriptions, _) = with(Topic::Pattern, (0..500).map(|number| format!("*b{number}")));
         assert_eq!(counted(&subscriptions, &format!("{}b7", "a".repeat(STEP_BYTES))), (1, 500));
+    }
+
+    #[test]
+    fn a_connection_gets_half_of_the_memory_within_bounds() {
+        let name = |mib: usize| [Bytes::from(vec![b'x'; (mib << 20) - OVERHEAD])];
+        for (budget_mib, most_mib) in [(16, 8), (32, 16), (128, 64), (512, 64)] {
+            let subscriptions = Subscriptions::new(Arc::new(SubscriptionTables::new(budget_mib << 20)), 0);
+            let fits = |mib| subscriptions.claim_room(&Subscribed::default(), Topic::Channel, &name(mib)).is_ok();
+            assert_eq!([most_mib, most_mib + 1].map(fits), [true, false], "{budget_mib}");
+        }
     }
 
     #[test]
