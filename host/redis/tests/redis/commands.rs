@@ -119,7 +119,7 @@ fn config_get_returns_the_actual_settings() {
     assert_eq!(client.ask("CONFIG GET save"), "*2\r\n$4\r\nsave\r\n$0\r\n\r\n");
     let port = server.address.port().to_string();
     assert_eq!(client.ask("CONFIG GET port"), format!("*2\r\n$4\r\nport\r\n${}\r\n{port}\r\n", port.len()));
-    assert!(client.ask("CONFIG GET *").starts_with("*90\r\n"));
+    assert!(client.ask("CONFIG GET *").starts_with("*102\r\n"));
     client.ask("HELLO 3");
     assert_eq!(client.ask("CONFIG GET save"), "%1\r\n$4\r\nsave\r\n$0\r\n\r\n");
 }

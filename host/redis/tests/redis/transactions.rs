@@ -197,9 +197,9 @@ fn a_transaction_is_bounded() {
     assert_eq!(client.text(), "-ERR a transaction has at most 1024 commands that describe the client\r\n");
     client.ask("DISCARD");
     client.ask("MULTI");
-    client.send("COMMAND DOCS\r\n".repeat(9));
-    (0..8).for_each(|_| assert_eq!(client.text(), "+QUEUED\r\n"));
-    assert!(client.text().starts_with("-ERR a transaction has at most 8 commands that describe the server"));
+    client.send("COMMAND DOCS\r\n".repeat(33));
+    (0..32).for_each(|_| assert_eq!(client.text(), "+QUEUED\r\n"));
+    assert!(client.text().starts_with("-ERR a transaction has at most 32 commands that describe the server"));
     assert!(client.ask("EXEC").starts_with("-EXECABORT "));
 }
 
