@@ -390,10 +390,18 @@ pub(crate) struct Uncommitted {
 }
 
 impl Uncommitted {
-    /// Returns whether an entry of this size may be added. If nothing is uncommitted, any entry may
-    /// be, so that the limit can't block a large one forever.
+    /// Returns whether an entry of this size may be added. One entry that exceeds the limit by itself
+    /// may stand beside others that fill half of it. So a stream of small entries can't block a
+    /// large one forever, and a large one doesn't cause the refusal of every small one.
     pub(crate) fn has_room(&self, bytes: usize, bytes_max: usize) -> bool {
-        self.bytes == 0 || self.bytes.saturating_add(bytes) <= bytes_max
+        if bytes > bytes_max {
+            return self.bytes <= bytes_max / 2;
+        }
+        if self.bytes <= bytes_max {
+            return self.bytes.saturating_add(bytes) <= bytes_max;
+        }
+        let large = self.entries.iter().map(|(_, bytes)| *bytes).find(|bytes| *bytes > bytes_max);
+        large.is_some_and(|large| self.bytes - large + bytes <= bytes_max / 2)
     }
 
     pub(crate) fn add(&mut self, index: Index, bytes: usize) {

@@ -81,7 +81,8 @@ pub struct Config {
     /// Maximum size of the unacknowledged Appends per peer, in bytes. The last one may exceed it.
     pub inflight_bytes_max: usize,
     /// Maximum size of the entries that a leader has accepted but not committed yet, in bytes.
-    /// Beyond it, the leader refuses proposals.
+    /// Beyond it, the leader refuses proposals. One entry that is larger than this is accepted in
+    /// addition, beside others of half this size.
     pub uncommitted_bytes_max: usize,
     /// Size of the applied entries to keep in memory for followers that lag a little, in bytes.
     pub cache_bytes_max: usize,

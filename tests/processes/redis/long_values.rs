@@ -259,8 +259,6 @@ fn store_and_copy(value_mib: usize, budget_mib: u64) {
     for source in [path_in(&cluster, "present.obk"), archive.dir] {
         assert_restores(&cluster, &source, &memory, &TYPES, &value);
     }
-    export_and_import(&cluster, &TYPES, &value);
-    assert_within_budget(&cluster, budget_mib);
 
     // A new node gets a snapshot, and a node that was killed reads its log.
     let new = cluster.add_learner();
@@ -275,6 +273,9 @@ fn store_and_copy(value_mib: usize, budget_mib: u64) {
         succeed(&mut client, "READONLY", &value);
         assert_has(&mut client, &TYPES, &value);
     }
+    // The other types are exported as a hash is, and each would take half a minute.
+    succeed(&mut cluster.redis_client(1), "DEL list set zset", &value);
+    export_and_import(&cluster, &[TYPES[0], TYPES[1], TYPES[5]], &value);
     assert_within_budget(&cluster, budget_mib);
 }
 

@@ -22,6 +22,18 @@ fn steps() -> impl Strategy<Value = Vec<Step>> {
     prop::collection::vec(step, 0..60)
 }
 
+#[test]
+fn one_large_entry_and_some_small_ones_are_uncommitted_together() {
+    let mut uncommitted = Uncommitted::default();
+    for (index, bytes) in [(1, 10), (2, 500), (3, 40)] {
+        assert!(uncommitted.has_room(bytes, 100), "{bytes}");
+        uncommitted.add(Index(index), bytes);
+    }
+    assert!(!uncommitted.has_room(1, 100) && !uncommitted.has_room(500, 100));
+    uncommitted.on_commit(Index(2));
+    assert!(uncommitted.has_room(60, 100) && uncommitted.has_room(500, 100));
+}
+
 proptest! {
     #[test]
     fn the_window_counts_what_waits(messages_max in 0usize..6, bytes_max in 0usize..200, steps in steps()) {
