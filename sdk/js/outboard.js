@@ -19,8 +19,8 @@ import * as tables from "outboard:engine/tables@0.6.0";
 /**
  * A command. `help` begins with its name and its arguments, which determine how many there can be:
  * `VISIT page [count] -- …` or `FORGET page [page ...] -- …`. `keys` is the number of arguments at
- * the beginning that are keys, or `"all"`.
- * @typedef {{help: string, keys?: number | "all"} & (
+ * the beginning that are keys, or `"all"`. A write of the kind `frees` runs above `maxmemory`.
+ * @typedef {{help: string, keys?: number | "all", kinds?: ("frees" | "takes" | "feeds" | "tracks")[]} & (
  *   {write: (store: Store, ...words: string[]) => Reply} | {read: (store: View, ...words: string[]) => Reply}
  * )} Command
  */
@@ -143,6 +143,7 @@ export function engine({ name, version, layout, reads = [], commands }) {
     longArguments: false,
     commands: described.map(({ spec }) => spec),
   };
+  const kinds = described.flatMap(({ command, spec }) => (command.kinds ?? []).map((kind) => `${kind} ${spec.name}\n`));
 
   /** @type {(at: Moment, packed: Uint8Array) => Reply} */
   const call = (at, packed) => {
@@ -172,7 +173,7 @@ export function engine({ name, version, layout, reads = [], commands }) {
   };
 
   return {
-    commands: { describe: () => manifest, describeTables: () => "", open() {}, apply: run, query: run },
+    commands: { describe: () => manifest, describeTables: () => kinds.join(""), open() {}, apply: run, query: run },
     conversion: {
       convert() {
         throw "this engine converts no tables";

@@ -14,7 +14,7 @@ import sys
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from enum import Enum
-from typing import ClassVar, NewType, get_type_hints
+from typing import ClassVar, Literal, NewType, get_type_hints
 
 from componentize_py_types import Err
 from wit_world import exports
@@ -104,6 +104,7 @@ class Engine:
 
     def __init__(self, name: str, version: str, layout: str, reads: Sequence[str] = ()) -> None:
         self.commands: dict[bytes, _Command] = {}
+        self.description = ""
         layouts = [_layout(other) for other in reads]
         self.manifest = types.Manifest(name, version, _layout(layout), layouts, [], None, False, 1, False, False, [])
         Engine.current = self
@@ -117,6 +118,10 @@ class Engine:
         """Adds a command whose first parameter is a `Store`."""
         self._add(function, writes=True)
         return function
+
+    def declare(self, kind: Literal["frees", "takes", "feeds", "tracks"], *writes: Callable[..., Reply]) -> None:
+        """Declares the kind of some commands. Those of the kind `frees` run above `maxmemory`."""
+        self.description += "".join(f"{kind} {function.__name__.upper()}\n" for function in writes)
 
     def _add(self, function: Callable[..., Reply], writes: bool) -> None:
         name = function.__name__.upper()
@@ -247,7 +252,7 @@ class Commands(exports.Commands):
         return Engine.current.manifest
 
     def describe_tables(self) -> str:
-        return ""
+        return Engine.current.description
 
     def open(self) -> None:
         sys.stdout = _Log()

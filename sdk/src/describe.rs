@@ -5,7 +5,7 @@ use std::fmt::Write;
 
 use crate::conversion::Conversion;
 use crate::conversion::plan::ConvertRow;
-use crate::engine::{Command, Layout};
+use crate::engine::{Command, FEEDS, FREES, Layout, TAKES, TRACKS};
 use crate::extension::TableRange;
 use crate::guest::ExportedEngine;
 use crate::rows::{Encoding, Field};
@@ -18,6 +18,17 @@ pub fn part(out: &mut String, layout: Layout, commands: &[Command]) {
     let names: String = names.flat_map(|name| [" ", name]).collect();
     if !names.is_empty() {
         line(out, format_args!("commands{names}"));
+    }
+}
+
+/// Lists the commands of each kind that writes can declare.
+pub(crate) fn kinds(out: &mut String, commands: &[Command]) {
+    for (kind, flag) in [("frees", FREES), ("takes", TAKES), ("feeds", FEEDS), ("tracks", TRACKS)] {
+        let declared = commands.iter().filter(|command| command.code & flag != 0);
+        let names: String = declared.flat_map(|command| [" ", command.name]).collect();
+        if !names.is_empty() {
+            line(out, format_args!("{kind}{names}"));
+        }
     }
 }
 

@@ -2,7 +2,7 @@
 
 use std::sync::atomic::{AtomicU16, Ordering::Relaxed};
 
-use crate::engine::{Command, WAITS, name_code};
+use crate::engine::{Command, FLAGS, name_code};
 use crate::error::{Error, Result, until_zero};
 
 /// Finds the command or subcommand that these words call, in any case, and checks the number of its
@@ -40,7 +40,7 @@ fn has_name(command: &Command, code: u64, name: &[u8]) -> bool {
     let bars = code ^ (ONES * b'|' as u64);
     let has_bar = bars.wrapping_sub(ONES) & !bars & (ONES << 7) != 0;
     let is_same = |(known, given): (&u8, &u8)| known.eq_ignore_ascii_case(given) && *given != b'|';
-    command.code & !WAITS == code
+    command.code & !FLAGS == code
         && command.name.len() == name.len()
         && !has_bar
         && (name.len() <= 8 || command.name.as_bytes()[8..].iter().zip(&name[8..]).all(is_same))
@@ -51,7 +51,7 @@ fn has_name(command: &Command, code: u64, name: &[u8]) -> bool {
 fn search<'a>(commands: &'a [Command], code: u64, name: &[u8], hint: &AtomicU16) -> Option<&'a Command> {
     // Every round of a loop is metered, so this passes eight commands at a time.
     let may_have_it =
-        |eight: &[Command; 8]| eight.iter().fold(false, |is, command| is | (command.code & !WAITS == code));
+        |eight: &[Command; 8]| eight.iter().fold(false, |is, command| is | (command.code & !FLAGS == code));
     let eights = commands.as_chunks().0;
     let passed = 8 * eights.iter().position(may_have_it).unwrap_or(eights.len());
     let place = passed + commands[passed..].iter().position(|command| has_name(command, code, name))?;

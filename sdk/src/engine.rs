@@ -72,13 +72,27 @@ pub struct Command {
     pub arguments: ArgumentSpec,
     /// The function that runs the command.
     pub run: Handler,
-    /// [`name_code`] of the name. A lookup compares it before it compares names. The highest bit,
-    /// which no name sets, is [`WAITS`].
+    /// [`name_code`] of the name. A lookup compares it before it compares names. The bits that no
+    /// name sets are [`WAITS`], [`FREES`], [`TAKES`], [`FEEDS`] and [`TRACKS`].
     pub code: u64,
 }
 
 /// Set in [`Command::code`] if the command may let its client wait.
 pub const WAITS: u64 = 1 << 63;
+/// Set in [`Command::code`] by `#[command(write, frees)]`: the command removes data, or adds next
+/// to none. It runs above `maxmemory`.
+pub const FREES: u64 = 1 << 55;
+/// Set by `takes`: the command hands a job to a consumer, or acknowledges one. It runs above
+/// `maxmemory`. On a full disk, its whole transaction can use the reserve for consumers.
+pub const TAKES: u64 = 1 << 47;
+/// Set by `feeds`: the command adds a job to a queue. A full disk refuses a transaction with it,
+/// unless that also takes a job.
+pub const FEEDS: u64 = 1 << 39;
+/// Set by `tracks`: workers record their own state with the command. On a full disk, it can use a
+/// small share of the reserve for consumers.
+pub const TRACKS: u64 = 1 << 31;
+/// The bits of [`Command::code`] that do not belong to the name.
+pub(crate) const FLAGS: u64 = WAITS | FREES | TAKES | FEEDS | TRACKS;
 
 /// The function of a command. A write receives a [`Store`], a read a [`View`].
 #[derive(Copy, Clone)]
@@ -114,7 +128,7 @@ impl Engine {
             let command = &self.commands[one];
             let mut similar = index.last_like(command.code);
             while let Some(other) = similar {
-                let is_same = (command.code ^ self.commands[other].code) & !WAITS == 0
+                let is_same = (command.code ^ self.commands[other].code) & !FLAGS == 0
                     && command.name.eq_ignore_ascii_case(self.commands[other].name);
                 assert!(!is_same, "two commands have the same name");
                 similar = index.before(other);
@@ -283,7 +297,7 @@ impl NameIndex {
     pub(crate) const EMPTY: NameIndex = NameIndex { last: [None; _], before: [None; _] };
 
     const fn bucket(code: u64) -> usize {
-        let (mut word, mut rest) = (code & !WAITS, code & !WAITS);
+        let (mut word, mut rest) = (code & !FLAGS, code & !FLAGS);
         while rest != 0 {
             if rest as u8 == b'|' {
                 word = rest >> 8;

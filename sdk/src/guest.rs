@@ -69,7 +69,9 @@ impl<T: ExportedEngine> commands::Guest for T {
     }
 
     fn describe_tables() -> String {
-        crate::describe::of::<T>()
+        let mut text = crate::describe::of::<T>();
+        crate::describe::kinds(&mut text, T::ENGINE.commands);
+        text
     }
 
     fn open() {

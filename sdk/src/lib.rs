@@ -160,6 +160,10 @@ pub use waiting::Wait;
 ///
 /// `name = "ORDER|CANCEL"` is a subcommand, which clients call as `ORDER CANCEL …`. A command that
 /// may let its client [`Wait`] declares that: `#[command(write, waits)]`.
+///
+/// A write that removes data declares [`frees`](engine::FREES), so that it runs above `maxmemory`.
+/// The commands of a queue declare [`takes`](engine::TAKES), [`feeds`](engine::FEEDS) and
+/// [`tracks`](engine::TRACKS), so that its consumers go on while a disk is full.
 pub use outboard_sdk_macros::command;
 
 /// Turns a function into one that the node calls by itself, such as `#[hook(housekeeping)]`: see

@@ -42,7 +42,7 @@
 #[derive(Clone, Eq, PartialEq, Debug)]
 #[non_exhaustive]
 pub struct Wait {
-    /// The keys of the selected database at which something may appear: at most 1,024.
+    /// The keys of the selected database at which something may appear: at most 100,000.
     pub keys: Vec<Vec<u8>>,
     /// See [`Wait::class`].
     pub class: Vec<u8>,

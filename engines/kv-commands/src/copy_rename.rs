@@ -23,7 +23,7 @@ pub(crate) fn copy(store: &mut Store, source: Key, destination: Key, options: Co
 }
 
 /// RENAME key newkey -- moves the value to another key and replaces the value there.
-#[command(write)]
+#[command(write, frees)]
 pub(crate) fn rename(store: &mut Store, key: Key, newkey: Key) -> Result<()> {
     let mut keyspace = Keyspace::open(store);
     let mut from = keyspace.find(&key);
@@ -33,7 +33,7 @@ pub(crate) fn rename(store: &mut Store, key: Key, newkey: Key) -> Result<()> {
 
 /// RENAMENX key newkey -- moves the value to another key if there is no value there; 1 if it was
 /// moved, else 0.
-#[command(write)]
+#[command(write, frees)]
 pub(crate) fn renamenx(store: &mut Store, key: Key, newkey: Key) -> Result<i64> {
     let mut keyspace = Keyspace::open(store);
     let mut from = keyspace.find(&key);

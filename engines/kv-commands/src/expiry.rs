@@ -6,27 +6,27 @@ use crate::keyspace::{Keyspace, count_expiries, live, next_removal_ms};
 use crate::options::{ExpireOptions, Unit};
 
 /// EXPIRE key seconds [NX|XX|GT|LT] -- sets the time to live, in seconds; 1 if it was set, else 0.
-#[command(write)]
+#[command(write, frees)]
 pub(crate) fn expire(store: &mut Store, key: Key, seconds: Value, options: ExpireOptions) -> Result<i64> {
     set_expiry(store, "expire", &key, (Unit::Seconds, seconds), options)
 }
 
 /// PEXPIRE key ms [NX|XX|GT|LT] -- sets the time to live, in milliseconds; 1 if it was set, else 0.
-#[command(write)]
+#[command(write, frees)]
 pub(crate) fn pexpire(store: &mut Store, key: Key, ms: Value, options: ExpireOptions) -> Result<i64> {
     set_expiry(store, "pexpire", &key, (Unit::Ms, ms), options)
 }
 
 /// EXPIREAT key unix-seconds [NX|XX|GT|LT] -- sets when the key expires, in seconds since 1970; 1
 /// if it was set, else 0.
-#[command(write)]
+#[command(write, frees)]
 pub(crate) fn expireat(store: &mut Store, key: Key, seconds: Value, options: ExpireOptions) -> Result<i64> {
     set_expiry(store, "expireat", &key, (Unit::UnixSeconds, seconds), options)
 }
 
 /// PEXPIREAT key unix-ms [NX|XX|GT|LT] -- sets when the key expires, in milliseconds since 1970; 1
 /// if it was set, else 0.
-#[command(write)]
+#[command(write, frees)]
 pub(crate) fn pexpireat(store: &mut Store, key: Key, ms: Value, options: ExpireOptions) -> Result<i64> {
     set_expiry(store, "pexpireat", &key, (Unit::UnixMs, ms), options)
 }
@@ -60,7 +60,7 @@ pub(crate) fn pexpiretime(store: &View, key: Key) -> Result<i64> {
 }
 
 /// PERSIST key -- removes the time to live; 1 if the key had one, else 0.
-#[command(write)]
+#[command(write, frees)]
 pub(crate) fn persist(store: &mut Store, key: Key) -> Result<i64> {
     let mut keyspace = Keyspace::open(store);
     let mut slot = keyspace.find(&key);

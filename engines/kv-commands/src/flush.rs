@@ -14,14 +14,14 @@ use crate::keyspace::Keyspace;
 
 /// FLUSHALL [ASYNC|SYNC] -- removes all keys; with more than 15,000 keys it removes none and
 /// returns an error.
-#[command(write)]
+#[command(write, frees)]
 pub(crate) fn flushall(store: &mut Store, _when: FlushMode) -> Result<()> {
     flush(store)
 }
 
 /// FLUSHDB [ASYNC|SYNC] -- removes all keys; with more than 15,000 keys it removes none and returns
 /// an error.
-#[command(write)]
+#[command(write, frees)]
 pub(crate) fn flushdb(store: &mut Store, _when: FlushMode) -> Result<()> {
     flush(store)
 }

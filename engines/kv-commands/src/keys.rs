@@ -9,7 +9,7 @@ use crate::keyspace::{Keyspace, backlog, is_live, live};
 use crate::record::{COUNT, ORDER, PLACES, RECORDS, Record, place_bytes, split_order_key};
 
 /// DEL key [key ...] -- removes keys and returns how many there were.
-#[command(write)]
+#[command(write, frees)]
 pub(crate) fn del(store: &mut Store, keys: OneOrMore<Key>) -> Result<i64> {
     let mut keyspace = Keyspace::open(store);
     let mut removed = 0;
@@ -21,7 +21,7 @@ pub(crate) fn del(store: &mut Store, keys: OneOrMore<Key>) -> Result<i64> {
 }
 
 /// UNLINK key [key ...] -- removes keys and returns how many there were, like DEL.
-#[command(write)]
+#[command(write, frees)]
 pub(crate) fn unlink(store: &mut Store, keys: OneOrMore<Key>) -> Result<i64> {
     del(store, keys)
 }

@@ -57,7 +57,7 @@ pub(crate) fn cas(store: &mut Store, key: Key, expected: Value, new: Value) -> R
 }
 
 /// GETDEL key -- removes the key and returns its value, or nil.
-#[command(write)]
+#[command(write, frees)]
 pub(crate) fn getdel(store: &mut Store, key: Key) -> Result<Option<Record>> {
     let mut keyspace = Keyspace::open(store);
     let mut slot = keyspace.find(&key);
@@ -67,7 +67,7 @@ pub(crate) fn getdel(store: &mut Store, key: Key) -> Result<Option<Record>> {
 
 /// GETEX key [EX seconds|PX ms|EXAT unix-seconds|PXAT unix-ms|PERSIST] -- returns the value, or
 /// nil, and sets or removes its time to live.
-#[command(write)]
+#[command(write, frees)]
 pub(crate) fn getex(store: &mut Store, key: Key, option: GetexOption) -> Result<Option<Record>> {
     let mut keyspace = Keyspace::open(store);
     let now_ms = keyspace.now_ms();

@@ -32,7 +32,7 @@ pub struct Transaction<'a> {
 }
 
 /// A set of watched keys. It lasts until a transaction uses it ([`Transaction::if_unchanged`]), but
-/// at most ten minutes. If it is dropped unused, it expires on the cluster.
+/// at most a day. If it is dropped unused, it expires on the cluster.
 #[derive(Debug)]
 #[must_use = "a watch has no effect unless a transaction uses it"]
 pub struct Watch {

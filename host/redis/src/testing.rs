@@ -35,6 +35,7 @@ pub(crate) fn manifest() -> Arc<Manifest> {
         long_arguments: false,
         modules: Vec::new(),
         categories: Vec::new(),
+        kinds: Vec::new(),
         commands: vec![
             command("GET", "GET key -- the value, or nil.", false, 1, Some(1), 1),
             command("SET", "SET key value [NX|XX] -- stores the value.", true, 2, None, 1),

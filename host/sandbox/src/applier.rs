@@ -31,9 +31,11 @@ use crate::sandbox::Sandbox;
 use crate::spares::{Spare, Spares};
 use bytes::Bytes;
 use outboard_store::{Change, RangeIter, RecordIter, StoreError, Table, Transaction, View};
+use outboard_wire::FORMAT_LEVEL;
 use outboard_wire::engine_log::Source;
 use outboard_wire::entry_limits::{EntryLimits, Limit};
 use outboard_wire::invocation::Invocation;
+use outboard_wire::level::Feature;
 use outboard_wire::manifest::CommandSpec;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -47,7 +49,7 @@ pub struct Applier {
     base_limits: Limits,
     /// What the cluster has set.
     entry_limits: Option<EntryLimits>,
-    is_level_zero: bool,
+    format_level: u8,
     /// Ends the running command when it is set.
     cancel: Option<Arc<AtomicBool>>,
     warm: Option<Box<Instance>>,
@@ -79,7 +81,7 @@ impl Applier {
             limits: sandbox.limits().clone(),
             base_limits: sandbox.limits().clone(),
             entry_limits: None,
-            is_level_zero: false,
+            format_level: FORMAT_LEVEL,
             cancel: None,
             warm: None,
             spares: sandbox.spares().clone(),
@@ -95,14 +97,29 @@ impl Applier {
         }
     }
 
-    /// Selects the prices and limits for the next entries: those of format level 0, or the current
-    /// ones.
-    pub fn set_level_zero(&mut self, is_level_zero: bool) {
-        if is_level_zero != self.is_level_zero {
-            self.is_level_zero = is_level_zero;
-            self.limits = if is_level_zero { level_zero::limits(&self.base_limits) } else { self.base_limits.clone() };
+    /// Selects the prices and the fixed limits of this format level for the next entries.
+    #[inline]
+    pub fn set_format_level(&mut self, level: u8) {
+        if level != self.format_level {
+            self.change_format_level(level);
+        }
+    }
+
+    #[cold]
+    fn change_format_level(&mut self, level: u8) {
+        let was_level_zero = self.is_level_zero();
+        self.format_level = level;
+        if self.is_level_zero() != was_level_zero {
+            self.limits = if was_level_zero { self.base_limits.clone() } else { level_zero::limits(&self.base_limits) };
             (self.entry_limits, self.warm) = (None, None);
         }
+        if let Some(warm) = &mut self.warm {
+            warm.set_format_level(level);
+        }
+    }
+
+    fn is_level_zero(&self) -> bool {
+        !Feature::Levels.is_in(self.format_level)
     }
 
     /// Selects the limits for the next entries: those that the cluster has set, with the prices of
@@ -357,12 +374,14 @@ impl Applier {
         let mut instance = match spare {
             Some(Spare { mut instance, is_open: true }) => {
                 self.log.add_lines(&self.component, &Source::Open, instance.take_lines());
-                return Ok(instance.adopted(self.generation, &self.limits));
+                let mut instance = instance.adopted(self.generation, &self.limits);
+                instance.set_format_level(self.format_level);
+                return Ok(instance);
             }
             Some(Spare { instance, is_open: false }) => instance.adopted(self.generation, &self.limits),
             None => Instance::start(&self.component, self.generation, &self.limits)?,
         };
-        instance.set_level_zero(self.is_level_zero);
+        instance.set_format_level(self.format_level);
         let tables = take_tables(&mut self.placeholder, txn);
         let (tables, opened) = instance.open(tables, self.limits.open_fuel);
         restore_tables(&mut self.placeholder, txn, tables);
@@ -388,7 +407,7 @@ impl Applier {
         if let Some(flag) = self.cancel.clone() {
             instance.watch(fuel, Box::new(move || !flag.load(Ordering::Relaxed)));
         }
-        let is_level_zero = self.is_level_zero;
+        let is_level_zero = self.is_level_zero();
         self.messages = Messages::default();
         instance.begin_entry();
         for (place, call) in calls.iter().enumerate() {

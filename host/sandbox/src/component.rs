@@ -147,7 +147,8 @@ impl Component {
 
     /// The format level from which all members of a cluster can run the component.
     pub fn format_level(&self) -> u8 {
-        self.code.contract.format_level()
+        let of_kinds = if self.manifest.kinds.is_empty() { 0 } else { Feature::ConsumerReserve.level() };
+        self.code.contract.format_level().max(of_kinds)
     }
 
     /// Whether the engine keeps a command within the key patterns of its client.

@@ -5,13 +5,13 @@
 //! in the state machine's `tests/allowance.rs`.
 
 use outboard_wire::entry_limits::{EntryLimits, Limit};
-use outboard_wire::limits::WAIT_KEYS_MAX;
+use outboard_wire::limits::{FEW_KEYS_MAX, WAIT_KEYS_MAX};
 use wasmtime::Trap;
 
 use crate::host::Host;
 use crate::limits::{
-    CORE_INSTANCES_MAX, FUNCTION_TABLES_MAX, GUEST_STACK_BYTES, KEY_BYTES_MAX, Limits, MEMORIES_MAX,
-    REJECTION_BYTES_MAX, TABLE_ELEMENTS_MAX, VALUE_BYTES_MAX, WAIT_BYTES_MAX,
+    CORE_INSTANCES_MAX, FEW_KEYS_WAIT_BYTES_MAX, FUNCTION_TABLES_MAX, GUEST_STACK_BYTES, KEY_BYTES_MAX, Limits,
+    MEMORIES_MAX, REJECTION_BYTES_MAX, TABLE_ELEMENTS_MAX, VALUE_BYTES_MAX, WAIT_BYTES_MAX,
 };
 use crate::outcome::{Failure, Part};
 
@@ -24,7 +24,9 @@ impl Failure {
             Failure::TooLarge(Part::Writes) => Some(Limit::Writes),
             Failure::TooLarge(Part::Replies) => Some(Limit::Replies),
             Failure::TooLarge(Part::Messages) => Some(Limit::Command),
-            Failure::TooLarge(Part::Key | Part::Value | Part::Wait | Part::Rejection | Part::Tables)
+            Failure::TooLarge(
+                Part::Key | Part::Value | Part::Wait | Part::FewKeysWait | Part::Rejection | Part::Tables,
+            )
             | Failure::Trapped
             | Failure::MalformedReply
             | Failure::ReadOnly
@@ -61,6 +63,10 @@ impl Part {
             Part::Wait => format!(
                 "waited at more than {WAIT_KEYS_MAX} keys or with more than {WAIT_BYTES_MAX} bytes, a fixed limit; \
                  wait at fewer keys"
+            ),
+            Part::FewKeysWait => format!(
+                "waited at more than {FEW_KEYS_MAX} keys or with more than {FEW_KEYS_WAIT_BYTES_MAX} bytes, a fixed \
+                 limit; wait at fewer keys"
             ),
             Part::Rejection => format!("returned an error of more than {REJECTION_BYTES_MAX} bytes, a fixed limit"),
             Part::Tables => "has cleared or swapped too many different tables, a fixed limit".to_owned(),

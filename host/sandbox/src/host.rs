@@ -27,6 +27,8 @@ pub(crate) struct Host {
     pub(crate) generation: u32,
     /// Whether the prices and limits of format level 0 apply (`level_zero.rs`).
     pub(crate) is_level_zero: bool,
+    /// Whether a wait has the limits of the format levels before 8.
+    pub(crate) has_few_keys: bool,
     pub(crate) limits: Limits,
     pub(crate) phase: Phase,
     pub(crate) tables: Tables,
@@ -211,6 +213,7 @@ impl Host {
             engine,
             generation,
             is_level_zero: false,
+            has_few_keys: false,
             limits: limits.clone(),
             phase: Phase::Describe,
             tables: Tables::Closed,

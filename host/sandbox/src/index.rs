@@ -28,6 +28,11 @@ pub(crate) fn of(table: Table) -> Option<Table> {
     (number & (INDEXED | INDEX) == INDEXED).then(|| Table::engine(table.generation(), number ^ (INDEXED | INDEX)))
 }
 
+/// Whether the host keeps an index of this table.
+pub fn is_indexed(table: Table) -> bool {
+    of(table).is_some()
+}
+
 /// Whether the host has created this table as an index.
 pub fn is_index(table: Table) -> bool {
     table.number() & INDEX != 0

@@ -30,6 +30,7 @@ use outboard_wire::engine_log::Level;
 use outboard_wire::hooks::Hook;
 use outboard_wire::invocation::Invocation;
 use outboard_wire::key_stats::KeyStats;
+use outboard_wire::level::Feature;
 use outboard_wire::sender::{Sender, SentLimits};
 
 /// It is boxed, because its owners move it for every command.
@@ -123,9 +124,11 @@ impl Instance {
         self.store.data_mut().memory.turn = Some(turn);
     }
 
-    /// Selects the prices and limits of format level 0, or the current ones.
-    pub(crate) fn set_level_zero(&mut self, is_level_zero: bool) {
-        self.store.data_mut().is_level_zero = is_level_zero;
+    /// Selects the prices and limits of this format level.
+    pub(crate) fn set_format_level(&mut self, level: u8) {
+        let host = self.store.data_mut();
+        host.is_level_zero = !Feature::Levels.is_in(level);
+        host.has_few_keys = !Feature::ManyKeys.is_in(level);
     }
 
     /// Lets the engine fill its caches from `tables`, which are always returned.

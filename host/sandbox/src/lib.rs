@@ -74,7 +74,7 @@ pub use converter::{Converter, copy_changes};
 pub use effects::{Effects, Report, queue_key};
 pub use engine_log::{EngineLog, Messages};
 pub use host::key_hash;
-pub use index::is_index;
+pub use index::{is_index, is_indexed};
 pub use installed::Installation;
 pub use limits::{
     GUEST_STACK_BYTES, INDEXED_KEY_BYTES_MAX, KEY_BYTES_MAX, LOG_LINE_BYTES_MAX, Limits, REJECTION_BYTES_MAX,

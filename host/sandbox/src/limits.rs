@@ -30,7 +30,11 @@ pub(crate) const EVENT_BYTES_MAX: usize = 64;
 /// Maximum length of the class of a waiting client, in bytes.
 pub(crate) const WAIT_CLASS_BYTES_MAX: usize = 64 << 10;
 /// Maximum size of the keys, the class and the next command of a waiting client, in bytes.
-pub(crate) const WAIT_BYTES_MAX: usize = 1 << 20;
+pub(crate) const WAIT_BYTES_MAX: usize = 64 << 20;
+/// The same before format level 8.
+pub(crate) const FEW_KEYS_WAIT_BYTES_MAX: usize = 1 << 20;
+/// Maximum number of words of that command. It is enough for an argument beside each key.
+pub(crate) const WAIT_RETRY_WORDS_MAX: usize = 1 << 18;
 /// Maximum number of patterns that are tried to count the subscribers of a channel.
 pub(crate) const PATTERNS_TRIED_MAX: usize = 1_000;
 /// Maximum length of a log line, in bytes. Longer lines are truncated.

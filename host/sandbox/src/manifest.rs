@@ -8,7 +8,7 @@ use outboard_access::Categories;
 use outboard_tables::{DESCRIPTION_BYTES_MAX, Description, Malformed, Module, Part, range_of};
 use outboard_wire::command::{Conversion, Layout};
 use outboard_wire::hooks::Hook;
-use outboard_wire::manifest::{CommandSpec, KeyPositions, Manifest, ModuleSpec};
+use outboard_wire::manifest::{CommandSpec, KeyPositions, Manifest, ModuleSpec, WriteKind};
 
 const NAME_BYTES_MAX: usize = 64;
 const VERSION_BYTES_MAX: usize = 64;
@@ -100,6 +100,7 @@ pub(crate) fn checked(manifest: WitManifest, contract: Contract) -> Result<Manif
         commands,
         modules: Vec::new(),
         categories: Vec::new(),
+        kinds: Vec::new(),
     })
 }
 
@@ -120,8 +121,8 @@ pub(crate) fn checked_exceptions(
     Ok(exceptions)
 }
 
-/// Returns the description of the tables, or its first error. Adds the modules and the categories that
-/// it names to the manifest.
+/// Returns the description of the tables, or its first error. Adds the modules, the categories and
+/// the kinds of writes that it names to the manifest.
 pub(crate) fn checked_tables(text: &str, manifest: &mut Manifest) -> Result<Description, String> {
     check(text.len() <= DESCRIPTION_BYTES_MAX, || {
         format!("the description of its tables has more than {DESCRIPTION_BYTES_MAX} bytes")
@@ -148,6 +149,17 @@ pub(crate) fn checked_tables(text: &str, manifest: &mut Manifest) -> Result<Desc
         let categories = names.split(' ').try_fold(Categories::NONE, add);
         let categories = categories.map_err(|name| format!("@{name} of {command} is not an ACL category of Redis"))?;
         manifest.categories.push((command.to_owned(), categories));
+    }
+    for (word, commands) in text.lines().filter_map(|line| line.split_once(' ')) {
+        let Some(kind) = WriteKind::named(word) else { continue };
+        for command in commands.split(' ') {
+            check(manifest.commands.iter().any(|spec| spec.name == command && spec.writes), || {
+                format!("it declares that {command} {word}, which is not among its writes")
+            })?;
+            if !manifest.declares(command.as_bytes(), kind) {
+                manifest.kinds.push((command.to_owned(), kind));
+            }
+        }
     }
     Ok(tables)
 }

@@ -115,6 +115,8 @@ pub enum Part {
     Value,
     /// The keys, the class or the next command of a waiting client.
     Wait,
+    /// The same before format level 8, which has lower limits.
+    FewKeysWait,
     /// The text of a rejection.
     Rejection,
     /// The number of tables that were cleared or swapped.

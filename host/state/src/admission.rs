@@ -8,7 +8,8 @@ use outboard_sandbox::{CommandSpec, Component};
 use outboard_wire::client::{RequestId, Response, in_transaction};
 use outboard_wire::entry_limits::{EntryLimits, Oversize, RequestLimits};
 use outboard_wire::invocation::{Invocation, OwnedInvocation};
-use outboard_wire::limits::{ARGUMENTS_MAX, KEY_BYTES_MAX, VALUE_BYTES_MAX, WATCHER_KEYS_MAX};
+use outboard_wire::level::Feature;
+use outboard_wire::limits::{ARGUMENTS_MAX, FEW_KEYS_MAX, KEY_BYTES_MAX, VALUE_BYTES_MAX, WATCHER_KEYS_MAX};
 use outboard_wire::passwords::WithPassword;
 use outboard_wire::subscribers::Publish;
 
@@ -130,10 +131,16 @@ pub fn admit_all(
     Ok(())
 }
 
-/// Checks the keys of a request to watch them.
-pub fn admit_keys(keys: &[Bytes]) -> Result<(), Response> {
-    if !(1..=WATCHER_KEYS_MAX).contains(&keys.len()) {
-        return Err(Response::Rejected(format!("ERR 1 to {WATCHER_KEYS_MAX} keys can be watched")));
+/// Checks the keys of a request to watch them, in a cluster with this state.
+pub fn admit_keys(control: &Control, keys: &[Bytes]) -> Result<(), Response> {
+    let keys_max = if control.has(Feature::ManyKeys) { WATCHER_KEYS_MAX } else { FEW_KEYS_MAX };
+    if !(1..=keys_max).contains(&keys.len()) {
+        let way_out = if keys.is_empty() { "" } else { "; divide the transaction, or use a script" };
+        return Err(Response::Rejected(format!("ERR 1 to {keys_max} keys can be watched{way_out}")));
+    }
+    let limits = RequestLimits { entry: control.allowance.limits(), ..RequestLimits::default() };
+    if keys.len() > FEW_KEYS_MAX && keys.iter().map(Bytes::len).sum::<usize>() > limits.command_bytes() {
+        return Err(too_large(&limits, Oversize::Command).response);
     }
     if keys.iter().any(|key| key.len() > KEY_BYTES_MAX) {
         return Err(Response::Rejected(format!("ERR a key is longer than {KEY_BYTES_MAX} bytes")));

@@ -33,6 +33,10 @@ use crate::{
 /// key and value: its approximate overhead on disk.
 pub const RECORD_BYTES: usize = 32;
 
+fn record_size(key: &[u8], value: Option<&[u8]>) -> u64 {
+    value.map_or(0, |value| (RECORD_BYTES + key::PREFIX_BYTES + key.len() + value.len()) as u64)
+}
+
 /// Collects the writes of the commands in a batch. The writes of the current command are separate
 /// until they are kept or discarded.
 pub struct Transaction {
@@ -239,17 +243,25 @@ impl Transaction {
     /// Returns by how many bytes the current command's writes enlarge the tables, or 0 if they do
     /// not. A record counts with its key including the table, its value, and [`RECORD_BYTES`].
     pub fn command_growth(&self) -> Result<u64, StoreError> {
-        let size = |key: &[u8], value: Option<&[u8]>| {
-            value.map_or(0, |value| (RECORD_BYTES + key::PREFIX_BYTES + key.len() + value.len()) as u64)
-        };
-        let mut added: u64 = self.command_writes().map(|(_, key, value)| size(key, value)).sum();
+        let mut added: u64 = self.command_writes().map(|(_, key, value)| record_size(key, value)).sum();
         for (table, key, _) in self.command_writes() {
             if added == 0 {
                 break;
             }
-            added = added.saturating_sub(size(key, self.before_command(table, key)?.as_deref()));
+            added = added.saturating_sub(record_size(key, self.before_command(table, key)?.as_deref()));
         }
         Ok(added)
+    }
+
+    /// Works like [`Transaction::command_growth`] for writes that make the tables smaller.
+    pub fn command_shrinkage(&self) -> Result<u64, StoreError> {
+        let mut added = 0;
+        let mut removed = 0;
+        for (table, key, value) in self.command_writes() {
+            added += record_size(key, value);
+            removed += record_size(key, self.before_command(table, key)?.as_deref());
+        }
+        Ok(removed.saturating_sub(added))
     }
 
     /// Returns the current command's writes, sorted by (table, key), with the last write of each

@@ -37,6 +37,14 @@ const COMMANDS: [(Hook, &str, bool, u32, Option<u32>); 20] = [
     (Hook::CheckAccess, "HOUSEKEEPING-CHECK", false, 1, None),
 ];
 
+/// The writes that run above `maxmemory` if an engine declares no kinds of writes, as none could
+/// before format level 8. The list is frozen.
+pub(crate) const FREEING_BY_NAME: &str = "BLMPOP,BLPOP,BRPOP,BZMPOP,BZPOPMAX,BZPOPMIN,DEL,DELEX,DELIFEQ,EXPIRE,\
+    EXPIREAT,FLUSHALL,FLUSHDB,FUNCTION|DELETE,FUNCTION|FLUSH,GETDEL,GETEX,HDEL,HEXPIRE,HEXPIREAT,HGETDEL,HGETEX,\
+    HPERSIST,HPEXPIRE,HPEXPIREAT,LMPOP,LPOP,LREM,LTRIM,MOVE,PERSIST,PEXPIRE,PEXPIREAT,RENAME,RENAMENX,RPOP,SMOVE,SPOP,\
+    SREM,SWAPDB,UNLINK,XACK,XACKDEL,XAUTOCLAIM,XCFGSET,XCLAIM,XDEL,XDELEX,XGROUP|DELCONSUMER,XGROUP|DESTROY,\
+    XGROUP|SETID,XNACK,XREADGROUP,XTRIM,ZMPOP,ZPOPMAX,ZPOPMIN,ZREM,ZREMRANGEBYLEX,ZREMRANGEBYRANK,ZREMRANGEBYSCORE";
+
 const QUEUES: [(TimerQueue, &str); 2] = [(TimerQueue::Pending, "PENDING"), (TimerQueue::Failed, "FAILED")];
 const SCOPES: [(ExportScope, &str); 3] =
     [(ExportScope::All, "ALL"), (ExportScope::Database, "DATABASE"), (ExportScope::Key, "KEY")];

@@ -241,6 +241,11 @@ pub enum Command<'a> {
     Audit(Box<NoteBatch>),
     /// Changes the slots of archives.
     Archive(Box<ArchiveChange>),
+    /// Sets by how much consumers may make the tables larger, until no disk is full any more.
+    ConsumerReserve {
+        /// The size of the reserve, in bytes.
+        bytes: u64,
+    },
 }
 
 /// A command has exceeded a limit that an admin can raise.
@@ -289,6 +294,7 @@ numbered!(Command<'a> {
     31 => Rebuild(selection),
     32 => Audit(notes),
     33 => Archive(change),
+    34 => ConsumerReserve { bytes },
 });
 
 /// Command numbers that are recognized in an entry without decoding it.
@@ -352,6 +358,7 @@ impl<'a> Command<'a> {
             | Command::Rebuild(_)
             | Command::Audit(_)
             | Command::Archive(_)
+            | Command::ConsumerReserve { .. }
             | Command::StepTimeBack { .. } => None,
         }
     }
@@ -379,6 +386,7 @@ impl<'a> Command<'a> {
             Command::Rebuild(_) => Feature::ModuleData,
             Command::Audit(_) => Feature::Audit,
             Command::Archive(_) => Feature::Archives,
+            Command::ConsumerReserve { .. } => Feature::ConsumerReserve,
             Command::EngineReturn(_) => Feature::NamedLoss,
             Command::EngineChecked { .. } | Command::EngineAllowLoss { .. } => Feature::ConversionCheck,
             Command::Engine(_)

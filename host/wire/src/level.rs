@@ -132,7 +132,7 @@ features! {
         LongerValues,
         /// A watcher and a blocked command can have many keys.
         ManyKeys,
-        /// Consumers can use a reserve while a disk is full.
+        /// Consumers can use a reserve while a disk is full, and engines can declare kinds of writes.
         ConsumerReserve,
         /// Nodes understand the requests of each other's [listeners](crate::bulk::BulkHeader::Listener).
         ClusterClients,

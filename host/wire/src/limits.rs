@@ -77,17 +77,19 @@ pub const SESSION_IDLE_MS_MAX: u64 = 3_600_000;
 
 /// Maximum number of watchers in the cluster. When it is exceeded, the client with the most
 /// watchers loses its least recently used one.
-pub const WATCHERS_MAX: usize = 10_000;
+pub const WATCHERS_MAX: usize = 65_536;
 /// Maximum number of watchers of one client. The clients of a node's own listeners count as one
 /// client. When it is exceeded, the client's least recently used watcher is invalidated.
-pub const WATCHERS_PER_CLIENT_MAX: usize = 5_000;
+pub const WATCHERS_PER_CLIENT_MAX: usize = 32_768;
 /// Maximum number of keys of one watcher. Requests beyond it are rejected.
-pub const WATCHER_KEYS_MAX: usize = 1_024;
+pub const WATCHER_KEYS_MAX: usize = 100_000;
+/// Maximum number of keys of one watcher or blocked command before format level 8.
+pub const FEW_KEYS_MAX: usize = 1_024;
 /// Maximum number of keys of all watchers together. When it is exceeded, the client that watches
 /// the most keys loses its least recently used watcher.
-pub const WATCHED_KEYS_MAX: usize = 1 << 18;
-/// Time after which an unused watcher is invalidated, in milliseconds of log time.
-pub const WATCHER_AGE_MS_MAX: u64 = 600_000;
+pub const WATCHED_KEYS_MAX: usize = 1 << 19;
+/// Time after which an unused watcher is invalidated, in milliseconds of log time: a day.
+pub const WATCHER_AGE_MS_MAX: u64 = 24 * 3_600_000;
 
 /// Maximum number of commands in a transaction before format level 4.
 pub const TRANSACTION_COMMANDS_MAX: usize = 1_024;
@@ -142,12 +144,19 @@ pub const DISK_RESERVE_BYTES_MAX: u64 = 4 << 30;
 /// to be able to start on a full disk.
 pub const DISK_BALLAST_BYTES_MAX: u64 = 256 << 20;
 /// Maximum growth of the tables by one command while a voter's disk is full, in bytes. Commands
-/// beyond it are rejected. It is enough for a counter that gains a digit, and less than any new
-/// record needs.
+/// beyond it need the reserve for consumers. It is enough for a counter that gains a digit, and less
+/// than any new record needs.
 pub const FULL_DISK_COMMAND_GROWTH_MAX: u64 = 16;
-/// Maximum growth of the tables by all commands together while a voter's disk is full, in bytes.
-/// Beyond it, every command that makes the tables larger is rejected.
+/// Maximum growth of the tables by all such commands together, in bytes.
 pub const FULL_DISK_GROWTH_MAX: u64 = 1 << 20;
+/// The consumers of queues may use one in this many bytes of a full disk's reserve, or of its free
+/// space if that is less. Beyond it, their writes are rejected too.
+pub const CONSUMER_RESERVE_PART: u64 = 8;
+/// Writes of one form with which workers record their state may use one in this many bytes of the
+/// reserve for consumers. Each job that is taken renews a part of this share.
+pub const TRACKING_SHARE_PART: u64 = 16;
+/// Maximum growth of the tables by such a write outside of a transaction or script, in bytes.
+pub const TRACKING_COMMAND_GROWTH_MAX: u64 = 512;
 
 /// Maximum number of nodes in a cluster. More nodes would make it slower, not safer.
 pub const MEMBERS_MAX: usize = 15;
@@ -195,9 +204,9 @@ pub const CHANGES_WAIT_MAX: Duration = Duration::from_secs(10);
 pub const CHANGES_REPLY_BYTES: usize = 1 << 20;
 
 /// Maximum number of keys at which one blocked command waits. Beyond it, the command fails.
-pub const WAIT_KEYS_MAX: usize = 1_024;
+pub const WAIT_KEYS_MAX: usize = 100_000;
 /// Maximum number of keys at which all blocked commands together wait. Further ones are answered
-/// with `Overloaded`, and ask again.
+/// with `Overloaded`, and ask again. A command's keys beyond the first 1,024 count as 1/32 each.
 pub const WAITED_KEYS_MAX: usize = 200_000;
 /// Time within which a blocked command must use its turn. After that, the next one gets a turn too.
 pub const TURN_TIME: Duration = Duration::from_millis(100);

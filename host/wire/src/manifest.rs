@@ -1,6 +1,7 @@
 //! What an engine says about itself. The sandbox reads and checks it; listeners learn the engine's
 //! commands from it.
 
+use crate::adapter::FREEING_BY_NAME;
 use crate::command::{Conversion, Layout};
 use crate::hooks::Hook;
 use outboard_access::Categories;
@@ -40,6 +41,34 @@ pub struct Manifest {
     pub modules: Vec<ModuleSpec>,
     /// The commands for which that description declares ACL categories.
     pub categories: Vec<(String, Categories)>,
+    /// The writes for which it declares a kind. A command can have several.
+    pub kinds: Vec<(String, WriteKind)>,
+}
+
+/// What a write does to the space and the queues of an engine.
+#[derive(Copy, Clone, Eq, PartialEq, Debug)]
+pub enum WriteKind {
+    /// It removes data, or adds next to none.
+    Frees,
+    /// It hands a job to a consumer, or acknowledges one.
+    Takes,
+    /// It adds a job to a queue.
+    Feeds,
+    /// Workers record their own state with it.
+    Tracks,
+}
+
+impl WriteKind {
+    /// The kind whose line in the description of an engine begins with this word.
+    pub fn named(word: &str) -> Option<WriteKind> {
+        match word {
+            "frees" => Some(WriteKind::Frees),
+            "takes" => Some(WriteKind::Takes),
+            "feeds" => Some(WriteKind::Feeds),
+            "tracks" => Some(WriteKind::Tracks),
+            _ => None,
+        }
+    }
 }
 
 /// The description of a module.
@@ -63,6 +92,18 @@ impl Manifest {
     /// The commands that users are shown: all but those of hooks.
     pub fn listed_commands(&self) -> impl Iterator<Item = &CommandSpec> {
         self.commands.iter().filter(|command| !command.is_hook())
+    }
+
+    /// Whether the engine declares this kind for the command with this name, in any case.
+    pub fn declares(&self, name: &[u8], kind: WriteKind) -> bool {
+        self.kinds.iter().any(|(known, declared)| *declared == kind && known.as_bytes().eq_ignore_ascii_case(name))
+    }
+
+    /// The names of the writes that run above `maxmemory`.
+    pub fn freeing_commands(&self) -> impl Iterator<Item = &str> {
+        let declared = self.kinds.iter().filter(|(_, kind)| matches!(kind, WriteKind::Frees | WriteKind::Takes));
+        let assumed = self.kinds.is_empty().then(|| FREEING_BY_NAME.split(','));
+        declared.map(|(name, _)| name.as_str()).chain(assumed.into_iter().flatten())
     }
 
     /// Whether a transaction can continue after a rejected command. The instance of an engine with

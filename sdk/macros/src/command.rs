@@ -1,5 +1,5 @@
 //! Implements `#[command(write)]` and `#[command(read)]`, each with an optional `name = "…"` and
-//! `waits`.
+//! `waits`. A write can also declare its [`KINDS`].
 
 use proc_macro2::{Span, TokenStream};
 use quote::{ToTokens, format_ident, quote};
@@ -8,10 +8,14 @@ use syn::parse::{Parse, ParseStream};
 use syn::spanned::Spanned;
 use syn::{Error, Expr, ExprLit, FnArg, Ident, ItemFn, Lit, LitStr, Meta, Result, Token, Type};
 
+/// What a write can declare about its effect on space and queues.
+const KINDS: [&str; 4] = ["frees", "takes", "feeds", "tracks"];
+
 /// The arguments of the attribute.
 pub(crate) struct Attribute {
     writes: bool,
     waits: bool,
+    kinds: Vec<Ident>,
     name: Option<LitStr>,
 }
 
@@ -24,16 +28,21 @@ impl Parse for Attribute {
             "read" => false,
             _ => return Err(Error::new(word.span(), direction)),
         };
-        let mut attribute = Attribute { writes, waits: false, name: None };
+        let mut attribute = Attribute { writes, waits: false, kinds: Vec::new(), name: None };
         while input.parse::<Option<Token![,]>>()?.is_some() && !input.is_empty() {
             let key: Ident = input.call(Ident::parse_any)?;
             if key == "waits" {
                 attribute.waits = true;
+            } else if KINDS.iter().any(|kind| key == kind) {
+                if !writes {
+                    return Err(Error::new(key.span(), format!("only a command that writes can declare `{key}`")));
+                }
+                attribute.kinds.push(key);
             } else if key == "name" {
                 input.parse::<Token![=]>()?;
                 attribute.name = Some(input.parse()?);
             } else {
-                return Err(Error::new(key.span(), "expected name = \"…\" or waits"));
+                return Err(Error::new(key.span(), "expected name = \"…\", waits, frees, takes, feeds or tracks"));
             }
         }
         Ok(attribute)
@@ -62,6 +71,7 @@ pub(crate) fn expand(attribute: &Attribute, function: &ItemFn) -> Result<TokenSt
     let (second_word, first_spec) =
         if name.contains('|') { (quote!(args.take()?;), quote!(ONE)) } else { (quote!(), quote!(EMPTY)) };
     let waits = attribute.waits.then(|| quote!(| ::outboard_sdk::engine::WAITS));
+    let kinds = attribute.kinds.iter().map(|kind| format_ident!("{}", kind.to_string().to_ascii_uppercase()));
     let function = crate::print::redirect(function.to_token_stream());
 
     Ok(quote! {
@@ -89,7 +99,8 @@ pub(crate) fn expand(attribute: &Attribute, function: &ItemFn) -> Result<TokenSt
                     arguments: ::outboard_sdk::ArgumentSpec::#first_spec
                         #(.then(<#parsed as ::outboard_sdk::FromArgs>::SPEC))*,
                     run: ::outboard_sdk::Handler::#variant(outboard_run),
-                    code: ::outboard_sdk::engine::name_code(#name.as_bytes()) #waits,
+                    code: ::outboard_sdk::engine::name_code(#name.as_bytes()) #waits
+                        #(| ::outboard_sdk::engine::#kinds)*,
                 }
             };
         }

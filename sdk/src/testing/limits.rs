@@ -16,11 +16,11 @@ use crate::shape::KeyPositions;
 use crate::store::{Pair, ReadTables, Tables};
 use crate::waiting::Wait;
 
-const RETRY_WORDS_MAX: usize = 1 << 16;
+const RETRY_WORDS_MAX: usize = 1 << 18;
 const INDEXED_KEY_BYTES_MAX: usize = KEY_BYTES_MAX - 7;
 const EVENT_BYTES_MAX: usize = 64;
 const WAIT_CLASS_BYTES_MAX: usize = 64 << 10;
-const WAIT_BYTES_MAX: usize = 1 << 20;
+const WAIT_BYTES_MAX: usize = 64 << 20;
 /// What a record, a message or a wake counts in addition to its bytes.
 const OVERHEAD_BYTES: usize = 64;
 const INDEXED: u32 = 1 << 31;

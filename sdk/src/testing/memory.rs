@@ -14,7 +14,7 @@ pub(super) const KEY_BYTES_MAX: usize = (64 << 10) - 9;
 pub(super) const VALUE_BYTES_MAX: usize = (1 << 20) + 256;
 const COMMAND_BYTES_MAX: usize = 32 << 20;
 const PAGE_BYTES_MAX: usize = 4 << 20;
-pub(super) const WAIT_KEYS_MAX: usize = 1024;
+pub(super) const WAIT_KEYS_MAX: usize = 100_000;
 
 /// Ordered tables in memory, with an undo log for the running command.
 #[derive(Clone, Default)]

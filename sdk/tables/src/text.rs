@@ -52,6 +52,10 @@ fn add(description: &mut Description, words: &[&str]) -> Option<()> {
         let part = Part { name: name(layout)?, first, ..Part::default() };
         return description.part(first).is_none().then(|| description.parts.push(part));
     }
+    // These lines concern no table, so an engine without parts can have them too.
+    if let ["frees" | "takes" | "feeds" | "tracks", commands @ ..] = words {
+        return commands.iter().try_for_each(|command| name(command).map(drop));
+    }
     let part = description.parts.last_mut()?;
     let stored = |number: &str| number.parse::<u32>().ok()?.checked_add(part.first);
     match words {

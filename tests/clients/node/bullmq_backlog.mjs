@@ -115,6 +115,26 @@ const scenarios = {
     return seconds;
   },
 
+  enqueue: (jobs) => timed(() => queue.addBulk(range(1, jobs).map((n) => ({ name: "mail", data: dataOf(n) })))),
+
+  async "work-off"(jobs) {
+    const refuseProducers = async (error) => {
+      for (const opts of [{}, { delay: 1_000 }, { priority: 1 }]) {
+        await assert.rejects(queue.add("mail", dataOf(0), opts), error);
+      }
+    };
+    await refuseProducers(/DISKFULL/);
+    const perform = async (job) => {
+      // A refused EVAL does not store its script, and ioredis repeats only one of several concurrent calls.
+      await refuseProducers(/DISKFULL|NOSCRIPT/);
+      await job.updateProgress(50);
+      return echo(job);
+    };
+    const seconds = await timed(async () => assert.deepEqual(await complete(jobs, {}, perform), range(1, jobs)));
+    await expectCounts(queue, { completed: jobs });
+    return seconds;
+  },
+
   async drain(jobs) {
     await seed("wait", jobs);
     const seconds = await timed(() => queue.drain());

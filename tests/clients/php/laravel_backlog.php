@@ -37,8 +37,8 @@ function payloads(RedisQueue $queue, Redis $redis, int $jobs): array
     return array_map($copy, range(1, $jobs));
 }
 
-if (($argv[4] ?? '') !== 'delayed') {
-    fwrite(STDERR, "usage: laravel_backlog.php PORT DATABASE SIZE delayed\n");
+if (!in_array($argv[4] ?? '', ['delayed', 'enqueue', 'work-off'], true)) {
+    fwrite(STDERR, "usage: laravel_backlog.php PORT DATABASE SIZE delayed|enqueue|work-off\n");
     exit(1);
 }
 [$port, $database, $jobs] = array_map('intval', array_slice($argv, 1, 3));
@@ -48,6 +48,21 @@ $queue = new RedisQueue($manager);
 $queue->setContainer(new Container());
 $queue->setConnectionName('redis');
 $redis = $manager->connection()->client();
+
+if ($argv[4] !== 'delayed') {
+    $began = microtime(true);
+    for ($number = 0; $number < $jobs; $number++) {
+        if ($argv[4] === 'enqueue') {
+            // Half of the jobs are delayed, and due at once.
+            $number % 2 ? $queue->push('App\Jobs\SendMail') : $queue->later(-60, 'App\Jobs\SendMail');
+        } else {
+            $queue->pop()->delete();
+        }
+    }
+    expect([$redis->getLastError(), $queue->size()], [null, $argv[4] === 'enqueue' ? $jobs : 0], 'error and jobs');
+    printf("verified in %.3f s\n", microtime(true) - $began);
+    exit(0);
+}
 
 $payloads = payloads($queue, $redis, $jobs);
 $due = time() - 60;

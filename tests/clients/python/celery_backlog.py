@@ -7,7 +7,7 @@ import redis
 from celery import Celery, chord
 from celery.result import AsyncResult
 
-from common import TIMEOUT_S, expect, run_scenario, timed, url, wait_for, worker
+from common import TIMEOUT_S, expect, expect_disk_full, run_scenario, timed, url, wait_for, worker
 
 RESULT_BYTES = 1_000
 
@@ -65,5 +65,21 @@ def results(count: int) -> float:
     return complete(tasks.delay, [part(number) for number in range(count)])
 
 
+def enqueue(count: int) -> float:
+    """Leaves tasks for `work_off`."""
+    return timed(lambda: [part.apply_async((number,), task_id=f"task-{number}") for number in range(count)])
+
+
+def work_off(count: int) -> float:
+    """A worker starts while the disk is full, runs all tasks, and stores their results."""
+    tasks = [app.AsyncResult(f"task-{number}") for number in range(count)]
+    with worker("-m", "celery", "--quiet", "--app", "celery_backlog", "worker", "--concurrency", "2"):
+        seconds = timed(lambda: wait_for("all results", lambda: all(task.ready() for task in tasks)))
+        wait_for("all tasks to be acknowledged", lambda: not client.exists("celery", "unacked", "unacked_index"))
+    expect([task.result for task in tasks], [part(number) for number in range(count)], "the results")
+    expect_disk_full(lambda: part.delay(0))
+    return seconds
+
+
 if __name__ == "__main__":
-    run_scenario({"argument": argument, "message": message, "chord": results})
+    run_scenario({"argument": argument, "message": message, "chord": results, "enqueue": enqueue, "work-off": work_off})

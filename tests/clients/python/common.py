@@ -38,6 +38,17 @@ def expect(found: object, expected: object, label: str) -> None:
         raise AssertionError(f"{label}: expected {expected!r}, got {found!r}")
 
 
+def expect_disk_full(write: Callable[[], object]) -> None:
+    """Checks that a write is refused because a disk is full."""
+    try:
+        write()
+    except Exception as error:
+        if "DISKFULL" not in str(error):
+            raise
+    else:
+        raise AssertionError("a producer has succeeded on a full disk")
+
+
 def wait_for(what: str, condition: Callable[[], object]) -> None:
     """Polls until the condition holds."""
     deadline = time.monotonic() + TIMEOUT_S

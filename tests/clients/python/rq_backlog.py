@@ -11,7 +11,7 @@ from redis.client import Pipeline
 from rq import Queue, SimpleWorker
 from rq.job import Job, JobStatus
 
-from common import expect, run_scenario, timed, url
+from common import expect, expect_disk_full, run_scenario, timed, url
 
 # Number of jobs that one pipeline creates.
 BATCH = 200
@@ -104,5 +104,28 @@ def dependents(count: int) -> float:
     return seconds
 
 
+def dependencies(count: int) -> float:
+    """A job is enqueued that depends on many others. RQ watches all of them."""
+    parents = create(count, lambda pipeline: queue.enqueue(len, "abc", pipeline=pipeline))
+    seconds = timed(lambda: queue.enqueue(len, "child", depends_on=parents))
+    expect((queue.deferred_job_registry.count, queue.count), (1, count), "deferred and enqueued jobs")
+    return seconds
+
+
+def enqueue(count: int) -> float:
+    """Leaves jobs for `work_off`."""
+    return timed(lambda: [queue.enqueue(len, "abc") for _ in range(count)])
+
+
+def work_off(count: int) -> float:
+    """A worker starts while the disk is full, and finishes all jobs."""
+    jobs = queue.jobs
+    seconds = timed(lambda: work(queue, with_scheduler=True))
+    expect_disk_full(lambda: queue.enqueue(len, "abc"))
+    expect_enqueued(queue, jobs, count, 3)
+    return seconds
+
+
 if __name__ == "__main__":
-    run_scenario({"registry": registry, "due": due, "dependents": dependents})
+    scenarios = {"registry": registry, "due": due, "dependents": dependents, "dependencies": dependencies}
+    run_scenario({**scenarios, "enqueue": enqueue, "work-off": work_off})

@@ -1,7 +1,6 @@
 # frozen_string_literal: true
 
-# A job dies while Sidekiq's dead set is full of expired jobs, which the same transaction removes.
-# ../README.md describes the arguments and the output.
+# Sidekiq with large backlogs; ../README.md describes the scenarios, the arguments and the output.
 
 require_relative 'sidekiq_queue'
 
@@ -40,10 +39,18 @@ def fill_dead_set(jobs)
   expect(Sidekiq::DeadSet.new.size, jobs, 'old dead jobs')
 end
 
-if $PROGRAM_NAME == __FILE__
-  abort 'usage: sidekiq_backlog.rb PORT DATABASE SIZE dead-set' unless ARGV[3] == 'dead-set'
-  choose_server
-  fill_dead_set(Integer(ARGV[2]))
+# Does nothing.
+class IdleJob
+  include Sidekiq::Worker
+
+  # @return [void]
+  def perform; end
+end
+
+# @param jobs [Integer]
+# @return [Float] the seconds that a job takes to die
+def die_among(jobs)
+  fill_dead_set(jobs)
   jid = seconds = nil
   with_worker do
     began = Time.now
@@ -51,7 +58,28 @@ if $PROGRAM_NAME == __FILE__
     wait_for('the job to be the only dead one') { Sidekiq::DeadSet.new.size == 1 }
     seconds = Time.now - began
   end
-  expect(Sidekiq::DeadSet.new.map(&:jid), [jid], 'dead jobs')
-  expect([Sidekiq::Queue.new.size, Sidekiq::RetrySet.new.size], [0, 0], 'jobs that are left')
-  puts format('verified in %.3f s', seconds)
+  expect([Sidekiq::DeadSet.new.map(&:jid), Sidekiq::Queue.new.size, Sidekiq::RetrySet.new.size], [[jid], 0, 0], 'jobs')
+  seconds
+end
+
+# A worker starts while the disk is full. Its heartbeat and its statistics are stored.
+# @param jobs [Integer]
+# @return [void]
+def work_off(jobs)
+  with_worker { wait_for('the statistics of all jobs') { Sidekiq::Stats.new.processed == jobs } }
+  expect([Sidekiq::Queue.new.size, Sidekiq::Stats.new.failed], [0, 0], 'waiting and failed jobs')
+end
+
+if $PROGRAM_NAME == __FILE__
+  abort 'usage: sidekiq_backlog.rb PORT DATABASE SIZE dead-set|enqueue|work-off' unless ARGV.size == 4
+  choose_server
+  jobs = Integer(ARGV[2])
+  began = Time.now
+  case ARGV[3]
+  when 'dead-set' then seconds = die_among(jobs)
+  when 'enqueue' then jobs.times { IdleJob.perform_async }
+  when 'work-off' then work_off(jobs)
+  else abort "unknown scenario #{ARGV[3]}"
+  end
+  puts format('verified in %.3f s', seconds || (Time.now - began))
 end

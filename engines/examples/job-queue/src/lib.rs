@@ -60,7 +60,7 @@ struct PushOptions {
 }
 
 /// PUSH queue payload -- adds a job and returns its id.
-#[command(write)]
+#[command(write, feeds)]
 fn push(store: &mut Store, queue: Key, payload: Value, options: PushOptions) -> Result<u64> {
     let id = JOB_IDS.next(store);
     let mut job = Job { queue, id, attempt: 0, due_ms: store.now_ms() };
@@ -90,7 +90,7 @@ struct TakeOptions {
 }
 
 /// TAKE queue -- leases the job that has been due the longest, or returns nil. WAIT 0 waits forever.
-#[command(write, waits)]
+#[command(write, waits, takes)]
 fn take(store: &mut Store, queue: Key, options: TakeOptions) -> Result<Option<Lease>> {
     let Some(mut job) = JOBS.by_due(store, (&queue, ..=store.now_ms())).first() else {
         if let Some(wait_ms) = options.wait_ms {
@@ -106,7 +106,7 @@ fn take(store: &mut Store, queue: Key, options: TakeOptions) -> Result<Option<Le
 }
 
 /// RENEW queue id attempt ms -- lets a lease end after this time. With 0, it returns the job.
-#[command(write)]
+#[command(write, tracks)]
 fn renew(store: &mut Store, queue: Key, id: u64, attempt: u64, lease_ms: u32) -> Result<()> {
     let mut job = leased(store, &queue, id, attempt)?;
     job.postpone(store, lease_ms)?;
@@ -114,7 +114,7 @@ fn renew(store: &mut Store, queue: Key, id: u64, attempt: u64, lease_ms: u32) ->
 }
 
 /// DONE queue id attempt -- removes a job, unless another worker has taken it.
-#[command(write)]
+#[command(write, takes)]
 fn done(store: &mut Store, queue: Key, id: u64, attempt: u64) -> Result<()> {
     leased(store, &queue, id, attempt)?;
     JOBS.remove(store, (queue, id));

@@ -58,7 +58,7 @@ fn show(store: &View, rule: Value) -> Result<Option<(u32, u32)>> {
 }
 
 /// RATE REMOVE rule -- removes a rule, and returns 1 if it existed.
-#[command(write, name = "RATE|REMOVE")]
+#[command(write, frees, name = "RATE|REMOVE")]
 fn remove(store: &mut Store, rule: Value) -> Result<u32> {
     Ok(RULES.delete(store, &rule).into())
 }

@@ -143,7 +143,7 @@ fn set_alias(store: &mut Store<'_>, alias: &[u8], name: &[u8], may_exist: bool) 
 }
 
 /// FT.ALIASDEL alias -- removes an alias, but not its index.
-#[command(write, name = "FT.ALIASDEL")]
+#[command(write, frees, name = "FT.ALIASDEL")]
 pub(crate) fn remove_alias(store: &mut Store, alias: Key) -> Result<()> {
     let view = &store.view();
     Opened::find(view, &alias)?.and_then(|_| catalog::resolve(view, &alias)).ok_or("Alias does not exist")?;
@@ -152,7 +152,7 @@ pub(crate) fn remove_alias(store: &mut Store, alias: Key) -> Result<()> {
 }
 
 /// FT.DROPINDEX index [DD] -- removes an index, and with DD also its documents.
-#[command(write, name = "FT.DROPINDEX")]
+#[command(write, frees, name = "FT.DROPINDEX")]
 pub(crate) fn drop_index(store: &mut Store, name: Key, option: Option<Value>) -> Result<()> {
     // Clients compare this spelling, which differs from that of FT.INFO.
     let opened = Opened::to_change(&store.view(), &name)?.ok_or("Unknown Index name")?;

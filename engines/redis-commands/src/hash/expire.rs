@@ -82,28 +82,28 @@ fn persist(hash: &mut Hash, parts: &mut PartsMut<'_, '_>, field: &[u8]) -> (i64,
 /// HEXPIRE key seconds [NX|XX|GT|LT] FIELDS numfields field [field ...] -- sets the time to live of
 /// fields, in seconds. For each: 1 if it was set, 2 if the field was removed, 0 if the condition
 /// does not hold, -2 if there is no such field.
-#[command(write)]
+#[command(write, frees)]
 fn hexpire(store: &mut Store, key: Key, seconds: Value, rest: Rest<3>) -> Result<Vec<i64>> {
     expire_if(store, "hexpire", &key, Unit::Seconds, &seconds, rest.0)
 }
 
 /// HPEXPIRE key ms [NX|XX|GT|LT] FIELDS numfields field [field ...] -- like HEXPIRE, in
 /// milliseconds.
-#[command(write)]
+#[command(write, frees)]
 fn hpexpire(store: &mut Store, key: Key, ms: Value, rest: Rest<3>) -> Result<Vec<i64>> {
     expire_if(store, "hpexpire", &key, Unit::Ms, &ms, rest.0)
 }
 
 /// HEXPIREAT key unix-seconds [NX|XX|GT|LT] FIELDS numfields field [field ...] -- like HEXPIRE, in
 /// seconds since 1970.
-#[command(write)]
+#[command(write, frees)]
 fn hexpireat(store: &mut Store, key: Key, seconds: Value, rest: Rest<3>) -> Result<Vec<i64>> {
     expire_if(store, "hexpireat", &key, Unit::UnixSeconds, &seconds, rest.0)
 }
 
 /// HPEXPIREAT key unix-ms [NX|XX|GT|LT] FIELDS numfields field [field ...] -- like HEXPIRE, in
 /// milliseconds since 1970.
-#[command(write)]
+#[command(write, frees)]
 fn hpexpireat(store: &mut Store, key: Key, ms: Value, rest: Rest<3>) -> Result<Vec<i64>> {
     expire_if(store, "hpexpireat", &key, Unit::UnixMs, &ms, rest.0)
 }
@@ -127,7 +127,7 @@ fn expire_if(store: &mut Store, command: &str, key: &[u8], unit: Unit, number: &
 
 /// HPERSIST key FIELDS numfields field [field ...] -- removes the time to live of fields. For each:
 /// 1 if it had one, -1 if not, -2 if there is no such field.
-#[command(write)]
+#[command(write, frees)]
 fn hpersist(store: &mut Store, key: Key, rest: Rest<3>) -> Result<Vec<i64>> {
     let mut database = Database::open(store);
     let mut open = database.collection(&key)?;
@@ -176,7 +176,7 @@ fn report(view: View<'_>, key: &[u8], unit: Unit, args: Args) -> Result<Vec<i64>
 
 /// HGETDEL key FIELDS numfields field [field ...] -- removes the fields, and returns the value of
 /// each, or nil.
-#[command(write)]
+#[command(write, frees)]
 fn hgetdel(store: &mut Store, key: Key, rest: Rest<3>) -> Result<Vec<Option<Vec<u8>>>> {
     let mut database = Database::open(store);
     let mut open = database.collection(&key)?;
@@ -189,7 +189,7 @@ fn hgetdel(store: &mut Store, key: Key, rest: Rest<3>) -> Result<Vec<Option<Vec<
 
 /// HGETEX key [EX seconds|PX ms|EXAT unix-seconds|PXAT unix-ms|PERSIST] FIELDS numfields field
 /// [field ...] -- the value of each field, or nil. The option changes their expiries.
-#[command(write)]
+#[command(write, frees)]
 fn hgetex(store: &mut Store, key: Key, rest: Rest<3>) -> Result<Vec<Option<Vec<u8>>>> {
     let mut database = open_database(store);
     let mut open = database.collection(&key)?;

@@ -14,14 +14,14 @@ const SAME_OBJECT: Error = Error::constant("ERR source and destination objects a
 const BATCH_BYTES: usize = 1 << 20;
 
 /// RENAME key newkey -- moves the value to another key and replaces the value there.
-#[command(write)]
+#[command(write, frees)]
 fn rename(store: &mut Store, key: Key, newkey: Key) -> Result<()> {
     rename_key(store, &key, &newkey, true).map(drop)
 }
 
 /// RENAMENX key newkey -- moves the value to another key if there is no value there; 1 if it was
 /// moved, else 0.
-#[command(write)]
+#[command(write, frees)]
 fn renamenx(store: &mut Store, key: Key, newkey: Key) -> Result<i64> {
     rename_key(store, &key, &newkey, false).map(i64::from)
 }
@@ -72,7 +72,7 @@ fn copy(store: &mut Store, source: Key, destination: Key, options: Rest<0>) -> R
 
 /// MOVE key database -- moves a key to another database, unless it exists there; 1 if it was moved,
 /// else 0.
-#[command(write)]
+#[command(write, frees)]
 fn r#move(store: &mut Store, key: Key, target: Value) -> Result<i64> {
     let target = parse_database(&target)?;
     if target == store.context().database {

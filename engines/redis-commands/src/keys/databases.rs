@@ -28,7 +28,7 @@ fn has_keys(store: &Store, database: u32) -> bool {
 }
 
 /// FLUSHDB [ASYNC|SYNC] -- removes all keys of the selected database.
-#[command(write)]
+#[command(write, frees)]
 fn flushdb(store: &mut Store, mode: Rest<0>) -> Result<()> {
     check_mode(mode.0)?;
     flush(store, &mut Listing::new());
@@ -37,7 +37,7 @@ fn flushdb(store: &mut Store, mode: Rest<0>) -> Result<()> {
 }
 
 /// FLUSHALL [ASYNC|SYNC] -- removes all keys of all databases.
-#[command(write)]
+#[command(write, frees)]
 fn flushall(store: &mut Store, mode: Rest<0>) -> Result<()> {
     check_mode(mode.0)?;
     let listing = &mut Listing::new();
@@ -98,7 +98,7 @@ fn flush(store: &mut Store, listing: &mut Listing) {
 }
 
 /// SWAPDB index1 index2 -- exchanges the keys of two databases.
-#[command(write)]
+#[command(write, frees)]
 fn swapdb(store: &mut Store, first: Value, second: Value) -> Result<()> {
     limits::refuse("SWAPDB")?;
     let parse = |text: &[u8]| i32::try_from(parse_i64(text)?).ok();

@@ -38,7 +38,7 @@ fn keys_table(view: &View) -> u32 {
 }
 
 /// DEL key [key ...] -- removes the keys and returns how many existed.
-#[command(write)]
+#[command(write, frees)]
 fn del(store: &mut Store, keys: OneOrMore<Key>) -> Result<u64> {
     let mut database = Database::open(store);
     let mut removed = 0;
@@ -53,7 +53,7 @@ fn del(store: &mut Store, keys: OneOrMore<Key>) -> Result<u64> {
 }
 
 /// UNLINK key [key ...] -- the same as DEL, which also frees large values in the background.
-#[command(write)]
+#[command(write, frees)]
 fn unlink(store: &mut Store, keys: OneOrMore<Key>) -> Result<u64> {
     del(store, keys)
 }

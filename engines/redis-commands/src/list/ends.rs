@@ -17,14 +17,14 @@ pub(super) const COMMANDS: &[Command] = commands![
 ];
 
 /// The limits of the contract for the keys of a wait, and for all its bytes.
-const WAIT_KEYS_MAX: usize = 1024;
-const WAIT_BYTES_MAX: usize = 1 << 20;
+const WAIT_KEYS_MAX: usize = 100_000;
+const WAIT_BYTES_MAX: usize = 64 << 20;
 
 /// Lets the client wait if it can. Fails with an error where the host would trap.
 pub(crate) fn wait(view: View<'_>, wait: Wait) -> Result<()> {
     let bytes = wait.class.len() + wait.keys.iter().chain(&wait.retry).map(|word| word.len() + 4).sum::<usize>();
     if view.context().may_wait && (wait.keys.len() > WAIT_KEYS_MAX || bytes > WAIT_BYTES_MAX) {
-        return Err(Error::constant("ERR a command can wait for at most 1024 keys, with 1 MiB of arguments"));
+        return Err(Error::constant("ERR a command can wait for at most 100000 keys of 64 MiB; wait at fewer keys"));
     }
     view.wait(wait);
     Ok(())
@@ -69,25 +69,25 @@ fn push(store: &mut Store, key: &[u8], end: End, elements: &[Vec<u8>], if_missin
 }
 
 /// LPUSH key element [element ...] -- adds elements at the start of a list. Returns its length.
-#[command(write)]
+#[command(write, feeds)]
 fn lpush(store: &mut Store, key: Key, elements: OneOrMore<Vec<u8>>) -> Result<u64> {
     push(store, &key, End::Front, &elements, IfMissing::Create)
 }
 
 /// RPUSH key element [element ...] -- adds elements at the end of a list. Returns its length.
-#[command(write)]
+#[command(write, feeds)]
 fn rpush(store: &mut Store, key: Key, elements: OneOrMore<Vec<u8>>) -> Result<u64> {
     push(store, &key, End::Back, &elements, IfMissing::Create)
 }
 
 /// LPUSHX key element [element ...] -- like LPUSH, but only if the list exists.
-#[command(write)]
+#[command(write, feeds)]
 fn lpushx(store: &mut Store, key: Key, elements: OneOrMore<Vec<u8>>) -> Result<u64> {
     push(store, &key, End::Front, &elements, IfMissing::Skip)
 }
 
 /// RPUSHX key element [element ...] -- like RPUSH, but only if the list exists.
-#[command(write)]
+#[command(write, feeds)]
 fn rpushx(store: &mut Store, key: Key, elements: OneOrMore<Vec<u8>>) -> Result<u64> {
     push(store, &key, End::Back, &elements, IfMissing::Skip)
 }
@@ -121,13 +121,13 @@ fn pop(store: &mut Store, key: &[u8], end: End, count: Option<Value>) -> Result<
 }
 
 /// LPOP key [count] -- removes and returns the first element of a list, or the first count.
-#[command(write)]
+#[command(write, takes)]
 fn lpop(store: &mut Store, key: Key, count: Option<Value>) -> Result<Output> {
     pop(store, &key, End::Front, count)
 }
 
 /// RPOP key [count] -- removes and returns the last element of a list, or the last count.
-#[command(write)]
+#[command(write, takes)]
 fn rpop(store: &mut Store, key: Key, count: Option<Value>) -> Result<Output> {
     pop(store, &key, End::Back, count)
 }
@@ -196,28 +196,28 @@ impl FromArgs for KeysAndTimeout {
 
 /// BLPOP key [key ...] timeout -- like LPOP on the first list that exists, and also returns its
 /// key. Waits for an element for up to timeout seconds, or forever if that is 0.
-#[command(write, waits)]
+#[command(write, waits, takes)]
 fn blpop(store: &mut Store, arguments: KeysAndTimeout) -> Result<Output> {
     FirstPop { keys: arguments.0, end: End::Front, count: None }.run(store, Some(&arguments.1))
 }
 
 /// BRPOP key [key ...] timeout -- like RPOP on the first list that exists, and also returns its
 /// key. Waits for an element for up to timeout seconds, or forever if that is 0.
-#[command(write, waits)]
+#[command(write, waits, takes)]
 fn brpop(store: &mut Store, arguments: KeysAndTimeout) -> Result<Output> {
     FirstPop { keys: arguments.0, end: End::Back, count: None }.run(store, Some(&arguments.1))
 }
 
 /// LMPOP numkeys key [key ...] LEFT|RIGHT [COUNT count] -- pops elements from the first list that
 /// exists. Returns its key and the elements.
-#[command(write)]
+#[command(write, takes)]
 fn lmpop(store: &mut Store, rest: Rest<3>) -> Result<Output> {
     FirstPop::parse(rest.0)?.run(store, None)
 }
 
 /// BLMPOP timeout numkeys key [key ...] LEFT|RIGHT [COUNT count] -- like LMPOP, but waits for an
 /// element for up to timeout seconds, or forever if that is 0.
-#[command(write, waits)]
+#[command(write, waits, takes)]
 fn blmpop(store: &mut Store, timeout: Value, rest: Rest<3>) -> Result<Output> {
     FirstPop::parse(rest.0)?.run(store, Some(&timeout))
 }
@@ -252,26 +252,26 @@ fn move_element(store: &mut Store, from: (&[u8], End), to: (&[u8], End), timeout
 
 /// LMOVE source destination LEFT|RIGHT LEFT|RIGHT -- pops an element from one list, pushes it to
 /// another or the same one, and returns it.
-#[command(write)]
+#[command(write, takes)]
 fn lmove(store: &mut Store, source: Key, destination: Key, from: End, to: End) -> Result<Output> {
     move_element(store, (&source, from), (&destination, to), None)
 }
 
 /// BLMOVE source destination LEFT|RIGHT LEFT|RIGHT timeout -- like LMOVE, but waits for an element
 /// for up to timeout seconds, or forever if that is 0.
-#[command(write, waits)]
+#[command(write, waits, takes)]
 fn blmove(store: &mut Store, source: Key, destination: Key, from: End, to: End, timeout: Value) -> Result<Output> {
     move_element(store, (&source, from), (&destination, to), Some(&timeout))
 }
 
 /// RPOPLPUSH source destination -- the same as LMOVE with RIGHT LEFT.
-#[command(write)]
+#[command(write, takes)]
 fn rpoplpush(store: &mut Store, source: Key, destination: Key) -> Result<Output> {
     move_element(store, (&source, End::Back), (&destination, End::Front), None)
 }
 
 /// BRPOPLPUSH source destination timeout -- the same as BLMOVE with RIGHT LEFT.
-#[command(write, waits)]
+#[command(write, waits, takes)]
 fn brpoplpush(store: &mut Store, source: Key, destination: Key, timeout: Value) -> Result<Output> {
     move_element(store, (&source, End::Back), (&destination, End::Front), Some(&timeout))
 }

@@ -203,7 +203,7 @@ impl FromArgs for Side {
 
 /// LINSERT key BEFORE|AFTER pivot element -- inserts an element beside the first one that equals
 /// pivot. Returns the new length, or -1 if there is no such element.
-#[command(write)]
+#[command(write, feeds)]
 fn linsert(store: &mut Store, key: Key, side: Side, pivot: Value, element: Value) -> Result<i64> {
     check_element(&element)?;
     let mut database = Database::open(store);
@@ -220,7 +220,7 @@ fn linsert(store: &mut Store, key: Key, side: Side, pivot: Value, element: Value
 
 /// LREM key count element -- removes the first count occurrences of an element: the last ones if
 /// count is negative, and all if it is 0. Returns their number.
-#[command(write)]
+#[command(write, takes)]
 fn lrem(store: &mut Store, key: Key, count: i64, element: Value) -> Result<u64> {
     let mut database = Database::open(store);
     let mut open = database.collection::<List>(&key)?;
@@ -239,7 +239,7 @@ fn lrem(store: &mut Store, key: Key, count: i64, element: Value) -> Result<u64> 
 }
 
 /// LTRIM key start stop -- keeps only the elements from index start to stop.
-#[command(write)]
+#[command(write, frees)]
 fn ltrim(store: &mut Store, key: Key, start: i64, stop: i64) -> Result<()> {
     let mut database = Database::open(store);
     let mut open = database.collection::<List>(&key)?;

@@ -161,7 +161,7 @@ fn reply_of_read(ending: Ending) -> Result<Encoded> {
 }
 
 /// SCRIPT LOAD script -- stores a script until SCRIPT FLUSH, and returns its SHA-1.
-#[command(write, name = "SCRIPT|LOAD")]
+#[command(write, tracks, name = "SCRIPT|LOAD")]
 fn script_load(store: &mut Store, source: Value) -> Result<Vec<u8>> {
     let sha = Sha::of(&source);
     if catalog::origin(&store.view(), sha) == Some(Origin::Load) {
@@ -180,7 +180,7 @@ fn script_exists(store: &View, shas: OneOrMore<Value>) -> Result<Vec<i64>> {
 }
 
 /// SCRIPT FLUSH [ASYNC | SYNC] -- removes all scripts.
-#[command(write, name = "SCRIPT|FLUSH")]
+#[command(write, frees, name = "SCRIPT|FLUSH")]
 fn script_flush(store: &mut Store, options: Vec<Value>) -> Result<()> {
     crate::limits::refuse("SCRIPT|FLUSH")?;
     match &options[..] {

@@ -49,7 +49,7 @@ fn remove(database: &mut Database<'_, '_>, open: &mut Open<'_, Set>, members: &[
 }
 
 /// SADD key member [member ...] -- adds the members, and returns how many are new.
-#[command(write)]
+#[command(write, tracks)]
 fn sadd(store: &mut Store, key: Key, members: OneOrMore<Value>) -> Result<u64> {
     members.iter().try_for_each(|member| check_value(member))?;
     let mut database = Database::open(store);
@@ -58,7 +58,7 @@ fn sadd(store: &mut Store, key: Key, members: OneOrMore<Value>) -> Result<u64> {
 }
 
 /// SREM key member [member ...] -- removes the members, and returns how many existed.
-#[command(write)]
+#[command(write, frees)]
 fn srem(store: &mut Store, key: Key, members: OneOrMore<Value>) -> Result<u64> {
     let mut database = Database::open(store);
     let mut open = database.collection(&key)?;
@@ -67,7 +67,7 @@ fn srem(store: &mut Store, key: Key, members: OneOrMore<Value>) -> Result<u64> {
 
 /// SMOVE source destination member -- moves the member to another set. Returns 1 if it was in the
 /// source, or 0.
-#[command(write)]
+#[command(write, takes)]
 fn smove(store: &mut Store, source: Key, destination: Key, member: Value) -> Result<u64> {
     let mut database = Database::open(store);
     let mut from = database.collection::<Set>(&source)?;
@@ -84,7 +84,7 @@ fn smove(store: &mut Store, source: Key, destination: Key, member: Value) -> Res
 }
 
 /// SPOP key [count] -- removes and returns a random member, or up to `count` of them.
-#[command(write)]
+#[command(write, takes)]
 fn spop(store: &mut Store, key: Key, options: Rest<0>) -> Result<Output> {
     let count = pop_count(options.0)?;
     let mut database = Database::open(store);

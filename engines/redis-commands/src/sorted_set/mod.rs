@@ -202,7 +202,7 @@ fn zincrby(store: &mut Store, key: Key, increment: Value, member: Value) -> Resu
 }
 
 /// ZREM key member [member ...] -- removes the members, and returns how many existed.
-#[command(write)]
+#[command(write, takes)]
 fn zrem(store: &mut Store, key: Key, members: OneOrMore<Value>) -> Result<u64> {
     let mut database = Database::open(store);
     let mut open = database.collection::<SortedSet>(&key)?;

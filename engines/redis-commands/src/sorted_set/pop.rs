@@ -103,13 +103,13 @@ fn pop_one_key(store: &mut Store<'_>, key: Key, args: Args, end: End) -> Result<
 }
 
 /// ZPOPMIN key [count] -- removes and returns the members with the lowest scores.
-#[command(write)]
+#[command(write, takes)]
 fn zpopmin(store: &mut Store, key: Key, options: Rest<0>) -> Result<Output> {
     pop_one_key(store, key, options.0, End::Min)
 }
 
 /// ZPOPMAX key [count] -- removes and returns the members with the highest scores.
-#[command(write)]
+#[command(write, takes)]
 fn zpopmax(store: &mut Store, key: Key, options: Rest<0>) -> Result<Output> {
     pop_one_key(store, key, options.0, End::Max)
 }
@@ -132,14 +132,14 @@ fn pop_or_wait(store: &mut Store<'_>, KeysAndTimeout(keys, timeout): KeysAndTime
 
 /// BZPOPMIN key [key ...] timeout -- pops the member with the lowest score from the first set that
 /// exists, or waits for one. The timeout is in seconds; 0 is forever.
-#[command(write, waits)]
+#[command(write, waits, takes)]
 fn bzpopmin(store: &mut Store, arguments: KeysAndTimeout) -> Result<Output> {
     pop_or_wait(store, arguments, End::Min)
 }
 
 /// BZPOPMAX key [key ...] timeout -- pops the member with the highest score from the first set that
 /// exists, or waits for one. The timeout is in seconds; 0 is forever.
-#[command(write, waits)]
+#[command(write, waits, takes)]
 fn bzpopmax(store: &mut Store, arguments: KeysAndTimeout) -> Result<Output> {
     pop_or_wait(store, arguments, End::Max)
 }
@@ -177,14 +177,14 @@ impl MultiPop {
 
 /// ZMPOP numkeys key [key ...] MIN|MAX [COUNT count] -- pops the members with the lowest or highest
 /// scores from the first set that exists.
-#[command(write)]
+#[command(write, takes)]
 fn zmpop(store: &mut Store, arguments: Rest<3>) -> Result<Output> {
     Ok(MultiPop::parse(arguments.0)?.run(store)?.unwrap_or_else(|| Output::new(store).nil_array().done()))
 }
 
 /// BZMPOP timeout numkeys key [key ...] MIN|MAX [COUNT count] -- pops like ZMPOP, or waits for a
 /// member. The timeout is in seconds; 0 is forever.
-#[command(write, waits)]
+#[command(write, waits, takes)]
 fn bzmpop(store: &mut Store, timeout: Value, arguments: Rest<3>) -> Result<Output> {
     let pop = MultiPop::parse(arguments.0)?;
     let timeout_ms = timeout_ms(&timeout, store.now_ms())?;

@@ -256,20 +256,20 @@ fn remove(store: &mut Store<'_>, key: &[u8], bounds: &Bounds, event: &str) -> Re
 }
 
 /// ZREMRANGEBYRANK key start stop -- removes the members in a range of ranks, and returns how many.
-#[command(write)]
+#[command(write, takes)]
 fn zremrangebyrank(store: &mut Store, key: Key, start: Value, stop: Value) -> Result<u64> {
     remove(store, &key, &Bounds::parse(By::Rank, &start, &stop)?, "zremrangebyrank")
 }
 
 /// ZREMRANGEBYSCORE key min max -- removes the members in a range of scores, and returns how many.
-#[command(write)]
+#[command(write, takes)]
 fn zremrangebyscore(store: &mut Store, key: Key, min: Value, max: Value) -> Result<u64> {
     remove(store, &key, &Bounds::parse(By::Score, &min, &max)?, "zremrangebyscore")
 }
 
 /// ZREMRANGEBYLEX key min max -- removes a range of members that have equal scores, and returns how
 /// many.
-#[command(write)]
+#[command(write, frees)]
 fn zremrangebylex(store: &mut Store, key: Key, min: Value, max: Value) -> Result<u64> {
     remove(store, &key, &Bounds::parse(By::Lex, &min, &max)?, "zremrangebylex")
 }

@@ -21,7 +21,7 @@ const ATTEMPTS_PER_CLAIM: u64 = 10;
 const AUTOCLAIM_COUNT_MAX: i64 = i64::MAX / 16;
 
 /// XACK key group id [id ...] -- acknowledges entries, and returns how many of them were pending.
-#[command(write)]
+#[command(write, takes)]
 fn xack(store: &mut Store, key: Key, group: Value, ids: OneOrMore<Value>) -> Result<u64> {
     let mut database = Database::open(store);
     let mut open = database.collection::<Stream>(&key)?;
@@ -204,7 +204,7 @@ fn target<'k>(database: &mut Database<'_, '_>, key: &'k [u8], group: &[u8], cons
 /// XCLAIM key group consumer min-idle-time id [id ...] [IDLE milliseconds] [TIME unix-milliseconds]
 /// [RETRYCOUNT count] [FORCE] [JUSTID] [LASTID id] -- gives pending entries that are idle for at
 /// least this many milliseconds to a consumer, and returns them.
-#[command(write)]
+#[command(write, takes)]
 fn xclaim(store: &mut Store, key: Key, group: Value, consumer: Value, idle: Value, rest: Rest<1>) -> Result<Output> {
     let mut out = Output::new(store);
     let mut database = Database::open(store);
@@ -228,7 +228,7 @@ fn xclaim(store: &mut Store, key: Key, group: Value, consumer: Value, idle: Valu
 /// XAUTOCLAIM key group consumer min-idle-time start [COUNT count] [JUSTID] -- like XCLAIM for up
 /// to 100 or count pending entries from the id start on. Returns the id at which to continue, the
 /// entries, and the ids of those that no longer exist.
-#[command(write)]
+#[command(write, takes)]
 fn xautoclaim(store: &mut Store, key: Key, group: Value, name: Value, idle: Value, rest: Rest<1>) -> Result<Output> {
     let mut claim = Claim::new(store.view(), &idle, "XAUTOCLAIM")?;
     let (mut args, mut count) = (rest.0, 100);

@@ -138,7 +138,7 @@ fn parse(mut args: Args) -> Result<(References, Vec<Vec<u8>>)> {
 }
 
 /// XDEL key id [id ...] -- removes entries, and returns how many of them existed.
-#[command(write)]
+#[command(write, takes)]
 fn xdel(store: &mut Store, key: Key, ids: OneOrMore<Value>) -> Result<u64> {
     let mut database = Database::open(store);
     let mut open = database.collection::<Stream>(&key)?;
@@ -152,7 +152,7 @@ fn xdel(store: &mut Store, key: Key, ids: OneOrMore<Value>) -> Result<u64> {
 /// XDELEX key [KEEPREF|DELREF|ACKED] IDS count id [id ...] -- removes entries. DELREF also
 /// acknowledges them in all groups, and ACKED leaves those that a group still needs. Returns 1 for
 /// each removed entry, 2 for each that stays, and -1 for each missing one.
-#[command(write)]
+#[command(write, takes)]
 fn xdelex(store: &mut Store, key: Key, rest: Rest<3>) -> Result<Vec<i64>> {
     let mut database = Database::open(store);
     let mut open = database.collection::<Stream>(&key)?;
@@ -165,7 +165,7 @@ fn xdelex(store: &mut Store, key: Key, rest: Rest<3>) -> Result<Vec<i64>> {
 
 /// XACKDEL key group [KEEPREF|DELREF|ACKED] IDS count id [id ...] -- acknowledges entries, and
 /// removes them like XDELEX. The reply is -1 for each entry that was not pending.
-#[command(write)]
+#[command(write, takes)]
 fn xackdel(store: &mut Store, key: Key, group: Value, rest: Rest<3>) -> Result<Vec<i64>> {
     let mut database = Database::open(store);
     let mut open = database.collection::<Stream>(&key)?;

@@ -70,7 +70,7 @@ fn name_of(fields: &[u8]) -> Vec<u8> {
 
 /// XCFGSET key [IDMP-DURATION seconds] [IDMP-MAXSIZE count] -- sets for how long XADD IDMP remembers
 /// messages, and how many of each producer. Both are 100 at first. A change forgets all messages.
-#[command(write)]
+#[command(write, frees)]
 fn xcfgset(store: &mut Store, key: Key, rest: Rest<0>) -> Result<()> {
     let mut database = Database::open(store);
     let mut open = existing(&mut database, &key)?;

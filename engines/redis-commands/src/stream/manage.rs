@@ -67,7 +67,7 @@ fn existing<'k>(database: &mut Database<'_, '_>, key: &'k [u8], name: &[u8]) -> 
 
 /// XGROUP CREATE key group id|$ [MKSTREAM] [ENTRIESREAD count] -- creates a consumer group that
 /// delivers the entries after an id; $ is the last one. MKSTREAM creates a missing stream.
-#[command(write, name = "XGROUP|CREATE")]
+#[command(write, tracks, name = "XGROUP|CREATE")]
 fn create(store: &mut Store, key: Key, name: Value, id: Value, rest: Rest<0>) -> Result<()> {
     let options = Subcommand::Create.options(rest.0)?;
     let mut database = Database::open(store);
@@ -89,7 +89,7 @@ fn create(store: &mut Store, key: Key, name: Value, id: Value, rest: Rest<0>) ->
 }
 
 /// XGROUP SETID key group id|$ [ENTRIESREAD count] -- sets the id after which a group delivers.
-#[command(write, name = "XGROUP|SETID")]
+#[command(write, frees, name = "XGROUP|SETID")]
 fn set_id(store: &mut Store, key: Key, name: Value, id: Value, rest: Rest<0>) -> Result<()> {
     let options = Subcommand::SetId.options(rest.0)?;
     let mut database = Database::open(store);
@@ -107,7 +107,7 @@ fn set_id(store: &mut Store, key: Key, name: Value, id: Value, rest: Rest<0>) ->
 }
 
 /// XGROUP DESTROY key group -- removes a group with its consumers. Returns 1 if it existed.
-#[command(write, name = "XGROUP|DESTROY")]
+#[command(write, frees, name = "XGROUP|DESTROY")]
 fn destroy(store: &mut Store, key: Key, name: Value) -> Result<u64> {
     let mut database = Database::open(store);
     let (mut open, Some(group)) = find(&mut database, &key, &name)? else { return Ok(0) };
@@ -119,7 +119,7 @@ fn destroy(store: &mut Store, key: Key, name: Value) -> Result<u64> {
 }
 
 /// XGROUP CREATECONSUMER key group consumer -- adds a consumer. Returns 1 if it is new.
-#[command(write, name = "XGROUP|CREATECONSUMER")]
+#[command(write, tracks, name = "XGROUP|CREATECONSUMER")]
 fn create_consumer(store: &mut Store, key: Key, group: Value, name: Value) -> Result<u64> {
     Consumer::check_name(&name)?;
     let now_ms = store.now_ms();
@@ -134,7 +134,7 @@ fn create_consumer(store: &mut Store, key: Key, group: Value, name: Value) -> Re
 
 /// XGROUP DELCONSUMER key group consumer -- removes a consumer. Its entries are no longer pending;
 /// returns their number.
-#[command(write, name = "XGROUP|DELCONSUMER")]
+#[command(write, frees, name = "XGROUP|DELCONSUMER")]
 fn delete_consumer(store: &mut Store, key: Key, group: Value, name: Value) -> Result<u64> {
     let mut database = Database::open(store);
     let (mut open, mut group) = existing(&mut database, &key, &group)?;

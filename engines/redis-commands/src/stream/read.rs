@@ -184,7 +184,7 @@ fn xread(store: &View, rest: Rest<3>) -> Result<Output> {
 /// STREAMS key [key ...] id [id ...] -- with the id >, delivers entries that no consumer of the
 /// group has got, which are pending until XACK. CLAIM first delivers pending entries that are idle
 /// for this many milliseconds. With another id, delivers the consumer's pending entries after it.
-#[command(write, waits)]
+#[command(write, waits, takes)]
 fn xreadgroup(store: &mut Store, rest: Rest<6>) -> Result<Output> {
     let now_ms = store.now_ms();
     let request = Request::parse(rest.0, Reading::InGroup, store.view())?;

@@ -59,7 +59,7 @@ impl Release {
 /// XNACK key group SILENT|FAIL|FATAL IDS count id [id ...] [RETRYCOUNT count] [FORCE] -- takes
 /// pending entries from their consumers, so that any consumer can claim them at once, and returns
 /// their number. SILENT takes back one delivery, and FATAL sets the greatest number of deliveries.
-#[command(write)]
+#[command(write, takes)]
 fn xnack(store: &mut Store, key: Key, name: Value, rest: Rest<4>) -> Result<u64> {
     let mut database = Database::open(store);
     let mut open = database.collection::<Stream>(&key)?;

@@ -219,7 +219,7 @@ impl Stream {
 /// XTRIM key MAXLEN|MINID [=|~] threshold [LIMIT count] [KEEPREF|DELREF|ACKED] -- removes the oldest
 /// entries, down to a length or up to an id, and returns their number. With ~, it removes at most
 /// 10,000 or count, in runs of 100. DELREF and ACKED have the same meaning as in XDELEX.
-#[command(write)]
+#[command(write, frees)]
 fn xtrim(store: &mut Store, key: Key, rest: Rest<2>) -> Result<u64> {
     let (mut args, mut trim) = (rest.0, Trim::default());
     while let Some(word) = args.keyword() {

@@ -102,7 +102,7 @@ fn cas(store: &mut Store, key: Key, expected: Value, new: Value) -> Result<Optio
 
 /// DELEX key [IFEQ value|IFNE value|IFDEQ digest|IFDNE digest] -- removes the key if its value or
 /// digest is equal (EQ) or not equal (NE) to the given one; 1 if it was removed, else 0.
-#[command(write)]
+#[command(write, frees)]
 fn delex(store: &mut Store, key: Key, rest: Rest<0>) -> Result<i64> {
     let Rest(mut args) = rest;
     if ![0, 2].contains(&args.len()) {
@@ -121,7 +121,7 @@ fn delex(store: &mut Store, key: Key, rest: Rest<0>) -> Result<i64> {
 }
 
 /// DELIFEQ key value -- removes the key if it has this value; 1 if it was removed, else 0.
-#[command(write)]
+#[command(write, frees)]
 fn delifeq(store: &mut Store, key: Key, value: Value) -> Result<i64> {
     let mut database = Database::open(store);
     let mut slot = database.find_existing(&key);

@@ -104,7 +104,7 @@ fn mget(store: &View, keys: OneOrMore<Key>) -> Result<Vec<Option<Text>>> {
 }
 
 /// GETDEL key -- removes a string and returns it, or nil.
-#[command(write)]
+#[command(write, frees)]
 fn getdel(store: &mut Store, key: Key) -> Result<Option<Text>> {
     let mut database = Database::open(store);
     let mut slot = database.find_existing(&key);

@@ -205,7 +205,7 @@ fn check_pairs(pairs: &[(Key, Value)]) -> Result<()> {
 
 /// GETEX key [EX seconds|PX ms|EXAT unix-seconds|PXAT unix-ms|PERSIST] -- returns the value, or
 /// nil, and sets or removes its time to live.
-#[command(write)]
+#[command(write, frees)]
 fn getex(store: &mut Store, key: Key, option: GetexOption) -> Result<Option<Text>> {
     let now_ms = store.now_ms();
     let mut database = Database::open(store);

@@ -75,7 +75,7 @@ fn blocking_commands_wait_and_changes_wake() {
     assert_eq!((wakes(&engine), engine.tables().effects().wait()), (vec![(&b"b"[..], 1), (b"a", 2)], None));
     engine.run("LPOP a 5");
     assert_eq!(wakes(&engine), [(&b"a"[..], 0)]);
-    assert!(engine.run(&format!("BLPOP {} 0", "k ".repeat(1_025))).contains("at most 1024 keys"));
+    assert!(engine.run(&format!("BLPOP {} 0", "k ".repeat(100_001))).contains("at most 100000 keys"));
 }
 
 #[test]

@@ -90,6 +90,9 @@ pub(crate) struct BlockedClients {
     pub(crate) ids: RequestIds,
     /// The part of the budget for requests that their commands may take, for any time.
     memory: MemoryQuota,
+    /// The most that one command counts for, in bytes. So one command with very many keys fits
+    /// beside the usual ones, and a second does not.
+    command_bytes_max: usize,
     /// The number of the next waiter.
     next_number: AtomicU64,
 }
@@ -112,6 +115,7 @@ impl BlockedClients {
             by_id: Lock::default(),
             ids: RequestIds::default(),
             memory: MemoryQuota::new(bytes_max),
+            command_bytes_max: bytes_max / 2,
             next_number: AtomicU64::new(time_us + 1),
         }
     }
@@ -120,8 +124,9 @@ impl BlockedClients {
     /// there is not enough.
     pub(crate) fn begin(&self, argument_bytes: usize) -> Option<Wait> {
         // The engine may answer with a copy of the command, for the next attempt.
-        let _claim = self.memory.claim(0, 2 * argument_bytes)?;
-        let bytes = (2 * argument_bytes).saturating_sub(SMALL_BYTES);
+        let needed = (2 * argument_bytes).min(self.command_bytes_max);
+        let _claim = self.memory.claim(0, needed)?;
+        let bytes = needed.saturating_sub(SMALL_BYTES);
         self.memory.change(0, bytes);
         Some(Wait { signal: Arc::default(), bytes, is_overtaken: false, is_judged_again: false })
     }

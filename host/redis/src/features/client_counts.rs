@@ -2,9 +2,11 @@
 //! share of each count, so a count falls however the session ends.
 
 use crate::lock::Lock;
+use outboard_wire::limits::WATCHED_KEYS_MAX;
 use std::collections::{BTreeSet, HashMap};
 use std::hash::{BuildHasher, RandomState};
 use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
 
 /// Counts the clients that hold a [`Member`].
 #[derive(Debug, Default)]
@@ -32,6 +34,8 @@ impl Headcount {
 pub(crate) struct Watches {
     pub(crate) clients: Headcount,
     clients_by_key: Lock<HashMap<u64, usize>>,
+    /// The sum of those numbers of clients.
+    total: AtomicUsize,
     hasher: RandomState,
 }
 
@@ -52,7 +56,9 @@ impl WatchedKeys {
     pub(crate) fn add(&mut self, all: &Arc<Watches>, database: u8, key: &[u8]) {
         self.counted_in.get_or_insert_with(|| (all.clone(), all.clients.join()));
         let hash = all.hasher.hash_one((database, key));
-        if self.hashes.insert(hash) {
+        // Beyond this many, the cluster has ended watchers whose connections still count their keys.
+        if all.total.load(Ordering::Relaxed) < WATCHED_KEYS_MAX && self.hashes.insert(hash) {
+            all.total.fetch_add(1, Ordering::Relaxed);
             *all.clients_by_key.lock().entry(hash).or_default() += 1;
         }
     }
@@ -65,6 +71,7 @@ impl WatchedKeys {
 impl Drop for WatchedKeys {
     fn drop(&mut self) {
         let Some((all, _)) = &self.counted_in else { return };
+        all.total.fetch_sub(self.hashes.len(), Ordering::Relaxed);
         let mut clients_by_key = all.clients_by_key.lock();
         for hash in &self.hashes {
             let clients = clients_by_key.get_mut(hash).expect("the key was counted");

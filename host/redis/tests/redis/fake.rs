@@ -465,6 +465,7 @@ pub(crate) fn manifest() -> Arc<Manifest> {
         long_arguments: false,
         modules: Vec::new(),
         categories: Vec::new(),
+        kinds: Vec::new(),
         commands,
     })
 }

@@ -133,7 +133,7 @@ impl NodeState {
             (Command::Access(_), _) => Tracked::Access,
             (Command::Upgrade(_) | Command::EngineConvert(_), _) => Tracked::EngineChange,
             (Command::StepTimeBack { .. }, _) => Tracked::TimeStep,
-            (Command::FullDisks { .. }, _) => Tracked::FullDisks,
+            (Command::FullDisks { .. } | Command::ConsumerReserve { .. }, _) => Tracked::FullDisks,
             (Command::Subscribers { .. }, ReplyHandle::Discard) => Tracked::AbandonedList,
             (Command::FormatLevel(_), _) => Tracked::FormatLevel,
             (Command::Resume, _) => Tracked::Resume,

@@ -14,6 +14,9 @@
 //! A first attempt at a key whose clients have turns is held back until they are served, so that
 //! it does not take their elements. It is held for one [`TURN_TIME`] at most.
 //!
+//! A queue takes hundreds of bytes. So a client with many keys only has a sorted list of them, and
+//! joins the queue of a key, in its old place, when that key is woken.
+//!
 //! Invariant: if a wake follows the last attempt of a client that asks for its turn, some client of
 //! that queue makes another attempt.
 
@@ -24,11 +27,13 @@ use outboard_raft::NodeId;
 use outboard_sandbox::queue_key;
 use outboard_state::state_machine::Wake;
 use outboard_wire::client::{CommandRequest, RequestBody, Response};
-use outboard_wire::limits::{TURN_TIME, WAIT_KEYS_MAX, WAITED_KEYS_MAX};
+use outboard_wire::limits::{FEW_KEYS_MAX, TURN_TIME, WAITED_KEYS_MAX};
 use outboard_wire::waiting::{Place, Queues, WaitRequest};
+use recent_wakes::RecentWakes;
 use std::collections::{BTreeMap, BTreeSet};
 use wakers::Wakers;
 
+mod recent_wakes;
 #[cfg(test)]
 mod tests;
 mod wakers;
@@ -44,6 +49,8 @@ const GRACE_US: u64 = 2_000_000;
 /// Number of the arguments of a write that are taken for possible keys, and their maximum length.
 const GUESSED_KEYS_MAX: usize = 16;
 const GUESSED_KEY_BYTES_MAX: usize = 128;
+/// This many keys in the list of a client with many keys take as much memory as one queue.
+const LISTED_KEYS_PER_QUEUE: usize = 32;
 
 /// A place, and a hash of its owner.
 type WaiterId = (Place, u64);
@@ -57,8 +64,11 @@ pub(crate) struct Waiters {
     queues: BTreeMap<QueueId, Queue>,
     /// The deadline of each client, in microseconds.
     due: BTreeSet<(u64, WaiterId)>,
-    /// Number of keys of all clients.
+    /// The sum of the weights of all clients.
     keys: usize,
+    /// The sorted keys of each client that has many.
+    many_keys: BTreeMap<WaiterId, Vec<u64>>,
+    recent_wakes: RecentWakes,
     /// The index of the last wake in each slot of keys. Followers keep it too.
     woken_at: Vec<u64>,
     /// The last index at which any key may have been woken.
@@ -82,7 +92,10 @@ struct Newcomers {
 }
 
 struct Waiter {
+    /// The queues that it has joined.
     queues: Queues,
+    /// The number of keys that it counts for.
+    weight: usize,
     /// The index of its last attempt.
     after: u64,
     /// Its request for a turn, until that is answered.
@@ -107,6 +120,11 @@ struct Queue {
 }
 
 impl Queue {
+    /// Creates the queue of a key that may have been woken at this index.
+    fn new(database: u8, known_at: u64) -> Queue {
+        Queue { database, waiting: BTreeSet::new(), available: u32::MAX, known_at, turns: 0, run: 0 }
+    }
+
     fn learn(&mut self, index: u64, available: u32) {
         (self.known_at, self.available) = (index, available);
         if available == 0 {
@@ -117,6 +135,21 @@ impl Queue {
 
 fn queue_ids(queues: &Queues) -> impl Iterator<Item = QueueId> {
     queues.keys.iter().map(|key| (*key, queues.class))
+}
+
+impl Waiter {
+    /// When a request for a turn has to be answered, in microseconds.
+    fn deadline_us(request: &RequestContext, now_us: u64) -> u64 {
+        let left_us = request.deadline_us.saturating_sub(now_us);
+        now_us + left_us - EARLY_US.min(left_us / 2)
+    }
+
+    fn through(request: &RequestContext) -> Option<NodeId> {
+        match request.reply.client() {
+            ClientId::Remote(node, _) => Some(node),
+            ClientId::Connection(_) | ClientId::Listener(_) | ClientId::Own | ClientId::Housekeeping(_) => None,
+        }
+    }
 }
 
 impl Waiters {
@@ -168,11 +201,21 @@ impl Waiters {
                     if count > 0 {
                         self.woken_at.resize(WAKE_SLOTS as usize, 0);
                         self.woken_at[(key % WAKE_SLOTS) as usize] = index;
+                        self.recent_wakes.add(index, key);
+                        if !self.many_keys.is_empty() {
+                            woken.extend(self.join_woken_queue(index, key, replies));
+                        }
                     }
                     ((key, None)..=(key, Some(u64::MAX)), None, count)
                 }
                 Wake::All(database) => {
                     self.all_woken_at = index;
+                    for id in Vec::from_iter(self.many_keys.keys().copied()) {
+                        let waiter = &self.by_id[&id];
+                        if waiter.turn.is_none() && database.is_none_or(|database| database == waiter.queues.database) {
+                            woken.extend(self.take_out(id, Response::Turn(true), replies));
+                        }
+                    }
                     ((0, None)..=(u64::MAX, Some(u64::MAX)), database, u32::MAX)
                 }
             };
@@ -186,6 +229,35 @@ impl Waiters {
         woken.into_iter().for_each(|id| self.serve(id, now_us, replies));
     }
 
+    /// Lets the clients that have this key among many join its queues. Returns the queues that
+    /// clients have left.
+    fn join_woken_queue(&mut self, index: u64, key: u64, replies: &mut Replies) -> Vec<QueueId> {
+        let mut overflowing = Vec::new();
+        for (id, keys) in &self.many_keys {
+            let waiter = self.by_id.get_mut(id).expect("only a known client has keys");
+            if waiter.turn.is_some() || index <= waiter.after || keys.binary_search(&key).is_err() {
+                continue;
+            }
+            let Queues { database, class, keys: joined } = &mut waiter.queues;
+            let queue = self.queues.entry((key, *class)).or_insert_with(|| Queue::new(*database, index));
+            if queue.waiting.insert(*id) {
+                joined.push(key);
+            }
+            if joined.len() > FEW_KEYS_MAX {
+                overflowing.push(*id);
+            }
+        }
+        // These clients begin again without queues, after another attempt.
+        overflowing.into_iter().flat_map(|id| self.take_out(id, Response::Turn(true), replies)).collect()
+    }
+
+    /// The queues that a client with these sorted keys has to join at once, because they were
+    /// woken after its attempt. `None` if it has to make another attempt instead.
+    fn woken_among(&self, keys: &[u64], after: u64) -> Option<Vec<u64>> {
+        let woken = self.recent_wakes.among(keys, after)?;
+        (self.all_woken_at <= after && woken.len() <= FEW_KEYS_MAX).then(|| woken.into_iter().collect())
+    }
+
     /// The last index at which a key may have been woken.
     fn woken_at(&self, key: u64) -> u64 {
         self.all_woken_at.max(self.woken_at.get((key % WAKE_SLOTS) as usize).copied().unwrap_or(0))
@@ -195,7 +267,7 @@ impl Waiters {
         &mut self,
         id: WaiterId,
         after: u64,
-        queues: Queues,
+        mut queues: Queues,
         request: RequestContext,
         now_us: u64,
         replies: &mut Replies,
@@ -204,16 +276,38 @@ impl Waiters {
             // The client has not heard of its turn yet.
             return replies.push(request.reply, Response::Turn(true));
         }
+        let deadline_us = Waiter::deadline_us(&request, now_us);
+        let through = Waiter::through(&request);
+        if self.many_keys.contains_key(&id)
+            && let Some(known) = self.by_id.get_mut(&id).filter(|known| known.after == after)
+        {
+            // The client has missed no wake, but the latest wakes may no longer show that.
+            known.through = through;
+            if let Some(earlier) = known.request.replace(request) {
+                replies.push(earlier.reply, Response::Turn(false));
+            }
+            return self.set_deadline(id, deadline_us);
+        }
         let mut affected = self.take_out(id, Response::Turn(false), replies);
-        if queues.class.is_none() && queues.keys.iter().any(|key| self.woken_at(*key) > after) {
+        let count = queues.keys.len();
+        let weight = count.clamp(1, FEW_KEYS_MAX) + count.saturating_sub(FEW_KEYS_MAX) / LISTED_KEYS_PER_QUEUE;
+        let mut many_keys = None;
+        let mut must_try_again = false;
+        if count > FEW_KEYS_MAX {
+            let keys = many_keys.insert(std::mem::take(&mut queues.keys));
+            keys.sort_unstable();
+            match self.woken_among(keys, after) {
+                Some(woken) => queues.keys = woken,
+                None => must_try_again = true,
+            }
+        }
+        if must_try_again || queues.class.is_none() && queues.keys.iter().any(|key| self.woken_at(*key) > after) {
             replies.push(request.reply, Response::Turn(true));
-        } else if self.keys + queues.keys.len().max(1) > WAITED_KEYS_MAX {
+        } else if self.keys + weight > WAITED_KEYS_MAX {
             replies.push(request.reply, Response::Overloaded);
         } else {
             for queue_id in queue_ids(&queues) {
-                let known_at = self.woken_at(queue_id.0);
-                let (database, waiting) = (queues.database, BTreeSet::new());
-                let new = Queue { database, waiting, available: u32::MAX, known_at, turns: 0, run: 0 };
+                let new = Queue::new(queues.database, self.woken_at(queue_id.0));
                 let queue = self.queues.entry(queue_id).or_insert(new);
                 if queues.class.is_none() {
                     // Reads wait for different things, so every later wake counts.
@@ -224,15 +318,11 @@ impl Waiters {
                 queue.waiting.insert(id);
                 affected.push(queue_id);
             }
-            let through = match request.reply.client() {
-                ClientId::Remote(node, _) => Some(node),
-                ClientId::Connection(_) | ClientId::Listener(_) | ClientId::Own | ClientId::Housekeeping(_) => None,
-            };
-            let left_us = request.deadline_us.saturating_sub(now_us);
-            let deadline_us = now_us + left_us - EARLY_US.min(left_us / 2);
-            self.keys += queues.keys.len().max(1);
+            self.keys += weight;
+            self.many_keys.extend(many_keys.map(|keys| (id, keys)));
             self.due.insert((deadline_us, id));
-            self.by_id.insert(id, Waiter { queues, after, request: Some(request), through, turn: None, deadline_us });
+            let request = Some(request);
+            self.by_id.insert(id, Waiter { queues, weight, after, request, through, turn: None, deadline_us });
         }
         affected.into_iter().for_each(|id| self.serve(id, now_us, replies));
     }
@@ -245,7 +335,8 @@ impl Waiters {
     fn take_out(&mut self, id: WaiterId, answer: Response, replies: &mut Replies) -> Vec<QueueId> {
         let Some(waiter) = self.by_id.remove(&id) else { return Vec::new() };
         self.due.remove(&(waiter.deadline_us, id));
-        self.keys -= waiter.queues.keys.len().max(1);
+        self.keys -= waiter.weight;
+        self.many_keys.remove(&id);
         if let Some(request) = waiter.request {
             replies.push(request.reply, answer);
         }
@@ -360,7 +451,7 @@ impl Waiters {
         for newcomer in std::mem::take(&mut self.arrived) {
             // Any argument counts as a key, because only the engine knows which are.
             let (context, words) = (newcomer.0.command().context(), newcomer.0.command().words);
-            let mut keys = words.iter().skip(1).take(WAIT_KEYS_MAX).map(|word| queue_key(context.database, word));
+            let mut keys = words.iter().skip(1).take(FEW_KEYS_MAX).map(|word| queue_key(context.database, word));
             let new = Newcomers { until_us: now_us.saturating_add(TURN_TIME.as_micros() as u64), requests: Vec::new() };
             match keys.find(|key| self.has_turns(*key)) {
                 Some(key) => self.newcomers.entry(key).or_insert(new).requests.push(newcomer),
@@ -378,6 +469,9 @@ impl Waiters {
     /// Removes all clients, and returns their requests.
     pub(crate) fn drain(&mut self) -> impl Iterator<Item = PendingRequest> + use<> {
         (self.queues, self.due, self.keys) = Default::default();
+        for (id, keys) in std::mem::take(&mut self.many_keys) {
+            self.by_id.get_mut(&id).expect("only a known client has keys").queues.keys = keys;
+        }
         let request = |((place, _), Waiter { queues, after, request, .. })| {
             let body = RequestBody::Wait(WaitRequest::Turn { place, after, queues });
             Some(PendingRequest { body, context: request? })

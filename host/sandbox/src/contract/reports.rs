@@ -3,13 +3,15 @@
 use super::{Called, Contract, Define, Guest, Passed, WitChange, WitLayout, charge, stop, unpack};
 use crate::effects::{Report, queue_key};
 use crate::host::{CHANGED_BYTES_MAX, Host, KEY_OVERHEAD, Phase, REPORTED_BYTES_MAX, key_hash};
-use crate::limits::{EVENT_BYTES_MAX, WAIT_BYTES_MAX, WAIT_CLASS_BYTES_MAX, price};
+use crate::limits::{
+    EVENT_BYTES_MAX, FEW_KEYS_WAIT_BYTES_MAX, WAIT_BYTES_MAX, WAIT_CLASS_BYTES_MAX, WAIT_RETRY_WORDS_MAX, price,
+};
 use crate::outcome::{Failure, Part};
 use crate::subscribers::Audience;
 use bytes::Bytes;
 use outboard_store::Change;
 use outboard_wire::command::Layout;
-use outboard_wire::limits::{ARGUMENTS_MAX, WAIT_KEYS_MAX};
+use outboard_wire::limits::{ARGUMENTS_MAX, FEW_KEYS_MAX, WAIT_KEYS_MAX};
 use outboard_wire::waiting::{Blocked, Queues};
 use wasmtime::component::{Linker, WasmList, WasmStr};
 
@@ -159,16 +161,33 @@ pub(super) fn wake(mut guest: Guest<'_>, database: u32, key: &impl Passed, count
     Ok(())
 }
 
+/// Whether a packed list has more than this many strings. It allocates nothing.
+fn has_more_than(count: usize, packed: &[u8]) -> bool {
+    let next = |rest: &&[u8]| -> Option<usize> { (u32::from_le_bytes(*rest.first_chunk()?) as usize).checked_add(4) };
+    let rests = std::iter::successors(Some(packed), |rest| rest.get(next(rest)?..));
+    rests.take_while(|rest| !rest.is_empty()).nth(count).is_some()
+}
+
 fn wait(mut guest: Guest<'_>, keys: &List, class: &List, timeout_ms: u64, retry: &List) -> Called<()> {
     let bytes = keys.len() + class.len() + retry.len();
-    if class.len() > WAIT_CLASS_BYTES_MAX || bytes > WAIT_BYTES_MAX {
+    let has_few_keys = guest.data().has_few_keys;
+    if has_few_keys && (class.len() > WAIT_CLASS_BYTES_MAX || bytes > FEW_KEYS_WAIT_BYTES_MAX) {
+        return stop(guest, Failure::TooLarge(Part::FewKeysWait));
+    }
+    let is_too_large = || {
+        class.len() > WAIT_CLASS_BYTES_MAX
+            || bytes > WAIT_BYTES_MAX
+            || has_more_than(WAIT_KEYS_MAX, keys.as_le_slice(&guest))
+            || has_more_than(WAIT_RETRY_WORDS_MAX, retry.as_le_slice(&guest))
+    };
+    if !has_few_keys && is_too_large() {
         return stop(guest, Failure::TooLarge(Part::Wait));
     }
     let (Some(keys), Some(retry)) = (unpack(keys.as_le_slice(&guest)), unpack(retry.as_le_slice(&guest))) else {
         return stop(guest, Failure::Trapped);
     };
-    if keys.len() > WAIT_KEYS_MAX || retry.len() > ARGUMENTS_MAX {
-        return stop(guest, Failure::TooLarge(Part::Wait));
+    if has_few_keys && (keys.len() > FEW_KEYS_MAX || retry.len() > ARGUMENTS_MAX) {
+        return stop(guest, Failure::TooLarge(Part::FewKeysWait));
     }
     let words = (1 + keys.len() + retry.len()) as u64;
     let database = guest.data().context.database;

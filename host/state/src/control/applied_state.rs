@@ -1,7 +1,7 @@
 //! The state of the tables after the last applied entry. It is a single record that is written with
 //! every batch, so a restart or a snapshot always finds a consistent one.
 
-use super::{Allowance, FullDisks, HEAD, decode_versions, encode_record, encode_version, put_record};
+use super::{Allowance, ConsumerReserve, FullDisks, HEAD, decode_versions, encode_record, encode_version, put_record};
 use outboard_raft::{Membership, NodeId, Position, SnapshotMeta};
 use outboard_store::{StoreError, Transaction, View};
 use outboard_wire::command::{EngineRecord, EngineRecordV1, Layout};
@@ -146,7 +146,8 @@ impl AppliedState {
     pub fn load(view: &dyn View) -> Result<Option<AppliedState>, StoreError> {
         let Some(bytes) = view.get(HEAD, KEY)? else { return Ok(None) };
         let unreadable = |why: String| StoreError::Corrupt { what: format!("the applied state: {why}") };
-        let stored: Stored = decode_versions::<Stored<ActiveEngineV1>, _>("applied state", &bytes)?;
+        let mut stored: Stored = decode_versions::<Stored<ActiveEngineV1>, _>("applied state", &bytes)?;
+        stored.full_disks.reserve = ConsumerReserve::load(view)?;
         let applied_state = AppliedState {
             position: Position::new(stored.index, stored.term),
             time_ms: stored.time_ms,
@@ -191,6 +192,9 @@ impl AppliedState {
             None | Some(_) => encode_version(2, &stored),
         };
         put_record(txn, HEAD, KEY, record)?;
+        if let Some(reserve) = &self.full_disks.reserve {
+            reserve.save(txn)?;
+        }
         txn.commit_command();
         Ok(())
     }

@@ -164,8 +164,19 @@ fn sessions_and_watchers_are_stored_as_fixed_bytes() {
     let replies = (3..).zip(replies.map(Some)).chain([(9, None)]).collect();
     let value = Session { acked_below: 3, replies, bytes: 1_000 };
     check("session", &Lease { owner: Owner::Client("ana".into()), used_ms: 1_700_000_000_000, value });
-    let value = Watcher { keys: [1 << 40, 7].into() };
+    let value = Watcher { keys: [1 << 40, 7].into(), further: vec![9] };
     check("watcher", &Lease { owner: Owner::Node(3), used_ms: 5, value });
+    check("watcher-page", &vec![1_u64 << 40, 7]);
+}
+
+#[test]
+fn the_reserve_for_consumers_is_stored_as_fixed_bytes() {
+    let mut full_disks = FullDisks::default();
+    full_disks.set(&[2]);
+    full_disks.set_reserve(8 << 20);
+    let mut reserve = full_disks.reserve.expect("a disk is full");
+    assert!(reserve.admit(super::Purpose::Tracks { form: 7 }, 300));
+    check("consumer-reserve", &reserve);
 }
 
 #[test]

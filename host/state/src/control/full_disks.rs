@@ -3,9 +3,11 @@
 //! This is part of [`AppliedState`](super::AppliedState), so all nodes decide in the same way.
 //! Commands that make the tables larger are refused, whichever engine runs them; commands that make
 //! them smaller are allowed. So that counters keep working, small growth is allowed within a limit
-//! for all commands together.
+//! for all commands together. Consumers of queues also have a [`ConsumerReserve`].
 
+use super::ConsumerReserve;
 use outboard_raft::NodeId;
+use outboard_store::{StoreError, Transaction};
 use outboard_wire::limits::{FULL_DISK_COMMAND_GROWTH_MAX, FULL_DISK_GROWTH_MAX};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
@@ -16,6 +18,9 @@ pub struct FullDisks {
     nodes: BTreeSet<u64>,
     /// Bytes that commands have added since the first of these disks became full.
     grown: u64,
+    /// It exists from its entry until no disk is full, and has a record of its own.
+    #[serde(skip)]
+    pub(crate) reserve: Option<ConsumerReserve>,
 }
 
 impl FullDisks {
@@ -25,6 +30,23 @@ impl FullDisks {
             self.grown = 0;
         }
         self.nodes = nodes.iter().copied().collect();
+    }
+
+    /// Ends the reserve for consumers if no disk is full any more.
+    pub(crate) fn end_needless_reserve(&mut self, txn: &mut Transaction) -> Result<(), StoreError> {
+        if self.nodes.is_empty() && self.reserve.take().is_some() { ConsumerReserve::remove(txn) } else { Ok(()) }
+    }
+
+    /// Sets the size of the reserve for consumers, in bytes. What they have used stays used.
+    pub(crate) fn set_reserve(&mut self, bytes: u64) {
+        if !self.nodes.is_empty() {
+            self.reserve.get_or_insert_default().bytes = bytes;
+        }
+    }
+
+    /// The size of the reserve for consumers in bytes, if there is one.
+    pub fn reserve_bytes(&self) -> Option<u64> {
+        self.reserve.as_ref().map(|reserve| reserve.bytes)
     }
 
     /// Whether no disk is full. All commands are allowed then.

@@ -88,11 +88,23 @@ impl<T: Leased> Leases<T> {
 
     /// Loads the leases from the tables.
     pub(super) fn load(view: &dyn View, table: Table, limits: Limits) -> Result<Leases<T>, StoreError> {
+        Leases::load_with(view, table, limits, |_, _| {})
+    }
+
+    /// Loads the leases. `complete` adds what other records hold to the value with a number.
+    pub(super) fn load_with(
+        view: &dyn View,
+        table: Table,
+        limits: Limits,
+        mut complete: impl FnMut(u64, &mut T),
+    ) -> Result<Leases<T>, StoreError> {
         let mut leases = Leases::new(table, limits);
         for (key, value) in read_all(view, table)? {
             const WHAT: &str = "list of sessions and watchers";
             let number = number_of(&key).ok_or_else(|| damaged(WHAT))?;
-            leases.put(number, decode_record(WHAT, &value)?);
+            let mut lease: Lease<T> = decode_record(WHAT, &value)?;
+            complete(number, &mut lease.value);
+            leases.put(number, lease);
         }
         leases.changed.clear();
         leases.unsaved_weight = 0;
@@ -190,6 +202,21 @@ impl<T: Leased> Leases<T> {
         for number in numbers {
             self.set_used_ms(number, self.used_ms(number).saturating_sub(by_ms));
         }
+    }
+
+    /// Replaces the limits with higher ones. Every lease keeps the time at which it expires.
+    pub(super) fn raise_limits(&mut self, limits: Limits) {
+        self.step_back(limits.idle_ms_max - self.limits.idle_ms_max);
+        self.limits = limits;
+    }
+
+    pub(super) fn limits(&self) -> Limits {
+        self.limits
+    }
+
+    /// The value of a lease of any owner, even if it has expired.
+    pub(super) fn value(&self, number: u64) -> Option<&T> {
+        self.by_number.get(&number).map(|lease| &lease.value)
     }
 
     /// The time of last use of a lease that exists.

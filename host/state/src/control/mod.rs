@@ -7,6 +7,7 @@
 //! | 0 | `head` | [`AppliedState`]: position, time, chain, membership, engine, and so on |
 //! | 0 | `allowance` | [`Allowance`]: the limits of entries, the last grant, whether writes are deferred |
 //! | 0 | `copied-from` | the node whose state this is a copy of; not from the log ([`origin`]) |
+//! | 0 | `reserve` | [`ConsumerReserve`]: its size and its use, while a disk is full |
 //! | 1 | digest | `EngineRecord` of a staged engine |
 //! | 2 | digest, node (8 bytes, big-endian) | `EngineReadiness` |
 //! | 3 | session (8 bytes, big-endian) | session: owner, last use, settled sequence, replies, size |
@@ -28,6 +29,7 @@
 //! | 13 | `c`, category; then a slot (8 bytes, big-endian) | how many it has had; the number of a record |
 //! | 13 | `n`, node (8 bytes, big-endian) | the id of the last batch of its notes |
 //! | 14 | name and site of an archive | its slot ([`Archives`]) |
+//! | 15 | watcher, page (8 bytes each, big-endian) | hashes of further keys of a watcher |
 //! | 103, 104 | number (8 bytes, big-endian) | session or watcher of format level 0 ([`level_zero`]) |
 //!
 //! Every value begins with a byte for the version of the record, except `next`, `generation` and
@@ -37,10 +39,10 @@
 //! If table 5 is empty, the cluster has never changed its members, and the directory consists of
 //! the founding nodes.
 //!
-//! Head, sessions, watchers and pipelines are written once per batch. Batches differ between nodes,
-//! so these writes are not part of the hash chain. Neither are table 8 and the audit trail, whose
-//! texts another release may word differently; the writes to the other tables are. [`Control`] is
-//! published to the core whenever it changes.
+//! Head, reserve, sessions, watchers and pipelines are written once per batch. Batches differ between
+//! nodes, so these writes are not part of the hash chain. Neither are table 8 and the audit trail,
+//! whose texts another release may word differently; the writes to the other tables are.
+//! [`Control`] is published to the core whenever it changes.
 //! [`Sessions`], [`Watchers`] and [`Pipelines`] change with nearly every entry and are used by the
 //! state machine only.
 //!
@@ -52,6 +54,7 @@ mod applied_state;
 mod archives;
 pub mod audit;
 mod chain;
+mod consumer_reserve;
 pub mod content;
 mod directory;
 mod engine_changes;
@@ -74,6 +77,7 @@ pub use allowance::Allowance;
 pub use applied_state::{ActiveEngine, AppliedState};
 pub use archives::Archives;
 pub(crate) use chain::Chain;
+pub(crate) use consumer_reserve::{ConsumerReserve, Purpose};
 pub use directory::{Directory, DirectoryEntry, InitialMembers, Member, is_name};
 pub use engine_changes::EngineChanges;
 pub(crate) use engine_changes::FirstTimers;
@@ -84,7 +88,7 @@ pub(crate) use sessions::{Lookup, Sessions};
 pub use state_hashes::{Comparison, Difference, StateHashes};
 pub use upgrade::UpgradeStep;
 pub(crate) use upgrade::{can_receive, takeover};
-pub(crate) use watchers::Watchers;
+pub(crate) use watchers::{Watchers, database_key, elsewhere_key};
 
 use outboard_raft::{Membership, NodeId};
 use outboard_sandbox::SubscriberList;

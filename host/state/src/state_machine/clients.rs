@@ -25,8 +25,8 @@ pub(super) struct Clients {
 }
 
 impl Clients {
-    pub(super) fn load(view: &dyn View, awaited: Arc<AwaitedReplies>) -> Result<Clients, StoreError> {
-        let (sessions, watchers) = (Sessions::load(view)?, Watchers::load(view)?);
+    pub(super) fn load(view: &dyn View, format_level: u8, awaited: Arc<AwaitedReplies>) -> Result<Clients, StoreError> {
+        let (sessions, watchers) = (Sessions::load(view)?, Watchers::load(view, format_level)?);
         Ok(Clients {
             sessions,
             watchers,

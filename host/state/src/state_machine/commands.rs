@@ -7,7 +7,7 @@ use super::batch::{Batch, Decided, SKIPPED, outcome};
 use super::deferral::Refused;
 use super::effects::{on_done, watched_hashes};
 use super::engines::{Engines, Runner};
-use super::full_disks::refuse_growth;
+use super::full_disks::{Executed, refuse_growth};
 use super::replicated::Replicated;
 use crate::command_costs::title;
 use crate::control::Watchers;
@@ -25,7 +25,7 @@ use outboard_wire::entry_limits::Limit;
 use outboard_wire::hooks::{Hook, HookCall};
 use outboard_wire::invocation::{Invocation, OwnedInvocation};
 use outboard_wire::level::Feature;
-use outboard_wire::limits::{LONG_TRANSACTION_COMMANDS_MAX, TRANSACTION_COMMANDS_MAX};
+use outboard_wire::limits::{FEW_KEYS_MAX, LONG_TRANSACTION_COMMANDS_MAX, TRANSACTION_COMMANDS_MAX};
 use outboard_wire::sender::SentLimits;
 use outboard_wire::subscribers::Publish;
 
@@ -68,10 +68,12 @@ impl CommandEntry<'_> {
             let mut fuel = PATTERNS_FUEL;
             return Ok((outcome::REPLY, Response::Reply(self.send_message(call.command, &mut fuel)?)));
         }
-        let Some(ended) = self.run(&[call])? else { return Ok(rejected(NO_ENGINE)) };
+        let calls = std::slice::from_ref(&call);
+        let Some(ended) = self.run(calls)? else { return Ok(rejected(NO_ENGINE)) };
         Ok(match ended {
             TransactionOutcome::Done(mut all) => {
-                if let Some(refused) = refuse_growth(self.state, self.engines, self.batch)? {
+                let executed = Executed { calls, done: &all, is_transaction: false };
+                if let Some(refused) = refuse_growth(self.state, self.engines, self.batch, executed)? {
                     return Ok(refused);
                 }
                 let done = all.first_mut().expect("one command has one reply");
@@ -137,7 +139,8 @@ impl CommandEntry<'_> {
         let location = |place: usize| in_transaction(places.get(place).copied().unwrap_or(place));
         Ok(match ended {
             TransactionOutcome::Done(done) => {
-                if let Some(refused) = refuse_growth(self.state, self.engines, self.batch)? {
+                let executed = Executed { calls: &calls, done: &done, is_transaction: true };
+                if let Some(refused) = refuse_growth(self.state, self.engines, self.batch, executed)? {
                     return Ok(refused);
                 }
                 let mut done = done.into_iter().enumerate();
@@ -190,7 +193,8 @@ impl CommandEntry<'_> {
             let call = Call { at: self.at, command: command.view().as_slices(&mut slices) };
             // If the engine can't tell, the transaction must not succeed.
             until_ms = Some(0);
-            if let Some(TransactionOutcome::Done(done)) = self.run(&[call])? {
+            let ended = if keys.len() > FEW_KEYS_MAX { self.run_with_whole_fuel(call) } else { self.run(&[call]) };
+            if let Some(TransactionOutcome::Done(done)) = ended? {
                 let reply = str::from_utf8(&done[0].reply).ok().and_then(|reply| reply.strip_prefix(':'));
                 until_ms = Some(reply.and_then(|number| number.trim_end().parse().ok()).unwrap_or(u64::MAX));
                 self.on_done(0, &call, &done[0]);
@@ -202,6 +206,15 @@ impl CommandEntry<'_> {
 
     fn run(&mut self, calls: &[Call<'_>]) -> Result<Option<TransactionOutcome>, Halt> {
         self.runner.run(self.engines, self.state, calls, self.batch)
+    }
+
+    /// Runs the hook for many watched keys. A watch cannot be deferred to get a grant, and the
+    /// number of its keys bounds the work.
+    fn run_with_whole_fuel(&mut self, call: Call<'_>) -> Result<Option<TransactionOutcome>, Halt> {
+        let granted = std::mem::replace(&mut self.state.applied.allowance.granted, self.at.index);
+        let ended = self.run(&[call]);
+        self.state.applied.allowance.granted = granted;
+        ended
     }
 
     fn on_done(&mut self, number: usize, call: &Call<'_>, done: &Done) {

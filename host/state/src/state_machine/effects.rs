@@ -3,24 +3,13 @@
 
 use super::audit;
 use super::batch::{Batch, Wake};
-use crate::control::Watchers;
+use crate::control::{Watchers, database_key, elsewhere_key};
 use crate::keys::keys;
 use outboard_sandbox::{Applier, Call, Done, Report, key_hash, queue_key};
 use outboard_wire::Blob;
 use outboard_wire::audit::Action;
 use outboard_wire::changes::{Change, Effect, KeyEvent};
 use outboard_wire::hooks::Hook;
-
-/// What watchers watch in addition, so that a change of a whole database ends only those with keys
-/// in it. A watcher that has begun in database 0 has no such mark for it, as in released programs.
-fn database_key(database: u8) -> u64 {
-    key_hash(&[&b"\0database"[..], &[database]].concat())
-}
-
-/// The mark of a watcher that has begun in another database than 0.
-fn elsewhere_key() -> u64 {
-    key_hash(b"\0elsewhere")
-}
 
 /// The hashes that a new or an existing watcher needs for these keys.
 pub(super) fn watched_hashes(watchers: &Watchers, watcher: Option<u64>, database: u8, keys: &[Blob<'_>]) -> Vec<u64> {

@@ -158,7 +158,7 @@ impl StateMachine {
         let genesis = || AppliedState::genesis(Membership::of_voters(initial_members.keys().copied()));
         let applied = AppliedState::load(&*view)?.unwrap_or_else(genesis);
         let state = Replicated::load(&*view, applied, &initial_members, format_level_max)?;
-        let clients = Clients::load(&*view, Arc::default())?;
+        let clients = Clients::load(&*view, state.applied.format_level, Arc::default())?;
         let mut engines = Engines::new(component_store, store.clone(), stopwatch);
         engines.load(&state);
         let (runner, installed_at) = (Runner::default(), Index(0));
@@ -370,6 +370,7 @@ impl StateMachine {
         if level > self.state.applied.format_level {
             let had_named_losses = self.state.applied.has(Feature::NamedLoss);
             self.state.set_format_level(level, batch);
+            self.clients.watchers.on_format_level(level);
             if !had_named_losses && Feature::NamedLoss.is_in(level) {
                 checks::on_naming_losses(&mut self.engine_entry(batch))?;
             }
@@ -382,7 +383,7 @@ impl StateMachine {
         clients.watchers.expire(time_ms);
         let at = Moment { index: state.index(), time_ms, seed: SplitMix64::mix(state.index() ^ self.salt) };
         let is_level_zero = !Feature::Levels.is_in(level);
-        engines.active().into_iter().for_each(|applier| applier.set_level_zero(is_level_zero));
+        engines.active().into_iter().for_each(|applier| applier.set_format_level(level));
         if is_level_zero {
             // A node without tables learns only here that the log begins at level 0.
             state.set_format_level(level, batch);
@@ -454,10 +455,8 @@ impl StateMachine {
                 control(Response::Done)
             }
             Command::Subscribers { node, update } => control(subscribers::update(state, *node, update, batch)?),
-            Command::FullDisks { nodes } => {
-                full_disks::set(state, nodes);
-                Ok(batch.changes_control(Response::Done))
-            }
+            Command::FullDisks { nodes } => full_disks::set(state, nodes, batch),
+            Command::ConsumerReserve { bytes } => Ok(full_disks::set_reserve(state, *bytes, batch)),
             Command::StepTimeBack { to_ms } => {
                 time_step::step_back(state, clients, *to_ms, batch).map(|it| batch.changes_control(it))
             }
@@ -614,7 +613,7 @@ impl StateMachine {
             .ok_or(StoreError::Corrupt { what: "the snapshot does not contain the applied state".into() })?;
         assert!(state.position == meta.position, "the position in the metadata is that of the tables");
         self.state = Replicated::load(&*view, state, &self.initial_members, self.format_level_max)?;
-        self.clients = Clients::load(&*view, self.clients.awaited())?;
+        self.clients = Clients::load(&*view, self.state.applied.format_level, self.clients.awaited())?;
         self.engines.reload(&self.state);
         self.installed_at = meta.position.index;
         let (state_hashes, wakes) = (vec![self.state_hash()], vec![(self.state.index(), Wake::All(None))]);

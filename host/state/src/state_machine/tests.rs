@@ -2,6 +2,7 @@
 
 mod allowance;
 mod audit;
+mod consumers;
 mod conversion_checks;
 mod engine_changes;
 mod full_disks;

@@ -6,7 +6,7 @@
 
 use super::batch::{Decided, outcome};
 use super::commands::CommandEntry;
-use super::full_disks::refuse_growth;
+use super::full_disks::{Executed, refuse_growth};
 use crate::halt::Halt;
 use outboard_sandbox::TableMap;
 use outboard_store::{StoreError, Transaction};
@@ -57,7 +57,7 @@ pub(super) fn edit(entry: &mut CommandEntry<'_>, edit: &TimerEdit) -> Result<Dec
         }
     }
     queues.skip_removed()?;
-    let refused = refuse_growth(state, engines, batch)?;
+    let refused = refuse_growth(state, engines, batch, Executed::default())?;
     Ok(refused.unwrap_or((outcome::REPLY, Response::Reply(format!(":{count}\r\n").into()))))
 }
 

@@ -124,6 +124,7 @@ fn entries_are_stored_as_fixed_bytes() {
     check("limits-reset", Command::Limits(LimitChange::Reset(Limit::Fuel, 300)));
     check("grant", Command::Grant);
     check("resume", Command::Resume);
+    check("consumer-reserve", Command::ConsumerReserve { bytes: 8 << 20 });
     let exceeded = Exceeded { limit: Limit::Writes, command: "SORT".into(), error: "ENGINE no".into() };
     check("refusal", Command::Refusal { id: Some(id), watcher: Some(5), owner: node(), exceeded });
     let counts = vec![(Subject::Channel([7; 32]), 300), (Subject::Pattern("a*".into()), 0)];

@@ -9,12 +9,16 @@
 //! are in `tests/clients/`, and the README.md there describes them.
 //!
 //! - `commands.rs`: the scenarios that need no library.
+//! - `full_disk.rs`: the workers of all libraries empty their queues while the disk is full.
+//! - `many_keys.rs`: WATCH and blocking commands with the most keys.
 //! - `recovery.rs`: BullMQ works off a backlog after its workers and the leader were killed.
 //! - `sizes.rs`: measures how many elements one entry handles.
 
 #![allow(clippy::print_stdout, reason = "the benchmarks print their figures")]
 
 mod commands;
+mod full_disk;
+mod many_keys;
 mod recovery;
 mod sizes;
 
@@ -73,6 +77,7 @@ const ROWS: &[Row] = &[
     row("rq-registry", RQ, 50_000, 500_000),
     row("rq-due", RQ, 800, 2_000),
     row("rq-dependents", RQ, 2_700, 10_000),
+    row("rq-dependencies", RQ, 1_025, 20_000),
     row("sidekiq-dead-set", SIDEKIQ, 30_000, 100_000),
     row("celery-argument", CELERY, 800_000, 10_000_000),
     row("celery-chord", CELERY, 800, 1_000),
@@ -113,7 +118,7 @@ tests! {
     #[ignore = "needs outside programs"]
     outside_rq_cleans_a_registry_and_enqueues_large_due_jobs: ["rq-registry", "rq-due"],
     #[ignore = "needs outside programs"]
-    outside_rq_enqueues_many_dependents: ["rq-dependents"],
+    outside_rq_enqueues_many_dependents_and_a_job_with_many_dependencies: ["rq-dependents", "rq-dependencies"],
     #[ignore = "needs outside programs"]
     outside_sidekiq_keeps_a_job_that_dies_while_the_dead_set_is_trimmed: ["sidekiq-dead-set"],
     #[ignore = "needs outside programs"]

@@ -95,7 +95,7 @@ impl FromArgs for Popped {
 
 /// JSON.ARRPOP key [path [index]] -- removes an element from arrays, by default the last, and
 /// returns it.
-#[command(write, name = "JSON.ARRPOP")]
+#[command(write, frees, name = "JSON.ARRPOP")]
 fn arrpop(store: &mut Store, key: Key, popped: Popped) -> Result<Encoded> {
     let Popped(path, index) = popped;
     let results = update(store, &key, &path, (Kind::Array, "json.arrpop"), |_, array, out| {
@@ -117,7 +117,7 @@ fn arrpop(store: &mut Store, key: Key, popped: Popped) -> Result<Encoded> {
 
 /// JSON.ARRTRIM key path start stop -- keeps a range of arrays, with both ends, and returns their
 /// lengths.
-#[command(write, name = "JSON.ARRTRIM")]
+#[command(write, frees, name = "JSON.ARRTRIM")]
 fn arrtrim(store: &mut Store, key: Key, path: Path, start: i64, stop: i64) -> Result<Encoded> {
     let results = update(store, &key, &path, (Kind::Array, "json.arrtrim"), |_, array, out| {
         let length = length(array);

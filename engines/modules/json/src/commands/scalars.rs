@@ -10,7 +10,7 @@ use crate::text::{Document, Kind, Number, string};
 pub(crate) const COMMANDS: &[Command] = commands![numincrby, nummultby, numpowby, strappend, toggle];
 
 /// JSON.NUMINCRBY key path number -- adds to numbers, and returns the results.
-#[command(write, name = "JSON.NUMINCRBY")]
+#[command(write, frees, name = "JSON.NUMINCRBY")]
 fn numincrby(store: &mut Store, key: Key, path: Path, by: Document) -> Result<Encoded> {
     let operation =
         Operation { event: "json.numincrby", integers: |a, b| Some(a.checked_add(b)), floats: |a, b| a + b };
@@ -18,7 +18,7 @@ fn numincrby(store: &mut Store, key: Key, path: Path, by: Document) -> Result<En
 }
 
 /// JSON.NUMMULTBY key path number -- multiplies numbers, and returns the results.
-#[command(write, name = "JSON.NUMMULTBY")]
+#[command(write, frees, name = "JSON.NUMMULTBY")]
 fn nummultby(store: &mut Store, key: Key, path: Path, by: Document) -> Result<Encoded> {
     let operation =
         Operation { event: "json.nummultby", integers: |a, b| Some(a.checked_mul(b)), floats: |a, b| a * b };
@@ -26,7 +26,7 @@ fn nummultby(store: &mut Store, key: Key, path: Path, by: Document) -> Result<En
 }
 
 /// JSON.NUMPOWBY key path number -- raises numbers to a power, and returns the results.
-#[command(write, name = "JSON.NUMPOWBY")]
+#[command(write, frees, name = "JSON.NUMPOWBY")]
 fn numpowby(store: &mut Store, key: Key, path: Path, by: Document) -> Result<Encoded> {
     let integers = |base: i128, exponent| u32::try_from(exponent).ok().map(|exponent| base.checked_pow(exponent));
     calculate(store, &key, &path, &by, &Operation { event: "json.numpowby", integers, floats: f64::powf })

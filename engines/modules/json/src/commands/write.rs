@@ -138,13 +138,13 @@ fn merge(store: &mut Store, key: Key, path: Path, patch: Document) -> Result<Opt
 }
 
 /// JSON.DEL key [path] -- removes values, and returns their number.
-#[command(write, name = "JSON.DEL")]
+#[command(write, frees, name = "JSON.DEL")]
 fn del(store: &mut Store, key: Key, path: Option<Path>) -> Result<usize> {
     remove(store, &key, &path.unwrap_or_else(Path::legacy_root))
 }
 
 /// JSON.FORGET key [path] -- the same as JSON.DEL.
-#[command(write, name = "JSON.FORGET")]
+#[command(write, frees, name = "JSON.FORGET")]
 fn forget(store: &mut Store, key: Key, path: Option<Path>) -> Result<usize> {
     remove(store, &key, &path.unwrap_or_else(Path::legacy_root))
 }
@@ -164,7 +164,7 @@ fn remove(store: &mut Store, key: &[u8], path: &Path) -> Result<usize> {
 }
 
 /// JSON.CLEAR key [path] -- empties arrays and objects, sets numbers to 0, and counts them.
-#[command(write, name = "JSON.CLEAR")]
+#[command(write, frees, name = "JSON.CLEAR")]
 fn clear(store: &mut Store, key: Key, path: Option<Path>) -> Result<usize> {
     let mut count = 0;
     change(store, &key, "json.clear", |document| {

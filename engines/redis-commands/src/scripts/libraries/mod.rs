@@ -74,7 +74,7 @@ fn prepare(store: &View, name: &[u8], key_count: &[u8], words: Vec<Value>) -> Re
 }
 
 /// FUNCTION LOAD [REPLACE] code -- stores a library of functions, and returns its name.
-#[command(write, name = "FUNCTION|LOAD")]
+#[command(write, tracks, name = "FUNCTION|LOAD")]
 fn function_load(store: &mut Store, words: Rest<1>) -> Result<Vec<u8>> {
     let (change, name) = loading(&store.view(), words.0)?;
     change.apply(store)?;
@@ -97,7 +97,7 @@ fn loading(store: &View, mut words: Args) -> Result<(Change, Vec<u8>)> {
 }
 
 /// FUNCTION DELETE library -- removes a library with its functions.
-#[command(write, name = "FUNCTION|DELETE")]
+#[command(write, frees, name = "FUNCTION|DELETE")]
 fn function_delete(store: &mut Store, name: Value) -> Result<()> {
     limits::check_name(&name)?;
     if !stored::exists(&store.view(), &name) {
@@ -108,7 +108,7 @@ fn function_delete(store: &mut Store, name: Value) -> Result<()> {
 }
 
 /// FUNCTION FLUSH [ASYNC | SYNC] -- removes all libraries.
-#[command(write, name = "FUNCTION|FLUSH")]
+#[command(write, frees, name = "FUNCTION|FLUSH")]
 fn function_flush(store: &mut Store, options: Vec<Value>) -> Result<()> {
     match &options[..] {
         [] => {}

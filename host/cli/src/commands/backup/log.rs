@@ -271,7 +271,7 @@ fn parts<'a>(command: &'a Command<'a>) -> (&'static str, &'a [Vec<Blob<'a>>], Op
         Command::Grant => ("grant", None),
         Command::Resume => ("resume", None),
         Command::Access(_) => ("access", None),
-        Command::FullDisks { .. } => ("disks", None),
+        Command::FullDisks { .. } | Command::ConsumerReserve { .. } => ("disks", None),
         Command::FormatLevel(_) => ("format", None),
         Command::CheckContent { .. } => ("check", None),
         Command::StepTimeBack { .. } => ("step-back", None),

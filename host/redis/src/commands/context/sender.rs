@@ -68,7 +68,7 @@ fn build(
         session.limits_text = Some((commands.number, judge.and_then(|judge| judge.text_for_engine(&user.rights))));
     }
     let own = session.limits_text.as_ref().and_then(|(_, text)| text.as_deref());
-    let text = with_refusal(own, refusal.map(guards::word).as_deref());
+    let text = with_refusal(own, refusal.map(|refusal| guards::word(refusal, commands)).as_deref());
     let name = user.name.as_bytes();
     if Feature::WholeLimits.is_in(commands.format_level) {
         let login = Login {

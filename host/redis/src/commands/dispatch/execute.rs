@@ -142,7 +142,7 @@ fn admit_engine(
 fn start_blocking(call: &mut Call<'_>, command: OwnedInvocation, writes: bool) -> Then {
     let bytes = command.argument_bytes();
     let Some(mut wait) = call.listener.shared.blocked.begin(bytes) else {
-        call.reply_error(b"ERR this node has no memory for another blocking command of this size");
+        call.reply_error(b"ERR this node has no memory for another blocking command of this size; raise --memory");
         return Then::Continue;
     };
     let ticket = call.expect(ReplyKind::Blocking { writes }, Concurrency::Blocking, bytes);

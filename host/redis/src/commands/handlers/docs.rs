@@ -5,6 +5,7 @@ use super::fields;
 use crate::commands::context::call::Call;
 use crate::commands::context::errors::SYNTAX;
 use crate::commands::engine::catalog::{CommandRef, Commands, Container, Listing, REDIS_VERSION};
+use crate::commands::engine::guards;
 use crate::commands::engine::usage;
 use crate::commands::engine::usage::{Argument, Kind};
 use crate::commands::permission::categories_of;
@@ -239,8 +240,12 @@ fn details(command: Listed<'_>, commands: &Commands, writer: &mut Writer<'_>) {
     writer.bulk(command.name());
     writer.integer(command.arity());
     let movable = command.key_rules().are_movable().then_some(&"movablekeys");
-    writer.set(command.flags().len() + movable.iter().len());
-    command.flags().iter().chain(movable).for_each(|flag| writer.simple(flag));
+    let mut flags = Vec::from_iter(command.flags().iter().chain(movable).copied());
+    if let Listed::Engine(spec) = command {
+        flags.splice(1..1, guards::oom_flag(commands, spec));
+    }
+    writer.set(flags.len());
+    flags.iter().for_each(|flag| writer.simple(flag));
     writer.integer(first.into());
     writer.integer(last.into());
     writer.integer(step.into());

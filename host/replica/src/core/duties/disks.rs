@@ -2,12 +2,15 @@
 //! what follows from a full one.
 
 use crate::action::Action;
-use crate::core::node::NodeState;
+use crate::core::node::{NodeState, Tracked};
 use outboard_raft::NodeId;
 use outboard_state::control::Control;
+use outboard_wire::command::Command;
+use outboard_wire::level::Feature;
+use outboard_wire::limits::CONSUMER_RESERVE_PART;
 use outboard_wire::peer::PeerMessage;
 use outboard_wire::status::DiskSpace;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// The reports of all nodes.
 pub(crate) struct Disks {
@@ -42,6 +45,28 @@ impl Disks {
     /// Whether the disk of a node is full. Until the node has reported, the log tells.
     pub(crate) fn is_full(&self, node: NodeId, control: &Control) -> bool {
         self.reports.get(&node).map_or_else(|| control.full_disks.contains(node), |(_, is_full)| *is_full)
+    }
+
+    /// On the leader: the entries by which the log names the disks that stop the growth, and gives
+    /// consumers a reserve that fits on each of them.
+    pub(crate) fn entries_for(&self, node: &NodeState, full: &BTreeSet<u64>) -> Vec<Command<'static>> {
+        let mut entries = Vec::new();
+        if node.has_unapplied(Tracked::FullDisks) {
+            return entries;
+        }
+        let logged = &node.control.full_disks;
+        if full != logged.nodes() {
+            entries.push(Command::FullDisks { nodes: full.iter().copied().collect() });
+        }
+        let spaces = full.iter().filter_map(|id| self.reports.get(&NodeId(*id)));
+        let fitting = spaces.map(|(space, _)| space.free.min(space.reserve) / CONSUMER_RESERVE_PART).min();
+        // Free space changes all the time, so only a large change is worth an entry.
+        if let Some(bytes) = fitting.filter(|_| node.control.has(Feature::ConsumerReserve))
+            && logged.reserve_bytes().is_none_or(|logged| logged / 2 > bytes || bytes / 2 > logged)
+        {
+            entries.push(Command::ConsumerReserve { bytes });
+        }
+        entries
     }
 
     /// Whether a peer's tables of this size exceed this node's by more than garbage explains, and

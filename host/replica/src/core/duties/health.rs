@@ -20,7 +20,7 @@ mod roster;
 use super::disks::Disks;
 use super::listeners::Announcements;
 use crate::action::Action;
-use crate::core::node::{NodeState, Tracked};
+use crate::core::node::NodeState;
 use crate::event::DiskWait;
 use crate::settings::TICK;
 use hand_over::Attempts;
@@ -67,8 +67,8 @@ pub(crate) struct Measures {
     pub(crate) unfit: BTreeSet<NodeId>,
     /// The peers that get no entries.
     pub(crate) paused: BTreeSet<NodeId>,
-    /// The entry to propose, if the log names other disks than those that stop the growth.
-    pub(crate) full_disks: Option<Command<'static>>,
+    /// The entries to propose about the disks that stop the growth.
+    pub(crate) full_disks: Vec<Command<'static>>,
     /// The voter to which this leader hands over.
     pub(crate) successor: Option<NodeId>,
 }
@@ -171,14 +171,12 @@ impl Health {
         if !node.is_leader() {
             // This holds from an election until the next tick.
             let paused = roster.peers.iter().filter(|peer| peer.intake != Intake::Open).map(|peer| peer.id).collect();
-            return Measures { unfit: roster.unfit(), paused, full_disks: None, successor: None };
+            return Measures { unfit: roster.unfit(), paused, full_disks: Vec::new(), successor: None };
         }
-        let full = roster.blocking_disks();
-        let has_changed = full != *node.control.full_disks.nodes() && !node.has_unapplied(Tracked::FullDisks);
         Measures {
             unfit: roster.unfit(),
             paused: roster.paused(node.raft.commit()),
-            full_disks: has_changed.then(|| Command::FullDisks { nodes: full.into_iter().collect() }),
+            full_disks: disks.entries_for(node, &roster.blocking_disks()),
             successor: self.give_way(node, &roster),
         }
     }

@@ -19,7 +19,7 @@ pub(crate) fn process_update(server: &mut Server, update: UpdateRequest, context
         return server.answer(action, answer, context);
     }
     if let UpdateRequest::Watch { keys, .. } | UpdateRequest::WatchIn { keys, .. } = &update
-        && let Err(answer) = admission::admit_keys(keys)
+        && let Err(answer) = admission::admit_keys(&server.node.control, keys)
     {
         return server.replies.push(context.reply, answer);
     }

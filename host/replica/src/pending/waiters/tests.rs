@@ -209,3 +209,55 @@ fn a_command_that_has_woken_a_client_gives_the_next_turn_before_it_commits_until
     bench.wake(11, jobs, 1);
     assert_eq!(bench.turns(), [2]);
 }
+
+fn many_keys() -> Vec<u64> {
+    (0..100_000).rev().map(|number| 2 * number).collect()
+}
+
+#[test]
+fn a_client_with_many_keys_takes_its_turn_in_order_and_has_few_queues() {
+    let mut bench = Bench::default();
+    bench.wait(3, 3, &[8]);
+    bench.wait(2, 2, &many_keys());
+    bench.wait(1, 1, &[8]);
+    assert_eq!((bench.waiters.queues.len(), bench.turns()), (1, vec![]));
+    bench.wake(4, 8, 3);
+    for place in 1..=3 {
+        assert_eq!(bench.turns(), [place]);
+        bench.leave(place);
+    }
+    let Waiters { queues, many_keys, keys, .. } = &bench.waiters;
+    assert!(queues.is_empty() && many_keys.is_empty() && *keys == 0);
+}
+
+#[test]
+fn a_client_with_many_keys_misses_no_wake_and_ignores_those_of_other_keys() {
+    for class in [Some(0), None] {
+        let mut bench = Bench::default();
+        // This key shares its slot with keys of the client.
+        bench.wake(5, 2 * WAKE_SLOTS * 100, 1);
+        bench.ask(1, 1, &many_keys(), class);
+        for index in 6..100_000 {
+            bench.wake(index, 7, 1);
+        }
+        bench.ask(1, 1, &many_keys(), class);
+        assert_eq!(bench.turns(), [], "it has only asked again");
+        bench.ask(2, 2, &many_keys(), class);
+        assert_eq!(bench.turns(), [2], "the wakes after its attempt are forgotten");
+        bench.leave(1);
+        bench.wake(100_001, 8, 1);
+        bench.ask(3, 100_000, &many_keys(), class);
+        assert_eq!(bench.turns(), [3], "the wake has come before its request");
+        bench.ask(3, 100_002, &many_keys(), class);
+        bench.waiters.forget_wakes(100_003, 0, &mut bench.replies);
+        assert_eq!(bench.turns(), [3]);
+    }
+}
+
+#[test]
+fn a_former_leader_hands_back_all_keys_of_a_client() {
+    let mut bench = Bench::default();
+    bench.wait(1, 1, &many_keys());
+    let body = bench.waiters.drain().next().expect("the client waits").body;
+    assert!(matches!(body, RequestBody::Wait(WaitRequest::Turn { queues, .. }) if queues.keys.len() == 100_000));
+}

@@ -115,6 +115,7 @@ impl Runner {
         }
         let sandbox = engines.components().sandbox();
         let mut old = Applier::new(sandbox, standby.component().clone(), change.from.generation).with_limits(limits);
+        old.set_format_level(state.applied.format_level);
         let instead = old.transaction(&mut batch.txn, calls)?;
         batch.fuel += old.fuel_spent();
         match instead {

@@ -50,9 +50,9 @@ fn the_largest_record_of_every_kind_goes_into_a_snapshot_and_out_of_it() {
     // The largest key and value of an engine.
     assert_eq!(machine.call(&["BIGKEY", &KEY_BYTES_MAX.to_string()]), reply("+OK\r\n"));
     assert_eq!(machine.call(&["BIGVALUE", "k", &VALUE_BYTES_MAX.to_string()]), reply("+OK\r\n"));
-    // A watcher with the maximum number of keys of the maximum length.
-    let key = "k".repeat(KEY_BYTES_MAX - 4);
-    let keys: Vec<String> = (1_000..1_000 + WATCHER_KEYS_MAX).map(|number| format!("{key}{number}")).collect();
+    // A watcher with the maximum number of keys. One has the maximum length.
+    let mut keys: Vec<String> = (1..WATCHER_KEYS_MAX).map(|number| number.to_string()).collect();
+    keys.push("k".repeat(KEY_BYTES_MAX));
     let keys = keys.iter().map(|key| Blob(key.as_bytes())).collect();
     let watched = machine.apply(Command::Watch { watcher: None, owner: longest.clone(), keys });
     assert!(matches!(watched, Response::Watching { .. }), "{watched:?}");
@@ -92,7 +92,7 @@ fn the_largest_record_of_every_kind_goes_into_a_snapshot_and_out_of_it() {
     };
     assert!((ENGINE_REFUSAL_BYTES_MAX..5_000).contains(&sizes(2)[0]), "{:?}", sizes(2));
     assert!(sizes(3)[1] > SESSION_REPLY_BYTES_MAX * 9 / 10, "{:?}", sizes(3));
-    assert!(sizes(4)[0] > 8 * WATCHER_KEYS_MAX, "{:?}", sizes(4));
+    assert!(sizes(15).iter().sum::<usize>() > 8 * WATCHER_KEYS_MAX, "{:?}", sizes(15));
     assert!(sizes(6)[0] > 1_000 * NAME_BYTES_MAX, "{:?}", sizes(6));
 
     let mut frames: Vec<Bytes> = Vec::new();

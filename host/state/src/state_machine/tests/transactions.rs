@@ -1,7 +1,8 @@
 //! Transactions and watched keys.
 
 use super::*;
-use outboard_wire::limits::{LONG_TRANSACTION_COMMANDS_MAX, WATCHER_AGE_MS_MAX};
+use outboard_wire::entry_limits::{EntryLimits, LimitChange};
+use outboard_wire::limits::{FEW_KEYS_MAX, LONG_TRANSACTION_COMMANDS_MAX, WATCHER_AGE_MS_MAX, WATCHER_KEYS_MAX};
 
 impl TestMachine {
     pub(super) fn watch(&mut self, keys: &[&str], watcher: Option<u64>) -> u64 {
@@ -233,4 +234,55 @@ fn machines_that_cut_their_batches_differently_agree_on_transactions_and_watcher
     other.drain();
     assert_eq!(one.call(&["GETDEL", "total"]), other.call(&["GETDEL", "total"]));
     assert_eq!(one.machine.applied_state().chain, other.machine.applied_state().chain);
+}
+
+#[test]
+fn a_watcher_has_the_most_keys_in_any_database_and_after_a_snapshot() {
+    let mut machine = TestMachine::with_engine(outboard_embedded::REDIS);
+    machine.apply(Command::Limits(LimitChange::Fit(EntryLimits::fitting(0))));
+    let names: Vec<String> = (0..WATCHER_KEYS_MAX).map(|number| format!("key:{number}")).collect();
+    let keys: Vec<&str> = names.iter().map(String::as_str).collect();
+    let mut watch = |database, watcher, keys: &[&str]| {
+        machine
+            .apply_at(2 * WATCHER_AGE_MS_MAX, Command::WatchIn { database, watcher, owner: ana(), keys: blobs(keys) })
+    };
+    let Response::Watching { watcher: elsewhere } = watch(3, None, &keys) else { panic!("not watched") };
+    assert!(matches!(watch(3, Some(elsewhere), &["another"]), Response::Rejected(_)));
+    let Response::Watching { watcher: broken } = watch(0, None, &keys) else { panic!("not watched") };
+
+    let mut other = TestMachine::new();
+    other.insert(outboard_embedded::REDIS);
+    let meta = machine.machine.applied_state().snapshot_meta();
+    other.machine.install(&meta, machine.store.view().records()).expect("a whole snapshot");
+    other.next = machine.next;
+    for machine in [&mut machine, &mut other] {
+        assert_eq!(machine.call(&["SET", "key:77777", "1"]), reply("+OK\r\n"));
+        assert_eq!(machine.exec("SET a 1", Some(broken)), Response::WatchFailed);
+        assert_eq!(machine.exec("SET a 1", Some(elsewhere)), replies(&["+OK\r\n"]));
+    }
+}
+
+#[test]
+fn entries_before_format_level_8_watch_and_wait_at_few_keys() {
+    let mut machine = TestMachine::new();
+    let engine = machine.insert(outboard_embedded::REDIS);
+    let names: Vec<String> = (0..=FEW_KEYS_MAX).map(|number| number.to_string()).collect();
+    let keys: Vec<&str> = names.iter().map(String::as_str).collect();
+    let context = outboard_wire::context::Context { may_wait: true, ..Default::default() };
+    let words = ["BLPOP"].iter().chain(&keys).chain(&["0"]).map(|word| Bytes::copy_from_slice(word.as_bytes()));
+    let pop = outboard_wire::invocation::OwnedInvocation::new(context, words.collect()).encode();
+    let mut apply = |level, command| {
+        let stamped = TimestampedCommand { command, time_ms: 1_000, behind_ms: 0, order: None, claim: &[] };
+        machine.push_bytes(stamped.to_payload(level).to_vec());
+        machine.machine.apply(&mut machine.queue, usize::MAX).expect("memory").responses.remove(0)
+    };
+    let watch = || Command::Watch { watcher: None, owner: ana(), keys: blobs(&keys) };
+    let wait = || Command::Engine(pop.iter().map(|word| Blob(word)).collect());
+    let level = Feature::ManyKeys.level();
+    assert_eq!(apply(level - 1, Command::InitEngine(engine)), Response::Done);
+    assert_eq!(apply(level - 1, Command::Limits(LimitChange::Fit(EntryLimits::fitting(0)))), Response::Done);
+    assert!(matches!(apply(level - 1, watch()), Response::Rejected(_)));
+    assert!(matches!(apply(level - 1, wait()), Response::Failed(text) if text.contains("more than 1024 keys")));
+    assert!(matches!(apply(level, watch()), Response::Watching { .. }));
+    assert!(matches!(apply(level, wait()), Response::Blocked(_)));
 }
