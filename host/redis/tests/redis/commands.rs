@@ -163,7 +163,10 @@ fn commands_of_the_engine_are_documented_from_its_manifest() {
     assert!(client.ask("COMMAND INFO").starts_with(&format!("*{count}\r\n")));
     assert!(client.ask("COMMAND DOCS").starts_with(&format!("*{}\r\n", 2 * count)));
     let info = client.ask("COMMAND INFO mset client|setname");
-    assert!(info.starts_with("*2\r\n*10\r\n$4\r\nmset\r\n:-3\r\n*1\r\n+write\r\n:1\r\n:-1\r\n:2\r\n"), "{info}");
+    assert!(
+        info.starts_with("*2\r\n*10\r\n$4\r\nmset\r\n:-3\r\n*2\r\n+write\r\n+denyoom\r\n:1\r\n:-1\r\n:2\r\n"),
+        "{info}"
+    );
     assert!(info.contains("$14\r\nclient|setname\r\n:3\r\n"), "{info}");
     assert_eq!(
         client.ask("COMMAND LIST FILTERBY ACLCAT write"),
