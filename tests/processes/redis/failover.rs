@@ -2,6 +2,8 @@
 //! silent. All recipes of a mode run at the same time. The programs are in `tests/clients/`, and
 //! the README.md there describes them.
 
+mod filer;
+
 use super::finding::{text, without};
 use super::recipes::Language::{Go, LaravelConfig, Node, Php, Python, Ruby};
 use super::recipes::{self, Recipe};
@@ -135,7 +137,10 @@ fn start(mode: &Mode) -> (Cluster, usize, Programs) {
 
 fn serves_data(cluster: &Cluster, n: usize) -> bool {
     let connections = text(&cluster.redis_client(n).call(["CLIENT", "LIST"]));
-    DATA_COMMANDS.iter().any(|command| connections.contains(&format!(" cmd={command}")))
+    // The list covers all nodes.
+    let local_address = format!(" laddr={} ", cluster.redis(n));
+    let mut own = connections.lines().filter(|line| line.contains(&local_address));
+    own.any(|line| DATA_COMMANDS.iter().any(|command| line.contains(&format!(" cmd={command}"))))
 }
 
 /// The running programs with their names.

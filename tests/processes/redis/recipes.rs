@@ -76,6 +76,8 @@ impl Recipe {
                 (node, save("mjs", format!("{code}export {{ {exports} }};")))
             }
             Language::Go => {
+                // Debian's go-redis 5 lacks this option, which only later versions need.
+                let code: String = code.split_inclusive('\n').filter(|line| !line.starts_with("\tDialer:")).collect();
                 let header = r#"package main; import ("time"; "gopkg.in/redis.v5")"#;
                 let file = save("go", format!("{header}\nfunc init() {{\n{code}recipeClient = client\n}}"));
                 return Program::new(installation::go(self.program, &file), cluster.folder()).spawn([name]);

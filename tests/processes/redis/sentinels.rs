@@ -111,6 +111,35 @@ fn every_library_finds_the_master_although_its_first_sentinel_is_cut_off() {
 }
 
 #[test]
+fn the_master_refers_go_redis_to_the_other_sentinels_and_answers_if_it_keeps_asking() {
+    let (cluster, sentinel) = start(Cluster::create(OUTBOARD, 3));
+    let ask = |sentinel: SocketAddr, version: &str| {
+        let version = format!("CLIENT SETINFO LIB-VER {version}");
+        let lines = ["HELLO 3", "CLIENT SETINFO LIB-NAME go-redis(,go1.25.0)", &version, LOOKUP];
+        text(&replay(sentinel, &lines).1[3])
+    };
+    // A host is referred once in a term, so each kind of port needs its own election.
+    for is_sentinel_port in [false, true] {
+        let port = |n| if is_sentinel_port { sentinel(n) } else { cluster.redis(n) };
+        let follower = cluster.leader();
+        let master = without(&cluster, follower)[0];
+        cluster.make_leader(master);
+        assert_eq!(wait_for_master(&cluster, &cluster.all()), master);
+        wait_for("the other Sentinels", || {
+            let others = items(replay(port(master), &["SENTINEL SENTINELS mymaster"]).1.remove(0));
+            (others.len() == 2).then_some(())
+        });
+
+        let expected = address(&cluster, master);
+        assert_eq!(ask(port(follower), "9.18.0"), expected);
+        assert_eq!(ask(port(master), "9.16.0"), expected);
+        let referral = ask(port(master), "9.18.0");
+        assert!(referral.starts_with("IDONTKNOW this node is the master"), "{referral}");
+        wait_for("the master to answer", || (ask(port(master), "9.18.0") == expected).then_some(()));
+    }
+}
+
+#[test]
 fn the_libraries_for_java_and_dotnet_follow_the_master_through_the_sentinel_port() {
     let (mut cluster, sentinel) = start(Cluster::create(OUTBOARD, 3));
     let leader = wait_for_master(&cluster, &cluster.all());

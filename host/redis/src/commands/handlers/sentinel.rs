@@ -14,10 +14,15 @@
 //! | Lettuce | a failed handshake | a closed connection when it gives its name |
 //!
 //! The others go on after both nil and an error. A Sentinel port closes every connection instead.
+//!
+//! go-redis 9 keeps the Sentinel that answers first, and may never leave it if it hangs. The master
+//! therefore refers go-redis to the other Sentinels, which outlive it and announce its successor.
 
 use super::fields;
 use crate::commands::context::call::Call;
-use crate::features::discovery::{Answer, is_cut_off, member_id, replicas_of, seen_from};
+use crate::features::discovery::{
+    Answer, Lookup, is_cut_off, member_id, replicas_of, seen_from, stays_with_hung_sentinel,
+};
 use crate::state::log_throttle::LogTopic;
 use bytes::Bytes;
 use outboard_resp::Writer;
@@ -26,6 +31,8 @@ use outboard_wire::listeners::{Listener, Port};
 use std::ops::ControlFlow;
 
 const CUT_OFF: &str = "this node reaches neither a leader nor a majority; ask another node";
+const REFERRAL: &str = "this node is the master, and go-redis needs a Sentinel that outlives the master; \
+                        ask another node, or try again in a second";
 
 /// Notes HELLO, PING or CLIENT SETINFO. Breaks if the connection has to be closed instead.
 pub(crate) fn greet(call: &mut Call<'_>, arguments: &[Bytes]) -> ControlFlow<()> {
@@ -94,6 +101,11 @@ pub(crate) fn master_address(call: &mut Call<'_>, arguments: &[Bytes], writer: &
         None if call.session.discovery.has_greeted => return writer.error(format!("IDONTKNOW {CUT_OFF}")),
         None => return writer.nil_array(),
     };
+    let is_referred = refers_to_others(call, &summary);
+    call.session.discovery.has_asked = true;
+    if is_referred {
+        return writer.error(format!("IDONTKNOW {REFERRAL}"));
+    }
     let port = call.session.discovery.port.for_data();
     let answer = Answer { name, port, master: master.endpoint.clone(), at: call.now };
     call.listener.recipients.answers.add(call.info.id, answer);
@@ -145,6 +157,25 @@ fn look_up(call: &Call<'_>, name: Option<&str>) -> NodeSummary {
     let asked = call.listener.shared.asked_names(call.session.is_guest(&call.listener.options));
     name.into_iter().for_each(|name| asked.add(name, call.session.discovery.port));
     seen_from(call.session.discovery.port, call.listener.backend.summary())
+}
+
+/// Returns whether this node is the master, and wants this client to use another node's Sentinel.
+fn refers_to_others(call: &Call<'_>, summary: &NodeSummary) -> bool {
+    let session = &*call.session;
+    // During an election every node names itself, so no other Sentinel would be better.
+    let is_master = summary.listeners.has_leader && summary.listeners.master == Some(summary.node);
+    if !is_master || !stays_with_hung_sentinel(&session.library_name, &session.library_version) {
+        return false;
+    }
+    // A search of go-redis waits for every Sentinel, and its other connections wait for the search.
+    // With a node that hangs, they time out and begin the search again and again.
+    if summary.live_voters < summary.voters || others(session.discovery.port, summary).is_empty() {
+        return false;
+    }
+    let Some(peer) = call.info.peer.tcp() else { return false };
+    let lookup = Lookup { host: peer.ip(), is_repeated: session.discovery.has_asked, term: summary.term, at: call.now };
+    let asked = call.listener.shared.asked_names(session.is_guest(&call.listener.options));
+    asked.referrals.lock().refers(lookup)
 }
 
 /// Returns the ports of this kind that the other members have.
