@@ -15,7 +15,7 @@ const KEY_LIMITS: [&str; 3] = [
 ];
 
 /// The limits that users meet: what is limited, the constant, and what happens beyond it.
-const FOR_USERS: [(&str, &str, &str); 9] = [
+const FOR_USERS: [(&str, &str, &str); 10] = [
     (
         "a value or another argument with `redis`, once an admin [allows it](#long-values)",
         "RAISED_VALUE_BYTES_MAX",
@@ -23,6 +23,7 @@ const FOR_USERS: [(&str, &str, &str); 9] = [
     ),
     ("the same with an engine that does not declare long arguments, such as `kv`", "VALUE_BYTES_MAX", "refused"),
     ("the keys that a connection watches", "WATCHER_KEYS_MAX", "refused"),
+    ("the keys of a blocking command", "WAIT_KEYS_MAX", "refused"),
     ("the idle time between WATCH and EXEC", "WATCHER_AGE_MS_MAX", "EXEC fails, as if a key had changed"),
     ("Redis connections to a node", "redis::CONNECTIONS_MAX", "refused, or replaces an unauthenticated one"),
     ("other connections of clients to a node", "CLIENT_CONNECTIONS_MAX", "the busiest client loses a connection"),
@@ -227,7 +228,8 @@ fn time(micros: u64) -> String {
     for (unit, length) in
         [("days", 86_400_000_000), ("h", 3_600_000_000), ("min", 60_000_000), ("s", 1_000_000), ("ms", 1_000)]
     {
-        if micros >= length && micros.is_multiple_of(length) {
+        // One day is shown as 24 hours.
+        if micros >= length && (unit, micros) != ("days", length) && micros.is_multiple_of(length) {
             return format!("{} {unit}", micros / length);
         }
     }
