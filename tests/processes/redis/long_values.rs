@@ -256,6 +256,8 @@ fn store_and_copy(value_mib: usize, budget_mib: u64) {
     archive.wait_for(&cluster, present(&cluster).0);
     follower.signal("TERM");
     follower.finish().ok();
+    // An archive without a writer would make the cluster unhealthy.
+    cluster.run(["backup", "forget", &archive.dir]).ok();
     for source in [path_in(&cluster, "present.obk"), archive.dir] {
         assert_restores(&cluster, &source, &memory, &TYPES, &value);
     }
