@@ -32,6 +32,8 @@ pub struct Options {
     pub master_names: Vec<String>,
     /// Whether the Sentinel ports tell clients the master although they have not logged in.
     pub is_sentinel_public: bool,
+    /// Whether the master refers go-redis to the Sentinels of the other nodes.
+    pub has_referrals: bool,
     /// Whether the nodes other than the master appear as its replicas.
     pub has_replicas: bool,
     /// Maximum number of connections at the same time.
@@ -87,6 +89,7 @@ impl Options {
             is_cluster: false,
             master_names: vec!["mymaster".to_owned(), "outboard".to_owned()],
             is_sentinel_public: false,
+            has_referrals: false,
             has_replicas: false,
             connections_max: CONNECTIONS_MAX,
             idle_timeout_s: 0,
@@ -131,6 +134,7 @@ impl fmt::Debug for Options {
             .field("is_cluster", &self.is_cluster)
             .field("master_names", &self.master_names)
             .field("is_sentinel_public", &self.is_sentinel_public)
+            .field("has_referrals", &self.has_referrals)
             .field("has_replicas", &self.has_replicas)
             .field("connections_max", &self.connections_max)
             .field("idle_timeout_s", &self.idle_timeout_s)

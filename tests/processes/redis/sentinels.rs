@@ -81,6 +81,12 @@ fn start(mut cluster: Cluster) -> (Cluster, impl Fn(usize) -> SocketAddr) {
     (cluster, move |n: usize| ports[n - 1])
 }
 
+fn ask_as_go_redis(sentinel: SocketAddr, version: &str) -> String {
+    let version = format!("CLIENT SETINFO LIB-VER {version}");
+    let lines = ["HELLO 3", "CLIENT SETINFO LIB-NAME go-redis(,go1.25.0)", &version, LOOKUP];
+    text(&replay(sentinel, &lines).1[3])
+}
+
 /// Sends these commands on a new connection until the node has a master, and returns the replies.
 fn replay(sentinel: SocketAddr, lines: &[&str]) -> (Redis, Vec<Reply>) {
     wait_for("a Sentinel with a master", || {
@@ -111,13 +117,15 @@ fn every_library_finds_the_master_although_its_first_sentinel_is_cut_off() {
 }
 
 #[test]
+fn the_master_answers_go_redis_by_default() {
+    let (cluster, _) = start(Cluster::create(OUTBOARD, 3));
+    let master = wait_for_master(&cluster, &cluster.all());
+    assert_eq!(ask_as_go_redis(cluster.redis(master), "9.18.0"), address(&cluster, master));
+}
+
+#[test]
 fn the_master_refers_go_redis_to_the_other_sentinels_and_answers_if_it_keeps_asking() {
-    let (cluster, sentinel) = start(Cluster::create(OUTBOARD, 3));
-    let ask = |sentinel: SocketAddr, version: &str| {
-        let version = format!("CLIENT SETINFO LIB-VER {version}");
-        let lines = ["HELLO 3", "CLIENT SETINFO LIB-NAME go-redis(,go1.25.0)", &version, LOOKUP];
-        text(&replay(sentinel, &lines).1[3])
-    };
+    let (cluster, sentinel) = start(Cluster::create(OUTBOARD, 3).with_arguments(&["--redis-sentinel-refer"]));
     // A host is referred once in a term, so each kind of port needs its own election.
     for is_sentinel_port in [false, true] {
         let port = |n| if is_sentinel_port { sentinel(n) } else { cluster.redis(n) };
@@ -131,11 +139,11 @@ fn the_master_refers_go_redis_to_the_other_sentinels_and_answers_if_it_keeps_ask
         });
 
         let expected = address(&cluster, master);
-        assert_eq!(ask(port(follower), "9.18.0"), expected);
-        assert_eq!(ask(port(master), "9.16.0"), expected);
-        let referral = ask(port(master), "9.18.0");
+        assert_eq!(ask_as_go_redis(port(follower), "9.18.0"), expected);
+        assert_eq!(ask_as_go_redis(port(master), "9.16.0"), expected);
+        let referral = ask_as_go_redis(port(master), "9.18.0");
         assert!(referral.starts_with("IDONTKNOW this node is the master"), "{referral}");
-        wait_for("the master to answer", || (ask(port(master), "9.18.0") == expected).then_some(()));
+        wait_for("the master to answer", || (ask_as_go_redis(port(master), "9.18.0") == expected).then_some(()));
     }
 }
 

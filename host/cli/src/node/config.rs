@@ -31,7 +31,7 @@ pub(crate) struct Key {
 }
 
 /// All settings.
-pub(crate) const KEYS: [Key; 51] = [
+pub(crate) const KEYS: [Key; 52] = [
     Key { name: "data-dir", environment: "OUTBOARD_DATA_DIR", default: "" },
     Key { name: "cluster-file", environment: "OUTBOARD_CLUSTER_FILE", default: "" },
     Key { name: "engine", environment: "OUTBOARD_ENGINE", default: DEFAULT_ENGINE },
@@ -72,6 +72,7 @@ pub(crate) const KEYS: [Key; 51] = [
     Key { name: "redis-sentinel", environment: "OUTBOARD_REDIS_SENTINEL", default: "" },
     Key { name: "redis-sentinel-advertise", environment: "OUTBOARD_REDIS_SENTINEL_ADVERTISE", default: "" },
     Key { name: "redis-sentinel-public", environment: "OUTBOARD_REDIS_SENTINEL_PUBLIC", default: "false" },
+    Key { name: "redis-sentinel-refer", environment: "OUTBOARD_REDIS_SENTINEL_REFER", default: "false" },
     Key { name: "redis-sentinel-replicas", environment: "OUTBOARD_REDIS_SENTINEL_REPLICAS", default: "false" },
     Key { name: "redis-forwarded", environment: "OUTBOARD_REDIS_FORWARDED", default: "" },
     Key { name: "redis-sentinel-forwarded", environment: "OUTBOARD_REDIS_SENTINEL_FORWARDED", default: "" },

@@ -111,6 +111,7 @@ impl Listener {
             is_cluster: args.redis_cluster,
             master_names,
             is_sentinel_public: args.redis_sentinel_public,
+            has_referrals: args.redis_sentinel_refer,
             has_replicas: args.redis_sentinel_replicas,
             stored_bytes_max: args.redis_maxmemory.unwrap_or(0),
             replicas_min: args.redis_min_replicas_to_write.unwrap_or(0),

@@ -44,6 +44,9 @@ pub(crate) struct RedisArgs {
     /// Let clients of the Sentinel port find the nodes without a login
     #[arg(long, env = "OUTBOARD_REDIS_SENTINEL_PUBLIC")]
     pub(crate) redis_sentinel_public: bool,
+    /// Make go-redis 9 use the Sentinel of a node other than the master; set it on every node
+    #[arg(long, env = "OUTBOARD_REDIS_SENTINEL_REFER")]
+    pub(crate) redis_sentinel_refer: bool,
     /// Show Sentinel clients the nodes beside the master as its replicas; set it on every node
     #[arg(long, env = "OUTBOARD_REDIS_SENTINEL_REPLICAS")]
     pub(crate) redis_sentinel_replicas: bool,
@@ -126,6 +129,7 @@ impl RedisArgs {
             redis_sentinel: file.or(self.redis_sentinel, "redis-sentinel", address::listener)?,
             redis_sentinel_advertise: endpoint(self.redis_sentinel_advertise, "redis-sentinel-advertise")?,
             redis_sentinel_public: file.is_on("redis-sentinel-public")? || self.redis_sentinel_public,
+            redis_sentinel_refer: file.is_on("redis-sentinel-refer")? || self.redis_sentinel_refer,
             redis_sentinel_replicas: file.is_on("redis-sentinel-replicas")? || self.redis_sentinel_replicas,
             redis_forwarded: endpoint(self.redis_forwarded, "redis-forwarded")?,
             redis_sentinel_forwarded: endpoint(self.redis_sentinel_forwarded, "redis-sentinel-forwarded")?,
@@ -182,7 +186,7 @@ impl RedisArgs {
             || self.redis_sentinel_forwarded.is_some()
             || self.redis_sentinel_public;
         let of_port = self.redis_cert.is_some() || self.redis_key.is_some() || self.redis_advertise.is_some();
-        let of_port = of_port || self.redis_cluster || self.redis_sentinel_replicas;
+        let of_port = of_port || self.redis_cluster || self.redis_sentinel_refer || self.redis_sentinel_replicas;
         let of_port = of_port || self.redis_sentinel.is_some() || self.redis_forwarded.is_some();
         let of_any = self.redis_users.is_some() || self.redis_require_login;
         let of_any = of_any || self.redis_master_names.is_some() || self.redis_threads.is_some();

@@ -28,7 +28,7 @@ fn outside_go_redis_9_survives_a_silent_master_that_was_its_sentinel() {
 }
 
 fn test_fault(fail: fn(&mut Cluster, usize)) {
-    let mut cluster = recipes::start_cluster(&[ELECTION_TIMEOUT]);
+    let mut cluster = recipes::start_cluster(&[ELECTION_TIMEOUT, "--redis-sentinel-refer"]);
     let mut filer = Filer::start(&cluster);
     filer.write("at the start");
     let master = elect_sentinel(&cluster, &mut filer);

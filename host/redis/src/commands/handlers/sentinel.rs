@@ -15,8 +15,9 @@
 //!
 //! The others go on after both nil and an error. A Sentinel port closes every connection instead.
 //!
-//! go-redis 9 keeps the Sentinel that answers first, and may never leave it if it hangs. The master
-//! therefore refers go-redis to the other Sentinels, which outlive it and announce its successor.
+//! go-redis 9 keeps the Sentinel that answers first, and may never leave it if it hangs. With
+//! `Options::has_referrals`, the master therefore refers go-redis to the other Sentinels, which
+//! outlive it. That is not the default, because some programs do not try again after the error.
 
 use super::fields;
 use crate::commands::context::call::Call;
@@ -164,7 +165,8 @@ fn refers_to_others(call: &Call<'_>, summary: &NodeSummary) -> bool {
     let session = &*call.session;
     // During an election every node names itself, so no other Sentinel would be better.
     let is_master = summary.listeners.has_leader && summary.listeners.master == Some(summary.node);
-    if !is_master || !stays_with_hung_sentinel(&session.library_name, &session.library_version) {
+    let may_refer = is_master && call.listener.options.has_referrals;
+    if !may_refer || !stays_with_hung_sentinel(&session.library_name, &session.library_version) {
         return false;
     }
     // A search of go-redis waits for every Sentinel, and its other connections wait for the search.
