@@ -42,7 +42,7 @@ use redis_commands as redis;
 
 outboard_sdk::module! {
     name: "search",
-    version: "0.2.0",
+    version: "0.2.1",
     extends: redis::ENGINE,
     reads: ["search/2"],
     // Clients check this version. It is the first with INDEXEMPTY and INDEXMISSING.
