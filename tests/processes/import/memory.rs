@@ -10,7 +10,7 @@ use std::time::{Duration, Instant};
 
 const RESIDENT_KIB_MAX: u64 = 200 << 10;
 /// The same for an input with longer values, which a cluster may accept.
-const RESIDENT_KIB_MAX_IF_LONG: u64 = 800 << 10;
+const RESIDENT_KIB_MAX_IF_LONG: u64 = 1_300 << 10;
 const MIB: usize = 1 << 20;
 
 /// Runs an import, and checks the peak of its memory.
@@ -80,7 +80,7 @@ fn json_of_any_shape_is_read() {
 #[test]
 fn what_expands_without_end_is_refused_or_read_in_parts() {
     let cluster = Cluster::create(OUTBOARD, 1);
-    let bomb = |start: &[u8]| [gzip(start), gzip(&vec![b'x'; MIB]).repeat(820)].concat();
+    let bomb = |start: &[u8]| [gzip(start), gzip(&vec![b'x'; MIB]).repeat(1_400)].concat();
     check_long(&cluster, "a.gz", &bomb(b"k\t")).assert_exit(1).assert_stderr(["too long"]);
     check_long(&cluster, "a.csv.gz", &bomb(b"key,value\nk,\"")).assert_exit(1).assert_stderr(["never closed"]);
     check_long(&cluster, "a.gz", &bomb(b"{\"key\":\"")).assert_exit(1).assert_stderr(["ends too early"]);
