@@ -25,7 +25,11 @@ const FOR_USERS: [(&str, &str, &str); 10] = [
     ("the keys that a connection watches", "WATCHER_KEYS_MAX", "refused"),
     ("the keys of a blocking command", "WAIT_KEYS_MAX", "refused"),
     ("the idle time between WATCH and EXEC", "WATCHER_AGE_MS_MAX", "EXEC fails, as if a key had changed"),
-    ("Redis connections to a node", "redis::CONNECTIONS_MAX", "refused, or replaces an unauthenticated one"),
+    (
+        "Redis connections to a node, without `--redis-maxclients`",
+        "redis::CONNECTIONS_MAX",
+        "refused, or replaces an unauthenticated one",
+    ),
     ("other connections of clients to a node", "CLIENT_CONNECTIONS_MAX", "the busiest client loses a connection"),
     ("the nodes of a cluster", "MEMBERS_MAX", "refused"),
     ("the validity of a join token", "TOKEN_TTL_MS_MAX", "refused"),
