@@ -106,9 +106,10 @@ impl Options {
         }
     }
 
-    /// Returns whether the cluster's users decide if clients need a login.
+    /// Returns whether the cluster's users decide if clients need a login. A certificate whose user is
+    /// off must not give its client the rights of `default`.
     pub(crate) fn is_open(&self) -> bool {
-        self.users.is_empty() && !self.requires_login
+        self.users.is_empty() && !self.requires_login && !self.takes_user_from_certificate
     }
 
     /// Returns the mode that INFO and HELLO report.

@@ -78,6 +78,7 @@ pub fn tls_with_clients(
     let chain = parse_certificates(certificates).map_err(TlsError::Certificate)?;
     let key = PrivateKeyDer::from_pem_slice(key).map_err(|_| TlsError::Key)?;
     let provider = Arc::new(rustls::crypto::ring::default_provider());
+    let checks_clients = clients.is_some();
     let verifier = match clients {
         None => WebPkiClientVerifier::no_client_auth(),
         Some(ClientCertificates { authorities, are_optional }) => {
@@ -91,12 +92,17 @@ pub fn tls_with_clients(
         }
     };
     let pair = |error: rustls::Error| TlsError::Pair(error.to_string());
-    let config = ServerConfig::builder_with_provider(provider)
+    let mut config = ServerConfig::builder_with_provider(provider)
         .with_protocol_versions(&[&rustls::version::TLS13, &rustls::version::TLS12])
         .map_err(pair)?
         .with_client_cert_verifier(verifier)
         .with_single_cert(chain, key)
         .map_err(pair)?;
+    if checks_clients {
+        // A resumed session skips the check, so a client could outlast its certificate.
+        config.session_storage = Arc::new(rustls::server::NoServerSessionStorage {});
+        config.send_tls13_tickets = 0;
+    }
     Ok(Arc::new(config))
 }
 

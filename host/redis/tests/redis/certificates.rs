@@ -7,6 +7,7 @@ use outboard_redis::{ClientCertificates, Options, Users, tls_with_clients};
 use rcgen::{BasicConstraints, CertificateParams, CertifiedIssuer, DnType, IsCa, KeyPair};
 use rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName};
 use rustls::{ClientConfig, ClientConnection, RootCertStore, StreamOwned, SupportedProtocolVersion};
+use std::io::{Read, Write};
 use std::net::TcpStream;
 use std::sync::Arc;
 
@@ -35,14 +36,17 @@ struct Site {
 
 impl Site {
     fn start(authority: &Authority, are_optional: bool, takes_user_from_certificate: bool) -> Site {
+        let users = Users::parse(&format!("default {HASH}\nana {HASH}\n")).expect("well-formed");
+        Site::with(authority, are_optional, Options { users, takes_user_from_certificate, ..Options::default() })
+    }
+
+    fn with(authority: &Authority, are_optional: bool, options: Options) -> Site {
         let own = rcgen::generate_simple_self_signed(vec!["localhost".to_owned()]).expect("a key is made");
         let authorities = authority.pem();
         let clients = ClientCertificates { authorities: authorities.as_bytes(), are_optional };
         let tls =
             tls_with_clients(own.cert.pem().as_bytes(), own.signing_key.serialize_pem().as_bytes(), Some(clients));
-        let users = Users::parse(&format!("default {HASH}\nana {HASH}\n")).expect("well-formed");
-        let options =
-            Options { tls: Some(tls.expect("a pair")), users, takes_user_from_certificate, ..Options::default() };
+        let options = Options { tls: Some(tls.expect("a pair")), ..options };
         let mut roots = RootCertStore::empty();
         roots.add(own.cert.into()).expect("a certificate");
         Site { server: Server::start(Fake::start(Order::AsTheyCome), options), roots }
@@ -53,6 +57,10 @@ impl Site {
         identity: Option<&Identity>,
         version: &'static SupportedProtocolVersion,
     ) -> Client<StreamOwned<ClientConnection, TcpStream>> {
+        Client::new(self.connect(&self.config(identity, version)))
+    }
+
+    fn config(&self, identity: Option<&Identity>, version: &'static SupportedProtocolVersion) -> Arc<ClientConfig> {
         let builder = ClientConfig::builder_with_provider(Arc::new(rustls::crypto::ring::default_provider()))
             .with_protocol_versions(&[version])
             .expect("a version")
@@ -64,9 +72,12 @@ impl Site {
             }
             None => builder.with_no_client_auth(),
         };
+        Arc::new(config)
+    }
+
+    fn connect(&self, config: &Arc<ClientConfig>) -> StreamOwned<ClientConnection, TcpStream> {
         let name = ServerName::try_from("localhost").expect("a name");
-        let session = ClientConnection::new(Arc::new(config), name).expect("a session");
-        Client::new(StreamOwned::new(session, self.server.stream()))
+        StreamOwned::new(ClientConnection::new(config.clone(), name).expect("a session"), self.server.stream())
     }
 }
 
@@ -108,5 +119,27 @@ fn the_common_name_logs_a_client_in_before_its_first_command() {
             assert_eq!(other.ask("AUTH ana secret"), "+OK\r\n");
         }
         assert!(ana.ask("ACL LOG 1").contains("tls-cert"));
+    }
+}
+
+#[test]
+fn a_certificate_without_a_user_is_not_taken_for_the_default_user() {
+    let own = authority();
+    let site = Site::with(&own, false, Options { takes_user_from_certificate: true, ..Options::default() });
+    let mut client = site.client(Some(&identity(&own, "ana", 2_999)), &rustls::version::TLS13);
+    assert!(client.ask("SET k v").starts_with("-NOAUTH"));
+}
+
+#[test]
+fn no_session_is_resumed_without_a_check_of_the_certificate() {
+    let own = authority();
+    let site = Site::start(&own, false, true);
+    for version in rustls::ALL_VERSIONS {
+        let config = site.config(Some(&identity(&own, "ana", 2_999)), version);
+        for _ in 0..2 {
+            let mut stream = site.connect(&config);
+            stream.write_all(b"PING\r\n").and_then(|()| stream.read_exact(&mut [0; 7])).expect("a reply");
+            assert_eq!(stream.conn.handshake_kind(), Some(rustls::HandshakeKind::Full), "{version:?}");
+        }
     }
 }
