@@ -1,6 +1,7 @@
 //! The files with the certificates and the users of the Redis listener. A node reads them at its start,
 //! and again when they have changed or at SIGHUP. That signal never ends a node.
 
+use std::fmt::Display;
 use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 use std::sync::mpsc::{Receiver, RecvTimeoutError};
@@ -38,6 +39,8 @@ pub(crate) struct CredentialFiles {
     users: Option<PathBuf>,
     watched_tls: WatchedFiles,
     watched_users: WatchedFiles,
+    /// The content of the users file that is in use.
+    users_text: Arc<Mutex<String>>,
     reloads: Reloads,
     /// When the certificate in use expires.
     expiry: Arc<Mutex<Option<SystemTime>>>,
@@ -55,7 +58,7 @@ impl CredentialFiles {
     /// Reads the files, and returns the options with their content.
     pub(crate) fn read_into(&self, mut options: Options) -> Result<Options, CliError> {
         self.read_tls(|tls| options.tls = Some(tls))?;
-        self.read_users(|users| options.users = users)?;
+        self.read_users(true, |users| options.users = users)?;
         Ok(Options { reloads: self.reloads.clone(), ..options })
     }
 
@@ -78,7 +81,7 @@ impl CredentialFiles {
                 }
             }
             if self.watched_users.are_due(is_asked)
-                && let Err(error) = self.read_users(|users| self.reloads.replace_users(users))
+                && let Err(error) = self.read_users(is_asked, |users| self.reloads.replace_users(users))
             {
                 tracing::error!("the Redis listener keeps its users: {}", error.message);
             }
@@ -110,13 +113,29 @@ impl CredentialFiles {
         node.metrics().set_time(Moment::RedisCertificateExpiry, expiry);
     }
 
-    fn read_users(&self, take: impl FnOnce(Users)) -> Result<(), CliError> {
+    /// Unless the reading `is_asked` for, a file that seems half written is left alone: a user whose line
+    /// ends too early has more rights.
+    fn read_users(&self, is_asked: bool, take: impl FnOnce(Users)) -> Result<(), CliError> {
         let Some(path) = &self.users else { return Ok(()) };
+        let invalid = |why: &dyn Display| CliError::new(Code::Credentials, format!("{}: {why}", path.display()));
         let text = text::read_file(path).map_err(|error| unreadable(path, &error))?;
-        Users::parse(&text).map(take).map_err(|error| {
-            CliError::new(Code::Credentials, format!("{}: {error}", path.display())).help("outboard redis user NAME")
-        })
+        let mut in_use = self.users_text.lock().unwrap_or_else(PoisonError::into_inner);
+        if !is_asked && self.watched_users.have_changed_meanwhile() {
+            return Ok(());
+        }
+        if !is_asked && is_cut_off(&text, &in_use) {
+            return Err(invalid(&"the last line seems cut off; if it is complete, end it with a line break"));
+        }
+        take(Users::parse(&text).map_err(|error| invalid(&error).help("outboard redis user NAME"))?);
+        *in_use = text;
+        Ok(())
     }
+}
+
+/// Returns whether a text ends, without a line break, in the middle of a line of an earlier text.
+fn is_cut_off(text: &str, earlier: &str) -> bool {
+    let last = text.rsplit(['\n', '\r']).next().unwrap_or_default().trim();
+    !last.is_empty() && earlier.lines().map(str::trim).any(|line| line.len() > last.len() && line.starts_with(last))
 }
 
 /// Reads a file in PEM format. A file that cannot be decoded as text is invalid.
@@ -153,5 +172,21 @@ impl Hangups {
                 wake.try_send(()).ok();
             }
         });
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::is_cut_off;
+
+    #[test]
+    fn a_file_is_cut_off_wherever_it_ends_within_a_known_line() {
+        let earlier = "ana hash\r\napp hash reader ~app:*";
+        for length in 1..="app hash reader ~app:".len() {
+            assert!(is_cut_off(&earlier[.."ana hash\r\n".len() + length], earlier), "{length}");
+        }
+        for text in [earlier, "", "ana hash", "ana hash\napp hash\n", "ana hash\napp other"] {
+            assert!(!is_cut_off(text, earlier), "{text:?}");
+        }
     }
 }

@@ -41,6 +41,11 @@ impl WatchedFiles {
         self.seen = now;
         is_due
     }
+
+    /// Returns whether the files have changed since they were due. They then become due again.
+    pub(super) fn have_changed_meanwhile(&self) -> bool {
+        stamps(&self.paths) != self.read
+    }
 }
 
 /// A pipe has no stamp, because it cannot be read again.
