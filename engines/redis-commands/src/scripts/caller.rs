@@ -3,6 +3,7 @@
 //! Most are commands of the engine. A few others normally belong to the node, which a script can't
 //! reach, so they are answered here.
 
+use outboard_sdk::engine::TAKES;
 use outboard_sdk::reply::encode;
 use outboard_sdk::{Command, Context, Error, HostTables, Moment, Protocol, Random, SimpleString, Store, View};
 
@@ -188,6 +189,9 @@ impl Caller {
             if limits::has_strayed() {
                 return Err(self.incomplete.insert(limits::NO_KEY).clone().into());
             }
+            if reply.as_ref().is_ok_and(|reply| has_taken_silently(command, reply)) {
+                Store::new(&mut HostTables, moment).report_taken_job();
+            }
             reply.map_err(|failure| {
                 self.incomplete = failure.is_incomplete.then(|| failure.error.clone());
                 failure.error.into()
@@ -282,6 +286,11 @@ impl Caller {
             command.name.split('|').zip(words).all(|(part, word)| word.eq_ignore_ascii_case(part.as_bytes()))
         })
     }
+}
+
+/// Whether a command has taken or acknowledged an entry of a stream. No event shows that to the node.
+fn has_taken_silently(command: &Command, reply: &[u8]) -> bool {
+    command.code & TAKES != 0 && command.name.starts_with('X') && !matches!(reply, b"_\r\n" | b":0\r\n" | b"*0\r\n")
 }
 
 fn is_answered_here(name: &[u8]) -> bool {

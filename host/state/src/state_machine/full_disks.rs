@@ -8,7 +8,7 @@ use super::replicated::Replicated;
 use crate::control::Purpose;
 use crate::halt::Halt;
 use outboard_raft::NodeId;
-use outboard_sandbox::{Applier, Call, Done, Report, TableMap, is_indexed, key_hash};
+use outboard_sandbox::{Applier, Call, Done, Report, TableMap, is_indexed, key_hash, queue_key};
 use outboard_store::{StoreError, Transaction};
 use outboard_wire::client::Response;
 use outboard_wire::limits::TRACKING_COMMAND_GROWTH_MAX;
@@ -109,6 +109,7 @@ fn purpose(applier: &Applier, executed: Executed<'_>, txn: &Transaction, growth:
     let manifest = applier.component().manifest();
     let mut commands = BTreeSet::new();
     let mut events = BTreeSet::new();
+    let mut has_taken = false;
     for (number, (call, done)) in calls.iter().zip(done).enumerate().filter(|(_, (_, done))| done.wrote) {
         let name = applier.spec_of(number).map_or(&b""[..], |spec| spec.name.as_bytes());
         commands.insert((name, call.command.words.len().min(FORM_WORDS_MAX)));
@@ -116,11 +117,13 @@ fn purpose(applier: &Applier, executed: Executed<'_>, txn: &Transaction, growth:
             if let Report::Event { event, .. } = report {
                 events.insert(event);
             }
+            // This is what `Store::report_taken_job` sends.
+            has_taken |= matches!(report, Report::Wake { key, count: 0 } if key == queue_key(0, b""));
         }
     }
     let calls_one = |kind| commands.iter().any(|(name, _)| manifest.declares(name, kind));
-    let reports_one = |kind| events.iter().any(|event| manifest.declares(event, kind));
-    if calls_one(WriteKind::Takes) || reports_one(WriteKind::Takes) {
+    let reports_one = |kind| events.iter().any(|event| manifest.declares(&command_of(event), kind));
+    if has_taken || calls_one(WriteKind::Takes) || reports_one(WriteKind::Takes) {
         return Ok(Purpose::Takes);
     }
     if calls_one(WriteKind::Feeds) {
@@ -146,6 +149,11 @@ fn purpose(applier: &Applier, executed: Executed<'_>, txn: &Transaction, growth:
         form.push(words as u8);
     }
     Ok(Purpose::Tracks { form: key_hash(&form) })
+}
+
+/// Returns the command that an event is named after, such as `xgroup|create` for `xgroup-create`.
+fn command_of(event: &[u8]) -> Vec<u8> {
+    event.iter().map(|byte| if *byte == b'-' { b'|' } else { *byte }).collect()
 }
 
 /// Whether the current entry adds a record to an indexed table, where engines keep their keys.

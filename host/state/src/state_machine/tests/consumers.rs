@@ -13,6 +13,10 @@ const PROGRESS: &str =
     "redis.call('hset', 'job:' .. ARGV[1], 'progress', 50) redis.call('xadd', 'events', '*', 'progress', ARGV[1])";
 const FINISH: &str = "redis.call('del', 'lock:' .. ARGV[1]) redis.call('lrem', 'active', -1, ARGV[1]) \
     redis.call('zadd', 'completed', 1, ARGV[1]) redis.call('hset', 'job:' .. ARGV[1], 'result', ARGV[2])";
+/// Like a script that leases the entries of a stream.
+const LEASE: &str = "local got = redis.call('xreadgroup', 'group', 'group', ARGV[1], 'count', 1, 'streams', 'leased', '>') \
+    redis.call('zadd', 'leases', 1, ARGV[1]) return got";
+const RELEASE: &str = "redis.call('xack', 'leased', 'group', ARGV[1]) redis.call('zadd', 'released', 1, ARGV[1])";
 
 /// The size of the reserve in these tests, in bytes.
 const RESERVE_BYTES: u64 = 1 << 20;
@@ -27,10 +31,12 @@ enum Queue {
     Pop,
     Move,
     Stream,
+    ScriptedStream,
     SortedSet,
 }
 
-const QUEUES: [Queue; 5] = [Queue::Script, Queue::Pop, Queue::Move, Queue::Stream, Queue::SortedSet];
+const QUEUES: [Queue; 6] =
+    [Queue::Script, Queue::Pop, Queue::Move, Queue::Stream, Queue::ScriptedStream, Queue::SortedSet];
 
 /// The commands of one entry.
 type Lines = Vec<Vec<String>>;
@@ -51,6 +57,7 @@ impl Queue {
             Queue::Pop => lines(&format!("SADD queues pop;LPUSH pop <{job}>{data}")),
             Queue::Move => lines(&format!("HSET rq:{job} data {data};EXPIRE rq:{job} 999;LPUSH move <{job}>")),
             Queue::Stream => lines(&format!("XADD stream 1-{job} job <{job}>{data}")),
+            Queue::ScriptedStream => lines(&format!("XADD leased 1-{job} job <{job}>{data}")),
             Queue::SortedSet => lines(&format!("ZADD sorted {job} <{job}>{data}")),
         }
     }
@@ -80,6 +87,10 @@ impl Queue {
                 lines(&format!("XAUTOCLAIM stream group claimer{job} 0 0")),
                 lines(&format!("XACK stream group 1-{job}")),
             ],
+            Queue::ScriptedStream => vec![
+                vec![line(&["EVAL", LEASE, "0", &format!("reader{job}")])],
+                vec![line(&["EVAL", RELEASE, "0", &format!("1-{job}")])],
+            ],
             Queue::SortedSet => vec![lines("ZPOPMIN sorted"), lines(&format!("INCRBY stat:{job} 1"))],
         }
     }
@@ -96,7 +107,7 @@ impl Bench {
     fn with_backlog(random: &mut SplitMix64, reserve: Option<u64>) -> (Bench, u64) {
         let machine = || TestMachine::with_engine(outboard_embedded::REDIS);
         let mut bench = Bench { one: machine(), other: machine() };
-        bench.run(&lines("XGROUP CREATE stream group 0 MKSTREAM"));
+        bench.run(&lines("XGROUP CREATE stream group 0 MKSTREAM;XGROUP CREATE leased group 0 MKSTREAM"));
         for job in 1..=BACKLOG {
             for queue in QUEUES {
                 assert!(!is_refused(&bench.run(&queue.producer(job, &text(random, 2_000)))));
@@ -160,6 +171,7 @@ fn work_off(seed: u64, reserve: Option<u64>) -> Result<(), String> {
     let mut steps: [VecDeque<Lines>; QUEUES.len()] = Default::default();
     // The workers start only now.
     steps[0].push_back(vec![line(&["SCRIPT", "LOAD", &format!("return '{}'", text(&mut random, 9_000))])]);
+    steps[0].push_back(vec![line(&["EVAL", "redis.call('xgroup', 'create', 'leased', 'late', 0)", "0"])]);
     steps[2].push_back(lines("DEL worker;HSET worker birth 1;SADD workers worker;EXPIRE worker 480"));
     steps[2].push_back(lines("SET maintenance 1 NX EX 899"));
     let mut new_job = BACKLOG;
