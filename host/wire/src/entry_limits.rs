@@ -468,9 +468,10 @@ pub struct LimitsReport {
 }
 
 impl LimitsReport {
-    /// The limits of a request, if the cluster has the newest format level.
+    /// The limits of a request that hold at every format level. From level 8 on, an argument can be
+    /// longer; see [`LimitsReport::request_limits_at`].
     pub fn request_limits(&self) -> RequestLimits {
-        self.request_limits_at(FORMAT_LEVEL)
+        self.request_limits_at(Feature::LongerValues.level() - 1)
     }
 
     /// The limits of a request, if the cluster has this format level.
