@@ -84,6 +84,8 @@ pub struct LinkStatus {
     pub address: SocketAddr,
     /// The round-trip time that QUIC has measured. None if there is no connection.
     pub round_trip: Option<Duration>,
+    /// When the connection began. None if there is no connection.
+    pub connected_at: Option<Instant>,
 }
 
 /// The links to all peers. They can be added and removed at run time.
@@ -183,6 +185,7 @@ impl Links {
                 peer: link.node,
                 address: link.address(),
                 round_trip: link.connection().map(|connection| connection.rtt()),
+                connected_at: link.connection.lock().expect(UNPOISONED).as_ref().map(|(_, began)| *began),
             })
             .collect()
     }
@@ -199,7 +202,8 @@ pub(crate) struct Link {
     pub(crate) forward: Outbox,
     /// The account for frames on the forward lane that are queued or not acknowledged by the peer.
     account: Arc<Account>,
-    connection: Mutex<Option<Connection>>,
+    /// The connection, and when it began.
+    connection: Mutex<Option<(Connection, Instant)>>,
     redial: Notify,
     /// Whether the peer is not in the configured set. It is dialled only as long as it dials this
     /// node.
@@ -262,7 +266,7 @@ impl Link {
 
     /// Returns the connection, if the link is connected.
     pub(crate) fn connection(&self) -> Option<Connection> {
-        self.connection.lock().expect(UNPOISONED).clone()
+        self.connection.lock().expect(UNPOISONED).as_ref().map(|(connection, _)| connection.clone())
     }
 
     /// Finds out whether probes reach the peer, which has just accepted a connection.
@@ -337,7 +341,7 @@ impl Link {
         self.control.open();
         self.append.open();
         self.forward.open();
-        *self.connection.lock().expect(UNPOISONED) = Some(connection.clone());
+        *self.connection.lock().expect(UNPOISONED) = Some((connection.clone(), Instant::now()));
     }
 
     pub(crate) fn down(&self, counters: &AtomicCounters) {

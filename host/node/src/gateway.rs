@@ -202,8 +202,8 @@ impl Gateway {
         lists
     }
 
-    /// The numbers of the other nodes, each with whether it is connected.
-    pub fn peers(&self) -> BTreeMap<u64, bool> {
+    /// The numbers of the other nodes, each with the time since which it is connected.
+    pub fn peers(&self) -> BTreeMap<u64, Option<Instant>> {
         self.shared.listener_calls.peers()
     }
 

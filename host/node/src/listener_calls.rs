@@ -11,7 +11,7 @@ use outboard_wire::bulk::{BulkHeader, BulkReply};
 use outboard_wire::gateway::PeerCall;
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 use tokio::sync::{Notify, Semaphore, mpsc, oneshot};
 use tokio::time::{sleep, timeout};
 
@@ -52,11 +52,11 @@ impl ListenerCalls {
         self.state().listener = Some(calls);
     }
 
-    /// The numbers of the other nodes, each with whether it is connected.
-    pub(crate) fn peers(&self) -> BTreeMap<u64, bool> {
+    /// The numbers of the other nodes, each with the time since which it is connected.
+    pub(crate) fn peers(&self) -> BTreeMap<u64, Option<Instant>> {
         let net = self.state().net.upgrade();
         let links = net.iter().flat_map(|net| net.links());
-        links.map(|link| (link.peer.0, link.round_trip.is_some())).collect()
+        links.map(|link| (link.peer.0, link.connected_at)).collect()
     }
 
     /// Returns the reply of a peer's listener, or `None` if there is none in time.

@@ -13,7 +13,7 @@ use outboard_wire::workload::Workload;
 use std::collections::BTreeMap;
 use std::pin::Pin;
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 use tokio::sync::mpsc::Receiver;
 use tokio::sync::{oneshot, watch};
 
@@ -75,9 +75,9 @@ pub trait Backend: Clone + 'static {
     fn acl_requests(&self) -> Option<Receiver<AclRequest>> {
         None
     }
-    /// Returns the numbers of the other nodes, each with whether it is connected. `None` if there can
-    /// never be any.
-    fn peers(&self) -> Option<BTreeMap<u64, bool>> {
+    /// Returns the numbers of the other nodes, each with the time since which it is connected. `None`
+    /// if there can never be any.
+    fn peers(&self) -> Option<BTreeMap<u64, Option<Instant>>> {
         None
     }
     /// Sends a request to the listener of another node.
@@ -123,7 +123,7 @@ pub(crate) trait DynBackend {
     fn rdb_file(&self) -> Option<Receiver<RdbPart>>;
     fn users(&self) -> Option<watch::Receiver<Option<Arc<RedisUsers>>>>;
     fn acl_requests(&self) -> Option<Receiver<AclRequest>>;
-    fn peers(&self) -> Option<BTreeMap<u64, bool>>;
+    fn peers(&self) -> Option<BTreeMap<u64, Option<Instant>>>;
     fn ask_peer(&self, node: u64, request: Bytes) -> PeerAnswer;
     fn peer_calls(&self) -> Option<Receiver<PeerCall>>;
     fn stored_bytes(&self) -> u64;
@@ -190,7 +190,7 @@ impl<B: Backend> DynBackend for Erased<B> {
         self.0.acl_requests()
     }
 
-    fn peers(&self) -> Option<BTreeMap<u64, bool>> {
+    fn peers(&self) -> Option<BTreeMap<u64, Option<Instant>>> {
         self.0.peers()
     }
 

@@ -23,7 +23,7 @@ use std::io;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 use std::thread::JoinHandle;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 use tokio::sync::{mpsc, oneshot, watch};
 
 /// Interval at which the listener looks whether the node's event loop runs.
@@ -213,7 +213,7 @@ impl Backend for NodeBackend {
         self.0.acl_requests.lock().unwrap_or_else(PoisonError::into_inner).take()
     }
 
-    fn peers(&self) -> Option<BTreeMap<u64, bool>> {
+    fn peers(&self) -> Option<BTreeMap<u64, Option<Instant>>> {
         Some(self.gateway().map_or_else(BTreeMap::new, Gateway::peers))
     }
 

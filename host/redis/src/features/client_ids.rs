@@ -1,5 +1,5 @@
-//! The IDs of connections. They are unique in the cluster, also across restarts, so a command never
-//! takes one connection for another.
+//! The IDs of connections. They are unique in the cluster, so a command never takes one connection
+//! for another. A restarted node repeats none, unless its IDs had run ahead of the clock.
 //!
 //! The last four decimal digits of an ID are the number of its node. The digits before them are the
 //! time of the connection in milliseconds, or one more than in the previous ID. So a later connection

@@ -8,6 +8,7 @@ use crate::access::user::UserId;
 use crate::lock::Lock;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
+use std::time::Instant;
 use tokio::sync::Notify;
 
 /// Maximum size of the invalidations that wait for one node, in bytes.
@@ -47,11 +48,11 @@ struct Queue {
     bytes: usize,
 }
 
-#[derive(Default)]
 struct Targets {
     ids: BTreeSet<u64>,
-    /// Whether the other node was unreachable at the last check.
-    is_cut_off: bool,
+    /// When the connection to the other node began, as of the last check. A quick restart of that
+    /// node changes only this time.
+    connected_at: Option<Instant>,
 }
 
 impl Redirects {
@@ -89,8 +90,8 @@ impl Redirects {
     // ---- On the node of the target
 
     /// Records that a connection gets invalidations from this node.
-    pub(crate) fn add_target(&self, node: u64, id: u64) {
-        self.targets.lock().entry(node).or_default().ids.insert(id);
+    pub(crate) fn add_target(&self, node: u64, connected_at: Option<Instant>, id: u64) {
+        self.targets.lock().entry(node).or_insert(Targets { ids: BTreeSet::new(), connected_at }).ids.insert(id);
     }
 
     /// Forgets a connection that has ended.
@@ -105,13 +106,13 @@ impl Redirects {
         !self.targets.lock().is_empty()
     }
 
-    /// Returns the targets that may have missed invalidations, because the node of their trackers has
-    /// become unreachable or reachable since the last call.
-    pub(crate) fn targets_in_doubt(&self, is_connected: impl Fn(u64) -> bool) -> BTreeSet<u64> {
+    /// Returns the targets that may have missed invalidations, because a connection to the node of
+    /// their trackers has ended or begun since the last call.
+    pub(crate) fn targets_in_doubt(&self, connected_at: impl Fn(u64) -> Option<Instant>) -> BTreeSet<u64> {
         let mut in_doubt = BTreeSet::new();
         for (node, targets) in self.targets.lock().iter_mut() {
-            let is_cut_off = !is_connected(*node);
-            if std::mem::replace(&mut targets.is_cut_off, is_cut_off) != is_cut_off {
+            let now = connected_at(*node);
+            if std::mem::replace(&mut targets.connected_at, now) != now {
                 in_doubt.extend(&targets.ids);
             }
         }
@@ -163,13 +164,15 @@ mod tests {
     }
 
     #[test]
-    fn a_target_is_in_doubt_once_when_the_other_node_leaves_and_once_when_it_returns() {
+    fn a_target_is_in_doubt_once_when_the_other_node_leaves_returns_or_restarts() {
         let redirects = Redirects::default();
-        redirects.add_target(2, 20);
-        redirects.add_target(3, 30);
-        let in_doubt =
-            [true, false, false, true, true].map(|is_up| redirects.targets_in_doubt(|node| node == 3 || is_up));
-        assert_eq!(in_doubt.map(Vec::from_iter), [vec![], vec![20], vec![], vec![20], vec![]]);
+        let began = Instant::now();
+        let [first, second, third] = [0, 1, 2].map(|seconds| Some(began + std::time::Duration::from_secs(seconds)));
+        redirects.add_target(2, first, 20);
+        redirects.add_target(3, first, 30);
+        let in_doubt = [first, None, None, second, second, third]
+            .map(|of_2| redirects.targets_in_doubt(|node| if node == 2 { of_2 } else { first }));
+        assert_eq!(in_doubt.map(Vec::from_iter), [vec![], vec![20], vec![], vec![20], vec![], vec![20]]);
         redirects.remove_target(20);
         redirects.remove_target(30);
         assert!(!redirects.has_targets());

@@ -14,28 +14,60 @@ use outboard_wire::client::Response;
 use std::convert::Infallible;
 use std::rc::Rc;
 use std::sync::Arc;
+use tokio::task::spawn_local;
 
 /// Number of connections that are visited in one turn.
 const CONNECTIONS_PER_TURN: usize = 64;
 
 /// Closes the connections that CLIENT KILL has selected, on any node, and then replies.
 pub(crate) async fn kill_clients(worker: Rc<Worker>) -> Infallible {
-    let listener = &worker.listener;
     loop {
-        for KillJob { ticket, wanted, reply, actor, action } in listener.jobs.client_kills.take().await {
-            let request = PeerRequest::Kill { wanted: wanted.clone(), by: ticket.connection };
-            let others = peers::ask(&worker, wanted.ids.as_ref(), &request);
-            let (own, others) = tokio::join!(kill_own(&worker, &wanted, ticket.connection), others);
-            let count = own + others.iter().map(|(_, reply)| reply.count()).sum::<u64>();
-            let (reply, outcome) = match (reply, count) {
-                (KillReply::Status, 0) => ("-ERR No such client\r\n".to_owned(), Outcome::Failed),
-                (KillReply::Status, _) => ("+OK\r\n".to_owned(), Outcome::Done),
-                (KillReply::Count, _) => (format!(":{count}\r\n"), Outcome::Done),
-            };
-            listener.backend.audit(action.by(Arc::unwrap_or_clone(actor), outcome));
-            listener.inbox.push(ticket, Completion::Answer(Response::Reply(reply.into())));
+        for job in worker.listener.jobs.client_kills.take().await {
+            let is_local = names_own_address(&worker, &job.wanted).await;
+            let count = kill_own(&worker, &job.wanted, job.ticket.connection).await;
+            if is_local {
+                end_kill(&worker, job, count);
+            } else {
+                // The next command does not wait for a node that hangs.
+                spawn_local(kill_others(worker.clone(), job, count));
+            }
         }
     }
+}
+
+/// Returns whether a connection of this node has the addresses that a client has named. On another
+/// node, they would be those of a stranger, as with 127.0.0.1.
+async fn names_own_address(worker: &Worker, wanted: &Wanted) -> bool {
+    let addresses = Wanted { peer: wanted.peer.clone(), local: wanted.local.clone(), ..Wanted::default() };
+    if addresses == Wanted::default() {
+        return false;
+    }
+    for some in worker.clients.among(None).chunks(CONNECTIONS_PER_TURN) {
+        for connection in some {
+            let connection = connection.lock();
+            if addresses.has(&client::facts(connection.connection_info(), connection.session())) {
+                return true;
+            }
+        }
+        tokio::task::yield_now().await;
+    }
+    false
+}
+
+async fn kill_others(worker: Rc<Worker>, job: KillJob, own_count: u64) {
+    let request = PeerRequest::Kill { wanted: job.wanted.clone(), by: job.ticket.connection };
+    let replies = peers::ask(&worker, job.wanted.ids.as_ref(), &request).await;
+    end_kill(&worker, job, own_count + replies.iter().map(|(_, reply)| reply.count()).sum::<u64>());
+}
+
+fn end_kill(worker: &Worker, KillJob { ticket, reply, actor, action, .. }: KillJob, count: u64) {
+    let (reply, outcome) = match (reply, count) {
+        (KillReply::Status, 0) => ("-ERR No such client\r\n".to_owned(), Outcome::Failed),
+        (KillReply::Status, _) => ("+OK\r\n".to_owned(), Outcome::Done),
+        (KillReply::Count, _) => (format!(":{count}\r\n"), Outcome::Done),
+    };
+    worker.listener.backend.audit(action.by(Arc::unwrap_or_clone(actor), outcome));
+    worker.listener.inbox.push(ticket, Completion::Answer(Response::Reply(reply.into())));
 }
 
 /// Closes the wanted connections of this node for the client with the ID `by`. Returns their number.

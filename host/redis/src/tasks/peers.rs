@@ -20,8 +20,8 @@ pub(super) async fn ask(worker: &Worker, ids: Option<&BTreeSet<u64>>, request: &
     let may_have = |node, ids: &BTreeSet<u64>| ids.iter().any(|id| may_be_of(*id, node) && !worker.clients.has(*id));
     let request = encode(request);
     let mut asked = JoinSet::new();
-    for (node, is_connected) in backend.peers().unwrap_or_default() {
-        if is_connected && ids.is_none_or(|ids| may_have(node, ids)) {
+    for (node, connected_at) in backend.peers().unwrap_or_default() {
+        if connected_at.is_some() && ids.is_none_or(|ids| may_have(node, ids)) {
             let answer = backend.ask_peer(node, request.clone());
             asked.spawn_local(async move { Some((node, decode(&answer.await?)?)) });
         }

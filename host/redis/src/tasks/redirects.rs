@@ -102,7 +102,8 @@ fn tracker_of(worker: &Worker, route: Route) -> Option<ConnectionRef> {
 pub(super) fn add_target(worker: &Worker, node: u64, id: u64, only_user: Option<UserId>) -> bool {
     let redirects = &worker.listener.shared.redirects;
     if worker.target(id, only_user).is_some() {
-        redirects.add_target(node, id);
+        let connected_at = worker.listener.backend.peers().and_then(|peers| *peers.get(&node)?);
+        redirects.add_target(node, connected_at, id);
     }
     // Its own thread may have removed it just before that.
     let exists = worker.clients.has(id);
@@ -142,7 +143,7 @@ pub(crate) async fn watch_trackers(worker: Rc<Worker>) -> Infallible {
         }
         let peers = listener.backend.peers().unwrap_or_default();
         let mut sender = Sender::new(&worker);
-        for id in redirects.targets_in_doubt(|node| peers.get(&node) == Some(&true)) {
+        for id in redirects.targets_in_doubt(|node| *peers.get(&node)?) {
             let Some(target) = worker.clients.with_id(id) else { continue };
             while !sender.try_push(|| target.lock().push_invalidation(None, &listener.accounts)).await {}
         }

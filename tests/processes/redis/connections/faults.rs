@@ -74,6 +74,19 @@ fn a_cache_is_emptied_when_the_node_of_its_reader_hangs() {
 }
 
 #[test]
+fn a_cache_is_emptied_when_the_node_of_its_reader_restarts_at_once() {
+    let mut cluster = Cluster::start_with_redis(OUTBOARD, 3);
+    let leader = cluster.leader();
+    let follower = leader % 3 + 1;
+    for _ in 0..3 {
+        let (_reader, mut target) = redirected(&cluster, follower, leader);
+        cluster.kill(follower);
+        cluster.start_node(follower);
+        assert_eq!(target.reply().expect("an invalidation"), flush());
+    }
+}
+
+#[test]
 fn a_reader_whose_invalidations_cannot_arrive_is_closed_and_its_cache_is_emptied() {
     let cluster = Cluster::create_behind_proxy(OUTBOARD, 3).with_redis().started();
     let leader = cluster.leader();
