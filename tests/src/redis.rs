@@ -33,7 +33,11 @@ pub enum Reply {
 impl Redis {
     /// Connects to a server.
     pub fn connect(to: SocketAddr) -> io::Result<Redis> {
-        let stream = TcpStream::connect(to)?;
+        Redis::over(TcpStream::connect(to)?)
+    }
+
+    /// Uses a socket that is connected to a server.
+    pub fn over(stream: TcpStream) -> io::Result<Redis> {
         stream.set_nodelay(true)?;
         // A server that hangs fails the test.
         stream.set_read_timeout(Some(TEST_TIMEOUT))?;

@@ -1,10 +1,13 @@
-//! Commands about connections while a node is dead, hung or cut off from another one.
+//! Commands about connections while a node is dead, hung or cut off from another one, or while two
+//! clients have the same address.
 
 use super::{id_of, listed};
 use crate::OUTBOARD;
 use crate::redis::acl::ok;
 use crate::redis::engine::run;
 use outboard_tests::{Cluster, LinkConditions, Redis, Reply, wait_for};
+use rustix::net::{self, AddressFamily, SocketType, sockopt};
+use std::net::{Ipv4Addr, SocketAddr};
 
 fn names(client: &mut Redis) -> Vec<String> {
     let mut names =
@@ -60,6 +63,33 @@ fn lists_and_kills_go_on_without_a_hung_or_dead_node_and_its_old_ids_name_nobody
     assert!(run(&mut admin, &format!("CLIENT TRACKING ON REDIRECT {old_id}")).is_error());
     assert_eq!(run(&mut newcomers[0], &format!("CLIENT KILL ID {}", id_of(&mut on_hung))), Reply::Integer(1));
     assert_eq!(on_hung.rest(), b"");
+}
+
+/// Connects from an address that another connection may have too.
+fn connect_from(address: SocketAddr, to: SocketAddr) -> Redis {
+    let socket = net::socket(AddressFamily::INET, SocketType::STREAM, None).expect("a socket");
+    sockopt::set_socket_reuseaddr(&socket, true).expect("the option exists");
+    net::bind(&socket, &address).and_then(|()| net::connect(&socket, &to)).expect("a connection");
+    Redis::over(socket.into()).expect("a connection")
+}
+
+#[test]
+fn an_address_names_the_client_of_the_own_node_and_only_then_that_of_another() {
+    let cluster = Cluster::start_with_redis(OUTBOARD, 3);
+    let mut admin = cluster.redis_client(1);
+    let mut own = connect_from((Ipv4Addr::LOCALHOST, 0).into(), cluster.redis(1));
+    let address = own.socket().local_addr().expect("it is bound");
+    let mut stranger = connect_from(address, cluster.redis(2));
+    ok(&mut own, "CLIENT SETNAME own");
+    ok(&mut stranger, "CLIENT SETNAME stranger");
+    wait_for("both clients", || (names(&mut admin) == ["own", "stranger"]).then_some(()));
+
+    let kill = format!("CLIENT KILL ADDR {address}");
+    assert_eq!(run(&mut admin, &kill), Reply::Integer(1));
+    assert_eq!(own.rest(), b"");
+    wait_for("one client", || (names(&mut admin) == ["stranger"]).then_some(()));
+    assert_eq!(run(&mut admin, &kill), Reply::Integer(1));
+    assert_eq!(stranger.rest(), b"");
 }
 
 #[test]

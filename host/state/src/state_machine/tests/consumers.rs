@@ -14,7 +14,8 @@ const PROGRESS: &str =
 const FINISH: &str = "redis.call('del', 'lock:' .. ARGV[1]) redis.call('lrem', 'active', -1, ARGV[1]) \
     redis.call('zadd', 'completed', 1, ARGV[1]) redis.call('hset', 'job:' .. ARGV[1], 'result', ARGV[2])";
 /// Like a script that leases the entries of a stream.
-const LEASE: &str = "local got = redis.call('xreadgroup', 'group', 'group', ARGV[1], 'count', 1, 'streams', 'leased', '>') \
+const LEASE: &str = "local got = \
+    redis.call('xreadgroup', 'group', 'group', ARGV[1], 'count', 1, 'streams', 'leased', '>') \
     redis.call('zadd', 'leases', 1, ARGV[1]) return got";
 const RELEASE: &str = "redis.call('xack', 'leased', 'group', ARGV[1]) redis.call('zadd', 'released', 1, ARGV[1])";
 
