@@ -1,6 +1,8 @@
 //! Values as long as the cluster's limits allow: of every type, through every node and client, and
 //! through everything that copies the data.
 
+#![allow(clippy::print_stdout, reason = "the tests print the times and the memory that the manual states")]
+
 use crate::OUTBOARD;
 use crate::archives::{Archive, path_in, present};
 use outboard_client::{Client, ClientError};

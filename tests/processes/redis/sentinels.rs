@@ -125,7 +125,7 @@ fn the_master_answers_go_redis_by_default() {
 
 #[test]
 fn the_master_refers_go_redis_to_the_other_sentinels_and_answers_if_it_keeps_asking() {
-    let (cluster, sentinel) = start(Cluster::create(OUTBOARD, 3).with_arguments(&["--redis-sentinel-refer"]));
+    let (cluster, sentinel) = start(Cluster::create(OUTBOARD, 3).with_arguments(["--redis-sentinel-refer"]));
     // A host is referred once in a term, so each kind of port needs its own election.
     for is_sentinel_port in [false, true] {
         let port = |n| if is_sentinel_port { sentinel(n) } else { cluster.redis(n) };
