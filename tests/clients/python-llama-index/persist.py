@@ -27,7 +27,8 @@ def main() -> None:
         store.persist(folder, in_background=False)
     for text in TEXTS:
         found = store.query(VectorStoreQuery(query_embedding=embed(text), similarity_top_k=1))
-        assert found.ids == [text], f"{text}: {found.ids}"
+        texts = [node.get_content() for node in found.nodes or []]
+        assert texts == [text], f"{text}: {texts}"
     print(f"verified {len(TEXTS)} texts")
 
 
