@@ -15,7 +15,7 @@ const CALL_HEAD_BYTES: usize = 16;
 
 struct Buffer {
     bytes: RefCell<[u8; BUFFER_BYTES]>,
-    /// Where the queued calls end; 0 until the buffer is lent.
+    /// Where the queued calls end; 0 while calls are not queued.
     end: Cell<u16>,
 }
 
@@ -41,6 +41,13 @@ pub(crate) fn lend() {
     let bytes = &BUFFER.bytes;
     buffer::lend(bytes.as_ptr().expose_provenance() as u32, &*bytes.borrow());
     set_end(&mut bytes.borrow_mut(), QUEUE);
+}
+
+/// Makes all further calls directly, so that the host sees which function has made each. The host
+/// asks for this when it repeats a command for a backtrace or a profile, and never calls `run` then.
+#[cold]
+pub(crate) fn stop_queueing() {
+    BUFFER.end.set(0);
 }
 
 #[inline(always)]

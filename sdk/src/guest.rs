@@ -90,6 +90,11 @@ impl<T: ExportedEngine> commands::Guest for T {
     }
 
     fn query(at: types::Moment, chosen: types::Context, command: Vec<u8>) -> Result<Vec<u8>, String> {
+        // No client can send a command without a name.
+        #[cfg(target_family = "wasm")]
+        if command.is_empty() {
+            crate::buffer::stop_queueing();
+        }
         run(T::ENGINE, at, chosen, false, words(&command))
     }
 }

@@ -4,7 +4,9 @@
 //! command that runs out of fuel here does so on every node.
 
 use std::collections::HashSet;
-use std::fmt::Arguments;
+use std::fmt::Display;
+
+use outboard_tables::misuse::{Measured, Misuse};
 
 use super::MemoryTables;
 use super::memory::{KEY_BYTES_MAX, VALUE_BYTES_MAX, WAIT_KEYS_MAX};
@@ -23,6 +25,8 @@ const WAIT_CLASS_BYTES_MAX: usize = 64 << 10;
 const WAIT_BYTES_MAX: usize = 64 << 20;
 /// What a record, a message or a wake counts in addition to its bytes.
 const OVERHEAD_BYTES: usize = 64;
+/// No engine has more databases. A native test does not know how many this one declares.
+const DATABASES_MAX: u32 = 256;
 const INDEXED: u32 = 1 << 31;
 /// The bit of the tables that the host keeps for itself.
 const RESERVED: u32 = 1 << 30;
@@ -151,15 +155,17 @@ impl Usage {
         Usage { is_read: !writes, replies, sizes, ..Usage::default() }
     }
 
-    fn ensure(&mut self, holds: bool, error: &'static str, what: Arguments<'_>) {
+    fn ensure(&mut self, holds: bool, error: &'static str, what: impl Display) {
         if !holds {
             self.exceeded = Some(error);
             panic!("the host would trap: {what}");
         }
     }
 
-    fn at_most(&mut self, what: &str, bytes: usize, bytes_max: usize) {
-        self.ensure(bytes <= bytes_max, TOO_LARGE, format_args!("{what} of {bytes} bytes; the limit is {bytes_max}"));
+    fn at_most(&mut self, what: Measured, size: usize, size_max: usize) {
+        if let Err(excess) = what.check(size, size_max) {
+            self.ensure(false, TOO_LARGE, excess);
+        }
     }
 
     fn charge(&mut self, price: u64, bytes: usize) {
@@ -173,7 +179,11 @@ impl Usage {
     }
 
     fn check_table(&mut self, table: u32) {
-        self.ensure(table & RESERVED == 0, TRAPPED, format_args!("an engine can't use table {table}"));
+        self.ensure(table & RESERVED == 0, TRAPPED, Misuse::ReservedTable(table));
+    }
+
+    fn check_indexed(&mut self, table: u32) {
+        self.ensure(table & (INDEXED | RESERVED) == INDEXED, TRAPPED, Misuse::NotIndexed(table));
     }
 
     fn look_up(&mut self, table: u32, key: &[u8], found_bytes: Option<usize>) {
@@ -188,23 +198,23 @@ impl Usage {
 
     fn write(&mut self, table: u32, key: &[u8], value: &[u8]) {
         self.check_table(table);
-        self.at_most("a key", key.len(), if table & INDEXED == 0 { KEY_BYTES_MAX } else { INDEXED_KEY_BYTES_MAX });
-        self.at_most("a value", value.len(), VALUE_BYTES_MAX);
+        self.at_most(
+            Measured::Key,
+            key.len(),
+            if table & INDEXED == 0 { KEY_BYTES_MAX } else { INDEXED_KEY_BYTES_MAX },
+        );
+        self.at_most(Measured::Value, value.len(), VALUE_BYTES_MAX);
         let (is_first, bytes) = (self.written.insert(hash(table, key)), key.len() + value.len());
         self.charge(if is_first && !self.has_moved { price::WRITE } else { price::WRITTEN }, bytes);
         self.write_bytes += bytes + if is_first { OVERHEAD_BYTES } else { 0 };
-        let (bytes, limit) = (self.write_bytes, self.sizes.write_bytes);
-        self.ensure(
-            bytes <= limit,
-            TOO_LARGE,
-            format_args!("a command that writes {bytes} bytes; the limit is {limit}"),
-        );
+        self.at_most(Measured::Writes, self.write_bytes, self.sizes.write_bytes);
     }
 
-    fn report(&mut self, bytes: usize, message_bytes: usize) {
+    fn report(&mut self, database: u32, bytes: usize, message_bytes: usize) {
+        self.ensure(database < DATABASES_MAX, TRAPPED, Misuse::UnknownDatabase(database));
         self.charge(price::REPORT, 4 * bytes);
         self.message_bytes += message_bytes;
-        self.at_most("messages and wakes", self.message_bytes, self.sizes.command_bytes);
+        self.at_most(Measured::Messages, self.message_bytes, self.sizes.command_bytes);
     }
 
     /// Checks what a command has returned.
@@ -213,12 +223,12 @@ impl Usage {
             Ok(reply) => {
                 self.reply_bytes += reply.len();
                 let limit = if self.is_read { self.sizes.read_reply_bytes } else { self.sizes.reply_bytes };
-                self.at_most("a reply", self.reply_bytes, limit);
+                self.at_most(Measured::Reply, self.reply_bytes, limit);
                 let is_valid = self.replies == Replies::Raw || is_one_value(reply);
                 self.ensure(is_valid, MALFORMED, format_args!("a reply must be one value of RESP3"));
             }
             Err(error) => {
-                self.at_most("an error", error.len(), ERROR_BYTES_MAX);
+                self.at_most(Measured::Error, error.len(), ERROR_BYTES_MAX);
                 let is_line = !error.is_empty() && !error.contains(['\r', '\n']);
                 self.ensure(is_line, MALFORMED, format_args!("an error must be one line of text, not {error:?}"));
             }
@@ -262,11 +272,13 @@ impl Limited {
     }
 
     pub(crate) fn count(&mut self, table: u32) -> u64 {
+        self.usage.check_indexed(table);
         self.usage.charge(price::FOUND, 0);
         ReadTables::count(&self.tables, table)
     }
 
     pub(crate) fn list_keys(&mut self, table: u32, position: u64, limit: u32) -> (Vec<Vec<u8>>, Option<u64>) {
+        self.usage.check_indexed(table);
         let (keys, next) = self.tables.list_keys(table, position, limit);
         self.usage.charge(price::SCAN + keys.len() as u64 * price::RECORD, 0);
         (keys, next)
@@ -274,11 +286,11 @@ impl Limited {
 
     pub(crate) fn wait(&mut self, wait: Wait) {
         let (keys, words) = (wait.keys.len(), wait.retry.len());
-        self.usage.ensure(keys <= WAIT_KEYS_MAX, TOO_LARGE, format_args!("a wait for {keys} keys"));
-        self.usage.ensure(words <= RETRY_WORDS_MAX, TOO_LARGE, format_args!("a retry of {words} words"));
-        self.usage.at_most("a class", wait.class.len(), WAIT_CLASS_BYTES_MAX);
+        self.usage.at_most(Measured::WaitKeys, keys, WAIT_KEYS_MAX);
+        self.usage.at_most(Measured::RetryWords, words, RETRY_WORDS_MAX);
+        self.usage.at_most(Measured::WaitClass, wait.class.len(), WAIT_CLASS_BYTES_MAX);
         let packed_bytes: usize = wait.keys.iter().chain(&wait.retry).map(|word| 4 + word.len()).sum();
-        self.usage.at_most("a wait", packed_bytes + wait.class.len(), WAIT_BYTES_MAX);
+        self.usage.at_most(Measured::Wait, packed_bytes + wait.class.len(), WAIT_BYTES_MAX);
         self.tables.wait(wait);
     }
 
@@ -302,6 +314,7 @@ impl Limited {
     pub(crate) fn remove(&mut self, table: u32, key: &[u8]) {
         self.usage.write(table, key, b"");
         if table & INDEXED != 0 {
+            self.usage.ensure(self.tables.get(table, key).is_some(), TRAPPED, Misuse::MissingKey(table));
             self.usage.charge(price::INDEX, key.len());
         }
         self.tables.remove(table, key);
@@ -320,41 +333,44 @@ impl Limited {
 
     pub(crate) fn swap(&mut self, one: u32, other: u32) {
         [one, other].into_iter().for_each(|table| self.usage.check_table(table));
+        self.usage.ensure((one ^ other) & INDEXED == 0, TRAPPED, Misuse::MixedSwap(one, other));
         self.usage.has_moved = true;
         self.tables.swap(one, other);
     }
 
     pub(crate) fn notify(&mut self, database: u32, event: &str, key: &[u8]) {
-        let what = format_args!("an event's name of {} bytes; the limit is {EVENT_BYTES_MAX}", event.len());
-        self.usage.ensure(event.len() <= EVENT_BYTES_MAX, TRAPPED, what);
-        self.usage.report(event.len() + key.len(), 0);
+        if let Err(excess) = Measured::EventName.check(event.len(), EVENT_BYTES_MAX) {
+            self.usage.ensure(false, TRAPPED, Misuse::EventName(excess));
+        }
+        self.usage.report(database, event.len() + key.len(), 0);
         self.tables.notify(database, event, key);
     }
 
     pub(crate) fn notify_all(&mut self, database: u32) {
-        self.usage.report(0, OVERHEAD_BYTES);
+        self.usage.report(database, 0, OVERHEAD_BYTES);
         self.tables.notify_all(database);
     }
 
     pub(crate) fn audit(&mut self, database: u32, words: &[Vec<u8>]) {
         let bytes = words.iter().map(|word| 4 + word.len()).sum();
-        self.usage.report(bytes, bytes + 5 * OVERHEAD_BYTES);
+        self.usage.report(database, bytes, bytes + 5 * OVERHEAD_BYTES);
+        self.usage.ensure(!words.is_empty(), TRAPPED, Misuse::EmptyAudit);
         self.tables.audit(database, words);
     }
 
     pub(crate) fn publish(&mut self, channel: &[u8], text: &[u8]) {
         let bytes = channel.len() + text.len();
-        self.usage.report(bytes, bytes + 5 * OVERHEAD_BYTES);
+        self.usage.report(0, bytes, bytes + 5 * OVERHEAD_BYTES);
         self.tables.publish(channel, text);
     }
 
     pub(crate) fn wake(&mut self, database: u32, key: &[u8], count: u32) {
-        self.usage.report(key.len(), OVERHEAD_BYTES);
+        self.usage.report(database, key.len(), OVERHEAD_BYTES);
         self.tables.wake(database, key, count);
     }
 
     pub(crate) fn report_layout(&mut self, layout: crate::Layout) {
-        self.usage.report(0, 0);
+        self.usage.report(0, 0, 0);
         self.tables.report_layout(layout);
     }
 

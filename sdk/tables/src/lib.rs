@@ -47,6 +47,8 @@ mod encoding;
 mod infer;
 mod key_form;
 mod key_types;
+#[doc(hidden)]
+pub mod misuse;
 mod module;
 mod notes;
 mod passage;
