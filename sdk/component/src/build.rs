@@ -8,19 +8,19 @@ use std::process::{Command, Stdio};
 use anyhow::{Context, Result, anyhow, bail, ensure};
 use serde_json::Value;
 
-use crate::{TARGET, componentize};
+use crate::{TARGET, boundary, componentize, names};
 
 /// The build profile of engines, which replaces that of their workspace. It prefers speed over
 /// size.
 ///
 /// Integer overflow traps. The host then discards the command, while a wrapped number would be
-/// written to the tables.
+/// written to the tables. The names of functions stay, for the backtraces in the logs of nodes.
 const PROFILE: [(&str, &str); 9] = [
     ("OPT_LEVEL", "3"),
     ("LTO", "fat"),
     ("CODEGEN_UNITS", "1"),
     ("PANIC", "abort"),
-    ("STRIP", "symbols"),
+    ("STRIP", "debuginfo"),
     ("DEBUG", "false"),
     ("DEBUG_ASSERTIONS", "false"),
     ("OVERFLOW_CHECKS", "true"),
@@ -28,9 +28,9 @@ const PROFILE: [(&str, &str); 9] = [
 ];
 
 /// What differs for an author's own crates in a quick build. Rustc then compiles only the changed
-/// parts again, and still optimizes them together with the rest of their crate. Cargo resets
-/// `strip` for a package that has settings of its own.
-const EDITED_PROFILE: [&str; 3] = ["incremental=true", "codegen-units=256", "strip=\"symbols\""];
+/// parts again, and still optimizes them together with the rest of their crate. The debug
+/// information gives backtraces their source lines and their inlined functions.
+const EDITED_PROFILE: [&str; 4] = ["incremental=true", "codegen-units=256", "debug=\"limited\"", "strip=\"none\""];
 
 /// Environment variables of a surrounding build that would change the engine's code, its location
 /// or its compiler.
@@ -72,6 +72,7 @@ const MODULE_FEATURE: &str = "outboard-engine";
 pub enum Linking {
     /// An engine that is also an `rlib`, as most are for their tests, is optimized crate by crate.
     /// The crates of the project are compiled incrementally, so a change is built in seconds.
+    /// They have debug information.
     Quick,
     /// All crates are optimized together, so each change compiles the base of an extension again.
     Optimized,
@@ -83,12 +84,8 @@ pub fn build(package_dir: &Path, target_dir: &Path, linking: Linking) -> Result<
     let manifest = package_dir.join("Cargo.toml");
     ensure!(manifest.is_file(), "{} does not contain a Cargo.toml", package_dir.display());
     let build = Build { manifest, packages: Vec::new(), target_dir: target_dir.to_owned(), locked: false };
-    let sharing = Sharing::WithOtherAuthors;
-    let components = match linking {
-        Linking::Quick => build.run_cargo(&build.packages, LIBRARY, sharing, linking)?,
-        Linking::Optimized => build.run_each(&Toolchain::find(&build.manifest)?.engines(&build.manifest)?, sharing)?,
-    };
-    let mut components = components.into_iter();
+    let engines = Toolchain::find(&build.manifest)?.engines(&build.manifest)?;
+    let mut components = build.run_each(&engines, Sharing::WithOtherAuthors, linking)?.into_iter();
     match (components.next(), components.next()) {
         (Some(one), None) => Ok(one.component),
         (None, _) => bail!(
@@ -131,6 +128,11 @@ enum Sharing {
     WithOtherAuthors,
 }
 
+/// Whether a build is that of an author who is working on the engine.
+fn is_edited(sharing: Sharing, linking: Linking) -> bool {
+    sharing == Sharing::WithOtherAuthors && linking == Linking::Quick
+}
+
 impl Build {
     /// Builds the engines and returns their components, ordered by name. Cargo's messages go to
     /// stderr. No other workspace that uses the target directory may have packages of these names.
@@ -140,7 +142,7 @@ impl Build {
 
     /// Like [`Build::run`] with [`Linking::Optimized`], for the named packages in their order.
     pub fn run_optimized(&self) -> Result<Vec<Built>> {
-        self.run_each(&self.packages, Sharing::WithKnownBuilds)
+        self.run_each(&self.packages, Sharing::WithKnownBuilds, Linking::Optimized)
     }
 
     /// Like [`Build::run`], for the `[[example]]` with this name instead of the library.
@@ -148,11 +150,11 @@ impl Build {
         self.run_cargo(&self.packages, &format!("--example={name}"), Sharing::WithKnownBuilds, Linking::Quick)
     }
 
-    /// Cargo overrides the type of only one crate at a time.
-    fn run_each(&self, packages: &[String], sharing: Sharing) -> Result<Vec<Built>> {
+    /// Cargo overrides the type or the flags of only one crate at a time.
+    fn run_each(&self, packages: &[String], sharing: Sharing, linking: Linking) -> Result<Vec<Built>> {
         let mut components = Vec::new();
         for package in packages.chunks(1) {
-            components.extend(self.run_cargo(package, LIBRARY, sharing, Linking::Optimized)?);
+            components.extend(self.run_cargo(package, LIBRARY, sharing, linking)?);
         }
         Ok(components)
     }
@@ -168,6 +170,9 @@ impl Build {
         toolchain.ensure_target()?;
         let mut cargo = self.command(&toolchain, sharing, linking)?;
         cargo.arg(selection).args(packages.iter().flat_map(|package| ["--package", package]));
+        if is_edited(sharing, linking) {
+            cargo.arg("--").args(boundary::flags(&self.target_dir)?);
+        }
         let output = cargo.output().context("failed to start cargo")?;
         let modules = modules_built(&output.stdout);
         if !output.status.success() {
@@ -176,7 +181,8 @@ impl Build {
         let mut components = Vec::with_capacity(modules.len());
         for (name, path) in modules {
             let module = std::fs::read(&path).with_context(|| format!("failed to read {}", path.display()))?;
-            let component = componentize(&module).with_context(|| format!("{name} is not an engine"))?;
+            let component = names::make_readable(&module).and_then(|module| componentize(&module));
+            let component = component.with_context(|| format!("{name} is not an engine"))?;
             components.push(Built { name, component });
         }
         Ok(components)
@@ -187,6 +193,7 @@ impl Build {
         let is_module = self.is_module();
         match linking {
             Linking::Quick if is_module => cargo.args(["rustc", "--crate-type", "cdylib,rlib"]),
+            Linking::Quick if is_edited(sharing, linking) => cargo.arg("rustc"),
             Linking::Quick => cargo.arg("build"),
             // Cargo applies link-time optimization only to a crate that is no `rlib`.
             Linking::Optimized => cargo.args(["rustc", "--crate-type", "cdylib"]),
@@ -202,7 +209,7 @@ impl Build {
         if self.locked {
             cargo.arg("--locked");
         }
-        if sharing == Sharing::WithOtherAuthors && linking == Linking::Quick {
+        if is_edited(sharing, linking) {
             let workspace = toolchain.metadata(&self.manifest)?;
             for name in items(&workspace["packages"]).filter_map(|package| package["name"].as_str()) {
                 cargo.args(

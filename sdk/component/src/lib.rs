@@ -11,7 +11,9 @@
 //!
 //! Tests: below, and in `engines/embedded/tests/`, which inspects real components.
 
+mod boundary;
 mod build;
+mod names;
 
 pub use build::{Build, Built, Linking, build};
 
