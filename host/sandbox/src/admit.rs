@@ -26,6 +26,7 @@ use crate::contract::{
     ExceptionsResults, OpenParams, OpenResults, PACKAGE, RecordsParams, RecordsResults, WitManifest,
 };
 use crate::contract::{HookExports, wanted_callers};
+use crate::diagnosis::Sources;
 use crate::exceeded;
 use crate::host::Host;
 use crate::installed;
@@ -33,6 +34,8 @@ use crate::instance;
 use crate::limits::Limits;
 use crate::manifest;
 use crate::outcome::CallError;
+use crate::reason::Reason;
+use crate::recompile::Recompiler;
 use outboard_wire::hooks::Hook;
 use outboard_wire::manifest::Manifest;
 
@@ -162,19 +165,48 @@ fn allowed_imports() -> String {
 /// bytes.
 const COMPILED_HERE_BYTES_MAX: usize = 2 << 20;
 
+/// Who compiles a component.
+pub(crate) enum Compiler {
+    /// This process.
+    Here,
+    /// A process of its own.
+    Apart,
+    /// This process, which is a tool of the engine's author.
+    ForAuthor(Recompiler),
+}
+
 pub(crate) fn admit(
     engine: &Engine,
     linker: &Linker<Host>,
     limits: &Limits,
     cache: Option<&Cache>,
-    compiles_apart: bool,
+    compiler: &Compiler,
     bytes: &[u8],
 ) -> Result<Component, AdmissionError> {
     check_shape(bytes, limits)?;
     check_foreign_imports(bytes)?;
+    let sources = Sources::of(bytes);
+    let has_sources = sources.is_some();
+    let compile = || match compiler {
+        Compiler::ForAuthor(recompiler) => recompiler.compile(engine, bytes, has_sources),
+        Compiler::Here | Compiler::Apart => compile_here(engine, bytes),
+    };
+    let compile = || compile().map_err(|detail| AdmissionError::Invalid { detail });
+    let mut component = load_or_compile(engine, linker, limits, cache, (compiler, compile), bytes)?;
+    component.sources = sources;
+    Ok(component)
+}
+
+fn load_or_compile(
+    engine: &Engine,
+    linker: &Linker<Host>,
+    limits: &Limits,
+    cache: Option<&Cache>,
+    (compiler, compile): (&Compiler, impl Fn() -> Result<component::Component, AdmissionError>),
+    bytes: &[u8],
+) -> Result<Component, AdmissionError> {
     let digest = Digest::of(bytes);
     let installed = || installed::find(engine)?.load(engine, digest);
-    let compile = || compile_here(engine, bytes).map_err(|detail| AdmissionError::Invalid { detail });
     let Some(cache) = cache else {
         let compiled = installed().map_or_else(compile, Ok)?;
         return check(engine, linker, limits, &compiled, digest, bytes.len());
@@ -196,7 +228,7 @@ pub(crate) fn admit(
         let loaded = load(engine, limits, cache, digest).map_err(NotCompiled::Refused)?;
         loaded.ok_or_else(|| NotCompiled::Unavailable("the compiled component could not be read".to_owned()))
     };
-    let anew = || match compiles_apart.then(apart) {
+    let anew = || match matches!(compiler, Compiler::Apart).then(apart) {
         None => here(),
         Some(Ok(compiled)) => Ok(compiled),
         // A node must be able to start its engine nevertheless.
@@ -371,7 +403,7 @@ fn describe(code: &mut Code, limits: &Limits) -> Result<(Manifest, Exceptions, D
     let instance = match code.pre.instantiate(&mut store) {
         Ok(instance) => instance,
         Err(error) => {
-            return Err(broken(&mut store, "the component could not start", &error, limits, limits.open_fuel));
+            return Err(broken(&mut store, "the component could not start", error, limits, limits.open_fuel));
         }
     };
     check_type::<OpenParams, OpenResults>(&mut store, instance, code.open, "open")?;
@@ -445,7 +477,7 @@ fn add_hooks(
     store.data_mut().log.lines_left = limits.log_lines_max;
     let commands = functions
         .offered(store, exports, manifest.layout.parts().count() as u32)
-        .map_err(|error| broken(store, "`parts`, `enforces` or `offered` failed", &error, limits, limits.apply_fuel))?;
+        .map_err(|error| broken(store, "`parts`, `enforces` or `offered` failed", error, limits, limits.apply_fuel))?;
     let hooks: Vec<Hook> = commands.iter().filter_map(|spec| Hook::of_listed(&spec.name)).collect();
     for spec in &manifest.commands {
         let listed = Hook::of_command(spec.name.split('|').next().unwrap_or_default().as_bytes());
@@ -469,7 +501,7 @@ fn call_describe_tables(
     store.data_mut().log.lines_left = limits.log_lines_max;
     let function = instance.get_typed_func::<(), (String,)>(&mut *store, export).expect("its type was checked before");
     let described = function.call(&mut *store, ()).map(|(text,)| text);
-    described.map_err(|error| broken(store, "`describe-tables` failed", &error, limits, limits.apply_fuel))
+    described.map_err(|error| broken(store, "`describe-tables` failed", error, limits, limits.apply_fuel))
 }
 
 fn check_type<P: ComponentNamedList + Lower, R: ComponentNamedList + Lift>(
@@ -518,7 +550,7 @@ fn call_describe(
             describe.call(&mut *store, ()).map(|(manifest,)| manifest)
         }
     };
-    described.map_err(|error| broken(store, "`describe` failed", &error, limits, limits.apply_fuel))
+    described.map_err(|error| broken(store, "`describe` failed", error, limits, limits.apply_fuel))
 }
 
 fn call_exceptions(
@@ -535,7 +567,7 @@ fn call_exceptions(
         .expect("its type was checked before");
     let (declared,) = function
         .call(&mut *store, ((&conversion.source).into(), (&conversion.target).into()))
-        .map_err(|error| broken(store, "`exceptions` failed", &error, limits, limits.apply_fuel))?;
+        .map_err(|error| broken(store, "`exceptions` failed", error, limits, limits.apply_fuel))?;
     manifest::checked_exceptions(conversion, &declared).map_err(|detail| AdmissionError::Manifest { detail })
 }
 
@@ -544,18 +576,23 @@ fn call_exceptions(
 fn broken(
     store: &mut Store<Host>,
     what: &'static str,
-    error: &wasmtime::Error,
+    error: wasmtime::Error,
     limits: &Limits,
     fuel: u64,
 ) -> AdmissionError {
     let host = store.data_mut();
     let from_the_system = error.chain().any(|cause| cause.is::<std::io::Error>()) || error.is::<OutOfMemory>();
+    let detail = text(&error);
+    let limit = exceeded::at_admission(host, &error);
     match instance::stopped(host, error) {
         CallError::Fault(fault) => AdmissionError::Node { detail: fault.to_string() },
-        CallError::Failure(_) if from_the_system => AdmissionError::Node { detail: text(error) },
+        CallError::Failure(_) if from_the_system => AdmissionError::Node { detail },
         CallError::Failure(failure) => {
+            let reason = host.incident.take().map(|incident| incident.reason).filter(|it| *it != Reason::Panic);
             let said = host.log.last_line.take().map(|line| format!(" ({line})")).unwrap_or_default();
-            let cause = exceeded::at_admission(host, error).unwrap_or_else(|| exceeded::explain(failure, limits, fuel));
+            let limit = limit.or_else(|| exceeded::explain(failure, limits, fuel));
+            let cause = limit.or(reason.map(|reason| format!("{}: {reason}", failure.short())));
+            let cause = cause.unwrap_or_else(|| failure.short().to_owned());
             AdmissionError::Broken { what, detail: format!("{cause}{said}") }
         }
     }

@@ -20,17 +20,21 @@
 //! the node is never stored as an outcome. The tests are in `tests/sandbox/outcomes.rs`,
 //! `tests/sandbox/determinism.rs` and `tests/sandbox/transactions.rs`.
 
+mod replay;
+
 use crate::component::Component;
-use crate::engine_log::{EngineLog, Messages, failure_line};
+use crate::diagnosis::{Diagnosis, Incident};
+use crate::engine_log::{Messages, failure_line};
 use crate::host::Tables;
 use crate::instance::Instance;
 use crate::level_zero;
 use crate::limits::{Limits, REUSED_BYTES_MAX, VALUE_BYTES_MAX, WARM_FUEL_MAX, WARM_FUEL_PART, WARM_MEMORY_BYTES_MAX};
 use crate::outcome::{Call, CallError, Done, Failure, Moment, NodeFault, Outcome, Part, TransactionOutcome};
 use crate::sandbox::Sandbox;
-use crate::spares::{Spare, Spares};
+use crate::spares::Spare;
 use bytes::Bytes;
 use outboard_store::{Change, RangeIter, RecordIter, StoreError, Table, Transaction, View};
+use outboard_tables::misuse::Measured;
 use outboard_wire::FORMAT_LEVEL;
 use outboard_wire::engine_log::Source;
 use outboard_wire::entry_limits::{EntryLimits, Limit};
@@ -53,8 +57,7 @@ pub struct Applier {
     /// Ends the running command when it is set.
     cancel: Option<Arc<AtomicBool>>,
     warm: Option<Box<Instance>>,
-    spares: Arc<Spares>,
-    log: Arc<EngineLog>,
+    sandbox: Sandbox,
     /// What the last attempt at a transaction has logged.
     messages: Messages,
     /// Takes the place of the caller's transaction while the instance uses that one.
@@ -70,6 +73,9 @@ pub struct Applier {
     reported: Option<Vec<Change>>,
     /// More about the last failure: the message of the engine's panic, or why it could not open.
     detail: Option<String>,
+    /// The failure of the last attempt, until it is diagnosed.
+    incident: Option<Box<Incident>>,
+    diagnosis: Option<Diagnosis>,
 }
 
 impl Applier {
@@ -84,8 +90,7 @@ impl Applier {
             format_level: FORMAT_LEVEL,
             cancel: None,
             warm: None,
-            spares: sandbox.spares().clone(),
-            log: sandbox.engine_log().clone(),
+            sandbox: sandbox.clone(),
             messages: Messages::default(),
             placeholder: None,
             fuel_spent: 0,
@@ -94,6 +99,8 @@ impl Applier {
             done: Vec::new(),
             reported: Some(Vec::new()),
             detail: None,
+            incident: None,
+            diagnosis: None,
         }
     }
 
@@ -188,6 +195,17 @@ impl Applier {
         failure.with(self.detail.as_deref())
     }
 
+    /// Why and where the last command or `open` has failed. It can differ between nodes and releases,
+    /// so it must not reach the replicated state.
+    pub fn diagnosis(&self) -> Option<&Diagnosis> {
+        self.diagnosis.as_ref()
+    }
+
+    /// Like [`Applier::describe`] with the reason of the failure, for a text of this node alone.
+    pub fn explain(&self, failure: Failure) -> String {
+        failure.explained(self.detail.as_deref(), self.diagnosis())
+    }
+
     /// Whether a fresh instance opens these tables. They may be made up, so it logs nothing.
     pub fn would_open(mut self, txn: &mut Transaction) -> Result<bool, NodeFault> {
         self.limits.log_lines_max = 0;
@@ -207,7 +225,7 @@ impl Applier {
     /// Like [`Applier::describe`] for a failure of `open`, with the limit that it has hit.
     pub fn describe_open(&self, failure: Failure) -> String {
         let limit = crate::exceeded::limit(failure, &self.limits, self.limits.open_fuel);
-        limit.map_or_else(|| self.describe(failure), |limit| format!("{}: {limit}", self.describe(failure)))
+        limit.map_or_else(|| self.explain(failure), |limit| format!("{}: {limit}", self.describe(failure)))
     }
 
     /// Makes the next commands faster, given their first arguments. It uses up to
@@ -245,7 +263,7 @@ impl Applier {
             "the writes of the last command are kept or discarded before an engine opens"
         );
         self.fuel_spent = 0;
-        match self.open(txn, self.spares.take(&self.component)) {
+        match self.open(txn, self.sandbox.spares().take(&self.component)) {
             Ok(instance) => {
                 self.retain_instance(instance);
                 Ok(Ok(()))
@@ -301,6 +319,11 @@ impl Applier {
         let (tables, listed) = instance.records(&self.component, tables, fuel, after, limit);
         restore_tables(&mut self.placeholder, txn, tables);
         self.fuel_spent += fuel - instance.fuel_left();
+        if let Some(incident) = instance.take_incident().filter(|_| fuel == self.limits.apply_fuel) {
+            let diagnosis = incident.diagnose(&self.component);
+            let lines = instance.take_lines();
+            self.sandbox.engine_log().add_call(&self.component, &Source::Conversion, lines, Some(&diagnosis));
+        }
         let records = match listed {
             Ok(_) if fuel < self.limits.apply_fuel && instance.was_refused_memory() => {
                 return Ok(Err(Failure::OutOfMemory.to_string()));
@@ -337,12 +360,7 @@ impl Applier {
     /// kept. Otherwise they leave no writes.
     pub fn transaction(&mut self, txn: &mut Transaction, calls: &[Call<'_>]) -> Result<TransactionOutcome, NodeFault> {
         assert!(txn.command_bytes() == 0, "the writes of the last command are kept or discarded before the next one");
-        self.fuel_spent = 0;
-        self.fuel_by_command.clear();
-        self.places.clear();
-        self.places.shrink_to(REUSED_BYTES_MAX / size_of::<Option<usize>>());
-        self.places.extend(calls.iter().map(|call| self.component.place_of(call.command.words)));
-        self.reported = Some(Vec::new());
+        self.begin(calls);
         // Copying a long value uses up the fuel of a warm instance.
         let is_short = |call: &Call<'_>| call.command.lengths().all(|length| length <= 2 * VALUE_BYTES_MAX);
         if let Some(warm) = self.warm.take().filter(|_| calls.iter().all(is_short)) {
@@ -355,7 +373,13 @@ impl Applier {
             self.warm = None;
         }
         match self.open(txn, None) {
-            Ok(fresh) => Ok(self.run(fresh, txn, self.limits.apply_fuel, calls)?.outcome),
+            Ok(fresh) => {
+                let outcome = self.run(fresh, txn, self.limits.apply_fuel, calls)?.outcome;
+                if let TransactionOutcome::Failed(place, _) = outcome {
+                    self.diagnose(txn, calls, place);
+                }
+                Ok(outcome)
+            }
             Err(CallError::Failure(failure)) => {
                 self.detail.get_or_insert_with(|| failure.short().to_owned());
                 self.messages = Messages::default();
@@ -368,12 +392,25 @@ impl Applier {
         }
     }
 
+    /// Forgets the last transaction, and looks up the commands of the next one.
+    #[inline(always)]
+    fn begin(&mut self, calls: &[Call<'_>]) {
+        self.fuel_spent = 0;
+        self.fuel_by_command.clear();
+        self.places.clear();
+        self.places.shrink_to(REUSED_BYTES_MAX / size_of::<Option<usize>>());
+        self.places.extend(calls.iter().map(|call| self.component.place_of(call.command.words)));
+        self.reported = Some(Vec::new());
+    }
+
     /// Creates a fresh instance and lets it fill its caches from the current tables.
     fn open(&mut self, txn: &mut Transaction, spare: Option<Spare>) -> Result<Box<Instance>, CallError> {
         self.detail = None;
+        self.incident = None;
+        self.diagnosis = None;
         let mut instance = match spare {
             Some(Spare { mut instance, is_open: true }) => {
-                self.log.add_lines(&self.component, &Source::Open, instance.take_lines());
+                self.sandbox.engine_log().add_call(&self.component, &Source::Open, instance.take_lines(), None);
                 let mut instance = instance.adopted(self.generation, &self.limits);
                 instance.set_format_level(self.format_level);
                 return Ok(instance);
@@ -387,7 +424,9 @@ impl Applier {
         restore_tables(&mut self.placeholder, txn, tables);
         self.fuel_spent += self.limits.open_fuel - instance.fuel_left();
         self.detail = instance.take_panic();
-        self.log.add_lines(&self.component, &Source::Open, instance.take_lines());
+        let is_silent = self.limits.log_lines_max == 0;
+        self.diagnosis = instance.take_incident().filter(|_| !is_silent).map(|it| it.diagnose(&self.component));
+        self.sandbox.engine_log().add_call(&self.component, &Source::Open, instance.take_lines(), self.diagnosis());
         opened.map(|()| instance)
     }
 
@@ -439,13 +478,7 @@ impl Applier {
                 Ok(Outcome::Rejected(text)) => Err(TransactionOutcome::Rejected(place, text)),
                 Ok(Outcome::Failed(failure)) | Err(CallError::Failure(failure)) => {
                     self.detail = instance.take_panic();
-                    if self.detail.is_none() {
-                        self.messages.add(
-                            &self.component,
-                            (Source::Write, call.at, call.command),
-                            failure_line(failure),
-                        );
-                    }
+                    self.incident = instance.take_incident();
                     Err(TransactionOutcome::Failed(place, failure))
                 }
                 Err(CallError::Fault(fault)) => {
@@ -460,6 +493,8 @@ impl Applier {
                         done.push(command);
                         continue;
                     }
+                    let reason = Part::Replies.excess(Measured::Reply, reply_bytes, self.limits.entry_reply_bytes_max);
+                    self.incident = Some(Incident::after_return(reason));
                     self.detail = None;
                     TransactionOutcome::Failed(place, Failure::TooLarge(Part::Replies))
                 }
@@ -510,7 +545,7 @@ impl Applier {
 impl Drop for Applier {
     fn drop(&mut self) {
         if let Some(instance) = self.warm.take() {
-            self.spares.retire(instance);
+            self.sandbox.spares().retire(instance);
         }
     }
 }

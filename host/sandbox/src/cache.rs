@@ -26,6 +26,7 @@ use rustix::fs::OFlags;
 use wasmtime::Engine;
 use wasmtime::component::Component;
 
+use crate::compile::compile_here;
 use crate::component::Digest;
 
 const HEAD: [u8; 8] = *b"OBCW\x01\0\0\0";
@@ -42,9 +43,7 @@ pub(crate) struct Cache {
 
 impl Cache {
     pub(crate) fn new(folder: PathBuf, engine: &Engine) -> Cache {
-        let mut hasher = Blake(blake3::Hasher::new());
-        engine.precompile_compatibility_hash().hash(&mut hasher);
-        Cache { folder, settings: hasher.0.finalize().into(), owner: None }
+        Cache { folder, settings: settings(engine), owner: None }
     }
 
     /// Ignores the files that anybody but this user and root can change.
@@ -117,6 +116,23 @@ impl Cache {
     }
 }
 
+fn settings(engine: &Engine) -> [u8; 32] {
+    let mut hasher = Blake(blake3::Hasher::new());
+    engine.precompile_compatibility_hash().hash(&mut hasher);
+    hasher.0.finalize().into()
+}
+
+/// The key for the checksum of a file with compiled functions: see `recompile.rs`.
+pub(crate) fn functions_key(engine: &Engine) -> [u8; 32] {
+    blake3::derive_key("outboard compiled functions 1", &settings(engine))
+}
+
+/// Compiles a component with `compiler`, and loads it into an `engine` with compatible settings.
+pub(crate) fn compile_for(engine: &Engine, compiler: &Engine, bytes: &[u8]) -> Result<Component, String> {
+    let serialized = compile_here(compiler, bytes)?.serialize().map_err(|error| error.to_string())?;
+    deserialize(engine, &serialized).map_err(|error| error.to_string())
+}
+
 /// Reads a file that only root and `owner`, if there is one, can change. Returns `Ok(None)` if the
 /// file does not exist.
 pub(crate) fn read_of(path: &Path, owner: Option<u32>) -> Result<Option<Vec<u8>>, String> {
@@ -136,7 +152,7 @@ pub(crate) fn read_of(path: &Path, owner: Option<u32>) -> Result<Option<Vec<u8>>
 }
 
 /// Returns the serialized form in a file, or `Ok(None)` if the file does not exist.
-fn read(path: &Path, key: &[u8; 32], owner: Option<u32>) -> Result<Option<Vec<u8>>, String> {
+pub(crate) fn read(path: &Path, key: &[u8; 32], owner: Option<u32>) -> Result<Option<Vec<u8>>, String> {
     let Some(mut bytes) = read_of(path, owner)? else { return Ok(None) };
     let after_head = bytes.strip_prefix(&HEAD).ok_or("the file has an unknown format")?;
     let (checksum, compiled) = after_head.split_first_chunk::<CHECKSUM_BYTES>().ok_or("the file is incomplete")?;
@@ -150,7 +166,7 @@ fn read(path: &Path, key: &[u8; 32], owner: Option<u32>) -> Result<Option<Vec<u8
 
 /// Writes to a temporary file and renames it, so that a reader sees the whole file or none. The
 /// file is not synced: if a crash damages it, the checksum detects that.
-fn write(path: &Path, key: &[u8; 32], compiled: &[u8]) -> std::io::Result<()> {
+pub(crate) fn write(path: &Path, key: &[u8; 32], compiled: &[u8]) -> std::io::Result<()> {
     // Two sandboxes of one process can use the same directory.
     static UNIQUE: AtomicU64 = AtomicU64::new(0);
     let folder = path.parent().expect("a path in the cache has a parent directory");
@@ -181,7 +197,7 @@ fn deserialize(engine: &Engine, compiled: &[u8]) -> wasmtime::Result<Component> 
     // the module documentation) or for a package (see `installed`). The bytes are checked and used
     // in the same buffer in memory, so a change of the file has no effect. Wasmtime also compares
     // its version, target, features and settings again. (Tests also write files, which equal those
-    // of `serialize`: see `tests/engines`.)
+    // of `serialize`: see `tests/engines`.) `compile_for` passes the result of `serialize` itself.
     unsafe { Component::deserialize(engine, compiled) }
 }
 

@@ -9,6 +9,7 @@ use std::sync::{Arc, LazyLock};
 use wasmtime::component::{ComponentExportIndex, InstancePre};
 
 use crate::contract::{Contract, HookExports};
+use crate::diagnosis::Sources;
 use crate::host::Host;
 use outboard_tables::{Description, Trigger};
 use outboard_wire::command::Conversion;
@@ -70,11 +71,15 @@ pub struct Component {
     exceptions: Exceptions,
     tables: Description,
     triggers: Vec<Trigger>,
+    /// The format level that the lines of its description need.
+    level_of_tables: u8,
     /// Name of the engine, which every instance uses for its log lines.
     pub(crate) name: Arc<str>,
     /// Index of each command in the manifest, by the [`name_hash`] of its name.
     places: HashTable<usize>,
     pub(crate) code: Code,
+    /// The debug information of a quick build.
+    pub(crate) sources: Option<Sources>,
 }
 
 /// The compiled code, linked to the host functions, and its exports.
@@ -132,7 +137,21 @@ impl Component {
         for place in 0..manifest.commands.len() {
             places.insert_unique(hash(&place), place, hash);
         }
-        Component { digest, bytes_len, manifest, for_leader, exceptions, tables, triggers, name, places, code }
+        let level_of_tables = if tables.has_key_shapes() { Feature::KeyShapes.level() } else { 0 };
+        Component {
+            digest,
+            bytes_len,
+            manifest,
+            for_leader,
+            exceptions,
+            tables,
+            triggers,
+            level_of_tables,
+            name,
+            places,
+            code,
+            sources: None,
+        }
     }
 
     /// The digest, which identifies the component.
@@ -148,7 +167,9 @@ impl Component {
     /// The format level from which all members of a cluster can run the component.
     pub fn format_level(&self) -> u8 {
         let of_kinds = if self.manifest.kinds.is_empty() { 0 } else { Feature::ConsumerReserve.level() };
-        self.code.contract.format_level().max(of_kinds)
+        let has_kind = |trigger: &Trigger| trigger.kind != outboard_tables::TriggerKind::Unchecked;
+        let of_triggers = if self.triggers().iter().any(has_kind) { Feature::CheckedTriggers.level() } else { 0 };
+        self.code.contract.format_level().max(of_kinds).max(self.level_of_tables).max(of_triggers)
     }
 
     /// Whether the engine keeps a command within the key patterns of its client.

@@ -17,6 +17,9 @@ const WASMTIME_LINE: u32 = 48;
 /// nodes on x86 have the same environment as newer nodes.
 const ARCHITECTURE: &str = "x86_64";
 
+/// Maximum number of frames of a backtrace, from the innermost on.
+const BACKTRACE_FRAMES_MAX: usize = 100;
+
 /// A number that is the same on two nodes if they count the same fuel and have the same limits.
 ///
 /// It does not depend on the architecture. A guest can observe that only in the depth at which the
@@ -100,9 +103,10 @@ pub(crate) fn config() -> wasmtime::Result<Config> {
     // Compile on one core only, so that commands are not slowed down. (Wasmtime is built without
     // the feature for parallel compilation, so there is no setting to disable.)
     config.cranelift_opt_level(OptLevel::Speed);
-    // Guest frames are never unwound or symbolized: only the kind of a trap is reported, and the
-    // message of a panic is in the log.
-    config.wasm_backtrace_max_frames(None::<NonZeroUsize>);
+    // Only a trap walks the frames, by their frame pointers, so a backtrace costs a successful call
+    // nothing. It has the names of functions. The positions of instructions would make the compiled
+    // form much larger, so only the tools of an author have them (`recompile.rs`).
+    config.wasm_backtrace_max_frames(NonZeroUsize::new(BACKTRACE_FRAMES_MAX));
     config.native_unwind_info(false);
     config.generate_address_map(false);
     Ok(config)

@@ -15,6 +15,7 @@ use outboard_wire::engine_log::{
 use outboard_wire::invocation::Invocation;
 
 use crate::component::Component;
+use crate::diagnosis::{Diagnosis, NodeLog};
 use crate::outcome::{Failure, Moment};
 
 /// Maximum size of the messages of a transaction, in bytes. One more says that the rest is dropped.
@@ -29,7 +30,8 @@ type SourceOf = fn(String) -> Source;
 /// The messages of one attempt at a command or transaction.
 #[derive(Default)]
 pub struct Messages {
-    messages: Vec<Message>,
+    /// A message of a failure has its diagnosis if the node's log is still to get that.
+    messages: Vec<(Message, Option<Box<Diagnosis>>)>,
     bytes: usize,
 }
 
@@ -55,12 +57,37 @@ impl Messages {
                 ..message.clone()
             });
             self.bytes += message.bytes();
-            self.messages.extend([message].into_iter().chain(notice));
+            self.messages.extend([message].into_iter().chain(notice).map(|message| (message, None)));
+        }
+    }
+
+    /// Adds why and where the last command has failed.
+    pub(crate) fn add_failure(
+        &mut self,
+        log: &EngineLog,
+        component: &Component,
+        (source, at, command): (SourceOf, Moment, Invocation<'_>),
+        diagnosis: &Diagnosis,
+    ) {
+        let last = self.messages.pop_if(|(last, _)| diagnosis.is_panic && last.level == Level::Error);
+        let mut lines = Vec::from_iter(last.map(|(last, _)| (last.level, last.text)));
+        diagnosis.add_to(&mut lines);
+        let name = component.find_for_leader(command.words).map(|spec| spec.name.replace('|', " "));
+        let source = source(name.unwrap_or_default());
+        // A command that exceeds a limit may yet get more, so only its caller knows if it has failed.
+        // Any other failure is worth a line even in a trial.
+        let is_provisional = diagnosis.failure.limit().is_some();
+        if !is_provisional {
+            log.node_log.write(&component.name, &source, diagnosis);
+        }
+        for line in lines {
+            let message = message(component, source.clone(), (at.index, at.time_ms), line);
+            self.messages.push((message, is_provisional.then(|| Box::new(diagnosis.clone()))));
         }
     }
 }
 
-/// The line for a failure that has no message of its own, as a panic has.
+/// The line of a command whose failure has its reason in another message.
 pub(crate) fn failure_line(failure: Failure) -> Lines {
     vec![(Level::Error, failure.to_string())]
 }
@@ -76,6 +103,7 @@ pub struct EngineLog {
     writes: Mutex<Ring<Position>>,
     /// Numbered from 1.
     others: Mutex<Ring<u64>>,
+    node_log: NodeLog,
 }
 
 /// Messages in the order of their keys.
@@ -118,13 +146,19 @@ impl<K: Copy + Ord> Ring<K> {
 
 impl EngineLog {
     pub(crate) fn new() -> EngineLog {
-        EngineLog { run: since_1970().as_micros() as u64, writes: Mutex::default(), others: Mutex::default() }
+        EngineLog {
+            run: since_1970().as_micros() as u64,
+            writes: Mutex::default(),
+            others: Mutex::default(),
+            node_log: NodeLog::default(),
+        }
     }
 
     /// Keeps the messages of a log entry, which must come in one call.
     #[inline]
     pub fn add_entry(&self, parts: impl IntoIterator<Item = Messages>) {
         for (number, message) in (0..).zip(parts.into_iter().flat_map(|part| part.messages)) {
+            let message = self.confirm(message);
             lock(&self.writes).push(Position { index: message.index, number }, message);
         }
     }
@@ -132,11 +166,29 @@ impl EngineLog {
     /// Keeps the messages of a read.
     #[inline]
     pub fn add_read(&self, read: Messages) {
-        read.messages.into_iter().for_each(|message| self.add_other(message));
+        read.messages.into_iter().for_each(|message| self.add_other(self.confirm(message)));
     }
 
-    /// Keeps the lines of a call that belongs to no command.
-    pub(crate) fn add_lines(&self, component: &Component, source: &Source, lines: Lines) {
+    /// Writes a failure to the node's log, now that it counts.
+    fn confirm(&self, (message, diagnosis): (Message, Option<Box<Diagnosis>>)) -> Message {
+        if let Some(diagnosis) = diagnosis {
+            self.node_log.write(&message.engine, &message.source, &diagnosis);
+        }
+        message
+    }
+
+    /// Keeps the lines of a call that belongs to no command, and logs its failure if it has one.
+    pub(crate) fn add_call(
+        &self,
+        component: &Component,
+        source: &Source,
+        mut lines: Lines,
+        failed: Option<&Diagnosis>,
+    ) {
+        if let Some(diagnosis) = failed {
+            self.node_log.write(&component.name, source, diagnosis);
+            diagnosis.add_to(&mut lines);
+        }
         for line in lines {
             self.add_other(message(component, source.clone(), (0, since_1970().as_millis() as u64), line));
         }

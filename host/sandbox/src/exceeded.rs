@@ -109,8 +109,7 @@ pub(crate) fn limit(failure: Failure, limits: &Limits, fuel: u64) -> Option<Stri
     }
 }
 
-/// A failure, followed by its limit if it has one.
-pub(crate) fn explain(failure: Failure, limits: &Limits, fuel: u64) -> String {
-    let short = failure.short();
-    limit(failure, limits, fuel).map_or_else(|| short.to_owned(), |limit| format!("{short}: {limit}"))
+/// A failure followed by its limit, if it has one.
+pub(crate) fn explain(failure: Failure, limits: &Limits, fuel: u64) -> Option<String> {
+    limit(failure, limits, fuel).map(|limit| format!("{}: {limit}", failure.short()))
 }

@@ -4,7 +4,7 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-use outboard_store::{Change, StoreError, Table, Transaction, View};
+use outboard_store::{Change, Table, Transaction, View};
 use outboard_wire::command::Layout;
 use outboard_wire::context::Context;
 use outboard_wire::limits::ENGINE_MEMORY_BYTES_MAX;
@@ -13,11 +13,13 @@ use wasmtime::ResourceLimiter;
 
 use crate::contract::KnownCaller;
 use crate::contract::buffer::Buffer;
+use crate::diagnosis::Incident;
 use crate::effects::Effects;
 use crate::large_reads::LargeTurn;
 use crate::limits::{CORE_INSTANCES_MAX, FUNCTION_TABLES_MAX, Limits, MEMORIES_MAX, TABLE_ELEMENTS_MAX};
-use crate::outcome::{CallError, Failure, NodeFault, Part};
+use crate::outcome::NodeFault;
 use crate::prefetch::FirstLookups;
+use crate::reason::{Cause, Reason};
 use crate::table_map::TableMap;
 
 /// The data of a wasmtime store. Each instance has its own.
@@ -63,8 +65,12 @@ pub(crate) struct Host {
     pub(crate) buffer: Buffer,
     pub(crate) first_lookups: FirstLookups,
     /// The reason why a host function has ended the guest. The caller of the guest takes it.
-    pub(crate) error: Option<CallError>,
+    pub(crate) error: Option<Cause>,
+    /// Why and where the guest has failed.
+    pub(crate) incident: Option<Box<Incident>>,
 }
+
+const NO_TABLES: Reason = Reason::Contract("it read a table while it started or described itself");
 
 /// What the commands of the current entry have used of its limits.
 #[derive(Default)]
@@ -132,25 +138,25 @@ pub(crate) enum Tables {
 
 impl Tables {
     /// The value of a key.
-    pub(crate) fn get(&self, table: Table, key: &[u8]) -> Result<Option<Bytes>, CallError> {
+    pub(crate) fn get(&self, table: Table, key: &[u8]) -> Result<Option<Bytes>, Cause> {
         let found = match self {
-            Tables::Closed => return Err(Failure::Trapped.into()),
+            Tables::Closed => return Err(NO_TABLES.into()),
             Tables::View(view) => view.get(table, key),
             Tables::Transaction(transaction) => transaction.get(table, key),
         };
-        found.map_err(CallError::from)
+        found.map_err(Cause::from)
     }
 
     /// Lends the value of a key to `read`, if there is one. Returns whether the current entry has
     /// written or removed the key.
     #[inline]
-    pub(crate) fn read(&self, table: Table, key: &[u8], read: &mut dyn FnMut(&[u8])) -> Result<bool, CallError> {
+    pub(crate) fn read(&self, table: Table, key: &[u8], read: &mut dyn FnMut(&[u8])) -> Result<bool, Cause> {
         let found = match self {
-            Tables::Closed => return Err(Failure::Trapped.into()),
+            Tables::Closed => return Err(NO_TABLES.into()),
             Tables::View(view) => view.read(table, key, read).map(|()| false),
             Tables::Transaction(transaction) => transaction.read(table, key, read),
         };
-        found.map_err(CallError::from)
+        found.map_err(Cause::from)
     }
 
     /// The records of a range, and the number of removed records that were skipped.
@@ -161,26 +167,13 @@ impl Tables {
         end: Option<&[u8]>,
         limit: usize,
         reverse: bool,
-    ) -> Result<(Vec<(Bytes, Bytes)>, usize), CallError> {
+    ) -> Result<(Vec<(Bytes, Bytes)>, usize), Cause> {
         let found = match self {
-            Tables::Closed => return Err(Failure::Trapped.into()),
+            Tables::Closed => return Err(NO_TABLES.into()),
             Tables::View(view) => view.scan(table, start, end, limit, reverse).map(|page| (page, 0)),
             Tables::Transaction(transaction) => transaction.scan(table, start, end, limit, reverse),
         };
-        found.map_err(CallError::from)
-    }
-}
-
-impl From<StoreError> for CallError {
-    /// All errors of the store are faults of the node, except for a key that is too long. Its
-    /// length was checked before, but if the store has a lower limit, this is the same on every
-    /// node.
-    fn from(error: StoreError) -> CallError {
-        if matches!(error, StoreError::KeyTooLong { .. }) {
-            Failure::TooLarge(Part::Key).into()
-        } else {
-            NodeFault::Store(error).into()
-        }
+        found.map_err(Cause::from)
     }
 }
 
@@ -235,6 +228,7 @@ impl Host {
             buffer: Buffer::default(),
             first_lookups: FirstLookups::default(),
             error: None,
+            incident: None,
         }
     }
 
@@ -255,7 +249,7 @@ impl Host {
 
     /// The map of the tables. Reading it costs no fuel.
     #[inline(always)]
-    pub(crate) fn table_map(&mut self) -> Result<&TableMap, CallError> {
+    pub(crate) fn table_map(&mut self) -> Result<&TableMap, Cause> {
         match self.map.map {
             Some(ref map) => Ok(map),
             None => self.load_table_map(),
@@ -263,7 +257,7 @@ impl Host {
     }
 
     #[cold]
-    fn load_table_map(&mut self) -> Result<&TableMap, CallError> {
+    fn load_table_map(&mut self) -> Result<&TableMap, Cause> {
         let get = |table, key: &[u8]| match &self.tables {
             // The access that follows fails.
             Tables::Closed => Ok(None),

@@ -9,7 +9,7 @@
 
 use crate::contract::pack;
 use crate::host::{Tables, key_hash};
-use crate::outcome::CallError;
+use crate::reason::Cause;
 use outboard_store::{SCAN_PAGE_BYTES_MAX, StoreError, Table, Transaction};
 
 /// Set in the number of an indexed table.
@@ -56,7 +56,7 @@ fn set_count(transaction: &mut Transaction, index: Table, change: impl Fn(u64) -
 }
 
 /// The number of records of the indexed table.
-pub(crate) fn count(tables: &Tables, index: Table) -> Result<u64, CallError> {
+pub(crate) fn count(tables: &Tables, index: Table) -> Result<u64, Cause> {
     Ok(to_count(tables.get(index, b"")?.as_deref()))
 }
 
@@ -76,7 +76,7 @@ pub(crate) struct Listing {
 
 /// Lists at least `limit` keys from a position on, if there are as many. Keys with the same
 /// position are never separated.
-pub(crate) fn list_keys(tables: &Tables, index: Table, position: u64, limit: usize) -> Result<Listing, CallError> {
+pub(crate) fn list_keys(tables: &Tables, index: Table, position: u64, limit: usize) -> Result<Listing, Cause> {
     let mut listing = Listing { packed: Vec::new(), next: None, records: 0 };
     if position >> POSITION_BITS != 0 {
         return Ok(listing);

@@ -5,7 +5,7 @@
 //! the instance must drop it then. The tests are in `tests/sandbox/outcomes.rs`.
 
 use wasmtime::component::TypedFunc;
-use wasmtime::{AsContextMut, OutOfMemory, Store, Trap};
+use wasmtime::{AsContextMut, OutOfMemory, Store, Trap, WasmBacktrace};
 
 use crate::component::Component;
 use crate::contract::buffer::{self, RunParams, RunResults};
@@ -13,16 +13,19 @@ use crate::contract::{
     CommandParams, CommandParamsV1, CommandParamsV2, CommandResults, Contract, ConvertParams, ConvertResults,
     HookFunctions, KnownCaller, OpenParams, OpenResults, RecordsParams, RecordsResults, WitChange, WitChangeRef, pack,
 };
+use crate::diagnosis::Incident;
 use crate::effects::Effects;
 use crate::engine_log::Lines;
 use crate::host::{CHANGED_BYTES_MAX, EntryUsage, Host, Phase, REPORTED_BYTES_MAX, Tables};
 use crate::large_reads::LargeTurn;
 use crate::limits::{Limits, REJECTION_BYTES_MAX, REUSED_BYTES_MAX};
-use crate::outcome::{CallError, Done, Failure, Moment, NodeFault, Outcome, Part};
+use crate::outcome::{CallError, Done, Moment, NodeFault, Outcome, Part};
 use crate::prefetch::FirstLookups;
+use crate::reason::{Cause, Reason};
 use crate::watch::{self, ContinueCheck};
 use bytes::Bytes;
 use outboard_store::{Change, StoreError};
+use outboard_tables::misuse::Measured;
 use outboard_wire::adapter::is_reserved;
 use outboard_wire::command::{Conversion, Layout};
 use outboard_wire::context::Context;
@@ -78,7 +81,7 @@ impl Instance {
         store.data_mut().later_layouts = component.manifest.reads.iter().filter(is_later).cloned().collect();
         let instance = match code.pre.instantiate(&mut store) {
             Ok(instance) => instance,
-            Err(error) => return Err(not_started(&mut store, &error)),
+            Err(error) => return Err(not_started(&mut store, error)),
         };
         let checked = "admission checked the types of the exports";
         let open = instance.get_typed_func(&mut store, code.open).expect(checked);
@@ -255,6 +258,27 @@ impl Instance {
         self.store.data_mut().log.last_line.take().map(|message| one_line(&message))
     }
 
+    /// Why and where the last call has failed.
+    pub(crate) fn take_incident(&mut self) -> Option<Box<Incident>> {
+        self.store.data_mut().incident.take()
+    }
+
+    /// Asks the engine to make its calls directly from now on, with a query that has no words. Any
+    /// engine rejects that, and one of an earlier release goes on queueing.
+    pub(crate) fn stop_queueing(&mut self) -> Result<(), CallError> {
+        if !self.store.data().buffer.is_lent() {
+            return Ok(());
+        }
+        self.run = None;
+        let fuel = self.store.data().limits.open_fuel;
+        self.query(Tables::Closed, fuel, Moment { index: 0, time_ms: 0, seed: 0 }, Invocation::plain(&[])).1.map(drop)
+    }
+
+    /// The store, for a hook that observes the next calls.
+    pub(crate) fn store_mut(&mut self) -> &mut Store<Host> {
+        &mut self.store
+    }
+
     /// What the last call has logged.
     #[inline]
     pub(crate) fn take_lines(&mut self) -> Lines {
@@ -320,7 +344,7 @@ impl Instance {
                 (blocked.reply, blocked.index) = (self.checked_reply(reply)?.into(), at.index);
                 Ok(Outcome::Blocked(blocked))
             }
-            (Err(text), _) => checked_rejection(text),
+            (Err(text), _) => self.checked_rejection(text),
         });
         (tables, outcome)
     }
@@ -438,7 +462,8 @@ impl Instance {
     }
 
     fn end<T>(&mut self, called: wasmtime::Result<T>) -> (Tables, Result<T, CallError>) {
-        let called = called.and_then(|result| buffer::run_queued(&mut self.store.as_context_mut()).map(|()| result));
+        let called =
+            called.and_then(|result| Ok(buffer::run_queued(&mut self.store.as_context_mut()).map(|()| result)?));
         let host = self.store.data_mut();
         host.buffer.end_call();
         if host.log.lines_dropped > 0 && host.limits.log_lines_max > 0 {
@@ -463,21 +488,40 @@ impl Instance {
         host.looked_up_key.shrink_to(REUSED_BYTES_MAX);
         host.transfer.take_if(|buffer| buffer.capacity() > REUSED_BYTES_MAX);
         let tables = std::mem::take(&mut host.tables);
-        (tables, called.map_err(|error| stopped(host, &error)))
+        (tables, called.map_err(|error| stopped(host, error)))
     }
 
-    fn checked_reply(&self, reply: Vec<u8>) -> Result<Vec<u8>, CallError> {
-        if reply.len() > self.store.data().limits.reply_bytes_max {
-            return Err(Failure::TooLarge(Part::Replies).into());
+    fn checked_reply(&mut self, reply: Vec<u8>) -> Result<Vec<u8>, CallError> {
+        if let Err(excess) = Measured::Reply.check(reply.len(), self.store.data().limits.reply_bytes_max) {
+            return Err(self.refuse(Reason::TooLarge(Part::Replies, excess)));
         }
         let is_valid = match self.apply {
             CommandFunction::V0_1(_) | CommandFunction::V0_2(_) => outboard_resp::is_one_value(&reply),
             CommandFunction::V0_3(_) => outboard_resp::is_one_reply(&reply),
         };
         if !is_valid {
-            return Err(Failure::MalformedReply.into());
+            return Err(self.refuse(Reason::MalformedReply));
         }
         Ok(reply)
+    }
+
+    /// Checks that a rejection is a single line, which can be sent after a minus sign.
+    fn checked_rejection(&mut self, text: String) -> Result<Outcome, CallError> {
+        if let Err(excess) = Measured::Error.check(text.len(), REJECTION_BYTES_MAX) {
+            return Err(self.refuse(Reason::TooLarge(Part::Rejection, excess)));
+        }
+        if text.is_empty() || text.contains(['\r', '\n']) {
+            return Err(self.refuse(Reason::MalformedError));
+        }
+        Ok(Outcome::Rejected(text))
+    }
+
+    /// Fails the last call because of what it has returned.
+    #[cold]
+    fn refuse(&mut self, reason: Reason) -> CallError {
+        let failure = reason.failure();
+        self.store.data_mut().incident = Some(Incident::after_return(reason));
+        CallError::Failure(failure)
     }
 }
 
@@ -485,17 +529,6 @@ impl Instance {
 pub(crate) fn one_line(text: &str) -> String {
     let text = &text[..text.floor_char_boundary(REJECTION_BYTES_MAX)];
     text.replace(char::is_control, " ")
-}
-
-/// Checks that a rejection is a single line, which can be sent after a minus sign.
-fn checked_rejection(text: String) -> Result<Outcome, CallError> {
-    if text.len() > REJECTION_BYTES_MAX {
-        return Err(Failure::TooLarge(Part::Rejection).into());
-    }
-    if text.is_empty() || text.contains(['\r', '\n']) {
-        return Err(Failure::MalformedReply.into());
-    }
-    Ok(Outcome::Rejected(text))
 }
 
 /// Creates a store for one instance, with all limits.
@@ -513,52 +546,58 @@ pub(crate) fn store(
     store
 }
 
-/// Finds the reason why a call has ended. If a host function has stored one, the error is only its
-/// consequence.
-pub(crate) fn stopped(host: &mut Host, error: &wasmtime::Error) -> CallError {
-    let call_error = host.error.take().unwrap_or_else(|| unexplained(error, host.memory.refused));
+/// Finds the reason why a call has ended, and notes it in the host. If a host function has stored
+/// one, the error is only its consequence.
+#[cold]
+pub(crate) fn stopped(host: &mut Host, error: wasmtime::Error) -> CallError {
     // A panic ends with this trap. Other traps depend on the machine, for example on how deep a
     // recursion can be, so the engine may have logged something else on another node.
     if host.phase != Phase::Describe && error.downcast_ref::<Trap>() != Some(&Trap::UnreachableCodeReached) {
         host.log.last_line = None;
     }
-    match &call_error {
-        // This helps the author of the engine. It is not a warning, because a client gets the
-        // failure and can cause it as often as it likes.
-        CallError::Failure(failure) => tracing::debug!(engine = &*host.engine, %failure, "{error:#}"),
-        CallError::Fault(NodeFault::Store(StoreError::NotInMemory)) => {}
-        CallError::Fault(fault) => {
-            tracing::error!(engine = &*host.engine, %fault, "a fault of this node interrupted a call of an engine")
+    match host.error.take().unwrap_or_else(|| cause(host, &error)) {
+        Cause::Engine(reason) => {
+            let failure = reason.failure();
+            let backtrace = error.downcast::<WasmBacktrace>().ok();
+            host.incident = Some(Box::new(Incident { reason: *reason, backtrace, is_late: host.buffer.has_failed }));
+            CallError::Failure(failure)
+        }
+        Cause::Fault(fault @ NodeFault::Store(StoreError::NotInMemory)) => fault.into(),
+        Cause::Fault(fault) => {
+            tracing::error!(engine = &*host.engine, %fault, "a fault of this node interrupted a call of an engine");
+            fault.into()
         }
     }
-    call_error
 }
 
-fn unexplained(error: &wasmtime::Error, refused_memory: bool) -> CallError {
+/// The cause of an error that comes from wasmtime.
+fn cause(host: &Host, error: &wasmtime::Error) -> Cause {
     if error.is::<OutOfMemory>() {
-        return NodeFault::Memory(format!("{error:#}")).into();
+        return NodeFault::Memory(error.root_cause().to_string()).into();
     }
-    match error.downcast_ref::<Trap>() {
-        Some(Trap::OutOfFuel) => Failure::OutOfFuel.into(),
-        Some(Trap::Interrupt) => Failure::TimedOut.into(),
+    let reason = match error.downcast_ref::<Trap>() {
+        Some(Trap::OutOfFuel) => Reason::OutOfFuel,
+        Some(Trap::Interrupt) => Reason::TimedOut,
         // Rust, C and other languages trap if an allocation fails.
-        Some(_) | None if refused_memory => Failure::OutOfMemory.into(),
+        Some(_) | None if host.memory.refused => Reason::OutOfMemory(host.limits.memory_bytes_max),
         // Data over the limit of `set_hostcall_fuel`. Wasmtime does not export the type of this
         // error, so only its name can be compared. A test checks that name.
         None if format!("{:?}", error.root_cause()) == "HostcallFuelExhausted" => {
-            Failure::TooLarge(Part::Replies).into()
+            Reason::LongTransfer(host.limits.transfer_bytes_max())
         }
-        // All kinds of traps are reported in the same way, including a stack overflow. A string or
-        // list that breaks the rules of the component model is not a trap, but it is also caused by
-        // the guest and the same on every node.
-        Some(_) | None => Failure::Trapped.into(),
-    }
+        Some(Trap::UnreachableCodeReached) if host.log.last_line.is_some() => Reason::Panic,
+        Some(trap) => Reason::Instruction(*trap),
+        // A string or list that breaks the rules of the component model is not a trap, but it is
+        // also caused by the guest and the same on every node.
+        None => Reason::InvalidData(one_line(&error.root_cause().to_string())),
+    };
+    reason.into()
 }
 
 /// Classifies a failed instantiation. It succeeded at admission, so there are two possible reasons:
 /// a start function fails (which is unlikely, because it can't access tables), or the machine has
 /// no memory left to map.
-fn not_started(store: &mut Store<Host>, error: &wasmtime::Error) -> CallError {
+fn not_started(store: &mut Store<Host>, error: wasmtime::Error) -> CallError {
     if error.is::<Trap>() || store.data().memory.refused {
         return stopped(store.data_mut(), error);
     }

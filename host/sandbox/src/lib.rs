@@ -15,6 +15,7 @@
 //! | --- | --- |
 //! | `sandbox` `admit` `manifest` `component` | checks and compiles components |
 //! | `compile` `container` `cache` | runs the compiler within the free memory, saves compiled components |
+//! | `recompile` | compiles only the functions that an author has changed |
 //! | `installed` | finds the engines of a package |
 //! | `config` `limits` | settings and limits |
 //! | `metering` | checks that this build counts the same fuel as all others |
@@ -22,6 +23,7 @@
 //! | `contract` `index` `host` `instance` `spares` | the guest interface, and instances |
 //! | `large_reads` | lets one read at a time use much memory |
 //! | `engine_log` | the latest messages of engines |
+//! | `reason` `diagnosis` | why and where an engine has failed, and where it uses its fuel |
 //! | `exceeded` | names the limit that an engine has hit |
 //! | `prefetch` | guesses the records that the next commands look up |
 //! | `subscribers` | the table with the subscribers of all nodes |
@@ -44,6 +46,7 @@ mod config;
 mod container;
 mod contract;
 mod converter;
+mod diagnosis;
 mod effects;
 mod engine_log;
 mod exceeded;
@@ -59,6 +62,8 @@ mod metering;
 mod outcome;
 mod prefetch;
 mod querier;
+mod reason;
+mod recompile;
 mod sandbox;
 mod spares;
 mod subscribers;
@@ -71,6 +76,7 @@ pub use compile::{Offer, run_as_compiler};
 pub use component::{Component, Digest, Fate};
 pub use container::Container;
 pub use converter::{Converter, copy_changes};
+pub use diagnosis::{Diagnosis, Frame, FunctionFuel, Profiler};
 pub use effects::{Effects, Report, queue_key};
 pub use engine_log::{EngineLog, Messages};
 pub use host::key_hash;

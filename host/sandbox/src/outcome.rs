@@ -1,6 +1,7 @@
 //! The results of a call: an [`Outcome`], which is the same on every node and can be recorded, or a
 //! [`NodeFault`], a problem of this node that is never the result of an entry.
 
+use crate::diagnosis::Diagnosis;
 use crate::effects::Effects;
 use bytes::Bytes;
 use outboard_store::StoreError;
@@ -148,6 +149,11 @@ impl Failure {
     pub(crate) fn with(self, detail: Option<&str>) -> String {
         detail.map_or_else(|| self.to_string(), |detail| format!("{self} ({detail})"))
     }
+
+    /// The same, with the reason in place of any detail but the message of a panic.
+    pub(crate) fn explained(self, detail: Option<&str>, diagnosis: Option<&Diagnosis>) -> String {
+        self.with(diagnosis.filter(|it| !it.is_panic).map(|it| it.reason.as_str()).or(detail))
+    }
 }
 
 /// This node can't run the command. The caller must stop or wait, and never record this as the
@@ -167,12 +173,6 @@ pub enum NodeFault {
 pub(crate) enum CallError {
     Failure(Failure),
     Fault(NodeFault),
-}
-
-impl From<Failure> for CallError {
-    fn from(failure: Failure) -> CallError {
-        CallError::Failure(failure)
-    }
 }
 
 impl From<NodeFault> for CallError {

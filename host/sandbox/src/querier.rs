@@ -14,14 +14,16 @@
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use outboard_store::View;
+use outboard_store::{Transaction, View};
 use outboard_wire::engine_log::Source;
 use outboard_wire::entry_limits::EntryLimits;
 use outboard_wire::key_stats::KeyStats;
 use rustix::time::{ClockId, clock_gettime};
 
+use crate::applier::Applier;
 use crate::component::Component;
-use crate::engine_log::{Messages, failure_line};
+use crate::diagnosis::{Diagnosis, Incident};
+use crate::engine_log::Messages;
 use crate::host::Tables;
 use crate::instance::Instance;
 use crate::limits::{Limits, WARM_MEMORY_BYTES_MAX};
@@ -43,6 +45,9 @@ pub struct Querier {
     warm: Option<Warm>,
     /// More about the last failure: the message of the engine's panic, or why it could not open.
     detail: Option<String>,
+    /// The failure of the last attempt, until it is diagnosed.
+    incident: Option<Box<Incident>>,
+    diagnosis: Option<Diagnosis>,
     fuel_spent: u64,
     stats: KeyStats,
     /// What the last attempt at a command has logged.
@@ -67,6 +72,8 @@ impl Querier {
             entry_limits: None,
             warm: None,
             detail: None,
+            incident: None,
+            diagnosis: None,
             fuel_spent: 0,
             stats: KeyStats::default(),
             messages: Messages::default(),
@@ -120,6 +127,27 @@ impl Querier {
         failure.with(self.detail.as_deref())
     }
 
+    /// Why and where the last command has failed, if it has: see [`Applier::diagnosis`].
+    pub fn diagnosis(&self) -> Option<&Diagnosis> {
+        self.diagnosis.as_ref()
+    }
+
+    /// Like [`Querier::describe`] with the reason of the failure, for a text of this node alone.
+    pub fn explain(&self, failure: Failure) -> String {
+        failure.explained(self.detail.as_deref(), self.diagnosis())
+    }
+
+    /// The fuel of the first command of this querier, as far as the fuel of a write would last.
+    pub(crate) fn comparable_fuel(&self) -> u64 {
+        let has_timed_out = self.diagnosis().is_some_and(|it| it.failure == Failure::TimedOut);
+        if has_timed_out { self.limits.apply_fuel } else { self.fuel_spent.min(self.limits.apply_fuel) }
+    }
+
+    /// Returns an applier that replays commands with the limits and prices of reads.
+    pub(crate) fn replayer(&self) -> Applier {
+        Applier::new(&self.sandbox, self.component.clone(), self.generation).for_replays(&self.limits)
+    }
+
     /// Makes the next commands faster, given their first arguments. It uses up to
     /// [`outboard_store::PREFETCHED_KEYS_MAX`] of them.
     pub fn prefetch<'a>(&self, view: &dyn View, first_arguments: impl Iterator<Item = &'a [u8]>) {
@@ -154,7 +182,7 @@ impl Querier {
         };
         match self.run_twice(&view, call, cost) {
             Ok(outcome) => Ok(outcome),
-            Err(CallError::Failure(failure)) => Ok(Outcome::Failed(failure)),
+            Err(CallError::Failure(failure)) => Ok(self.diagnose(view, call, failure)),
             Err(CallError::Fault(fault)) => Err(fault),
         }
     }
@@ -177,7 +205,7 @@ impl Querier {
         match self.run_twice(&view, call, cost) {
             Ok(outcome) => Ok(Some(outcome)),
             Err(CallError::Failure(Failure::TimedOut)) => Ok(None),
-            Err(CallError::Failure(failure)) => Ok(Some(Outcome::Failed(failure))),
+            Err(CallError::Failure(failure)) => Ok(Some(self.diagnose(view, call, failure))),
             Err(CallError::Fault(fault)) => Err(fault),
         }
     }
@@ -187,9 +215,23 @@ impl Querier {
         match self.run_twice(&view, call, || Cost::Fuel(fuel)) {
             Ok(outcome) => Ok(Some(outcome)),
             Err(CallError::Failure(Failure::OutOfFuel)) => Ok(None),
-            Err(CallError::Failure(failure)) => Ok(Some(Outcome::Failed(failure))),
+            Err(CallError::Failure(failure)) => Ok(Some(self.diagnose(view, call, failure))),
             Err(CallError::Fault(fault)) => Err(fault),
         }
+    }
+
+    /// Adds the reason and the backtrace to the messages of a command whose failure counts.
+    #[cold]
+    fn diagnose(&mut self, view: Arc<dyn View>, call: Call<'_>, failure: Failure) -> Outcome {
+        // The failure of `open` has its message already.
+        let Some(mut incident) = self.incident.take() else { return Outcome::Failed(failure) };
+        if incident.needs_replay() {
+            incident = self.replayer().relocate(incident, &mut Transaction::new(view), &[call], self.fuel_spent);
+        }
+        let diagnosis = self.diagnosis.insert(incident.diagnose(&self.component));
+        let source = (Source::Read as fn(String) -> Source, call.at, call.command);
+        self.messages.add_failure(self.sandbox.engine_log(), &self.component, source, diagnosis);
+        Outcome::Failed(failure)
     }
 
     /// Runs a command on the warm instance. If the result is not conclusive, runs it again on a
@@ -221,6 +263,8 @@ impl Querier {
     }
 
     fn fresh(&mut self, view: &Arc<dyn View>, cost: Cost) -> Result<Warm, CallError> {
+        self.incident = None;
+        self.diagnosis = None;
         let mut instance = Instance::start(&self.component, self.generation, &self.limits)?;
         // A short read has too little fuel to fill much memory, and its thread must not wait.
         if let Cost::Time(_) = cost {
@@ -230,15 +274,16 @@ impl Querier {
         // take would never be filled.
         let fuel = if let Cost::Fuel(fuel) = cost { fuel } else { self.limits.open_fuel };
         let (_, opened) = instance.open(Tables::View(view.clone()), fuel);
-        self.sandbox.engine_log().add_lines(&self.component, &Source::Open, instance.take_lines());
+        let is_cut_short =
+            fuel < self.limits.open_fuel && matches!(opened, Err(CallError::Failure(Failure::OutOfFuel)));
+        self.diagnosis = instance.take_incident().filter(|_| !is_cut_short).map(|it| it.diagnose(&self.component));
+        self.sandbox.engine_log().add_call(&self.component, &Source::Open, instance.take_lines(), self.diagnosis());
         match opened {
             Ok(()) => Ok(Warm { instance, opened_at: view.applied() }),
-            Err(CallError::Failure(Failure::OutOfFuel)) if fuel < self.limits.open_fuel => {
-                Err(Failure::OutOfFuel.into())
-            }
+            Err(error) if is_cut_short => Err(error),
             Err(CallError::Failure(failure)) => {
                 self.detail = Some(instance.take_panic().unwrap_or_else(|| failure.short().to_owned()));
-                Err(Failure::Open.into())
+                Err(CallError::Failure(Failure::Open))
             }
             Err(fault @ CallError::Fault(_)) => Err(fault),
         }
@@ -269,8 +314,8 @@ impl Querier {
         self.detail = warm.instance.take_panic();
         self.messages = Messages::default();
         self.messages.add(&self.component, (Source::Read, at, command), warm.instance.take_lines());
-        if let (Err(CallError::Failure(failure)), None) = (&outcome, &self.detail) {
-            self.messages.add(&self.component, (Source::Read, at, command), failure_line(*failure));
+        if outcome.is_err() {
+            self.incident = warm.instance.take_incident();
         }
         let refused_memory = warm.instance.was_refused_memory();
         // The memory of an instance never shrinks, so a large one is not kept.

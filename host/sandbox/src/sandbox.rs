@@ -1,7 +1,7 @@
 //! [`Sandbox`] compiles and admits components. [`Applier`](crate::Applier) and
 //! [`Querier`](crate::Querier) run them.
 
-use crate::admit::{self, AdmissionError};
+use crate::admit::{self, AdmissionError, Compiler};
 use crate::cache::Cache;
 use crate::compile::{self, Offer};
 use crate::component::{Component, Digest};
@@ -9,6 +9,7 @@ use crate::engine_log::EngineLog;
 use crate::host::Host;
 use crate::large_reads::{LargeReads, LargeTurn};
 use crate::limits::{Limits, VALUE_BYTES_MAX};
+use crate::recompile::Recompiler;
 use crate::spares::Spares;
 use crate::{config, contract, metering};
 use std::path::PathBuf;
@@ -34,8 +35,7 @@ struct Inner {
     engine: Engine,
     linker: Linker<Host>,
     cache: Option<Cache>,
-    /// Whether another process compiles components.
-    compiles_apart: bool,
+    compiler: Compiler,
     spares: Arc<Spares>,
     large_reads: Arc<LargeReads>,
     engine_log: Arc<EngineLog>,
@@ -90,7 +90,7 @@ impl Sandbox {
                 engine,
                 linker,
                 cache,
-                compiles_apart: false,
+                compiler: Compiler::Here,
                 spares,
                 large_reads: Arc::default(),
                 engine_log: Arc::new(EngineLog::new()),
@@ -105,8 +105,21 @@ impl Sandbox {
     pub fn compile_apart(mut self) -> Sandbox {
         let inner = Arc::get_mut(&mut self.inner).expect("the sandbox has no clones yet");
         assert!(inner.cache.is_some(), "the compiler stores its results in the cache");
-        inner.compiles_apart = true;
+        inner.compiler = Compiler::Apart;
         self
+    }
+
+    /// Compiles components for their author: the backtraces of a quick build have source lines. With
+    /// the file `functions`, to which only this user may have write access, it compiles only the
+    /// functions that the previous component did not have. The sandbox must have no clones yet.
+    pub fn for_author(mut self, functions: Option<PathBuf>) -> Sandbox {
+        let inner = Arc::get_mut(&mut self.inner).expect("the sandbox has no clones yet");
+        inner.compiler = Compiler::ForAuthor(Recompiler { functions });
+        self
+    }
+
+    pub(crate) fn is_for_author(&self) -> bool {
+        matches!(self.inner.compiler, Compiler::ForAuthor(_))
     }
 
     /// A number that is the same on two nodes if they count the same fuel and have the same limits,
@@ -123,8 +136,8 @@ impl Sandbox {
     /// Checks and compiles a component, and reads its manifest. This can take seconds for an engine
     /// that is not in the cache, so call it on a separate thread.
     pub fn admit(&self, bytes: &[u8]) -> Result<Arc<Component>, AdmissionError> {
-        let Inner { limits, engine, linker, cache, compiles_apart, .. } = &*self.inner;
-        admit::admit(engine, linker, limits, cache.as_ref(), *compiles_apart, bytes).map(Arc::new)
+        let Inner { limits, engine, linker, cache, compiler, .. } = &*self.inner;
+        admit::admit(engine, linker, limits, cache.as_ref(), compiler, bytes).map(Arc::new)
     }
 
     /// Creates an instance of this component in the background, so that the next

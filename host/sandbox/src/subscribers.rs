@@ -12,7 +12,7 @@
 
 use crate::host::Tables;
 use crate::limits::{PATTERNS_TRIED_MAX, price};
-use crate::outcome::CallError;
+use crate::reason::Cause;
 use bytes::Bytes;
 use outboard_store::{StoreError, Table, Transaction, View};
 use outboard_wire::glob::{fits_exactly, literal_prefix, match_cost};
@@ -176,13 +176,13 @@ trait Records {
 }
 
 impl Records for Tables {
-    type Error = CallError;
+    type Error = Cause;
 
-    fn record(&self, key: &[u8]) -> Result<Option<Bytes>, CallError> {
+    fn record(&self, key: &[u8]) -> Result<Option<Bytes>, Cause> {
         self.get(SubscriberList::TABLE, key)
     }
 
-    fn page(&self, start: &[u8], end: &[u8], limit: usize) -> Result<Vec<(Bytes, Bytes)>, CallError> {
+    fn page(&self, start: &[u8], end: &[u8], limit: usize) -> Result<Vec<(Bytes, Bytes)>, Cause> {
         Ok(self.scan(SubscriberList::TABLE, start, Some(end), limit, false)?.0)
     }
 }
@@ -221,7 +221,7 @@ pub(crate) struct Audience {
 
 impl Audience {
     /// Searches the open lists.
-    pub(crate) fn of(channel: &[u8], tables: &Tables) -> Result<Audience, CallError> {
+    pub(crate) fn of(channel: &[u8], tables: &Tables) -> Result<Audience, Cause> {
         Audience::search(channel, None, PATTERNS_TRIED_MAX, tables)
     }
 

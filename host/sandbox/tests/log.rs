@@ -21,6 +21,8 @@ const OK: &str = "(call $ok (i32.const 64) (i32.const 5))";
 #[derive(Clone, Default)]
 struct LogCapture {
     lines: Arc<Mutex<Vec<(Level, String, String)>>>,
+    /// The sandbox's own lines about failures.
+    failures: Arc<Mutex<Vec<String>>>,
 }
 
 impl Subscriber for LogCapture {
@@ -33,6 +35,11 @@ impl Subscriber for LogCapture {
     fn record(&self, _: &Id, _: &Record<'_>) {}
     fn record_follows_from(&self, _: &Id, _: &Id) {}
     fn event(&self, event: &Event<'_>) {
+        if event.metadata().target() == "outboard_sandbox::diagnosis::node_log" {
+            let mut text = String::new();
+            event.record(&mut |field: &Field, value: &dyn Debug| text += &format!("{field}={value:?} "));
+            self.failures.lock().expect("the lock is not poisoned").push(text);
+        }
         if event.metadata().target() == "outboard::engine" {
             let mut line = Line::default();
             event.record(&mut line);
@@ -130,4 +137,26 @@ fn a_line_that_is_no_text_or_lies_outside_of_memory_ends_the_guest() {
     ] {
         assert!(matches!(captured(&format!("{line} {OK}")).0, Outcome::Failed(_)), "{line}");
     }
+}
+
+#[test]
+fn repeated_failures_have_one_line_each_with_their_functions_and_without_data() {
+    let capture = LogCapture::default();
+    tracing::subscriber::with_default(capture.clone(), || {
+        let sandbox = sandbox();
+        let mut applier = Applier::new(&sandbox, admitted(&sandbox, outboard_test_engines::CHAOS), 1);
+        let lines = ["MISTAKE remove secret", "REJECT secret ERR", "TRAP secret"].repeat(50);
+        for (index, line) in (1..).zip(lines.into_iter().chain(["WORK 99999999999 0"])) {
+            applier.apply(&mut transaction(), at(index), &words(line)).expect("no fault of the node");
+            sandbox.engine_log().add_entry([applier.take_messages()]);
+        }
+        // Its caller lets this command run again with more fuel, so it has not failed.
+        applier.apply(&mut transaction(), at(200), &words("SPIN secret")).expect("no fault of the node");
+    });
+    let failures = capture.failures.lock().expect("the lock is not poisoned");
+    let [remove, panic, fuel] = &failures[..] else { panic!("{failures:#?}") };
+    assert!(remove.contains("the engine trapped: `remove` of a key") && remove.contains("at chaos::mistakes::make;"));
+    assert!(panic.contains("it panicked") && panic.contains("call=\"TRAP\""), "{panic}");
+    assert!(fuel.contains("at chaos::mistakes::compute") && fuel.contains("omitted=98"), "{fuel}");
+    assert!(!failures.concat().contains("secret"));
 }

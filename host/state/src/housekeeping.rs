@@ -78,7 +78,7 @@ impl Steps {
                 step.has_effects = done.iter().any(|it| it.wrote || !it.effects.is_empty())
             }
             TransactionOutcome::Rejected(..) => {}
-            TransactionOutcome::Failed(_, failure) => step.failure = Some(applier.describe(*failure)),
+            TransactionOutcome::Failed(_, failure) => step.failure = Some(applier.explain(*failure)),
         }
         let mut steps = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         if steps.len() == KINDS_MAX {

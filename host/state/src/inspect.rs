@@ -1,6 +1,6 @@
 //! Inspects an engine component without a running node, for the command line.
 
-use outboard_sandbox::{Applier, Component, Limits, Offer, Sandbox, SandboxError};
+use outboard_sandbox::{Applier, Component, FunctionFuel, Limits, Offer, Profiler, Sandbox, SandboxError};
 use outboard_store::{MemoryStore, Store, Transaction};
 use outboard_wire::command::{Digest, EngineRecord};
 use outboard_wire::manifest::ModuleSpec;
@@ -40,13 +40,15 @@ pub struct AdmittedEngine {
 impl AdmittedEngine {
     /// Checks a component as a node does when it is pushed. The error is the text of the refusal.
     pub fn admit(component: &[u8]) -> Result<AdmittedEngine, String> {
-        AdmittedEngine::admit_in(Sandbox::new(Limits::default(), None), component)
+        AdmittedEngine::admit_in(Sandbox::new(Limits::default(), None).map(|it| it.for_author(None)), component)
     }
 
     /// Like [`AdmittedEngine::admit`], but compiles the component only if the directory `cache`
     /// lacks it. The directory holds machine code, so only this user may be able to write to it.
+    /// So does a file beside it, from which the functions of the previous component are reused.
     pub fn admit_cached(component: &[u8], cache: &Path) -> Result<AdmittedEngine, String> {
-        AdmittedEngine::admit_in(Sandbox::new(Limits::default(), Some(cache.to_owned())), component)
+        let sandbox = Sandbox::new(Limits::default(), Some(cache.to_owned()));
+        AdmittedEngine::admit_in(sandbox.map(|it| it.for_author(Some(cache.with_extension("functions")))), component)
     }
 
     /// Like [`AdmittedEngine::admit`], but another process compiles the component, as with
@@ -77,6 +79,11 @@ impl AdmittedEngine {
         let commands = self.component.manifest().listed_commands();
         let commands = commands.map(|c| (c.name.clone(), c.summary.clone(), c.writes)).collect();
         Inspection { record: record(&self.component), commands, modules: self.component.manifest().modules.clone() }
+    }
+
+    /// The functions that have used the fuel of a profile of this engine.
+    pub fn functions(&self, profile: &Profiler) -> Vec<FunctionFuel> {
+        profile.functions(&self.component)
     }
 
     /// The keys among the words of a command. `None` if the engine cannot tell them.

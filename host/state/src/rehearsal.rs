@@ -9,7 +9,9 @@ mod log;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use outboard_sandbox::{Applier, Call, Component, Moment, NodeFault, Outcome, Querier, Sandbox, TransactionOutcome};
+use outboard_sandbox::{
+    Applier, Call, Component, Diagnosis, Moment, NodeFault, Outcome, Profiler, Querier, Sandbox, TransactionOutcome,
+};
 use outboard_store::{MemoryStore, Store, Transaction};
 use outboard_wire::client::Response;
 use outboard_wire::entry_limits::EntryLimits;
@@ -30,6 +32,8 @@ pub struct Rehearsal {
     used_querier: Querier,
     recorder: Recorder,
     limits: Option<EntryLimits>,
+    /// Sees every command, if it is set.
+    pub profiler: Option<Profiler>,
 }
 
 /// The run of a read or of a log entry on a fresh instance.
@@ -41,8 +45,8 @@ pub struct Run<T> {
     pub fuel: Vec<u64>,
     /// What the engine has logged.
     pub log: Vec<LogLine>,
-    /// The kind of trap that has ended it, such as a stack overflow.
-    pub trap: Option<String>,
+    /// Why and where it has failed.
+    pub diagnosis: Option<Diagnosis>,
     /// How the run on a used instance differs.
     pub difference: Option<Difference<T>>,
 }
@@ -81,6 +85,7 @@ impl Rehearsal {
             used_querier: Querier::new(&sandbox, component.clone(), FIRST_GENERATION),
             recorder: Recorder::new(),
             limits: None,
+            profiler: None,
             sandbox,
             component,
         }
@@ -123,15 +128,27 @@ impl Rehearsal {
     pub fn read(&mut self, at: Moment, command: Invocation<'_>) -> Result<Run<Outcome>, NodeFault> {
         let view = self.store.view();
         let mut fresh = Querier::new(&self.sandbox, self.component.clone(), FIRST_GENERATION).with_limits(self.limits);
-        let (outcome, log, trap) = self.recorder.record(|| fresh.query(view.clone(), Call { at, command }));
+        let (outcome, log) = self.recorder.record(|| fresh.query(view.clone(), Call { at, command }));
         let outcome = outcome?;
+        if let Some(profiler) = &mut self.profiler {
+            profiler.add_read(&fresh, view.clone(), Call { at, command })?;
+        }
         let mut difference = None;
         // A failure may have taken all the time of a read.
         if !matches!(outcome, Outcome::Failed(_)) {
             let used = self.recorder.record(|| self.used_querier.query(view, Call { at, command })).0?;
             difference = (used != outcome).then_some(Difference::Outcome(used));
         }
-        Ok(Run { outcome, fuel: vec![fresh.fuel_spent()], log, trap, difference })
+        Ok(Run { outcome, fuel: vec![fresh.fuel_spent()], log, diagnosis: fresh.diagnosis().cloned(), difference })
+    }
+
+    /// Runs a write once, with the default limits of a cluster, and discards what it writes.
+    pub fn what_if(&mut self, at: Moment, words: &[&[u8]]) -> Result<Run<Outcome>, NodeFault> {
+        let limits = Some(EntryLimits::default());
+        let mut fresh = Applier::new(&self.sandbox, self.component.clone(), FIRST_GENERATION).with_limits(limits);
+        let mut txn = Transaction::new(self.store.view());
+        let (outcome, log) = self.recorder.record(|| fresh.apply(&mut txn, at, words));
+        Ok(Run { outcome: outcome?, fuel: Vec::new(), log, diagnosis: fresh.diagnosis().cloned(), difference: None })
     }
 
     /// Runs commands as the log entry with this index, and keeps their writes if all succeed.
@@ -152,13 +169,22 @@ impl Rehearsal {
             Ok::<_, NodeFault>((outcome, txn))
         };
         let mut fresh = Applier::new(&self.sandbox, self.component.clone(), FIRST_GENERATION).with_limits(self.limits);
-        let (ran, log, trap) = self.recorder.record(|| run(&mut fresh));
+        let (ran, log) = self.recorder.record(|| run(&mut fresh));
         let (outcome, mut txn) = ran?;
+        if let Some(profiler) = &mut self.profiler {
+            profiler.add_entry(&fresh, self.store.view(), calls)?;
+        }
         let (used, used_txn) = self.recorder.record(|| run(&mut self.used_applier)).0?;
         let difference = if used == outcome { other_write(&txn, &used_txn) } else { Some(Difference::Outcome(used)) };
         txn.commit_command();
         self.store.commit(txn.into_batch(index))?;
-        Ok(Run { outcome, fuel: fresh.fuel_by_command().to_vec(), log, trap, difference })
+        Ok(Run {
+            outcome,
+            fuel: fresh.fuel_by_command().to_vec(),
+            log,
+            diagnosis: fresh.diagnosis().cloned(),
+            difference,
+        })
     }
 }
 

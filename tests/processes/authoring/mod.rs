@@ -1,5 +1,6 @@
 //! `engine new`, `build` and `dev`, as an author uses them, far from the checkout.
 
+mod debugging;
 mod modules;
 mod speed;
 

@@ -1,5 +1,6 @@
 //! Logging to stderr. By default, a node logs from level INFO and a client only errors.
 
+mod flood;
 mod text;
 
 use clap::ValueEnum;
@@ -33,7 +34,8 @@ pub(crate) fn start(node: Option<LogFormat>, hides_engine: bool, verbose: u8, qu
         None => (usual, None),
     };
     // That library logs the signed URLs of an object store, which are credentials.
-    let registry = tracing_subscriber::registry().with(filter.with_target("ureq", LevelFilter::OFF));
+    let filter = filter.with_target("ureq", LevelFilter::OFF);
+    let registry = tracing_subscriber::registry().with(flood::EngineErrors::default()).with(filter);
     let layer = layer().with_writer(std::io::stderr);
     let started = match format {
         LogFormat::Text => {

@@ -13,7 +13,7 @@ use tracing_subscriber::fmt::{FmtContext, FormatEvent, FormatFields};
 use tracing_subscriber::registry::LookupSpan;
 
 /// The target of the events that an engine writes.
-const ENGINE_TARGET: &str = "outboard::engine";
+pub(super) const ENGINE_TARGET: &str = "outboard::engine";
 
 /// Formats an event. The message of an engine follows its target, so that it cannot pass for one of
 /// the node.

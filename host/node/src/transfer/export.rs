@@ -100,7 +100,7 @@ impl Pages {
             Ok(Outcome::Reply(reply)) => Bytes::from(reply),
             Ok(Outcome::Blocked(_)) => return Err(failed("the command waits")),
             Ok(Outcome::Rejected(reason)) | Err(NodeFault::Memory(reason)) => return Err(failed(&reason)),
-            Ok(Outcome::Failed(failure)) => return Err(failed(&self.querier.describe(failure))),
+            Ok(Outcome::Failed(failure)) => return Err(failed(&self.querier.explain(failure))),
             Err(NodeFault::Store(error)) => return Err(error),
         };
         let parts = Reply::parse(&reply).ok().and_then(Reply::into_array).unwrap_or_default();

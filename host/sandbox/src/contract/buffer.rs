@@ -6,10 +6,12 @@
 //! trusts the buffer's content or address. The tests are in `tests/sandbox/buffer.rs`.
 
 use super::placed::{AREA_BYTES, Placed};
-use super::{Called, Contract, Define, Guest, Passed, WitContext, WitMoment, charge, reports, stop, tables};
+use super::{
+    Called, Contract, Define, Guest, Passed, WitContext, WitMoment, charge, fuel, reports, set_fuel, stop, tables,
+};
 use crate::host::Host;
 use crate::limits::price;
-use crate::outcome::Failure;
+use crate::reason::Reason;
 use std::sync::Arc;
 use wasmtime::AsContextMut;
 use wasmtime::component::{Linker, TypedFunc, WasmList};
@@ -38,12 +40,19 @@ pub(crate) struct Buffer {
     long_reply: Option<Vec<u8>>,
     /// Whether `run` is running and has not passed a long reply.
     awaits_reply: bool,
+    /// Whether a queued call has ended the guest.
+    pub(crate) has_failed: bool,
 }
 
 impl Buffer {
     /// Whether a packed command can be passed in the buffer.
     pub(crate) fn fits(&self, command: &[u8]) -> bool {
         self.lent.is_some() && command.len() <= AREA_BYTES
+    }
+
+    /// Whether the guest has lent a buffer.
+    pub(crate) fn is_lent(&self) -> bool {
+        self.lent.is_some()
     }
 
     /// Drops what an export has left behind.
@@ -57,7 +66,7 @@ pub(super) fn link(linker: &mut Linker<Host>) -> wasmtime::Result<()> {
         let mut buffer = linker.instance(&contract.interface("buffer"))?;
         buffer.define("lend", |mut guest, (address, lent): (u32, WasmList<u8>)| {
             if lent.len() != BUFFER_BYTES {
-                return stop(guest, Failure::Trapped);
+                return stop(guest, Reason::Contract("`buffer.lend` of a buffer that does not have 16 KiB"));
             }
             let buffer = &mut guest.data_mut().buffer;
             (buffer.lent, buffer.address, buffer.done) = (Some(lent), address, 0);
@@ -65,13 +74,13 @@ pub(super) fn link(linker: &mut Linker<Host>) -> wasmtime::Result<()> {
         })?;
         buffer.define("get", |mut guest, (table, key, is_counted): (u32, WasmList<u8>, bool)| {
             if guest.data().buffer.lent.is_none() {
-                return stop(guest, Failure::Trapped);
+                return stop(guest, Reason::Contract("`buffer.get` before `buffer.lend`"));
             }
-            let fuel = guest.get_fuel()?;
+            let before = fuel(&guest);
             let value = tables::look_up(&mut guest, table, &key, is_counted)?;
             if let Some(value) = value.as_ref().filter(|value| (REFUNDED_BYTES_MIN..=AREA_BYTES).contains(&value.len()))
             {
-                refund(&mut guest, fuel, value.len())?;
+                refund(&mut guest, before, value.len());
             }
             let buffer = &mut guest.data_mut().buffer;
             buffer.long_value = value.as_ref().filter(|value| value.len() > AREA_BYTES).cloned();
@@ -79,12 +88,12 @@ pub(super) fn link(linker: &mut Linker<Host>) -> wasmtime::Result<()> {
         })?;
         buffer.define("long-value", |mut guest, (): ()| match guest.data_mut().buffer.long_value.take() {
             Some(value) => Ok((value,)),
-            None => stop(guest, Failure::Trapped),
+            None => stop(guest, Reason::Contract("`buffer.long-value` without a long value")),
         })?;
         // It is free like the result of an export, so it must count as a reply.
         buffer.define("long-reply", |mut guest, (reply,): (Vec<u8>,)| {
             if !std::mem::take(&mut guest.data_mut().buffer.awaits_reply) {
-                return stop(guest, Failure::Trapped);
+                return stop(guest, Reason::Contract("`buffer.long-reply` outside of `run`, or twice"));
             }
             guest.data_mut().buffer.long_reply = Some(reply);
             Ok(())
@@ -101,7 +110,7 @@ pub(crate) fn run<'a>(
     (at, context): (WitMoment, WitContext),
     writes: bool,
     command: &'a [u8],
-) -> Called<Result<Vec<u8>, String>> {
+) -> wasmtime::Result<Result<Vec<u8>, String>> {
     let buffer = &mut guest.data_mut().buffer;
     (buffer.done, buffer.awaits_reply) = (0, true);
     let command = Placed { address: buffer.address, bytes: Some(command) };
@@ -112,7 +121,8 @@ pub(crate) fn run<'a>(
         Ok(_) => long.or_else(short).map(Ok),
         Err(_) => long.or_else(short).and_then(|text| String::from_utf8(text).ok()).map(Err),
     };
-    result.map_or_else(|| stop(guest, Failure::Trapped), Ok)
+    let invalid = || Reason::Contract("`run` returned more than the buffer holds, or an error that is not UTF-8");
+    Ok(result.map_or_else(|| stop(guest, invalid()), Ok)?)
 }
 
 #[inline]
@@ -141,24 +151,25 @@ fn run_new_calls(guest: &mut Guest<'_>) -> Called<()> {
     calls.clear();
     match queue(guest).and_then(|(length, room)| room.get(guest.data().buffer.done..length)) {
         Some(new) => calls.extend_from_slice(new),
-        None => return stop(guest, Failure::Trapped),
+        None => return stop(guest, Reason::Contract("the queue in its buffer has an impossible length")),
     }
-    let (mut rest, fuel, mut count) = (&calls[..], guest.get_fuel()?, 0);
+    let (mut rest, before, mut count) = (&calls[..], fuel(guest), 0);
     while !rest.is_empty() {
         count += 1;
-        let guest = guest.as_context_mut();
-        match next_call(&mut rest) {
-            Some((0, table, key, value)) => tables::put_in(guest, table, &key, &value),
-            Some((1, table, key, [])) => tables::remove_from(guest, table, &key),
-            Some((2, database, key, event)) => reports::report(guest, database, &key, event),
+        let queued = guest.as_context_mut();
+        let called = match next_call(&mut rest) {
+            Some((0, table, key, value)) => tables::put_in(queued, table, &key, &value),
+            Some((1, table, key, [])) => tables::remove_from(queued, table, &key),
+            Some((2, database, key, event)) => reports::report(queued, database, &key, event),
             Some((3, database, key, &[a, b, c, d])) => {
-                reports::wake(guest, database, &key, u32::from_le_bytes([a, b, c, d]))
+                reports::wake(queued, database, &key, u32::from_le_bytes([a, b, c, d]))
             }
-            Some((4, 0, &[hits, misses], [])) => tables::count_lookups(guest, hits as i8, misses as i8),
-            Some(_) | None => stop(guest, Failure::Trapped),
-        }?;
+            Some((4, 0, &[hits, misses], [])) => tables::count_lookups(queued, hits as i8, misses as i8),
+            Some(_) | None => stop(queued, Reason::Contract("the queue in its buffer has a malformed call")),
+        };
+        called.inspect_err(|_| guest.data_mut().buffer.has_failed = true)?;
     }
-    refund(guest, fuel, count * QUEUING_FUEL + calls.len())?;
+    refund(guest, before, count * QUEUING_FUEL + calls.len());
     let buffer = &mut guest.data_mut().buffer;
     buffer.done += calls.len();
     buffer.calls = calls;
@@ -168,9 +179,9 @@ fn run_new_calls(guest: &mut Guest<'_>) -> Called<()> {
 /// Gives back the fuel that the guest spends on copying, so that a command gets about as far as with
 /// direct calls. A guest need not really copy, so it pays at least a quarter of what the host has
 /// charged since it had the fuel `before`.
-fn refund(guest: &mut Guest<'_>, before: u64, spent: usize) -> Called<()> {
-    let left = guest.get_fuel()?;
-    guest.set_fuel(left + (spent as u64).min((before - left) / 4 * 3))
+fn refund(guest: &mut Guest<'_>, before: u64, spent: usize) {
+    let left = fuel(guest);
+    set_fuel(guest, left + (spent as u64).min((before - left) / 4 * 3));
 }
 
 /// Splits off the function of a call, its number and its two byte strings.

@@ -4,13 +4,15 @@ use super::user_limits::{WitSplitLimits, whole};
 use super::{Called, Contract, Define, Guest, charge, stop};
 use crate::host::Host;
 use crate::limits::price;
-use crate::outcome::Failure;
+use crate::reason::Reason;
 use outboard_wire::sender::{Caller, Sender, SentLimits, WantedCallers};
 use wasmtime::component::types::ComponentItem;
 use wasmtime::component::{Component, ComponentType, Linker, Lower};
 
 /// The name of the interface.
 pub(crate) const CALLERS: &str = "callers";
+
+const LONG_LIMITS: Reason = Reason::Contract("it asked for the limits of a user, which are longer than 64 KiB");
 
 #[derive(Clone, ComponentType, Lower)]
 #[component(variant)]
@@ -77,7 +79,7 @@ fn inherited<'a>(guest: &'a Guest<'_>) -> Option<SentLimits<'a>> {
 fn limits(mut guest: Guest<'_>) -> Called<(Option<String>,)> {
     let text = inherited(&guest).map(whole);
     if text == Some(None) {
-        return stop(guest, Failure::Trapped);
+        return stop(guest, LONG_LIMITS);
     }
     let text = text.flatten();
     charge(&mut guest, price::REPORT, text.as_ref().map_or(0, String::len))?;
@@ -86,7 +88,7 @@ fn limits(mut guest: Guest<'_>) -> Called<(Option<String>,)> {
 
 fn split_limits(mut guest: Guest<'_>) -> Called<(WitSplitLimits,)> {
     let split = inherited(&guest).map(SentLimits::split_for_timers).unwrap_or_default();
-    let Some(limits) = WitSplitLimits::of(&split) else { return stop(guest, Failure::Trapped) };
+    let Some(limits) = WitSplitLimits::of(&split) else { return stop(guest, LONG_LIMITS) };
     charge(&mut guest, price::REPORT, SentLimits::of_split(&split).map_or(0, SentLimits::bytes))?;
     Ok((limits,))
 }

@@ -6,11 +6,12 @@
 use super::tables::{valid_table, writing};
 use super::{Called, Guest, charge, stop};
 use crate::limits::price;
-use crate::outcome::{Failure, Part};
+use crate::reason::Reason;
 use crate::table_map::{Stored, TableMap};
 use crate::{INDEXED_KEY_BYTES_MAX, index};
 use bytes::Bytes;
 use outboard_store::Table;
+use outboard_tables::misuse::Misuse;
 use wasmtime::AsContextMut;
 
 /// Number of records that the commands of one entry remove one by one when they clear tables.
@@ -34,7 +35,7 @@ pub(super) fn swap(mut guest: Guest<'_>, one: u32, other: u32) -> Called<()> {
     writing(guest.as_context_mut(), |_, _| Ok(()))?;
     let stored = [valid_table(&mut guest, one)?, valid_table(&mut guest, other)?];
     if stored[0].index.is_some() != stored[1].index.is_some() {
-        return stop(guest, Failure::Trapped);
+        return stop(guest, Misuse::MixedSwap(one, other));
     }
     guest.data_mut().looked_up = None;
     if one == other { charge(&mut guest, price::WRITTEN, 0) } else { change_map(guest, |map| map.swap(one, other)) }
@@ -83,7 +84,7 @@ fn change_map(mut guest: Guest<'_>, change: impl FnOnce(&mut TableMap) -> bool) 
         Err(error) => return stop(guest, error),
     };
     if !change(&mut map) {
-        return stop(guest, Failure::TooLarge(Part::Tables));
+        return stop(guest, Reason::TooManyTables);
     }
     charge(&mut guest, price::WRITE + map.len() as u64 * price::MAPPED_TABLE, 0)?;
     writing(guest.as_context_mut(), |_, transaction| map.save(transaction))?;

@@ -5,7 +5,7 @@
 
 use super::pieces::{Content, EarlyContent, PlainContent, SYNTAX, WitContent, WitPage, write_cursor, write_number};
 use super::user_limits::{WitRefusal, WitSplitLimits, whole};
-use super::{Called, CommandResults, Contract, WitContext, WitMoment};
+use super::{CommandResults, Contract, WitContext, WitMoment};
 use crate::host::Host;
 use outboard_resp::{Protocol, Writer};
 use outboard_wire::adapter::part_spec;
@@ -208,7 +208,7 @@ impl<'a> HookFunctions<'a> {
         store: &mut Store<Host>,
         exports: &HookExports,
         parts: u32,
-    ) -> Called<Vec<CommandSpec>> {
+    ) -> wasmtime::Result<Vec<CommandSpec>> {
         let (housekeepers, enforced, counted) =
             (ask(store, self.parts)?, ask(store, self.enforces)?, ask(store, self.counted)?);
         let is_left_out = |hook: Hook| {
@@ -234,7 +234,7 @@ impl<'a> HookFunctions<'a> {
         (at, context): (WitMoment, WitContext),
         (limits, writes): (SentLimits<'_>, bool),
         command: &'a [u8],
-    ) -> Called<CommandResults> {
+    ) -> wasmtime::Result<CommandResults> {
         let refusal = WitRefusal::of(limits);
         let (text, split) = (|| whole(limits), || WitSplitLimits::of(&limits.split_for_timers()));
         let called = match (writes, self.apply, self.query) {
@@ -256,7 +256,7 @@ impl<'a> HookFunctions<'a> {
         (at, database): (WitMoment, u32),
         limits: SentLimits<'_>,
         command: &'a [u8],
-    ) -> Called<CommandResults> {
+    ) -> wasmtime::Result<CommandResults> {
         let Some(text) = whole(limits) else { return rejected(TOO_LONG) };
         reply(store, self.check, (at, database, text, command), |(), out| out.ok())
     }
@@ -268,7 +268,7 @@ impl<'a> HookFunctions<'a> {
         (at, database): (WitMoment, u32),
         hook: Hook,
         arguments: &'a [&'a [u8]],
-    ) -> Called<CommandResults> {
+    ) -> wasmtime::Result<CommandResults> {
         let Some(call) = HookCall::decode(hook, arguments) else { return rejected(SYNTAX) };
         let of = |queue| if queue == TimerQueue::Pending { WitQueue::Pending } else { WitQueue::Failed };
         match call {
@@ -329,11 +329,14 @@ impl<'a> HookFunctions<'a> {
 const TOO_LONG: &str = "ERR the key patterns or the rules are too long";
 const OFFERED: &str = "only a hook that the engine offers is called";
 
-fn ask<T: Lift + Default + 'static>(store: &mut Store<Host>, function: Option<TypedFunc<(), (T,)>>) -> Called<T> {
+fn ask<T: Lift + Default + 'static>(
+    store: &mut Store<Host>,
+    function: Option<TypedFunc<(), (T,)>>,
+) -> wasmtime::Result<T> {
     function.map_or_else(|| Ok(T::default()), |function| Ok(function.call(store, ())?.0))
 }
 
-fn rejected(error: &str) -> Called<CommandResults> {
+fn rejected(error: &str) -> wasmtime::Result<CommandResults> {
     Ok((Err(error.to_owned()),))
 }
 
@@ -343,7 +346,7 @@ fn reply<P: ComponentNamedList + Lower, T: Lift + 'static>(
     function: Option<TypedFunc<P, Answer<T>>>,
     params: P,
     write: fn(T, &mut Writer<'_>),
-) -> Called<CommandResults> {
+) -> wasmtime::Result<CommandResults> {
     let (answer,) = function.expect(OFFERED).call(store, params)?;
     let mut reply = Vec::new();
     Ok((answer.map(|value| write(value, &mut Writer::new(&mut reply, Protocol::Resp3))).map(|()| reply),))
@@ -358,7 +361,7 @@ fn import<'a, C: Content + Lower>(
     (at, database, key): (WitMoment, u32, Text<'a>),
     kind: &str,
     words: &[&[u8]],
-) -> Called<CommandResults> {
+) -> wasmtime::Result<CommandResults> {
     match C::parse(kind, words) {
         Ok(content) => reply(store, function, (at, database, key, content), |(), out| out.ok()),
         Err(error) => rejected(error),

@@ -11,6 +11,7 @@
 pub(crate) mod buffer;
 mod callers;
 mod clearing;
+mod ending;
 mod hooks;
 mod pieces;
 mod placed;
@@ -22,13 +23,15 @@ mod user_limits;
 use crate::host::{Host, Phase, Tables};
 use crate::level_zero;
 use crate::limits::price;
-use crate::outcome::{CallError, Failure, NodeFault};
+use crate::outcome::NodeFault;
+use crate::reason::Reason;
+use ending::{Called, stop};
 use outboard_store::StoreError;
 use outboard_wire::engine_log::Level;
 use outboard_wire::level::Feature;
 pub(crate) use outboard_wire::packed::{pack, unpack};
 use wasmtime::component::{ComponentNamedList, Lift, Linker, LinkerInstance, Lower, WasmList, WasmStr};
-use wasmtime::{AsContextMut, Engine, StoreContextMut};
+use wasmtime::{Engine, StoreContextMut};
 
 pub(crate) use callers::{KnownCaller, wanted_callers};
 pub(crate) use hooks::{HookExports, HookFunctions};
@@ -100,8 +103,6 @@ impl Contract {
     }
 }
 
-/// The result of a host function. An error ends the guest; its reason is in [`Host::error`].
-type Called<T> = wasmtime::Result<T>;
 type Guest<'a> = StoreContextMut<'a, Host>;
 
 /// Defines the host functions. Each begins with the calls that the guest has queued.
@@ -121,7 +122,7 @@ impl Define for LinkerInstance<'_, Host> {
     ) -> wasmtime::Result<()> {
         self.func_wrap(name, move |mut guest, params| {
             buffer::run_queued(&mut guest)?;
-            function(guest, params)
+            Ok(function(guest, params)?)
         })
     }
 }
@@ -165,7 +166,7 @@ fn write(mut guest: Guest<'_>, level: WitLevel, message: &WasmStr) -> Called<()>
     }
     // Decode the text in any case, so that an invalid string ends the guest even if the line is
     // dropped.
-    let Ok(text) = message.to_str(&guest) else { return stop(guest, Failure::Trapped) };
+    let Ok(text) = message.to_str(&guest) else { return stop(guest, Reason::Contract("a log line that is not UTF-8")) };
     let line = cut(&text).to_owned();
     let bytes = text.len();
     charge(&mut guest, price::LOG, bytes)?;
@@ -209,20 +210,17 @@ fn charge(guest: &mut Guest<'_>, price: u64, bytes: usize) -> Called<()> {
     let price = price + u64::try_from(bytes).unwrap_or(u64::MAX) / price::BYTES_PER_FUEL;
     let price = price.saturating_mul(guest.data().limits.price_factor);
     let price = if guest.data().is_level_zero { level_zero::price(bytes) } else { price };
-    match guest.get_fuel()?.checked_sub(price) {
-        Some(left) => guest.set_fuel(left),
-        None => {
-            guest.data_mut().error = Some(Failure::OutOfFuel.into());
-            Err(ended())
-        }
-    }
+    let Some(left) = fuel(guest).checked_sub(price) else { return stop(guest, Reason::OutOfFuel) };
+    set_fuel(guest, left);
+    Ok(())
 }
 
-fn stop<T>(mut guest: impl AsContextMut<Data = Host>, reason: impl Into<CallError>) -> Called<T> {
-    guest.as_context_mut().data_mut().error = Some(reason.into());
-    Err(ended())
+#[inline(always)]
+fn fuel(guest: &Guest<'_>) -> u64 {
+    guest.get_fuel().expect("fuel is configured")
 }
 
-fn ended() -> wasmtime::Error {
-    wasmtime::Error::msg("ended by the host")
+#[inline(always)]
+fn set_fuel(guest: &mut Guest<'_>, fuel: u64) {
+    guest.set_fuel(fuel).expect("fuel is configured");
 }

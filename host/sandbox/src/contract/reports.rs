@@ -6,16 +6,20 @@ use crate::host::{CHANGED_BYTES_MAX, Host, KEY_OVERHEAD, Phase, REPORTED_BYTES_M
 use crate::limits::{
     EVENT_BYTES_MAX, FEW_KEYS_WAIT_BYTES_MAX, WAIT_BYTES_MAX, WAIT_CLASS_BYTES_MAX, WAIT_RETRY_WORDS_MAX, price,
 };
-use crate::outcome::{Failure, Part};
+use crate::outcome::Part;
+use crate::reason::Reason;
 use crate::subscribers::Audience;
 use bytes::Bytes;
 use outboard_store::Change;
+use outboard_tables::misuse::{Excess, Measured, Misuse};
 use outboard_wire::command::Layout;
 use outboard_wire::limits::{ARGUMENTS_MAX, FEW_KEYS_MAX, WAIT_KEYS_MAX};
 use outboard_wire::waiting::{Blocked, Queues};
 use wasmtime::component::{Linker, WasmList, WasmStr};
 
 type List = WasmList<u8>;
+
+const EVENT_NOT_TEXT: Reason = Reason::Contract("an event name that is not UTF-8");
 
 pub(super) fn link(linker: &mut Linker<Host>) -> wasmtime::Result<()> {
     let mut watch = linker.instance(&Contract::V0_1.interface("watch"))?;
@@ -27,9 +31,10 @@ pub(super) fn link(linker: &mut Linker<Host>) -> wasmtime::Result<()> {
         if contract != Contract::V0_2 {
             changes.define("report", |guest, (database, key, event): (u32, List, WasmStr)| {
                 let mut copy = [0; EVENT_BYTES_MAX];
-                let Some(event) = event.to_str(&guest).ok().filter(|event| event.len() <= copy.len()) else {
-                    return stop(guest, Failure::Trapped);
-                };
+                let Ok(event) = event.to_str(&guest) else { return stop(guest, EVENT_NOT_TEXT) };
+                if let Err(excess) = Measured::EventName.check(event.len(), copy.len()) {
+                    return stop(guest, Misuse::EventName(excess));
+                }
                 let copy = &mut copy[..event.len()];
                 copy.copy_from_slice(event.as_bytes());
                 report(guest, database, &key, copy)
@@ -58,13 +63,13 @@ pub(super) fn link(linker: &mut Linker<Host>) -> wasmtime::Result<()> {
 /// Charges for a report of this size, and returns the database if the guest may report there.
 fn admit(guest: &mut Guest<'_>, database: u32, bytes: usize) -> Called<u8> {
     if guest.data().phase != Phase::Apply {
-        return stop(guest, Failure::ReadOnly);
+        return stop(guest, Reason::ReadOnly);
     }
     // The host copies these bytes several times, and may hash them.
     charge(guest, price::REPORT, 4 * bytes)?;
     match u8::try_from(database) {
         Ok(valid) if database < guest.data().databases => Ok(valid),
-        Ok(_) | Err(_) => stop(guest, Failure::Trapped),
+        Ok(_) | Err(_) => stop(guest, Misuse::UnknownDatabase(database)),
     }
 }
 
@@ -76,8 +81,11 @@ fn add(guest: &mut Guest<'_>, add: impl FnOnce(&Guest<'_>, &mut crate::Effects))
 }
 
 pub(super) fn report(mut guest: Guest<'_>, database: u32, key: &impl Passed, event: &[u8]) -> Called<()> {
-    if event.len() > EVENT_BYTES_MAX || !event.is_ascii() && str::from_utf8(event).is_err() {
-        return stop(guest, Failure::Trapped);
+    if let Err(excess) = Measured::EventName.check(event.len(), EVENT_BYTES_MAX) {
+        return stop(guest, Misuse::EventName(excess));
+    }
+    if !event.is_ascii() && str::from_utf8(event).is_err() {
+        return stop(guest, EVENT_NOT_TEXT);
     }
     let database = admit(&mut guest, database, key.len() + event.len())?;
     guest.data_mut().effects.stats.expired += u64::from(event == b"expired");
@@ -97,8 +105,10 @@ fn report_all(mut guest: Guest<'_>, database: u32) -> Called<()> {
 fn audit(mut guest: Guest<'_>, database: u32, words: &List) -> Called<()> {
     let database = admit(&mut guest, database, words.len())?;
     count_message(&mut guest, words.len() + 4 * KEY_OVERHEAD)?;
-    if unpack(words.as_le_slice(&guest)).is_none_or(|words| words.is_empty()) {
-        return stop(guest, Failure::Trapped);
+    match unpack(words.as_le_slice(&guest)).map(|words| words.len()) {
+        None => return stop(guest, Reason::Contract("the words for the audit log are no `packed` list")),
+        Some(0) => return stop(guest, Misuse::EmptyAudit),
+        Some(_) => {}
     }
     add(&mut guest, |guest, effects| effects.push(Report::Audit { database, words: words.as_le_slice(guest) }));
     Ok(())
@@ -108,7 +118,7 @@ fn report_layout(mut guest: Guest<'_>, layout: Layout) -> Called<()> {
     admit(&mut guest, 0, layout.name.len())?;
     let host = guest.data_mut();
     if !host.later_layouts.contains(&layout) {
-        return stop(guest, Failure::Trapped);
+        return stop(guest, Reason::Contract("`report_layout` of a layout that is no later one in its `reads`"));
     }
     if !host.effects.layouts.contains(&layout) {
         host.effects.layouts.push(layout);
@@ -126,10 +136,9 @@ fn count_event(guest: &mut Guest<'_>, bytes: usize) -> bool {
 
 fn count_message(guest: &mut Guest<'_>, bytes: usize) -> Called<()> {
     guest.data_mut().entry.message_bytes += bytes + KEY_OVERHEAD;
-    if guest.data().entry.message_bytes > guest.data().limits.message_bytes_max {
-        stop(guest, Failure::TooLarge(Part::Messages))
-    } else {
-        Ok(())
+    match Measured::Messages.check(guest.data().entry.message_bytes, guest.data().limits.message_bytes_max) {
+        Ok(()) => Ok(()),
+        Err(excess) => stop(guest, Reason::TooLarge(Part::Messages, excess)),
     }
 }
 
@@ -161,33 +170,39 @@ pub(super) fn wake(mut guest: Guest<'_>, database: u32, key: &impl Passed, count
     Ok(())
 }
 
-/// Whether a packed list has more than this many strings. It allocates nothing.
-fn has_more_than(count: usize, packed: &[u8]) -> bool {
+/// The number of strings in a packed list. It allocates nothing.
+fn count(packed: &[u8]) -> usize {
     let next = |rest: &&[u8]| -> Option<usize> { (u32::from_le_bytes(*rest.first_chunk()?) as usize).checked_add(4) };
     let rests = std::iter::successors(Some(packed), |rest| rest.get(next(rest)?..));
-    rests.take_while(|rest| !rest.is_empty()).nth(count).is_some()
+    rests.take_while(|rest| !rest.is_empty()).count()
+}
+
+/// Checks the sizes of a wait before its lists are unpacked.
+fn check_wait(guest: &Guest<'_>, keys: &List, class: &List, retry: &List) -> Result<(), Excess> {
+    let bytes = keys.len() + class.len() + retry.len();
+    Measured::WaitClass.check(class.len(), WAIT_CLASS_BYTES_MAX)?;
+    if guest.data().has_few_keys {
+        return Measured::Wait.check(bytes, FEW_KEYS_WAIT_BYTES_MAX);
+    }
+    Measured::Wait.check(bytes, WAIT_BYTES_MAX)?;
+    Measured::WaitKeys.check(count(keys.as_le_slice(guest)), WAIT_KEYS_MAX)?;
+    Measured::RetryWords.check(count(retry.as_le_slice(guest)), WAIT_RETRY_WORDS_MAX)
 }
 
 fn wait(mut guest: Guest<'_>, keys: &List, class: &List, timeout_ms: u64, retry: &List) -> Called<()> {
     let bytes = keys.len() + class.len() + retry.len();
     let has_few_keys = guest.data().has_few_keys;
-    if has_few_keys && (class.len() > WAIT_CLASS_BYTES_MAX || bytes > FEW_KEYS_WAIT_BYTES_MAX) {
-        return stop(guest, Failure::TooLarge(Part::FewKeysWait));
-    }
-    let is_too_large = || {
-        class.len() > WAIT_CLASS_BYTES_MAX
-            || bytes > WAIT_BYTES_MAX
-            || has_more_than(WAIT_KEYS_MAX, keys.as_le_slice(&guest))
-            || has_more_than(WAIT_RETRY_WORDS_MAX, retry.as_le_slice(&guest))
-    };
-    if !has_few_keys && is_too_large() {
-        return stop(guest, Failure::TooLarge(Part::Wait));
+    let part = if has_few_keys { Part::FewKeysWait } else { Part::Wait };
+    if let Err(excess) = check_wait(&guest, keys, class, retry) {
+        return stop(guest, Reason::TooLarge(part, excess));
     }
     let (Some(keys), Some(retry)) = (unpack(keys.as_le_slice(&guest)), unpack(retry.as_le_slice(&guest))) else {
-        return stop(guest, Failure::Trapped);
+        return stop(guest, Reason::Contract("the keys or the command of a wait are no `packed` list"));
     };
-    if has_few_keys && (keys.len() > FEW_KEYS_MAX || retry.len() > ARGUMENTS_MAX) {
-        return stop(guest, Failure::TooLarge(Part::FewKeysWait));
+    let few_keys = Measured::WaitKeys.check(keys.len(), FEW_KEYS_MAX);
+    let few_words = Measured::RetryWords.check(retry.len(), ARGUMENTS_MAX);
+    if has_few_keys && let Err(excess) = few_keys.and(few_words) {
+        return stop(guest, Reason::TooLarge(part, excess));
     }
     let words = (1 + keys.len() + retry.len()) as u64;
     let database = guest.data().context.database;
@@ -206,7 +221,7 @@ fn wait(mut guest: Guest<'_>, keys: &List, class: &List, timeout_ms: u64, retry:
 fn report_key(mut guest: Guest<'_>, key: &WasmList<u8>) -> Called<()> {
     match guest.data().phase {
         Phase::Apply => {}
-        Phase::Describe | Phase::Open | Phase::Query => return stop(guest, Failure::ReadOnly),
+        Phase::Describe | Phase::Open | Phase::Query => return stop(guest, Reason::ReadOnly),
     }
     charge(&mut guest, price::WRITTEN, key.len())?;
     let bytes = guest.data().changed.bytes + key.len() + KEY_OVERHEAD;
@@ -222,14 +237,16 @@ fn report_key(mut guest: Guest<'_>, key: &WasmList<u8>) -> Called<()> {
 /// tables are being converted, so that it does not affect outcomes.
 fn report_record(mut guest: Guest<'_>, change: WitChange) -> Called<()> {
     if guest.data().phase != Phase::Apply {
-        return stop(guest, Failure::ReadOnly);
+        return stop(guest, Reason::ReadOnly);
     }
     let values = [&change.before, &change.after].into_iter().flatten().map(Vec::len).sum::<usize>();
     let bytes = change.key.len() + values;
     charge(&mut guest, price::WRITTEN, bytes)?;
     let generation = guest.data().generation;
     let Some(reported) = &mut guest.data_mut().reported else { return Ok(()) };
-    let Some(change) = change.checked(generation) else { return stop(guest, Failure::Trapped) };
+    let Some(change) = change.checked(generation) else {
+        return stop(guest, Reason::Contract("it reported a record that is too large, or in a table of the node"));
+    };
     reported.bytes += bytes + size_of::<Change>();
     if reported.bytes <= REPORTED_BYTES_MAX {
         reported.changes.push(change);

@@ -1,13 +1,15 @@
 //! The host functions of the interface `tables`.
 
-use super::{Called, Contract, Define, Guest, Passed, WitPair, charge, clearing, pack, stop};
+use super::{Called, Contract, Define, Guest, Passed, WitPair, charge, clearing, fuel, pack, stop};
 use crate::host::{Host, Phase, Tables};
 use crate::limits::{INDEXED_KEY_BYTES_MAX, KEY_BYTES_MAX, VALUE_BYTES_MAX, price};
-use crate::outcome::{Failure, Part};
+use crate::outcome::Part;
+use crate::reason::Reason;
 use crate::table_map::Stored;
 use crate::{index, level_zero};
 use bytes::Bytes;
 use outboard_store::{StoreError, Table, Transaction};
+use outboard_tables::misuse::{Measured, Misuse};
 use std::sync::Arc;
 use wasmtime::AsContextMut;
 use wasmtime::component::{Linker, LinkerInstance, WasmList};
@@ -106,7 +108,11 @@ fn stored(guest: &mut Guest<'_>, number: u32) -> Called<Stored> {
 /// Where the records of the table with this number are, if an engine can use it.
 #[inline(always)]
 pub(super) fn valid_table(guest: &mut Guest<'_>, number: u32) -> Called<Stored> {
-    if index::is_index(Table::engine(1, number)) { stop(guest, Failure::Trapped) } else { stored(guest, number) }
+    if index::is_index(Table::engine(1, number)) {
+        stop(guest, Misuse::ReservedTable(number))
+    } else {
+        stored(guest, number)
+    }
 }
 
 /// Returns the value of a key in the table with this number.
@@ -141,7 +147,7 @@ pub(super) fn put_in<P: Passed>(mut guest: Guest<'_>, number: u32, key: &P, valu
     let Stored { table, index } = valid_table(&mut guest, number)?;
     let Some(index) = index else { return put(guest, table, key, value) };
     if key.len() > INDEXED_KEY_BYTES_MAX {
-        return stop(guest, Failure::TooLarge(Part::Key));
+        return stop(guest, Part::Key.excess(Measured::Key, key.len(), INDEXED_KEY_BYTES_MAX));
     }
     let is_new = !exists(&mut guest, table, key)?;
     put(guest.as_context_mut(), table, key, value)?;
@@ -154,7 +160,7 @@ pub(super) fn remove_from(mut guest: Guest<'_>, number: u32, key: &impl Passed) 
     let Some(index) = index else { return remove(guest, table, key) };
     if !exists(&mut guest, table, key)? {
         // The count would become wrong.
-        return stop(guest, Failure::Trapped);
+        return stop(guest, Misuse::MissingKey(number));
     }
     remove(guest.as_context_mut(), table, key)?;
     change_index(guest, index, key, index::remove)
@@ -186,7 +192,7 @@ fn change_index(mut guest: Guest<'_>, index: Table, key: &impl Passed, change: I
 }
 
 fn count(mut guest: Guest<'_>, number: u32) -> Called<(u64,)> {
-    let Some(index) = stored(&mut guest, number)?.index else { return stop(guest, Failure::Trapped) };
+    let Some(index) = stored(&mut guest, number)?.index else { return stop(guest, Misuse::NotIndexed(number)) };
     charge(&mut guest, price::FOUND, 0)?;
     match index::count(&guest.data().tables, index) {
         Ok(count) => Ok((count,)),
@@ -195,8 +201,8 @@ fn count(mut guest: Guest<'_>, number: u32) -> Called<(u64,)> {
 }
 
 fn list_keys(mut guest: Guest<'_>, number: u32, position: u64, limit: u32) -> Called<((Vec<u8>, Option<u64>),)> {
-    let Some(index) = stored(&mut guest, number)?.index else { return stop(guest, Failure::Trapped) };
-    let limit = affordable(&guest, limit)?;
+    let Some(index) = stored(&mut guest, number)?.index else { return stop(guest, Misuse::NotIndexed(number)) };
+    let limit = affordable(&guest, limit);
     let listing = match index::list_keys(&guest.data().tables, index, position, limit) {
         Ok(listing) => listing,
         Err(error) => return stop(guest, error),
@@ -255,7 +261,7 @@ fn put<P: Passed>(guest: Guest<'_>, table: Table, key: &P, value: &P) -> Called<
 
 fn delete(mut guest: Guest<'_>, table: Table, key: &WasmList<u8>) -> Called<(bool,)> {
     if guest.data().phase != Phase::Apply {
-        return stop(guest, Failure::ReadOnly);
+        return stop(guest, Reason::ReadOnly);
     }
     if guest.data().is_level_zero {
         charge(&mut guest, price::WRITE, key.len())?;
@@ -276,8 +282,11 @@ fn remove(guest: Guest<'_>, table: Table, key: &impl Passed) -> Called<()> {
 /// failures of [`writing`].
 fn write<P: Passed>(mut guest: Guest<'_>, table: Table, key: &P, value: Option<&P>) -> Called<()> {
     let value_bytes = value.map_or(0, P::len);
-    if key.len() > KEY_BYTES_MAX || value_bytes > VALUE_BYTES_MAX {
-        return stop(guest, Failure::TooLarge(if value_bytes > VALUE_BYTES_MAX { Part::Value } else { Part::Key }));
+    if value_bytes > VALUE_BYTES_MAX {
+        return stop(guest, Part::Value.excess(Measured::Value, value_bytes, VALUE_BYTES_MAX));
+    }
+    if key.len() > KEY_BYTES_MAX {
+        return stop(guest, Part::Key.excess(Measured::Key, key.len(), KEY_BYTES_MAX));
     }
     let bytes = key.len() + value_bytes;
     let price = |is_written| if is_written { price::WRITTEN } else { price::WRITE };
@@ -287,14 +296,14 @@ fn write<P: Passed>(mut guest: Guest<'_>, table: Table, key: &P, value: Option<&
             Tables::Closed | Tables::View(_) => false,
         };
         charge(&mut guest, price(is_written), bytes)?;
-        return stop(guest, Failure::ReadOnly);
+        return stop(guest, Reason::ReadOnly);
     }
     // The write tells its price. If the guest cannot pay, all its writes are discarded.
     let (was_written, is_too_large) = lend_transaction(&mut guest, |guest, transaction| {
         transaction.write(table, key.bytes(guest), value.map(|value| value.bytes(guest)))
     })?;
     charge(&mut guest, price(was_written), bytes)?;
-    if is_too_large { stop(guest, Failure::TooLarge(Part::Writes)) } else { Ok(()) }
+    if is_too_large { stop_at_too_many_writes(guest) } else { Ok(()) }
 }
 
 /// Calls `write` with the transaction and the guest's memory, if the current call is allowed to
@@ -305,10 +314,18 @@ pub(super) fn writing<T>(
 ) -> Called<T> {
     match guest.data().phase {
         Phase::Apply => {}
-        Phase::Describe | Phase::Open | Phase::Query => return stop(guest, Failure::ReadOnly),
+        Phase::Describe | Phase::Open | Phase::Query => return stop(guest, Reason::ReadOnly),
     }
     let (answer, is_too_large) = lend_transaction(&mut guest, write)?;
-    if is_too_large { stop(guest, Failure::TooLarge(Part::Writes)) } else { Ok(answer) }
+    if is_too_large { stop_at_too_many_writes(guest) } else { Ok(answer) }
+}
+
+#[cold]
+fn stop_at_too_many_writes<T>(guest: Guest<'_>) -> Called<T> {
+    let Tables::Transaction(transaction) = &guest.data().tables else { panic!("an apply runs on a transaction") };
+    let reason =
+        Part::Writes.excess(Measured::Writes, transaction.command_bytes(), guest.data().limits.write_bytes_max);
+    stop(guest, reason)
 }
 
 /// Returns the answer of `write`, and whether the writes of the entry now exceed their limit.
@@ -338,7 +355,7 @@ fn scan(
     (_, start, end, limit, reverse): &ScanParams,
 ) -> Called<Vec<(Bytes, Bytes)>> {
     let is_level_zero = guest.data().is_level_zero;
-    let limit = if is_level_zero { *limit as usize } else { affordable(guest, *limit)? };
+    let limit = if is_level_zero { *limit as usize } else { affordable(guest, *limit) };
     let start_bytes = start.as_le_slice(&*guest);
     let end_bytes = end.as_ref().map(|end| end.as_le_slice(&*guest));
     match guest.data().tables.scan(table, start_bytes, end_bytes, limit, *reverse) {
@@ -355,7 +372,7 @@ fn scan(
 
 /// Limits the number of records to read: if there are more than the fuel can pay for, one of them
 /// is enough to end the guest.
-fn affordable(guest: &Guest<'_>, limit: u32) -> Called<usize> {
-    let affordable = guest.get_fuel()? / (price::RECORD * guest.data().limits.price_factor) + 1;
-    Ok(usize::try_from(affordable.min(limit.into())).unwrap_or(usize::MAX))
+fn affordable(guest: &Guest<'_>, limit: u32) -> usize {
+    let affordable = fuel(guest) / (price::RECORD * guest.data().limits.price_factor) + 1;
+    usize::try_from(affordable.min(limit.into())).unwrap_or(usize::MAX)
 }

@@ -26,26 +26,19 @@ impl Recorder {
         Recorder(Dispatch::new(Collector::default()))
     }
 
-    /// Returns the result of a function, the lines that its engine has logged, and its trap.
-    pub(super) fn record<T>(&self, run: impl FnOnce() -> T) -> (T, Vec<LogLine>, Option<String>) {
+    /// Returns the result of a function, and the lines that its engine has logged.
+    pub(super) fn record<T>(&self, run: impl FnOnce() -> T) -> (T, Vec<LogLine>) {
         let result = tracing::dispatcher::with_default(&self.0, run);
         let collector = self.0.downcast_ref::<Collector>().expect("`new` has created it");
-        let Collected { lines, trap } = std::mem::take(&mut *collector.lock());
-        (result, lines, trap)
+        (result, std::mem::take(&mut *collector.lock()))
     }
 }
 
 #[derive(Default)]
-struct Collector(Mutex<Collected>);
-
-#[derive(Default)]
-struct Collected {
-    lines: Vec<LogLine>,
-    trap: Option<String>,
-}
+struct Collector(Mutex<Vec<LogLine>>);
 
 impl Collector {
-    fn lock(&self) -> MutexGuard<'_, Collected> {
+    fn lock(&self) -> MutexGuard<'_, Vec<LogLine>> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
@@ -63,11 +56,7 @@ impl Subscriber for Collector {
         }
         let mut message = Message::default();
         event.record(&mut message);
-        if metadata.fields().field("failure").is_some() {
-            self.lock().trap = Some(message.0);
-        } else {
-            self.lock().lines.push(LogLine { level: *metadata.level(), text: message.0 });
-        }
+        self.lock().push(LogLine { level: *metadata.level(), text: message.0 });
     }
 
     fn new_span(&self, _: &Attributes<'_>) -> Id {

@@ -10,6 +10,7 @@
 
 mod calls;
 mod misbehaviour;
+mod mistakes;
 mod queue;
 
 use outboard_sdk::{
@@ -26,7 +27,7 @@ outboard_sdk::engine! {
     commands: COMMANDS,
 }
 
-const COMMANDS: &[Command] = concat_commands![OWN_COMMANDS, queue::COMMANDS, calls::COMMANDS];
+const COMMANDS: &[Command] = concat_commands![OWN_COMMANDS, queue::COMMANDS, calls::COMMANDS, mistakes::COMMANDS];
 
 #[rustfmt::skip]
 const OWN_COMMANDS: &[Command] = commands![

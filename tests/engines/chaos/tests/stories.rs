@@ -44,3 +44,15 @@ fn a_trap_is_a_panic() {
 fn a_value_beyond_the_limit_traps() {
     TestEngine::new(&ENGINE).run("BIGVALUE k 1048833");
 }
+
+/// The sandbox's tests expect the same list.
+#[test]
+fn a_mistake_has_the_reason_that_a_node_gives() {
+    for line in include_str!("mistakes.list").lines() {
+        let (kind, reason) = line.split_once(": ").expect("a kind and its reason");
+        let script = format!("MISTAKE {kind} secret => OK");
+        let panic = std::panic::catch_unwind(|| drop(outboard_sdk::testing::run_script(&chaos::ENGINE, &script)));
+        let message = *panic.expect_err(kind).downcast::<String>().expect("a text");
+        assert!(message.contains(&format!("the host would trap: {reason}")), "{message}");
+    }
+}

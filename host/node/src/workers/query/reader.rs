@@ -225,7 +225,7 @@ impl Reader {
             (_, Outcome::Rejected(error)) if is_behind(error.as_bytes()) => return,
             (_, Outcome::Blocked(blocked)) if blocked.reply.strip_prefix(b"-").is_some_and(is_behind) => return,
             (Outcome::Failed(_), _) | (_, Outcome::Failed(Failure::TimedOut)) => return,
-            (_, Outcome::Failed(failure)) => Comparison::Failed(querier.describe(failure)),
+            (_, Outcome::Failed(failure)) => Comparison::Failed(querier.explain(failure)),
             (_, tried) => match fresh_runs.is_due(name).then(|| run(&mut new_querier(), call)) {
                 Some(Ok(Some(fresh))) if fresh != tried && !matches!(fresh, Outcome::Failed(_)) => {
                     Comparison::ReplyDependsOnMemory

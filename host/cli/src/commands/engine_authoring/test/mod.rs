@@ -3,11 +3,13 @@
 //!
 //! | module | job |
 //! | --- | --- |
+//! | `profile` | finds the functions that use the fuel |
 //! | `script` | runs one script |
 //! | `sandboxed` | runs its commands in the sandbox |
 //! | `fuel` | adds up their fuel |
 
 mod fuel;
+mod profile;
 mod sandboxed;
 mod script;
 
@@ -25,7 +27,9 @@ use clap::Args;
 use fuel::FuelUse;
 use outboard_component::Linking;
 use outboard_node::AdmittedEngine;
+use outboard_sandbox::Profiler;
 use outboard_sdk::testing::backend::scripts_in;
+use profile::Profile;
 use script::{Script, Tested};
 use serde_json::json;
 
@@ -41,6 +45,9 @@ pub(crate) struct Options {
     /// Do not run `cargo test`, which runs in a Rust project with native tests if nothing is named
     #[arg(long)]
     scripts_only: bool,
+    /// Show which functions use the fuel of the scripts; implies --scripts-only
+    #[arg(long)]
+    profile: bool,
 }
 
 pub(crate) fn run(options: &Options, out: &mut Output) -> Result<(), CliError> {
@@ -55,8 +62,8 @@ pub(crate) fn run(options: &Options, out: &mut Output) -> Result<(), CliError> {
         Ok(project) => &project.folder,
     };
     let has_native_tests = |project: &Project| project.language == Language::Rust && project.may_have_native_tests();
-    let runs_cargo =
-        options.component.is_none() && !options.scripts_only && project.as_ref().is_ok_and(has_native_tests);
+    let is_scripts_only = options.component.is_some() || options.scripts_only || options.profile;
+    let runs_cargo = !is_scripts_only && project.as_ref().is_ok_and(has_native_tests);
     let scripts =
         if paths.is_empty() { usual_scripts(&folder.join("tests"), runs_cargo)? } else { named_scripts(&paths)? };
     let file = match named {
@@ -68,10 +75,11 @@ pub(crate) fn run(options: &Options, out: &mut Output) -> Result<(), CliError> {
     let may_be_rust = project.as_ref().ok().is_none_or(|project| project.language == Language::Rust);
     let engine = admit(&file.to_string_lossy(), project.as_ref().ok().filter(|_| named.is_none()), may_be_rust)?;
     let mut fuel = FuelUse::default();
+    let mut profiler = options.profile.then(Profiler::default);
     let mut tested = Vec::new();
     let is_json = out.format().is_json();
     for script in &scripts {
-        let result = with_spinner(format!("running {}", script.file), || script.run(&engine, &mut fuel));
+        let result = with_spinner(format!("running {}", script.file), || script.run(&engine, &mut fuel, &mut profiler));
         if !is_json {
             out.lines(result.lines())?;
             out.flush()?;
@@ -87,6 +95,17 @@ pub(crate) fn run(options: &Options, out: &mut Output) -> Result<(), CliError> {
             hint!("this is the fuel of the quick build; `outboard engine build` optimizes further");
         }
     }
+    let sample = |counted| with_spinner("sampling the fuel".to_owned(), || Profile::take(&engine, &scripts, &counted));
+    let profile = profiler.map(sample);
+    if let (false, Some(table @ [_, ..])) = (is_json, profile.as_ref().map(Profile::lines).as_deref()) {
+        out.line("")?;
+        out.lines(table)?;
+        out.flush()?;
+    }
+    let lacks_lines = tested.iter().any(Tested::lacks_lines) || profile.as_ref().is_some_and(|it| !it.has_lines());
+    if named.is_some() && lacks_lines {
+        hint!("for source lines and inlined functions, run `outboard engine test` in the engine's Rust project");
+    }
     // A failed script would fail natively too, and that would only bury its report.
     let cargo_passed = (runs_cargo && failures.is_empty()).then(|| cargo_test(folder)).transpose()?;
     if is_json {
@@ -96,6 +115,7 @@ pub(crate) fn run(options: &Options, out: &mut Output) -> Result<(), CliError> {
             "passed": failures.is_empty() && cargo_passed != Some(false),
             "scripts": tested.iter().map(Tested::json).collect::<Vec<_>>(),
             "fuel": fuel.json(),
+            "profile": profile.as_ref().map(Profile::json),
             "cargo_test_passed": cargo_passed,
         }))?;
         out.flush()?;

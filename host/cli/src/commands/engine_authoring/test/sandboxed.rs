@@ -1,10 +1,12 @@
 //! Lets the SDK's scripts run on a component in the sandbox.
 
 use super::fuel::{FuelUse, Place};
-use crate::units::{short, size, thousands};
+use crate::units::{short, thousands};
 use bytes::Bytes;
 use outboard_node::rehearsal::{Difference, LogLine, Rehearsal, Run};
-use outboard_sandbox::{self as sandbox, Effects, Limits, Moment, NodeFault, Outcome, Report, TransactionOutcome};
+use outboard_sandbox::{
+    self as sandbox, Diagnosis, Effects, Limits, Moment, NodeFault, Outcome, Report, TransactionOutcome,
+};
 use outboard_sdk::testing::backend::{Backend, Blocked, Call, Done, Failure, Kind, Stop, Wake};
 use outboard_sdk::testing::show;
 use outboard_sdk::{Caller, Protocol};
@@ -20,17 +22,26 @@ const LOG_LINES_MAX: usize = 1_000;
 
 /// The engine of one script.
 pub(super) struct Sandboxed<'a> {
-    rehearsal: Rehearsal,
+    pub(super) rehearsal: Rehearsal,
     place: Place<'a>,
     fuel: &'a mut FuelUse,
     /// The engine's first log lines, each with the line of the script.
     pub(super) log: Vec<(usize, LogLine)>,
     pub(super) log_lines_omitted: usize,
+    /// The engine's last failure, with the line of the script.
+    pub(super) diagnosis: Option<(usize, Diagnosis)>,
 }
 
 impl<'a> Sandboxed<'a> {
     pub(super) fn new(rehearsal: Rehearsal, file: &'a str, fuel: &'a mut FuelUse) -> Sandboxed<'a> {
-        Sandboxed { rehearsal, place: Place { file, line: 0 }, fuel, log: Vec::new(), log_lines_omitted: 0 }
+        Sandboxed {
+            rehearsal,
+            place: Place { file, line: 0 },
+            fuel,
+            log: Vec::new(),
+            log_lines_omitted: 0,
+            diagnosis: None,
+        }
     }
 
     fn limits(&self) -> EntryLimits {
@@ -94,6 +105,9 @@ impl<'a> Sandboxed<'a> {
                 self.fuel.add(&spec.name.replace('|', " "), *fuel, self.limits().get(Limit::Fuel), self.place);
             }
         }
+        if let Some(diagnosis) = &run.diagnosis {
+            self.diagnosis = Some((self.place.line, diagnosis.clone()));
+        }
         let kept = run.log.len().min(LOG_LINES_MAX - self.log.len());
         self.log.extend(run.log[..kept].iter().map(|line| (self.place.line, line.clone())));
         self.log_lines_omitted += run.log.len() - kept;
@@ -135,6 +149,26 @@ impl Backend for Sandboxed<'_> {
         self.entry(calls, true)
     }
 
+    fn examine(&mut self, Call { at, words, .. }: Call) -> Option<Result<Vec<u8>, Stop>> {
+        if !self.rehearsal.component().triggers().iter().any(|trigger| trigger.is_checked()) {
+            return None;
+        }
+        let at = Moment { index: at.index, time_ms: at.time_ms, seed: at.seed };
+        let run = match self.rehearsal.what_if(at, &Vec::from_iter(words.iter().map(Vec::as_slice))) {
+            Ok(run) => run,
+            Err(node) => return Some(Err(fault(&node))),
+        };
+        match &run.outcome {
+            Outcome::Reply(reply) => Some(Ok(reply.clone())),
+            Outcome::Rejected(error) => Some(Err(Stop::Rejected(error.clone()))),
+            Outcome::Failed(failure) if failure.limit().is_none() => {
+                self.record(&run, &[]);
+                Some(Err(failed(*failure, &run, EntryLimits::default())))
+            }
+            Outcome::Failed(_) | Outcome::Blocked(_) => None,
+        }
+    }
+
     fn set_limits(&mut self, are_full: bool) {
         self.rehearsal.set_limits(are_full.then(EntryLimits::default));
     }
@@ -168,36 +202,21 @@ fn fault(fault: &NodeFault) -> Stop {
     Stop::Broken(fault.to_string())
 }
 
-/// Explains a failure with the message of its panic, or with the limit that it has exceeded.
+/// Explains a failure with its reason, the message of its panic, or the limit that it has exceeded.
 fn failed<T>(failure: sandbox::Failure, run: &Run<T>, limits: EntryLimits) -> Stop {
-    use sandbox::Failure as Is;
-    let bytes = |bytes: usize| size(bytes as u64);
-    let detail = match failure {
-        Is::Trapped | Is::Open => {
-            let panic =
-                run.log.iter().rfind(|line| line.level == Level::ERROR).map(|line| line.text.replace('\n', " "));
-            let trap = |trap| format!("{trap}\nthere is no message of a panic; a recursion may be too deep");
-            panic.or_else(|| run.trap.as_ref().map(trap)).unwrap_or_else(|| failure.short().to_owned())
-        }
-        Is::OutOfFuel => format!(
+    let last_error = run.log.iter().rfind(|line| line.level == Level::ERROR);
+    let detail = match (&run.diagnosis, last_error) {
+        _ if failure == sandbox::Failure::OutOfFuel => format!(
             "a command or a transaction has {} units of fuel; divide the work among several commands, or leave it to \
-             housekeeping",
+             housekeeping\n`outboard engine test --profile` shows which functions use it",
             thousands(limits.get(Limit::Fuel))
         ),
-        Is::OutOfMemory => format!("an instance has {} of memory", size(limits.get(Limit::Memory))),
-        Is::TooLarge(_) => format!(
-            "the limits are {} bytes for a key, {} for a value, {} for all writes, {} for the replies, {} for the \
-             messages and {} for an error",
-            thousands(sandbox::KEY_BYTES_MAX as u64),
-            bytes(sandbox::VALUE_BYTES_MAX),
-            size(limits.get(Limit::Writes)),
-            size(limits.get(Limit::Replies)),
-            size(limits.get(Limit::Command)),
-            bytes(sandbox::REJECTION_BYTES_MAX)
-        ),
-        Is::MalformedReply => "a reply is exactly one value of RESP3, and an error one line of text".to_owned(),
-        Is::ReadOnly => "only a command that is declared as a write can change tables, publish and wake".to_owned(),
-        Is::TimedOut => format!("a read has {} of processor time", short(Limits::default().query_timeout)),
+        _ if failure == sandbox::Failure::TimedOut => {
+            format!("a read has {} of processor time", short(Limits::default().query_timeout))
+        }
+        (Some(diagnosis), Some(panic)) if diagnosis.is_panic => panic.text.replace('\n', " "),
+        (Some(diagnosis), _) => diagnosis.reason.clone(),
+        (None, _) => failure.short().to_owned(),
     };
     let has_more = failure.limit().is_some() && limits == EntryLimits::FIXED;
     let detail =

@@ -9,6 +9,7 @@ use crate::error::{CliError, Code, unreadable};
 use crate::units::size;
 use outboard_node::AdmittedEngine;
 use outboard_node::rehearsal::{LogLine, Rehearsal};
+use outboard_sandbox::{Diagnosis, Frame, Profiler};
 use outboard_sdk::testing::backend::{Cause, Driver, ScriptError, play, script_text};
 use serde_json::{Value, json};
 
@@ -30,6 +31,8 @@ pub(super) struct Tested {
     error: Option<Box<ScriptError>>,
     log: Vec<(usize, LogLine)>,
     log_lines_omitted: usize,
+    /// Why and where the engine has failed in the line of the error.
+    diagnosis: Option<Diagnosis>,
 }
 
 impl Script {
@@ -49,10 +52,22 @@ impl Script {
     }
 
     /// Runs the script on empty tables.
-    pub(super) fn run(&self, engine: &AdmittedEngine, fuel: &mut FuelUse) -> Tested {
-        let mut backend = Sandboxed::new(Rehearsal::new(engine), &self.file, fuel);
+    pub(super) fn run(&self, engine: &AdmittedEngine, fuel: &mut FuelUse, profiler: &mut Option<Profiler>) -> Tested {
+        let mut rehearsal = Rehearsal::new(engine);
+        rehearsal.profiler = profiler.take();
+        let mut backend = Sandboxed::new(rehearsal, &self.file, fuel);
         let error = play(&mut Driver::default(), &mut backend, &self.text).err();
-        Tested { file: self.file.clone(), error, log: backend.log, log_lines_omitted: backend.log_lines_omitted }
+        *profiler = backend.rehearsal.profiler;
+        // A script may expect a failure in one line, and go wrong in a later one.
+        let is_of_error = |(line, _): &(usize, Diagnosis)| error.as_ref().is_some_and(|error| error.line == *line);
+        let diagnosis = backend.diagnosis.filter(is_of_error).map(|(_, diagnosis)| diagnosis);
+        Tested {
+            file: self.file.clone(),
+            error,
+            log: backend.log,
+            log_lines_omitted: backend.log_lines_omitted,
+            diagnosis,
+        }
     }
 }
 
@@ -86,13 +101,28 @@ impl Tested {
         }
         lines
             .extend(error.detail.iter().flat_map(|detail| detail.lines()).map(|line| format!("        {}", cut(line))));
+        lines.extend(self.diagnosis.iter().flat_map(Diagnosis::backtrace).map(|line| format!("          {line}")));
         lines
+    }
+
+    /// Whether the backtrace of its failure has functions, but no source lines.
+    pub(super) fn lacks_lines(&self) -> bool {
+        let frames = self.frames();
+        !frames.is_empty() && frames.iter().all(|frame| frame.source.is_none())
+    }
+
+    fn frames(&self) -> &[Frame] {
+        self.diagnosis.as_ref().map_or(&[], |diagnosis| &diagnosis.frames)
     }
 
     pub(super) fn json(&self) -> Value {
         let logged = |(line, LogLine { level, text }): &(usize, LogLine)| {
             let level = level.as_str().to_ascii_lowercase();
             json!({ "line": line, "level": level, "text": text })
+        };
+        let frame = |Frame { function, source, .. }: &Frame| {
+            let (file, line) = source.clone().unzip();
+            json!({ "function": function, "file": file, "line": line })
         };
         let failure = self.error.as_ref().zip(self.failure()).map(|(error, (code, _))| {
             let reply = |which: usize| error.replies.as_ref().map(|replies| &replies[which]);
@@ -103,6 +133,7 @@ impl Tested {
                 "expected": reply(0),
                 "received": reply(1),
                 "detail": error.detail,
+                "backtrace": self.frames().iter().map(frame).collect::<Vec<_>>(),
             })
         });
         json!({
