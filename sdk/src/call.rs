@@ -24,7 +24,7 @@ use crate::error::{Error, Result};
 use crate::extension::{Scope, TableRange, Trace, running};
 use crate::random::Random;
 use crate::store::{Moment, ReadAccess, Store, View};
-use crate::triggers::journal;
+use crate::triggers::{guard, journal};
 
 impl Engine {
     /// Runs a command of this engine within a command of one that [extends](crate::extension) it:
@@ -114,14 +114,16 @@ fn apply(commands: &'static [Command], store: &mut Store<'_>, given: &dyn ToArgs
     let (command, words) = prepare(commands, given)?;
     let (moment, context) = inner_call(&store.view());
     let scope = Scope { tables: TableRange::default(), ..store.scope() };
-    Ok((command, command.apply(&mut store.within(scope).at(moment).with_context(context), words)?))
+    let store = &mut store.within(scope).at(moment).with_context(context);
+    Ok((command, guard::calling(command, words, |words| command.apply(store, words))?))
 }
 
 fn query(commands: &'static [Command], view: View<'_>, given: &dyn ToArgs) -> Result<Called> {
     let (command, words) = prepare(commands, given)?;
     let (moment, context) = inner_call(&view);
     let scope = Scope { tables: TableRange::default(), ..view.scope() };
-    Ok((command, command.query(&view.within(scope).at(moment).with_context(context), words)?))
+    let view = &view.within(scope).at(moment).with_context(context);
+    Ok((command, guard::calling(command, words, |words| command.query(view, words))?))
 }
 
 fn prepare(commands: &'static [Command], given: &dyn ToArgs) -> Result<(&'static Command, Vec<Vec<u8>>)> {

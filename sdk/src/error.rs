@@ -91,6 +91,11 @@ impl Error {
     pub fn into_text(self) -> String {
         self.0.into_owned()
     }
+
+    /// Whether it has the code of [`Error::WRONG_TYPE`].
+    pub(crate) fn is_wrong_type(&self) -> bool {
+        self.text().split(' ').next() == Some("WRONGTYPE")
+    }
 }
 
 /// Returns the bytes before the first zero byte. Redis ignores the rest when it parses options and

@@ -182,5 +182,5 @@ mod text;
 pub(crate) mod version;
 
 pub use module::Module;
-pub(crate) use range::{DERIVED_TABLES, TableRange};
+pub(crate) use range::{DERIVED_TABLES, Owner, TableRange};
 pub(crate) use run::{Scope, Trace, keys};

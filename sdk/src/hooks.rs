@@ -99,6 +99,8 @@ pub(crate) mod name {
     pub(crate) const LIMITS: &str = "HOUSEKEEPING-LIMITS";
     pub(crate) const LIMITS_RO: &str = "HOUSEKEEPING-LIMITS_RO";
     pub(crate) const CHECK: &str = "HOUSEKEEPING-CHECK";
+    pub(crate) const SAMPLE: &str = "HOUSEKEEPING-SAMPLE";
+    pub(crate) const COMPARE: &str = "HOUSEKEEPING-COMPARE";
     pub(crate) const EXPORT: &str = "HOUSEKEEPING-EXPORT";
     pub(crate) const IMPORT: &str = "HOUSEKEEPING-IMPORT";
 }

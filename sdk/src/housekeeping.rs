@@ -1,6 +1,6 @@
 //! The commands that the SDK provides for the leader: they run timers, and the housekeeping of a
 //! base apart from that of its extensions. They serve the interfaces `timers` and `housekeeping`,
-//! and native tests call them directly.
+//! and native tests call them directly. Two further commands examine what triggers derive.
 //!
 //! They are not among [`Engine::commands`], so no client or script can call them.
 
@@ -15,18 +15,21 @@ use crate::reply::encode;
 use crate::shape::{ArgumentSpec, KeyPositions};
 use crate::store::{Store, View};
 use crate::timers::run;
+use crate::triggers::journal;
 
 const fn command(name: &'static str, min: u32, max: u32, run: Handler) -> Command {
     let arguments = ArgumentSpec { min, max: Some(max), keys: KeyPositions::NONE };
     Command { name, summary: "The leader runs it.", arguments, run, code: name_code(name.as_bytes()) }
 }
 
-static PROVIDED: [Command; 5] = [
+static PROVIDED: [Command; 7] = [
     command(name::RUN_PART, 1, 1, Handler::Write(part)),
     command(name::PART_DUE, 1, 1, Handler::Read(part_due)),
     command(name::RUN_TIMERS, 3, 4, Handler::Write(run::step)),
     command(name::TIMERS_DUE, 1, 1, Handler::Read(run::due)),
     command(name::POSTPONE, 3, 3, Handler::Write(run::failed)),
+    command(name::SAMPLE, 0, 0, Handler::Write(sample)),
+    command(name::COMPARE, 0, 0, Handler::Write(compare)),
 ];
 
 /// Finds a command among those of an engine, or else among the provided ones.
@@ -51,6 +54,16 @@ fn part(store: &mut Store<'_>, args: Args) -> Result<Vec<u8>> {
 fn part_due(view: &View<'_>, args: Args) -> Result<Vec<u8>> {
     let (command, trace) = select(view.scope(), name::DUE, args)?;
     command.query(&view.within(Scope { trace: Some(&trace), ..view.scope() }), Vec::new()).map(as_time)
+}
+
+/// HOUSEKEEPING-SAMPLE
+fn sample(store: &mut Store<'_>, _: Args) -> Result<Vec<u8>> {
+    Ok(encode(&journal::runtime().map_or(Ok(String::new()), |triggers| (triggers.sample)(store))?))
+}
+
+/// HOUSEKEEPING-COMPARE
+fn compare(store: &mut Store<'_>, _: Args) -> Result<Vec<u8>> {
+    Ok(encode(&journal::runtime().map_or(Ok(0), |triggers| (triggers.compare)(store))?))
 }
 
 fn select<'a>(scope: Scope<'a>, name: &str, mut args: Args) -> Result<(&'a Command, Trace)> {

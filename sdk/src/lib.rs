@@ -151,6 +151,7 @@ pub use shape::{ArgumentSpec, KeyPositions};
 pub use storage::{ListRecords, ReadRecords, Storage, WriteRecords};
 pub use store::{Moment, Pair, ReadAccess, ReadTables, Store, Tables, View, indexed};
 pub use table::{Table, TableValue};
+pub use triggers::Sums;
 pub use waiting::Wait;
 
 /// Turns a function into a command: `#[command(write)]` or `#[command(read)]`.
@@ -190,8 +191,9 @@ pub use outboard_sdk_macros::module;
 ///   number whenever existing records would be misread.
 /// - `tables: { ORDERS: Rows<Order> = 0, IDS: Counter = 1 }` declares tables: see below.
 /// - `key_types: [BLOOM]` adds types of keys to `redis`: see `redis_commands::KeyType`.
-/// - `on_change: { function: { keys: ["user:*"], derives: { TOTALS: Table<i64> } } }` runs a function
-///   when keys of the base change: see [`triggers`], also for `key_table`.
+/// - `derives: { function: { keys: ["user:*"], tables: { TOTALS: Sums<String> } } }` keeps tables that
+///   follow from keys of the base, and `on_write: { "user:*" => function }` runs a function when such
+///   keys change. See [`triggers`], also for `on_change` and `key_table`.
 /// - `categories: { "PURGE": [slow, dangerous] }` puts commands into ACL categories of Redis, besides
 ///   `read` or `write`. Other commands are in `slow`.
 /// - `reads: ["visits/1"]` lists other layouts that the engine can use as they are.

@@ -95,7 +95,7 @@ use crate::store::{ReadAccess, Store};
 pub(crate) const INDEX_TABLES: u32 = 1_000;
 
 /// Limits of the host, which fails a command that exceeds them without naming the row.
-const KEY_BYTES_MAX: usize = 65_527;
+pub(crate) const KEY_BYTES_MAX: usize = 65_527;
 const VALUE_BYTES_MAX: usize = (1 << 20) + 256;
 
 /// A struct that a table of the type [`Rows`] holds. Implement it only with
@@ -281,6 +281,11 @@ impl<R: Row> Rows<R> {
         }
         Ok(())
     }
+}
+
+/// Encodes the key of a row.
+pub(crate) fn encoded_key<K>(key: &impl ExactKey<K>) -> Vec<u8> {
+    select::encoded(&[], key)
 }
 
 /// The key of a row in one index; `None` if it is not in that index.

@@ -10,6 +10,7 @@ use crate::context::Context;
 use crate::engine::Command;
 use crate::extension::Scope;
 use crate::random::Random;
+use crate::triggers::guard;
 use crate::triggers::journal::{self, Report};
 use crate::waiting::Wait;
 
@@ -211,7 +212,7 @@ impl<'a> Store<'a> {
     /// afterwards, so they do not make the failure [incomplete](crate::call::Failure::is_incomplete).
     pub fn tidy<T>(&mut self, remove: impl FnOnce(&mut Store<'a>) -> T) -> T {
         let scope = self.scope;
-        scope.without_effects(|| remove(self))
+        scope.without_effects(|| guard::tidying(|| remove(self)))
     }
 
     pub(crate) fn scoped(tables: &'a mut dyn Tables, moment: Moment, context: Context, scope: Scope<'a>) -> Store<'a> {

@@ -47,6 +47,9 @@
 //! which they were scheduled. They never run early, and usually less than a second late. Their
 //! commands do not wait, and nobody gets their replies.
 //!
+//! A timer stays where it was scheduled, also if a key among its arguments is renamed or deleted. To
+//! bind a timer to a key, derive it from the key with [`Output::schedule`](crate::triggers::Output::schedule).
+//!
 //! # Limited users
 //!
 //! A timer has the limits that the user who has caused it had at that time, and passes them on to
@@ -68,7 +71,7 @@ pub(crate) mod run;
 
 #[doc(hidden)]
 pub use limits::{PatternCheck, is_running, set_pattern_check};
-pub(crate) use queue::{Queue, TIMERS};
+pub(crate) use queue::{Queue, TIMERS, cancel, name_key, name_words};
 
 use crate::call::ToArgs;
 use crate::dispatch::find;

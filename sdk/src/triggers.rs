@@ -1,28 +1,32 @@
 //! Triggers: functions of an extension that run when keys of its base change.
 //!
-//! `on_change` in `engine!` or `module!` names each function, its keys, and what it derives from them:
+//! `engine!` and `module!` list them in three fields:
 //!
 //! ```text
+//! derives: {
+//!     count_user: { keys: ["user:*", "admin:*"], tables: { TOTALS: Sums<String> } },
+//! },
+//! on_write: { "order:*" => validate },
 //! on_change: {
-//!     count_user: { keys: ["user:*", "admin:*"], derives: { TOTALS: Table<i64> }, revision: 1 },
-//!     reindex: { keys: watches, derives: { WORDS: Rows<Word> } },
-//!     "order:*" => validate,
+//!     reindex: { keys: watches, derives: 2_000..3_024 },
 //! },
 //! ```
 //!
+//! - A function in `derives` has the type [`Derive`]. It lists the rows, amounts and timers that one key
+//!   contributes, and the SDK keeps each [`DerivedTable`] up to date.
+//! - A function in `on_write` has the type [`Trigger`]. It gets each change of a key, and may do anything.
+//! - A function in `on_change` has that type too. It also gets the keys that exist, and manages its data
+//!   itself. `host/docs/reference/on-change.md` has its rules.
+//!
 //! The patterns of a function are a *fixed watch* in every database. `watches` stands for the *named
-//! watches*, which commands [`add`] and [`remove`]. A trigger has the type [`Trigger`]. It runs after
-//! the command, in the same transaction, once for each watch and changed key. In the *short form*
-//! with `=>`, it runs once for each matching pattern. An `Err` rejects the command.
+//! watches*, which commands [`add`] and [`remove`]. A trigger runs after the command, in the same
+//! transaction, once for each watch and changed key. An `Err` rejects the command.
 //!
-//! Invariant: a [`Derived`] table equals a rebuild from the keys, or says that it is behind.
-//!
-//! A trigger should read the key, compare it with what the extension has stored about it, and store
-//! the difference. Several changes can arrive as one [`Event`], and one change can arrive twice.
+//! Invariant: a derived table equals a rebuild from the keys, or says that it is behind.
 //!
 //! Keys that existed before the watch, or that changed while the extension was not installed, are
 //! *caught up* in the background. [`status`] tells whether that is complete.
-//! `host/docs/engines/triggers.md` has an example and all rules.
+//! `host/docs/engines/triggers.md` has an example.
 //!
 //! # For the author of a base
 //!
@@ -32,15 +36,23 @@
 //! a function from the number of a database to the table that has one record under each key.
 
 mod blocks;
+pub(crate) mod bound;
 mod call;
 mod catch_up;
+mod check;
+mod compare;
 #[doc(hidden)]
 pub mod definition;
 mod deliver;
+mod derive;
 mod derived;
+pub(crate) mod guard;
 pub(crate) mod journal;
+mod keys;
+mod observed;
 mod pace;
 mod stored;
+mod tables;
 pub(crate) mod watches;
 
 use crate::error::{Error, Result};
@@ -49,14 +61,16 @@ use crate::store::{ReadAccess, Store, View};
 use crate::waiting::Wait;
 use definition::Part;
 use journal::Report;
-use stored::{Progress, Queue, Stage};
+use stored::{Check, Progress, Queue, Stage};
 use watches::Watched;
 
+pub use derive::{Derive, KeyView, Output};
 pub use derived::{Derivable, Derived};
 pub(crate) use stored::TABLE;
+pub use tables::{Contributed, DerivedTable, ReadOnlyRows, Sum, Sums};
 
-/// The function of a trigger. Its store has the tables of the extension and the database of the
-/// change. The key patterns of the user who has caused the change do not limit it.
+/// A function in `on_write` or `on_change`. Its store has the tables of the extension and the database
+/// of the change. The key patterns of the user who has caused the change do not limit it.
 pub type Trigger = fn(&mut Store<'_>, &Change<'_>) -> Result<()>;
 
 /// What a trigger is called for.
@@ -71,7 +85,7 @@ pub struct Change<'a> {
     pub key: &'a [u8],
     /// What has happened.
     pub event: Event<'a>,
-    /// The module of the trigger, and its position in `on_change`.
+    /// The module of the trigger, and its position among the triggers of that module.
     trigger: (TableRange, usize),
     /// The number of the watch's first derived table.
     first_table: u32,
@@ -81,7 +95,8 @@ pub struct Change<'a> {
 ///
 /// After `Reset`, `Swapped` and `Flushed`, a trigger forgets what it knows about the watch in this
 /// database. That should take constant time, for example by starting a new generation of records.
-/// A trigger with [`Derived`] tables never gets these events, because the SDK empties its tables.
+/// A trigger with [`Derived`] tables never gets these events, because the SDK empties its tables. One
+/// in `on_write` gets only `Changed` and `Expired`.
 #[derive(Copy, Clone, Eq, PartialEq, Debug)]
 pub enum Event<'a> {
     /// A command has changed or removed the key. This is the last event that it has reported for
@@ -111,6 +126,7 @@ impl Event<'_> {
 pub struct Watch {
     name: Vec<u8>,
     prefixes: Vec<Vec<u8>>,
+    settings: Vec<u8>,
     has_existing: bool,
 }
 
@@ -118,11 +134,16 @@ impl Watch {
     /// A watch of the keys that begin with one of these prefixes. The empty prefix matches all keys.
     pub fn new<P: AsRef<[u8]>>(name: impl AsRef<[u8]>, prefixes: impl IntoIterator<Item = P>) -> Watch {
         let prefixes = prefixes.into_iter().map(|prefix| prefix.as_ref().to_vec()).collect();
-        Watch { name: name.as_ref().to_vec(), prefixes, has_existing: true }
+        Watch { name: name.as_ref().to_vec(), prefixes, settings: Vec::new(), has_existing: true }
+    }
+
+    /// Gives the watch up to 64 KiB that tell its function what to derive: see [`KeyView::settings`].
+    pub fn with_settings(self, settings: impl Into<Vec<u8>>) -> Watch {
+        Watch { settings: settings.into(), ..self }
     }
 
     /// Lets the watch begin without [`Event::Reset`] and without the keys that exist. A later
-    /// catch-up has all keys nevertheless.
+    /// catch-up has all keys nevertheless, and so does the first one of a function in `derives`.
     pub fn without_existing(self) -> Watch {
         Watch { has_existing: false, ..self }
     }
@@ -131,14 +152,18 @@ impl Watch {
 /// Adds a watch to the selected database, or replaces the one with its name and starts again.
 ///
 /// Its catch-up begins right after the command, in the same transaction, and is complete then if
-/// few keys match. Fails unless `on_change` has `watches`, and beyond 1,024 watches or 512 KiB of
+/// few keys match. Fails unless a trigger has `watches`, and beyond 1,024 watches or 512 KiB of
 /// names and prefixes.
 pub fn add(store: &mut Store<'_>, watch: Watch) -> Result<()> {
-    const UNDECLARED: Error =
-        Error::constant("ERR only an extension that has `watches` in `on_change` can add a watch");
+    const UNDECLARED: Error = Error::constant("ERR only an extension that has a trigger for `watches` can add a watch");
     let part = Part::of(store.scope()).filter(|part| part.named().is_some()).ok_or(UNDECLARED)?;
-    let added = watches::add(store, part, watch.name, watch.prefixes)?;
-    Progress::begin(store, &added, if watch.has_existing { Stage::Reset } else { Stage::Done });
+    let has_existing = watch.has_existing;
+    let added = watches::add(store, part, watch)?;
+    let mut progress = Progress::begin(store, &added, Stage::Reset);
+    if !has_existing && !added.declared().is_function() {
+        (progress.stage, progress.check) = (Stage::Done, Check::Never);
+        progress.save(store, &added);
+    }
     journal::with(|journal| journal.added.push(added));
     Ok(())
 }
@@ -154,6 +179,19 @@ pub fn remove(store: &mut Store<'_>, name: impl AsRef<[u8]>) -> bool {
 pub fn status(store: &impl ReadAccess, name: impl AsRef<[u8]>) -> Option<Status> {
     let view = store.view();
     watches::find(&view, Part::of(view.scope())?, name.as_ref()).map(|watch| Status::of(&view, &watch))
+}
+
+/// Returns the [settings](Watch::with_settings) of a named watch of the selected database, or `None` if
+/// there is no such watch.
+pub fn settings(store: &impl ReadAccess, name: impl AsRef<[u8]>) -> Option<Vec<u8>> {
+    let view = store.view();
+    watches::find(&view, Part::of(view.scope())?, name.as_ref()).map(|watch| watches::settings(&view, &watch))
+}
+
+/// Whether the SDK keeps tables for a trigger of the running engine.
+#[cfg(not(target_family = "wasm"))]
+pub(crate) fn has_derived_tables() -> bool {
+    Part::all().flat_map(Part::declared).any(definition::Declared::has_block)
 }
 
 /// An import has written to the tables of the store's extension. Triggers that place their own tables

@@ -40,7 +40,7 @@ pub(crate) struct Engine {
     timers: Option<LitBool>,
     pub(crate) key_types: Option<Vec<Path>>,
     pub(crate) tables: Option<Tables>,
-    pub(crate) on_change: Option<Triggers>,
+    pub(crate) triggers: Option<Triggers>,
     pub(crate) key_table: Option<Expr>,
     schemas: Schemas,
 }
@@ -102,15 +102,15 @@ impl Engine {
                 "listed_as" => once(&field, &mut engine.listed_as, input.parse()?)?,
                 "library" => once(&field, &mut engine.library, input.parse()?)?,
                 "replaceable" => once(&field, &mut engine.replaceable, input.parse()?)?,
-                "on_change" => once(&field, &mut engine.on_change, input.parse()?)?,
+                "derives" | "on_write" | "on_change" => engine.triggers.get_or_insert_default().parse(&field, input)?,
                 "key_table" => once(&field, &mut engine.key_table, input.parse()?)?,
                 "timers" => once(&field, &mut engine.timers, input.parse()?)?,
                 "schema" | "reads_schemas" | "migrate" => engine.schemas.parse_field(&field, input)?,
                 _ => {
                     let known = "unknown field: an engine has name, version, layout and commands, and optionally \
-                                 extends, modules, tables, key_types, on_change, categories, reads, converts, \
-                                 databases, reports_keys, key_table, long_arguments, caches, open, storage, timers, \
-                                 library and replaceable";
+                                 extends, modules, tables, key_types, derives, on_write, on_change, categories, \
+                                 reads, converts, databases, reports_keys, key_table, long_arguments, caches, open, \
+                                 storage, timers, library and replaceable";
                     return Err(Error::new(field.span(), known));
                 }
             }

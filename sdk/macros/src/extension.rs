@@ -19,7 +19,7 @@ pub(crate) fn has_own_part(engine: &Engine) -> bool {
         || engine.reads.is_some()
         || engine.converts.is_some()
         || engine.open.is_some()
-        || engine.on_change.is_some()
+        || engine.triggers.is_some()
         || engine.caches.is_some()
 }
 
@@ -34,7 +34,7 @@ pub(crate) fn complete(engine: &mut Engine) -> Result<()> {
     }
     if engine.extends.is_none() {
         let needs_base =
-            engine.is_module || engine.modules.is_some() || engine.key_types.is_some() || engine.on_change.is_some();
+            engine.is_module || engine.modules.is_some() || engine.key_types.is_some() || engine.triggers.is_some();
         return if needs_base { refuse("missing field `extends`, such as `extends: redis::ENGINE`") } else { Ok(()) };
     }
     if let Some(databases) = &engine.databases {
@@ -46,7 +46,7 @@ pub(crate) fn complete(engine: &mut Engine) -> Result<()> {
     if let Some(storage) = &engine.storage {
         return Err(Error::new_spanned(storage, "an engine that extends another cannot have a `storage`"));
     }
-    if engine.is_module || engine.modules.is_some() || engine.on_change.is_some() {
+    if engine.is_module || engine.modules.is_some() || engine.triggers.is_some() {
         engine.commands.get_or_insert(Commands::Listed(Vec::new()));
     }
     if !has_own_part(engine) {
@@ -82,7 +82,7 @@ fn own_part(engine: &Engine, base: &Path, layout: &TokenStream, described: &Toke
     let declared = quote!(#sdk::extension::key_types::Declared);
     let key_types = engine.key_types.iter().flatten();
     let key_types = key_types.map(|it| quote!(#declared { names: #it.names(), definition: &(&#it).definition() }));
-    let triggers: Vec<TokenStream> = engine.on_change.iter().map(|_| quote!(OUTBOARD_TRIGGERS)).collect();
+    let triggers: Vec<TokenStream> = engine.triggers.iter().map(|_| quote!(OUTBOARD_TRIGGERS)).collect();
     let imports = crate::import::tables(engine.tables.as_ref());
     let (definition, name) = match is_module {
         true => (quote!(#[doc = "This module, for the list `modules` of an engine."] pub static), quote!(MODULE)),
@@ -137,7 +137,7 @@ pub(crate) fn expand(engine: &mut Engine, base: &Path, own_layout: &TokenStream,
     let stack = quote!(#sdk::extension::stack);
     let (of_base, of_stack) =
         (quote!(<#base as #sdk::guest::ExportedEngine>), quote!(<OutboardStack as #stack::Stack>));
-    let triggers = engine.on_change.as_ref().map(|triggers| triggers.expand(base, &mut engine.commands));
+    let triggers = engine.triggers.as_ref().map(|triggers| triggers.expand(base, &mut engine.commands));
     let (own_items, own): (Option<_>, Option<_>) =
         has_own_part(engine).then(|| own_part(engine, base, own_layout, described)).unzip();
     let listed = engine.modules.take().unwrap_or_default();

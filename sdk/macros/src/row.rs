@@ -200,7 +200,7 @@ fn describe(input: &DeriveInput, columns: &[Column<'_>], indexes: &[Index<'_>]) 
 }
 
 /// The value that `#[added]` or `#[added(default = 3)]` gives a field in existing rows.
-fn default(added: &Attribute) -> Result<TokenStream> {
+pub(crate) fn default(added: &Attribute) -> Result<TokenStream> {
     if let Meta::Path(_) = added.meta {
         return Ok(quote_spanned!(added.span()=> ::core::default::Default::default()));
     }
@@ -282,6 +282,9 @@ fn methods(input: &DeriveInput, key: &[Column<'_>], indexes: &[Index<'_>]) -> Op
 
             #[automatically_derived]
             impl #name for #sdk::Rows<#row> { #(#signatures { #bodies })* }
+
+            #[automatically_derived]
+            impl #name for ::outboard_sdk::triggers::ReadOnlyRows<#row> { #(#signatures { #bodies })* }
         }
     })
 }

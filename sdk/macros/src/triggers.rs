@@ -1,41 +1,62 @@
-//! Implements `on_change: { function: { keys: […], derives: {…}, revision: 1 }, "pattern" => function }`.
+//! Implements the fields `derives`, `on_write` and `on_change`. Each lists triggers, in the long form
+//! `function: { keys: […], … }` or in the short form `"pattern" => function`.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use proc_macro2::TokenStream;
 use quote::{ToTokens, quote};
-use syn::parse::{Parse, ParseStream};
+use syn::parse::ParseStream;
 use syn::punctuated::Punctuated;
 use syn::{Error, Expr, Field, FieldsNamed, Ident, LitStr, Path, Result, Token, braced, bracketed, token};
 
 use crate::engine::Commands;
 
-const FORMS: &str = "expected `function: { keys: [\"user:*\"], derives: { TOTALS: Table<i64> } }`, \
-                     `\"user:*\" => function` or `watches => function`";
+/// The field that lists a trigger.
+#[derive(Copy, Clone, Eq, PartialEq, Ord, PartialOrd)]
+enum Kind {
+    OnChange,
+    Derives,
+    OnWrite,
+}
+
+impl Kind {
+    /// The error for a malformed trigger.
+    fn forms(self) -> &'static str {
+        match self {
+            Kind::Derives => "expected `function: { keys: [\"user:*\"], tables: { TOTALS: Sums<String> } }`",
+            Kind::OnWrite => "expected `\"user:*\" => function` or `watches => function`",
+            Kind::OnChange => {
+                "expected `function: { keys: [\"user:*\"], derives: { TOTALS: Table<i64> } }`, \
+                 `\"user:*\" => function` or `watches => function`"
+            }
+        }
+    }
+
+    /// The error for an unknown field of the long form.
+    fn fields(self) -> &'static str {
+        match self {
+            Kind::Derives => "expected `keys`, `tables` or `revision`",
+            Kind::OnWrite => "expected `keys`; a function with tables belongs into `derives`",
+            Kind::OnChange => "expected `keys`, `derives`, `definitions` or `revision`",
+        }
+    }
+}
 
 /// The triggers of an extension.
+#[derive(Default)]
 pub(crate) struct Triggers(Vec<Trigger>);
 
 struct Trigger {
+    kind: Kind,
     function: Path,
     /// Empty for the named watches.
     patterns: BTreeSet<String>,
-    /// `None` in the short form.
+    /// `None` in the short form of `on_change`.
     revision: Option<Expr>,
     /// By name, so that their order has no effect.
     tables: BTreeMap<String, Field>,
     own_tables: Option<Expr>,
     definitions: Option<Path>,
-}
-
-impl Parse for Trigger {
-    fn parse(input: ParseStream<'_>) -> Result<Trigger> {
-        let short = if input.peek2(Token![=>]) { Some((keys(input)?, input.parse::<Token![=>]>()?).0) } else { None };
-        let function = input.parse().map_err(|error| Error::new(error.span(), FORMS))?;
-        let (patterns, tables) = (short.clone().unwrap_or_default(), BTreeMap::new());
-        let trigger = Trigger { function, patterns, revision: None, tables, own_tables: None, definitions: None };
-        if short.is_some() { Ok(trigger) } else { trigger.with_fields(input) }
-    }
 }
 
 /// Parses a pattern, a list of patterns, or `watches`.
@@ -59,59 +80,92 @@ fn last_name(path: &Path) -> String {
 }
 
 impl Trigger {
+    fn parse(kind: Kind, input: ParseStream<'_>) -> Result<Trigger> {
+        let short = if input.peek2(Token![=>]) { Some((keys(input)?, input.parse::<Token![=>]>()?).0) } else { None };
+        let function = input.parse().map_err(|error| Error::new(error.span(), kind.forms()))?;
+        let (patterns, tables) = (short.clone().unwrap_or_default(), BTreeMap::new());
+        let revision = (short.is_none() || kind != Kind::OnChange).then(|| syn::parse_quote!(1));
+        let trigger = Trigger { kind, function, patterns, revision, tables, own_tables: None, definitions: None };
+        if short.is_some() { Ok(trigger) } else { trigger.with_fields(input) }
+    }
+
     fn with_fields(mut self, input: ParseStream<'_>) -> Result<Trigger> {
-        input.parse::<Token![:]>().map_err(|error| Error::new(error.span(), FORMS))?;
+        input.parse::<Token![:]>().map_err(|error| Error::new(error.span(), self.kind.forms()))?;
         let fields;
         braced!(fields in input);
         let mut given = BTreeSet::new();
         while !fields.is_empty() {
             let (name, _) = (fields.parse::<Ident>()?, fields.parse::<Token![:]>()?);
-            match &*name.to_string() {
-                twice if !given.insert(twice.to_owned()) => return Err(Error::new(name.span(), "duplicate field")),
-                "keys" => self.patterns = keys(&fields)?,
-                "derives" if fields.peek(token::Brace) => {
-                    let form = "expected tables with a name and a type, but no number: `{ TOTALS: Table<i64> }`";
-                    for table in fields.parse::<FieldsNamed>().map_err(|error| Error::new(error.span(), form))?.named {
-                        if let Some(twice) = self.tables.insert(table.ident.to_token_stream().to_string(), table) {
-                            return Err(Error::new_spanned(twice, "two tables have this name"));
-                        }
-                    }
+            match (&*name.to_string(), self.kind) {
+                (twice, _) if !given.insert(twice.to_owned()) => {
+                    return Err(Error::new(name.span(), "duplicate field"));
                 }
-                "derives" => self.own_tables = Some(fields.parse()?),
-                "definitions" => self.definitions = Some(fields.parse()?),
-                "revision" => self.revision = Some(fields.parse()?),
-                _ => return Err(Error::new(name.span(), "expected `keys`, `derives`, `definitions` or `revision`")),
+                ("keys", _) => self.patterns = keys(&fields)?,
+                ("tables", Kind::Derives) => self.parse_tables(&fields)?,
+                ("derives", Kind::OnChange) if fields.peek(token::Brace) => self.parse_tables(&fields)?,
+                ("derives", Kind::OnChange) => self.own_tables = Some(fields.parse()?),
+                ("definitions", Kind::OnChange) => self.definitions = Some(fields.parse()?),
+                ("revision", Kind::OnChange | Kind::Derives) => self.revision = Some(fields.parse()?),
+                _ => return Err(Error::new(name.span(), self.kind.fields())),
             }
             if !fields.is_empty() {
                 fields.parse::<Token![,]>()?;
             }
         }
-        self.revision.get_or_insert_with(|| syn::parse_quote!(1));
         if self.definitions.is_some() && !self.patterns.is_empty() {
             return Err(Error::new_spanned(self.definitions, "only `keys: watches` have definitions"));
         }
         if given.contains("keys") { Ok(self) } else { Err(Error::new_spanned(self.function, "missing field `keys`")) }
     }
 
+    fn parse_tables(&mut self, input: ParseStream<'_>) -> Result<()> {
+        let form = "expected tables with a name and a type, but no number: `{ USERS: Rows<User> }`";
+        for table in input.parse::<FieldsNamed>().map_err(|error| Error::new(error.span(), form))?.named {
+            if let Some(twice) = self.tables.insert(table.ident.to_token_stream().to_string(), table) {
+                return Err(Error::new_spanned(twice, "two tables have this name"));
+            }
+        }
+        Ok(())
+    }
+
     /// Whether the same function has further patterns in the short form.
     fn is_continued_by(&self, other: &Trigger) -> bool {
-        [self, other].iter().all(|it| it.revision.is_none() && !it.patterns.is_empty())
+        let is_short = |it: &Trigger| it.revision.is_none() || it.kind != Kind::OnChange && it.tables.is_empty();
+        [self, other].iter().all(|it| is_short(it) && !it.patterns.is_empty())
+            && self.kind == other.kind
             && self.function.to_token_stream().to_string() == other.function.to_token_stream().to_string()
     }
 
-    /// Whether `triggers::status` would have to tell the two apart, and could not.
+    /// Whether `triggers::status` or the stored progress would have to tell the two apart, and could not.
     fn clashes_with(&self, other: &Trigger) -> bool {
+        let has_no_tables = self.tables.is_empty() && other.tables.is_empty();
         self.patterns.is_empty() && other.patterns.is_empty()
-            || self.tables.is_empty() && other.tables.is_empty() && !self.patterns.is_disjoint(&other.patterns)
+            || self.kind == other.kind && has_no_tables && !self.patterns.is_disjoint(&other.patterns)
     }
 }
 
-impl Parse for Triggers {
-    fn parse(input: ParseStream<'_>) -> Result<Triggers> {
+impl Triggers {
+    /// Adds the triggers of a field of the macro.
+    pub(crate) fn parse(&mut self, field: &Ident, input: ParseStream<'_>) -> Result<()> {
+        let kind = match &*field.to_string() {
+            "derives" => Kind::Derives,
+            "on_write" => Kind::OnWrite,
+            _ => Kind::OnChange,
+        };
+        let Triggers(all) = self;
+        if all.iter().any(|earlier| earlier.kind == kind) {
+            return Err(Error::new(field.span(), format!("duplicate field `{field}`")));
+        }
         let list;
         let braces = braced!(list in input);
-        let mut all: Vec<Trigger> = Vec::new();
-        for trigger in Punctuated::<Trigger, Token![,]>::parse_terminated(&list)? {
+        if list.is_empty() {
+            return Err(Error::new(braces.span.join(), kind.forms()));
+        }
+        while !list.is_empty() {
+            let trigger = Trigger::parse(kind, &list)?;
+            if !list.is_empty() {
+                list.parse::<Token![,]>()?;
+            }
             if all.iter().any(|earlier| earlier.clashes_with(&trigger)) {
                 return Err(Error::new_spanned(&trigger.function, "these keys already have a trigger"));
             }
@@ -121,12 +175,10 @@ impl Parse for Triggers {
             }
         }
         // A pattern means the first trigger that has it. Derived tables have a status of their own.
-        all.sort_by_key(|trigger| !trigger.tables.is_empty());
-        if all.is_empty() { Err(Error::new(braces.span.join(), FORMS)) } else { Ok(Triggers(all)) }
+        all.sort_by_key(|trigger| (trigger.kind, !trigger.tables.is_empty()));
+        Ok(())
     }
-}
 
-impl Triggers {
     /// Returns the items that define the triggers as `OUTBOARD_TRIGGERS` and their tables, and replaces
     /// the commands with those that also run the catch-up.
     pub(crate) fn expand(&self, base: &Path, commands: &mut Option<Commands>) -> TokenStream {
@@ -136,24 +188,33 @@ impl Triggers {
         let layout = quote!(<OutboardExtension as ::outboard_sdk::extension::definition::Extension>::LAYOUT);
         let own = commands.replace(Commands::Shared(syn::parse_quote!(OUTBOARD_WITH_CATCH_UP)));
         let (mut constants, mut declared) = (Vec::new(), Vec::new());
-        for (trigger, Trigger { function, patterns, revision, tables, own_tables, definitions }) in
+        for (trigger, Trigger { kind, function, patterns, revision, tables, own_tables, definitions }) in
             self.0.iter().enumerate()
         {
+            let (variant, constant) = match kind {
+                Kind::Derives => (quote!(Derives), quote!(DerivedTable)),
+                Kind::OnWrite => (quote!(OnWrite), quote!()),
+                Kind::OnChange => (quote!(OnChange), quote!(Derived)),
+            };
             constants.extend(tables.values().zip(0_u32..).map(|(Field { attrs, vis, ident, ty, .. }, position)| {
-                let value = quote!(#sdk::Derived::declared(#layout, #trigger, #position));
-                quote!(#(#attrs)* #vis const #ident: #sdk::Derived<#ty> = #value;)
+                let value = quote!(#sdk::#constant::declared(#layout, #trigger, #position));
+                quote!(#(#attrs)* #vis const #ident: #sdk::#constant<#ty> = #value;)
             }));
             let (name, revision) = (last_name(function), optional(revision.as_ref().map(Expr::to_token_stream)));
             let tables = tables.iter().map(|(name, Field { ty, .. })| {
                 let written: String = ty.to_token_stream().to_string().split_whitespace().collect();
-                quote!((#name, #sdk::definition::table_hash::<#ty>(#written)))
+                match kind {
+                    Kind::Derives => quote!((#name, <#ty as #sdk::Contributed>::HASH)),
+                    Kind::OnWrite | Kind::OnChange => quote!((#name, #sdk::definition::table_hash::<#ty>(#written))),
+                }
             });
             let own_tables = own_tables.as_ref().map_or(quote!(0..0), Expr::to_token_stream);
             let definitions = definitions.as_ref().map(|table| (last_name(table), table));
             let definitions = optional(definitions.map(|(name, number)| quote!((#name, #number))));
             declared.push(quote! {
                 #sdk::definition::Declared {
-                    name: #name, patterns: &[#(#patterns),*], run: #function, revision: #revision,
+                    name: #name, patterns: &[#(#patterns),*], revision: #revision,
+                    function: #sdk::definition::Function::#variant(#function),
                     tables: &[#(#tables),*], own_tables: #own_tables, definitions: #definitions,
                 }
             });
@@ -170,6 +231,11 @@ impl Triggers {
 
 #[cfg(test)]
 mod tests {
+    fn assert_refused(written: &str, expected: &str) {
+        let error = syn::parse_str::<crate::engine::Engine>(written).err().expect(written).to_string();
+        assert!(error.contains(expected), "{written}: {error}");
+    }
+
     #[test]
     fn a_malformed_trigger_is_explained() {
         for (written, expected) in [
@@ -185,8 +251,12 @@ mod tests {
             ("{ f: { keys: watches, derives: { A: Counter } }, watches => g }", "already have a trigger"),
             (r#"{ "a" => f, g: { keys: ["b", "a"] } }"#, "already have a trigger"),
         ] {
-            let error = syn::parse_str::<super::Triggers>(written).err().expect(written).to_string();
-            assert!(error.contains(expected), "{written}: {error}");
+            assert_refused(&format!("on_change: {written}"), expected);
         }
+        assert_refused("derives: { f }", "tables: { TOTALS: Sums<String> }");
+        assert_refused("derives: { f: { keys: watches, derives: { A: Counter } } }", "`tables`");
+        assert_refused("on_write: { f: { keys: watches, tables: { A: Counter } } }", "belongs into `derives`");
+        assert_refused("on_write: { watches => f }, derives: { watches => g }", "already have a trigger");
+        assert_refused(r#"on_write: { "a" => f }, on_write: { "b" => g }"#, "duplicate field `on_write`");
     }
 }

@@ -17,6 +17,28 @@ const SDK_TABLES: std::ops::Range<u32> = 999_999_900..1_000_000_000;
 pub(crate) const DERIVED_TABLES: std::ops::Range<u32> = 1_060_000_000..1_070_000_000;
 const INDEXED: u32 = crate::indexed(0);
 
+/// Whose data a table has.
+#[derive(Copy, Clone, Eq, PartialEq, Debug)]
+pub(crate) enum Owner {
+    Base,
+    Extension,
+    /// Timers, the progress of triggers, derived tables and the like.
+    Sdk,
+}
+
+impl Owner {
+    /// Takes the node's number for a table.
+    pub(crate) fn of(stored: u32) -> Owner {
+        match stored & !INDEXED {
+            ..FIRST_RANGE => Owner::Base,
+            number if number < FIRST_RANGE + RANGES * RANGE_TABLES && number % RANGE_TABLES < OWN_TABLES => {
+                Owner::Extension
+            }
+            _ => Owner::Sdk,
+        }
+    }
+}
+
 /// Translates between the numbers by which an engine names its tables and those of the node.
 #[derive(Copy, Clone, Eq, PartialEq, Debug, Default)]
 pub(crate) struct TableRange {

@@ -12,6 +12,7 @@ use crate::guest::ExportedEngine;
 use crate::reply::{KeptError, encode};
 use crate::shape::KeyPositions;
 use crate::store::{Store, View};
+use crate::triggers::guard;
 use crate::waiting::Wait;
 
 /// On whose behalf a store or view accesses the tables.
@@ -102,6 +103,7 @@ impl Scope<'_> {
         if let Some(trace) = self.trace {
             trace.has_effects.set(true);
             trace.has_written_own.set(trace.has_written_own.get() || self.tables.is_extension());
+            guard::on_own_write(table);
         }
         self.tables.stored(table)
     }

@@ -30,6 +30,12 @@ pub trait Backend {
     /// that has ended it; nothing is kept then.
     fn transaction(&mut self, calls: Vec<Call>) -> Result<Vec<Done>, (usize, Stop)>;
 
+    /// Runs a command that examines derived tables, with the highest limits, and discards all that it
+    /// does. Returns `None` if the engine has no such tables, or if the command exceeds a limit.
+    fn examine(&mut self, _: Call) -> Option<Result<Vec<u8>, Stop>> {
+        None
+    }
+
     /// The commands that follow have the default limits of a cluster, or else the tight ones.
     fn set_limits(&mut self, _are_full: bool) {}
 

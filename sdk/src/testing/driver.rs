@@ -1,6 +1,7 @@
 //! Plays the parts of a cluster around an engine: its clients, their transactions, and its clock.
 
 mod clock;
+mod derived;
 mod timers;
 
 use std::collections::{BTreeMap, VecDeque};
@@ -33,6 +34,7 @@ pub struct Driver {
     pub(super) clients: Clients,
     /// Whether `.wait` has advanced an engine's clock without its housekeeping or its timers.
     pub(super) has_skipped_housekeeping: bool,
+    compared: derived::Compared,
 }
 
 /// What the clients are doing. The client without a name has the empty one.
@@ -78,6 +80,7 @@ impl Default for Driver {
             caller: Some(Caller::User("default".to_owned())),
             clients: Clients::default(),
             has_skipped_housekeeping: false,
+            compared: derived::Compared::default(),
         }
     }
 }
@@ -177,7 +180,7 @@ impl Driver {
         result
     }
 
-    fn next_entry(&mut self) {
+    pub(super) fn next_entry(&mut self) {
         self.moment.index += 1;
         self.moment.seed = Random::new(self.moment.index).next_u64();
     }

@@ -29,11 +29,23 @@ pub struct MemoryTables {
     reported_layouts: Vec<Layout>,
 }
 
+/// The changed keys and the effects of the last command, and the layouts of all.
+pub(super) struct Reports(Vec<Vec<u8>>, Effects, Vec<Layout>);
+
 impl MemoryTables {
     /// Prepares for the next command: forgets what the last one has reported.
     pub fn begin(&mut self) {
         self.changed.clear();
         self.effects = Effects::default();
+    }
+
+    /// Takes what commands have reported, until [`MemoryTables::restore_reports`] puts it back.
+    pub(super) fn take_reports(&mut self) -> Reports {
+        Reports(std::mem::take(&mut self.changed), std::mem::take(&mut self.effects), self.reported_layouts.clone())
+    }
+
+    pub(super) fn restore_reports(&mut self, Reports(changed, effects, layouts): Reports) {
+        (self.changed, self.effects, self.reported_layouts) = (changed, effects, layouts);
     }
 
     /// The events, messages, wakes and the wait of the last command.

@@ -170,6 +170,21 @@ impl Backend for TestEngine {
         self.sizes = if are_full { Sizes::FULL } else { Sizes::TIGHT };
     }
 
+    fn examine(&mut self, call: Call) -> Option<Result<Vec<u8>, Stop>> {
+        self.engine.enter();
+        if !crate::triggers::has_derived_tables() {
+            return None;
+        }
+        // A test may still ask what the last command has done.
+        let (last, least_fuel) = (self.tables.take_reports(), self.least_fuel);
+        let mut usage = Usage::new(true, Replies::Valid, Sizes::FULL);
+        let answer = self.attempt(call, &mut usage);
+        self.tables.discard();
+        self.tables.restore_reports(last);
+        (self.least_fuel, self.watches) = (least_fuel, Default::default());
+        usage.exceeded.is_none().then(|| answer.map_err(Stop::Failed)?.map_err(Stop::Rejected))
+    }
+
     fn kind(&self, words: &[Vec<u8>]) -> Option<Kind> {
         self.command(words).map(|command| Kind { writes: command.writes(), waits: command.waits() })
     }

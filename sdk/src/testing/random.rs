@@ -174,6 +174,8 @@ impl RandomTest {
             };
             done.push(drawn.clone());
             steps.push(Step { command, reply });
+            let compare = |engine: &mut TestEngine| engine.drive(|driver, engine| driver.compare_derived(engine, true));
+            let problem = problem.or_else(|| compare(&mut engine).err().map(Problem::into_text));
             why = problem.or_else(|| violation(&mut engine, &steps, invariant));
         }
         why.map(|why| Counterexample { sequence: done, steps, why })

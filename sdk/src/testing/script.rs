@@ -46,9 +46,10 @@ impl fmt::Display for ScriptError {
 /// Runs a script up to its first line that fails.
 pub fn play(driver: &mut Driver, backend: &mut dyn Backend, script: &str) -> Result<(), Box<ScriptError>> {
     let script = script.strip_prefix('\u{feff}').unwrap_or(script);
+    let is_blank = |line: &str| line.is_empty() || line.starts_with('#');
     let mut lines = (1..).zip(script.lines().map(str::trim)).peekable();
     while let Some((number, line)) = lines.next() {
-        if line.is_empty() || line.starts_with('#') {
+        if is_blank(line) {
             continue;
         }
         let is_directive = DIRECTIVES.contains(&first_word(line).0);
@@ -79,6 +80,10 @@ pub fn play(driver: &mut Driver, backend: &mut dyn Backend, script: &str) -> Res
         let received = received.lines().map(str::trim).collect::<Vec<_>>().join("\n");
         if received != expected {
             return error(cause, Some([expected, received]), detail);
+        }
+        let is_last = lines.clone().all(|(_, line)| is_blank(line));
+        if let Err(problem) = driver.compare_derived(backend, is_last) {
+            return error(Cause::Engine, None, Some(problem.into_text()));
         }
     }
     Ok(())

@@ -118,10 +118,15 @@ fn pack(out: &mut Vec<u8>, part: &[u8]) {
     out.extend(part);
 }
 
-pub(super) fn name_key(database: u32, name: &[Vec<u8>]) -> Vec<u8> {
+pub(crate) fn name_key(database: u32, name: &[Vec<u8>]) -> Vec<u8> {
     let mut key = [&b"n"[..], &database.to_be_bytes()].concat();
     name.iter().for_each(|word| pack(&mut key, word));
     key
+}
+
+/// The words in the key of a name. There are none if it is empty.
+pub(crate) fn name_words(key: &[u8]) -> Vec<Vec<u8>> {
+    unpacked(key.get(1 + size_of::<u32>()..).unwrap_or_default()).collect()
 }
 
 /// Adds a timer behind all others of its time. No other timer may have its name.
@@ -138,7 +143,7 @@ pub(super) fn add(store: &mut Store<'_>, queue: Queue, at_ms: u64, timer: &Timer
 }
 
 /// Removes the timer with this name. Returns whether there was one.
-pub(super) fn cancel(store: &mut Store<'_>, name: &[u8]) -> bool {
+pub(crate) fn cancel(store: &mut Store<'_>, name: &[u8]) -> bool {
     let Some(key) = store.get(TIMERS, name) else { return false };
     let queue = if key[0] == Queue::Failed as u8 { Queue::Failed } else { Queue::Pending };
     let head = Head::load(&store.view(), queue).expect(WRITTEN_HERE);

@@ -16,6 +16,7 @@ use crate::guest::limits::unwrap;
 use crate::housekeeping::running;
 use crate::reply::encode;
 use crate::store::{Moment, ReadAccess, Store, View};
+use crate::triggers::bound::Binding;
 use crate::triggers::journal;
 use crate::{Set, log};
 
@@ -108,7 +109,8 @@ pub(crate) fn step(store: &mut Store<'_>, mut args: Args) -> Result<Vec<u8>> {
         let is_wanted = |next: &Next| next.place.at_ms <= now_ms && only.as_ref().is_none_or(|id| *id == next.id());
         let Some(next) = Next::of(&store.view(), queue).filter(is_wanted) else { break };
         next.remove(store, queue);
-        match run(store, engine, &next, seeds.next_u64(), reports_keys) {
+        let seed = seeds.next_u64();
+        match while_bound(store, &next, |store| run(store, engine, &next, seed, reports_keys)) {
             Ran::Done => {}
             Ran::ChangedAnyKey => drop(changed_databases.insert(next.timer.database)),
             Ran::Rejected(error) => next.postpone(store, error.text()),
@@ -146,6 +148,23 @@ enum Ran {
     Rejected(Error),
     /// It has failed, and the node has to undo its effects.
     Incomplete(Error),
+}
+
+/// Runs a timer, unless it is bound to a key that no longer derives it.
+fn while_bound(store: &mut Store<'_>, next: &Next, run: impl FnOnce(&mut Store<'_>) -> Ran) -> Ran {
+    let Some(binding) = Binding::of(&next.timer.name) else { return run(store) };
+    let scope = on(store.scope(), next.tables);
+    let context = Context { database: next.timer.database, ..Context::default() };
+    let Some(timer) = binding.timer(&store.view().within(scope).with_context(context)) else { return Ran::Done };
+    let ran = run(store);
+    if let Ran::Rejected(_) | Ran::Incomplete(_) = ran {
+        return ran;
+    }
+    if let Err(error) = journal::deliver(store) {
+        return Ran::Incomplete(error);
+    }
+    let ended = binding.check_ended(&store.view().within(scope).with_context(context), &timer);
+    ended.map_or_else(Ran::Incomplete, |()| ran)
 }
 
 fn run(

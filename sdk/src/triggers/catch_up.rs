@@ -1,17 +1,18 @@
-//! The calls that a watch still needs: a reset, the keys in its queues, and a scan of the base's keys.
+//! The calls that a watch still needs: a reset, the keys in its queues, a scan of the base's keys, and
+//! their [`check`] after a switch of the engine.
 //!
 //! A call is taken from the stored progress before it runs, and is queued as failed if it fails. The
 //! progress is never held during a call, because the trigger may change it.
 
 use std::collections::VecDeque;
 
-use super::Event;
 use super::call::{self, Budget};
 use super::stored::{Chain, Progress, Queue, Stage, StoredEvent};
 use super::watches::Watched;
+use super::{Event, check, keys};
 use crate::error::{Error, Result};
 use crate::log;
-use crate::store::{Pair, ReadAccess, Store, View, after_prefix};
+use crate::store::{Pair, ReadAccess, Store, View};
 
 /// Number of keys that a scan reads at once. Their records may be long.
 const PAGE_KEYS: u32 = 32;
@@ -24,6 +25,8 @@ pub(super) enum Call {
 /// What a watch has for a step.
 enum Next {
     Call(Call, Chain),
+    /// These keys are to be checked.
+    Check(Vec<Vec<u8>>),
     /// Its progress has changed without a call.
     Advanced,
     Nothing,
@@ -41,7 +44,10 @@ struct Page {
 /// When a watch next has work, in milliseconds since 1970.
 pub(super) fn due_ms(view: &View<'_>, watch: &Watched) -> Option<u64> {
     let progress = Progress::load(view, watch)?;
-    if progress.is_current(view, watch) { progress.due_ms(view.now_ms()) } else { Some(view.now_ms()) }
+    if !progress.is_current(view, watch) || check::is_due(view, watch, &progress) {
+        return Some(view.now_ms());
+    }
+    progress.due_ms(view.now_ms())
 }
 
 /// Makes the calls of a watch that are due, as far as the budget goes.
@@ -50,6 +56,7 @@ pub(super) fn advance(store: &mut Store<'_>, watch: &Watched, budget: &mut Budge
     while budget.is_left() {
         match take(store, watch, &mut page)? {
             Next::Call(call, cause) => attempt(store, watch, &call, &cause, budget)?,
+            Next::Check(keys) => check::check(store, watch, &keys, budget),
             Next::Advanced => budget.spend(0, 4),
             Next::Nothing => break,
         }
@@ -64,6 +71,13 @@ pub(super) fn skip(store: &mut Store<'_>, watch: &Watched, reason: &str) -> Resu
         match take(store, watch, &mut page)? {
             Next::Call(call, _) => {
                 on_failure(store, watch, &call, reason);
+                break;
+            }
+            Next::Check(keys) => {
+                // One of them may be at fault. The others succeed when they are repeated.
+                for key in keys {
+                    on_failure(store, watch, &Call::Key(key, StoredEvent::new(Event::Existing, &[])), reason);
+                }
                 break;
             }
             Next::Advanced => {}
@@ -127,7 +141,12 @@ fn take(store: &mut Store<'_>, watch: &Watched, page: &mut Page) -> Result<Next>
     }
     let now_ms = store.now_ms();
     if progress.due_ms(now_ms).is_none_or(|due_ms| due_ms > now_ms) {
-        return Ok(Next::Nothing);
+        if !check::is_due(&store.view(), watch, &progress) {
+            return Ok(Next::Nothing);
+        }
+        let keys = check::next_keys(&store.view(), watch, &mut progress)?;
+        progress.save(store, watch);
+        return Ok(Next::Check(keys));
     }
     let queued = [Queue::Waiting, Queue::Expired].into_iter().find(|queue| progress.queued(*queue) > 0);
     let of_key = |(key, event)| Call::Key(key, event);
@@ -165,24 +184,17 @@ fn take(store: &mut Store<'_>, watch: &Watched, page: &mut Page) -> Result<Next>
 
 /// Moves the scan on, and returns the key that it has passed if that matches.
 fn scan(store: &mut Store<'_>, watch: &Watched, progress: &mut Progress, page: &mut Page) -> Result<Option<Vec<u8>>> {
-    let Some(table) = watch.part.key_table(watch.database) else {
+    if watch.part.key_table(watch.database).is_none() {
         return scan_by_command(store, watch, progress).map(|()| None);
-    };
+    }
     if page.keys.is_empty() || page.cursor != progress.cursor {
-        let (view, cursor) = (watch.part.base().view(store), &progress.cursor);
-        let read = |prefix: &Vec<u8>| {
-            let end = after_prefix(prefix);
-            let is_ahead = end.as_ref().is_none_or(|end| cursor < end);
-            is_ahead.then(|| view.scan(table, cursor.max(prefix), end.as_deref(), PAGE_KEYS))
-        };
-        let records = watch.prefixes.iter().filter_map(read).find(|records| !records.is_empty());
-        page.keys = records.into_iter().flatten().map(|(key, _)| key).collect();
+        page.keys = keys::page(&store.view(), watch, &progress.cursor, PAGE_KEYS)?.keys.into();
     }
     let Some(key) = page.keys.pop_front() else {
         (progress.stage, progress.cursor) = (Stage::Done, Vec::new());
         return Ok(None);
     };
-    page.cursor = [&key[..], &[0]].concat();
+    page.cursor = keys::after(&key);
     progress.cursor.clone_from(&page.cursor);
     progress.scanned += 1;
     Ok(watch.accepts(&key).then_some(key))
@@ -190,12 +202,10 @@ fn scan(store: &mut Store<'_>, watch: &Watched, progress: &mut Progress, page: &
 
 /// Queues the matching keys of the next page of the base's SCAN.
 fn scan_by_command(store: &mut Store<'_>, watch: &Watched, progress: &mut Progress) -> Result<()> {
-    let cursor = if progress.cursor.is_empty() { b"0" } else { &progress.cursor[..] };
-    let (cursor, keys): (Vec<u8>, Vec<Vec<u8>>) = watch.part.base().read(store, ("SCAN", cursor, "COUNT", 4))?;
+    let keys::Page { keys, next } = keys::page(&store.view(), watch, &progress.cursor, 4)?;
     progress.scanned += keys.len() as u64;
-    let matches = |key: &&Vec<u8>| watch.prefixes.iter().any(|prefix| key.starts_with(prefix)) && watch.accepts(key);
     let event = &StoredEvent::new(Event::Existing, &[]);
-    keys.iter().filter(matches).for_each(|key| progress.push(store, Queue::Waiting, key, event));
-    (progress.stage, progress.cursor) = if cursor == b"0" { (Stage::Done, Vec::new()) } else { (Stage::Scan, cursor) };
+    keys.iter().filter(|key| watch.matches(key)).for_each(|key| progress.push(store, Queue::Waiting, key, event));
+    (progress.stage, progress.cursor) = next.map_or((Stage::Done, Vec::new()), |cursor| (Stage::Scan, cursor));
     Ok(())
 }

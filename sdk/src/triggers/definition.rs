@@ -1,11 +1,11 @@
-//! What `on_change` declares, and how that becomes a part of an extension.
+//! What `derives`, `on_write` and `on_change` declare, and how that becomes a part of an extension.
 
 use std::ops::Range;
 
 use super::blocks::BLOCK_TABLES;
 use super::journal::{self, Runtime};
 use super::watches::Watched;
-use super::{Derivable, Trigger, deliver, pace};
+use super::{Derivable, Derive, Trigger, bound, check, compare, deliver, pace};
 use crate::args::Args;
 use crate::call::{AnyReply, FromReply};
 use crate::context::Context;
@@ -31,14 +31,25 @@ pub const fn table_hash<T: Derivable>(written: &str) -> u64 {
     if T::HASH == type_hash("custom", &[]) { type_hash(written, &[]) } else { T::HASH }
 }
 
-/// A function in `on_change`, with its patterns or with the named watches.
+/// The function of a trigger, by the field of the macro that lists it.
+#[derive(Copy, Clone)]
+pub enum Function {
+    /// It lists what a key contributes to derived tables.
+    Derives(Derive),
+    /// It gets each change of a key, and nothing else.
+    OnWrite(Trigger),
+    /// It also gets the keys that exist, and keeps its data up to date itself.
+    OnChange(Trigger),
+}
+
+/// A trigger, with its patterns or with the named watches.
 pub struct Declared {
     /// The name of the function.
     pub name: &'static str,
     /// In order. There are none for the named watches.
     pub patterns: &'static [&'static str],
     /// The function.
-    pub run: Trigger,
+    pub function: Function,
     /// `None` in the short form.
     pub revision: Option<u32>,
     /// The name and the hash of each table that the SDK keeps for it, in order.
@@ -59,13 +70,46 @@ impl Declared {
     }
 
     pub(super) fn derives(&self) -> bool {
-        !self.tables.is_empty() || !self.own_tables.is_empty()
+        self.has_block() || !self.own_tables.is_empty()
+    }
+
+    /// Whether it is in `derives`.
+    pub(super) const fn is_function(&self) -> bool {
+        matches!(self.function, Function::Derives(_))
+    }
+
+    /// Whether it is in `on_write`.
+    pub(super) fn gets_only_writes(&self) -> bool {
+        matches!(self.function, Function::OnWrite(_))
+    }
+
+    /// Whether it gets the events that have no key.
+    pub(super) fn is_told_of_rebuilds(&self) -> bool {
+        !self.has_block() && !self.gets_only_writes()
+    }
+
+    /// The number of tables that the SDK keeps for each of its watches, with that of the receipts.
+    pub(super) const fn block_tables(&self) -> u8 {
+        self.tables.len() as u8 + self.is_function() as u8
+    }
+
+    pub(super) fn has_block(&self) -> bool {
+        self.block_tables() > 0
+    }
+
+    /// Its word in the line `kind` of the description.
+    fn kind(&self) -> Option<&'static str> {
+        match self.function {
+            Function::Derives(_) => Some("function"),
+            Function::OnWrite(_) => Some("writes"),
+            Function::OnChange(_) => self.has_block().then_some("difference"),
+        }
     }
 
     /// Whether its pattern alone identifies it, as in engines of contract 0.5. Those engines and
     /// later ones continue each other's progress.
     pub(super) fn is_plain(&self) -> bool {
-        self.patterns.len() <= 1 && self.tables.is_empty() && self.revision.is_none_or(|revision| revision == 1)
+        self.patterns.len() <= 1 && self.is_told_of_rebuilds() && self.revision.is_none_or(|revision| revision == 1)
     }
 
     /// The key of the record that the node removes when this trigger leaves or returns. It differs
@@ -75,6 +119,9 @@ impl Declared {
         if !self.is_plain() {
             text(&mut identity, format_args!("\0{} {}", self.patterns.len(), self.revision.unwrap_or(1)));
             self.tables.iter().for_each(|(name, hash)| text(&mut identity, format_args!(" {name} {hash}")));
+        }
+        if !matches!(self.function, Function::OnChange(_)) {
+            identity.extend(self.kind());
         }
         match (self.is_fixed(), self.is_plain()) {
             (true, _) => format!("@{:016x}", stable_hash(identity.as_bytes())),
@@ -99,21 +146,31 @@ impl Triggers {
     /// The triggers of an extension of the engine `B`.
     pub const fn new<B: ExportedEngine>(declared: &'static [Declared], commands: &'static [Command]) -> Triggers {
         let base = first_base::<B>();
-        assert!(B::REPORTS_KEYS, "`on_change` needs a base that declares `reports_keys: true`");
+        assert!(B::REPORTS_KEYS, "a trigger needs a base that declares `reports_keys: true`");
         assert!(
             B::KEY_TABLE.is_some() || has(base.commands, "SCAN"),
-            "`on_change` needs a base that can list its keys: give it a `key_table`, or a command SCAN"
+            "a trigger needs a base that can list its keys: give it a `key_table`, or a command SCAN"
         );
         assert!(
             has(commands, name::RUN) == has(commands, name::DUE),
             "an extension defines both HOUSEKEEPING and HOUSEKEEPING-DUE, or none of them"
         );
         let mut rest = declared;
-        while let [Declared { tables, .. }, later @ ..] = rest {
-            assert!(tables.len() <= BLOCK_TABLES as usize, "a trigger derives at most 20 tables");
+        while let [first, later @ ..] = rest {
+            let tables = first.tables.len() + first.is_function() as usize;
+            assert!(
+                tables <= BLOCK_TABLES as usize,
+                "a trigger has at most 19 tables in `derives`, or 20 in `on_change`"
+            );
             rest = later;
         }
-        let runtime = Runtime { note: journal::note, deliver: deliver::after_command };
+        let runtime = Runtime {
+            note: journal::note,
+            deliver: deliver::after_command,
+            bound_timer: bound::find,
+            sample: check::sample,
+            compare: compare::compare,
+        };
         Triggers { declared, commands, base, databases: B::DATABASES, key_table: B::KEY_TABLE, runtime }
     }
 
@@ -143,6 +200,7 @@ impl Triggers {
             let (key, edition) = (declared.visit_key(), revision.map_or(format!("v{version}"), |it| it.to_string()));
             let tables: String = tables.iter().flat_map(|(name, _)| [" ", name]).collect();
             line(out, format_args!("trigger {key} {name} {edition}{tables}"));
+            declared.kind().inspect(|kind| line(out, format_args!("kind {kind}")));
             if !own_tables.is_empty() {
                 line(out, format_args!("derives {} {}", own_tables.start, own_tables.end));
             }
@@ -158,6 +216,8 @@ const fn hook(name: &'static str, run: Handler) -> Command {
 
 fn housekeeping(store: &mut Store<'_>, _: Args) -> Result<Vec<u8>> {
     let part = Part::of_hook(store.scope());
+    // If all parts run together, the base may just have removed keys, which makes work due.
+    journal::deliver(store)?;
     let is_own_due = part.own_due_ms(&store.view())?.is_some_and(|due_ms| due_ms <= store.now_ms());
     if let Some(own) = part.own_hook(name::RUN).filter(|_| is_own_due) {
         own.apply(store, Vec::new())?;
@@ -232,6 +292,24 @@ impl Part {
 
     pub(super) fn key_table(self, database: u32) -> Option<u32> {
         self.triggers.key_table.map(|of| of(database))
+    }
+
+    /// The database whose keys a table of the base has.
+    pub(super) fn database_of_keys(self, table: u32) -> Option<u32> {
+        (0..self.databases()).find(|database| self.key_table(*database) == Some(table))
+    }
+
+    /// Whether the selected database has a key. It is true if the base cannot tell.
+    pub(super) fn has_key(self, view: &View<'_>, key: &[u8]) -> bool {
+        self.base().read(view, ("EXISTS", key)).unwrap_or(true)
+    }
+
+    /// Like [`Part::has_key`] for a view at the time 0, when no key has expired.
+    pub(super) fn has_record(self, view: &View<'_>, key: &[u8]) -> bool {
+        match self.key_table(view.context().database) {
+            Some(table) => self.base().view(view).get(table, key).is_some(),
+            None => self.has_key(view, key),
+        }
     }
 
     /// The number of keys in the selected database, or 0 if the base cannot tell.

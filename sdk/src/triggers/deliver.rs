@@ -48,7 +48,11 @@ struct Delivery<'a> {
 }
 
 impl Delivery<'_> {
-    fn run(&mut self, store: &mut Store<'_>, Journal { keys, databases, mut added, is_late }: Journal) -> Result<()> {
+    fn run(&mut self, store: &mut Store<'_>, journal: Journal) -> Result<()> {
+        let Journal { keys, databases, mut added, is_late, refusal } = journal;
+        if let Some(error) = refusal {
+            return Err(error);
+        }
         for (database, change) in databases {
             for watch in watches::current(&store.view()).all.iter().filter(|watch| watch.database == database) {
                 watch.enter(store, |store| self.on_database(store, watch, change))?;

@@ -6,12 +6,13 @@
 use std::cell::{Cell, RefCell};
 use std::rc::Rc;
 
+use super::bound::{self, Binding};
 use super::definition::Part;
 use super::watches::{self, Watched};
 use crate::Map;
-use crate::error::Result;
+use crate::error::{Error, Result};
 use crate::hooks::name;
-use crate::store::{ReadAccess, Store};
+use crate::store::{ReadAccess, Store, View};
 
 /// Triggers run in the step of housekeeping that removes expired data only if that is less late
 /// than this, in milliseconds. So if a trigger makes the step fail, a later attempt gets past it.
@@ -26,9 +27,12 @@ pub(crate) enum Report<'a> {
 }
 
 /// The functions that only an engine with triggers links.
-pub(super) struct Runtime {
+pub(crate) struct Runtime {
     pub(super) note: fn(&Store<'_>, Report<'_>),
     pub(super) deliver: fn(&mut Store<'_>) -> Result<()>,
+    pub(super) bound_timer: fn(&View<'_>, Part, &Binding) -> Option<bound::Timer>,
+    pub(crate) sample: fn(&mut Store<'_>) -> Result<String>,
+    pub(crate) compare: fn(&mut Store<'_>) -> Result<u64>,
 }
 
 /// The changes for which no trigger has run yet.
@@ -40,6 +44,8 @@ pub(super) struct Journal {
     pub(super) added: Vec<Rc<Watched>>,
     /// Whether some data has expired more than [`PROMPT_MS`] ago.
     pub(super) is_late: bool,
+    /// The error with which the command has to fail, because it has broken a rule.
+    pub(super) refusal: Option<Error>,
 }
 
 pub(super) struct KeyChange {
@@ -73,6 +79,16 @@ pub(super) fn take() -> Option<Journal> {
     JOURNAL.take()
 }
 
+/// Replaces the journal with one that was taken.
+pub(super) fn restore(journal: Option<Journal>) {
+    JOURNAL.set(journal);
+}
+
+/// The functions of triggers, while a command of an engine that has some writes.
+pub(crate) fn runtime() -> Option<&'static Runtime> {
+    RUNTIME.get()
+}
+
 /// Whether the running command may have made changes that this watch has yet to see.
 pub(super) fn is_ahead_of(watch: &Watched) -> bool {
     let is_written = |((database, key), change): (&(u32, Vec<u8>), &KeyChange)| {
@@ -95,6 +111,8 @@ impl Drop for Close {
         RUNTIME.set(None);
         IS_DELIVERING.set(false);
         EXPIRED_MS.set(None);
+        #[cfg(not(target_family = "wasm"))]
+        super::guard::reset();
         if JOURNAL.with_borrow(Option::is_some) {
             take();
         }

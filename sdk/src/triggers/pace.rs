@@ -14,7 +14,7 @@ use super::call::Budget;
 use super::definition::Part;
 use super::stored::{self, TABLE};
 use super::watches::{self, Watched};
-use super::{catch_up, deliver};
+use super::{bound, catch_up, deliver};
 use crate::error::Result;
 use crate::store::{ReadAccess, Store, View};
 
@@ -61,13 +61,14 @@ fn work(view: &View<'_>, part: Part) -> Vec<(u64, Rc<Watched>)> {
 
 /// When the next step is due, in milliseconds since 1970.
 pub(super) fn due_ms(view: &View<'_>, part: Part) -> Option<u64> {
-    let garbage_ms = stored::has_garbage(view, part).then(|| view.now_ms());
+    let garbage_ms = (stored::has_garbage(view, part) || bound::has_garbage(view)).then(|| view.now_ms());
     garbage_ms.or_else(|| work(view, part).into_iter().map(|(due_ms, _)| due_ms).min())
 }
 
 /// Takes a step if one is due.
 pub(super) fn step(store: &mut Store<'_>, part: Part) -> Result<()> {
     stored::remove_garbage(store, part);
+    bound::remove_garbage(store);
     let now_ms = store.now_ms();
     let mut due: Vec<_> = work(&store.view(), part).into_iter().filter(|(due_ms, _)| *due_ms <= now_ms).collect();
     let mut pace = Pace::load(&store.view());

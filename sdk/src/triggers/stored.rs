@@ -4,12 +4,15 @@
 //! | --- | --- |
 //! | empty | the named watches: a list of database, name and prefixes |
 //! | `@` and a name | the *visit* of a trigger, which the node removes when the trigger leaves or returns |
+//! | `d`, database, name | the settings of a named watch |
+//! | `e`, the key of a visit | the last switch of the engine: see `check.rs` |
 //! | `g`, id | the queue with this id is garbage, and has been removed up to this key |
 //! | `l` | the keys of the visits of the fixed triggers, once no other one has a progress |
 //! | `n` | the last id of a visit or a queue |
 //! | `p`, database, `f` or `n`, name | the [`Progress`] of a fixed or a named watch |
 //! | `q`, id, a client's key | an event that waits: empty for `Existing`, 1 for `Expired`, or 2, a name, 255 and a [`Chain`] |
 //! | `s` | see `pace.rs` |
+//! | `t`, database | see `bound.rs` |
 //!
 //! Numbers in keys are big-endian. Values have the compact encoding of [`Field`]. The node reads
 //! the progress too (`sdk/tables/src/progress.rs`).
@@ -17,10 +20,10 @@
 //! The progress of a watch counts only if it has the present visit of its trigger. A queue gets a
 //! new id whenever it was empty, because a store on disk is slow to skip removed records.
 
-use super::Event;
 use super::blocks::{self, Block};
 use super::definition::Part;
 use super::watches::Watched;
+use super::{Event, bound, check};
 use crate::rows::{Encoding::Compact, Field};
 use crate::store::{Pair, ReadAccess, Store, View, after_prefix};
 
@@ -77,6 +80,16 @@ pub(super) enum Stage {
     Done = 2,
 }
 
+/// How far a watch has compared its tables with the keys, since a switch of the engine.
+#[derive(Copy, Clone, Eq, PartialEq, Debug, Default)]
+pub(super) enum Check {
+    #[default]
+    Done = 0,
+    Running = 1,
+    /// The watch has begun without the keys that existed, so its tables differ on purpose.
+    Never = 2,
+}
+
 /// The keys for which a trigger still has to run.
 #[derive(Copy, Clone, Eq, PartialEq, Debug)]
 pub(super) enum Queue {
@@ -122,7 +135,7 @@ type Head = (u64, u64, Vec<u8>);
 pub(super) struct Progress {
     visit: u64,
     pub(super) stage: Stage,
-    /// The next key of the scan, or the cursor of the base's SCAN.
+    /// The next key of the scan or the check, or the cursor of the base's SCAN.
     pub(super) cursor: Vec<u8>,
     pub(super) scanned: u64,
     heads: [Head; 3],
@@ -134,6 +147,10 @@ pub(super) struct Progress {
     pub(super) block: Block,
     /// What has caused the catch-up, if triggers have.
     pub(super) chain: Chain,
+    /// The switch of the engine that the check is about. Before format level 8, the record ends before
+    /// this field.
+    pub(super) switch_index: u64,
+    pub(super) check: Check,
 }
 
 type Fields = ((u64, u8, Vec<u8>, u64), [Head; 3], (u8, u64, String));
@@ -155,20 +172,25 @@ impl Progress {
         let ((visit, stage, cursor, scanned), heads, (postponed, retry_ms, error)) = fields;
         let stage = [Stage::Reset, Stage::Scan, Stage::Done][usize::from(stage)];
         let (block, chain) = Field::read(&mut record, Compact).unwrap_or_default();
-        Progress { visit, stage, cursor, scanned, heads, postponed, retry_ms, error, block, chain }
+        let (switch_index, check): (u64, u8) = Field::read(&mut record, Compact).unwrap_or_default();
+        let check = [Check::Done, Check::Running, Check::Never][usize::from(check)];
+        Progress { visit, stage, cursor, scanned, heads, postponed, retry_ms, error, block, chain, switch_index, check }
     }
 
     pub(super) fn save(self, store: &mut Store<'_>, watch: &Watched) {
-        let Progress { visit, stage, cursor, scanned, heads, postponed, retry_ms, error, block, chain } = self;
+        let Progress { visit, stage, cursor, scanned, heads, postponed, retry_ms, error, block, chain, .. } = self;
         let fields: Fields = ((visit, stage as u8, cursor, scanned), heads, (postponed, retry_ms, error));
-        let record = if block.1 == 0 && chain.is_empty() { encode(&fields) } else { encode(&(fields, block, chain)) };
+        let record = match (block.1, chain.is_empty()) {
+            (0, true) => encode(&fields),
+            _ => encode(&(fields, block, chain, (self.switch_index, self.check as u8))),
+        };
         store.put(TABLE, &Progress::key(watch), &record);
     }
 
     /// Replaces the progress of a watch with one at this stage, and empties its derived tables.
     pub(super) fn begin(store: &mut Store<'_>, watch: &Watched, stage: Stage) -> Progress {
         let old = Progress::load(&store.view(), watch).inspect(|_| store.wake(&watch.signal(), u64::MAX));
-        let block = old.unwrap_or_default().release(store, watch.declared().tables.len() as u8);
+        let block = old.unwrap_or_default().release(store, watch.database, watch.declared().block_tables());
         let visit = load(&store.view(), watch.visit_key.as_bytes()).unwrap_or_else(|| {
             let visit = new_id(store);
             store.put(TABLE, watch.visit_key.as_bytes(), &encode(&visit));
@@ -178,20 +200,25 @@ impl Progress {
             }
             visit
         });
-        let progress = Progress { visit, stage, block, ..Progress::default() };
+        let stage = if watch.declared().gets_only_writes() { Stage::Done } else { stage };
+        let switch_index = if watch.declared().has_block() { check::switch_index(&store.view(), watch) } else { 0 };
+        let progress = Progress { visit, stage, block, switch_index, ..Progress::default() };
         progress.clone().save(store, watch);
         progress
     }
 
     pub(super) fn remove(store: &mut Store<'_>, watch: &Watched) {
         let Some(old) = Progress::load(&store.view(), watch) else { return };
-        old.release(store, 0);
+        old.release(store, watch.database, 0);
         store.delete(TABLE, &Progress::key(watch));
         store.wake(&watch.signal(), u64::MAX);
     }
 
     /// Gives up its queues and its derived tables, in exchange for this many empty tables.
-    fn release(self, store: &mut Store<'_>, tables: u8) -> Block {
+    fn release(self, store: &mut Store<'_>, database: u32, tables: u8) -> Block {
+        if self.block.1 > 0 {
+            bound::on_emptied(store, database);
+        }
         for (id, ..) in self.heads.iter().filter(|(_, count, _)| *count > 0) {
             store.put(TABLE, &with_id(b'g', *id, b""), b"");
         }
@@ -209,6 +236,11 @@ impl Progress {
 
     pub(super) fn has_queued(&self) -> bool {
         self.heads.iter().any(|(_, count, _)| *count > 0)
+    }
+
+    /// Whether a key is in one of the queues.
+    pub(super) fn is_queued(&self, view: &View<'_>, key: &[u8]) -> bool {
+        self.heads.iter().any(|(id, count, _)| *count > 0 && view.get(TABLE, &with_id(b'q', *id, key)).is_some())
     }
 
     pub(super) fn has_failed_reset(&self) -> bool {
@@ -313,7 +345,7 @@ fn remove_former(store: &mut Store<'_>, part: Part) {
         let prefix = [b"p", &database.to_be_bytes()[..], b"f"].concat();
         for (key, record) in store.view().prefixed(TABLE, &prefix).collect::<Vec<_>>() {
             if present.iter().all(|watch| watch.name != key[prefix.len()..]) {
-                Progress::decode(&record).release(store, 0);
+                Progress::decode(&record).release(store, database, 0);
                 store.remove(TABLE, &key);
             }
         }

@@ -9,7 +9,7 @@ use std::cell::RefCell;
 use std::rc::Rc;
 
 use super::definition::{Declared, Part};
-use super::{journal, stored};
+use super::{Watch, journal, stored};
 use crate::error::{Error, Result};
 use crate::glob::Glob;
 use crate::store::{ReadAccess, Store, View};
@@ -20,11 +20,13 @@ const WATCHES_MAX: usize = 1_024;
 const NAME_BYTES_MAX: usize = 4 << 10;
 /// Maximum size of the record that has all named watches of an extension, in bytes.
 const RECORD_BYTES_MAX: usize = 512 << 10;
+/// Maximum length of the settings of a watch, in bytes.
+const SETTINGS_BYTES_MAX: usize = 64 << 10;
 
 /// A named or fixed watch in one database.
 pub(super) struct Watched {
     pub(super) part: Part,
-    /// The position of its trigger in `on_change`.
+    /// The position of its trigger among those of the extension.
     pub(super) trigger: usize,
     /// See [`Declared::visit_key`].
     pub(super) visit_key: String,
@@ -61,6 +63,15 @@ impl Watched {
     /// Whether a key that begins with one of the prefixes matches.
     pub(super) fn accepts(&self, key: &[u8]) -> bool {
         self.globs.is_empty() || self.globs.iter().any(|glob| glob.matches(key))
+    }
+
+    /// Whether any key matches.
+    pub(super) fn matches(&self, key: &[u8]) -> bool {
+        self.prefixes.iter().any(|prefix| key.starts_with(prefix)) && self.accepts(key)
+    }
+
+    fn settings_key(&self) -> Vec<u8> {
+        [b"d", &self.database.to_be_bytes()[..], &self.name].concat()
     }
 
     /// The names under which the function is called for a matching key, or for all keys.
@@ -210,8 +221,23 @@ pub(super) fn find(view: &View<'_>, part: Part, name: &[u8]) -> Option<Rc<Watche
     stored::Progress::load(view, &watch).map(|_| watch)
 }
 
+/// Finds the watch of the selected database that has this [name](Watched::name).
+pub(super) fn with_name(view: &View<'_>, part: Part, name: &[u8]) -> Option<Rc<Watched>> {
+    let mut fixed = (0..part.declared().len()).filter_map(|it| Watched::fixed(part, it, view.context().database));
+    fixed.find(|watch| watch.name == name).or_else(|| find(view, part, name))
+}
+
+/// The settings of a named watch, which are empty if it has none.
+pub(super) fn settings(view: &View<'_>, watch: &Watched) -> Vec<u8> {
+    view.get(stored::TABLE, &watch.settings_key()).unwrap_or_default()
+}
+
 /// Stores a named watch of the selected database.
-pub(super) fn add(store: &mut Store<'_>, part: Part, name: Vec<u8>, prefixes: Vec<Vec<u8>>) -> Result<Rc<Watched>> {
+pub(super) fn add(store: &mut Store<'_>, part: Part, watch: Watch) -> Result<Rc<Watched>> {
+    let Watch { name, prefixes, settings, .. } = watch;
+    if settings.len() > SETTINGS_BYTES_MAX {
+        return Err(Error::constant("ERR the settings of a watch have at most 64 KiB"));
+    }
     if prefixes.iter().chain([&name]).any(|word| word.len() > NAME_BYTES_MAX) {
         return Err(Error::constant("ERR a name or prefix of a watch has at most 4 KiB; choose a shorter one"));
     }
@@ -230,10 +256,14 @@ pub(super) fn add(store: &mut Store<'_>, part: Part, name: Vec<u8>, prefixes: Ve
     }
     let watch = Watched::named(part, watch).expect("the extension declares named watches");
     // FLUSHALL clears them all in one command.
-    if all.len() * watch.declared().tables.len() > WATCHES_MAX {
+    if all.len() * usize::from(watch.declared().block_tables()) > WATCHES_MAX {
         return Err(Error::constant("ERR the watches of a module derive at most 1024 tables; remove some first"));
     }
     save(store, &record);
+    match settings.is_empty() {
+        true => drop(store.delete(stored::TABLE, &watch.settings_key())),
+        false => store.put(stored::TABLE, &watch.settings_key(), &settings),
+    }
     Ok(watch)
 }
 
@@ -243,6 +273,7 @@ pub(super) fn remove(store: &mut Store<'_>, part: Part, name: &[u8]) -> Option<R
     let position = all.iter().position(|watch| (watch.0, &watch.1[..]) == (store.context().database, name))?;
     let watch = Watched::named(part, all.remove(position))?;
     save(store, &stored::encode(&all));
+    store.delete(stored::TABLE, &watch.settings_key());
     Some(watch)
 }
 

@@ -26,11 +26,20 @@ pub struct WatchProgress {
     pub error: String,
     /// The derived tables that the SDK keeps for it.
     pub tables: Range<u32>,
+    /// The index of the last switch of the engine after which it has begun to check its keys.
+    switch_index: u64,
+    /// 0 if that check is complete, 1 if it runs, and 2 if the watch is never checked.
+    check: u8,
 }
 
 impl WatchProgress {
     /// The keys of these records in the table of a trigger.
     pub const KEYS: Range<&[u8]> = b"p"..b"q";
+
+    /// Whether it has yet to compare its tables with some keys, after the switch with this index.
+    pub fn is_checking(&self, switch_index: u64) -> bool {
+        self.check == 1 || self.check == 0 && self.switch_index != switch_index
+    }
 
     /// Decodes a record.
     pub fn decode(key: &[u8], value: &[u8]) -> Option<WatchProgress> {
@@ -41,6 +50,7 @@ impl WatchProgress {
         let (waiting, _expired, failed) = (queue()?, queue()?, queue()?);
         let ([postponed], _retry_ms, error) = (input.array()?, input.array::<8>()?, input.bytes()?);
         let (first, [count]) = input.array().map(u32::from_le_bytes).zip(input.array()).unwrap_or_default();
+        let (switch_index, [check]) = check(&mut input).unwrap_or_default();
         let has_failed_reset = stage == 0 && postponed > 0;
         Some(WatchProgress {
             database: u32::from_be_bytes(*database),
@@ -52,6 +62,17 @@ impl WatchProgress {
             failed: failed.saturating_add(has_failed_reset.into()),
             error: String::from_utf8_lossy(error).into_owned(),
             tables: first..first.checked_add(count.into())?,
+            switch_index,
+            check,
         })
     }
+}
+
+/// Skips the list of the triggers that have caused the catch-up, and reads what follows it from
+/// format level 8 on.
+fn check(input: &mut Input<'_>) -> Option<(u64, [u8; 1])> {
+    for _ in 0..input.number()? {
+        input.array::<4>()?;
+    }
+    Some((u64::from_le_bytes(input.array()?), input.array()?))
 }

@@ -21,6 +21,44 @@ pub const DERIVED_TABLES: Range<u32> = 1_060_000_000..1_070_000_000;
 const RELEASED_SEARCH: [&[&str]; 3] =
     [&["trigger", WATCHES, "follow", "1"], &["derives", "2000", "3024"], &["definitions", "INDEXES", "0"]];
 
+/// How a trigger keeps its data.
+#[derive(Copy, Clone, Eq, PartialEq, Debug, Default)]
+#[non_exhaustive]
+pub enum TriggerKind {
+    /// It places its data itself, or its engine was built before format level 8. Nothing checks it.
+    #[default]
+    Unchecked,
+    /// It lists what a key contributes, and the SDK keeps its tables. Any change of that is found.
+    Function,
+    /// It applies the difference of each change to tables that the SDK keeps.
+    Difference,
+    /// It gets only changes, and never catches up.
+    Writes,
+}
+
+/// What the record of a checked trigger says about the last switch of the engine.
+#[derive(Clone, Eq, PartialEq, Debug, Default)]
+pub struct LastSwitch {
+    /// The index of its log entry. Each watch checks its keys once for each index.
+    pub index: u64,
+    /// Why the trigger has started again although its declaration is the same. It can quote a key.
+    pub cause: Option<String>,
+}
+
+impl LastSwitch {
+    /// Reads the record.
+    pub fn decode(value: &[u8]) -> Option<LastSwitch> {
+        let (index, cause) = value.split_first_chunk()?;
+        let cause = (!cause.is_empty()).then(|| String::from_utf8_lossy(cause).into_owned());
+        Some(LastSwitch { index: u64::from_le_bytes(*index), cause })
+    }
+
+    /// Returns the value of the record.
+    pub fn encode(&self) -> Vec<u8> {
+        [&self.index.to_le_bytes(), self.cause.as_deref().unwrap_or_default().as_bytes()].concat()
+    }
+}
+
 /// A trigger of an extension.
 #[derive(Clone, Eq, PartialEq, Debug, Default)]
 #[non_exhaustive]
@@ -39,6 +77,8 @@ pub struct Trigger {
     pub own_tables: Range<u32>,
     /// The name and the number of the table that says what each named watch is for.
     pub definitions: Option<(String, u32)>,
+    /// How it keeps its data.
+    pub kind: TriggerKind,
     /// A trigger of the short form has no revision. In its place stand the tables that its extension
     /// declares or, if there are none, the extension's version.
     substitute: Option<BTreeSet<String>>,
@@ -48,6 +88,16 @@ impl Trigger {
     /// Whether it serves the watches that commands add.
     pub fn has_named_watches(&self) -> bool {
         self.key.starts_with(WATCHES)
+    }
+
+    /// Whether its engine has it in a [`Sample`](crate::Sample), and checks its tables after a switch.
+    pub fn is_checked(&self) -> bool {
+        matches!(self.kind, TriggerKind::Function | TriggerKind::Difference)
+    }
+
+    /// The key of its [`LastSwitch`], in the table of its visit.
+    pub fn switch_key(&self) -> Vec<u8> {
+        [b"e", self.key.as_bytes()].concat()
     }
 
     /// Whether it does not declare what it derives, which can then be in any table of its extension.
@@ -123,6 +173,9 @@ impl Part {
                     }),
                     ..Trigger::default()
                 }),
+                (["kind", "function"], Some(last)) => last.kind = TriggerKind::Function,
+                (["kind", "difference"], Some(last)) => last.kind = TriggerKind::Difference,
+                (["kind", "writes"], Some(last)) => last.kind = TriggerKind::Writes,
                 (["derives", start, end], Some(last)) => {
                     last.own_tables = stored(start).zip(stored(end)).map_or(0..0, |(start, end)| start..end);
                 }

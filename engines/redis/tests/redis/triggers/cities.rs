@@ -1,39 +1,38 @@
-//! The example of `host/docs/engines/triggers.md`.
+//! The first example of `host/docs/engines/triggers.md`.
 
-use outboard_sdk::triggers::Change;
-use outboard_sdk::{Result, Store, Table, View, command};
+use outboard_sdk::triggers::{KeyView, Output};
+use outboard_sdk::{Result, Row, Rows, Sums, View, command};
 use redis_commands as redis;
 
 outboard_sdk::module! {
     name: "cities",
     version: "0.1.0",
     extends: redis::ENGINE,
-    on_change: {
-        count_user: { keys: ["user:*", "admin:*"], derives: { CITIES: Table<Vec<u8>>, TOTALS: Table<i64> } },
+    derives: {
+        locate: { keys: ["user:*", "admin:*"], tables: { HOMES: Rows<Home>, TOTALS: Sums<String> } },
     },
     commands: [residents],
 }
 
-fn count_user(store: &mut Store, change: &Change) -> Result<()> {
-    let (cities, totals) = (CITIES.of(change), TOTALS.of(change));
-    // The key may be missing or have another type.
-    let new: Option<Vec<u8>> = redis::hget(store, change.key, "city").unwrap_or(None);
-    if new.as_ref().is_some_and(|city| city.len() > 100) {
-        return Err("ERR a city has at most 100 bytes".into());
-    }
-    for (city, by) in [(cities.get(store, change.key)?, -1), (new.clone(), 1)] {
-        let Some(city) = city else { continue };
-        totals.put(store, &city, &(totals.get(store, &city)?.unwrap_or(0) + by));
-    }
-    match new {
-        Some(city) => cities.put(store, change.key, &city),
-        None => drop(cities.delete(store, change.key)),
+#[derive(Row)]
+struct Home {
+    #[key]
+    city: String,
+    #[key]
+    user: Vec<u8>,
+}
+
+fn locate(key: &KeyView, out: &mut Output) -> Result<()> {
+    if let Some(city) = key.read::<Option<String>>(("HGET", "city"))? {
+        TOTALS.add(out, &city, 1);
+        HOMES.put(out, &Home { city, user: key.name().to_vec() });
     }
     Ok(())
 }
 
-/// RESIDENTS city -- the number of users in a city.
+/// RESIDENTS city -- the number of users in a city, and the first ten of them.
 #[command(read, waits)]
-fn residents(store: &View, city: String) -> Result<i64> {
-    Ok(TOTALS.current(store)?.get(store, city.as_bytes())?.unwrap_or(0))
+fn residents(store: &View, city: String) -> Result<(i64, Vec<Vec<u8>>)> {
+    let users = HOMES.current(store)?.range(store, &city).take(10).map(|home| home.user);
+    Ok((TOTALS.current(store)?.get(store, &city), users.collect()))
 }

@@ -1,14 +1,29 @@
 //! Triggers of modules, on the commands of `redis`.
 
 #[allow(unreachable_pub, missing_docs, reason = "an engine is a crate of its own")]
+mod audit;
+#[allow(unreachable_pub, missing_docs, reason = "an engine is a crate of its own")]
+mod bound;
+#[allow(unreachable_pub, missing_docs, reason = "an engine is a crate of its own")]
 mod cities;
 #[allow(unreachable_pub, missing_docs, reason = "an engine is a crate of its own")]
+mod derived;
+#[allow(unreachable_pub, missing_docs, reason = "an engine is a crate of its own")]
+mod differences;
+#[allow(unreachable_pub, missing_docs, reason = "an engine is a crate of its own")]
 mod engines;
+#[allow(unreachable_pub, missing_docs, reason = "an engine is a crate of its own")]
+mod holds;
 #[allow(unreachable_pub, missing_docs, reason = "an engine is a crate of its own")]
 mod mirror;
 mod model;
 #[allow(unreachable_pub, missing_docs, reason = "an engine is a crate of its own")]
+mod orders;
+#[allow(unreachable_pub, missing_docs, reason = "an engine is a crate of its own")]
 mod rebuilds;
+#[allow(unreachable_pub, missing_docs, reason = "an engine is a crate of its own")]
+mod rules;
+mod versions;
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
@@ -58,14 +73,22 @@ fn watching(story: &str) -> TestEngine {
 }
 
 #[test]
-fn the_example_of_the_manual_works() {
-    let page = include_str!("../../../../../host/docs/engines/triggers.md");
-    for quote in page.split("```rust\n").skip(1).filter_map(|rest| rest.split("```").next()) {
-        assert!(include_str!("cities.rs").contains(quote), "{quote}");
+fn the_examples_of_the_manual_are_tested() {
+    let pages = [
+        include_str!("../../../../../host/docs/engines/triggers.md"),
+        include_str!("../../../../../host/docs/engines/timers.md"),
+    ];
+    let sources = [include_str!("cities.rs"), include_str!("audit.rs"), include_str!("holds.rs")];
+    for quote in pages.iter().flat_map(|page| page.split("```rust\n").skip(1)).filter_map(|it| it.split("```").next()) {
+        assert!(sources.iter().any(|source| source.contains(quote)), "{quote}");
     }
+}
+
+#[test]
+fn a_trigger_that_applies_differences_counts_and_names_a_key_that_it_rejects() {
     let story = format!("HSET user:1 city Oslo => (integer) 1 \n HSET user:2 city {} => (integer) 1", "x".repeat(101));
     let mut engine = run_script(&redis_commands::ENGINE, &story);
-    engine.upgrade(&cities::ENGINE);
+    engine.upgrade(&differences::ENGINE);
     continue_script(
         &mut engine,
         "
