@@ -4,8 +4,8 @@
 use bytes::Bytes;
 use outboard_sandbox::{Component, TableMap};
 use outboard_store::{StoreError, Table, Transaction};
-use outboard_tables::{INDEX_TABLES, Trigger, WatchProgress};
-use outboard_wire::modules::{Rebuild, TriggerReport};
+use outboard_tables::{INDEX_TABLES, LastSwitch, Trigger, TriggerKind, WatchProgress};
+use outboard_wire::modules::{Rebuild, TriggerCheck, TriggerReport};
 
 /// More records of progress than the SDK writes for one module.
 const WATCHES_MAX: usize = 16_384;
@@ -55,7 +55,8 @@ impl Stored {
                 name: name.clone(),
                 watch: named.map(|(_, watch, _)| (watch.database, watch.name.clone().into())),
                 tables: trigger.tables.clone(),
-                is_catching_up: current().filter(|watch| !watch.is_catching_up).count() < expected,
+                is_catching_up: trigger.kind != TriggerKind::Writes
+                    && current().filter(|watch| !watch.is_catching_up).count() < expected,
                 scanned: current().map(|watch| watch.scanned).fold(0, u64::saturating_add),
                 failed: current().map(|watch| watch.failed).fold(0, u64::saturating_add),
                 error: current()
@@ -81,6 +82,42 @@ pub(crate) fn reports(
         reports.extend(Stored::load(txn, generation, trigger)?.reports(trigger, engine.manifest().databases));
     }
     Ok(reports)
+}
+
+/// How far the triggers of a running engine have checked their tables since its switch.
+pub(crate) fn checks(txn: &Transaction, engine: &Component, generation: u32) -> Result<Vec<TriggerCheck>, StoreError> {
+    let mut checks = Vec::new();
+    for trigger in engine.triggers().iter().filter(|trigger| trigger.is_checked()) {
+        let LastSwitch { index, cause } = last_switch(txn, generation, trigger)?;
+        let Stored { watches, .. } = Stored::load(txn, generation, trigger)?;
+        // A function that applies differences cannot be rehearsed if it may change a cache.
+        let can_check = trigger.kind == TriggerKind::Function || !engine.manifest().caches;
+        let is_checking =
+            can_check && watches.iter().any(|(_, watch, is_current)| *is_current && watch.is_checking(index));
+        checks.push(TriggerCheck { module: trigger.module.clone(), name: trigger.name.clone(), is_checking, cause });
+    }
+    Ok(checks)
+}
+
+/// What the record of a trigger says about the last switch.
+pub(crate) fn last_switch(txn: &Transaction, generation: u32, trigger: &Trigger) -> Result<LastSwitch, StoreError> {
+    let record = txn.get(table_of(txn, generation, trigger)?, &trigger.switch_key())?;
+    Ok(record.and_then(|record| LastSwitch::decode(&record)).unwrap_or_default())
+}
+
+/// Writes or removes that record.
+pub(crate) fn set_last_switch(
+    txn: &mut Transaction,
+    generation: u32,
+    trigger: &Trigger,
+    switch: Option<LastSwitch>,
+) -> Result<(), StoreError> {
+    let (table, key) = (table_of(txn, generation, trigger)?, trigger.switch_key());
+    match switch {
+        Some(switch) => txn.put(table, &key, switch.encode()),
+        None if txn.get(table, &key)?.is_some() => txn.remove(table, &key),
+        None => Ok(()),
+    }
 }
 
 /// Lets the selected triggers and watches of a running engine start again.

@@ -6,7 +6,7 @@ use crate::backup_times::BackupTimes;
 use crate::catch_up::{SnapshotOffer, SnapshotReply};
 use crate::codec::{self, CodecError};
 use crate::command::{Digest, EngineRecord};
-use crate::modules::ModuleReport;
+use crate::modules::{ModuleReport, TriggerCheck};
 use crate::peer::WireSnapshotMeta;
 use crate::table_change::TablePlan;
 use crate::tables::TablesInfo;
@@ -134,6 +134,12 @@ pub enum BulkHeader {
         /// Whether the import has started, or how it has ended.
         outcome: Outcome,
     },
+    /// A client asks how far the triggers have checked their tables. The response is
+    /// [`BulkReply::TriggerChecks`]. [`BulkReply::Refused`] means that the node does not know this header.
+    TriggerChecks {
+        /// Whether the node may answer from its own state, without asking the leader.
+        may_be_stale: bool,
+    },
 }
 
 /// What a [`BulkHeader::Copy`] asks for.
@@ -257,6 +263,8 @@ pub enum BulkReply {
     BackupTimes(BackupTimes),
     /// The node cannot send the copy now. The text says why.
     Unavailable(String),
+    /// One for each trigger with derived tables, or why the node cannot tell.
+    TriggerChecks(Result<Vec<TriggerCheck>, String>),
 }
 
 /// A private key in PEM. Its `Debug` output does not contain the key.
@@ -332,6 +340,7 @@ impl BulkReply {
             | BulkReply::Snapshot(_)
             | BulkReply::Addresses(_)
             | BulkReply::Modules(_)
+            | BulkReply::TriggerChecks(_)
             | BulkReply::Audit(_)
             | BulkReply::BackupTimes(_)
             | BulkReply::Backup => "it sent an unexpected response".to_owned(),

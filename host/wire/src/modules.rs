@@ -33,6 +33,20 @@ pub struct TriggerReport {
     pub error: Option<String>,
 }
 
+/// How far a trigger has compared its derived tables with the keys, since the last switch of the engine.
+#[derive(Clone, Eq, PartialEq, Debug, Serialize, Deserialize)]
+pub struct TriggerCheck {
+    /// As in a [`TriggerReport`].
+    pub module: String,
+    /// The name of its function.
+    pub name: String,
+    /// Whether it still has keys to compare. Commands can read its tables meanwhile.
+    pub is_checking: bool,
+    /// Why it has started again, although the engine before declared it alike. It is empty if the
+    /// client may not see data.
+    pub cause: Option<String>,
+}
+
 /// Selects triggers that start again from the keys.
 #[derive(Clone, Eq, PartialEq, Debug, Serialize, Deserialize)]
 pub struct Rebuild {

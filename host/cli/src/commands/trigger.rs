@@ -1,6 +1,6 @@
 //! `trigger`: shows how far the triggers of modules are, and rebuilds what they derive.
 
-use crate::commands::show::triggers::{documents, lines};
+use crate::commands::show::triggers::{documents, lines, listed};
 use crate::error::{CliError, Code};
 use crate::hint::hint;
 use crate::input::global::Global;
@@ -33,7 +33,8 @@ pub(crate) async fn run(global: &Global, command: TriggerCommand, out: &mut Outp
     let client = session::connect(global).await?;
     let TriggerCommand::Rebuild { module, name, dry_run } = command else {
         let all = list(&client, client.options().consistency).await?;
-        return out.report(lines(&all), json!({ "$type": "triggers", "triggers": documents(&all) }));
+        let checks = client.trigger_checks(client.options().consistency).await?;
+        return out.report(lines(&all, &checks), json!({ "$type": "triggers", "triggers": listed(&all, &checks) }));
     };
     let selection = Rebuild { module, name: name.map(|name| name.into_encoded_bytes().into()) };
     match client.check_permission(RequestBody::Update(UpdateRequest::Rebuild(Box::new(selection.clone())))).await {
@@ -50,7 +51,8 @@ pub(crate) async fn run(global: &Global, command: TriggerCommand, out: &mut Outp
         hint!("the rebuild runs in the background; to follow it: outboard trigger list");
     }
     let document = json!({ "$type": "triggers_rebuilt", "triggers": documents(&selected) });
-    if dry_run { out.plan(lines(&selected), document) } else { out.report(lines(&selected), document) }
+    let lines = lines(&selected, &[]);
+    if dry_run { out.plan(lines, document) } else { out.report(lines, document) }
 }
 
 async fn list(client: &Client, consistency: Consistency) -> Result<Vec<TriggerReport>, CliError> {

@@ -72,6 +72,9 @@ pub(crate) async fn serve(context: TaskContext, mut stream: BulkStream) {
             answer(&mut stream, archive_time::on_report(&context, &from, upto).await).await
         }
         (Ok(BulkHeader::Modules { may_be_stale }), _) => modules::on_request(&context, &mut stream, may_be_stale).await,
+        (Ok(BulkHeader::TriggerChecks { may_be_stale }), _) => {
+            modules::on_checks(&context, &mut stream, may_be_stale).await
+        }
         (Ok(BulkHeader::Audit { may_be_stale, after }), _) => {
             audit::on_request(&context, &mut stream, may_be_stale, after).await
         }

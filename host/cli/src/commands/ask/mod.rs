@@ -4,9 +4,11 @@
 //! | module | job |
 //! | --- | --- |
 //! | `status`, `engines`, `changes` | the health of the cluster, its engines, and their changes |
+//! | `triggers` | the check of derived tables after a switch |
 //! | `acl` | the Redis users, through the listeners |
 
 pub(crate) mod acl;
 pub(crate) mod changes;
 pub(crate) mod engines;
 pub(crate) mod status;
+pub(crate) mod triggers;

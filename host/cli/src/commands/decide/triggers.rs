@@ -1,7 +1,8 @@
-//! What `status` says about the triggers of modules. It has one line for all watches of a trigger.
+//! What `status` and a switch of the engine say about the triggers of modules. They have one line for
+//! all watches of a trigger.
 
 use crate::units;
-use outboard_client::TriggerReport;
+use outboard_client::{TriggerCheck, TriggerReport};
 
 /// The triggers that fail in the background.
 pub(crate) fn failures(all: &[TriggerReport]) -> Vec<String> {
@@ -21,6 +22,17 @@ pub(crate) fn progress(all: &[TriggerReport]) -> Vec<String> {
         Some(format!("{title} is catching up: {} so far", units::plural(scanned, "key")))
     };
     by_trigger(all).filter_map(describe).collect()
+}
+
+/// What an operator should know about a trigger after a switch of the engine.
+pub(crate) fn after_switch(TriggerCheck { module, name, is_checking, cause }: &TriggerCheck) -> Option<String> {
+    let state = match cause.as_deref() {
+        Some("") => "is rebuilt".to_owned(),
+        Some(cause) => format!("is rebuilt, because {}", cause.replace(char::is_control, " ")),
+        None if *is_checking => "still compares its tables with the keys, and is rebuilt if they differ".to_owned(),
+        None => return None,
+    };
+    Some(format!("the trigger {name} of {module} {state}; to follow it: outboard trigger list"))
 }
 
 /// Why a trigger fails, on one line. The text can quote any key or value.

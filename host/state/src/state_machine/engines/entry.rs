@@ -1,14 +1,15 @@
 //! An entry while it changes the engines, and the steps that all such entries share.
 
+use super::keys;
 use super::loaded::Engines;
+use super::triggers::{self, Samples};
 use crate::halt::Halt;
 use crate::state_machine::batch::Batch;
 use crate::state_machine::replicated::Replicated;
-use crate::triggers;
 use outboard_sandbox::Applier;
+use outboard_tables::keys::Ledger;
 use outboard_wire::command::EngineRecord;
 use outboard_wire::engine_change::{ChangeEnd, ChangeSide, EngineChange, LogMoment};
-use outboard_wire::level::Feature;
 
 /// The current entry, with what it may change about engines.
 pub(crate) struct EngineEntry<'a> {
@@ -20,15 +21,14 @@ pub(crate) struct EngineEntry<'a> {
 
 impl EngineEntry<'_> {
     /// Makes one side of a change the active engine, with this instance.
-    pub(super) fn activate(&mut self, change: &EngineChange, side: &ChangeSide, applier: Applier) -> Result<(), Halt> {
-        let engines = [&change.from, &change.to].map(|side| self.engines.needed(&side.engine));
-        for (own, others) in [(0, 1), (1, 0)].map(|(one, other)| (engines[one].triggers(), engines[other].triggers())) {
-            for trigger in own.iter().filter(|trigger| !trigger.continues(others)) {
-                if self.state.applied.has(Feature::ModuleData) || !others.iter().any(|it| it.has_visit_of(trigger)) {
-                    triggers::interrupt(&mut self.batch.txn, side.generation, trigger)?;
-                }
-            }
-        }
+    pub(super) fn activate(
+        &mut self,
+        change: &EngineChange,
+        side: &ChangeSide,
+        applier: Applier,
+        samples: &Samples,
+    ) -> Result<(), Halt> {
+        triggers::switch(self, change, side, samples)?;
         self.state.activate(side.clone());
         self.engines.active = Some(applier);
         Ok(())
@@ -44,6 +44,7 @@ impl EngineEntry<'_> {
     /// Stores the end of the current change.
     pub(super) fn save_end(&mut self, keeps_new: bool, reason: String) -> Result<(), Halt> {
         let change = EngineChange::clone(self.state.change().expect("a change is in progress"));
+        keys::update_ledger(self, Ledger::end_change)?;
         self.save(EngineChange { ended: Some(ChangeEnd { at: self.at, keeps_new, reason }), ..change })
     }
 
