@@ -52,10 +52,38 @@ pub fn field<T: Field>(out: &mut String, label: &str, default: Option<T>) {
     out.push_str(label);
     T::describe(out);
     if let Some(default) = default {
-        let mut bytes = Vec::new();
-        default.write(&mut bytes, Encoding::Compact);
-        out.push('=');
-        bytes.iter().for_each(|byte| text(out, format_args!("{byte:02x}")));
+        encoded_default(out, &default);
+    }
+}
+
+fn encoded_default(out: &mut String, default: &impl Field) {
+    let mut bytes = Vec::new();
+    default.write(&mut bytes, Encoding::Compact);
+    out.push('=');
+    bytes.iter().for_each(|byte| text(out, format_args!("{byte:02x}")));
+}
+
+/// Begins a text in which members and variants have their earlier names and their defaults.
+const LABELED: char = '@';
+
+/// The notation of the value of a key, with earlier names and defaults: `struct{east|x:u32,seed=03:u8}`.
+pub fn labeled(describe: fn(&mut String)) -> String {
+    let mut out = String::from(LABELED);
+    describe(&mut out);
+    out.split_off(LABELED.len_utf8())
+}
+
+/// Follows the name of a member or variant with its earlier names, as in `|x`, if the text is [`labeled`].
+pub fn earlier_names(out: &mut String, names: &str) {
+    if out.starts_with(LABELED) {
+        out.push_str(names);
+    }
+}
+
+/// The same for the default of a member.
+pub fn member_default<T: Field>(out: &mut String, default: T) {
+    if out.starts_with(LABELED) {
+        encoded_default(out, &default);
     }
 }
 

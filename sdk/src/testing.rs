@@ -56,6 +56,9 @@
 //! can expect a failure as a client gets it, such as `(error) ERR ENGINE trapped`. Of messages and
 //! events, the last 1,024 are kept. A node runs background work up to a second later than a test.
 //!
+//! After each line that may have changed keys, a script compares every derived table with a rebuild.
+//! With thousands of keys, it does so only now and then, and at its end.
+//!
 //! # Limits
 //!
 //! A command that panics or exceeds a node's limit on keys, values, writes, replies or messages
@@ -85,6 +88,8 @@ mod random;
 mod script;
 mod script_file;
 mod template;
+mod triggers;
+mod typed_keys;
 mod waiters;
 
 #[allow(deprecated, reason = "for programs of release cf07655")]
@@ -124,6 +129,8 @@ pub struct TestEngine {
     /// What the instance of a node would remember of the watches of triggers.
     watches: crate::triggers::watches::Memory,
     stored: Stored,
+    /// The key types and their fields that the next upgrade or rollback may lose.
+    given_up: Vec<String>,
 }
 
 struct Previous {
@@ -149,6 +156,7 @@ impl TestEngine {
             described: Default::default(),
             watches: Default::default(),
             stored: Stored(extensions::extensions(engine.layout).collect()),
+            given_up: Vec::new(),
         }
     }
 
@@ -256,7 +264,7 @@ impl TestEngine {
             "upgrades of an engine with a storage run only in a cluster: see `outboard demo`"
         );
         checks::assert_timers_can_run(&self.tables, engine);
-        self.assert_keys_can_be_read(engine, false);
+        let keys = self.prepare_keys(engine, false);
         let old = self.engine;
         let conversion = find(engine, old, from, to).or_else(|| self.stored.conversion(old, engine));
         let unusable = self.stored.unusable(engine);
@@ -268,6 +276,7 @@ impl TestEngine {
             let layout = left.unwrap_or_else(|| from.to_string());
             panic!("{} can neither use nor convert tables of the layout {layout}", engine.name);
         }
+        let sample = self.sample();
         self.engine = engine;
         self.repeats_writes = !engine.caches;
         if is_usable && (old.can_use(to) || conversion.is_none()) {
@@ -275,7 +284,7 @@ impl TestEngine {
             if described.is_automatic {
                 described::reshaped(&described.forward, &mut self.tables).unwrap_or_else(|reason| panic!("{reason}"));
             }
-            self.interrupt_triggers([old, engine]);
+            self.switch_triggers(old, &sample, false);
             // This checks the types of the tables. Caches would be shared with other tests.
             if let Some(open) = engine.open.filter(|_| !engine.caches) {
                 or_panic(self.open(open).map_err(Problem::Failed));
@@ -285,6 +294,7 @@ impl TestEngine {
                 true => Ok(Previous { engine: old, converted: None, described, stored }),
                 false => Err(format!("{} cannot use tables of the layout {to}", old.name)),
             };
+            self.switch_keys(keys, self.previous.is_ok());
             return;
         }
         let forward = conversion.expect("the tables are not usable as they are");
@@ -305,7 +315,8 @@ impl TestEngine {
                 Err(format!("no engine has a conversion from {to} to {from}"))
             }
         };
-        self.interrupt_triggers([old, engine]);
+        self.switch_keys(keys, self.previous.is_ok());
+        self.switch_triggers(old, &sample, false);
     }
 
     /// Returns to the engine before the last upgrade, with all writes since then. Panics if that
@@ -315,17 +326,22 @@ impl TestEngine {
     /// conversion back and forward, unless its table is `dropped` on the way back. Its value may
     /// differ only in fields for which the old layout has no place, and converting it back once more
     /// must have the same result as the first time.
+    ///
+    /// The same holds for the keys of a module's type. If one would be damaged or deleted, it panics
+    /// unless [`TestEngine::allow_loss`] has accepted that.
     pub fn rollback(&mut self) {
+        let old = self.previous.as_ref().ok().map(|previous| previous.engine);
+        let keys = old.and_then(|old| self.prepare_keys(old, true));
         let previous = std::mem::replace(&mut self.previous, no_way_back());
         let Previous { engine, converted, described, stored } =
             previous.unwrap_or_else(|reason| panic!("a rollback is not possible: {reason}"));
         checks::assert_timers_can_run(&self.tables, engine);
-        self.assert_keys_can_be_read(engine, true);
         if let Some(later) =
             self.tables.reported_layouts().iter().find(|it| converted.is_none() && !engine.can_use(**it))
         {
             panic!("a rollback is not possible: {} cannot use tables of the layout {later}", engine.name);
         }
+        let sample = self.sample();
         if let Some((tables, trip)) = converted {
             trip.assert_new_comes_back(&self.tables, &described.back);
             self.tables = tables;
@@ -334,9 +350,10 @@ impl TestEngine {
             returned.unwrap_or_else(|reason| panic!("a rollback is not possible: {reason}"));
         }
         self.described = described.returned;
-        self.interrupt_triggers([self.engine, engine]);
+        self.switch_keys(keys, false);
         self.stored = stored;
-        self.engine = engine;
+        let before = std::mem::replace(&mut self.engine, engine);
+        self.switch_triggers(before, &sample, true);
         self.repeats_writes = false;
     }
 

@@ -1,8 +1,9 @@
-//! The hooks for expired and deleted data.
+//! The hooks for expired and deleted data, and for keys that another engine could not read.
 
 use outboard_sdk::{Command, Key, OneOrMore, ReadAccess, Result, Store, Value, View, commands, hook};
 
 use crate::hash;
+use crate::key_types::orders;
 use crate::keyspace::{DATABASES, Database, sweep};
 
 pub(crate) const COMMANDS: &[Command] =
@@ -31,12 +32,16 @@ fn housekeeping(store: &mut Store) -> Result<Option<u64>> {
             hash::sweep::step(store, &mut left.keys);
         }
     }
+    orders::step(store);
     housekeeping_due(&store.view())
 }
 
 /// When housekeeping next has work, in milliseconds since 1970, or nil.
 #[hook(housekeeping_due)]
 fn housekeeping_due(store: &View) -> Result<Option<u64>> {
+    if orders::are_due(*store) {
+        return Ok(Some(store.now_ms()));
+    }
     let mut context = store.context();
     let due_ms = |database| {
         context.database = database;

@@ -8,6 +8,7 @@ use crate::error::ClientError;
 use crate::retry_decision::RetryPolicy;
 use bytes::Bytes;
 use outboard_wire::client::{AdminRequest, CommandInfo, EngineInfo, LocalRequest, RequestBody, Response};
+use outboard_wire::command::Digest;
 use outboard_wire::manifest::ModuleSpec;
 use outboard_wire::passwords::WithPassword;
 use outboard_wire::report::{NodeReport, ReportRequest};
@@ -65,6 +66,14 @@ impl Client {
     /// [`ClientError::Invalid`].
     pub async fn engine_modules(&self) -> Result<Vec<ModuleSpec>, ClientError> {
         let request = RequestBody::Local(LocalRequest::EngineModules);
+        let response = self.call_admin(request, RetryPolicy::Idempotent).await?;
+        expect_response!(response, "a request for the modules", Response::EngineModules(modules) => modules)
+    }
+
+    /// Lists the modules of a staged engine, once a node has it ready. Nodes of earlier releases answer
+    /// with [`ClientError::Invalid`].
+    pub async fn modules_of(&self, digest: Digest) -> Result<Vec<ModuleSpec>, ClientError> {
+        let request = RequestBody::Local(LocalRequest::ModulesOf(digest));
         let response = self.call_admin(request, RetryPolicy::Idempotent).await?;
         expect_response!(response, "a request for the modules", Response::EngineModules(modules) => modules)
     }

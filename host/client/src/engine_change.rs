@@ -116,7 +116,12 @@ impl Client {
             let back = Response::Upgraded(Box::new(Upgraded { from, to, index: end.at.index, pause_us: 0 }));
             Some(if keeps_new || last.switched.is_none() { Response::Done } else { back })
         };
-        let response = self.call_to_the_end(request, ended).await?;
+        let mut response = self.call_to_the_end(request.clone(), ended).await?;
+        // The new engine first converts the keys that the old one could not read.
+        while matches!(response, Response::EngineConverting(_)) {
+            sleep(POLL_INTERVAL).await;
+            response = self.call_to_the_end(request.clone(), ended).await?;
+        }
         if let Response::Upgraded(upgraded) = response {
             Ok(Some(*upgraded))
         } else if response == Response::Done {

@@ -185,7 +185,7 @@ fn local_rule(request: &LocalRequest) -> Rule {
     let action = match request {
         LocalRequest::Status | LocalRequest::NodeStatus => "see the cluster's status",
         LocalRequest::EngineList => "list the engines",
-        LocalRequest::EngineCommands | LocalRequest::EngineModules => "list the commands",
+        LocalRequest::EngineCommands | LocalRequest::EngineModules | LocalRequest::ModulesOf(_) => "list the commands",
         LocalRequest::EngineOpens | LocalRequest::MemberFaults | LocalRequest::Archives => "see the cluster's status",
         // Messages can quote keys and values.
         LocalRequest::EngineLogs(_) | LocalRequest::NodeEngineLog(_) => {

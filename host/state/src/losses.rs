@@ -6,6 +6,7 @@
 
 use crate::control::Control;
 use crate::described;
+pub use crate::key_types::is_given_up as are_keys_given_up;
 use outboard_tables::{Description, INDEX_TABLES, Table, first_of};
 use outboard_wire::conversion_check::{Loss, LossKind, Losses, TableName};
 use std::collections::{BTreeMap, BTreeSet};
@@ -71,9 +72,8 @@ impl LossNames {
             Some(_) if name.is_field() => self.word(name),
             Some(_) => format!("data in {}", self.word(name)),
             None if name.is_timers() => "pending timers".to_owned(),
-            None if let Some(loss) = losses.tables.get(&name).filter(|_| name.is_keys()) => {
-                format!("keys of {}", String::from_utf8_lossy(&loss.key))
-            }
+            None if let Some(loss) = losses.tables.get(&name).filter(|_| name.is_keys()) => key_field(name, loss)
+                .map_or_else(|| format!("keys of {}", String::from_utf8_lossy(&loss.key)), From::from),
             None if self.is_of_extension(name) => format!("data in {}", self.tables.show_number(name.0)),
             None if name == TableName::OTHERS => "unchecked data".to_owned(),
             None => format!("data in table {name}"),
@@ -104,6 +104,9 @@ impl LossNames {
                     .chain([TableName(*table)])
                     .any(|it| is_allowed(&it))
             }
+            None if let Some(word) = losses.tables.get(name).and_then(|loss| key_field(*name, loss)) => {
+                are_keys_given_up(&losses.allowed, word)
+            }
             None => name.is_timers() && is_allowed(&TableName::TIMERS),
         };
         let covered = losses.tables.keys().filter(|name| self.least(losses, **name).iter().all(is_covered));
@@ -114,6 +117,11 @@ impl LossNames {
     pub fn refusal(&self, losses: &Losses) -> Option<String> {
         self.covered(losses).refusal_with(|name, loss| self.describe(name, loss))
     }
+}
+
+/// The field of a key type that a loss stands for, as in `bloom.seed`. Its name is the hash of its key.
+pub fn key_field(name: TableName, loss: &Loss) -> Option<&str> {
+    str::from_utf8(&loss.key).ok().filter(|word| TableName::of_keys(word, true) == name)
 }
 
 /// The losses because of which only an operator can return to the old engine, if there are any.

@@ -318,6 +318,8 @@ pub enum LocalRequest {
     EngineModules,
     /// Lists the archives, as the node that is asked knows them.
     Archives,
+    /// Lists the modules of an engine that the node has ready.
+    ModulesOf(Digest),
 }
 
 impl LocalRequest {

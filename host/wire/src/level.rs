@@ -136,6 +136,10 @@ features! {
         ConsumerReserve,
         /// Nodes understand the requests of each other's [listeners](crate::bulk::BulkHeader::Listener).
         ClusterClients,
+        /// A switch of the engine compares what its triggers derive with the stored keys.
+        CheckedTriggers,
+        /// Engines can read the keys of other versions of a module, and convert keys for them.
+        KeyShapes,
     }
 }
 

@@ -6,7 +6,7 @@ use quote::{format_ident, quote};
 use syn::ext::IdentExt;
 use syn::{Data, DeriveInput, Error, Fields, Ident, Member, Result, parse_quote};
 
-use crate::renamed;
+use crate::{renamed, row};
 
 pub(crate) fn expand(input: &DeriveInput) -> Result<TokenStream> {
     let (name, sdk) = (&input.ident, quote!(::outboard_sdk::rows));
@@ -31,7 +31,7 @@ pub(crate) fn expand(input: &DeriveInput) -> Result<TokenStream> {
         let read = quote!(::core::option::Option::Some(#path { #(#members: #sdk::Field::read(input, encoding)?),* }));
         reads.push(if variant.is_some() { quote!(#position => #read,) } else { read });
     }
-    let mut notation = notation(&variants);
+    let mut notation = notation(&input.data)?;
     for (_, fields) in &variants {
         notation.extend(renamed::of_fields(fields)?);
     }
@@ -91,26 +91,43 @@ fn hash(data: &Data, is_first: bool) -> TokenStream {
 }
 
 /// Statements that append `struct{a:u64}` or `enum{Open,Paid{0:u64}}`.
-fn notation(variants: &[(Option<&Ident>, &Fields)]) -> TokenStream {
-    let members = |fields: &Fields| {
-        let described = fields.members().zip(fields).enumerate().map(|(position, (member, field))| {
-            let name = match member {
-                Member::Named(name) => name.unraw().to_string(),
-                Member::Unnamed(place) => place.index.to_string(),
-            };
-            let (label, kind) = (format!("{}{name}:", if position == 0 { "" } else { "," }), &field.ty);
-            quote!(::outboard_sdk::describe::field::<#kind>(out, #label, ::core::option::Option::None);)
-        });
-        quote!(out.push('{'); #(#described)* out.push('}');)
-    };
-    if let [(None, fields)] = variants {
-        let members = members(fields);
-        return quote!(out.push_str("struct"); #members);
+fn notation(data: &Data) -> Result<TokenStream> {
+    let mut statements = TokenStream::new();
+    match data {
+        Data::Struct(data) => {
+            statements.extend(quote!(out.push_str("struct");));
+            statements.extend(members(&data.fields)?);
+        }
+        Data::Enum(data) => {
+            for (position, variant) in data.variants.iter().enumerate() {
+                let label = format!("{}{}", if position == 0 { "enum{" } else { "," }, variant.ident.unraw());
+                statements.extend(quote!(out.push_str(#label);));
+                statements.extend(renamed::earlier_names(&variant.attrs)?);
+                statements.extend(members(&variant.fields)?);
+            }
+            statements.extend(quote!(out.push('}');));
+        }
+        Data::Union(_) => {}
     }
-    let described = variants.iter().enumerate().map(|(position, (variant, fields))| {
-        let name = variant.map(|variant| variant.unraw().to_string()).unwrap_or_default();
-        let (label, members) = (format!("{}{name}", if position == 0 { "enum{" } else { "," }), members(fields));
-        quote!(out.push_str(#label); #members)
-    });
-    quote!(#(#described)* out.push('}');)
+    Ok(statements)
+}
+
+/// Statements that append `{a:u64}`.
+fn members(fields: &Fields) -> Result<TokenStream> {
+    let mut statements = quote!(out.push('{'););
+    for (position, syn::Field { ident, attrs, ty: kind, .. }) in fields.iter().enumerate() {
+        let name = ident.as_ref().map_or(position.to_string(), |name| name.unraw().to_string());
+        let label = format!("{}{name}", if position == 0 { "" } else { "," });
+        statements.extend(quote!(out.push_str(#label);));
+        statements.extend(renamed::earlier_names(attrs)?);
+        if let Some(added) = attrs.iter().find(|attribute| attribute.path().is_ident("added")) {
+            if ident.is_none() {
+                return Err(Error::new_spanned(added, "only a field with a name can be added"));
+            }
+            let default = row::default(added)?;
+            statements.extend(quote!(::outboard_sdk::describe::member_default::<#kind>(out, #default);));
+        }
+        statements.extend(quote!(::outboard_sdk::describe::field::<#kind>(out, ":", ::core::option::Option::None);));
+    }
+    Ok(quote!(#statements out.push('}');))
 }

@@ -76,7 +76,7 @@ pub fn row(item: TokenStream) -> TokenStream {
 }
 
 /// Lets a type be a field of a row. See `outboard_sdk`.
-#[proc_macro_derive(Field, attributes(renamed_from))]
+#[proc_macro_derive(Field, attributes(added, renamed_from))]
 pub fn field(item: TokenStream) -> TokenStream {
     derive(item, field::expand)
 }

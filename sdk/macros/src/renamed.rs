@@ -12,6 +12,16 @@ pub(crate) fn first_name(attributes: &[Attribute]) -> Option<Ident> {
     old_name(attributes.iter().find(|attribute| attribute.path().is_ident("renamed_from"))?).ok()
 }
 
+/// A statement that adds the earlier names in these attributes to the shape of a key's value.
+pub(crate) fn earlier_names(attributes: &[Attribute]) -> Result<TokenStream> {
+    let mut names = String::new();
+    for attribute in attributes.iter().filter(|attribute| attribute.path().is_ident("renamed_from")) {
+        let old = old_name(attribute).map_err(|_| Error::new_spanned(attribute, FORM))?;
+        names += &format!("|{}", old.unraw());
+    }
+    Ok(if names.is_empty() { quote!() } else { quote!(::outboard_sdk::describe::earlier_names(out, #names);) })
+}
+
 fn old_name(attribute: &Attribute) -> Result<Ident> {
     attribute.parse_args::<LitStr>()?.parse_with(Ident::parse_any)
 }

@@ -10,6 +10,9 @@ use super::text::refuse;
 use super::{Module, running};
 use crate::store::View;
 
+#[doc(hidden)]
+pub use outboard_tables::keys as changes;
+
 /// An entry of `key_types`.
 pub struct Declared {
     /// The name that TYPE returns, and the name that it stores.
@@ -23,7 +26,7 @@ pub trait Definition: Any + Sync {
     /// Whether the type reads values that were written with this encoding and hash of the fields.
     fn reads(&self, encoding: u32, hash: u32) -> bool;
 
-    /// Appends a line `keytype` for each form that it reads.
+    /// Appends the lines `keytype` and `keyshape` for each form that it reads.
     fn describe(&self, out: &mut String);
 
     /// Says which stored keys the type does not read, and what to do about that.

@@ -1,13 +1,13 @@
 //! What a cluster does with the tables that engines describe, on tables in memory.
 
-use outboard_tables::{Description, Extension, KeyFate, KeyForm, Passage, Plan, Route, Stock, Upgrade};
+use outboard_tables::{Description, Extension, Passage, Plan, Route, Stock, Upgrade};
 
 use super::{MemoryTables, TestEngine};
 use crate::conversion::{Change, Conversion};
 use crate::describe::QUESTION;
 use crate::engine::Engine;
 use crate::extension::TableRange;
-use crate::store::{Moment, ReadTables, Tables, View};
+use crate::store::{ReadTables, Tables};
 
 /// The described tables during a change.
 pub(super) struct Described {
@@ -28,40 +28,8 @@ impl TestEngine {
         QUESTION.take().unwrap_or_default()
     }
 
-    fn description(&mut self, engine: &Engine) -> Description {
+    pub(super) fn description(&mut self, engine: &Engine) -> Description {
         self.description_text(engine).parse().unwrap_or_else(|error| panic!("{}: {error}", engine.name))
-    }
-
-    /// Lets the triggers that only one of these engines has find out that they miss writes.
-    pub(super) fn interrupt_triggers(&mut self, engines: [&Engine; 2]) {
-        let [one, other] = engines.map(|engine| self.description(engine).triggers());
-        self.watches = Default::default();
-        self.tables.begin();
-        for trigger in one.iter().chain(&other).filter(|it| !it.continues(&one) || !it.continues(&other)) {
-            self.tables.delete(trigger.table, trigger.key.as_bytes());
-        }
-        self.keep();
-    }
-
-    /// Panics if a cluster would refuse this engine because of the keys of a module's type.
-    pub(super) fn assert_keys_can_be_read(&mut self, engine: &Engine, is_back: bool) {
-        let [running, target] = [self.engine, engine].map(|engine| self.description(engine));
-        let (kept, target) = (self.described.used_by(&running), target.with_key_types(&[]));
-        let view = View::new(&self.tables, Moment::default());
-        for (database, keys, counts) in KeyForm::databases() {
-            let counts = view.prefixed(counts, KeyForm::COUNTS.start);
-            for (form, count) in counts.filter_map(|(key, value)| KeyForm::of_count(&key, &value)) {
-                let Some(finding) = kept.judge_keys(&form, &target, is_back).filter(|it| it.fate >= KeyFate::Unseen)
-                else {
-                    continue;
-                };
-                let key =
-                    view.prefixed(keys, b"").find(|(_, record)| KeyForm::of_record(record).as_ref() == Some(&form));
-                let key = key.map(|(key, _)| format!("\"{}\"", key.escape_ascii()));
-                let consequence = if is_back { "a rollback is not possible" } else { "the upgrade is refused" };
-                panic!("{consequence}: {}", finding.describe(count, database, key.as_deref()));
-            }
-        }
     }
 
     /// Compares the tables with those of a new engine. Panics if it would lose or misread records.

@@ -26,7 +26,7 @@ impl KeyForm {
 
     /// Decodes the record of a count.
     pub fn of_count(key: &[u8], value: &[u8]) -> Option<(KeyForm, u64)> {
-        KeyForm::read(Input(key.strip_prefix(KeyForm::COUNTS.start)?)).zip(Input(value).number())
+        KeyForm::read(&mut Input(key.strip_prefix(KeyForm::COUNTS.start)?)).zip(Input(value).number())
     }
 
     /// The key of its count.
@@ -40,13 +40,12 @@ impl KeyForm {
 
     /// The form in the record of a key, if a module defines its type.
     pub fn of_record(record: &[u8]) -> Option<KeyForm> {
-        let ([14, rest @ ..] | [15, _, _, _, _, _, _, _, _, rest @ ..]) = record else { return None };
-        let mut input = Input(rest);
+        let (_, mut input) = split_expiry(record)?;
         let _owner = (input.number()?, input.number()?);
-        KeyForm::read(input)
+        KeyForm::read(&mut input)
     }
 
-    fn read(mut input: Input<'_>) -> Option<KeyForm> {
+    fn read(input: &mut Input<'_>) -> Option<KeyForm> {
         let name = str::from_utf8(input.bytes()?).ok()?;
         KeyForm::new(name, input.number()?.try_into().ok()?, u32::from_le_bytes(input.array()?))
     }
@@ -58,6 +57,58 @@ impl KeyForm {
     }
 }
 
+/// The record of a key whose type a module defines.
+#[derive(Clone, Eq, PartialEq, Debug)]
+pub struct KeyRecord<'a> {
+    /// The encoded expiry; empty if the key has none.
+    pub expiry: &'a [u8],
+    /// The form of its value.
+    pub form: KeyForm,
+    /// The length of the names and values of all named parts.
+    pub part_bytes: u64,
+    /// Its value.
+    pub value: StoredValue<'a>,
+}
+
+/// Where the value of a key is.
+#[derive(Clone, Eq, PartialEq, Debug)]
+pub enum StoredValue<'a> {
+    /// In the record of the key.
+    Short(&'a [u8]),
+    /// In the records with these keys. Their table precedes the one with the counts.
+    Long(Vec<[u8; 16]>),
+}
+
+impl<'a> KeyRecord<'a> {
+    /// Returns `None` for any other record.
+    pub fn decode(record: &'a [u8]) -> Option<KeyRecord<'a>> {
+        /// The bits of a part's number that identify its first piece. The others count the rest.
+        const FIRST_BITS: u32 = 48;
+        let (expiry, mut input) = split_expiry(record)?;
+        let (owner, _numbered) = (input.number()?, input.number()?);
+        let (form, part_bytes) = (KeyForm::read(&mut input)?, input.number()?);
+        let value = match input.number()? {
+            0 => StoredValue::Short(input.0),
+            part => {
+                let first = part & ((1 << FIRST_BITS) - 1);
+                let key = |piece| (u128::from(owner) << 64 | u128::from(piece)).to_be_bytes();
+                StoredValue::Long((first..=first + (part >> FIRST_BITS)).map(key).collect())
+            }
+        };
+        Some(KeyRecord { expiry, form, part_bytes, value })
+    }
+}
+
+/// The encoded expiry of a key whose type a module defines, and the rest of its record.
+fn split_expiry(record: &[u8]) -> Option<(&[u8], Input<'_>)> {
+    let (expiry, rest) = match record {
+        [14, rest @ ..] => (&[][..], rest),
+        [15, rest @ ..] => rest.split_at_checked(8)?,
+        _ => return None,
+    };
+    Some((expiry, Input(rest)))
+}
+
 /// The rest of a record that an engine has written.
 pub(crate) struct Input<'a>(pub(crate) &'a [u8]);
 
@@ -67,7 +118,7 @@ impl<'a> Input<'a> {
     }
 
     /// Reads a number in LEB128.
-    fn number(&mut self) -> Option<u64> {
+    pub(crate) fn number(&mut self) -> Option<u64> {
         let digits = self.0.split_off(..=self.0.iter().take(10).position(|byte| *byte < 0x80)?)?;
         Some(digits.iter().rfold(0, |number, byte| number << 7 | u64::from(byte & 0x7f)))
     }

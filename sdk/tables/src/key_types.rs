@@ -12,11 +12,11 @@ const COMPLETE: &str = "keytypes";
 /// A line `keytype`: a form that an engine reads.
 #[derive(PartialEq)]
 pub(crate) struct Readable<'a> {
-    form: KeyForm,
+    pub(crate) form: KeyForm,
     /// `current`, or `checked` or `unchecked` for an encoding that the module converts.
-    how: &'a str,
+    pub(crate) how: &'a str,
     /// `None` if only the module knows the format.
-    kind: Option<Type>,
+    pub(crate) kind: Option<Type>,
 }
 
 impl<'a> Readable<'a> {
@@ -58,6 +58,11 @@ pub struct KeyFinding {
 }
 
 impl KeyFinding {
+    /// Another finding about the same keys.
+    pub(crate) fn with(&self, fate: KeyFate, reason: String) -> KeyFinding {
+        KeyFinding { fate, reason, ..self.clone() }
+    }
+
     /// Describes it for this many keys, of which one is in `database` and may be known in quotes.
     pub fn describe(&self, count: u64, database: u32, example: Option<&str>) -> String {
         let KeyFinding { subject, name, reason, .. } = self;
@@ -91,7 +96,7 @@ impl Description {
     }
 
     /// The part that has a type, and the forms that it reads. The current one is the first.
-    fn key_type(&self, name: &str) -> Option<(&Part, Vec<Readable<'_>>)> {
+    pub(crate) fn key_type(&self, name: &str) -> Option<(&Part, Vec<Readable<'_>>)> {
         self.parts.iter().find_map(|part| {
             let own = part.notes().filter(|words| words.get(1) == Some(&name));
             let forms: Vec<_> = own.filter_map(|words| Readable::parse(&words)).collect();

@@ -29,6 +29,7 @@
 //! | `derives START END`, `definitions NAME NUMBER` | tables of the extension that the trigger above derives, and the table that defines its named watches |
 //! | `triggers KEY…` | the triggers of an engine of contract 0.5. A cluster does not keep this line |
 //! | `keytype NAME ENCODING HASH HOW TYPE` | a [`KeyForm`] that the extension reads: the `current` one first, then those with a `checked` or `unchecked` conversion. `TYPE` can be `raw` |
+//! | `keyshape NAME STORED ENCODING SHAPE` | the extension also reads other shapes of that encoding, and converts keys for other engines. It writes the type under the name `STORED`. `SHAPE` is `TYPE` with earlier names and defaults |
 //! | `module NAME VERSION LISTED NUMBER` | the extension is a [`Module`], which Redis clients see under the last two words |
 //! | `rows NAME NUMBER HASH FIELD…` | `#` marks the fields of the key, and `=` precedes a default, encoded and in hexadecimal |
 //! | `index NAME FIELD…`, `unique …` | an index of the rows above. It omits rows in which a field with `?` is none |
@@ -48,6 +49,8 @@ mod infer;
 mod key_form;
 mod key_types;
 #[doc(hidden)]
+pub mod keys;
+#[doc(hidden)]
 pub mod misuse;
 mod module;
 mod notes;
@@ -56,6 +59,7 @@ mod plan;
 mod progress;
 mod rename;
 mod reshape;
+mod sample;
 mod text;
 mod triggers;
 mod types;
@@ -71,7 +75,8 @@ pub use module::Module;
 pub use passage::{Passage, Route};
 pub use plan::{Extension, Finding, Plan, Stock, Upgrade};
 pub use progress::WatchProgress;
+pub use sample::{Difference, Sample};
 pub use text::{DESCRIPTION_BYTES_MAX, Malformed};
-pub use triggers::{DERIVED_TABLES, Trigger, TriggerRecords};
+pub use triggers::{DERIVED_TABLES, LastSwitch, Trigger, TriggerKind, TriggerRecords};
 pub use types::{Member, Type};
 pub use value::Value;

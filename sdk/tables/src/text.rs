@@ -4,6 +4,7 @@ use crate::description::{
     Action, Converts, Description, Field, INDEX_TABLES, INDEXED, Index, Part, Rows, Rule, Shape, Table, ValueType,
     first_of, range_of,
 };
+use crate::key_form::KeyForm;
 use crate::key_types::Readable;
 use crate::module::Module;
 use crate::types::{Member, Type};
@@ -14,6 +15,8 @@ use std::str::FromStr;
 pub const DESCRIPTION_BYTES_MAX: usize = 256 << 10;
 /// Maximum number of types that enclose each other.
 const DEPTH_MAX: usize = 32;
+/// Maximum length of a name, in bytes.
+const NAME_BYTES_MAX: usize = 256;
 const INDEX_FIELDS_MAX: usize = 6;
 /// Maximum length of a layout with all its extensions and its number.
 const LAYOUT_BYTES_MAX: usize = 1_024 + 11;
@@ -80,11 +83,16 @@ fn add(description: &mut Description, words: &[&str]) -> Option<()> {
         }
         ["renamed", number, old, new] => part.add_rename(stored(number)?, &name(old)?, &name(new)?),
         ["triggers", keys @ ..] if part.first != 0 => keys.iter().try_for_each(|key| name(key).map(drop))?,
-        ["trigger", _, _, _, ..] | ["derives" | "definitions", _, _] if part.first != 0 => {
+        ["trigger", _, _, _, ..] | ["derives" | "definitions", _, _] | ["kind", _] if part.first != 0 => {
             words.iter().all(|word| name(word).is_some()).then(|| part.add_note(words))?;
         }
         ["keytype", .., kind] if part.first != 0 && words.len() == 6 => {
             Readable::parse(words).and(word(kind, DESCRIPTION_BYTES_MAX)).map(|_| part.add_note(words))?;
+        }
+        ["keyshape", own, stored, encoding, shape] if part.first != 0 => {
+            let encoding = encoding.parse().ok()?;
+            KeyForm::new(own, encoding, 0).and(KeyForm::new(stored, encoding, 0))?;
+            word(shape, DESCRIPTION_BYTES_MAX).map(|_| part.add_note(words))?;
         }
         ["left"] => part.tables.last_mut()?.is_left = true,
         ["converts", source, target, others] => {
@@ -103,7 +111,7 @@ fn add(description: &mut Description, words: &[&str]) -> Option<()> {
 
 /// Names appear in messages and terminals.
 fn name(text: &str) -> Option<String> {
-    word(text, 256)
+    word(text, NAME_BYTES_MAX)
 }
 
 fn word(word: &str, bytes_max: usize) -> Option<String> {
@@ -165,22 +173,38 @@ fn index_field(rows: &Rows, word: &str) -> Option<(usize, bool)> {
 }
 
 pub(crate) fn whole_type(text: &str) -> Option<Type> {
-    let mut parser = Parser(text);
-    parser.kind(0).filter(|_| parser.0.is_empty())
+    Parser { rest: text, name_bytes_max: NAME_BYTES_MAX }.whole()
 }
 
-/// The rest of the notation of a type.
-struct Parser<'a>(&'a str);
+/// The same for a type whose names are the labels of a [`Shape`](crate::keys::Shape).
+pub(crate) fn labeled_type(text: &str) -> Option<Type> {
+    Parser { rest: text, name_bytes_max: DESCRIPTION_BYTES_MAX }.whole()
+}
+
+/// Reads the notation of a type.
+struct Parser<'a> {
+    rest: &'a str,
+    name_bytes_max: usize,
+}
 
 impl<'a> Parser<'a> {
+    fn whole(mut self) -> Option<Type> {
+        self.kind(0).filter(|_| self.rest.is_empty())
+    }
+
+    fn name(&mut self) -> Option<String> {
+        word(self.word(), self.name_bytes_max)
+    }
+
     fn word(&mut self) -> &'a str {
-        let (word, rest) = self.0.split_at(self.0.find(['<', '>', '{', '}', ',', ':']).unwrap_or(self.0.len()));
-        self.0 = rest;
+        let (word, rest) =
+            self.rest.split_at(self.rest.find(['<', '>', '{', '}', ',', ':']).unwrap_or(self.rest.len()));
+        self.rest = rest;
         word
     }
 
     fn sign(&mut self, sign: char) -> Option<()> {
-        self.0.strip_prefix(sign).map(|rest| self.0 = rest)
+        self.rest.strip_prefix(sign).map(|rest| self.rest = rest)
     }
 
     fn list<T>(&mut self, [open, close]: [char; 2], item: impl Fn(&mut Self) -> Option<T>) -> Option<Vec<T>> {
@@ -200,9 +224,7 @@ impl<'a> Parser<'a> {
     }
 
     fn members(&mut self, depth: usize) -> Option<Vec<Member>> {
-        self.list(['{', '}'], |parser| {
-            Some((name(parser.word())?, parser.sign(':').and_then(|()| parser.kind(depth))?))
-        })
+        self.list(['{', '}'], |parser| Some((parser.name()?, parser.sign(':').and_then(|()| parser.kind(depth))?)))
     }
 
     fn kind(&mut self, depth: usize) -> Option<Type> {
@@ -224,8 +246,8 @@ impl<'a> Parser<'a> {
             "struct" => Type::Struct(self.members(depth)?),
             "enum" => {
                 let variant = |parser: &mut Self| {
-                    let variant = name(parser.word())?;
-                    Some((variant, if parser.0.starts_with('{') { parser.members(depth)? } else { Vec::new() }))
+                    let variant = parser.name()?;
+                    Some((variant, if parser.rest.starts_with('{') { parser.members(depth)? } else { Vec::new() }))
                 };
                 Type::Enum(self.list(['{', '}'], variant).filter(|variants| (1..=256).contains(&variants.len()))?)
             }
@@ -322,7 +344,7 @@ mod tests {
         converts shop/1 shop/2 copies\nrule 0 keeps id state\npart limiter 874670000\ncommands LIMIT\n\
         values SEEN 7 unit\n";
     const NOTES: &str = "part limiter 874670000\ntrigger @watches follow 2 A B\nderives 10 20\ndefinitions ALL 3\n\
-        keytype point 1 000000ff current struct{x:u8}\nrenamed 3 a b\n";
+        keytype point 1 000000ff current struct{x:u8}\nkeyshape point point 1 struct{x|y=03:u8}\nrenamed 3 a b\n";
 
     #[test]
     fn a_description_is_written_as_it_was_read() {

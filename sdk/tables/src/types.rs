@@ -80,7 +80,7 @@ impl Type {
         matches!(self, Type::Custom(_)) || self.inner().into_iter().any(Type::is_custom)
     }
 
-    fn hash(&self) -> u64 {
+    pub(crate) fn hash(&self) -> u64 {
         let mut parts: Vec<u64> = self.inner().into_iter().map(Type::hash).collect();
         let names = |variant: &str, members: &[Member]| {
             members.iter().fold(format!("|{variant}"), |text, (name, _)| text + " " + name)

@@ -122,7 +122,7 @@ pub(crate) fn brief(text: String) -> String {
     text.char_indices().nth(SHOWN_CHARS_MAX).map(|(end, _)| format!("{}...", &text[..end])).unwrap_or(text)
 }
 
-fn quoted(bytes: &[u8]) -> String {
+pub(crate) fn quoted(bytes: &[u8]) -> String {
     match str::from_utf8(bytes) {
         Ok(text) if !text.contains(char::is_control) => format!("{text:?}"),
         Ok(_) | Err(_) => format!("\"{}\"", bytes.escape_ascii()),

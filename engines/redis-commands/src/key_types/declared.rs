@@ -3,10 +3,12 @@
 use std::any::Any;
 use std::fmt::Write;
 
+use outboard_sdk::extension::key_types::changes::Shape;
 use outboard_sdk::extension::key_types::{self, Definition};
-use outboard_sdk::{Result, Set, View};
+use outboard_sdk::{Result, Set, View, describe};
 use redis_rdb::module::TypeId;
 
+use super::reshaping::readable_form;
 use super::{KeyType, KeyValue, OldEncoding, Raw};
 use crate::keyspace::DATABASES;
 use crate::keyspace::custom::{self, Form};
@@ -22,11 +24,22 @@ pub(crate) trait AnyKeyType: Sync {
     /// The hashes of the fields with which it reads an encoding, if it reads that.
     fn hashes_of(&self, encoding: u32) -> Option<[u32; 2]>;
 
+    /// Whether it reads a form as it is stored.
+    fn reads(&self, form: Form<'_>) -> bool {
+        self.hashes_of(form.encoding).is_some_and(|hashes| hashes.contains(&form.hash))
+    }
+
+    /// The shape with which it reads an encoding, unless only the module knows the format.
+    fn shape_of(&self, encoding: u32) -> Option<Shape>;
+
     /// See [`Definition::describe`].
     fn describe(&self, out: &mut String);
 
     /// Returns a stored value in the current encoding.
     fn converted(&self, form: Form<'_>, value: Raw) -> Option<Vec<u8>>;
+
+    /// Returns a value of the current encoding in another one, if the module can convert it.
+    fn converted_back(&self, encoding: u32, value: &[u8]) -> Option<Vec<u8>>;
 
     /// Its name and its version in Redis, if it has a form there.
     fn rdb_id(&self) -> Option<TypeId>;
@@ -54,22 +67,37 @@ impl<T: KeyValue> AnyKeyType for KeyType<T> {
         self.encodings().find(|known| known.encoding == encoding).map(|known| known.hashes)
     }
 
+    fn shape_of(&self, encoding: u32) -> Option<Shape> {
+        Shape::parse(&describe::labeled(self.encodings().find(|known| known.encoding == encoding)?.notation?))
+    }
+
     fn describe(&self, out: &mut String) {
         for OldEncoding { encoding, hashes, notation, comes_back, .. } in self.encodings() {
             let old = if comes_back.is_some() { "checked" } else { "unchecked" };
             let (how, mut kind) = (if encoding == self.form.encoding { "current" } else { old }, String::new());
             notation.unwrap_or(|kind| kind.push_str("raw"))(&mut kind);
+            let shape = notation.map_or_else(|| kind.clone(), describe::labeled);
             for name in self.all_names() {
                 for hash in Set::from(hashes) {
                     writeln!(out, "keytype {name} {encoding} {hash:08x} {how} {kind}")
                         .expect("a string takes any text");
                 }
+                writeln!(out, "keyshape {name} {} {encoding} {shape}", self.form.name)
+                    .expect("a string takes any text");
             }
         }
     }
 
     fn converted(&self, form: Form<'_>, value: Raw) -> Option<Vec<u8>> {
         Some(self.decode(form, value).ok()?.encode().into_owned())
+    }
+
+    fn converted_back(&self, encoding: u32, value: &[u8]) -> Option<Vec<u8>> {
+        if encoding == self.form.encoding {
+            return Some(value.to_vec());
+        }
+        let convert_back = self.old.iter().find(|old| old.encoding == encoding)?.convert_back?;
+        Some(convert_back(T::decode(value.to_vec().into())?))
     }
 
     fn rdb_id(&self) -> Option<TypeId> {
@@ -132,7 +160,8 @@ impl Definition for Erased {
             context.database = database;
             let mut counts =
                 self.0.all_names().into_iter().flat_map(|name| custom::counts(view.with_context(context), name));
-            let (encoding, _, count) = counts.find(|(encoding, hash, _)| !self.reads(*encoding, *hash))?;
+            let (Form { encoding, .. }, count) =
+                counts.find(|(form, _)| readable_form(view, self.0, *form).is_none())?;
             let reason = if self.0.hashes_of(encoding).is_some() {
                 "for which the engine has other fields; undo that change, or make it in a new encoding"
             } else if encoding < own.encoding {

@@ -13,6 +13,8 @@ pub struct OldEncoding<T> {
     convert: fn(Raw) -> Option<T>,
     /// Tells whether a stored value comes back from its conversion.
     pub(super) comes_back: Option<fn(Raw) -> bool>,
+    /// Encodes a value of the current encoding in this one.
+    pub(super) convert_back: Option<fn(T) -> Vec<u8>>,
 }
 
 impl<T> Copy for OldEncoding<T> {}
@@ -25,7 +27,8 @@ impl<T> Clone for OldEncoding<T> {
 
 impl<T> OldEncoding<T> {
     /// Declares that the values with this encoding are `Old`, which `From` converts. Nothing checks
-    /// that conversion, so an upgrade warns. [`OldEncoding::checked`] avoids that.
+    /// that conversion, and a rollback cannot undo it, so an upgrade warns. [`OldEncoding::checked`]
+    /// avoids that.
     pub const fn new<Old: KeyValue + Into<T>>(encoding: u32) -> OldEncoding<T> {
         OldEncoding {
             encoding,
@@ -33,15 +36,22 @@ impl<T> OldEncoding<T> {
             notation: Old::NOTATION,
             convert: |bytes| Old::decode(bytes).map(Old::into),
             comes_back: None,
+            convert_back: None,
         }
     }
 
     /// Like [`OldEncoding::new`], with `From` in both directions. Reading a key fails unless its value
     /// comes back from a conversion there and back, so no command sees or stores a damaged value.
+    /// A rollback converts values back with the second `From`.
     pub const fn checked<Old: KeyValue + Into<T> + From<T>>(encoding: u32) -> OldEncoding<T> {
         let comes_back =
             |bytes| Old::decode(bytes).is_none_or(|old| old.encode().into_owned() == *Old::from(old.into()).encode());
-        OldEncoding { comes_back: Some(comes_back), ..OldEncoding::new::<Old>(encoding) }
+        let convert_back = |value| Old::from(value).encode().into_owned();
+        OldEncoding {
+            comes_back: Some(comes_back),
+            convert_back: Some(convert_back),
+            ..OldEncoding::new::<Old>(encoding)
+        }
     }
 
     /// Reads a value of the type with this name.

@@ -48,9 +48,12 @@
 mod declared;
 mod encodings;
 mod entry;
+pub(crate) mod orders;
 mod parts;
 pub mod rdb;
+pub(crate) mod reshaping;
 mod value;
+mod way;
 
 use std::borrow::Cow;
 use std::collections::BTreeMap;
@@ -61,11 +64,12 @@ use crate::ENGINE;
 use crate::keyspace::custom::{self, Custom, Form, Write};
 use crate::keyspace::{self, Database, Record, Slot};
 pub use declared::Erased;
-pub(crate) use declared::{declared, rdb_types};
+pub(crate) use declared::{AnyKeyType, declared, rdb_types};
 pub use encodings::OldEncoding;
 pub use entry::Entry;
 pub use parts::{Parts, PartsMut};
 pub use value::{KeyValue, Raw};
+pub(crate) use way::Candidate;
 
 /// A type of key whose values are `T`. An engine lists it in `key_types`.
 ///
@@ -89,7 +93,8 @@ impl<T: KeyValue> Clone for KeyType<T> {
 
 impl<T: KeyValue> KeyType<T> {
     /// Defines a type. TYPE returns its name, which has 1 to 64 letters, digits, dashes and
-    /// underscores. The encoding is a number that you raise whenever `T` or the parts change.
+    /// underscores. The encoding is a number that you raise if the format of the parts changes, or if
+    /// `T` changes in more than new fields with a default, new variants, and their order.
     pub const fn new(name: &'static str, encoding: u32) -> KeyType<T> {
         let form = Form { name, encoding, hash: T::FIRST_HASH as u32 };
         assert!(
@@ -107,7 +112,7 @@ impl<T: KeyValue> KeyType<T> {
     }
 
     /// Lets the type read keys with earlier encodings. A key gets the current one when it is next
-    /// written. Its parts stay as they are.
+    /// written, unless a rollback needs the earlier one. Its parts stay as they are.
     pub const fn reading(self, old: &'static [OldEncoding<T>]) -> KeyType<T> {
         let (mut rest, mut least) = (old, 0);
         while let [OldEncoding { encoding, .. }, later @ ..] = rest {
@@ -192,6 +197,10 @@ impl<T: KeyValue> KeyType<T> {
     /// Decodes the value of a record, which keeps only what precedes the value.
     fn take_value(&self, view: View<'_>, record: &mut Record) -> Result<T> {
         let custom = self.expect(record)?;
+        if !self.reads(custom.form) {
+            let (form, bytes) = reshaping::reshaped(view, self, custom.form, custom.value(view).into_owned().into())?;
+            return self.decode(Form { name: self.name, ..form }, bytes);
+        }
         let form = Form { name: self.name, ..custom.form };
         let bytes = match custom.value(view) {
             Cow::Owned(bytes) => bytes.into(),
@@ -224,12 +233,20 @@ impl<T: KeyValue> KeyType<T> {
         event: &str,
     ) -> Result<()> {
         let name = self.name;
-        if declared(name).is_none() {
+        let Some(declared) = declared(name) else {
             return Err(format!("ERR the engine does not declare the type {name}; add it to `key_types`").into());
+        };
+        if !declared.reads(self.form) {
+            return Err(self.form.unreadable());
         }
         let (value, expires_ms) = (value.encode(), slot.record().and_then(|record| record.expires_ms));
         let (keeps_parts, parts) = (parts.is_some(), parts.unwrap_or_default());
-        custom::write(database, slot, Write { form: self.form, value: Some(&value), expires_ms, keeps_parts, parts })?;
+        let had_parts = slot.record().is_some_and(|record| keeps_parts && Custom::of(record).part_bytes > 0);
+        let has_parts = had_parts || parts.iter().any(|(_, bytes)| bytes.is_some());
+        let candidate = Candidate { key_type: self, name: self.form.name, key: slot.key, value: &value, has_parts };
+        let converted = candidate.for_other_engine(database.store)?;
+        let (form, value) = converted.as_ref().map_or((self.form, &*value), |(form, value)| (*form, value));
+        custom::write(database, slot, Write { form, value: Some(value), expires_ms, keeps_parts, parts })?;
         database.notify(event, slot.key);
         Ok(())
     }

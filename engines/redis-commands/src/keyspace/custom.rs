@@ -17,7 +17,6 @@
 
 use std::borrow::Cow;
 
-use outboard_sdk::extension::key_types;
 use outboard_sdk::{Error, Result, Store, View};
 
 use super::layout::{DatabaseTables, Kind, Record, VALUE_BYTES_MAX, report_third_layout};
@@ -80,6 +79,12 @@ impl<'a> Form<'a> {
         out.extend_from_slice(&self.hash.to_le_bytes());
     }
 
+    fn count_key(self) -> Vec<u8> {
+        let mut key = vec![COUNTS];
+        self.encode(&mut key);
+        key
+    }
+
     fn decode(reader: &mut Reader<'a>) -> Form<'a> {
         let name = str::from_utf8(reader.bytes()).expect("the name of a type is text");
         Form { name, encoding: reader.number() as u32, hash: u32::from_le_bytes(reader.array()) }
@@ -131,6 +136,7 @@ pub(crate) type PartChange = (Vec<u8>, Option<Vec<u8>>);
 
 /// The new content of a key.
 pub(crate) struct Write<'a> {
+    /// If the engine has the type, it must read this form. Otherwise it could not open its tables again.
     pub(crate) form: Form<'a>,
     /// The encoded value. `None` keeps that of the key, and needs `keeps_parts`.
     pub(crate) value: Option<&'a [u8]>,
@@ -143,11 +149,7 @@ pub(crate) struct Write<'a> {
 
 impl Write<'_> {
     fn check(&self) -> Result<()> {
-        let Form { name, encoding, hash } = self.form;
-        // The engine could not open its tables again with such a key.
-        if key_types::find(name).is_some_and(|declared| !declared.definition.reads(encoding, hash)) {
-            return Err(self.form.unreadable());
-        }
+        let name = self.form.name;
         if self.value.is_some_and(|value| value.len() > VALUE_BYTES_MAX) {
             return Err(format!("ERR value is too long: one of the type {name} has at most 256 MiB").into());
         }
@@ -210,8 +212,7 @@ pub(super) fn recount(store: &mut Store<'_>, from: Option<&Record>, to: Option<&
     let table = DatabaseTables::of(store.context().database).state;
     for (form, change) in [(from, -1), (to, 1)] {
         let Some(form) = form else { continue };
-        let mut key = vec![COUNTS];
-        form.encode(&mut key);
+        let key = form.count_key();
         let before = store.get(table, &key).map_or(0, |count| Reader(&count).number());
         if before == 0 {
             report_third_layout(store);
@@ -227,12 +228,17 @@ pub(super) fn recount(store: &mut Store<'_>, from: Option<&Record>, to: Option<&
     }
 }
 
-/// The encodings and hashes that a type has in the selected database, each with its number of keys.
-pub(crate) fn counts<'a>(view: View<'a>, name: &str) -> impl Iterator<Item = (u32, u32, u64)> + use<'a> {
+/// Whether a key of the selected database has this form.
+pub(crate) fn has_keys(view: View<'_>, form: Form<'_>) -> bool {
+    view.get(DatabaseTables::of(view.context().database).state, &form.count_key()).is_some()
+}
+
+/// The forms that a type has in the selected database, each with its number of keys.
+pub(crate) fn counts<'a>(view: View<'a>, name: &'a str) -> impl Iterator<Item = (Form<'a>, u64)> {
     let mut prefix = vec![COUNTS];
     put_bytes(&mut prefix, name.as_bytes());
-    view.prefixed(DatabaseTables::of(view.context().database).state, &prefix).map(|(key, count)| {
+    view.prefixed(DatabaseTables::of(view.context().database).state, &prefix).map(move |(key, count)| {
         let Form { encoding, hash, .. } = Form::decode(&mut Reader(&key[1..]));
-        (encoding, hash, Reader(&count).number())
+        (Form { name, encoding, hash }, Reader(&count).number())
     })
 }

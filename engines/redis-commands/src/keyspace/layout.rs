@@ -13,7 +13,7 @@
 //! An expiry is the last millisecond in which the key exists, since 1970. It has 8 bytes, which are
 //! big-endian in keys and little-endian in a [`Record`]. Other numbers are those of Lua's `codec`,
 //! unless a width is given. The tables from [`FIRST_SHARED_TABLE`] on belong to no database
-//! (`scripts/catalog.rs`, `settings.rs`).
+//! (`scripts/catalog.rs`, `settings.rs`, `sdk/tables/src/keys/ledger.rs`).
 //!
 //! `redis/2` adds these forms, and changes nothing else:
 //!

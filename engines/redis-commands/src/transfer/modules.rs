@@ -4,11 +4,14 @@
 //! it travels as it is stored, which needs no module. The payload of DUMP is then a value of the
 //! type [`STORED`], with these fields: name, encoding, hash, value, and each part's name and bytes.
 
-use outboard_sdk::{Args, Command, Error, Key, Result, Value, View, command, commands};
+use std::borrow::Cow;
+
+use outboard_sdk::{Args, Command, Error, Key, ReadAccess, Result, Value, View, command, commands};
 use redis_rdb::module::{Field, TypeId};
 
 use super::{BAD_DATA, Budget, Piece, number};
-use crate::key_types::{self, Parts, Raw};
+use crate::key_types::reshaping::{readable_form, reshaped, reshaped_whole};
+use crate::key_types::{self, Candidate, Parts, Raw};
 use crate::keyspace::custom::{self, Custom, Form, Write};
 use crate::keyspace::{self, Database, Kind, Record, Slot};
 
@@ -34,12 +37,30 @@ fn equals(store: &View, key: Key, payload: Value) -> Result<u64> {
         *ours.value(*store) == *theirs.value
     } else {
         let current = |form: Form<'_>, value| {
-            key_types::declared(form.name).and_then(|it| Some((it.form(), it.converted(form, value)?)))
+            let key_type = key_types::declared(form.name)?;
+            let (form, value) = reshaped(*store, key_type, form, value).ok()?;
+            Some((key_type.form(), key_type.converted(form, value)?))
         };
         let theirs = current(theirs.form(), theirs.value.clone());
         theirs.is_some() && theirs == current(ours.form, ours.value(*store).into_owned().into())
     };
     Ok(u64::from(is_same && parts.eq(theirs.parts)))
+}
+
+/// The form in which a key travels. It is one that the same engine reads in any cluster.
+fn outgoing_form<'a>(view: View<'_>, custom: &Custom<'a>) -> Form<'a> {
+    let own = key_types::declared(custom.form.name).and_then(|key_type| readable_form(view, key_type, custom.form));
+    own.unwrap_or(custom.form)
+}
+
+/// The value of a key in its [`outgoing_form`].
+fn outgoing_value<'a>(view: View<'_>, custom: &Custom<'a>) -> Cow<'a, [u8]> {
+    let stored = custom.value(view);
+    let Some(key_type) = key_types::declared(custom.form.name).filter(|it| !it.reads(custom.form)) else {
+        return stored;
+    };
+    // A value that is not valid stays so, and an import refuses it.
+    reshaped(view, key_type, custom.form, stored.to_vec().into()).map_or(stored, |(_, value)| value.into_vec().into())
 }
 
 /// Returns a key's value as Redis saves it, if the engine can write that.
@@ -49,7 +70,7 @@ fn as_in_redis(view: View<'_>, record: &Record) -> Option<(TypeId, Vec<u8>)> {
     if Parts::new(view, record.owner).range(b"", None).next().is_some() {
         return None;
     }
-    let saved = key_type.save_rdb(custom.form, custom.value(view).into_owned().into());
+    let saved = key_type.save_rdb(outgoing_form(view, &custom), outgoing_value(view, &custom).into_owned().into());
     // No import could take a longer word.
     saved.filter(|(_, fields)| fields.len() <= keyspace::VALUE_BYTES_MAX)
 }
@@ -67,9 +88,10 @@ pub(super) fn fill(piece: &mut Piece, view: View<'_>, record: &Record, from: Opt
         return None;
     }
     piece.kind = if from.is_none() { "module_value" } else { "module_parts" };
-    piece.text(&custom.form.name).text(&custom.form.encoding).text(&custom.form.hash);
+    let Form { name, encoding, hash } = outgoing_form(view, &custom);
+    piece.text(&name).text(&encoding).text(&hash);
     if from.is_none() {
-        piece.word(&custom.value(view));
+        piece.word(&outgoing_value(view, &custom));
     }
     for (name, bytes) in Parts::new(view, record.owner).range(from.unwrap_or_default(), None) {
         if from.is_none() || !piece.admits() {
@@ -88,9 +110,9 @@ pub(super) fn dump(view: View<'_>, record: &Record) -> Result<(TypeId, Vec<u8>)>
         return Ok(saved);
     }
     let (custom, mut fields) = (Custom::of(record), Vec::new());
-    let Form { name, encoding, hash } = custom.form;
+    let Form { name, encoding, hash } = outgoing_form(view, &custom);
     let head = [Field::String(name.as_bytes()), Field::Integer(encoding.into()), Field::Integer(hash.into())];
-    head.into_iter().chain([Field::String(&custom.value(view))]).for_each(|field| field.append(&mut fields));
+    head.into_iter().chain([Field::String(&outgoing_value(view, &custom))]).for_each(|field| field.append(&mut fields));
     let mut parts = Parts::new(view, record.owner).range(b"", None);
     while fields.len() <= keyspace::VALUE_BYTES_MAX {
         let Some((name, bytes)) = parts.next() else { return Ok((STORED, fields)) };
@@ -114,10 +136,12 @@ impl Incoming {
         Incoming { name: name.to_owned(), encoding, hash, value, parts: Vec::new() }
     }
 
-    /// Takes a value as it was stored. Its module checks it, if the engine has that.
+    /// Takes a value as it was stored. Its module checks it, if the engine has that and reads it as it is.
     fn stored(form: Form<'_>, value: Vec<u8>) -> Result<Incoming> {
         let value = Raw::from(value);
-        key_types::declared(form.name).map(|key_type| key_type.check(form, value.clone())).transpose()?;
+        if let Some(key_type) = key_types::declared(form.name).filter(|key_type| key_type.reads(form)) {
+            key_type.check(form, value.clone())?;
+        }
         Ok(Incoming::new(form, value))
     }
 
@@ -163,9 +187,24 @@ impl Incoming {
 
     /// Replaces whatever a slot holds.
     pub(super) fn store(mut self, database: &mut Database<'_, '_>, slot: &mut Slot<'_>) -> Result<()> {
-        let parts = std::mem::take(&mut self.parts).into_iter().map(|(name, bytes)| (name, Some(bytes))).collect();
-        let (form, value) = (self.form(), Some(&*self.value));
-        custom::write(database, slot, Write { form, value, expires_ms: None, keeps_parts: false, parts })
+        let parts: Vec<_> = self.parts.drain(..).map(|(name, bytes)| (name, Some(bytes))).collect();
+        let mut value = std::mem::take(&mut self.value);
+        let mut form = self.form();
+        if let Some(key_type) = key_types::declared(form.name) {
+            if !key_type.reads(form) {
+                (form, value) = reshaped_whole(database.view(), key_type, form, value)?;
+                key_type.check(form, value.clone())?;
+            }
+            let candidate =
+                Candidate { key_type, name: &self.name, key: slot.key, value: &value, has_parts: !parts.is_empty() };
+            if form.encoding == key_type.form().encoding
+                && let Some((other, converted)) = candidate.for_other_engine(database.store)?
+            {
+                form = Form { name: &self.name, ..other };
+                value = converted.into();
+            }
+        }
+        custom::write(database, slot, Write { form, value: Some(&value), expires_ms: None, keeps_parts: false, parts })
     }
 }
 
@@ -209,9 +248,11 @@ pub(super) fn import_parts(database: &mut Database<'_, '_>, key: &[u8], mut word
     }
     let mut slot = database.find(key)?;
     let Some(record) = slot.record() else { return Ok(()) };
-    if Form::of(record) != Some(form) {
-        return Err(Error::WRONG_TYPE);
-    }
-    let expires_ms = record.expires_ms;
+    // The engine may have given the value another shape, or the encoding of the engine before it.
+    let is_current = key_types::declared(form.name).is_some_and(|it| it.form().encoding == form.encoding);
+    let stored = Form::of(record).filter(|it| it.name == form.name && (it.encoding == form.encoding || is_current));
+    let stored =
+        stored.filter(|it| *it == form || key_types::declared(form.name).is_some()).ok_or(Error::WRONG_TYPE)?;
+    let (form, expires_ms) = (Form { encoding: stored.encoding, hash: stored.hash, ..form }, record.expires_ms);
     custom::write(database, &mut slot, Write { form, value: None, expires_ms, keeps_parts: true, parts })
 }

@@ -9,6 +9,7 @@ use outboard_sandbox::{CommandSpec, Component};
 use outboard_state::losses;
 use outboard_state::usage::Usage;
 use outboard_wire::client::{CommandInfo, Response};
+use outboard_wire::command::Digest;
 use outboard_wire::engine_change::{ConversionProgress, EngineChange};
 use outboard_wire::engine_log::LogRequest;
 use outboard_wire::entry_limits::EntryLimits;
@@ -226,6 +227,13 @@ impl Status<'_> {
         match &self.node.component {
             Some(component) => Response::EngineModules(component.manifest().modules.clone()),
             None => Response::NotDone("this node does not have the engine yet".into()),
+        }
+    }
+
+    pub(super) fn modules_of(&self, digest: &Digest) -> Response {
+        match self.node.component_store.loaded(digest) {
+            Some(component) => Response::EngineModules(component.manifest().modules.clone()),
+            None => Response::NotDone("this node does not have the engine ready".into()),
         }
     }
 

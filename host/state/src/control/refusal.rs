@@ -55,10 +55,14 @@ pub enum ChangeRefusal {
     NotSwitched,
     #[error("the switch would lose data: {lost}")]
     SwitchLoses { lost: String },
+    #[error("the running engine does not convert the keys of the type {key_type}; `outboard status` names its fault")]
+    KeysStalled { key_type: String },
     #[error("a table that was empty has got records meanwhile; repeat the upgrade")]
     TableFilled,
     #[error("{engine} cannot open the tables: {failure}")]
     CannotOpen { engine: String, failure: String },
+    #[error("{reason}")]
+    BrokenTrigger { reason: String },
     #[error("{engine} cannot list its records: {reason}")]
     CannotList { engine: String, reason: String },
     #[error("{record} cannot be converted: {reason}")]

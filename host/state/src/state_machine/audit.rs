@@ -110,6 +110,12 @@ pub(super) fn on_request(stamped: &TimestampedCommand<'_>, (kind, response): &De
     batch.audited_node = (!batch.audited.is_empty()).then_some(NodeId(node));
 }
 
+/// Whether an entry has only found that the conversion which its request waits for is still running.
+pub(super) fn is_repetition(state: &Replicated, (_, response): &Decided) -> bool {
+    matches!(response, Response::EngineConverting(progress) if progress.records > 0)
+        && state.applied.has(Feature::KeyShapes)
+}
+
 /// Adds a command that has failed with this error.
 pub(super) fn on_error(action: Action, error: &[u8], batch: &mut Batch) {
     add(batch, action.by(Actor::UNKNOWN, if error.starts_with(b"NOPERM") { Outcome::Denied } else { Outcome::Failed }));

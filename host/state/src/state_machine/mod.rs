@@ -356,6 +356,7 @@ impl StateMachine {
         let decided = self.apply_at(TimestampedCommand::level_of(bytes), &stamped, batch);
         if let Ok(decided) = &decided
             && !(stamped.claim.is_empty() && batch.audited.is_empty())
+            && !audit::is_repetition(&self.state, decided)
         {
             audit::on_request(&stamped, decided, batch);
         }

@@ -13,12 +13,13 @@ use crate::usage::Usage;
 use outboard_raft::NodeId;
 use outboard_sandbox::{Component, Sandbox, TableMap};
 use outboard_store::{RecordIter, StoreError, Transaction, View};
+use outboard_tables::keys::KeyChange;
 use outboard_tables::{Description, KeyForm, Plan, first_of};
 use outboard_wire::command::EngineRecord;
 use outboard_wire::conversion_check::{LossKind, TableName};
 use outboard_wire::entry_limits::EntryLimits;
 use outboard_wire::level::Feature;
-use outboard_wire::modules::ModuleReport;
+use outboard_wire::modules::{ModuleReport, TriggerCheck};
 use outboard_wire::table_change::TablePlan;
 use std::sync::Arc;
 
@@ -97,6 +98,12 @@ impl Published {
         Ok(ModuleReport { triggers: triggers::reports(&txn, engine, generation)?, key_forms })
     }
 
+    /// How far the triggers of the active engine have checked their tables since its switch.
+    pub fn trigger_checks(&self) -> Result<Vec<TriggerCheck>, StoreError> {
+        let Some(engine) = &self.component else { return Ok(Vec::new()) };
+        triggers::checks(&Transaction::new(self.view.clone()), engine, self.state.generation)
+    }
+
     /// What an upgrade to an engine with this description would do with the tables. If the engine is
     /// not staged, the description has to list its key types. The search for keys to name continues
     /// while `goes_on` returns true. The error says why there is no plan.
@@ -124,10 +131,15 @@ impl Published {
             let whole = staged.map(|engine| completed(new, (sandbox, engine), &keys.forms())).transpose()?;
             let triggers = staged.map_or_else(|| new.triggers(), |engine| engine.triggers().to_vec());
             let fresh = triggers.iter().filter(|trigger| !trigger.continues(old.triggers()));
+            let fresh = fresh.filter(|trigger| trigger.kind != outboard_tables::TriggerKind::Writes);
             // A new module has no named watches yet.
             let fresh = fresh.filter(|it| !it.has_named_watches() || kept.part(first_of(it.table)).is_some());
             plan.changes.extend(fresh.map(|trigger| format!("{trigger} catches up with all keys")));
-            Ok(keys.judge([&kept, whole.as_ref().unwrap_or(new)], &mut plan, &goes_on)?)
+            let running = completed(old.tables(), (sandbox, old), &keys.forms())?;
+            let target = whole.as_ref().unwrap_or(new);
+            let change = KeyChange { kept: &kept, running: &running, target, is_back: false };
+            keys.announce(change, &mut plan);
+            Ok(keys.judge(change, &mut plan, &[].into(), &goes_on)?)
         };
         if self.state.has(Feature::ModuleData) {
             judge_modules().map_err(|halt| halt.reason)?;

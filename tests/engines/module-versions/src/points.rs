@@ -1,6 +1,7 @@
 //! A key type, and the ways in which an author can change it.
 
-use outboard_sdk::{Field, Result};
+use outboard_sdk::extension::key_types::Definition;
+use outboard_sdk::{Field, Result, View};
 use redis_commands::{KeyType, OldEncoding, rdb};
 
 #[derive(Field)]
@@ -29,6 +30,21 @@ struct Narrow {
     y: u32,
 }
 
+#[derive(Field)]
+struct Grown {
+    y: u32,
+    x: u32,
+    z: Option<u32>,
+}
+
+/// Like [`Grown`], in a version that stores a wrong `y`.
+#[derive(Field)]
+struct Skewed {
+    y: u32,
+    x: u32,
+    z: Option<u32>,
+}
+
 macro_rules! from {
     ($($source:ident $fields:tt => $target:ident $values:tt)*) => {$(
         impl From<$source> for $target {
@@ -48,6 +64,10 @@ from! {
     Deep { x, y, .. } => Narrow { x: x as u8, y }
     Narrow { x, y } => Flat { x: x.into(), y }
     Flat { x, y } => Narrow { x: x as u8, y }
+    Grown { x, y, z } => Deep { x, y, z: z.unwrap_or(0) }
+    Deep { x, y, z } => Grown { x, y, z: Some(z).filter(|z| *z > 0) }
+    Skewed { x, y, z } => Deep { x, y, z: z.unwrap_or(0) }
+    Deep { x, y, z } => Skewed { x, y: y + 1, z: Some(z) }
 }
 
 fn save(Flat { x, y }: &Flat, fields: &mut rdb::Writer) {
@@ -62,17 +82,48 @@ fn load<T: From<Flat>>(_: u16, fields: &mut rdb::Reader) -> Result<T> {
     Ok(Flat { x: fields.unsigned()? as u32, y: fields.unsigned()? as u32 }.into())
 }
 
+/// Stands for the release 0.5.0, whose descriptions have no shapes. It follows a type in `key_types`,
+/// and removes them.
+struct Released;
+
+impl Released {
+    const fn names(&self) -> [&'static str; 2] {
+        ["no-type"; 2]
+    }
+
+    const fn definition(&self) -> Released {
+        Released
+    }
+}
+
+impl Definition for Released {
+    fn reads(&self, _: u32, _: u32) -> bool {
+        false
+    }
+
+    fn describe(&self, out: &mut String) {
+        *out = out.split_inclusive('\n').filter(|line| !line.starts_with("keyshape")).collect();
+    }
+
+    fn refusal(&self, _: &View<'_>) -> Option<String> {
+        None
+    }
+}
+
 macro_rules! version {
     ($version:ident, $listed:tt, $value:ident, $key_type:expr) => {
+        version!($version, "1.0.0", $listed, $value, $key_type);
+    };
+    ($version:ident, $number:tt, $listed:tt, $value:ident, $key_type:expr) => {
         #[allow(clippy::useless_conversion)]
         pub mod $version {
             use super::*;
-            use outboard_sdk::{Key, Store, View, command};
+            use outboard_sdk::{Key, Store, command};
 
             const POINT: KeyType<$value> = $key_type;
 
             outboard_sdk::module! {
-                name: "points", version: "1.0.0", extends: redis_commands::ENGINE,
+                name: "points", version: $number, extends: redis_commands::ENGINE,
                 key_types: $listed, commands: [place, point],
             }
 
@@ -101,3 +152,7 @@ version!(v5, [], Flat, KeyType::new("point-one", 1));
 version!(v6, [POINT], Narrow, KeyType::new("point-one", 3).reading(&[OldEncoding::new::<Flat>(1)]));
 version!(v7, [POINT], Narrow, KeyType::new("point-one", 3).reading(&[OldEncoding::checked::<Flat>(1)]));
 version!(v8, [POINT], Deep, KeyType::new("point-one", 1));
+version!(v9, "1.1.0", [POINT], Grown, KeyType::new("point-one", 1));
+version!(skewed, [POINT], Skewed, KeyType::new("point-one", 1));
+version!(released_v1, [POINT, Released], Flat, KeyType::new("point-one", 1));
+version!(released_v2, [POINT, Released], Deep, KeyType::new("point-one", 2).reading(FLAT));

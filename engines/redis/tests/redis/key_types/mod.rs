@@ -1,5 +1,6 @@
 //! Keys whose type a module defines.
 
+mod changes;
 #[allow(unreachable_pub, missing_docs, reason = "a module is a crate of its own")]
 mod notes;
 mod random;

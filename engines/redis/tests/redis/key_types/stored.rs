@@ -33,23 +33,30 @@ fn decode(text: &str) -> Vec<u8> {
     text.split_whitespace().flat_map(run).collect()
 }
 
+pub(super) fn save<'a>(fixture: &str, records: impl Iterator<Item = (u32, &'a [u8], &'a [u8])>) {
+    let lines = records.map(|(table, key, value)| format!("{table} | {} | {}", encode(key), encode(value)));
+    let text: String = lines.map(|line| format!("{}\n", line.trim_end())).collect();
+    std::fs::write(root().join(fixture), text).expect("the folder exists");
+}
+
+pub(super) fn load(fixture: &str) -> MemoryTables {
+    let mut tables = MemoryTables::default();
+    for line in read(fixture).lines() {
+        let fields: Vec<&str> = line.split('|').collect();
+        tables.put(fields[0].trim().parse().expect("a table"), &decode(fields[1]), &decode(fields[2]));
+    }
+    tables
+}
+
 #[test]
 #[ignore = "makes a fixture; see tests/fixtures/README.md"]
 fn make_manually() {
-    let engine = run_script(&notes::ENGINE, FILLING);
-    let lines =
-        engine.tables().records().map(|(table, key, value)| format!("{table} | {} | {}", encode(key), encode(value)));
-    let text: String = lines.map(|line| format!("{}\n", line.trim_end())).collect();
-    std::fs::write(root().join(FIXTURE), text).expect("the folder exists");
+    save(FIXTURE, run_script(&notes::ENGINE, FILLING).tables().records());
 }
 
 #[test]
 fn the_stored_keys_of_the_layout_redis_3_can_be_read_and_changed() {
-    let mut tables = MemoryTables::default();
-    for line in read(FIXTURE).lines() {
-        let fields: Vec<&str> = line.split('|').collect();
-        tables.put(fields[0].trim().parse().expect("a table"), &decode(fields[1]), &decode(fields[2]));
-    }
+    let mut tables = load(FIXTURE);
     let mut run = |line: &str| {
         let at = Moment { seed: 1, ..Moment::default() };
         show(&notes::ENGINE.apply(&mut tables, at, words(line)).expect(line))

@@ -98,9 +98,9 @@ fn an_old_encoding_is_converted_when_read_and_can_go_once_all_keys_are_written()
 
 #[test]
 #[should_panic(
-    expected = "a rollback is not possible: 1 key of the type point of points (\"a\" in database 9) would be unreadable"
+    expected = "a rollback is not possible: 1 key of the type point of points (\"a\" in database 9) would be deleted"
 )]
-fn a_key_in_a_new_encoding_ends_the_way_back() {
+fn a_key_in_a_new_encoding_without_a_conversion_back_stops_a_rollback() {
     let mut engine = with_points();
     engine.upgrade(&second::ENGINE);
     continue_script(&mut engine, "PUT a 1 => OK");

@@ -42,10 +42,14 @@ pub(crate) async fn names(client: &Client, change: u64) -> Result<[Names; 2], Cl
 }
 
 /// What a return to the old engine would lose.
-pub(crate) async fn price(client: &Client, change: u64) -> Result<Price, CliError> {
+pub(crate) async fn price(client: &Client, change: &EngineChange) -> Result<Price, CliError> {
+    let modules = match change.switched {
+        Some(_) => super::engines::modules(client, [&change.to.engine, &change.from.engine], None).await,
+        None => Some(Vec::new()),
+    };
     let ([_, names], checks, is_complete) =
-        tokio::try_join!(names(client, change), checks(client, change), names_every_loss(client))?;
-    Ok(Price { names, losses: checks.unwrap_or_default().rollback, changes_allowance: false, is_complete })
+        tokio::try_join!(names(client, change.id), checks(client, change.id), names_every_loss(client))?;
+    Ok(Price { names, losses: checks.unwrap_or_default().rollback, modules, changes_allowance: false, is_complete })
 }
 
 /// Whether the cluster also knows which fields and timers a return would lose.

@@ -3,6 +3,7 @@
 use crate::commands::decide::cluster;
 use crate::commands::decide::commands::CommandChanges;
 use crate::commands::decide::messages::{self, Follower, Item};
+use crate::commands::decide::modules::ModuleChange;
 use crate::error::{CliError, Code};
 use crate::remote::patience::{self, LOAD_TIMEOUT, Patience};
 use crate::remote::session::poll;
@@ -121,6 +122,25 @@ pub(crate) async fn commands(client: &Client, new: &EngineRecord) -> Result<Opti
         patience.insist(client, &client.status().await?, &loading).await?;
         sleep(Duration::from_millis(100)).await;
     }
+}
+
+/// How the modules of two engines differ. Those of an engine that is not staged have to be given.
+/// Returns `None` if the nodes cannot tell, because they run an earlier release.
+pub(crate) async fn modules(
+    client: &Client,
+    [old, new]: [&EngineRecord; 2],
+    unstaged: Option<&AdmittedEngine>,
+) -> Option<Vec<ModuleChange>> {
+    let of = async |engine: &EngineRecord| match engine.layout == engine.layout.base() {
+        true => Some(Vec::new()),
+        // The change itself does not depend on the answer, and reports a cluster that gives none.
+        false => client.modules_of(engine.digest).await.ok(),
+    };
+    let new = match unstaged {
+        Some(engine) => engine.inspection().modules,
+        None => of(new).await?,
+    };
+    Some(ModuleChange::between(&of(old).await?, &new))
 }
 
 /// What an upgrade would do with the tables. An engine that is not staged has to be given.

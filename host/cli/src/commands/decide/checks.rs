@@ -29,8 +29,8 @@ pub(crate) struct Options {
     /// Do not ask for confirmation if the engines differ
     #[arg(short, long, conflicts_with = "strict")]
     pub(crate) yes: bool,
-    /// Accept data loss in these tables, fields (ORDERS.note), key types (type:bloom) or
-    /// pending-timers, separated by commas
+    /// Accept data loss in these tables, fields (ORDERS.note), key types (type:bloom), their
+    /// fields (type:bloom.seed) or pending-timers, separated by commas
     #[arg(long, value_name = "TABLE", value_delimiter = ',', value_parser = crate::input::words::item::<String>)]
     pub(crate) allow_loss: Vec<String>,
     /// Remove these commands although clients use them, separated by commas

@@ -5,7 +5,7 @@
 //! | --- | --- |
 //! | `health`, `plan`, `upgrade`, `rollback` | the verdict of `status`, and of each change |
 //! | `checks` | whether the trial and the check of all records permit a switch |
-//! | `tables`, `commands`, `route`, `versions` | how two engines differ |
+//! | `tables`, `commands`, `modules`, `route`, `versions` | how two engines differ |
 //! | `repairs`, `limits`, `time`, `triggers`, `archives` | the findings of `status` beyond the state of the nodes |
 //! | `messages` | which messages of the engine are new |
 //! | `cluster`, `names` | facts in the status of the nodes, and the names of tables |
@@ -17,6 +17,7 @@ pub(crate) mod commands;
 pub(crate) mod health;
 pub(crate) mod limits;
 pub(crate) mod messages;
+pub(crate) mod modules;
 pub(crate) mod names;
 pub(crate) mod plan;
 pub(crate) mod repairs;

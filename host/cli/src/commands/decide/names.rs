@@ -2,13 +2,18 @@
 
 use crate::error::{CliError, Code};
 use outboard_node::described;
-use outboard_node::losses::LossNames;
+use outboard_node::losses::{LossNames, key_field};
 use outboard_tables::INDEX_TABLES;
 use outboard_wire::conversion_check::{Loss, Losses, TableName};
 use outboard_wire::table_change::ChangeTables;
 
 const CANCEL_TIMERS: &str = "let the timers run first, or see them with `outboard timer list` and remove them with \
                              `outboard timer cancel --command NAME`";
+
+/// The field of a key type that a word such as `bloom.seed` may mean.
+pub(crate) fn key_field_name(word: &str) -> Option<TableName> {
+    word.contains('.').then(|| TableName::of_keys(word, true))
+}
 
 /// The tables of one engine. Those without a description go by their numbers.
 #[derive(Clone, Default)]
@@ -51,7 +56,15 @@ impl Names {
     /// How an operator can accept these losses.
     pub(crate) fn give_up(&self, losses: &Losses) -> String {
         let undeclared = losses.tables.iter().filter(|(_, loss)| !loss.is_declared());
-        self.advise(undeclared.flat_map(|(name, _)| self.0.least(losses, *name)), "these records")
+        let names: Vec<TableName> = undeclared.flat_map(|(name, _)| self.0.least(losses, *name)).collect();
+        let fields: Vec<&str> = losses.tables.iter().filter_map(|(name, loss)| key_field(*name, loss)).collect();
+        let of_keys = format!("the values of {}, pass --allow-loss type:{}", fields.join(", "), fields.join(",type:"));
+        let advice = self.advise(names.iter().copied(), "these records");
+        match fields.len() {
+            0 => advice,
+            count if count == names.len() => format!("to give up {of_keys}"),
+            _ => format!("{advice}; to give up {of_keys}"),
+        }
     }
 
     /// Says what `--allow-loss` with these names gives up. `records` says which ones a table loses.
@@ -98,8 +111,9 @@ impl Names {
                     names.extend(table.rows().map(|_| TableName(table.number + INDEX_TABLES)));
                 }
                 (Err(_), []) if let Some(field) = self.field(word) => names.push(field),
+                (Err(_), []) if tables.key_fields().contains(word) => names.extend(key_field_name(word)),
                 (Err(help), _) => {
-                    let mut known = Vec::new();
+                    let mut known = Vec::from_iter(tables.key_fields());
                     for table in tables.tables() {
                         let name = tables.unique_name(table);
                         known.extend(table.paths().iter().map(|path| format!("{name}.{path}")).chain([name.clone()]));

@@ -2,6 +2,7 @@
 
 use super::cluster;
 use super::commands::CommandChanges;
+use super::modules::ModuleChange;
 use super::route::{self, Effect};
 use super::tables::TableChanges;
 use crate::error::{CliError, Code};
@@ -26,6 +27,7 @@ pub(crate) struct Plan {
     pub(crate) effect: Effect,
     pub(crate) tables: TableChanges,
     pub(crate) commands: Option<CommandChanges>,
+    pub(crate) modules: Option<Vec<ModuleChange>>,
 }
 
 /// The disk space for an upgrade, in bytes.

@@ -1,7 +1,8 @@
 //! What a return to the old engine would lose of the writes since the switch, and whether the
 //! operator's flags accept that.
 
-use super::names::Names;
+use super::modules::ModuleChange;
+use super::names::{Names, key_field_name};
 use crate::error::{CliError, Code};
 use clap::Args;
 use outboard_wire::conversion_check::{Loss, LossKind, Losses, TableName};
@@ -11,8 +12,8 @@ use outboard_wire::level::Feature;
 /// Which losses a return accepts.
 #[derive(Args, Clone, Debug, Default)]
 pub(crate) struct Options {
-    /// Accept data loss in these tables, fields (ORDERS.note), key types (type:bloom) or
-    /// pending-timers, separated by commas
+    /// Accept data loss in these tables, fields (ORDERS.note), key types (type:bloom), their
+    /// fields (type:bloom.seed) or pending-timers, separated by commas
     #[arg(long, value_name = "TABLE", value_delimiter = ',', value_parser = crate::input::words::item::<String>)]
     pub(crate) allow_loss: Vec<String>,
     /// Don't roll back if values would be lost, even in a field that the old engine lacks
@@ -44,6 +45,8 @@ pub(crate) fn way_back(change: &EngineChange) -> String {
 pub(crate) struct Price {
     pub(crate) names: Names,
     pub(crate) losses: Losses,
+    /// The modules that it changes; `None` if the nodes cannot tell.
+    pub(crate) modules: Option<Vec<ModuleChange>>,
     /// Whether the cluster remembers another `--allow-loss`.
     pub(crate) changes_allowance: bool,
     /// Whether the cluster also knows which fields would be lost.
@@ -53,7 +56,7 @@ pub(crate) struct Price {
 impl Price {
     /// Replaces what the cluster remembers as allowed. Fails if the options do not accept the rest.
     pub(crate) fn accept(mut self, change: &EngineChange, options: &Options) -> Result<Price, CliError> {
-        let numbers = options.allow_loss.iter().filter_map(|word| word.parse::<TableName>().ok());
+        let numbers = options.allow_loss.iter().filter_map(|word| word.parse().ok().or_else(|| key_field_name(word)));
         let allowed = match change.shares_tables() {
             // No table can lose anything, and their names are not known.
             true => numbers.filter(|name| name.is_timers() || name.is_keys()).collect(),

@@ -2,6 +2,7 @@
 
 use super::names::Names;
 use crate::error::{CliError, Code};
+use outboard_node::losses::are_keys_given_up;
 use outboard_tables::{Finding, Passage, Plan, Route};
 use outboard_wire::conversion_check::TableName;
 use outboard_wire::table_change::TablePlan;
@@ -32,6 +33,14 @@ impl TableChanges {
             if !changes.allowed.contains(&table) && changes.lost(table.0).iter().all(|it| changes.allowed.contains(it))
             {
                 changes.allowed.push(table);
+            }
+        }
+        // Giving up a key type or a member gives up all fields within it.
+        let allowed = changes.allowed.iter().copied().collect();
+        for field in changes.names[0].0.tables.key_fields() {
+            let name = TableName::of_keys(&field, true);
+            if are_keys_given_up(&allowed, &field) && changes.plan.findings.iter().any(|(table, _)| *table == name.0) {
+                changes.allowed.extend((!allowed.contains(&name)).then_some(name));
             }
         }
         Ok(changes)

@@ -2,6 +2,7 @@
 
 use super::checks::Findings;
 use super::commands::CommandChanges;
+use super::modules::ModuleChange;
 use super::route::{self, ONLY_STRINGS};
 use crate::error::{CliError, Code};
 use outboard_wire::client::Upgraded;
@@ -16,6 +17,8 @@ pub(crate) struct Switch {
     pub(crate) via: Option<EngineRecord>,
     pub(crate) status: Option<ClusterStatus>,
     pub(crate) commands: Option<CommandChanges>,
+    /// `None` if the nodes cannot tell.
+    pub(crate) modules: Option<Vec<ModuleChange>>,
     pub(crate) findings: Findings,
 }
 

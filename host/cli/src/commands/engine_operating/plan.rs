@@ -33,6 +33,11 @@ pub(crate) async fn run(client: &Client, target: &str, options: &Options, out: &
     let active = engines.iter().find(|info| info.active).map(|info| info.engine.clone());
     let old = active.ok_or_else(|| decide::plan::refused("the cluster has no engine yet".to_owned()))?;
     let older = compare_versions(&old, &new);
+    let modules = match commands {
+        Some(_) => ask::engines::modules(client, [&old, &new], unstaged.as_ref()).await,
+        None => None,
+    };
+    hint::warn(&decide::modules::warnings(modules.as_deref()));
 
     let changes = client.engine_changes().await?;
     let via = if route::needs_detour(&old, &new) { Some(admission::admit(VIA)?.inspection().record) } else { None };
@@ -45,7 +50,7 @@ pub(crate) async fn run(client: &Client, target: &str, options: &Options, out: &
     hint::warn(&tables.plan.doubts);
     hint::warn(&tables.plan.unchecked);
 
-    let (plan, status) = (Plan { old, via, new, effect, tables, commands }, client.status().await?);
+    let (plan, status) = (Plan { old, via, new, effect, tables, commands, modules }, client.status().await?);
     plan.check(&changes, &engines, &status)?;
     if route::keeps_only_strings(&plan.old, &plan.new) {
         hint!("{ONLY_STRINGS}; a dry run does not check that");

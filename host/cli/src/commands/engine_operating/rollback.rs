@@ -29,7 +29,7 @@ pub(crate) async fn plan(client: &Client, options: &Options, out: &mut Output) -
         return plan::run(client, &save.from.engine.digest.to_string(), &options, out).await;
     }
     let change = decide::rollback::reversible(ask::changes::current(client).await?)?;
-    let price = ask::changes::price(client, change.id).await?.accept(&change, options)?;
+    let price = ask::changes::price(client, &change).await?.accept(&change, options)?;
     show::changes::planned_return(&change, &price, out)
 }
 
@@ -46,7 +46,7 @@ pub(crate) async fn rollback(
         return Ok((ask::changes::cancel(client, None, BY_OPERATOR).await.map_err(not_ended)?, Some(Price::default())));
     };
     let (mut seen, mut attempts) = (Vec::new(), 1..ATTEMPTS_MAX);
-    let mut price = ask::changes::price(client, change.id).await?.accept(&change, options)?;
+    let mut price = ask::changes::price(client, &change).await?.accept(&change, options)?;
     loop {
         let unseen = price.unseen(&seen);
         confirm::despite(&price.warnings(&unseen), options.yes, "return", "Return to the old engine anyway?").await?;
@@ -63,11 +63,12 @@ pub(crate) async fn rollback(
             Ok(ended) => {
                 let given_up = price.names.describe(&price.losses, |loss, is_allowed| is_allowed || loss.is_declared());
                 given_up.iter().for_each(|text| hint!("given up: {text}"));
+                ask::triggers::await_checks(client).await;
                 return Ok((ended, Some(price)));
             }
             // Clients may have written meanwhile.
             Err(refusal @ ClientError::Refused(_)) => {
-                price = ask::changes::price(client, change.id).await?.accept(&change, options)?;
+                price = ask::changes::price(client, &change).await?.accept(&change, options)?;
                 if price.unseen(&seen).tables.is_empty() || attempts.next().is_none() {
                     return Err(not_ended(refusal));
                 }

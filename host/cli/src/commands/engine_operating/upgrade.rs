@@ -91,9 +91,12 @@ async fn change(client: &Client, [old, new]: [&EngineRecord; 2], options: &Optio
     // Once a change begins, the previous one can no longer be rolled back, so this comes first.
     let commands = ask::engines::commands(client, new).await?;
     let tables = TableChanges::new(ask::engines::tables(client, new, None).await?, &options.allow_loss)?;
+    // Nodes that cannot list the commands of an engine do not have it ready.
+    let modules = if commands.is_some() { ask::engines::modules(client, [old, new], None).await } else { None };
     if options.shows_steps && old.digest != new.digest {
-        show::upgrade::differences([old, new], commands.as_ref(), &tables);
+        show::upgrade::differences([old, new], (commands.as_ref(), modules.as_deref()), &tables);
     }
+    hint::warn(&decide::modules::warnings(modules.as_deref()));
     commands.iter().for_each(|commands| hint::warn(&commands.shadowed));
     tables.check(options.strict).map_err(|error| keeps_running(error, old))?;
     commands.iter().try_for_each(|commands| commands.check(new, &options.allow_removed))?;
@@ -113,8 +116,9 @@ async fn change(client: &Client, [old, new]: [&EngineRecord; 2], options: &Optio
     let upgraded = client.upgrade(&new.digest.to_string(), id, |_| {}).await;
     let upgraded = explained(client, new, upgraded.map_err(CliError::from)).await?;
     let status = ask::changes::settle(client, &upgraded).await;
+    ask::triggers::await_checks(client).await;
     decide::upgrade::check_kept(&client.engine_changes().await.unwrap_or_default(), &upgraded)?;
-    Ok(Switch { upgraded, via: None, status, commands, findings })
+    Ok(Switch { upgraded, via: None, status, commands, modules, findings })
 }
 
 /// Begins a change, waits for its conversion and its checks, and returns its number.

@@ -1,10 +1,12 @@
 //! A change of the engine: its progress, its end, and what a rollback loses.
 
-use super::{checks, engines};
+use super::upgrade::step;
+use super::{checks, engines, modules};
 use crate::commands::decide::cluster;
 use crate::commands::decide::names::Names;
 use crate::commands::decide::rollback::{Price, way_back};
 use crate::error::CliError;
+use crate::hint::hint;
 use crate::output::{Output, json};
 use crate::units;
 use outboard_wire::client::Upgraded;
@@ -61,6 +63,9 @@ pub(super) fn conversion(progress: ConversionProgress) -> Value {
 
 /// The end of a change after which the old engine runs.
 pub(crate) fn returned(switch: Option<&Upgraded>, price: Option<&Price>, out: &mut Output) -> Result<(), CliError> {
+    if let Some(text) = price.and_then(|price| modules::text(price.modules.as_deref())) {
+        hint!("{}", step("modules", &text));
+    }
     out.report([return_text(switch)], end_document(switch.map(|it| [&it.from, &it.to]), false, price))
 }
 
@@ -73,6 +78,7 @@ pub(crate) fn planned_return(change: &EngineChange, price: &Price, out: &mut Out
         Some(_) => format!("would return to {}", change.from.engine.title()),
         None => "would cancel the change; the old engine keeps running".to_owned(),
     }];
+    lines.extend(modules::text(price.modules.as_deref()).map(|text| step("modules", &text)));
     lines.extend(price.names.describe(&price.losses, |_, _| true).iter().map(|text| format!("would give up: {text}")));
     out.plan(lines, end_document(change.switched.map(|_| [&change.to.engine, &change.from.engine]), false, Some(price)))
 }
@@ -80,7 +86,9 @@ pub(crate) fn planned_return(change: &EngineChange, price: &Price, out: &mut Out
 /// `switch` has the engines before and after the end, if they differ.
 pub(crate) fn end_document(switch: Option<[&EngineRecord; 2]>, keeps_new: bool, price: Option<&Price>) -> Value {
     let [from, to] = [0, 1].map(|side| switch.map(|engines| json::engine(engines[side])));
-    let lost = price.map_or(json!({}), |price| json!({ "lost": checks::losses_document(&price.losses, &price.names) }));
+    let lost = price.map_or(json!({}), |Price { losses, names, modules, .. }| {
+        json!({ "lost": checks::losses_document(losses, names), "modules": modules::document(modules.as_deref()) })
+    });
     json::merged(json!({ "$type": "engine_change_ended", "keeps_new": keeps_new, "from": from, "to": to }), lost)
 }
 

@@ -3,6 +3,7 @@
 use crate::commands::decide::checks::{Findings, TrialFindings};
 use crate::commands::decide::names::Names;
 use crate::units;
+use outboard_node::losses::key_field;
 use outboard_wire::conversion_check::{Census, ConversionChecks, Loss, LossKind, Losses, TableName};
 use outboard_wire::status::TrialReport;
 use serde_json::{Value, json};
@@ -109,7 +110,7 @@ pub(super) fn losses_document(losses: &Losses, names: &Names) -> Value {
         json!({
             "table": table.to_string(),
             "name": names.name(table),
-            "field": name.is_field().then(|| names.0.word(*name)),
+            "field": name.is_field().then(|| names.0.word(*name)).or(key_field(*name, loss).map(str::to_owned)),
             "records": loss.records,
             "description": names.0.describe(*name, loss),
             "is_allowed": allowed.contains(name),

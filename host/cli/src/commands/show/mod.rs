@@ -6,7 +6,7 @@
 //! | `status`, `upgrade` | the output of `status`, and of `engine upgrade` |
 //! | `acl` | the Redis users, and what they were denied |
 //! | `changes` | a change of the engine, its history and its end |
-//! | `checks`, `engines`, `messages`, `limits`, `triggers`, `archives` | parts that several commands show |
+//! | `checks`, `engines`, `modules`, `messages`, `limits`, `triggers`, `archives` | parts that several commands show |
 
 pub(crate) mod acl;
 pub(crate) mod archives;
@@ -15,6 +15,7 @@ pub(crate) mod checks;
 pub(crate) mod engines;
 pub(crate) mod limits;
 pub(crate) mod messages;
+mod modules;
 pub(crate) mod status;
 pub(crate) mod triggers;
 pub(crate) mod upgrade;

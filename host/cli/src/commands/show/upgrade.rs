@@ -1,10 +1,11 @@
 //! The output of `engine upgrade`: its steps on stderr, its result, and the plan of a dry run.
 
 use super::changes::{self, heading};
-use super::{checks, engines};
+use super::{checks, engines, modules};
 use crate::commands::decide::checks::{Findings, Pending};
 use crate::commands::decide::cluster;
 use crate::commands::decide::commands::{CommandChanges, called};
+use crate::commands::decide::modules::{ModuleChange, warnings as downgrades};
 use crate::commands::decide::plan::{Disk, Plan};
 use crate::commands::decide::tables::TableChanges;
 use crate::commands::decide::upgrade::{Switch, is_settled};
@@ -25,13 +26,20 @@ use std::time::Duration;
 const NAMED_MAX: usize = 12;
 
 /// A line below the heading.
-fn step(word: &str, text: &str) -> String {
+pub(super) fn step(word: &str, text: &str) -> String {
     format!("  {word:<10} {text}")
 }
 
-/// Announces a change with what it does to commands and tables.
-pub(crate) fn differences(engines: [&EngineRecord; 2], changes: Option<&CommandChanges>, tables: &TableChanges) {
+/// Announces a change with what it does to modules, commands and tables.
+pub(crate) fn differences(
+    engines: [&EngineRecord; 2],
+    (changes, modules): (Option<&CommandChanges>, Option<&[ModuleChange]>),
+    tables: &TableChanges,
+) {
     hint!("{}", heading(engines));
+    if let Some(text) = modules::text(modules) {
+        hint!("{}", step("modules", &text));
+    }
     hint!("{}", step("commands", &changes.map_or("not compared".to_owned(), |changes| commands(changes, false))));
     table_steps(tables).iter().for_each(|line| hint!("{line}"));
 }
@@ -71,7 +79,7 @@ pub(crate) fn text(Switch { upgraded, via, status, .. }: &Switch) -> String {
     format!("{}   {state}", changes::switch_text(upgraded, via.as_ref()))
 }
 
-pub(crate) fn document(Switch { upgraded, via, status, commands, findings }: &Switch) -> Value {
+pub(crate) fn document(Switch { upgraded, via, status, commands, modules, findings }: &Switch) -> Value {
     let Upgraded { from, to, index, pause_us } = upgraded;
     let state = match status.as_ref().map(ClusterStatus::comparison) {
         Some(StateComparison::Equal(at)) if at >= *index => "equal",
@@ -87,7 +95,7 @@ pub(crate) fn document(Switch { upgraded, via, status, commands, findings }: &Sw
         "trial": findings.trial.as_ref().map(checks::trial_document),
     });
     let path = [Some(from), via.as_ref(), Some(to)];
-    json::merged(outline(path, commands.as_ref(), &findings.tables, findings.warnings()), result)
+    json::merged(outline(path, (commands.as_ref(), modules.as_deref()), &findings.tables, findings.warnings()), result)
 }
 
 /// The result of a dry run. `older` has the warnings about versions.
@@ -106,6 +114,7 @@ pub(crate) fn plan(plan: &Plan, disk: Option<Disk>, older: &[String], out: &mut 
     };
     let (path, before) = ([Some(old), via.as_ref(), Some(new)], via.as_ref().unwrap_or(old).title());
     let mut lines = vec![format!("{}   {summary}", heading(path.into_iter().flatten()))];
+    lines.extend(modules::text(plan.modules.as_deref()).map(|text| step("modules", &text)));
     lines.extend(plan.commands.as_ref().map(|changes| step("commands", &commands(changes, true))));
     lines.extend(table_steps(tables));
     lines.extend(disk.as_ref().map(|disk| step("disk", &disk_text(disk))));
@@ -116,16 +125,20 @@ pub(crate) fn plan(plan: &Plan, disk: Option<Disk>, older: &[String], out: &mut 
     let disk = disk.map(|disk| json!({ "copy_bytes": disk.copy_bytes, "free_bytes": disk.free_bytes }));
     let more = json!({ "plan": summary, "disk": disk, "has_way_back": effect.has_way_back });
     let warnings = [older, &tables.plan.doubts].concat();
-    out.plan(lines, json::merged(outline(path, plan.commands.as_ref(), tables, warnings), more))
+    out.plan(
+        lines,
+        json::merged(outline(path, (plan.commands.as_ref(), plan.modules.as_deref()), tables, warnings), more),
+    )
 }
 
 /// The fields that the documents of an upgrade and of a dry run share.
 fn outline(
     [from, via, to]: [Option<&EngineRecord>; 3],
-    commands: Option<&CommandChanges>,
+    (commands, modules): (Option<&CommandChanges>, Option<&[ModuleChange]>),
     TableChanges { plan, names, .. }: &TableChanges,
     mut warnings: Vec<String>,
 ) -> Value {
+    warnings.extend(downgrades(modules));
     warnings.extend(plan.unchecked.iter().chain(commands.iter().flat_map(|it| &it.shadowed)).cloned());
     let commands = commands.map(|it| {
         let in_use: Value = it.in_use().map(|(name, ms)| json!({ "name": name, "called_ms_ago": ms })).collect();
@@ -139,6 +152,7 @@ fn outline(
         "from": from.map(json::engine),
         "via": via.map(json::engine),
         "to": to.map(json::engine),
+        "modules": modules::document(modules),
         "commands": commands,
         "tables": { "changes": plan.changes, "given_up": Value::from_iter(lost), "unchecked": plan.unchecked },
         "warnings": warnings,
@@ -194,7 +208,8 @@ mod tests {
         let from = engine("kv-basic", "0.1.0", 1);
         let to = engine("kv", "0.1.0", 2);
         let upgraded = Upgraded { from, to, index: 1_386_671, pause_us: 41 };
-        let switch = Switch { upgraded, via: None, status: None, commands: None, findings: Findings::default() };
+        let switch =
+            Switch { upgraded, via: None, status: None, commands: None, modules: None, findings: Findings::default() };
         assert_eq!(text(&switch), "kv-basic 0.1.0 -> kv 0.1.0 at index 1386671   pause 41 µs   state not compared yet");
     }
 }

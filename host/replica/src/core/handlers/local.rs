@@ -105,6 +105,7 @@ impl LocalRequests {
             LocalRequest::EngineChanges => Response::EngineChanges(node.control.changes.list()),
             LocalRequest::EngineCommands => own.engine_commands(),
             LocalRequest::EngineModules => own.engine_modules(),
+            LocalRequest::ModulesOf(digest) => own.modules_of(&digest),
             // A node without a leader may have been cut off. Another one may know more.
             LocalRequest::Changes { .. } | LocalRequest::Events { .. } if !node.reaches_leader() => {
                 Response::NotDone("this node has no leader".into())

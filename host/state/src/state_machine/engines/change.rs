@@ -3,14 +3,16 @@
 use super::checks::endangers_timers;
 use super::entry::EngineEntry;
 use super::error::{Answer, ChangeError};
-use super::tables;
+use super::triggers::Samples;
+use super::{keys, tables};
 use crate::control::{ChangeRefusal, UpgradeStep};
 use crate::halt::Halt;
 use crate::losses::LossNames;
+use outboard_tables::keys::Ledger;
 use outboard_wire::client::{Response, Upgraded, engine_title};
 use outboard_wire::command::{Digest, EngineRecord, Upgrade};
 use outboard_wire::conversion_check::Return;
-use outboard_wire::engine_change::{ChangeSide, CopyProgress, EngineChange, LogMoment};
+use outboard_wire::engine_change::{ChangeSide, ConversionProgress, CopyProgress, EngineChange, LogMoment};
 use outboard_wire::extension::share_unconverted;
 use outboard_wire::level::Feature;
 use outboard_wire::limits::{CONVERT_RECORDS_MAX, ENGINES_MAX};
@@ -52,6 +54,9 @@ pub(crate) fn upgrade(entry: &mut EngineEntry<'_>, upgrade: &Upgrade) -> Answer 
             Ok((plan, tables)) if plan.findings.is_empty() && (tables.is_automatic || endangers_timers(entry, to)?) => {
                 return begin(entry, upgrade);
             }
+            Ok((plan, _)) if plan.findings.is_empty() && keys::need_preparation(entry, to)? => {
+                return begin(entry, upgrade);
+            }
             // The check before the switch finds what is wrong.
             Ok(_) | Err(ChangeError::Refused(_)) => change_in_place(entry, to.clone()),
             Err(halt @ ChangeError::Halt(_)) => return Err(halt),
@@ -72,23 +77,35 @@ pub(crate) fn upgrade(entry: &mut EngineEntry<'_>, upgrade: &Upgrade) -> Answer 
         // Without an end, every write would be converted for an engine that cannot run.
         entry.save_end(false, refusal.to_string())?;
     }
-    switched?;
+    if let Some(progress) = switched? {
+        return Ok(Response::EngineConverting(progress));
+    }
     let pause_us = (entry.engines.stopwatch)().saturating_sub(began_us);
     tracing::info!(from = %from.digest, to = %to.digest, index, pause_us, "engine switched");
     Ok(Response::Upgraded(Box::new(Upgraded { from, to, index, pause_us })))
 }
 
-/// Makes the new engine of a change the active one. A refusal changes nothing.
-fn switch(entry: &mut EngineEntry<'_>, mut change: EngineChange) -> Result<(), ChangeError> {
+/// Makes the new engine of a change the active one, or returns the progress of the keys that have to
+/// be converted first. A refusal changes nothing.
+fn switch(entry: &mut EngineEntry<'_>, mut change: EngineChange) -> Result<Option<ConversionProgress>, ChangeError> {
     let plan = tables::check_switch(entry, &change)?;
-    let applier = entry.engines.open(entry.state, &change.to, &mut entry.batch.txn)?;
+    if let Some(progress) = keys::convert(entry, &change)? {
+        return Ok(Some(progress));
+    }
+    let mut applier = entry.engines.open(entry.state, &change.to, &mut entry.batch.txn)?;
+    let samples = Samples::take(entry, &mut applier)?;
+    if let Some(reason) = samples.coming.broken() {
+        return Err(ChangeRefusal::BrokenTrigger { reason: reason.to_owned() }.into());
+    }
     keep_new_engine(entry, "another engine has replaced it")?;
     change.switched = Some(entry.at);
     let is_automatic = entry.state.control.changes.tables(change.id).is_some_and(|tables| tables.is_automatic);
     change.no_way_back = why_irreversible(&change, is_automatic);
+    keys::switch(entry, &change, false)?;
     tables::keep(entry, &change, &plan)?;
-    entry.activate(&change, &change.to, applier)?;
-    Ok(entry.save(change)?)
+    entry.activate(&change, &change.to, applier, &samples)?;
+    entry.save(change)?;
+    Ok(None)
 }
 
 /// Begins a change: converts the tables if the new engine has another layout or other types of
@@ -112,6 +129,7 @@ fn new_change(entry: &mut EngineEntry<'_>, to: EngineRecord, converts: bool) -> 
         return Err(ChangeRefusal::DiskFull.into());
     }
     keep_new_engine(entry, "another engine replaces it")?;
+    keys::begin(entry, &to)?;
     let mut change = change_in_place(entry, to);
     if !converts && !tables.is_automatic {
         if endangers_timers(entry, &change.to.engine)? {
@@ -149,7 +167,12 @@ pub(crate) fn end(entry: &mut EngineEntry<'_>, id: u64, keeps_new: bool, reason:
     let response = match (change.switched, keeps_new) {
         (None, true) => return Err(ChangeRefusal::NotSwitched.into()),
         (None, false) | (Some(_), true) => Response::Done,
-        (Some(_), false) => switch_back(entry, &change)?,
+        (Some(_), false) => match switch_back(entry, &change) {
+            // The sender repeats the request until the keys are converted.
+            Ok(progress @ Response::EngineConverting(_)) => return Ok(progress),
+            Ok(response) => response,
+            Err(error) => return refuse_return(entry, error),
+        },
     };
     entry.save_end(keeps_new, reason)?;
     Ok(response)
@@ -162,10 +185,16 @@ pub(crate) fn roll_back(entry: &mut EngineEntry<'_>, Return { change, seen, reas
         let mut unseen = losses.tables.keys().copied().filter(|name| !seen.contains(name)).peekable();
         if unseen.peek().is_some() {
             let lost = LossNames::after_switch(control, *change).list(losses, unseen);
-            return Err(ChangeRefusal::ReturnLoses { lost }.into());
+            return refuse_return(entry, ChangeRefusal::ReturnLoses { lost }.into());
         }
     }
     end(entry, *change, false, reason.clone())
+}
+
+/// The new engine keeps running, so it must not give up any more values.
+fn refuse_return(entry: &mut EngineEntry<'_>, error: ChangeError) -> Answer {
+    keys::update_ledger(entry, Ledger::withdraw_orders)?;
+    Err(error)
 }
 
 fn switch_back(entry: &mut EngineEntry<'_>, change: &EngineChange) -> Answer {
@@ -176,9 +205,14 @@ fn switch_back(entry: &mut EngineEntry<'_>, change: &EngineChange) -> Answer {
         return Err(ChangeRefusal::NoWayBack { engine: engine_title(&to), why }.into());
     }
     if entry.state.applied.active.as_ref().is_none_or(|active| active.engine.digest != to.digest) {
+        if let Some(progress) = keys::convert(entry, change)? {
+            return Ok(Response::EngineConverting(progress));
+        }
         // Control records of this entry must not be visible to the engine that opens.
-        let applier = entry.engines.open(entry.state, &change.from, &mut entry.batch.txn)?;
-        entry.activate(change, &change.from, applier)?;
+        let mut applier = entry.engines.open(entry.state, &change.from, &mut entry.batch.txn)?;
+        let samples = Samples::take(entry, &mut applier)?;
+        keys::switch(entry, change, true)?;
+        entry.activate(change, &change.from, applier, &samples)?;
     }
     let pause_us = (entry.engines.stopwatch)().saturating_sub(began_us);
     tracing::warn!(from = %from.digest, to = %to.digest, index, pause_us, "returned to the old engine");

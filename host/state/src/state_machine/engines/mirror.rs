@@ -4,6 +4,8 @@
 use super::checks::{check_timers_and_keys, record_losses};
 use super::entry::EngineEntry;
 use super::error::ChangeError;
+use super::keys;
+use super::triggers::Samples;
 use crate::control::{Chain, ChangeRefusal, can_receive};
 use crate::conversion::removals_first;
 use crate::halt::Halt;
@@ -18,7 +20,9 @@ pub(crate) fn keep_writes(entry: &mut EngineEntry<'_>, failure: Option<String>, 
         tracing::warn!(reason, "the new engine failed; returning to the old one");
         let change = entry.state.change().cloned().expect("a change is in progress");
         let applier = entry.engines.active.take().expect("the old engine has run the command");
-        entry.activate(&change, &change.from, applier)?;
+        keys::switch(entry, &change, true)?;
+        // The command has written already, so the engines cannot take samples.
+        entry.activate(&change, &change.from, applier, &Samples::default())?;
         entry.save_end(false, reason)?;
     }
     for layout in std::mem::take(&mut entry.batch.layouts) {

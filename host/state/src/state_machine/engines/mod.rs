@@ -20,10 +20,13 @@
 //! | `mirror`, `copy` | keeps and mirrors the writes of each entry; converts the existing records |
 //! | `change` | the entries that begin a change, switch, and end it |
 //! | `checks`, `tables` | what the next step would lose; compares the described tables |
+//! | `keys` | lets both engines read the keys of modules' types, and has them converted where they cannot |
+//! | `triggers` | which triggers start again at a switch |
 //! | `entry` | the steps that these entries share |
 //! | `loaded` | the instances of the active and the standby engine, and missing components |
 //! | `trial` | tries writes on the new engine |
 //! | `disagreement` | which differences between the writes of two engines matter |
+//! | `typed_writes` | compares the values that they write to the keys of modules' types |
 //! | `standby` | converts the changes of an entry for the standby engine, and checks the result |
 //! | `error` | a refusal or a halt |
 
@@ -33,12 +36,15 @@ pub(super) mod copy;
 mod disagreement;
 mod entry;
 mod error;
+mod keys;
 mod loaded;
 pub(super) mod mirror;
 mod running;
 mod standby;
 mod tables;
 mod trial;
+mod triggers;
+mod typed_writes;
 
 pub(super) use entry::EngineEntry;
 pub(super) use error::{Answer, ChangeError};

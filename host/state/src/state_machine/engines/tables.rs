@@ -10,6 +10,7 @@ use crate::losses::LossNames;
 use outboard_sandbox::TableMap;
 use outboard_store::StoreError;
 use outboard_tables::Plan;
+use outboard_tables::keys::KeyChange;
 use outboard_wire::command::EngineRecord;
 use outboard_wire::conversion_check::TableName;
 use outboard_wire::engine_change::EngineChange;
@@ -50,15 +51,17 @@ pub(super) fn check_switch(entry: &EngineEntry<'_>, change: &EngineChange) -> Re
     let changes = &entry.state.control.changes;
     let is_automatic = changes.tables(change.id).is_some_and(|tables| tables.is_automatic);
     let (mut plan, _) = plan(entry, &change.to.engine, !change.shares_tables() && !is_automatic)?;
+    let losses = changes.checks(change.id).map(|checks| &checks.switch);
     if entry.state.applied.has(Feature::ModuleData) {
         let [old, new] = [&change.from, &change.to].map(|side| entry.engines.needed(&side.engine));
         let keys = TypedKeys::of(&entry.batch.txn, &old, change.from.generation)?;
         let complete =
             |tables, engine| completed(tables, (entry.engines.components().sandbox(), engine), &keys.forms());
-        let [kept, new] = [complete(&plan.old, &old)?, complete(new.tables(), &new)?];
-        keys.judge([&kept, &new], &mut plan, || false)?;
+        let [kept, target] = [complete(&plan.old, &old)?, complete(new.tables(), &new)?];
+        let key_change = KeyChange { kept: &kept, running: old.tables(), target: &target, is_back: false };
+        let allowed = losses.map(|losses| losses.allowed.clone()).unwrap_or_default();
+        keys.judge(key_change, &mut plan, &allowed, || false)?;
     }
-    let losses = changes.checks(change.id).map(|checks| &checks.switch);
     let is_given_up = |table| losses.is_some_and(|losses| losses.allowed.contains(&TableName(table)));
     let lost = || LossNames::new(plan.old.clone()).refusal(losses?);
     if let Some(lost) = Plan::refusal(&plan.findings, is_given_up).or_else(lost) {

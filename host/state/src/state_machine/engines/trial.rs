@@ -3,6 +3,7 @@
 
 use super::disagreement::Disagreement;
 use super::standby::Standby;
+use super::typed_writes::SameValues;
 use crate::admission::can_run;
 use crate::conversion::writes::differences;
 use crate::conversion::{Exceptions, changes_of_command, combined};
@@ -112,7 +113,7 @@ impl WriteTrial {
         instance.applier.set_limits(limits);
         let used = attempt(&mut instance.applier, generation, txn, calls);
         let tried = used.map(|used| match used.outcome {
-            TransactionOutcome::Failed(_, failure) => Err(Comparison::Failed(instance.applier.describe(failure))),
+            TransactionOutcome::Failed(_, failure) => Err(Comparison::Failed(instance.applier.explain(failure))),
             TransactionOutcome::Done(_) | TransactionOutcome::Rejected(..) => {
                 // An engine with caches gets a fresh instance after every discarded command.
                 let is_due = !component.manifest().caches && instance.fresh_runs.is_due(first_name(calls));
@@ -232,6 +233,10 @@ fn compare_writes(
     let (engines, tables) = ([&**active.component(), &component], old.unwrap_or(component.tables()));
     let disagreement = Disagreement { engines, tables, txn, generation: from.generation, command };
     let mut differing: Vec<_> = differences(&written, &expected, &exceptions).collect();
+    if !differing.is_empty() {
+        let same = SameValues::of(engines, [&written, &expected]);
+        differing.retain(|(table, key, _)| !same.covers(table.0, key));
+    }
     differing.dedup_by_key(|(table, ..)| *table);
     let first = differing.iter().find_map(|(table, key, _)| disagreement.describe(table.0, key).transpose());
     Some(first.transpose().ok()?.map_or(Writes::Same, Writes::Differ))
