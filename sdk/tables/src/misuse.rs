@@ -6,6 +6,8 @@
 
 use std::fmt;
 
+use crate::first_of;
+
 const INDEXED: u32 = 1 << 31;
 
 /// A call of the host that breaks a rule of the contract.
@@ -91,6 +93,7 @@ impl fmt::Display for Misuse {
                 name(table)
             ),
             Misuse::NotIndexed(table) => {
+                let table = name(table);
                 write!(f, "table {table} is not indexed, so it can't be counted or listed; use `indexed({table})`")
             }
             Misuse::ReservedTable(table) => {
@@ -107,7 +110,8 @@ impl fmt::Display for Misuse {
     }
 }
 
-/// The number of a table, as an author writes it.
+/// The number of a table, as the author of an engine or an extension writes it.
 fn name(table: u32) -> String {
-    if table & INDEXED == 0 { table.to_string() } else { format!("indexed({})", table ^ INDEXED) }
+    let number = (table & !INDEXED) - first_of(table);
+    if table & INDEXED == 0 { number.to_string() } else { format!("indexed({number})") }
 }

@@ -27,21 +27,53 @@ fn cpu_seconds(process: impl std::fmt::Display) -> f64 {
     ticks.sum::<f64>() / rustix::param::clock_ticks_per_second() as f64
 }
 
+/// The number of saves of each kind of which a median is taken.
+const ROUNDS: usize = 5;
+
+/// Makes the change of a round in the source of an extension.
+type Edit = fn(&Project, usize);
+
+const EDITS: [(&str, Edit); 2] = [
+    ("a new line in a command", |project, round| {
+        let line = format!("    assert!(page.len() != 10{round}, \"the check of round {round} has failed\");\n");
+        project.replace("src/lib.rs", "    let time_ms", &(line + "    let time_ms"));
+    }),
+    ("a new command", |project, round| {
+        let command = format!(
+            "/// SUM{round} n -- adds up.\n#[command(read)]\nfn sum{round}(_: &View, n: u64) -> Result<String> {{\n    \
+             Ok(format!(\"{round}: {{}}\", (0..n).sum::<u64>()))\n}}\n"
+        );
+        project.edit("src/lib.rs", |text| text.replacen("commands: [", &format!("commands: [sum{round}, "), 1) + &command);
+    }),
+];
+
+/// `PROGRAMS` can name several programs, separated by colons. They take turns, so that the load of
+/// the machine affects all alike.
 #[test]
 #[ignore = "a measurement"]
 fn saving_an_extension_manually() {
-    let project = Project::new("visits", &["--extends", "redis"]);
-    let mut dev = project.spawn(OUTBOARD, &["engine", "dev"]);
-    until_said(&mut dev, "Every saved file", || ());
-    println!("first start of engine dev: {:.1} s", cpu_seconds(dev.pid()));
-    for (old, new) in [("/ 1000", "/ 2000"), ("/ 2000", "/ 3000"), ("/ 3000", "/ 1000")] {
-        let before = cpu_seconds(dev.pid());
-        until_said(&mut dev, "is live after", || project.replace("src/lib.rs", old, new));
-        println!("a save: {:.1} s", cpu_seconds(dev.pid()) - before);
+    let programs = std::env::var("PROGRAMS").unwrap_or_else(|_| OUTBOARD.to_owned());
+    let mut authors = Vec::new();
+    for program in programs.split(':') {
+        let project = Project::new("visits", &["--extends", "redis"]);
+        // Each program unpacks its own SDK, and builds it in the project.
+        let mut dev = project.spawn("env", &["-u", "CARGO_TARGET_DIR", program, "engine", "dev"]);
+        until_said(&mut dev, "Every saved file", || ());
+        println!("{program}: the first start of engine dev takes {:.1} s", cpu_seconds(dev.pid()));
+        authors.push((program, project, dev));
     }
-    for command in ["test", "build"] {
-        let before = cpu_seconds("self");
-        project.run(&["engine", command]).ok();
-        println!("first engine {command}: {:.1} s", cpu_seconds("self") - before);
+    for (name, edit) in EDITS {
+        let mut seconds = vec![Vec::new(); authors.len()];
+        for round in 0..ROUNDS {
+            for ((_, project, dev), seconds) in authors.iter_mut().zip(&mut seconds) {
+                let before = cpu_seconds(dev.pid());
+                until_said(dev, "is live after", || edit(project, round));
+                seconds.push(cpu_seconds(dev.pid()) - before);
+            }
+        }
+        for ((program, ..), mut seconds) in authors.iter().zip(seconds) {
+            seconds.sort_by(f64::total_cmp);
+            println!("{program}: {name} takes {:.1} s, the median of {seconds:.1?}", seconds[ROUNDS / 2]);
+        }
     }
 }

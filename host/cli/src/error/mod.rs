@@ -100,7 +100,7 @@ impl From<ClientError> for CliError {
             }
             ClientError::Failed(_) => {
                 CliError::new(Code::EngineFailed, format!("the engine failed and changed nothing: {message}"))
-                    .help("if it panicked, the log of the leader has the message and the line")
+                    .help("`outboard engine logs` has the reason and a backtrace")
             }
             ClientError::WatchFailed => CliError::new(Code::ValueDiffers, message),
             ClientError::Invalid(_) => CliError::new(Code::InvalidRequest, message),

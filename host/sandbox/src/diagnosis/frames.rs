@@ -44,6 +44,8 @@ pub struct Frame {
 /// Whose code a function is, in ascending order of interest.
 #[derive(Copy, Clone, Eq, PartialEq, Ord, PartialOrd, Debug)]
 pub(super) enum Origin {
+    /// The code that connects an engine to the contract.
+    Glue,
     /// The engine has no names.
     Unnamed,
     Library,
@@ -94,14 +96,16 @@ pub(super) fn resolve(component: &Component, places: &[Place]) -> Vec<Vec<Frame>
 }
 
 /// Keeps the author's frames, and the functions of the base that they have called. Without such
-/// frames, it keeps those of the base, or else all.
+/// frames, it keeps those of the base, or else those of the libraries.
 pub(super) fn of_interest(frames: Vec<Frame>) -> Vec<Frame> {
-    let Some(wanted) = frames.iter().map(|frame| frame.origin).max() else { return frames };
+    let wanted = frames.iter().map(|frame| frame.origin).fold(Origin::Library, Origin::max);
     let mut kept: Vec<Frame> = Vec::new();
     let mut called = None;
     for frame in frames {
         if frame.origin == wanted {
             kept.extend(called.take());
+            // A stack overflows before the first line of a function.
+            kept.pop_if(|last| last.function == frame.function && last.source.is_none() && frame.source.is_some());
             let is_repeated = frame.is_wrapper && kept.last().is_some_and(|last| last.function == frame.function);
             if !is_repeated {
                 kept.push(frame);
@@ -133,6 +137,9 @@ fn command_of(path: &str) -> Option<&str> {
 
 /// Judges by the crate of a function, or by the crates of its type and its trait.
 fn origin(path: &str) -> Origin {
+    if path.contains("outboard:engine/") || path.starts_with("outboard_sdk::bindings::") {
+        return Origin::Glue;
+    }
     let heads = path.split(" as ").take(if path.starts_with('<') { 2 } else { 1 });
     let crates = heads.filter_map(|head| {
         let (name, _) = head.split_once("::")?;
@@ -176,7 +183,7 @@ mod tests {
             ("core::ptr::drop_in_place<shop::Order>", Origin::Library),
             ("<alloc::vec::Vec<shop::Order> as core::clone::Clone>::clone", Origin::Library),
             ("<T as outboard_sdk::guest::Guest>::run", Origin::Library),
-            ("outboard:engine/commands@0.6.0#apply", Origin::Library),
+            ("outboard:engine/commands@0.6.0#apply", Origin::Glue),
             ("memcmp", Origin::Library),
         ] {
             assert_eq!(origin(path), expected, "{path}");

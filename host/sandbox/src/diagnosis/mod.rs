@@ -55,6 +55,8 @@ pub struct Diagnosis {
     pub is_panic: bool,
     /// The calls that led to the failure, the innermost first. Frames of libraries are left out.
     pub frames: Vec<Frame>,
+    /// Whether frames are missing because the engine has no names of functions.
+    pub lacks_names: bool,
     /// Whether the engine had made the failed call earlier, and the frames show where that was
     /// noticed.
     pub is_late: bool,
@@ -74,11 +76,13 @@ impl Incident {
 
     pub(crate) fn diagnose(&self, component: &Component) -> Diagnosis {
         let places = self.backtrace.as_ref().map(frames::places).unwrap_or_default();
+        let frames = frames::resolve(component, &places).concat();
         Diagnosis {
             failure: self.reason.failure(),
             reason: self.reason.to_string(),
             is_panic: self.reason == Reason::Panic,
-            frames: frames::of_interest(frames::resolve(component, &places).concat()),
+            lacks_names: frames.iter().any(|frame| frame.origin == frames::Origin::Unnamed),
+            frames: frames::of_interest(frames),
             is_late: self.needs_replay(),
         }
     }

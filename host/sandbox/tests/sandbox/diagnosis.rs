@@ -142,5 +142,5 @@ fn outcomes_writes_fuel_and_replicated_texts_do_not_depend_on_the_names_of_funct
     assert_eq!(history(sandbox().for_author(None), CHAOS), usual);
 
     let found = diagnosis(&mut applier(&sandbox(), &nameless), "MISTAKE event a");
-    assert!(functions(&found).iter().all(|function| function.starts_with("function ")), "{found:?}");
+    assert!(found.lacks_names && found.frames.is_empty(), "{found:?}");
 }

@@ -103,8 +103,10 @@ pub(crate) fn run(options: &Options, out: &mut Output) -> Result<(), CliError> {
         out.flush()?;
     }
     let lacks_lines = tested.iter().any(Tested::lacks_lines) || profile.as_ref().is_some_and(|it| !it.has_lines());
-    if named.is_some() && lacks_lines {
-        hint!("for source lines and inlined functions, run `outboard engine test` in the engine's Rust project");
+    if named.is_some() && may_be_rust && lacks_lines {
+        hint!(
+            "for source lines and the names of all functions, run `outboard engine test` in the engine's Rust project"
+        );
     }
     // A failed script would fail natively too, and that would only bury its report.
     let cargo_passed = (runs_cargo && failures.is_empty()).then(|| cargo_test(folder)).transpose()?;

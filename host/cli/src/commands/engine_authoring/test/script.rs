@@ -99,16 +99,18 @@ impl Tested {
             lines
                 .extend(labels.zip(reply.split('\n')).map(|(label, line)| format!("        {label:8}  {}", cut(line))));
         }
-        lines
-            .extend(error.detail.iter().flat_map(|detail| detail.lines()).map(|line| format!("        {}", cut(line))));
+        // The first line of the detail is the reason, and the others are advice.
+        let mut detail = error.detail.iter().flat_map(|it| it.lines()).map(|line| format!("        {}", cut(line)));
+        lines.extend(detail.next());
         lines.extend(self.diagnosis.iter().flat_map(Diagnosis::backtrace).map(|line| format!("          {line}")));
+        lines.extend(detail);
         lines
     }
 
-    /// Whether the backtrace of its failure has functions, but no source lines.
+    /// Whether a quick build of the engine would add to the backtrace of its failure.
     pub(super) fn lacks_lines(&self) -> bool {
-        let frames = self.frames();
-        !frames.is_empty() && frames.iter().all(|frame| frame.source.is_none())
+        let has_only_names = !self.frames().is_empty() && self.frames().iter().all(|frame| frame.source.is_none());
+        has_only_names || self.diagnosis.as_ref().is_some_and(|diagnosis| diagnosis.lacks_names)
     }
 
     fn frames(&self) -> &[Frame] {
