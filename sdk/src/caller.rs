@@ -2,7 +2,8 @@
 
 use std::fmt;
 
-use crate::store::{Store, View};
+use crate::store::{ReadAccess, Store, View};
+use crate::triggers::guard;
 
 /// A client that a node has authenticated. A Redis user and a native client with the same name are
 /// different callers. It is displayed as `user:ana` or `client:ana`.
@@ -36,6 +37,7 @@ impl View<'_> {
     /// Who has sent the command, or the transaction or script that contains it. It is the same on
     /// every node. `None` for what a node runs itself, such as housekeeping.
     pub fn caller(&self) -> Option<Caller> {
+        guard::on_caller();
         current()
     }
 }
@@ -43,7 +45,7 @@ impl View<'_> {
 impl Store<'_> {
     /// Who has sent the command: see [`View::caller`].
     pub fn caller(&self) -> Option<Caller> {
-        current()
+        self.view().caller()
     }
 }
 

@@ -16,7 +16,7 @@
 //!   contributes, and the SDK keeps each [`DerivedTable`] up to date.
 //! - A function in `on_write` has the type [`Trigger`]. It gets each change of a key, and may do anything.
 //! - A function in `on_change` has that type too. It also gets the keys that exist, and manages its data
-//!   itself. `host/docs/reference/on-change.md` has its rules.
+//!   itself. `host/docs/reference/trigger-rules.md` has its rules.
 //!
 //! The patterns of a function are a *fixed watch* in every database. `watches` stands for the *named
 //! watches*, which commands [`add`] and [`remove`]. A trigger runs after the command, in the same

@@ -118,5 +118,5 @@ pub use outboard_wire::client::Consistency;
 pub use outboard_wire::entry_limits::{EntryLimits, Limit, LimitsReport};
 pub use outboard_wire::health::{FaultCause, MemberFault};
 pub use outboard_wire::housekeeping::HousekeepingFault;
-pub use outboard_wire::modules::{ModuleReport, Rebuild, TriggerReport};
+pub use outboard_wire::modules::{ModuleReport, Rebuild, TriggerCheck, TriggerReport};
 pub use outboard_wire::status::LogTime;

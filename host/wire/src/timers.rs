@@ -103,6 +103,11 @@ impl Limits<'_> {
 }
 
 impl Timer {
+    /// Whether a trigger has derived it from a key. It then runs only while that key still derives it.
+    pub fn is_bound(&self) -> bool {
+        matches!(self.name.as_deref(), Some([mark, _, _, _]) if mark == b"@key")
+    }
+
     /// Decodes a record of the table. Returns `None` for heads, names and malformed records.
     pub fn decode(key: &[u8], value: &[u8]) -> Option<Timer> {
         let TimerId { at_ms, sequence, .. } = TimerId::of(TABLE, key)?;

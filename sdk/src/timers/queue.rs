@@ -153,10 +153,11 @@ pub(crate) fn cancel(store: &mut Store<'_>, name: &[u8]) -> bool {
     true
 }
 
-/// The words of a record of the table, if it is a timer.
+/// The words of a record of the table, if it is a timer that is not bound to a key.
 #[cfg(not(target_family = "wasm"))]
 pub(crate) fn words_of(key: &[u8], value: &[u8]) -> Option<Vec<Vec<u8>>> {
-    matches!(key, [b'p' | b'f', _, ..]).then(|| Timer::decode(value).words)
+    let timer = matches!(key, [b'p' | b'f', _, ..]).then(|| Timer::decode(value))?;
+    crate::triggers::bound::Binding::of(&timer.name).is_none().then_some(timer.words)
 }
 
 pub(super) fn first(view: &View<'_>, queue: Queue) -> Option<(Place, Timer)> {

@@ -14,7 +14,7 @@ use super::{stored, tables};
 use crate::Map;
 use crate::call::{FromReply, ToArgs};
 use crate::error::{Error, Result};
-use crate::extension::TableRange;
+use crate::extension::{Scope, TableRange};
 use crate::rows::{Encoding::Compact, Field, INDEX_TABLES};
 use crate::store::{Moment, ReadAccess, Store, View};
 
@@ -160,7 +160,8 @@ fn contributions(
     let trigger = (watch.part.tables, watch.trigger);
     let mut output = Output { trigger, contributions: Map::new(), timers: 0, mistake: None };
     let (result, seen) = guard::run(store, (watch, key), first_table, |store| {
-        let view = store.view().at(Moment::default());
+        // A trace would give each call of a command a seed that depends on the earlier ones.
+        let view = store.view().at(Moment::default()).within(Scope { trace: None, ..store.scope() });
         if watch.part.has_record(&view, key) {
             function(&KeyView { view, name: key, watch }, &mut output)
         } else {

@@ -144,6 +144,13 @@ pub(super) fn on_read(table: u32, key: Option<&[u8]>) {
     });
 }
 
+/// A rebuild has no caller.
+pub(crate) fn on_caller() {
+    with(|guard| {
+        guard.seen.read.get_or_insert_with(|| "the caller".to_owned());
+    });
+}
+
 pub(super) fn on_write(table: u32, key: &[u8]) {
     with(|guard| {
         if blocks::contains(guard.first_table, table) {

@@ -92,7 +92,7 @@ fn orders_are_listed_by_customer() {
 fn the_readmes_show_only_tested_code() {
     let mut pages = outboard_test_support::files_of_type("host/docs/engines", "md");
     // Their examples need `redis`, so the tests of these examples check them.
-    pages.retain(|page| !page.ends_with("key-types.md") && !page.ends_with("triggers.md"));
+    pages.retain(|page| !["key-types.md", "timers.md", "triggers.md"].iter().any(|name| page.ends_with(name)));
     pages.extend(["host/docs/reference/engine-contract.md", "sdk/README.md", "README.md"].map(Into::into));
     let pages: Vec<String> = pages.iter().map(outboard_test_support::read).collect();
     let code = [

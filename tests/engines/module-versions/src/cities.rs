@@ -1,6 +1,6 @@
 //! Counts the matching hashes by their city, in derived tables. Its carts are not derived.
 
-use outboard_sdk::{Field, Row};
+use outboard_sdk::{Field, Result, Row, Store};
 
 #[derive(Row)]
 struct Resident {
@@ -27,12 +27,18 @@ impl From<SizedItem> for Item {
     }
 }
 
+/// What a version does before it counts a resident.
+type Habit = fn(&mut Store) -> Result<()>;
+const NOTHING: Habit = |_| Ok(());
+const COUNTS_IN_KEY: Habit = |store| redis_commands::incr_by(store, "residents", 1).map(drop);
+const READS_KEY: Habit = |store| redis_commands::exists(store, "holiday").map(drop);
+
 macro_rules! version {
-    ($version:ident, $keys:tt, $revision:literal, $spelling:path, $item:ident $(, $residents:ident)?) => {
+    ($version:ident, $keys:tt, $revision:literal, $spelling:path, $habit:ident, $item:ident $(, $residents:ident)?) => {
         pub mod $version {
             use super::*;
             use outboard_sdk::triggers::Change;
-            use outboard_sdk::{Map, Result, Rows, Store, Table, View, command};
+            use outboard_sdk::{Map, Rows, Table, View, command};
             use redis_commands as redis;
 
             outboard_sdk::module! {
@@ -44,7 +50,7 @@ macro_rules! version {
                         derives: { CITIES: Table<String>, SIZES: Table<i64>, $($residents: Rows<Resident>)? },
                     },
                 },
-                commands: [sizes, buy],
+                commands: [sizes, buy, settle],
             }
 
             #[derive(Row)]
@@ -67,6 +73,7 @@ macro_rules! version {
                 if city.is_empty() {
                     return Err("ERR a city needs a name".into());
                 }
+                $habit(store)?;
                 sizes.put(store, city.as_bytes(), &(sizes.get(store, city.as_bytes())?.unwrap_or(0) + 1));
                 cities.put(store, change.key, &city);
                 $($residents.of(change).insert(store, &Resident { key: change.key.to_vec(), city })?;)?
@@ -85,6 +92,13 @@ macro_rules! version {
                 Ok(all.join(" "))
             }
 
+            /// SETTLE city -- writes to a derived table.
+            #[command(write)]
+            fn settle(store: &mut Store, city: String) -> Result<()> {
+                SIZES.current(store)?.put(store, city.as_bytes(), &9);
+                Ok(())
+            }
+
             /// BUY count name [size] -- adds to the cart. Returns the number of items in its index.
             #[command(write)]
             #[allow(clippy::useless_conversion)]
@@ -98,9 +112,12 @@ macro_rules! version {
     };
 }
 
-version!(v1, ["user:*"], 1, str::to_owned, Item);
-version!(v2, ["user:*", "admin:*", "*:1"], 1, str::to_owned, Item);
-version!(v3, ["user:*"], 1, str::to_owned, SizedItem, RESIDENTS);
-version!(v4, ["user:*"], 2, str::to_uppercase, Item);
+version!(v1, ["user:*"], 1, str::to_owned, NOTHING, Item);
+version!(v2, ["user:*", "admin:*", "*:1"], 1, str::to_owned, NOTHING, Item);
+version!(v3, ["user:*"], 1, str::to_owned, NOTHING, SizedItem, RESIDENTS);
+version!(v4, ["user:*"], 2, str::to_uppercase, NOTHING, Item);
 // Its author has forgotten the revision.
-version!(v5, ["user:*"], 1, str::to_uppercase, Item);
+version!(v5, ["user:*"], 1, str::to_uppercase, NOTHING, Item);
+// These break the rule of derived data.
+version!(v8, ["user:*"], 1, str::to_owned, COUNTS_IN_KEY, Item);
+version!(v9, ["user:*"], 1, str::to_owned, READS_KEY, Item);

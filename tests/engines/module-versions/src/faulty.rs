@@ -1,4 +1,4 @@
-//! Two modules whose triggers write each other's keys.
+//! Modules whose triggers are wrong: two that write each other's keys, and one that miscounts.
 
 macro_rules! echo {
     ($module:ident, $name:literal, $other:literal) => {
@@ -19,3 +19,19 @@ macro_rules! echo {
 
 echo!(ping, "ping", "pong");
 echo!(pong, "pong", "ping");
+
+/// Counts each change of a key, although it should count each key.
+pub mod careless {
+    use outboard_sdk::{Result, Store, Table, triggers::Change};
+
+    outboard_sdk::module! {
+        name: "careless", version: "1.0.0", extends: redis_commands::ENGINE,
+        on_change: { count: { keys: "user:*", derives: { USERS: Table<i64> } } },
+    }
+
+    fn count(store: &mut Store, change: &Change) -> Result<()> {
+        let users = USERS.of(change);
+        users.put(store, b"all", &(users.get(store, b"all")?.unwrap_or(0) + 1));
+        Ok(())
+    }
+}

@@ -7,6 +7,7 @@ mod cities;
 mod faulty;
 mod points;
 mod totals;
+mod towns;
 
 use outboard_sdk::bindings::exports::outboard::engine::{commands, conversion};
 use outboard_sdk::bindings::outboard::engine::types::{Change, Context, Layout, Manifest, Moment};
@@ -43,6 +44,10 @@ engines! { $
     v331: [totals::v3, cities::v3, points::v1]
     v141: [totals::v1, cities::v4, points::v1]
     v151: [totals::v1, cities::v5, points::v1]
+    v161: [totals::v1, towns::v6, points::v1]
+    v171: [totals::v1, towns::v7, points::v1]
+    v181: [totals::v1, cities::v8, points::v1]
+    v191: [totals::v1, cities::v9, points::v1]
     v112: [totals::v1, cities::v1, points::v2]
     v213: [totals::v2, cities::v1, points::v3]
     v124: [totals::v1, cities::v2, points::v4]
@@ -51,10 +56,15 @@ engines! { $
     v347: [totals::v3, cities::v4, points::v7]
     v038: [cities::v3, points::v8]
     v202: [totals::v2, points::v2]
+    v119: [totals::v1, cities::v1, points::v9]
+    skew: [totals::v1, cities::v1, points::skewed]
+    old1: [totals::v1, cities::v1, points::released_v1]
+    old2: [totals::v1, cities::v1, points::released_v2]
     v020: [cities::v2]
     v100: [totals::v1]
     both: [faulty::ping, faulty::pong]
     ping: [faulty::ping]
+    slip: [faulty::careless]
 }
 
 /// The engine that [`CHOICE`] names.

@@ -1,5 +1,6 @@
 //! Changes of modules with triggers and key types. `tests/engines/module-versions` has the engines.
 
+mod derived;
 mod key_types;
 mod own_engines;
 mod triggers;
@@ -38,7 +39,7 @@ impl App {
     /// The words of an upgrade, which may remove any module.
     pub(super) fn upgrade_line(&self, versions: &str) -> String {
         let file = self.cluster.engine_file(versions, &module_versions(versions));
-        format!("engine upgrade {file} --allow-removed TOTAL,SIZES,BUY,PLACE,POINT")
+        format!("engine upgrade {file} --allow-removed TOTAL,SIZES,BUY,SETTLE,PLACE,POINT")
     }
 
     pub(crate) fn upgrade(&self, versions: &str, flags: &str) -> CommandResult {

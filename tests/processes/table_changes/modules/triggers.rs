@@ -78,7 +78,7 @@ fn a_large_rebuild_survives_a_lost_leader_and_a_conversion_stays_reversible() {
 }
 
 #[test]
-fn the_trial_names_a_forgotten_revision_and_an_operator_can_rebuild() {
+fn the_trial_names_a_forgotten_revision_and_the_switch_rebuilds() {
     const LOAD: &str = "HSET user:# city Oslo; DEL user:#; SIZES; TOTAL";
     let mut app = App::start("v111");
     app.call("HSET user:0 city Rome");
@@ -87,15 +87,27 @@ fn the_trial_names_a_forgotten_revision_and_an_operator_can_rebuild() {
         |app: &mut App, to| app.run_under_load(&format!("{} --trial 2s --strict", app.upgrade_line(to)), LOAD);
     let advice = "the trigger locate of cities derives other rows in CITIES; raise its `revision`";
     strictly(&mut app, "v151").assert_exit(7).assert_stderr([advice]);
-    app.upgrade("v151", "").ok();
-    assert_eq!(app.call("SIZES"), "Rome=1", "an unchanged trigger does not start again");
-    app.run("trigger rebuild cities nothing").assert_exit(2).assert_stderr(["outboard trigger list"]);
-    app.run("trigger rebuild cities --dry-run").ok();
-    assert_eq!(app.call("SIZES"), "Rome=1");
-    app.run("trigger rebuild cities locate").ok();
+    let reason = "the trigger locate of cities is rebuilt, because it derives something else from the key 'user:0'";
+    app.upgrade("v151", "").ok().assert_stderr([reason]);
     app.assert_derived("1", "ROME=1");
     strictly(&mut app, "v331").ok();
     app.assert_derived("1 Rome", "Rome=1");
+}
+
+#[test]
+fn an_operator_can_rebuild() {
+    let mut app = App::start("v111");
+    app.call("HSET user:1 city Rome; HSET user:2 city Rome");
+    app.run("trigger rebuild cities").ok();
+    app.assert_derived("2", "Rome=2");
+    app.call("DEL user:2");
+    let scanned = |app: &App| app.run("trigger list -o json").ok().document()["triggers"][0]["scanned"].take();
+    app.run("trigger rebuild cities nothing").assert_exit(2).assert_stderr(["outboard trigger list"]);
+    app.run("trigger rebuild cities --dry-run").ok();
+    assert_eq!((app.call("SIZES"), scanned(&app)), ("Rome=1".to_owned(), 2.into()));
+    app.run("trigger rebuild cities locate").ok();
+    app.assert_derived("1", "Rome=1");
+    assert_eq!(scanned(&app), 1);
 }
 
 #[test]

@@ -84,6 +84,35 @@ mod reminders {
     }
 }
 
+mod renamed {
+    use super::*;
+    use outboard_sdk::{Key, Store, command};
+
+    outboard_sdk::module! {
+        name: "holds", version: "0.2.0", extends: redis::ENGINE, derives: { "seat:*" => end_hold }, commands: [free],
+    }
+
+    fn end_hold(key: &KeyView, out: &mut Output) -> Result<()> {
+        out.schedule(key.read(("HGET", "held_until_ms"))?, ("FREE", key.name()));
+        Ok(())
+    }
+
+    /// FREE seat -- deletes a seat.
+    #[command(write)]
+    fn free(store: &mut Store, seat: Key) -> Result<()> {
+        store.call(("DEL", seat))
+    }
+}
+
+#[test]
+fn a_timer_with_a_new_command_stops_no_rollback() {
+    let mut engine = holding();
+    engine.upgrade(&renamed::ENGINE);
+    engine.sleep_ms(0);
+    engine.rollback();
+    continue_script(&mut engine, ".sleep 2000 \n HLEN seat:1 => (integer) 1");
+}
+
 #[test]
 fn a_timer_repeats_if_its_command_stores_the_next_time() {
     let mut engine = run_script(&reminders::ENGINE, ".sleep 0");

@@ -85,6 +85,9 @@ mod members {
     fn probe(key: &KeyView, _: &mut Output) -> Result<()> {
         assert_eq!((key.view().now_ms(), key.view().moment().seed, key.watch()), (0, 0, None));
         let line: String = key.read(("GET",))?;
+        if line == "CALLER" {
+            key.view().caller();
+        }
         key.view().call::<()>(line.split(' ').collect::<Vec<_>>()).ok();
         Ok(())
     }
@@ -161,6 +164,7 @@ fn a_function_sees_nothing_but_its_key_even_if_it_ignores_errors() {
         ("GET other", "the key 'other'"),
         ("EXISTS probe:1 missing", "the key 'missing'"),
         ("SORT_RO team:a", "the key 'team:a'"),
+        ("CALLER", "the caller"),
         ("DBSIZE", "other keys"),
         ("KEYS *", "other keys"),
         ("RANDOMKEY", "other keys"),
