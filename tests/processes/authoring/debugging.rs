@@ -68,7 +68,7 @@ fn test_and_dev_show_the_reason_and_the_author_s_lines_and_the_profile_shows_the
     let document: Value = serde_json::from_str(&profile()).expect("JSON");
     let first = &document["profile"]["functions"][0];
     assert_eq!((&first["function"], &first["line"]), (&"shop::spin".into(), &line(&project, "loop").into()));
-    assert_eq!(document["scripts"][0]["failure"]["backtrace"][0]["function"], "shop::spin");
+    assert_eq!(document["scripts"][0]["failure"]["backtrace"][0]["line"], first["line"]);
     assert_eq!(serde_json::from_str::<Value>(&profile()).expect("JSON"), document);
 
     let mut dev = project.spawn(OUTBOARD, &["engine", "dev"]);
