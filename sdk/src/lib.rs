@@ -317,6 +317,9 @@ pub use outboard_sdk_macros::Row;
 
 /// Lets a struct or enum be a field of a [`Row`](trait@Row), also in a key or an index. Structs
 /// sort by their fields, and enums first by the position of their variant.
+///
+/// It can also be the value of a module's key type. Only there, `#[added]` and
+/// `#[added(default = 3)]` give a new field its value in existing keys.
 pub use outboard_sdk_macros::Field;
 
 /// Lets a command return a struct or an enum.

@@ -93,7 +93,7 @@ impl Client {
     /// cancels the change if it has not switched yet. The history of changes shows the reason.
     /// Returns the switch, if there was one.
     pub async fn end_engine_change(&self, keeps_new: bool, reason: &str) -> Result<Option<Upgraded>, ClientError> {
-        self.end_with(AdminRequest::EngineChangeEnd { keeps_new, reason: reason.to_owned() }, keeps_new).await
+        self.end_with(AdminRequest::EngineChangeEnd { keeps_new, reason: reason.to_owned() }, keeps_new, |_| {}).await
     }
 
     /// Returns to the old engine like [`Client::end_engine_change`], which accepts the loss of fields
@@ -105,11 +105,28 @@ impl Client {
         seen: &[TableName],
         reason: &str,
     ) -> Result<Option<Upgraded>, ClientError> {
-        let request = Return { change, seen: seen.iter().copied().collect(), reason: reason.to_owned() };
-        self.end_with(AdminRequest::EngineReturn(request.into()), false).await
+        self.roll_back_with_progress(change, seen, reason, |_| {}).await
     }
 
-    async fn end_with(&self, request: AdminRequest, keeps_new: bool) -> Result<Option<Upgraded>, ClientError> {
+    /// Like [`Client::roll_back`]. While the new engine converts the keys of modules' types that the
+    /// old one could not read, it calls `on_progress` several times per second.
+    pub async fn roll_back_with_progress(
+        &self,
+        change: u64,
+        seen: &[TableName],
+        reason: &str,
+        on_progress: impl FnMut(ConversionProgress),
+    ) -> Result<Option<Upgraded>, ClientError> {
+        let request = Return { change, seen: seen.iter().copied().collect(), reason: reason.to_owned() };
+        self.end_with(AdminRequest::EngineReturn(request.into()), false, on_progress).await
+    }
+
+    async fn end_with(
+        &self,
+        request: AdminRequest,
+        keeps_new: bool,
+        mut on_progress: impl FnMut(ConversionProgress),
+    ) -> Result<Option<Upgraded>, ClientError> {
         let ended = |last: &EngineChange| {
             let end = last.ended.as_ref().filter(|end| end.keeps_new == keeps_new)?;
             let (from, to) = (last.to.engine.clone(), last.from.engine.clone());
@@ -117,8 +134,8 @@ impl Client {
             Some(if keeps_new || last.switched.is_none() { Response::Done } else { back })
         };
         let mut response = self.call_to_the_end(request.clone(), ended).await?;
-        // The new engine first converts the keys that the old one could not read.
-        while matches!(response, Response::EngineConverting(_)) {
+        while let Response::EngineConverting(progress) = response {
+            on_progress(progress);
             sleep(POLL_INTERVAL).await;
             response = self.call_to_the_end(request.clone(), ended).await?;
         }

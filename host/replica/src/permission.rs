@@ -181,6 +181,7 @@ mod tests {
             (RequestBody::Local(LocalRequest::EngineChanges), "RWDA"),
             (RequestBody::Local(LocalRequest::EngineCommands), "RWODA"),
             (RequestBody::Local(LocalRequest::EngineModules), "RWODA"),
+            (RequestBody::Local(LocalRequest::ModulesOf(outboard_wire::command::Digest([0; 32]))), "RWODA"),
             (RequestBody::Local(LocalRequest::EngineOpens), "RWODA"),
             (RequestBody::Local(LocalRequest::MemberFaults), "RWODA"),
             (RequestBody::Local(LocalRequest::EngineLogs(Default::default())), "A"),

@@ -65,9 +65,15 @@ from! {
     Narrow { x, y } => Flat { x: x.into(), y }
     Flat { x, y } => Narrow { x: x as u8, y }
     Grown { x, y, z } => Deep { x, y, z: z.unwrap_or(0) }
-    Deep { x, y, z } => Grown { x, y, z: Some(z).filter(|z| *z > 0) }
+    Deep { x, y, z } => Grown { x: lucky(x), y, z: Some(z).filter(|z| *z > 0) }
     Skewed { x, y, z } => Deep { x, y, z: z.unwrap_or(0) }
     Deep { x, y, z } => Skewed { x, y: y + 1, z: Some(z) }
+}
+
+/// The fault of version 9, for an automatic rollback.
+fn lucky(number: u32) -> u32 {
+    assert_ne!(number, 13_131_313);
+    number
 }
 
 fn save(Flat { x, y }: &Flat, fields: &mut rdb::Writer) {

@@ -42,9 +42,9 @@ fn a_new_field_passes_a_strict_trial_and_a_wrong_value_does_not() {
     // The engines write a value of their own form, one that fits the old form, and a second encoding.
     for (old, new) in [("v111", "v119"), ("old1", "v119"), ("v111", "v112"), ("old1", "old2")] {
         let mut app = App::start(old);
-        let line = format!("{} --trial 1s --strict --json", app.upgrade_line(new));
+        let line = format!("{} --trial 1s --strict -o json", app.upgrade_line(new));
         let result = app.run_under_load(&line, "PLACE a# 1 # 3; PLACE b 1 # 0; PLACE c 1 1 3; DEL a#").ok();
-        assert!(result.json()["trial"]["compared_writes"].as_u64() > Some(0), "{result}");
+        assert!(result.document()["trial"]["compared_writes"].as_u64() > Some(0), "{result}");
     }
     let mut app = App::start("v111");
     let line = format!("{} --trial 1s --strict", app.upgrade_line("skew"));
@@ -78,6 +78,19 @@ fn a_rollback_converts_back_and_names_the_field_also_for_a_released_engine() {
 }
 
 #[test]
+fn the_cluster_rolls_back_by_itself_unless_a_key_uses_the_new_field() {
+    for old in ["v111", "old1"] {
+        let mut app = App::start(old);
+        app.upgrade("v119", "").ok();
+        app.call("PLACE flat 4 5 0; PLACE deep 7 8 9");
+        assert!(app.call("PLACE bad 13131313 0 0").contains("ENGINE"));
+        assert_eq!(app.call("PLACE deep 7 8 0; PLACE bad 13131313 0 0"), "OK");
+        assert!(app.run("engine status").ok().text().contains("returned to app"));
+        assert_eq!([app.call("POINT flat"), app.call("POINT deep")], ["4 5 0", "7 8 0"]);
+    }
+}
+
+#[test]
 fn keys_are_converted_for_a_released_engine_while_clients_write_more_of_them() {
     let mut app = App::start("old1");
     let fill = "for n=1,5000 do redis.call('PLACE',ARGV[1]..n,n,2,3) end";
@@ -102,7 +115,7 @@ fn a_later_upgrade_to_the_old_engine_names_the_field_and_the_older_module() {
     let mut app = App::with_point();
     app.upgrade("v119", "").ok().assert_stderr(["modules    points 1.0.0 -> 1.1.0"]);
     app.call("PLACE deep 7 8 9");
-    let back = app.run("engine rollback --dry-run --json").ok().json();
+    let back = app.run("engine rollback --dry-run -o json").ok().document();
     let points = json!({ "name": "points", "from": "1.1.0", "to": "1.0.0", "is_downgrade": true });
     assert_eq!((&back["modules"], &back["lost"][0]["field"]), (&json!([points]), &json!("point-one.z")));
     app.run("engine finalize").ok();
@@ -115,7 +128,7 @@ fn a_later_upgrade_to_the_old_engine_names_the_field_and_the_older_module() {
     let digest = outboard_sandbox::Digest::of(&outboard_test_engines::module_versions("v111")).to_string();
     assert!(refusal_of_upgrade(&app.cluster, &digest).contains(loss));
     for flags in ["--dry-run", ""] {
-        let done = app.upgrade("v202", &format!("{flags} --json --allow-loss type:point-one")).ok().json();
+        let done = app.upgrade("v202", &format!("{flags} -o json --allow-loss type:point-one")).ok().document();
         let cities = json!({ "name": "cities", "from": done["modules"][0]["from"], "to": null, "is_downgrade": false });
         assert_eq!([&done["modules"][0], &done["modules"][1]], [&cities, &points], "{done}");
         assert!(done["warnings"].as_array().expect("a list").contains(&json!(older)), "{done}");

@@ -1,6 +1,9 @@
 //! Changes the modules of an engine and their versions at random, with writes, rollbacks, imports,
 //! rebuilds, crashes and restores in between. After every step, each key has its acknowledged value
-//! unless its type was named to the operator, and what triggers derive follows from the keys.
+//! unless its type was named to the operator, and what triggers derive follows from the keys. That
+//! includes versions of `cities` that forget their revision or break the rule of derived data.
+
+mod points;
 
 use super::dice::Dice;
 use super::seeds;
@@ -10,9 +13,18 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
 /// The digits are the versions of `totals`, `cities` and `points`.
-const ENGINES: [&str; 14] =
-    ["v111", "v221", "v331", "v141", "v112", "v213", "v124", "v115", "v116", "v347", "v038", "v202", "v020", "v100"];
+const ENGINES: [&str; 15] = [
+    "v111", "v221", "v331", "v141", "v112", "v213", "v124", "v115", "v116", "v347", "v038", "v202", "v020", "v100",
+    "v119",
+];
+/// Engines with further versions of `cities`.
+const TRIGGER_ENGINES: [&str; 5] = ["v151", "v161", "v171", "v181", "v191"];
 const STEPS: usize = 30;
+
+/// Whether the trigger of an engine would let its tables differ from a rebuild.
+fn breaks_rule(engine: &str) -> bool {
+    matches!(versions(engine)[1], 8 | 9)
+}
 
 fn versions(engine: &str) -> [u8; 3] {
     [1, 2, 3].map(|at| engine.as_bytes()[at] - b'0')
@@ -32,7 +44,7 @@ enum Value {
 
 /// Whether a version of `points` is meant to read what another one has written.
 fn reads(reader: u8, writer: u8) -> bool {
-    matches!((reader, writer), (1 | 2 | 4 | 6 | 7, 1 | 4) | (4, 3) | (6 | 7, 6 | 7)) || reader == writer
+    matches!((reader, writer), (1 | 2 | 4 | 6 | 7 | 9, 1 | 4) | (4, 3) | (6 | 7, 6 | 7)) || reader == writer
 }
 
 struct Run {
@@ -57,8 +69,10 @@ impl Run {
         let (database, key, other) = (self.pick(&[0, 0, 1]), self.key(), self.key());
         let ([.., points], city) = (versions(self.engine), self.pick(&["Oslo", "Rome", "rome"]));
         let x = if matches!(points, 6 | 7) { 7 } else { self.pick(&[7, 1000]) };
-        let numbers = format!("{x} {} {}", self.dice.below(99), if matches!(points, 2 | 8) { 3 } else { 0 });
+        let z = if matches!(points, 2 | 8 | 9) { self.pick(&[0, 3]) } else { 0 };
+        let numbers = format!("{x} {} {z}", self.dice.below(99));
         let keys = &mut self.databases[database];
+        let before = keys.clone();
         let line = match self.dice.below(24) {
             0 => {
                 keys.clear();
@@ -87,7 +101,17 @@ impl Run {
         };
         let reply = self.app.call(&format!("SELECT {database}; {line}"));
         println!("{database} {line}");
+        if breaks_rule(self.engine) && reply.starts_with("ERR the trigger locate of cities") {
+            self.databases[database] = before;
+            if line.starts_with("DEL") {
+                self.databases[database].remove(&key);
+            }
+            return;
+        }
         assert!(["OK", "0", "1"].contains(&&*reply), "{reply}");
+        if self.dice.one_in(8) {
+            assert_ne!(self.app.call(&format!("SETTLE {city}")), "OK", "a command has written a derived table");
+        }
     }
 
     /// Unless it `waits`, a trigger may say that it is behind.
@@ -104,7 +128,7 @@ impl Run {
                         homes.extend((is_user || totals == 2 && is_admin).then_some(*city));
                         if is_user || cities == 2 && (is_admin || key.ends_with(":1")) {
                             *sizes
-                                .entry(if cities == 4 { city.to_uppercase() } else { city.to_string() })
+                                .entry(if matches!(cities, 4 | 5 | 7) { city.to_uppercase() } else { city.to_string() })
                                 .or_default() += 1;
                         }
                     }
@@ -122,8 +146,10 @@ impl Run {
             }
             let total = homes.iter().filter(|_| totals == 3).fold(homes.len().to_string(), |all, it| all + " " + it);
             let sizes = sizes.iter().map(|(city, size)| format!("{city}={size}")).collect::<Vec<_>>().join(" ");
+            // A rollback returns to such a trigger whatever the keys are.
+            let is_failing = breaks_rule(self.engine) && self.app.settled("SIZES").contains("is wrong for");
             for (is_there, command, expected) in
-                [(totals > 0 && database == 0, "TOTAL", total), (cities > 0, "SIZES", sizes)]
+                [(totals > 0 && database == 0, "TOTAL", total), (cities > 0 && !is_failing, "SIZES", sizes)]
             {
                 match is_there {
                     true if waits => assert_eq!(self.app.settled(command), expected, "{command}"),
@@ -149,12 +175,18 @@ impl Run {
         loop {
             let (planned, result) = (self.app.run(&format!("{line} --dry-run")), self.app.run(&line));
             println!("$ {line}\n{}", result.stderr);
+            // Only the switch runs the triggers.
+            let is_broken = ["cities would change", "cities reads"].iter().any(|it| result.stderr.contains(it));
+            if breaks_rule(target) && result.code == Some(7) && is_broken {
+                return "broken trigger";
+            }
             assert_eq!(planned.code, result.code, "{planned}");
             if result.code == Some(0) {
                 let told: String = result
                     .stderr
                     .lines()
                     .filter(|it| ["warning", "WARNING", "given up"].iter().any(|word| it.contains(word)))
+                    .filter(|it| !points::is_about_versions(it, versions(self.engine)[2], reader))
                     .collect();
                 assert!(told.is_empty() || has_unread || matches!(reader, 6 | 7) || line.contains("HOMES"), "no cause");
                 for value in self.databases.iter_mut().flat_map(BTreeMap::values_mut) {
@@ -162,6 +194,7 @@ impl Run {
                         *is_named |= told.contains(if *writer == 3 { "type spot" } else { "type point-one" });
                     }
                 }
+                self.adopt_losses(&told);
                 let old = std::mem::replace(&mut self.engine, target);
                 self.previous = line.contains("upgrade").then_some(old);
                 return if told.contains("the type") {
@@ -176,9 +209,12 @@ impl Run {
                 .stderr
                 .split("--allow-loss ")
                 .skip(1)
-                .filter_map(|rest| rest.split([' ', ';', '.', '\n']).next());
-            let more: String =
-                advice.filter(|word| !line.contains(word)).flat_map(|word| [" --allow-loss ", word]).collect();
+                .filter_map(|rest| rest.split([' ', ';', ')', '\n']).next())
+                .map(|word| word.trim_end_matches('.'));
+            let more: String = advice
+                .filter(|word| !line.split(' ').any(|it| it == *word))
+                .flat_map(|word| [" --allow-loss ", word])
+                .collect();
             if more.is_empty() || self.dice.one_in(4) {
                 return "refusal";
             }
@@ -204,9 +240,8 @@ impl Run {
             .ok();
         for (keys, mut exported) in self.databases.iter_mut().zip(exported) {
             for value in exported.values_mut() {
-                // The form for Redis has no encoding.
-                if let (Value::Point { writer: writer @ (1 | 4), .. }, 2) = (value, points) {
-                    *writer = 2;
+                if let Value::Point { writer, .. } = value {
+                    *writer = points::writer_after_import(*writer, points);
                 }
             }
             keys.extend(exported);
@@ -215,10 +250,10 @@ impl Run {
     }
 
     fn step(&mut self) -> &'static str {
-        let next = self.pick(&ENGINES);
+        let next = if self.dice.one_in(3) { self.pick(&TRIGGER_ENGINES) } else { self.pick(&ENGINES) };
         match self.dice.below(16) {
             0..4 if let Some(old) = self.previous => self.change(old, "engine rollback".to_owned()),
-            4 | 5 => self.import(),
+            4 | 5 if !breaks_rule(self.engine) => self.import(),
             6 if versions(self.engine)[1] > 0 => {
                 self.app.run("trigger rebuild cities").ok();
                 "rebuild"
@@ -262,7 +297,7 @@ fn run(seeds: Range<u64>) -> BTreeSet<&'static str> {
 #[test]
 fn each_key_has_its_value_or_was_named_and_each_derived_table_equals_a_rebuild() {
     let outcomes = run(seeds());
-    for expected in ["upgrade", "rollback", "refusal", "named keys", "import", "restore"] {
+    for expected in ["upgrade", "rollback", "refusal", "named keys", "import", "restore", "broken trigger"] {
         assert!(outcomes.contains(expected), "choose seeds whose steps are of all kinds: {outcomes:?}");
     }
 }

@@ -56,7 +56,9 @@ pub(crate) async fn rollback(
             client.allow_loss(change.id, true, &Vec::from_iter(price.losses.allowed.iter().copied())).await?;
         }
         let ended = match price.is_complete {
-            true => client.roll_back(change.id, &seen, BY_OPERATOR).await,
+            true => {
+                client.roll_back_with_progress(change.id, &seen, BY_OPERATOR, show::upgrade::converting_keys()).await
+            }
             false => client.end_engine_change(false, BY_OPERATOR).await,
         };
         match ended {

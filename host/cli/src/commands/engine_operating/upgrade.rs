@@ -113,7 +113,7 @@ async fn change(client: &Client, [old, new]: [&EngineRecord; 2], options: &Optio
             return Err(keeps_running(error, old));
         }
     }
-    let upgraded = client.upgrade(&new.digest.to_string(), id, |_| {}).await;
+    let upgraded = client.upgrade(&new.digest.to_string(), id, show::upgrade::converting_keys()).await;
     let upgraded = explained(client, new, upgraded.map_err(CliError::from)).await?;
     let status = ask::changes::settle(client, &upgraded).await;
     ask::triggers::await_checks(client).await;

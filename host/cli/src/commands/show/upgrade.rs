@@ -13,7 +13,7 @@ use crate::error::CliError;
 use crate::hint::hint;
 use crate::output::{Output, json, progress};
 use crate::units;
-use indicatif::ProgressBar;
+use indicatif::{ProgressBar, ProgressFinish};
 use outboard_wire::client::Upgraded;
 use outboard_wire::command::EngineRecord;
 use outboard_wire::conversion_check::TableName;
@@ -51,6 +51,18 @@ pub(crate) fn converting(bar: &ProgressBar, now: ConversionProgress) {
     }
     bar.set_message(changes::amount(&now));
     bar.set_position(now.records);
+}
+
+/// Shows how far the running engine has converted keys before a switch, once it has begun to.
+pub(crate) fn converting_keys() -> impl FnMut(ConversionProgress) {
+    let mut shown: Option<ProgressBar> = None;
+    move |now| {
+        if now.records > 0 && !now.is_complete {
+            let new = || progress::bar(None).with_style(progress::style("{msg}   {elapsed}"));
+            let bar = shown.get_or_insert_with(|| new().with_finish(ProgressFinish::AndClear));
+            bar.set_message(format!("converting keys: {} read", units::thousands(now.records)));
+        }
+    }
 }
 
 pub(crate) fn checking(bar: &ProgressBar, pending: Pending) {
