@@ -399,7 +399,9 @@ impl Applier {
         self.fuel_by_command.clear();
         self.places.clear();
         self.places.shrink_to(REUSED_BYTES_MAX / size_of::<Option<usize>>());
-        self.places.extend(calls.iter().map(|call| self.component.place_of(call.command.words)));
+        for call in calls {
+            self.places.push(self.component.place_of(call.command.words));
+        }
         self.reported = Some(Vec::new());
     }
 

@@ -157,10 +157,23 @@ impl EngineLog {
     /// Keeps the messages of a log entry, which must come in one call.
     #[inline]
     pub fn add_entry(&self, parts: impl IntoIterator<Item = Messages>) {
-        for (number, message) in (0..).zip(parts.into_iter().flat_map(|part| part.messages)) {
+        let mut number = 0;
+        for part in parts {
+            if !part.messages.is_empty() {
+                number = self.add_writes(part, number);
+            }
+        }
+    }
+
+    /// Keeps messages of an entry from this number on. Returns the number of the next one.
+    #[cold]
+    fn add_writes(&self, part: Messages, mut number: u32) -> u32 {
+        for message in part.messages {
             let message = self.confirm(message);
             lock(&self.writes).push(Position { index: message.index, number }, message);
+            number += 1;
         }
+        number
     }
 
     /// Keeps the messages of a read.

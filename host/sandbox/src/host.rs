@@ -149,7 +149,7 @@ impl Tables {
 
     /// Lends the value of a key to `read`, if there is one. Returns whether the current entry has
     /// written or removed the key.
-    #[inline]
+    #[inline(always)]
     pub(crate) fn read(&self, table: Table, key: &[u8], read: &mut dyn FnMut(&[u8])) -> Result<bool, Cause> {
         let found = match self {
             Tables::Closed => return Err(NO_TABLES.into()),

@@ -491,6 +491,7 @@ impl Instance {
         (tables, called.map_err(|error| stopped(host, error)))
     }
 
+    #[inline(always)]
     fn checked_reply(&mut self, reply: Vec<u8>) -> Result<Vec<u8>, CallError> {
         if let Err(excess) = Measured::Reply.check(reply.len(), self.store.data().limits.reply_bytes_max) {
             return Err(self.refuse(Reason::TooLarge(Part::Replies, excess)));

@@ -179,6 +179,7 @@ fn run_new_calls(guest: &mut Guest<'_>) -> Called<()> {
 /// Gives back the fuel that the guest spends on copying, so that a command gets about as far as with
 /// direct calls. A guest need not really copy, so it pays at least a quarter of what the host has
 /// charged since it had the fuel `before`.
+#[inline(always)]
 fn refund(guest: &mut Guest<'_>, before: u64, spent: usize) {
     let left = fuel(guest);
     set_fuel(guest, left + (spent as u64).min((before - left) / 4 * 3));
