@@ -115,8 +115,10 @@ fn name(text: &str) -> Option<String> {
 }
 
 fn word(word: &str, bytes_max: usize) -> Option<String> {
-    let is_valid =
-        (1..=bytes_max).contains(&word.len()) && !word.contains(|c: char| c.is_control() || c.is_whitespace());
+    // Engines parse shapes within their commands, so the usual case comes first.
+    let is_plain = word.bytes().all(|byte| byte.is_ascii_graphic())
+        || !word.contains(|c: char| c.is_control() || c.is_whitespace());
+    let is_valid = (1..=bytes_max).contains(&word.len()) && is_plain;
     is_valid.then(|| word.to_owned())
 }
 
@@ -197,8 +199,8 @@ impl<'a> Parser<'a> {
     }
 
     fn word(&mut self) -> &'a str {
-        let (word, rest) =
-            self.rest.split_at(self.rest.find(['<', '>', '{', '}', ',', ':']).unwrap_or(self.rest.len()));
+        let is_sign = |byte| matches!(byte, b'<' | b'>' | b'{' | b'}' | b',' | b':');
+        let (word, rest) = self.rest.split_at(self.rest.bytes().position(is_sign).unwrap_or(self.rest.len()));
         self.rest = rest;
         word
     }

@@ -5,7 +5,7 @@
 
 use outboard_sdk::extension::key_types;
 use outboard_sdk::extension::key_types::changes::{Cursor, LEDGER_TABLE, Misfit, Order, Way};
-use outboard_sdk::{ReadAccess, Store, View};
+use outboard_sdk::{ReadAccess, Set, Store, View};
 
 use super::declared::{AnyKeyType, declared};
 use super::reshaping::reshaped;
@@ -30,24 +30,28 @@ struct Job {
 
 /// Whether an order has work left.
 pub(crate) fn are_due(view: View<'_>) -> bool {
-    Job::first(view).is_some()
+    Job::all(view).next().is_some()
 }
 
 /// Does a little of the work.
 pub(crate) fn step(store: &mut Store<'_>) {
-    let Some(job) = Job::first(store.view()) else { return };
-    let key = Cursor::key(job.name);
-    let mut cursor = store.get(LEDGER_TABLE, &key).and_then(|record| Cursor::decode(&record)).unwrap_or_default();
+    let with_cursor = |job: Job| {
+        let cursor = store.get(LEDGER_TABLE, &Cursor::key(job.name)).and_then(|record| Cursor::decode(&record));
+        (job, cursor.unwrap_or_default())
+    };
+    // The types take turns.
+    let next = Job::all(store.view()).map(with_cursor).min_by_key(|(_, cursor)| (cursor.time_ms, cursor.rounds));
+    let Some((job, mut cursor)) = next else { return };
     let (rounds, mut weight) = (cursor.rounds, 0);
     while weight < STEP_WEIGHT && cursor.rounds == rounds {
         weight += job.visit_page(&mut store.select(cursor.database % DATABASES), &mut cursor, STEP_WEIGHT - weight);
     }
-    store.put(LEDGER_TABLE, &key, &Cursor { time_ms: store.now_ms(), ..cursor }.encode());
+    store.put(LEDGER_TABLE, &Cursor::key(job.name), &Cursor { time_ms: store.now_ms(), ..cursor }.encode());
 }
 
 impl Job {
-    fn first(view: View<'_>) -> Option<Job> {
-        key_types::declared().flat_map(|declared| declared.names).find_map(|name| {
+    fn all(view: View<'_>) -> impl Iterator<Item = Job> {
+        key_types::declared().flat_map(|declared| Set::from(declared.names)).filter_map(move |name| {
             let (order, key_type) = (order_of(view, name)?, declared(name)?);
             let job = Job { key_type, name, way: way_of(view, key_type, name)?, order };
             let mut context = view.context();
@@ -61,10 +65,8 @@ impl Job {
 
     /// Whether the selected database has keys to convert.
     fn has_keys(&self, view: View<'_>) -> bool {
-        self.order
-            .forms
-            .iter()
-            .any(|&(encoding, hash)| custom::has_keys(view, Form { name: self.name, encoding, hash }))
+        let mut forms = self.order.forms.iter().map(|&(encoding, hash)| Form { name: self.name, encoding, hash });
+        forms.any(|form| custom::has_keys(view, form))
     }
 
     fn covers(&self, record: &Record) -> bool {

@@ -10,7 +10,7 @@ use super::declared::AnyKeyType;
 use crate::keyspace::custom::Form;
 
 /// The way from a form that a type does not read by itself to one that it does.
-fn lineage<'a>(view: View<'_>, key_type: &dyn AnyKeyType, form: Form<'a>) -> Option<(Form<'a>, Lineage)> {
+pub(super) fn lineage<'a>(view: View<'_>, key_type: &dyn AnyKeyType, form: Form<'a>) -> Option<(Form<'a>, Lineage)> {
     let Form { name, encoding, hash } = form;
     let (hashes, shape) = (key_type.hashes_of(encoding)?, || key_type.shape_of(encoding));
     let lineage = match view.get(LEDGER_TABLE, &Lineage::key(name, encoding, hash)) {

@@ -3,11 +3,13 @@
 //! Invariant: while a type has a [`Way`] with a target, each value that the engine writes in its own
 //! form has a [`Misfit`] for all that the target would lose of it.
 
-use outboard_sdk::extension::key_types::changes::{Harm, LEDGER_TABLE, Misfit, Order, Reshape, Way, enclosing};
+use outboard_sdk::extension::key_types::changes::{
+    Difference, Harm, LEDGER_TABLE, Misfit, Order, Reshape, Shape, Way, enclosing,
+};
 use outboard_sdk::{Error, Pair, ReadAccess, Result, Store, View};
 
 use super::declared::AnyKeyType;
-use super::reshaping::reshaped;
+use super::reshaping::lineage;
 use crate::keyspace::DATABASES;
 use crate::keyspace::custom::{self, Form};
 
@@ -67,12 +69,12 @@ impl<'a> Candidate<'a> {
 
     /// Tries the value in the target of a way.
     pub(super) fn fit(self, view: View<'_>, way: &Way, order: Option<&Order>) -> Fit<'a> {
-        let Some((encoding, hash, _)) = way.target else { return Fit::Misfits(Vec::new()) };
+        let Some((encoding, hash)) = way.target else { return Fit::Misfits(Vec::new()) };
         let form = Form { name: self.name, encoding, hash };
         if encoding == self.key_type.form().encoding && self.key_type.reads(form) {
             return Fit::Own;
         }
-        let Some((value, misfits)) = self.round_trip(view, way, form) else {
+        let Some((value, misfits)) = self.round_trip(view, form) else {
             return Fit::Misfits(vec![refused(view, self.key, ", whose value the other engine cannot hold")]);
         };
         if misfits.is_empty() {
@@ -92,56 +94,47 @@ impl<'a> Candidate<'a> {
     }
 
     /// Converts the value to the target `form`, and finds out what does not come back from there.
-    fn round_trip(self, view: View<'_>, way: &Way, form: Form<'_>) -> Option<(Vec<u8>, Vec<(String, Misfit)>)> {
-        let (key_type, target) = (self.key_type, way.target.as_ref()?.2.as_ref());
-        let mut stored = key_type.converted_back(form.encoding, self.value)?;
-        if !key_type.reads(form) {
-            stored = Reshape::new(&key_type.shape_of(form.encoding)?, target?).convert(&stored)?;
-        }
-        let (own, widened) = reshaped(view, key_type, form, stored.clone().into()).ok()?;
+    fn round_trip(self, view: View<'_>, form: Form<'_>) -> Option<(Vec<u8>, Vec<(String, Misfit)>)> {
+        let key_type = self.key_type;
+        let converted = key_type.converted_back(form.encoding, self.value)?;
+        let (own, stored, widened, mut dropped) = match key_type.reads(form) {
+            true => (form, converted.clone(), converted, Vec::new()),
+            false => {
+                let (own, lineage) = lineage(view, key_type, form)?;
+                let reshape = Reshape::new(lineage.last(), lineage.first());
+                let stored = reshape.convert(&converted)?;
+                let widened = lineage.convert(&stored)?;
+                (own, stored, widened, reshape.dropped)
+            }
+        };
         let is_same_encoding = form.encoding == key_type.form().encoding;
-        if is_same_encoding && *widened == *self.value {
+        if is_same_encoding && widened == self.value {
             return Some((stored, Vec::new()));
         }
-        let again = key_type.converted(own, widened.clone())?;
+        let again = key_type.converted(own, widened.clone().into())?;
         if again == self.value {
             return Some((stored, Vec::new()));
         }
 
         let shape = key_type.shape_of(key_type.form().encoding)?;
-        let place = Misfit::place(view.context().database, self.key);
-        let lacks = |[value, _]: &[String; 2]| Misfit { harm: Harm::Lacks, example: format!("{value} in {place}") };
-        let damages = |[value, returned]: &[String; 2]| Misfit {
-            harm: Harm::Damages,
-            example: format!("{value} in {place}, which would become {returned}"),
-        };
-        let mut misfits = Vec::new();
-        if is_same_encoding {
-            // Reading sorts the entries of sets and maps anew, so only merged ones count after that.
-            let lost = shape.differences([self.value, &widened])?;
-            misfits.extend(lost.into_iter().map(|it| (it.path, lacks(&it.shown))));
-            let merged = shape.differences([self.value, &again])?.into_iter().filter(|it| it.is_merged);
-            let merged: Vec<_> = merged.filter(|it| misfits.iter().all(|(path, _)| *path != it.path)).collect();
-            misfits.extend(merged.into_iter().map(|it| (it.path, damages(&it.shown))));
+        let harms = if is_same_encoding {
+            harms_of_reshape(&shape, self.value, [&widened, &again])?
         } else {
             // If the earlier encoding has other members, they may hold a part of any missing one.
-            let mut dropped = Vec::new();
-            if let Some((earlier, target)) = key_type.shape_of(form.encoding).zip(target) {
-                dropped = Reshape::new(&earlier, target).dropped;
-                dropped.extend(
-                    Some(Reshape::new(&shape, &earlier))
-                        .filter(|it| it.added.is_empty())
-                        .into_iter()
-                        .flat_map(|it| it.dropped),
-                );
+            if let Some(earlier) = key_type.shape_of(form.encoding)
+                && let reshape = Reshape::new(&shape, &earlier)
+                && reshape.added.is_empty()
+            {
+                dropped.extend(reshape.dropped);
             }
-            for difference in shape.differences([self.value, &again])? {
-                let is_dropped = enclosing(&difference.path).any(|path| dropped.iter().any(|it| it == path));
-                let misfit = if is_dropped { lacks(&difference.shown) } else { damages(&difference.shown) };
-                misfits.push((difference.path, misfit));
-            }
-        }
-        (!misfits.is_empty()).then_some((stored, misfits))
+            harms_of_conversion(shape.differences([self.value, &again])?, &dropped)
+        };
+        let place = Misfit::place(view.context().database, self.key);
+        let misfit = |(Difference { path, shown: [value, returned], .. }, harm)| {
+            let result = if harm == Harm::Damages { format!(", which would become {returned}") } else { String::new() };
+            (path, Misfit { harm, example: format!("{value} in {place}{result}") })
+        };
+        (!harms.is_empty()).then(|| (stored, harms.into_iter().map(misfit).collect()))
     }
 
     /// Removes the misfits of the type if no key has the engine's own form any more.
@@ -155,6 +148,28 @@ impl<'a> Candidate<'a> {
             }
         }
     }
+}
+
+/// What another shape of the same encoding does to a value, which comes back from it as `widened`, and
+/// as `again` once the module has read that.
+fn harms_of_reshape(shape: &Shape, value: &[u8], [widened, again]: [&[u8]; 2]) -> Option<Vec<(Difference, Harm)>> {
+    let mut harms: Vec<_> = shape.differences([value, widened])?.into_iter().map(|it| (it, Harm::Lacks)).collect();
+    // Reading sorts the entries of sets and maps anew, so only merged ones count after that.
+    for difference in shape.differences([value, again])? {
+        if difference.is_merged && harms.iter().all(|(known, _)| known.path != difference.path) {
+            harms.push((difference, Harm::Damages));
+        }
+    }
+    Some(harms)
+}
+
+/// What the module's conversions do to a value. The earlier encoding has no place for the `dropped` paths.
+fn harms_of_conversion(differences: Vec<Difference>, dropped: &[String]) -> Vec<(Difference, Harm)> {
+    let judge = |difference: Difference| {
+        let is_dropped = enclosing(&difference.path).any(|path| dropped.iter().any(|it| it == path));
+        (difference, if is_dropped { Harm::Lacks } else { Harm::Damages })
+    };
+    differences.into_iter().map(judge).collect()
 }
 
 /// The misfit of a key that cannot be converted. `reason` follows the name of the key.

@@ -61,7 +61,7 @@ pub enum ChangeRefusal {
     TableFilled,
     #[error("{engine} cannot open the tables: {failure}")]
     CannotOpen { engine: String, failure: String },
-    #[error("{reason}")]
+    #[error("{reason} (see host/docs/engines/triggers.md)")]
     BrokenTrigger { reason: String },
     #[error("{engine} cannot list its records: {reason}")]
     CannotList { engine: String, reason: String },

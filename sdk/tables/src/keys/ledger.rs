@@ -7,7 +7,7 @@
 //! | letter | record | rest of the key | value | written by |
 //! | --- | --- | --- | --- | --- |
 //! | `l` | [`Lineage`] | the stored form | lines `HASH SHAPE` | the cluster |
-//! | `w` | [`Way`] | the form that the engine would write | `UNTIL`, and `ENCODING HASH SHAPE` if it has a target | the cluster |
+//! | `w` | [`Way`] | the form that the engine would write | `UNTIL`, and `ENCODING HASH` if it has a target | the cluster |
 //! | `o` | [`Order`] | | `BEGAN UNTIL`, then lines `form ENCODING HASH`, `lose PATH` and `delete` | the cluster |
 //! | `c` | [`Cursor`] | | `TIME KEYS ROUNDS DATABASE`, then a key as it is | the engine |
 //! | `m` | [`Misfit`] | a path | `lacks`, `damages` or `refuses`, then a text | the engine |
@@ -151,11 +151,13 @@ impl Lineage {
         Some(converted.unwrap_or_else(|| value.to_vec()))
     }
 
-    pub(super) fn first(&self) -> &Shape {
+    /// The shape in which values are stored.
+    pub fn first(&self) -> &Shape {
         &self.0[0].1
     }
 
-    pub(super) fn last(&self) -> &Shape {
+    /// The shape in which values are read.
+    pub fn last(&self) -> &Shape {
         &self.0[self.0.len() - 1].1
     }
 }
@@ -165,8 +167,8 @@ impl Lineage {
 pub struct Way {
     /// When it ends at the latest. A backup can have it without its change.
     pub until_ms: u64,
-    /// The encoding, the hash and the shape to write instead; `None` if there is no conversion.
-    pub target: Option<(u32, u32, Option<Shape>)>,
+    /// The encoding and the hash to write instead; `None` if there is no conversion.
+    pub target: Option<(u32, u32)>,
 }
 
 impl Way {
@@ -179,15 +181,13 @@ impl Way {
     pub fn decode(record: &[u8]) -> Option<Way> {
         let mut words = str::from_utf8(record).ok()?.split(' ');
         let until_ms = words.next()?.parse().ok()?;
-        let mut target =
-            || Some((words.next()?.parse().ok()?, words.next()?.parse().ok()?, Shape::parse(words.next()?)));
+        let mut target = || Some((words.next()?.parse().ok()?, words.next()?.parse().ok()?));
         Some(Way { until_ms, target: target() })
     }
 
     pub(super) fn encode(&self) -> Vec<u8> {
-        let text = match &self.target {
-            Some((encoding, hash, Some(shape))) => format!("{} {encoding} {hash} {shape}", self.until_ms),
-            Some((encoding, hash, None)) => format!("{} {encoding} {hash} raw", self.until_ms),
+        let text = match self.target {
+            Some((encoding, hash)) => format!("{} {encoding} {hash}", self.until_ms),
             None => self.until_ms.to_string(),
         };
         text.into_bytes()

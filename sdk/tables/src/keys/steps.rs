@@ -110,36 +110,38 @@ impl KeyChange<'_> {
         if orders.is_empty() {
             return Progress::Ready;
         }
-        let (mut keys, mut is_new) = (0_u64, false);
-        for (own, other) in self.common_types() {
-            let name = own.name.as_str();
-            let known = ledger.0.get(&Order::key(name)).and_then(|record| Order::decode(record, now_ms));
-            // A type that is done keeps its order, so that clients write no more such keys.
-            let Some(mut order) = orders.remove(name).or_else(|| known.as_ref().map(|_| Order::default())) else {
-                continue;
-            };
+        let (mut cursors, mut is_new) = (Vec::new(), false);
+        for (name, order) in &mut orders {
+            let known = ledger.order(name, now_ms);
             if known.is_none() {
                 ledger.0.remove(&Cursor::key(name));
                 is_new = true;
             }
             order.began_ms = known.map_or(now_ms, |known| known.began_ms);
-            order.until_ms = now_ms.saturating_add(ORDER_MS);
             let cursor = ledger.0.get(&Cursor::key(name)).and_then(|record| Cursor::decode(record)).unwrap_or_default();
-            // The first round of an upgrade loses nothing, because it may find a reason for a refusal.
-            if self.is_back || cursor.rounds > 0 || order.forms.is_empty() {
+            if now_ms.saturating_sub(cursor.time_ms.max(order.began_ms)) > STALLED_MS {
+                return Progress::Stalled((*name).to_owned());
+            }
+            cursors.push(cursor);
+        }
+        // The first round of an upgrade loses nothing, because it may find a reason for a refusal.
+        let may_lose = self.is_back || cursors.iter().all(|cursor| cursor.rounds > 0);
+        for (own, other) in self.common_types() {
+            let name = own.name.as_str();
+            // A type that is done keeps its order, so that clients write no more such keys.
+            let Some(mut order) = orders.remove(name).or_else(|| ledger.order(name, now_ms)) else { continue };
+            order.until_ms = now_ms.saturating_add(ORDER_MS);
+            if may_lose {
                 order.deletes = is_given_up(name);
                 order.paths = own.current().shape.iter().flat_map(|shape| shape.paths()).collect();
                 order.paths.retain(|path| enclosing(&format!("{name}.{path}")).any(&is_given_up));
             }
-            if !order.forms.is_empty() && now_ms.saturating_sub(cursor.time_ms.max(order.began_ms)) > STALLED_MS {
-                return Progress::Stalled(name.to_owned());
-            }
-            keys = keys.saturating_add(cursor.keys);
             ledger.0.insert(Order::key(name), order.encode());
-            if !self.is_back || !ledger.0.contains_key(&way_key(&own)) {
+            if !self.is_back || ledger.way(&own).is_none_or(|way| way.until_ms < order.until_ms) {
                 open_way(ledger, [&own, &other], order.until_ms);
             }
         }
+        let keys = cursors.iter().fold(0_u64, |sum, cursor| sum.saturating_add(cursor.keys));
         if is_new { Progress::Ordered } else { Progress::Converting(keys) }
     }
 
@@ -222,6 +224,14 @@ impl KeyChange<'_> {
 }
 
 impl Ledger {
+    fn order(&self, name: &str, now_ms: u64) -> Option<Order> {
+        Order::decode(self.0.get(&Order::key(name))?, now_ms)
+    }
+
+    fn way(&self, own: &Readers) -> Option<Way> {
+        Way::decode(self.0.get(&way_key(own))?)
+    }
+
     /// Removes the lineages of all other forms.
     pub fn keep_lineages(&mut self, forms: &[KeyForm]) {
         for KeyForm { name, encoding, hash } in self.forms().into_iter().filter(|form| !forms.contains(form)) {
@@ -240,8 +250,10 @@ fn advanced(lineage: Lineage, reader: &Reader) -> Option<Lineage> {
     let shape = reader.shape.as_ref()?;
     let mut lineage = lineage.lead_to(&reader.hashes, || Some(shape.clone()))?;
     // The next version may know the members only by their present names.
-    if lineage.last() != shape {
-        lineage.0.push((reader.hashes[0], shape.clone()));
+    match &mut lineage.0[..] {
+        [(_, only)] => *only = shape.clone(),
+        [.., (_, last)] if last == shape => {}
+        _ => lineage.0.push((reader.hashes[0], shape.clone())),
     }
     let is_passable = lineage.steps().all(|(_, reshape)| reshape.conflict.is_none());
     is_passable.then_some(lineage)
@@ -263,6 +275,43 @@ fn open_way(ledger: &mut Ledger, [own, other]: [&Readers; 2], until_ms: u64) {
     {
         save(ledger, &other.form(reader), &direct);
     }
-    let target = written.map(|reader| (reader.encoding, reader.hashes[0], reader.shape.clone()));
+    let target = written.map(|reader| (reader.encoding, reader.hashes[0]));
     ledger.0.insert(way_key(own), Way { until_ms, target }.encode());
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::{Description, range_of};
+
+    /// An engine with the types `a` and `b`.
+    fn engine(hash: u32, shape: &str, has_ledger: bool) -> Description {
+        let mut text = format!("part redis 0\npart items {}\n", range_of("items"));
+        for name in ["a", "b"] {
+            text += &format!("keytype {name} 1 {hash:08x} current {shape}\n");
+            text.extend(has_ledger.then(|| format!("keyshape {name} {name} 1 {shape}\n")));
+        }
+        text.parse::<Description>().expect("it is valid").with_key_types(&[])
+    }
+
+    #[test]
+    fn an_upgrade_loses_nothing_before_all_types_are_surveyed_and_an_order_ends_by_itself() {
+        let (running, target) = (engine(2, "struct{x:u8,note:option<u8>}", true), engine(1, "struct{x:u8}", false));
+        let change = KeyChange { kept: &running, running: &running, target: &target, is_back: false };
+        let forms = ["a", "b"].map(|name| KeyForm::new(name, 1, 2).expect("a name"));
+        let order = |ledger: &mut Ledger, now_ms| change.order(&forms, ledger, now_ms, |word| word.ends_with(".note"));
+        let mut ledger = Ledger::default();
+        assert_eq!(order(&mut ledger, 0), Progress::Ordered);
+        for (name, keys, paths) in [("a", 5, 0), ("b", 10, 1)] {
+            let cursor = Cursor { time_ms: 1_000, keys: 5, rounds: 1, ..Cursor::default() };
+            ledger.0.insert(Cursor::key(name), cursor.encode());
+            assert_eq!(order(&mut ledger, 1_000), Progress::Converting(keys));
+            assert_eq!(ledger.order("a", 1_000).map(|order| (order.paths.len(), order.deletes)), Some((paths, false)));
+        }
+        assert_eq!(ledger.order("a", 1_001 + ORDER_MS), None);
+
+        // The requests go on, but the engine makes no further step.
+        let mut answers = (2..100).map(|second| order(&mut ledger, second * 1_000));
+        assert_eq!(answers.position(|progress| progress == Progress::Stalled("a".to_owned())), Some(60));
+    }
 }

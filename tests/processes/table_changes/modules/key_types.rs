@@ -1,7 +1,10 @@
 //! A change of a key type loses nothing, or the operator is told the type and a key.
 
 use super::App;
+use crate::OUTBOARD;
 use crate::engine_changes::refusal_of_upgrade;
+use outboard_test_engines::module_versions;
+use outboard_tests::Cluster;
 use serde_json::json;
 
 impl App {
@@ -18,7 +21,7 @@ impl App {
         for flags in ["--dry-run", ""] {
             self.upgrade(versions, flags).assert_exit(7).assert_stderr([keys, reason]);
         }
-        let digest = outboard_sandbox::Digest::of(&outboard_test_engines::module_versions(versions)).to_string();
+        let digest = outboard_sandbox::Digest::of(&module_versions(versions)).to_string();
         let why = refusal_of_upgrade(&self.cluster, &digest);
         assert!(why.contains(keys), "{why}");
     }
@@ -92,7 +95,7 @@ fn the_cluster_rolls_back_by_itself_unless_a_key_uses_the_new_field() {
 
 #[test]
 fn keys_are_converted_for_a_released_engine_while_clients_write_more_of_them() {
-    let mut app = App::start("old1");
+    let mut app = App::with_engine(Cluster::create(OUTBOARD, 3), &module_versions("old1"));
     let fill = "for n=1,5000 do redis.call('PLACE',ARGV[1]..n,n,2,3) end";
     for line in ["engine rollback".to_owned(), app.upgrade_line("old1") + " --trial 0s --allow-loss type:point-one.z"] {
         app.upgrade("v119", "").ok();
@@ -100,7 +103,8 @@ fn keys_are_converted_for_a_released_engine_while_clients_write_more_of_them() {
             app.redis.call(["SELECT", database]);
             app.redis.call(["EVAL", fill, "0", "k"]);
         }
-        app.run_under_load(&line, "PLACE a# 1 2 3; RENAME k# 0#").ok();
+        let result = app.run_under_load(&line, "PLACE a# 1 2 3; RENAME k# 0#").ok();
+        assert!(line.contains("rollback") || result.text().contains("state equal on 3/3"), "{result}");
         assert_eq!(app.call("SELECT 15; POINT k4999"), "4999 2 0");
         assert_eq!(app.call("SELECT 0; POINT a1"), "1 2 0");
         // The old engine opens only if it reads every key.
@@ -125,7 +129,7 @@ fn a_later_upgrade_to_the_old_engine_names_the_field_and_the_older_module() {
     for flags in ["--dry-run", ""] {
         app.upgrade("v111", flags).assert_exit(7).assert_stderr([older, loss, "--allow-loss type:point-one.z"]);
     }
-    let digest = outboard_sandbox::Digest::of(&outboard_test_engines::module_versions("v111")).to_string();
+    let digest = outboard_sandbox::Digest::of(&module_versions("v111")).to_string();
     assert!(refusal_of_upgrade(&app.cluster, &digest).contains(loss));
     for flags in ["--dry-run", ""] {
         let done = app.upgrade("v202", &format!("{flags} -o json --allow-loss type:point-one")).ok().document();
