@@ -16,11 +16,11 @@ use crate::bindings::outboard::engine::{log, types};
 use crate::context::{Context, Protocol};
 use crate::conversion::plan::{Fate, Plan};
 use crate::conversion::{Change, Conversion, Record};
-use crate::dispatch::find;
 use crate::engine::{Command, Engine, Layout};
 use crate::extension::Module;
 use crate::extension::definition::has_housekeeping;
 use crate::host::HostTables;
+use crate::housekeeping::find_for_host;
 use crate::rows::import;
 use crate::store::{Moment, View};
 
@@ -108,7 +108,7 @@ fn run(
     writes: bool,
     words: Vec<Vec<u8>>,
 ) -> Result<Vec<u8>, String> {
-    let found = find(engine.commands, &words).map_err(crate::Error::into_text)?;
+    let found = find_for_host(engine.commands, &words).map_err(crate::Error::into_text)?;
     let reply = match writes {
         true => engine.run(found, &mut HostTables, moment(at), context(chosen), words),
         false => engine.run_read(found, &HostTables, moment(at), context(chosen), words),

@@ -22,20 +22,28 @@ const fn command(name: &'static str, min: u32, max: u32, run: Handler) -> Comman
     Command { name, summary: "The leader runs it.", arguments, run, code: name_code(name.as_bytes()) }
 }
 
-static PROVIDED: [Command; 7] = [
+static PROVIDED: [Command; 5] = [
     command(name::RUN_PART, 1, 1, Handler::Write(part)),
     command(name::PART_DUE, 1, 1, Handler::Read(part_due)),
     command(name::RUN_TIMERS, 3, 4, Handler::Write(run::step)),
     command(name::TIMERS_DUE, 1, 1, Handler::Read(run::due)),
     command(name::POSTPONE, 3, 3, Handler::Write(run::failed)),
-    command(name::SAMPLE, 0, 0, Handler::Write(sample)),
-    command(name::COMPARE, 0, 0, Handler::Write(compare)),
 ];
+
+/// These belong to no interface, so the host runs them like commands of the engine.
+static EXAMINING: [Command; 2] =
+    [command(name::SAMPLE, 0, 0, Handler::Write(sample)), command(name::COMPARE, 0, 0, Handler::Write(compare))];
 
 /// Finds a command among those of an engine, or else among the provided ones.
 #[inline]
 pub(crate) fn find(commands: &'static [Command], words: &[Vec<u8>]) -> Result<&'static Command> {
-    dispatch::find(commands, words).or_else(|error| dispatch::find(&PROVIDED, words).map_err(|_| error))
+    find_for_host(commands, words).or_else(|error| dispatch::find(&PROVIDED, words).map_err(|_| error))
+}
+
+/// Finds a command that the host passes to the interface `commands`.
+#[inline(always)]
+pub(crate) fn find_for_host(commands: &'static [Command], words: &[Vec<u8>]) -> Result<&'static Command> {
+    dispatch::find(commands, words).or_else(|error| dispatch::find(&EXAMINING, words).map_err(|_| error))
 }
 
 /// The engine in which a provided command runs.
@@ -57,13 +65,20 @@ fn part_due(view: &View<'_>, args: Args) -> Result<Vec<u8>> {
 }
 
 /// HOUSEKEEPING-SAMPLE
-fn sample(store: &mut Store<'_>, _: Args) -> Result<Vec<u8>> {
+fn sample(store: &mut Store<'_>, args: Args) -> Result<Vec<u8>> {
+    refuse_client(store, &args)?;
     Ok(encode(&journal::runtime().map_or(Ok(String::new()), |triggers| (triggers.sample)(store))?))
 }
 
 /// HOUSEKEEPING-COMPARE
-fn compare(store: &mut Store<'_>, _: Args) -> Result<Vec<u8>> {
+fn compare(store: &mut Store<'_>, args: Args) -> Result<Vec<u8>> {
+    refuse_client(store, &args)?;
     Ok(encode(&journal::runtime().map_or(Ok(0), |triggers| (triggers.compare)(store))?))
+}
+
+/// A client can get any words into the log. The host's own calls have the seed 0, which no entry has.
+fn refuse_client(store: &Store<'_>, args: &Args) -> Result<()> {
+    if store.moment().seed == 0 { Ok(()) } else { Err(Error::unknown_command(&[args.command().into()])) }
 }
 
 fn select<'a>(scope: Scope<'a>, name: &str, mut args: Args) -> Result<(&'a Command, Trace)> {

@@ -224,7 +224,7 @@ impl Status {
     fn of(view: &View<'_>, watch: &Watched) -> Status {
         let progress = Progress::load(view, watch).filter(|it| it.is_current(view, watch)).unwrap_or_default();
         let failed = progress.queued(Queue::Failed) + u64::from(progress.has_failed_reset());
-        let is_catching_up = progress.is_catching_up();
+        let is_catching_up = progress.is_catching_up() || check::has_inherited_failures(view, watch, &progress);
         Status {
             scanned: progress.scanned,
             failed,

@@ -6,13 +6,13 @@ use super::TestEngine;
 use super::backend::{Backend, Call, Stop};
 use crate::context::Context;
 use crate::engine::Engine;
-use crate::store::{ReadTables, Tables};
+use crate::store::{Moment, ReadTables, Tables};
 
 impl TestEngine {
     /// What the triggers of the running engine derive from some keys.
     pub(super) fn sample(&mut self) -> Sample {
         let call = Call {
-            at: self.driver.moment,
+            at: Moment { seed: 0, ..self.driver.moment },
             context: Context::default(),
             caller: None,
             words: vec![Sample::COMMAND.into()],

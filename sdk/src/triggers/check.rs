@@ -10,7 +10,7 @@ use super::call::{self, Budget};
 use super::definition::Part;
 use super::guard::{self, Fault};
 use super::observed::{self, Record};
-use super::stored::{self, Check, Progress, Stage, TABLE};
+use super::stored::{self, Check, Progress, Queue, Stage, TABLE};
 use super::watches::{self, Watched};
 use super::{Event, deliver, keys};
 use crate::describe::line;
@@ -50,12 +50,18 @@ pub(super) fn is_due(view: &View<'_>, watch: &Watched, progress: &Progress) -> b
         }
 }
 
+/// Whether an earlier engine has made the calls that have failed. They may succeed with this one.
+pub(super) fn has_inherited_failures(view: &View<'_>, watch: &Watched, progress: &Progress) -> bool {
+    progress.queued(Queue::Failed) > 0 && is_due(view, watch, progress) && progress.switch_index != switch_index(view, watch)
+}
+
 /// Moves the check of a watch on, and returns the keys that it has passed.
 pub(super) fn next_keys(view: &View<'_>, watch: &Watched, progress: &mut Progress) -> Result<Vec<Vec<u8>>> {
     let index = switch_index(view, watch);
     if progress.switch_index != index {
         progress.switch_index = index;
         progress.cursor.clear();
+        progress.retry_now();
     }
     let keys::Page { mut keys, next } = keys::page(view, watch, &progress.cursor, PAGE_KEYS)?;
     progress.check = if next.is_some() { Check::Running } else { Check::Done };

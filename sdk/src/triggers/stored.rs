@@ -270,6 +270,11 @@ impl Progress {
         self.postponed = self.postponed.saturating_add(1);
     }
 
+    /// Ends the delay of the failed calls.
+    pub(super) fn retry_now(&mut self) {
+        (self.postponed, self.retry_ms) = (0, 0);
+    }
+
     /// Lets the next failure begin with the shortest delay, if nothing fails at present.
     pub(super) fn recover(&mut self) {
         if self.stage != Stage::Reset && self.queued(Queue::Failed) == 0 {

@@ -3,6 +3,7 @@
 use super::{Driver, Problem};
 use crate::context::Context;
 use crate::hooks::name;
+use crate::store::Moment;
 use crate::testing::backend::{Backend, Call, Stop};
 use crate::testing::notation::show;
 
@@ -32,7 +33,7 @@ impl Driver {
         }
         self.compared.at = at;
         let call =
-            Call { at: self.moment, context: Context::default(), caller: None, words: vec![name::COMPARE.into()] };
+            Call { at: Moment { seed: 0, ..self.moment }, context: Context::default(), caller: None, words: vec![name::COMPARE.into()] };
         match backend.examine(call) {
             None => Ok(()),
             Some(Ok(reply)) => {

@@ -37,6 +37,11 @@ fn an_upgrade_to_a_trigger_that_breaks_the_rule_is_refused() {
     assert_eq!(app.settled("SIZES"), "Oslo=1");
     assert!(app.call("SETTLE Rome").starts_with("ERR only its trigger may write a derived table"));
     assert_eq!([app.call("SIZES"), app.call("DBSIZE")], ["Oslo=1", "1"]);
+    // Only the node may run these, because it discards what they write.
+    for line in ["HOUSEKEEPING-SAMPLE", "HOUSEKEEPING-COMPARE", "MULTI; HOUSEKEEPING-COMPARE"] {
+        assert!(app.call(line).starts_with("ERR unknown command"), "{line}");
+    }
+    assert_ne!(app.run("call HOUSEKEEPING-COMPARE").code, Some(0));
 }
 
 #[test]

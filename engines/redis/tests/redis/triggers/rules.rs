@@ -85,6 +85,19 @@ fn a_script_and_a_random_test_compare_derived_tables_with_a_rebuild() {
     assert!(message.contains(expected), "{message}");
 }
 
+#[test]
+fn a_switch_repeats_the_failed_calls_at_once() {
+    let mut engine = run_script(&total_in_key::ENGINE, ".sleep 0");
+    engine.upgrade(&redis_commands::ENGINE);
+    engine.run(ORDER);
+    engine.rollback();
+    engine.sleep_ms(600_000);
+    assert!(engine.run("TOTALS").starts_with("(error) ERR TOTALS of orders is wrong for 1 key"));
+    engine.upgrade(&old_plain::ENGINE);
+    assert!(engine.run("TOTALS").starts_with("(error) TRYAGAIN"));
+    continue_script(&mut engine, ".sleep 0 \n TOTALS => \"ana=42\"");
+}
+
 /// 749 orders of 1, and then this one in the middle of them.
 fn with_orders(engine: &'static Engine, amount: i64) -> TestEngine {
     let story = format!(

@@ -49,10 +49,12 @@ fn sample(applier: &mut Applier, txn: &mut Transaction, at: Moment) -> Result<Sa
     let outcome = applier.apply(txn, at, &[Sample::COMMAND.as_bytes()])?;
     txn.rollback_command();
     applier.on_discarded();
-    Ok(match outcome {
-        Outcome::Reply(reply) => Sample::of_reply(&reply),
-        Outcome::Blocked(_) | Outcome::Rejected(_) | Outcome::Failed(_) => Sample::default(),
-    })
+    if let Outcome::Reply(reply) = outcome {
+        return Ok(Sample::of_reply(&reply));
+    }
+    let engine = applier.component().digest();
+    tracing::warn!(%engine, "a trigger fails or exceeds its fuel on a sample of the stored keys");
+    Ok(Sample::default())
 }
 
 /// Prepares the triggers of the side of a change that becomes active.
