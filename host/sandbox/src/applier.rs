@@ -41,6 +41,7 @@ use outboard_wire::entry_limits::{EntryLimits, Limit};
 use outboard_wire::invocation::Invocation;
 use outboard_wire::level::Feature;
 use outboard_wire::manifest::CommandSpec;
+pub(crate) use replay::ReplayBudget;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
@@ -76,6 +77,7 @@ pub struct Applier {
     /// The failure of the last attempt, until it is diagnosed.
     incident: Option<Box<Incident>>,
     diagnosis: Option<Diagnosis>,
+    replays: ReplayBudget,
 }
 
 impl Applier {
@@ -101,6 +103,7 @@ impl Applier {
             detail: None,
             incident: None,
             diagnosis: None,
+            replays: ReplayBudget::default(),
         }
     }
 

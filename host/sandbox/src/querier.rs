@@ -20,7 +20,7 @@ use outboard_wire::entry_limits::EntryLimits;
 use outboard_wire::key_stats::KeyStats;
 use rustix::time::{ClockId, clock_gettime};
 
-use crate::applier::Applier;
+use crate::applier::{Applier, ReplayBudget};
 use crate::component::Component;
 use crate::diagnosis::{Diagnosis, Incident};
 use crate::engine_log::Messages;
@@ -48,6 +48,7 @@ pub struct Querier {
     /// The failure of the last attempt, until it is diagnosed.
     incident: Option<Box<Incident>>,
     diagnosis: Option<Diagnosis>,
+    replays: ReplayBudget,
     fuel_spent: u64,
     stats: KeyStats,
     /// What the last attempt at a command has logged.
@@ -74,6 +75,7 @@ impl Querier {
             detail: None,
             incident: None,
             diagnosis: None,
+            replays: ReplayBudget::default(),
             fuel_spent: 0,
             stats: KeyStats::default(),
             messages: Messages::default(),
@@ -225,7 +227,7 @@ impl Querier {
     fn diagnose(&mut self, view: Arc<dyn View>, call: Call<'_>, failure: Failure) -> Outcome {
         // The failure of `open` has its message already.
         let Some(mut incident) = self.incident.take() else { return Outcome::Failed(failure) };
-        if incident.needs_replay() {
+        if incident.needs_replay() && self.replays.take(call.at.time_ms) {
             incident = self.replayer().relocate(incident, &mut Transaction::new(view), &[call], self.fuel_spent);
         }
         let diagnosis = self.diagnosis.insert(incident.diagnose(&self.component));

@@ -145,7 +145,7 @@ fn repeated_failures_have_one_line_each_with_their_functions_and_without_data() 
     tracing::subscriber::with_default(capture.clone(), || {
         let sandbox = sandbox();
         let mut applier = Applier::new(&sandbox, admitted(&sandbox, outboard_test_engines::CHAOS), 1);
-        let lines = ["MISTAKE remove secret", "REJECT secret ERR", "TRAP secret"].repeat(50);
+        let lines = ["MISTAKE remove secret", "REJECT secret ERR", "TRAP secret"].repeat(15);
         for (index, line) in (1..).zip(lines.into_iter().chain(["WORK 99999999999 0"])) {
             applier.apply(&mut transaction(), at(index), &words(line)).expect("no fault of the node");
             sandbox.engine_log().add_entry([applier.take_messages()]);
@@ -157,6 +157,6 @@ fn repeated_failures_have_one_line_each_with_their_functions_and_without_data() 
     let [remove, panic, fuel] = &failures[..] else { panic!("{failures:#?}") };
     assert!(remove.contains("the engine trapped: `remove` of a key") && remove.contains("at chaos::mistakes::make;"));
     assert!(panic.contains("it panicked") && panic.contains("call=\"TRAP\""), "{panic}");
-    assert!(fuel.contains("at chaos::mistakes::compute") && fuel.contains("omitted=98"), "{fuel}");
+    assert!(fuel.contains("at chaos::mistakes::compute") && fuel.contains("omitted=28"), "{fuel}");
     assert!(!failures.concat().contains("secret"));
 }

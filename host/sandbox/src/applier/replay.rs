@@ -13,6 +13,29 @@ use crate::host::Host;
 use crate::limits::Limits;
 use crate::outcome::{Call, CallError, NodeFault};
 
+/// Maximum number of failures that an applier or a querier replays in a second. A replay doubles
+/// the cost of a failure, and a client can cause failures in a loop.
+const REPLAYS_PER_SECOND: u32 = 20;
+
+/// Counts replays by the time of their commands, so that nodes tend to replay the same writes.
+#[derive(Default)]
+pub(crate) struct ReplayBudget {
+    second: u64,
+    replays: u32,
+}
+
+impl ReplayBudget {
+    /// Whether a command with this time may be replayed.
+    pub(crate) fn take(&mut self, time_ms: u64) -> bool {
+        let second = time_ms / 1_000;
+        if second != self.second {
+            *self = ReplayBudget { second, replays: 0 };
+        }
+        self.replays = self.replays.saturating_add(1);
+        self.replays <= REPLAYS_PER_SECOND
+    }
+}
+
 impl Applier {
     /// Returns an applier for replays with these limits. It logs nothing.
     pub(crate) fn for_replays(mut self, limits: &Limits) -> Applier {
@@ -74,10 +97,10 @@ impl Applier {
     #[cold]
     pub(super) fn diagnose(&mut self, txn: &mut Transaction, calls: &[Call<'_>], place: usize) {
         let Some(mut incident) = self.incident.take() else { return };
-        if incident.needs_replay() {
+        let Call { at, command } = calls[place];
+        if incident.needs_replay() && self.replays.take(at.time_ms) {
             incident = self.replayer().relocate(incident, txn, calls, self.fuel_spent);
         }
-        let Call { at, command } = calls[place];
         let diagnosis = self.diagnosis.insert(incident.diagnose(&self.component));
         self.messages.add_failure(self.sandbox.engine_log(), &self.component, (Source::Write, at, command), diagnosis);
     }

@@ -49,6 +49,18 @@ fn a_node_does_not_repeat_much_work_for_a_backtrace_and_says_that_the_place_is_u
 }
 
 #[test]
+fn a_node_replays_only_a_few_failures_in_each_second() {
+    let mut applier = applier(&sandbox(), CHAOS);
+    for first in [0, 1_000] {
+        let is_replayed = |index: &u64| {
+            applier.apply(&mut transaction(), at(*index), &words("MISTAKE remove a")).expect("no fault");
+            !applier.diagnosis().expect("it fails").is_late
+        };
+        assert_eq!((first..first + 100).filter(is_replayed).count(), 20);
+    }
+}
+
+#[test]
 fn a_failure_of_the_engine_s_own_code_has_its_reason_and_its_function() {
     let mut applier = applier(&sandbox_with(Limits { apply_fuel: 100_000_000, ..limits() }), CHAOS);
     for (line, reason, function) in [
