@@ -248,7 +248,9 @@ impl ReturnCheck {
                 let (new, old) = (&new?, &old?);
                 let mut concerns =
                     KeyChange { kept: new, running: new, target: old, is_back: true }.concerns(form, &ledger);
-                concerns.retain(|concern| !matches!(concern, Concern::Keys(finding) if finding.fate < KeyFate::Unseen));
+                // Logs of earlier format levels have no warning of a narrower type.
+                let mildest = if is_kept { KeyFate::Doubtful } else { KeyFate::Unseen };
+                concerns.retain(|concern| !matches!(concern, Concern::Keys(finding) if finding.fate < mildest));
                 self.judged.insert(form.clone(), concerns);
             }
             Ok(self.judged[form].clone())
@@ -276,8 +278,10 @@ impl ReturnCheck {
         for form in keys.forms.keys().filter(|form| may_matter(form)).take(TRIED_MAX) {
             for concern in judge(form)? {
                 let (name, kind, finding) = match concern {
-                    Concern::Keys(finding) => (name(form, &finding), LossKind::Missing, finding),
-                    Concern::Conversion(finding) => {
+                    Concern::Keys(finding) if finding.fate >= KeyFate::Unseen => {
+                        (name(form, &finding), LossKind::Missing, finding)
+                    }
+                    Concern::Keys(finding) | Concern::Conversion(finding) => {
                         (TableName::of_keys(&form.name, false), LossKind::Unexplained, finding)
                     }
                     Concern::Loss(loss) => {

@@ -141,6 +141,14 @@ fn a_later_upgrade_to_the_old_engine_names_the_field_and_the_older_module() {
 }
 
 #[test]
+fn a_rollback_warns_if_the_old_engine_would_narrow_new_keys() {
+    let mut app = App::start("v116");
+    app.upgrade("v111", "").ok();
+    app.call("PLACE wide 1000 2 0");
+    app.run("engine rollback --strict").assert_exit(7).assert_stderr(["\"wide\"", "value.x changes from u32 to u8"]);
+}
+
+#[test]
 fn an_upgrade_says_so_if_a_rollback_cannot_convert_keys() {
     let mut app = App::with_point();
     let warning = "a rollback has to delete that key (--allow-loss type:point-one)";

@@ -94,7 +94,7 @@ fn restore(engine: &mut TestEngine, payload: &[u8]) -> Result<Vec<u8>, String> {
 }
 
 /// Does what `outboard export` and `outboard import` do. Returns the kinds of the pieces.
-fn copy(from: &mut TestEngine, to: &mut TestEngine) -> Vec<String> {
+pub(super) fn copy(from: &mut TestEngine, to: &mut TestEngine) -> Vec<String> {
     let (mut cursor, mut kinds) = (Vec::new(), Vec::new());
     loop {
         let page = call(from, &[b"HOUSEKEEPING-EXPORT", b"ALL", b"", &cursor]);

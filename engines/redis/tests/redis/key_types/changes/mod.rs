@@ -222,6 +222,22 @@ fn a_key_of_an_earlier_version_can_be_restored_in_another_cluster() {
 }
 
 #[test]
+fn an_import_with_parts_keeps_the_way_back() {
+    for (source, new) in
+        [(&plain::ENGINE, &noted::ENGINE), (&noted::ENGINE, &noted::ENGINE), (&checked::ENGINE, &checked::ENGINE)]
+    {
+        let mut from = run_script(source, "SAVE c count=3 => OK\nATTACH c x => OK");
+        let mut engine = run_script(&released_plain::ENGINE, "SAVE a count=1 => OK");
+        let before = forms(&engine);
+        engine.upgrade(new);
+        super::transfer::copy(&mut from, &mut engine);
+        assert_eq!(forms(&engine), before);
+        engine.rollback();
+        assert_eq!(show(&mut engine, "c"), "count=3 part=x state=Open tags=");
+    }
+}
+
+#[test]
 fn after_a_rollback_a_key_travels_as_the_old_engine_has_it_and_no_restore_drops_a_value() {
     let (mut engine, mut newer) = (with_items(&plain::ENGINE), with_items(&noted::ENGINE));
     engine.upgrade(&noted::ENGINE);
