@@ -44,7 +44,8 @@ pub(crate) fn lend() {
 }
 
 /// Makes all further calls directly, so that the host sees which function has made each. The host
-/// asks for this when it repeats a command for a backtrace or a profile, and never calls `run` then.
+/// asks for this when it repeats a command for a backtrace or a profile, and never calls `run`
+/// then.
 #[cold]
 pub(crate) fn stop_queueing() {
     BUFFER.end.set(0);

@@ -198,8 +198,8 @@ impl Applier {
         failure.with(self.detail.as_deref())
     }
 
-    /// Why and where the last command or `open` has failed. It can differ between nodes and releases,
-    /// so it must not reach the replicated state.
+    /// Why and where the last command or `open` has failed. It can differ between nodes and
+    /// releases, so it must not reach the replicated state.
     pub fn diagnosis(&self) -> Option<&Diagnosis> {
         self.diagnosis.as_ref()
     }

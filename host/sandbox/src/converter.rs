@@ -105,7 +105,8 @@ impl Converter {
         restore_tables(&mut self.placeholder, txn, tables);
         self.fuel_spent += fuel - instance.fuel_left();
         self.is_out_of_fuel = matches!(ended, Err(CallError::Failure(Failure::OutOfFuel)));
-        // A warm instance leaves the verdict to a fresh one, and the caller divides too many changes.
+        // A warm instance leaves the verdict to a fresh one, and the caller divides too many
+        // changes.
         let counts = fuel == self.limits.apply_fuel && (!self.is_out_of_fuel || changes.len() == 1);
         let diagnosis = instance.take_incident().filter(|_| counts).map(|incident| incident.diagnose(component));
         self.log.add_call(component, &Source::Conversion, instance.take_lines(), diagnosis.as_ref());

@@ -74,8 +74,8 @@ impl Messages {
         diagnosis.add_to(&mut lines);
         let name = component.find_for_leader(command.words).map(|spec| spec.name.replace('|', " "));
         let source = source(name.unwrap_or_default());
-        // A command that exceeds a limit may yet get more, so only its caller knows if it has failed.
-        // Any other failure is worth a line even in a trial.
+        // A command that exceeds a limit may yet get more, so only its caller knows if it has
+        // failed. Any other failure is worth a line even in a trial.
         let is_provisional = diagnosis.failure.limit().is_some();
         if !is_provisional {
             log.node_log.write(&component.name, &source, diagnosis);

@@ -109,9 +109,9 @@ impl Sandbox {
         self
     }
 
-    /// Compiles components for their author: the backtraces of a quick build have source lines. With
-    /// the file `functions`, to which only this user may have write access, it compiles only the
-    /// functions that the previous component did not have. The sandbox must have no clones yet.
+    /// Compiles components for their author: the backtraces of a quick build have source lines.
+    /// With the file `functions`, to which only this user may have write access, it compiles only
+    /// the functions that the previous component did not have. The sandbox must have no clones yet.
     pub fn for_author(mut self, functions: Option<PathBuf>) -> Sandbox {
         let inner = Arc::get_mut(&mut self.inner).expect("the sandbox has no clones yet");
         inner.compiler = Compiler::ForAuthor(Recompiler { functions });

@@ -43,7 +43,8 @@ const EDITS: [(&str, Edit); 2] = [
             "/// SUM{round} n -- adds up.\n#[command(read)]\nfn sum{round}(_: &View, n: u64) -> Result<String> {{\n    \
              Ok(format!(\"{round}: {{}}\", (0..n).sum::<u64>()))\n}}\n"
         );
-        project.edit("src/lib.rs", |text| text.replacen("commands: [", &format!("commands: [sum{round}, "), 1) + &command);
+        let listed = format!("commands: [sum{round}, ");
+        project.edit("src/lib.rs", |text| text.replacen("commands: [", &listed, 1) + &command);
     }),
 ];
 

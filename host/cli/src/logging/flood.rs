@@ -1,6 +1,6 @@
 //! Bounds the errors that engines write to the log. A client that can make a command panic could
-//! otherwise fill the disk. `outboard engine logs` has all of them, and the sandbox's own line about
-//! a failure counts those that it omits.
+//! otherwise fill the disk. `outboard engine logs` has all of them, and the sandbox's own line
+//! about a failure counts those that it omits.
 
 use std::sync::{Mutex, PoisonError};
 use std::time::{Duration, Instant};

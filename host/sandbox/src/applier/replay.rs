@@ -86,14 +86,15 @@ impl Applier {
         if !is_affordable {
             return incident;
         }
-        // An engine may behave otherwise without its queue. A fault only costs the better backtrace.
+        // An engine may behave otherwise without its queue. A fault only costs the better
+        // backtrace.
         self.limits.apply_fuel = self.limits.apply_fuel.min(4 * fuel);
         let replayed = self.replay(txn, calls, |_, _| {}).ok().and(self.incident.take());
         replayed.filter(|replayed| replayed.reason == incident.reason).unwrap_or(incident)
     }
 
-    /// Adds the reason and the backtrace to the messages of an entry whose command at this place has
-    /// failed on a fresh instance.
+    /// Adds the reason and the backtrace to the messages of an entry whose command at this place
+    /// has failed on a fresh instance.
     #[cold]
     pub(super) fn diagnose(&mut self, txn: &mut Transaction, calls: &[Call<'_>], place: usize) {
         let Some(mut incident) = self.incident.take() else { return };

@@ -40,7 +40,8 @@ pub(crate) struct Incident {
     pub(crate) reason: Reason,
     /// `None` if the engine had returned before the host noticed the mistake.
     pub(crate) backtrace: Option<WasmBacktrace>,
-    /// Whether the failed call had waited in the engine's queue, so the backtrace is of a later one.
+    /// Whether the failed call had waited in the engine's queue, so the backtrace is of a later
+    /// one.
     pub(crate) is_late: bool,
 }
 
@@ -108,8 +109,8 @@ impl Diagnosis {
         lines
     }
 
-    /// Completes what the failed call has logged: the message of a panic gets the backtrace, and any
-    /// other failure gets a message.
+    /// Completes what the failed call has logged: the message of a panic gets the backtrace, and
+    /// any other failure gets a message.
     pub(crate) fn add_to(&self, lines: &mut Lines) {
         let panic = lines.pop_if(|(level, _)| self.is_panic && *level == Level::Error);
         let first = panic.map_or_else(|| self.to_string(), |(_, text)| text);

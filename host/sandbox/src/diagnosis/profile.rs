@@ -101,8 +101,8 @@ impl Profiler {
         let replayed_fuel = replayer.replay(&mut txn, calls, |_, _| {})?;
         let due = due.iter().map(|used| (u128::from(*used) * u128::from(replayed_fuel) / u128::from(fuel)) as u64);
 
-        // Wasmtime forgets by how much a guest has overdrawn its fuel, so only the first sample of a
-        // replay is exact. The others are as far apart as we can afford.
+        // Wasmtime forgets by how much a guest has overdrawn its fuel, so only the first sample of
+        // a replay is exact. The others are as far apart as we can afford.
         let replays = (REPLAYS_FUEL / fuel).clamp(2, SAMPLES).min(due.len() as u64) as usize;
         let taken = Arc::new(Mutex::new(Vec::new()));
         for first in 0..replays {
@@ -201,7 +201,8 @@ fn enclosing(frame: &Frame) -> &str {
 }
 
 /// Takes a sample whenever the next calls in a store have used an amount in `due` of their `fuel`,
-/// and ends them after the last. Like `watch.rs`, it hides from the guest the fuel that lies beyond.
+/// and ends them after the last. Like `watch.rs`, it hides from the guest the fuel that lies
+/// beyond.
 fn sample(store: &mut Store<Host>, fuel: u64, mut due: VecDeque<u64>, taken: Arc<Mutex<Vec<Sample>>>) {
     let mut withheld = 0;
     let mut used_on_entry = 0;
