@@ -1,6 +1,6 @@
 //! Finds the keys of modules' types that the other engine of a change would not read. They stay in
-//! place, so no conversion sees them. The crate `outboard-tables` has the rules; this module supplies
-//! the facts.
+//! place, so no conversion sees them. The crate `outboard-tables` has the rules; this module
+//! supplies the facts.
 
 use crate::halt::Halt;
 use bytes::Bytes;
@@ -30,7 +30,8 @@ pub(crate) fn is_redis(layout: &Layout) -> bool {
     layout.base().name == "redis"
 }
 
-/// Whether an operator has given up a key type or a field such as `bloom.seed`, or what encloses it.
+/// Whether an operator has given up a key type or a field such as `bloom.seed`, or what encloses
+/// it.
 pub fn is_given_up(allowed: &BTreeSet<TableName>, word: &str) -> bool {
     enclosing(word).any(|outer| allowed.contains(&TableName::of_keys(outer, true)))
 }
@@ -92,9 +93,9 @@ impl<'a> TypedKeys<'a> {
         self.forms.keys().cloned().collect()
     }
 
-    /// Adds to the plan of an upgrade what happens to the keys, except for the losses of fields that are
-    /// `allowed`. The descriptions must be [completed]. The search for an example reads another page
-    /// while `goes_on` returns true.
+    /// Adds to the plan of an upgrade what happens to the keys, except for the losses of fields
+    /// that are `allowed`. The descriptions must be [completed]. The search for an example reads
+    /// another page while `goes_on` returns true.
     pub(crate) fn judge(
         &self,
         change: KeyChange<'_>,
@@ -135,7 +136,8 @@ impl<'a> TypedKeys<'a> {
         Ok(())
     }
 
-    /// Adds to a plan how the key types change, and which of these changes a rollback could not undo.
+    /// Adds to a plan how the key types change, and which of these changes a rollback could not
+    /// undo.
     pub(crate) fn announce(&self, change: KeyChange<'_>, plan: &mut Plan) {
         plan.changes.extend(change.changes());
         plan.unchecked.extend(change.warnings(&self.forms(), &self.ledger));
@@ -164,7 +166,8 @@ impl<'a> TypedKeys<'a> {
         Ok(finding.describe(count, database, found.map(|(key, _)| quote(&key)).as_deref()))
     }
 
-    /// Finds a key for whose record `examine` has a result, in the first database that has the form.
+    /// Finds a key for whose record `examine` has a result, in the first database that has the
+    /// form.
     fn search<T>(
         &self,
         form: &KeyForm,
@@ -258,7 +261,8 @@ impl ReturnCheck {
         // Only a type of the running engine can stand against a rollback.
         let may_matter =
             |form: &KeyForm| !Feature::ModuleData.is_in(new.format_level()) || new.tables().has_key_type(&form.name);
-        // For each form whose count has changed: whether a database has got its first key or lost its last.
+        // For each form whose count has changed: whether a database has got its first key or lost
+        // its last.
         let mut counted = BTreeMap::<KeyForm, bool>::new();
         for (table, key, count) in txn.command_writes() {
             if let Some((form, _)) = KeyForm::of_count(key, &[0]) {

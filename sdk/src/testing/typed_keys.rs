@@ -1,4 +1,5 @@
-//! What a cluster does with the keys of modules' types when its engine changes, on tables in memory.
+//! What a cluster does with the keys of modules' types when its engine changes, on tables in
+//! memory.
 
 use std::collections::BTreeMap;
 
@@ -24,15 +25,15 @@ impl Sides {
 }
 
 impl TestEngine {
-    /// Accepts a loss in the keys of a module's type at the next upgrade or rollback, as `--allow-loss`
-    /// does: `type:bloom.seed` for a field, or `type:bloom` for whole keys.
+    /// Accepts a loss in the keys of a module's type at the next upgrade or rollback, as
+    /// `--allow-loss` does: `type:bloom.seed` for a field, or `type:bloom` for whole keys.
     pub fn allow_loss(&mut self, word: &str) {
         let name = word.strip_prefix("type:").expect("a test can give up only key types, as in `type:bloom.seed`");
         self.given_up.push(name.to_owned());
     }
 
-    /// Lets the running engine convert the keys that another one would not read. Panics if a cluster
-    /// would refuse that engine because of them.
+    /// Lets the running engine convert the keys that another one would not read. Panics if a
+    /// cluster would refuse that engine because of them.
     pub(super) fn prepare_keys(&mut self, engine: &Engine, is_back: bool) -> Option<Sides> {
         let given_up = std::mem::take(&mut self.given_up);
         if self.engine.layout.name.split(['+', '/']).next() != Some("redis") {

@@ -1,15 +1,15 @@
-//! Carries out the orders of the cluster in housekeeping: converts or deletes the keys that the other
-//! engine of a change could not read. The cluster switches once none is left.
+//! Carries out the orders of the cluster in housekeeping: converts or deletes the keys that the
+//! other engine of a change could not read. The cluster switches once none is left.
 //!
 //! Keys can move behind the cursor, so it goes round the databases until their counts are 0.
 
 use outboard_sdk::extension::key_types;
-use outboard_sdk::extension::key_types::changes::{Cursor, LEDGER_TABLE, Misfit, Order, Way};
+use outboard_sdk::extension::key_types::changes::{Cursor, LEDGER_TABLE, Order, Way};
 use outboard_sdk::{ReadAccess, Set, Store, View};
 
 use super::declared::{AnyKeyType, declared};
 use super::reshaping::reshaped;
-use super::way::{Candidate, Fit, note, order_of, refused, way_of};
+use super::way::{Candidate, Fit, MisfitAt, note, order_of, refused, way_of};
 use crate::keyspace::custom::{self, Custom, Form, Write};
 use crate::keyspace::{DATABASES, Database, DatabaseTables, Record, Slot, sweep};
 
@@ -74,7 +74,8 @@ impl Job {
             .is_some_and(|form| form.name == self.name && self.order.forms.contains(&(form.encoding, form.hash)))
     }
 
-    /// Visits the next keys of the selected database up to a weight, and returns the weight of its work.
+    /// Visits the next keys of the selected database up to a weight, and returns the weight of its
+    /// work.
     fn visit_page(&self, store: &mut Store<'_>, cursor: &mut Cursor, weight_max: u32) -> u32 {
         let database = store.context().database;
         let page = match self.has_keys(store.view()) {
@@ -141,7 +142,7 @@ impl Job {
         }
     }
 
-    fn give_up(&self, database: &mut Database<'_, '_>, mut slot: Slot<'_>, misfits: Vec<(String, Misfit)>) {
+    fn give_up(&self, database: &mut Database<'_, '_>, mut slot: Slot<'_>, misfits: Vec<MisfitAt>) {
         if self.order.deletes {
             database.remove(&mut slot);
             database.notify("del", slot.key);

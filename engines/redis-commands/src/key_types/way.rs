@@ -1,7 +1,7 @@
 //! Writes values in the form of the other engine of a change, and notes what does not fit.
 //!
-//! Invariant: while a type has a [`Way`] with a target, each value that the engine writes in its own
-//! form has a [`Misfit`] for all that the target would lose of it.
+//! Invariant: while a type has a [`Way`] with a target, each value that the engine writes in its
+//! own form has a [`Misfit`] for all that the target would lose of it.
 
 use outboard_sdk::extension::key_types::changes::{
     Difference, Harm, LEDGER_TABLE, Misfit, Order, Reshape, Shape, Way, enclosing,
@@ -24,14 +24,18 @@ pub(crate) struct Candidate<'a> {
     pub(crate) has_parts: bool,
 }
 
+/// A misfit after its path.
+pub(super) type MisfitAt = (String, Misfit);
+
 /// How a value can be stored.
 pub(super) enum Fit<'a> {
     /// As it is, and the other engine reads that.
     Own,
     /// In this form, with these bytes. An operator has accepted it if it is not whole.
     Converted { form: Form<'a>, value: Vec<u8>, is_whole: bool },
-    /// Only in the engine's own form. The list says why, by path, unless there is no conversion at all.
-    Misfits(Vec<(String, Misfit)>),
+    /// Only in the engine's own form. The list says why, by path, unless there is no conversion at
+    /// all.
+    Misfits(Vec<MisfitAt>),
 }
 
 /// The way of a type, if the cluster has opened one.
@@ -94,7 +98,7 @@ impl<'a> Candidate<'a> {
     }
 
     /// Converts the value to the target `form`, and finds out what does not come back from there.
-    fn round_trip(self, view: View<'_>, form: Form<'_>) -> Option<(Vec<u8>, Vec<(String, Misfit)>)> {
+    fn round_trip(self, view: View<'_>, form: Form<'_>) -> Option<(Vec<u8>, Vec<MisfitAt>)> {
         let key_type = self.key_type;
         let converted = key_type.converted_back(form.encoding, self.value)?;
         let (own, stored, widened, mut dropped) = match key_type.reads(form) {
@@ -150,8 +154,8 @@ impl<'a> Candidate<'a> {
     }
 }
 
-/// What another shape of the same encoding does to a value, which comes back from it as `widened`, and
-/// as `again` once the module has read that.
+/// What another shape of the same encoding does to a value, which comes back from it as `widened`,
+/// and as `again` once the module has read that.
 fn harms_of_reshape(shape: &Shape, value: &[u8], [widened, again]: [&[u8]; 2]) -> Option<Vec<(Difference, Harm)>> {
     let mut harms: Vec<_> = shape.differences([value, widened])?.into_iter().map(|it| (it, Harm::Lacks)).collect();
     // Reading sorts the entries of sets and maps anew, so only merged ones count after that.
@@ -163,7 +167,8 @@ fn harms_of_reshape(shape: &Shape, value: &[u8], [widened, again]: [&[u8]; 2]) -
     Some(harms)
 }
 
-/// What the module's conversions do to a value. The earlier encoding has no place for the `dropped` paths.
+/// What the module's conversions do to a value. The earlier encoding has no place for the `dropped`
+/// paths.
 fn harms_of_conversion(differences: Vec<Difference>, dropped: &[String]) -> Vec<(Difference, Harm)> {
     let judge = |difference: Difference| {
         let is_dropped = enclosing(&difference.path).any(|path| dropped.iter().any(|it| it == path));
@@ -173,12 +178,12 @@ fn harms_of_conversion(differences: Vec<Difference>, dropped: &[String]) -> Vec<
 }
 
 /// The misfit of a key that cannot be converted. `reason` follows the name of the key.
-pub(super) fn refused(view: View<'_>, key: &[u8], reason: &str) -> (String, Misfit) {
+pub(super) fn refused(view: View<'_>, key: &[u8], reason: &str) -> MisfitAt {
     (String::new(), Misfit { harm: Harm::Refuses, example: Misfit::place(view.context().database, key) + reason })
 }
 
 /// Stores misfits, except where one is known that is as bad.
-pub(super) fn note(store: &mut Store<'_>, name: &str, misfits: Vec<(String, Misfit)>) {
+pub(super) fn note(store: &mut Store<'_>, name: &str, misfits: Vec<MisfitAt>) {
     for (path, misfit) in misfits {
         let key = Misfit::key(name, &path);
         let known = store.get(LEDGER_TABLE, &key).and_then(|record| Misfit::decode(&record));

@@ -1,8 +1,8 @@
 //! The records through which a cluster and the engine `redis` agree on changes of key types. Both
 //! read them without trusting them, and ignore a record that is not valid.
 //!
-//! A key is a letter, the name of a type, the byte 0, and for some records more. A *form* there is an
-//! encoding and a hash, each in 4 bytes, big-endian. Values consist of lines with words.
+//! A key is a letter, the name of a type, the byte 0, and for some records more. A *form* there is
+//! an encoding and a hash, each in 4 bytes, big-endian. Values consist of lines with words.
 //!
 //! | letter | record | rest of the key | value | written by |
 //! | --- | --- | --- | --- | --- |
@@ -95,10 +95,11 @@ fn plain(bytes: &[u8]) -> Option<&str> {
     str::from_utf8(bytes).ok().filter(|text| text.len() <= 2_048 && !text.contains(char::is_control))
 }
 
-/// The shape of a stored form, and then each shape that its encoding has had since, with their hashes.
+/// The shape of a stored form, and then each shape that its encoding has had since, with their
+/// hashes.
 ///
-/// A value passes through all of them, so it gets the defaults that it would have got if each upgrade
-/// had converted it.
+/// A value passes through all of them, so it gets the defaults that it would have got if each
+/// upgrade had converted it.
 #[derive(Clone, PartialEq, Debug)]
 pub struct Lineage(pub(super) Vec<(u32, Shape)>);
 
@@ -127,8 +128,8 @@ impl Lineage {
         self.0.iter().flat_map(|(hash, shape)| format!("{hash} {shape}\n").into_bytes()).collect()
     }
 
-    /// Lets it end with the shape of an engine that has these hashes. `shape` returns that shape, and
-    /// is called only if the lineage has not passed through it before.
+    /// Lets it end with the shape of an engine that has these hashes. `shape` returns that shape,
+    /// and is called only if the lineage has not passed through it before.
     pub fn lead_to(mut self, hashes: &[u32], shape: impl FnOnce() -> Option<Shape>) -> Option<Lineage> {
         match self.0.iter().position(|(hash, _)| hashes.contains(hash)) {
             Some(at) => self.0.truncate(at + 1),

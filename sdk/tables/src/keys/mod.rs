@@ -5,9 +5,9 @@
 //!
 //! - The cluster records the [`Lineage`] of each stored form, so that an engine can [`Reshape`] a
 //!   value that another version has written whenever it reads that value.
-//! - While a rollback is possible, a [`Way`] tells the new engine the form of the old one. It writes
-//!   each value in that form if the value comes back from it. Otherwise it writes its own form, and
-//!   a [`Misfit`] that says what a rollback would lose.
+//! - While a rollback is possible, a [`Way`] tells the new engine the form of the old one. It
+//!   writes each value in that form if the value comes back from it. Otherwise it writes its own
+//!   form, and a [`Misfit`] that says what a rollback would lose.
 //! - If the other engine cannot read some keys, the cluster waits with the switch, and gives the
 //!   running engine an [`Order`] to convert them in its housekeeping.
 //!

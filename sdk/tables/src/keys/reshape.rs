@@ -58,7 +58,8 @@ impl<'a> Reshape<'a> {
     }
 
     /// Converts a value. Returns `None` if it is not valid, or if the second shape cannot hold it.
-    /// The entries of a set or map keep their order, and equal ones stay until an engine reads them.
+    /// The entries of a set or map keep their order, and equal ones stay until an engine reads
+    /// them.
     pub fn convert(&self, mut value: &[u8]) -> Option<Vec<u8>> {
         let mut converted = Vec::with_capacity(value.len() + 16);
         convert(&self.step, self.from, &mut value, &mut converted)?;

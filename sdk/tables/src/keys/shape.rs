@@ -1,8 +1,8 @@
 //! The type of a key's value, with what its author has declared about earlier versions.
 //!
 //! Its notation is that of a [`Type`], in which each name of a member or variant is a *label*: the
-//! name, each earlier name after `|`, and the encoded default in hexadecimal after `=`. An example is
-//! `struct{east|x:u32,seed=03:u8}`.
+//! name, each earlier name after `|`, and the encoded default in hexadecimal after `=`. An example
+//! is `struct{east|x:u32,seed=03:u8}`.
 
 use crate::text::labeled_type;
 use crate::types::{Member, Type};
@@ -13,6 +13,22 @@ use std::fmt;
 const ADDITIONS_MAX: usize = 10;
 /// Only so many variants at the end of an enum count as possible additions.
 const ADDED_VARIANTS_MAX: usize = 3;
+
+/// The pattern of the types that consist of no others.
+macro_rules! simple {
+    () => {
+        Type::Integer { .. } | Type::Float | Type::Bool | Type::Text | Type::Bytes | Type::Custom(_)
+    };
+}
+
+/// The pattern of the types that consist of others without names.
+macro_rules! collection {
+    () => {
+        Type::Option(_) | Type::List(_) | Type::Set(_) | Type::Map(_) | Type::Array(..) | Type::Tuple(_)
+    };
+}
+
+pub(super) use {collection, simple};
 
 /// The type of a key's value. Its values can be decoded without the engine.
 #[derive(Clone, PartialEq, Debug)]
@@ -30,7 +46,7 @@ impl Shape {
             let members: Vec<&Member> = match kind {
                 Type::Struct(members) => members.iter().collect(),
                 Type::Enum(variants) => variants.iter().flat_map(|(_, members)| members).collect(),
-                _ => return kind.inner().into_iter().for_each(|inner| add(paths, path, inner)),
+                simple!() | collection!() => return kind.inner().into_iter().for_each(|inner| add(paths, path, inner)),
             };
             for (label, inner) in members {
                 let path = joined(path, name(label));
@@ -93,7 +109,7 @@ fn prune(kind: &mut Type, is_chosen: &mut dyn FnMut() -> bool) {
             }
             variants.truncate(variants.len() - added);
         }
-        _ => inner_mut(kind).iter_mut().for_each(|inner| prune(inner, is_chosen)),
+        simple!() | collection!() => inner_mut(kind).iter_mut().for_each(|inner| prune(inner, is_chosen)),
     }
 }
 
@@ -105,7 +121,7 @@ fn inner_mut(kind: &mut Type) -> &mut [Type] {
         }
         Type::Map(pair) => &mut pair[..],
         Type::Tuple(parts) => parts,
-        _ => &mut [],
+        simple!() | Type::Struct(_) | Type::Enum(_) => &mut [],
     }
 }
 
@@ -119,7 +135,7 @@ pub(super) fn relabeled(kind: &Type, choose: fn(&str) -> &str) -> Type {
         Type::Enum(variants) => {
             Type::Enum(variants.iter().map(|(label, own)| (choose(label).to_owned(), members(own))).collect())
         }
-        _ => {
+        simple!() | collection!() => {
             let mut kind = kind.clone();
             for inner in inner_mut(&mut kind) {
                 *inner = relabeled(inner, choose);

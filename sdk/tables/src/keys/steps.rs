@@ -1,4 +1,5 @@
-//! What each step of a change of the engine writes to the [`Ledger`], and what the change announces.
+//! What each step of a change of the engine writes to the [`Ledger`], and what the change
+//! announces.
 
 use super::ledger::{Cursor, Ledger, Lineage, Misfit, Order, Way};
 use super::readers::{Reader, Readers};
@@ -196,7 +197,8 @@ impl KeyChange<'_> {
         changes
     }
 
-    /// Names the types whose keys a rollback could not convert once the new engine has written them.
+    /// Names the types whose keys a rollback could not convert once the new engine has written
+    /// them.
     pub fn warnings(&self, forms: &[KeyForm], ledger: &Ledger) -> Vec<String> {
         let mut ledger = ledger.clone();
         self.switch(forms, &mut ledger, None);

@@ -1,7 +1,7 @@
 //! Walks through values in the compact encoding, and compares them. A key's value can have 256 MiB,
 //! so engines never decode it as a whole here.
 
-use super::shape::{Shape, counterparts, default, joined, name, relabeled};
+use super::shape::{Shape, collection, counterparts, default, joined, name, relabeled, simple};
 use crate::encoding::Encoding;
 use crate::key_form::Input;
 use crate::types::{Member, Type};
@@ -35,8 +35,8 @@ impl Shape {
         sample(&self.0, value, path)
     }
 
-    /// Whether a value of this shape and one of another shape are equal in all that both shapes have.
-    /// What cannot be compared counts as equal.
+    /// Whether a value of this shape and one of another shape are equal in all that both shapes
+    /// have. What cannot be compared counts as equal.
     pub fn agrees(&self, value: &[u8], other: &Shape, other_value: &[u8]) -> bool {
         let own = self.0.decode_all(value, Encoding::Compact);
         let both = own.zip(other.0.decode_all(other_value, Encoding::Compact));
@@ -54,12 +54,13 @@ fn fixed_bytes(kind: &Type) -> Option<usize> {
         Type::Array(inner, length) => fixed_bytes(inner)?.checked_mul(*length),
         Type::Tuple(parts) => parts.iter().try_fold(0, add),
         Type::Struct(members) => members.iter().map(|(_, inner)| inner).try_fold(0, add),
-        _ => None,
+        Type::Text | Type::Bytes | Type::Custom(_) => None,
+        Type::Option(_) | Type::List(_) | Type::Set(_) | Type::Map(_) | Type::Enum(_) => None,
     }
 }
 
-/// Takes the number that begins a value: its variant, or how many elements it has. Structs and tuples
-/// have none, and count as one element.
+/// Takes the number that begins a value: its variant, or how many elements it has. Structs and
+/// tuples have none, and count as one element.
 pub(super) fn take_head(kind: &Type, input: &mut &[u8]) -> Option<usize> {
     match kind {
         Type::Option(_) => input.split_off_first().filter(|flag| **flag <= 1).map(|flag| usize::from(*flag)),
@@ -71,7 +72,7 @@ pub(super) fn take_head(kind: &Type, input: &mut &[u8]) -> Option<usize> {
             length
         }
         Type::Array(_, length) => Some(*length),
-        _ => Some(1),
+        Type::Integer { .. } | Type::Float | Type::Bool | Type::Custom(_) | Type::Tuple(_) | Type::Struct(_) => Some(1),
     }
 }
 
@@ -80,7 +81,7 @@ pub(super) fn members(kind: &Type, head: usize) -> Option<&[Member]> {
     match kind {
         Type::Struct(members) => Some(members),
         Type::Enum(variants) => variants.get(head).map(|(_, members)| &members[..]),
-        _ => None,
+        simple!() | collection!() => None,
     }
 }
 
@@ -92,7 +93,7 @@ pub(super) fn element(kind: &Type) -> &[Type] {
         }
         Type::Map(pair) => &pair[..],
         Type::Tuple(parts) => parts,
-        _ => &[],
+        simple!() | Type::Struct(_) | Type::Enum(_) => &[],
     }
 }
 
@@ -110,14 +111,17 @@ pub(super) fn take<'a>(kind: &Type, input: &mut &'a [u8]) -> Option<&'a [u8]> {
                 take(inner, input)?;
             }
         }
-        _ => match element(kind).iter().try_fold(0_usize, |sum, inner| sum.checked_add(fixed_bytes(inner)?)) {
-            Some(length) => drop(input.split_off(..length.checked_mul(head)?)?),
-            None => {
-                for inner in (0..head).flat_map(|_| element(kind)) {
-                    take(inner, input)?;
+        Type::Integer { .. } | Type::Float | Type::Bool | Type::Custom(_) => return None,
+        collection!() => {
+            match element(kind).iter().try_fold(0_usize, |sum, inner| sum.checked_add(fixed_bytes(inner)?)) {
+                Some(length) => drop(input.split_off(..length.checked_mul(head)?)?),
+                None => {
+                    for inner in (0..head).flat_map(|_| element(kind)) {
+                        take(inner, input)?;
+                    }
                 }
             }
-        },
+        }
     }
     Some(&whole[..whole.len() - input.len()])
 }

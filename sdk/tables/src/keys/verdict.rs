@@ -27,7 +27,8 @@ pub struct KeyChange<'a> {
 pub enum Concern {
     /// It concerns all of them.
     Keys(KeyFinding),
-    /// The running engine converts them before the switch. That takes a while, and needs no permission.
+    /// The running engine converts them before the switch. That takes a while, and needs no
+    /// permission.
     Conversion(KeyFinding),
     /// It concerns some of them, or a part of each.
     Loss(KeyLoss),
@@ -126,7 +127,8 @@ impl KeyChange<'_> {
         self.kept.judge_keys(&target.form(reader), self.target, self.is_back)
     }
 
-    /// Shows what the record of a key has at the path of a loss, unless it has nothing to lose there.
+    /// Shows what the record of a key has at the path of a loss, unless it has nothing to lose
+    /// there.
     pub fn sample(&self, ledger: &Ledger, loss: &KeyLoss, form: &KeyForm) -> impl Fn(&[u8]) -> Option<String> + use<> {
         let (lineage, path, form) = (self.lineage(form, ledger), loss.path.clone(), form.clone());
         move |record| {
@@ -206,7 +208,8 @@ impl KeyChange<'_> {
             return Vec::new();
         }
         let mut losses = self.possible_losses(form, [own, shape]);
-        // If the earlier encoding has other members, the module may keep in them what seems to be missing.
+        // If the earlier encoding has other members, the module may keep in them what seems to be
+        // missing.
         if let Some(later) = shape_of(form.encoding).filter(|_| form.encoding > written.encoding)
             && Reshape::new(later, own).added.is_empty()
         {

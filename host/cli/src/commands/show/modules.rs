@@ -17,6 +17,9 @@ pub(super) fn text(changes: Option<&[ModuleChange]>) -> Option<String> {
 
 /// It is null if the nodes cannot tell.
 pub(super) fn document(changes: Option<&[ModuleChange]>) -> Value {
-    let describe = |change @ ModuleChange { name, from, to }: &ModuleChange| json!({ "name": name, "from": from, "to": to, "is_downgrade": change.is_downgrade() });
+    let describe = |change @ ModuleChange { name, from, to }: &ModuleChange| {
+        let is_downgrade = change.is_downgrade();
+        json!({ "name": name, "from": from, "to": to, "is_downgrade": is_downgrade })
+    };
     changes.map(|all| Value::from_iter(all.iter().map(describe))).into()
 }

@@ -1,4 +1,5 @@
-//! What the steps of a change do for the keys of modules' types. `outboard_tables::keys` has the rules.
+//! What the steps of a change do for the keys of modules' types. `outboard_tables::keys` has the
+//! rules.
 
 use super::entry::EngineEntry;
 use super::error::ChangeError;
@@ -94,7 +95,8 @@ pub(super) fn need_preparation(entry: &EngineEntry<'_>, to: &EngineRecord) -> Re
 pub(super) fn begin(entry: &mut EngineEntry<'_>, to: &EngineRecord) -> Result<(), Halt> {
     let ChangeSide { engine, generation, .. } = entry.state.active_side();
     if !is_redis(&to.layout) && is_redis(&engine.layout) && entry.state.applied.has(Feature::KeyShapes) {
-        // Another layout has no place for the ledger, and its conversion fails while such keys exist.
+        // Another layout has no place for the ledger, and its conversion fails while such keys
+        // exist.
         let forms = TypedKeys::of(&entry.batch.txn, &entry.engines.needed(&engine), generation)?.forms();
         return update_ledger(entry, |ledger| {
             ledger.end_change();

@@ -6,8 +6,8 @@ use outboard_sdk::extension::key_types::Definition;
 use outboard_sdk::{Field, Set, View};
 use redis_commands::{KeyType, OldEncoding};
 
-/// The fields of a value by name. They are `count`, `state`, `tags`, and in some versions `note` and
-/// `limit`. A tag is a number, which some versions follow with `/` and a weight.
+/// The fields of a value by name. They are `count`, `state`, `tags`, and in some versions `note`
+/// and `limit`. A tag is a number, which some versions follow with `/` and a weight.
 pub type Item = BTreeMap<String, String>;
 
 /// Reads `count=1 state=Open`.
@@ -139,7 +139,12 @@ macro_rules! values {
 values! {
     Plain { count as "count": u32, state as "state": TwoStates, tags as "tags": Set<Tag> }
     Reordered { tags as "tags": Set<Tag>, count as "count": u32, state as "state": TwoStates }
-    Noted { count as "count": u32, note as "note": Option<String>, state as "state": TwoStates, tags as "tags": Set<Tag> }
+    Noted {
+        count as "count": u32,
+        note as "note": Option<String>,
+        state as "state": TwoStates,
+        tags as "tags": Set<Tag>,
+    }
     Rich {
         #[added(default = 3)] limit as "limit": u32,
         tags as "tags": Set<WeightedTag>,
@@ -155,7 +160,12 @@ values! {
     }
     Careless { count as "count": u32, state as "state": TwoStates, tags as "tags": Set<Tag>, limit as "limit": u32 }
     Stateless { count as "count": u32, tags as "tags": Set<Tag> }
-    Wide { count as "count": u64, state as "state": TwoStates, tags as "tags": Set<Tag>, note as "note": Option<String> }
+    Wide {
+        count as "count": u64,
+        state as "state": TwoStates,
+        tags as "tags": Set<Tag>,
+        note as "note": Option<String>,
+    }
 }
 
 impl From<Plain> for Wide {

@@ -19,11 +19,12 @@ fn with_items(engine: &'static Engine) -> TestEngine {
 }
 
 fn show(engine: &mut TestEngine, key: &str) -> String {
-    match ask(engine, &["SHOW", key]) {
-        Value::Line('-', error) => error,
-        _ if engine.run(&format!("EXISTS {key}")) == "(integer) 0" => "none".to_owned(),
-        reply => String::from_utf8_lossy(reply.bytes()).into_owned(),
+    if engine.run(&format!("EXISTS {key}")) == "(integer) 0" {
+        return "none".to_owned();
     }
+    let reply = ask(engine, &["SHOW", key]);
+    assert!(!reply.is_error(), "{key}: {reply:?}");
+    String::from_utf8_lossy(reply.bytes()).into_owned()
 }
 
 /// Upgrades to an engine, or rolls back without one. The error is the refusal.
@@ -121,8 +122,8 @@ fn a_later_upgrade_to_the_old_engine_names_the_field_and_keeps_the_rest() {
         let mut engine = with_items(old);
         engine.upgrade(new);
         continue_script(&mut engine, "SAVE b note=hi => OK");
-        let reason = "values of item.note would be lost, such as \"hi\" in the key \"b\" in database 9; to accept that: \
-                      --allow-loss type:item.note";
+        let reason = "values of item.note would be lost, such as \"hi\" in the key \"b\" in database 9; \
+                      to accept that: --allow-loss type:item.note";
         assert_refused(&mut engine, Some(old), reason);
         assert_eq!(show(&mut engine, "b"), "count=2 note=hi state=Held tags=");
         change(&mut engine, Some(old), &["type:item.note"]).expect("the loss is accepted");

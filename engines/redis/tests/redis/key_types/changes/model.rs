@@ -1,6 +1,8 @@
-//! Random writes, upgrades and rollbacks among versions of a key type, against a model that converts
-//! every value at each switch. No value is lost unless it was named, and no change is refused for good
-//! or without a cause.
+//! Random writes, upgrades and rollbacks among versions of a key type, against a model that
+//! converts every value at each switch. No value is lost unless it was named, and no change is
+//! refused for good or without a cause.
+
+#![allow(clippy::print_stdout, reason = "a test that fails shows its steps")]
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -43,7 +45,8 @@ impl Version {
         self.name.starts_with("released")
     }
 
-    /// What this version has of an item, and the words for what it loses. `item` stands for all of it.
+    /// What this version has of an item, and the words for what it loses. `item` stands for all of
+    /// it.
     fn convert(self, old: &Item, from: Version) -> (Item, BTreeSet<&'static str>) {
         let (mut new, mut lost) = (item(self.extra), BTreeSet::new());
         for (name, value) in old {
@@ -81,7 +84,8 @@ impl Version {
 #[derive(Clone, Default)]
 struct Stored {
     item: Item,
-    /// The values that it has had since it was last written. A field that returns can have one again.
+    /// The values that it has had since it was last written. A field that returns can have one
+    /// again.
     earlier: Vec<Item>,
 }
 
@@ -202,7 +206,7 @@ impl Run {
             let Err(refusal) = change(&mut self.engine, (!is_back).then_some(target.engine), &words) else { break };
             println!("{refusal}");
             // An upgrade that has begun has ended the way back of the one before it.
-            if refusal.contains("damaged") && !is_back || refusal.contains("deleted, such as") && !is_back {
+            if !is_back && (refusal.contains("damaged") || refusal.contains("deleted, such as")) {
                 self.previous = None;
             }
             self.assert_cause(target, is_back, &refusal);
