@@ -141,6 +141,14 @@ fn a_later_upgrade_to_the_old_engine_names_the_field_and_the_older_module() {
 }
 
 #[test]
+fn no_value_is_given_up_for_an_engine_that_is_refused_for_another_reason() {
+    let mut app = App::start("v112");
+    app.call("HSET user:1 city Oslo; PLACE deep 7 8 9");
+    app.upgrade("v181", "--allow-loss type:point-one.z").assert_exit(7).assert_stderr(["the trigger locate"]);
+    assert_eq!(app.call("POINT deep"), "7 8 9");
+}
+
+#[test]
 fn a_rollback_warns_if_the_old_engine_would_narrow_new_keys() {
     let mut app = App::start("v116");
     app.upgrade("v111", "").ok();

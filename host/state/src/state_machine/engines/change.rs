@@ -89,14 +89,18 @@ pub(crate) fn upgrade(entry: &mut EngineEntry<'_>, upgrade: &Upgrade) -> Answer 
 /// be converted first. A refusal changes nothing.
 fn switch(entry: &mut EngineEntry<'_>, mut change: EngineChange) -> Result<Option<ConversionProgress>, ChangeError> {
     let plan = tables::check_switch(entry, &change)?;
-    if let Some(progress) = keys::convert(entry, &change)? {
+    let open = |entry: &mut EngineEntry<'_>| -> Result<_, ChangeError> {
+        let mut applier = entry.engines.open(entry.state, &change.to, &mut entry.batch.txn)?;
+        let samples = Samples::take(entry, &mut applier)?;
+        if let Some(reason) = samples.coming.broken() {
+            return Err(ChangeRefusal::BrokenTrigger { reason: reason.to_owned() }.into());
+        }
+        Ok((applier, samples))
+    };
+    if let Some(progress) = keys::convert(entry, &change, |entry| open(entry).map(drop))? {
         return Ok(Some(progress));
     }
-    let mut applier = entry.engines.open(entry.state, &change.to, &mut entry.batch.txn)?;
-    let samples = Samples::take(entry, &mut applier)?;
-    if let Some(reason) = samples.coming.broken() {
-        return Err(ChangeRefusal::BrokenTrigger { reason: reason.to_owned() }.into());
-    }
+    let (applier, samples) = open(entry)?;
     keep_new_engine(entry, "another engine has replaced it")?;
     change.switched = Some(entry.at);
     let is_automatic = entry.state.control.changes.tables(change.id).is_some_and(|tables| tables.is_automatic);
@@ -205,11 +209,12 @@ fn switch_back(entry: &mut EngineEntry<'_>, change: &EngineChange) -> Answer {
         return Err(ChangeRefusal::NoWayBack { engine: engine_title(&to), why }.into());
     }
     if entry.state.applied.active.as_ref().is_none_or(|active| active.engine.digest != to.digest) {
-        if let Some(progress) = keys::convert(entry, change)? {
+        // Control records of this entry must not be visible to the engine that opens.
+        let open = |entry: &mut EngineEntry<'_>| entry.engines.open(entry.state, &change.from, &mut entry.batch.txn);
+        if let Some(progress) = keys::convert(entry, change, |entry| open(entry).map(drop))? {
             return Ok(Response::EngineConverting(progress));
         }
-        // Control records of this entry must not be visible to the engine that opens.
-        let mut applier = entry.engines.open(entry.state, &change.from, &mut entry.batch.txn)?;
+        let mut applier = open(entry)?;
         let samples = Samples::take(entry, &mut applier)?;
         keys::switch(entry, change, true)?;
         entry.activate(change, &change.from, applier, &samples)?;

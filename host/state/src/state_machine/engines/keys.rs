@@ -7,7 +7,9 @@ use crate::control::ChangeRefusal;
 use crate::described;
 use crate::halt::Halt;
 use crate::key_types::{TypedKeys, completed, is_given_up, is_redis, load_ledger, save_ledger};
-use outboard_tables::keys::{KeyChange, Ledger, Progress};
+use outboard_sandbox::TableMap;
+use outboard_store::Transaction;
+use outboard_tables::keys::{KeyChange, Ledger, Order, Progress};
 use outboard_tables::{Description, KeyForm, Plan};
 use outboard_wire::command::EngineRecord;
 use outboard_wire::conversion_check::{LossKind, TableName};
@@ -113,16 +115,23 @@ pub(super) fn begin(entry: &mut EngineEntry<'_>, to: &EngineRecord) -> Result<()
 }
 
 /// Lets the active engine convert the keys that the standby engine would not read. Returns the
-/// progress while there are any. The losses of the switch must have been accepted.
+/// progress while there are any. The losses of the switch must have been accepted. `rehearse` has
+/// the checks that follow the conversion, so that no value is lost for a switch that they refuse.
 pub(super) fn convert(
     entry: &mut EngineEntry<'_>,
     change: &EngineChange,
+    rehearse: impl FnOnce(&mut EngineEntry<'_>) -> Result<(), ChangeError>,
 ) -> Result<Option<ConversionProgress>, ChangeError> {
     let (active, is_back) = (change.active(), change.switched.is_some());
     let Some(facts) = Facts::load(entry, [&active.engine, &change.standby().engine], active.generation, is_back)?
     else {
         return Ok(None);
     };
+    let needs_order = |form: &&KeyForm| facts.change().needs_orders(std::slice::from_ref(form), &facts.ledger);
+    let unread: Vec<&KeyForm> = facts.forms.iter().filter(needs_order).collect();
+    if !unread.is_empty() && !unread.iter().any(|form| facts.ledger.0.contains_key(&Order::key(&form.name))) {
+        what_if(entry, |entry| hide(entry, change.standby().generation, &unread).and_then(|()| rehearse(entry)))?;
+    }
     let checks = entry.state.control.changes.checks(change.id);
     let losses = checks.map(|it| if is_back { it.rollback.clone() } else { it.switch.clone() }).unwrap_or_default();
     let is_accepted = |word: &str| {
@@ -138,6 +147,33 @@ pub(super) fn convert(
         Progress::Converting(keys) => keys.max(1),
     };
     Ok(Some(ConversionProgress { change: change.id, records, total: None, is_complete: false }))
+}
+
+/// Runs a function on an entry, and discards all that it writes to the tables.
+fn what_if<T>(entry: &mut EngineEntry<'_>, run: impl FnOnce(&mut EngineEntry<'_>) -> T) -> T {
+    let placeholder = Transaction::new(entry.batch.txn.base().clone());
+    let mut own = std::mem::replace(&mut entry.batch.txn, placeholder);
+    let result = own.what_if(|discarded| {
+        std::mem::swap(discarded, &mut entry.batch.txn);
+        let result = run(entry);
+        std::mem::swap(discarded, &mut entry.batch.txn);
+        result
+    });
+    entry.batch.txn = own;
+    result
+}
+
+/// Removes the counts of some forms, so that an engine which does not read them opens.
+fn hide(entry: &mut EngineEntry<'_>, generation: u32, forms: &[&KeyForm]) -> Result<(), ChangeError> {
+    let txn = &mut entry.batch.txn;
+    let map = TableMap::load(generation, |table, key| txn.get(table, key))?;
+    for (_, _, counts) in KeyForm::databases() {
+        for form in forms {
+            txn.delete(map.table_of(counts), &form.count_key())?;
+        }
+    }
+    txn.commit_command();
+    Ok(())
 }
 
 /// Records in the tables of one side of a change that its engine takes over.
