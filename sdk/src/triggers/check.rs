@@ -52,7 +52,9 @@ pub(super) fn is_due(view: &View<'_>, watch: &Watched, progress: &Progress) -> b
 
 /// Whether an earlier engine has made the calls that have failed. They may succeed with this one.
 pub(super) fn has_inherited_failures(view: &View<'_>, watch: &Watched, progress: &Progress) -> bool {
-    progress.queued(Queue::Failed) > 0 && is_due(view, watch, progress) && progress.switch_index != switch_index(view, watch)
+    progress.queued(Queue::Failed) > 0
+        && is_due(view, watch, progress)
+        && progress.switch_index != switch_index(view, watch)
 }
 
 /// Moves the check of a watch on, and returns the keys that it has passed.

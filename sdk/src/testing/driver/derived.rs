@@ -32,8 +32,12 @@ impl Driver {
             return Ok(());
         }
         self.compared.at = at;
-        let call =
-            Call { at: Moment { seed: 0, ..self.moment }, context: Context::default(), caller: None, words: vec![name::COMPARE.into()] };
+        let call = Call {
+            at: Moment { seed: 0, ..self.moment },
+            context: Context::default(),
+            caller: None,
+            words: vec![name::COMPARE.into()],
+        };
         match backend.examine(call) {
             None => Ok(()),
             Some(Ok(reply)) => {

@@ -3,7 +3,7 @@
 use crate::triggers;
 use outboard_sandbox::Component;
 use outboard_store::{StoreError, Transaction};
-use outboard_tables::{DERIVED_TABLES, Description, Trigger, first_of};
+use outboard_tables::{DERIVED_TABLES, Description, Trigger, TriggerKind, first_of};
 use outboard_wire::conversion_check::quote;
 use outboard_wire::engine_version::base_version;
 
@@ -29,7 +29,8 @@ impl Disagreement<'_> {
         let is_kept = |trigger: &Trigger| trigger.continues(old) && trigger.continues(new);
         let all = || old.iter().chain(new);
         if DERIVED_TABLES.contains(&table) || all().any(|trigger| trigger.own_tables.contains(&table)) {
-            for trigger in new.iter().filter(|trigger| is_kept(trigger)) {
+            // The cluster finds any change of a function by itself, and rebuilds.
+            for trigger in new.iter().filter(|trigger| is_kept(trigger) && trigger.kind != TriggerKind::Function) {
                 if let Some(name) = triggers::derived_name(self.txn, self.generation, trigger, table)? {
                     return Ok(Some(format!("{trigger} derives other rows in {name}; raise its `revision`")));
                 }
