@@ -99,7 +99,7 @@ fn apply_difference(
     let rate = match habit {
         Habit::ReadsKey => redis::get(store, "rate")?,
         Habit::ReadsTable => own.get(store, b"rate")?,
-        _ => None,
+        Habit::None | Habit::TotalInKey | Habit::TotalInTable | Habit::Forgets | Habit::Harmless => None,
     };
     let new = order(store, change.key).unwrap_or(None).map(|(who, amount)| (who, rate.unwrap_or(1) * price(amount)));
     let old = records.remove(store, change.key).filter(|_| habit != Habit::Forgets || new.is_some());
@@ -128,7 +128,7 @@ fn apply_difference(
                 return Err("ERR the shop is closed".into());
             }
         }
-        _ => {}
+        Habit::None | Habit::TotalInKey | Habit::ReadsKey | Habit::ReadsTable | Habit::Forgets | Habit::Harmless => {}
     }
     Ok(())
 }
