@@ -96,13 +96,13 @@ impl Store<'_> {
     /// timer schedules runs in a later millisecond than the timer itself, so that it cannot hold up
     /// the others.
     pub fn schedule(&mut self, at_ms: u64, command: impl ToArgs) -> Result<()> {
-        self.add_timer(Vec::new(), at_ms, words(&command))
+        self.add_timer(Vec::new(), at_ms, None, words(&command))
     }
 
     /// Like [`Store::schedule`], for a timer with a name, such as `&key` or `("lease", id)`. It
     /// replaces the timer that has this name. Each database and each extension has its own names.
     pub fn schedule_as(&mut self, name: impl ToArgs, at_ms: u64, command: impl ToArgs) -> Result<()> {
-        self.add_timer(queue::name_key(self.context().database, &words(&name)), at_ms, words(&command))
+        self.add_timer(queue::name_key(self.context().database, &words(&name)), at_ms, None, words(&command))
     }
 
     /// Like [`Store::schedule_as`], for a timer that works for all users. It does not have the limits
@@ -118,7 +118,18 @@ impl Store<'_> {
         name.len() <= NAME_BYTES_MAX && queue::cancel(self, &name)
     }
 
-    fn add_timer(&mut self, name: Vec<u8>, at_ms: u64, words: Vec<Vec<u8>>) -> Result<()> {
+    /// Like [`Store::schedule_as`], and stores a further word before the command.
+    pub(crate) fn schedule_behind(
+        &mut self,
+        first: &str,
+        name: impl ToArgs,
+        at_ms: u64,
+        command: Vec<Vec<u8>>,
+    ) -> Result<()> {
+        self.add_timer(queue::name_key(self.context().database, &words(&name)), at_ms, Some(first), command)
+    }
+
+    fn add_timer(&mut self, name: Vec<u8>, at_ms: u64, first: Option<&str>, words: Vec<Vec<u8>>) -> Result<()> {
         let refusal =
             |why: &str| Error::new(format!("ERR cannot schedule a timer: {}", why.trim_start_matches("ERR ")));
         if RUNNING.get().is_some_and(|engine| !engine.offers.timers) {
@@ -141,6 +152,7 @@ impl Store<'_> {
         let words = limits::inherit(command, words, scope).map_err(|error| {
             format!("NOPERM cannot schedule the timer {}: {}", command.name, error.text().trim_start_matches("NOPERM "))
         })?;
+        let words = first.map(Vec::from).into_iter().chain(words).collect();
         let timer = Timer { database: self.context().database, failures: 0, name, reason: String::new(), words };
         if timer.bytes() > TIMER_BYTES_MAX {
             return Err(refusal("it exceeds 1 MiB; store the data in a table, and pass its key"));

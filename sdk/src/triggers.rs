@@ -275,6 +275,15 @@ pub fn expiring<T>(expired_ms: u64, remove: impl FnOnce() -> T) -> T {
     result
 }
 
+/// For a base: runs a function that changes keys for the cluster, and not for a client. No trigger
+/// can reject these changes: a call that fails is repeated in the background.
+pub fn unrejectable<T>(change: impl FnOnce() -> T) -> T {
+    let outer = journal::IS_UNREJECTABLE.replace(true);
+    let result = change();
+    journal::IS_UNREJECTABLE.set(outer);
+    result
+}
+
 /// For a base: reports that the selected database has been flushed, even if it had no keys. It
 /// follows [`Store::notify_all`], which otherwise becomes [`Event::Swapped`].
 pub fn flushed(store: &mut Store<'_>) {

@@ -221,7 +221,7 @@ impl TimerCheck {
         let words = timer.command();
         let (kind, why) = match self.risks.get(&table)? {
             Risk::All(kind, why) => (*kind, why.clone()),
-            // The other engine derives its own timers from the keys, and drops the rest.
+            // The other engine derives its own timers from the keys. The rest have no effect in it.
             Risk::Commands if timer.is_bound() => return None,
             // The change does not harm a timer that cannot run now.
             Risk::Commands if self.source.runs(first_of(table)) && self.source.fault(timer).is_some() => {

@@ -171,7 +171,15 @@ impl Timer {
     }
 
     fn split(&self) -> (Limits<'_>, &[Vec<u8>]) {
-        let (rules, words) = unwrap(Hook::ApplyInRules.command(), &self.words);
+        let words = match &self.words[..] {
+            [first, rest @ ..]
+                if self.is_bound() && !rest.is_empty() && first == Hook::BeforeWatch.command().as_bytes() =>
+            {
+                rest
+            }
+            all => all,
+        };
+        let (rules, words) = unwrap(Hook::ApplyInRules.command(), words);
         let (patterns, words) = unwrap(Hook::ApplyInPatterns.command(), words);
         (Limits { rules, patterns }, words)
     }

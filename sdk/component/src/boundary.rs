@@ -18,7 +18,7 @@ const LIBRARY: &str = "outboard_boundary";
 const SEGMENTS: [&str; 3] = [".rodata.boundary", ".data.boundary", ".bss.boundary"];
 const ALIGNMENT_BYTES: u32 = 16 << 10;
 
-/// Numbers from the format of objects: WebAssembly's tool conventions, `Linking.md`.
+/// Numbers from the format of objects, which WebAssembly's tool conventions on linking define.
 const LINKING_VERSION: u8 = 2;
 const SEGMENT_INFO: u8 = 5;
 /// The linker keeps such a segment although nothing refers to it.

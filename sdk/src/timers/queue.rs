@@ -10,7 +10,9 @@
 //! contract, because the host reads and edits it: see `timers` in `wit/engine.wit`.
 
 use crate::guest::unpacked;
+use crate::hooks::name;
 use crate::store::{ReadAccess, Store, View};
+use crate::triggers::bound::Binding;
 
 /// One of the SDK's own tables.
 pub(crate) const TIMERS: u32 = 999_999_950;
@@ -80,6 +82,14 @@ impl Head {
 }
 
 impl Timer {
+    /// Its command behind its limits. A timer that is bound to a key has a further word before them.
+    pub(super) fn limited_command(&self) -> &[Vec<u8>] {
+        match &self.words[..] {
+            [first, rest @ ..] if first == name::WATCH.as_bytes() && Binding::of(&self.name).is_some() => rest,
+            all => all,
+        }
+    }
+
     /// The size of its record.
     pub(super) fn bytes(&self) -> usize {
         let words: usize = self.words.iter().map(|word| 4 + word.len()).sum();
@@ -157,7 +167,7 @@ pub(crate) fn cancel(store: &mut Store<'_>, name: &[u8]) -> bool {
 #[cfg(not(target_family = "wasm"))]
 pub(crate) fn words_of(key: &[u8], value: &[u8]) -> Option<Vec<Vec<u8>>> {
     let timer = matches!(key, [b'p' | b'f', _, ..]).then(|| Timer::decode(value))?;
-    crate::triggers::bound::Binding::of(&timer.name).is_none().then_some(timer.words)
+    Binding::of(&timer.name).is_none().then_some(timer.words)
 }
 
 pub(super) fn first(view: &View<'_>, queue: Queue) -> Option<(Place, Timer)> {

@@ -47,7 +47,7 @@ impl Next {
     }
 
     fn command(&self) -> String {
-        let (_, words) = unwrap(&self.timer.words);
+        let (_, words) = unwrap(self.timer.limited_command());
         words.first().map(|name| String::from_utf8_lossy(name).to_ascii_uppercase()).unwrap_or_default()
     }
 
@@ -174,7 +174,7 @@ fn run(
     seed: u64,
     reports_keys: bool,
 ) -> Ran {
-    let (limits, words) = unwrap(&timer.words);
+    let (limits, words) = unwrap(timer.limited_command());
     let begun = find(engine.commands, words).and_then(|command| {
         let (running, wrapped) = limits::begin(engine, limits, (command, words), *tables)?;
         Ok((command, running, find(engine.commands, &wrapped)?, wrapped))

@@ -3,12 +3,16 @@
 //! Such a timer is an ordinary one whose name has the words [`MARK`], the name of the watch, the key,
 //! and its number among the timers of the key. It counts only while the receipt of the key lists it.
 //! So emptying the derived tables ends all timers at once, and housekeeping removes their records.
+//!
+//! An engine that was built with an earlier SDK would run the command although it knows no receipts.
+//! So the words begin with the hook `before_watch`, for which such an engine changes nothing.
 
 use super::definition::Part;
 use super::stored::{self, Progress, TABLE};
 use super::watches::{self, Watched};
 use super::{derive, guard};
 use crate::error::Result;
+use crate::hooks::name;
 use crate::rows::{Encoding::Compact, Field};
 use crate::store::{ReadAccess, Store, View, after_prefix};
 use crate::timers::{self, TIMERS};
@@ -39,7 +43,7 @@ impl Timer {
     }
 
     pub(super) fn schedule(self, store: &mut Store<'_>, watch: &Watched, key: &[u8]) -> Result<()> {
-        store.schedule_as((MARK, &watch.name, key, u32::from(self.number)), self.at_ms, self.words)
+        store.schedule_behind(name::WATCH, (MARK, &watch.name, key, u32::from(self.number)), self.at_ms, self.words)
     }
 
     pub(super) fn cancel(self, store: &mut Store<'_>, watch: &Watched, key: &[u8]) {

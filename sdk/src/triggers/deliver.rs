@@ -68,9 +68,10 @@ impl Delivery<'_> {
         }
         let mut keys: Vec<_> = keys.into_iter().collect();
         keys.sort_by_key(|(_, change)| change.position);
-        for ((database, key), KeyChange { event, .. }) in keys {
+        for ((database, key), KeyChange { event, is_rejectable, .. }) in keys {
             for watch in watches::current(&store.view()).matching(database, &key) {
                 watch.enter(store, |store| match &event {
+                    Some(event) if !is_rejectable => self.queue(store, watch, &key, Event::Changed(event)),
                     Some(event) => self.on_change(store, watch, &key, Event::Changed(event)),
                     None => self.on_expiry(store, watch, &key),
                 })?;
@@ -129,14 +130,21 @@ impl Delivery<'_> {
         }
         if self.cause.depth > DEPTH_MAX {
             self.check_rounds(watch)?;
-            progress.push(store, Queue::Waiting, key, &StoredEvent::new(event, self.cause.chain));
-            progress.save(store, watch);
-            return Ok(());
+            return self.queue(store, watch, key, event);
         }
         if progress.forget(store, key) {
             catch_up::save(store, watch, progress);
         }
         call(store, watch, (key, event), self.cause)
+    }
+
+    /// Leaves a change to the catch-up.
+    fn queue(&self, store: &mut Store<'_>, watch: &Watched, key: &[u8], event: Event<'_>) -> Result<()> {
+        if let Some(mut progress) = Progress::load(&store.view(), watch) {
+            progress.push(store, Queue::Waiting, key, &StoredEvent::new(event, self.cause.chain));
+            progress.save(store, watch);
+        }
+        Ok(())
     }
 
     fn on_expiry(&mut self, store: &mut Store<'_>, watch: &Watched, key: &[u8]) -> Result<()> {

@@ -53,6 +53,8 @@ pub(super) struct KeyChange {
     pub(super) position: usize,
     /// The last event of the command; `None` if only expiry has changed the key.
     pub(super) event: Option<String>,
+    /// Whether a trigger may reject the change.
+    pub(super) is_rejectable: bool,
 }
 
 #[derive(Copy, Clone, Default)]
@@ -68,6 +70,7 @@ thread_local! {
     static JOURNAL: RefCell<Option<Journal>> = const { RefCell::new(None) };
     pub(super) static IS_DELIVERING: Cell<bool> = const { Cell::new(false) };
     pub(super) static IS_HOUSEKEEPING: Cell<bool> = const { Cell::new(false) };
+    pub(super) static IS_UNREJECTABLE: Cell<bool> = const { Cell::new(false) };
     pub(super) static EXPIRED_MS: Cell<Option<u64>> = const { Cell::new(None) };
 }
 
@@ -112,7 +115,10 @@ impl Drop for Close {
         IS_DELIVERING.set(false);
         EXPIRED_MS.set(None);
         #[cfg(not(target_family = "wasm"))]
-        super::guard::reset();
+        {
+            IS_UNREJECTABLE.set(false);
+            super::guard::reset();
+        }
         if JOURNAL.with_borrow(Option::is_some) {
             take();
         }
@@ -170,8 +176,9 @@ pub(super) fn note(store: &Store<'_>, report: Report<'_>) {
 #[inline(never)]
 fn note_key(store: &Store<'_>, event: &str, key: &[u8]) {
     with(|journal| {
-        let new = KeyChange { position: journal.keys.len(), event: None };
+        let new = KeyChange { position: journal.keys.len(), event: None, is_rejectable: false };
         let change = journal.keys.entry((store.context().database, key.to_vec())).or_insert(new);
+        change.is_rejectable |= EXPIRED_MS.get().is_none() && !IS_UNREJECTABLE.get();
         match EXPIRED_MS.get() {
             Some(expired_ms) => journal.is_late |= store.now_ms().saturating_sub(expired_ms) > PROMPT_MS,
             None if event.is_empty() && change.event.is_some() => {}

@@ -5,7 +5,7 @@
 
 use outboard_sdk::extension::key_types;
 use outboard_sdk::extension::key_types::changes::{Cursor, LEDGER_TABLE, Order, Way};
-use outboard_sdk::{ReadAccess, Set, Store, View};
+use outboard_sdk::{ReadAccess, Set, Store, View, triggers};
 
 use super::declared::{AnyKeyType, declared};
 use super::reshaping::reshaped;
@@ -97,7 +97,8 @@ impl Job {
                 weight += CONVERSION_WEIGHT * value_weight;
                 let mut database = Database::resume(store);
                 let slot = database.find_any(&key);
-                self.convert(&mut database, slot);
+                // The trigger that would reject the change may be the reason for a rollback.
+                triggers::unrejectable(|| self.convert(&mut database, slot));
             }
             key.push(0);
             cursor.start = key;

@@ -296,9 +296,14 @@ impl Lines {
         if carried.has_timers {
             view.scan_timers(TimerScan::ALL).await?;
             (self, _) = tables::take_all(view, (self, parts), |(lines, parts), key, value| {
-                lines.timers += 1;
                 lines.bar.inc((key.len() + value.len()) as u64);
-                lines.add(&Listed::decode(parts, key, value)?.to_json().to_string())
+                let listed = Listed::decode(parts, key, value)?;
+                // An import derives such a timer from its key.
+                if listed.timer.is_bound() {
+                    return Ok(());
+                }
+                lines.timers += 1;
+                lines.add(&listed.to_json().to_string())
             })
             .await?;
         }

@@ -59,6 +59,8 @@ pub(super) enum Tracked {
     Access,
     /// It may begin a change of the engine.
     EngineChange,
+    /// It asks for a rollback.
+    Return,
     TimeStep,
     FullDisks,
     /// It closes the list of subscribers of a listener that is gone.
@@ -132,6 +134,7 @@ impl NodeState {
         let kind = match (command, reply) {
             (Command::Access(_), _) => Tracked::Access,
             (Command::Upgrade(_) | Command::EngineConvert(_), _) => Tracked::EngineChange,
+            (Command::EngineReturn(_) | Command::EngineChangeEnd { keeps_new: false, .. }, _) => Tracked::Return,
             (Command::StepTimeBack { .. }, _) => Tracked::TimeStep,
             (Command::FullDisks { .. } | Command::ConsumerReserve { .. }, _) => Tracked::FullDisks,
             (Command::Subscribers { .. }, ReplyHandle::Discard) => Tracked::AbandonedList,
@@ -140,6 +143,11 @@ impl NodeState {
             _ => return,
         };
         self.proposed.insert(kind, position);
+    }
+
+    /// The last such entry that this node has proposed.
+    pub(super) fn last_proposed(&self, kind: Tracked) -> Option<Position> {
+        self.proposed.get(&kind).copied()
     }
 
     /// Whether this node has proposed such an entry in the current term, and not applied it yet. An

@@ -50,6 +50,12 @@ impl Ledger {
         self.0.retain(|key, _| key.first() == Some(&LINEAGE));
     }
 
+    /// Whether the engine has stopped to try its values in the form of the other one.
+    pub fn has_expired_way(&self, now_ms: u64) -> bool {
+        let ways = self.0.iter().filter(|(key, _)| key.first() == Some(&WAY));
+        ways.filter_map(|(_, record)| Way::decode(record)).any(|way| way.until_ms < now_ms)
+    }
+
     /// Ends all conversions of keys.
     pub fn withdraw_orders(&mut self) {
         self.0.retain(|key, _| !matches!(key.first(), Some(&(ORDER | CURSOR))));

@@ -62,6 +62,11 @@ impl Shape {
     /// Finds the shape with this hash among those that lack some members with a default, or some of
     /// the last variants. It serves for values from elsewhere, which have only their hash.
     pub fn earlier(&self, hash: u32) -> Option<Shape> {
+        self.all_earlier().find_map(|(own, shape)| (own == hash).then_some(shape))
+    }
+
+    /// All those shapes, each after its hash.
+    pub(super) fn all_earlier(&self) -> impl Iterator<Item = (u32, Shape)> {
         let mut count = 0;
         prune(&mut self.0.clone(), &mut || {
             count += 1;
@@ -70,15 +75,15 @@ impl Shape {
         let count = ADDITIONS_MAX.min(count);
         // Most earlier versions lack only one or two additions.
         let sizes = 1..=count as u32;
-        let mut choices = sizes.flat_map(|size| (1..1_u32 << count).filter(move |it| it.count_ones() == size));
-        choices.find_map(|mut choice| {
+        let choices = sizes.flat_map(move |size| (1..1_u32 << count).filter(move |it| it.count_ones() == size));
+        choices.map(|mut choice| {
             let mut kind = self.0.clone();
             prune(&mut kind, &mut || {
                 let is_chosen = choice % 2 == 1;
                 choice /= 2;
                 is_chosen
             });
-            (relabeled(&kind, first_name).hash() as u32 == hash).then_some(Shape(kind))
+            (relabeled(&kind, first_name).hash() as u32, Shape(kind))
         })
     }
 }

@@ -297,6 +297,27 @@ mod tests {
     }
 
     #[test]
+    fn keys_are_converted_if_the_default_that_they_have_got_may_be_gone() {
+        let shapes = ["struct{x:u8}", "struct{x:u8,mode=00:enum{Legacy,Fast}}", "struct{x:u8,mode=00:enum{Fast}}"];
+        let [first, second, third] = [0, 1, 2].map(|at| {
+            let plain = shapes[at].replace("=00", "");
+            let text = format!(
+                "part redis 0\npart items {}\nkeytype a 1 {at:08x} current {plain}\nkeyshape a a 1 {}\n",
+                range_of("items"),
+                shapes[at]
+            );
+            text.parse::<Description>().expect("it is valid").with_key_types(&[])
+        });
+        let (forms, mut ledger) = ([KeyForm::new("a", 1, 0).expect("a name")], Ledger::default());
+        let to_second = KeyChange { kept: &first, running: &first, target: &second, is_back: false };
+        assert!(!to_second.needs_orders(&forms, &ledger));
+        to_second.switch(&forms, &mut ledger, Some(1_000));
+        assert_eq!([1_000, 1_001].map(|now_ms| ledger.has_expired_way(now_ms)), [false, true]);
+        let to_third = KeyChange { kept: &second, running: &second, target: &third, is_back: false };
+        assert!(to_third.needs_orders(&forms, &ledger));
+    }
+
+    #[test]
     fn an_upgrade_loses_nothing_before_all_types_are_surveyed_and_an_order_ends_by_itself() {
         let (running, target) = (engine(2, "struct{x:u8,note:option<u8>}", true), engine(1, "struct{x:u8}", false));
         let change = KeyChange { kept: &running, running: &running, target: &target, is_back: false };

@@ -8,6 +8,8 @@ use crate::description::Description;
 use crate::key_form::{KeyForm, KeyRecord, StoredValue};
 use crate::key_types::{KeyFate, KeyFinding};
 use crate::rename;
+use std::cell::RefCell;
+use std::collections::{BTreeSet, VecDeque};
 
 /// A switch from one engine to another.
 #[derive(Copy, Clone)]
@@ -84,6 +86,26 @@ pub(super) enum Passing {
     Deleted(KeyFinding),
 }
 
+/// Like [`Shape::earlier`]. Clients can restore thousands of keys with hashes that no shape has, and a
+/// search in vain takes long. So this remembers the hashes that some shapes can have had.
+fn infer(shape: &Shape, hash: u32) -> Option<Shape> {
+    const SHAPES_MAX: usize = 4;
+    thread_local! {
+        static SEARCHED: RefCell<VecDeque<(Shape, BTreeSet<u32>)>> = const { RefCell::new(VecDeque::new()) };
+    }
+    SEARCHED.with_borrow_mut(|searched| {
+        if let Some((_, hashes)) = searched.iter().find(|(known, _)| known == shape) {
+            return hashes.contains(&hash).then(|| shape.earlier(hash))?;
+        }
+        let found = shape.earlier(hash);
+        if found.is_none() {
+            searched.truncate(SHAPES_MAX - 1);
+            searched.push_front((shape.clone(), shape.all_earlier().map(|(hash, _)| hash).collect()));
+        }
+        found
+    })
+}
+
 impl KeyChange<'_> {
     pub(super) fn whose(&self) -> &'static str {
         if self.is_back { "the old engine" } else { "the new engine" }
@@ -143,7 +165,7 @@ impl KeyChange<'_> {
         let described = || [self.kept, self.target].into_iter().find_map(|it| it.key_shape(form)).flatten();
         let inferred = || {
             let readers = [self.kept, self.target].into_iter().filter_map(|it| it.readers(&form.name));
-            readers.into_iter().find_map(|it| it.of_encoding(form.encoding)?.shape.as_ref()?.earlier(form.hash))
+            readers.into_iter().find_map(|it| infer(it.of_encoding(form.encoding)?.shape.as_ref()?, form.hash))
         };
         ledger.lineage(form).or_else(|| described().or_else(inferred).map(|shape| Lineage::new(form.hash, shape)))
     }
@@ -162,7 +184,11 @@ impl KeyChange<'_> {
         {
             let last_step = Reshape::new(lineage.last(), shape);
             // A member that these keys never had is no loss.
-            let is_whole = Reshape::new(lineage.first(), shape).is_lossless() && last_step.conflict.is_none();
+            // But the default of such a member may be a variant that the other engine lacks.
+            let may_lack_default = !last_step.lacking_variants.is_empty()
+                && !Reshape::new(lineage.first(), lineage.last()).added.is_empty();
+            let is_whole =
+                Reshape::new(lineage.first(), shape).is_lossless() && last_step.conflict.is_none() && !may_lack_default;
             if is_whole || last_step.is_lossless() || lineage.0.iter().any(|(hash, _)| reader.hashes.contains(hash)) {
                 return Passing::Untouched(self.finding_after(form, false));
             }

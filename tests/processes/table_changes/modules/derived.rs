@@ -71,6 +71,7 @@ fn a_timer_follows_its_key_through_a_rename_an_import_and_a_restore() {
     assert_eq!(app.timers(), ["3 DEL user:2"]);
 
     let export = app.run("export -").ok();
+    assert!(!export.text().contains("timer"), "{export}");
     app.call("FLUSHALL");
     wait_for("the end of the timer", || app.timers().is_empty().then_some(()));
     app.import(export.text()).ok();

@@ -7,6 +7,7 @@
 //! | `undo` | the switches of `dev`, which a rollback undoes by an upgrade |
 //! | `plan` | `upgrade --dry-run` |
 //! | `upgrade` | `upgrade` |
+//! | `triggers` | the check of derived tables at the end of a switch |
 //! | `changes` | `status`, `history`, `abort` and `finalize` |
 //! | `engines`, `logs` | `list`, `inspect`, `push`, `remove` and `extract`; `logs` |
 
@@ -15,5 +16,6 @@ pub(crate) mod engines;
 pub(crate) mod logs;
 pub(crate) mod plan;
 pub(crate) mod rollback;
+mod triggers;
 pub(crate) mod undo;
 pub(crate) mod upgrade;

@@ -65,7 +65,7 @@ pub(crate) async fn rollback(
             Ok(ended) => {
                 let given_up = price.names.describe(&price.losses, |loss, is_allowed| is_allowed || loss.is_declared());
                 given_up.iter().for_each(|text| hint!("given up: {text}"));
-                ask::triggers::await_checks(client).await;
+                super::triggers::report_checks(client).await;
                 return Ok((ended, Some(price)));
             }
             // Clients may have written meanwhile.

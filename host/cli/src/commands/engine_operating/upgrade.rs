@@ -116,7 +116,7 @@ async fn change(client: &Client, [old, new]: [&EngineRecord; 2], options: &Optio
     let upgraded = client.upgrade(&new.digest.to_string(), id, show::upgrade::converting_keys()).await;
     let upgraded = explained(client, new, upgraded.map_err(CliError::from)).await?;
     let status = ask::changes::settle(client, &upgraded).await;
-    ask::triggers::await_checks(client).await;
+    super::triggers::report_checks(client).await;
     decide::upgrade::check_kept(&client.engine_changes().await.unwrap_or_default(), &upgraded)?;
     Ok(Switch { upgraded, via: None, status, commands, modules, findings })
 }

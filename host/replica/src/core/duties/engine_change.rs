@@ -6,9 +6,10 @@
 
 use super::disks::Disks;
 use crate::action::Action;
-use crate::core::node::NodeState;
+use crate::core::node::{NodeState, Tracked};
 use crate::event::Now;
 use crate::reply::{OwnRequest, ReplyHandle};
+use outboard_raft::Position;
 use outboard_state::conversion::census::{Checked, Unchecked};
 use outboard_wire::client::{AdminRequest, Request, RequestBody};
 use outboard_wire::command::Command;
@@ -18,6 +19,9 @@ use std::sync::Arc;
 
 /// How long the cluster can return to the old engine after a switch, in microseconds: ten minutes.
 const WATCH_US: u64 = 600_000_000;
+/// A rollback that converts keys repeats its request, and may have given up values already. So the
+/// change does not end until this long after the last request, in microseconds.
+const RETURN_US: u64 = 30_000_000;
 /// After a step that took a certain time, the next one waits for this multiple of it. Applying is
 /// only a part of that time, so about three quarters of the time for applying entries are left to
 /// clients.
@@ -38,6 +42,8 @@ pub(crate) struct ChangeProgress {
     next_step_us: u64,
     /// The change that this leader watches after its switch, and since when.
     watched: Option<(u64, Now)>,
+    /// The last request for a rollback, and when this leader has noticed it.
+    returning: Option<(Position, Now)>,
     /// The change for which this node last reported a failed read, and when.
     reported: Option<(u64, u64)>,
     /// The change whose records this node checks, and the result once there is one.
@@ -111,7 +117,12 @@ impl ChangeProgress {
     fn watch_new_engine(&mut self, node: &NodeState, change: &EngineChange) -> Option<Command<'static>> {
         self.watched.take_if(|(watched, _)| *watched != change.id);
         let (_, since) = self.watched.get_or_insert((change.id, node.now));
-        let is_due = node.now.mono_us - since.mono_us >= WATCH_US && self.step.is_none();
+        let last_return = node.last_proposed(Tracked::Return);
+        if last_return != self.returning.map(|(position, _)| position) {
+            self.returning = last_return.map(|position| (position, node.now));
+        }
+        let is_returning = self.returning.is_some_and(|(_, at)| node.now.mono_us - at.mono_us < RETURN_US);
+        let is_due = node.now.mono_us - since.mono_us >= WATCH_US && !is_returning && self.step.is_none();
         let reason = "it has run for ten minutes";
         is_due.then(|| Command::EngineChangeEnd { change: change.id, keeps_new: true, reason: reason.to_owned() })
     }

@@ -3,7 +3,6 @@
 use super::checks::endangers_timers;
 use super::entry::EngineEntry;
 use super::error::{Answer, ChangeError};
-use super::triggers::Samples;
 use super::{keys, tables};
 use crate::control::{ChangeRefusal, UpgradeStep};
 use crate::halt::Halt;
@@ -91,7 +90,7 @@ fn switch(entry: &mut EngineEntry<'_>, mut change: EngineChange) -> Result<Optio
     let plan = tables::check_switch(entry, &change)?;
     let open = |entry: &mut EngineEntry<'_>| -> Result<_, ChangeError> {
         let mut applier = entry.engines.open(entry.state, &change.to, &mut entry.batch.txn)?;
-        let samples = Samples::take(entry, &mut applier)?;
+        let samples = entry.take_samples(&mut applier)?;
         if let Some(reason) = samples.coming.broken() {
             return Err(ChangeRefusal::BrokenTrigger { reason: reason.to_owned() }.into());
         }
@@ -197,7 +196,7 @@ pub(crate) fn roll_back(entry: &mut EngineEntry<'_>, Return { change, seen, reas
 
 /// The new engine keeps running, so it must not give up any more values.
 fn refuse_return(entry: &mut EngineEntry<'_>, error: ChangeError) -> Answer {
-    keys::update_ledger(entry, Ledger::withdraw_orders)?;
+    entry.update_ledger(Ledger::withdraw_orders)?;
     Err(error)
 }
 
@@ -215,7 +214,7 @@ fn switch_back(entry: &mut EngineEntry<'_>, change: &EngineChange) -> Answer {
             return Ok(Response::EngineConverting(progress));
         }
         let mut applier = open(entry)?;
-        let samples = Samples::take(entry, &mut applier)?;
+        let samples = entry.take_samples(&mut applier)?;
         keys::switch(entry, change, true)?;
         entry.activate(change, &change.from, applier, &samples)?;
     }

@@ -11,6 +11,7 @@ use outboard_sandbox::TableMap;
 use outboard_store::Transaction;
 use outboard_tables::keys::{KeyChange, Ledger, Order, Progress};
 use outboard_tables::{Description, KeyForm, Plan};
+use outboard_wire::client::engine_title;
 use outboard_wire::command::EngineRecord;
 use outboard_wire::conversion_check::{LossKind, TableName};
 use outboard_wire::engine_change::{ChangeSide, ConversionProgress, EngineChange};
@@ -100,7 +101,7 @@ pub(super) fn begin(entry: &mut EngineEntry<'_>, to: &EngineRecord) -> Result<()
         // Another layout has no place for the ledger, and its conversion fails while such keys
         // exist.
         let forms = TypedKeys::of(&entry.batch.txn, &entry.engines.needed(&engine), generation)?.forms();
-        return update_ledger(entry, |ledger| {
+        return entry.update_ledger(|ledger| {
             ledger.end_change();
             ledger.keep_lineages(&forms);
         });
@@ -127,6 +128,11 @@ pub(super) fn convert(
     else {
         return Ok(None);
     };
+    if is_back && facts.ledger.has_expired_way(entry.at.time_ms) {
+        let why = "an hour has passed since the switch, so nothing has checked the latest values of its key types; \
+                   upgrade to it instead";
+        return Err(ChangeRefusal::NoWayBack { engine: engine_title(&change.from.engine), why: why.to_owned() }.into());
+    }
     let needs_order = |form: &&KeyForm| facts.change().needs_orders(std::slice::from_ref(form), &facts.ledger);
     let unread: Vec<&KeyForm> = facts.forms.iter().filter(needs_order).collect();
     if !unread.is_empty() && !unread.iter().any(|form| facts.ledger.0.contains_key(&Order::key(&form.name))) {
@@ -184,16 +190,4 @@ pub(super) fn switch(entry: &mut EngineEntry<'_>, change: &EngineChange, is_back
     };
     let way_back_ms = (!is_back && change.no_way_back.is_none()).then(|| entry.at.time_ms.saturating_add(WAY_BACK_MS));
     facts.update(entry, |ledger| facts.change().switch(&facts.forms, ledger, way_back_ms))
-}
-
-/// Changes the ledger of the active engine, if it can have one.
-pub(super) fn update_ledger(entry: &mut EngineEntry<'_>, change: impl FnOnce(&mut Ledger)) -> Result<(), Halt> {
-    let applied = &entry.state.applied;
-    if !applied.has(Feature::KeyShapes) || applied.active.as_ref().is_none_or(|it| !is_redis(&it.engine.layout)) {
-        return Ok(());
-    }
-    let before = load_ledger(&entry.batch.txn, applied.generation)?;
-    let mut ledger = before.clone();
-    change(&mut ledger);
-    Ok(save_ledger(&mut entry.batch.txn, applied.generation, [&before, &ledger])?)
 }

@@ -21,8 +21,8 @@
 //! | `change` | the entries that begin a change, switch, and end it |
 //! | `checks`, `tables` | what the next step would lose; compares the described tables |
 //! | `keys` | lets both engines read the keys of modules' types, and has them converted where they cannot |
-//! | `triggers` | which triggers start again at a switch |
 //! | `entry` | the steps that these entries share |
+//! | `triggers` | which triggers start again at a switch |
 //! | `loaded` | the instances of the active and the standby engine, and missing components |
 //! | `trial` | tries writes on the new engine |
 //! | `disagreement` | which differences between the writes of two engines matter |

@@ -155,6 +155,31 @@ fn a_rollback_deletes_only_the_keys_that_cannot_be_converted_and_only_if_that_is
     }
 }
 
+/// An engine whose trigger lets no client delete a key.
+#[allow(unreachable_pub, missing_docs, reason = "an engine is a crate of its own")]
+mod guarded {
+    use outboard_sdk::triggers::{Change, Event};
+    use outboard_sdk::{Result, Store};
+
+    outboard_sdk::engine! {
+        name: "guarded", version: "0.1.0", extends: redis_commands::ENGINE,
+        modules: [super::rich::MODULE], on_write: { "*" => forbid_deletion },
+    }
+
+    fn forbid_deletion(_: &mut Store, change: &Change) -> Result<()> {
+        if change.event == Event::Changed("del") { Err("ERR keys stay".into()) } else { Ok(()) }
+    }
+}
+
+#[test]
+fn no_trigger_can_stop_a_rollback() {
+    let mut engine = with_items(&plain::ENGINE);
+    engine.upgrade(&guarded::ENGINE);
+    continue_script(&mut engine, ".sleep 0\nSAVE b state=Gone => OK\nDEL b => (error) ERR keys stay");
+    change(&mut engine, None, &["type:item"]).expect("the loss is accepted");
+    assert_eq!(show(&mut engine, "b"), "none");
+}
+
 #[test]
 fn a_rollback_that_would_damage_a_value_is_refused_until_that_is_accepted() {
     for (new, fields, reason, word, result) in [
