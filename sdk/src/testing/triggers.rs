@@ -45,7 +45,7 @@ impl TestEngine {
             self.tables.put(trigger.table, &trigger.switch_key(), &switch.encode());
         }
         self.keep();
-        if let Some(reason) = new_sample.broken().filter(|_| !is_back) {
+        if let Some(reason) = new_sample.refusal(old_sample).filter(|_| !is_back) {
             panic!("the upgrade is refused: {reason}");
         }
     }

@@ -14,7 +14,7 @@ use super::stored::{self, Check, Progress, Queue, Stage, TABLE};
 use super::watches::{self, Watched};
 use super::{Event, deliver, keys};
 use crate::describe::line;
-use crate::error::Result;
+use crate::error::{Error, Result};
 use crate::extension::DERIVED_TABLES;
 use crate::hash::stable_hash;
 use crate::log;
@@ -22,6 +22,8 @@ use crate::store::{Moment, ReadAccess, Store, View};
 
 /// Number of keys that a watch checks at once.
 const PAGE_KEYS: u32 = 16;
+/// Number of bytes of a function's error that a message quotes.
+const ERROR_BYTES: usize = 160;
 /// What each trigger may spend on a sample, during which the cluster pauses.
 const SAMPLE: Budget = Budget { keys: 128, accesses: 2_000 };
 
@@ -79,27 +81,38 @@ pub(super) fn check(store: &mut Store<'_>, watch: &Watched, keys: &[Vec<u8>], bu
         return;
     };
     budget.spend(0, PAGE_KEYS as usize);
-    let Some(key) = keys.iter().find(|key| would_change(store, watch, key, first_table, budget)) else { return };
+    let Some(cause) = keys.iter().find_map(|key| difference(store, watch, key, first_table, budget)) else { return };
     let (name, module) = (watch.declared().name, watch.part.name());
     log::warn(&format!("the trigger {name} of {module} derives something else from a stored key, and starts again"));
-    let cause = format!("it derives something else from {}", title(watch, key));
     store.put(TABLE, &switch_key(watch), &[&switch_index.to_le_bytes(), cause.as_bytes()].concat());
     store.delete(TABLE, watch.visit_key.as_bytes());
 }
 
-fn would_change(store: &mut Store<'_>, watch: &Watched, key: &[u8], first_table: u32, budget: &mut Budget) -> bool {
+/// Says how the call for a key would differ from what the tables have.
+fn difference(
+    store: &mut Store<'_>,
+    watch: &Watched,
+    key: &[u8],
+    first_table: u32,
+    budget: &mut Budget,
+) -> Option<String> {
     let now = store.moment();
     let mut differs_at = |moment: Moment| {
         let scope = store.scope();
         let call = |store: &mut Store<'_>| call::run(store, watch, (key, Event::Existing), first_table);
         let rehearsed = observed::rehearse(&mut store.within(scope).at(moment), call);
         budget.spend(1, rehearsed.accesses);
-        rehearsed.result.is_err() || derived(rehearsed.changes).next().is_some()
+        match rehearsed.result {
+            Ok(()) => derived(rehearsed.changes)
+                .next()
+                .map(|_| format!("it derives something else from {}", title(watch, key))),
+            Err(fault) => Some(format!("it {}", failure(watch, key, &fault.into()))),
+        }
     };
     // A function of `on_change` no longer sees a key that has expired, although its rows stay until
     // the key is deleted. At the time 0, it does.
 
-    differs_at(now) && (watch.declared().is_function() || differs_at(Moment { time_ms: 0, ..now }))
+    differs_at(now).filter(|_| watch.declared().is_function() || differs_at(Moment { time_ms: 0, ..now }).is_some())
 }
 
 fn derived(changes: Option<Vec<Record>>) -> impl Iterator<Item = Record> {
@@ -108,6 +121,11 @@ fn derived(changes: Option<Vec<Record>>) -> impl Iterator<Item = Record> {
 
 fn title(watch: &Watched, key: &[u8]) -> String {
     format!("the key {} of database {}", guard::quoted(key), watch.database)
+}
+
+fn failure(watch: &Watched, key: &[u8], error: &Error) -> String {
+    let text = error.text();
+    format!("fails for {}: {}", title(watch, key), &text[..text.floor_char_boundary(ERROR_BYTES)])
 }
 
 /// HOUSEKEEPING-SAMPLE: says what each trigger derives from some keys, in the lines that
@@ -143,8 +161,16 @@ fn sample_watch(store: &mut Store<'_>, watch: &Watched, budget: &mut Budget, out
         let call = |store: &mut Store<'_>| call::run(store, watch, (&key, Event::Existing), blocks::FOR_COMPARISON);
         let rehearsed = observed::rehearse(store, call);
         budget.spend(1, rehearsed.accesses);
+        let id = stable_hash(&stored::encode(&(watch.database, watch.name.clone(), key.clone())));
         let rows = match rehearsed.result {
             Ok(()) => stable_hash(&stored::encode(&Vec::from_iter(derived(rehearsed.changes)))),
+            Err(Fault::Rejected(error)) if watch.declared().is_function() => {
+                let (name, module) = (watch.declared().name, watch.part.name());
+                let advice = "correct the function or the key";
+                let failure = failure(watch, &key, &error);
+                line(out, format_args!("fails {id:x} the trigger {name} of {module} {failure}; {advice}"));
+                0
+            }
             Err(Fault::Rejected(_)) => 0,
             Err(Fault::Broken(error)) => {
                 line(out, format_args!("broken {}", error.text().trim_start_matches("ERR ")));
@@ -152,7 +178,6 @@ fn sample_watch(store: &mut Store<'_>, watch: &Watched, budget: &mut Budget, out
                 break;
             }
         };
-        let id = stable_hash(&stored::encode(&(watch.database, watch.name.clone(), key.clone())));
         line(out, format_args!("key {id:x} {rows:x} {}", title(watch, &key)));
     }
     Ok(())

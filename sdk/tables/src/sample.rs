@@ -15,6 +15,8 @@ pub struct Sample {
     /// By the table and the key of each visit.
     triggers: BTreeMap<(u32, String), Keys>,
     broken: Option<String>,
+    /// By the id of each key for which a function fails: how it fails.
+    failures: BTreeMap<String, String>,
 }
 
 /// By the id of each key: a hash of what it derives, and its description.
@@ -49,15 +51,21 @@ impl Sample {
                         keys.insert(id.to_owned(), (hash.to_owned(), printable(title)));
                     }
                 }
+                ["fails", id, ..] => {
+                    let text = line.splitn(3, ' ').nth(2).unwrap_or_default();
+                    sample.failures.insert(id.to_owned(), printable(text));
+                }
                 _ => sample.broken = sample.broken.or_else(|| line.strip_prefix("broken ").map(printable)),
             }
         }
         sample
     }
 
-    /// Says how a trigger has broken a rule, so that its tables cannot equal a rebuild.
-    pub fn broken(&self) -> Option<&str> {
-        self.broken.as_deref()
+    /// Says why this engine could not derive its tables in place of the running one: a trigger breaks
+    /// a rule, or fails for a key for which it does not fail yet.
+    pub fn refusal(&self, running: &Sample) -> Option<&str> {
+        let mut failures = self.failures.iter().filter(|(id, _)| !running.failures.contains_key(*id));
+        self.broken.as_deref().or_else(|| failures.next().map(|(_, text)| text.as_str()))
     }
 
     /// Compares what a trigger derives in two engines that declare it alike. An engine that is too old

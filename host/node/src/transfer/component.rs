@@ -203,6 +203,9 @@ fn try_open(published: &Published, store: &ComponentStore, engine: &EngineRecord
     if plan.is_ok_and(|it| it.tables.is_automatic || it.findings.iter().any(|(name, _)| TableName(*name).is_keys())) {
         return EngineCheck::Ready;
     }
+    if published.has_keys_to_prepare(component.tables()).is_ok_and(|has_keys| has_keys) {
+        return EngineCheck::Ready;
+    }
     let mut applier =
         Applier::new(store.sandbox(), component.clone(), published.state.generation).with_limits(published.limits());
     match applier.open_now(&mut Transaction::new(published.view.clone())) {

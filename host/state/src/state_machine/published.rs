@@ -98,6 +98,13 @@ impl Published {
         Ok(ModuleReport { triggers: triggers::reports(&txn, engine, generation)?, key_forms })
     }
 
+    /// Whether an engine cannot open the tables before an upgrade has prepared the keys of its types.
+    pub fn has_keys_to_prepare(&self, new: &Description) -> Result<bool, StoreError> {
+        let Some(engine) = &self.component else { return Ok(false) };
+        let txn = Transaction::new(self.view.clone());
+        Ok(TypedKeys::of(&txn, engine, self.state.generation)?.forms().iter().any(|it| new.needs_preparation_for(it)))
+    }
+
     /// How far the triggers of the active engine have checked their tables since its switch.
     pub fn trigger_checks(&self) -> Result<Vec<TriggerCheck>, StoreError> {
         let Some(engine) = &self.component else { return Ok(Vec::new()) };

@@ -82,6 +82,12 @@ impl Description {
         all.find(|it| it.encoding == form.encoding && it.hashes.contains(&form.hash)).map(|reader| reader.shape)
     }
 
+    /// Whether the engine has the type of a form, and reads that form only after an upgrade has
+    /// prepared or converted its keys.
+    pub fn needs_preparation_for(&self, form: &KeyForm) -> bool {
+        self.readers(&form.name).is_some() && self.key_shape(form).is_none()
+    }
+
     pub(super) fn key_type_names(&self) -> BTreeSet<&str> {
         let notes = self.parts.iter().flat_map(Part::notes);
         notes.filter_map(|words| if let ["keytype", name, ..] = words[..] { Some(name) } else { None }).collect()

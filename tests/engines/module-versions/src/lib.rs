@@ -60,6 +60,8 @@ engines! { $
     skew: [totals::v1, cities::v1, points::skewed]
     old1: [totals::v1, cities::v1, points::released_v1]
     old2: [totals::v1, cities::v1, points::released_v2]
+    v001: [points::v1]
+    v009: [points::v9]
     v020: [cities::v2]
     v100: [totals::v1]
     both: [faulty::ping, faulty::pong]

@@ -115,6 +115,14 @@ fn keys_are_converted_for_a_released_engine_while_clients_write_more_of_them() {
 }
 
 #[test]
+fn an_engine_without_tables_can_reorder_the_fields_of_stored_keys() {
+    let mut app = App::start("v001");
+    app.call("PLACE home 1000 2 0");
+    app.upgrade("v009", "--strict").ok();
+    assert_eq!(app.call("POINT home"), "1000 2 0");
+}
+
+#[test]
 fn a_later_upgrade_to_the_old_engine_names_the_field_and_the_older_module() {
     let mut app = App::with_point();
     app.upgrade("v119", "").ok().assert_stderr(["modules    points 1.0.0 -> 1.1.0"]);

@@ -40,6 +40,19 @@ fn rows_that_depend_on_more_than_the_key_are_refused() {
 }
 
 #[test]
+fn an_upgrade_is_refused_if_a_function_newly_fails_for_a_stored_key() {
+    let with_bad_order = || run_script(&redis_commands::ENGINE, "HSET order:1 customer ana amount much => (integer) 2");
+    let refusal = failure(|| with_bad_order().upgrade(&plain::ENGINE));
+    assert!(refusal.contains("the trigger add of orders fails for the key 'order:1' of database 0: ERR"), "{refusal}");
+
+    let mut engine = run_script(&plain::ENGINE, ".sleep 0");
+    engine.upgrade(&redis_commands::ENGINE);
+    engine.run("HSET order:1 customer ana amount much");
+    engine.rollback();
+    engine.upgrade(&plain_again::ENGINE);
+}
+
+#[test]
 fn effects_that_a_rebuild_does_not_repeat_are_allowed() {
     let mut engine = run_script(&redis_commands::ENGINE, "HSET order:0 customer bo amount 1 => (integer) 2");
     engine.upgrade(&harmless::ENGINE);

@@ -3,7 +3,8 @@
 //!
 //! | module | job |
 //! | --- | --- |
-//! | `status`, `engines`, `changes` | the health of the cluster, its engines, and their changes |
+//! | `changes` | the changes of the engine |
+//! | `status`, `engines` | the health of the cluster, and its engines |
 //! | `triggers` | the check of derived tables after a switch |
 //! | `acl` | the Redis users, through the listeners |
 

@@ -9,7 +9,7 @@ pub(crate) fn failures(all: &[TriggerReport]) -> Vec<String> {
     let describe = |(title, watches): (String, &[TriggerReport])| {
         let failed = Some(watches.iter().map(|it| it.failed).fold(0, u64::saturating_add)).filter(|it| *it > 0)?;
         let reason = watches.iter().find_map(reason).map(|reason| format!(" ({reason})")).unwrap_or_default();
-        let advice = "the leader keeps trying; correct or delete the keys, or upgrade the module";
+        let advice = "the leader keeps trying; correct or delete the keys, or upgrade or roll back the module";
         Some(format!("{title} fails for {}{reason}; {advice}", units::plural(failed, "key")))
     };
     by_trigger(all).filter_map(describe).collect()

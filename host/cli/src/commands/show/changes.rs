@@ -1,6 +1,5 @@
 //! A change of the engine: its progress, its end, and what a rollback loses.
 
-use super::upgrade::step;
 use super::{checks, engines, modules};
 use crate::commands::decide::cluster;
 use crate::commands::decide::names::Names;
@@ -59,6 +58,11 @@ pub(super) fn amount(progress: &ConversionProgress) -> String {
 
 pub(super) fn conversion(progress: ConversionProgress) -> Value {
     json!({ "converted_records": progress.records, "records_estimate": progress.total, "percent": progress.percent() })
+}
+
+/// A line below a heading.
+pub(super) fn step(word: &str, text: &str) -> String {
+    format!("  {word:<10} {text}")
 }
 
 /// The end of a change after which the old engine runs.

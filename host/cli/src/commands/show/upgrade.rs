@@ -1,6 +1,6 @@
 //! The output of `engine upgrade`: its steps on stderr, its result, and the plan of a dry run.
 
-use super::changes::{self, heading};
+use super::changes::{self, heading, step};
 use super::{checks, engines, modules};
 use crate::commands::decide::checks::{Findings, Pending};
 use crate::commands::decide::cluster;
@@ -24,11 +24,6 @@ use std::time::Duration;
 
 /// A line of text names this many commands of each kind.
 const NAMED_MAX: usize = 12;
-
-/// A line below the heading.
-pub(super) fn step(word: &str, text: &str) -> String {
-    format!("  {word:<10} {text}")
-}
 
 /// Announces a change with what it does to modules, commands and tables.
 pub(crate) fn differences(

@@ -91,7 +91,7 @@ fn switch(entry: &mut EngineEntry<'_>, mut change: EngineChange) -> Result<Optio
     let open = |entry: &mut EngineEntry<'_>| -> Result<_, ChangeError> {
         let mut applier = entry.engines.open(entry.state, &change.to, &mut entry.batch.txn)?;
         let samples = entry.take_samples(&mut applier)?;
-        if let Some(reason) = samples.coming.broken() {
+        if let Some(reason) = samples.refusal() {
             return Err(ChangeRefusal::BrokenTrigger { reason: reason.to_owned() }.into());
         }
         Ok((applier, samples))

@@ -22,7 +22,7 @@ const SAMPLE_FUEL: u64 = FUEL_PER_SECOND / 10;
 #[derive(Default)]
 pub(super) struct Samples {
     leaving: Sample,
-    pub(super) coming: Sample,
+    coming: Sample,
 }
 
 impl Samples {
@@ -45,6 +45,11 @@ impl Samples {
             sample
         });
         Ok(Samples { leaving: leaving?, coming: coming? })
+    }
+
+    /// Why an upgrade to the engine that comes must be refused.
+    pub(super) fn refusal(&self) -> Option<&str> {
+        self.coming.refusal(&self.leaving)
     }
 }
 
