@@ -48,7 +48,7 @@
 //! commands do not wait, and nobody gets their replies.
 //!
 //! A timer stays where it was scheduled, also if a key among its arguments is renamed or deleted. To
-//! bind a timer to a key, derive it from the key with [`Output::schedule`](crate::triggers::Output::schedule).
+//! bind a timer to a key, derive it with [`Output::schedule`](crate::triggers::Output::schedule).
 //!
 //! # Limited users
 //!

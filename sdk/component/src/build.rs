@@ -8,7 +8,7 @@ use std::process::{Command, Stdio};
 use anyhow::{Context, Result, anyhow, bail, ensure};
 use serde_json::Value;
 
-use crate::{TARGET, boundary, componentize, names};
+use crate::{TARGET, boundary, componentize};
 
 /// The build profile of engines, which replaces that of their workspace. It prefers speed over
 /// size.
@@ -181,8 +181,7 @@ impl Build {
         let mut components = Vec::with_capacity(modules.len());
         for (name, path) in modules {
             let module = std::fs::read(&path).with_context(|| format!("failed to read {}", path.display()))?;
-            let component = names::make_readable(&module).and_then(|module| componentize(&module));
-            let component = component.with_context(|| format!("{name} is not an engine"))?;
+            let component = componentize(&module).with_context(|| format!("{name} is not an engine"))?;
             components.push(Built { name, component });
         }
         Ok(components)

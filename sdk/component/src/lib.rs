@@ -36,9 +36,10 @@ const COMPONENT: &[u8; 4] = &[0x0d, 0x00, 0x01, 0x00];
 pub fn componentize(module: &[u8]) -> Result<Vec<u8>> {
     ensure!(!is_component(module), "the file is already a component");
     ensure!(is_core_module(module), "the file is not a WebAssembly module");
+    let module = names::make_readable(module).context("the module is malformed")?;
     ComponentEncoder::default()
         .validate(true)
-        .module(module)
+        .module(&module)
         .context("the module does not describe its WIT world: it must be built with the Outboard SDK")?
         .encode()
         .context("the module does not match the WIT world that it describes")

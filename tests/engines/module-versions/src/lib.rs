@@ -63,6 +63,7 @@ engines! { $
     v001: [points::v1]
     v009: [points::v9]
     v020: [cities::v2]
+    v060: [towns::v6]
     v100: [totals::v1]
     both: [faulty::ping, faulty::pong]
     ping: [faulty::ping]
