@@ -152,6 +152,8 @@ impl Failure {
 
     /// The same, with the reason in place of any detail but the message of a panic.
     pub(crate) fn explained(self, detail: Option<&str>, diagnosis: Option<&Diagnosis>) -> String {
+        // That failure already says all that its reason does.
+        let diagnosis = diagnosis.filter(|_| self != Failure::OutOfFuel);
         self.with(diagnosis.filter(|it| !it.is_panic).map(|it| it.reason.as_str()).or(detail))
     }
 }

@@ -100,7 +100,7 @@ impl fmt::Display for Reason {
             Reason::Panic => f.write_str("it panicked; `outboard engine logs` has the message"),
             Reason::Instruction(trap) => explain(*trap, f),
             Reason::InvalidData(text) => write!(f, "it passed invalid data to the host: {text}"),
-            Reason::OutOfFuel => f.write_str("it needs more fuel than it was given"),
+            Reason::OutOfFuel => f.write_str("it ran out of fuel"),
             Reason::OutOfMemory(bytes_max) => write!(f, "it needs more than {} MiB of memory", bytes_max >> 20),
             Reason::TimedOut => f.write_str("it was still running when its time was up"),
         }
