@@ -65,7 +65,7 @@ fn a_failure_of_the_engine_s_own_code_has_its_reason_and_its_function() {
     let mut applier = applier(&sandbox_with(Limits { apply_fuel: 100_000_000, ..limits() }), CHAOS);
     for (line, reason, function) in [
         ("MISTAKE index secret", "it panicked", Some("chaos::mistakes::make")),
-        ("WORK 99999999999 0", "more fuel", Some("chaos::mistakes::compute")),
+        ("WORK 99999999999 0", "out of fuel", Some("chaos::mistakes::compute")),
         ("RECURSE key", "stack", Some("chaos::misbehaviour::recurse")),
         ("EAT key", "more than 32 MiB of memory", Some("eat")),
         ("WRITEMANY 100 1000000", "a command that writes 34", Some("chaos::writemany")),
