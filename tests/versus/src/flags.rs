@@ -56,6 +56,12 @@ impl Flags {
         number.with_context(|| format!("{flag} needs a whole number above 0"))
     }
 
+    /// Returns the numbers of a list with commas, which has at least one.
+    pub(crate) fn numbers(&self, flag: &str) -> Result<Vec<u64>> {
+        let numbers = self.text(flag).split(',').map(|word| word.parse::<u64>().ok().filter(|number| *number > 0));
+        numbers.collect::<Option<_>>().with_context(|| format!("{flag} needs whole numbers above 0, with commas"))
+    }
+
     /// Returns the choices that a list with commas names, in their own order.
     pub(crate) fn chosen<T: Copy>(&self, flag: &str, choices: &[(&str, T)]) -> Result<Vec<T>> {
         let names: Vec<&str> = choices.iter().map(|(name, _)| *name).collect();

@@ -1,4 +1,4 @@
-//! What many keys cost: writes, a full scan, and their removal when they expire at once.
+//! What many keys cost: a full scan, and their removal when they expire at once.
 
 use super::load::{Load, SETS, beside, percentiles};
 use super::{Settings, tables};
@@ -7,55 +7,11 @@ use crate::outboard::Cluster;
 use crate::process::POLL_INTERVAL;
 use crate::redis::protocol::Connection;
 use crate::redis::threads::Clocks;
-use crate::usage::{resident_mib, settle};
+use crate::usage::settle;
 use anyhow::{Context, Result, bail, ensure};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread::sleep;
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
-
-/// The cost of a SET by the number of keys. A node with 10,000 keys is measured in turn with one
-/// that grows, because machines drift. The costs are means over all rounds, so that they include
-/// the occasional flushes and merges.
-pub(super) fn curve(settings: &Settings) -> Result<()> {
-    const FEW: u64 = 10_000;
-    let most = settings.flags.number("--keys")?;
-    let rounds = settings.flags.number("--rounds")?;
-    let requests = settings.flags.number("--requests")?;
-    let small = settings.filled(1, "1GiB", FEW)?;
-    let large = settings.filled(1, "1GiB", FEW)?;
-    let mut present = FEW;
-    for keys in [100_000, 1_000_000, 5_000_000, 20_000_000].into_iter().filter(|keys| *keys <= most) {
-        let added = keys - present;
-        let new = Load { from_key: Some(present), ..SETS }.cost(&large, added)?.total_us() / added as f64;
-        present = keys;
-        println!("{keys} keys: {new:.1} µs for a new key, {} MiB resident", resident_mib(large.node(1))?);
-        // This displaces the new keys from the write buffers and the top level.
-        Load { keys, ..SETS }.run(large.port(1), keys.min(1_000_000))?;
-        settle(large.servers())?;
-        for pipeline in [1, 16] {
-            let nodes = [(&small, FEW), (&large, keys)];
-            let before = nodes.map(|(cluster, _)| Clocks::read(cluster.node(1)));
-            for _ in 0..rounds {
-                for (cluster, keys) in nodes {
-                    // Some systems evict unused pages even if memory is free.
-                    tables(cluster).prefetch()?;
-                    Load { clients: 50, pipeline, keys, ..SETS }.run(cluster.port(1), requests)?;
-                }
-            }
-            settle(large.servers())?;
-            let [few, many] = [0, 1].map(|side| Clocks::read_since(nodes[side].0.node(1), &before[side]));
-            let sets = (rounds * requests) as f64;
-            let cost = many.total_us() / sets;
-            let ratio = many.total_us() / few.total_us();
-            println!("  pipelines of {pipeline}: {cost:.1} µs, {ratio:.2} times the cost with {FEW} keys");
-            for (thread, work) in [("apply", "the engine and its lookups"), ("tables", "flushes and merges")] {
-                let [few, many] = [&few, &many].map(|clocks| clocks.us_of(thread) / sets);
-                println!("    {work} take {many:.1} µs instead of {few:.1} µs");
-            }
-        }
-    }
-    Ok(())
-}
 
 /// The cost of a full SCAN. The node with ten times the keys has them in files, the other one in
 /// write buffers. A third of the keys has an expiry.

@@ -46,6 +46,12 @@ impl Load<'_> {
         generator::run_counted(port, &mut clients, commands.div_ceil(self.pipeline))
     }
 
+    /// Sends commands for this long after a warm-up, and returns how many were answered in all.
+    pub(super) fn run_for(self, port: u16, length: Duration) -> Result<u64> {
+        let mut clients = Clients { load: self, sent: 0, random: Random::unseeded() };
+        Ok(generator::run(port, &mut clients, Duration::ZERO, length)?.requests * self.pipeline)
+    }
+
     /// Runs the load on n1, and returns the CPU time that this node has used meanwhile.
     pub(super) fn cost(self, cluster: &Cluster, commands: u64) -> Result<Clocks> {
         let before = Clocks::read(cluster.node(1));

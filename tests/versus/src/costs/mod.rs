@@ -4,6 +4,7 @@
 //! The second argument names one of [`MEASUREMENTS`]. `load.rs` has their clients.
 
 mod collections;
+mod curve;
 mod data;
 #[path = "../../../processes/space/documents.rs"]
 mod documents;
@@ -27,7 +28,7 @@ type Measure = fn(&Settings) -> Result<()>;
 
 /// The name of each measurement, its flags with their defaults, and its function.
 const MEASUREMENTS: [(&str, &str, Measure); 11] = [
-    ("curve", "--keys 20000000 --rounds 10 --requests 80000", keys::curve),
+    ("curve", "--keys 1000000,5000000,20000000 --memory 4GiB --pipelines 1,16 --rounds 3 --seconds 10", curve::measure),
     ("scan", "--keys 1000000 --rounds 3", keys::scan),
     ("expiry", "--keys 1000000 --nodes 1", keys::expiry),
     ("collections", "--elements 10000000 --rounds 5 --requests 20000", collections::measure),

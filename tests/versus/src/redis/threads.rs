@@ -41,7 +41,7 @@ impl Clocks {
     }
 
     /// The time of the threads whose purpose ends like this, in microseconds. `tables` thus
-    /// includes `merge-tables`.
+    /// includes `merge-tables` and `load-tables`.
     pub(crate) fn us_of(&self, purpose: &str) -> f64 {
         self.0.values().filter(|clock| clock.purpose.ends_with(purpose)).map(|clock| clock.ns as f64 / 1_000.0).sum()
     }
