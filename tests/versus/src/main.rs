@@ -18,13 +18,16 @@
 //! - `--peers` limits the other servers to `lease`, `valkey`, `kvrocks`, `raft-kv`, `redis`,
 //!   `redis-sync` or the names of builds. An unnamed build is `earlier`; `outboard` selects none.
 //! - `--valkey` adds Valkey in several variants, of which the fastest counts for each load.
-//! - `--tests set:1,get:16` selects loads and the lengths of their pipelines.
+//! - `--tests set:1,get:16` selects loads and the lengths of their pipelines. `set-3m` has 3 million
+//!   keys, and `set-1kb` values of 1 KB.
 //! - `--other-seconds` shortens the loads without a goal; 0 leaves them out.
 //! - `--publish` writes the results into the manual, under the commit or the name from `--build`.
 //!   It leaves out the build `earlier`. Every run is also saved in `runs/` beside this program.
 
 mod costs;
 mod distant;
+#[path = "../../processes/space/documents.rs"]
+mod documents;
 #[cfg(feature = "etcd")]
 mod etcd;
 mod figures;

@@ -6,8 +6,6 @@
 mod collections;
 mod curve;
 mod data;
-#[path = "../../../processes/space/documents.rs"]
-mod documents;
 mod engines;
 mod follow;
 mod keys;
@@ -15,6 +13,7 @@ mod load;
 mod replacement;
 mod soak;
 
+use crate::documents;
 use crate::files::Files;
 use crate::flags::Flags;
 use crate::outboard::{self, Cluster};

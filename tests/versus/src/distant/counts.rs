@@ -13,7 +13,7 @@ use anyhow::{Context, Result};
 use std::thread::sleep;
 use std::time::{Duration, Instant};
 
-pub(crate) const COUNTS: Benchmark = Benchmark { name: "distant-counts", sections, goals: &[] };
+pub(crate) const COUNTS: Benchmark = Benchmark { name: "distant-counts", sections, goals: &[], appendix: |_| None };
 const ROUND_TRIPS: &str = "round_trips";
 const SYNCS: &str = "syncs";
 const LONG: Duration = Duration::from_millis(20);

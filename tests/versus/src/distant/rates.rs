@@ -6,6 +6,7 @@ use crate::figures::ms;
 use crate::generator;
 use crate::pages::Section;
 use crate::redis::clients::Clients;
+use crate::redis::data::Data;
 use crate::redis::load::{GET, Load, SET};
 use crate::redis::peer::Peer;
 use crate::results::ratios::{self, Goal};
@@ -14,7 +15,7 @@ use crate::usage::settle;
 use anyhow::{Result, ensure};
 use std::time::Duration;
 
-pub(crate) const RATES: Benchmark = Benchmark { name: "distant-rates", sections, goals: &[GOAL] };
+pub(crate) const RATES: Benchmark = Benchmark { name: "distant-rates", sections, goals: &[GOAL], appendix: |_| None };
 const GOAL: Goal = Goal { load: "GET, 1 client", own: Peer::Leased, peer: Peer::Valkey, ratio_min: 0.9 };
 const DELAYS: Delays = Delays { round_trip: Duration::from_millis(1), sync: Duration::from_millis(1) };
 const CLIENTS: [usize; 3] = [1, 50, 500];
@@ -23,7 +24,7 @@ const SYNC_MS: &str = "sync_ms";
 
 pub(super) fn measure(run: &mut Run, groups: &[Group], options: &Options) -> Result<()> {
     for group in groups {
-        group.observe(Delays::default(), || group.servers.fill(group.peer))?;
+        group.observe(Delays::default(), || group.servers.fill(group.peer, Data::FewKeys))?;
     }
     for load in [SET, GET] {
         for clients in CLIENTS {

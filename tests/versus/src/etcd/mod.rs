@@ -31,7 +31,8 @@ use anyhow::Result;
 use std::path::Path;
 use std::time::Duration;
 
-pub(crate) const BENCHMARK: Benchmark = Benchmark { name: "etcd", sections: page::sections, goals: &GOALS };
+pub(crate) const BENCHMARK: Benchmark =
+    Benchmark { name: "etcd", sections: page::sections, goals: &GOALS, appendix: |_| None };
 const GOALS: [Goal; 3] = [
     Goal::new(LOADS[0].title, Peer::Etcd, 5.0),
     Goal::new(LOADS[1].title, Peer::Etcd, 5.0),

@@ -23,8 +23,13 @@ use contestant::{Contestant, Load, PageCache};
 use records::{Records, VALUE_BYTES};
 use ycsb::{MIXES, Mix, READS_ONLY};
 
-pub(crate) const BENCHMARK: Benchmark = Benchmark { name: "large", sections: page::sections, goals: &GOALS };
-const GOALS: [Goal; 2] = [Goal::new("B, evicted", Peer::Kvrocks, 0.9), Goal::new("C, evicted", Peer::Kvrocks, 0.9)];
+pub(crate) const BENCHMARK: Benchmark =
+    Benchmark { name: "large", sections: page::sections, goals: &GOALS, appendix: |_| None };
+const GOALS: [Goal; 3] = [
+    Goal::new("A, evicted", Peer::Kvrocks, 1.0),
+    Goal::new("B, evicted", Peer::Kvrocks, 1.0),
+    Goal::new("C, evicted", Peer::Kvrocks, 1.0),
+];
 /// The name under which a run records what the data set costs.
 const LOADING: &str = "loading";
 /// Valkey and raft-kv can't take part, because they have no limit on their memory.

@@ -1,9 +1,11 @@
-//! The requests of a load, for the generator. A request is encoded once and only gets new digits,
-//! because the clients share the CPUs with the servers.
+//! The requests of a load, for the generator. A request is encoded once and only gets new digits and
+//! values, because the clients share the CPUs with the servers.
 
-use super::load::{Load, NUMBER};
+use super::data::long_value;
+use super::load::{LONG_VALUE, Load, NUMBER};
 use super::peer::Peer;
 use super::protocol::{Connection, Pipeline};
+use crate::documents::VALUE_BYTES;
 use crate::generator::{Progress, Requests};
 use crate::random::Random;
 use anyhow::Result;
@@ -13,6 +15,8 @@ pub(crate) struct Clients {
     /// The offset of each number in the request.
     numbers: Vec<usize>,
     range: u64,
+    /// The offset of each long value in the request.
+    values: Vec<usize>,
     /// The wait that a client sends after the replies to its writes, instead of with the writes.
     separate_wait: Option<&'static str>,
     /// The wait of each client that is between the replies to its writes and the reply to its wait.
@@ -25,12 +29,14 @@ impl Clients {
     pub(crate) fn new(load: Load, peer: Peer, clients: usize) -> Clients {
         let wait = peer.wait().filter(|_| !load.is_get());
         let (wait, separate_wait) = if peer == Peer::ValkeySeparateWait { (None, wait) } else { (wait, None) };
-        let command = format!("{}{}", load.head, load.item.repeat(load.items));
+        let blank = "?".repeat(VALUE_BYTES);
+        let command = format!("{}{}", load.head, load.item.replace(LONG_VALUE, &blank).repeat(load.items));
         let commands = std::iter::repeat_n(command.as_str(), load.pipeline).chain(wait);
         let request = Pipeline::new(commands.map(|command| command.split(' ')));
-        let numbers = String::from_utf8_lossy(&request.bytes).match_indices(NUMBER).map(|(at, _)| at).collect();
+        let text = String::from_utf8_lossy(&request.bytes);
+        let [numbers, values] = [NUMBER, &blank].map(|part| text.match_indices(part).map(|(at, _)| at).collect());
         let random = Random::unseeded();
-        Clients { request, numbers, range: load.range, separate_wait, waits: vec![None; clients], random }
+        Clients { request, numbers, range: load.range, values, separate_wait, waits: vec![None; clients], random }
     }
 
     fn next_request(&mut self) -> &Pipeline {
@@ -40,6 +46,9 @@ impl Clients {
                 *digit = b'0' + (number % 10) as u8;
                 number /= 10;
             }
+        }
+        for &offset in &self.values {
+            self.request.bytes[offset..][..VALUE_BYTES].copy_from_slice(long_value(&mut self.random).as_bytes());
         }
         &self.request
     }
@@ -65,16 +74,26 @@ impl Requests for Clients {
 
 #[cfg(test)]
 mod tests {
-    use super::super::load::{LOADS, PIPELINED_SET};
+    use super::super::load::{LOADS, PIPELINED_LONG_SET, PIPELINED_SET};
     use super::*;
+    use std::collections::BTreeSet;
 
     #[test]
     fn every_number_is_filled_in_and_only_writes_wait() {
         for load in LOADS.into_iter().filter(|load| load.suits(Peer::Valkey)) {
             let request = Clients::new(load, Peer::Valkey, 1).next_request().bytes.escape_ascii().to_string();
-            assert!(!request.contains('#'), "{request}");
+            assert!(!request.contains(['#', '?', '<']), "{request}");
             assert_eq!(request.matches("WAITAOF").count(), usize::from(!load.is_get()), "{request}");
         }
+    }
+
+    #[test]
+    fn long_values_differ_between_commands_and_requests() {
+        let mut clients = Clients::new(PIPELINED_LONG_SET, Peer::Outboard, 1);
+        clients.random = Random::default();
+        let requests = [(); 2].map(|()| String::from_utf8_lossy(&clients.next_request().bytes).into_owned()).concat();
+        let values: BTreeSet<&str> = requests.lines().filter(|line| line.len() == VALUE_BYTES).collect();
+        assert_eq!(values.len(), 2 * PIPELINED_LONG_SET.pipeline);
     }
 
     #[test]

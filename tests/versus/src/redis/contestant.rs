@@ -1,12 +1,12 @@
 //! Measures loads on a running server.
 
+use super::CLIENTS;
 use super::bullmq::Bullmq;
 use super::clients::Clients;
 use super::load::{BULLMQ, HSET, LPUSH, Load, NUMBER, RPOP, ZADD};
 use super::peer::{Peer, Servers};
 use super::protocol::Connection;
 use super::threads::Clocks;
-use super::{CLIENTS, KEYS};
 use crate::generator::{self, Speed};
 use crate::results::{CPU_US, Figures, RATE, figures};
 use crate::usage::{Meter, settle};
@@ -31,7 +31,7 @@ pub(super) struct Contestant<'a> {
 
 impl<'a> Contestant<'a> {
     pub(super) fn new(peer: Peer, servers: Servers, bullmq: Option<&'a Bullmq>) -> Contestant<'a> {
-        Contestant { peer, servers, bullmq, jobs_per_second: 0.0, list_length: KEYS }
+        Contestant { peer, servers, bullmq, jobs_per_second: 0.0, list_length: RPOP.range }
     }
 
     /// Makes the first round of a load like the later rounds.

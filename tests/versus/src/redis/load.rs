@@ -1,10 +1,12 @@
-//! The loads: the commands of redis-benchmark's tests, and BullMQ.
+//! The loads: the commands of redis-benchmark's tests, BullMQ, and SETs on more data.
 
-use super::KEYS;
+use super::data::Data;
 use super::peer::Peer;
 
 /// Stands for a random number with as many digits.
 pub(super) const NUMBER: &str = "############";
+/// Stands for a value of 1 KB.
+pub(super) const LONG_VALUE: &str = "<value>";
 
 #[derive(Copy, Clone, Eq, PartialEq, Debug)]
 pub(crate) struct Load {
@@ -18,10 +20,12 @@ pub(crate) struct Load {
     pub(super) pipeline: usize,
     /// Number of values that [`NUMBER`] can have.
     pub(super) range: u64,
+    /// What the servers have before the load.
+    pub(super) data: Data,
 }
 
 const fn load(title: &'static str, head: &'static str, item: &'static str) -> Load {
-    Load { title, head, item, items: 1, pipeline: 1, range: KEYS }
+    Load { title, head, item, items: 1, pipeline: 1, range: Data::FewKeys.keys(), data: Data::FewKeys }
 }
 
 pub(crate) const SET: Load = load("SET", "SET", " key:############ VXK");
@@ -37,10 +41,14 @@ const SADD: Load = Load { range: i32::MAX as u64, ..load("SADD", "SADD myset", "
 pub(super) const ZADD: Load = load("ZADD", "ZADD myzset", " ############ element:############");
 /// It has a client of its own.
 pub(super) const BULLMQ: Load = load("BullMQ", "", "");
+pub(super) const SET_OF_MANY: Load = SET.on(Data::ManyKeys, "SET, 3 million keys");
+pub(super) const PIPELINED_SET_OF_MANY: Load = PIPELINED_SET.on(Data::ManyKeys, "SET -P 16, 3 million keys");
+pub(super) const PIPELINED_LONG_SET: Load =
+    Load { item: " key:############ <value>", ..PIPELINED_SET.on(Data::LongValues, "SET -P 16, 1 KB") };
 
 /// The loads that add no keys come first, so that they meet the same data as in `distant`. Those
-/// whose data grows with the speed of the server come last.
-pub(super) const LOADS: [Load; 12] = [
+/// whose data grows with the speed of the server are the last of their data set.
+pub(super) const LOADS: [Load; 15] = [
     SET,
     GET,
     PIPELINED_SET,
@@ -53,13 +61,23 @@ pub(super) const LOADS: [Load; 12] = [
     LPUSH,
     RPOP,
     SADD,
+    SET_OF_MANY,
+    PIPELINED_SET_OF_MANY,
+    PIPELINED_LONG_SET,
 ];
 
 impl Load {
+    /// The same commands for all keys of another data set.
+    const fn on(self, data: Data, title: &'static str) -> Load {
+        Load { title, range: data.keys(), data, ..self }
+    }
+
     /// The name that chooses only this load in `--tests`.
     pub(super) fn name(self) -> String {
-        let name = if self.is_set_or_get() { format!("{}:{}", self.head, self.pipeline) } else { self.title.into() };
-        name.to_lowercase()
+        if !self.is_set_or_get() {
+            return self.title.to_lowercase();
+        }
+        format!("{}{}:{}", self.head.to_lowercase(), self.data.suffix(), self.pipeline)
     }
 
     /// Whether a word of `--tests` chooses this load. A test includes its pipelined load.
@@ -70,6 +88,8 @@ impl Load {
     /// Whether a server takes part in this load.
     pub(crate) fn suits(self, peer: Peer) -> bool {
         match peer {
+            // These are left out where each further server takes long to fill.
+            Peer::ValkeyThreaded | Peer::RaftKv | Peer::Redis if self.data != Data::FewKeys => false,
             Peer::Outboard | Peer::OtherBuild(_) | Peer::RedisSynced => true,
             Peer::Leased => self.is_get(),
             // BullMQ does not wait for replicas.

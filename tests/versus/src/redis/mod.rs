@@ -1,14 +1,15 @@
 //! Benchmarks three Outboard nodes against other servers of the Redis protocol. While one server is
 //! measured, the others are idle.
 //!
-//! `lineup.rs` chooses the servers and `peer.rs` starts them. `load.rs` lists the loads,
-//! `clients.rs` sends them, and `contestant.rs` measures a turn. `threads.rs` divides the CPU time,
-//! and `goals.rs` has the ratios to reach. `page.rs` makes the tables and `picture.rs` the picture.
-//! `modules/` is the benchmark of JSON and search.
+//! `lineup.rs` chooses the servers and `peer.rs` starts them. `load.rs` lists the loads, and
+//! `data.rs` what is written before them. `clients.rs` sends a load, and `contestant.rs` measures a
+//! turn. `threads.rs` divides the CPU time, and `goals.rs` has the ratios to reach. `page.rs` makes
+//! the tables and `picture.rs` the picture. `modules/` is the benchmark of JSON and search.
 
 mod bullmq;
 pub(crate) mod clients;
 mod contestant;
+pub(crate) mod data;
 mod goals;
 pub(crate) mod lineup;
 pub(crate) mod load;
@@ -21,19 +22,22 @@ pub(crate) mod threads;
 
 use crate::flags::Flags;
 use crate::process;
-use crate::results::{Benchmark, Options};
+use crate::results::{Benchmark, Options, Run};
 use crate::site::Local;
 use anyhow::{Context, Result, bail};
 use bullmq::Bullmq;
 use contestant::Contestant;
-use goals::GOALS;
+use goals::{GOALS, has_goal};
 use load::{BULLMQ, LOADS, Load};
 use peer::Peer;
-use std::time::Duration;
+use std::collections::BTreeMap;
+use std::path::PathBuf;
+use std::time::{Duration, Instant};
 
-pub(crate) const BENCHMARK: Benchmark = Benchmark { name: "redis", sections: page::sections, goals: &GOALS };
-/// Number of keys. All of them are written before the first load.
-const KEYS: u64 = 100_000;
+pub(crate) const BENCHMARK: Benchmark =
+    Benchmark { name: "redis", sections: page::sections, goals: &GOALS, appendix: goals::cpu_table };
+/// The memory of each node of Outboard. Every data set fits into it.
+const MEMORY: &str = "4GiB";
 const CLIENTS: usize = 50;
 const USAGE: &str = "--tests <set,get:16,…> --other-seconds <number> --valkey <dir> --raft-kv <path>";
 
@@ -46,21 +50,41 @@ pub(crate) fn compare(args: impl Iterator<Item = String>) -> Result<()> {
     let programs = lineup::programs(&flags, &implied)?;
     let mut run = options.new_run(&BENCHMARK, &format!("redis {} {}", arguments.flags(), lineup::flags(&programs)))?;
     run.set_fact("other_seconds", arguments.other_length.unwrap_or(options.length).as_secs());
+    let loads: Vec<Load> = loads.iter().copied().filter(|load| !arguments.length(*load).is_zero()).collect();
+    let mut health = Ok(());
+    for loads in loads.chunk_by(|one, other| one.data == other.data) {
+        health = health.and(measure(&mut run, &arguments, &programs, loads)?);
+    }
+    BENCHMARK.finish(run, options, || health)
+}
+
+/// Measures loads of one data set on new servers, so that no other data set affects them. The inner
+/// result says whether the servers are still sound, which decides only about publishing.
+fn measure(
+    run: &mut Run,
+    arguments: &Arguments,
+    programs: &BTreeMap<Peer, PathBuf>,
+    loads: &[Load],
+) -> Result<Result<()>> {
     let folder = process::folder()?;
     let bullmq = loads.contains(&BULLMQ).then(|| Bullmq::install(&folder.path().join("bullmq"))).transpose()?;
     let mut contestants = Vec::new();
-    for (index, (peer, program)) in programs.into_iter().enumerate() {
-        let servers = peer.start(&program, &folder.path().join(index.to_string()), &Local)?;
-        servers.fill(peer)?;
+    let programs = programs.iter().filter(|(peer, _)| loads.iter().any(|load| load.suits(**peer)));
+    for (index, (&peer, program)) in programs.enumerate() {
+        let flags = if peer.is_outboard() { vec!["--memory".to_owned(), MEMORY.to_owned()] } else { Vec::new() };
+        let servers = peer.start_with(program, &folder.path().join(index.to_string()), &Local, &flags)?;
+        let began = Instant::now();
+        servers.fill(peer, loads[0].data)?;
+        eprintln!("filled {} with {} keys in {:.0?}", peer.title(), loads[0].data.keys(), began.elapsed());
         contestants.push(Contestant::new(peer, servers, bullmq.as_ref()));
     }
-    for &load in loads.iter().filter(|load| !arguments.length(**load).is_zero()) {
+    for &load in loads {
         let mut servers: Vec<_> = contestants.iter_mut().filter(|it| load.suits(it.peer)).collect();
         servers.iter_mut().try_for_each(|it| it.prepare(load))?;
         let servers = servers.into_iter().map(|it| (it.peer, it));
-        run.alternate(load.title, options.rounds, servers, |it| it.take_turn(load, arguments.length(load)))?;
+        run.alternate(load.title, arguments.options.rounds, servers, |it| it.take_turn(load, arguments.length(load)))?;
     }
-    BENCHMARK.finish(run, options, || contestants.iter().try_for_each(|it| it.servers.check(it.peer)))
+    Ok(contestants.iter().try_for_each(|it| it.servers.check(it.peer)))
 }
 
 /// Command-line arguments.
@@ -82,7 +106,7 @@ impl Arguments {
     }
 
     fn length(&self, load: Load) -> Duration {
-        self.other_length.filter(|_| GOALS.iter().all(|goal| goal.load != load.title)).unwrap_or(self.options.length)
+        self.other_length.filter(|_| !has_goal(load.title)).unwrap_or(self.options.length)
     }
 
     /// The flags that repeat the run, except for those of the lineup.

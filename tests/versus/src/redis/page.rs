@@ -1,6 +1,6 @@
 //! Makes the tables and the picture of the manual's `speed.md`, and the table of the README.
 
-use super::goals::GOALS;
+use super::goals::has_goal;
 use super::load::{BULLMQ, GET, Load, PIPELINED_SET, SET};
 use super::peer::Peer;
 use super::{picture, threads};
@@ -30,7 +30,7 @@ pub(super) fn sections(run: &Run) -> Vec<Section> {
 
 fn shorter_rounds(run: &Run) -> String {
     let mut loads = run.loads(RATE);
-    loads.retain(|load| GOALS.iter().all(|goal| goal.load != *load));
+    loads.retain(|load| !has_goal(load));
     if loads.is_empty() || run.fact("other_seconds") == run.fact("seconds") {
         return String::new();
     }
@@ -44,7 +44,7 @@ fn busiest_threads(run: &Run) -> String {
         let (purpose, us) = threads::busiest(run.series(load, peer)?)?;
         Some(if peer == Peer::Outboard { format!("{} (`{purpose}`)", decimal(us)) } else { decimal(us) })
     };
-    let rows = run.loads(RATE).into_iter().filter(|load| GOALS.iter().any(|goal| goal.load == *load)).map(|load| {
+    let rows = run.loads(RATE).into_iter().filter(|load| has_goal(load)).map(|load| {
         [load.to_owned()].into_iter().chain(peers.iter().map(|peer| cell(load, *peer).unwrap_or_default())).collect()
     });
     markdown(&["busiest thread, µs"].into_iter().chain(peers.iter().map(|peer| peer.title())).collect::<Vec<_>>(), rows)

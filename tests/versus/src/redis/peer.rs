@@ -1,9 +1,10 @@
 //! The servers that take part, their guarantees, and how each is started.
 
-use super::KEYS;
+use super::data::Data;
 use super::protocol::{Connection, PROBE, await_reply, await_set, words};
 use crate::outboard::{Cluster, NODES};
 use crate::process::{Server, free_ports, output};
+use crate::random::Random;
 use crate::site::Site;
 use crate::usage::settle;
 use anyhow::{Context, Result, bail, ensure};
@@ -75,12 +76,13 @@ impl Servers {
         &cluster.servers()[index.expect("the port belongs to a node")]
     }
 
-    /// Writes a value to every key of the benchmark, and waits until the server is idle.
-    pub(crate) fn fill(&self, peer: Peer) -> Result<()> {
+    /// Writes a value to every key of a data set, and waits until the server is idle.
+    pub(crate) fn fill(&self, peer: Peer, data: Data) -> Result<()> {
         let mut connection = Connection::open(self.port)?;
-        for first in (0..KEYS).step_by(FILL_PIPELINE as usize) {
-            // The key format of redis-benchmark.
-            let pairs = (first..KEYS.min(first + FILL_PIPELINE)).map(|key| format!(" key:{key:012} VXK"));
+        let (keys, mut random) = (data.keys(), Random::unseeded());
+        for first in (0..keys).step_by(FILL_PIPELINE as usize) {
+            let pair = |key: u64| format!(" key:{key:012} {}", data.value(&mut random));
+            let pairs = (first..keys.min(first + FILL_PIPELINE)).map(pair);
             let commands: Vec<Vec<String>> = match peer {
                 // It would sync each SET of a pipeline.
                 Peer::Kvrocks => vec![words(&format!("MSET{}", pairs.collect::<String>()))],

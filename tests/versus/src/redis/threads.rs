@@ -50,7 +50,7 @@ impl Clocks {
     pub(super) fn per_request(&self, requests: u64) -> Figures {
         let mut times = Figures::new();
         for clock in self.0.values() {
-            let us = times.entry(format!("{PREFIX}{}", clock.purpose)).or_default();
+            let us = times.entry(figure(&clock.purpose)).or_default();
             *us = us.max(clock.ns as f64 / 1_000.0 / requests as f64);
         }
         let busiest_us = times.values().copied().fold(0.0, f64::max);
@@ -65,6 +65,11 @@ impl Clock {
         let ns = read_to_string(task.join("schedstat")).ok()?.split(' ').next()?.parse().ok()?;
         Some(Clock { purpose: purpose(name.trim()).to_owned(), ns })
     }
+}
+
+/// The name of the figure with the time of a thread.
+pub(super) fn figure(purpose: &str) -> String {
+    format!("{PREFIX}{purpose}")
 }
 
 /// Returns the purpose and the median time of the busiest thread that works in every round.

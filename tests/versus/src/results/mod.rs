@@ -23,6 +23,8 @@ pub(crate) struct Benchmark {
     /// Makes its parts of the pages.
     pub(crate) sections: fn(&Run) -> Vec<Section>,
     pub(crate) goals: &'static [Goal],
+    /// Makes a further table, which is printed but never published.
+    pub(crate) appendix: fn(&Run) -> Option<String>,
 }
 
 const BENCHMARKS: &[Benchmark] = &[
@@ -47,7 +49,7 @@ impl Benchmark {
         let sections = (self.sections)(&run.without(Peer::UNNAMED));
         let tables = sections.into_iter().filter(|section| section.mark.is_some()).map(|section| section.text);
         let tables = tables.chain(ratios::builds_table(run)).chain(ratios::goals_table(run, self.goals));
-        tables.collect::<Vec<_>>().join("\n\n")
+        tables.chain((self.appendix)(run)).collect::<Vec<_>>().join("\n\n")
     }
 
     /// The pages describe today's product, so they leave out an earlier build.

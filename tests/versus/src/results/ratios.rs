@@ -25,7 +25,7 @@ impl Spread {
     }
 
     /// Divides a figure of one server by that of another server in the same round.
-    fn between(one: &Series, other: &Series, figure: &str) -> Option<Spread> {
+    pub(crate) fn between(one: &Series, other: &Series, figure: &str) -> Option<Spread> {
         let rounds = one.rounds.iter().zip(&other.rounds);
         Spread::new(rounds.filter_map(|(one, other)| Some(one.get(figure)? / other.get(figure)?)).collect())
     }

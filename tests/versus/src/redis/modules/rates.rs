@@ -3,6 +3,7 @@
 use super::{Bench, queries, table, words};
 use crate::process::{Server, output};
 use crate::redis::CLIENTS;
+use crate::redis::data::Data;
 use crate::redis::peer::{Peer, Servers};
 use crate::redis::protocol::Connection;
 use crate::site::Local;
@@ -40,7 +41,7 @@ pub(super) fn json(bench: &Bench) -> Result<String> {
 pub(super) fn set(bench: &Bench) -> Result<String> {
     let sides = [bench.start("modules", &bench.engine)?, bench.start("plain", "redis")?];
     Connection::open(sides[0].port)?.call(&[words(queries::CREATE)])?;
-    sides.iter().try_for_each(|servers| servers.fill(Peer::Outboard))?;
+    sides.iter().try_for_each(|servers| servers.fill(Peer::Outboard, Data::FewKeys))?;
     let mut rows = Vec::new();
     for (name, pipeline) in [("SET", 1), ("SET in pipelines of 16", 16)] {
         let set = |side: usize| measure(bench, &sides[side], pipeline, "SET key:__rand_int__ VXK", None);
