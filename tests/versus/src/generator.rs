@@ -38,6 +38,7 @@ pub(crate) struct Speed {
     pub(crate) per_second: f64,
     pub(crate) p50_ms: f64,
     pub(crate) p99_ms: f64,
+    pub(crate) p999_ms: f64,
     /// Number of complete requests, including those of the warm-up.
     pub(crate) requests: u64,
 }
@@ -136,7 +137,7 @@ fn drive<T>(
 
 fn speed(mut latencies: Vec<Duration>, elapsed: Duration, requests: u64) -> Speed {
     latencies.sort_unstable();
-    let percentile = |percent: usize| ms(latencies[(latencies.len() * percent).div_ceil(100) - 1]);
+    let percentile = |per_mille: usize| ms(latencies[(latencies.len() * per_mille).div_ceil(1_000) - 1]);
     let per_second = latencies.len() as f64 / elapsed.as_secs_f64();
-    Speed { per_second, p50_ms: percentile(50), p99_ms: percentile(99), requests }
+    Speed { per_second, p50_ms: percentile(500), p99_ms: percentile(990), p999_ms: percentile(999), requests }
 }

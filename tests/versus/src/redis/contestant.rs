@@ -8,7 +8,7 @@ use super::peer::{Peer, Servers};
 use super::protocol::Connection;
 use super::threads::Clocks;
 use crate::generator::{self, Speed};
-use crate::results::{CPU_US, Figures, RATE, figures};
+use crate::results::{CPU_US, Figures, P999_MS, RATE, figures};
 use crate::usage::{Meter, settle};
 use anyhow::Result;
 use std::time::Duration;
@@ -81,12 +81,17 @@ impl<'a> Contestant<'a> {
     }
 
     /// The rate counts the commands of a pipeline, but not its wait. A latency is for all of them.
+    /// Only writes get p99.9, which shows the pauses for flushes and merges.
     fn run_commands(&self, load: Load, length: Duration) -> Result<Figures> {
         self.with_cpu_time(|| {
             let mut clients = Clients::new(load, self.peer, CLIENTS);
             let speed = generator::run(self.servers.port, &mut clients, Duration::ZERO, length)?;
             let per_second = speed.per_second * load.pipeline as f64;
-            Ok((Speed { per_second, ..speed }.figures(), speed.requests * load.pipeline as u64))
+            let mut turn = Speed { per_second, ..speed }.figures();
+            if !load.is_get() {
+                turn.insert(P999_MS.to_owned(), speed.p999_ms);
+            }
+            Ok((turn, speed.requests * load.pipeline as u64))
         })
     }
 

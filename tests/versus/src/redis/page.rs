@@ -7,7 +7,7 @@ use super::{picture, threads};
 use crate::figures::{decimal, markdown};
 use crate::pages::Section;
 use crate::results::ratios::{self, Spread};
-use crate::results::{CPU_US, RATE, Run};
+use crate::results::{CPU_US, P999_MS, RATE, Run};
 
 const PAGE: &str = "host/docs/reference/speed.md";
 /// The ratios of the README. They are fixed, so that it shows them whether they are good or bad.
@@ -19,7 +19,9 @@ const HEADLINES: [(Load, &str, Peer, &str); 4] = [
 ];
 
 pub(super) fn sections(run: &Run) -> Vec<Section> {
-    let table = ratios::table(run, &[("per second", RATE), ("CPU time, µs", CPU_US)], Peer::Valkey);
+    let mut columns = vec![("per second", RATE), ("CPU time, µs", CPU_US), ("p99.9, ms", P999_MS)];
+    columns.retain(|(_, figure)| !run.loads(figure).is_empty());
+    let table = ratios::table(run, &columns, Peer::Valkey);
     vec![
         Section::marked(PAGE, "results", format!("{table}{}\n\n{}", shorter_rounds(run), run.origin())),
         Section::marked(PAGE, "threads", busiest_threads(run) + "\n"),

@@ -9,7 +9,7 @@ pub(crate) mod ratios;
 mod run;
 
 pub(crate) use options::Options;
-pub(crate) use run::{CPU_US, Figures, P50_MS, P99_MS, RATE, Run, Series, figures};
+pub(crate) use run::{CPU_US, Figures, P50_MS, P99_MS, P999_MS, RATE, Run, Series, figures};
 
 use crate::pages::{Section, file, read, write};
 use crate::redis::peer::Peer;

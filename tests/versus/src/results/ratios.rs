@@ -58,13 +58,18 @@ impl Goal {
 
 /// The main table of a benchmark, and its legend. A row has the ratios of one load, and then the
 /// `columns`: each is a head and a figure, whose median it shows for Outboard and for `beside`.
+/// A cell is empty if Outboard lacks the figure for that load.
 pub(crate) fn table(run: &Run, columns: &[(&str, &str)], beside: Peer) -> String {
     let (owns, peers): (Vec<_>, Vec<_>) = run.peers().filter(|it| it.plain() == *it).partition(|it| it.is_outboard());
     let row = |load: &str, own: Peer| {
         let sides = [Some(run.series(load, own)?), run.fastest(load, beside)];
         let ratios = peers.iter().map(|peer| ratio_cell(run, load, own, *peer).unwrap_or_default());
         let medians = columns.iter().map(|(_, figure)| {
-            sides.iter().flatten().map(|side| decimal(side.median(figure))).collect::<Vec<_>>().join(" / ")
+            let medians: Vec<f64> = sides.iter().flatten().map(|side| side.median(figure)).collect();
+            if medians[0].is_nan() {
+                return String::new();
+            }
+            medians.into_iter().map(decimal).collect::<Vec<_>>().join(" / ")
         });
         Some([row_title(load, own)].into_iter().chain(ratios).chain(medians).collect())
     };
@@ -136,7 +141,7 @@ fn unless_empty(head: &[&str], rows: Vec<Vec<String>>) -> Option<String> {
 
 #[cfg(test)]
 mod tests {
-    use super::super::figures;
+    use super::super::{P999_MS, figures};
     use super::*;
 
     fn run(series: &[(&str, Peer, [u32; 3])]) -> Run {
@@ -152,6 +157,16 @@ mod tests {
         let run = run(&[("SET", Peer::Outboard, [100, 200, 900]), ("SET", Peer::UNNAMED, [50, 400, 300])]);
         let table = builds_table(&run).expect("another build has run");
         assert!(table.contains("| SET | earlier | **2.00** (0.50–3.00) |"), "{table}");
+    }
+
+    #[test]
+    fn a_load_without_a_figure_has_an_empty_cell() {
+        let mut run = run(&[("GET", Peer::Outboard, [100; 3]), ("GET", Peer::Valkey, [200; 3])]);
+        run.record("SET", Peer::Outboard, figures([(RATE, 100.0), (P999_MS, 8.0)]));
+        run.record("SET", Peer::Valkey, figures([(RATE, 100.0), (P999_MS, 4.0)]));
+        let table = table(&run, &[("p99.9, ms", P999_MS)], Peer::Valkey);
+        let rows = "| GET | **0.50** (0.50–0.50) |  |\n| SET | **1.00** (1.00–1.00) | 8.00 / 4.00 |\n";
+        assert!(table.contains(rows), "{table}");
     }
 
     #[test]

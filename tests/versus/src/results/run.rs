@@ -11,6 +11,7 @@ use std::path::PathBuf;
 pub(crate) const RATE: &str = "per_second";
 pub(crate) const P50_MS: &str = "p50_ms";
 pub(crate) const P99_MS: &str = "p99_ms";
+pub(crate) const P999_MS: &str = "p999_ms";
 /// The CPU time of all processes of a server for one request.
 pub(crate) const CPU_US: &str = "cpu_us";
 
