@@ -2,16 +2,16 @@
 //! `FLUSHALL`. With the default size, the disk needs 16 GiB.
 
 use super::load::{Load, SETS};
-use super::{Settings, documents, serves, tables};
-use crate::outboard::Cluster;
-use crate::process::{Server, output, wait_for};
+use super::restart::start_and_write;
+use super::{Settings, documents, tables};
+use crate::process::{Server, wait_for};
 use crate::random::Random;
 use crate::redis::protocol::Connection;
 use crate::redis::threads::Clocks;
 use crate::usage::{peak_mib, settle};
 use anyhow::Result;
 use rustix::process::Signal;
-use std::time::{Duration, Instant};
+use std::time::Instant;
 
 pub(super) const DOCUMENTS_PER_MB: u64 = 1_000_000 / documents::VALUE_BYTES as u64;
 
@@ -43,7 +43,8 @@ pub(super) fn cost(settings: &Settings) -> Result<()> {
 
         // The node is killed with full write buffers.
         load.run(cluster.port(1), keys.min(100_000))?;
-        println!("  first write {:.1?} after kill -9", crash(&mut cluster)?);
+        cluster.stop_node(1, Signal::KILL)?;
+        println!("  first write {:.1?} after kill -9", start_and_write(&mut cluster)?);
 
         let full = tables(&cluster).bytes();
         let began = Instant::now();
@@ -52,34 +53,6 @@ pub(super) fn cost(settings: &Settings) -> Result<()> {
         println!("  99 % of the space is free {:.1?} after FLUSHALL", began.elapsed());
     }
     Ok(())
-}
-
-/// The time from `kill -9` of a busy node until it answers again. Each round has more writes than
-/// the last, and `redb` gets a tenth of them.
-pub(super) fn restart(settings: &Settings) -> Result<()> {
-    let requests = settings.flags.number("--requests")?;
-    for (engine, requests) in [("kv", requests), ("redb", requests.div_ceil(10))] {
-        let mut cluster = Cluster::start_local(&settings.program, 1, &["--engine", engine])?;
-        wait_for("the node to serve", || Ok(serves(cluster.port(1))))?;
-        let mut times = Vec::new();
-        for round in 1..=settings.flags.number("--rounds")? {
-            SETS.run(cluster.port(1), round * requests)?;
-            times.push(crash(&mut cluster)?);
-        }
-        println!("{engine}: {times:.1?}");
-    }
-    Ok(())
-}
-
-/// Kills the only node, and returns the time from its start to the first write.
-fn crash(cluster: &mut Cluster) -> Result<Duration> {
-    cluster.stop_node(1, Signal::KILL)?;
-    let began = Instant::now();
-    cluster.start_node(1)?;
-    wait_for("a write", || Ok(output(cluster.admin().args(["put", "key", "value"])).is_ok()))?;
-    let time = began.elapsed();
-    wait_for("the node to serve", || Ok(serves(cluster.port(1))))?;
-    Ok(time)
 }
 
 /// Returns how much the threads of a process have written to disks, in bytes.

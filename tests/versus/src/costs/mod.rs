@@ -11,6 +11,7 @@ mod follow;
 mod keys;
 mod load;
 mod replacement;
+mod restart;
 mod soak;
 
 use crate::documents;
@@ -32,7 +33,11 @@ const MEASUREMENTS: [(&str, &str, Measure); 11] = [
     ("expiry", "--keys 1000000 --nodes 1", keys::expiry),
     ("collections", "--elements 10000000 --rounds 5 --requests 20000", collections::measure),
     ("data", "--megabytes 3000 --memory 512MiB,4GiB", data::cost),
-    ("restart", "--rounds 5 --requests 100000", data::restart),
+    (
+        "restart",
+        "--keys 5000000 --memory 4GiB --engine redis --stops kill,term --rounds 5 --seconds 60",
+        restart::measure,
+    ),
     ("replacement", "--megabytes 1000,10000 --rounds 3 --writes new", replacement::measure),
     ("follow", "--megabytes 2000 --nodes 1 --rate 10000 --seconds 60 --redis redis-server", follow::measure),
     ("conversions", "--keys 1000000 --nodes 3 --rounds 3 --engine redis", engines::conversions),
