@@ -9,7 +9,7 @@
 //! | `search` | vectors beside pgvector, and changes of indexed text | `measurements.md`, `search/` |
 //! | `distant` | the same servers with a slower network and disk | `latency.md`, `distant/` |
 //! | `large` | Kvrocks, with more data than memory | `large-data.md`, `large/` |
-//! | `costs` | Outboard alone: much data, restarts and changes | `measurements.md`, `costs/` |
+//! | `costs` | Outboard alone: much data, pauses, restarts, changes | `measurements.md`, `costs/` |
 //! | a flag, or none | etcd | `etcd/` |
 //!
 //! An unknown flag prints the flags of a benchmark. These need an explanation:
@@ -18,8 +18,8 @@
 //! - `--peers` limits the other servers to `lease`, `valkey`, `kvrocks`, `raft-kv`, `redis`,
 //!   `redis-sync` or the names of builds. An unnamed build is `earlier`; `outboard` selects none.
 //! - `--valkey` adds Valkey in several variants, of which the fastest counts for each load.
-//! - `--tests set:1,get:16` selects loads and the lengths of their pipelines. `set-3m` has 3 million
-//!   keys, and `set-1kb` values of 1 KB.
+//! - `--tests set:1,get:16` selects loads and the lengths of their pipelines. `set-3m` has
+//!   3 million keys, and `set-1kb` values of 1 KB.
 //! - `--other-seconds` shortens the loads without a goal; 0 leaves them out.
 //! - `--publish` writes the results into the manual, under the commit or the name from `--build`.
 //!   It leaves out the build `earlier`. Every run is also saved in `runs/` beside this program.

@@ -13,6 +13,7 @@ mod load;
 mod replacement;
 mod restart;
 mod soak;
+mod stalls;
 
 use crate::documents;
 use crate::files::Files;
@@ -27,7 +28,7 @@ use std::path::PathBuf;
 type Measure = fn(&Settings) -> Result<()>;
 
 /// The name of each measurement, its flags with their defaults, and its function.
-const MEASUREMENTS: [(&str, &str, Measure); 11] = [
+const MEASUREMENTS: [(&str, &str, Measure); 12] = [
     ("curve", "--keys 1000000,5000000,20000000 --memory 4GiB --pipelines 1,16 --rounds 3 --seconds 10", curve::measure),
     ("scan", "--keys 1000000 --rounds 3", keys::scan),
     ("expiry", "--keys 1000000 --nodes 1", keys::expiry),
@@ -37,6 +38,11 @@ const MEASUREMENTS: [(&str, &str, Measure); 11] = [
         "restart",
         "--keys 5000000 --memory 4GiB --engine redis --stops kill,term --rounds 5 --seconds 60",
         restart::measure,
+    ),
+    (
+        "stalls",
+        "--sizes 200000,2000000 --memory 4GiB --cases del,scan,randomkey,expiry,hscan,hgetall,flushall",
+        stalls::measure,
     ),
     ("replacement", "--megabytes 1000,10000 --rounds 3 --writes new", replacement::measure),
     ("follow", "--megabytes 2000 --nodes 1 --rate 10000 --seconds 60 --redis redis-server", follow::measure),

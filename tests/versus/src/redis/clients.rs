@@ -1,5 +1,5 @@
-//! The requests of a load, for the generator. A request is encoded once and only gets new digits and
-//! values, because the clients share the CPUs with the servers.
+//! The requests of a load, for the generator. A request is encoded once and only gets new digits
+//! and values, because the clients share the CPUs with the servers.
 
 use super::data::long_value;
 use super::load::{LONG_VALUE, Load, NUMBER};
