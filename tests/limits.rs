@@ -79,9 +79,14 @@ fn settings_table() -> String {
 
 fn memory_table() -> String {
     type Part = (&'static str, fn(MemoryBudget) -> u64, &'static str);
-    let parts: [Part; 9] = [
-        ("cached blocks and records of the tables", MemoryBudget::table_cache, "rarely used ones are dropped"),
-        ("each write buffer of the tables", MemoryBudget::table_write_buffer, "it is written to disk"),
+    let parts: [Part; 10] = [
+        ("resident records of the tables", MemoryBudget::table_records, "rarely used ones are dropped"),
+        ("cached blocks of the tables", MemoryBudget::table_blocks, "rarely used ones are dropped"),
+        (
+            "each write buffer of the tables",
+            MemoryBudget::table_write_buffer,
+            "it is written to disk, or borrows from the resident records",
+        ),
         (
             "entries of the log",
             MemoryBudget::entries,

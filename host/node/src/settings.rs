@@ -86,9 +86,10 @@ impl Default for LogOptions {
 /// The tables also become durable when much is written, and before too much of the log depends on
 /// it (`disk_space.rs`). After a restart, the node reapplies the entries that were not durable.
 pub(crate) const PERSIST_EVERY: Duration = Duration::from_secs(60);
-/// Processor time for applying entries after which the tables are made durable. A restart after a
-/// crash reapplies these entries, and those that were applied during up to two flushes.
-pub(crate) const REPLAY_TIME_MAX: Duration = Duration::from_millis(1_500);
+/// The tables are made durable when a restart after a crash would need this much processor time to
+/// apply the entries again. It also reapplies those that were applied during the flush, and has ten
+/// seconds for everything.
+pub(crate) const REPLAY_TIME_MAX: Duration = Duration::from_secs(5);
 /// Fewer entries are not worth a separate file, until [`PERSIST_FEW_EVERY`] has passed.
 pub(crate) const PERSIST_ENTRIES_MIN: u64 = 1_000;
 /// How often the tables are made durable if anything was applied, so that the log is not the only

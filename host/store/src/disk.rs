@@ -29,11 +29,12 @@ mod meta;
 mod missing_block;
 mod options;
 mod read_ahead;
-mod record_cache;
 mod replaced;
+mod resident;
 mod runs;
 mod slots;
 mod sorted_file;
+mod sorted_keys;
 mod staging;
 mod tables;
 #[cfg(test)]
@@ -56,6 +57,7 @@ use std::{
         Arc, Mutex, OnceLock, RwLock,
         atomic::{AtomicU64, Ordering},
     },
+    time::Duration,
 };
 
 use bytes::Bytes;
@@ -70,9 +72,9 @@ use crate::{
     store::InstallCheck,
 };
 
-/// A write buffer is closed when the commits since the last time are this many times as large as a
-/// full buffer, even if they overwrote each other. After a crash, the node has to apply them again.
-const REWRITTEN_MAX: u64 = 2;
+/// About how long it takes to look up a record in files that are in the page cache, and to load one.
+const LOOKUP_TIME: Duration = Duration::from_micros(15);
+const LOAD_TIME: Duration = Duration::from_nanos(400);
 /// Number of files of the largest size that a step of a merge needs space for on a nearly full disk.
 const STEP_FILES_MAX: u64 = 7;
 
@@ -190,14 +192,16 @@ impl DiskStore {
     fn bound_write_buffers(&self, tables: &Tables, bytes: u64) -> Result<(), StoreError> {
         tables.worker().await_compaction(bytes)?;
         let buffered = self.buffered_bytes.fetch_add(bytes, Ordering::Relaxed) + bytes;
-        let bytes_max = self.options.write_buffer_bytes;
-        let is_full =
-            buffered >= REWRITTEN_MAX * bytes_max || buffered >= bytes_max && tables.tree().open_bytes() >= bytes_max;
-        if !is_full {
+        // The buffer is at most twice as large, because it has two copies of each key.
+        if 2 * buffered < self.options.write_buffer_bytes {
+            return Ok(());
+        }
+        let bytes_max = tables.worker().buffer_bytes();
+        if tables.tree().open_bytes() < bytes_max {
             return Ok(());
         }
         self.close_buffer(tables);
-        tables.worker().await_buffer_space(self.options.write_buffer_bytes)
+        tables.worker().await_buffer_space(bytes_max)
     }
 
     fn close_buffer(&self, tables: &Tables) {
@@ -395,6 +399,14 @@ impl Store for DiskStore {
         let latest = self.latest();
         let tree = latest.tables().tree();
         tree.open_bytes() + tree.closed_buffers().1
+    }
+
+    fn cold_start_time(&self) -> Duration {
+        let latest = self.latest();
+        let tree = latest.tables().tree();
+        let lookups = LOOKUP_TIME.mul_f64(tree.open_keys() as f64);
+        let load = LOAD_TIME.mul_f64(tree.runs().totals.records as f64);
+        if tree.resident.is_complete() { lookups.min(load) } else { lookups }
     }
 }
 

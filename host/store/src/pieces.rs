@@ -85,11 +85,6 @@ pub(crate) struct Pieces {
 }
 
 impl Pieces {
-    /// Creates a block that never has to grow.
-    pub(crate) fn with_whole_block() -> Pieces {
-        Pieces { packed: Vec::with_capacity(PACKED_BYTES_MAX), ..Pieces::default() }
-    }
-
     /// Whether the next short value might not fit into the block.
     pub(crate) fn is_full(&self) -> bool {
         self.packed.len() + SHARED_BYTES > PACKED_BYTES_MAX

@@ -9,6 +9,7 @@ use bytes::Bytes;
 use std::fmt;
 use std::ops::Range;
 use std::sync::Arc;
+use std::time::Duration;
 
 /// Iterates over records of one table, in order.
 pub type RangeIter = Box<dyn Iterator<Item = Result<(Bytes, Bytes), StoreError>> + Send>;
@@ -201,6 +202,12 @@ pub trait Store: Send + Sync {
     /// Returns the size of the writes that are not in files yet, in bytes.
     fn buffered_bytes(&self) -> u64 {
         0
+    }
+
+    /// Returns about how much longer it would take to repeat the latest commits after a crash,
+    /// when no record is in memory. It leaves out those that are being made durable.
+    fn cold_start_time(&self) -> Duration {
+        Duration::ZERO
     }
 }
 

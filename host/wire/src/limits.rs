@@ -309,14 +309,24 @@ impl MemoryBudget {
         self.total
     }
 
-    /// Memory for cached blocks and records of the tables, in bytes.
+    /// Memory for cached blocks and resident records of the tables, in bytes. Above 1 GiB, the
+    /// program and its engines need a smaller share of the budget.
     pub fn table_cache(self) -> u64 {
-        56 * MIB + (self.total - MemoryBudget::MIN) / 4
+        68 * MIB + (self.total - MemoryBudget::MIN) * 9 / 32 + self.total.saturating_sub(1 << 30) / 8
     }
 
-    /// Size of one write buffer of the tables, in bytes. Up to five wait for the disk, and those
-    /// that were written last take up to one and a half times this size. A restart after a
-    /// crash fills them again from the log, so larger ones would make it slow.
+    /// The part of [`Self::table_cache`] that is for blocks, in bytes.
+    pub fn table_blocks(self) -> u64 {
+        28 * MIB + (self.total - MemoryBudget::MIN) / 8
+    }
+
+    /// The part of [`Self::table_cache`] that is for records, in bytes.
+    pub fn table_records(self) -> u64 {
+        self.table_cache() - self.table_blocks()
+    }
+
+    /// Size of one write buffer of the tables, in bytes. Up to five wait for the disk. They grow
+    /// into the part of [`Self::table_records`] that the data does not need.
     pub fn table_write_buffer(self) -> u64 {
         (self.total / 64).min(64 * MIB)
     }
@@ -642,9 +652,9 @@ mod tests {
 
     #[test]
     fn the_parts_of_a_budget_leave_room_for_the_program_and_its_engines() {
-        for total in [0, MemoryBudget::MIN, 1 << 30, 16 << 30] {
+        for total in [0, MemoryBudget::MIN, 1 << 30, 2 << 30, 4 << 30, 16 << 30, 1 << 40] {
             let budget = MemoryBudget::new(total);
-            let buffers = 5 * budget.table_write_buffer() * 3 / 2;
+            let buffers = 6 * budget.table_write_buffer();
             let parts = budget.table_cache() + buffers + budget.entries() + budget.replies() + budget.requests();
             let parts = parts + budget.changes() + budget.subscriptions() + budget.tracked_keys();
             assert!(parts + 160 * MIB <= budget.total(), "{total}: {parts} of {}", budget.total());

@@ -174,7 +174,7 @@ impl DiskLayout {
         DiskLayout {
             log_segment: part(64, 64 * MIB),
             log_keep: part(16, 256 * MIB),
-            log_unpersisted: part(64, 3 * table_buffer),
+            log_unpersisted: part(64, 384 * MIB),
             uncommitted: part(32, 64 * MIB),
             table_buffer,
             table_file: part(64, 16 * MIB),
@@ -223,7 +223,7 @@ mod tests {
         // data.
         let to_come = 2 * layout.uncommitted + 5 * layout.table_buffer + 4 * layout.table_file;
         assert!(to_come <= default_reserve(256 * MIB), "{} MiB may still come", to_come / MIB);
-        assert_eq!(DiskLayout::of(16 * GIB), DiskLayout::of(1 << 50), "sizes do not grow beyond 16 GiB disks");
+        assert_eq!(DiskLayout::of(24 * GIB), DiskLayout::of(1 << 50), "sizes do not grow beyond 24 GiB disks");
     }
 
     #[test]

@@ -82,7 +82,8 @@ impl NodeParts {
         recovery.tables_removed |= table_damage.is_some();
         discard_diverged(folder)?;
         let options = outboard_store::Options {
-            cache_bytes: settings.memory.table_cache(),
+            cache_bytes: settings.memory.table_blocks(),
+            resident_bytes: settings.memory.table_records(),
             write_buffer_bytes: layout.table_buffer.min(settings.memory.table_write_buffer()),
             file_bytes: layout.table_file,
         };

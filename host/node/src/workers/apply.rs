@@ -95,7 +95,8 @@ impl ApplyWorker {
                     Ok(job) => self.on_job(job)?,
                     Err(TryRecvError::Disconnected) => return Ok(()),
                     Err(TryRecvError::Empty) if self.step()? => {
-                        if replay.on_applied(self.machine.durable(), processor_time()) {
+                        let cold_start = || self.machine.cold_start_time();
+                        if replay.on_applied(self.machine.durable(), processor_time(), cold_start) {
                             // An error means that the node is stopping.
                             persist.send(PersistJob::Now).ok();
                         }

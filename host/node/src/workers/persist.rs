@@ -56,18 +56,33 @@ impl StoredSize {
 #[derive(Default)]
 pub(super) struct ReplayTime {
     durable: u64,
-    /// Processor time of the apply worker when the tables last became durable or were asked to.
+    /// Processor time of the apply worker when the tables were last asked to become durable, or did
+    /// so by themselves.
     since: Duration,
+    /// Whether they have not become durable since they were asked to.
+    has_asked: bool,
 }
 
 impl ReplayTime {
     /// Returns whether to make the tables durable now. They are durable up to the index `durable`,
-    /// and the apply worker has used `processor_time` since its start.
-    pub(super) fn on_applied(&mut self, durable: u64, processor_time: Duration) -> bool {
+    /// and the apply worker has used `processor_time` since its start. `cold_start` returns the
+    /// time that a restart needs in addition, because it has no records in memory.
+    pub(super) fn on_applied(
+        &mut self,
+        durable: u64,
+        processor_time: Duration,
+        cold_start: impl FnOnce() -> Duration,
+    ) -> bool {
         let has_advanced = std::mem::replace(&mut self.durable, durable) != durable;
-        let is_due = !has_advanced && processor_time >= self.since + REPLAY_TIME_MAX;
-        if has_advanced || is_due {
+        if has_advanced && !std::mem::take(&mut self.has_asked) {
             self.since = processor_time;
+        }
+        let taken = processor_time - self.since;
+        // A cold start is estimated from the open write buffer, which the last request may not have
+        // closed yet.
+        let is_due = taken >= REPLAY_TIME_MAX / 5 && taken + cold_start() >= REPLAY_TIME_MAX;
+        if is_due {
+            (self.since, self.has_asked) = (processor_time, true);
         }
         is_due
     }
@@ -134,11 +149,19 @@ mod tests {
     #[test]
     fn a_long_replay_is_prevented_unless_the_tables_become_durable_by_themselves() {
         let mut replay = ReplayTime::default();
-        let mut is_due = |durable, halves| replay.on_applied(durable, REPLAY_TIME_MAX / 2 * halves);
+        let mut is_due = |durable, halves| replay.on_applied(durable, REPLAY_TIME_MAX / 2 * halves, Duration::default);
         assert!(!is_due(0, 1));
         assert!(is_due(0, 2));
         assert!(!is_due(0, 3), "they are being written");
-        assert!(!is_due(100, 4) && !is_due(200, 5) && !is_due(200, 6));
-        assert!(is_due(200, 7));
+        assert!(is_due(100, 4), "the entries during the flush count");
+        assert!(!is_due(200, 5) && !is_due(300, 6) && !is_due(300, 7));
+        assert!(is_due(300, 8));
+    }
+
+    #[test]
+    fn records_that_a_restart_would_have_to_read_count_towards_the_replay() {
+        let mut replay = ReplayTime::default();
+        let mut is_due = |tenths| replay.on_applied(0, REPLAY_TIME_MAX / 10 * tenths, || REPLAY_TIME_MAX / 10 * 7);
+        assert_eq!([2, 3, 4, 5, 6].map(&mut is_due), [false, true, false, false, true]);
     }
 }

@@ -5,7 +5,8 @@ use std::io;
 use std::path::{Path, PathBuf};
 
 /// The tables use about 25 MiB of memory with these options, whatever their size.
-const CACHE_BYTES: u64 = 4 << 20;
+const CACHE_BYTES: u64 = 2 << 20;
+const RESIDENT_BYTES: u64 = 8 << 20;
 const WRITE_BUFFER_BYTES: u64 = 4 << 20;
 
 /// Where a node keeps such tables.
@@ -28,7 +29,8 @@ impl Scratch {
         let folder = data_dir.join("scratch");
         delete(&folder);
         let write_buffer_bytes = options.write_buffer_bytes.min(WRITE_BUFFER_BYTES);
-        let options = Options { cache_bytes: CACHE_BYTES, write_buffer_bytes, file_bytes: options.file_bytes };
+        let options =
+            Options { cache_bytes: CACHE_BYTES, resident_bytes: RESIDENT_BYTES, write_buffer_bytes, ..*options };
         Scratch::Disk { folder, options }
     }
 

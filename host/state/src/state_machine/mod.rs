@@ -185,6 +185,11 @@ impl StateMachine {
         self.store.durable()
     }
 
+    /// About how much longer the latest entries would take after a crash than they have taken.
+    pub fn cold_start_time(&self) -> std::time::Duration {
+        self.store.cold_start_time()
+    }
+
     /// The engine components on this node's disk.
     pub fn component_store(&self) -> &ComponentStore {
         self.engines.components()

@@ -1,7 +1,8 @@
 //! The records of a write buffer, packed into large blocks, and the hash table that finds them.
 //!
 //! A lookup is limited by the latency of memory, so a key and its value lie next to each other, and
-//! a new value replaces the old one in place if it fits. The blocks are freed together.
+//! a new value replaces the old one in place if it fits. Otherwise the record moves, and leaves its
+//! new place behind. The blocks are freed together.
 //!
 //! Each write carries the number of its commit, and a view sees the writes with lower numbers than
 //! its own. A replaced write that a view still sees moves to a queue (`replaced.rs`).
@@ -13,11 +14,11 @@ use lsm_tree::SeqNo;
 use crate::{
     PREFETCHED_KEYS_MAX,
     disk::replaced::{ReplacedWrites, Validity},
+    disk::resident::Written,
     disk::slots::Slots,
     key::{self, Hashed, PREFIX_BYTES},
     pieces::{Lent, SHARED_BYTES},
-    sort::sort_by_key,
-    writes::{WRITE_BYTES, Write},
+    writes::WRITE_BYTES,
 };
 
 /// Size of a block, in bytes.
@@ -37,16 +38,23 @@ pub(super) struct Arena {
     replaced: ReplacedWrites,
     /// Accounting size without the replaced writes, in bytes.
     bytes: usize,
+    /// Number of keys.
+    len: usize,
     /// Number of keys whose newest write is a deletion.
     deletions: u64,
 }
 
-/// The position of a record, in units from the start of the first block. It keeps its key even if
-/// the value moves to a larger record.
-#[derive(Copy, Clone, Eq, PartialEq, Hash)]
+/// The position of a record, in units from the start of the first block.
+#[derive(Copy, Clone, Default, Eq, PartialEq, Ord, PartialOrd, Hash)]
 pub(super) struct Place(u32);
 
 impl Place {
+    /// `offset` is in bytes.
+    fn new(block: usize, offset: usize) -> Place {
+        let units = (block as u64 * BLOCK_BYTES as u64 + offset as u64) / UNIT_BYTES as u64;
+        Place(units.try_into().expect("a write buffer is smaller than 32 GiB"))
+    }
+
     fn block(self) -> usize {
         self.0 as usize / (BLOCK_BYTES / UNIT_BYTES)
     }
@@ -92,9 +100,14 @@ impl Arena {
             } else {
                 // A value that has grown is likely to grow again.
                 header.capacity = length.max(old.capacity + old.capacity / 4);
-                self.allocate(key, header.capacity, found)
+                let new = self.allocate(key, header.capacity, found);
+                self.blocks.write(place, &Header { older: new.0.into(), value_bytes: MOVED, ..old }, &[]);
+                new
             }
         } else {
+            self.len += 1;
+            // The buffer has another copy of the key, for its order.
+            self.bytes += key.key.len();
             self.allocate(key, length, None)
         };
         self.blocks.write(place, &header, value);
@@ -124,7 +137,7 @@ impl Arena {
         self.slots.candidates(key.hash).map(Place).find(|place| key.is(self.key(*place)))
     }
 
-    /// Frees the replaced writes before the first one that a view still sees.
+    /// Frees some of the replaced writes that no view sees.
     pub(super) fn forget_unseen(&mut self, views: &[SeqNo]) {
         self.replaced.forget_unseen(views);
     }
@@ -132,7 +145,17 @@ impl Arena {
     /// Returns the write of a key that a view with the number `view` sees.
     #[inline(always)]
     pub(super) fn get(&self, key: Hashed<'_>, view: SeqNo) -> Option<Option<Lent<'_>>> {
-        let (header, write) = newest(&self.blocks, &self.shared, self.find(key)?);
+        self.seen(self.find(key)?, view)
+    }
+
+    /// Works like [`Arena::get`] for the key that was added at this place.
+    pub(super) fn get_at(&self, place: Place, view: SeqNo) -> Option<Option<Lent<'_>>> {
+        self.seen(self.blocks.follow(place), view)
+    }
+
+    #[inline(always)]
+    fn seen(&self, place: Place, view: SeqNo) -> Option<Option<Lent<'_>>> {
+        let (header, write) = newest(&self.blocks, &self.shared, place);
         if header.number < view { Some(write) } else { self.replaced.get(header.older, view) }
     }
 
@@ -150,43 +173,41 @@ impl Arena {
                 missing += 1;
             }
         }
-        std::hint::black_box(places[..hashes.len() - missing].iter().fold(0, |loaded, place| {
-            let block = &self.blocks.0[place.block()];
-            loaded ^ block[place.offset()] ^ block.get(place.offset() + LINE_BYTES).unwrap_or(&0)
-        }));
+        self.prefetch_at(places[..hashes.len() - missing].iter().copied());
         &mut hashes[..missing]
     }
 
+    /// Loads the records at these places into the processor's cache.
+    pub(super) fn prefetch_at(&self, places: impl Iterator<Item = Place>) {
+        std::hint::black_box(places.fold(0, |loaded, place| {
+            let block = &self.blocks.0[place.block()];
+            loaded ^ block[place.offset()] ^ block.get(place.offset() + LINE_BYTES).unwrap_or(&0)
+        }));
+    }
+
     #[inline(always)]
-    pub(super) fn key(&self, place: Place) -> &[u8] {
+    fn key(&self, place: Place) -> &[u8] {
         self.blocks.read(place).1
     }
 
     /// Iterates over the newest write of each key, in any order.
-    pub(super) fn newest_writes(&self) -> impl Iterator<Item = (Hashed<'_>, Option<&[u8]>)> {
-        self.slots.places().map(Place).map(|place| {
+    pub(super) fn newest_writes(&self) -> impl Iterator<Item = Written<'_>> {
+        self.blocks.places().map(|place| {
             let (table, key) = key::split(self.key(place));
             (Hashed::new(table, key), newest(&self.blocks, &self.shared, place).1.map(Lent::slice))
         })
     }
 
-    /// Returns the key of a record, and its newest write with the number of the commit.
-    pub(super) fn record(&self, place: Place) -> (Bytes, SeqNo, Write) {
-        let (header, write) = newest(&self.blocks, &self.shared, place);
-        (Bytes::copy_from_slice(self.key(place)), header.number, write.map(Lent::to_bytes))
-    }
-
-    /// Returns the places of all records, in the order of their keys.
-    pub(super) fn sorted(&self) -> Vec<Place> {
-        let mut places = Vec::with_capacity(self.len());
-        places.extend(self.slots.places().map(Place));
-        sort_by_key(&mut places, |place| self.key(place));
-        places
+    /// Returns the encoded key that was added at this place, and its newest write with the number
+    /// of the commit.
+    pub(super) fn record(&self, place: Place) -> (&[u8], SeqNo, Option<Lent<'_>>) {
+        let (header, write) = newest(&self.blocks, &self.shared, self.blocks.follow(place));
+        (self.key(place), header.number, write)
     }
 
     /// Returns the number of keys.
     pub(super) fn len(&self) -> usize {
-        self.slots.len()
+        self.len
     }
 
     /// Returns the number of keys whose newest write is a deletion.
@@ -216,10 +237,11 @@ fn newest<'a>(blocks: &'a Blocks, shared: &'a HashMap<Place, Bytes>, place: Plac
 struct Header {
     /// Number of the commit.
     number: SeqNo,
-    /// The id of the last replaced write of this key that a view has seen, or 0.
+    /// The id of the last replaced write of this key that a view has seen, or 0. In a record that
+    /// has moved, its next place.
     older: u64,
     key_bytes: u16,
-    /// Length of the value, or [`DELETED`] or [`SHARED`].
+    /// Length of the value, or [`DELETED`], [`SHARED`] or [`MOVED`].
     value_bytes: u16,
     /// Space for the value, in bytes.
     capacity: u16,
@@ -228,6 +250,7 @@ struct Header {
 const HEADER_BYTES: usize = 22;
 const DELETED: u16 = u16::MAX;
 const SHARED: u16 = u16::MAX - 1;
+const MOVED: u16 = u16::MAX - 2;
 
 impl Header {
     #[inline(always)]
@@ -255,13 +278,17 @@ impl Header {
     }
 }
 
+fn record_bytes(key_bytes: usize, capacity: u16) -> usize {
+    (HEADER_BYTES + key_bytes + capacity as usize).next_multiple_of(UNIT_BYTES)
+}
+
 #[derive(Default)]
 struct Blocks(Vec<Vec<u8>>);
 
 impl Blocks {
     /// Adds a record with this key. The caller writes its header and its value.
     fn push(&mut self, key: Hashed<'_>, capacity: u16) -> Place {
-        let bytes = (HEADER_BYTES + PREFIX_BYTES + key.key.len() + capacity as usize).next_multiple_of(UNIT_BYTES);
+        let bytes = record_bytes(PREFIX_BYTES + key.key.len(), capacity);
         if self.0.last().is_none_or(|last| last.len() + bytes > BLOCK_BYTES) {
             self.0.push(Vec::with_capacity(BLOCK_BYTES));
         }
@@ -272,8 +299,29 @@ impl Blocks {
         block.extend_from_slice(&key.prefix());
         block.extend_from_slice(key.key);
         block.resize(offset + bytes, 0);
-        let units = (number as u64 * BLOCK_BYTES as u64 + offset as u64) / UNIT_BYTES as u64;
-        Place(units.try_into().expect("a write buffer is smaller than 32 GiB"))
+        Place::new(number, offset)
+    }
+
+    /// Iterates over the places of the records that have not moved, in the order of their memory.
+    fn places(&self) -> impl Iterator<Item = Place> {
+        self.0.iter().enumerate().flat_map(move |(number, block)| {
+            let after = move |place: &Place| {
+                let (header, key, _) = self.read(*place);
+                let next = place.offset() + record_bytes(key.len(), header.capacity);
+                (next < block.len()).then(|| Place::new(number, next))
+            };
+            std::iter::successors(Some(Place::new(number, 0)), after)
+                .filter(|place| self.read(*place).0.value_bytes != MOVED)
+        })
+    }
+
+    /// Returns the place to which the record at this place has moved, or else that place.
+    #[inline]
+    fn follow(&self, mut place: Place) -> Place {
+        while let (Header { value_bytes: MOVED, older, .. }, ..) = self.read(place) {
+            place = Place(older as u32);
+        }
+        place
     }
 
     fn write(&mut self, place: Place, header: &Header, value: &[u8]) {
@@ -319,7 +367,7 @@ mod tests {
                 assert_eq!(found.flatten().as_deref(), (name < 1_000).then_some(value));
             }
             assert_eq!(arena.prefetch(&mut [hash(1), 5, hash(2), 1 << 32]), [5, 1 << 32]);
-            assert_eq!((arena.len(), arena.sorted().len()), (1_000, 1_000));
+            assert_eq!((arena.len(), arena.newest_writes().count()), (1_000, 1_000));
         }
     }
 
@@ -346,7 +394,7 @@ mod tests {
                     }
                 }
             }
-            arena.forget_unseen(&[0]);
+            (0..100).for_each(|_| arena.forget_unseen(&[0]));
             assert_eq!(arena.replaced.bytes(), 0);
         }
     }
@@ -360,7 +408,7 @@ mod tests {
             let key = |name: u8| vec![0; 14 + usize::from(name)];
             let mut arena = Arena::default();
             let mut state = BTreeMap::new();
-            let mut views = Vec::new();
+            let (mut views, mut places) = (Vec::new(), BTreeMap::new());
             for (number, (name, size, action)) in (1..).zip(steps) {
                 if action < views.len() {
                     views.remove(action);
@@ -372,17 +420,21 @@ mod tests {
                 arena.forget_unseen(&numbers);
                 let value = write.as_ref().map(Lent::Shared);
                 let new = arena.put(hashed(&key(name), u64::from(name % 2) << 1), value, number, &numbers);
+                places.extend(new.map(|place| (name, place)));
                 prop_assert_eq!(new.is_some(), state.insert(name, write).is_none());
                 for (view, seen) in views.iter().chain([&(number + 1, state.clone())]) {
                     for name in 0..6 {
                         let found = arena.get(hashed(&key(name), u64::from(name % 2) << 1), *view);
                         prop_assert_eq!(found.map(|write| write.map(Lent::to_bytes)), seen.get(&name).cloned());
+                        let at_place = places.get(&name).and_then(|place| arena.get_at(*place, *view));
+                        prop_assert_eq!(at_place.map(|write| write.map(Lent::to_bytes)), seen.get(&name).cloned());
                     }
                 }
             }
-            let sorted = arena.sorted().into_iter().map(|place| arena.record(place));
-            let expected = state.into_iter().map(|(name, write)| (crate::key::encode(crate::Table(0), &key(name)), write));
-            prop_assert!(sorted.map(|(key, _, write)| (key, write)).eq(expected));
+            let writes = arena.newest_writes().map(|(key, write)| (key.key.len(), write.map(Bytes::copy_from_slice)));
+            let mut writes = Vec::from_iter(writes);
+            writes.sort();
+            prop_assert!(writes.into_iter().eq(state.into_iter().map(|(name, write)| (key(name).len(), write))));
         }
     }
 }

@@ -1,10 +1,10 @@
 //! A write buffer: the newest write of each key, until it is in a sorted file.
 //!
-//! Most commands read and write single keys, so the buffer is a hash table. It sorts the keys of a
-//! table only when that table is scanned, and all keys when it is written to disk. A sorted
-//! structure took nearly half of the time that a node spends on a write.
+//! Most commands read and write single keys, so the buffer is a hash table. A tree took nearly half
+//! of the time that a node spends on a write.
 //!
 //! `arena.rs` stores the writes, and keeps earlier ones as long as a view needs them.
+//! `sorted_keys.rs` orders the keys for scans and for the flush.
 //!
 //! Invariant: a commit has one number, and all its writes are in the same buffer.
 
@@ -19,9 +19,10 @@ use bytes::Bytes;
 use lsm_tree::SeqNo;
 
 use crate::{
-    Table,
+    PREFETCHED_KEYS_MAX, Table,
     disk::arena::{Arena, Place},
-    disk::record_cache::Written,
+    disk::resident::Written,
+    disk::sorted_keys::{self, KeyList, TableKeys},
     key::{self, Hashed, Span},
     merge::Step,
     pieces::Lent,
@@ -39,38 +40,42 @@ const PAGE_KEYS_MAX: usize = 256;
 pub(crate) struct Buffer {
     arena: RwLock<Arena>,
     /// The keys of each table. No thread holds both locks.
-    keys: RwLock<BTreeMap<Table, Keys>>,
+    keys: RwLock<BTreeMap<Table, TableKeys>>,
 }
 
-/// The keys of a table in the buffer. Each is either in one of the sorted runs or not sorted yet.
-#[derive(Default)]
-struct Keys {
-    /// The runs become shorter by at least half from one to the next, so there are only a few.
-    runs: Vec<Arc<[Bytes]>>,
-    unsorted: Vec<Place>,
-    /// Number of times that the keys were sorted.
-    sorts: u64,
-}
+/// The newest write of an encoded key, with the number of its commit.
+pub(super) type Numbered<'a> = (&'a [u8], SeqNo, Option<Lent<'a>>);
 
 impl Buffer {
     /// Adds the writes of the commit `number`. `views` has the numbers of all views.
     pub(crate) fn write(&self, writes: &Writes, number: SeqNo, views: &[SeqNo]) {
-        let mut arena = write_lock(&self.arena);
-        arena.forget_unseen(views);
+        let mut writes = writes.kept().peekable();
         let mut new = Vec::new();
-        for (count, (key, write)) in writes.kept().enumerate() {
-            if count % WRITES_PER_LOCK == WRITES_PER_LOCK - 1 {
-                // Let readers continue. No view sees a part of the commit, because of its number.
-                drop(arena);
-                arena = write_lock(&self.arena);
+        // Readers continue between the turns. No view sees a part of the commit, because of its number.
+        while writes.peek().is_some() {
+            let mut arena = write_lock(&self.arena);
+            arena.forget_unseen(views);
+            for (key, write) in writes.by_ref().take(WRITES_PER_LOCK) {
+                new.extend(arena.put(key, write, number, views).map(|place| (key, place)));
             }
-            new.extend(arena.put(key, write, number, views).map(|place| (key.table, place)));
+            drop(arena);
+            self.add_keys(&mut new);
         }
-        drop(arena);
-        new.sort_unstable_by_key(|(table, _)| *table);
-        for new in new.chunk_by(|one, other| one.0 == other.0) {
-            write_lock(&self.keys).entry(new[0].0).or_default().unsorted.extend(new.iter().map(|(_, place)| place));
+    }
+
+    /// Moves new keys to their tables.
+    fn add_keys(&self, new: &mut Vec<(Hashed<'_>, Place)>) {
+        new.sort_by_key(|(key, _)| key.table);
+        for new in new.chunk_by(|one, other| one.0.table == other.0.table) {
+            let mut tables = write_lock(&self.keys);
+            let keys = tables.entry(new[0].0.table).or_default();
+            let are_many = new.iter().fold(false, |_, (key, place)| keys.push(key.key, *place));
+            drop(tables);
+            if are_many {
+                self.sort(new[0].0.table);
+            }
         }
+        new.clear();
     }
 
     /// Passes the write of a key that a view with the number `view` sees to `read`, if there is
@@ -101,15 +106,22 @@ impl Buffer {
         read_lock(&self.arena).bytes() as u64
     }
 
-    /// Returns the newest write of each key with its number, sorted. The buffer must be closed.
-    pub(crate) fn sorted(self: &Arc<Self>) -> impl Iterator<Item = (Bytes, SeqNo, Write)> + use<> {
-        let places = read_lock(&self.arena).sorted();
-        let buffer = self.clone();
-        places.into_iter().map(move |place| read_lock(&buffer.arena).record(place))
+    /// Passes the newest write of each key to `read`, sorted. The buffer must be closed.
+    pub(super) fn read_sorted<T>(&self, read: impl FnOnce(&mut dyn Iterator<Item = Numbered<'_>>) -> T) -> T {
+        let tables = Vec::from_iter(read_lock(&self.keys).keys().copied());
+        let lists = Vec::from_iter(tables.into_iter().map(|table| self.sort(table)));
+        let mut keys = lists.iter().flat_map(|lists| sorted_keys::ascending(lists.iter().map(|list| list.all())));
+        let arena = read_lock(&self.arena);
+        let groups = std::iter::from_fn(|| {
+            let places = Vec::from_iter(keys.by_ref().take(PREFETCHED_KEYS_MAX).map(|(_, place)| place));
+            arena.prefetch_at(places.iter().copied());
+            Some(places).filter(|places| !places.is_empty())
+        });
+        read(&mut groups.flatten().map(|place| arena.record(place)))
     }
 
     /// Passes the newest write of each key to `read`, in any order. The buffer must be closed.
-    pub(super) fn read_all(&self, read: impl FnOnce(Written<'_, '_>)) {
+    pub(super) fn read_all(&self, read: impl FnOnce(&mut dyn Iterator<Item = Written<'_>>)) {
         read(&mut read_lock(&self.arena).newest_writes());
     }
 
@@ -138,75 +150,48 @@ impl Buffer {
                 None => return (Vec::new(), None),
             }
         };
-        self.sort(table);
-        let runs = read_lock(&self.keys)[&table].runs.clone();
-        let arena = read_lock(&self.arena);
+        let lists = self.sort(table);
         // `span` can begin before the table and end after it.
-        let mut sources: Vec<&[Bytes]> = runs.iter().map(|run| part(run, &span)).collect();
-        let mut writes = Vec::new();
-        let mut last = None;
-        for _ in 0..limit {
-            let next = if reverse {
-                let ends = sources.iter_mut().filter(|keys| !keys.is_empty());
-                ends.max_by(|one, other| one.last().cmp(&other.last())).and_then(|keys| keys.split_off_last())
-            } else {
-                let starts = sources.iter_mut().filter(|keys| !keys.is_empty());
-                starts.min_by(|one, other| one.first().cmp(&other.first())).and_then(|keys| keys.split_off_first())
-            };
-            let Some(encoded) = next else {
-                // The next page begins with the next table.
-                let rest = if reverse {
-                    span.before(&key::encode(table, &[]))
-                } else {
-                    match table.next() {
-                        Some(next) => span.from(&key::encode(next, &[])),
-                        None => return (writes, None),
-                    }
-                };
-                return (writes, Some(rest).filter(|rest| !rest.is_empty()));
-            };
-            if let Some(write) = arena.get(Hashed::new(table, key::split(encoded).1), view) {
-                writes.push((encoded.clone(), write.map(Lent::to_bytes)));
-            }
-            last = Some(encoded);
-        }
-        let last = last.expect("the limit is not zero");
-        let rest = if reverse { span.before(last) } else { span.after(last) };
-        (writes, Some(rest))
+        let (start, end, prefix) = (span.start(), span.end(), table.0.to_be_bytes());
+        let (start, end) = (start.strip_prefix(&prefix), end.as_ref().and_then(|end| end.strip_prefix(&prefix)));
+        let parts = lists.iter().map(|list| list.between(start.unwrap_or_default(), end));
+        let keys: Vec<_> = if reverse {
+            sorted_keys::descending(parts).take(limit).collect()
+        } else {
+            sorted_keys::ascending(parts).take(limit).collect()
+        };
+        let arena = read_lock(&self.arena);
+        arena.prefetch_at(keys.iter().map(|(_, place)| *place));
+        let seen = |(key, place): &(&[u8], Place)| {
+            let write = arena.get_at(*place, view)?;
+            Some((key::encode(table, key), write.map(Lent::to_bytes)))
+        };
+        let writes = keys.iter().filter_map(seen).collect();
+        let rest = match (keys.get(limit - 1), reverse) {
+            (Some((last, _)), true) => Some(span.before(&key::encode(table, last))),
+            (Some((last, _)), false) => Some(span.after(&key::encode(table, last))),
+            // The next page begins with the next table.
+            (None, true) => Some(span.before(&key::encode(table, &[]))),
+            (None, false) => table.next().map(|next| span.from(&key::encode(next, &[]))),
+        };
+        (writes, rest.filter(|rest| !rest.is_empty()))
     }
 
-    /// Sorts the keys of a table. Does not hold the lock meanwhile, because commits need it.
-    fn sort(&self, table: Table) {
-        loop {
-            let (places, mut runs, sorts) = match read_lock(&self.keys).get(&table) {
-                Some(keys) if !keys.unsorted.is_empty() => (keys.unsorted.clone(), keys.runs.clone(), keys.sorts),
-                Some(_) | None => return,
-            };
-            let taken = places.len();
-            let mut new = Vec::with_capacity(taken);
-            for places in places.chunks(WRITES_PER_LOCK) {
-                let arena = read_lock(&self.arena);
-                new.extend(places.iter().map(|place| Bytes::copy_from_slice(arena.key(*place))));
-            }
-            new.sort_unstable();
-            while let Some(last) = runs.pop_if(|last| last.len() < 2 * new.len()) {
-                // This sort is fast if its input consists of sorted runs.
-                new.extend_from_slice(&last);
-                new.sort();
-            }
-            runs.push(new.into());
-            let mut tables = write_lock(&self.keys);
-            let keys = tables.get_mut(&table).expect("tables are never removed from a buffer");
-            // Another scan may have sorted them at the same time.
-            if keys.sorts == sorts {
-                keys.sorts += 1;
-                keys.unsorted.drain(..taken);
-                let replaced = std::mem::replace(&mut keys.runs, runs);
-                // Freeing long runs takes time, during which commits do not have to wait.
-                drop(tables);
-                return drop(replaced);
-            }
-        }
+    /// Sorts the keys that a table has now, and returns them. Does not hold the lock meanwhile,
+    /// because commits need it.
+    fn sort(&self, table: Table) -> Vec<Arc<KeyList>> {
+        let copy = match &read_lock(&self.keys)[&table] {
+            keys if keys.is_sorted() => return keys.lists(),
+            keys => keys.clone(),
+        };
+        let sorted = copy.sort();
+        let lists = sorted.lists();
+        let mut tables = write_lock(&self.keys);
+        let unused = tables.get_mut(&table).expect("tables are never removed from a buffer").on_sorted(sorted);
+        // Commits do not have to wait while the lists are freed.
+        drop(tables);
+        drop(unused);
+        lists
     }
 }
 
@@ -233,16 +218,6 @@ fn tables(span: &Span) -> (Bound<Table>, Bound<Table>) {
             (Bound::Included(last), Bound::Excluded(last))
         }
         bounds => bounds,
-    }
-}
-
-/// Returns the keys of a sorted run that are in the range.
-fn part<'a>(run: &'a [Bytes], span: &Span) -> &'a [Bytes] {
-    let start = span.start();
-    let run = &run[run.partition_point(|key| *key < start)..];
-    match span.end() {
-        Some(end) => &run[..run.partition_point(|key| *key < end)],
-        None => run,
     }
 }
 
@@ -339,8 +314,7 @@ mod tests {
                 assert_eq!(scan(&buffer, &part, false, number + 1).iter().collect::<Vec<_>>(), inside);
             }
         }
-        let runs = read_lock(&buffer.keys)[&ONE].runs.clone();
-        assert!(runs.len() <= 10 && runs.is_sorted_by_key(|run| std::cmp::Reverse(run.len())));
+        assert!(buffer.sort(ONE).len() <= 10);
         assert!(scan(&buffer, &Span::of(Table::engine(3, 0), b"", None).expect("not empty"), false, 700).is_empty());
     }
 

@@ -103,7 +103,7 @@ impl DatabaseBuilder {
         let unfinished = unfinished(folder, number);
         remove(&unfinished)?;
         fs::create_dir_all(&unfinished).map_err(build_error)?;
-        let tables = Tables::open(&unfinished, number, options)?;
+        let tables = Tables::open(&unfinished, number, &options.without_caches())?;
         tables.delete_on_drop();
         Ok(DatabaseBuilder { tables, file_bytes: options.file_bytes, unfinished, folder: folder.to_owned() })
     }
@@ -149,7 +149,7 @@ impl DatabaseBuilder {
         let unfinished = unfinished(folder, number);
         fs::read(unfinished.join(SNAPSHOT)).ok().filter(|found| found == name.as_bytes())?;
         verify::before_opening(&unfinished).ok()?;
-        let tables = Tables::open(&unfinished, number, options).ok()?;
+        let tables = Tables::open(&unfinished, number, &options.without_caches()).ok()?;
         Some(DatabaseBuilder { tables, file_bytes: options.file_bytes, unfinished, folder: folder.to_owned() })
     }
 

@@ -4,7 +4,7 @@ use std::sync::{Arc, PoisonError, RwLock};
 
 use lsm_tree::SeqNo;
 
-use crate::{Table, disk::buffer::Buffer, disk::record_cache::Epoch, disk::runs::Runs, key::Hashed};
+use crate::{Table, disk::buffer::Buffer, disk::resident::Epoch, disk::runs::Runs, key::Hashed};
 
 /// The write buffers that a view reads, and the sorted files below them.
 #[derive(Clone)]
@@ -13,11 +13,8 @@ pub(crate) struct Buffers {
     pub(super) open: Arc<Buffer>,
     /// The closed buffers that are not on disk yet, newest first.
     pub(super) closed: Vec<Arc<Buffer>>,
-    /// The buffers that were written to disk last, newest first and without a gap. A lookup there
-    /// is faster than one in the files, and keys that were written recently are often needed again.
-    pub(super) written: Vec<Arc<Buffer>>,
     pub(super) runs: Arc<Runs>,
-    /// The content of these files for the cache of records. `None` if they are only a part of it.
+    /// The content of these files for the resident records. `None` if they are only a part of it.
     pub(super) epoch: Option<Epoch>,
 }
 
@@ -25,11 +22,6 @@ impl Buffers {
     /// Returns the buffers with writes that are not on disk yet, newest first.
     pub(super) fn unwritten(&self) -> impl DoubleEndedIterator<Item = &Arc<Buffer>> {
         std::iter::once(&self.open).chain(&self.closed)
-    }
-
-    /// Returns the buffers that a lookup searches, newest first.
-    pub(super) fn in_memory(&self) -> impl Iterator<Item = &Arc<Buffer>> {
-        self.unwritten().chain(&self.written)
     }
 
     /// Returns whether there is a write of a key from a sorted file that is not on disk yet.
@@ -57,14 +49,10 @@ pub(crate) struct Snapshot {
 }
 
 impl Snapshot {
-    /// Loads the buffered records with these hashes into the processor's cache.
-    pub(crate) fn prefetch(&self, mut hashes: &mut [u64]) {
-        for buffer in self.buffers.in_memory() {
-            hashes = buffer.prefetch(hashes);
-            if hashes.is_empty() {
-                break;
-            }
-        }
+    /// Loads the buffered records with these hashes into the processor's cache, and returns the
+    /// hashes that have none.
+    pub(crate) fn prefetch<'a>(&self, hashes: &'a mut [u64]) -> &'a mut [u64] {
+        self.buffers.unwritten().fold(hashes, |hashes, buffer| buffer.prefetch(hashes))
     }
 }
 
@@ -89,7 +77,7 @@ impl Horizon {
     pub(crate) fn starting_at(&self, encoded: &[u8]) -> Horizon {
         let (number, buffers) = self.read(|snapshot| (snapshot.number, snapshot.buffers.clone()));
         let runs = Arc::new(buffers.runs.starting_at(encoded));
-        let buffers = Arc::new(Buffers { runs, epoch: None, written: Vec::new(), ..Buffers::clone(&buffers) });
+        let buffers = Arc::new(Buffers { runs, epoch: None, ..Buffers::clone(&buffers) });
         Horizon { snapshot: RwLock::new(Snapshot { number, buffers }), pin: self.pin() }
     }
 

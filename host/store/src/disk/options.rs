@@ -2,6 +2,11 @@
 //! the data. All sizes of records and files here are those before compression, because time and
 //! memory depend on them.
 
+use crate::disk::compaction::Space;
+
+/// How many times larger than [`Options::write_buffer_bytes`] a write buffer can get. This bounds the
+/// time of a flush, for which a node waits when it stops.
+const BUFFER_GROWTH_MAX: u64 = 6;
 /// The files of a run grow when it would have more than this many.
 const RUN_FILES: u64 = 256;
 /// How many times larger than [`Options::file_bytes`] a file can get. This bounds the time and the
@@ -18,12 +23,14 @@ const PART_BYTES_MAX: u64 = 32 << 10;
 /// Limits on the memory and disk space that a store uses.
 #[derive(Clone, Debug)]
 pub struct Options {
-    /// Size of the caches for blocks and for records that were read from disk, in bytes.
+    /// Size of the cache for blocks of the files, in bytes.
     pub cache_bytes: u64,
+    /// Memory for records that stay resident although they are in files, in bytes.
+    pub resident_bytes: u64,
     /// Size of a write buffer in bytes: its keys, the space for its values, and a constant for
     /// each. The open buffer, the closed ones that are not on disk yet and the current commit
-    /// together are about five times as large, unless that commit alone is larger. The buffers that
-    /// were written last stay in memory, up to one and a half times this size.
+    /// together are about five times as large, unless that commit alone is larger. While all records
+    /// are resident, the buffers also use what those leave of their memory.
     pub write_buffer_bytes: u64,
     /// Size of the records in a sorted file before compression, in bytes. With much data, files
     /// get up to 16 times as large.
@@ -32,14 +39,23 @@ pub struct Options {
 
 impl Default for Options {
     fn default() -> Options {
-        Options { cache_bytes: 64 << 20, write_buffer_bytes: 16 << 20, file_bytes: 16 << 20 }
+        Options { cache_bytes: 32 << 20, resident_bytes: 48 << 20, write_buffer_bytes: 16 << 20, file_bytes: 16 << 20 }
     }
 }
 
 impl Options {
-    /// Returns the part of the caches that is for records, in bytes.
-    pub(super) fn record_cache_bytes(&self) -> u64 {
-        self.cache_bytes / 2
+    /// Returns the options for a database that nothing reads yet.
+    pub(super) fn without_caches(&self) -> Options {
+        Options { cache_bytes: 1 << 20, resident_bytes: 0, ..*self }
+    }
+
+    /// Returns the size at which a write buffer is closed, in bytes. `spare_bytes` is the memory
+    /// that the resident records do not need.
+    pub(super) fn buffer_bytes(&self, spare_bytes: u64, space: Space) -> u64 {
+        // Two closed buffers, the open one and the records that a flush adds all have to fit.
+        let in_memory = (self.write_buffer_bytes + spare_bytes / 4).min(BUFFER_GROWTH_MAX * self.write_buffer_bytes);
+        let on_disk = if space.is_low { 0 } else { space.held_bytes_max.unwrap_or(u64::MAX) / 4 };
+        in_memory.min(on_disk).max(self.write_buffer_bytes)
     }
 
     /// Returns the maximum size of the runs that are merged in one step, in bytes.

@@ -1,5 +1,6 @@
 //! The writes of a write buffer that were replaced, but that a view still sees. Most views live for
-//! one commit, so this queue is short.
+//! one commit, so this queue is short. Behind an old view it can get as large as the buffer, so it
+//! grows and shrinks by chunks.
 //!
 //! Tests: `arena.rs`.
 
@@ -8,22 +9,44 @@ use std::collections::VecDeque;
 use lsm_tree::SeqNo;
 
 use crate::{
-    pieces::{Lent, Piece, Pieces},
+    pieces::{Lent, PACKED_BYTES_MAX, Piece, Pieces},
     writes::WRITE_BYTES,
 };
+
+/// Maximum number of chunks that are freed at a time.
+const FREED_CHUNKS_MAX: usize = 16;
 
 /// Replaced writes, in the order in which they were replaced. Their ids count from 1.
 #[derive(Default)]
 pub(super) struct ReplacedWrites {
-    writes: VecDeque<Replaced>,
-    /// Number of writes that have left `writes`.
-    forgotten: u64,
-    /// The values of the latest writes.
-    values: Pieces,
-    /// The earlier values, each block after the id of its last write.
-    full: VecDeque<(u64, Pieces)>,
+    /// The earlier writes.
+    full: VecDeque<Chunk>,
+    latest: Chunk,
     /// Accounting size, in bytes.
     bytes: usize,
+}
+
+#[derive(Default)]
+struct Chunk {
+    /// Number of writes before this chunk.
+    before: u64,
+    writes: Vec<Replaced>,
+    values: Pieces,
+    /// Spans the validity of all its writes.
+    validity: Option<Validity>,
+    /// Accounting size, in bytes.
+    bytes: usize,
+}
+
+impl Chunk {
+    fn is_seen(&self, views: &[SeqNo]) -> bool {
+        self.validity.is_some_and(|validity| validity.is_seen(views))
+    }
+
+    /// Returns the id of its last write.
+    fn last(&self) -> u64 {
+        self.before + self.writes.len() as u64
+    }
 }
 
 /// The time for which a write was the newest write of its key.
@@ -54,48 +77,48 @@ impl ReplacedWrites {
     #[inline]
     pub(super) fn add(&mut self, write: Option<Lent<'_>>, validity: Validity, mut older: u64, views: &[SeqNo]) -> u64 {
         // An old view must not have to search through all writes since it was created.
-        while let Some(unseen) = self.by_id(older).filter(|write| !write.validity.is_seen(views)) {
+        while let Some((unseen, _)) = self.by_id(older).filter(|(write, _)| !write.validity.is_seen(views)) {
             older = unseen.older;
         }
         if !validity.is_seen(views) {
             return older;
         }
-        let last = self.forgotten + self.writes.len() as u64;
-        if self.values.is_full() {
-            self.full.push_back((last, std::mem::replace(&mut self.values, Pieces::with_whole_block())));
+        if self.latest.values.is_full() || self.latest.bytes >= PACKED_BYTES_MAX {
+            let next = Chunk { before: self.latest.last(), ..Chunk::default() };
+            self.full.push_back(std::mem::replace(&mut self.latest, next));
         }
-        let value = self.values.add_value(write);
+        let chunk = &mut self.latest;
+        let value = chunk.values.add_value(write);
+        let number = chunk.validity.map_or(validity.number, |all| all.number.min(validity.number));
+        chunk.validity = Some(Validity { number, until: validity.until });
+        chunk.writes.push(Replaced { validity, value, older });
+        chunk.bytes += WRITE_BYTES + value.len();
         self.bytes += WRITE_BYTES + value.len();
-        self.writes.push_back(Replaced { validity, value, older });
-        last + 1
+        chunk.last()
     }
 
     /// Returns the write that a view with the number `view` sees, searching back from this id.
     pub(super) fn get(&self, mut id: u64, view: SeqNo) -> Option<Option<Lent<'_>>> {
         loop {
-            let write = self.by_id(id)?;
+            let (write, values) = self.by_id(id)?;
             if write.validity.number < view {
-                let full = self.full.get(self.full.partition_point(|(last, _)| *last < id));
-                return Some(full.map_or(&self.values, |(_, values)| values).value(write.value));
+                return Some(values.value(write.value));
             }
             id = write.older;
         }
     }
 
-    /// Frees the writes before the first one that a view still sees.
+    /// Frees some of the chunks before the first one that a view may still see.
     pub(super) fn forget_unseen(&mut self, views: &[SeqNo]) {
-        if self.writes.back().is_some_and(|last| views.iter().all(|view| *view > last.validity.until)) {
-            self.forgotten += self.writes.len() as u64;
-            self.writes.clear();
-            self.values.clear();
-            self.full.clear();
-            self.bytes = 0;
+        for _ in 0..FREED_CHUNKS_MAX {
+            let Some(oldest) = self.full.pop_front_if(|oldest| !oldest.is_seen(views)) else { break };
+            self.bytes -= oldest.bytes;
         }
-        while let Some(oldest) = self.writes.pop_front_if(|oldest| !oldest.validity.is_seen(views)) {
-            self.full.pop_front_if(|(last, _)| *last <= self.forgotten);
-            self.full.front_mut().map_or(&mut self.values, |(_, values)| values).release(oldest.value);
-            self.bytes -= WRITE_BYTES + oldest.value.len();
-            self.forgotten += 1;
+        if self.full.is_empty() && !self.latest.is_seen(views) {
+            let chunk = &mut self.latest;
+            (chunk.before, chunk.validity, chunk.bytes, self.bytes) = (chunk.last(), None, 0, 0);
+            chunk.writes.clear();
+            chunk.values.clear();
         }
     }
 
@@ -104,7 +127,10 @@ impl ReplacedWrites {
         self.bytes
     }
 
-    fn by_id(&self, id: u64) -> Option<&Replaced> {
-        self.writes.get(id.checked_sub(self.forgotten + 1)? as usize)
+    #[inline]
+    fn by_id(&self, id: u64) -> Option<(&Replaced, &Pieces)> {
+        let full = self.full.get(self.full.partition_point(|chunk| chunk.last() < id));
+        let chunk = full.unwrap_or(&self.latest);
+        Some((chunk.writes.get(id.checked_sub(chunk.before + 1)? as usize)?, &chunk.values))
     }
 }

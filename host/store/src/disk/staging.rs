@@ -34,12 +34,10 @@ impl Staging {
         (id, applied): (u64, u64),
     ) -> Result<Staging, StoreError> {
         let name = format!("{id:016x} {applied}\n");
-        // Nothing reads these tables yet, and the budget has room for one cache.
-        let options = Options { cache_bytes: 1 << 20, ..options.clone() };
-        if let Some(builder) = DatabaseBuilder::resume(folder, number, &options, &name) {
+        if let Some(builder) = DatabaseBuilder::resume(folder, number, options, &name) {
             return Ok(Staging { builder });
         }
-        let builder = DatabaseBuilder::start(folder, number, &options)?;
+        let builder = DatabaseBuilder::start(folder, number, options)?;
         builder.append(&mut std::iter::once(Ok(meta::first_record(applied))))?;
         builder.set_name(Some(&name))?;
         Ok(Staging { builder })

@@ -6,6 +6,8 @@ use std::{
     collections::BTreeMap,
     fs, io,
     path::{Path, PathBuf},
+    sync::mpsc::{Sender, channel},
+    time::Duration,
 };
 
 use bytes::Bytes;
@@ -18,7 +20,7 @@ type Record = (Table, Bytes, Bytes);
 
 /// Options with small write buffers, so that they are written to disk often.
 fn options() -> Options {
-    Options { cache_bytes: 1 << 20, write_buffer_bytes: 64 << 10, ..Options::default() }
+    Options { cache_bytes: 1 << 20, resident_bytes: 128 << 10, write_buffer_bytes: 64 << 10, ..Options::default() }
 }
 
 fn put(store: &DiskStore, applied: u64, key: &str, value: &str) -> Result<(), StoreError> {
@@ -218,4 +220,36 @@ fn a_long_walk_over_all_records_sees_its_state_and_keeps_no_write_buffer_from_be
         assert_eq!(walk.next().expect("a record").expect("the tables can be read"), expected);
     }
     assert!(walk.next().is_none());
+}
+
+/// A value that reports the thread that frees it.
+struct Traced(Sender<Option<String>>, Vec<u8>);
+
+impl AsRef<[u8]> for Traced {
+    fn as_ref(&self) -> &[u8] {
+        &self.1
+    }
+}
+
+impl Drop for Traced {
+    fn drop(&mut self) {
+        self.0.send(std::thread::current().name().map(str::to_owned)).ok();
+    }
+}
+
+#[test]
+fn the_worker_frees_a_write_buffer_even_if_a_view_has_used_it_last() {
+    let folder = temp_dir();
+    let store = DiskStore::open(folder.path(), options()).expect("opens");
+    let (reports, freed) = channel();
+    let mut batch = Batch::new(1);
+    batch.put(TABLE, b"key", Bytes::from_owner(Traced(reports, vec![0; 5_000]))).expect("a short key");
+    store.commit(batch).expect("commits");
+    let view = store.view();
+    for applied in 2..8 {
+        put(&store, applied, "other", "1").and_then(|()| store.persist()).expect("writes");
+    }
+    assert!(freed.try_recv().is_err());
+    drop(view);
+    assert_eq!(freed.recv_timeout(Duration::from_secs(60)), Ok(Some("tables".to_owned())));
 }

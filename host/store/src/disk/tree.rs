@@ -3,7 +3,8 @@
 //!
 //! The tree has no journal of its own, because the node's log keeps every write until the tables
 //! hold it durably. A commit therefore changes only a write buffer (see `buffer.rs`). The worker
-//! (see `worker.rs`) later writes each buffer to disk as a new run.
+//! (see `worker.rs`) later writes each buffer to disk as a new run, and its records stay in memory
+//! (see `resident.rs`).
 //!
 //! Invariants:
 //! - All writes of a commit are in the same write buffer, so a run ends with a complete commit.
@@ -27,7 +28,7 @@ use lsm_tree::{InternalValue, SeqNo, SequenceNumberCounter, Slice, ValueType};
 
 use crate::{
     Batch, StoreError,
-    disk::buffer::Buffer,
+    disk::buffer::{Buffer, Numbered},
     disk::error::{self, OPENING, READING},
     disk::file_list::{self, RUNS_MAX},
     disk::gaps::Gaps,
@@ -35,7 +36,7 @@ use crate::{
     disk::meta::{META_KEY, meta, parse_meta},
     disk::options::{FileLayout, Options},
     disk::read_ahead::ReadAhead,
-    disk::record_cache::{Epoch, RecordCache, Written},
+    disk::resident::{Epoch, Found, Resident},
     disk::runs::{Run, Runs},
     disk::sorted_file::FileFolder,
     disk::versions::Versions,
@@ -45,21 +46,15 @@ use crate::{
     store::PREFETCHED_KEYS_MAX,
 };
 
-/// Maximum number of write buffers that stay in memory although they are on disk. A buffer that is
-/// closed early is small, so one alone would hold few of the recent keys.
-const WRITTEN_BUFFERS_MAX: usize = 3;
-
 /// The sorted files, the write buffers, and the views of both.
 pub(crate) struct Tree {
     /// Dropped first, so that its threads end before the files are closed.
     pub(super) read_ahead: ReadAhead,
     pub(super) files: FileFolder,
     versions: Versions,
-    cache: RecordCache,
+    pub(super) resident: Resident,
     pub(super) options: Options,
     pub(crate) folder: PathBuf,
-    /// Maximum size of the buffers that stay in memory although they are on disk, in bytes.
-    written_bytes_max: u64,
     /// Sequence number of the next commit.
     next: SequenceNumberCounter,
     /// Views see the writes below this sequence number.
@@ -94,24 +89,11 @@ struct Writing {
 /// A write buffer that is ready to be written to disk.
 #[derive(Clone)]
 pub(crate) struct ClosedBuffer {
-    records: Arc<Buffer>,
+    pub(super) records: Arc<Buffer>,
     /// The applied index that is durable once this buffer is on disk.
     pub(crate) applied: u64,
-    /// Sequence number of the record with the applied index.
+    /// Sequence number of the record with the applied index. It follows those of all commits.
     number: SeqNo,
-}
-
-impl ClosedBuffer {
-    /// Returns the records for a sorted file, in their order.
-    pub(crate) fn sorted(&self) -> impl Iterator<Item = InternalValue> + use<> {
-        let applied = meta(self.applied).to_vec();
-        let first = InternalValue::from_components(META_KEY, applied, self.number, ValueType::Value);
-        let records = self.records.sorted().map(|(encoded, number, write)| match write {
-            Some(value) => InternalValue::from_components(encoded, value, number, ValueType::Value),
-            None => InternalValue::new_tombstone(encoded, number),
-        });
-        std::iter::once(first).chain(records)
-    }
 }
 
 /// What a lookup may use.
@@ -126,8 +108,7 @@ pub(crate) type Steps = Box<dyn Iterator<Item = Step> + Send>;
 
 impl Tree {
     pub(super) fn open(folder: &Path, options: &Options) -> Result<Tree, StoreError> {
-        let files =
-            FileFolder::new(file_list::sorted_files(folder), options.cache_bytes - options.record_cache_bytes());
+        let files = FileFolder::new(file_list::sorted_files(folder), options.cache_bytes);
         let (versions, runs) = Versions::open(folder, &files)?;
         let after = runs.files().map(|file| file.get_highest_seqno()).max().unwrap_or(0) + 1;
         let (next, visible) = (SequenceNumberCounter::new(after), SequenceNumberCounter::new(after));
@@ -135,7 +116,7 @@ impl Tree {
         let writing = Mutex::new(Writing {
             applied: 0,
             has_commits: false,
-            buffers: Arc::new(Buffers { open, closed: Vec::new(), written: Vec::new(), runs, epoch }),
+            buffers: Arc::new(Buffers { open, closed: Vec::new(), runs, epoch }),
             closed: VecDeque::new(),
             written_out: 0,
             newest: None,
@@ -145,10 +126,9 @@ impl Tree {
             read_ahead: ReadAhead::default(),
             files,
             versions,
-            cache: RecordCache::new(options.record_cache_bytes()),
+            resident: Resident::new(options.resident_bytes),
             options: options.clone(),
             folder: folder.to_owned(),
-            written_bytes_max: options.write_buffer_bytes * 3 / 2,
             next,
             visible,
             writing,
@@ -214,21 +194,21 @@ impl Tree {
             // Such a key cannot exist, and `lsm-tree` panics on it.
             return Ok(None);
         }
-        let Buffers { closed, written, runs, epoch, .. } = &*snapshot.buffers;
-        for buffer in closed.iter().chain(written) {
+        let Buffers { closed, runs, epoch, .. } = &*snapshot.buffers;
+        for buffer in closed {
             if let Some(found) = buffer.get(key, snapshot.number, |write| write.map(&mut read)) {
                 return Ok(found);
             }
         }
-        if let Some(record) = epoch.and_then(|epoch| self.cache.get(key, epoch)) {
-            return Ok(record.value().map(|value| read(Lent::Slice(value))));
-        }
-        if reach == Reach::Memory {
-            return Err(StoreError::NotInMemory);
+        match self.resident.get(key, snapshot.number, |value| read(Lent::Slice(value))) {
+            Found::Value(value) => return Ok(Some(value)),
+            Found::Nothing => return Ok(None),
+            Found::Unknown if reach == Reach::Memory => return Err(StoreError::NotInMemory),
+            Found::Unknown => {}
         }
         let value = self.read_ahead.look_up(|| runs.value(key)).map_err(|error| self.read_error(error))?;
         if let Some(epoch) = *epoch {
-            self.cache.offer(key, epoch, value.as_deref());
+            self.resident.offer(key, epoch, value.as_deref());
         }
         Ok(value.map(|value| read(Lent::Shared(&value))))
     }
@@ -250,7 +230,10 @@ impl Tree {
         let mut hashes = [0; PREFETCHED_KEYS_MAX];
         let count = hashes.iter_mut().zip(keys).map(|(hash, key)| *hash = key.hash).count();
         if count > 1 {
-            snapshot.prefetch(&mut hashes[..count]);
+            let older = snapshot.prefetch(&mut hashes[..count]);
+            if !older.is_empty() {
+                self.resident.prefetch(older);
+            }
         }
     }
 
@@ -326,6 +309,11 @@ impl Tree {
         self.writing().buffers.open.bytes()
     }
 
+    /// Returns the number of keys in the open buffer.
+    pub(crate) fn open_keys(&self) -> u64 {
+        self.writing().buffers.open.len() as u64
+    }
+
     /// Returns the size of all write buffers in memory, in bytes, including those on disk.
     #[cfg(test)]
     pub(crate) fn held_in_buffers(&self) -> u64 {
@@ -339,20 +327,12 @@ impl Tree {
         (writing.written_out + writing.closed.len() as u64, writing.written_out)
     }
 
-    /// Removes the oldest closed buffer from the list after it was written to disk. Returns what
-    /// the caller has to drop after releasing its locks, because freeing a buffer takes time.
-    pub(crate) fn on_written(&self) -> Arc<Buffers> {
+    /// Removes the oldest closed buffer from the list after it was written to disk.
+    pub(crate) fn on_written(&self) {
         let mut writing = self.writing();
-        let mut written = Vec::from_iter(writing.closed.pop_front().map(|buffer| buffer.records));
-        let Buffers { closed, written: older, .. } = &*writing.buffers;
-        written.extend(older.iter().take(WRITTEN_BUFFERS_MAX - 1).cloned());
-        while written.len() > 1 && written.iter().map(|buffer| buffer.bytes()).sum::<u64>() > self.written_bytes_max {
-            written.pop();
-        }
-        let closed = closed[..closed.len() - 1].to_vec();
-        let buffers = Arc::new(Buffers { closed, written, ..Buffers::clone(&writing.buffers) });
+        writing.closed.pop_front();
+        Arc::make_mut(&mut writing.buffers).closed.pop();
         writing.written_out += 1;
-        std::mem::replace(&mut writing.buffers, buffers)
     }
 
     /// Returns the applied index of the last commit in the write buffer.
@@ -408,31 +388,45 @@ impl Tree {
             return Err(io::Error::new(io::ErrorKind::StorageFull, "too many files are waiting for a merge").into());
         }
         let layout = FileLayout::of_buffer(self.options.file_bytes);
-        let files = self.files.write(&mut buffer.sorted().map(Ok), &|_| layout)?;
-        let publish = |runs| buffer.records.read_all(|writes| self.begin_epoch(Some(writes), Some(runs)));
-        Ok(self.versions.change(|runs| runs.insert(0, Run::new(files)), publish)?)
+        let files = buffer.records.read_sorted(|writes| {
+            let applied = meta(buffer.applied).to_vec();
+            let first = InternalValue::from_components(META_KEY, applied, buffer.number, ValueType::Value);
+            let records = writes.filter_map(|write| self.record_for_file(write));
+            self.files.write(&mut std::iter::once(first).chain(records).map(Ok), &|_| layout)
+        })?;
+        let publish = |runs, epoch| self.edit_buffers(|buffers| (buffers.runs, buffers.epoch) = (runs, Some(epoch)));
+        let update = |runs| {
+            let records = &buffer.records;
+            records.read_all(|writes| self.resident.on_flushed(writes, buffer.number, |epoch| publish(runs, epoch)));
+        };
+        Ok(self.versions.change(|runs| runs.insert(0, Run::new(files)), update)?)
+    }
+
+    /// Returns the record for a write of the oldest closed buffer. A deletion needs none if the
+    /// files are known not to have its key, as is usual for the short-lived keys of a queue.
+    fn record_for_file(&self, (encoded, number, write): Numbered<'_>) -> Option<InternalValue> {
+        let Some(value) = write else {
+            let (table, key) = key::split(encoded);
+            let is_needed = self.resident.get(Hashed::new(table, key), SeqNo::MAX, |_| ()) != Found::Nothing;
+            return is_needed.then(|| InternalValue::new_tombstone(encoded, number));
+        };
+        Some(InternalValue::from_components(encoded, value.to_bytes(), number, ValueType::Value))
     }
 
     /// Changes the runs durably, and lets new views read them. Runs without files are removed. If
-    /// that changes what a lookup finds, the caller then calls [`Tree::forget_cached_records`].
+    /// that changes what a lookup finds, the caller then calls [`super::resident::reload`].
     pub(super) fn change(&self, edit: impl FnOnce(&mut Vec<Run>)) -> lsm_tree::Result<()> {
         Ok(self.versions.change(edit, |runs| self.edit_buffers(|buffers| buffers.runs = runs))?)
     }
 
-    /// Makes new views look up every record in the files again.
-    pub(super) fn forget_cached_records(&self) {
-        self.begin_epoch(None, None);
+    /// Returns the current sorted files and the epoch of their content.
+    pub(super) fn runs_and_epoch(&self) -> (Arc<Runs>, Epoch) {
+        let buffers = self.buffers();
+        (buffers.runs.clone(), buffers.epoch.expect("the tree has all files"))
     }
 
-    /// Lets new views read the files, or these new ones, which differ by these writes, or in any
-    /// way.
-    fn begin_epoch(&self, writes: Option<Written<'_, '_>>, runs: Option<Arc<Runs>>) {
-        self.cache.begin_epoch(writes, |epoch| {
-            self.edit_buffers(|buffers| {
-                buffers.epoch = Some(epoch);
-                buffers.runs = runs.unwrap_or_else(|| buffers.runs.clone());
-            });
-        });
+    pub(super) fn set_epoch(&self, epoch: Epoch) {
+        self.edit_buffers(|buffers| buffers.epoch = Some(epoch));
     }
 
     fn edit_buffers(&self, edit: impl FnOnce(&mut Buffers)) {
@@ -441,7 +435,6 @@ impl Tree {
 
     /// Removes files that no view needs. Returns whether there may be more of them.
     pub(crate) fn drop_old_files(&self) -> bool {
-        // Freeing a buffer takes time, so it is dropped after the locks are released.
         drop(self.advance_newest_view());
         self.versions.remove_unused()
     }
@@ -454,7 +447,7 @@ impl Tree {
     /// If nothing was written since the newest view was created, moves its horizon forward, and
     /// returns the previous snapshot. The view sees the same records without the buffers and files
     /// that have been replaced in the meantime.
-    fn advance_newest_view(&self) -> Option<Snapshot> {
+    pub(super) fn advance_newest_view(&self) -> Option<Snapshot> {
         let writing = self.writing();
         let newest = writing.newest.as_ref().and_then(Weak::upgrade)?;
         let mut snapshot = newest.snapshot.try_write().ok()?;
@@ -477,9 +470,10 @@ impl Tree {
         self.pins.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Adds records to a database that is being built, bypassing the write buffer. They are sorted
-    /// by their encoded keys, and follow all records that the database has. They are added in one
-    /// durable step, and not at all after an error. `file_bytes` is [`Options::file_bytes`].
+    /// Adds records to a database that is being built, bypassing the write buffer and the resident
+    /// records. They are sorted by their encoded keys, and follow all records that the database has.
+    /// They are added in one durable step, and not at all after an error. `file_bytes` is
+    /// [`Options::file_bytes`].
     pub(crate) fn append(
         &self,
         file_bytes: u64,
@@ -501,7 +495,7 @@ impl Tree {
             Some(oldest) => oldest.files.extend(files),
             None => runs.push(Run::new(files)),
         };
-        self.versions.change(add, |runs| self.begin_epoch(None, Some(runs))).map_err(|error| failed(error.into()))
+        self.change(add).map_err(failed)
     }
 }
 
@@ -523,25 +517,6 @@ mod tests {
             written.expect("the key is short");
             tree.write(batch);
             assert_eq!(tree.buffers().deletions(), applied % 2);
-        }
-    }
-
-    /// No file is written here, so a lookup finds only what is still in memory.
-    #[test]
-    fn a_full_buffer_stays_in_memory_after_a_small_one_but_not_after_another_full_one() {
-        let folder = temp_dir();
-        let options = Options { write_buffer_bytes: 10_000, ..Options::default() };
-        let tree = Tree::open(folder.path(), &options).expect("a new tree");
-        let table = Table::engine(1, 0);
-        for (key, bytes, has_first) in [(1, 10_000, true), (2, 10, true), (3, 10_000, false)] {
-            let mut batch = Batch::new(key.into());
-            batch.put(table, &[key], vec![0; bytes]).expect("the key is short");
-            tree.write(batch);
-            tree.close_buffer();
-            tree.on_written();
-            let first =
-                tree.horizon().read(|snapshot| tree.get(snapshot, Hashed::new(table, &[1]), Reach::Disk, |_| ()));
-            assert_eq!(first.expect("reads").is_some(), has_first);
         }
     }
 }

@@ -52,7 +52,7 @@ impl DiskView {
 
     fn scan_records(&self, span: &Span, reverse: bool) -> Option<Steps> {
         if self.reach == Reach::Memory {
-            // Even without files, a scan may have to sort a whole write buffer.
+            // The resident records have no order.
             return Some(Box::new(std::iter::once(Err(StoreError::NotInMemory))));
         }
         let _reading = Activity::ReadTables.begin();

@@ -1,5 +1,6 @@
 //! The two threads of a database. One writes closed write buffers to disk as sorted files. The other
-//! merges files (`compaction.rs`), so that no flush waits for a merge.
+//! merges files (`compaction.rs`) and loads them (`resident/loader.rs`), so that no flush waits for
+//! that. They also free the buffers and the resident records, which takes too long for a commit.
 //!
 //! A full disk does not halt the store immediately. The worker removes incomplete files, keeps the
 //! buffers in memory, and tries again. The store gives up only when so many buffers are waiting
@@ -18,8 +19,10 @@ use std::{
 
 use crate::{
     Activity, StoreError,
+    disk::buffer::Buffer,
     disk::compaction::{Compaction, Context, Discarded, Space},
     disk::error,
+    disk::resident::Loader,
     disk::throttle::Throttle,
     disk::tree::Tree,
 };
@@ -32,6 +35,10 @@ const FULL_DISK_TIMEOUT: Duration = Duration::from_secs(10);
 const FULL_DISK_RETRY: Duration = Duration::from_secs(1);
 /// How long the worker sleeps when there is nothing to do.
 const IDLE: Duration = Duration::from_secs(1);
+/// How often the worker looks whether a buffer that is on disk can be freed.
+const FREEING_PAUSE: Duration = Duration::from_millis(50);
+/// Number of runs up to which a load comes before all merges.
+const LOADING_RUNS_MAX: usize = 24;
 const CLOSING: &str = "the tables are being closed";
 
 /// The worker of one database. It stops when it is dropped.
@@ -135,12 +142,18 @@ impl Worker {
         self.shared.await_closed_buffers()
     }
 
-    /// Waits until there is space for another write buffer of this size.
+    /// Returns the size at which the open write buffer has to be closed, in bytes.
+    pub(crate) fn buffer_bytes(&self) -> u64 {
+        let tree = &self.shared.tree;
+        tree.options.buffer_bytes(tree.resident.spare_bytes(), self.shared.state().space)
+    }
+
+    /// Waits until there is space for another write buffer. The last one was closed at this size.
     pub(crate) fn await_buffer_space(&self, buffer_bytes: u64) -> Result<(), StoreError> {
         self.shared.wait(|state, tree| {
             let (buffers, bytes) = tree.closed_buffers();
-            let has_room = buffers <= CLOSED_BUFFERS_MAX && bytes <= (CLOSED_BUFFERS_MAX as u64 + 1) * buffer_bytes;
-            if has_room {
+            let bytes_max = CLOSED_BUFFERS_MAX as u64 * tree.options.write_buffer_bytes + buffer_bytes;
+            if buffers <= CLOSED_BUFFERS_MAX && bytes <= bytes_max {
                 return Some(Ok(()));
             }
             let given_up = state.full.as_ref().filter(|(since, _)| since.elapsed() >= FULL_DISK_TIMEOUT);
@@ -222,20 +235,26 @@ impl Shared {
     }
 
     fn run_flushes(&self) {
+        // These handles keep a view from being the one that frees a buffer.
+        let mut written: Vec<Arc<Buffer>> = Vec::new();
         while !self.state().ending {
+            if !written.is_empty() {
+                drop(self.tree.advance_newest_view());
+                written.retain(|buffer| Arc::strong_count(buffer) > 1);
+            }
             let Some(buffer) = self.tree.closed_buffer() else {
-                self.sleep(IDLE, |_| self.tree.closed_buffer().is_some());
+                let pause = if written.is_empty() { IDLE } else { FREEING_PAUSE };
+                self.sleep(pause, |_| self.tree.closed_buffer().is_some());
                 continue;
             };
             let _writing = Activity::WriteTables.begin();
             match self.tree.flush(&buffer) {
                 Ok(()) => {
                     let mut state = self.state();
-                    let replaced = self.tree.on_written();
+                    self.tree.on_written();
                     (state.durable, state.full, state.has_news) = (buffer.applied, None, true);
                     self.changed.notify_all();
-                    drop(state);
-                    drop(replaced);
+                    written.push(buffer.records);
                 }
                 Err(error) if is_full(&error) => {
                     self.state().full.get_or_insert_with(|| (Instant::now(), error.to_string()));
@@ -245,10 +264,11 @@ impl Shared {
                 Err(error) => self.halt(error),
             }
         }
+        self.tree.resident.close();
     }
 
     fn run_compaction(&self) {
-        let mut compaction = Compaction::new();
+        let (mut compaction, mut loader) = (Compaction::new(), Loader::default());
         loop {
             let (space, discarded) = match &mut *self.state() {
                 State { ending: true, .. } => return,
@@ -259,9 +279,16 @@ impl Shared {
             };
             let _writing = Activity::WriteTables.begin();
             compaction.discard(discarded);
+            let has_loaded = loader.step(&self.tree);
+            if has_loaded && !space.is_low && self.tree.runs().runs.len() <= LOADING_RUNS_MAX {
+                // Commits must not wait for merges that do not run.
+                self.state().throttle.on_idle();
+                self.changed.notify_all();
+                continue;
+            }
             let (flush, on_merged) = (&|| self.flush_all(), &|bytes| self.on_merged(bytes));
             let is_idle = match compaction.step(&Context { tree: &self.tree, space, flush, on_merged }) {
-                Ok(has_worked) => !self.tree.drop_old_files() && !has_worked,
+                Ok(has_worked) => !self.tree.drop_old_files() && !has_worked && !has_loaded,
                 Err(error) if is_full(&error) => false,
                 Err(error) => return self.halt(error),
             };

@@ -27,7 +27,7 @@ type Write<'a> = (Table, &'a [u8], Option<&'a [u8]>);
 
 /// Options with small write buffers, so that they are closed and written to disk within a test.
 fn small() -> Options {
-    Options { cache_bytes: 1 << 20, write_buffer_bytes: 64 << 10, ..Options::default() }
+    Options { cache_bytes: 1 << 20, resident_bytes: 128 << 10, write_buffer_bytes: 64 << 10, ..Options::default() }
 }
 
 fn open(path: &Path) -> DiskStore {

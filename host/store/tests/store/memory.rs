@@ -28,7 +28,8 @@ fn merging_reading_and_installing_many_zeros_takes_the_memory_of_a_few_values() 
         assert!(mib < 450, "{work} has taken {mib} MiB");
     };
     let folder = temp_dir();
-    let options = Options { cache_bytes: 32 << 20, write_buffer_bytes: 8 << 20, ..Options::default() };
+    let options =
+        Options { cache_bytes: 16 << 20, resident_bytes: 28 << 20, write_buffer_bytes: 8 << 20, ..Options::default() };
     let store = DiskStore::open(folder.path(), options).expect("opens");
     let zeros = Bytes::from(vec![0; 16 << 20]);
     for number in 1..=VALUES {

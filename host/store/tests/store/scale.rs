@@ -18,8 +18,12 @@ use rustix::time::{ClockId, clock_gettime};
 
 const TABLE: Table = Table::engine(1, 0);
 const SCALE: u64 = 16 << 10;
-const OPTIONS: Options =
-    Options { cache_bytes: 1 << 20, write_buffer_bytes: (64 << 20) / SCALE, file_bytes: (16 << 20) / SCALE };
+const OPTIONS: Options = Options {
+    cache_bytes: 1 << 20,
+    resident_bytes: 128 << 10,
+    write_buffer_bytes: (64 << 20) / SCALE,
+    file_bytes: (16 << 20) / SCALE,
+};
 /// Size of a record in a file before compression, in bytes.
 const RECORD_BYTES: u64 = 64;
 const VALUE: &[u8] = &[7; 57];

@@ -18,7 +18,7 @@ const VALUE_BYTES: usize = 50_000;
 const COMMIT_WRITES: usize = 20;
 
 fn options() -> Options {
-    Options { cache_bytes: MIB, write_buffer_bytes: MIB, file_bytes: MIB }
+    Options { cache_bytes: MIB, resident_bytes: MIB, write_buffer_bytes: MIB, file_bytes: MIB }
 }
 
 /// Returns bytes that cannot be compressed.

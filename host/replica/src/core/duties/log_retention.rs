@@ -17,6 +17,8 @@ use std::collections::VecDeque;
 
 /// The kept log is tracked in about this many parts. It can contain millions of batches.
 const KEPT_PARTS: u64 = 4_096;
+/// The entries that are not durable in the tables may take one in this many bytes of the free space.
+const ROOM_PER_UNPERSISTED: u64 = 8;
 /// The time that a node takes after its start to learn who still needs its log, in microseconds.
 const LEARNING_US: u64 = 5_000_000;
 
@@ -92,7 +94,9 @@ impl LogRetention {
         let part = |total: u64| total / (kept / KEPT_PARTS).max(1);
         self.applied.pop_back_if(|(_, total)| part(*total) == part(self.committed_bytes));
         self.applied.push_back((index, self.committed_bytes));
-        let is_due = self.committed_bytes - self.persisted_at >= self.unpersisted_bytes_max;
+        // On a nearly full disk, the log is not longer than it would be anyway.
+        let bytes_max = self.unpersisted_bytes_max.min(self.keep_bytes.max(self.room_bytes / ROOM_PER_UNPERSISTED));
+        let is_due = self.committed_bytes - self.persisted_at >= bytes_max;
         if is_due {
             self.persisted_at = self.committed_bytes;
         }
@@ -223,6 +227,18 @@ mod tests {
             }
         }
         assert_eq!(asked, [18]);
+    }
+
+    #[test]
+    fn the_tables_become_durable_more_often_as_the_disk_fills() {
+        for (room, every) in [(1 << 20, 10), (500 * ROOM_PER_UNPERSISTED, 5), (0, 2)] {
+            let mut log = LogRetention::new(200, 1_000);
+            log.on_room(room);
+            for index in 1..=20 {
+                log.on_committed(100);
+                assert_eq!(log.on_applied(Index(index)), index % every == 0, "entry {index} with room for {room}");
+            }
+        }
     }
 
     #[test]

@@ -17,6 +17,7 @@ use super::step::Context;
 use crate::{
     Table,
     disk::cursor::{self, Cursor},
+    disk::resident,
     disk::runs::Runs,
     disk::sorted_file::SortedFile,
 };
@@ -34,6 +35,10 @@ pub(crate) struct Discarded {
 impl Discarded {
     pub(crate) fn new(tables: &Range<Table>, before: SeqNo) -> Discarded {
         Discarded { start: tables.start.0.to_be_bytes(), end: tables.end.0.to_be_bytes(), before }
+    }
+
+    fn tables(&self) -> Range<Table> {
+        Table(u64::from_be_bytes(self.start))..Table(u64::from_be_bytes(self.end))
     }
 
     fn has_key(&self, encoded: &[u8]) -> bool {
@@ -101,10 +106,8 @@ impl Discards {
             return Ok(false);
         }
         let has_removed = self.remove_some(context, &context.runs()).inspect_err(|_| self.on_blocked(context))?;
-        if has_removed {
-            context.tree.forget_cached_records();
-        } else {
-            self.flushed.clear();
+        if !has_removed {
+            resident::reload(context.tree, &Vec::from_iter(self.flushed.drain(..).map(|one| one.tables())));
         }
         Ok(has_removed)
     }

@@ -22,7 +22,8 @@ use crate::{
 
 const TABLE: Table = Table::engine(1, 0);
 const FILE_BYTES: u64 = 2 << 10;
-const OPTIONS: Options = Options { cache_bytes: 1 << 20, write_buffer_bytes: FILE_BYTES, file_bytes: FILE_BYTES };
+const OPTIONS: Options =
+    Options { cache_bytes: 1 << 20, resident_bytes: 128 << 10, write_buffer_bytes: FILE_BYTES, file_bytes: FILE_BYTES };
 /// Ten such values fill a file.
 const VALUE: [u8; 200] = [7; 200];
 
