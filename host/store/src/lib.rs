@@ -53,5 +53,5 @@ pub use error::StoreError;
 pub use key::KEY_BYTES_MAX;
 pub use memory::MemoryStore;
 pub use page::{SCAN_PAGE_BYTES_MAX, SCAN_RECORD_BYTES};
-pub use store::{Batch, PREFETCHED_KEYS_MAX, RangeIter, RecordIter, Store, Table, View};
+pub use store::{Batch, HEAD_BYTES, PREFETCHED_KEYS_MAX, RangeIter, RecordIter, Store, Table, View};
 pub use transaction::{Change, RECORD_BYTES, Transaction};

@@ -20,6 +20,11 @@ pub type RecordIter = Box<dyn Iterator<Item = Result<(Table, Bytes, Bytes), Stor
 /// Number of keys that [`View::prefetch`] uses at most.
 pub const PREFETCHED_KEYS_MAX: usize = 32;
 
+/// Number of bytes at the beginning of a value that [`Transaction::read_head`] provides.
+///
+/// [`Transaction::read_head`]: crate::Transaction::read_head
+pub const HEAD_BYTES: usize = 24;
+
 /// The state of all tables after one commit. Later commits and installs do not change it.
 ///
 /// Creating a view and cloning its `Arc` are cheap. However, a view prevents the store from freeing
@@ -43,6 +48,13 @@ pub trait View: Send + Sync {
     #[doc(hidden)]
     fn read_hashed(&self, key: Hashed<'_>, read: &mut dyn FnMut(&[u8])) -> Result<(), StoreError> {
         self.read(key.table, key.key, read)
+    }
+
+    /// Works like [`View::read_hashed`], but passes only the length of the value and its first
+    /// [`HEAD_BYTES`]. A store on disk keeps those in memory for many more keys than whole values.
+    #[doc(hidden)]
+    fn read_head(&self, key: Hashed<'_>, read: &mut dyn FnMut(usize, &[u8])) -> Result<(), StoreError> {
+        self.read_hashed(key, &mut |value| read(value.len(), head(value)))
     }
 
     /// Prepares for lookups of these keys, by loading their records from write buffers into the
@@ -106,6 +118,12 @@ pub trait View: Send + Sync {
     fn skipped(&self) -> u64 {
         0
     }
+}
+
+/// Returns the first [`HEAD_BYTES`] of a value.
+#[inline]
+pub(crate) fn head(value: &[u8]) -> &[u8] {
+    &value[..value.len().min(HEAD_BYTES)]
 }
 
 /// All tables of a node. There should be one writer: concurrent commits and installs wait for each

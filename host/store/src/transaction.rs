@@ -26,6 +26,7 @@ use crate::{
     page,
     pieces::Lent,
     scan_cache::{Records, ScanCache, Source},
+    store::head,
     writes::{Layer, Write, Writes},
 };
 
@@ -124,6 +125,20 @@ impl Transaction {
         };
         if let Some(value) = value {
             read(&value);
+        }
+        Ok(layer == Layer::Command)
+    }
+
+    /// Works like [`Transaction::read`], but passes only the length of the value and its first
+    /// [`crate::HEAD_BYTES`], for which a long value need not be read from the disk.
+    pub fn read_head(&self, table: Table, key: &[u8], read: &mut dyn FnMut(usize, &[u8])) -> Result<bool, StoreError> {
+        self.on_read(table, key);
+        let key = Hashed::new(table, key);
+        let Some((value, layer)) = self.state.writes.get(key) else {
+            return self.state.base.read_head(key, read).map(|()| false);
+        };
+        if let Some(value) = value {
+            read(value.len(), head(&value));
         }
         Ok(layer == Layer::Command)
     }

@@ -9,7 +9,7 @@ use outboard_state::component_store::ComponentStore;
 use outboard_state::control::Member;
 use outboard_state::inspect::record;
 use outboard_state::state_machine::StateMachine;
-use outboard_store::{DiskStore, Options, Store};
+use outboard_store::{DiskStore, Options, Store, Table};
 use outboard_wire::client::Response;
 use outboard_wire::command::{Command, TimestampedCommand};
 use outboard_wire::invocation::OwnedInvocation;
@@ -20,11 +20,11 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::mpsc::channel;
 
-/// The keys below this number are in the write buffer, and the others only in a file.
+/// The keys below this number are in the write buffer. The others are too long to be resident.
 const BUFFERED: u64 = 40;
 const KEYS: u64 = 42;
 
-/// Returns a state in which each key is a number, and is its own value.
+/// Returns a state in which each key is a number. A buffered key is its own value.
 fn state(folder: &std::path::Path) -> PublishedState {
     let components = ComponentStore::in_memory(outboard_test_engines::sandbox());
     let engine = outboard_test_engines::admit(components.sandbox(), outboard_embedded::KV_BASIC).expect("an engine");
@@ -36,8 +36,9 @@ fn state(folder: &std::path::Path) -> PublishedState {
         let members = [(NodeId(1), Member { name: "n1".into(), address: "h1:1".into() })].into();
         let mut machine =
             StateMachine::open(store.clone(), components.clone(), members, 7, FORMAT_LEVEL, || 0).expect("opens");
-        let keys: Vec<String> = keys.map(|key| key.to_string()).collect();
-        let sets = keys.iter().map(|key| Command::Engine(["SET", key, key].map(|word| Blob(word.as_bytes())).into()));
+        let value = |key: u64| key.to_string().repeat(if key < BUFFERED { 1 } else { 50_000 });
+        let keys = Vec::from_iter(keys.map(|key| ["SET".to_owned(), key.to_string(), value(key)]));
+        let sets = keys.iter().map(|set| Command::Engine(set.each_ref().map(|word| Blob(word.as_bytes())).into()));
         let commands = (store.applied() == 0).then(|| Command::InitEngine(record(&engine))).into_iter().chain(sets);
         let entry = |(index, command)| {
             let command = TimestampedCommand { command, time_ms: 1, behind_ms: 0, order: None, claim: &[] };
@@ -47,13 +48,17 @@ fn state(folder: &std::path::Path) -> PublishedState {
         while !entries.is_empty() {
             machine.apply(&mut entries, usize::MAX).expect("applies");
         }
-        // After a flush, the cache takes no record until another thread has moved the view forward.
         if keys.len() as u64 > BUFFERED {
             store.persist().expect("persists");
         }
+        let began = std::time::Instant::now();
+        while store.view().in_memory().is_none_or(|view| view.get(Table::engine(9, 9), b"").is_err()) {
+            assert!(began.elapsed() < Duration::from_secs(60), "the records are not loaded");
+            std::thread::sleep(Duration::from_millis(1));
+        }
         published = Some(machine.publish());
     }
-    // What a read thread leaves behind: a known command, and the map of the tables in the cache.
+    // What a read thread leaves behind: a known command.
     let published = PublishedState::new(published.expect("the loop has run"));
     let running = RunningReads::default();
     for _ in 0..2 {
