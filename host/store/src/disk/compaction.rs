@@ -6,11 +6,12 @@
 //!
 //! | module | job |
 //! | --- | --- |
+//! | `plan` | chooses the runs that are worth merging |
 //! | `discard` | drops the files of tables that are no longer used |
 //! | `reclaim` | decides when garbage is worth a pass |
 //! | `pass` | merges all runs, which removes all garbage |
 //! | `garbage` | estimates the garbage |
-//! | `sweep` | merges two large runs, a few files at a time |
+//! | `sweep` | merges large runs, a few files at a time |
 //! | `step` | what a step works with, and the merge of small runs in one step |
 //!
 //! Invariants:
@@ -23,6 +24,7 @@
 mod discard;
 mod garbage;
 mod pass;
+mod plan;
 mod reclaim;
 mod step;
 mod sweep;
@@ -31,25 +33,23 @@ mod tests;
 
 pub(super) use discard::Discarded;
 pub(super) use garbage::live_bytes;
+pub(super) use plan::SCAN_WORK;
 pub(super) use step::{Context, Space};
 
 use std::{
-    collections::VecDeque,
+    collections::{HashMap, VecDeque},
     time::{Duration, Instant},
 };
 
-use crate::disk::runs::Run;
+use crate::disk::runs::{Run, RunId};
 use discard::Discards;
+use plan::Candidate;
 use reclaim::Reclaimer;
 use step::Progress;
 use sweep::Sweep;
 
-/// Fewer small runs are not worth a merge.
-const MERGED_RUNS_MIN: usize = 4;
-/// Maximum number of small runs in a merge. Each needs an open file.
-const MERGED_RUNS_MAX: usize = 32;
-/// Number of runs up to which no sweep begins, because reads would gain little for its writes.
-const FEW_RUNS: usize = 6;
+/// A run counts as at least this part of a file, because even the smallest merge has to sync.
+const FILE_PARTS: u64 = 16;
 /// Pause of ordinary merges after one has failed for lack of space.
 const MERGE_PAUSE: Duration = Duration::from_secs(10);
 
@@ -60,12 +60,19 @@ pub(super) struct Compaction {
     /// They take turns, and no run belongs to two of them or to the pass as well.
     sweeps: VecDeque<Sweep>,
     merge_after: Instant,
+    /// For each run, the work that reads had done in all when it was first seen.
+    read_work_before: HashMap<RunId, u64>,
 }
 
 impl Compaction {
     pub(super) fn new() -> Compaction {
-        let (discards, reclaimer) = (Discards::default(), Reclaimer::new());
-        Compaction { discards, reclaimer, sweeps: VecDeque::new(), merge_after: Instant::now() }
+        Compaction {
+            discards: Discards::default(),
+            reclaimer: Reclaimer::new(),
+            sweeps: VecDeque::new(),
+            merge_after: Instant::now(),
+            read_work_before: HashMap::new(),
+        }
     }
 
     /// Adds tables whose records are to be removed.
@@ -92,61 +99,42 @@ impl Compaction {
             has_worked |= self.reclaimer.step(context)?;
         }
         if Instant::now() >= self.merge_after {
-            let merged =
-                self.merge_small(context).and_then(|small| Ok(!has_discarded && self.sweep(context)? || small));
+            let merged = self.merge(context).and_then(|small| Ok(!has_discarded && self.sweep(context)? || small));
             has_worked |= merged.inspect_err(|_| self.merge_after = Instant::now() + MERGE_PAUSE)?;
         }
         Ok(has_worked)
     }
 
-    /// Returns the runs that are newer than those of the pass.
-    fn above_pass<'a>(&self, runs: &'a [Run]) -> &'a [Run] {
-        &runs[..self.reclaimer.first_run(runs).unwrap_or(runs.len())]
-    }
-
-    fn is_free(&self, run: &Run) -> bool {
-        !self.sweeps.iter().any(|sweep| sweep.has(run))
-    }
-
-    /// Returns the newest runs, as far as they are free and small enough for one step together.
-    fn small<'a>(&self, context: &Context<'_>, runs: &'a [Run]) -> &'a [Run] {
-        let mut bytes = 0;
-        let fits = |run: &&Run| {
-            bytes += run.data_bytes();
-            self.is_free(run) && bytes <= context.merged_bytes_max()
+    /// Describes the runs for a choice.
+    fn candidates(&mut self, context: &Context<'_>, runs: &[Run]) -> Vec<Candidate> {
+        let (read_work, above_pass) = (context.tree.read_work(), self.reclaimer.first_run(runs).unwrap_or(runs.len()));
+        self.read_work_before.retain(|id, _| runs.iter().any(|run| run.id == *id));
+        let describe = |(index, run): (usize, &Run)| Candidate {
+            bytes: run.data_bytes().max(context.options().file_bytes / FILE_PARTS),
+            records: run.files.iter().map(|file| file.metadata.item_count).sum(),
+            read_work: read_work - *self.read_work_before.entry(run.id).or_insert(read_work),
+            is_free: index < above_pass && !self.sweeps.iter().any(|sweep| sweep.has(run)),
         };
-        &runs[..self.above_pass(runs).iter().take_while(fits).count()]
+        runs.iter().enumerate().map(describe).collect()
     }
 
-    /// Merges the newest runs if enough of them are small. Returns false if not.
-    fn merge_small(&self, context: &Context<'_>) -> lsm_tree::Result<bool> {
+    /// Begins the sweeps that are due, and merges runs that are small enough for one step. Returns
+    /// false if there are none of those.
+    fn merge(&mut self, context: &Context<'_>) -> lsm_tree::Result<bool> {
         let runs = context.runs();
-        let (mut count, mut newer_bytes) = (0, 0);
-        for (index, run) in self.small(context, &runs.runs).iter().take(MERGED_RUNS_MAX).enumerate() {
-            // Buffers that are closed early would otherwise make many tiny runs.
-            if is_worth_merging(newer_bytes.max(context.options().write_buffer_bytes), run.data_bytes()) {
-                count = index + 1;
+        while let Some(chosen) = plan::choose(&self.candidates(context, &runs.runs), context.tree.resident.has_room()) {
+            let merged = &runs.runs[chosen.clone()];
+            if merged.iter().map(Run::data_bytes).sum::<u64>() <= context.merged_bytes_max() {
+                self.read_work_before.remove(&merged[0].id);
+                return context.merge_runs(&runs, chosen).map(|()| true);
             }
-            newer_bytes += run.data_bytes();
+            self.sweeps.push_front(Sweep::new(context, merged));
         }
-        if count >= MERGED_RUNS_MIN {
-            context.merge_runs(&runs, count)?;
-        }
-        Ok(count >= MERGED_RUNS_MIN)
+        Ok(false)
     }
 
-    /// Begins the sweeps that are due, and does a step of the next one that can continue. Returns
-    /// false if there is none.
+    /// Does a step of the next sweep that can continue. Returns false if there is none.
     fn sweep(&mut self, context: &Context<'_>) -> lsm_tree::Result<bool> {
-        let runs = context.runs();
-        let last_small = self.small(context, &runs.runs).len().saturating_sub(1);
-        for [upper, lower] in self.above_pass(&runs.runs)[last_small..].array_windows().rev() {
-            let is_free = self.is_free(upper) && self.is_free(lower);
-            if runs.runs.len() > FEW_RUNS && is_free && is_worth_merging(upper.data_bytes(), lower.data_bytes()) {
-                self.sweeps.push_front(Sweep::new(upper, lower));
-            }
-        }
-        drop(runs);
         for _ in 0..self.sweeps.len() {
             self.sweeps.rotate_left(1);
             match self.sweeps.back_mut().expect("there is a sweep").step(context)? {
@@ -158,9 +146,4 @@ impl Compaction {
         }
         Ok(false)
     }
-}
-
-/// Returns whether newer records are enough to write a run again together with them.
-fn is_worth_merging(newer_bytes: u64, run_bytes: u64) -> bool {
-    2 * run_bytes <= 3 * newer_bytes
 }

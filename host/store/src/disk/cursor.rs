@@ -20,6 +20,7 @@ pub(super) struct Cursor<'a> {
     /// The files after the open one.
     files: &'a [Arc<SortedFile>],
     start: &'a [u8],
+    end: Option<&'a [u8]>,
     open: Option<OpenFile<'a>>,
     /// The rest of the current block.
     records: VecDeque<InternalValue>,
@@ -39,12 +40,27 @@ impl<'a> Cursor<'a> {
     /// Returns a cursor at the first record whose encoded key is not below `start`.
     pub(super) fn new(files: &'a [Arc<SortedFile>], start: &'a [u8]) -> lsm_tree::Result<Cursor<'a>> {
         let files = &files[files.partition_point(|file| file.last_key() < start)..];
-        let mut cursor = Cursor { files, start, open: None, records: VecDeque::new(), large_block: None };
+        let mut cursor = Cursor { files, start, end: None, open: None, records: VecDeque::new(), large_block: None };
         cursor.fill()?;
         Ok(cursor)
     }
 
+    /// Leaves out the records from this encoded key on.
+    pub(super) fn end_before(&mut self, end: Option<&'a [u8]>) {
+        self.end = end;
+        self.cut_off();
+    }
+
+    fn cut_off(&mut self) {
+        let Some(end) = self.end else { return };
+        let is_beyond = |record: &mut InternalValue| record.key.user_key[..] >= *end;
+        while self.records.pop_back_if(is_beyond).is_some() {
+            (self.files, self.open, self.large_block) = (&[], None, None);
+        }
+    }
+
     /// Returns the encoded key of the next record.
+    #[inline]
     pub(super) fn key(&self) -> Option<&[u8]> {
         self.records.front().map(|record| &record.key.user_key[..])
     }
@@ -98,6 +114,7 @@ impl<'a> Cursor<'a> {
             while self.key().is_some_and(|key| key < self.start) {
                 self.records.pop_front();
             }
+            self.cut_off();
         }
         Ok(())
     }
@@ -134,15 +151,29 @@ impl<'a> OpenFile<'a> {
     }
 }
 
-/// Iterates over the newest record of each key before `end`, including deletions. The cursor of the
-/// newest run comes first.
-pub(super) fn merged<'a>(mut cursors: Vec<Cursor<'a>>, end: Option<&'a [u8]>) -> impl Iterator<Item = Record> + 'a {
+/// Iterates over the newest record of each key, including deletions. The cursor of the newest run
+/// comes first.
+pub(super) fn merged<'a>(mut cursors: Vec<Cursor<'a>>) -> impl Iterator<Item = Record> + 'a {
+    // The cursors that have records, by their keys and then by their ages. The last one is next.
+    let mut order = Vec::new();
+    (0..cursors.len()).for_each(|run| insert(&mut order, &cursors, run));
     std::iter::from_fn(move || {
-        let keys = cursors.iter().enumerate().filter_map(|(run, cursor)| Some((cursor.key()?, run)));
-        let (_, newest) = keys.min().filter(|(key, _)| end.is_none_or(|end| *key < end))?;
+        let newest = order.pop()?;
         Some(cursors[newest].take().and_then(|record| {
-            cursors[newest..].iter_mut().try_for_each(|cursor| cursor.skip(&record.key.user_key))?;
+            let (key, mut advanced) = (&record.key.user_key[..], Some(newest));
+            while let Some(run) = advanced {
+                cursors[run].skip(key)?;
+                insert(&mut order, &cursors, run);
+                advanced = order.pop_if(|next| cursors[*next].key() == Some(key));
+            }
             Ok(record)
         }))
     })
+}
+
+#[inline]
+fn insert(order: &mut Vec<usize>, cursors: &[Cursor<'_>], run: usize) {
+    if let key @ Some(_) = cursors[run].key() {
+        order.insert(order.partition_point(|other| (cursors[*other].key(), *other) > (key, run)), run);
+    }
 }

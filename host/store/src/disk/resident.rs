@@ -5,6 +5,9 @@
 //! has written, a lookup in the files offers its result, and `loader.rs` reads all files if they
 //! fit. While all records are here, a lookup of a missing key needs no file either.
 //!
+//! Of a long value that is rarely read, only the *head* stays: its length and its first bytes. That
+//! is all that a command needs in order to replace it.
+//!
 //! Merges leave the content of the files as it is, so only flushes and discards change records here.
 //!
 //! Invariants:
@@ -23,13 +26,13 @@ mod tests;
 pub(super) use loader::{Loader, reload};
 
 use std::ops::Range;
-use std::sync::atomic::{AtomicU8, AtomicU16, AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU8, AtomicU16, AtomicU64, Ordering};
 use std::sync::{PoisonError, RwLock, RwLockReadGuard, RwLockWriteGuard};
 
 use lsm_tree::SeqNo;
 
 use crate::{PREFETCHED_KEYS_MAX, Table, key::Hashed};
-use shard::{Content, Shard};
+use shard::{Content, Shard, is_long};
 
 /// Maximum size of a shard, in bytes. Its hash table moves all entries when it grows.
 const SHARD_BYTES_MAX: u64 = 8 << 20;
@@ -48,6 +51,14 @@ pub(super) struct Epoch(u64);
 
 /// A key with its value or deletion.
 pub(super) type Written<'a> = (Hashed<'a>, Option<&'a [u8]>);
+
+/// How much of a value a lookup needs.
+#[derive(Copy, Clone, Eq, PartialEq)]
+pub(crate) enum Part {
+    Whole,
+    /// At least the first [`crate::HEAD_BYTES`].
+    Head,
+}
 
 /// The result of a lookup.
 #[derive(Copy, Clone, Eq, PartialEq, Debug)]
@@ -73,7 +84,7 @@ pub(super) struct Resident {
     shards: Box<[RwLock<Shard>]>,
     /// Maximum size of all shards, in bytes.
     capacity: u64,
-    /// Their size after the last flush or load, in bytes.
+    /// Their size, in bytes. It is not updated during a flush or a load.
     bytes: AtomicU64,
     coverage: AtomicU8,
     /// Views with lower numbers do not see all writes that are here.
@@ -81,6 +92,9 @@ pub(super) struct Resident {
     /// Parts of the hashes of recent misses. A full shard takes only a key that is found here, so
     /// that keys which are looked up once displace nothing.
     missed: Box<[AtomicU16]>,
+    /// Whether lookups have needed long values since the last flush. Otherwise a full shard takes
+    /// only the heads of those that are written, as on a node that serves no reads.
+    wants_long_values: AtomicBool,
     /// Only what was read in this epoch may be added. It is locked while records change.
     epoch: RwLock<Epoch>,
 }
@@ -98,22 +112,36 @@ impl Resident {
             coverage: AtomicU8::new(Coverage::Partial as u8),
             oldest_view: AtomicU64::new(0),
             missed: (0..misses).map(|_| AtomicU16::new(0)).collect(),
+            wants_long_values: AtomicBool::new(true),
             epoch: RwLock::default(),
         }
     }
 
-    /// Passes what the files have for a key to `read`. The key must not be in the write buffers of
-    /// the view with the number `view`.
+    /// Passes the length of the value that the files have for a key, and a part of it, to `read`.
+    /// The key must not be in the write buffers of the view with the number `view`.
     #[inline]
-    pub(super) fn get<T>(&self, key: Hashed<'_>, view: SeqNo, read: impl FnOnce(&[u8]) -> T) -> Found<T> {
+    pub(super) fn get<T>(
+        &self,
+        key: Hashed<'_>,
+        view: SeqNo,
+        part: Part,
+        read: impl FnOnce(usize, &[u8]) -> T,
+    ) -> Found<T> {
         // A flush and an eviction change the atomics before they release this lock.
         let shard = self.try_read(key.hash).filter(|_| view >= self.oldest_view.load(Ordering::Relaxed));
         let Some(shard) = shard else { return Found::Unknown };
-        match shard.get(key) {
-            Some(Content::Value(value)) => Found::Value(read(value)),
+        // A long value does not stay for the sake of its head.
+        let is_use =
+            |content: &Content<'_>| part == Part::Whole || !matches!(content, Content::Value(it) if is_long(it));
+        match shard.get(key, is_use) {
+            Some(Content::Value(value)) => {
+                self.on_value_needed(value, part);
+                Found::Value(read(value.len(), value))
+            }
+            Some(Content::Head(head)) if part == Part::Head => Found::Value(read(head.length(), head.bytes())),
             Some(Content::Nothing) => Found::Nothing,
             None if self.is_complete() => Found::Nothing,
-            Some(Content::TooLong) | None => Found::Unknown,
+            Some(Content::Head(_)) | None => Found::Unknown,
         }
     }
 
@@ -134,20 +162,27 @@ impl Resident {
         std::hint::black_box(found.fold(0, |loaded, (shard, place)| loaded ^ shard.touch(place)));
     }
 
-    /// Offers the result of a lookup in the files of this epoch.
-    pub(super) fn offer(&self, key: Hashed<'_>, epoch: Epoch, value: Option<&[u8]>) {
+    /// Offers the result of a lookup in the files of this epoch, of which `part` was needed.
+    pub(super) fn offer(&self, (key, value): Written<'_>, epoch: Epoch, part: Part) {
+        self.on_value_needed(value.unwrap_or_default(), part);
         let Some(_epoch) = self.epoch.try_read().ok().filter(|current| **current == epoch) else { return };
         let Ok(mut shard) = self.shard(key.hash).try_write() else { return };
-        let content = shard.content_for(key, value);
-        if content == Content::TooLong || self.is_complete() || value.is_some() && shard.put(key, content) {
+        let Some(content) = shard.content_for(key, value) else { return };
+        let content = content.shortened().filter(|_| part == Part::Head).unwrap_or(content);
+        let is_repeated = || {
+            let (missed, tag) = (&self.missed[key.hash as usize % self.missed.len()], (key.hash >> 48) as u16);
+            missed.swap(tag, Ordering::Relaxed) == tag
+        };
+        if (value.is_none() || shard.is_nearly_full()) && !is_repeated() {
             return;
         }
-        let (missed, tag) = (&self.missed[key.hash as usize % self.missed.len()], (key.hash >> 48) as u16);
-        if missed.swap(tag, Ordering::Relaxed) == tag && !shard.put(key, content) {
+        let bytes_before = shard.bytes();
+        if !shard.put(key, content) {
             // If that does not make room, a later offer will.
             self.recycle(&mut shard);
             shard.put(key, content);
         }
+        self.bytes.fetch_add((shard.bytes() as u64).wrapping_sub(bytes_before as u64), Ordering::Relaxed);
     }
 
     /// Takes over the writes of a flush, which all views from the number `oldest_view` on see. The
@@ -160,9 +195,11 @@ impl Resident {
     ) {
         let mut epoch = write_lock(&self.epoch);
         self.oldest_view.store(oldest_view, Ordering::Relaxed);
+        let part = self.usual_part();
+        self.wants_long_values.store(false, Ordering::Relaxed);
         let mut group = Vec::with_capacity(PREFETCHED_KEYS_MAX);
         while self.next_group(&mut writes, &mut group) {
-            group.iter().for_each(|(key, value)| self.write(*key, *value));
+            group.iter().for_each(|written| self.write(*written, part));
         }
         self.shards.iter().for_each(|shard| self.close_holes(shard));
         self.measure();
@@ -178,6 +215,22 @@ impl Resident {
     /// Returns the memory that is not needed before the next flush, in bytes.
     pub(super) fn spare_bytes(&self) -> u64 {
         if self.is_complete() { self.capacity.saturating_sub(self.bytes.load(Ordering::Relaxed)) } else { 0 }
+    }
+
+    /// Returns whether all records are resident, and more would fit.
+    pub(super) fn has_room(&self) -> bool {
+        self.spare_bytes() > self.capacity / 8
+    }
+
+    /// Returns how much of their values the lookups since the last flush have needed.
+    pub(super) fn usual_part(&self) -> Part {
+        if self.wants_long_values.load(Ordering::Relaxed) { Part::Whole } else { Part::Head }
+    }
+
+    fn on_value_needed(&self, value: &[u8], part: Part) {
+        if part == Part::Whole && is_long(value) && self.usual_part() == Part::Head {
+            self.wants_long_values.store(true, Ordering::Relaxed);
+        }
     }
 
     /// Frees all memory. No record may be added afterwards.
@@ -196,23 +249,29 @@ impl Resident {
         !group.is_empty()
     }
 
-    fn write(&self, key: Hashed<'_>, value: Option<&[u8]>) {
+    /// Stores what the files have for a key. Without room, `part` is what is kept of a long value.
+    fn write(&self, (key, value): Written<'_>, part: Part) {
         let mut shard = write_lock(self.shard(key.hash));
-        let content = shard.content_for(key, value);
         // A deleted key that was needed recently is likely to be looked up again.
         if value.is_none() && !(shard.remove(key) && self.has(Coverage::Partial)) {
             return;
         }
+        let Some(mut content) = shard.content_for(key, value) else {
+            shard.remove(key);
+            return self.set(Coverage::Partial);
+        };
+        if let Some(head) = content.shortened().filter(|_| part == Part::Head && shard.is_nearly_full())
+            && !matches!(shard.get(key, |_| false), Some(Content::Value(_)))
+        {
+            content = head;
+        }
         while !shard.put(key, content) {
-            if !shard.could_hold(key) {
-                return self.set(Coverage::Partial);
-            }
             self.recycle(&mut shard);
         }
     }
 
-    /// Adds records that the files had in this epoch, unless that has passed or a record would have
-    /// to be evicted. Returns whether it did.
+    /// Adds records that the files had in this epoch, unless that has passed or a record was evicted.
+    /// Returns whether it did.
     fn load<'a>(&self, mut records: impl Iterator<Item = Written<'a>>, epoch: Epoch) -> bool {
         let current = read_lock(&self.epoch);
         let mut group = Vec::with_capacity(PREFETCHED_KEYS_MAX);
@@ -220,17 +279,7 @@ impl Resident {
             if !self.next_group(&mut records, &mut group) {
                 return true;
             }
-            for (key, value) in group.iter().copied() {
-                let mut shard = write_lock(self.shard(key.hash));
-                let content = shard.content_for(key, value);
-                while !shard.put(key, content) {
-                    if shard.is_full() || !shard.could_hold(key) {
-                        self.set(Coverage::Partial);
-                        return false;
-                    }
-                    self.recycle(&mut shard);
-                }
-            }
+            group.iter().for_each(|written| self.write(*written, Part::Head));
         }
         false
     }

@@ -56,7 +56,7 @@ pub(crate) struct Run {
 }
 
 /// Identifies a run in all versions, until the process ends.
-#[derive(Copy, Clone, Eq, PartialEq)]
+#[derive(Copy, Clone, Eq, PartialEq, Hash)]
 pub(crate) struct RunId(u64);
 
 impl Run {
@@ -67,8 +67,17 @@ impl Run {
 
     /// Returns the file in whose range an encoded key is.
     pub(super) fn file_for(&self, encoded: &[u8]) -> Option<&Arc<SortedFile>> {
-        let file = self.files.get(self.files.partition_point(|file| file.last_key() < encoded));
-        file.filter(|file| file.first_key() <= encoded)
+        self.files_from(encoded).first().filter(|file| file.first_key() <= encoded)
+    }
+
+    /// Returns the files that can have records from this encoded key on.
+    pub(super) fn files_from(&self, encoded: &[u8]) -> &[Arc<SortedFile>] {
+        &self.files[self.files.partition_point(|file| file.last_key() < encoded)..]
+    }
+
+    /// Returns the size of its files, in bytes.
+    pub(crate) fn disk_bytes(&self) -> u64 {
+        self.files.iter().map(|file| file.disk_bytes()).sum()
     }
 
     /// Returns the size of its records before compression, in bytes.
@@ -94,10 +103,7 @@ impl Runs {
 
     /// Returns the files that can have records from this encoded key on.
     pub(crate) fn starting_at(&self, encoded: &[u8]) -> Runs {
-        let rest = |Run { id, files }: &Run| {
-            let first = files.partition_point(|file| file.last_key() < encoded);
-            Run { id: *id, files: files[first..].to_vec() }
-        };
+        let rest = |run: &Run| Run { id: run.id, files: run.files_from(encoded).to_vec() };
         Runs::new(self.version, self.runs.iter().map(rest).collect())
     }
 

@@ -223,7 +223,7 @@ fn write_file(
     if let Some(part_bytes) = layout.part_bytes {
         writer = writer.use_partitioned_index().use_partitioned_filter().use_meta_partition_size(part_bytes);
     }
-    let (mut bytes, mut index_bytes) = (0, 0);
+    let (mut bytes, mut block_bytes, mut index_bytes) = (0, 0, 0);
     let mut is_long = false;
     let mut previous = Vec::new();
     for record in records {
@@ -238,8 +238,11 @@ fn write_file(
         // The filter has ten bits for each key, and the index has one key of each block.
         index_bytes += 2 + key.len() * record_bytes.min(BLOCK_BYTES) / BLOCK_BYTES;
         key[..].clone_into(&mut previous);
-        // The index would keep the whole block in memory that the key was read from.
-        record.key.user_key = Slice::new(key);
+        block_bytes += record_bytes;
+        if block_bytes >= if is_long { 2 * BLOCK_BYTES } else { BLOCK_BYTES } {
+            // The index keeps this key, and with it the whole block that it was read from.
+            (block_bytes, record.key.user_key) = (0, Slice::new(key));
+        }
         writer.write(record)?;
         if bytes >= layout.bytes || index_bytes >= INDEX_BYTES_MAX {
             break;

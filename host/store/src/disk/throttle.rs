@@ -5,7 +5,7 @@
 //! for the end of a merge. There is no debt while compaction has nothing that it can do.
 
 /// Number of runs up to which commits are free.
-const FREE_RUNS: usize = 8;
+const FREE_RUNS: usize = 18;
 /// For each further run, this many bytes have to be merged for each byte of a commit.
 const MERGED_PER_RUN: u64 = 1;
 /// Size of the debt from which commits wait, in write buffers.

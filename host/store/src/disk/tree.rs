@@ -29,6 +29,7 @@ use lsm_tree::{InternalValue, SeqNo, SequenceNumberCounter, Slice, ValueType};
 use crate::{
     Batch, StoreError,
     disk::buffer::{Buffer, Numbered},
+    disk::compaction::SCAN_WORK,
     disk::error::{self, OPENING, READING},
     disk::file_list::{self, RUNS_MAX},
     disk::gaps::Gaps,
@@ -36,7 +37,7 @@ use crate::{
     disk::meta::{META_KEY, meta, parse_meta},
     disk::options::{FileLayout, Options},
     disk::read_ahead::ReadAhead,
-    disk::resident::{Epoch, Found, Resident},
+    disk::resident::{Epoch, Found, Part, Resident},
     disk::runs::{Run, Runs},
     disk::sorted_file::FileFolder,
     disk::versions::Versions,
@@ -64,6 +65,8 @@ pub(crate) struct Tree {
     gaps: Gaps,
     /// Number of deletions that scans have skipped.
     skipped: AtomicU64,
+    /// The work that lookups and scans have spent on each run (`compaction/plan.rs`).
+    read_work: AtomicU64,
     pins: Mutex<Vec<Weak<Pin>>>,
     /// All write buffers since the tree was opened.
     #[cfg(test)]
@@ -134,6 +137,7 @@ impl Tree {
             writing,
             gaps: Gaps::default(),
             skipped: AtomicU64::new(0),
+            read_work: AtomicU64::new(0),
             pins: Mutex::default(),
             #[cfg(test)]
             all_buffers: Mutex::default(),
@@ -166,18 +170,18 @@ impl Tree {
         batch.writes.recycle();
     }
 
-    /// Passes the value of a key to `read`, if there is one.
+    /// Passes the length of a key's value and at least this part of it to `read`, if there is one.
     #[inline(always)]
     pub(crate) fn get<T>(
         &self,
         snapshot: &Snapshot,
         key: Hashed<'_>,
-        reach: Reach,
-        mut read: impl FnMut(Lent<'_>) -> T,
+        (reach, part): (Reach, Part),
+        mut read: impl FnMut(usize, Lent<'_>) -> T,
     ) -> Result<Option<T>, StoreError> {
-        match snapshot.buffers.open.get(key, snapshot.number, |write| write.map(&mut read)) {
+        match snapshot.buffers.open.get(key, snapshot.number, |write| write.map(|value| read(value.len(), value))) {
             Some(found) => Ok(found),
-            None => self.get_older(snapshot, key, reach, read),
+            None => self.get_older(snapshot, key, (reach, part), read),
         }
     }
 
@@ -187,8 +191,8 @@ impl Tree {
         &self,
         snapshot: &Snapshot,
         key: Hashed<'_>,
-        reach: Reach,
-        mut read: impl FnMut(Lent<'_>) -> T,
+        (reach, part): (Reach, Part),
+        mut read: impl FnMut(usize, Lent<'_>) -> T,
     ) -> Result<Option<T>, StoreError> {
         if key.key.len() > key::KEY_BYTES_MAX {
             // Such a key cannot exist, and `lsm-tree` panics on it.
@@ -196,11 +200,11 @@ impl Tree {
         }
         let Buffers { closed, runs, epoch, .. } = &*snapshot.buffers;
         for buffer in closed {
-            if let Some(found) = buffer.get(key, snapshot.number, |write| write.map(&mut read)) {
+            if let Some(found) = buffer.get(key, snapshot.number, |write| write.map(|value| read(value.len(), value))) {
                 return Ok(found);
             }
         }
-        match self.resident.get(key, snapshot.number, |value| read(Lent::Slice(value))) {
+        match self.resident.get(key, snapshot.number, part, |length, bytes| read(length, Lent::Slice(bytes))) {
             Found::Value(value) => return Ok(Some(value)),
             Found::Nothing => return Ok(None),
             Found::Unknown if reach == Reach::Memory => return Err(StoreError::NotInMemory),
@@ -208,22 +212,23 @@ impl Tree {
         }
         let value = self.read_ahead.look_up(|| runs.value(key)).map_err(|error| self.read_error(error))?;
         if let Some(epoch) = *epoch {
-            self.resident.offer(key, epoch, value.as_deref());
+            self.resident.offer((key, value.as_deref()), epoch, part);
         }
-        Ok(value.map(|value| read(Lent::Shared(&value))))
+        self.read_work.fetch_add(1, Ordering::Relaxed);
+        Ok(value.map(|value| read(value.len(), Lent::Shared(&value))))
     }
 
     /// Prepares lookups of these keys, in their order.
     pub(crate) fn prefetch<'a>(&self, snapshot: &Snapshot, keys: impl Iterator<Item = Hashed<'a>>) {
         let keys = keys.take(PREFETCHED_KEYS_MAX);
         if self.read_ahead.is_wanted() {
-            let needs_files = |key: &Hashed<'_>| self.get(snapshot, *key, Reach::Memory, |_| ()).is_err();
-            let mut keys = keys.filter(needs_files);
-            // The caller gets to the first of them before another thread would.
-            if keys.next().is_none() {
-                self.read_ahead.on_unneeded();
-            }
-            let encoded = keys.map(|key| key::encode(key.table, key.key)).collect();
+            // A lookup of the head does not count as a need for the value.
+            let needs_value = self.resident.usual_part() == Part::Whole;
+            let needs_files = |key: &Hashed<'_>| {
+                let lacks_value = |length, found: Lent<'_>| needs_value && found.len() < length;
+                !matches!(self.get(snapshot, *key, (Reach::Memory, Part::Head), lacks_value), Ok(None | Some(false)))
+            };
+            let encoded = keys.filter(needs_files).map(|key| key::encode(key.table, key.key)).collect();
             self.read_ahead.request(&snapshot.buffers.runs, encoded);
             return;
         }
@@ -239,6 +244,7 @@ impl Tree {
 
     /// Iterates over the records and deletions of a range, forward or in reverse.
     pub(crate) fn scan(self: &Arc<Self>, snapshot: &Snapshot, span: &Span, reverse: bool) -> Steps {
+        self.read_work.fetch_add(SCAN_WORK, Ordering::Relaxed);
         let (lower, upper) = span.clone().into_bounds();
         let range = snapshot.buffers.runs.scan((lower.map(Slice::from), upper.map(Slice::from)));
         let tree = self.clone();
@@ -261,6 +267,11 @@ impl Tree {
     /// Returns the number of deletions that scans have skipped.
     pub(crate) fn skipped(&self) -> u64 {
         self.skipped.load(Ordering::Relaxed)
+    }
+
+    /// Returns the work that reads have spent on a run that has always existed.
+    pub(super) fn read_work(&self) -> u64 {
+        self.read_work.load(Ordering::Relaxed)
     }
 
     pub(crate) fn on_skipped(&self, deletions: u64) {
@@ -407,7 +418,8 @@ impl Tree {
     fn record_for_file(&self, (encoded, number, write): Numbered<'_>) -> Option<InternalValue> {
         let Some(value) = write else {
             let (table, key) = key::split(encoded);
-            let is_needed = self.resident.get(Hashed::new(table, key), SeqNo::MAX, |_| ()) != Found::Nothing;
+            let is_needed =
+                self.resident.get(Hashed::new(table, key), SeqNo::MAX, Part::Head, |_, _| ()) != Found::Nothing;
             return is_needed.then(|| InternalValue::new_tombstone(encoded, number));
         };
         Some(InternalValue::from_components(encoded, value.to_bytes(), number, ValueType::Value))

@@ -8,12 +8,14 @@ use bytes::Bytes;
 use crate::{
     Activity, RangeIter, RecordIter, StoreError, Table, View,
     disk::horizon::{Horizon, Pin},
+    disk::resident::Part,
     disk::tables::Tables,
     disk::tree::{Reach, Steps},
     key::{self, Hashed, Span},
     merge::live,
     page,
     pieces::Lent,
+    store::head,
 };
 
 /// A scan looks for a known gap each time it has skipped this many deletions in a row.
@@ -46,8 +48,13 @@ impl DiskView {
     }
 
     #[inline(always)]
-    fn find<T>(&self, key: Hashed<'_>, read: impl FnMut(Lent<'_>) -> T) -> Result<Option<T>, StoreError> {
-        self.horizon.read(|snapshot| self.tables.tree().get(snapshot, key, self.reach, read))
+    fn find<T>(
+        &self,
+        key: Hashed<'_>,
+        part: Part,
+        read: impl FnMut(usize, Lent<'_>) -> T,
+    ) -> Result<Option<T>, StoreError> {
+        self.horizon.read(|snapshot| self.tables.tree().get(snapshot, key, (self.reach, part), read))
     }
 
     fn scan_records(&self, span: &Span, reverse: bool) -> Option<Steps> {
@@ -63,7 +70,7 @@ impl DiskView {
 
 impl View for DiskView {
     fn get(&self, table: Table, key: &[u8]) -> Result<Option<Bytes>, StoreError> {
-        self.find(Hashed::new(table, key), |value| value.to_bytes())
+        self.find(Hashed::new(table, key), Part::Whole, |_, value| value.to_bytes())
     }
 
     fn read(&self, table: Table, key: &[u8], read: &mut dyn FnMut(&[u8])) -> Result<(), StoreError> {
@@ -72,7 +79,12 @@ impl View for DiskView {
 
     #[inline(always)]
     fn read_hashed(&self, key: Hashed<'_>, read: &mut dyn FnMut(&[u8])) -> Result<(), StoreError> {
-        self.find(key, |value| read(&value)).map(drop)
+        self.find(key, Part::Whole, |_, value| read(&value)).map(drop)
+    }
+
+    #[inline(always)]
+    fn read_head(&self, key: Hashed<'_>, read: &mut dyn FnMut(usize, &[u8])) -> Result<(), StoreError> {
+        self.find(key, Part::Head, |length, value| read(length, head(&value))).map(drop)
     }
 
     fn prefetch(&self, table: Table, keys: &mut dyn Iterator<Item = &[u8]>) {

@@ -38,7 +38,7 @@ const IDLE: Duration = Duration::from_secs(1);
 /// How often the worker looks whether a buffer that is on disk can be freed.
 const FREEING_PAUSE: Duration = Duration::from_millis(50);
 /// Number of runs up to which a load comes before all merges.
-const LOADING_RUNS_MAX: usize = 24;
+const LOADING_RUNS_MAX: usize = 28;
 const CLOSING: &str = "the tables are being closed";
 
 /// The worker of one database. It stops when it is dropped.

@@ -58,8 +58,9 @@ impl Discarded {
     }
 
     fn has_some_of(&self, file: &Arc<SortedFile>) -> lsm_tree::Result<bool> {
-        let cursor = Cursor::new(std::slice::from_ref(file), &self.start)?;
-        let mut records = cursor::merged(vec![cursor], Some(&self.end));
+        let mut cursor = Cursor::new(std::slice::from_ref(file), &self.start)?;
+        cursor.end_before(Some(&self.end));
+        let mut records = cursor::merged(vec![cursor]);
         Ok(records.find(|record| record.as_ref().map_or(true, |record| self.has(record))).transpose()?.is_some())
     }
 }

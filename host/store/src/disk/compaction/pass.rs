@@ -2,7 +2,8 @@
 //!
 //! A merge keeps its input until its output is complete, and the disk may be nearly full. If little
 //! is left, a pass merges all runs at once, which needs space only for that rest. Otherwise it
-//! sweeps each run into the next, beginning with the newest. So it never copies a replaced value.
+//! sweeps as many runs at a time as there is space for, beginning with the newest. So it never copies
+//! a replaced value.
 
 use std::collections::BTreeSet;
 
@@ -50,10 +51,10 @@ impl Pass {
         let runs = context.runs();
         let Some(first) = self.first_run(&runs.runs) else { return Ok(Progress::Done) };
         if std::mem::take(&mut self.merges_all) {
-            return context.merge_runs(&runs, runs.runs.len()).map(|()| Progress::Done);
+            return context.merge_runs(&runs, 0..runs.runs.len()).map(|()| Progress::Done);
         }
-        if let [upper, lower, ..] = &runs.runs[first..] {
-            let sweep = self.sweep.get_or_insert_with(|| Sweep::new(upper, lower));
+        if let own @ [_, _, ..] = &runs.runs[first..] {
+            let sweep = self.sweep.get_or_insert_with(|| Sweep::new(context, own));
             drop(runs);
             let progress = sweep.step(context)?;
             return Ok(self.sweep.take_if(|_| progress == Progress::Done).map_or(progress, |_| Progress::Continues));

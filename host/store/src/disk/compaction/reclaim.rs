@@ -29,6 +29,10 @@ const PASS_PAUSE_MAX: Duration = Duration::from_secs(120);
 /// Pause after a pass that has failed for lack of space.
 const BLOCKED_PAUSE: Duration = Duration::from_secs(3);
 
+/// While the disk has room, a rate of writes is remembered for about this long, because a load often
+/// returns after a pause.
+const RATE_MEMORY: Duration = Duration::from_secs(60);
+
 /// Less garbage is not worth a pass, in bytes.
 const GARBAGE_BYTES_MIN: u64 = 64 << 10;
 /// Fewer deletions do not slow down scans enough for a pass.
@@ -42,6 +46,8 @@ pub(super) struct Reclaimer {
     check_after: Instant,
     /// The time of the last check, and the size of all commits until then, in bytes.
     checked: (Instant, u64),
+    /// The highest recent rate of commits, which fades, in bytes per second.
+    recent_rate: f64,
     /// The last estimate, and the sequence number and the version of the files that it applies to.
     estimate: (Garbage, Option<(SeqNo, u64)>),
     /// Number of deletions that scans had skipped at the end of the last pass.
@@ -57,6 +63,7 @@ impl Reclaimer {
             pass: None,
             check_after: now + CHECK_PAUSE,
             checked: (now, 0),
+            recent_rate: 0.0,
             estimate: Default::default(),
             skipped_before: 0,
             is_blocked: false,
@@ -91,8 +98,7 @@ impl Reclaimer {
         };
         self.is_blocked = progress.is_err();
         if !self.is_blocked {
-            self.skipped_before = tree.skipped();
-            tree.gaps().clear();
+            self.on_deletions_removed(context);
         }
         self.pass = None;
         self.check_after = Instant::now() + CHECK_PAUSE + pause;
@@ -104,17 +110,30 @@ impl Reclaimer {
         if self.pass.is_some() || Instant::now() < self.check_after {
             return Ok(false);
         }
-        if !self.usage(context)?.is_pass_due(context.space.is_low) {
+        let usage = self.usage(context)?;
+        if !usage.is_pass_due(context.space.is_low) {
             self.is_blocked = false;
+            return Ok(false);
+        }
+        // If the buffers cannot be written, the files may still have garbage of their own.
+        (context.flush)();
+        // A flush drops the deletions of keys that no file has.
+        let totals = context.tree.runs().totals;
+        if !(Usage { records: totals.records, deletions: totals.deletions, ..usage }).is_pass_due(context.space.is_low)
+        {
+            self.on_deletions_removed(context);
             return Ok(false);
         }
         self.begin_pass(context);
         Ok(true)
     }
 
+    fn on_deletions_removed(&mut self, context: &Context<'_>) {
+        self.skipped_before = context.tree.skipped();
+        context.tree.gaps().clear();
+    }
+
     pub(super) fn begin_pass(&mut self, context: &Context<'_>) {
-        // If the buffers cannot be written, the files may still have garbage of their own.
-        (context.flush)();
         self.pass = Some((Pass::new(context, &self.estimate.0), Instant::now()));
     }
 
@@ -142,6 +161,8 @@ impl Reclaimer {
         let committed = tree.committed_bytes();
         let (then, committed_then) = std::mem::replace(&mut self.checked, (now, committed));
         let compressed = |bytes: u64| (bytes as f64 * file_bytes as f64 / totals.data_bytes.max(1) as f64) as u64;
+        let rate = (committed - committed_then) / (now - then).as_secs().max(1);
+        self.recent_rate = (self.recent_rate * (-(now - then).div_duration_f64(RATE_MEMORY)).exp()).max(rate as f64);
         Ok(Usage {
             data_bytes: totals.data_bytes,
             merged_bytes: compressed(context.merged_bytes_max()),
@@ -150,7 +171,9 @@ impl Reclaimer {
             records: buffers.records(),
             deletions: buffers.deletions(),
             skipped: tree.skipped() - self.skipped_before,
-            written_per_second: compressed(committed - committed_then) / (now - then).as_secs().max(1),
+            written_per_second: compressed(rate),
+            recent_per_second: compressed(self.recent_rate as u64),
+            room_bytes: context.space.held_bytes_max.unwrap_or(0),
         })
     }
 }
@@ -173,6 +196,10 @@ struct Usage {
     skipped: u64,
     /// Size of the latest commits, in bytes per second.
     written_per_second: u64,
+    /// The same, but it fades slowly when the commits end.
+    recent_per_second: u64,
+    /// The disk space that garbage may take without harm, in bytes.
+    room_bytes: u64,
 }
 
 impl Usage {
@@ -180,7 +207,12 @@ impl Usage {
         // Under a steady load, ordinary merges remove the garbage at a lower cost, but they
         // would let the files grow to several times the size of the data.
         let (share, seconds) = if saves_space { (0, 10) } else { (self.file_bytes / 10, 60) };
-        let tolerated = (seconds * self.written_per_second).min(self.merged_bytes + self.file_bytes / 5);
+        let under_load = |per_second: u64| (seconds * per_second).min(self.merged_bytes + self.file_bytes / 5);
+        // A pass copies what is not garbage, so waiting saves little if that is little.
+        let needed_bytes = self.file_bytes.saturating_sub(self.garbage_bytes);
+        let room_bytes = if saves_space { 0 } else { self.room_bytes.min(4 * needed_bytes) };
+        let with_room = under_load(self.recent_per_second).max(self.file_bytes / 3).min(room_bytes);
+        let tolerated = under_load(self.written_per_second).max(with_room);
         let wastes_space = self.garbage_bytes >= GARBAGE_BYTES_MIN.max(share).max(tolerated);
         let pass_in_skips = self.records.max(self.data_bytes / BYTES_PER_SKIP);
         let slows_scans = self.deletions >= self.records / 10 || self.skipped >= pass_in_skips;
@@ -202,6 +234,8 @@ mod tests {
         deletions: 0,
         skipped: 0,
         written_per_second: 0,
+        recent_per_second: 0,
+        room_bytes: 0,
     };
 
     #[test]
@@ -212,6 +246,16 @@ mod tests {
         assert!(!with(40 * MIB, 10 * MIB).is_pass_due(false) && !with(40 * MIB, 10 * MIB).is_pass_due(true));
         assert!(with(50 * MIB, 10 * MIB).is_pass_due(false), "no load excuses this much");
         assert!(!with(MIB, 0).is_pass_due(false) && with(MIB, 0).is_pass_due(true));
+    }
+
+    #[test]
+    fn a_disk_with_room_tolerates_a_third_of_garbage_and_more_for_a_while_after_a_load() {
+        let with = |garbage_bytes, room_bytes| Usage { garbage_bytes, room_bytes, ..CLEAN };
+        assert!(!with(30 * MIB, 100 * MIB).is_pass_due(false) && with(35 * MIB, 100 * MIB).is_pass_due(false));
+        assert!(with(30 * MIB, 20 * MIB).is_pass_due(false) && with(MIB, 100 * MIB).is_pass_due(true));
+        let after_load =
+            |garbage| Usage { recent_per_second: 10 * MIB, merged_bytes: 500 * MIB, ..with(garbage, u64::MAX) };
+        assert!(!after_load(70 * MIB).is_pass_due(false) && after_load(90 * MIB).is_pass_due(false));
     }
 
     #[test]

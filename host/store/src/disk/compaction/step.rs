@@ -1,6 +1,6 @@
 //! What a step of a compaction works with, and the operations that all kinds of steps share.
 
-use std::{io, sync::Arc};
+use std::{io, ops::Range, sync::Arc};
 
 use lsm_tree::InternalValue;
 
@@ -69,7 +69,7 @@ impl Context<'_> {
     }
 
     /// Returns the disk space that second copies of records may take, in bytes.
-    fn spare_bytes(&self) -> u64 {
+    pub(super) fn spare_bytes(&self) -> u64 {
         if self.space.is_low { 0 } else { self.space.held_bytes_max.unwrap_or(u64::MAX) }.max(self.few_bytes())
     }
 
@@ -103,15 +103,15 @@ impl Context<'_> {
         self.tree.files.write(&mut records.filter_map(|record| record.and_then(&mut kept).transpose()), &|_| layout)
     }
 
-    /// Merges the first `count` runs into one.
-    pub(super) fn merge_runs(&self, runs: &Runs, count: usize) -> lsm_tree::Result<()> {
-        let (merged, older) = runs.runs.split_at(count);
+    /// Merges the runs with these indexes into one.
+    pub(super) fn merge_runs(&self, runs: &Runs, indexes: Range<usize>) -> lsm_tree::Result<()> {
+        let (merged, is_oldest) = (&runs.runs[indexes.clone()], indexes.end == runs.runs.len());
         let cursors = merged.iter().map(|run| Cursor::new(&run.files, &[])).collect::<Result<_, _>>()?;
-        let keeps = |record: &InternalValue| !older.is_empty() || !record.is_tombstone();
-        let files = self.write(cursor::merged(cursors, None), self.layout(merged), &keeps)?;
+        let keeps = |record: &InternalValue| !(is_oldest && record.is_tombstone());
+        let files = self.write(cursor::merged(cursors), self.layout(merged), &keeps)?;
         self.change(runs, |runs| {
-            runs[..count].iter_mut().for_each(|run| run.files.clear());
-            runs[0].files = files;
+            runs[indexes.clone()].iter_mut().for_each(|run| run.files.clear());
+            runs[indexes.start].files = files;
         })
     }
 
@@ -123,7 +123,7 @@ impl Context<'_> {
         (run, file): (usize, usize),
         keeps: &dyn Fn(&InternalValue) -> bool,
     ) -> lsm_tree::Result<()> {
-        let records = cursor::merged(vec![Cursor::new(&runs.runs[run].files[file..=file], &[])?], None);
+        let records = cursor::merged(vec![Cursor::new(&runs.runs[run].files[file..=file], &[])?]);
         let files = self.write(records, self.layout(&runs.runs[run..=run]), keeps)?;
         self.change(runs, |runs| drop(runs[run].files.splice(file..=file, files)))
     }

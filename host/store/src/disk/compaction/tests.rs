@@ -6,6 +6,7 @@ use std::{
     collections::{BTreeMap, BTreeSet},
     fs, io,
     ops::{Bound, Range},
+    panic::AssertUnwindSafe,
     sync::Arc,
 };
 
@@ -13,7 +14,7 @@ use bytes::Bytes;
 use lsm_tree::{AbstractTree, Config, Guard, SeqNo, compaction::Leveled};
 use outboard_raft::SplitMix64;
 
-use super::{Compaction, Context, Discarded, Space, discard::Discards};
+use super::{Compaction, Context, Discarded, Space, discard::Discards, step::Progress, sweep::Sweep};
 use crate::{
     Batch, Options, StoreError, Table,
     disk::{file_list, meta, runs::Runs, tree::Tree},
@@ -110,7 +111,10 @@ impl Stepped {
 
     fn begin_pass(&mut self) {
         self.compaction.sweeps.clear();
-        self.with_context(|compaction, context| compaction.reclaimer.begin_pass(context));
+        self.with_context(|compaction, context| {
+            (context.flush)();
+            compaction.reclaimer.begin_pass(context);
+        });
         // A pass takes its first step at once.
         self.step();
     }
@@ -186,7 +190,7 @@ fn run_history(seed: u64) {
                 flush(&stepped.tree);
             }
             16 => stepped.begin_pass(),
-            17 => stepped.space.is_low ^= true,
+            17 => stepped.space = Space { is_low: below(3) == 0, held_bytes_max: Some(1 << (10 + below(20))) },
             18 => views.push((stepped.tree.runs(), stepped.map.clone())),
             kind @ (19 | 20) => {
                 assert!(views.drain(..).all(|(runs, map)| contents(&runs) == map), "a view has changed");
@@ -232,6 +236,41 @@ fn every_version_has_the_records_of_a_plain_map_with_many_seeds() {
     run_histories(1..30);
 }
 
+/// The runs are dense or sparse, so their files span very different ranges of keys.
+#[test]
+fn a_sweep_of_many_runs_has_the_records_of_a_plain_map_after_every_step_and_restart() {
+    for seed in 0..24 {
+        let mut random = SplitMix64::new(seed);
+        let mut stepped = Stepped::installed(random.below(3) * 20);
+        for run in 0..3 + random.below(4) {
+            let (start, width, deleted) = (random.below(30), 128 << random.below(2), random.below(4));
+            let writes = (0..8 << (2 * random.below(4))).map(|_| {
+                let value = (random.below(3) >= deleted).then(|| vec![run as u8; 200].into());
+                ((start + random.below(width)) * 500, value)
+            });
+            stepped.commit(TABLE, Vec::from_iter(writes));
+            flush(&stepped.tree);
+            // Only the files of a merge can be moved.
+            stepped.with_context(|_, context| context.merge_runs(&context.runs(), 0..1)).expect("writes");
+        }
+        let mut sweep = None;
+        while stepped.tree.runs().runs.len() > 1 {
+            stepped.space.is_low = false;
+            let new = || stepped.with_context(|_, context| Sweep::new(context, &context.runs().runs));
+            let mut running = sweep.take().unwrap_or_else(new);
+            // That makes a step as small as a file.
+            stepped.space.is_low = random.below(4) > 0;
+            let progress = stepped.with_context(|_, context| running.step(context)).expect("writes");
+            sweep = (progress == Progress::Continues).then_some(running);
+            assert!(std::panic::catch_unwind(AssertUnwindSafe(|| stepped.check())).is_ok(), "seed {seed}");
+            if random.below(20) == 0 {
+                stepped.reopen();
+                sweep = None;
+            }
+        }
+    }
+}
+
 #[test]
 fn a_load_writes_each_record_a_few_times_and_leaves_few_runs_of_full_files() {
     let mut stepped = Stepped::installed(0);
@@ -241,10 +280,10 @@ fn a_load_writes_each_record_a_few_times_and_leaves_few_runs_of_full_files() {
     for _ in 0..400 {
         stepped.flush_keys(|| random.number());
         merged += stepped.settle().iter().sum::<u64>();
-        assert!(stepped.tree.runs().runs.len() <= 10);
+        assert!(stepped.tree.runs().runs.len() <= 14);
     }
     let runs = stepped.tree.runs();
-    assert!(merged <= 8 * runs.totals.data_bytes, "{merged} bytes were merged for {}", runs.totals.data_bytes);
+    assert!(merged <= 4 * runs.totals.data_bytes, "{merged} bytes were merged for {}", runs.totals.data_bytes);
     assert!(runs.files().count() <= 600, "{} files", runs.files().count());
     stepped.check();
 }
@@ -295,7 +334,7 @@ fn a_flush_in_the_middle_of_a_merge_does_not_wait_and_is_kept() {
         Ok(())
     };
     let context = Context { tree, space: Space::default(), flush: &|| true, on_merged };
-    context.merge_runs(&tree.runs(), 1).expect("writes");
+    context.merge_runs(&tree.runs(), 0..1).expect("writes");
     assert!(flushes.get() > 0 && tree.applied().expect("reads") == flushes.get());
     stepped.check();
 }

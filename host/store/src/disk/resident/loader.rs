@@ -18,6 +18,10 @@ use crate::{
 /// The files also have replaced records, so a load is tried if they are up to this many times as
 /// large as the memory.
 const GARBAGE_FACTOR: u64 = 3;
+/// For the heads of long values, files are read that are up to this many times as large.
+const HEADS_FACTOR: u64 = 32;
+/// About what the head of a value and its key need, in bytes.
+const HEAD_RECORD_BYTES: u64 = 96;
 /// Size of the records that are added at a time, and of those in a step, in bytes.
 const GROUP_BYTES: u64 = 32 << 10;
 const STEP_BYTES: u64 = 16 << 20;
@@ -29,13 +33,21 @@ pub(in crate::disk) struct Loader {
     rest: Option<Range<Vec<u8>>>,
     /// Size of the files when they last did not fit, in bytes.
     too_large: Option<u64>,
+    /// Whether all records were resident after the last load, and no eviction was noticed since.
+    is_complete: bool,
 }
 
 impl Loader {
     /// Does the next step of a load. Returns false if none is due.
     pub(in crate::disk) fn step(&mut self, tree: &Tree) -> bool {
         let (resident, totals) = (&tree.resident, tree.runs().totals);
-        let bytes = totals.data_bytes + totals.records * OVERHEAD_BYTES;
+        let whole_bytes = totals.data_bytes + totals.records * OVERHEAD_BYTES;
+        let head_bytes = (totals.records * HEAD_RECORD_BYTES).max(totals.data_bytes / HEADS_FACTOR);
+        // A load of heads that fails in the end has read much, so it does not count on garbage.
+        let bytes = whole_bytes.min(GARBAGE_FACTOR * head_bytes);
+        if self.is_complete && resident.has(Coverage::Partial) {
+            (self.is_complete, self.too_large) = (false, Some(bytes));
+        }
         let bytes_max = self.too_large.map_or(GARBAGE_FACTOR * resident.capacity, |bytes| bytes / 4 * 3);
         if self.rest.is_none() && bytes < bytes_max && resident.change(Coverage::Partial, Coverage::Loading) {
             // These would take the space of values, and are not needed once all values are resident.
@@ -44,8 +56,8 @@ impl Loader {
         }
         let Some(rest) = &mut self.rest else { return false };
         if !load_some(tree, rest) {
-            self.rest = None;
-            self.too_large = (!finish(tree)).then_some(bytes);
+            (self.rest, self.is_complete) = (None, finish(tree));
+            self.too_large = (!self.is_complete).then_some(bytes);
         }
         true
     }
@@ -86,8 +98,9 @@ fn load_some(tree: &Tree, rest: &mut Range<Vec<u8>>) -> bool {
 fn try_load_some(tree: &Tree, rest: &mut Range<Vec<u8>>) -> lsm_tree::Result<()> {
     let (runs, epoch) = tree.runs_and_epoch();
     let Range { start, end } = rest.clone();
-    let cursors = runs.runs.iter().map(|run| Cursor::new(&run.files, &start)).collect::<Result<_, _>>()?;
-    let mut records = cursor::merged(cursors, Some(&end));
+    let mut cursors: Vec<_> = runs.runs.iter().map(|run| Cursor::new(&run.files, &start)).collect::<Result<_, _>>()?;
+    cursors.iter_mut().for_each(|cursor| cursor.end_before(Some(&end)));
+    let mut records = cursor::merged(cursors);
     for _ in 0..STEP_BYTES / GROUP_BYTES {
         let (mut group, mut bytes) = (Vec::new(), 0);
         while bytes < GROUP_BYTES

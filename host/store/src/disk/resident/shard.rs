@@ -3,7 +3,7 @@
 //! A value is replaced in place if the record keeps its size. Otherwise the record is appended, and
 //! leaves a hole. Space comes from recycling the oldest block, whose records move to the end. In a
 //! full shard, only those move that were used since their last move, and the others are evicted
-//! (the CLOCK algorithm).
+//! (the CLOCK algorithm). A long value first leaves its head behind.
 //!
 //! Invariant: no call moves more than one block of records.
 
@@ -12,9 +12,9 @@ use std::sync::atomic::{AtomicU32, Ordering::Relaxed};
 
 use hashbrown::HashTable;
 
-use crate::Table;
 use crate::disk::slots::spread;
 use crate::key::{self, Hashed, PREFIX_BYTES};
+use crate::{HEAD_BYTES, Table};
 
 /// A shard has this many blocks, unless they would be outside of these sizes in bytes.
 const BLOCKS: usize = 16;
@@ -28,7 +28,9 @@ const UNIT_BYTES: usize = 8;
 const HEADER_BYTES: usize = 4;
 /// These stand in place of the length of a value.
 const NOTHING: u16 = u16::MAX;
-const TOO_LONG: u16 = u16::MAX - 1;
+const HEAD: u16 = u16::MAX - 1;
+/// Length from which the head of a value is worth keeping without the rest, in bytes.
+const LONG_BYTES: usize = 256;
 /// Size of the processor's cache lines, in bytes.
 const LINE_BYTES: usize = 64;
 
@@ -47,19 +49,48 @@ pub(super) const OVERHEAD_BYTES: u64 = 24;
 pub(super) enum Content<'a> {
     Value(&'a [u8]),
     Nothing,
-    /// A value that is not kept in memory.
-    TooLong,
+    /// A long value that is not in memory.
+    Head(Head),
+}
+
+/// The length of a value in four bytes, and its first bytes.
+#[derive(Copy, Clone, Eq, PartialEq, Debug)]
+pub(super) struct Head([u8; 4 + HEAD_BYTES]);
+
+impl Head {
+    pub(super) fn length(&self) -> usize {
+        u32::from_ne_bytes(*self.0.first_chunk().expect("a head begins with the length")) as usize
+    }
+
+    pub(super) fn bytes(&self) -> &[u8] {
+        &self.0[4..]
+    }
 }
 
 impl<'a> Content<'a> {
+    /// Returns the head if this is a long value.
+    pub(super) fn shortened(self) -> Option<Content<'a>> {
+        let Content::Value(value) = self else { return None };
+        is_long(value).then(|| {
+            let mut head = [0; 4 + HEAD_BYTES];
+            head[..4].copy_from_slice(&(value.len() as u32).to_ne_bytes());
+            head[4..].copy_from_slice(&value[..HEAD_BYTES]);
+            Content::Head(Head(head))
+        })
+    }
+
     /// Returns the length for the header, and the bytes that follow the key.
-    fn encode(self) -> (u16, &'a [u8]) {
+    fn encode(&self) -> (u16, &[u8]) {
         match self {
             Content::Value(value) => (value.len() as u16, value),
             Content::Nothing => (NOTHING, &[]),
-            Content::TooLong => (TOO_LONG, &[]),
+            Content::Head(head) => (HEAD, &head.0),
         }
     }
+}
+
+pub(super) fn is_long(value: &[u8]) -> bool {
+    value.len() >= LONG_BYTES
 }
 
 pub(super) struct Shard {
@@ -91,14 +122,15 @@ impl Shard {
         Shard { slots: HashTable::new(), blocks, live_bytes: 0, bytes_max }
     }
 
-    /// Returns the content of a key's record, and counts that as a use.
+    /// Returns the content of a key's record. That counts as a use if `is_use` returns true.
     #[inline]
-    pub(super) fn get(&self, key: Hashed<'_>) -> Option<Content<'_>> {
+    pub(super) fn get(&self, key: Hashed<'_>, is_use: impl FnOnce(&Content<'_>) -> bool) -> Option<Content<'_>> {
         let slot = self.slots.find(spread(key.hash as u32), |slot| self.blocks.has(slot, key))?;
-        if let Some(used) = slot.place_and_uses.load(Relaxed).checked_add(ONE_USE) {
+        let content = self.blocks.record(slot.place()).content;
+        if let Some(used) = slot.place_and_uses.load(Relaxed).checked_add(ONE_USE).filter(|_| is_use(&content)) {
             slot.place_and_uses.store(used, Relaxed);
         }
-        Some(self.blocks.record(slot.place()).content)
+        Some(content)
     }
 
     /// Returns the place of a record that nearly always is that of the key with this hash.
@@ -114,51 +146,39 @@ impl Shard {
         bytes[0] ^ bytes.get(LINE_BYTES).unwrap_or(&0)
     }
 
-    /// Returns what this shard would keep of a value or a deletion.
-    pub(super) fn content_for<'a>(&self, key: Hashed<'_>, value: Option<&'a [u8]>) -> Content<'a> {
-        match value {
-            Some(value) if self.has_room_for(record_bytes(key, value)) => Content::Value(value),
-            Some(_) => Content::TooLong,
-            None => Content::Nothing,
-        }
+    /// Returns what this shard can keep of a value or a deletion, which is nothing if the key is too
+    /// long.
+    pub(super) fn content_for<'a>(&self, key: Hashed<'_>, value: Option<&'a [u8]>) -> Option<Content<'a>> {
+        let bytes_max = if self.bytes_max < self.blocks.block_bytes { 0 } else { self.blocks.record_bytes_max() };
+        let fits = |content: &Content<'_>| record_bytes(key, content) <= bytes_max;
+        let whole = value.map_or(Content::Nothing, Content::Value);
+        Some(whole).filter(fits).or_else(|| whole.shortened().filter(fits))
     }
 
-    /// Returns whether recycling can make room for this key.
-    pub(super) fn could_hold(&self, key: Hashed<'_>) -> bool {
-        self.has_room_for(record_bytes(key, &[])) && !self.blocks.queue.is_empty()
-    }
-
-    fn has_room_for(&self, record_bytes: usize) -> bool {
-        record_bytes <= self.blocks.block_bytes / BLOCK_RECORDS_MIN
-    }
-
-    /// Sets the content of a key, which is from [`Shard::content_for`]. If there is no room, the key
-    /// has no record afterwards, and the result is false.
+    /// Sets the content of a key, which is from [`Shard::content_for`]. Returns false, and changes
+    /// nothing, if there is no room.
     pub(super) fn put(&mut self, key: Hashed<'_>, content: Content<'_>) -> bool {
-        let (value_bytes, value) = content.encode();
-        let (hash, bytes) = (key.hash as u32, record_bytes(key, value));
-        let mut uses = 0;
-        if let Ok(found) = self.slots.find_entry(spread(hash), |slot| self.blocks.has(slot, key)) {
-            let place = found.get().place();
-            let old_bytes = self.blocks.record(place).bytes;
-            if old_bytes == bytes {
-                self.blocks.overwrite(place, value_bytes, value);
-                return true;
-            }
-            uses = found.remove().0.place_and_uses.into_inner() & !PLACE_MASK;
-            self.live_bytes -= old_bytes;
-        }
+        let (hash, bytes) = (key.hash as u32, record_bytes(key, &content));
         // If the hash table grows beyond the limit, the next record has to make room for that too.
         let added_bytes = if self.blocks.has_space(bytes) { 0 } else { self.blocks.block_bytes };
-        if !self.has_room_for(bytes) || self.bytes() + added_bytes > self.bytes_max {
-            return false;
+        let has_room = self.blocks.queue.is_empty() || self.bytes() + added_bytes <= self.bytes_max;
+        if let Some(slot) = self.slots.find_mut(spread(hash), |slot| self.blocks.has(slot, key)) {
+            let old_bytes = self.blocks.record(slot.place()).bytes;
+            if old_bytes == bytes {
+                self.blocks.overwrite(slot.place(), content);
+                return true;
+            }
+            if has_room {
+                let uses = *slot.place_and_uses.get_mut() & !PLACE_MASK;
+                *slot.place_and_uses.get_mut() = self.blocks.push(key, content) | uses;
+                self.live_bytes = self.live_bytes + bytes - old_bytes;
+            }
+        } else if has_room {
+            let slot = Slot { hash, place_and_uses: AtomicU32::new(self.blocks.push(key, content)) };
+            self.slots.insert_unique(spread(hash), slot, |slot| spread(slot.hash));
+            self.live_bytes += bytes;
         }
-        let key_bytes = (PREFIX_BYTES + key.key.len()) as u16;
-        let parts = [&key_bytes.to_ne_bytes()[..], &value_bytes.to_ne_bytes(), &key.prefix(), key.key, value];
-        let slot = Slot { hash, place_and_uses: AtomicU32::new(self.blocks.push(&parts, bytes) | uses) };
-        self.slots.insert_unique(spread(hash), slot, |slot| spread(slot.hash));
-        self.live_bytes += bytes;
-        true
+        has_room
     }
 
     /// Removes the record of a key, and returns whether there was one.
@@ -187,14 +207,20 @@ impl Shard {
         while !rest.is_empty() {
             let Record { encoded, content, bytes } = Record::decode(rest);
             let (table, key) = key::split(encoded);
-            let hash = Hashed::new(table, key).hash as u32;
-            if let Ok(found) = self.slots.find_entry(spread(hash), |slot| slot.place() == place) {
+            let key = Hashed::new(table, key);
+            if let Ok(found) = self.slots.find_entry(spread(key.hash as u32), |slot| slot.place() == place) {
                 let uses = found.get().place_and_uses.load(Relaxed) & !PLACE_MASK;
-                if let Some(uses) = if evicts { uses.checked_sub(ONE_USE) } else { Some(uses) } {
-                    found.get().place_and_uses.store(self.blocks.push(&[&rest[..bytes]], bytes) | uses, Relaxed);
+                let kept = match uses.checked_sub(ONE_USE) {
+                    _ if !evicts => Some((content, uses)),
+                    Some(fewer) => Some((content, fewer)),
+                    None => content.shortened().map(|head| (head, 0)),
+                };
+                self.live_bytes -= bytes;
+                if let Some((kept, uses)) = kept {
+                    found.get().place_and_uses.store(self.blocks.push(key, kept) | uses, Relaxed);
+                    self.live_bytes += record_bytes(key, &kept);
                 } else {
                     found.remove();
-                    self.live_bytes -= bytes;
                     has_evicted |= content != Content::Nothing;
                 }
             }
@@ -208,10 +234,15 @@ impl Shard {
     }
 
     /// Whether so little space is in holes that making room has to evict records.
-    pub(super) fn is_full(&self) -> bool {
+    fn is_full(&self) -> bool {
         // The ends of the blocks count as used.
         let written: usize = self.blocks.queue.iter().map(Vec::len).sum();
         written - self.live_bytes <= written / 8
+    }
+
+    /// Whether further records will soon displace others.
+    pub(super) fn is_nearly_full(&self) -> bool {
+        self.bytes() + self.blocks.block_bytes > self.bytes_max && self.is_full()
     }
 
     /// Whether most of the memory is in holes.
@@ -225,8 +256,8 @@ impl Shard {
     }
 }
 
-fn record_bytes(key: Hashed<'_>, value: &[u8]) -> usize {
-    (HEADER_BYTES + PREFIX_BYTES + key.key.len() + value.len()).next_multiple_of(UNIT_BYTES)
+fn record_bytes(key: Hashed<'_>, content: &Content<'_>) -> usize {
+    (HEADER_BYTES + PREFIX_BYTES + key.key.len() + content.encode().1.len()).next_multiple_of(UNIT_BYTES)
 }
 
 struct Record<'a> {
@@ -243,7 +274,7 @@ impl Record<'_> {
         let (encoded, rest) = rest.split_at(u16::from_ne_bytes([header[0], header[1]]).into());
         let content = match u16::from_ne_bytes([header[2], header[3]]) {
             NOTHING => Content::Nothing,
-            TOO_LONG => Content::TooLong,
+            HEAD => Content::Head(Head(*rest.first_chunk().expect("a head follows its key"))),
             length => Content::Value(&rest[..length.into()]),
         };
         let bytes = (HEADER_BYTES + encoded.len() + content.encode().1.len()).next_multiple_of(UNIT_BYTES);
@@ -284,7 +315,8 @@ impl Blocks {
         slot.hash == key.hash as u32 && key.is(self.record(slot.place()).encoded)
     }
 
-    fn overwrite(&mut self, place: u32, value_bytes: u16, value: &[u8]) {
+    fn overwrite(&mut self, place: u32, content: Content<'_>) {
+        let (value_bytes, value) = content.encode();
         let key_bytes = self.record(place).encoded.len();
         let (block, offset) = self.locate(place);
         let record = &mut self.queue[block][offset..];
@@ -296,8 +328,15 @@ impl Blocks {
         self.queue.back().is_some_and(|last| last.len() + record_bytes <= self.block_bytes)
     }
 
-    /// Appends a record that consists of these parts, and returns its place.
-    fn push(&mut self, parts: &[&[u8]], record_bytes: usize) -> u32 {
+    fn record_bytes_max(&self) -> usize {
+        self.block_bytes / BLOCK_RECORDS_MIN
+    }
+
+    /// Appends a record, and returns its place.
+    fn push(&mut self, key: Hashed<'_>, content: Content<'_>) -> u32 {
+        let (record_bytes, (value_bytes, value)) = (record_bytes(key, &content), content.encode());
+        let key_bytes = (PREFIX_BYTES + key.key.len()) as u16;
+        let parts = [&key_bytes.to_ne_bytes()[..], &value_bytes.to_ne_bytes(), &key.prefix(), key.key, value];
         if !self.has_space(record_bytes) {
             self.queue.push_back(Vec::with_capacity(self.block_bytes));
         }

@@ -32,7 +32,7 @@ fn flush_range(resident: &Resident, names: Range<u32>, value: Option<&[u8]>) -> 
 }
 
 fn get(resident: &Resident, name: &[u8]) -> Found<Vec<u8>> {
-    resident.get(key(name), 0, <[u8]>::to_vec)
+    resident.get(key(name), 0, Part::Whole, |_, value| value.to_vec())
 }
 
 fn count(resident: &Resident, names: Range<u32>) -> usize {
@@ -61,10 +61,15 @@ fn a_lookup_is_right_or_unknown_whatever_the_sizes_and_the_memory_stays_within_i
             let epoch = flush(&resident, &writes);
             for _ in 0..200 {
                 let name = name(random.below(names));
-                match get(&resident, &name) {
-                    Found::Value(value) => assert_eq!(Some(&value), files.get(&name), "seed {seed}"),
-                    Found::Nothing => assert_eq!(None, files.get(&name), "seed {seed}"),
-                    Found::Unknown => resident.offer(key(&name), epoch, files.get(&name).map(Vec::as_slice)),
+                let (part, expected) = ([Part::Whole, Part::Head][random.below(2) as usize], files.get(&name));
+                let check = |length: usize, found: &[u8]| {
+                    let needed = if part == Part::Whole { length } else { length.min(crate::HEAD_BYTES) };
+                    expected.is_some_and(|value| value.len() == length && value[..needed] == found[..needed])
+                };
+                match resident.get(key(&name), 0, part, check) {
+                    Found::Value(is_right) => assert!(is_right, "seed {seed}"),
+                    Found::Nothing => assert_eq!(None, expected, "seed {seed}"),
+                    Found::Unknown => resident.offer((key(&name), expected.map(Vec::as_slice)), epoch, part),
                 }
             }
             resident.measure();
@@ -102,22 +107,34 @@ fn hot_records_stay_while_cold_ones_pass_through() {
 #[test]
 fn a_full_shard_takes_a_record_at_its_second_lookup_and_only_from_the_current_files() {
     let resident = Resident::new(1 << 20);
-    let old = flush_range(&resident, 0..5_000, Some(&[1; 1_000]));
+    let old = flush_range(&resident, 0..20_000, Some(&[1; 100]));
     let current = flush(&resident, &[]);
-    // This fills the last block.
-    (0..100_u8).for_each(|name| resident.offer(key(&[name]), current, Some(&[0; 1_000])));
     let offer = |epoch| {
-        resident.offer(key(b"new"), epoch, Some(&[2; 1_000]));
+        resident.offer((key(b"new"), Some(&[2; 1_000])), epoch, Part::Whole);
         get(&resident, b"new") != Found::Unknown
     };
     assert_eq!([old, old, current, current].map(offer), [false, false, false, true]);
 }
 
 #[test]
+fn the_heads_of_ten_times_as_many_values_stay_and_values_return_when_they_are_read() {
+    let resident = complete(1 << 20);
+    let epoch = (0..10).map(|part| flush_range(&resident, part * 1_000..(part + 1) * 1_000, Some(&[7; 1_000]))).last();
+    let head = |name: u32| resident.get(key(&name.to_be_bytes()), 0, Part::Head, |length, bytes| (length, bytes[0]));
+    assert!((0..10_000).all(|name| head(name) == Found::Value((1_000, 7))) && head(10_000) == Found::Nothing);
+    for name in (5_000..5_100_u32).flat_map(|name| [name; 6]) {
+        resident.offer((key(&name.to_be_bytes()), Some(&[7; 1_000])), epoch.expect("a flush"), Part::Whole);
+    }
+    assert_eq!(count(&resident, 5_000..5_100), 100);
+    flush_range(&resident, 6_000..6_050, Some(&[8; 1_000]));
+    assert_eq!(count(&resident, 6_000..6_050), 50, "written values stay while others are read");
+}
+
+#[test]
 fn a_view_from_before_the_end_of_a_flushed_buffer_gets_no_record() {
     let resident = complete(1 << 20);
     resident.on_flushed([(key(b"a"), Some(&b"1"[..]))].into_iter(), 7, drop);
-    let found = [6, 7].map(|view| [b"a", b"b"].map(|name| resident.get(key(name), view, |_| ())));
+    let found = [6, 7].map(|view| [b"a", b"b"].map(|name| resident.get(key(name), view, Part::Whole, |_, _| ())));
     assert_eq!(found, [[Found::Unknown; 2], [Found::Value(()), Found::Nothing]]);
 }
 
@@ -126,6 +143,7 @@ fn keys_with_the_same_hash_are_not_taken_for_each_other() {
     let resident = complete(1 << 20);
     let key = |table, key| Hashed { table: Table(table), key, hash: u64::MAX - 7 };
     resident.on_flushed([(key(1, b"a"), Some(&b"1"[..])), (key(2, b"a"), Some(b"2"))].into_iter(), 0, drop);
-    let found = [key(1, b"a"), key(2, b"a"), key(1, b"a1")].map(|key| resident.get(key, 0, |value| value[0]));
+    let found =
+        [key(1, b"a"), key(2, b"a"), key(1, b"a1")].map(|key| resident.get(key, 0, Part::Whole, |_, value| value[0]));
     assert_eq!(found, [Found::Value(b'1'), Found::Value(b'2'), Found::Nothing]);
 }
