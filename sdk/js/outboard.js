@@ -5,10 +5,10 @@
 // the log, `Math.random` is seeded anew for each command, and `console` writes to the node's log.
 
 /// <reference path="./contract.d.ts" />
-import * as callers from "outboard:engine/callers@0.6.0";
-import * as changes from "outboard:engine/changes@0.6.0";
-import * as log from "outboard:engine/log@0.6.0";
-import * as tables from "outboard:engine/tables@0.6.0";
+import * as callers from "outboard:engine/callers@0.7.0";
+import * as changes from "outboard:engine/changes@0.7.0";
+import * as log from "outboard:engine/log@0.7.0";
+import * as tables from "outboard:engine/tables@0.7.0";
 
 /**
  * What a command returns. `null` and `undefined` are nil, and a boolean is 0 or 1.

@@ -6,6 +6,7 @@
 use std::cell::{Cell, RefCell};
 
 use crate::bindings::outboard::engine::{buffer, tables};
+use crate::store::Head;
 
 const BUFFER_BYTES: usize = 16 << 10;
 const AREA_BYTES: usize = 4 << 10;
@@ -95,6 +96,23 @@ pub(crate) fn get(table: u32, key: &[u8], is_counted: bool) -> Option<Vec<u8>> {
 #[cold]
 fn get_unbuffered(table: u32, key: &[u8], is_counted: bool) -> Option<Vec<u8>> {
     if is_counted { tables::get_counted(table, key) } else { tables::get(table, key) }
+}
+
+/// Returns the head of the value of a key.
+#[inline(always)]
+pub(crate) fn head(table: u32, key: &[u8]) -> Option<Head> {
+    if BUFFER.end.get() == 0 {
+        return head_unbuffered(table, key);
+    }
+    match buffer::head(table, key) {
+        u32::MAX => None,
+        length => Some(Head::padded(length as usize, *BUFFER.bytes.borrow().first_chunk()?)),
+    }
+}
+
+#[cold]
+fn head_unbuffered(table: u32, key: &[u8]) -> Option<Head> {
+    tables::head(table, key).map(|(length, bytes)| Head::new(length as usize, &bytes))
 }
 
 /// Begins a call of `run`, and returns the words of its command.

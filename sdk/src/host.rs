@@ -2,7 +2,7 @@
 
 use crate::conversion::Change;
 use crate::engine::Layout;
-use crate::store::{Pair, ReadTables, Tables};
+use crate::store::{Head, Pair, ReadTables, Tables};
 use crate::waiting::Wait;
 
 #[cfg(not(target_family = "wasm"))]
@@ -48,6 +48,10 @@ mod node {
 
         fn get_counted(&self, table: u32, key: &[u8]) -> Option<Vec<u8>> {
             buffer::get(table, key, true)
+        }
+
+        fn get_head(&self, table: u32, key: &[u8]) -> Option<Head> {
+            buffer::head(table, key)
         }
 
         fn count_lookups(&self, hits: i8, misses: i8) {
@@ -145,6 +149,10 @@ impl ReadTables for HostTables {
 
     fn wait(&self, wait: Wait) {
         lent(|tables| tables.wait(wait));
+    }
+
+    fn get_head(&self, table: u32, key: &[u8]) -> Option<Head> {
+        lent(|tables| tables.head(table, key))
     }
 }
 

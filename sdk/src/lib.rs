@@ -149,7 +149,7 @@ pub use reply::{Reply, SimpleString};
 pub use rows::{Counter, Field, Row, Rows};
 pub use shape::{ArgumentSpec, KeyPositions};
 pub use storage::{ListRecords, ReadRecords, Storage, WriteRecords};
-pub use store::{Moment, Pair, ReadAccess, ReadTables, Store, Tables, View, indexed};
+pub use store::{Head, Moment, Pair, ReadAccess, ReadTables, Store, Tables, View, indexed};
 pub use table::{Table, TableValue};
 pub use triggers::Sums;
 pub use waiting::Wait;
@@ -390,22 +390,22 @@ macro_rules! export {
                     }
                 }
                 type Commands = optional::WithoutHooks<OutboardEngine, Component>;
-                $crate::export_interface!(Commands, commands, __export_outboard_engine_commands_0_6_0_cabi);
-                $crate::export_interface!(OutboardEngine, conversion, __export_outboard_engine_conversion_0_6_0_cabi);
+                $crate::export_interface!(Commands, commands, __export_outboard_engine_commands_0_7_0_cabi);
+                $crate::export_interface!(OutboardEngine, conversion, __export_outboard_engine_conversion_0_7_0_cabi);
                 $crate::export_interface!(
                     Component,
                     buffered_commands,
-                    __export_outboard_engine_buffered_commands_0_6_0_cabi
+                    __export_outboard_engine_buffered_commands_0_7_0_cabi
                 );
-                $crate::export_interface!(Component, housekeeping, __export_outboard_engine_housekeeping_0_6_0_cabi);
-                $crate::export_interface!(Component, timers, __export_outboard_engine_timers_0_6_0_cabi);
-                $crate::export_interface!(Component, expiry, __export_outboard_engine_expiry_0_6_0_cabi);
-                $crate::export_interface!(Component, access, __export_outboard_engine_access_0_6_0_cabi);
-                $crate::export_interface!(Component, settings, __export_outboard_engine_settings_0_6_0_cabi);
-                $crate::export_interface!(Component, counts, __export_outboard_engine_counts_0_6_0_cabi);
-                $crate::export_interface!(Component, key_export, __export_outboard_engine_key_export_0_6_0_cabi);
-                $crate::export_interface!(Component, key_import, __export_outboard_engine_key_import_0_6_0_cabi);
-                $crate::export_interface!(Component, row_import, __export_outboard_engine_row_import_0_6_0_cabi);
+                $crate::export_interface!(Component, housekeeping, __export_outboard_engine_housekeeping_0_7_0_cabi);
+                $crate::export_interface!(Component, timers, __export_outboard_engine_timers_0_7_0_cabi);
+                $crate::export_interface!(Component, expiry, __export_outboard_engine_expiry_0_7_0_cabi);
+                $crate::export_interface!(Component, access, __export_outboard_engine_access_0_7_0_cabi);
+                $crate::export_interface!(Component, settings, __export_outboard_engine_settings_0_7_0_cabi);
+                $crate::export_interface!(Component, counts, __export_outboard_engine_counts_0_7_0_cabi);
+                $crate::export_interface!(Component, key_export, __export_outboard_engine_key_export_0_7_0_cabi);
+                $crate::export_interface!(Component, key_import, __export_outboard_engine_key_import_0_7_0_cabi);
+                $crate::export_interface!(Component, row_import, __export_outboard_engine_row_import_0_7_0_cabi);
         $crate::export_world!(REQUIRED if true);
         $crate::export_world!(BUFFERED_COMMANDS if OFFERS.buffered_commands);
         $crate::export_world!(HOUSEKEEPING if OFFERS.housekeeping);

@@ -4,6 +4,7 @@
 //! command that is declared as `write` receives a [`Store`]. Both access the tables through the
 //! traits [`ReadTables`] and [`Tables`].
 
+mod head;
 mod tables;
 
 use crate::context::Context;
@@ -14,6 +15,7 @@ use crate::triggers::guard;
 use crate::triggers::journal::{self, Report};
 use crate::waiting::Wait;
 
+pub use head::Head;
 #[cfg(not(target_family = "wasm"))]
 pub(crate) use tables::keys_by_position;
 pub use tables::{ReadTables, Tables};
@@ -103,6 +105,14 @@ impl<'a> View<'a> {
     /// Returns the value of `key`.
     pub fn get(&self, table: u32, key: &[u8]) -> Option<Vec<u8>> {
         self.tables.get(self.scope.tables.stored(table), key)
+    }
+
+    /// Returns the length and the first bytes of the value of `key`. Its cost does not grow with the
+    /// length, and the node often needs no disk for it. Use it to find out whether a key exists, or
+    /// to read the header of a value that the command replaces or removes.
+    #[inline(always)]
+    pub fn head(&self, table: u32, key: &[u8]) -> Option<Head> {
+        self.tables.get_head(self.scope.tables.stored(table), key)
     }
 
     /// Like [`View::get`], for a key that a client wants to read. It counts for `keyspace_hits` or
@@ -243,6 +253,12 @@ impl<'a> Store<'a> {
     /// Returns the value of `key`.
     pub fn get(&self, table: u32, key: &[u8]) -> Option<Vec<u8>> {
         self.tables.get(self.scope.tables.stored(table), key)
+    }
+
+    /// Returns the length and the first bytes of the value of `key`, like [`View::head`].
+    #[inline(always)]
+    pub fn head(&self, table: u32, key: &[u8]) -> Option<Head> {
+        self.tables.get_head(self.scope.tables.stored(table), key)
     }
 
     /// Sets `key` to `value`.

@@ -14,7 +14,7 @@ pub(crate) fn del(store: &mut Store, keys: OneOrMore<Key>) -> Result<i64> {
     let mut keyspace = Keyspace::open(store);
     let mut removed = 0;
     for key in keys {
-        let mut slot = keyspace.find(&key);
+        let mut slot = keyspace.find_head(&key);
         removed += i64::from(keyspace.remove(&mut slot, "del").is_some());
     }
     Ok(removed)

@@ -43,7 +43,7 @@ pub(crate) fn live(store: &impl ReadAccess, key: &[u8]) -> Option<Record> {
 /// Returns whether a key exists, without counting the lookup.
 pub(crate) fn is_live(store: &impl ReadAccess, key: &[u8]) -> bool {
     let view = store.view();
-    view.get(RECORDS, key).is_some_and(|bytes| Record::from_table(bytes).is_live(view.now_ms()))
+    view.head(RECORDS, key).is_some_and(|head| Record::of_head(head).is_live(view.now_ms()))
 }
 
 /// Rejects a value that is longer than a client could send.
@@ -125,8 +125,16 @@ impl<'a, 's> Keyspace<'a, 's> {
 
     /// Looks up a key for a write. Removes its record if it has expired.
     pub(crate) fn find<'k>(&mut self, key: &'k [u8]) -> Slot<'k> {
-        let record = self.store.get(RECORDS, key).map(Record::from_table);
-        let mut slot = Slot { key, record };
+        self.unless_expired(Slot { key, record: self.store.get(RECORDS, key).map(Record::from_table) })
+    }
+
+    /// The same for a command that does not use the old value: see [`Record::of_head`].
+    pub(crate) fn find_head<'k>(&mut self, key: &'k [u8]) -> Slot<'k> {
+        self.unless_expired(Slot { key, record: self.store.head(RECORDS, key).map(Record::of_head) })
+    }
+
+    #[inline(always)]
+    fn unless_expired<'k>(&mut self, mut slot: Slot<'k>) -> Slot<'k> {
         if slot.record.as_ref().is_some_and(|record| !record.is_live(self.store.now_ms())) {
             let expired_ms = slot.record.as_ref().and_then(Record::expires_ms).unwrap_or(0);
             triggers::expiring(expired_ms, || self.remove(&mut slot, "expired"));
@@ -227,7 +235,7 @@ impl<'a, 's> Keyspace<'a, 's> {
         for (entry, _) in expired {
             self.store.remove(EXPIRY, &entry);
             let (expires_ms, key) = split_expiry_key(&entry);
-            let record = self.store.get(RECORDS, key).map(Record::from_table);
+            let record = self.store.head(RECORDS, key).map(Record::of_head);
             if record.is_some_and(|record| record.expires_ms() == Some(expires_ms)) {
                 self.forget(key);
                 triggers::expiring(expires_ms, || self.notify("expired", key));

@@ -15,7 +15,7 @@
 //! may also have entries without such a record, because `kv-basic` does not update this table.
 //! These entries are removed when their time comes.
 
-use outboard_sdk::{Reply, Table, reply, stable_hash};
+use outboard_sdk::{Head, Reply, Table, reply, stable_hash};
 
 pub(crate) const RECORDS: u32 = 0;
 pub(crate) const COUNT: Table<u64> = Table::new(1);
@@ -52,6 +52,12 @@ impl Record {
              give it tables of its own with `extends: kv_commands::ENGINE` in `engine!`"
         );
         Record(bytes)
+    }
+
+    /// Returns a record that has the right expiry, but only the beginning of its value.
+    #[inline(always)]
+    pub(crate) fn of_head(head: Head) -> Record {
+        Record::from_table(head.bytes().to_vec())
     }
 
     pub(crate) fn new(value: &[u8], expires_ms: Option<u64>) -> Record {

@@ -12,7 +12,7 @@ use crate::record::Record;
 pub(crate) fn set(store: &mut Store, key: Key, value: Value, options: SetOptions) -> Result<Answer> {
     let mut keyspace = Keyspace::open(store);
     let expires_ms = options.expires_ms(keyspace.now_ms())?;
-    let mut slot = keyspace.find(&key);
+    let mut slot = if options.returns_old { keyspace.find(&key) } else { keyspace.find_head(&key) };
     let before = options.returns_old.then(|| {
         keyspace.count_read(&slot);
         slot.record.clone()
@@ -47,7 +47,7 @@ pub(crate) fn psetex(store: &mut Store, key: Key, ms: Value, value: Value) -> Re
 
 fn set_expiring(store: &mut Store, key: &[u8], value: &[u8], expires_ms: u64) -> Result<()> {
     let mut keyspace = Keyspace::open(store);
-    let mut slot = keyspace.find(key);
+    let mut slot = keyspace.find_head(key);
     keyspace.write(&mut slot, value, Some(expires_ms), "set")?;
     keyspace.notify("expire", key);
     Ok(())
@@ -57,7 +57,7 @@ fn set_expiring(store: &mut Store, key: &[u8], value: &[u8], expires_ms: u64) ->
 #[command(write)]
 pub(crate) fn setnx(store: &mut Store, key: Key, value: Value) -> Result<i64> {
     let mut keyspace = Keyspace::open(store);
-    let mut slot = keyspace.find(&key);
+    let mut slot = keyspace.find_head(&key);
     if slot.record.is_some() {
         return Ok(0);
     }

@@ -23,7 +23,7 @@ pub(crate) fn mget(store: &View, keys: OneOrMore<Key>) -> Result<Vec<Option<Reco
 pub(crate) fn mset(store: &mut Store, pairs: OneOrMore<(Key, Value)>) -> Result<()> {
     let mut keyspace = Keyspace::open(store);
     for (key, value) in pairs {
-        let mut slot = keyspace.find(&key);
+        let mut slot = keyspace.find_head(&key);
         keyspace.write(&mut slot, &value, None, "set")?;
     }
     Ok(())

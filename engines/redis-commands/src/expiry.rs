@@ -21,7 +21,7 @@ pub struct Expiries {
 /// Returns the expiries of a key, or `None` if it does not exist. Readers miss a key or a field
 /// from its expiry on, but a trigger runs only when it is swept. So an index stores these times.
 pub fn expiries(store: &impl ReadAccess, key: &[u8]) -> Option<Expiries> {
-    let record = keyspace::peek(&crate::ENGINE.view(store), key)?;
+    let record = keyspace::peek_head(&crate::ENGINE.view(store), key)?;
     Some(Expiries { key_ms: record.expires_ms, first_field_ms: FieldTimes::of(&record).map(|times| times.first_ms) })
 }
 
@@ -128,5 +128,5 @@ fn pexpiretime(store: &View, key: Key) -> Result<i64> {
 }
 
 fn report(view: &View, key: &[u8], unit: Unit) -> i64 {
-    keyspace::live(view, key).map_or(-2, |record| unit.report(record.expires_ms, view.now_ms()))
+    keyspace::live_head(view, key).map_or(-2, |record| unit.report(record.expires_ms, view.now_ms()))
 }

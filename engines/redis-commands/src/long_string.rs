@@ -41,7 +41,7 @@ pub(crate) fn live(store: &impl ReadAccess, key: &[u8]) -> Result<Option<Record>
 
 /// The length of a string, in bytes.
 pub(crate) fn len(record: &Record) -> u64 {
-    if record.kind == Kind::String { record.body().len() as u64 } else { Reader(record.body()).number() }
+    if record.kind == Kind::String { record.body_len() as u64 } else { Reader(record.body()).number() }
 }
 
 /// Returns the bytes of a range, as far as the string has them.

@@ -4,7 +4,7 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-use outboard_store::{Change, Table, Transaction, View};
+use outboard_store::{Change, Hashed, Table, Transaction, View};
 use outboard_wire::command::Layout;
 use outboard_wire::context::Context;
 use outboard_wire::limits::ENGINE_MEMORY_BYTES_MAX;
@@ -155,6 +155,22 @@ impl Tables {
             Tables::Closed => return Err(NO_TABLES.into()),
             Tables::View(view) => view.read(table, key, read).map(|()| false),
             Tables::Transaction(transaction) => transaction.read(table, key, read),
+        };
+        found.map_err(Cause::from)
+    }
+
+    /// Works like [`Tables::read`], but lends only the length of the value and its first bytes.
+    #[inline(always)]
+    pub(crate) fn read_head(
+        &self,
+        table: Table,
+        key: &[u8],
+        read: &mut dyn FnMut(usize, &[u8]),
+    ) -> Result<bool, Cause> {
+        let found = match self {
+            Tables::Closed => return Err(NO_TABLES.into()),
+            Tables::View(view) => view.read_head(Hashed::new(table, key), read).map(|()| false),
+            Tables::Transaction(transaction) => transaction.read_head(table, key, read),
         };
         found.map_err(Cause::from)
     }

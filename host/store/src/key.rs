@@ -35,8 +35,9 @@ pub struct Hashed<'a> {
 }
 
 impl Hashed<'_> {
+    /// Hashes a key of a table.
     #[inline(always)]
-    pub(crate) fn new(table: Table, key: &[u8]) -> Hashed<'_> {
+    pub fn new(table: Table, key: &[u8]) -> Hashed<'_> {
         static HASHER: LazyLock<DefaultHashBuilder> = LazyLock::new(DefaultHashBuilder::default);
         let mut hasher = HASHER.build_hasher();
         hasher.write(key);

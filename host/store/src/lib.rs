@@ -50,7 +50,7 @@ mod writes;
 pub use activity::{Activity, ActivityMark, Operation};
 pub use disk::{DiskStore, FjallTables, Options, Replacement, StagedTables, Staging};
 pub use error::StoreError;
-pub use key::KEY_BYTES_MAX;
+pub use key::{Hashed, KEY_BYTES_MAX};
 pub use memory::MemoryStore;
 pub use page::{SCAN_PAGE_BYTES_MAX, SCAN_RECORD_BYTES};
 pub use store::{Batch, HEAD_BYTES, PREFETCHED_KEYS_MAX, RangeIter, RecordIter, Store, Table, View};

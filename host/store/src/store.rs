@@ -62,6 +62,11 @@ pub trait View: Send + Sync {
     /// than for each alone. It never waits for a disk.
     fn prefetch(&self, _table: Table, _keys: &mut dyn Iterator<Item = &[u8]>) {}
 
+    /// Works like [`View::prefetch`] for lookups with [`View::read_head`].
+    fn prefetch_heads(&self, table: Table, keys: &mut dyn Iterator<Item = &[u8]>) {
+        self.prefetch(table, keys);
+    }
+
     /// Returns the records with `start <= key < end`, in the order of their keys, or in reverse
     /// order beginning at the end of the range. Returns at most `limit` records and at most one
     /// page ([`crate::SCAN_PAGE_BYTES_MAX`]), but at least one record if there is one and `limit`

@@ -34,8 +34,8 @@ use crate::{
 /// key and value: its approximate overhead on disk.
 pub const RECORD_BYTES: usize = 32;
 
-fn record_size(key: &[u8], value: Option<&[u8]>) -> u64 {
-    value.map_or(0, |value| (RECORD_BYTES + key::PREFIX_BYTES + key.len() + value.len()) as u64)
+fn record_size(key: &[u8], value_bytes: Option<usize>) -> u64 {
+    value_bytes.map_or(0, |value_bytes| (RECORD_BYTES + key::PREFIX_BYTES + key.len() + value_bytes) as u64)
 }
 
 /// Collects the writes of the commands in a batch. The writes of the current command are separate
@@ -258,12 +258,12 @@ impl Transaction {
     /// Returns by how many bytes the current command's writes enlarge the tables, or 0 if they do
     /// not. A record counts with its key including the table, its value, and [`RECORD_BYTES`].
     pub fn command_growth(&self) -> Result<u64, StoreError> {
-        let mut added: u64 = self.command_writes().map(|(_, key, value)| record_size(key, value)).sum();
+        let mut added: u64 = self.command_writes().map(|(_, key, value)| record_size(key, value.map(<[u8]>::len))).sum();
         for (table, key, _) in self.command_writes() {
             if added == 0 {
                 break;
             }
-            added = added.saturating_sub(record_size(key, self.before_command(table, key)?.as_deref()));
+            added = added.saturating_sub(record_size(key, self.length_before_command(table, key)?));
         }
         Ok(added)
     }
@@ -273,8 +273,8 @@ impl Transaction {
         let mut added = 0;
         let mut removed = 0;
         for (table, key, value) in self.command_writes() {
-            added += record_size(key, value);
-            removed += record_size(key, self.before_command(table, key)?.as_deref());
+            added += record_size(key, value.map(<[u8]>::len));
+            removed += record_size(key, self.length_before_command(table, key)?);
         }
         Ok(removed.saturating_sub(added))
     }
@@ -317,6 +317,17 @@ impl Transaction {
     /// Returns the value of `key` without the writes of the current command.
     pub fn before_command(&self, table: Table, key: &[u8]) -> Result<Option<Bytes>, StoreError> {
         kept_value(&*self.state.base, &self.state.writes, table, key)
+    }
+
+    /// Returns the length of that value, without reading the value.
+    pub fn length_before_command(&self, table: Table, key: &[u8]) -> Result<Option<usize>, StoreError> {
+        let key = Hashed::new(table, key);
+        if let Some(value) = self.state.writes.get_kept(key) {
+            return Ok(value.map(|value| value.len()));
+        }
+        let mut found = None;
+        self.state.base.read_head(key, &mut |length, _| found = Some(length))?;
+        Ok(found)
     }
 
     /// Returns the number of puts and removals in this transaction so far. It increases whenever a

@@ -5,7 +5,7 @@
 use super::{Change, Conversion};
 use crate::error::Result;
 use crate::extension::TableRange;
-use crate::store::{Pair, ReadTables, Tables};
+use crate::store::{Head, Pair, ReadTables, Tables};
 
 pub(super) fn apply(conversion: &Conversion, changes: Vec<Change>, tables: &mut dyn Tables) -> Result<()> {
     let range = TableRange::of(conversion.source);
@@ -28,6 +28,10 @@ struct OwnTables<'a> {
 impl ReadTables for OwnTables<'_> {
     fn get(&self, table: u32, key: &[u8]) -> Option<Vec<u8>> {
         self.tables.get(self.range.stored(table), key)
+    }
+
+    fn get_head(&self, table: u32, key: &[u8]) -> Option<Head> {
+        self.tables.get_head(self.range.stored(table), key)
     }
 
     fn scan(&self, table: u32, start: &[u8], end: Option<&[u8]>, limit: u32, reverse: bool) -> Vec<Pair> {

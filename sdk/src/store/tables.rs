@@ -1,7 +1,7 @@
 //! The traits through which commands reach their tables and their clients. The host (`host.rs`) and
 //! the tables in memory for tests (`testing/memory.rs`) implement them.
 
-use super::{PAGE_RECORDS_MAX, Pair};
+use super::{Head, PAGE_RECORDS_MAX, Pair};
 use crate::conversion::Change;
 use crate::engine::Layout;
 use crate::hash::stable_hash;
@@ -32,6 +32,10 @@ pub trait ReadTables {
     }
     /// Changes the counts of hits and misses. The default counts nothing.
     fn count_lookups(&self, _hits: i8, _misses: i8) {}
+    /// Returns the length and the first bytes of the value of `key`. The default reads the value.
+    fn get_head(&self, table: u32, key: &[u8]) -> Option<Head> {
+        self.get(table, key).map(|value| Head::of(&value))
+    }
 }
 
 fn all_keys(tables: &(impl ReadTables + ?Sized), table: u32) -> impl Iterator<Item = Vec<u8>> {

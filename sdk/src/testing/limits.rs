@@ -15,7 +15,7 @@ use crate::conversion::Change;
 use crate::error::ERROR_BYTES_MAX;
 use crate::hash::stable_hash;
 use crate::shape::KeyPositions;
-use crate::store::{Pair, ReadTables, Tables};
+use crate::store::{Head, Pair, ReadTables, Tables};
 use crate::waiting::Wait;
 
 const RETRY_WORDS_MAX: usize = 1 << 18;
@@ -254,6 +254,12 @@ impl Limited {
         let value = self.tables.get(table, key);
         self.usage.look_up(table, key, value.as_ref().map(Vec::len));
         value
+    }
+
+    pub(crate) fn head(&mut self, table: u32, key: &[u8]) -> Option<Head> {
+        let head = self.tables.get_head(table, key);
+        self.usage.look_up(table, key, head.map(|head| head.bytes().len()));
+        head
     }
 
     pub(crate) fn scan(

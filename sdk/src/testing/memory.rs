@@ -6,7 +6,7 @@ use std::ops::Bound;
 use super::Effects;
 use crate::conversion::Change;
 use crate::engine::Layout;
-use crate::store::{Pair, ReadTables, Tables, keys_by_position};
+use crate::store::{Head, Pair, ReadTables, Tables, keys_by_position};
 use crate::waiting::Wait;
 
 /// The host's limits, in bytes (see `wit/engine.wit`).
@@ -146,6 +146,10 @@ impl MemoryTables {
 impl ReadTables for MemoryTables {
     fn get(&self, table: u32, key: &[u8]) -> Option<Vec<u8>> {
         self.tables.get(&table)?.get(key).cloned()
+    }
+
+    fn get_head(&self, table: u32, key: &[u8]) -> Option<Head> {
+        self.tables.get(&table)?.get(key).map(|value| Head::of(value))
     }
 
     fn scan(&self, table: u32, start: &[u8], end: Option<&[u8]>, limit: u32, reverse: bool) -> Vec<Pair> {

@@ -5,7 +5,7 @@ use std::cell::Cell;
 use super::{guard, journal, watches};
 use crate::Map;
 use crate::engine::Layout;
-use crate::store::{Pair, ReadTables, Store, Tables};
+use crate::store::{Head, Pair, ReadTables, Store, Tables};
 
 /// An access counts as one more for each this many bytes, which a trigger usually parses.
 const ACCESS_BYTES: usize = 256;
@@ -161,6 +161,11 @@ impl ReadTables for Observed<'_> {
         let value = self.tables.get(table, key);
         self.on_read(table, Some(key), value.as_ref().map_or(0, Vec::len));
         value
+    }
+
+    fn get_head(&self, table: u32, key: &[u8]) -> Option<Head> {
+        self.on_read(table, Some(key), 0);
+        self.tables.get_head(table, key)
     }
 
     fn scan(&self, table: u32, start: &[u8], end: Option<&[u8]>, limit: u32, reverse: bool) -> Vec<Pair> {

@@ -43,7 +43,7 @@ fn del(store: &mut Store, keys: OneOrMore<Key>) -> Result<u64> {
     let mut database = Database::open(store);
     let mut removed = 0;
     for key in keys.iter() {
-        let mut slot = database.find_existing(key);
+        let mut slot = database.find_existing_head(key);
         if database.remove(&mut slot).is_some() {
             database.notify("del", key);
             removed += 1;
@@ -61,7 +61,7 @@ fn unlink(store: &mut Store, keys: OneOrMore<Key>) -> Result<u64> {
 /// EXISTS key [key ...] -- how many of the keys exist; a key that is given twice counts twice.
 #[command(read)]
 fn exists(store: &View, keys: OneOrMore<Key>) -> Result<u64> {
-    Ok(keys.iter().filter_map(|key| keyspace::live(store, key)).count() as u64)
+    Ok(keys.iter().filter_map(|key| keyspace::live_head(store, key)).count() as u64)
 }
 
 /// TOUCH key [key ...] -- the same as EXISTS, since keys have no access time.
@@ -73,7 +73,7 @@ fn touch(store: &View, keys: OneOrMore<Key>) -> Result<u64> {
 /// TYPE key -- the type of the value, or `none`.
 #[command(read)]
 fn r#type(store: &View, key: Key) -> Result<Encoded> {
-    let record = keyspace::live(store, &key);
+    let record = keyspace::live_head(store, &key);
     Ok(Encoded([b"+", record.as_ref().map_or("none", Record::type_name).as_bytes(), b"\r\n"].concat()))
 }
 
@@ -129,7 +129,7 @@ fn scan(store: &View, cursor: Cursor, options: Rest<0>) -> Result<(String, LongA
     let matching = keys.iter().filter(|key| pattern.as_ref().is_none_or(|pattern| pattern.matches(key)));
     let expired = LazyCell::new(|| keyspace::sweep::expired_keys(store, keys.len()));
     let needs_record = |key: &[u8]| kind.is_some() || expired.as_ref().is_none_or(|expired| expired.may_contain(key));
-    let found = matching.filter(|key| !needs_record(key) || keyspace::peek(store, key).is_some_and(fits));
+    let found = matching.filter(|key| !needs_record(key) || keyspace::peek_head(store, key).is_some_and(fits));
     Ok((next.unwrap_or(0).to_string(), found.collect()))
 }
 
@@ -156,7 +156,7 @@ fn randomkey(store: &View) -> Result<Option<Vec<u8>>> {
         while !window.is_empty() {
             let key = window.swap_remove(random.below(window.len() as u64) as usize);
             tried += 1;
-            if keyspace::peek(store, &key).is_some() {
+            if keyspace::peek_head(store, &key).is_some() {
                 return Ok(Some(key));
             } else if tried == ExpiredBacklog::TRIES {
                 let is_live = |_: &[u8], bytes| Record::decode(bytes).is_live(store.now_ms());

@@ -6,7 +6,7 @@
 
 use outboard_sdk::{Store, View};
 
-use super::layout::{DatabaseTables, Kind, Record, split_expiry_key};
+use super::layout::{DatabaseTables, Record, split_expiry_key};
 use super::sweep;
 use outboard_lua::codec::Reader;
 
@@ -28,8 +28,7 @@ impl FieldTimes {
 
     #[inline(always)]
     pub(crate) fn of(record: &Record) -> Option<FieldTimes> {
-        (record.kind == Kind::Hash && record.body()[0] == FieldTimes::FORM)
-            .then(|| FieldTimes::decode(&mut Reader(&record.body()[1..])))
+        record.has_field_times().then(|| FieldTimes::decode(&mut Reader(&record.body()[1..])))
     }
 
     /// Reads what follows [`FieldTimes::FORM`].

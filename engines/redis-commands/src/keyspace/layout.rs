@@ -36,7 +36,7 @@
 //! (`stream/order.rs`).
 
 use outboard_sdk::extension::key_types;
-use outboard_sdk::{Error, Layout, Result, Store, indexed};
+use outboard_sdk::{Error, Head, Layout, Result, Store, indexed};
 
 use super::custom::Form;
 use super::field_times::FieldTimes;
@@ -130,6 +130,8 @@ impl Kind {
 /// The record of a key: one byte with twice its [`Kind`], plus 1 if it expires; the expiry, if any;
 /// its [`Owner`], unless it is a [`Kind::String`]; and the body, which its type defines. So a
 /// string has the same record as in `kv/1`.
+///
+/// A record from [`Record::of_head`] may lack its bytes, and then panics if they are used.
 #[derive(Clone, Debug)]
 pub(crate) struct Record {
     pub(crate) kind: Kind,
@@ -137,6 +139,8 @@ pub(crate) struct Record {
     pub(crate) owner: Owner,
     bytes: Vec<u8>,
     body_start: usize,
+    /// The length of the stored form if `bytes` lacks it, and otherwise 0.
+    unread_bytes: usize,
 }
 
 impl Record {
@@ -158,7 +162,7 @@ impl Record {
         }
         let body_start = bytes.len();
         write_body(&mut bytes);
-        Record { kind, expires_ms, owner, bytes, body_start }
+        Record { kind, expires_ms, owner, bytes, body_start, unread_bytes: 0 }
     }
 
     #[inline(always)]
@@ -169,12 +173,34 @@ impl Record {
     #[inline(always)]
     pub(crate) fn decode(bytes: Vec<u8>) -> Record {
         let mut reader = Reader(&bytes);
-        let [tag] = reader.array();
-        let kind = *Kind::ALL.get(usize::from(tag / 2)).expect("a record has the layout redis/1");
-        let expires_ms = (tag % 2 == 1).then(|| u64::from_le_bytes(reader.array()));
+        let (kind, expires_ms) = kind_and_expiry(&mut reader);
         let owner = if kind == Kind::String { Owner::default() } else { Owner::decode(&mut reader) };
         let body_start = bytes.len() - reader.0.len();
-        Record { kind, expires_ms, owner, bytes, body_start }
+        Record { kind, expires_ms, owner, bytes, body_start, unread_bytes: 0 }
+    }
+
+    /// Decodes enough of a record to tell whether it is live, its type and the length of a string,
+    /// and to replace or remove it. Returns `None` if that takes more than its head.
+    #[inline(always)]
+    pub(super) fn of_head(head: &Head) -> Option<Record> {
+        let mut reader = Reader(head.bytes());
+        let (kind, expires_ms) = kind_and_expiry(&mut reader);
+        let owner = match kind {
+            Kind::String => Owner::default(),
+            _ if head.value_len() <= Head::BYTES_MAX => return Some(Record::decode(head.bytes().to_vec())),
+            Kind::LongString | Kind::Custom => return None,
+            Kind::List | Kind::Set | Kind::SortedSet | Kind::Hash | Kind::Stream => {
+                // A number ends with a byte below 128. After the two of the owner, a third such
+                // byte shows that the head reaches into the body.
+                reader.0.iter().filter(|byte| **byte < 128).nth(2)?;
+                Owner::decode(&mut reader)
+            }
+        };
+        if kind == Kind::Hash && reader.0[0] == FieldTimes::FORM {
+            return None;
+        }
+        let body_start = head.bytes().len() - reader.0.len();
+        Some(Record { kind, expires_ms, owner, bytes: Vec::new(), body_start, unread_bytes: head.value_len() })
     }
 
     /// Returns the same value with another expiry and owner.
@@ -184,7 +210,23 @@ impl Record {
 
     /// The stored form.
     pub(crate) fn bytes(&self) -> &[u8] {
+        assert!(self.unread_bytes == 0, "the whole record was read");
         &self.bytes
+    }
+
+    /// The length of the stored form.
+    pub(super) fn stored_len(&self) -> usize {
+        self.bytes.len() + self.unread_bytes
+    }
+
+    pub(crate) fn body_len(&self) -> usize {
+        self.stored_len() - self.body_start
+    }
+
+    /// Whether this is a hash whose body begins with [`FieldTimes`].
+    #[inline(always)]
+    pub(super) fn has_field_times(&self) -> bool {
+        self.kind == Kind::Hash && self.bytes.get(self.body_start) == Some(&FieldTimes::FORM)
     }
 
     pub(crate) fn into_bytes(self) -> Vec<u8> {
@@ -225,6 +267,14 @@ impl Record {
     }
 }
 
+/// Reads the beginning of a record.
+#[inline(always)]
+fn kind_and_expiry(reader: &mut Reader<'_>) -> (Kind, Option<u64>) {
+    let [tag] = reader.array();
+    let kind = *Kind::ALL.get(usize::from(tag / 2)).expect("a record has the layout redis/1");
+    (kind, (tag % 2 == 1).then(|| u64::from_le_bytes(reader.array())))
+}
+
 /// Joins the two pieces of a key, at half the cost of `concat`.
 pub(crate) fn prefixed<const N: usize>(prefix: [u8; N], rest: &[u8]) -> Vec<u8> {
     let mut key = Vec::with_capacity(N + rest.len());
@@ -242,4 +292,38 @@ pub(crate) fn expiry_key(expires_ms: u64, key: &[u8]) -> Vec<u8> {
 pub(crate) fn split_expiry_key(bytes: &[u8]) -> (u64, &[u8]) {
     let mut reader = Reader(bytes);
     (u64::from_be_bytes(reader.array()), reader.0)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use outboard_sdk::Random;
+
+    #[test]
+    fn a_head_tells_the_same_as_its_record_or_nothing() {
+        let mut random = Random::new(1);
+        let mut decoded = 0;
+        for _ in 0..20_000 {
+            let kind = Kind::ALL[random.below(8) as usize];
+            let expires_ms = (random.below(2) == 0).then(|| random.next_u64());
+            let [number, numbered] = [(); 2].map(|()| random.next_u64() >> random.below(64));
+            let mut body = Vec::from_iter((0..=random.below(30)).map(|_| random.next_u64() as u8));
+            if random.below(4) == 0 {
+                body[0] = FieldTimes::FORM;
+            }
+            let new = Record::new(kind, expires_ms, Owner { number, numbered }, 0, |out| out.extend(body));
+            let whole = Record::decode(new.into_bytes());
+            let Some(record) = Record::of_head(&Head::of(whole.bytes())) else {
+                assert_ne!(kind, Kind::String);
+                continue;
+            };
+            let facts = |it: &Record| (it.kind, it.expires_ms, it.owner, it.body_len(), it.has_field_times());
+            assert_eq!(facts(&record), facts(&whole), "{whole:?}");
+            if matches!(kind, Kind::LongString | Kind::Custom) || whole.has_field_times() {
+                assert_eq!(record.body(), whole.body());
+            }
+            decoded += 1;
+        }
+        assert!(decoded > 15_000, "only {decoded} heads were enough");
+    }
 }

@@ -80,6 +80,37 @@ pub(crate) fn peek(store: &impl ReadAccess, key: &[u8]) -> Option<Record> {
     record.is_live(view.now_ms()).then_some(record)
 }
 
+/// Like [`live`], for a command that needs no more than [`Record::of_head`] provides.
+pub(crate) fn live_head(store: &impl ReadAccess, key: &[u8]) -> Option<Record> {
+    if !limits::admits(key, Access::READ) {
+        return None;
+    }
+    let record = peek_head(store, key);
+    store.view().count_lookup(record.is_some());
+    record
+}
+
+/// Like [`live_head`], without counting the lookup.
+pub(crate) fn peek_head(store: &impl ReadAccess, key: &[u8]) -> Option<Record> {
+    if !limits::admits(key, Access::READ) {
+        return None;
+    }
+    let view = store.view();
+    read_head(store, DatabaseTables::of(view.context().database).keys, key).filter(|it| it.is_live(view.now_ms()))
+}
+
+/// Returns what [`Record::of_head`] provides, even of a key that has expired.
+#[inline(always)]
+fn read_head(store: &impl ReadAccess, keys: u32, key: &[u8]) -> Option<Record> {
+    let head = store.view().head(keys, key)?;
+    Record::of_head(&head).or_else(|| read_whole(store.view(), keys, key))
+}
+
+#[cold]
+fn read_whole(view: View<'_>, keys: u32, key: &[u8]) -> Option<Record> {
+    view.get(keys, key).map(Record::decode)
+}
+
 /// Returns the value of a key and its parts, or an error if it has another type.
 pub(crate) fn read<'a, C: Collection>(view: View<'a>, key: &[u8]) -> Result<Option<(C, Parts<'a>)>> {
     let Some(record) = live(&view, key) else { return Ok(None) };
@@ -199,7 +230,28 @@ impl<'a, 's> Database<'a, 's> {
     /// Like [`Database::find_existing`], whatever key patterns the command has.
     #[inline(always)]
     pub(crate) fn find_any<'k>(&mut self, key: &'k [u8]) -> Slot<'k> {
-        let mut slot = Slot { key, record: self.store.get(self.tables.keys, key).map(Record::decode) };
+        self.unless_expired(Slot { key, record: self.store.get(self.tables.keys, key).map(Record::decode) })
+    }
+
+    /// Like [`Database::find`], for a command that does not use the old value: see
+    /// [`Record::of_head`].
+    #[inline(always)]
+    pub(crate) fn find_head<'k>(&mut self, key: &'k [u8]) -> Result<Slot<'k>> {
+        check_key(key)?;
+        Ok(self.find_existing_head(key))
+    }
+
+    /// The same for [`Database::find_existing`].
+    pub(crate) fn find_existing_head<'k>(&mut self, key: &'k [u8]) -> Slot<'k> {
+        if !limits::admits(key, Access::BOTH) {
+            return Slot { key, record: None };
+        }
+        self.unless_expired(Slot { key, record: read_head(self.store, self.tables.keys, key) })
+    }
+
+    /// Removes the key of a slot if it has expired.
+    #[inline(always)]
+    fn unless_expired<'k>(&mut self, mut slot: Slot<'k>) -> Slot<'k> {
         if slot.record.as_ref().is_some_and(|record| !record.is_live(self.store.now_ms())) {
             self.tidy(|database| database.remove_expired(&mut slot));
         }

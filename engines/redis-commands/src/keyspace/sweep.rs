@@ -9,7 +9,7 @@
 
 use outboard_sdk::{ReadAccess, Store, View, triggers};
 
-use super::layout::{DatabaseTables, Record, split_expiry_key};
+use super::layout::{DatabaseTables, split_expiry_key};
 use super::parts::{OWNER_BYTES, part_key};
 use super::{Database, Slot, field_times};
 use outboard_lua::codec::{Reader, put_number};
@@ -197,7 +197,7 @@ fn remove_expired(store: &mut Store<'_>, state: &mut State, limit: u32) -> u32 {
         }
         for (entry, _) in page {
             let (expires_ms, key) = split_expiry_key(&entry);
-            let record = Record::decode(store.get(keys, key).expect("every expiry has its key"));
+            let record = super::read_head(store, keys, key).expect("every expiry has its key");
             store.remove(keys, key);
             store.remove(expiries, &entry);
             triggers::expiring(expires_ms, || store.notify("expired", key));
@@ -206,7 +206,7 @@ fn remove_expired(store: &mut Store<'_>, state: &mut State, limit: u32) -> u32 {
                 state.queue(store, record.owner.number);
             }
             state.swept_ms = expires_ms;
-            removed += weight(4 * key.len() + record.bytes().len());
+            removed += weight(4 * key.len() + record.stored_len());
             start = entry;
         }
     }

@@ -116,7 +116,7 @@ fn getdel(store: &mut Store, key: Key) -> Result<Option<Text>> {
 /// STRLEN key -- the length of the value; 0 if there is none.
 #[command(read)]
 fn strlen(store: &View, key: Key) -> Result<u64> {
-    length(keyspace::live(store, &key).as_ref())
+    length(keyspace::live_head(store, &key).as_ref())
 }
 
 /// GETRANGE key start end -- the bytes from start to end, both included; negative positions count

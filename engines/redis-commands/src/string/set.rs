@@ -73,7 +73,8 @@ fn set(store: &mut Store, key: Key, value: Value, options: Options) -> Result<An
     let expires_ms = options.expires_ms(store.now_ms())?;
     check_value(&value)?;
     let mut database = Database::open(store);
-    let mut slot = database.find(&key)?;
+    let uses_old = options.returns_old || condition.is_some();
+    let mut slot = if uses_old { database.find(&key)? } else { database.find_head(&key)? };
     let old = if options.returns_old { Text::of_slot(database.view(), &slot)? } else { None };
     if options.must_exist.is_some_and(|must_exist| must_exist != slot.record().is_some()) {
         return Ok(Answer::Old(old));
@@ -111,7 +112,7 @@ fn psetex(store: &mut Store, key: Key, ms: Value, value: Value) -> Result<()> {
 fn set_expiring(store: &mut Store, key: &[u8], value: &[u8], expires_ms: u64) -> Result<()> {
     check_value(value)?;
     let mut database = Database::open(store);
-    let mut slot = database.find(key)?;
+    let mut slot = database.find_head(key)?;
     replace(&mut database, &mut slot, value, Some(expires_ms));
     Ok(())
 }
@@ -121,7 +122,7 @@ fn set_expiring(store: &mut Store, key: &[u8], value: &[u8], expires_ms: u64) ->
 fn setnx(store: &mut Store, key: Key, value: Value) -> Result<i64> {
     check_value(&value)?;
     let mut database = Database::open(store);
-    let mut slot = database.find(&key)?;
+    let mut slot = database.find_head(&key)?;
     if slot.record().is_some() {
         return Ok(0);
     }
@@ -146,7 +147,7 @@ fn mset(store: &mut Store, pairs: OneOrMore<(Key, Value)>) -> Result<()> {
     check_pairs(&pairs)?;
     let mut database = Database::open(store);
     for (key, value) in pairs {
-        let mut slot = database.find(&key)?;
+        let mut slot = database.find_head(&key)?;
         replace(&mut database, &mut slot, &value, None);
     }
     Ok(())
@@ -156,7 +157,7 @@ fn mset(store: &mut Store, pairs: OneOrMore<(Key, Value)>) -> Result<()> {
 /// stored, else 0.
 #[command(write)]
 fn msetnx(store: &mut Store, pairs: OneOrMore<(Key, Value)>) -> Result<i64> {
-    if pairs.iter().any(|(key, _)| keyspace::peek(store, key).is_some()) {
+    if pairs.iter().any(|(key, _)| keyspace::peek_head(store, key).is_some()) {
         return Ok(0);
     }
     mset(store, pairs).map(|()| 1)
@@ -181,12 +182,12 @@ fn msetex(store: &mut Store, count: Value, rest: Rest<2>) -> Result<i64> {
         Lifetime::Keep | Lifetime::Forever => None,
     };
     check_pairs(&pairs)?;
-    if must_exist.is_some_and(|must| pairs.iter().any(|(key, _)| keyspace::peek(store, key).is_some() != must)) {
+    if must_exist.is_some_and(|must| pairs.iter().any(|(key, _)| keyspace::peek_head(store, key).is_some() != must)) {
         return Ok(0);
     }
     let mut database = Database::open(store);
     for (key, value) in pairs {
-        let mut slot = database.find(&key)?;
+        let mut slot = database.find_head(&key)?;
         let kept_ms = slot.record().filter(|_| lifetime == Lifetime::Keep).and_then(|old| old.expires_ms);
         let record = long_string::whole(&mut database, &value, expires_ms.or(kept_ms));
         database.put(&mut slot, record);

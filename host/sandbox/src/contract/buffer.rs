@@ -84,8 +84,18 @@ pub(super) fn link(linker: &mut Linker<Host>) -> wasmtime::Result<()> {
             }
             let buffer = &mut guest.data_mut().buffer;
             buffer.long_value = value.as_ref().filter(|value| value.len() > AREA_BYTES).cloned();
-            Ok((Placed { address: buffer.address, bytes: value },))
+            Ok((Placed { address: buffer.address, bytes: value, omitted_bytes: 0 },))
         })?;
+        if contract >= Contract::V0_7 {
+            buffer.define("head", |mut guest, (table, key): (u32, WasmList<u8>)| {
+                if guest.data().buffer.lent.is_none() {
+                    return stop(guest, Reason::Contract("`buffer.head` before `buffer.lend`"));
+                }
+                let head = tables::head(&mut guest, table, &key)?;
+                let omitted_bytes = head.as_ref().map_or(0, |head| head.length - head.len());
+                Ok((Placed { address: guest.data().buffer.address, bytes: head, omitted_bytes },))
+            })?;
+        }
         buffer.define("long-value", |mut guest, (): ()| match guest.data_mut().buffer.long_value.take() {
             Some(value) => Ok((value,)),
             None => stop(guest, Reason::Contract("`buffer.long-value` without a long value")),
@@ -113,7 +123,7 @@ pub(crate) fn run<'a>(
 ) -> wasmtime::Result<Result<Vec<u8>, String>> {
     let buffer = &mut guest.data_mut().buffer;
     (buffer.done, buffer.awaits_reply) = (0, true);
-    let command = Placed { address: buffer.address, bytes: Some(command) };
+    let command = Placed { address: buffer.address, bytes: Some(command), omitted_bytes: 0 };
     let (answer @ (Ok(length) | Err(length)),) = function.call(&mut guest, (at, context, writes, command))?;
     let long = guest.data_mut().buffer.long_reply.take();
     let short = || Some(lent(&guest)?[..AREA_BYTES].get(..length as usize)?.to_vec());

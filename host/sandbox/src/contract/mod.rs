@@ -12,6 +12,7 @@ pub(crate) mod buffer;
 mod callers;
 mod clearing;
 mod ending;
+mod head;
 mod hooks;
 mod pieces;
 mod placed;
@@ -53,14 +54,23 @@ pub(crate) enum Contract {
     V0_4,
     /// The limits of a user were rules and key patterns, without channels and permissions.
     V0_5,
-    /// The version in `wit/engine.wit`.
+    /// An engine could read only whole values.
     V0_6,
+    /// The version in `wit/engine.wit`.
+    V0_7,
 }
 
 impl Contract {
     /// All versions, beginning with the newest.
-    pub(crate) const ALL: [Contract; 6] =
-        [Contract::V0_6, Contract::V0_5, Contract::V0_4, Contract::V0_3, Contract::V0_2, Contract::V0_1];
+    pub(crate) const ALL: [Contract; 7] = [
+        Contract::V0_7,
+        Contract::V0_6,
+        Contract::V0_5,
+        Contract::V0_4,
+        Contract::V0_3,
+        Contract::V0_2,
+        Contract::V0_1,
+    ];
 
     /// This version and all later ones.
     fn and_later(self) -> impl Iterator<Item = Contract> {
@@ -76,6 +86,7 @@ impl Contract {
             Contract::V0_4 => "0.4.0",
             Contract::V0_5 => "0.5.0",
             Contract::V0_6 => "0.6.0",
+            Contract::V0_7 => "0.7.0",
         };
         format!("{PACKAGE}{name}@{version}")
     }
@@ -88,6 +99,7 @@ impl Contract {
             Contract::V0_4 => Feature::EntryLimits.level(),
             Contract::V0_5 => Feature::Hooks.level(),
             Contract::V0_6 => Feature::WholeLimits.level(),
+            Contract::V0_7 => Feature::Heads.level(),
         }
     }
 
@@ -98,7 +110,7 @@ impl Contract {
             Contract::V0_2 => &["tables", "changes", "log"],
             Contract::V0_3 => &["tables", "changes", "waiting", "log"],
             Contract::V0_4 | Contract::V0_5 => &["tables", "changes", "waiting", callers::CALLERS, "log"],
-            Contract::V0_6 => &["tables", "changes", "waiting", callers::CALLERS, "buffer", "log"],
+            Contract::V0_6 | Contract::V0_7 => &["tables", "changes", "waiting", callers::CALLERS, "buffer", "log"],
         }
     }
 }

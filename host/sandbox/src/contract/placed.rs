@@ -10,14 +10,16 @@ use wasmtime::component::{ComponentType, Lower};
 /// The size of the buffer's part for a command, a value or a reply, in bytes.
 pub(super) const AREA_BYTES: usize = 4 << 10;
 
-/// For the guest, this is a `u32`: the length of the bytes, or the highest number without any. If
-/// they fit into the area at `address`, they are written there.
+/// For the guest, this is a `u32`: the length of the bytes plus `omitted_bytes`, or the highest
+/// number without any. If they fit into the area at `address`, they are written there.
 ///
 /// The function that passes it must have a list or a result of several numbers. Validation then
 /// ensures that it has a memory.
 pub(crate) struct Placed<B> {
     pub(super) address: u32,
     pub(super) bytes: Option<B>,
+    /// The length of the rest of a value, if the bytes are only its head.
+    pub(super) omitted_bytes: usize,
 }
 
 impl<B: Deref<Target: AsRef<[u8]>>> Placed<B> {
@@ -28,7 +30,7 @@ impl<B: Deref<Target: AsRef<[u8]>>> Placed<B> {
             let area = context.as_slice_mut().get_mut(self.address as usize..).and_then(|it| it.get_mut(..bytes.len()));
             area.ok_or_else(|| wasmtime::Error::msg("the buffer is outside of the memory"))?.copy_from_slice(bytes);
         }
-        Ok(u32::try_from(bytes.len())?)
+        Ok(u32::try_from(bytes.len() + self.omitted_bytes)?)
     }
 }
 

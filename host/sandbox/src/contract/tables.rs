@@ -1,10 +1,12 @@
 //! The host functions of the interface `tables`.
 
+use super::head::Head;
 use super::{Called, Contract, Define, Guest, Passed, WitPair, charge, clearing, fuel, pack, stop};
 use crate::host::{Host, Phase, Tables};
 use crate::limits::{INDEXED_KEY_BYTES_MAX, KEY_BYTES_MAX, VALUE_BYTES_MAX, price};
 use crate::outcome::Part;
-use crate::reason::Reason;
+use crate::prefetch::Extent;
+use crate::reason::{Cause, Reason};
 use crate::table_map::Stored;
 use crate::{index, level_zero};
 use bytes::Bytes;
@@ -20,7 +22,16 @@ pub(super) fn link(linker: &mut Linker<Host>) -> wasmtime::Result<()> {
     link_v0_1(&mut linker.instance(&Contract::V0_1.interface("tables"))?)?;
     link_v0_2(&mut linker.instance(&Contract::V0_2.interface("tables"))?)?;
     link_v0_3(&mut linker.instance(&Contract::V0_3.interface("tables"))?)?;
-    Contract::V0_4.and_later().try_for_each(|contract| link_v0_4(&mut linker.instance(&contract.interface("tables"))?))
+    for contract in Contract::V0_4.and_later() {
+        let mut tables = linker.instance(&contract.interface("tables"))?;
+        link_v0_4(&mut tables)?;
+        if contract >= Contract::V0_7 {
+            tables.define("head", |mut guest, (number, key): (u32, WasmList<u8>)| {
+                Ok((head(&mut guest, number, &key)?.map(|head| (head.length as u32, head.to_vec())),))
+            })?;
+        }
+    }
+    Ok(())
 }
 
 fn link_v0_4(tables: &mut LinkerInstance<'_, Host>) -> wasmtime::Result<()> {
@@ -125,13 +136,28 @@ pub(super) fn look_up(
 ) -> Called<Option<Arc<Vec<u8>>>> {
     let Stored { table, index } = valid_table(guest, number)?;
     let found = get(guest, table, key)?;
-    // Only a write needs this, and none can follow on a view.
-    if index.is_some() && !matches!(guest.data().tables, Tables::View(_)) {
+    if index.is_some() {
         remember(guest, table, key, found.is_some());
     }
     let stats = &mut guest.data_mut().effects.stats;
     *(if found.is_some() { &mut stats.hits } else { &mut stats.misses }) += u64::from(is_counted);
     Ok(found)
+}
+
+/// Returns the head of a key's value in the table with this number, and charges fuel for it.
+#[inline]
+pub(super) fn head(guest: &mut Guest<'_>, number: u32, key: &WasmList<u8>) -> Called<Option<Head>> {
+    let Stored { table, index } = valid_table(guest, number)?;
+    let mut head = None;
+    let exists = find(guest, table, key, Extent::Head, |tables, key, priced_bytes| {
+        tables.read_head(table, key, &mut |length, first| {
+            *priced_bytes = Some(head.insert(Head::new(length, first)).len());
+        })
+    })?;
+    if index.is_some() {
+        remember(guest, table, key, exists);
+    }
+    Ok(head)
 }
 
 pub(super) fn count_lookups(mut guest: Guest<'_>, hits: i8, misses: i8) -> Called<()> {
@@ -167,7 +193,12 @@ pub(super) fn remove_from(mut guest: Guest<'_>, number: u32, key: &impl Passed) 
 }
 
 /// Notes the result of a lookup for [`exists`].
+#[inline(always)]
 fn remember(guest: &mut Guest<'_>, table: Table, key: &WasmList<u8>, exists: bool) {
+    // Only a write needs this, and none can follow on a view.
+    if matches!(guest.data().tables, Tables::View(_)) {
+        return;
+    }
     let mut bytes = std::mem::take(&mut guest.data_mut().looked_up_key);
     bytes.clear();
     bytes.extend_from_slice(key.bytes(guest));
@@ -179,7 +210,7 @@ fn remember(guest: &mut Guest<'_>, table: Table, key: &WasmList<u8>, exists: boo
 fn exists(guest: &mut Guest<'_>, table: Table, key: &impl Passed) -> Called<bool> {
     match guest.data_mut().looked_up.take() {
         Some((known, found)) if known == table && guest.data().looked_up_key == key.bytes(guest) => Ok(found),
-        Some(_) | None => find(guest, table, key, |_| ()),
+        Some(_) | None => contains(guest, table, key),
     }
 }
 
@@ -228,31 +259,53 @@ fn transfer<T>(
 /// Returns the value of a key, and charges fuel for it.
 #[inline(always)]
 fn get(guest: &mut Guest<'_>, table: Table, key: &WasmList<u8>) -> Called<Option<Arc<Vec<u8>>>> {
-    let copy = |guest: &mut Guest<'_>, out: &mut Vec<u8>| find(guest, table, key, |value| out.extend_from_slice(value));
+    let copy = |guest: &mut Guest<'_>, out: &mut Vec<u8>| {
+        find(guest, table, key, Extent::Whole, |tables, key, priced_bytes| {
+            tables.read(table, key, &mut |value| {
+                *priced_bytes = Some(value.len());
+                out.extend_from_slice(value);
+            })
+        })
+    };
     transfer(guest, copy).map(|(exists, value)| exists.then_some(value))
 }
 
-/// Looks up a key, lends its value to `read`, and charges fuel for it. Returns whether it exists.
-fn find(guest: &mut Guest<'_>, table: Table, key: &impl Passed, mut read: impl FnMut(&[u8])) -> Called<bool> {
+/// Whether a key exists. This reads only the head of its value, but has the price of [`get`], as it
+/// had when older entries were written.
+fn contains(guest: &mut Guest<'_>, table: Table, key: &impl Passed) -> Called<bool> {
+    find(guest, table, key, Extent::Head, |tables, key, priced_bytes| {
+        tables.read_head(table, key, &mut |length, _| *priced_bytes = Some(length))
+    })
+}
+
+/// Looks up a key with `read`, and charges fuel for it. Returns whether it exists.
+///
+/// If there is a value, `read` sets the number of its bytes that cost fuel. It returns the same as
+/// [`Tables::read`].
+#[inline(always)]
+fn find(
+    guest: &mut Guest<'_>,
+    table: Table,
+    key: &impl Passed,
+    extent: Extent,
+    read: impl FnOnce(&Tables, &[u8], &mut Option<usize>) -> Result<bool, Cause>,
+) -> Called<bool> {
     if key.len() > KEY_BYTES_MAX {
         // No such key can exist, and the store need not support it.
         charge(guest, price::ABSENT, key.len())?;
         return Ok(false);
     }
-    guest.data_mut().first_lookups.on_lookup(table, key.len());
-    let mut value_bytes = None;
-    let is_written = guest.data().tables.read(table, key.bytes(guest), &mut |value| {
-        value_bytes = Some(value.len());
-        read(value);
-    });
-    let price = match (is_written, value_bytes) {
+    guest.data_mut().first_lookups.on_lookup(table, key.len(), extent);
+    let mut priced_bytes = None;
+    let is_written = read(&guest.data().tables, key.bytes(guest), &mut priced_bytes);
+    let price = match (is_written, priced_bytes) {
         (Ok(true), _) => price::WRITTEN,
         (Ok(false), Some(_)) => price::FOUND,
         (Ok(false), None) => price::ABSENT,
         (Err(error), _) => return stop(guest, error),
     };
-    charge(guest, price, key.len() + value_bytes.unwrap_or(0))?;
-    Ok(value_bytes.is_some())
+    charge(guest, price, key.len() + priced_bytes.unwrap_or(0))?;
+    Ok(priced_bytes.is_some())
 }
 
 fn put<P: Passed>(guest: Guest<'_>, table: Table, key: &P, value: &P) -> Called<()> {
@@ -267,7 +320,7 @@ fn delete(mut guest: Guest<'_>, table: Table, key: &WasmList<u8>) -> Called<(boo
         charge(&mut guest, price::WRITE, key.len())?;
         return writing(guest, |guest, transaction| Ok((transaction.delete(table, key.bytes(guest))?,)));
     }
-    let found = find(&mut guest, table, key, |_| ())?;
+    let found = contains(&mut guest, table, key)?;
     if found {
         remove(guest, table, key)?;
     }

@@ -9,7 +9,7 @@ use outboard_wire::invocation::Invocation;
 use std::collections::BTreeMap;
 
 /// The calls that wait in the queue come first.
-const FUNCTIONS: [&str; 13] = [
+const FUNCTIONS: [&str; 15] = [
     "put",
     "put",
     "remove",
@@ -17,6 +17,8 @@ const FUNCTIONS: [&str; 13] = [
     "wake",
     "get",
     "raw-get",
+    "head",
+    "raw-head",
     "raw-put",
     "raw-notify",
     "delete",
@@ -43,6 +45,11 @@ fn length(random: &mut SplitMix64) -> u64 {
     }
 }
 
+/// The head of a value, as CALLS returns it.
+fn head(value: &[u8]) -> Vec<u8> {
+    [&(value.len() as u32).to_le_bytes(), &value[..value.len().min(24)]].concat()
+}
+
 impl<'a> Program<'a> {
     fn draw(random: &mut SplitMix64, keys: &'a [Vec<u8>], table: &mut BTreeMap<&'a [u8], Vec<u8>>) -> Program<'a> {
         let mut program = Program { words: vec![b"CALLS".to_vec()], ..Program::default() };
@@ -61,6 +68,7 @@ impl<'a> Program<'a> {
                 "raw-notify" => program.reports.push(Report::Event { database: 0, event: b"direct", key }),
                 "wake" => program.reports.push(Report::Wake { key: queue_key(0, key), count: length as u32 }),
                 "get" | "raw-get" => program.results.push(table.get(key).cloned()),
+                "head" | "raw-head" => program.results.push(table.get(key).map(|value| head(value))),
                 "delete" => program.results.push(table.remove(key).map(|_| Vec::new())),
                 "count" => program.results.push(Some(vec![table.len() as u8])),
                 "scan" => program.results.push(table.range(key..).next().map(|(_, value)| value.clone())),
@@ -161,9 +169,15 @@ fn a_misused_buffer_fails_the_command_and_leaves_no_write() {
     assert_eq!(run("LEND 16384 0 get", b"", 0), (reply("+OK\r\n"), 1));
     assert_eq!(run("LEND 16384 0 long-reply", b"", 0), (reply(":1\r\n"), 1));
     let failed = (Outcome::Failed(Failure::Trapped), 0);
-    for line in
-        ["0 0 get", "16385 0 get", "16384 4000000000 get", "16384 0 get long-value", "16384 0 long-reply long-reply"]
-    {
+    for line in [
+        "0 0 get",
+        "16385 0 get",
+        "16384 4000000000 get",
+        "16384 4000000000 head",
+        "16384 0 head long-value",
+        "16384 0 get long-value",
+        "16384 0 long-reply long-reply",
+    ] {
         assert_eq!(run(&format!("LEND {line}"), b"", 0), failed, "{line}");
     }
     let unbuffered = format!("LEND 16384 0 {}", "get ".repeat(600));

@@ -8,6 +8,7 @@ mod common;
 mod determinism;
 mod diagnosis;
 mod exceptions;
+mod heads;
 mod hooks;
 mod indexes;
 mod kv;

@@ -159,7 +159,7 @@ fn command_of(event: &[u8]) -> Vec<u8> {
 /// Whether the current entry adds a record to an indexed table, where engines keep their keys.
 fn creates_key(txn: &Transaction) -> Result<bool, StoreError> {
     for (table, key, value) in txn.command_writes() {
-        if is_indexed(table) && value.is_some() && txn.before_command(table, key)?.is_none() {
+        if is_indexed(table) && value.is_some() && txn.length_before_command(table, key)?.is_none() {
             return Ok(true);
         }
     }

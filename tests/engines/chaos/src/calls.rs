@@ -25,6 +25,8 @@ fn calls(store: &mut Store, words: Vec<Value>) -> Result<Vec<Option<Vec<u8>>>> {
             b"wake" => store.wake(&key[..], length.into()),
             b"get" => results.push(store.get(TAGS, key)),
             b"raw-get" => results.push(tables::get(TAGS, key)),
+            b"head" => results.push(store.head(TAGS, key).map(|head| shown(head.value_len() as u32, head.bytes()))),
+            b"raw-head" => results.push(tables::head(TAGS, key).map(|(length, bytes)| shown(length, &bytes))),
             b"delete" => results.push(store.delete(TAGS, key).then(Vec::new)),
             b"count" => results.push(Some(vec![tables::count(TAGS) as u8])),
             b"scan" => results.push(store.scan(TAGS, key, None, 1).pop().map(|(_, value)| value)),
@@ -32,6 +34,11 @@ fn calls(store: &mut Store, words: Vec<Value>) -> Result<Vec<Option<Vec<u8>>>> {
         }
     }
     Ok(results)
+}
+
+/// The head of a value as a result of CALLS.
+fn shown(length: u32, first: &[u8]) -> Vec<u8> {
+    [&length.to_le_bytes(), first].concat()
 }
 
 /// LEND bytes offset queue [function...] -- lends a buffer with this size and this queue, whose
@@ -46,6 +53,7 @@ fn lend(_: &mut Store, bytes: u32, offset: u32, queue: Value, functions: Vec<Val
     for function in functions {
         match &function[..] {
             b"get" => _ = buffer::get(0, b"k", false),
+            b"head" => _ = buffer::head(0, b"k"),
             b"long-value" => _ = buffer::long_value(),
             _ => buffer::long_reply(b":1\r\n"),
         }
