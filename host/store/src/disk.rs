@@ -22,6 +22,7 @@ mod cursor;
 mod directory;
 mod error;
 mod file_list;
+mod file_transfer;
 mod fjall;
 mod gaps;
 mod horizon;
@@ -46,6 +47,7 @@ mod versions;
 mod view;
 mod worker;
 
+pub use file_transfer::{FilePosition, IncomingFiles, OutgoingFiles};
 pub use fjall::{FjallTables, Replacement};
 pub use options::Options;
 pub use staging::{StagedTables, Staging};
@@ -127,6 +129,11 @@ impl DiskStore {
     /// had the same arguments. There is one place for them, which [`Store::install`] uses as well.
     pub fn stage(&self, snapshot_id: u64, applied: u64) -> Result<Staging, StoreError> {
         Staging::open(&self.folder, self.next_number(), &self.options, (snapshot_id, applied))
+    }
+
+    /// Works like [`DiskStore::stage`] for a snapshot that arrives as sorted files.
+    pub fn stage_files(&self, snapshot_id: u64, applied: u64) -> Result<IncomingFiles, StoreError> {
+        IncomingFiles::open(&self.folder, self.next_number(), snapshot_id, applied)
     }
 
     /// Returns the directory of the tables that are being built. It may not exist.
@@ -399,6 +406,10 @@ impl Store for DiskStore {
         let latest = self.latest();
         let tree = latest.tables().tree();
         tree.open_bytes() + tree.closed_buffers().1
+    }
+
+    fn reads_ahead(&self) -> bool {
+        self.latest.read().expect("no holder of this lock panics").tables().tree().read_ahead.is_wanted()
     }
 
     fn cold_start_time(&self) -> Duration {

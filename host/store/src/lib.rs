@@ -48,7 +48,9 @@ mod transaction;
 mod writes;
 
 pub use activity::{Activity, ActivityMark, Operation};
-pub use disk::{DiskStore, FjallTables, Options, Replacement, StagedTables, Staging};
+pub use disk::{
+    DiskStore, FilePosition, FjallTables, IncomingFiles, Options, OutgoingFiles, Replacement, StagedTables, Staging,
+};
 pub use error::StoreError;
 pub use key::{Hashed, KEY_BYTES_MAX};
 pub use memory::MemoryStore;

@@ -1,10 +1,10 @@
 //! What both implementations share: the traits of a store and of a view, table numbers, batches,
 //! and the check of an incoming snapshot.
 
-use crate::StoreError;
 use crate::key::{self, Hashed};
 use crate::pieces::Lent;
 use crate::writes::{Layer, Writes};
+use crate::{OutgoingFiles, StoreError};
 use bytes::Bytes;
 use std::fmt;
 use std::ops::Range;
@@ -102,6 +102,14 @@ pub trait View: Send + Sync {
     /// files before them on the disk. Earlier records must not be read from it. `None` if this view
     /// keeps no files.
     fn starting_at(&self, _table: Table, _key: &[u8]) -> Option<Arc<dyn View>> {
+        None
+    }
+
+    /// Returns sorted files for another store, with the records of the tables in `used` and then
+    /// the writes and the applied index of `last`. The ranges must ascend. The other store can get
+    /// any records that the remaining tables ever had, and has to [discard](Store::discard) them.
+    /// `None` if the records cannot be sent as files.
+    fn files(&self, _used: &[Range<Table>], _last: &Batch) -> Option<OutgoingFiles> {
         None
     }
 
@@ -225,6 +233,12 @@ pub trait Store: Send + Sync {
     /// Returns the size of the writes that are not in files yet, in bytes.
     fn buffered_bytes(&self) -> u64 {
         0
+    }
+
+    /// Whether lookups wait for the disk so often that [`View::prefetch`] starts reads of it. That
+    /// helps more the earlier it is called. Otherwise it helps only just before the lookups.
+    fn reads_ahead(&self) -> bool {
+        false
     }
 
     /// Returns about how much longer it would take to repeat the latest commits after a crash,

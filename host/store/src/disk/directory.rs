@@ -88,6 +88,18 @@ pub(crate) fn remove(database: &Path) -> Result<(), StoreError> {
     }
 }
 
+/// Sets or removes the name of the snapshot that an incomplete database belongs to.
+pub(crate) fn set_name(unfinished: &Path, name: Option<&str>) -> Result<(), StoreError> {
+    let file = unfinished.join(SNAPSHOT);
+    name.map_or_else(|| fs::remove_file(&file), |name| fs::write(&file, name)).map_err(build_error)?;
+    sync(unfinished)
+}
+
+/// Whether an incomplete database exists and belongs to the snapshot with this name.
+pub(crate) fn has_name(unfinished: &Path, name: &str) -> bool {
+    fs::read(unfinished.join(SNAPSHOT)).is_ok_and(|found| found == name.as_bytes())
+}
+
 /// An incomplete database, which is open. It is removed if it is dropped before `finish`, unless it
 /// has a name.
 pub(crate) struct DatabaseBuilder {
@@ -134,20 +146,21 @@ impl DatabaseBuilder {
 
     /// Sets or removes the name by which [`DatabaseBuilder::resume`] finds this database.
     pub(crate) fn set_name(&self, name: Option<&str>) -> Result<(), StoreError> {
-        let file = self.unfinished.join(SNAPSHOT);
-        name.map_or_else(|| fs::remove_file(&file), |name| fs::write(&file, name)).map_err(build_error)?;
+        set_name(&self.unfinished, name)?;
         if name.is_some() {
             self.tables.keep_on_drop()
         } else {
             self.tables.delete_on_drop()
         }
-        sync(&self.unfinished)
+        Ok(())
     }
 
     /// Opens the incomplete database with this number, if it has this name and is intact.
     pub(crate) fn resume(folder: &Path, number: u64, options: &Options, name: &str) -> Option<DatabaseBuilder> {
         let unfinished = unfinished(folder, number);
-        fs::read(unfinished.join(SNAPSHOT)).ok().filter(|found| found == name.as_bytes())?;
+        if !has_name(&unfinished, name) {
+            return None;
+        }
         verify::before_opening(&unfinished).ok()?;
         let tables = Tables::open(&unfinished, number, &options.without_caches()).ok()?;
         Some(DatabaseBuilder { tables, file_bytes: options.file_bytes, unfinished, folder: folder.to_owned() })
@@ -156,21 +169,26 @@ impl DatabaseBuilder {
     /// Closes the complete database.
     pub(crate) fn finish(self) -> BuiltDatabase {
         self.tables.keep_on_drop();
-        BuiltDatabase { number: self.tables.number(), unfinished: self.unfinished, folder: self.folder }
+        BuiltDatabase::new(self.folder, self.tables.number())
     }
 }
 
 /// A complete database that does not have its final name yet.
 pub(crate) struct BuiltDatabase {
     number: u64,
-    unfinished: PathBuf,
     folder: PathBuf,
 }
 
 impl BuiltDatabase {
+    /// The database in `folder` that will get this number. It must be complete, durable and closed.
+    pub(crate) fn new(folder: PathBuf, number: u64) -> BuiltDatabase {
+        BuiltDatabase { number, folder }
+    }
+
     /// Gives the database its final name, durably, and returns its number.
     pub(crate) fn switch(self) -> Result<u64, StoreError> {
-        fs::rename(&self.unfinished, self.folder.join(self.number.to_string())).map_err(build_error)?;
+        let finished = self.folder.join(self.number.to_string());
+        fs::rename(unfinished(&self.folder, self.number), finished).map_err(build_error)?;
         sync(&self.folder)?;
         if self.number == 1 {
             // The directory itself may have just been created.
@@ -227,7 +245,8 @@ fn parse_number(name: &str) -> Option<u64> {
     name.parse().ok().filter(|number: &u64| number.to_string() == name)
 }
 
-fn sync(folder: &Path) -> Result<(), StoreError> {
+/// Makes the names in a directory durable.
+pub(crate) fn sync(folder: &Path) -> Result<(), StoreError> {
     File::open(folder).and_then(|folder| folder.sync_all()).map_err(build_error)
 }
 

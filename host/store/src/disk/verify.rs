@@ -19,11 +19,12 @@ use xxhash_rust::xxh3::{Xxh3Default, xxh3_128};
 use crate::{
     StoreError,
     disk::error::{self, OPENING},
-    disk::file_list::{self, FileList, take},
+    disk::file_list::{self, FileList, ListedFile, take},
     disk::tree::Tree,
 };
 
 const CHECKING: &str = "checking the tables";
+const DAMAGED_END: &str = "the file is truncated, or its end is damaged";
 
 /// Total size of the sorted files that are read completely before a database is opened, in bytes.
 /// More would delay the start. Of the others, only the table of contents is checked then.
@@ -53,10 +54,28 @@ pub(crate) fn before_opening(folder: &Path) -> Result<(), StoreError> {
             budget = left;
             file.compare(open, OPENING, &mut |_| true)?;
         } else if !has_intact_contents(&mut open, bytes).map_err(failed)? {
-            return Err(error::corrupt(&file.path, OPENING, "the file is truncated, or its end is damaged"));
+            return Err(error::corrupt(&file.path, OPENING, DAMAGED_END));
         }
     }
     Ok(())
+}
+
+/// Checks a sorted file in `folder` that no database has opened yet.
+pub(super) fn whole_file(folder: &Path, listed: &ListedFile, operation: &'static str) -> Result<(), StoreError> {
+    let file = CheckedFile { path: folder.join(listed.number.to_string()), checksum: listed.checksum };
+    let failed = |error| error::classify_read(&file.path, operation, error);
+    let mut open = File::open(&file.path).map_err(failed)?;
+    let bytes = open.metadata().map_err(failed)?.len();
+    if !has_intact_contents(&mut open, bytes).map_err(failed)? {
+        return Err(error::corrupt(&file.path, operation, DAMAGED_END));
+    }
+    open.rewind().map_err(failed)?;
+    file.compare(open, operation, &mut |_| true).map(drop)
+}
+
+/// The error for a sorted file that differs from its checksum.
+pub(super) fn mismatch(path: &Path, operation: &str) -> StoreError {
+    error::corrupt(path, operation, "the file does not match its checksum")
 }
 
 /// Checks the sorted files that an open tree has now, until `on_read` returns false.
@@ -116,14 +135,14 @@ impl CheckedFile {
             }
         }
         if hasher.digest128() != self.checksum {
-            return Err(error::corrupt(&self.path, operation, "the file does not match its checksum"));
+            return Err(mismatch(&self.path, operation));
         }
         Ok(true)
     }
 }
 
-/// Whether the table of contents of a sorted file matches its checksum. The library allocates
-/// memory by a number in it before it compares that.
+/// Whether the table of contents of a sorted file matches its checksum, and has room for its
+/// entries. The library allocates memory by their number before it checks anything.
 fn has_intact_contents(file: &mut File, file_bytes: u64) -> io::Result<bool> {
     /// A table of contents has fewer than ten entries.
     const CONTENTS_BYTES_MAX: u64 = 4 << 10;
@@ -137,7 +156,9 @@ fn has_intact_contents(file: &mut File, file_bytes: u64) -> io::Result<bool> {
         take::<6>(&mut trailer)?;
         let checksum = u128::from_le_bytes(take(&mut trailer)?);
         let offset = u64::from_le_bytes(take(&mut trailer)?).checked_sub(start)?;
-        Some(xxh3_128(before.get(usize::try_from(offset).ok()?..)?) == checksum)
+        let contents = before.get(usize::try_from(offset).ok()?..)?;
+        let entries = u32::from_le_bytes(take(&mut contents.strip_prefix(b"TOC!")?)?);
+        Some(xxh3_128(contents) == checksum && entries as usize <= contents.len())
     };
     Ok(check().unwrap_or(false))
 }

@@ -133,6 +133,10 @@ impl View for DiskView {
         Some(Arc::new(DiskView { horizon, tables: self.tables.clone(), ..*self }))
     }
 
+    fn files(&self, used: &[std::ops::Range<Table>], last: &crate::Batch) -> Option<crate::OutgoingFiles> {
+        crate::OutgoingFiles::of_view(&self.tables, &self.horizon, used, last)
+    }
+
     fn in_memory(&self) -> Option<Arc<dyn View>> {
         let (horizon, tables) = (self.horizon.clone(), self.tables.clone());
         Some(Arc::new(DiskView { horizon, tables, reach: Reach::Memory, ..*self }))

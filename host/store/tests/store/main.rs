@@ -3,6 +3,7 @@
 
 mod damage;
 mod disk;
+mod file_transfer;
 mod lookups;
 #[cfg(target_os = "linux")]
 mod memory;
