@@ -74,9 +74,6 @@ use crate::{
     store::InstallCheck,
 };
 
-/// About how long it takes to look up a record in files that are in the page cache, and to load one.
-const LOOKUP_TIME: Duration = Duration::from_micros(15);
-const LOAD_TIME: Duration = Duration::from_nanos(400);
 /// Number of files of the largest size that a step of a merge needs space for on a nearly full disk.
 const STEP_FILES_MAX: u64 = 7;
 
@@ -279,6 +276,7 @@ impl DiskStore {
         let Opened { tables, applied } =
             directory::open_number(&self.folder, new, &self.options).map_err(|error| self.halt(error))?;
         old.tables().delete_on_drop();
+        old.tables().worker().on_replaced();
         self.buffered_bytes.store(0, Ordering::Relaxed);
         self.publish(tables, applied);
         drop(old);
@@ -413,11 +411,7 @@ impl Store for DiskStore {
     }
 
     fn cold_start_time(&self) -> Duration {
-        let latest = self.latest();
-        let tree = latest.tables().tree();
-        let lookups = LOOKUP_TIME.mul_f64(tree.open_keys() as f64);
-        let load = LOAD_TIME.mul_f64(tree.runs().totals.records as f64);
-        if tree.resident.is_complete() { lookups.min(load) } else { lookups }
+        self.latest().tables().tree().cold_start_time()
     }
 }
 

@@ -80,7 +80,7 @@ impl ReplayTime {
         let taken = processor_time - self.since;
         // A cold start is estimated from the open write buffer, which the last request may not have
         // closed yet.
-        let is_due = taken >= REPLAY_TIME_MAX / 5 && taken + cold_start() >= REPLAY_TIME_MAX;
+        let is_due = taken >= REPLAY_TIME_MAX / 20 && taken + cold_start() >= REPLAY_TIME_MAX;
         if is_due {
             (self.since, self.has_asked) = (processor_time, true);
         }

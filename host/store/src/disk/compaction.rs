@@ -93,7 +93,10 @@ impl Compaction {
         let has_discarded = self.discards.step(context)?;
         let mut has_worked = has_discarded;
         if !has_discarded {
-            if self.reclaimer.begin_pass_if_due(context)? {
+            // The second copies of a sweep look like garbage, and one into the oldest run removes that.
+            let oldest = context.tree.runs().runs.last().cloned();
+            let is_sweeping = oldest.is_some_and(|oldest| self.sweeps.iter().any(|sweep| sweep.has(&oldest)));
+            if (context.space.is_low || !is_sweeping) && self.reclaimer.begin_pass_if_due(context)? {
                 self.sweeps.clear();
             }
             has_worked |= self.reclaimer.step(context)?;
@@ -111,6 +114,7 @@ impl Compaction {
         self.read_work_before.retain(|id, _| runs.iter().any(|run| run.id == *id));
         let describe = |(index, run): (usize, &Run)| Candidate {
             bytes: run.data_bytes().max(context.options().file_bytes / FILE_PARTS),
+            disk_bytes: run.disk_bytes(),
             records: run.files.iter().map(|file| file.metadata.item_count).sum(),
             read_work: read_work - *self.read_work_before.entry(run.id).or_insert(read_work),
             is_free: index < above_pass && !self.sweeps.iter().any(|sweep| sweep.has(run)),
@@ -122,9 +126,12 @@ impl Compaction {
     /// false if there are none of those.
     fn merge(&mut self, context: &Context<'_>) -> lsm_tree::Result<bool> {
         let runs = context.runs();
-        while let Some(chosen) = plan::choose(&self.candidates(context, &runs.runs), context.tree.resident.has_room()) {
+        let (are_resident, room_bytes) = (context.tree.resident.has_room(), context.known_spare_bytes());
+        while let Some(chosen) = plan::choose(&self.candidates(context, &runs.runs), are_resident, room_bytes) {
             let merged = &runs.runs[chosen.clone()];
-            if merged.iter().map(Run::data_bytes).sum::<u64>() <= context.merged_bytes_max() {
+            let is_small = merged.iter().map(Run::data_bytes).sum::<u64>() <= context.merged_bytes_max();
+            // The newest runs are merged even under an old view, so that the runs stay few.
+            if is_small && (chosen.start == 0 || !context.postpones(merged.iter().flat_map(|run| &run.files))) {
                 self.read_work_before.remove(&merged[0].id);
                 return context.merge_runs(&runs, chosen).map(|()| true);
             }

@@ -233,10 +233,14 @@ impl Resident {
         }
     }
 
-    /// Frees all memory. No record may be added afterwards.
+    /// Frees all memory. No record is added afterwards.
     pub(super) fn close(&self) {
-        self.set(Coverage::Partial);
-        self.shards.iter().for_each(|shard| *write_lock(shard) = Shard::new(0));
+        for shard in &self.shards {
+            let mut shard = write_lock(shard);
+            // A load may have begun since the last shard.
+            self.set(Coverage::Partial);
+            *shard = Shard::new(0);
+        }
     }
 
     /// Replaces `group` by the next writes, and prefetches their records. Returns false at the end.

@@ -13,6 +13,7 @@
 //! Tests: `tests.rs`, `tests/store`.
 
 use std::{
+    cell::Cell,
     cmp,
     collections::VecDeque,
     io,
@@ -21,6 +22,7 @@ use std::{
         Arc, Mutex, MutexGuard, PoisonError, RwLock, Weak,
         atomic::{AtomicU64, Ordering},
     },
+    time::Duration,
 };
 
 use bytes::Bytes;
@@ -46,6 +48,17 @@ use crate::{
     pieces::Lent,
     store::PREFETCHED_KEYS_MAX,
 };
+
+/// About how long it takes to look up a record in files that are in the page cache.
+const LOOKUP_TIME: Duration = Duration::from_micros(15);
+/// About how long it takes to load a record, and a kilobyte.
+const LOAD_TIME: Duration = Duration::from_nanos(400);
+const LOAD_KB_TIME: Duration = Duration::from_micros(1);
+
+thread_local! {
+    /// Number of lookups that resident records have answered since this thread's last commit.
+    static RESIDENT_LOOKUPS: Cell<u64> = const { Cell::new(0) };
+}
 
 /// The sorted files, the write buffers, and the views of both.
 pub(crate) struct Tree {
@@ -78,6 +91,8 @@ struct Writing {
     applied: u64,
     /// Whether the open buffer contains a commit.
     has_commits: bool,
+    /// Number of lookups for those commits that resident records have answered.
+    resident_lookups: u64,
     buffers: Arc<Buffers>,
     /// Closed buffers that are not on disk yet, oldest first.
     closed: VecDeque<ClosedBuffer>,
@@ -119,6 +134,7 @@ impl Tree {
         let writing = Mutex::new(Writing {
             applied: 0,
             has_commits: false,
+            resident_lookups: 0,
             buffers: Arc::new(Buffers { open, closed: Vec::new(), runs, epoch }),
             closed: VecDeque::new(),
             written_out: 0,
@@ -163,6 +179,7 @@ impl Tree {
         writing.newest = None;
         writing.applied = batch.applied;
         writing.has_commits = true;
+        writing.resident_lookups += RESIDENT_LOOKUPS.take();
         writing.committed_bytes += batch.bytes();
         let number = self.next.next();
         writing.buffers.open.write(&batch.writes, number, &self.pinned());
@@ -204,9 +221,13 @@ impl Tree {
                 return Ok(found);
             }
         }
+        let answered = |found| {
+            RESIDENT_LOOKUPS.set(RESIDENT_LOOKUPS.get() + 1);
+            Ok(found)
+        };
         match self.resident.get(key, snapshot.number, part, |length, bytes| read(length, Lent::Slice(bytes))) {
-            Found::Value(value) => return Ok(Some(value)),
-            Found::Nothing => return Ok(None),
+            Found::Value(value) => return answered(Some(value)),
+            Found::Nothing => return answered(None),
             Found::Unknown if reach == Reach::Memory => return Err(StoreError::NotInMemory),
             Found::Unknown => {}
         }
@@ -301,7 +322,7 @@ impl Tree {
         self.all_buffers.lock().expect("no holder of this lock panics").push(Arc::downgrade(&open));
         writing.buffers = Arc::new(Buffers { open, closed, ..Buffers::clone(&writing.buffers) });
         writing.closed.push_back(ClosedBuffer { records, applied: writing.applied, number });
-        writing.has_commits = false;
+        (writing.has_commits, writing.resident_lookups) = (false, 0);
     }
 
     /// Returns the oldest closed buffer that is not on disk yet.
@@ -320,9 +341,13 @@ impl Tree {
         self.writing().buffers.open.bytes()
     }
 
-    /// Returns the number of keys in the open buffer.
-    pub(crate) fn open_keys(&self) -> u64 {
-        self.writing().buffers.open.len() as u64
+    /// Returns about how much longer the commits in the open buffer would take without resident
+    /// records: until their lookups have read the files, or a load has.
+    pub(crate) fn cold_start_time(&self) -> Duration {
+        let lookups = LOOKUP_TIME.mul_f64(self.writing().resident_lookups as f64);
+        let totals = self.runs().totals;
+        let load = LOAD_TIME.mul_f64(totals.records as f64) + LOAD_KB_TIME.mul_f64(totals.data_bytes as f64 / 1e3);
+        if self.resident.is_complete() { lookups.min(load) } else { lookups }
     }
 
     /// Returns the size of all write buffers in memory, in bytes, including those on disk.
@@ -398,7 +423,12 @@ impl Tree {
         if self.runs().runs.len() >= RUNS_MAX {
             return Err(io::Error::new(io::ErrorKind::StorageFull, "too many files are waiting for a merge").into());
         }
-        let layout = FileLayout::of_buffer(self.options.file_bytes);
+        // Filters are worth their memory only if lookups of missing keys reach the files.
+        let layout = if self.resident.is_complete() {
+            FileLayout::of_run(self.options.file_bytes, 0)
+        } else {
+            FileLayout::of_buffer(self.options.file_bytes)
+        };
         let files = buffer.records.read_sorted(|writes| {
             let applied = meta(buffer.applied).to_vec();
             let first = InternalValue::from_components(META_KEY, applied, buffer.number, ValueType::Value);

@@ -73,6 +73,10 @@ struct State {
     has_news: bool,
     /// Size of the garbage that cannot be removed because the disk is full, in bytes.
     blocked_bytes: u64,
+    /// Size of the buffers that are on disk but that old views keep in memory, in bytes.
+    held_buffer_bytes: u64,
+    /// Whether other tables have taken over, which need the memory of the resident records.
+    is_replaced: bool,
 }
 
 impl Worker {
@@ -107,6 +111,12 @@ impl Worker {
     /// Sets the maximum disk space of the replaced files that views keep, in bytes.
     pub(crate) fn limit_held_bytes(&self, bytes: u64) {
         self.shared.state().space.held_bytes_max = Some(bytes);
+    }
+
+    /// Has the resident records freed, although old views may still read the tables.
+    pub(crate) fn on_replaced(&self) {
+        self.shared.state().is_replaced = true;
+        self.wake();
     }
 
     /// Has these records removed.
@@ -144,8 +154,8 @@ impl Worker {
 
     /// Returns the size at which the open write buffer has to be closed, in bytes.
     pub(crate) fn buffer_bytes(&self) -> u64 {
-        let tree = &self.shared.tree;
-        tree.options.buffer_bytes(tree.resident.spare_bytes(), self.shared.state().space)
+        let (tree, state) = (&self.shared.tree, self.shared.state());
+        tree.options.buffer_bytes(tree.resident.spare_bytes().saturating_sub(state.held_buffer_bytes), state.space)
     }
 
     /// Waits until there is space for another write buffer. The last one was closed at this size.
@@ -241,10 +251,15 @@ impl Shared {
             if !written.is_empty() {
                 drop(self.tree.advance_newest_view());
                 written.retain(|buffer| Arc::strong_count(buffer) > 1);
+                let held_bytes = written.iter().map(|buffer| buffer.bytes()).sum();
+                self.state().held_buffer_bytes = held_bytes;
+            }
+            if std::mem::take(&mut self.state().is_replaced) {
+                self.tree.resident.close();
             }
             let Some(buffer) = self.tree.closed_buffer() else {
                 let pause = if written.is_empty() { IDLE } else { FREEING_PAUSE };
-                self.sleep(pause, |_| self.tree.closed_buffer().is_some());
+                self.sleep(pause, |state| state.is_replaced || self.tree.closed_buffer().is_some());
                 continue;
             };
             let _writing = Activity::WriteTables.begin();

@@ -178,6 +178,34 @@ fn records_become_resident_again_when_they_fit_again() {
 }
 
 #[test]
+fn an_old_view_reads_the_files_after_an_install_has_taken_its_memory() {
+    let (folder, options) = (temp_dir(), Options { resident_bytes: 4 << 20, ..small() });
+    let mut world = World::open(folder.path(), &options, 100, 0);
+    world.flush(0..50, Some(b"old"));
+    world.await_resident();
+    let (old, old_map) = (world.store.view(), std::mem::take(&mut world.map));
+    world.store.install(world.store.applied(), &mut std::iter::empty()).expect("installs");
+    world.wait("the old records are still resident", |world| world.check_memory(&old, &old_map) == 200);
+    world.check(&old, &old_map);
+}
+
+#[test]
+fn lookups_that_a_restart_would_make_in_files_count_until_the_next_flush() {
+    let folder = temp_dir();
+    let mut world = World::open(folder.path(), &Options { resident_bytes: 4 << 20, ..small() }, 2_000, 0);
+    world.flush(0..2_000, Some(b"value"));
+    world.await_resident();
+    world.flush(0..0, None);
+    assert_eq!(world.store.cold_start_time(), Duration::ZERO);
+    let times = [0, 1].map(|_| {
+        world.check(&world.store.view(), &world.map);
+        world.write([]);
+        world.store.cold_start_time()
+    });
+    assert!(times[0] > Duration::ZERO && times[1] == times[0], "a load bounds the time: {times:?}");
+}
+
+#[test]
 fn overwritten_records_stay_in_the_write_buffer_while_memory_and_disk_have_room() {
     let overwrite = |resident_bytes, limit_disk: &dyn Fn(&DiskStore)| {
         let folder = temp_dir();

@@ -69,8 +69,13 @@ impl Context<'_> {
     }
 
     /// Returns the disk space that second copies of records may take, in bytes.
-    pub(super) fn spare_bytes(&self) -> u64 {
+    fn spare_bytes(&self) -> u64 {
         if self.space.is_low { 0 } else { self.space.held_bytes_max.unwrap_or(u64::MAX) }.max(self.few_bytes())
+    }
+
+    /// Returns the same, but only as far as the free space has been measured.
+    pub(super) fn known_spare_bytes(&self) -> u64 {
+        self.space.held_bytes_max.map_or(self.few_bytes(), |_| self.spare_bytes())
     }
 
     /// Returns whether a step must leave these files of the current version alone: an older view

@@ -40,7 +40,7 @@ impl Sweep {
         let mut bytes = 0;
         let fits = |run: &&Run| {
             bytes += run.disk_bytes();
-            bytes <= context.spare_bytes()
+            bytes <= context.known_spare_bytes()
         };
         let count = (2 + runs.iter().take_while(fits).count()).min(MERGED_RUNS_MAX);
         Sweep { runs: runs.iter().take(count).map(|run| run.id).collect(), position: Vec::new() }
@@ -52,12 +52,14 @@ impl Sweep {
     }
 
     /// Does the next step. The sweep is done when its upper runs or its lower run have no files left.
+    /// It also ends when the disk has become too full for so many runs.
     pub(super) fn step(&mut self, context: &Context<'_>) -> lsm_tree::Result<Progress> {
         let runs = context.runs();
         let at = runs.runs.iter().position(|run| self.has(run)).unwrap_or(0);
         let own = &runs.runs[at..][..runs.runs.iter().filter(|run| self.has(run)).count()];
         let Some((lower, uppers @ [.., oldest_upper])) = own.split_last() else { return Ok(Progress::Done) };
-        if Some(&lower.id) != self.runs.last() {
+        let staying_bytes: u64 = uppers[..uppers.len() - 1].iter().map(Run::disk_bytes).sum();
+        if Some(&lower.id) != self.runs.last() || staying_bytes / 2 > context.known_spare_bytes() {
             return Ok(Progress::Done);
         }
         let (lower, is_oldest) = (&lower.files[..], at + own.len() == runs.runs.len());

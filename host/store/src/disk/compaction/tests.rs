@@ -255,10 +255,10 @@ fn a_sweep_of_many_runs_has_the_records_of_a_plain_map_after_every_step_and_rest
         }
         let mut sweep = None;
         while stepped.tree.runs().runs.len() > 1 {
-            stepped.space.is_low = false;
+            stepped.space = Space { is_low: false, held_bytes_max: Some(u64::MAX) };
             let new = || stepped.with_context(|_, context| Sweep::new(context, &context.runs().runs));
             let mut running = sweep.take().unwrap_or_else(new);
-            // That makes a step as small as a file.
+            // That makes a step as small as a file, and ends a sweep with large upper runs.
             stepped.space.is_low = random.below(4) > 0;
             let progress = stepped.with_context(|_, context| running.step(context)).expect("writes");
             sweep = (progress == Progress::Continues).then_some(running);
@@ -272,8 +272,29 @@ fn a_sweep_of_many_runs_has_the_records_of_a_plain_map_after_every_step_and_rest
 }
 
 #[test]
+fn a_sweep_takes_many_runs_only_while_the_disk_is_known_to_have_room() {
+    let mut stepped = Stepped::installed(1_000);
+    for run in 0..4 {
+        stepped.commit(TABLE, (0..400).map(|key| (key * 2_500 + run, Some(Bytes::from_static(&VALUE)))));
+        flush(&stepped.tree);
+    }
+    let [_, _, mut wide] = [(None, 2), (Some(0), 2), (Some(u64::MAX), 5)].map(|(held_bytes_max, count)| {
+        stepped.space.held_bytes_max = held_bytes_max;
+        let sweep = stepped.with_context(|_, context| Sweep::new(context, &context.runs().runs));
+        assert_eq!(stepped.tree.runs().runs.iter().filter(|run| sweep.has(run)).count(), count);
+        sweep
+    });
+    for (is_low, progress) in [(false, Progress::Continues), (true, Progress::Done)] {
+        stepped.space.is_low = is_low;
+        assert!(stepped.with_context(|_, context| wide.step(context)).expect("writes") == progress);
+    }
+    stepped.check();
+}
+
+#[test]
 fn a_load_writes_each_record_a_few_times_and_leaves_few_runs_of_full_files() {
     let mut stepped = Stepped::installed(0);
+    stepped.space.held_bytes_max = Some(u64::MAX);
     let mut random = SplitMix64::new(1);
     let mut merged = 0;
     // As many buffers as 3 GB fill in a node with the least memory.
@@ -372,7 +393,7 @@ fn merges_leave_the_files_of_an_old_view_alone_when_space_is_short_and_keep_the_
                 stepped.begin_pass();
             }
             stepped.settle();
-            assert!(stepped.tree.runs().runs.len() <= 10);
+            assert!(stepped.tree.runs().runs.len() <= 14, "{buffer} buffers, limited: {is_limited}");
         }
         let held = stepped.tree.replaced_bytes();
         assert!(if is_limited { held < bytes / 5 } else { held > bytes * 9 / 10 }, "{held} of {bytes} bytes are held");
