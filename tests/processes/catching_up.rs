@@ -9,7 +9,7 @@ use crate::space::bytes_in;
 use outboard_tests::{Cluster, Reply, SickDisks, Sickness, TEST_TIMEOUT, Tmpfs, wait_for, write_file};
 use std::fs;
 use std::ops::Range;
-use std::os::unix::fs::symlink;
+use std::os::unix::fs::{FileExt, symlink};
 use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
@@ -116,6 +116,17 @@ impl Model {
         self.cluster.settled();
         let sent = [1, 2].map(|n| self.cluster.log(n).matches("sending a snapshot").count());
         assert_eq!(sent[0] + sent[1], snapshots);
+        self.assert_has_all_data();
+    }
+
+    /// Asserts that the last snapshot of n3 has come as `Files` or as `Records`.
+    fn assert_form(&self, form: &str) {
+        let log = self.cluster.log(3);
+        let line = log.lines().rfind(|line| line.contains("receiving a snapshot")).expect("there was a snapshot");
+        assert!(line.contains(&format!("form={form}")), "{line}");
+    }
+
+    fn assert_has_all_data(&self) {
         self.cluster.make_leader(3);
         let mut redis = self.cluster.redis_client(3);
         for key in 0..self.values.len() {
@@ -153,7 +164,19 @@ fn outside_a_sender_with_a_slow_disk_leaves_the_snapshot_to_the_next_leader() {
 #[test]
 #[ignore = "needs outside programs"]
 fn outside_one_snapshot_outlasts_more_writes_than_a_log_keeps_a_crash_of_its_receiver_and_a_new_leader() {
-    let mut model = Model::without_third(three(), 100);
+    assert_outlasts_writes_a_crash_and_a_new_leader(three(), "Files");
+}
+
+#[test]
+#[ignore = "needs outside programs"]
+fn outside_a_node_below_format_level_8_gets_records_which_outlast_the_same() {
+    let mut cluster = three();
+    cluster.set_environment(3, vec![("TEST_FORMAT_LEVEL".into(), "7".into())]);
+    assert_outlasts_writes_a_crash_and_a_new_leader(cluster, "Records");
+}
+
+fn assert_outlasts_writes_a_crash_and_a_new_leader(cluster: Cluster, form: &str) {
+    let mut model = Model::without_third(cluster, 100);
     model.cluster.start_node(3);
     model.pause_third_at(10);
     model.cluster.kill(3);
@@ -165,6 +188,25 @@ fn outside_one_snapshot_outlasts_more_writes_than_a_log_keeps_a_crash_of_its_rec
     model.cluster.thaw(3);
     model.assert_caught_up(1);
     assert!(model.cluster.log(3).contains("continues=true"));
+    model.assert_form(form);
+}
+
+#[test]
+#[ignore = "needs outside programs"]
+fn outside_a_sender_reports_its_damaged_files_and_the_receiver_gets_intact_ones() {
+    let mut model = Model::without_third(three(), 64);
+    for file in fs::read_dir(model.cluster.dir(1).join("tables/1/tree/tables")).expect("a directory").flatten() {
+        let Ok(file) = fs::OpenOptions::new().write(true).open(file.path()) else { continue };
+        if file.metadata().expect("the file is open").len() > MIB {
+            file.write_all_at(b"damage", MIB / 2).expect("the file changes");
+        }
+    }
+    model.cluster.start_node(3);
+    model.cluster.wait_for_log(1, "the tables are damaged");
+    model.cluster.wait_for_log(1, "peers restored the lost data");
+    model.cluster.settled();
+    model.assert_has_all_data();
+    assert!(!model.cluster.log(3).contains("damaged"));
 }
 
 #[test]
@@ -302,6 +344,7 @@ fn outside_a_node_without_room_says_how_much_it_needs_and_catches_up_when_it_has
     model.cluster.wait_for_log(3, "installed a snapshot");
     file.set_len(0).expect("the file shrinks");
     model.assert_caught_up(1);
+    model.assert_form("Records");
 }
 
 #[test]
@@ -332,13 +375,21 @@ fn outside_a_node_with_the_format_level_of_the_last_release_gets_chunks() {
 #[ignore = "needs the program of a release in RELEASED_PROGRAM"]
 fn snapshots_go_to_and_come_from_a_release_manually() {
     let released = std::env::var("RELEASED_PROGRAM").expect("RELEASED_PROGRAM is set");
-    for old in [&[3][..], &[1, 2]] {
+    for old in [&[3][..], &[1, 2], &[]] {
         let cluster = three();
         let engine = cluster.engine_file("released", &crate::releases::built_kv_basic("7c4f287"));
         let mut cluster = cluster.with_engine(&engine);
         old.iter().for_each(|n| cluster.set_program(*n, &released));
         let mut model = Model::without_third(cluster, 40);
         model.cluster.start_node(3);
+        if old.is_empty() {
+            // The release opens the tables that have arrived as files.
+            model.cluster.settled();
+            model.assert_form("Files");
+            model.cluster.terminate(3);
+            model.cluster.set_program(3, &released);
+            model.cluster.start_node(3);
+        }
         model.assert_caught_up(1);
     }
 }

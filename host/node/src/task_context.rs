@@ -8,6 +8,7 @@ use crate::loop_sender::LoopSender;
 use crate::published::PublishedState;
 use crate::reply_sender::task_handle;
 use crate::signer::Signer;
+use crate::workers::persist::StoredSize;
 use outboard_identity::ClusterId;
 use outboard_net::{BulkStream, Net, NetError};
 use outboard_raft::NodeId;
@@ -60,6 +61,7 @@ pub(crate) struct TaskContext {
     pub(crate) signer: Signer,
     /// The place for a snapshot that this node receives.
     pub(crate) incoming: Arc<Incoming>,
+    pub(crate) stored_size: Arc<StoredSize>,
     pub(crate) raft: Arc<RaftFacts>,
     /// The highest format level that this node supports.
     pub(crate) format_level: u8,

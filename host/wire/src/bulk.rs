@@ -140,6 +140,9 @@ pub enum BulkHeader {
         /// Whether the node may answer from its own state, without asking the leader.
         may_be_stale: bool,
     },
+    /// As [`BulkHeader::SnapshotOffer`], but the parts have the sender's sorted files.
+    /// [`BulkReply::Refused`] means that the receiver wants records, or does not know this header.
+    SnapshotFiles(SnapshotOffer),
 }
 
 /// What a [`BulkHeader::Copy`] asks for.

@@ -28,7 +28,7 @@ pub struct SnapshotOffer {
     pub term: u64,
     /// The position and the membership of the snapshot.
     pub meta: WireSnapshotMeta,
-    /// The size of the sender's tables, in bytes. The copy is smaller if they contain garbage.
+    /// About how large the copy is at most, in bytes.
     pub bytes: u64,
     /// What the sender knows about the cluster. `None` if it continues a transfer, because it may
     /// no longer lead.
@@ -58,6 +58,13 @@ pub enum SnapshotReply {
     Busy,
     /// The receiver does not take the snapshot, for this reason.
     Declined(String),
+    /// The receiver waits for the next part of a snapshot that is sent as files.
+    ContinueFiles {
+        /// The number of files that are durable on its disk.
+        files: u64,
+        /// How much it has of the next file, in bytes.
+        bytes: u64,
+    },
 }
 
 /// The progress of a node from the first offer of a snapshot until it has reached the others.

@@ -140,6 +140,8 @@ features! {
         CheckedTriggers,
         /// Engines can read the keys of other versions of a module, and convert keys for them.
         KeyShapes,
+        /// Nodes take snapshots [as sorted files](crate::bulk::BulkHeader::SnapshotFiles).
+        SnapshotFiles,
         /// Engines can have contract 0.7, and read the head of a value.
         Heads,
     }

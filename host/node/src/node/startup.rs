@@ -121,6 +121,7 @@ impl NodeParts {
             dir: folder.dir.clone(),
             metrics: inputs.gateway.metrics().clone(),
             notes: inputs.gateway.notes(),
+            stored_size: inputs.gateway.stored_size(),
             net: net.clone(),
             listener_calls: inputs.gateway.listener_calls(),
             component_store,

@@ -18,6 +18,7 @@ mod table_plan;
 mod tables;
 mod timers;
 
+use crate::data_dir::incoming::Form;
 use crate::enrolment;
 use crate::peers::backup_times;
 use crate::task_context::TaskContext;
@@ -107,18 +108,25 @@ pub(crate) async fn serve(context: TaskContext, mut stream: BulkStream) {
         (Ok(BulkHeader::SnapshotOffer(_)), _) if !Feature::SnapshotOffers.is_in(context.format_level) => {
             answer(&mut stream, BulkReply::Refused("the format level of this node is too low".into())).await
         }
+        (Ok(BulkHeader::SnapshotFiles(_)), _) if !Feature::SnapshotFiles.is_in(context.format_level) => {
+            answer(&mut stream, BulkReply::Refused("the format level of this node is too low".into())).await
+        }
         (Ok(BulkHeader::Listener), _) if !Feature::ClusterClients.is_in(context.format_level) => {
             answer(&mut stream, BulkReply::Refused("the format level of this node is too low".into())).await
         }
         (Ok(BulkHeader::Listener), Principal::Node(node)) => context.listener_calls.serve(&mut stream, *node).await,
         (Ok(BulkHeader::SnapshotOffer(offer)), Principal::Node(node)) => {
-            snapshot::on_offer(&context, &mut stream, *node, offer).await
+            snapshot::on_offer(&context, &mut stream, *node, offer, Form::Records).await
+        }
+        (Ok(BulkHeader::SnapshotFiles(offer)), Principal::Node(node)) => {
+            snapshot::on_offer(&context, &mut stream, *node, offer, Form::Files).await
         }
         (
             Ok(
                 BulkHeader::Fetch { .. }
                 | BulkHeader::Snapshot { .. }
                 | BulkHeader::SnapshotOffer(_)
+                | BulkHeader::SnapshotFiles(_)
                 | BulkHeader::Certify(_)
                 | BulkHeader::Addresses
                 | BulkHeader::BackupTimes(_)

@@ -1,16 +1,19 @@
-//! Snapshot transfers. The sender reads a view of its tables once, and sends it in *parts*. Each part
-//! is a sequence of frames that ends with their hash (`state/src/snapshot.rs`).
+//! Snapshot transfers. The sender reads a view of its tables once, and sends it in *parts*. A part has
+//! sorted files as they are (`store/FORMAT.md`), or records (`state/src/snapshot.rs`).
 //!
 //! ```text
 //! sender                                 receiver
 //! header: the offer, with the size  ─▶   asks its core whether it needs it and has the room
-//!                                   ◀─   Continue after the last record that it has, or why not
-//! a part                            ─▶   writes sorted files, and adds them durably
-//!                                   ◀─   Continue; the sender releases its files before that record
+//!                                   ◀─   Continue after what it has, or why not
+//! a part                            ─▶   checks or writes sorted files, and adds them durably
+//!                                   ◀─   Continue; the sender releases the files that are done
 //! …
-//! a part without records            ─▶   completes the tables
+//! the last part                     ─▶   completes the tables
 //!                                   ◀─   Staged
 //! ```
+//!
+//! The sender offers files unless they are mostly garbage (`source.rs`). If the receiver refuses them,
+//! the sender offers records, and then the chunks of the earliest releases (`chunks.rs`).
 //!
 //! After a lost connection or a restart of the receiver, the sender repeats its offer, and the
 //! transfer continues. It also continues if the sender no longer leads, unless the sender's disk is
@@ -22,6 +25,7 @@
 mod chunks;
 mod receiver;
 mod sender;
+mod source;
 mod stream;
 
 pub(crate) use receiver::{discard, discard_abandoned, on_chunks, on_offer};

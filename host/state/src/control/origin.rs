@@ -28,6 +28,14 @@ pub(crate) fn mark(records: RecordIter, sender: NodeId) -> RecordIter {
     }))
 }
 
+/// The same for a snapshot of `view` that ends with the writes of `batch`.
+pub(crate) fn mark_batch(view: &dyn View, batch: &mut Batch, sender: NodeId) -> Result<(), StoreError> {
+    if view.get(HEAD, KEY)?.is_none() {
+        batch.put(HEAD, KEY, encode_record(&sender.0))?;
+    }
+    Ok(())
+}
+
 /// Adds the deletion of the record to a batch.
 pub(crate) fn delete(batch: &mut Batch) -> Result<(), StoreError> {
     batch.delete(HEAD, KEY)

@@ -1,7 +1,7 @@
 //! The state that other threads read: queries, snapshots, exports, and plans of upgrades.
 
 use super::garbage::used_tables;
-use super::snapshot_source::SnapshotSource;
+use super::snapshot_source::{self, SnapshotSource};
 use crate::control::{AppliedState, UpgradeStep, takeover};
 use crate::described::{self, Running};
 use crate::halt::Halt;
@@ -12,7 +12,7 @@ use crate::triggers;
 use crate::usage::Usage;
 use outboard_raft::NodeId;
 use outboard_sandbox::{Component, Sandbox, TableMap};
-use outboard_store::{RecordIter, StoreError, Transaction, View};
+use outboard_store::{OutgoingFiles, RecordIter, StoreError, Transaction, View};
 use outboard_tables::keys::KeyChange;
 use outboard_tables::{Description, KeyForm, Plan, first_of};
 use outboard_wire::command::EngineRecord;
@@ -80,6 +80,12 @@ impl Published {
     pub fn snapshot_source(&self, sender: NodeId) -> Result<SnapshotSource, StoreError> {
         let origin = self.state.has(Feature::ContentCheck).then_some(sender);
         Ok(SnapshotSource::new(&self.view, used_tables(&*self.view, &self.generations)?, origin))
+    }
+
+    /// The same records in sorted files, if the store can send those.
+    pub fn snapshot_files(&self, sender: NodeId) -> Result<Option<OutgoingFiles>, StoreError> {
+        let origin = self.state.has(Feature::ContentCheck).then_some(sender);
+        snapshot_source::files(&*self.view, used_tables(&*self.view, &self.generations)?, origin)
     }
 
     /// The described tables: those of the active engine, and those that others have left.

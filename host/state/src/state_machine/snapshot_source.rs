@@ -1,11 +1,28 @@
-//! The records of a snapshot, for a sender that reads them in parts.
+//! The records or the files of a snapshot, for a sender that reads them in parts.
 
 use crate::control::origin;
 use bytes::Bytes;
 use outboard_raft::NodeId;
-use outboard_store::{RecordIter, Table, View};
+use outboard_store::{Batch, OutgoingFiles, RecordIter, StoreError, Table, View};
 use std::ops::Range;
 use std::sync::Arc;
+
+const CONTROL_TABLES: Range<Table> = Table::control(0)..Table::engine(1, 0);
+
+/// Returns sorted files with the records that [`SnapshotSource::new`] has for the same arguments,
+/// unless the view has no files.
+pub(super) fn files(
+    view: &dyn View,
+    mut tables: Vec<Range<Table>>,
+    origin: Option<NodeId>,
+) -> Result<Option<OutgoingFiles>, StoreError> {
+    tables.insert(0, CONTROL_TABLES);
+    let mut last = Batch::new(view.applied());
+    if let Some(sender) = origin {
+        origin::mark_batch(view, &mut last, sender)?;
+    }
+    Ok(view.files(&tables, &last))
+}
 
 /// The records of a snapshot that its receiver does not have yet.
 #[derive(Clone)]
@@ -23,7 +40,7 @@ impl SnapshotSource {
     /// The control state and these tables of engines. If there is an `origin`, the first record
     /// names it.
     pub(super) fn new(view: &Arc<dyn View>, mut tables: Vec<Range<Table>>, origin: Option<NodeId>) -> SnapshotSource {
-        tables.insert(0, Table::control(0)..Table::engine(1, 0));
+        tables.insert(0, CONTROL_TABLES);
         let view = view.starting_at(Table::control(0), b"").unwrap_or_else(|| view.clone());
         SnapshotSource { view, tables, origin, after: None }
     }
@@ -36,6 +53,11 @@ impl SnapshotSource {
         }
         let view = last.as_ref().and_then(|(table, key)| self.view.starting_at(*table, key));
         Some(SnapshotSource { view: view.unwrap_or(self.view), after: last, ..self })
+    }
+
+    /// Whether more records were given up here than in `other`.
+    pub fn is_ahead_of(&self, other: &SnapshotSource) -> bool {
+        self.after > other.after
     }
 
     /// Iterates over the records.

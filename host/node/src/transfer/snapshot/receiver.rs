@@ -3,7 +3,7 @@
 use super::chunks::List;
 use super::stream::{FRAMES_WAITING, StallTimeout, Stop};
 use crate::clock::Clock;
-use crate::data_dir::incoming::{Incoming, Staged, Turn};
+use crate::data_dir::incoming::{Arriving, Form, Incoming, Staged, Turn};
 use crate::task_context::{Stopping, TaskContext};
 use crate::threads::blocking;
 use crate::transfer::answer;
@@ -13,7 +13,6 @@ use outboard_raft::{NodeId, SnapshotMeta, Term};
 use outboard_replica::event::Event;
 use outboard_replica::offer::{Offer, OfferAnswer, Reception};
 use outboard_state::snapshot::END;
-use outboard_store::Staging;
 use outboard_wire::bulk::BulkReply;
 use outboard_wire::catch_up::{ClusterState, STALL_TIMEOUT_MAX, SnapshotOffer, SnapshotReply, stall_timeout};
 use std::sync::Arc;
@@ -29,6 +28,7 @@ pub(crate) async fn on_offer(
     stream: &mut BulkStream,
     from: NodeId,
     offer: SnapshotOffer,
+    form: Form,
 ) -> Result<(), NetError> {
     let SnapshotOffer { id, term, meta, bytes, cluster } = offer;
     let is_free = |turn: &Turn| cluster.is_none() || turn.is_none_or(|since| since.elapsed() >= RESUME_TIME);
@@ -37,18 +37,18 @@ pub(crate) async fn on_offer(
     };
     let timeout = StallTimeout(stall_timeout(bytes));
     let transfer = Transfer { context, from, term: Term(term), meta: meta.into(), timeout };
+    if form == Form::Files && cluster.is_some() && !transfer.on_disk(move |it| it.wants_files(bytes)).await {
+        // The offer of records follows at once, and needs the turn.
+        drop(turn);
+        return answer(stream, BulkReply::Refused("this node wants records".into())).await;
+    }
     let parts = async {
-        let mut staging = transfer.begin(id, Some(bytes), cluster).await?;
-        let mut last = staging.last();
-        loop {
-            let after = last.as_ref().map(|(table, key)| (table.0, key.to_vec()));
-            let reply = BulkReply::Snapshot(SnapshotReply::Continue { after });
-            let part = transfer.part(staging, stream, reply, None).await?;
-            if std::mem::replace(&mut last, part.last()) == last {
-                return Ok(part);
-            }
-            staging = part;
+        let mut arriving = transfer.begin(form, id, Some(bytes), cluster).await?;
+        while !arriving.is_complete() {
+            let request = BulkReply::Snapshot(arriving.request());
+            arriving = transfer.part(arriving, stream, request, None).await?;
         }
+        Ok(arriving)
     };
     let reply = transfer.end(parts.await, turn).await.map_or_else(SnapshotReply::Declined, |()| SnapshotReply::Staged);
     answer(stream, BulkReply::Snapshot(reply)).await
@@ -75,8 +75,8 @@ pub(crate) async fn on_chunks(
                 break end;
             }
         };
-        let staging = transfer.begin(Clock::start().now().wall_ms, None, None).await?;
-        transfer.part(staging, stream, list.want_all(), Some((list.chunks, end))).await
+        let arriving = transfer.begin(Form::Records, Clock::start().now().wall_ms, None, None).await?;
+        transfer.part(arriving, stream, list.want_all(), Some((list.chunks, end))).await
     };
     let reply = transfer.end(whole.await, turn).await.map_or_else(BulkReply::Refused, |()| BulkReply::Done);
     answer(stream, reply).await
@@ -92,7 +92,13 @@ struct Transfer<'a> {
 
 impl Transfer<'_> {
     /// Asks the core whether to take the snapshot, and opens the tables for it.
-    async fn begin(&self, id: u64, bytes: Option<u64>, cluster: Option<ClusterState>) -> Result<Staging, Stop> {
+    async fn begin(
+        &self,
+        form: Form,
+        id: u64,
+        bytes: Option<u64>,
+        cluster: Option<ClusterState>,
+    ) -> Result<Arriving, Stop> {
         let (from, term, index) = (self.from, self.term, self.meta.position.index);
         let room = self.on_disk(|incoming| incoming.room()).await.map_err(Stop::failed)?;
         let (answer, answered) = oneshot::channel();
@@ -112,26 +118,26 @@ impl Transfer<'_> {
             self.on_disk(Incoming::discard).await;
             return Err(Stop::Declined(reason));
         }
-        let staging = self.on_disk(move |incoming| incoming.store.stage(id, index.0)).await.map_err(Stop::failed)?;
-        let (from, continues) = (self.context.name_of(from), staging.last().is_some());
-        tracing::info!(%from, at = %index, bytes, continues, "receiving a snapshot");
-        Ok(staging)
+        let arriving = self.on_disk(move |incoming| incoming.begin(form, id, index.0)).await.map_err(Stop::failed)?;
+        let (from, continues) = (self.context.name_of(from), arriving.has_begun());
+        tracing::info!(%from, at = %index, bytes, ?form, continues, "receiving a snapshot");
+        Ok(arriving)
     }
 
     /// Sends `request`, and stores the part that follows. An earlier release has announced the
     /// number of its frames, and has sent the last frame in advance.
     async fn part(
         &self,
-        staging: Staging,
+        arriving: Arriving,
         stream: &mut BulkStream,
         request: BulkReply,
         mut announced: Option<(usize, Bytes)>,
-    ) -> Result<Staging, Stop> {
+    ) -> Result<Arriving, Stop> {
         let (frames, mut waiting) = mpsc::channel(FRAMES_WAITING);
         let to_loop = self.context.loop_sender.clone();
         let writing = self.on_disk(move |incoming| {
             let report = |reception| to_loop.event(Event::SnapshotArriving(reception));
-            incoming.write_part(staging, std::iter::from_fn(|| waiting.blocking_recv()), report)
+            incoming.write_part(arriving, std::iter::from_fn(|| waiting.blocking_recv()), report)
         });
         let reading = async move {
             self.timeout.peer(stream.write_frame(request.encode().into())).await?;
@@ -153,11 +159,11 @@ impl Transfer<'_> {
     }
 
     /// Passes a complete snapshot to the core, or reports why there is none.
-    async fn end(&self, received: Result<Staging, Stop>, mut turn: Turn) -> Result<(), String> {
+    async fn end(&self, received: Result<Arriving, Stop>, mut turn: Turn) -> Result<(), String> {
         *turn = None;
         let TaskContext { incoming, loop_sender, .. } = self.context;
         let finished = match received {
-            Ok(staging) => blocking(|| staging.finish()).await.map_err(Stop::failed),
+            Ok(arriving) => self.on_disk(|incoming| incoming.finish(arriving)).await.map_err(Stop::failed),
             Err(stop) => Err(stop),
         };
         match finished {
@@ -166,7 +172,7 @@ impl Transfer<'_> {
                 loop_sender.event(Event::SnapshotStaged { from: self.from, term: self.term, meta: self.meta.clone() });
                 Ok(())
             }
-            Err(Stop::Declined(reason)) => Err(reason),
+            Err(Stop::Declined(reason) | Stop::Refused(reason)) => Err(reason),
             Err(Stop::Interrupted(reason) | Stop::Failed(reason)) => {
                 *turn = Some(Instant::now());
                 let from = self.context.name_of(self.from);

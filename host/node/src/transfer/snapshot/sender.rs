@@ -1,8 +1,10 @@
 //! The sender's side of a snapshot transfer.
 
 use super::chunks;
+use super::source::Source;
 use super::stream::{PartFrames, StallTimeout, Stop};
 use crate::clock::Clock;
+use crate::data_dir::incoming::Form;
 use crate::task_context::TaskContext;
 use crate::threads::blocking;
 use bytes::Bytes;
@@ -10,7 +12,6 @@ use outboard_net::BulkStream;
 use outboard_raft::{NodeId, SnapshotRequest};
 use outboard_replica::event::Event;
 use outboard_state::state_machine::{Published, SnapshotSource};
-use outboard_store::{RecordIter, Store, StoreError, Table};
 use outboard_wire::bulk::{BulkHeader, BulkReply};
 use outboard_wire::catch_up::{ClusterState, SnapshotOffer, SnapshotReply, stall_timeout};
 use std::pin::pin;
@@ -34,9 +35,16 @@ const READ_DELAY_MAX: Duration = Duration::from_secs(15);
 
 /// Sends the current tables to a peer, and reports the result to the core.
 pub(crate) async fn send(context: TaskContext, request: SnapshotRequest, cluster: ClusterState) {
-    let published = context.published.get();
-    let (to, at) = (context.name_of(request.to), published.state.position);
-    let sent = async { Transfer::new(&context, request, cluster, published).await?.run().await }.await;
+    let attempt = async |form| {
+        let published = context.published.get();
+        let at = published.state.position;
+        (at, async { Transfer::new(&context, request, cluster, published, form).await?.run().await }.await)
+    };
+    let (at, sent) = match attempt(Form::Files).await {
+        (_, Err(Stop::Refused(_))) => attempt(Form::Records).await,
+        ended => ended,
+    };
+    let to = context.name_of(request.to);
     match &sent {
         Ok(()) => tracing::info!(%to, %at, "the snapshot was sent"),
         // Raft repeats the offer every election timeout, and the receiver reports its reason.
@@ -51,13 +59,13 @@ struct Transfer<'a> {
     to: NodeId,
     offer: SnapshotOffer,
     index: u64,
-    source: SnapshotSource,
+    source: Source,
     timeout: StallTimeout,
     /// Size of the frames that were sent, in bytes.
     sent_bytes: u64,
     /// How far reading the tables is behind [`READ_RATE_MIN`].
     read_delay: Duration,
-    /// The first interruption since the receiver last stored a part.
+    /// The first interruption since the receiver has last advanced.
     interrupted: Option<Instant>,
 }
 
@@ -67,22 +75,19 @@ impl Transfer<'_> {
         request: SnapshotRequest,
         cluster: ClusterState,
         published: Published,
+        form: Form,
     ) -> Result<Transfer<'_>, Stop> {
         let meta = published.state.snapshot_meta();
-        let (store, own) = (context.incoming.store.clone(), context.id);
-        let opening =
-            blocking(move || (published.snapshot_source(own), store.bytes_on_disk() + store.buffered_bytes()));
-        let (source, bytes) = StallTimeout(stall_timeout(0)).disk(opening).await?;
-        if let Err(error @ StoreError::Corrupt { .. }) = &source {
-            context.loop_sender.event(Event::TablesDamaged(error.to_string()));
-        }
-        let id = own.0 << 48 ^ Clock::start().now().wall_ms;
+        let sender = context.clone();
+        let opening = blocking(move || Source::open(&sender, &published, form));
+        let (source, bytes) = StallTimeout(stall_timeout(0)).disk(opening).await?.map_err(Stop::failed)?;
+        let id = context.id.0 << 48 ^ Clock::start().now().wall_ms;
         Ok(Transfer {
             context,
             to: request.to,
             offer: SnapshotOffer { id, term: request.term.0, meta: (&meta).into(), bytes, cluster: Some(cluster) },
             index: meta.position.index.0,
-            source: source.map_err(Stop::failed)?,
+            source,
             timeout: StallTimeout(stall_timeout(bytes)),
             sent_bytes: 0,
             read_delay: Duration::ZERO,
@@ -96,6 +101,13 @@ impl Transfer<'_> {
     }
 
     async fn run(mut self) -> Result<(), Stop> {
+        let sent = self.send_all().await;
+        // The source may have files to delete.
+        tokio::task::spawn_blocking(move || drop(self.source));
+        sent
+    }
+
+    async fn send_all(&mut self) -> Result<(), Stop> {
         loop {
             match self.send_rest().await {
                 Err(Stop::Interrupted(reason)) if self.has_begun() => {
@@ -113,25 +125,27 @@ impl Transfer<'_> {
 
     /// Opens a stream, and sends what the receiver lacks.
     async fn send_rest(&mut self) -> Result<(), Stop> {
-        let mut stream = self.open(BulkHeader::SnapshotOffer(self.offer.clone())).await?;
+        let mut stream = self.open(self.source.header(self.offer.clone())).await?;
         let mut part_bytes = FIRST_PART_BYTES;
         loop {
             let reply = self.timeout.reply(&mut stream).await?;
             if matches!(reply, BulkReply::Refused(_)) && !self.has_begun() {
-                return self.send_chunks().await;
+                return match &self.source {
+                    Source::Files { .. } => Err(Stop::Refused(reply.into_refusal())),
+                    Source::Records(records) => self.send_chunks(records).await,
+                };
             }
             let BulkReply::Snapshot(reply) = reply else { return Err(Stop::Failed(reply.into_refusal())) };
             let busy = || "it is receiving another snapshot".to_owned();
             match reply {
-                SnapshotReply::Continue { after } => self.continue_after(after).await?,
+                SnapshotReply::Continue { .. } | SnapshotReply::ContinueFiles { .. } => self.continue_at(reply).await?,
                 SnapshotReply::Staged => return Ok(()),
                 // It may not have noticed yet that the last stream has ended.
                 SnapshotReply::Busy if self.has_begun() => return Err(Stop::Interrupted(busy())),
                 SnapshotReply::Busy => return Err(Stop::Declined(busy())),
                 SnapshotReply::Declined(reason) => return Err(Stop::Declined(reason)),
             }
-            self.interrupted.take_if(|_| part_bytes > FIRST_PART_BYTES);
-            let mut frames = PartFrames::read(self.records(), part_bytes, self.timeout);
+            let mut frames = self.source.read_part(part_bytes, self.timeout, &self.context.loop_sender);
             while let Some(frame) = self.read(&mut frames).await? {
                 self.check_log()?;
                 self.sent_bytes += frame.len() as u64;
@@ -156,30 +170,29 @@ impl Transfer<'_> {
         }
     }
 
-    async fn continue_after(&mut self, last: Option<(u64, Vec<u8>)>) -> Result<(), Stop> {
+    async fn continue_at(&mut self, request: SnapshotReply) -> Result<(), Stop> {
         if self.offer.cluster.take().is_some() {
             self.log_beginning();
         }
-        let source = self.source.clone();
-        let rest = blocking(move || source.after(last.map(|(table, key)| (Table(table), key.into()))));
-        let lost = || Stop::failed("the receiver has lost parts that it had stored");
-        self.source = self.timeout.disk(rest).await?.ok_or_else(lost)?;
+        let before = self.source.clone();
+        let rest = self.timeout.disk(blocking(move || before.rest(request))).await?;
+        let rest = rest.ok_or_else(|| Stop::failed("the receiver has lost parts that it had stored"))?;
+        if rest.is_ahead_of(&self.source) {
+            self.interrupted = None;
+        }
+        self.source = rest;
         Ok(())
     }
 
-    async fn send_chunks(&self) -> Result<(), Stop> {
+    async fn send_chunks(&self, source: &SnapshotSource) -> Result<(), Stop> {
         self.log_beginning();
         let mut stream =
             self.open(BulkHeader::Snapshot { term: self.offer.term, meta: self.offer.meta.clone() }).await?;
-        chunks::send(&mut stream, || self.records(), self.timeout).await
+        chunks::send(&mut stream, || self.context.loop_sender.reporting_damage(source.records()), self.timeout).await
     }
 
     async fn open(&self, header: BulkHeader) -> Result<BulkStream, Stop> {
         self.timeout.peer(self.context.net.open_bulk(self.to, header.encode().into())).await
-    }
-
-    fn records(&self) -> RecordIter {
-        self.context.loop_sender.reporting_damage(self.source.records())
     }
 
     fn log_beginning(&self) {

@@ -4,7 +4,7 @@ use crate::threads::{thread, yield_to_others};
 use bytes::Bytes;
 use outboard_net::{BulkStream, NetError};
 use outboard_state::snapshot::read_out;
-use outboard_store::RecordIter;
+use outboard_store::{RecordIter, StoreError};
 use outboard_wire::bulk::BulkReply;
 use std::time::Duration;
 use tokio::sync::mpsc;
@@ -22,6 +22,9 @@ pub(super) enum Stop {
     /// The receiver does not want the snapshot now.
     #[error("{0}")]
     Declined(String),
+    /// The receiver wants the snapshot in an earlier form.
+    #[error("{0}")]
+    Refused(String),
     #[error("{0}")]
     Failed(String),
 }
@@ -60,7 +63,7 @@ impl StallTimeout {
     }
 }
 
-/// The frames of some records. A thread with a lower priority reads them, so the rate of a snapshot
+/// The frames of a part. A thread with a lower priority reads them, so the rate of a snapshot
 /// follows the CPU time that clients leave.
 pub(super) struct PartFrames {
     waiting: mpsc::Receiver<Result<Bytes, Stop>>,
@@ -70,14 +73,24 @@ pub(super) struct PartFrames {
 impl PartFrames {
     /// Reads records until they have at least this size, in bytes.
     pub(super) fn read(mut records: RecordIter, mut bytes: u64, timeout: StallTimeout) -> PartFrames {
-        let (frames, waiting) = mpsc::channel(FRAMES_WAITING);
-        thread("snapshot", move || {
-            yield_to_others();
+        PartFrames::from_reader(timeout, move |take| {
             let part = std::iter::from_fn(|| {
                 let record = (bytes > 0).then(|| records.next())??;
                 Some(record.inspect(|(_, key, value)| bytes = bytes.saturating_sub((key.len() + value.len()) as u64)))
             });
-            if let Err(error) = read_out(part, |frame| frames.blocking_send(Ok(frame)).is_ok()) {
+            read_out(part, take)
+        })
+    }
+
+    /// `read` passes the frames to its argument, which returns false if no more are needed.
+    pub(super) fn from_reader(
+        timeout: StallTimeout,
+        read: impl FnOnce(&mut dyn FnMut(Bytes) -> bool) -> Result<(), StoreError> + Send + 'static,
+    ) -> PartFrames {
+        let (frames, waiting) = mpsc::channel(FRAMES_WAITING);
+        thread("snapshot", move || {
+            yield_to_others();
+            if let Err(error) = read(&mut |frame| frames.blocking_send(Ok(frame)).is_ok()) {
                 // An error means that the transfer has ended.
                 drop(frames.blocking_send(Err(Stop::failed(error))));
             }
