@@ -28,6 +28,7 @@
 //! | `replicated` | the applied state and the control state |
 //! | `batch` | the results of a batch, and which part of an outcome enters the hash chain |
 //! | `deferral` | writes that exceed the limits of their entries |
+//! | `prefetch` | the entries whose lookups are prepared |
 
 mod access;
 mod audit;
@@ -40,6 +41,7 @@ mod engines;
 mod full_disks;
 mod garbage;
 mod level_zero;
+mod prefetch;
 mod published;
 mod replicated;
 mod snapshot_source;
@@ -74,6 +76,7 @@ use outboard_wire::engine_change::LogMoment;
 use outboard_wire::key_stats::KeyStats;
 use outboard_wire::level::Feature;
 use outboard_wire::status::StateHash;
+use prefetch::Prefetcher;
 use replicated::Replicated;
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -139,6 +142,7 @@ pub struct StateMachine {
     clients: Clients,
     engines: Engines,
     runner: Runner,
+    prefetcher: Prefetcher,
     /// Index of the last snapshot that was installed since the node started.
     installed_at: Index,
 }
@@ -171,6 +175,7 @@ impl StateMachine {
             clients,
             engines,
             runner,
+            prefetcher: Prefetcher::default(),
             installed_at,
         })
     }
@@ -301,11 +306,11 @@ impl StateMachine {
     /// Prepares the lookups of the single commands among the next entries.
     fn prefetch(&mut self, entries: &VecDeque<Entry>, batch: &Batch) {
         let Some(applier) = self.engines.active().filter(|_| entries.len() > 1) else { return };
-        let first_arguments = entries.iter().take(PREFETCHED_KEYS_MAX).filter_map(|entry| {
-            let Payload::Command(bytes) = &entry.payload else { return None };
-            TimestampedCommand::first_argument(bytes)
-        });
-        applier.prefetch(&**batch.txn.base(), first_arguments);
+        let due = self.prefetcher.due(entries[0].index, entries.len(), self.store.reads_ahead());
+        for start in due.clone().step_by(PREFETCHED_KEYS_MAX) {
+            let group = start..due.end.min(start + PREFETCHED_KEYS_MAX);
+            applier.prefetch(&**batch.txn.base(), prefetch::first_arguments(entries, group));
+        }
     }
 
     fn apply_entry(&mut self, entry: Entry, chain: &mut Chain, batch: &mut Batch) -> Result<(), Halt> {

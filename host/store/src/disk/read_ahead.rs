@@ -19,6 +19,8 @@ use crate::{Activity, disk::missing_block::MissingBlock, disk::runs::Runs};
 
 /// A thread works on one group of keys, and waits only for indexes and filters.
 const THREADS: usize = 4;
+/// Maximum number of groups that wait for a thread. Further groups are not read ahead.
+const WAITING_GROUPS_MAX: usize = 16;
 /// Maximum number of blocks that are requested for a key. A small cache can lose one part of an
 /// index while it loads the next one.
 const ROUNDS_MAX: usize = 16;
@@ -37,7 +39,6 @@ pub(super) struct ReadAhead {
 }
 
 struct Pool {
-    /// Has room for one group for each thread. Further groups are not read ahead.
     jobs: SyncSender<Job>,
     threads: Vec<JoinHandle<()>>,
 }
@@ -78,18 +79,18 @@ impl ReadAhead {
         self.score.0.load(Ordering::Relaxed) >= SCORE_MAX / 2
     }
 
-    /// The next commands need no files, which counts as a fast lookup.
-    pub(super) fn on_unneeded(&self) {
-        self.score.count(false);
-    }
-
     /// Has the blocks of these encoded keys read, unless the threads are busy. This never waits.
     pub(super) fn request(&self, runs: &Arc<Runs>, encoded: Vec<Bytes>) {
         if encoded.is_empty() {
+            // Commands that need no files count as a fast lookup.
+            self.score.count(false);
+        }
+        // A single key is not worth waking a thread.
+        if encoded.len() <= 1 {
             return;
         }
         let pool = self.pool.get_or_init(|| {
-            let (jobs, queue) = sync_channel(THREADS);
+            let (jobs, queue) = sync_channel(WAITING_GROUPS_MAX);
             let queue = Arc::new(Mutex::new(queue));
             let start = |_| {
                 let (queue, score) = (queue.clone(), self.score.clone());
@@ -119,7 +120,11 @@ fn request_blocks(runs: &Runs, encoded: &[Bytes], score: &Score) {
                 others.push(key);
                 continue;
             };
-            score.count(needs_disk);
+            // A block in the page cache counts when the command reads it. If each part of an index
+            // or a filter counted too, many runs would end the reading ahead.
+            if needs_disk {
+                score.count(true);
+            }
             parts.extend(block.leads_on().then_some((key, block)));
         }
         let loaded = parts.into_iter().filter(|(_, part)| Activity::ReadTables.run(|| part.load()).is_ok());
@@ -197,7 +202,7 @@ mod tests {
         let lacks_index = || MissingBlock::of(&runs, &key::encode(table, &[6])).is_some_and(|block| block.leads_on());
         view.prefetch(table, &mut [1, 2, 3].chunks(1));
         (0..SCORE_MAX).for_each(|_| tree.read_ahead.look_up(|| thread::sleep(SLOW)));
-        // The caller reads the first key itself.
+        // The caller reads a single key itself.
         view.prefetch(table, &mut [4].chunks(1));
         assert!(tree.read_ahead.pool.get().is_none() && lacks_index());
 
