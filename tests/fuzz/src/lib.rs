@@ -12,6 +12,7 @@
 //! | `redis` | commands of Redis clients, in pieces of any size | [`messages`] |
 //! | `log` | recovery of a log that was modified | [`log`] |
 //! | `snapshot` | the frames, manifest and chunks of a received snapshot | [`snapshot`] |
+//! | `table_files` | a snapshot that arrives as sorted files | [`table_files`] |
 //! | `archive` | the files of `backup follow` | [`archive`] |
 //! | `component` | the admission check of an engine | [`component`] |
 //! | `json` | `cjson.decode` in scripts | [`engine`] |
@@ -52,6 +53,7 @@ pub mod rdb;
 pub mod samples;
 pub mod short_run;
 pub mod snapshot;
+pub mod table_files;
 
 /// A fuzz target.
 pub struct Target {
@@ -64,7 +66,7 @@ pub struct Target {
 }
 
 /// All targets.
-pub const TARGETS: [Target; 21] = [
+pub const TARGETS: [Target; 22] = [
     Target { name: "peer", read: messages::peer, tries: 20_000 },
     Target { name: "client", read: messages::client, tries: 20_000 },
     Target { name: "protocol_1", read: messages::protocol_1, tries: 20_000 },
@@ -74,6 +76,7 @@ pub const TARGETS: [Target; 21] = [
     Target { name: "redis", read: messages::redis, tries: 20_000 },
     Target { name: "log", read: log::recover, tries: 1_500 },
     Target { name: "snapshot", read: snapshot::receive, tries: 3_000 },
+    Target { name: "table_files", read: table_files::receive, tries: 600 },
     Target { name: "archive", read: archive::read, tries: 10_000 },
     Target { name: "component", read: component::admit, tries: 60 },
     Target { name: "json", read: engine::json, tries: 1_500 },

@@ -65,7 +65,7 @@ fn frames(bytes: &[u8]) -> Vec<Bytes> {
 }
 
 /// Splits the input into frames.
-fn split(mut rest: &[u8]) -> Vec<Bytes> {
+pub(crate) fn split(mut rest: &[u8]) -> Vec<Bytes> {
     let mut frames = Vec::new();
     while let Some((length, after)) = rest.split_first_chunk() {
         let length = usize::from(u16::from_le_bytes(*length)).min(after.len());

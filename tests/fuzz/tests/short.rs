@@ -25,7 +25,7 @@ macro_rules! targets {
 }
 
 targets! {
-    peer client protocol_1 entry bulk join redis log snapshot archive component
+    peer client protocol_1 entry bulk join redis log snapshot table_files archive component
     json msgpack structs pattern lua compiler hyperloglog restore rdb indexes
 }
 

@@ -55,6 +55,7 @@ pub fn samples(target: &str) -> Vec<Sample> {
         "redis" => redis(),
         "log" => log(),
         "snapshot" => snapshots(),
+        "table_files" => table_files(),
         "archive" => archive::files(),
         "component" => component(),
         "json" => engine::json(),
@@ -332,6 +333,15 @@ fn snapshots() -> Vec<Sample> {
         ),
         ("arriving-made-to-fit", [&[128 + 5], &with_length(&frame)[..]].concat()),
         ("cut-short", [&[5], &with_length(&frame[..20])[..]].concat()),
+    ]
+}
+
+fn table_files() -> Vec<Sample> {
+    let frames = crate::table_files::sample_frames();
+    let with_length = |frame: &Bytes| [&(frame.len() as u16).to_le_bytes()[..], frame].concat();
+    vec![
+        ("frames", std::iter::once(0).chain(frames.iter().flat_map(with_length)).collect()),
+        ("file", [&[3], &frames[1][1..]].concat()),
     ]
 }
 
