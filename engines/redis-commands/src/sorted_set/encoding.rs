@@ -13,7 +13,7 @@ use crate::compare::{ByWords, compare, equal};
 use crate::elements::BATCH_MIN;
 use crate::elements::dictionary::{self, Lookup, Values};
 use crate::keyspace::{Collection, Kind, Owner, Parts, PartsMut, prefixed};
-use crate::tree::Tree;
+use crate::tree::{Root, Tree};
 use outboard_lua::codec::Reader;
 
 /// A set without a dictionary has at most this many members.
@@ -205,14 +205,17 @@ impl SortedSet {
         self.range(parts, 0..self.len(), false)
     }
 
-    /// Adds members or changes their scores, one after the other. Returns the number of changes.
+    /// Adds members or changes their scores, one after the other. Returns the number of changes,
+    /// and whether the set has to be saved.
     pub(super) fn put_all(
         &mut self,
         parts: &mut PartsMut<'_, '_>,
         members: Vec<Scored>,
         new_score: NewScore<'_>,
-    ) -> Result<u64> {
-        let (mut changes, mut count) = (Changes::new(members.len()), 0);
+    ) -> Result<(u64, Root)> {
+        let mut changes = Changes::new(members.len());
+        let mut count = 0;
+        let mut root = Root::Unchanged;
         for (member, given) in members {
             let mut lookup = self.has_dictionary.then(|| look_up(&parts.read(), &member));
             let old = lookup.as_ref().map_or_else(|| self.score(&parts.read(), &member), score_of);
@@ -224,14 +227,13 @@ impl SortedSet {
             if let Some(lookup) = lookup {
                 lookup.put(parts, &Score::new(score).bytes());
             }
-            if let Some(old) = old {
-                changes.add(self, parts, tree_key(old, &member), None);
+            if changes.set_score(self, parts, &member, old, score) == Root::Changed {
+                root = Root::Changed;
             }
-            changes.add(self, parts, tree_key(score, &member), Some(b""));
             count += 1;
         }
         changes.apply(self, parts);
-        Ok(count)
+        Ok((count, root))
     }
 
     /// Removes members. Returns how many existed.
@@ -272,9 +274,33 @@ impl Changes {
         Changes { is_batch: members >= BATCH_MIN, waiting: Map::new(), bytes: 0 }
     }
 
+    fn can_wait(&self, set: &SortedSet) -> bool {
+        self.is_batch && set.has_dictionary
+    }
+
+    /// Gives a member a score that differs from its old one.
+    #[inline(always)]
+    fn set_score(
+        &mut self,
+        set: &mut SortedSet,
+        parts: &mut PartsMut<'_, '_>,
+        member: &[u8],
+        old: Option<f64>,
+        score: f64,
+    ) -> Root {
+        if let Some(old) = old {
+            if !self.can_wait(set) {
+                return set.tree.rekey(parts, tree_key(old, member), Score::new(score).bytes());
+            }
+            self.add(set, parts, tree_key(old, member), None);
+        }
+        self.add(set, parts, tree_key(score, member), Some(b""));
+        Root::Changed
+    }
+
     /// Inserts a key if there is a value, or else removes it.
     fn add(&mut self, set: &mut SortedSet, parts: &mut PartsMut<'_, '_>, key: Vec<u8>, value: Option<&'static [u8]>) {
-        if self.is_batch && set.has_dictionary {
+        if self.can_wait(set) {
             self.bytes += key.len() + BATCH_MEMBER_BYTES;
             self.waiting.insert(ByWords(key), value);
             if self.bytes >= CHANGES_BYTES {

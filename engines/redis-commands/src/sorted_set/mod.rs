@@ -20,6 +20,7 @@ use crate::elements::{Cursor, Rest, Sample, Scan, is_keyword, pick, position, re
 use crate::keyspace::{Database, Open, PartsMut, check_value};
 use crate::numbers::{format_double, parse_double};
 use crate::output::Output;
+use crate::tree::Root;
 use encoding::Score;
 pub(crate) use encoding::{Cut, Scored, SortedSet};
 
@@ -68,6 +69,12 @@ fn save(database: &mut Database<'_, '_>, open: &mut Open<'_, SortedSet>, event: 
     database.store.wake(open.slot.key, open.value.len());
 }
 
+/// Works like [`save`] for a set that has changed only in its parts.
+fn announce(database: &mut Database<'_, '_>, open: &Open<'_, SortedSet>, event: &str) {
+    database.notify(event, open.slot.key);
+    database.store.wake(open.slot.key, open.value.len());
+}
+
 /// Replies with `len` members.
 fn reply(view: View<'_>, len: usize, members: &mut dyn Iterator<Item = Scored>, with_scores: bool) -> Output {
     let mut out = Output::new(&view);
@@ -101,7 +108,10 @@ impl AddOptions {
     /// Takes options from the front of the arguments, as long as they are among `allowed`.
     pub(crate) fn take(args: &mut Args, allowed: &[&str]) -> AddOptions {
         let mut options = AddOptions::default();
-        while let Some(word) = args.peek().and_then(|next| allowed.iter().find(|word| is_keyword(next, word))) {
+        // Most commands have no option, and their first score begins with a digit.
+        while let Some(next) = args.peek().filter(|next| !next.first().is_some_and(u8::is_ascii_digit))
+            && let Some(word) = allowed.iter().find(|word| is_keyword(next, word))
+        {
             *match *word {
                 "NX" => &mut options.only_new,
                 "XX" => &mut options.only_existing,
@@ -137,16 +147,19 @@ pub(crate) fn add(store: &mut Store<'_>, key: &[u8], options: &AddOptions, membe
     let mut open = database.collection::<SortedSet>(key)?;
     let (set, mut parts) = open.edit(&mut database);
     let (len_before, mut score) = (set.len(), None);
-    let changed = if len_before == 0 && members.len() > 1 && !options.only_existing && surely_differ(&members) {
+    let (changed, root) = if len_before == 0 && members.len() > 1 && !options.only_existing && surely_differ(&members) {
         // This needs no lookups and writes each page once, so a command can add many more members.
         *set = SortedSet::build(&mut parts, members);
-        set.len()
+        (set.len(), Root::Changed)
     } else {
         // Only an increment can fail, and that has a single member.
         set.put_all(&mut parts, members, &mut |old, given| options.new_score(old, given).inspect(|new| score = *new))?
     };
-    if changed > 0 {
-        save(&mut database, &mut open, if options.increments { "zincr" } else { "zadd" });
+    let event = if options.increments { "zincr" } else { "zadd" };
+    if root == Root::Changed {
+        save(&mut database, &mut open, event);
+    } else if changed > 0 {
+        announce(&mut database, &open, event);
     }
     let mut out = Output::new(&database);
     if options.increments {

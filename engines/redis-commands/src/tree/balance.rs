@@ -5,8 +5,9 @@
 
 use std::ops::Range;
 
-use super::page::{self, Cell, Child, Entry, end_of_child, entries};
+use super::page::{self, Cell, Child, Entry, add_to_count, end_of_child, entries};
 use super::{Path, Step, Tree};
+use crate::compare::common_prefix;
 use crate::keyspace::PartsMut;
 
 /// Maximum size of a page, in bytes. Smaller pages hardly reduce what a change writes, because the
@@ -14,6 +15,9 @@ use crate::keyspace::PartsMut;
 pub(super) const PAGE_BYTES_MAX: usize = 2048;
 /// A page that shrinks below this size, in bytes, is merged with a neighbour if both fit into one.
 const PAGE_BYTES_MIN: usize = PAGE_BYTES_MAX / 4;
+
+/// A split cuts a page up to this many entries away from its middle.
+const CUT_ENTRIES_MAX: usize = 3;
 
 /// Where a tree grows. A split leaves room there, so that a queue has full pages.
 #[derive(Copy, Clone, Eq, PartialEq)]
@@ -41,12 +45,10 @@ impl Tree {
         replace(&mut changed.page, at, encoded);
         while let Some(Step { number, page, at }) = path.steps.pop() {
             let mut parent = page.into_owned();
-            let has_become_small = changed.page.len() < PAGE_BYTES_MIN && old_bytes >= PAGE_BYTES_MIN;
+            let has_become_small = has_become_small(old_bytes, changed.page.len());
             old_bytes = parent.len();
             let end = end_of_child(&parent, at);
-            let child = Child::ending(&parent[..end]);
-            let child = Child { count: child.count.wrapping_add_signed(added), ..child };
-            child.overwrite(&mut parent, end);
+            add_to_count(&mut parent, at, added);
             if changed.page.is_empty() {
                 parts.remove_numbered(changed.number);
                 Entry::at(&parent, at).key.free(parts);
@@ -56,6 +58,11 @@ impl Tree {
                 replace(&mut parent, at..end, &children);
             } else if !(has_become_small && changed.merge(parts, &mut parent, at)) {
                 parts.put_numbered(changed.number, &changed.page);
+                if added == 0 {
+                    // No count changes, so the pages above stay as they are.
+                    self.root = path.steps.into_iter().next().map_or(parent, |root| root.page.into_owned());
+                    return;
+                }
             }
             changed = Changed { number, page: parent, is_leaf: false };
         }
@@ -95,7 +102,12 @@ impl Changed {
     fn split(&self, parts: &mut PartsMut<'_, '_>, key: Cell<'_>, growth: Growth) -> Vec<u8> {
         let all: Vec<Entry<'_>> = entries(&self.page).collect();
         let mut children = Vec::new();
-        for piece in pieces(&all, growth) {
+        let mut pieces = pieces(&all, growth);
+        if let (Growth::Anywhere, [left, right]) = (growth, &mut pieces[..]) {
+            left.end = self.cut_with_short_key(&all, left.end);
+            right.start = left.end;
+        }
+        for piece in pieces {
             let (first, end) = (&all[piece.start], all[piece.end - 1].at.end);
             let mut page = Vec::with_capacity(end - first.at.start);
             let separator;
@@ -121,6 +133,22 @@ impl Changed {
             Child { page: number, count: page::count(&page, self.is_leaf) }.encode(key, &mut children);
         }
         children
+    }
+
+    /// Returns the index near `middle` at which a cut gives the parent the shortest key. A key
+    /// between equal scores contains most of a member, and takes the room of several other keys.
+    fn cut_with_short_key(&self, all: &[Entry<'_>], middle: usize) -> usize {
+        let reach = CUT_ENTRIES_MAX.min(middle / 4).min((all.len() - middle) / 4);
+        let fits = |cut: &usize| {
+            let left_bytes = all[*cut].at.start;
+            left_bytes.max(self.page.len() - left_bytes) <= PAGE_BYTES_MAX
+        };
+        let key_bytes = |cut: usize| match self.is_leaf {
+            true => common_prefix(all[cut - 1].key.inline, all[cut].key.inline),
+            false => all[cut].key.inline.len(),
+        };
+        let cuts = (middle - reach..=middle + reach).filter(fits);
+        cuts.min_by_key(|cut| (key_bytes(*cut), cut.abs_diff(middle))).expect("both sides of the middle fit")
     }
 
     /// Writes the page together with a neighbour if both fit into one. `at` is where its entry
@@ -157,8 +185,14 @@ impl Changed {
     }
 }
 
+/// Whether a page should be merged after it has shrunk to this many bytes.
+#[inline(always)]
+pub(super) fn has_become_small(old_bytes: usize, bytes: usize) -> bool {
+    bytes < PAGE_BYTES_MIN && old_bytes >= PAGE_BYTES_MIN
+}
+
 /// Like `Vec::splice`, which copies byte by byte.
-fn replace(page: &mut Vec<u8>, at: Range<usize>, encoded: &[u8]) {
+pub(super) fn replace(page: &mut Vec<u8>, at: Range<usize>, encoded: &[u8]) {
     let (after, end) = (at.end..page.len(), at.start + encoded.len());
     if end > at.end {
         page.reserve_exact(end - at.end);

@@ -16,6 +16,7 @@ mod deque;
 mod finder;
 mod occurrences;
 mod page;
+mod rekey;
 mod search;
 #[cfg(test)]
 mod tests;
@@ -31,6 +32,7 @@ pub(crate) use deque::{Deque, End};
 pub(crate) use finder::{DequeFinder, Finder};
 use outboard_lua::codec::{Reader, put_bytes, put_number};
 use page::{Cell, Child, Entry, end_of_child, entries};
+pub(crate) use rekey::Root;
 use search::{child_with_key, child_with_rank, nth_start, place_of_key, starts};
 pub(crate) use trim::CopyBudget;
 
@@ -310,24 +312,32 @@ impl Tree {
     }
 
     fn descend(&self, parts: &Parts<'_>, target: Target<'_>) -> Path<'_> {
-        self.descend_from(parts, Cow::Borrowed(&self.root), target)
+        self.descend_from(parts, 0, Cow::Borrowed(&self.root), self.height, target)
     }
 
     /// Descends for a change. The path owns the root until [`Tree::splice`] or [`Tree::put_back`].
     fn take_path(&mut self, parts: &Parts<'_>, target: Target<'_>) -> Path<'static> {
         let root = std::mem::take(&mut self.root);
-        self.descend_from(parts, Cow::Owned(root), target)
+        self.descend_from(parts, 0, Cow::Owned(root), self.height, target)
     }
 
     fn put_back(&mut self, mut path: Path<'static>) {
         self.root = path.steps.swap_remove(0).page.into_owned();
     }
 
-    fn descend_from<'t>(&self, parts: &Parts<'_>, root: Cow<'t, [u8]>, target: Target<'_>) -> Path<'t> {
-        let mut steps = Vec::with_capacity(usize::from(self.height) + 1);
-        let (mut number, mut page) = (0, root);
+    /// Descends from the page with this number, which has `height` levels below it. Only a key can
+    /// be the target if that page is not the root.
+    fn descend_from<'t>(
+        &self,
+        parts: &Parts<'_>,
+        mut number: u64,
+        mut page: Cow<'t, [u8]>,
+        height: u8,
+        target: Target<'_>,
+    ) -> Path<'t> {
+        let mut steps = Vec::with_capacity(usize::from(height) + 1);
         let mut rank = if let Target::Rank(wanted) = target { wanted } else { 0 };
-        for _ in 0..self.height {
+        for _ in 0..height {
             let at = match target {
                 Target::Key(key) => child_with_key(parts, &page, key),
                 Target::Rank(_) => child_with_rank(&page, &mut rank),

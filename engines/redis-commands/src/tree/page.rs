@@ -16,7 +16,7 @@ use outboard_lua::codec::{Reader, put_number};
 pub(super) const INLINE_BYTES_MAX: usize = 256;
 /// Length of the beginning that a page keeps of such a key, in bytes. Most comparisons need no
 /// more.
-const KEY_PREFIX_BYTES: usize = 64;
+pub(super) const KEY_PREFIX_BYTES: usize = 64;
 
 /// A key or value in a page: twice the length of the inline bytes, plus 1 if it is long; the inline
 /// bytes; and if it is long, the number of the part with the remaining bytes.
@@ -233,6 +233,23 @@ fn end_of_unusual(page: &[u8], start: usize) -> usize {
 #[inline(always)]
 pub(super) fn count_before(page: &[u8], end: usize) -> u64 {
     u64::from_le_bytes(*page[..end].last_chunk().expect("a child has 12 bytes")) >> 16
+}
+
+/// Changes the count in the entry of an inner page that begins at `start`.
+#[inline(always)]
+pub(super) fn add_to_count(page: &mut [u8], start: usize, added: i64) {
+    let end = end_of_child(page, start);
+    // The count is in the 6 high bytes of this word.
+    let word: &mut [u8; 8] = page[..end].last_chunk_mut().expect("a child has 12 bytes");
+    *word = u64::from_le_bytes(*word).wrapping_add_signed(added << 16).to_le_bytes();
+}
+
+/// Where the bytes of the key begin, in the entry that begins at `start`.
+#[inline(always)]
+pub(super) fn key_start(page: &[u8], start: usize) -> usize {
+    let mut reader = Reader(&page[start..]);
+    reader.number();
+    page.len() - reader.0.len()
 }
 
 #[inline]

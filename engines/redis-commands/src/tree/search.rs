@@ -137,8 +137,13 @@ impl Wanted<'_> {
         if let Some([header @ ..0x80, head @ ..]) = page[start..].first_chunk::<9>() {
             let head = u64::from_le_bytes(*head);
             let equal_bytes = (head ^ self.head).trailing_zeros() / 8;
-            if head != self.head && equal_bytes < u32::from(header / 2) {
+            let length = u32::from(header / 2);
+            if head != self.head && equal_bytes < length {
                 return ((head >> (8 * equal_bytes)) as u8) < (self.head >> (8 * equal_bytes)) as u8;
+            }
+            // The keys of inner pages are short, and often the beginning of the wanted one.
+            if length <= equal_bytes && header % 2 == 0 {
+                return length as usize <= self.key.len();
             }
         }
         start < page.len() && is_up_to(parts, page, start, self.key)

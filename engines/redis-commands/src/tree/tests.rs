@@ -1,16 +1,44 @@
 //! Compares trees with a vector after random changes.
 
 use outboard_sdk::testing::MemoryTables;
-use outboard_sdk::{Moment, Pair, Random, Store};
+use outboard_sdk::{Moment, Pair, Random, ReadTables, Store, Tables};
 
 use super::balance::PAGE_BYTES_MAX;
 use super::page::entries;
-use super::{Deque, End, Tree};
+use super::{Deque, End, Root, Tree};
 use crate::keyspace::{Database, DatabaseTables, Owner, Parts, PartsMut};
 
 #[derive(Default)]
+struct CountingTables {
+    memory: MemoryTables,
+    /// The number of records that the last change has written.
+    puts: usize,
+}
+
+impl ReadTables for CountingTables {
+    fn get(&self, table: u32, key: &[u8]) -> Option<Vec<u8>> {
+        self.memory.get(table, key)
+    }
+
+    fn scan(&self, table: u32, start: &[u8], end: Option<&[u8]>, limit: u32, reverse: bool) -> Vec<Pair> {
+        self.memory.scan(table, start, end, limit, reverse)
+    }
+}
+
+impl Tables for CountingTables {
+    fn put(&mut self, table: u32, key: &[u8], value: &[u8]) {
+        self.puts += 1;
+        self.memory.put(table, key, value);
+    }
+
+    fn delete(&mut self, table: u32, key: &[u8]) -> bool {
+        self.memory.delete(table, key)
+    }
+}
+
+#[derive(Default)]
 struct Bench {
-    tables: MemoryTables,
+    tables: CountingTables,
     owner: Owner,
     tree: Tree,
     model: Vec<Pair>,
@@ -18,14 +46,15 @@ struct Bench {
 
 impl Bench {
     fn with<T>(&mut self, run: impl FnOnce(&mut Tree, &mut PartsMut<'_, '_>, &mut Vec<Pair>) -> T) -> T {
+        self.tables.puts = 0;
         let mut store = Store::new(&mut self.tables, Moment { seed: 1, ..Moment::default() });
         let result = run(&mut self.tree, &mut Database::open(&mut store).parts(&mut self.owner), &mut self.model);
-        self.tables.keep();
+        self.tables.memory.keep();
         result
     }
 
     fn parts(&self) -> usize {
-        self.tables.len(DatabaseTables::of(0).parts)
+        self.tables.memory.len(DatabaseTables::of(0).parts)
     }
 
     fn check(&mut self, random: &mut Random) {
@@ -37,6 +66,14 @@ impl Bench {
             let end = start + random.below(tree.len() - start + 1);
             assert!(tree.range(parts, start..end, true).eq(model[start as usize..end as usize].iter().rev().cloned()));
             assert_eq!(tree.at(&parts, start).as_ref(), model.get(start as usize));
+        });
+    }
+
+    fn check_searches(&mut self) {
+        self.with(|tree, parts, model| {
+            for (rank, (key, _)) in (0..).zip(model) {
+                assert_eq!(tree.search(&parts.read(), key), Ok(rank));
+            }
         });
     }
 
@@ -95,6 +132,86 @@ fn a_tree_with_keys_equals_a_sorted_vector() {
         }
         bench.empty();
     }
+}
+
+/// The keys drift to the end, so that leaves also become full, small and empty.
+#[test]
+fn a_tree_whose_keys_change_equals_a_sorted_vector() {
+    for (seed, lengths) in LENGTHS.into_iter().enumerate() {
+        for count in [3, 1_500] {
+            let mut bench = Bench::default();
+            let mut random = Random::new(seed as u64);
+            for number in 0..count {
+                let prefix = (random.below(2_000) as u32).to_be_bytes();
+                let key = [&prefix[..], &bytes(&mut random, 9, lengths), format!(".{number}").as_bytes()].concat();
+                let value = bytes(&mut random, 100, &[0, 0, 0, 40, 400]);
+                bench.with(|tree, parts, _| tree.insert(parts, &key, &value));
+                bench.model.push((key, value));
+            }
+            bench.model.sort();
+            for step in 0..5_000 {
+                let (key, value) = bench.model.remove(random.below(count) as usize);
+                let old = u32::from_be_bytes(*key.first_chunk().expect("it has a prefix"));
+                let reach = [1, 20, 300, 9_000][random.below(4) as usize];
+                let distance = 1 + random.below(reach) as u32;
+                let new = if random.below(3) == 0 { old.abs_diff(distance) } else { old + distance };
+                let moved = ([&new.to_be_bytes(), &key[4..]].concat(), value);
+                bench.model.insert(bench.model.partition_point(|other| *other < moved), moved);
+                if new == old {
+                    continue;
+                }
+                let before = (bench.tree.root.clone(), bench.owner);
+                if bench.with(|tree, parts, _| tree.rekey(parts, key, new.to_be_bytes())) == Root::Unchanged {
+                    assert_eq!((bench.tree.root.clone(), bench.owner), before);
+                }
+                if step % 250 == 0 {
+                    bench.check(&mut random);
+                    bench.check_searches();
+                }
+            }
+            bench.check(&mut random);
+            bench.empty();
+        }
+    }
+}
+
+#[test]
+fn a_change_writes_no_page_that_stays_the_same() {
+    let mut bench = Bench::default();
+    let key = |number: u64| [&number.to_be_bytes()[..], &[b'x'; 90]].concat();
+    for number in 0..5_000 {
+        bench.with(|tree, parts, _| tree.insert(parts, &key(10 * number), b"1"));
+    }
+    // Appended leaves are full, so these make room.
+    for number in [200, 49_000] {
+        bench.with(|tree, parts, _| tree.remove(parts, &key(number)));
+    }
+    assert_eq!(bench.tree.height, 2);
+    let mut rekey = |old: u64, new: u64| {
+        let root = bench.with(|tree, parts, _| tree.rekey(parts, key(old), new.to_be_bytes()));
+        (bench.tables.puts, root)
+    };
+    assert_eq!(rekey(10, 25), (1, Root::Unchanged));
+    assert_eq!(rekey(25, 205), (3, Root::Unchanged));
+    assert_eq!(rekey(205, 49_005), (4, Root::Changed));
+    bench.with(|tree, parts, _| tree.insert(parts, &key(20), b"2"));
+    assert_eq!(bench.tables.puts, 1);
+}
+
+#[test]
+fn a_split_avoids_a_long_key_in_the_parent() {
+    let mut bench = Bench::default();
+    let mut random = Random::new(1);
+    for _ in 0..1_000 {
+        // Each pair of neighbours differs only in its last byte.
+        let start = [&random.below(u64::MAX).to_be_bytes()[..], &[b'x'; 30]].concat();
+        for last in [b"a", b"b"] {
+            bench.with(|tree, parts, _| tree.insert(parts, &[&start[..], last].concat(), b""));
+        }
+    }
+    assert_eq!(bench.tree.height, 1);
+    let long_keys = entries(&bench.tree.root).filter(|entry| entry.key.inline.len() > 8).count();
+    assert!(long_keys <= 2, "{long_keys} long keys");
 }
 
 #[test]

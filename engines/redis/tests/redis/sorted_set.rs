@@ -101,6 +101,46 @@ fn outside_small_sets_have_the_order_of_redis_in_scans_samples_and_lex_ranges_wi
 }
 
 #[test]
+fn a_short_move_costs_less_and_is_still_reported() {
+    let mut engine = harness::engine();
+    for number in 0..10_000 {
+        engine.run(&format!("ZADD z {number} member:{number:012}"));
+    }
+    let fuel = ["31.5", "9990.5"].map(|score| {
+        assert_eq!(engine.run(&format!("ZADD z CH {score} member:000000000030")), "(integer) 1");
+        assert_eq!(engine.tables().effects().events, [(0, "zadd".to_owned(), b"z".to_vec())]);
+        assert_eq!(engine.tables().effects().wakes, [(0, "z".into(), 10_000)]);
+        engine.least_fuel()
+    });
+    assert!(3 * fuel[0] < 2 * fuel[1], "{fuel:?}");
+}
+
+#[test]
+fn changed_scores_give_the_ranks_of_a_sorted_vector() {
+    for (members, padding) in [(10, 0), (200, 0), (8_000, 0), (600, 200), (600, 3_000)] {
+        let mut dice = Dice::new(members);
+        let mut engine = harness::engine();
+        let name = |number: u64| format!("{}{number:06}", "m".repeat(padding));
+        let mut scores = Vec::from_iter((0..members).map(|_| dice.below(members) as i64));
+        for (number, score) in (0..).zip(&scores) {
+            engine.run(&format!("ZADD z {score} {}", name(number)));
+        }
+        for _ in 0..1_500 {
+            let number = dice.below(members);
+            let reach = dice.pick(&[2, 50, 2 * members]);
+            let increment = dice.below(2 * reach) as i64 - reach as i64;
+            scores[number as usize] += increment;
+            let score = scores[number as usize];
+            assert_eq!(engine.run(&format!("ZINCRBY z {increment} {}", name(number))), format!("(double) {score}"));
+            let number = dice.below(members);
+            let own = (scores[number as usize], number);
+            let rank = scores.iter().copied().zip(0..).filter(|other| *other < own).count();
+            assert_eq!(engine.run(&format!("ZRANK z {}", name(number))), format!("(integer) {rank}"));
+        }
+    }
+}
+
+#[test]
 fn a_pop_that_finds_nothing_waits_for_sorted_sets() {
     let mut engine = harness::engine();
     engine.context_mut().may_wait = true;
