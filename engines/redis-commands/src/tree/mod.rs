@@ -161,6 +161,9 @@ impl Tree {
 
     /// Returns the first result that a function has for a key. It reads the keys in their order.
     pub(crate) fn find_map<T>(&self, parts: Parts<'_>, function: impl Fn(&[u8]) -> Option<T>) -> Option<T> {
+        if self.height == 0 {
+            return entries(&self.root).find_map(|entry| function(&entry.key.load(&parts)));
+        }
         let mut elements = self.range(parts, 0..self.len, false);
         loop {
             let start = elements.next_start()?;
