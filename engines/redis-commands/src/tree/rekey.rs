@@ -53,17 +53,33 @@ impl Tree {
             return self.write_from(parts, from, self.height.into());
         };
 
-        let mut to = self.branch(&parts.read(), &from, fork, &key);
-        if needs_balance(from.leaf().page.len(), to.leaf().page.len(), entry.len()) {
+        let from_bytes = from.leaf().page.len();
+        if from_bytes == entry.len() || has_become_small(from_bytes, from_bytes - entry.len()) {
             self.remove_and_insert(parts, from, &key);
             return Root::Changed;
         }
-        let at = to.leaf().at;
-        let source = from.leaf_mut();
-        source[prefix_at..][..N].copy_from_slice(&prefix);
-        replace(to.leaf_mut(), at..at, &source[entry.clone()]);
-        source.drain(entry);
+        let to = self.branch(&parts.read(), &from, fork, &key);
+        from.leaf_mut()[prefix_at..][..N].copy_from_slice(&prefix);
+        if to.leaf().page.len() + entry.len() > PAGE_BYTES_MAX {
+            self.move_and_split(parts, from, entry, fork, to);
+            return Root::Changed;
+        }
+        self.move_to_leaf(parts, from, entry, fork, to)
+    }
 
+    /// Moves these bytes from the leaf of a path to the leaf of a branch, which has room for them.
+    #[inline(always)]
+    fn move_to_leaf(
+        &mut self,
+        parts: &mut PartsMut<'_, '_>,
+        mut from: Path<'static>,
+        entry: Range<usize>,
+        fork: Fork,
+        mut to: Path<'static>,
+    ) -> Root {
+        let at = to.leaf().at;
+        replace(to.leaf_mut(), at..at, &from.leaf().page[entry.clone()]);
+        from.leaf_mut().drain(entry);
         add_to_count(from.steps[fork.depth].page.to_mut(), fork.at, 1);
         from.add_to_counts(fork.depth, -1);
         to.add_to_counts(0, 1);
@@ -71,6 +87,31 @@ impl Tree {
             parts.put_numbered(step.number, &step.page);
         }
         self.write_from(parts, from, fork.depth)
+    }
+
+    /// Works like [`Tree::move_to_leaf`] for a leaf without room. After a bulk load, all are full.
+    #[inline(never)]
+    fn move_and_split(
+        &mut self,
+        parts: &mut PartsMut<'_, '_>,
+        mut path: Path<'static>,
+        entry: Range<usize>,
+        fork: Fork,
+        to: Path<'static>,
+    ) {
+        let moved = path.leaf().page[entry.clone()].to_vec();
+        path.leaf_mut().drain(entry);
+        path.add_to_counts(0, -1);
+        self.len -= 1;
+        for step in path.steps.drain(fork.depth + 1..) {
+            parts.put_numbered(step.number, &step.page);
+        }
+        // The shared pages and the branch form the path of an ordinary insertion.
+        path.steps[fork.depth].at = fork.at;
+        path.steps.extend(to.steps);
+        let at = path.leaf().at;
+        let growth = path.growth();
+        self.splice(parts, path, at..at, &moved, 1, growth);
     }
 
     /// Returns the steps to a key that follow a fork of a path.
@@ -82,7 +123,7 @@ impl Tree {
         self.descend_from(parts, number, Cow::Owned(parts.numbered(number)), height, Target::Key(key))
     }
 
-    /// Gives the target of a path another key, and splits and merges pages on the way.
+    /// Gives the target of a path another key, if that removes its leaf or may merge it.
     #[cold]
     fn remove_and_insert(&mut self, parts: &mut PartsMut<'_, '_>, path: Path<'static>, key: &[u8]) {
         let value = path.entry().value.load(&parts.read()).into_owned();
@@ -127,13 +168,6 @@ impl Path<'_> {
             add_to_count(step.page.to_mut(), step.at, added);
         }
     }
-}
-
-/// Whether a leaf has to be removed, merged or split if an entry moves from one to the other.
-#[inline(always)]
-fn needs_balance(from_bytes: usize, to_bytes: usize, entry_bytes: usize) -> bool {
-    let left_bytes = from_bytes - entry_bytes;
-    left_bytes == 0 || has_become_small(from_bytes, left_bytes) || to_bytes + entry_bytes > PAGE_BYTES_MAX
 }
 
 /// Moves an entry within a page, so that it precedes the entry that begins at `to`.
