@@ -7,7 +7,7 @@
 //! position holds the key at which the removal of one owner's parts continues. Every search begins
 //! where the last one has ended, because a store on disk is slow to skip records that were removed.
 
-use outboard_sdk::{ReadAccess, Store, View, triggers};
+use outboard_sdk::{Moment, ReadAccess, Store, View, triggers};
 
 use super::layout::{DatabaseTables, split_expiry_key};
 use super::parts::{OWNER_BYTES, part_key};
@@ -17,7 +17,12 @@ use outboard_lua::codec::{Reader, put_number};
 /// One in this many commands that write also sweeps. The command's seed decides which. Even a
 /// search that finds nothing costs more than most commands.
 const ONE_IN: u64 = 64;
-/// Number of records that such a command removes at most.
+/// After this many log entries in which no sweep has removed anything, a database is *quiet*.
+const QUIET_ENTRIES: u64 = 4_096;
+/// One in this many commands that write searches a quiet database for expired keys. The first key
+/// that any sweep finds ends the quiet.
+const QUIET_ONE_IN: u64 = 16 * ONE_IN;
+/// Number of records that a command removes at most.
 const RECORDS_PER_WRITE: u32 = 128;
 
 #[derive(Clone, Eq, PartialEq, Default)]
@@ -51,6 +56,12 @@ impl State {
             put_number(&mut bytes, fields_swept_ms);
         }
         store.put(tables(store).state, b"", &bytes);
+    }
+
+    /// Whether the database has no keys, and no sweep has removed one. That holds for most
+    /// databases, and is cheaper to find out than that none has an expiry.
+    fn is_unused(&self, view: View<'_>) -> bool {
+        self.swept_ms == 0 && view.count(tables(&view).keys) == 0
     }
 
     /// Returns the first expiry of a field.
@@ -144,9 +155,14 @@ pub(super) fn now_and_then(store: &mut Store<'_>) {
 
 #[inline(never)]
 fn once_per_entry(store: &mut Store<'_>) {
-    if State::load(store).swept_index != store.moment().index {
-        store.tidy(|store| sweep(store, &mut Step { keys: RECORDS_PER_WRITE, parts: RECORDS_PER_WRITE }));
+    let Moment { index, seed, .. } = store.moment();
+    let state = State::load(store);
+    if state.swept_index == index {
+        return;
     }
+    let is_quiet = index.abs_diff(state.swept_index) > QUIET_ENTRIES;
+    let keys = if is_quiet && !seed.is_multiple_of(QUIET_ONE_IN) { 0 } else { RECORDS_PER_WRITE };
+    store.tidy(|store| sweep_from(store, state, &mut Step { keys, parts: RECORDS_PER_WRITE }));
 }
 
 /// Removes at least this many bytes of garbage if it consists of long values. A command calls it
@@ -166,7 +182,11 @@ pub(crate) struct Step {
 
 /// Removes expired keys of the selected database, the oldest first, and parts.
 pub(crate) fn sweep(store: &mut Store<'_>, left: &mut Step) {
-    let mut state = State::load(store);
+    let state = State::load(store);
+    sweep_from(store, state, left);
+}
+
+fn sweep_from(store: &mut Store<'_>, mut state: State, left: &mut Step) {
     let keys = remove_expired(store, &mut state, left.keys);
     let parts = remove_garbage(store, &mut state, left.parts);
     *left = Step { keys: left.keys.saturating_sub(keys), parts: left.parts.saturating_sub(parts) };
@@ -175,7 +195,7 @@ pub(crate) fn sweep(store: &mut Store<'_>, left: &mut Step) {
     }
 }
 
-/// The number of records that one search returns. Records may be long, and fuel pays for bytes.
+/// The number of parts that one search returns. Parts may be long, and fuel pays for bytes.
 const PAGE_RECORDS: u32 = 32;
 /// A record counts as one more for each this many bytes.
 const RECORD_BYTES: usize = 4096;
@@ -186,28 +206,28 @@ pub(crate) fn weight(bytes: usize) -> u32 {
 }
 
 fn remove_expired(store: &mut Store<'_>, state: &mut State, limit: u32) -> u32 {
+    if limit == 0 || state.is_unused(store.view()) {
+        return 0;
+    }
     let DatabaseTables { keys, expiries, .. } = tables(store);
     let end = store.now_ms().to_be_bytes();
-    let mut start = state.swept_ms.to_be_bytes().to_vec();
     let mut removed = 0;
-    while removed < limit {
-        let page = store.scan(expiries, &start, Some(&end), PAGE_RECORDS.min(limit - removed));
-        if page.is_empty() {
-            break;
+    // One search is enough: its page ends early only if the keys weigh more than any limit.
+    for (entry, _) in store.scan(expiries, &state.swept_ms.to_be_bytes(), Some(&end), limit) {
+        let (expires_ms, key) = split_expiry_key(&entry);
+        let record = super::read_head(store, keys, key).expect("every expiry has its key");
+        store.remove(keys, key);
+        store.remove(expiries, &entry);
+        triggers::expiring(expires_ms, || store.notify("expired", key));
+        super::on_removed(store, key, &record);
+        if record.owner.number != 0 {
+            state.queue(store, record.owner.number);
         }
-        for (entry, _) in page {
-            let (expires_ms, key) = split_expiry_key(&entry);
-            let record = super::read_head(store, keys, key).expect("every expiry has its key");
-            store.remove(keys, key);
-            store.remove(expiries, &entry);
-            triggers::expiring(expires_ms, || store.notify("expired", key));
-            super::on_removed(store, key, &record);
-            if record.owner.number != 0 {
-                state.queue(store, record.owner.number);
-            }
-            state.swept_ms = expires_ms;
-            removed += weight(4 * key.len() + record.stored_len());
-            start = entry;
+        state.swept_ms = expires_ms;
+        // An unread value counts too, because a conversion or a trigger may read it.
+        removed += weight(4 * key.len() + record.stored_len());
+        if removed >= limit {
+            break;
         }
     }
     removed
@@ -243,6 +263,9 @@ pub(crate) fn due_ms(store: &impl ReadAccess) -> Option<u64> {
     let view = store.view();
     if !state.garbage.is_empty() {
         return Some(view.now_ms());
+    }
+    if state.is_unused(view) {
+        return None;
     }
     let next = view.scan(tables(store).expiries, &state.swept_ms.to_be_bytes(), None, 1);
     let key_ms = next.first().map(|(entry, _)| split_expiry_key(entry).0);

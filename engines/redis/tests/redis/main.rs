@@ -34,6 +34,7 @@ mod sort;
 mod sorted_set;
 mod stream;
 mod string;
+mod sweeps;
 mod transfer;
 mod triggers;
 mod trims;
