@@ -25,6 +25,8 @@ enum Kind {
     Write(&'static str),
     Read(&'static str),
     Jobs,
+    /// A batch is a step of housekeeping, and a request is an expired key that it removes.
+    Sweep,
 }
 
 /// The start of the command that adds the data, and its words for each element.
@@ -37,10 +39,14 @@ const fn load(name: &'static str, batches: usize, batch_requests: usize, fill: F
     Load { name, batches, batch_requests, fill, kind }
 }
 
-pub(crate) static LOADS: [Load; 9] = [
+pub(crate) static LOADS: [Load; 12] = [
     load("set", 200, 16, STRINGS, Kind::Write("SET key:? VXK")),
     load("set:16", 16, 256, STRINGS, Kind::Write("SET key:? VXK")),
     load("get:16", 16, 256, STRINGS, Kind::Read("GET key:?")),
+    load("set-px", 200, 16, STRINGS, Kind::Write("SET key:? VXK PX 3600000")),
+    // Each command creates a key, which a later one removes.
+    load("expiring", 200, 16, STRINGS, Kind::Write("SET key:?+ VXK PX 100")),
+    load("expired", 8, 400, STRINGS, Kind::Sweep),
     load("lpush", 100, 16, ("LPUSH mylist", "VXK"), Kind::Write("LPUSH mylist VXK")),
     load("hset", 100, 16, ("HSET myhash", "element:# VXK"), Kind::Write("HSET myhash element:? VXK")),
     load("sadd", 100, 16, ("SADD myset", "element:#"), Kind::Write("SADD myset element:?+")),
@@ -84,6 +90,14 @@ impl Load {
         match self.kind {
             Kind::Write(command) => steps.extend(batches.map(|_| machine.writes(batch(command)))),
             Kind::Read(command) => steps.extend(batches.map(|_| Machine::reads(batch(command).into_iter()))),
+            Kind::Sweep => {
+                // Some keys remain, so that the last step does not return nil.
+                for _ in 0..2 * self.batches + 2 {
+                    steps.push(machine.writes(batch("SET key:?+ VXK PX 10000")));
+                }
+                machine.pause(20_000);
+                steps.extend(batches.map(|_| machine.writes([vec!["HOUSEKEEPING".into()]])));
+            }
             Kind::Jobs => {
                 let mut queue = Queue::new(bullmq)?;
                 steps.push(machine.writes(queue.start()));

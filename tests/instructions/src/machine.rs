@@ -39,6 +39,8 @@ pub(crate) struct Machine {
     published: Published,
     querier: Option<Querier>,
     last_index: u64,
+    /// How long no entries were written, in milliseconds.
+    paused_ms: u64,
 }
 
 impl Machine {
@@ -50,7 +52,7 @@ impl Machine {
         let engine = components.insert(engine)?;
         let members = [(NodeId(1), Member { name: "n1".into(), address: "n1:1".into() })].into();
         let state = StateMachine::open(store, components, members, 1, FORMAT_LEVEL, || 0)?;
-        let mut machine = Machine { published: state.publish(), state, querier: None, last_index: 0 };
+        let mut machine = Machine { published: state.publish(), state, querier: None, last_index: 0, paused_ms: 0 };
         let limits = Command::Limits(LimitChange::Fit(EntryLimits::default()));
         let first = [limits, Command::InitEngine(outboard_state::inspect::record(&engine))];
         let first = first.map(|command| machine.entry(command, None));
@@ -69,13 +71,18 @@ impl Machine {
         Step::Writes(entries.collect())
     }
 
+    /// Lets time pass before the next entry.
+    pub(crate) fn pause(&mut self, ms: u64) {
+        self.paused_ms += ms;
+    }
+
     pub(crate) fn reads(commands: impl Iterator<Item = Words>) -> Step {
         Step::Reads(commands.map(with_context).collect())
     }
 
     fn entry(&mut self, command: Command<'_>, order: Option<WriteOrder>) -> Entry {
         self.last_index += 1;
-        let time_ms = START_MS + self.last_index / ENTRIES_PER_MS;
+        let time_ms = START_MS + self.paused_ms + self.last_index / ENTRIES_PER_MS;
         let payload = TimestampedCommand { command, time_ms, behind_ms: 0, order, claim: &[] }.to_payload(FORMAT_LEVEL);
         Entry { index: Index(self.last_index), term: Term(1), payload: Payload::Command(payload) }
     }
