@@ -107,9 +107,9 @@ impl<'a> View<'a> {
         self.tables.get(self.scope.tables.stored(table), key)
     }
 
-    /// Returns the length and the first bytes of the value of `key`. Its cost does not grow with the
-    /// length, and the node often needs no disk for it. Use it to find out whether a key exists, or
-    /// to read the header of a value that the command replaces or removes.
+    /// Returns the length and the first bytes of the value of `key`. Its cost does not grow with
+    /// the length, and the node often needs no disk for it. Use it to find out whether a key
+    /// exists, or to read the header of a value that the command replaces or removes.
     #[inline(always)]
     pub fn head(&self, table: u32, key: &[u8]) -> Option<Head> {
         self.tables.get_head(self.scope.tables.stored(table), key)

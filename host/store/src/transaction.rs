@@ -258,7 +258,8 @@ impl Transaction {
     /// Returns by how many bytes the current command's writes enlarge the tables, or 0 if they do
     /// not. A record counts with its key including the table, its value, and [`RECORD_BYTES`].
     pub fn command_growth(&self) -> Result<u64, StoreError> {
-        let mut added: u64 = self.command_writes().map(|(_, key, value)| record_size(key, value.map(<[u8]>::len))).sum();
+        let mut added: u64 =
+            self.command_writes().map(|(_, key, value)| record_size(key, value.map(<[u8]>::len))).sum();
         for (table, key, _) in self.command_writes() {
             if added == 0 {
                 break;
