@@ -375,15 +375,16 @@ fn outside_a_node_with_the_format_level_of_the_last_release_gets_chunks() {
 #[ignore = "needs the program of a release in RELEASED_PROGRAM"]
 fn snapshots_go_to_and_come_from_a_release_manually() {
     let released = std::env::var("RELEASED_PROGRAM").expect("RELEASED_PROGRAM is set");
-    for old in [&[3][..], &[1, 2], &[]] {
+    for old in [&[3][..], &[1, 2], &[2]] {
         let cluster = three();
         let engine = cluster.engine_file("released", &crate::releases::built_kv_basic("7c4f287"));
         let mut cluster = cluster.with_engine(&engine);
         old.iter().for_each(|n| cluster.set_program(*n, &released));
         let mut model = Model::without_third(cluster, 40);
         model.cluster.start_node(3);
-        if old.is_empty() {
-            // The release opens the tables that have arrived as files.
+        if old == [2] {
+            // With n2, the cluster stays at the format level of the release. That release has to
+            // open the tables that have arrived as files.
             model.cluster.settled();
             model.assert_form("Files");
             model.cluster.terminate(3);

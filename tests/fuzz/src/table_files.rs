@@ -1,8 +1,8 @@
 //! A snapshot that arrives as sorted files. The first byte selects the meaning of the input:
 //!
 //! - Even: a list of frames, each after its length (2 bytes).
-//! - Odd: one sorted file. Frames with a matching checksum are generated, so that the file is parsed
-//!   and not only hashed. Its number is half of the first byte.
+//! - Odd: one sorted file. Frames with a matching checksum are generated, so that the file is
+//!   parsed and not only hashed. Its number is half of the first byte.
 
 use bytes::Bytes;
 use outboard_store::{Batch, DiskStore, Options, Store, StoreError, Table};

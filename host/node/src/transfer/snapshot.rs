@@ -1,5 +1,5 @@
-//! Snapshot transfers. The sender reads a view of its tables once, and sends it in *parts*. A part has
-//! sorted files as they are (`store/FORMAT.md`), or records (`state/src/snapshot.rs`).
+//! Snapshot transfers. The sender reads a view of its tables once, and sends it in *parts*. A part
+//! has sorted files as they are (`store/FORMAT.md`), or records (`state/src/snapshot.rs`).
 //!
 //! ```text
 //! sender                                 receiver
@@ -12,8 +12,8 @@
 //!                                   ◀─   Staged
 //! ```
 //!
-//! The sender offers files unless they are mostly garbage (`source.rs`). If the receiver refuses them,
-//! the sender offers records, and then the chunks of the earliest releases (`chunks.rs`).
+//! The sender offers files unless they are mostly garbage (`source.rs`). If the receiver refuses
+//! them, the sender offers records, and then the chunks of the earliest releases (`chunks.rs`).
 //!
 //! After a lost connection or a restart of the receiver, the sender repeats its offer, and the
 //! transfer continues. It also continues if the sender no longer leads, unless the sender's disk is

@@ -24,7 +24,7 @@ fn noise(random: &mut SplitMix64, bytes: u64) -> Vec<u8> {
     (0..bytes).map(|_| random.below(256) as u8).collect()
 }
 
-/// Commits random values and deletions, and flushes some of them. `map` gets those of the used tables.
+/// Commits random values and deletions, and flushes some of them. `map` gets the used tables.
 fn write(store: &DiskStore, map: &mut Map, random: &mut SplitMix64, commits: u64) {
     for _ in 0..commits {
         let mut batch = Batch::new(store.applied() + 1);

@@ -63,7 +63,7 @@ fn with_file<T>(
     listed: &ListedFile,
     read: impl FnOnce(&Arc<SortedFile>) -> lsm_tree::Result<T>,
 ) -> Result<T, StoreError> {
-    // Caches of its own keep the blocks of a rejected file apart from the next file with its number.
+    // With caches of its own, a rejected file leaves no blocks for the next file with its number.
     let files = FileFolder::new(folder.to_owned(), 0);
     match error::catch_panic(|| read(&files.open(listed, true)?)) {
         Ok(done) => done.map_err(|error| not_own_damage(error::classify(folder, READING, error))),

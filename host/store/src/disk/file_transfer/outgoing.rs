@@ -1,8 +1,8 @@
 //! The sender's side of a transfer of sorted files.
 //!
-//! The newest run goes first, because merges replace new files soonest, and a replaced file stays on
-//! the disk until the receiver has it. The write buffers become files in no list, one at a time, so
-//! these files disappear with the transfer, or at the next start after a crash.
+//! The newest run goes first, because merges replace new files soonest, and a replaced file stays
+//! on the disk until the receiver has it. The write buffers become files in no list, one at a time,
+//! so these files disappear with the transfer, or at the next start after a crash.
 
 use std::{
     cmp::Ordering,
@@ -128,8 +128,8 @@ impl OutgoingFiles {
         true
     }
 
-    /// Passes the frames of the next part to `take`, until that returns false. A part has whole files
-    /// of at most `bytes_max` together, or one larger file.
+    /// Passes the frames of the next part to `take`, until that returns false. A part has whole
+    /// files of at most `bytes_max` together, or one larger file.
     pub fn read_part(&mut self, bytes_max: u64, take: &mut dyn FnMut(Bytes) -> bool) -> Result<(), StoreError> {
         let mut position = self.position;
         let mut bytes = 0;
@@ -194,8 +194,8 @@ impl OutgoingFiles {
 }
 
 impl RunFile {
-    /// Passes the file from this position on to `take`, and returns false if that does. The end of a
-    /// damaged file is never passed on.
+    /// Passes the file from this position on to `take`, and returns false if that does. The end of
+    /// a damaged file is never passed on.
     fn read(&self, mut position: FilePosition, take: &mut dyn FnMut(Bytes) -> bool) -> Result<bool, StoreError> {
         let (path, listed) = (&*self.file.path, self.file.listed());
         let failed = |error: io::Error| error::classify_read(path, READING, error);
