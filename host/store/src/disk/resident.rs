@@ -195,8 +195,7 @@ impl Resident {
     ) {
         let mut epoch = write_lock(&self.epoch);
         self.oldest_view.store(oldest_view, Ordering::Relaxed);
-        let part = self.usual_part();
-        self.wants_long_values.store(false, Ordering::Relaxed);
+        let part = if self.wants_long_values.swap(false, Ordering::Relaxed) { Part::Whole } else { Part::Head };
         let mut group = Vec::with_capacity(PREFETCHED_KEYS_MAX);
         while self.next_group(&mut writes, &mut group) {
             group.iter().for_each(|written| self.write(*written, part));
@@ -222,13 +221,8 @@ impl Resident {
         self.spare_bytes() > self.capacity / 8
     }
 
-    /// Returns how much of their values the lookups since the last flush have needed.
-    pub(super) fn usual_part(&self) -> Part {
-        if self.wants_long_values.load(Ordering::Relaxed) { Part::Whole } else { Part::Head }
-    }
-
     fn on_value_needed(&self, value: &[u8], part: Part) {
-        if part == Part::Whole && is_long(value) && self.usual_part() == Part::Head {
+        if part == Part::Whole && is_long(value) && !self.wants_long_values.load(Ordering::Relaxed) {
             self.wants_long_values.store(true, Ordering::Relaxed);
         }
     }

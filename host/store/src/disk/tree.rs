@@ -239,16 +239,11 @@ impl Tree {
         Ok(value.map(|value| read(value.len(), Lent::Shared(&value))))
     }
 
-    /// Prepares lookups of these keys, in their order.
-    pub(crate) fn prefetch<'a>(&self, snapshot: &Snapshot, keys: impl Iterator<Item = Hashed<'a>>) {
+    /// Prepares lookups of this part of the values of these keys, in their order.
+    pub(crate) fn prefetch<'a>(&self, snapshot: &Snapshot, keys: impl Iterator<Item = Hashed<'a>>, part: Part) {
         let keys = keys.take(PREFETCHED_KEYS_MAX);
         if self.read_ahead.is_wanted() {
-            // A lookup of the head does not count as a need for the value.
-            let needs_value = self.resident.usual_part() == Part::Whole;
-            let needs_files = |key: &Hashed<'_>| {
-                let lacks_value = |length, found: Lent<'_>| needs_value && found.len() < length;
-                !matches!(self.get(snapshot, *key, (Reach::Memory, Part::Head), lacks_value), Ok(None | Some(false)))
-            };
+            let needs_files = |key: &Hashed<'_>| self.get(snapshot, *key, (Reach::Memory, part), |_, _| ()).is_err();
             let encoded = keys.filter(needs_files).map(|key| key::encode(key.table, key.key)).collect();
             self.read_ahead.request(&snapshot.buffers.runs, encoded);
             return;

@@ -57,6 +57,11 @@ impl DiskView {
         self.horizon.read(|snapshot| self.tables.tree().get(snapshot, key, (self.reach, part), read))
     }
 
+    fn prepare(&self, table: Table, keys: &mut dyn Iterator<Item = &[u8]>, part: Part) {
+        let keys = keys.map(|key| Hashed::new(table, key));
+        self.horizon.read(|snapshot| self.tables.tree().prefetch(snapshot, keys, part));
+    }
+
     fn scan_records(&self, span: &Span, reverse: bool) -> Option<Steps> {
         if self.reach == Reach::Memory {
             // The resident records have no order.
@@ -88,7 +93,11 @@ impl View for DiskView {
     }
 
     fn prefetch(&self, table: Table, keys: &mut dyn Iterator<Item = &[u8]>) {
-        self.horizon.read(|snapshot| self.tables.tree().prefetch(snapshot, keys.map(|key| Hashed::new(table, key))));
+        self.prepare(table, keys, Part::Whole);
+    }
+
+    fn prefetch_heads(&self, table: Table, keys: &mut dyn Iterator<Item = &[u8]>) {
+        self.prepare(table, keys, Part::Head);
     }
 
     fn scan(
