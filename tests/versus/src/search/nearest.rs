@@ -34,7 +34,8 @@ pub(super) fn beside_pgvector(options: &Options) -> Result<String> {
                 sizes[side] += round_writes;
                 Ok([indexes[side].load(&stored, sizes[side] - round_writes..sizes[side])?])
             })?;
-            rows.push(vec!["Writes per second".into(), rounded(one), rounded(other), format!("{:.2}", one / other)]);
+            let cell = |per_second: f64| format!("{:.2} ms", 1e3 / per_second);
+            rows.push(vec!["Writing a vector".into(), cell(one), cell(other), format!("{:.3}", other / one)]);
         }
         let kinds =
             [(Part::Nearest, Search::Approximate, "Ten nearest"), (Part::Filter, Search::Filtered, "Filter of 1 %")];
