@@ -52,8 +52,8 @@ fn set(redis: &mut Redis, key: u64, bytes: usize) -> Reply {
 fn a_leader_whose_reads_of_the_tables_hang_hands_over_and_sends_its_clients_on() {
     let (mut cluster, disks, pages) = start(3);
     let mut redis = cluster.redis_client(1);
-    (0..100).for_each(|key| assert_eq!(set(&mut redis, key, 10_000), Reply::ok()));
-    // Afterwards the values are in files, and in no cache.
+    (0..100).for_each(|key| assert_eq!(set(&mut redis, key, 70_000), Reply::ok()));
+    // Afterwards the values are in files, and in no cache. They are too long to be loaded.
     cluster.terminate(1);
     cluster.start_all();
     cluster.make_leader(1);
@@ -72,10 +72,10 @@ fn a_leader_whose_reads_of_the_tables_hang_hands_over_and_sends_its_clients_on()
         assert!(idle.call([name, "k100"]) == Reply::bulk(noise(100, 1 << 20)), "{name}");
     }
     assert_eq!(idle.call(["READONLY"]), Reply::ok());
-    assert_eq!(idle.call(["STRLEN", "k70"]), Reply::Integer(10_001));
+    assert_eq!(idle.call(["GETRANGE", "k70", "70000", "-1"]), Reply::bulk("!"));
     let master = Reply::Array(["127.0.0.1".into(), cluster.redis(leader).port().to_string()].map(Reply::bulk).into());
     assert_eq!(idle.call(["SENTINEL", "GET-MASTER-ADDR-BY-NAME", "mymaster"]), master);
-    assert!(cluster.run(["--consistency", "stale", "get", "k30", "-o", "raw"]).ok().stdout == noise(30, 10_000));
+    assert!(cluster.run(["--consistency", "stale", "get", "k30", "-o", "raw"]).ok().stdout == noise(30, 70_000));
 
     cluster.run(["status"]).assert_exit(10).assert_stderr(["n1  its disk has not answered for", "the tables"]);
     cluster.run(["leader", "transfer", "n1"]).assert_stderr(["n1 cannot lead"]);

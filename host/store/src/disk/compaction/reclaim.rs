@@ -29,9 +29,9 @@ const PASS_PAUSE_MAX: Duration = Duration::from_secs(120);
 /// Pause after a pass that has failed for lack of space.
 const BLOCKED_PAUSE: Duration = Duration::from_secs(3);
 
-/// While the disk has room, a rate of writes is remembered for about this long, because a load often
+/// While the disk has room, writes excuse their garbage for about this long, because a load often
 /// returns after a pause.
-const RATE_MEMORY: Duration = Duration::from_secs(60);
+const RECENT_TIME: Duration = Duration::from_secs(60);
 
 /// Less garbage is not worth a pass, in bytes.
 const GARBAGE_BYTES_MIN: u64 = 64 << 10;
@@ -46,8 +46,8 @@ pub(super) struct Reclaimer {
     check_after: Instant,
     /// The time of the last check, and the size of all commits until then, in bytes.
     checked: (Instant, u64),
-    /// The highest recent rate of commits, which fades, in bytes per second.
-    recent_rate: f64,
+    /// Size of the recent commits, which fade with their age, in bytes.
+    recent_bytes: f64,
     /// The last estimate, and the sequence number and the version of the files that it applies to.
     estimate: (Garbage, Option<(SeqNo, u64)>),
     /// Number of deletions that scans had skipped at the end of the last pass.
@@ -63,7 +63,7 @@ impl Reclaimer {
             pass: None,
             check_after: now + CHECK_PAUSE,
             checked: (now, 0),
-            recent_rate: 0.0,
+            recent_bytes: 0.0,
             estimate: Default::default(),
             skipped_before: 0,
             is_blocked: false,
@@ -161,8 +161,8 @@ impl Reclaimer {
         let committed = tree.committed_bytes();
         let (then, committed_then) = std::mem::replace(&mut self.checked, (now, committed));
         let compressed = |bytes: u64| (bytes as f64 * file_bytes as f64 / totals.data_bytes.max(1) as f64) as u64;
-        let rate = (committed - committed_then) / (now - then).as_secs().max(1);
-        self.recent_rate = (self.recent_rate * (-(now - then).div_duration_f64(RATE_MEMORY)).exp()).max(rate as f64);
+        let written = committed - committed_then;
+        self.recent_bytes = self.recent_bytes * (-(now - then).div_duration_f64(RECENT_TIME)).exp() + written as f64;
         Ok(Usage {
             data_bytes: totals.data_bytes,
             merged_bytes: compressed(context.merged_bytes_max()),
@@ -171,8 +171,8 @@ impl Reclaimer {
             records: buffers.records(),
             deletions: buffers.deletions(),
             skipped: tree.skipped() - self.skipped_before,
-            written_per_second: compressed(rate),
-            recent_per_second: compressed(self.recent_rate as u64),
+            written_per_second: compressed(written) / (now - then).as_secs().max(1),
+            recent_bytes: compressed(self.recent_bytes as u64),
             room_bytes: context.space.held_bytes_max.unwrap_or(0),
         })
     }
@@ -196,8 +196,8 @@ struct Usage {
     skipped: u64,
     /// Size of the latest commits, in bytes per second.
     written_per_second: u64,
-    /// The same, but it fades slowly when the commits end.
-    recent_per_second: u64,
+    /// Size of the commits in about the last [`RECENT_TIME`], in bytes.
+    recent_bytes: u64,
     /// The disk space that garbage may take without harm, in bytes.
     room_bytes: u64,
 }
@@ -207,12 +207,12 @@ impl Usage {
         // Under a steady load, ordinary merges remove the garbage at a lower cost, but they
         // would let the files grow to several times the size of the data.
         let (share, seconds) = if saves_space { (0, 10) } else { (self.file_bytes / 10, 60) };
-        let under_load = |per_second: u64| (seconds * per_second).min(self.merged_bytes + self.file_bytes / 5);
+        let under_load = |written_bytes: u64| written_bytes.min(self.merged_bytes + self.file_bytes / 5);
         // A pass copies what is not garbage, so waiting saves little if that is little.
         let needed_bytes = self.file_bytes.saturating_sub(self.garbage_bytes);
         let room_bytes = if saves_space { 0 } else { self.room_bytes.min(4 * needed_bytes) };
-        let with_room = under_load(self.recent_per_second).max(self.file_bytes / 3).min(room_bytes);
-        let tolerated = under_load(self.written_per_second).max(with_room);
+        let with_room = under_load(self.recent_bytes).max(self.file_bytes / 3).min(room_bytes);
+        let tolerated = under_load(seconds * self.written_per_second).max(with_room);
         let wastes_space = self.garbage_bytes >= GARBAGE_BYTES_MIN.max(share).max(tolerated);
         let pass_in_skips = self.records.max(self.data_bytes / BYTES_PER_SKIP);
         let slows_scans = self.deletions >= self.records / 10 || self.skipped >= pass_in_skips;
@@ -234,7 +234,7 @@ mod tests {
         deletions: 0,
         skipped: 0,
         written_per_second: 0,
-        recent_per_second: 0,
+        recent_bytes: 0,
         room_bytes: 0,
     };
 
@@ -254,7 +254,7 @@ mod tests {
         assert!(!with(30 * MIB, 100 * MIB).is_pass_due(false) && with(35 * MIB, 100 * MIB).is_pass_due(false));
         assert!(with(30 * MIB, 20 * MIB).is_pass_due(false) && with(MIB, 100 * MIB).is_pass_due(true));
         let after_load =
-            |garbage| Usage { recent_per_second: 10 * MIB, merged_bytes: 500 * MIB, ..with(garbage, u64::MAX) };
+            |garbage| Usage { recent_bytes: 600 * MIB, merged_bytes: 500 * MIB, ..with(garbage, u64::MAX) };
         assert!(!after_load(70 * MIB).is_pass_due(false) && after_load(90 * MIB).is_pass_due(false));
     }
 
