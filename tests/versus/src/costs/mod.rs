@@ -44,7 +44,7 @@ const MEASUREMENTS: [(&str, &str, Measure); 12] = [
         "--sizes 200000,2000000 --memory 4GiB --cases del,scan,randomkey,expiry,hscan,hgetall,flushall",
         stalls::measure,
     ),
-    ("replacement", "--megabytes 1000,10000 --rounds 3 --writes new", replacement::measure),
+    ("replacement", "--megabytes 1000,10000 --rounds 3 --writes new,old", replacement::measure),
     ("follow", "--megabytes 2000 --nodes 1 --rate 10000 --seconds 60 --redis redis-server", follow::measure),
     ("conversions", "--keys 1000000 --nodes 3 --rounds 3 --engine redis", engines::conversions),
     ("mirror", "--rounds 5 --requests 100000 --engine chaos-2", engines::mirror),

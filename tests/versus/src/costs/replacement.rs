@@ -1,8 +1,8 @@
 //! The replacement of one node of three while a client writes 5 MB/s. The disk needs three times
 //! the size of the data. The sizes alternate, and every round of a size begins with the same files.
 //!
-//! The client adds keys. With `--writes old` it overwrites random keys instead. Each node then
-//! reads the old records, so the latency of its disk can limit the rate.
+//! With `--writes new` the client adds keys, and with `old` it overwrites random keys. Each node
+//! then looks up the old records, so the latency of its disk can limit the rate.
 
 use super::data::{DOCUMENTS_PER_MB, document};
 use super::load::{Load, SETS, at_pace, beside, percentiles};
@@ -13,7 +13,7 @@ use crate::process::{output, wait_for};
 use crate::random::Random;
 use crate::redis::protocol::Connection;
 use crate::usage::{peak_mib, settle};
-use anyhow::{Context, Result, bail, ensure};
+use anyhow::{Context, Result, ensure};
 use rustix::process::Signal;
 use std::path::Path;
 use std::time::{Duration, Instant};
@@ -23,12 +23,20 @@ const PIPELINE: u64 = 100;
 const PIPELINE_INTERVAL: Duration = Duration::from_millis(20);
 /// With less data, the other nodes still have their whole log, and send it instead of a snapshot.
 const MEGABYTES_MIN: u64 = 500;
+/// The measurement fails if the new node takes longer than this.
+const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(600);
+
+/// The keys that the client writes during the replacement.
+#[derive(Copy, Clone, Debug)]
+enum Writes {
+    NewKeys,
+    OldKeys,
+}
 
 struct Client {
     /// Prepared values, so that the client leaves the processors to the nodes. They are too many to
     /// repeat within a compressed block.
     values: Vec<String>,
-    overwrites: bool,
 }
 
 impl Client {
@@ -37,29 +45,28 @@ impl Client {
     }
 
     /// Returns the pipeline with this number, for a cluster that began with `keys`.
-    fn pipeline(&self, number: u64, keys: u64, random: &mut Random) -> Vec<String> {
+    fn pipeline(&self, number: u64, keys: u64, writes: Writes, random: &mut Random) -> Vec<String> {
         let first = keys + number * PIPELINE;
-        let set = |new| self.set(if self.overwrites { random.number() % keys } else { new });
+        let set = |new| match writes {
+            Writes::NewKeys => self.set(new),
+            Writes::OldKeys => self.set(random.number() % keys),
+        };
         (first..first + PIPELINE).map(set).collect()
     }
 }
 
 /// `--megabytes` has ascending sizes.
 pub(super) fn measure(settings: &Settings) -> Result<()> {
-    let overwrites = match settings.flags.text("--writes") {
-        "new" => false,
-        "old" => true,
-        _ => bail!("--writes needs `new` or `old`"),
-    };
+    let kinds = settings.flags.chosen("--writes", &[("new", Writes::NewKeys), ("old", Writes::OldKeys)])?;
     let mut random = Random::default();
-    let client = Client { values: (0..50_021).map(|_| document(&mut random)).collect(), overwrites };
+    let client = Client { values: (0..50_021).map(|_| document(&mut random)).collect() };
     let mut cluster = settings.start(NODES, "redis", "2GiB")?;
     make_n1_lead(&cluster)?;
     cluster.stop_node(3, Signal::KILL)?;
     let folder = cluster.folder().to_owned();
     let saved = |keys: u64, n: usize| folder.join(format!("saved-{keys}-{n}"));
     let mut loaded = 0;
-    let mut sizes = Vec::new();
+    let mut cases = Vec::new();
     for megabytes in settings.flags.text("--megabytes").split(',') {
         let keys = megabytes.parse::<u64>().context("--megabytes needs numbers")? * DOCUMENTS_PER_MB;
         ensure!(keys >= MEGABYTES_MIN * DOCUMENTS_PER_MB, "--megabytes needs sizes of at least {MEGABYTES_MIN}");
@@ -70,23 +77,24 @@ pub(super) fn measure(settings: &Settings) -> Result<()> {
         settle(&cluster.servers()[..2])?;
         println!("{megabytes} MB in tables of {} MB", tables(&cluster).bytes() / 1_000_000);
         restart_two(&mut cluster, |n, dir| copy_node(dir, &saved(keys, n)))?;
-        sizes.push((keys, Vec::new()));
+        cases.extend(kinds.iter().map(|writes| (keys, *writes, Vec::new())));
     }
     for _ in 0..settings.flags.number("--rounds")? {
-        for (keys, seconds) in &mut sizes {
+        for (keys, writes, seconds) in &mut cases {
             restart_two(&mut cluster, |n, dir| {
                 std::fs::remove_dir_all(dir)?;
                 copy_node(&saved(*keys, n), dir)
             })?;
-            seconds.push(replace(&mut cluster, &client, *keys)?);
+            seconds.push(replace(&mut cluster, &client, *keys, *writes)?);
             cluster.stop_node(3, Signal::KILL)?;
         }
     }
     let mut first = None;
-    for (keys, seconds) in sizes {
+    for (keys, writes, seconds) in cases {
         let seconds = median(seconds);
         let ratio = seconds / *first.get_or_insert(seconds);
-        println!("{} MB: {seconds:.1} s of CPU time, {ratio:.1} times the first", keys / DOCUMENTS_PER_MB);
+        let megabytes = keys / DOCUMENTS_PER_MB;
+        println!("{megabytes} MB, {writes:?}: {seconds:.1} s of CPU time, {ratio:.1} times the first");
     }
     Ok(())
 }
@@ -126,7 +134,7 @@ fn copy_node(from: &Path, to: &Path) -> std::io::Result<()> {
 }
 
 /// Replaces the dead n3. Returns the CPU time of all nodes until it has caught up, in seconds.
-fn replace(cluster: &mut Cluster, client: &Client, keys: u64) -> Result<f64> {
+fn replace(cluster: &mut Cluster, client: &Client, keys: u64, writes: Writes) -> Result<f64> {
     std::fs::remove_dir_all(cluster.dir(3))?;
     output(cluster.admin().args(["--timeout", "2m", "member", "replace", "n3", "--out"]).arg(cluster.dir(3)))?;
     settle(&cluster.servers()[..2])?;
@@ -136,8 +144,9 @@ fn replace(cluster: &mut Cluster, client: &Client, keys: u64) -> Result<f64> {
     let port = cluster.port(1);
     let mut random = Random::default();
     let began = Instant::now();
+    let pipeline = |number| client.pipeline(number, keys, writes, &mut random);
     let (latencies, start) = beside(
-        |is_done| at_pace(port, PIPELINE_INTERVAL, is_done, |number| client.pipeline(number, keys, &mut random)),
+        |is_done| at_pace(port, PIPELINE_INTERVAL, is_done, pipeline),
         || {
             cluster.start_node(3)?;
             // The new node first loads its engine, which takes equally long at every size.
@@ -145,6 +154,7 @@ fn replace(cluster: &mut Cluster, client: &Client, keys: u64) -> Result<f64> {
             let seconds: f64 = cpu_seconds(cluster).iter().sum();
             let start = format!("{:.1?} and {seconds:.1} s of CPU time", began.elapsed());
             while !cluster.log(3)?.contains("caught up with") && snapshots_sent(cluster)? <= sent_before + 1 {
+                ensure!(began.elapsed() < CATCH_UP_TIMEOUT, "the new node has not caught up in {CATCH_UP_TIMEOUT:?}");
                 std::thread::sleep(Duration::from_millis(100));
             }
             Ok(start)
@@ -156,7 +166,7 @@ fn replace(cluster: &mut Cluster, client: &Client, keys: u64) -> Result<f64> {
     let rate = (latencies.len() as u64 * PIPELINE) as f64 / DOCUMENTS_PER_MB as f64 / took.as_secs_f64();
     let memory = [peak_mib(cluster.node(1))?, peak_mib(cluster.node(3))?];
     let megabytes = keys / DOCUMENTS_PER_MB;
-    println!("{megabytes} MB: {took:.1?}, CPU seconds {seconds:.1?}, peak MiB of n1 and n3 {memory:?}");
+    println!("{megabytes} MB, {writes:?}: {took:.1?}, CPU seconds {seconds:.1?}, peak MiB of n1 and n3 {memory:?}");
     println!("    {rate:.1} MB/s without a failed write, {}", percentiles(&latencies));
     println!("    before the snapshot: {start}");
     ensure!(snapshots == 1, "the new node has needed {snapshots} snapshots");
