@@ -1,0 +1,55 @@
+{{- /* The metadata of a Job. Takes `root`, the `command`, and the hooks for `helm` and `argo`. */}}
+{{- define "outboard.jobMetadata" -}}
+{{- $suffix := printf "-%s-%s" .command (include "outboard.release" .root) }}
+{{- $labels := include "outboard.jobSelectorLabels" .root | fromYaml }}
+{{- $annotations := dict
+  "helm.sh/hook" .helm
+  "helm.sh/hook-delete-policy" "before-hook-creation,hook-succeeded"
+  "helm.sh/hook-output-log-policy" "hook-failed"
+  "argocd.argoproj.io/hook" .argo
+  "argocd.argoproj.io/hook-delete-policy" "BeforeHookCreation,HookSucceeded" }}
+{{- include "outboard.metadata" (dict "root" .root "suffix" $suffix "labels" $labels "annotations" $annotations) }}
+{{- end }}
+
+{{- /* The fields that both Jobs share. */}}
+{{- define "outboard.jobSpec" -}}
+ttlSecondsAfterFinished: 600
+backoffLimit: 3
+podFailurePolicy:
+  rules:
+    # The Job of an evicted pod continues in a new pod.
+    - action: Ignore
+      onPodConditions:
+        - { type: DisruptionTarget, status: "True" }
+    # The program retries temporary errors by itself, so its own exit codes are final.
+    - action: FailJob
+      onExitCodes:
+        containerName: outboard
+        operator: In
+        values: {{ untilStep 1 16 1 | toJson }}
+{{- end }}
+
+{{- define "outboard.jobPodMetadata" -}}
+labels: {{- include "outboard.jobLabels" . | nindent 2 }}
+{{- with .Values.job.podAnnotations }}
+annotations: {{- toYaml . | nindent 2 }}
+{{- end }}
+{{- end }}
+
+{{- define "outboard.jobPodSpec" -}}
+restartPolicy: Never
+{{ include "outboard.podSpec" . }}
+{{- with (.Values.affinity).nodeAffinity }}
+affinity:
+  nodeAffinity: {{- toYaml . | nindent 4 }}
+{{- end }}
+{{- end }}
+
+{{- define "outboard.jobContainer" -}}
+{{ include "outboard.container" . }}
+env:
+  - { name: TMPDIR, value: /tmp }
+{{- with .Values.job.resources }}
+resources: {{- toYaml . | nindent 2 }}
+{{- end }}
+{{- end }}
