@@ -98,7 +98,7 @@ app.kubernetes.io/component: job
   | toYaml }}
 {{- end }}
 
-{{- /* An object's metadata. Takes `root`, and optionally `name` or a `suffix` for FULL, `labels` and `annotations`. */}}
+{{- /* An object's metadata. Takes `root`, and optionally a `name` or `suffix`, `labels` and `annotations`. */}}
 {{- define "outboard.metadata" -}}
 {{- $root := .root }}
 {{- $own := include "outboard.releaseLabels" $root | fromYaml }}

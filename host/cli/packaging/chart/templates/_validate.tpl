@@ -58,7 +58,7 @@
   {{- fail "tls.certManager.enabled needs an issuer; set tls.certManager.issuerRef.name" }}
 {{- end }}
 {{- if and $tls.existingSecret $tls.extraNames }}
-  {{- fail "tls.extraNames cannot change the certificate in tls.existingSecret; issue that certificate with the names" }}
+  {{- fail "tls.extraNames cannot change the certificate in tls.existingSecret; issue it with these names" }}
 {{- end }}
 {{- if and (not .Values.auth.existingSecret) (ne (.Values.auth.existingSecretKey | default "password") "password") }}
   {{- fail "auth.existingSecretKey needs auth.existingSecret; set both or neither" }}

@@ -1,0 +1,2 @@
+# The one value that is required.
+image: registry.example.com/outboard:1
