@@ -96,6 +96,7 @@
 {{- $instead := dict
   "engine" "set engine.name instead"
   "listen" "set listenAddress instead"
+  "discovery-listen" "set listenAddress instead"
   "redis-advertise" "set OUTBOARD_REDIS_ADVERTISE in extraEnv instead, where $(OUTBOARD_NAME) is the pod's name"
   "redis-password-file" "set auth.existingSecret instead"
   "redis-cert" "set tls.existingSecret instead"
