@@ -54,7 +54,7 @@ impl Validity {
     }
 
     /// From one day before `now`, because clocks differ, until `lifetime` after it.
-    fn lasting(now: SystemTime, lifetime: Duration) -> Validity {
+    pub(crate) fn lasting(now: SystemTime, lifetime: Duration) -> Validity {
         Validity { from: now - CLOCK_SKEW_MAX, until: now + lifetime }
     }
 }
@@ -256,7 +256,7 @@ impl fmt::Debug for Authority {
     }
 }
 
-fn params(common_name: String, validity: Validity) -> CertificateParams {
+pub(crate) fn params(common_name: String, validity: Validity) -> CertificateParams {
     let mut params = CertificateParams::default();
     params.distinguished_name = DistinguishedName::new();
     params.distinguished_name.push(DnType::CommonName, common_name);
@@ -273,10 +273,10 @@ fn uri(text: &str) -> Result<SanType, CredentialsError> {
     Ok(SanType::URI(text.try_into().map_err(not_issued)?))
 }
 
-fn dns(text: &str) -> Result<SanType, CredentialsError> {
+pub(crate) fn dns(text: &str) -> Result<SanType, CredentialsError> {
     Ok(SanType::DnsName(text.try_into().map_err(not_issued)?))
 }
 
-fn not_issued(error: impl fmt::Display) -> CredentialsError {
+pub(crate) fn not_issued(error: impl fmt::Display) -> CredentialsError {
     CredentialsError::Issue { what: error.to_string() }
 }

@@ -14,6 +14,7 @@
 //! - To join, a new node or client creates its key with [`IdentityKey::load_or_create`] and sends a
 //!   certificate signing request together with a proof that it knows the token's secret ([`join`]).
 //!   It verifies the node that answers with [`NodeVerifier`].
+//! - Machines that have no certificate yet can recognize each other by a [`SharedSecret`].
 //! - A certificate is renewed after two thirds of its lifetime ([`Credentials::renewal_due`]), with
 //!   the same key.
 //!
@@ -34,6 +35,8 @@ pub mod join;
 mod node_verifier;
 mod principal;
 mod proof;
+mod server_certificate;
+mod shared_secret;
 mod token;
 mod token_record;
 
@@ -47,5 +50,7 @@ pub use principal::{
     cluster_server_name, date, first_expiry, node_server_name, parse_node_server_name,
 };
 pub use proof::TokenPublicKey;
+pub use server_certificate::ServerCertificate;
+pub use shared_secret::{SHARED_SECRET_CHARACTERS_MIN, SharedSecret, Side};
 pub use token::{AuthorityPin, Token, TokenError, TokenId};
 pub use token_record::{TokenRecord, TokenUse};

@@ -183,7 +183,7 @@ pub enum JoinError {
     },
 }
 
-fn endpoint(address: SocketAddr) -> Result<Endpoint, JoinError> {
+pub(crate) fn endpoint(address: SocketAddr) -> Result<Endpoint, JoinError> {
     let any = match address {
         SocketAddr::V4(_) => SocketAddr::from((Ipv4Addr::UNSPECIFIED, 0)),
         SocketAddr::V6(_) => SocketAddr::from((Ipv6Addr::UNSPECIFIED, 0)),

@@ -16,7 +16,7 @@
 //! receives on those that it accepted. A node also dials a peer that it does not know yet but that
 //! has dialled it. Without this, a node that was down while another one joined and became leader
 //! could not respond to that leader. Both sides present certificates of the cluster's own
-//! authority. Only joining nodes and clients have no certificate.
+//! authority. Only joining nodes and clients have no certificate. [`discovery`] has a port of its own.
 //!
 //! Guarantees and limits:
 //! - Frames may be dropped, and frames of different connections may be reordered. Within one
@@ -69,6 +69,7 @@ mod clients;
 mod counters;
 mod deprecated;
 mod dial;
+pub mod discovery;
 mod driver;
 mod error;
 mod event;

@@ -23,8 +23,9 @@ use outboard_identity::{
     CLOCK_SKEW_MAX, CertificateIdentity, ClusterId, Credentials, IdentityError, crypto, parse_node_server_name,
 };
 use rustls::client::Resumption;
-use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerifier};
-use rustls::pki_types::{CertificateDer, UnixTime};
+use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
+use rustls::crypto::{WebPkiSupportedAlgorithms, verify_tls13_signature};
+use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
 use rustls::server::danger::{ClientCertVerified, ClientCertVerifier};
 use rustls::server::{ClientHello, ResolvesServerCert, WebPkiClientVerifier};
 use rustls::sign::CertifiedKey;
@@ -47,6 +48,9 @@ pub(crate) const ALPN_CLIENT: &[u8] = b"outboard-client/1";
 
 /// The protocol for joining a cluster.
 pub(crate) const ALPN_JOIN: &[u8] = b"outboard-join/1";
+
+/// The protocol of the discovery port.
+const ALPN_DISCOVERY: &[u8] = b"outboard-discovery/1";
 
 /// Maximum number of earlier incarnations whose nodes learn that the cluster was recovered.
 const EARLIER_INCARNATIONS_MAX: usize = 64;
@@ -120,16 +124,78 @@ pub(crate) fn client_config(
 /// The configuration for a join: no certificate, and a separate verifier for the node's
 /// certificate.
 pub(crate) fn join_config(verifier: Arc<dyn ServerCertVerifier>) -> Result<QuicClientConfig, NetError> {
+    anonymous_config(verifier, ALPN_JOIN)
+}
+
+/// The configuration for a call to a discovery port, which proves who it is after the handshake.
+pub(crate) fn discovery_client_config() -> Result<QuicClientConfig, NetError> {
+    anonymous_config(Arc::new(AnyCertificate(crypto::provider().signature_verification_algorithms)), ALPN_DISCOVERY)
+}
+
+/// The configuration of a discovery port.
+pub(crate) fn discovery_server_config(credentials: &Credentials) -> Result<QuicServerConfig, NetError> {
+    let (certificate, key, _) = credentials.der();
+    let mut config = rustls::ServerConfig::builder_with_provider(crypto::provider())
+        .with_protocol_versions(&[&TLS13])
+        .map_err(not_tls)?
+        .with_no_client_auth()
+        .with_single_cert(vec![certificate], key)
+        .map_err(not_tls)?;
+    config.alpn_protocols = vec![ALPN_DISCOVERY.to_vec()];
+    config.send_tls13_tickets = 0;
+    config.try_into().map_err(|_| NetError::Tls { what: "no cipher suite for QUIC".to_string() })
+}
+
+fn anonymous_config(verifier: Arc<dyn ServerCertVerifier>, alpn: &[u8]) -> Result<QuicClientConfig, NetError> {
     let mut config = rustls::ClientConfig::builder_with_provider(crypto::provider())
         .with_protocol_versions(&[&TLS13])
         .map_err(not_tls)?
         .dangerous()
         .with_custom_certificate_verifier(verifier)
         .with_no_client_auth();
-    config.alpn_protocols = vec![ALPN_JOIN.to_vec()];
+    config.alpn_protocols = vec![alpn.to_vec()];
     config.resumption = Resumption::disabled();
     config.enable_early_data = false;
     config.try_into().map_err(|_| NetError::Tls { what: "no cipher suite for QUIC".to_string() })
+}
+
+/// Accepts every certificate whose key the other side has.
+#[derive(Debug)]
+struct AnyCertificate(WebPkiSupportedAlgorithms);
+
+impl ServerCertVerifier for AnyCertificate {
+    fn verify_server_cert(
+        &self,
+        _: &CertificateDer<'_>,
+        _: &[CertificateDer<'_>],
+        _: &ServerName<'_>,
+        _: &[u8],
+        _: UnixTime,
+    ) -> Result<ServerCertVerified, rustls::Error> {
+        Ok(ServerCertVerified::assertion())
+    }
+
+    fn verify_tls12_signature(
+        &self,
+        _: &[u8],
+        _: &CertificateDer<'_>,
+        _: &DigitallySignedStruct,
+    ) -> Result<HandshakeSignatureValid, rustls::Error> {
+        Err(rustls::PeerIncompatible::Tls13RequiredForQuic.into())
+    }
+
+    fn verify_tls13_signature(
+        &self,
+        message: &[u8],
+        certificate: &CertificateDer<'_>,
+        signature: &DigitallySignedStruct,
+    ) -> Result<HandshakeSignatureValid, rustls::Error> {
+        verify_tls13_signature(message, certificate, signature, &self.0)
+    }
+
+    fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
+        self.0.supported_schemes()
+    }
 }
 
 /// Rejects certificate chains with intermediates before any signature is verified. The authority

@@ -11,6 +11,7 @@ use std::time::Duration;
 
 use outboard_identity::{Credentials, crypto};
 use quinn::congestion::CubicConfig;
+use quinn::crypto::rustls::QuicServerConfig;
 use quinn::crypto::{CryptoError, HmacKey};
 use quinn::udp::{UdpSockRef, UdpSocketState};
 use quinn::{
@@ -105,7 +106,11 @@ pub(crate) fn server_config(
     reception: &tls::Reception,
     time: &TimeSource,
 ) -> Result<ServerConfig, NetError> {
-    let crypto = tls::server_config(credentials, reception, time)?;
+    tls::server_config(credentials, reception, time).map(accepting)
+}
+
+/// The same settings, with any configuration of TLS.
+pub(crate) fn accepting(crypto: QuicServerConfig) -> ServerConfig {
     let mut config = ServerConfig::with_crypto(Arc::new(crypto));
     let mut transport = common(SERVER_IDLE);
     transport.receive_window(VarInt::from_u32(CLIENT_WINDOW_BYTES));
@@ -118,7 +123,7 @@ pub(crate) fn server_config(
     config.max_incoming(INCOMING_MAX);
     config.incoming_buffer_size(INCOMING_BYTES_MAX);
     config.incoming_buffer_size_total(INCOMING_TOTAL_BYTES_MAX);
-    Ok(config)
+    config
 }
 
 fn common(idle: Duration) -> TransportConfig {

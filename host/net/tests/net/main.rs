@@ -5,6 +5,7 @@ mod access;
 mod bulk;
 mod clients;
 mod credentials;
+mod discovery;
 mod enrolment;
 mod harness;
 mod hostile;
