@@ -61,6 +61,7 @@ pub(crate) mod incoming;
 pub(crate) mod last_backup;
 pub(crate) mod last_calls;
 pub(crate) mod last_voters;
+pub(crate) mod leftovers;
 pub(crate) mod private_folder;
 pub(crate) mod read_lease;
 pub(crate) mod repairs;

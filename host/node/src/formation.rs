@@ -6,4 +6,5 @@ pub use crate::data_dir::create::{
     is_vacant, temporary_dir,
 };
 pub use crate::data_dir::fence::is_new_founder;
-pub use crate::data_dir::folder::{FormError, Resident, has_tables, holds_node, resident};
+pub use crate::data_dir::folder::{FormError, Resident, has_tables, holds_node, incarnation, resident};
+pub use crate::data_dir::leftovers::{Leftovers, clear, give_up, leftovers};

@@ -451,6 +451,8 @@ pub struct NodeReport {
     /// How long the node has been behind the other nodes, in milliseconds. `None` if it has not
     /// caught up since it started.
     pub behind_ms: Option<u64>,
+    /// The term of the last entry of the node's log.
+    pub log_last_term: u64,
     /// Whether the node has a vote.
     pub is_voter: bool,
     /// Number of voters.

@@ -5,6 +5,7 @@
 //! | module | job |
 //! | --- | --- |
 //! | `engine` | lists the subcommands of `engine` |
+//! | `kubernetes` | the two Jobs of the Helm chart |
 //! | `engine_authoring` | for authors: `engine new`, `add`, `build`, `test` and `dev` |
 //! | `demo` | a cluster in this process, with a shell |
 //! | `shell` | runs commands from a terminal or a script |
@@ -12,7 +13,9 @@
 //! | `data`, `scan`, `watch`, `table`, `timer`, `trigger`, `import`, `export`, `bench` | work with data |
 //! | `status`, `top`, `debug`, `limits`, `time`, `leader`, `member`, `client`, `audit` | manage a cluster |
 //! | `join`, `cluster`, `recover`, `config`, `redis` | set up nodes |
-//! | `start`, `token` | commands of which those above use parts |
+//! | `start` | runs a node |
+//! | `discovery` | how nodes with a shared secret find their cluster, and replace their old members |
+//! | `token` | join tokens, also for the modules above |
 //! | `backup` | backups and archives, also those of `start` |
 //! | `explain`, `manual`, `precompile` | need no cluster |
 //! | `ask`, `show` | requests that print nothing; text and JSON that ask nothing |
@@ -29,6 +32,7 @@ pub(crate) mod data;
 pub(crate) mod debug;
 mod decide;
 pub(crate) mod demo;
+mod discovery;
 pub(crate) mod engine;
 pub(crate) mod engine_authoring;
 mod engine_operating;
@@ -36,6 +40,7 @@ pub(crate) mod explain;
 pub(crate) mod export;
 pub(crate) mod import;
 pub(crate) mod join;
+pub(crate) mod kubernetes;
 pub(crate) mod leader;
 pub(crate) mod limits;
 pub(crate) mod manual;

@@ -2,7 +2,7 @@
 //! compares the data directories of the remaining nodes, and `apply` creates a smaller cluster from
 //! them. The nodes must not be running.
 
-use crate::error::node::not_started;
+use crate::error::node::not_recovered;
 use crate::error::{CliError, Code};
 use crate::hint::hint;
 use crate::input::confirm;
@@ -10,7 +10,7 @@ use crate::input::global::Global;
 use crate::node::owner::KeepOwner;
 use crate::output::{Output, table};
 use clap::{Args, Subcommand};
-use outboard_node::{RecoverError, RecoveryPlan, StartError, Survivor};
+use outboard_node::{RecoveryPlan, Survivor};
 use serde_json::{Value, json};
 use std::io::{self, IsTerminal};
 use std::path::PathBuf;
@@ -51,7 +51,7 @@ pub(crate) fn run(_global: &Global, command: RecoverCommand, out: &mut Output) -
     let _owners: Vec<KeepOwner> = dirs.iter().map(|dir| KeepOwner::of(dir)).collect();
     match command {
         RecoverCommand::Plan(args) => {
-            let plan = RecoveryPlan::of(&args.dirs).map_err(no_plan)?;
+            let plan = RecoveryPlan::of(&args.dirs).map_err(not_recovered)?;
             show(&plan, false, out)?;
             hint!("to continue without {}, run:", missing_voters(&plan));
             let dirs: Vec<_> = args.dirs.iter().map(|dir| dir.to_string_lossy()).collect();
@@ -63,7 +63,7 @@ pub(crate) fn run(_global: &Global, command: RecoverCommand, out: &mut Output) -
 }
 
 fn apply(args: &ApplyArgs, out: &mut Output) -> Result<(), CliError> {
-    let plan = RecoveryPlan::of(&args.dirs).map_err(no_plan)?;
+    let plan = RecoveryPlan::of(&args.dirs).map_err(not_recovered)?;
     if args.dry_run {
         return show(&plan, false, out);
     }
@@ -75,7 +75,7 @@ fn apply(args: &ApplyArgs, out: &mut Output) -> Result<(), CliError> {
         return Err(CliError::new(Code::NotConfirmed, "not confirmed; nothing was changed")
             .help("check outboard recover plan, then use --yes"));
     }
-    plan.apply().map_err(no_plan)?;
+    plan.apply().map_err(not_recovered)?;
     show(&plan, true, out)?;
     hint!("next, start each node on its machine:");
     plan.survivors.iter().for_each(|survivor| hint!("  outboard start --data-dir {}", survivor.dir.display()));
@@ -149,42 +149,21 @@ fn document(plan: &RecoveryPlan, applied: bool) -> Value {
     })
 }
 
-/// Converts the error of a recovery.
-fn no_plan(error: RecoverError) -> CliError {
-    let message = error.to_string();
-    match error {
-        RecoverError::Folder { dir, source } => {
-            let told = source.to_string();
-            // Most of these messages already contain the path of the directory.
-            let message = if told.contains(&*dir.display().to_string()) { told } else { message };
-            let is_none = matches!(source, StartError::NotANode { .. });
-            CliError { message, ..not_started(source) }
-                .help_if(is_none, "use the data directories of the remaining nodes")
-        }
-        RecoverError::Mixed(_) => {
-            CliError::new(Code::Usage, message).help("use each directory once, and only those of one cluster")
-        }
-        RecoverError::NotNeeded(_) => CliError::new(Code::QuorumAvailable, message).help(
-            "start each node: outboard start --data-dir DIR; if their addresses have changed, add --listen and \
-             --advertise with the new one, and --join with the new address of one of them",
-        ),
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
+    use outboard_node::{RecoverError, StartError};
     use std::path::Path;
 
     #[test]
     fn an_unusable_directory_is_named_once_in_the_error() {
         let dir = Path::new("/data/n1").to_owned();
         let missing = StartError::NotANode { dir: dir.clone(), what: "node.toml is missing".into() };
-        let error = no_plan(RecoverError::Folder { dir: dir.clone(), source: missing });
+        let error = not_recovered(RecoverError::Folder { dir: dir.clone(), source: missing });
         assert_eq!(error.message, "/data/n1 does not contain a node: node.toml is missing");
         assert!(error.help.is_some_and(|help| help.contains("the remaining nodes")));
         let damaged = StartError::Corrupt("log/3 at 77".into());
-        let error = no_plan(RecoverError::Folder { dir, source: damaged });
+        let error = not_recovered(RecoverError::Folder { dir, source: damaged });
         assert_eq!((error.message.as_str(), error.code.exit()), ("/data/n1: log/3 at 77", 8));
     }
 }

@@ -181,6 +181,12 @@ codes! {
     StoreFailed = "OB5003", "the object store has failed",
         "The store cannot be reached, or has kept failing a request. This says nothing about the backups in it. Check \
          the network, AWS_ENDPOINT_URL and the health of the store, and run the command again.";
+    VolumesLost = "OB5004", "the cluster has lost its majority, or all of its data",
+        "Too many nodes have started with an empty data directory, so they cannot replace their old members. They \
+         wait, and nothing was deleted. First try to bring the volumes back. Otherwise, name the loss in the value of \
+         the Helm chart that the message shows: `recover` continues with the data of the most up-to-date survivor, and \
+         `replaceCluster` creates a new cluster, which `restore.from` fills from an archive or a backup. Without the \
+         chart, run `outboard recover` on a survivor, or start one node with --restore-from and without --peers.";
     Refused = "OB6001", "the credentials were rejected",
         "The node and this client do not trust each other: they belong to different clusters, or a certificate has \
          expired or was issued for another purpose. The message says which side rejected the other. Use a context of \

@@ -4,7 +4,7 @@
 use crate::did_you_mean;
 use crate::error::{CliError, Code};
 use outboard_node::formation::FormError;
-use outboard_node::{Halt, HaltKind, StartError};
+use outboard_node::{Halt, HaltKind, RecoverError, StartError};
 
 /// Maximum length of a short node name such as `n1`, in bytes. All short names are similar, so none
 /// is suggested for another.
@@ -81,6 +81,28 @@ pub(crate) fn halted(halt: Halt) -> CliError {
         HaltKind::TooLittleMemory => CliError::new(Code::Usage, message).help(MORE_MEMORY),
         HaltKind::Full => CliError::new(Code::DiskFull, message).help(FREE_SPACE_HELP),
         HaltKind::Disk | HaltKind::Machine => CliError::new(Code::Halted, message).help("outboard explain OB1009"),
+    }
+}
+
+/// Converts the error of a recovery.
+pub(crate) fn not_recovered(error: RecoverError) -> CliError {
+    let message = error.to_string();
+    match error {
+        RecoverError::Folder { dir, source } => {
+            let told = source.to_string();
+            // Most of these messages already contain the path of the directory.
+            let message = if told.contains(&*dir.display().to_string()) { told } else { message };
+            let is_none = matches!(source, StartError::NotANode { .. });
+            CliError { message, ..not_started(source) }
+                .help_if(is_none, "use the data directories of the remaining nodes")
+        }
+        RecoverError::Mixed(_) => {
+            CliError::new(Code::Usage, message).help("use each directory once, and only those of one cluster")
+        }
+        RecoverError::NotNeeded(_) => CliError::new(Code::QuorumAvailable, message).help(
+            "start each node: outboard start --data-dir DIR; if their addresses have changed, add --listen and \
+             --advertise with the new one, and --join with the new address of one of them",
+        ),
     }
 }
 

@@ -6,6 +6,8 @@ use outboard_identity::join::check_address;
 
 /// Default port of a node.
 pub(crate) const PORT: u16 = 4410;
+/// Default discovery port of a node.
+pub(crate) const DISCOVERY_PORT: u16 = 4409;
 /// The port of the status page.
 pub(crate) const HTTP_PORT: u16 = 9410;
 
@@ -32,6 +34,14 @@ pub(crate) fn node(text: &str) -> Result<String, String> {
 /// Parses an item of a list of nodes. It can be empty, as after a last comma.
 pub(crate) fn node_or_empty(text: &str) -> Result<String, String> {
     if text.trim().is_empty() { Ok(String::new()) } else { node(text) }
+}
+
+/// Parses a list of discovery ports, each `HOST:PORT` or `HOST`, with commas between them.
+pub(crate) fn discovery_ports(text: &str) -> Result<Vec<String>, String> {
+    let hosts = text.split(',').map(str::trim).filter(|host| !host.is_empty());
+    let addresses: Vec<String> = hosts.map(|host| with_default_port(host, DISCOVERY_PORT)).collect();
+    addresses.iter().try_for_each(|address| check_address(address))?;
+    if addresses.is_empty() { Err("expected hosts with commas between them".to_owned()) } else { Ok(addresses) }
 }
 
 /// Parses the address of a status page, also as a browser shows it, and returns `HOST:PORT`.

@@ -9,6 +9,7 @@ use std::io::{self, Read, Write};
 use std::path::{Component, Path, PathBuf};
 
 use crate::error::{CliError, Code, unreadable, unwritable};
+use outboard_identity::ClusterId;
 use outboard_interchange::text;
 use outboard_node::formation::Resident;
 
@@ -41,6 +42,11 @@ impl ClusterFile {
             Err(error) => return Err(unreadable(path, &error)),
         };
         Ok(ClusterFile { path: path.to_owned(), data_dir: data_dir.to_owned(), content })
+    }
+
+    /// The cluster that the file names.
+    pub(crate) fn cluster(&self) -> Option<ClusterId> {
+        if let Content::Node(node) = &self.content { Some(node.cluster) } else { None }
     }
 
     /// Fails unless this machine may found a cluster.
@@ -145,7 +151,6 @@ fn resolved(path: &Path) -> PathBuf {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use outboard_identity::ClusterId;
     use outboard_test_support::{read, temp_dir, write_file};
 
     const LINE: &str = "c-00000000000000000000000007 oslo\n";

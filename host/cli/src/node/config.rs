@@ -31,7 +31,7 @@ pub(crate) struct Key {
 }
 
 /// All settings.
-pub(crate) const KEYS: [Key; 52] = [
+pub(crate) const KEYS: [Key; 58] = [
     Key { name: "data-dir", environment: "OUTBOARD_DATA_DIR", default: "" },
     Key { name: "cluster-file", environment: "OUTBOARD_CLUSTER_FILE", default: "" },
     Key { name: "engine", environment: "OUTBOARD_ENGINE", default: DEFAULT_ENGINE },
@@ -40,6 +40,15 @@ pub(crate) const KEYS: [Key; 52] = [
     Key { name: "name", environment: "OUTBOARD_NAME", default: "" },
     Key { name: "join", environment: "OUTBOARD_JOIN", default: "" },
     Key { name: "token-file", environment: "OUTBOARD_TOKEN_FILE", default: "" },
+    Key { name: "peers", environment: "OUTBOARD_PEERS", default: "" },
+    Key { name: "join-secret", environment: "OUTBOARD_JOIN_SECRET_FILE", default: "" },
+    Key { name: "admin-secret", environment: "OUTBOARD_ADMIN_SECRET_FILE", default: "" },
+    Key {
+        name: "discovery-listen",
+        environment: "OUTBOARD_DISCOVERY_LISTEN",
+        default: "port 4409 at the IP address of listen",
+    },
+    Key { name: "cluster-id", environment: "OUTBOARD_CLUSTER_ID", default: "" },
     Key { name: "durability", environment: "OUTBOARD_DURABILITY", default: "sync" },
     Key { name: "election-timeout", environment: "OUTBOARD_ELECTION_TIMEOUT", default: "600ms" },
     Key { name: "read-lease", environment: "OUTBOARD_READ_LEASE", default: "false" },
@@ -79,6 +88,7 @@ pub(crate) const KEYS: [Key; 52] = [
     Key { name: "redis-cluster", environment: "OUTBOARD_REDIS_CLUSTER", default: "false" },
     Key { name: "redis-master-names", environment: "OUTBOARD_REDIS_MASTER_NAMES", default: "mymaster,outboard" },
     Key { name: "redis-users", environment: "OUTBOARD_REDIS_USERS_FILE", default: "" },
+    Key { name: "redis-password-file", environment: "OUTBOARD_REDIS_PASSWORD_FILE", default: "" },
     Key { name: "redis-require-login", environment: "OUTBOARD_REDIS_REQUIRE_LOGIN", default: "false" },
     Key { name: "redis-cert", environment: "OUTBOARD_REDIS_CERT_FILE", default: "" },
     Key { name: "redis-key", environment: "OUTBOARD_REDIS_KEY_FILE", default: "" },

@@ -39,7 +39,7 @@ impl NewNode<'_> {
     /// Creates the data directory: joins the cluster of `seed` if there is one, and creates a new
     /// cluster otherwise.
     pub(crate) async fn make(
-        self,
+        &self,
         seed: Option<&str>,
         token: Option<Token>,
         timeout: Duration,
@@ -124,7 +124,7 @@ impl NewNode<'_> {
 
     /// Returns the address at which others reach this node: the one that was given, or the address
     /// that the node listens on, or the local address of the route to `towards`.
-    fn advertised(&self, towards: SocketAddr) -> String {
+    pub(crate) fn advertised(&self, towards: SocketAddr) -> String {
         if let Some(address) = &self.advertise {
             return with_port(address);
         }

@@ -97,7 +97,7 @@ impl Listener {
             authorities: args.redis_ca_cert.clone().filter(|_| auth_clients != AuthClients::No),
             are_clients_optional: auth_clients == AuthClients::Optional,
         });
-        let files = CredentialFiles::new(tls, args.redis_users.clone());
+        let files = CredentialFiles::new(tls, args.redis_users.clone(), args.redis_password_file.clone());
         let usual = files.read_into(usual_options(memory))?;
         let master_names = args.redis_master_names.clone().map_or_else(|| usual.master_names.clone(), |names| names.0);
         let options = Options {

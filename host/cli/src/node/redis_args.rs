@@ -67,6 +67,10 @@ pub(crate) struct RedisArgs {
     /// File with the users of the Redis listener; outboard redis user NAME prints a line for it
     #[arg(long, env = "OUTBOARD_REDIS_USERS_FILE", value_name = "FILE")]
     pub(crate) redis_users: Option<PathBuf>,
+    /// File with the password of the Redis user default, like requirepass; the node reloads it when
+    /// it changes
+    #[arg(long, env = "OUTBOARD_REDIS_PASSWORD_FILE", value_name = "FILE")]
+    pub(crate) redis_password_file: Option<PathBuf>,
     /// Admit only Redis clients with a password, even without --redis-users; outboard redis acl
     /// creates their users
     #[arg(long, env = "OUTBOARD_REDIS_REQUIRE_LOGIN")]
@@ -136,6 +140,7 @@ impl RedisArgs {
             redis_cluster: file.is_on("redis-cluster")? || self.redis_cluster,
             redis_master_names: file.or(self.redis_master_names, "redis-master-names", master_names)?,
             redis_users: self.redis_users.or_else(|| file.path_of("redis-users")),
+            redis_password_file: self.redis_password_file.or_else(|| file.path_of("redis-password-file")),
             redis_require_login: file.is_on("redis-require-login")? || self.redis_require_login,
             redis_cert: self.redis_cert.or_else(|| file.path_of("redis-cert")),
             redis_key: self.redis_key.or_else(|| file.path_of("redis-key")),
@@ -188,7 +193,7 @@ impl RedisArgs {
         let of_port = self.redis_cert.is_some() || self.redis_key.is_some() || self.redis_advertise.is_some();
         let of_port = of_port || self.redis_cluster || self.redis_sentinel_refer || self.redis_sentinel_replicas;
         let of_port = of_port || self.redis_sentinel.is_some() || self.redis_forwarded.is_some();
-        let of_any = self.redis_users.is_some() || self.redis_require_login;
+        let of_any = self.redis_users.is_some() || self.redis_password_file.is_some() || self.redis_require_login;
         let of_any = of_any || self.redis_master_names.is_some() || self.redis_threads.is_some();
         let of_any = of_any || self.redis_maxmemory.is_some() || self.redis_min_replicas_to_write.is_some();
         let of_any = of_any || self.redis_timeout.is_some() || self.redis_maxclients.is_some();

@@ -21,6 +21,9 @@ use tokio::signal::unix::{Signal, SignalKind};
 /// Interval at which the node looks whether the files have changed.
 const CHECK_EVERY: Duration = Duration::from_secs(1);
 
+/// Maximum length of a password, in bytes.
+pub(crate) const PASSWORD_BYTES_MAX: usize = 4_096;
+
 /// The files for TLS.
 #[derive(Clone)]
 pub(crate) struct TlsFiles {
@@ -37,6 +40,9 @@ pub(crate) struct TlsFiles {
 pub(crate) struct CredentialFiles {
     tls: Option<TlsFiles>,
     users: Option<PathBuf>,
+    password: Option<PathBuf>,
+    /// For the hash of that password. With another salt, it would count as another password.
+    salt: [u8; 16],
     watched_tls: WatchedFiles,
     watched_users: WatchedFiles,
     /// The content of the users file that is in use.
@@ -48,11 +54,12 @@ pub(crate) struct CredentialFiles {
 
 impl CredentialFiles {
     /// Begins to watch the files, which have yet to be read.
-    pub(crate) fn new(tls: Option<TlsFiles>, users: Option<PathBuf>) -> CredentialFiles {
+    pub(crate) fn new(tls: Option<TlsFiles>, users: Option<PathBuf>, password: Option<PathBuf>) -> CredentialFiles {
         let of_tls = tls.iter().flat_map(|it| [&it.certificate, &it.key].into_iter().chain(&it.authorities));
         let watched_tls = WatchedFiles::new(of_tls.cloned().collect());
-        let watched_users = WatchedFiles::new(Vec::from_iter(users.clone()));
-        CredentialFiles { tls, users, watched_tls, watched_users, ..CredentialFiles::default() }
+        let watched_users = WatchedFiles::new(users.iter().chain(&password).cloned().collect());
+        let salt = outboard_identity::crypto::random_bytes();
+        CredentialFiles { tls, users, password, salt, watched_tls, watched_users, ..CredentialFiles::default() }
     }
 
     /// Reads the files, and returns the options with their content.
@@ -71,7 +78,7 @@ impl CredentialFiles {
                 Err(RecvTimeoutError::Timeout) => false,
                 Err(RecvTimeoutError::Disconnected) => return,
             };
-            if is_asked && self.tls.is_none() && self.users.is_none() {
+            if is_asked && self.tls.is_none() && self.users.is_none() && self.password.is_none() {
                 tracing::info!("SIGHUP reloads nothing: this node has no certificate or users for Redis clients");
             }
             if self.watched_tls.are_due(is_asked) {
@@ -116,9 +123,10 @@ impl CredentialFiles {
     /// Unless the reading `is_asked` for, a file that seems half written is left alone: a user whose line
     /// ends too early has more rights.
     fn read_users(&self, is_asked: bool, take: impl FnOnce(Users)) -> Result<(), CliError> {
-        let Some(path) = &self.users else { return Ok(()) };
+        let Some(path) = self.users.as_ref().or(self.password.as_ref()) else { return Ok(()) };
         let invalid = |why: &dyn Display| CliError::new(Code::Credentials, format!("{}: {why}", path.display()));
-        let text = text::read_file(path).map_err(|error| unreadable(path, &error))?;
+        let text = self.users.as_deref().map(read_text).transpose()?.unwrap_or_default();
+        let default = self.password.as_deref().map(|path| default_user(path, &self.salt)).transpose()?;
         let mut in_use = self.users_text.lock().unwrap_or_else(PoisonError::into_inner);
         if !is_asked && self.watched_users.have_changed_meanwhile() {
             return Ok(());
@@ -126,10 +134,27 @@ impl CredentialFiles {
         if !is_asked && is_cut_off(&text, &in_use) {
             return Err(invalid(&"the last line seems cut off; if it is complete, end it with a line break"));
         }
-        take(Users::parse(&text).map_err(|error| invalid(&error).help("outboard redis user NAME"))?);
+        let all = format!("{text}\n{}", default.unwrap_or_default());
+        take(Users::parse(&all).map_err(|error| invalid(&error).help("outboard redis user NAME"))?);
         *in_use = text;
         Ok(())
     }
+}
+
+fn read_text(path: &Path) -> Result<String, CliError> {
+    text::read_file(path).map_err(|error| unreadable(path, &error))
+}
+
+/// Returns the line of a users file for the user `default` with the password in this file.
+fn default_user(path: &Path, salt: &[u8]) -> Result<String, CliError> {
+    let invalid = |why: &dyn Display| CliError::new(Code::Credentials, format!("{}: {why}", path.display()));
+    let text = read_text(path)?;
+    let password = text.trim_end_matches(['\r', '\n']);
+    if password.trim().is_empty() || password.contains(['\r', '\n']) || password.len() > PASSWORD_BYTES_MAX {
+        let expected = format!("expected one line with a password of 1 to {PASSWORD_BYTES_MAX} bytes");
+        return Err(invalid(&expected).help("outboard redis acl genpass"));
+    }
+    outboard_redis::user_line("default", password.as_bytes(), salt).map_err(|error| invalid(&error))
 }
 
 /// Returns whether a text ends, without a line break, in the middle of a line of an earlier text.

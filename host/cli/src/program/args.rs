@@ -2,8 +2,9 @@
 //! `input/global.rs`.
 
 use crate::commands::{
-    audit, backup, bench, client, cluster, config, data, debug, demo, engine, explain, export, import, join, leader,
-    limits, manual, member, recover, redis, scan, shell, start, table, time, timer, token, top, trigger, watch,
+    audit, backup, bench, client, cluster, config, data, debug, demo, engine, explain, export, import, join,
+    kubernetes, leader, limits, manual, member, recover, redis, scan, shell, start, table, time, timer, token, top,
+    trigger, watch,
 };
 use crate::input::global::Global;
 use crate::input::home;
@@ -108,6 +109,9 @@ pub(crate) enum Command {
     /// Rebuild the cluster after a majority is permanently lost
     #[command(subcommand)]
     Recover(recover::RecoverCommand),
+    /// Run a Job of the Helm chart: apply, shrink
+    #[command(subcommand)]
+    Kubernetes(kubernetes::KubernetesCommand),
     /// Collect information for a bug report
     #[command(subcommand)]
     Debug(debug::DebugCommand),

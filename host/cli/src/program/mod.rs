@@ -136,6 +136,7 @@ async fn dispatch(global: &Global, command: Command, out: &mut Output) -> Result
         Command::Config(command) => commands::config::run(command, &args::command(), out),
         Command::Redis(command) => commands::redis::run(global, command, out).await,
         Command::Recover(command) => commands::recover::run(global, command, out),
+        Command::Kubernetes(command) => commands::kubernetes::run(global, command, out).await,
         Command::Explain(args) => commands::explain::run(&args, out),
         Command::Completions(args) => commands::manual::completions(&args, Cli::command(), out),
         Command::Man(args) => commands::manual::man(&args, Cli::command(), out),

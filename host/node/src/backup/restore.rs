@@ -14,7 +14,7 @@ use super::archive::{Archive, ArchiveError};
 use super::{BackupError, BackupReader, BackupSummary};
 use crate::data_dir::create::{DISKS, FirstNodeSetup, NodeSpec};
 use crate::data_dir::fence::FOUNDED;
-use crate::data_dir::folder::{AUTHORITY, FormError, IDENTITY, holds_node};
+use crate::data_dir::folder::{AUTHORITY, FormError, IDENTITY, RESTORING, holds_node};
 use crate::data_dir::private_folder::LOST_AND_FOUND;
 use crate::error::StartError;
 use crate::files::remove_leftover;
@@ -31,14 +31,12 @@ use std::io::{self, Read};
 use std::path::{Path, PathBuf};
 use std::sync::atomic::AtomicBool;
 
-/// Present and locked while a restore is in progress. After a crash it is present and not locked.
-const MARKER: &str = "restoring";
 const TABLES: &str = "tables";
 const LOG: &str = "log";
 const ENGINES: &str = "engines";
 /// The tables on which the log of an archive is replayed.
 const REPLAY: &str = "replay";
-/// Everything that a restore writes, except [`MARKER`].
+/// Everything that a restore writes, except [`RESTORING`].
 const PARTS: [&str; 10] =
     [TABLES, LOG, ENGINES, REPLAY, IDENTITY, AUTHORITY, FOUNDED, "admin.toml", "admin.toml.new", "node.toml.new"];
 /// The term of the last entry before the log begins. The first election begins the next term.
@@ -50,7 +48,7 @@ const TIME_MS_MAX: u64 = 32_503_680_000_000;
 
 /// Whether a directory has what a restore has left, or is still writing.
 pub fn has_begun_restore(dir: &Path) -> bool {
-    dir.join(MARKER).exists()
+    dir.join(RESTORING).exists()
 }
 
 /// Why a backup could not be restored. Nothing is left of the attempt.
@@ -81,7 +79,7 @@ pub struct Restore {
     existed: bool,
     /// `None` once the node is complete.
     setup: Option<FirstNodeSetup>,
-    /// Holds the lock of [`MARKER`].
+    /// Holds the lock of [`RESTORING`].
     _marker: File,
 }
 
@@ -90,7 +88,7 @@ impl Restore {
     /// the administrator.
     pub fn begin(dir: &Path, node: &NodeSpec) -> Result<Restore, FormError> {
         let existed = dir.exists();
-        let marker = dir.join(MARKER);
+        let marker = dir.join(RESTORING);
         let lock = |file: &File| file.try_lock().map_err(|_| FormError::NotEmpty(dir.to_owned()));
         if !holds_node(dir)
             && let Ok(left) = File::open(&marker)
@@ -199,7 +197,7 @@ impl Restore {
             return Err(error);
         }
         // The file has no meaning beside node.toml.
-        remove_leftover(&self.dir.join(MARKER));
+        remove_leftover(&self.dir.join(RESTORING));
         Ok(())
     }
 }
@@ -260,7 +258,7 @@ fn delete(dir: &Path, existed: bool) {
 }
 
 fn delete_parts(dir: &Path) -> io::Result<()> {
-    for name in PARTS.into_iter().chain([MARKER]) {
+    for name in PARTS.into_iter().chain([RESTORING]) {
         let path = dir.join(name);
         match if DISKS.contains(&name) { empty_disk(&path) } else { delete_entry(&path) } {
             Err(error) if error.kind() != io::ErrorKind::NotFound => return Err(error),

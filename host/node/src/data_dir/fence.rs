@@ -15,7 +15,7 @@ use std::path::Path;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 pub(crate) const FOUNDED: &str = "founded";
-const FENCED: &str = "fenced";
+pub(super) const FENCED: &str = "fenced";
 /// How long a cluster is new after its first start.
 const NEW_FOR: Duration = Duration::from_secs(600);
 

@@ -19,7 +19,9 @@ const FORMAT_BEFORE: u32 = 1;
 /// number keeps out the releases that would misread its log or its tables.
 const FORMAT_MIGRATED: u32 = 3;
 pub(super) const NODE_FILE: &str = "node.toml";
-const REMOVED_FILE: &str = "removed";
+pub(super) const REMOVED_FILE: &str = "removed";
+/// Present and locked while a restore is in progress. After a crash it is present and not locked.
+pub(crate) const RESTORING: &str = "restoring";
 /// The directory with the node's certificate and key.
 pub(crate) const IDENTITY: &str = "identity";
 /// The directory with the certificate authority.
@@ -68,6 +70,11 @@ pub struct Resident {
 /// Returns the node in this directory.
 pub fn resident(dir: &Path) -> Result<Resident, StartError> {
     DataFolder::open(dir).map(|folder| Resident { cluster: folder.cluster, name: folder.own.name })
+}
+
+/// Returns how often the cluster of the node in this directory was recovered.
+pub fn incarnation(dir: &Path) -> Result<u64, StartError> {
+    DataFolder::open(dir).map(|folder| folder.incarnation)
 }
 
 /// Whether the directory contains tables. A node creates them when it first starts.

@@ -169,6 +169,7 @@ impl Status<'_> {
             clock_ahead_ms: node.clock.wall_ahead_ms(node.now),
             log_time: node.clock.compare(node.now),
             behind_ms: observations.behind_ms(node.now),
+            log_last_term: node.raft.last().term.0,
             is_voter: membership.voters.contains(&node.raft.id()),
             voters: membership.voters.len(),
             learners: membership.learners.len(),

@@ -13,7 +13,7 @@
 
 {{- /* The fields that both Jobs share. */}}
 {{- define "outboard.jobSpec" -}}
-ttlSecondsAfterFinished: 600
+ttlSecondsAfterFinished: 300
 backoffLimit: 3
 podFailurePolicy:
   rules:

@@ -5,7 +5,7 @@ apiVersion: batch/v1
 kind: Job
 {{ include "outboard.jobMetadata" $hooks }}
 spec:
-  activeDeadlineSeconds: 3600
+  activeDeadlineSeconds: 600
   {{- include "outboard.jobSpec" . | nindent 2 }}
   template:
     metadata: {{- include "outboard.jobPodMetadata" . | nindent 6 }}

@@ -7,7 +7,7 @@
 //! | `checks` | whether the trial and the check of all records permit a switch |
 //! | `tables`, `commands`, `modules`, `route`, `versions` | how two engines differ |
 //! | `repairs`, `limits`, `time`, `triggers`, `archives` | the findings of `status` beyond the state of the nodes |
-//! | `messages` | which messages of the engine are new |
+//! | `messages`, `silence` | which messages of the engine are new, and whether a member is dead |
 //! | `cluster`, `names` | facts in the status of the nodes, and the names of tables |
 
 pub(crate) mod archives;
@@ -23,6 +23,7 @@ pub(crate) mod plan;
 pub(crate) mod repairs;
 pub(crate) mod rollback;
 pub(crate) mod route;
+pub(crate) mod silence;
 pub(crate) mod tables;
 pub(crate) mod time;
 pub(crate) mod triggers;

@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use super::add::{check_free, create_node};
 use super::change::{ChangeFlags, POLL_INTERVAL, change_error, find, request, wait_until};
+use crate::commands::decide::silence::Silence;
 use crate::commands::token;
 use crate::error::{CliError, Code, unwritable};
 use crate::input::global::Global;
@@ -20,12 +21,6 @@ use outboard_wire::access::{MemberChange, MemberInfo, MemberState, NodeRole, Tok
 use serde_json::json;
 use tokio::time::{Instant, sleep};
 
-/// Time in which the leader notices that a node has just died. With a long election timeout, it
-/// does so when the connection times out.
-const SILENCE_TIMEOUT: Duration = Duration::from_secs(4);
-/// A node is dead after it has been unreachable for this long. A stall makes a running node
-/// unreachable for a moment, and so does a new leader.
-const SILENCE_MIN: Duration = Duration::from_secs(3);
 const TOKEN_TTL: Duration = Duration::from_secs(3_600);
 
 /// Flags of `member replace`.
@@ -114,37 +109,5 @@ async fn find_dead(client: &Client, args: &ReplaceArgs) -> Result<(MemberInfo, V
             return Err(CliError::new(Code::Conflict, format!("{name} is running; nothing was changed")).help(help));
         }
         sleep(POLL_INTERVAL).await;
-    }
-}
-
-/// Since when a node has been unreachable without a break. Times count from the first question.
-#[derive(Default)]
-struct Silence(Option<Duration>);
-
-impl Silence {
-    /// Returns whether the node is dead, or `None` if that is still open.
-    fn judge(&mut self, is_reachable: bool, now: Duration) -> Option<bool> {
-        if is_reachable {
-            self.0 = None;
-            return (now >= SILENCE_TIMEOUT).then_some(false);
-        }
-        (now >= *self.0.get_or_insert(now) + SILENCE_MIN).then_some(true)
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn only_a_lasting_silence_is_a_death() {
-        // One sign per second: `+` is reachable.
-        for (signs, is_dead) in
-            [("+++++", false), ("--+++", false), ("-+---+", false), ("----", true), ("++----", true)]
-        {
-            let mut silence = Silence::default();
-            let judge = |(second, sign)| silence.judge(sign == '+', Duration::from_secs(second));
-            assert_eq!((0..).zip(signs.chars()).find_map(judge), Some(is_dead), "{signs}");
-        }
     }
 }

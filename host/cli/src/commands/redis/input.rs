@@ -2,11 +2,9 @@
 //! the process list. No error repeats a word that may be a password.
 
 use crate::error::{CliError, Code};
+use crate::node::reload::PASSWORD_BYTES_MAX;
 use outboard_interchange::text;
 use std::io::{IsTerminal, Read};
-
-/// Maximum length of a password, in bytes.
-const PASSWORD_BYTES_MAX: usize = 4_096;
 
 /// A user of a Redis server.
 #[derive(Eq, PartialEq)]

@@ -1,0 +1,33 @@
+//! Nodes that look after themselves. They share a secret, and talk over their discovery ports.
+//!
+//! ```text
+//! empty node ──Greet──▶ all peers   who belongs to a cluster, and does it have a leader?
+//! empty node ──Admit──▶ a voter     removes the dead member of that name, and returns a token
+//! empty node ──token──▶ that voter  an ordinary join
+//! ```
+//!
+//! A node with `--peers` never decides to create a cluster or to give up data that the cluster may
+//! need, because it cannot tell a first start from the loss of all volumes. Those are orders, which
+//! take a second secret. `outboard kubernetes apply` gives them.
+//!
+//! | module | job |
+//! | --- | --- |
+//! | `waiting` | a node without data waits until it can join, or is told to create the cluster |
+//! | `port` | answers requests, on a thread of its own |
+//! | `sponsor` | lets a node in |
+//! | `survey` | what the greetings of all nodes say about their cluster |
+//! | `messages` | the requests and replies |
+//! | `args` | the flags, and the files of the secrets |
+//!
+//! Tests with processes are in `tests/processes/deploying`.
+
+mod args;
+pub(crate) mod messages;
+mod port;
+mod sponsor;
+pub(crate) mod survey;
+mod waiting;
+
+pub(crate) use args::{DiscoveryArgs, parse_secret, read_secret};
+pub(crate) use port::{Order, Port};
+pub(crate) use waiting::{Arrival, Waiting, must_wait};

@@ -1,0 +1,128 @@
+//! The API server, as a pod reaches it with its service account. Requests block for a few seconds at
+//! most. Objects are plain JSON, because the Job reads only a few of their fields.
+
+use std::path::Path;
+use std::sync::Arc;
+use std::time::Duration;
+
+use crate::error::{CliError, Code, unreadable};
+use serde_json::{Value, json};
+use ureq::http::{Method, Request};
+use ureq::tls::{PemItem, RootCerts, TlsConfig};
+
+const ACCOUNT: &str = "/var/run/secrets/kubernetes.io/serviceaccount";
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// A kind of object.
+#[derive(Copy, Clone)]
+pub(super) struct Kind {
+    group: &'static str,
+    plural: &'static str,
+}
+
+pub(super) const STATEFUL_SET: Kind = Kind { group: "apis/apps/v1", plural: "statefulsets" };
+pub(super) const POD: Kind = Kind { group: "api/v1", plural: "pods" };
+pub(super) const SECRET: Kind = Kind { group: "api/v1", plural: "secrets" };
+pub(super) const CONFIG_MAP: Kind = Kind { group: "api/v1", plural: "configmaps" };
+
+/// Errors have the code [`Code::Forbidden`] if the account is refused or an object is missing, and
+/// otherwise [`Code::Unavailable`].
+pub(super) struct Api {
+    agent: ureq::Agent,
+    server: String,
+    namespace: String,
+}
+
+impl Api {
+    pub(super) fn of_this_pod() -> Result<Api, CliError> {
+        let variables =
+            std::env::var("KUBERNETES_SERVICE_HOST").ok().zip(std::env::var("KUBERNETES_SERVICE_PORT").ok());
+        let (host, port) = variables.ok_or_else(|| {
+            CliError::new(Code::Usage, "this command runs only in a pod, as a Job of the Helm chart")
+                .help("helm install NAME host/cli/packaging/chart --set image=IMAGE")
+        })?;
+        let host = if host.contains(':') { format!("[{host}]") } else { host };
+        let authorities = read("ca.crt")?;
+        let roots = ureq::tls::parse_pem(authorities.as_bytes()).filter_map(|item| {
+            let Ok(PemItem::Certificate(certificate)) = item else { return None };
+            Some(certificate)
+        });
+        let tls = TlsConfig::builder()
+            .unversioned_rustls_crypto_provider(Arc::new(rustls::crypto::ring::default_provider()))
+            .root_certs(RootCerts::from(roots));
+        let config = ureq::Agent::config_builder()
+            .tls_config(tls.build())
+            .proxy(None)
+            .user_agent("outboard")
+            .http_status_as_error(false)
+            .max_redirects(0)
+            .timeout_global(Some(REQUEST_TIMEOUT));
+        let namespace = read("namespace")?.trim().to_owned();
+        Ok(Api { agent: config.build().into(), server: format!("https://{host}:{port}"), namespace })
+    }
+
+    pub(super) fn find(&self, kind: Kind, name: &str) -> Result<Option<Value>, CliError> {
+        self.send(Method::GET, kind, name, None)
+    }
+
+    pub(super) fn get(&self, kind: Kind, name: &str) -> Result<Value, CliError> {
+        self.find(kind, name)?.ok_or_else(|| missing(kind, name))
+    }
+
+    /// Sets these keys of a Secret or a ConfigMap, unless it has changed since `object` was read.
+    pub(super) fn set_data(&self, kind: Kind, object: &Value, data: &Value) -> Result<(), CliError> {
+        let name = object["metadata"]["name"].as_str().unwrap_or_default();
+        let patch = json!({ "metadata": { "resourceVersion": object["metadata"]["resourceVersion"] }, "data": data });
+        self.send(Method::PATCH, kind, name, Some(patch))?.map(drop).ok_or_else(|| missing(kind, name))
+    }
+
+    /// Deletes a pod if the disruption budget permits it, so that a drain cannot take a second pod at
+    /// the same time.
+    pub(super) fn evict_pod(&self, name: &str, uid: &str) -> Result<(), CliError> {
+        let options = json!({ "preconditions": { "uid": uid } });
+        let eviction = json!({ "apiVersion": "policy/v1", "kind": "Eviction", "metadata": { "name": name }, "deleteOptions": options });
+        self.send(Method::POST, POD, &format!("{name}/eviction"), Some(eviction)).map(drop)
+    }
+
+    pub(super) fn delete_pod(&self, name: &str, uid: &str) -> Result<(), CliError> {
+        self.send(Method::DELETE, POD, name, Some(json!({ "preconditions": { "uid": uid } }))).map(drop)
+    }
+
+    /// Returns `None` if there is no such object.
+    fn send(&self, method: Method, kind: Kind, name: &str, body: Option<Value>) -> Result<Option<Value>, CliError> {
+        let Kind { group, plural } = kind;
+        let failed = |code, why: &dyn std::fmt::Display| CliError::new(code, format!("{plural}/{name}: {why}"));
+        let unreached =
+            |error: ureq::Error| failed(Code::Unavailable, &format!("the API server does not answer: {error}"));
+        let content = if method == Method::PATCH { "application/merge-patch+json" } else { "application/json" };
+        let request = Request::builder()
+            .method(method)
+            .uri(format!("{}/{group}/namespaces/{}/{plural}/{name}", self.server, self.namespace))
+            // The kubelet replaces the token every hour.
+            .header("authorization", format!("Bearer {}", read("token")?.trim()))
+            .header("accept", "application/json")
+            .header("content-type", content)
+            .body(body.map(|body| body.to_string()).unwrap_or_default())
+            .map_err(|error| failed(Code::Usage, &error))?;
+        let mut response = self.agent.run(request).map_err(unreached)?;
+        let document = serde_json::from_slice::<Value>(&response.body_mut().read_to_vec().map_err(unreached)?).ok();
+        let status = response.status();
+        let why =
+            document.as_ref().and_then(|it| it["message"].as_str()).map_or_else(|| status.to_string(), str::to_owned);
+        match status.as_u16() {
+            200..300 if document.is_some() => Ok(document),
+            404 => Ok(None),
+            401 | 403 => Err(failed(Code::Forbidden, &why)),
+            _ => Err(failed(Code::Unavailable, &why)),
+        }
+    }
+}
+
+fn missing(kind: Kind, name: &str) -> CliError {
+    CliError::new(Code::Forbidden, format!("{}/{name} does not exist", kind.plural))
+}
+
+fn read(name: &str) -> Result<String, CliError> {
+    let path = Path::new(ACCOUNT).join(name);
+    std::fs::read_to_string(&path).map_err(|error| unreadable(&path, &error))
+}
