@@ -40,6 +40,7 @@ mod nodes;
 mod objects;
 mod operators;
 mod owners;
+mod peers;
 mod positions;
 mod readmes;
 mod recovery;

@@ -8,8 +8,8 @@
 #   docker compose -f host/cli/packaging/compose.yaml exec n1 cat /data/redis/password
 #   docker compose -f host/cli/packaging/compose.yaml exec n1 outboard status
 #
-# The service `init` creates the password and the data directories of all nodes before their first start, and does nothing later. The volume `member`
-# remembers the cluster, so that the loss of `data`, or of a directory in it, never leads to a new and empty one.
+# The service `init` creates the secrets and the data directories of all nodes before their first start, and does nothing later. A node that has lost its
+# directory replaces its old member. The volume `member` remembers the cluster, so that the loss of `data` never leads to a new and empty one.
 
 name: outboard
 
@@ -46,6 +46,8 @@ x-node: &node
 
 x-environment: &environment
   OUTBOARD_LISTEN: 0.0.0.0:4410
+  OUTBOARD_PEERS: n1,n2,n3
+  OUTBOARD_JOIN_SECRET_FILE: /data/join-secret
   OUTBOARD_CONTEXT: /data/cluster/admin.toml
   OUTBOARD_REDIS: 0.0.0.0:6379
   OUTBOARD_REDIS_SENTINEL: 0.0.0.0:26379
@@ -72,6 +74,10 @@ services:
           outboard cluster init --nodes n1=n1:4410,n2=n2:4410,n3=n3:4410 --out cluster.new
           mv cluster.new cluster
         fi
+        if [ ! -e join-secret ]; then
+          od -An -N24 -tx1 /dev/urandom | tr -d ' \n' > join-secret.new
+          mv join-secret.new join-secret
+        fi
         if [ ! -e redis ]; then
           mkdir redis.new
           od -An -N24 -tx1 /dev/urandom | tr -d ' \n' > redis.new/password
@@ -82,6 +88,8 @@ services:
     <<: *node
     environment:
       <<: *environment
+      OUTBOARD_NAME: n1
+      OUTBOARD_ADVERTISE: n1:4410
       OUTBOARD_DATA_DIR: /data/cluster/n1
       OUTBOARD_CLUSTER_FILE: /member/n1
       OUTBOARD_REDIS_FORWARDED: 127.0.0.1:6381
@@ -91,6 +99,8 @@ services:
     <<: *node
     environment:
       <<: *environment
+      OUTBOARD_NAME: n2
+      OUTBOARD_ADVERTISE: n2:4410
       OUTBOARD_DATA_DIR: /data/cluster/n2
       OUTBOARD_CLUSTER_FILE: /member/n2
       OUTBOARD_REDIS_FORWARDED: 127.0.0.1:6382
@@ -100,6 +110,8 @@ services:
     <<: *node
     environment:
       <<: *environment
+      OUTBOARD_NAME: n3
+      OUTBOARD_ADVERTISE: n3:4410
       OUTBOARD_DATA_DIR: /data/cluster/n3
       OUTBOARD_CLUSTER_FILE: /member/n3
       OUTBOARD_REDIS_FORWARDED: 127.0.0.1:6383

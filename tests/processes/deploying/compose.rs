@@ -103,12 +103,10 @@ fn outside_compose_gives_three_nodes_with_a_password_that_are_healthy_only_with_
     assert!(login.ends_with(&password()));
     assert_eq!(nodes[0].container.exec("outboard get visits").ok().text(), "3");
 
-    // A node that has lost its directory founds no cluster, and one command replaces it.
+    // A node that has lost its directory founds no cluster, but replaces its old member.
     let [second, third] = others;
     drop(third);
     std::fs::remove_dir_all(network.path("data/cluster/n3")).expect("the directory exists");
-    nodes[2].start().finish().assert_exit(6).assert_stderr(["OB6006"]);
-    nodes[1].container.exec("outboard member replace n3 --out /data/cluster/n3").ok();
     let third = nodes[2].start();
     wait_for("the new node", || nodes[2].is_healthy().then_some(()));
     assert_eq!(redis(&login, "-h n3 get visits"), "3");

@@ -1,7 +1,7 @@
 //! Nodes with a users file, and the reloading of certificates.
 
 use crate::OUTBOARD;
-use outboard_tests::{Cluster, RedisTools, wait_for, write_file};
+use outboard_tests::{Cluster, Redis, RedisTools, Reply, wait_for, write_file};
 use std::fs;
 
 pub(crate) fn user_line(cluster: &Cluster, name: &str, password: &str, role: &str) -> String {
@@ -20,6 +20,31 @@ fn reload(cluster: &Cluster, text: &str) {
     let before = cluster.log(1).matches(text).count();
     cluster.hang_up(1);
     wait_for(text, || (cluster.log(1).matches(text).count() > before).then_some(()));
+}
+
+#[test]
+fn a_password_file_protects_the_default_user_beside_a_users_file_and_is_reloaded() {
+    let cluster = Cluster::create(OUTBOARD, 1);
+    let (file, users) = (cluster.folder().join("password"), user_line(&cluster, "ana", "hers", "reader"));
+    write_file(&file, "\u{feff}first wörd\r\n");
+    let cluster = cluster.with_arguments(["--redis-password-file".as_ref(), file.as_os_str()]);
+    let cluster = start_with_users(cluster, users.trim_end());
+    let connect = || Redis::connect(cluster.redis(1)).expect("the node listens");
+    let mut early = connect();
+    assert!(early.call(["GET", "k"]).is_error_of("NOAUTH"));
+    assert_eq!(early.call(["AUTH", "first wörd"]), Reply::ok());
+    assert_eq!(connect().call(["AUTH", "ana", "hers"]), Reply::ok());
+    for wrong in ["\n", "two\nlines"] {
+        write_file(&file, wrong);
+        reload(&cluster, "expected one line with a password");
+    }
+    write_file(&file, "first wörd");
+    reload(&cluster, "reloaded the users");
+    assert_eq!(early.call(["SET", "k", "v"]), Reply::ok(), "the password is the same");
+    write_file(&file, "second");
+    wait_for("the new password", || (connect().call(["AUTH", "second"]) == Reply::ok()).then_some(()));
+    assert!(connect().call(["AUTH", "first wörd"]).is_error_of("WRONGPASS"));
+    assert!(!cluster.log(1).contains("wörd"));
 }
 
 #[test]
