@@ -38,7 +38,7 @@ fn a_password_file_protects_the_default_user_beside_a_users_file_and_is_reloaded
         write_file(&file, wrong);
         reload(&cluster, "expected one line with a password");
     }
-    write_file(&file, "first wörd");
+    write_file(&file, "\nfirst wörd\n  \n");
     reload(&cluster, "reloaded the users");
     assert_eq!(early.call(["SET", "k", "v"]), Reply::ok(), "the password is the same");
     write_file(&file, "second");

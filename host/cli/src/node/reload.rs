@@ -149,10 +149,16 @@ fn read_text(path: &Path) -> Result<String, CliError> {
 fn default_user(path: &Path, salt: &[u8]) -> Result<String, CliError> {
     let invalid = |why: &dyn Display| CliError::new(Code::Credentials, format!("{}: {why}", path.display()));
     let text = read_text(path)?;
-    let password = text.trim_end_matches(['\r', '\n']);
-    if password.trim().is_empty() || password.contains(['\r', '\n']) || password.len() > PASSWORD_BYTES_MAX {
+    let mut lines = text.split(['\r', '\n']).filter(|line| !line.trim().is_empty());
+    let Some(password) = lines.next().filter(|line| line.len() <= PASSWORD_BYTES_MAX && lines.next().is_none()) else {
         let expected = format!("expected one line with a password of 1 to {PASSWORD_BYTES_MAX} bytes");
         return Err(invalid(&expected).help("outboard redis acl genpass"));
+    };
+    if password.trim() != password {
+        tracing::warn!(
+            "the password in {} begins or ends with a space, which clients have to send too",
+            path.display()
+        );
     }
     outboard_redis::user_line("default", password.as_bytes(), salt).map_err(|error| invalid(&error))
 }
