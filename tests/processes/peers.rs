@@ -210,10 +210,10 @@ fn a_cluster_shrinks_to_one_node_and_a_removed_node_joins_again_with_its_old_dir
     machines.redis(0, &["SET", "key", "after"]);
 
     machines.start(2);
-    machines.wait_for_log(2, "it was removed, and joins again 30 s after that");
+    machines.wait_for_log(2, "it was removed, and joins again with the next release");
     machines.wait_for_voters(1);
     let mark = fs::File::options().write(true).open(machines.dir(2).join("removed")).expect("it exists");
-    mark.set_modified(SystemTime::now() - Duration::from_secs(30)).expect("it can be changed");
+    mark.set_modified(SystemTime::now() - Duration::from_secs(3_600)).expect("it can be changed");
     machines.wait_for_voters(2);
     let (context, own) = (machines.path("data-2/admin.toml"), machines.ports[2][0].to_string());
     let read = wait_for("the admin context of the new node", || {

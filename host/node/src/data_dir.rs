@@ -19,6 +19,7 @@
 //! DIR/restoring    exists until the restore of a backup is complete (`backup/restore.rs`)
 //! DIR/listen       the address on which the node has last listened, if it was given one
 //! DIR/moving       exists until the cluster has confirmed a new address
+//! DIR/recover      exists until the node has recovered its cluster on an order (`recovery_due.rs`)
 //! DIR/log/         the log                        (host/wal/FORMAT.md)
 //! DIR/tables/      the tables                     (host/store/FORMAT.md)
 //! DIR/damaged/     damaged tables, until a snapshot has replaced them (`damaged_tables.rs`)
@@ -64,6 +65,7 @@ pub(crate) mod last_voters;
 pub(crate) mod leftovers;
 pub(crate) mod private_folder;
 pub(crate) mod read_lease;
+pub(crate) mod recovery_due;
 pub(crate) mod repairs;
 #[cfg(test)]
 mod tests;

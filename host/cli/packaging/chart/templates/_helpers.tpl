@@ -31,7 +31,7 @@
 {{ .Values.nodes.existingSecret | default (printf "%s-nodes" (include "outboard.fullname" .)) }}
 {{- end }}
 
-{{- /* The names of the Secrets that the Job fills, under the keys auth, nodes and tls. */}}
+{{- /* The names of the Secrets that the Job generates, under the keys auth, nodes and tls. */}}
 {{- define "outboard.generatedSecrets" -}}
 {{- if not .Values.auth.existingSecret }}
 auth: {{ include "outboard.authSecret" . | quote }}

@@ -2,7 +2,7 @@
 {{- $generated := include "outboard.generatedSecrets" . | fromYaml }}
 {{- /* Argo CD would run a PostSync hook only for healthy pods, and the pods need this Job to become healthy. */}}
 {{- $hooks := dict "root" . "command" "apply" "helm" "post-install,post-upgrade,post-rollback" "argo" "Sync" -}}
-# This Job fills the Secrets, creates the cluster once, replaces outdated pods and upgrades the engine.
+# This Job generates the Secrets and creates the cluster once, replaces outdated pods and upgrades the engine.
 apiVersion: batch/v1
 kind: Job
 {{ include "outboard.jobMetadata" $hooks }}

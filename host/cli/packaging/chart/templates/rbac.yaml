@@ -35,7 +35,7 @@ rules:
   - apiGroups: [""]
     resources: [configmaps]
     resourceNames: ["{{ $full }}-cluster"]
-    verbs: [get, patch]
+    verbs: [get, create, patch]
   {{- with .Values.nodes.existingSecret }}
   - apiGroups: [""]
     resources: [secrets]
@@ -47,7 +47,7 @@ rules:
   - apiGroups: [""]
     resources: [secrets]
     resourceNames: {{ values . | sortAlpha | toJson }}
-    verbs: [get, patch]
+    verbs: [get, create, patch]
   {{- end }}
 ---
 apiVersion: rbac.authorization.k8s.io/v1

@@ -20,6 +20,13 @@ const LOOK_TIMEOUT: Duration = Duration::from_secs(5);
 /// The value of `--archive` that overrides all settings for an archive.
 const OFF: &str = "off";
 
+/// What the first node of a new cluster does if the store of its archive does not answer.
+#[derive(Copy, Clone, Eq, PartialEq)]
+pub(crate) enum IfUnknown {
+    Start,
+    Fail,
+}
+
 #[derive(Args, Debug)]
 pub(crate) struct BackupArgs {
     /// Keep an archive for point-in-time recovery at s3://BUCKET/PREFIX, or in a directory that all
@@ -110,8 +117,8 @@ impl BackupArgs {
     }
 
     /// Refuses to found a cluster that could never write its archive, or that lacks the data which
-    /// the operator wants back. A store that does not answer keeps no node from starting.
-    pub(crate) fn check_founding(&self, plan: Option<&Plan>) -> Result<(), CliError> {
+    /// the operator wants back.
+    pub(crate) fn check_founding(&self, plan: Option<&Plan>, if_unknown: IfUnknown) -> Result<(), CliError> {
         if !self.restores() && (self.restore_until.is_some() || self.restore_identity.is_some()) {
             return Err(CliError::new(Code::Usage, "there are settings for a restore, but --restore-from is missing")
                 .help("add --restore-from, or remove the other settings that begin with restore"));
@@ -122,10 +129,17 @@ impl BackupArgs {
         }
         let (answer, answered) = std::sync::mpsc::channel();
         std::thread::spawn(move || answer.send(location.has_archive()));
-        if answered.recv_timeout(LOOK_TIMEOUT) != Ok(Ok(true)) {
-            return Ok(());
-        }
         let name = id.name;
+        // The store's client has timeouts of its own.
+        let patience = if if_unknown == IfUnknown::Start { LOOK_TIMEOUT } else { Duration::MAX };
+        match answered.recv_timeout(patience) {
+            Ok(Ok(true)) => {}
+            Ok(Err(error)) if if_unknown == IfUnknown::Fail => {
+                let text = format!("cannot tell whether {name} is the archive of another cluster: {error}");
+                return Err(CliError::new(Code::StoreFailed, text).help("correct the address or the credentials"));
+            }
+            Ok(Ok(false) | Err(_)) | Err(_) => return Ok(()),
+        }
         let more = if self.restores() {
             "a temporary node needs --archive off".to_owned()
         } else {

@@ -36,9 +36,9 @@ pub(crate) enum Request {
 pub(crate) enum Directive {
     /// To an empty node: create a cluster, with this engine instead of that of `--engine`.
     Found { engine: Option<String> },
-    /// To a survivor: continue alone after the loss with this name, and exit.
+    /// To a survivor: restart, and continue alone after the loss with this name.
     Recover { loss: String },
-    /// To a node that was left out of a recovery: give up the data, and join again.
+    /// To a node that was removed, or left out of a recovery: give up the data, and join again.
     Rejoin,
 }
 
@@ -58,7 +58,7 @@ pub(crate) enum Standing {
     /// The data of a node that was left out of a recovery.
     Fenced,
     Member(Member),
-    /// It is about to change: the node joins, restores or stops.
+    /// It is about to change: the node joins, restores, recovers or stops.
     #[serde(other)]
     Busy,
 }

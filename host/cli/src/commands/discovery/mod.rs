@@ -13,6 +13,7 @@
 //! | module | job |
 //! | --- | --- |
 //! | `waiting` | a node without data waits until it can join, or is told to create the cluster |
+//! | `recovery` | a survivor is told to recover the cluster |
 //! | `port` | answers requests, on a thread of its own |
 //! | `sponsor` | lets a node in |
 //! | `survey` | what the greetings of all nodes say about their cluster |
@@ -24,10 +25,11 @@
 mod args;
 pub(crate) mod messages;
 mod port;
+pub(crate) mod recovery;
 mod sponsor;
 pub(crate) mod survey;
 mod waiting;
 
 pub(crate) use args::{DiscoveryArgs, parse_secret, read_secret};
-pub(crate) use port::{Order, Port};
+pub(crate) use port::Port;
 pub(crate) use waiting::{Arrival, Waiting, must_wait};

@@ -42,6 +42,10 @@ impl Survey {
         self.0.iter().find(|(_, greeting)| greeting.name == name).map(|(_, greeting)| &greeting.standing)
     }
 
+    pub(crate) fn has_busy_node(&self) -> bool {
+        self.0.iter().any(|(_, greeting)| greeting.standing == Standing::Busy)
+    }
+
     pub(crate) fn peers(&self) -> impl Iterator<Item = Peer<'_>> {
         self.0.iter().filter_map(|(address, Greeting { name, standing })| {
             let Standing::Member(member) = standing else { return None };
@@ -66,9 +70,9 @@ impl Survey {
             return Verdict::Serving(led);
         }
         // The log that ends latest has every committed entry that any other survivor has. A node
-        // that still starts might have that log.
+        // that starts or stops might have that log, or be recovering the cluster already.
         let best = voters().filter(|(_, view)| view.is_intact).max_by_key(|(_, view)| view.last);
-        let best = best.filter(|_| current().count() == running().count());
+        let best = best.filter(|_| current().count() == running().count() && !self.has_busy_node());
         let loss = best.and_then(|(survivor, view)| Some(Verdict::MajorityLost { survivor, lost: self.lost(view)? }));
         loss.unwrap_or(Verdict::Leaderless(newest))
     }
@@ -107,9 +111,9 @@ pub(crate) fn all_lost(cluster: &str) -> CliError {
 mod tests {
     use super::*;
 
-    /// One word for each node: `E` is empty, `-` is silent, `S` starts, `L` is a learner, and a
-    /// voter has the index of its last entry. `+` means that it knows a leader, `!` that it has lost
-    /// entries, `'` that it was recovered, and `*` that it belongs to another cluster.
+    /// One word for each node: `E` is empty, `-` is silent, `S` starts, `B` is busy, `L` is a learner,
+    /// and a voter has the index of its last entry. `+` means that it knows a leader, `!` that it has
+    /// lost entries, `'` that it was recovered, and `*` that it belongs to another cluster.
     fn verdict(words: &str) -> String {
         let words: Vec<&str> = words.split(' ').collect();
         let members: Vec<String> = (0..words.len()).map(|number| format!("n{number}")).collect();
@@ -125,7 +129,11 @@ mod tests {
             let cluster = if word.contains('*') { "other" } else { "c" }.to_owned();
             let view = Some(view).filter(|_| !word.contains('S'));
             let member = Member { cluster, incarnation: word.contains('\'').into(), view };
-            let standing = if *word == "E" { Standing::Empty } else { Standing::Member(member) };
+            let standing = match *word {
+                "E" => Standing::Empty,
+                "B" => Standing::Busy,
+                _ => Standing::Member(member),
+            };
             (*word != "-").then(|| (([127, 0, 0, 1], 1).into(), Greeting { name: name.clone(), standing }))
         };
         match Survey(words.iter().zip(&members).filter_map(greeting).collect()).verdict() {
@@ -153,6 +161,7 @@ mod tests {
             ("E 7 E 5 E", "n1 without n0 n2 n4"),
             ("E 7! E 5 E", "n3 without n0 n2 n4"),
             ("E S E 5 E", "wait"),
+            ("E B E 5 E", "wait"),
             ("E - E 5 -", "wait"),
             ("S' 5+ 5+", "wait"),
             ("3+' 5+ 5+", "1 serve"),

@@ -23,8 +23,9 @@ use tokio::runtime::Runtime;
 const PAUSE: Duration = Duration::from_secs(1);
 /// Interval at which the node repeats why it waits.
 const REMINDER: Duration = Duration::from_secs(60);
-/// How long a removed node stays out. When a cluster shrinks, its pod is deleted within this time.
-const REJOIN_DELAY: Duration = Duration::from_secs(30);
+/// How long a removed node of the Helm chart waits for the order to join again. When a cluster
+/// shrinks, the node's pod is deleted long before.
+const REJOIN_DELAY: Duration = Duration::from_secs(3_600);
 
 /// Whether a directory has no node that could start.
 pub(crate) fn must_wait(dir: &Path) -> bool {
@@ -47,17 +48,28 @@ enum Round {
 }
 
 pub(crate) struct Waiting<'a> {
-    pub(crate) args: &'a DiscoveryArgs,
-    pub(crate) node: &'a NewNode<'a>,
-    /// The cluster of `--cluster-file`. The node joins no other.
-    pub(crate) cluster: Option<ClusterId>,
-    pub(crate) timeout: Duration,
+    args: &'a DiscoveryArgs,
+    node: &'a NewNode<'a>,
+    cluster: Option<ClusterId>,
+    timeout: Duration,
+    /// Whether the node has got the order to join again.
+    is_invited: bool,
 }
 
-impl Waiting<'_> {
+impl<'a> Waiting<'a> {
+    /// `cluster` is that of `--cluster-file`. The node joins no other.
+    pub(crate) fn new(
+        args: &'a DiscoveryArgs,
+        node: &'a NewNode<'a>,
+        cluster: Option<ClusterId>,
+        timeout: Duration,
+    ) -> Waiting<'a> {
+        Waiting { args, node, cluster, timeout, is_invited: false }
+    }
+
     /// `found` creates a cluster in the empty directory, with the engine that it is given, if any.
     pub(crate) fn run(
-        &self,
+        mut self,
         runtime: &Runtime,
         port: &mut Port,
         signals: &mut Signals,
@@ -107,7 +119,7 @@ impl Waiting<'_> {
     }
 
     fn obey(
-        &self,
+        &mut self,
         runtime: &Runtime,
         port: &Port,
         order: Order,
@@ -120,7 +132,14 @@ impl Waiting<'_> {
                     formation::clear(self.node.dir).map_err(not_formed).and_then(|()| found(engine.as_deref()));
                 founded.and_then(|()| port.announce_member())
             }
-            (Directive::Rejoin, Standing::Fenced) => formation::give_up(self.node.dir).map_err(not_formed),
+            (Directive::Rejoin, standing @ (Standing::Fenced | Standing::Removed)) => {
+                self.is_invited = true;
+                if standing == Standing::Fenced {
+                    formation::give_up(self.node.dir).map_err(not_formed)
+                } else {
+                    Ok(())
+                }
+            }
             (Directive::Found { .. } | Directive::Rejoin | Directive::Recover { .. }, _) => {
                 return runtime.block_on(order.refuse());
             }
@@ -134,7 +153,7 @@ impl Waiting<'_> {
     /// The error says why the node has to wait.
     async fn try_to_join(&self, port: &Port) -> Result<(), CliError> {
         let leftovers = formation::leftovers(self.node.dir);
-        leftovers.iter().try_for_each(check_expendable)?;
+        leftovers.iter().try_for_each(|leftovers| self.check_expendable(leftovers))?;
         let secret = read_secret(self.args.join_secret.as_deref().expect("--peers needs a secret"))?;
         let answers = greet(resolve(self.args.peers()).await, &secret).await;
         let failures: Vec<CliError> = answers.iter().filter_map(|(_, answer)| answer.clone().err()).collect();
@@ -167,6 +186,21 @@ impl Waiting<'_> {
         enrol::node(&[seed], &enrol::token(&token)?, self.node.dir, &name, |_| address.clone(), self.timeout).await
     }
 
+    /// Fails unless the data may be deleted, as soon as its cluster has admitted the node again.
+    fn check_expendable(&self, leftovers: &Leftovers) -> Result<(), CliError> {
+        let Some(removed) = leftovers.removed else {
+            let text = "it would cause a split brain, and may have writes that no other node has";
+            let help = "to give them up and join again, empty its data directory; see outboard explain OB6006";
+            return Err(CliError::new(Code::SecondMaster, text).help(help));
+        };
+        let takes_orders = self.args.admin_secret.is_some();
+        if takes_orders && !self.is_invited && removed.elapsed().is_ok_and(|age| age < REJOIN_DELAY) {
+            let text = "it was removed, and joins again with the next release, or an hour after its removal";
+            return Err(CliError::new(Code::Removed, text));
+        }
+        Ok(())
+    }
+
     fn no_cluster(&self, survey: &Survey, failures: &[CliError]) -> CliError {
         let are_empty = survey.0.iter().all(|(_, greeting)| greeting.standing == Standing::Empty);
         match self.cluster.or(self.args.cluster_id) {
@@ -178,22 +212,6 @@ impl Waiting<'_> {
             None => CliError::new(Code::Unavailable, format!("no peer belongs to a cluster yet{}", listed(failures)))
                 .help("the Job of the Helm chart creates it; elsewhere, start the first node once without --peers"),
         }
-    }
-}
-
-/// Fails unless the data may be deleted, as soon as its cluster has admitted the node again.
-fn check_expendable(leftovers: &Leftovers) -> Result<(), CliError> {
-    match leftovers.removed {
-        None => Err(CliError::new(
-            Code::SecondMaster,
-            "it would cause a split brain, and may have writes that no other node has",
-        )
-        .help("to give them up and join again, empty its data directory; see outboard explain OB6006")),
-        Some(at) if at.elapsed().is_ok_and(|age| age < REJOIN_DELAY) => {
-            let seconds = REJOIN_DELAY.as_secs();
-            Err(CliError::new(Code::Removed, format!("it was removed, and joins again {seconds} s after that")))
-        }
-        Some(_) => Ok(()),
     }
 }
 

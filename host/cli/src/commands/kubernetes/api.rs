@@ -16,14 +16,21 @@ const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
 /// A kind of object.
 #[derive(Copy, Clone)]
 pub(super) struct Kind {
+    name: &'static str,
     group: &'static str,
     plural: &'static str,
 }
 
-pub(super) const STATEFUL_SET: Kind = Kind { group: "apis/apps/v1", plural: "statefulsets" };
-pub(super) const POD: Kind = Kind { group: "api/v1", plural: "pods" };
-pub(super) const SECRET: Kind = Kind { group: "api/v1", plural: "secrets" };
-pub(super) const CONFIG_MAP: Kind = Kind { group: "api/v1", plural: "configmaps" };
+pub(super) const STATEFUL_SET: Kind = Kind { name: "StatefulSet", group: "apis/apps/v1", plural: "statefulsets" };
+pub(super) const POD: Kind = Kind { name: "Pod", group: "api/v1", plural: "pods" };
+pub(super) const SECRET: Kind = Kind { name: "Secret", group: "api/v1", plural: "secrets" };
+pub(super) const CONFIG_MAP: Kind = Kind { name: "ConfigMap", group: "api/v1", plural: "configmaps" };
+
+/// A media type and a document.
+type Body = (&'static str, Value);
+const JSON: &str = "application/json";
+const MERGE: &str = "application/merge-patch+json";
+const APPLY: &str = "application/apply-patch+yaml";
 
 /// Errors have the code [`Code::Forbidden`] if the account is refused or an object is missing, and
 /// otherwise [`Code::Unavailable`].
@@ -69,40 +76,50 @@ impl Api {
         self.find(kind, name)?.ok_or_else(|| missing(kind, name))
     }
 
-    /// Sets these keys of a Secret or a ConfigMap, unless it has changed since `object` was read.
-    pub(super) fn set_data(&self, kind: Kind, object: &Value, data: &Value) -> Result<(), CliError> {
-        let name = object["metadata"]["name"].as_str().unwrap_or_default();
-        let patch = json!({ "metadata": { "resourceVersion": object["metadata"]["resourceVersion"] }, "data": data });
-        self.send(Method::PATCH, kind, name, Some(patch))?.map(drop).ok_or_else(|| missing(kind, name))
+    /// Sets these keys of a Secret or a ConfigMap, or creates it with them. It fails if they may have
+    /// changed since `read`.
+    pub(super) fn set_data(&self, kind: Kind, name: &str, read: Option<&Value>, data: &Value) -> Result<(), CliError> {
+        let written = if let Some(object) = read {
+            let metadata = json!({ "resourceVersion": object["metadata"]["resourceVersion"] });
+            self.send(Method::PATCH, kind, name, Some((MERGE, json!({ "metadata": metadata, "data": data }))))
+        } else {
+            // Unlike a POST, this needs the right to create only for this name. The values of another
+            // field manager are a conflict.
+            let manager = u64::from_le_bytes(outboard_identity::crypto::random_bytes());
+            let object = json!({ "apiVersion": "v1", "kind": kind.name, "metadata": { "name": name }, "data": data });
+            self.send(Method::PATCH, kind, &format!("{name}?fieldManager=outboard-{manager:x}"), Some((APPLY, object)))
+        };
+        written?.map(drop).ok_or_else(|| missing(kind, name))
     }
 
     /// Deletes a pod if the disruption budget permits it, so that a drain cannot take a second pod at
     /// the same time.
     pub(super) fn evict_pod(&self, name: &str, uid: &str) -> Result<(), CliError> {
         let options = json!({ "preconditions": { "uid": uid } });
-        let eviction = json!({ "apiVersion": "policy/v1", "kind": "Eviction", "metadata": { "name": name }, "deleteOptions": options });
-        self.send(Method::POST, POD, &format!("{name}/eviction"), Some(eviction)).map(drop)
+        let mut eviction = json!({ "apiVersion": "policy/v1", "kind": "Eviction", "metadata": { "name": name } });
+        eviction["deleteOptions"] = options;
+        self.send(Method::POST, POD, &format!("{name}/eviction"), Some((JSON, eviction))).map(drop)
     }
 
     pub(super) fn delete_pod(&self, name: &str, uid: &str) -> Result<(), CliError> {
-        self.send(Method::DELETE, POD, name, Some(json!({ "preconditions": { "uid": uid } }))).map(drop)
+        self.send(Method::DELETE, POD, name, Some((JSON, json!({ "preconditions": { "uid": uid } })))).map(drop)
     }
 
     /// Returns `None` if there is no such object.
-    fn send(&self, method: Method, kind: Kind, name: &str, body: Option<Value>) -> Result<Option<Value>, CliError> {
-        let Kind { group, plural } = kind;
+    fn send(&self, method: Method, kind: Kind, name: &str, body: Option<Body>) -> Result<Option<Value>, CliError> {
+        let Kind { group, plural, .. } = kind;
         let failed = |code, why: &dyn std::fmt::Display| CliError::new(code, format!("{plural}/{name}: {why}"));
         let unreached =
             |error: ureq::Error| failed(Code::Unavailable, &format!("the API server does not answer: {error}"));
-        let content = if method == Method::PATCH { "application/merge-patch+json" } else { "application/json" };
+        let (content, body) = body.map_or((JSON, String::new()), |(content, body)| (content, body.to_string()));
         let request = Request::builder()
             .method(method)
             .uri(format!("{}/{group}/namespaces/{}/{plural}/{name}", self.server, self.namespace))
             // The kubelet replaces the token every hour.
             .header("authorization", format!("Bearer {}", read("token")?.trim()))
-            .header("accept", "application/json")
+            .header("accept", JSON)
             .header("content-type", content)
-            .body(body.map(|body| body.to_string()).unwrap_or_default())
+            .body(body)
             .map_err(|error| failed(Code::Usage, &error))?;
         let mut response = self.agent.run(request).map_err(unreached)?;
         let document = serde_json::from_slice::<Value>(&response.body_mut().read_to_vec().map_err(unreached)?).ok();

@@ -1,19 +1,18 @@
 //! `kubernetes apply`: looks at the pods every second and takes the next step, until the cluster is as
 //! the release describes it. No step depends on an earlier look, so the Job can stop and start anywhere.
-//!
-//! A ConfigMap, the record, names the cluster that has run here. It outlives the volumes, and so tells
-//! their loss from a first installation.
 
+use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 
 use super::admin;
-use super::api::{Api, CONFIG_MAP, STATEFUL_SET};
+use super::api::{Api, STATEFUL_SET};
 use super::pods::{Look, Watch};
+use super::record::Record;
 use super::rollout::{self, Cluster, Readiness, Revision, Step};
 use super::secrets::SecretArgs;
 use super::shrink::{self, Size};
 use crate::commands::decide::{self, cluster};
-use crate::commands::discovery::messages::{Directive, Request, Standing, ask};
+use crate::commands::discovery::messages::{Directive, Greeting, Request, Standing, ask};
 use crate::commands::discovery::survey::{self, Peer, Verdict};
 use crate::commands::engine_operating::upgrade;
 use crate::component::file;
@@ -46,17 +45,13 @@ pub(crate) struct ApplyArgs {
     /// Value of its annotation outboard/release
     #[arg(long, value_name = "HASH")]
     release: String,
-    /// ConfigMap that records the cluster
-    #[arg(long, value_name = "NAME")]
-    record: String,
+    #[command(flatten)]
+    record: Record,
     #[command(flatten)]
     secrets: SecretArgs,
     /// Accept this loss of a majority, and continue with the most up-to-date survivor
     #[arg(long, value_name = "LOSS")]
     recover: Option<String>,
-    /// Create a new cluster if this one has lost all its volumes
-    #[arg(long, value_name = "ID")]
-    replace_cluster: Option<String>,
     /// Engine that the cluster is to run [default: the one that it has]
     #[arg(long, value_name = "FILE|NAME")]
     engine: Option<String>,
@@ -76,8 +71,11 @@ struct Job<'a> {
     /// Whether the StatefulSet belonged to this release at the last look, and at any.
     is_current: bool,
     was_current: bool,
-    /// When the cluster last had a leader, or else when the Job began.
-    led: Instant,
+    /// The names of all members that a leader has listed.
+    members_seen: BTreeSet<String>,
+    /// Since when all pods have answered, and none has had a leader.
+    leaderless_since: Option<Instant>,
+    has_ordered_recovery: bool,
 }
 
 pub(super) async fn run(global: &Global, args: &ApplyArgs, out: &mut Output) -> Result<(), CliError> {
@@ -92,7 +90,9 @@ pub(super) async fn run(global: &Global, args: &ApplyArgs, out: &mut Output) -> 
         has_secrets: false,
         is_current: false,
         was_current: false,
-        led: now,
+        members_seen: BTreeSet::new(),
+        leaderless_since: None,
+        has_ordered_recovery: false,
     };
     let (mut told, mut permitted) = (String::new(), now);
     let ended = loop {
@@ -134,10 +134,11 @@ impl Job<'_> {
         let look = self.watch.look(&self.api, &set, &secret).await?;
         let size = Size { set: &self.args.stateful_set, replicas: look.pods.len() };
         let verdict = look.survey.verdict();
-        if let Some(peer) =
-            look.survey.peers().next().filter(|_| self.is_current && !matches!(verdict, Verdict::Split(_)))
+        if self.is_current
+            && !matches!(verdict, Verdict::Split(_))
+            && let Some(peer) = look.survey.peers().next()
         {
-            self.record_cluster(&peer.member.cluster)?;
+            self.args.record.set_cluster(&self.api, &peer.member.cluster)?;
         }
         match verdict {
             Verdict::Split(error) => Err(error),
@@ -149,10 +150,8 @@ impl Job<'_> {
                 self.recover(&survivor, &lost, &secret).await
             }
             Verdict::MajorityLost { survivor: peer, .. } | Verdict::Leaderless(peer) => {
-                self.roll(
-                    &look,
-                    if self.led.elapsed() < ELECTION_TIMEOUT { Cluster::Electing } else { Cluster::Down },
-                )?;
+                let cluster = self.without_leader(&look);
+                self.roll(&look, cluster)?;
                 let mut members = peer.member.view.iter().flat_map(|view| &view.members);
                 Err(look.explain(&match members.find(|name| size.is_surplus(name)) {
                     Some(name) => {
@@ -162,11 +161,11 @@ impl Job<'_> {
                 }))
             }
             Verdict::Serving(voters) => {
-                self.led = Instant::now();
-                self.rejoin_left_out(&look, &voters[0], &secret).await?;
+                self.invite(&look, &voters[0], &secret).await?;
                 let client = admin::connect(self.global, &voters, &secret).await?;
                 shrink::remove_surplus(&client, size).await?;
                 let members = client.members().await?;
+                self.members_seen.extend(members.iter().map(|member| member.name.clone()));
                 self.roll(&look, Cluster::Led(&members))?;
                 if !self.is_current {
                     return Ok("a later release has taken over".to_owned());
@@ -188,14 +187,27 @@ impl Job<'_> {
         if !is_applied || set["status"]["observedGeneration"] != set["metadata"]["generation"] {
             return Err(wait("the StatefulSet does not have this release yet"));
         }
+        if set["spec"]["replicas"] == 0 {
+            return Err(wait("the StatefulSet is scaled to 0"));
+        }
         Ok(set)
+    }
+
+    /// Only the revision can be at fault if all nodes run and none has led since the Job began.
+    fn without_leader(&mut self, look: &Look) -> Cluster<'static> {
+        if !look.has_all_answers() || !self.members_seen.is_empty() {
+            return Cluster::Electing;
+        }
+        let since = self.leaderless_since.get_or_insert_with(Instant::now);
+        if since.elapsed() < ELECTION_TIMEOUT { Cluster::Electing } else { Cluster::Down }
     }
 
     /// Succeeds once no pod is outdated.
     fn roll(&mut self, look: &Look, cluster: Cluster<'_>) -> Result<(), CliError> {
+        let has_leader = matches!(cluster, Cluster::Led(_));
         match rollout::next(&look.pods, cluster) {
-            Step::Done => self.watch.check_progress(look),
-            Step::Wait(why) => self.watch.check_progress(look).and(Err(look.explain(&why))),
+            Step::Done => self.watch.check_progress(look, has_leader),
+            Step::Wait(why) => self.watch.check_progress(look, has_leader).and(Err(look.explain(&why))),
             Step::Replace(pods) => {
                 pods.iter().try_for_each(|pod| self.watch.replace(&self.api, look, pod))?;
                 Err(wait("outdated pods are being replaced"))
@@ -205,16 +217,12 @@ impl Job<'_> {
 
     /// A pod that does not answer may have the data, so all of them must.
     async fn found(&self, look: &Look, secret: &SharedSecret) -> Result<String, CliError> {
-        let is_busy = look.survey.0.iter().any(|(_, greeting)| greeting.standing == Standing::Busy);
         if !self.is_current {
             return Ok("a later release has taken over".to_owned());
-        } else if is_busy || !look.has_all_answers() {
+        } else if look.survey.has_busy_node() || !look.has_all_answers() {
             return Err(look.explain("no node runs yet"));
         }
-        let record = self.api.get(CONFIG_MAP, &self.args.record)?;
-        if let Some(known) = recorded(&record).filter(|known| !self.replaces(known)) {
-            return Err(survey::all_lost(known));
-        }
+        self.args.record.check_founding(&self.api)?;
         if let Some((_, left)) = look.survey.0.iter().find(|(_, greeting)| greeting.standing != Standing::Empty) {
             let text = format!("{} holds the data of a node that has left an earlier cluster", left.name);
             return Err(CliError::new(Code::FolderNotEmpty, text).help("delete its volume claim and its pod"));
@@ -227,23 +235,31 @@ impl Job<'_> {
         Err(wait("the cluster is new"))
     }
 
-    async fn recover(&self, survivor: &Peer<'_>, lost: &[&str], secret: &SharedSecret) -> Result<String, CliError> {
+    async fn recover(&mut self, survivor: &Peer<'_>, lost: &[&str], secret: &SharedSecret) -> Result<String, CliError> {
         let loss = survivor.member.next_loss();
         if self.args.recover.as_ref() != Some(&loss) {
             return Err(survey::majority_lost(survivor, lost));
         }
-        hint!("recovering the cluster from the data of {}", survivor.name);
+        let name = survivor.name;
+        if self.has_ordered_recovery {
+            let error = CliError::new(Code::VolumesLost, format!("{name} has not recovered the cluster"));
+            return Err(error.help(format!("see kubectl logs --previous {name}")));
+        }
         ask::<()>(survivor.address, secret, &Request::Order(Directive::Recover { loss })).await?;
-        Err(wait("the cluster is recovered, and starts again"))
+        self.has_ordered_recovery = true;
+        Err(wait(format!("{name} recovers the cluster")))
     }
 
-    /// The other survivors of the accepted loss have no write that the recovered node lacks.
-    async fn rejoin_left_out(&self, look: &Look, voter: &Peer<'_>, secret: &SharedSecret) -> Result<(), CliError> {
-        if !self.is_current || self.args.recover != Some(voter.member.last_loss()) {
-            return Ok(());
-        }
-        for (address, _) in look.survey.0.iter().filter(|(_, greeting)| greeting.standing == Standing::Fenced) {
-            ask::<()>(*address, secret, &Request::Order(Directive::Rejoin)).await?;
+    /// Lets the nodes join again that an earlier release has removed, and the other survivors of the
+    /// accepted loss. Those have no write that the recovered node lacks.
+    async fn invite(&self, look: &Look, voter: &Peer<'_>, secret: &SharedSecret) -> Result<(), CliError> {
+        let is_loss_accepted = self.args.recover == Some(voter.member.last_loss());
+        for (address, Greeting { name, standing }) in look.survey.0.iter().filter(|_| self.is_current) {
+            // A member that is removed while this Job runs is about to lose its pod to the next release.
+            let was_removed = *standing == Standing::Removed && !self.members_seen.contains(name);
+            if was_removed || *standing == Standing::Fenced && is_loss_accepted {
+                ask::<()>(*address, secret, &Request::Order(Directive::Rejoin)).await?;
+            }
         }
         Ok(())
     }
@@ -273,41 +289,11 @@ impl Job<'_> {
         upgrade::run(client, target, &self.args.checks, out).await
     }
 
-    fn replaces(&self, cluster: &str) -> bool {
-        self.args.replace_cluster.as_deref() == Some(cluster)
-    }
-
-    fn record_cluster(&self, running: &str) -> Result<(), CliError> {
-        if self.replaces(running) {
-            let text = format!("replaceCluster names {running}, but a pod still has the data of that cluster");
-            let help =
-                "remove that value; or, to give the data up, delete all volume claims and pods of the release first";
-            return Err(CliError::new(Code::Conflict, text).help(help));
-        }
-        let record = self.api.get(CONFIG_MAP, &self.args.record)?;
-        match recorded(&record) {
-            Some(known) if known == running => Ok(()),
-            Some(known) if !self.replaces(known) => {
-                let text = format!("the volumes belong to the cluster {running}, but {known} has run here");
-                let help = format!("bring the right volumes back; or, to keep these, set replaceCluster={known}");
-                Err(CliError::new(Code::SecondMaster, text).help(help))
-            }
-            Some(_) | None => self.api.set_data(CONFIG_MAP, &record, &json!({ "id": running })),
-        }
-    }
-
-    /// The Job and its log are deleted, whereas the record stays.
     fn record_status(&self, status: &str) {
-        if !self.is_current {
-            return;
-        }
-        let record = self.api.get(CONFIG_MAP, &self.args.record);
-        if let Err(error) = record.and_then(|it| self.api.set_data(CONFIG_MAP, &it, &json!({ "status": status }))) {
+        if self.is_current
+            && let Err(error) = self.args.record.set_status(&self.api, status)
+        {
             hint!("cannot record the status: {}", error.message);
         }
     }
-}
-
-fn recorded(record: &Value) -> Option<&str> {
-    record["data"]["id"].as_str().map(str::trim).filter(|id| !id.is_empty())
 }

@@ -11,7 +11,7 @@
 //! | `shrink` | removes the members whose pods a release deletes |
 //! | `pods` | what the API server and the nodes say about the pods |
 //! | `rollout` | decides which pod may be replaced now |
-//! | `secrets` | fills the empty Secrets of the chart |
+//! | `secrets`, `record` | generates Secrets, and records which cluster has run here |
 //! | `admin` | an admin client, for the holder of the admin secret |
 //! | `api` | the API server |
 //!
@@ -21,6 +21,7 @@ mod admin;
 mod api;
 mod apply;
 mod pods;
+mod record;
 mod rollout;
 mod secrets;
 mod shrink;

@@ -14,8 +14,8 @@ use crate::input::address::DISCOVERY_PORT;
 use outboard_identity::SharedSecret;
 use serde_json::Value;
 
-/// How long an updated pod may keep crashing, or fail to get its image.
-const CRASH_TIMEOUT: Duration = Duration::from_secs(300);
+/// How long an updated pod may keep crashing, lack its image, or stay outside a cluster that serves.
+const FAULT_TIMEOUT: Duration = Duration::from_secs(300);
 /// How long it may wait for a machine, a volume or a Secret.
 const START_TIMEOUT: Duration = Duration::from_secs(3_600);
 /// A container that has restarted so often and is not ready keeps crashing.
@@ -37,8 +37,8 @@ pub(super) struct Watch {
     /// When this Job first saw each Ready condition, by pod id and time of its transition. The clocks
     /// of other machines may differ.
     ready_since: BTreeMap<String, Instant>,
-    /// Since when each updated pod has had no working node, by pod id.
-    failing_since: BTreeMap<String, Instant>,
+    /// The timeout for the fault of each updated pod, and when it began, by pod id.
+    failing_since: BTreeMap<String, (Duration, Instant)>,
     replaced: BTreeSet<String>,
 }
 
@@ -116,26 +116,37 @@ impl Watch {
     }
 
     /// Fails if an updated pod does not come back. Argo CD applies no correction while a Job runs.
-    pub(super) fn check_progress(&mut self, look: &Look) -> Result<(), CliError> {
+    pub(super) fn check_progress(&mut self, look: &Look, has_leader: bool) -> Result<(), CliError> {
         for pod in look.pods.iter().filter(|pod| pod.revision == Revision::Updated) {
-            let object = &look.objects[&pod.name];
+            let (name, object) = (&pod.name, &look.objects[&pod.name]);
             let uid = text(&object["metadata"]["uid"]).to_owned();
             let has_crashed = containers(object).any(|it| it["restartCount"].as_u64() >= Some(CRASHES_MIN));
-            let is_silent = pod.process == Process::Silent;
-            let waits_for_others = !has_crashed && !is_silent || pod.process == Process::Waiting;
-            if pod.readiness == Readiness::Settled || waits_for_others {
+            let lacks_image = waiting_reason(object).is_some_and(|reason| reason.contains("Image"));
+            let fault = match look.survey.standing(name) {
+                None if has_crashed || lacks_image => Some((look.cause(pod), FAULT_TIMEOUT)),
+                None => Some((look.cause(pod), START_TIMEOUT)),
+                Some(Standing::Empty | Standing::Removed | Standing::Fenced) if has_leader => {
+                    Some(("cannot join the cluster".to_owned(), FAULT_TIMEOUT))
+                }
+                Some(Standing::Member(Member { view: Some(view), .. })) if has_leader && !view.has_leader => {
+                    Some(("does not reach the leader".to_owned(), FAULT_TIMEOUT))
+                }
+                // A node that keeps crashing answers now and then.
+                Some(_) if has_crashed && pod.readiness != Readiness::Settled => continue,
+                Some(_) => None,
+            };
+            let Some((cause, timeout)) = fault else {
                 self.failing_since.remove(&uid);
                 continue;
+            };
+            let failing = self.failing_since.entry(uid).or_insert((timeout, Instant::now()));
+            // A pod that has waited long for a machine still gets the full time to join.
+            if failing.0 != timeout {
+                *failing = (timeout, Instant::now());
             }
-            let lacks_image = waiting_reason(object).is_some_and(|reason| reason.contains("Image"));
-            let timeout = if has_crashed || lacks_image { CRASH_TIMEOUT } else { START_TIMEOUT };
-            if self.failing_since.entry(uid).or_insert_with(Instant::now).elapsed() > timeout && is_silent {
-                let (name, cause) = (&pod.name, look.cause(pod));
-                let help = format!(
-                    "see kubectl logs {name} and kubectl describe pod {name}; then correct the release or roll it back"
-                );
-                return Err(CliError::new(Code::Unhealthy, format!("the rollout has stopped, because {name} {cause}"))
-                    .help(help));
+            if failing.1.elapsed() > timeout {
+                let error = CliError::new(Code::Unhealthy, format!("the rollout has stopped, because {name} {cause}"));
+                return Err(error.help(format!("see kubectl logs {name} and kubectl describe pod {name}")));
             }
         }
         Ok(())

@@ -1,5 +1,6 @@
-//! Fills the Secrets that the chart renders empty. A template cannot do that: without access to the
-//! cluster, it would have to invent new values at each rendering. A key that exists is never changed.
+//! Generates Secrets. A template cannot do that: without access to the cluster, it would have to invent
+//! new values at each rendering. They are no part of the release, so that no tool prunes or replaces
+//! them. A key that exists is never changed.
 
 use super::api::{Api, SECRET};
 use crate::commands::discovery::parse_secret;
@@ -63,12 +64,12 @@ fn fill(
     key: &str,
     create: impl FnOnce() -> Result<Vec<(&'static str, String)>, CliError>,
 ) -> Result<(), CliError> {
-    let secret = api.get(SECRET, name)?;
-    if secret["data"][key].as_str().is_some_and(|value| !value.is_empty()) {
+    let secret = api.find(SECRET, name)?;
+    if secret.as_ref().and_then(|secret| secret["data"][key].as_str()).is_some_and(|value| !value.is_empty()) {
         return Ok(());
     }
     let data: Value = create()?.into_iter().map(|(key, text)| (key, BASE64.encode(text.as_bytes()))).collect();
-    api.set_data(SECRET, &secret, &data)?;
+    api.set_data(SECRET, name, secret.as_ref(), &data)?;
     hint!("generated {key} in the Secret {name}");
     Ok(())
 }

@@ -23,6 +23,7 @@ use serde_json::json;
 
 /// How long the Job waits for a cluster that cannot spare the members yet.
 const PATIENCE: Duration = Duration::from_secs(120);
+const RESOLVE_PATIENCE: Duration = Duration::from_secs(10);
 const PAUSE: Duration = Duration::from_secs(1);
 
 /// Flags of `kubernetes shrink`.
@@ -62,13 +63,17 @@ pub(super) async fn run(global: &Global, args: &ShrinkArgs, out: &mut Output) ->
     let peers = address::discovery_ports(&args.peers).map_err(|why| CliError::new(Code::Usage, why))?;
     if args.admin_secret.exists() {
         let secret = read_secret(&args.admin_secret)?;
+        // DNS and the network policy may need a moment to learn of this pod.
+        poll((RESOLVE_PATIENCE, PAUSE), async || resolve(&peers).await, |found| !found.is_empty()).await;
         let is_final = |result: &Result<(), CliError>| !result.as_ref().is_err_and(admin::is_passing);
-        poll((PATIENCE, PAUSE), async || attempt(global, size, &peers, &secret).await, is_final).await.map_err(
-            |error| {
-                let help = "the release has changed no pod; wait until all pods are ready, and apply it again";
-                error.with_context(&format!("the cluster cannot shrink to {} nodes", size.replicas)).help(help)
-            },
-        )?;
+        if let Err(error) =
+            poll((PATIENCE, PAUSE), async || attempt(global, size, &peers, &secret).await, is_final).await
+        {
+            let help = "the release has changed no pod; wait until all pods are ready, and apply it again";
+            return Err(error
+                .with_context(&format!("the cluster cannot shrink to {} nodes", size.replicas))
+                .help(help));
+        }
     }
     let line = format!("no member is beyond the first {} pods", size.replicas);
     out.report([line], json!({ "$type": "shrunk", "replicas": size.replicas }))
@@ -76,7 +81,15 @@ pub(super) async fn run(global: &Global, args: &ShrinkArgs, out: &mut Output) ->
 
 /// A cluster that is down must not hold up the release that repairs it, unless that deletes members.
 async fn attempt(global: &Global, size: Size<'_>, peers: &[String], secret: &SharedSecret) -> Result<(), CliError> {
-    let survey = Survey::of(greet(resolve(peers).await, secret).await);
+    let addresses = resolve(peers).await;
+    // With two address families, each pod has two addresses.
+    let ipv4 = addresses.iter().filter(|address| address.is_ipv4()).count();
+    let deletes_pods = ipv4.max(addresses.len() - ipv4) > size.replicas;
+    let survey = Survey::of(greet(addresses.iter().copied(), secret).await);
+    let knows_members = survey.peers().any(|peer| peer.member.view.is_some());
+    if deletes_pods && !knows_members && (survey.0.len() < addresses.len() || survey.has_busy_node()) {
+        return Err(CliError::new(Code::Unavailable, "no running node answers, so its members are unknown"));
+    }
     let members = survey.peers().flat_map(|peer| peer.member.view.iter().flat_map(|view| &view.members));
     let names = members.map(String::as_str).chain(survey.peers().map(|peer| peer.name));
     let surplus: BTreeSet<&str> = names.filter(|name| size.is_surplus(name)).collect();

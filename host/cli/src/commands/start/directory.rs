@@ -5,6 +5,7 @@ use std::path::Path;
 use std::time::Duration;
 
 use super::args::StartArgs;
+use crate::commands::backup::node::IfUnknown;
 use crate::commands::discovery::{Arrival, Port, Waiting, must_wait};
 use crate::component::admission::{Compiled, check_first_engine};
 use crate::component::file::{self, Component};
@@ -72,7 +73,7 @@ impl Directory<'_> {
                 prepared.engine = engine;
                 Ok(())
             };
-            let waiting = Waiting { args: &args.discovery, node: &node, cluster, timeout };
+            let waiting = Waiting::new(&args.discovery, &node, cluster, timeout);
             if self.while_joining(|| waiting.run(runtime, port, signals, found))? == Arrival::Stopped {
                 return Ok(None);
             }
@@ -100,7 +101,9 @@ impl Directory<'_> {
     fn found(&self, node: &NewNode<'_>, engine: &Component, file: Option<&ClusterFile>) -> Result<Compiled, CliError> {
         let backup = &self.args.backup;
         file.map_or(Ok(()), ClusterFile::check_founding)?;
-        backup.check_founding(self.archive)?;
+        // With peers, nobody has looked at the machine before the order came.
+        let doubt = if self.args.discovery.peers().is_empty() { IfUnknown::Start } else { IfUnknown::Fail };
+        backup.check_founding(self.archive, doubt)?;
         let compiled = check_first_engine(engine)?;
         file.map_or(Ok(()), ClusterFile::check_writable)?;
         if backup.restores() {

@@ -9,9 +9,9 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use crate::commands::discovery::messages::Standing;
-use crate::commands::discovery::{Order, Port};
+use crate::commands::discovery::{Port, recovery};
 use crate::component::file;
-use crate::error::node::{halted, not_recovered, not_started};
+use crate::error::node::{halted, not_started};
 use crate::error::{CliError, Code};
 use crate::hint::hint;
 use crate::input::address::with_port;
@@ -30,7 +30,7 @@ pub(crate) use args::{DurabilityArg, StartArgs};
 use directory::{Directory, Prepared};
 use outboard_identity::Token;
 use outboard_node::backup::keeper::Plan;
-use outboard_node::{Durability, ELECTION_TIMEOUT, Node, NodeSettings, RecoveryPlan, StartError, formation};
+use outboard_node::{Durability, ELECTION_TIMEOUT, Node, NodeSettings, StartError, formation};
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 
 /// Interval at which to check whether the node halted.
@@ -86,6 +86,7 @@ pub(crate) fn run(args: StartArgs, token: Option<Token>, global: &Global) -> Res
     let Some(Prepared { engine, compiled, signals }) = directory.prepare(engine, token, port.as_mut())? else {
         return Ok(());
     };
+    recovery::run_if_due(&data_dir)?;
     port.iter().try_for_each(Port::announce_member)?;
     args.audit_log.as_deref().map(check_audit_log).transpose()?;
     let may_be_second = listener.is_some() && formation::is_new_founder(&data_dir);
@@ -143,45 +144,19 @@ pub(crate) fn run(args: StartArgs, token: Option<Token>, global: &Global) -> Res
         }
         let gateway = node.gateway();
         let mut watchdog = Watchdog::start(&format!("node {name} of {cluster} listens on {address}"));
-        let mut recovery = None;
-        while !node.has_ended() && recovery.is_none() {
+        while !node.has_ended() {
             watchdog.report(&gateway);
             tokio::select! {
                 () = signals.next() => break,
-                order = next_recovery(port.as_mut()) => recovery = Some(order),
+                () = recovery::await_order(port.as_mut(), &data_dir) => break,
                 () = tokio::time::sleep(WATCH) => {}
             }
         }
         drop(gateway);
         supervisor::stopping();
         port.iter().for_each(|port| port.set_standing(Standing::Busy));
-        stop(node, &mut signals).await?;
-        let Some(order) = recovery else { return Ok(()) };
-        let recovered = recover_alone(&data_dir);
-        order.conclude(recovered.clone()).await;
-        recovered
+        stop(node, &mut signals).await
     })
-}
-
-/// Waits for the order to recover from a lost majority, and refuses all others.
-async fn next_recovery(port: Option<&mut Port>) -> Order {
-    let Some(port) = port else { return std::future::pending().await };
-    loop {
-        let order = port.next_order().await;
-        if port.should_recover(&order) {
-            return order;
-        }
-        tokio::spawn(order.refuse());
-    }
-}
-
-/// Makes the stopped node the only member of its cluster.
-fn recover_alone(data_dir: &Path) -> Result<(), CliError> {
-    let plan = RecoveryPlan::of(&[data_dir.to_owned()]).map_err(not_recovered)?;
-    plan.apply().map_err(not_recovered)?;
-    let last = plan.leader().last;
-    tracing::warn!(%last, "recovered the cluster from this node's log; it serves again after the next start");
-    Ok(())
 }
 
 /// Fails if the node could not write to the file. Opening a pipe would wait for its reader.
