@@ -1,6 +1,8 @@
-# A cluster of three nodes in Kubernetes. `kubernetes-up IMAGE` applies this file, and also creates the secret `outboard-redis` and the cluster.
+# A cluster of three nodes in Kubernetes. `kubernetes-up IMAGE` applies this file, and also creates
+# the secret `outboard-redis` and the cluster. For a new cluster, use the Helm chart in `chart`.
 #
-# A pod with an empty volume waits until that script tells it to create the cluster or to join it. So a lost volume never becomes a second cluster.
+# A pod with an empty volume waits until that script tells it to create the cluster or to join it.
+# So a lost volume never becomes a second cluster.
 
 apiVersion: v1
 kind: Service
@@ -47,8 +49,11 @@ metadata:
 spec:
   serviceName: outboard
   replicas: 3
-  # No node is ready before a majority runs. A new image still replaces one pod at a time.
+  # No node is ready before a majority runs.
   podManagementPolicy: Parallel
+  # With that policy, a rolling update deletes pods although another is down. So the script replaces
+  # outdated pods. The null removes the default that an older StatefulSet has.
+  updateStrategy: { type: OnDelete, rollingUpdate: null }
   selector:
     matchLabels: { app: outboard }
   template:
