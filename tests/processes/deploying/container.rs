@@ -61,41 +61,68 @@ pub(super) fn volume(network: &Network, name: &str, owner: &str, mode: &str) -> 
     path
 }
 
+/// A file or directory of this machine that a container sees at another path.
+pub(super) struct Mount {
+    pub(super) source: PathBuf,
+    pub(super) target: String,
+    pub(super) is_writable: bool,
+}
+
+impl Mount {
+    pub(super) fn read_only(source: impl Into<PathBuf>, target: &str) -> Mount {
+        Mount { source: source.into(), target: target.to_owned(), is_writable: false }
+    }
+}
+
+/// Where the image has the program.
+pub(super) const PROGRAM: &str = "/opt/bin/outboard";
+
 pub(super) struct Container {
     pub(super) machine: Machine,
-    /// `NAME=VALUE`; later ones override earlier ones.
-    variables: Vec<String>,
+    /// `UID:GID`
+    user: String,
+    /// Those beside the image's, as `NAME=VALUE`. Later ones override earlier ones.
+    pub(super) variables: Vec<String>,
 }
 
 impl Container {
-    /// `mounts` has the source and the target of each volume.
-    pub(super) fn create(network: &Network, mounts: &[(PathBuf, &str)], variables: Vec<String>) -> Container {
+    /// `volumes` has the source and the target of each volume.
+    pub(super) fn create(network: &Network, volumes: &[(PathBuf, &str)], variables: Vec<String>) -> Container {
+        let mut mounts = vec![Mount::read_only(OUTBOARD, PROGRAM)];
+        for (source, target) in volumes {
+            mounts.push(Mount { is_writable: true, ..Mount::read_only(source, target) });
+        }
+        let variables = SETTINGS.map(str::to_owned).into_iter().chain(variables).collect();
+        Container { variables, ..Container::of_user(network, user(), &mounts) }
+    }
+
+    /// Creates a container without the settings of tests. One of the mounts must be [`PROGRAM`].
+    pub(super) fn of_user(network: &Network, user: String, mounts: &[Mount]) -> Container {
         let machine = network.machine();
-        let mut script = format!(
-            "mkdir root; mount -t tmpfs -o mode=755 tmpfs root; cd root; mkdir dev etc proc opt
-            bind() {{
+        let mut script = "mkdir root; mount -t tmpfs -o mode=755 tmpfs root; cd root; mkdir -p dev etc proc opt/bin
+            bind() {
                 if [ -d \"$1\" ]; then mkdir -p \".$2\"; else touch \".$2\"; fi
                 mount --bind -o $3 \"$1\" \".$2\"
-            }}
+            }
             for path in /usr /bin /lib /lib64 /etc/hosts /etc/nsswitch.conf; do
                 [ ! -e $path ] || bind $path $path ro
             done
-            bind /dev/null /dev/null rw; bind /dev/urandom /dev/urandom ro; mount -t proc proc proc
-            bind '{OUTBOARD}' /opt/outboard ro\n"
-        );
-        for (source, target) in mounts {
-            script.push_str(&format!("bind '{}' {target} rw\n", source.display()));
+            bind /dev/null /dev/null rw; bind /dev/urandom /dev/urandom ro; mount -t proc proc proc\n"
+            .to_owned();
+        for Mount { source, target, is_writable } in mounts {
+            let option = if *is_writable { "rw" } else { "ro" };
+            script.push_str(&format!("bind '{}' {target} {option}\n", source.display()));
         }
         machine.sh(&(script + "mount -o remount,ro \"$PWD\""));
-        let image = instruction("ENV");
-        let fixed = ["PATH=/opt:/usr/bin:/bin"].into_iter().chain(SETTINGS).chain(image.split_whitespace());
-        Container { machine, variables: fixed.map(str::to_owned).chain(variables).collect() }
+        Container { machine, user, variables: Vec::new() }
     }
 
     /// The words that run a program in this container, on its machine.
     pub(super) fn prefix(&self) -> Vec<String> {
-        let enter = ["chroot", "--userspec", &user(), "--groups=", "root", "/usr/bin/env", "-i"].map(str::to_owned);
-        enter.into_iter().chain(self.variables.iter().cloned()).collect()
+        let enter = ["chroot", "--userspec", &self.user, "--groups=", "root", "/usr/bin/env", "-i"];
+        let image = instruction("ENV");
+        let fixed = enter.into_iter().chain(["PATH=/opt/bin:/usr/bin:/bin"]).chain(image.split_whitespace());
+        fixed.map(str::to_owned).chain(self.variables.iter().cloned()).collect()
     }
 
     pub(super) fn spawn<A: AsRef<str>>(&self, words: impl IntoIterator<Item = A>) -> Running {

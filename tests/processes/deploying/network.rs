@@ -4,8 +4,12 @@
 use super::{read, utf8, write};
 use crate::OUTBOARD;
 use outboard_tests::{CommandResult, Program, Running, is_installed, require, temp_dir, wait_for};
-use std::cell::Cell;
+use rustix::thread::{LinkNameSpaceType, move_into_link_name_space};
+use std::fs::File;
+use std::os::fd::AsFd;
+use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
+use std::sync::atomic::{AtomicU8, Ordering};
 use tempfile::TempDir;
 
 /// The settings of every node in these tests.
@@ -14,7 +18,7 @@ pub(super) const SETTINGS: [&str; 3] = ["OUTBOARD_ENGINE=kv", "OUTBOARD_DISK_RES
 pub(super) struct Network {
     /// Has the bridge. Tests use it as a machine for clients.
     pub(super) hub: Machine,
-    last_number: Cell<u8>,
+    last_number: AtomicU8,
     folder: TempDir,
 }
 
@@ -33,13 +37,13 @@ impl Network {
         let hub = Machine::create(folder.path(), 1);
         hub.sh("ip link add name eth0 type bridge");
         hub.configure();
-        Network { hub, last_number: Cell::new(1), folder }
+        Network { hub, last_number: AtomicU8::new(1), folder }
     }
 
     /// Connects a machine with a new address.
     pub(super) fn machine(&self) -> Machine {
-        let number = self.last_number.get() + 1;
-        self.last_number.set(number);
+        let number = self.last_number.fetch_add(1, Ordering::Relaxed) + 1;
+        assert!(number < u8::MAX, "the network has no address left");
         let machine = Machine::create(self.folder.path(), number);
         let pid = machine.holder.pid();
         self.hub.sh(&format!(
@@ -53,8 +57,13 @@ impl Network {
     /// Replaces the names that all machines know, given as lines of `/etc/hosts`.
     pub(super) fn set_names(&self, lines: impl IntoIterator<Item = String>) {
         let hosts = lines.into_iter().fold("127.0.0.1 localhost\n".to_owned(), |hosts, line| hosts + &line + "\n");
-        if read(self.path("hosts")) != hosts {
-            write(self.path("hosts"), &hosts);
+        let old = read(self.path("hosts"));
+        // The file is mounted, so it cannot be replaced. Truncating it would hide all names for a
+        // moment, so empty lines cover the rest of the old text.
+        let hosts = format!("{hosts:\n<0$}", old.len());
+        if hosts != old {
+            let file = File::options().write(true).open(self.path("hosts")).expect("the file exists");
+            file.write_all_at(hosts.as_bytes(), 0).expect("the file is writable");
         }
     }
 
@@ -103,6 +112,14 @@ impl Machine {
         &self.home
     }
 
+    /// Moves the calling thread into the network of this machine, with the threads and processes
+    /// that it starts from now on. They know the machines only by their addresses.
+    pub(super) fn enter(&self) -> Entered {
+        let origin = File::open("/proc/thread-self/ns/net").expect("a thread has a network namespace");
+        move_thread(&File::open(format!("/proc/{}/ns/net", self.holder.pid())).expect("the machine runs"));
+        Entered { origin }
+    }
+
     /// The words that run a program on this machine.
     pub(super) fn prefix(&self) -> Vec<String> {
         let (pid, home) = (self.holder.pid().to_string(), utf8(&self.home));
@@ -133,6 +150,21 @@ impl Machine {
                 .then_some(())
         });
     }
+}
+
+/// Returns the thread to its former network when it is dropped.
+pub(super) struct Entered {
+    origin: File,
+}
+
+impl Drop for Entered {
+    fn drop(&mut self) {
+        move_thread(&self.origin);
+    }
+}
+
+fn move_thread(namespace: &File) {
+    move_into_link_name_space(namespace.as_fd(), Some(LinkNameSpaceType::Network)).expect("root may enter a network");
 }
 
 /// Returns the number of voters in the result of `status -o json`; 0 unless the cluster is healthy.

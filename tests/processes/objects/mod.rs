@@ -14,7 +14,7 @@ mod cost;
 mod faults;
 mod outages;
 mod proxy;
-mod seaweed;
+pub(crate) mod seaweed;
 mod seeded;
 mod site;
 mod story;
