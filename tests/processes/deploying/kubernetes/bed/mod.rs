@@ -49,7 +49,7 @@ pub(super) struct Kubernetes {
 
 impl Kubernetes {
     pub(super) fn start() -> Kubernetes {
-        let network = container::network(&["openssl", "redis-cli"]);
+        let network = container::network(&["curl", "openssl", "redis-cli"]);
         let entered = network.hub.enter();
         let control_plane = control_plane::start(&network);
         let site = Arc::new(Site::new(network));
@@ -186,6 +186,10 @@ impl Kubernetes {
 
     pub(super) fn end_outages(&self) {
         self.site.change_outages(BTreeMap::clear);
+    }
+
+    pub(super) fn end_outages_of(&self, pods: &[&str]) {
+        self.site.change_outages(|outages| outages.retain(|pod, _| !pods.contains(&pod.as_str())));
     }
 
     /// Kills these pods at once, and gives their successors empty volumes. This ends all outages.
