@@ -1,6 +1,6 @@
 //! Lost volumes. `archives.rs` loses all of them.
 
-use super::bed::{Kubernetes, PODS};
+use super::bed::{Kubernetes, Outage, PODS};
 use super::release::Release;
 
 /// Returns the value that a message advises to set, such as `c-1/1` for `recover=c-1/1`.
@@ -31,6 +31,14 @@ fn outside_a_pod_replaces_its_lost_volume_and_a_lost_majority_waits_for_the_valu
         queue.forgive_errors();
     }
 
+    // While another pod is down, a node with an empty volume must not vote in the place of its member.
+    kubernetes.hold_down(&[PODS[2]], Outage::Container);
+    kubernetes.lose_volumes(&[PODS[1]]);
+    kubernetes.wait_for_log(PODS[1], "has no leader");
+    kubernetes.end_outages();
+    kubernetes.wait_until_healthy(3);
+    queue.forgive_errors();
+
     // Only the leader is sure to have every acknowledged job. The second loss needs another value.
     for _ in 0..2 {
         let survivor = kubernetes.leader(PODS[0]);
@@ -50,5 +58,30 @@ fn outside_a_pod_replaces_its_lost_volume_and_a_lost_majority_waits_for_the_valu
     let before = kubernetes.incarnations();
     release.apply();
     assert_eq!(kubernetes.incarnations(), before, "the value can stay");
+    queue.finish();
+}
+
+#[test]
+#[ignore = "needs outside programs"]
+fn outside_five_nodes_replace_two_lost_volumes_and_recover_from_the_best_of_two_survivors() {
+    let kubernetes = Kubernetes::start();
+    let mut release = Release::new(&kubernetes);
+    release.values["replicas"] = 5.into();
+    release.apply();
+    let mut queue = release.clients().start_queue();
+    kubernetes.lose_volumes(&["outboard-0", "outboard-3"]);
+    kubernetes.wait_until_healthy(5);
+
+    // The first survivor lacks the last jobs.
+    kubernetes.hold_down(&["outboard-0"], Outage::Container);
+    queue.forgive_errors();
+    let leader = kubernetes.leader("outboard-1");
+    let mut lost = vec!["outboard-1", "outboard-2", "outboard-3", "outboard-4"];
+    lost.retain(|pod| *pod != leader);
+    kubernetes.lose_volumes(&lost);
+    kubernetes.end_outages();
+    release.values["recover"] = advised(&release.refusal(), "recover").into();
+    release.apply();
+    queue.forgive_errors();
     queue.finish();
 }

@@ -16,7 +16,11 @@ fn outside_a_rollout_restarts_one_pod_at_a_time_and_waits_for_a_pod_that_is_down
 
     release.values["image"] = SECOND.into();
     release.values["settings"]["redis-version"] = "7.0.99".into();
-    release.apply();
+    let helm = release.begin();
+    // The Job loses its own pod on the way.
+    kubernetes.wait_for_pod("the first new pod", |pod| image(pod) == SECOND);
+    kubernetes.kubectl("delete pods --selector=batch.kubernetes.io/job-name");
+    release.finish(helm);
     assert!(kubernetes.pods().iter().all(|pod| image(pod) == SECOND));
     assert!(clients.redis("info server").contains("redis_version:7.0.99"));
     assert_eq!(kubernetes.take_least_ready(), 2);
@@ -59,6 +63,7 @@ fn outside_a_bad_image_or_setting_stops_at_the_first_pod_and_the_next_release_re
     release.wait_for_status(&failing);
     assert_eq!(kubernetes.restarted_since(&before), [failing.as_str()]);
     release.roll_back(helm);
+    release.values["image"] = FIRST.into();
     assert_eq!(kubernetes.restarted_since(&before), [failing]);
     assert!(kubernetes.pods().iter().all(|pod| image(pod) == FIRST));
     queue.assert_no_errors();
@@ -67,7 +72,6 @@ fn outside_a_bad_image_or_setting_stops_at_the_first_pod_and_the_next_release_re
     kubernetes.hold_down(&[PODS[0]], Outage::Container);
     queue.forgive_errors();
     let before = kubernetes.incarnations();
-    release.values["image"] = FIRST.into();
     release.values["settings"]["memory"] = "1MiB".into();
     let helm = release.begin();
     wait_for("a new pod", || kubernetes.incarnations().get(PODS[0]).filter(|it| **it != before[PODS[0]]).map(drop));
@@ -78,7 +82,7 @@ fn outside_a_bad_image_or_setting_stops_at_the_first_pod_and_the_next_release_re
     helm.interrupt();
     helm.finish().assert_exit(1);
 
-    release.values["settings"]["memory"] = "600MiB".into();
+    release.values["settings"]["memory"] = "2GiB".into();
     release.apply();
     assert_eq!(kubernetes.restarted_since(&before), PODS);
     assert_eq!(kubernetes.take_least_ready(), 2);

@@ -32,5 +32,9 @@ fn outside_members_join_and_leave_in_step_with_the_replicas() {
     release.values["replicas"] = 1.into();
     release.apply();
     assert_eq!(kubernetes.restarted_since(&before), PODS[1..]);
+    queue.assert_no_errors();
+
+    release.values["replicas"] = 3.into();
+    release.finish(kubernetes.program("helm").spawn(["rollback", "outboard"]));
     queue.finish();
 }

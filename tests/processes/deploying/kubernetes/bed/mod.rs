@@ -192,7 +192,7 @@ impl Kubernetes {
         self.site.change_outages(|outages| outages.retain(|pod, _| !pods.contains(&pod.as_str())));
     }
 
-    /// Kills these pods at once, and gives their successors empty volumes. This ends all outages.
+    /// Kills these pods at once, and gives their successors empty volumes.
     pub(super) fn lose_volumes(&self, pods: &[&str]) {
         self.hold_down(pods, Outage::Container);
         for pod in pods {
@@ -201,7 +201,7 @@ impl Kubernetes {
             self.kubectl(&format!("delete --wait=false pvc/{claim} pod/{pod}"));
             wait_for("a new claim", || self.site.claims.get(&claim).filter(|new| uid(new) != uid(&old)));
         }
-        self.end_outages();
+        self.end_outages_of(pods);
     }
 }
 
