@@ -21,12 +21,13 @@ podFailurePolicy:
     - action: Ignore
       onPodConditions:
         - { type: DisruptionTarget, status: "True" }
-    # The program retries temporary errors by itself, so its own exit codes are final.
+    # The program retries temporary errors by itself, so its own exit codes are final. The exception is 1,
+    # with which it also ends when somebody deletes its pod.
     - action: FailJob
       onExitCodes:
         containerName: outboard
         operator: In
-        values: {{ untilStep 1 16 1 | toJson }}
+        values: {{ untilStep 2 16 1 | toJson }}
 {{- end }}
 
 {{- define "outboard.jobPodMetadata" -}}
