@@ -23,8 +23,8 @@ fn outside_a_release_upgrades_the_engine_without_a_restart_and_fails_if_the_upgr
     release.apply();
     assert_eq!(clients.redis("json.set order $ [1]"), "OK");
 
-    // The first engine would lose the document, and the second does not exist.
-    for (engine, reason) in [("redis", "--allow-loss"), ("redis-stick", "redis-stick")] {
+    // The first engine lacks a command that clients use, and the second does not exist.
+    for (engine, reason) in [("redis", "--allow-removed JSON.SET"), ("redis-stick", "redis-stick")] {
         release.values["engine"]["name"] = engine.into();
         let refusal = release.refusal();
         assert!(refusal.contains(reason), "{refusal}");

@@ -4,6 +4,7 @@ use super::bed::images::{MISSING, SECOND};
 use super::bed::{Kubernetes, PODS, image};
 use super::release::Release;
 use crate::deploying::container::text;
+use serde_json::json;
 use std::collections::BTreeMap;
 
 /// Returns the number of pods in each zone that has any, in ascending order.
@@ -28,6 +29,14 @@ fn outside_helm_installs_three_protected_nodes_in_three_zones_and_a_reinstallati
     let kubernetes = Kubernetes::start();
     let mut release = Release::new(&kubernetes);
     release.values["networkPolicy"]["enabled"] = true.into();
+
+    // The first attempt has a setting with which no node starts.
+    release.values["settings"]["memory"] = "1MiB".into();
+    let helm = release.begin();
+    release.wait_for_status("CrashLoopBackOff");
+    helm.interrupt();
+    helm.finish().assert_exit(1);
+    release.values["settings"] = json!({});
     let printed = release.apply().to_string();
     assert_eq!(spread(&kubernetes), [1, 1, 1]);
     let clients = release.clients();

@@ -27,14 +27,19 @@ fn outside_a_rollout_restarts_one_pod_at_a_time_and_waits_for_a_pod_that_is_down
     queue.assert_no_errors();
 
     // A rolling update would now delete outboard-2, and leave one pod of three.
-    for (outage, next) in [(Outage::Container, FIRST), (Outage::Machine, SECOND)] {
+    for (outage, next) in [(Outage::Container, FIRST), (Outage::Unnoticed, SECOND)] {
         kubernetes.hold_down(&["outboard-0"], outage);
         queue.forgive_errors();
         let before = kubernetes.incarnations();
         release.values["image"] = next.into();
         let mut helm = release.begin();
+        if outage == Outage::Unnoticed {
+            release.wait_for_status("the majority needs it");
+            kubernetes.hold_down(&["outboard-0"], Outage::Machine);
+        }
         release.wait_for_status("outboard-0 has not come back");
-        queue.wait_for_more(60);
+        // Clients may have tried the silent machine. Meanwhile, the Job looks at the pods again.
+        queue.forgive_errors();
         assert!(helm.is_running(), "{outage:?}");
         assert!(kubernetes.restarted_since(&before).iter().all(|pod| pod == "outboard-0"), "{outage:?}");
 

@@ -2,11 +2,11 @@
 
 use super::bed::api::name;
 use super::bed::images::{CRASHING, FIRST, SECOND};
-use super::bed::{Kubernetes, Outage, PODS, image};
+use super::bed::{Kubernetes, Outage, PODS, image, is_ready};
 use super::clients::Clients;
 use crate::deploying::network::Network;
 use crate::deploying::{packaging, read, utf8, write};
-use outboard_tests::Running;
+use outboard_tests::{Running, wait_for};
 
 pub(super) fn up(kubernetes: &Kubernetes, image: &str) -> Running {
     kubernetes.spawn_script(&[utf8(&packaging("kubernetes-up")), image])
@@ -85,6 +85,22 @@ fn outside_kubernetes_up_replaces_only_pods_that_the_majority_does_not_need() {
     kubernetes.wait_until_healthy(3);
     assert_eq!(kubernetes.restarted_since(&before), ["outboard-2"]);
     assert_eq!(kubernetes.take_least_ready(), 2);
+    queue.assert_no_errors();
+
+    // The machine of outboard-0 fails while outboard-2 is replaced, and Kubernetes does not notice.
+    let script = up(&kubernetes, FIRST);
+    wait_for("the rollout", || script.stdout_text().contains("replacing outboard-2").then_some(()));
+    kubernetes.hold_down(&["outboard-2"], Outage::Container);
+    kubernetes.hold_down(&["outboard-0"], Outage::Unnoticed);
+    kubernetes.wait_for_pod("the end of the majority", |pod| name(pod) == "outboard-1" && !is_ready(pod));
+    kubernetes.end_outages_of(&["outboard-2"]);
+    kubernetes.wait_for_pod("the new pod", |pod| image(pod) == FIRST && is_ready(pod));
+    queue.forgive_errors();
+    queue.wait_for_more(60);
+    assert_eq!(kubernetes.restarted_since(&before), ["outboard-2"]);
+    kubernetes.end_outages();
+    script.finish().ok();
+    queue.forgive_errors();
     queue.finish();
 }
 

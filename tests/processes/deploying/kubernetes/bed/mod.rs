@@ -120,9 +120,9 @@ impl Kubernetes {
         wait_for(what, || self.site.pods.with(find))
     }
 
-    /// Returns the content of `secrets/NAME` or `configmaps/NAME`.
+    /// Returns the content of `secrets/NAME` or `configmaps/NAME`; none if it does not exist.
     pub(super) fn content(&self, path: &str) -> BTreeMap<String, String> {
-        api::content(&request("GET", &core(path), &Value::Null).expect("the object exists"))
+        request("GET", &core(path), &Value::Null).map(|object| api::content(&object)).unwrap_or_default()
     }
 
     /// Returns the least number of ready pods since the last call.
@@ -180,7 +180,9 @@ impl Kubernetes {
     pub(super) fn hold_down(&self, pods: &[&str], outage: Outage) {
         self.site.change_outages(|outages| outages.extend(pods.iter().map(|pod| ((*pod).to_owned(), outage))));
         for pod in pods {
-            wait_for("the outage", || self.site.pods.get(pod).is_none_or(|pod| !is_ready(&pod)).then_some(()));
+            let runs = || self.network().path("exec").join(pod).exists();
+            let is_noticed = || self.site.pods.get(pod).is_none_or(|pod| !is_ready(&pod));
+            wait_for("the outage", || (!runs() && (outage == Outage::Unnoticed || is_noticed())).then_some(()));
         }
     }
 

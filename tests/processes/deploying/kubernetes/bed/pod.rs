@@ -125,7 +125,7 @@ impl<'a> Pod<'a> {
                 return code;
             }
             let outage = self.site.outage(name(&self.object));
-            if outage == Some(Outage::Machine) {
+            if self.is_silent() {
                 self.set_link("down");
             }
             if stopping_since.is_none() && (self.is_deleted() || probes.is_dead) {
@@ -153,15 +153,20 @@ impl<'a> Pod<'a> {
     /// Waits while the machine is silent. Of the status, only the condition Ready changes, which is
     /// the work of the node lifecycle controller in a real cluster.
     fn outlast_machine(&mut self) {
-        let is_silent = |pod: &Pod| pod.site.outage(name(&pod.object)) == Some(Outage::Machine) && !pod.is_gone();
-        if !is_silent(self) {
+        if !self.is_silent() {
             return;
         }
-        while is_silent(self) {
-            self.send(json!({ "conditions": [{ "type": "Ready", "status": "False" }] }));
+        while self.is_silent() {
+            if self.site.outage(name(&self.object)) == Some(Outage::Machine) {
+                self.send(json!({ "conditions": [{ "type": "Ready", "status": "False" }] }));
+            }
             std::thread::sleep(TICK);
         }
         self.set_link("up");
+    }
+
+    fn is_silent(&self) -> bool {
+        matches!(self.site.outage(name(&self.object)), Some(Outage::Machine | Outage::Unnoticed)) && !self.is_gone()
     }
 
     fn set_link(&self, state: &str) {

@@ -20,6 +20,8 @@ pub(in super::super) enum Outage {
     Container,
     /// The machine is silent. Its kubelet confirms no deletion, so the pod cannot be replaced.
     Machine,
+    /// The same before Kubernetes has noticed it, so that the pod still counts as ready.
+    Unnoticed,
 }
 
 pub(super) struct Site {
