@@ -35,7 +35,9 @@ impl Network {
         write(folder.path().join("nsswitch.conf"), "passwd: files\ngroup: files\nhosts: files\n");
         write(folder.path().join("hosts"), "127.0.0.1 localhost\n");
         let hub = Machine::create(folder.path(), 1);
-        hub.sh("ip link add name eth0 type bridge");
+        // Otherwise a bridge takes the lowest address of its ports, and each change of that address
+        // cuts the hub off until the other machines ask for it again.
+        hub.sh("ip link add name eth0 address 02:00:00:00:00:01 type bridge");
         hub.configure();
         Network { hub, last_number: AtomicU8::new(1), folder }
     }
