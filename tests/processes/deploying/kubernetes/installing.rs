@@ -94,7 +94,7 @@ fn outside_rendered_templates_form_a_cluster_keep_its_secrets_and_repair_a_missi
     assert_eq!(secrets(&kubernetes), generated);
     assert_eq!(kubernetes.incarnations(), before);
 
-    // The Job cannot start either, so the image reaches only a pod that restarts for another reason.
+    // The Job cannot start either, so the image reaches only a pod that is deleted anyway.
     release.values["image"] = MISSING.into();
     release.apply_template();
     kubernetes.kubectl("delete pod outboard-1");

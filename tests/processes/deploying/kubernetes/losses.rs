@@ -31,7 +31,7 @@ fn outside_a_pod_replaces_its_lost_volume_and_a_lost_majority_waits_for_the_valu
         queue.forgive_errors();
     }
 
-    // While another pod is down, a node with an empty volume must not vote in the place of its member.
+    // While another pod is down, a pod with an empty volume must not complete the majority.
     kubernetes.hold_down(&[PODS[2]], Outage::Container);
     kubernetes.lose_volumes(&[PODS[1]]);
     kubernetes.wait_for_log(PODS[1], "has no leader");

@@ -38,16 +38,16 @@ impl<'a> Release<'a> {
         self.kubernetes.program("helm").spawn(words)
     }
 
-    /// Begins an installation or an upgrade. Like Flux, Helm waits for the objects before the hooks.
+    /// Begins an installation or an upgrade. As in Flux, the hooks wait for the other objects.
     pub(super) fn begin(&self) -> Running {
         self.spawn("upgrade --install --wait")
     }
 
-    /// Waits until Helm succeeds. By then, the cluster must be complete.
+    /// Waits until Helm succeeds, and until the cluster has a ready voter for each replica.
     #[track_caller]
     pub(super) fn finish(&self, helm: Running) -> CommandResult {
         let result = helm.finish_within(TIMEOUT).ok();
-        self.assert_complete();
+        self.kubernetes.wait_until_healthy(self.values["replicas"].as_u64().unwrap_or(3) as usize);
         result
     }
 
@@ -88,11 +88,6 @@ impl<'a> Release<'a> {
             .program("kubectl")
             .spawn("wait jobs --all --for=condition=Complete --timeout=5m".split(' '));
         self.finish(wait);
-    }
-
-    #[track_caller]
-    fn assert_complete(&self) {
-        self.kubernetes.wait_until_healthy(self.values["replicas"].as_u64().unwrap_or(3) as usize);
     }
 
     /// Returns `id` or `status` from the ConfigMap in which the Job records them.

@@ -33,7 +33,8 @@ pub(super) fn start(network: &Network) -> Vec<Running> {
     certificates::issue(&folder, &format!("IP:127.0.0.1,IP:{host}"));
     let folder = utf8(&folder);
     write(format!("{folder}/tokens"), "admin-token,admin,admin,system:masters\n");
-    let cluster = json!({ "server": format!("https://127.0.0.1:{API_PORT}"), "certificate-authority": format!("{folder}/ca.crt") });
+    let server = format!("https://127.0.0.1:{API_PORT}");
+    let cluster = json!({ "server": server, "certificate-authority": format!("{folder}/ca.crt") });
     let configuration = json!({
         "apiVersion": "v1",
         "kind": "Config",

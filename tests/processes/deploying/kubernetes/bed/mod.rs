@@ -1,9 +1,9 @@
 //! A Kubernetes cluster for one test, in network namespaces of its own.
 //!
 //! - `control_plane.rs` runs the real control plane, and `api.rs` talks to it.
-//! - `kubelet.rs` stands in for the kubelet, for a provisioner of volumes and for DNS. It gives each
-//!   pod a thread in `pod.rs`, which uses `images.rs`, `volumes.rs`, `variables.rs`, `process.rs`
-//!   and `probes.rs`. They share `site.rs` with the test.
+//! - `kubelet.rs` stands in for the kubelet, for a provisioner of volumes and for DNS. It gives
+//!   each pod a thread in `pod.rs`, which uses `images.rs`, `volumes.rs`, `variables.rs`,
+//!   `process.rs` and `probes.rs`. They share `site.rs` with the test.
 //! - `kubectl` adds `exec` to the real program.
 //!
 //! There is no kube-proxy, and nothing enforces network policies or limits on resources.
@@ -176,7 +176,7 @@ impl Kubernetes {
         logs
     }
 
-    /// Kills these pods, and keeps them and their successors down until [`Kubernetes::end_outages`].
+    /// Kills these pods, and keeps them and their successors down until the outage is ended.
     pub(super) fn hold_down(&self, pods: &[&str], outage: Outage) {
         self.site.change_outages(|outages| outages.extend(pods.iter().map(|pod| ((*pod).to_owned(), outage))));
         for pod in pods {
@@ -215,6 +215,7 @@ pub(super) fn restarts(pod: &Value) -> u64 {
     pod["status"]["containerStatuses"][0]["restartCount"].as_u64().unwrap_or(0)
 }
 
+#[allow(clippy::print_stderr, reason = "a failed test prints the logs of its pods")]
 impl Drop for Kubernetes {
     fn drop(&mut self) {
         if !std::thread::panicking() {

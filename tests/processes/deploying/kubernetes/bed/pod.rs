@@ -110,7 +110,7 @@ impl<'a> Pod<'a> {
         }
     }
 
-    /// Probes the process until it exits, and stops it if the pod is deleted. Returns its exit code.
+    /// Probes the process, stops it if the pod is deleted, and returns its exit code.
     fn supervise(&mut self, mut process: Process) -> i32 {
         let spec = self.object["spec"].clone();
         let seconds = |value: &Value| Duration::from_secs(value.as_u64().unwrap_or(0));

@@ -11,7 +11,7 @@ use std::path::{Path, PathBuf};
 pub(super) struct Process {
     /// `unshare`, which waits for the process and ends in the same way. It is `None` after that.
     parent: Option<Running>,
-    /// The script for `kubectl exec`.
+    /// The script for `kubectl exec`, which exists only while the process runs.
     exec: PathBuf,
     is_killed: bool,
 }
