@@ -1,5 +1,5 @@
-//! Nodes with `--peers` replace their lost members by themselves, and never create a second cluster.
-//! `deploying/kubernetes` has the same nodes under the Helm chart.
+//! Nodes with `--peers` replace their lost members by themselves, and never create a second
+//! cluster. `deploying/kubernetes` has the same nodes under the Helm chart.
 
 use crate::OUTBOARD;
 use outboard_raft::SplitMix64;

@@ -16,7 +16,8 @@
 //! receives on those that it accepted. A node also dials a peer that it does not know yet but that
 //! has dialled it. Without this, a node that was down while another one joined and became leader
 //! could not respond to that leader. Both sides present certificates of the cluster's own
-//! authority. Only joining nodes and clients have no certificate. [`discovery`] has a port of its own.
+//! authority. Only joining nodes and clients have no certificate. [`discovery`] has a port of its
+//! own.
 //!
 //! Guarantees and limits:
 //! - Frames may be dropped, and frames of different connections may be reordered. Within one

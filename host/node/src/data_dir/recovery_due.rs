@@ -1,4 +1,5 @@
-//! `DIR/recover`, which exists from the order to recover a cluster until the node has carried it out.
+//! `DIR/recover`, which exists from the order to recover a cluster until the node has carried it
+//! out.
 
 use super::folder::{FormError, wrote};
 use crate::files;

@@ -64,7 +64,8 @@ impl Order {
 }
 
 impl Port {
-    /// Returns `None` if the node has no join secret. `listen` is the address of the node's own port.
+    /// Returns `None` if the node has no join secret. `listen` is the address of the node's own
+    /// port.
     pub(crate) fn open(
         args: &DiscoveryArgs,
         dir: &Path,

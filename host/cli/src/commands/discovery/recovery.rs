@@ -1,6 +1,6 @@
-//! The order to recover from a lost majority. The node notes it in its data directory and exits, and
-//! recovers at its next start. A recovery reads the whole log, and only a start may take that long
-//! without being killed by a liveness probe.
+//! The order to recover from a lost majority. The node notes it in its data directory and exits,
+//! and recovers at its next start. A recovery reads the whole log, and only a start may take that
+//! long without being killed by a liveness probe.
 
 use std::path::Path;
 
@@ -27,8 +27,8 @@ pub(crate) async fn await_order(port: Option<&mut Port>, dir: &Path) {
     }
 }
 
-/// Makes the node the only member of its cluster, if that was ordered. A recovery that is interrupted
-/// begins again, and one that fails is given up.
+/// Makes the node the only member of its cluster, if that was ordered. A recovery that is
+/// interrupted begins again, and one that fails is given up.
 pub(crate) fn run_if_due(dir: &Path) -> Result<(), CliError> {
     if !formation::is_recovery_due(dir) {
         return Ok(());

@@ -1,5 +1,6 @@
 //! A voter lets a node in: it removes the dead member that has the node's name or address, and
-//! creates a token. It does what `member replace` does, as the client `admin` and with the same checks.
+//! creates a token. It does what `member replace` does, as the client `admin` and with the same
+//! checks.
 
 use std::collections::BTreeMap;
 use std::path::Path;

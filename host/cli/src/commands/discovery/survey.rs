@@ -80,7 +80,10 @@ impl Survey {
     /// Returns the members without data, if the others could not form a majority even if all ran.
     fn lost<'a>(&self, view: &'a View) -> Option<Vec<&'a str>> {
         let is_lost = |name: &&str| matches!(self.standing(name), Some(Standing::Empty | Standing::Removed));
-        let is_learner = |name: &&str| matches!(self.standing(name), Some(Standing::Member(Member { view: Some(view), .. })) if !view.is_voter);
+        let is_learner = |name: &&str| {
+            let peer = self.peers().find(|peer| peer.name == *name);
+            peer.and_then(|peer| peer.member.view.as_ref()).is_some_and(|view| !view.is_voter)
+        };
         let (lost, left): (Vec<&str>, Vec<&str>) = view.members.iter().map(String::as_str).partition(is_lost);
         let votes = left.into_iter().filter(|name| !is_learner(name)).count();
         (!lost.is_empty() && 2 * votes <= view.voters).then_some(lost)
@@ -111,9 +114,10 @@ pub(crate) fn all_lost(cluster: &str) -> CliError {
 mod tests {
     use super::*;
 
-    /// One word for each node: `E` is empty, `-` is silent, `S` starts, `B` is busy, `L` is a learner,
-    /// and a voter has the index of its last entry. `+` means that it knows a leader, `!` that it has
-    /// lost entries, `'` that it was recovered, and `*` that it belongs to another cluster.
+    /// One word for each node: `E` is empty, `-` is silent, `S` starts, `B` is busy, `L` is a
+    /// learner, and a voter has the index of its last entry. `+` means that it knows a leader, `!`
+    /// that it has lost entries, `'` that it was recovered, and `*` that it belongs to another
+    /// cluster.
     fn verdict(words: &str) -> String {
         let words: Vec<&str> = words.split(' ').collect();
         let members: Vec<String> = (0..words.len()).map(|number| format!("n{number}")).collect();

@@ -1,5 +1,5 @@
-//! A node with `--peers` and without data. It asks its peers every second until it can join them, or
-//! until it is told to create the cluster, and says meanwhile why it waits.
+//! A node with `--peers` and without data. It asks its peers every second until it can join them,
+//! or until it is told to create the cluster, and says meanwhile why it waits.
 
 use std::path::Path;
 use std::time::{Duration, Instant};

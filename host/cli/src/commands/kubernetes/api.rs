@@ -1,5 +1,5 @@
-//! The API server, as a pod reaches it with its service account. Requests block for a few seconds at
-//! most. Objects are plain JSON, because the Job reads only a few of their fields.
+//! The API server, as a pod reaches it with its service account. Requests block for a few seconds
+//! at most. Objects are plain JSON, because the Job reads only a few of their fields.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -76,15 +76,15 @@ impl Api {
         self.find(kind, name)?.ok_or_else(|| missing(kind, name))
     }
 
-    /// Sets these keys of a Secret or a ConfigMap, or creates it with them. It fails if they may have
-    /// changed since `read`.
+    /// Sets these keys of a Secret or a ConfigMap, or creates it with them. It fails if they may
+    /// have changed since `read`.
     pub(super) fn set_data(&self, kind: Kind, name: &str, read: Option<&Value>, data: &Value) -> Result<(), CliError> {
         let written = if let Some(object) = read {
             let metadata = json!({ "resourceVersion": object["metadata"]["resourceVersion"] });
             self.send(Method::PATCH, kind, name, Some((MERGE, json!({ "metadata": metadata, "data": data }))))
         } else {
-            // Unlike a POST, this needs the right to create only for this name. The values of another
-            // field manager are a conflict.
+            // Unlike a POST, this needs the right to create only for this name. The values of
+            // another field manager are a conflict.
             let manager = u64::from_le_bytes(outboard_identity::crypto::random_bytes());
             let object = json!({ "apiVersion": "v1", "kind": kind.name, "metadata": { "name": name }, "data": data });
             self.send(Method::PATCH, kind, &format!("{name}?fieldManager=outboard-{manager:x}"), Some((APPLY, object)))
@@ -92,8 +92,8 @@ impl Api {
         written?.map(drop).ok_or_else(|| missing(kind, name))
     }
 
-    /// Deletes a pod if the disruption budget permits it, so that a drain cannot take a second pod at
-    /// the same time.
+    /// Deletes a pod if the disruption budget permits it, so that a drain cannot take a second pod
+    /// at the same time.
     pub(super) fn evict_pod(&self, name: &str, uid: &str) -> Result<(), CliError> {
         let options = json!({ "preconditions": { "uid": uid } });
         let mut eviction = json!({ "apiVersion": "policy/v1", "kind": "Eviction", "metadata": { "name": name } });

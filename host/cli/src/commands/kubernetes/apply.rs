@@ -1,5 +1,6 @@
-//! `kubernetes apply`: looks at the pods every second and takes the next step, until the cluster is as
-//! the release describes it. No step depends on an earlier look, so the Job can stop and start anywhere.
+//! `kubernetes apply`: looks at the pods every second and takes the next step, until the cluster is
+//! as the release describes it. No step depends on an earlier look, so the Job can stop and start
+//! anywhere.
 
 use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
@@ -177,8 +178,9 @@ impl Job<'_> {
         }
     }
 
-    /// Returns the StatefulSet once its controller has seen this release, or a later one. The Job of an
-    /// earlier release still finishes the rollout, because `kubectl apply` does not run a Job twice.
+    /// Returns the StatefulSet once its controller has seen this release, or a later one. The Job
+    /// of an earlier release still finishes the rollout, because `kubectl apply` does not run a Job
+    /// twice.
     fn stateful_set(&mut self) -> Result<Value, CliError> {
         let set = self.api.get(STATEFUL_SET, &self.args.stateful_set)?;
         self.is_current = set["metadata"]["annotations"][RELEASE] == *self.args.release;
@@ -250,12 +252,13 @@ impl Job<'_> {
         Err(wait(format!("{name} recovers the cluster")))
     }
 
-    /// Lets the nodes join again that an earlier release has removed, and the other survivors of the
-    /// accepted loss. Those have no write that the recovered node lacks.
+    /// Lets the nodes join again that an earlier release has removed, and the other survivors of
+    /// the accepted loss. Those have no write that the recovered node lacks.
     async fn invite(&self, look: &Look, voter: &Peer<'_>, secret: &SharedSecret) -> Result<(), CliError> {
         let is_loss_accepted = self.args.recover == Some(voter.member.last_loss());
         for (address, Greeting { name, standing }) in look.survey.0.iter().filter(|_| self.is_current) {
-            // A member that is removed while this Job runs is about to lose its pod to the next release.
+            // A member that is removed while this Job runs is about to lose its pod to the next
+            // release.
             let was_removed = *standing == Standing::Removed && !self.members_seen.contains(name);
             if was_removed || *standing == Standing::Fenced && is_loss_accepted {
                 ask::<()>(*address, secret, &Request::Order(Directive::Rejoin)).await?;

@@ -1,9 +1,10 @@
-//! `kubernetes`: the two Jobs of the Helm chart. They run once for each release, and do what the nodes
-//! must not or cannot do by themselves. Between releases, the nodes need neither.
+//! `kubernetes`: the two Jobs of the Helm chart. They run once for each release, and do what the
+//! nodes must not or cannot do by themselves. Between releases, the nodes need neither.
 //!
 //! The StatefulSet's own rolling update cannot keep a majority. With `Parallel`, it deletes a pod
-//! although another is down. With `OrderedReady`, it creates no pod behind one that is down, and never
-//! replaces a pod with a bad image. So its strategy is `OnDelete`, and `apply` replaces the pods.
+//! although another is down. With `OrderedReady`, it creates no pod behind one that is down, and
+//! never replaces a pod with a bad image. So its strategy is `OnDelete`, and `apply` replaces the
+//! pods.
 //!
 //! | module | job |
 //! | --- | --- |

@@ -14,7 +14,8 @@ use crate::input::address::DISCOVERY_PORT;
 use outboard_identity::SharedSecret;
 use serde_json::Value;
 
-/// How long an updated pod may keep crashing, lack its image, or stay outside a cluster that serves.
+/// How long an updated pod may keep crashing, lack its image, or stay outside a cluster that
+/// serves.
 const FAULT_TIMEOUT: Duration = Duration::from_secs(300);
 /// How long it may wait for a machine, a volume or a Secret.
 const START_TIMEOUT: Duration = Duration::from_secs(3_600);
@@ -34,8 +35,8 @@ pub(super) struct Look {
 /// What a Job remembers between its looks.
 #[derive(Default)]
 pub(super) struct Watch {
-    /// When this Job first saw each Ready condition, by pod id and time of its transition. The clocks
-    /// of other machines may differ.
+    /// When this Job first saw each Ready condition, by pod id and time of its transition. The
+    /// clocks of other machines may differ.
     ready_since: BTreeMap<String, Instant>,
     /// The timeout for the fault of each updated pod, and when it began, by pod id.
     failing_since: BTreeMap<String, (Duration, Instant)>,
@@ -101,8 +102,8 @@ impl Watch {
         if ready_for >= needed { Readiness::Settled } else { Readiness::Ready }
     }
 
-    /// Deletes a pod, which the StatefulSet then creates with the new revision. The disruption budget
-    /// counts only pods that are ready, and could protect the others for ever.
+    /// Deletes a pod, which the StatefulSet then creates with the new revision. The disruption
+    /// budget counts only pods that are ready, and could protect the others for ever.
     pub(super) fn replace(&mut self, api: &Api, look: &Look, pod: &Pod) -> Result<(), CliError> {
         let uid = text(&look.objects[&pod.name]["metadata"]["uid"]);
         if pod.readiness == Readiness::NotReady {

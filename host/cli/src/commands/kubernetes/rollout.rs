@@ -1,9 +1,9 @@
 //! Decides which outdated pod may be replaced now. All of it is pure.
 //!
-//! 1. Pods in which no node runs come first, so that a corrected release repairs a bad one. Only one
-//!    of them is replaced until a pod has shown that the new revision starts.
-//! 2. A pod with a running node is replaced only while the majority does not need it, and after every
-//!    updated pod has come back. The leader is last.
+//! 1. Pods in which no node runs come first, so that a corrected release repairs a bad one. Only
+//!    one of them is replaced until a pod has shown that the new revision starts.
+//! 2. A pod with a running node is replaced only while the majority does not need it, and after
+//!    every updated pod has come back. The leader is last.
 
 #[cfg(test)]
 mod tests;

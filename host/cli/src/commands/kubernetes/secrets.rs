@@ -1,6 +1,6 @@
-//! Generates Secrets. A template cannot do that: without access to the cluster, it would have to invent
-//! new values at each rendering. They are no part of the release, so that no tool prunes or replaces
-//! them. A key that exists is never changed.
+//! Generates Secrets. A template cannot do that: without access to the cluster, it would have to
+//! invent new values at each rendering. They are no part of the release, so that no tool prunes or
+//! replaces them. A key that exists is never changed.
 
 use super::api::{Api, SECRET};
 use crate::commands::discovery::parse_secret;

@@ -79,7 +79,8 @@ pub(super) async fn run(global: &Global, args: &ShrinkArgs, out: &mut Output) ->
     out.report([line], json!({ "$type": "shrunk", "replicas": size.replicas }))
 }
 
-/// A cluster that is down must not hold up the release that repairs it, unless that deletes members.
+/// A cluster that is down must not hold up the release that repairs it, unless that deletes
+/// members.
 async fn attempt(global: &Global, size: Size<'_>, peers: &[String], secret: &SharedSecret) -> Result<(), CliError> {
     let addresses = resolve(peers).await;
     // With two address families, each pod has two addresses.

@@ -1,4 +1,5 @@
-//! Random histories of releases and faults, on a model of a StatefulSet with the strategy `OnDelete`.
+//! Random histories of releases and faults, on a model of a StatefulSet with the strategy
+//! `OnDelete`.
 
 use super::*;
 use outboard_raft::SplitMix64;
