@@ -25,13 +25,13 @@ fn outside_drains_keep_the_majority_and_the_cluster_comes_back_after_all_pods_ha
     queue.assert_no_errors();
 
     // Each pod comes back with another address.
-    kubernetes.kubectl("delete pods --all");
+    kubernetes.recreate(&PODS);
     kubernetes.wait_until_healthy(3);
     queue.forgive_errors();
 
     // After a power failure, the first pod stays down.
     kubernetes.hold_down(&PODS, Outage::Container);
-    kubernetes.kubectl("delete pods --all");
+    kubernetes.recreate(&PODS);
     kubernetes.end_outages_of(&PODS[1..]);
     for other in &PODS[1..] {
         kubernetes.wait_for_pod(other, |pod| name(pod) == *other && is_ready(pod));

@@ -97,7 +97,7 @@ fn outside_rendered_templates_form_a_cluster_keep_its_secrets_and_repair_a_missi
     // The Job cannot start either, so the image reaches only a pod that is deleted anyway.
     release.values["image"] = MISSING.into();
     release.apply_template();
-    kubernetes.kubectl("delete pod outboard-1");
+    kubernetes.recreate(&["outboard-1"]);
     kubernetes.wait_for_log("outboard-1", "ImagePullBackOff");
     queue.assert_no_errors();
     assert_eq!(kubernetes.restarted_since(&before), ["outboard-1"]);

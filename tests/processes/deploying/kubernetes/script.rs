@@ -30,7 +30,7 @@ fn outside_a_cluster_of_kubernetes_up_serves_redis_and_survives_new_pods_and_los
     let mut queue = clients.start_queue();
 
     // All pods come back with other addresses.
-    kubernetes.kubectl("delete pods --all");
+    kubernetes.recreate(&PODS);
     kubernetes.wait_until_healthy(3);
 
     kubernetes.lose_volumes(&["outboard-0"]);

@@ -194,6 +194,16 @@ impl Kubernetes {
         self.site.change_outages(|outages| outages.retain(|pod, _| !pods.contains(&pod.as_str())));
     }
 
+    /// Deletes pods, and waits for their successors. kubectl's own wait can hang if a pod of the
+    /// same name follows at once.
+    pub(super) fn recreate(&self, pods: &[&str]) {
+        let old = Vec::from_iter(pods.iter().map(|pod| self.pod(pod)));
+        self.kubectl(&format!("delete --wait=false pods {}", pods.join(" ")));
+        for old in &old {
+            wait_for("a new pod", || self.site.pods.get(name(old)).filter(|new| uid(new) != uid(old)));
+        }
+    }
+
     /// Kills these pods at once, and gives their successors empty volumes.
     pub(super) fn lose_volumes(&self, pods: &[&str]) {
         self.hold_down(pods, Outage::Container);
