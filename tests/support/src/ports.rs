@@ -20,7 +20,10 @@ impl Blocks {
             // Each process begins elsewhere, so that a port is not used again at once.
             let firsts = PORTS.step_by(BLOCK.into());
             let count = firsts.len();
-            let mut firsts = firsts.cycle().skip(std::process::id() as usize % count).take(count);
+            let firsts = firsts.cycle().skip(std::process::id() as usize % count).take(count);
+            // A thread in another network namespace may have claimed a block that seems free here.
+            let is_owned = |first| self.owned.iter().any(|it| it.local_addr().is_ok_and(|at| at.port() == first));
+            let mut firsts = firsts.filter(|first| !is_owned(*first));
             let claimed = firsts.find_map(|first| Some((first, TcpListener::bind(loopback(first)).ok()?)));
             let (first, listener) = claimed.expect("a block of ports is free");
             self.owned.push(listener);

@@ -46,14 +46,25 @@ impl<'a> Release<'a> {
     /// Waits until Helm succeeds, and until the cluster has a ready voter for each replica.
     #[track_caller]
     pub(super) fn finish(&self, helm: Running) -> CommandResult {
-        let result = helm.finish_within(TIMEOUT).ok();
+        self.check(helm.finish_within(TIMEOUT))
+    }
+
+    #[track_caller]
+    fn check(&self, result: CommandResult) -> CommandResult {
+        let result = result.ok();
         self.kubernetes.wait_until_healthy(self.values["replicas"].as_u64().unwrap_or(3) as usize);
         result
     }
 
     #[track_caller]
     pub(super) fn apply(&self) -> CommandResult {
-        self.finish(self.begin())
+        let mut result = self.begin().finish_within(TIMEOUT);
+        // Helm gives up if it sees a crashing pod before the controller has seen the new
+        // StatefulSet. The manual says to repeat the command.
+        if result.code != Some(0) && result.to_string().contains("pods have failed") {
+            result = self.begin().finish_within(TIMEOUT);
+        }
+        self.check(result)
     }
 
     /// Applies values that the Job must refuse, and returns the reason that it has recorded.
