@@ -78,7 +78,7 @@ fn outside_nodes_keep_an_archive_that_replaces_a_lost_cluster_and_installs_a_rel
     wait_until_archived(&kubernetes);
 
     // Nothing but the archive and its key remains for a new installation.
-    kubernetes.program("helm").run(["uninstall", "outboard", "--wait", "--cascade=foreground"]).ok();
+    release.uninstall();
     kubernetes.kubectl("delete pvc --all");
     kubernetes
         .kubectl("delete configmap/outboard-cluster secret/outboard-auth secret/outboard-tls secret/outboard-nodes");

@@ -67,7 +67,7 @@ fn outside_helm_installs_three_protected_nodes_in_three_zones_and_a_reinstallati
     queue.finish();
 
     let done = clients.redis("scard done");
-    kubernetes.program("helm").run(["uninstall", "outboard", "--wait", "--cascade=foreground"]).ok();
+    release.uninstall();
     release.apply();
     assert_eq!(clients.redis("scard done"), done);
     assert_eq!(release.record("id"), id);

@@ -86,6 +86,16 @@ impl<'a> Release<'a> {
         self.finish(self.kubernetes.program("helm").spawn(["rollback", "outboard"]));
     }
 
+    /// Returns when the pods are gone. Helm's own `--wait` sometimes gives up while they stop.
+    pub(super) fn uninstall(&self) {
+        self.kubernetes.program("helm").run(["uninstall", "outboard", "--cascade=foreground"]).ok();
+        wait_for("the deletion of the release's objects", || {
+            let marked = "get statefulsets,services,configmaps,secrets,serviceaccounts,poddisruptionbudgets,pods \
+                --output=jsonpath={.items[*].metadata.deletionTimestamp}";
+            self.kubernetes.kubectl(marked).stdout.trim_ascii().is_empty().then_some(())
+        });
+    }
+
     /// Applies the rendered objects with kubectl, which knows no hooks and waits for nothing.
     pub(super) fn apply_template(&self) {
         let rendered = self.spawn("template").finish().ok();
