@@ -28,6 +28,9 @@ pub(crate) fn get(view: &View<'_>, name: &[u8]) -> Option<Index> {
 }
 
 pub(crate) fn put(store: &mut Store<'_>, name: &[u8], index: &Index) {
+    if index.schema.needs_third_layout() {
+        store.report_layout(layout::THIRD);
+    }
     write(store, INDEX, name, &layout::encode(index, &index.schema.additions));
 }
 

@@ -42,9 +42,9 @@ use redis_commands as redis;
 
 outboard_sdk::module! {
     name: "search",
-    version: "0.2.1",
+    version: "0.3.0",
     extends: redis::ENGINE,
-    reads: ["search/2"],
+    reads: ["search/2", "search/3"],
     // Clients check this version. It is the first with INDEXEMPTY and INDEXMISSING.
     listed_as: ("search", 21000),
     reports_keys: true,

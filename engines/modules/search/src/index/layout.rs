@@ -27,6 +27,7 @@ use outboard_sdk::rows::Encoding;
 use outboard_sdk::{Field, Layout};
 
 pub(crate) const SECOND: Layout = Layout { name: "redis/1+search", number: 2 };
+pub(crate) const THIRD: Layout = Layout { name: "redis/1+search", number: 3 };
 
 pub(super) const STATE: u8 = 0;
 pub(super) const IDS: u8 = 1;

@@ -1,6 +1,7 @@
 //! The definition of an index.
 
 mod parse;
+mod space;
 
 use outboard_sdk::{Field, Set};
 
@@ -90,6 +91,11 @@ impl Schema {
     /// Returns the position of the attribute with this name.
     pub(crate) fn find(&self, name: &[u8]) -> Option<usize> {
         self.attributes.iter().position(|attribute| attribute.name == name)
+    }
+
+    /// Whether a module that only reads `search/2` would misread the definition.
+    pub(crate) fn needs_third_layout(&self) -> bool {
+        self.attributes.iter().any(|it| matches!(it.kind, Kind::Vector(space) if space.needs_third_layout()))
     }
 
     pub(crate) fn extras(&self, position: usize) -> Extras {

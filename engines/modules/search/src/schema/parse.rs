@@ -2,9 +2,9 @@
 
 use outboard_sdk::{Args, ArgumentSpec, Error, FromArgs, Result};
 
+use super::space::space;
 use super::{Additions, Attribute, Extras, Kind, NO_EXTRAS, Schema, Source, is_json_path};
 use crate::options::{self, bad_arguments, take_if, unsupported};
-use crate::vector::{DIMENSIONS_MAX, Hnsw, Metric, Space};
 use crate::{number, text};
 
 /// Maximum number of attributes of an index, and of its prefixes.
@@ -98,7 +98,7 @@ fn index_option(schema: &mut Schema, args: &mut Args) -> Result<()> {
 }
 
 /// Takes the value of SCORE or WEIGHT.
-fn factor(args: &mut Args, option: &str) -> Result<f64> {
+pub(super) fn factor(args: &mut Args, option: &str) -> Result<f64> {
     number::factor(&options::value(args, option)?)
         .ok_or_else(|| bad_arguments(option, "Expected a number from 0 to 1e9"))
 }
@@ -164,44 +164,4 @@ fn attribute_option(attribute: &mut Attribute, extras: &mut Extras, args: &mut A
         Kind::Tag { .. } | Kind::Numeric | Kind::Text { .. } | Kind::Geo => return Ok(false),
     }
     Ok(true)
-}
-
-/// Takes the algorithm and the parameters of a VECTOR field.
-fn space(args: &mut Args) -> Result<Space> {
-    let mut hnsw = match Error::quote(&options::value(args, "VECTOR")?).to_ascii_uppercase().as_str() {
-        "FLAT" => None,
-        "HNSW" => Some(Hnsw::DEFAULT),
-        other => return Err(unsupported(&format!("the vector algorithm {other}"), "use FLAT or HNSW")),
-    };
-    let args = &mut Args::new("FT.CREATE", options::list(args, "VECTOR")?.into_iter());
-    let (mut has_type, mut dimensions, mut metric) = (false, None, None);
-    while let Some(name) = args.keyword() {
-        let name = &Error::quote(&name);
-        let count = |args: &mut Args, max: u64| {
-            let count = options::integer(args, name).ok().filter(|count| (1..=max).contains(count));
-            count.ok_or_else(|| bad_arguments(name, &format!("Expected an integer from 1 to {max}")))
-        };
-        match (name.as_str(), &mut hnsw) {
-            ("TYPE", _) if take_if(args, "FLOAT32") => has_type = true,
-            ("TYPE", _) => {
-                let what = format!("the vector type {}", Error::quote(&options::value(args, name)?));
-                return Err(unsupported(&what, "use FLOAT32"));
-            }
-            ("DIM", _) => dimensions = Some(count(args, DIMENSIONS_MAX)? as u16),
-            ("DISTANCE_METRIC", _) => {
-                let named = Metric::ALL.into_iter().find(|metric| take_if(args, metric.name()));
-                metric = Some(named.ok_or_else(|| bad_arguments(name, "Expected L2, IP or COSINE"))?);
-            }
-            ("INITIAL_CAP" | "BLOCK_SIZE", _) => _ = options::integer(args, name)?,
-            ("M", Some(hnsw)) => hnsw.m = count(args, u32::MAX.into())? as u32,
-            ("EF_CONSTRUCTION", Some(hnsw)) => hnsw.ef_construction = count(args, u32::MAX.into())? as u32,
-            ("EF_RUNTIME", Some(hnsw)) => hnsw.ef_runtime = count(args, u32::MAX.into())? as u32,
-            ("EPSILON", Some(hnsw)) => hnsw.epsilon = factor(args, name)?,
-            _ => return Err(bad_arguments("VECTOR", &format!("This algorithm has no parameter {name}"))),
-        }
-    }
-    let (true, Some(dimensions), Some(metric)) = (has_type, dimensions, metric) else {
-        return Err("ERR Missing mandatory parameter: a VECTOR field needs TYPE, DIM and DISTANCE_METRIC".into());
-    };
-    Ok(Space { dimensions, metric, hnsw })
 }

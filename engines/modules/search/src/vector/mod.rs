@@ -55,6 +55,11 @@ fn numbers(vector: &[u8]) -> impl Iterator<Item = f32> {
 }
 
 impl Space {
+    /// Whether a module that only reads `search/2` would misread the field.
+    pub(crate) fn needs_third_layout(self) -> bool {
+        false
+    }
+
     pub(crate) fn vector_bytes(self) -> usize {
         usize::from(self.dimensions) * size_of::<f32>()
     }

@@ -1,0 +1,47 @@
+//! Parses the definition of a VECTOR field.
+
+use outboard_sdk::{Args, Error, Result};
+
+use super::parse::factor;
+use crate::options::{self, bad_arguments, take_if, unsupported};
+use crate::vector::{DIMENSIONS_MAX, Hnsw, Metric, Space};
+
+/// Takes the algorithm and the parameters of a VECTOR field.
+pub(super) fn space(args: &mut Args) -> Result<Space> {
+    let mut hnsw = match Error::quote(&options::value(args, "VECTOR")?).to_ascii_uppercase().as_str() {
+        "FLAT" => None,
+        "HNSW" => Some(Hnsw::DEFAULT),
+        other => return Err(unsupported(&format!("the vector algorithm {other}"), "use FLAT or HNSW")),
+    };
+    let args = &mut Args::new("FT.CREATE", options::list(args, "VECTOR")?.into_iter());
+    let (mut has_type, mut dimensions, mut metric) = (false, None, None);
+    while let Some(name) = args.keyword() {
+        let name = &Error::quote(&name);
+        let count = |args: &mut Args, max: u64| {
+            let count = options::integer(args, name).ok().filter(|count| (1..=max).contains(count));
+            count.ok_or_else(|| bad_arguments(name, &format!("Expected an integer from 1 to {max}")))
+        };
+        match (name.as_str(), &mut hnsw) {
+            ("TYPE", _) if take_if(args, "FLOAT32") => has_type = true,
+            ("TYPE", _) => {
+                let what = format!("the vector type {}", Error::quote(&options::value(args, name)?));
+                return Err(unsupported(&what, "use FLOAT32"));
+            }
+            ("DIM", _) => dimensions = Some(count(args, DIMENSIONS_MAX)? as u16),
+            ("DISTANCE_METRIC", _) => {
+                let named = Metric::ALL.into_iter().find(|metric| take_if(args, metric.name()));
+                metric = Some(named.ok_or_else(|| bad_arguments(name, "Expected L2, IP or COSINE"))?);
+            }
+            ("INITIAL_CAP" | "BLOCK_SIZE", _) => _ = options::integer(args, name)?,
+            ("M", Some(hnsw)) => hnsw.m = count(args, u32::MAX.into())? as u32,
+            ("EF_CONSTRUCTION", Some(hnsw)) => hnsw.ef_construction = count(args, u32::MAX.into())? as u32,
+            ("EF_RUNTIME", Some(hnsw)) => hnsw.ef_runtime = count(args, u32::MAX.into())? as u32,
+            ("EPSILON", Some(hnsw)) => hnsw.epsilon = factor(args, name)?,
+            _ => return Err(bad_arguments("VECTOR", &format!("This algorithm has no parameter {name}"))),
+        }
+    }
+    let (true, Some(dimensions), Some(metric)) = (has_type, dimensions, metric) else {
+        return Err("ERR Missing mandatory parameter: a VECTOR field needs TYPE, DIM and DISTANCE_METRIC".into());
+    };
+    Ok(Space { dimensions, metric, hnsw })
+}
