@@ -171,6 +171,8 @@ mod commands;
 #[doc(hidden)]
 pub mod definition;
 #[doc(hidden)]
+pub mod deletions;
+#[doc(hidden)]
 pub mod key_types;
 mod module;
 mod range;

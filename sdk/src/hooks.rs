@@ -78,6 +78,10 @@ pub type SetSettings = fn(&mut Store<'_>, OneOrMore<(String, i64)>) -> Result<()
 /// that this command would get.
 pub type CheckAccess = fn(&View<'_>, OneOrMore<Vec<u8>>) -> Result<()>;
 
+/// `is_deleted` tells whether a key belongs to the deletion with this id, for a module of `redis` that
+/// uses `redis_commands::deletions`. It reads only the module's own tables, and must not fail.
+pub type IsDeleted = fn(&View<'_>, u32, Value) -> Result<bool>;
+
 /// The names of the commands. All begin with that of the first.
 pub(crate) mod name {
     pub(crate) const RUN: &str = "HOUSEKEEPING";
@@ -99,6 +103,7 @@ pub(crate) mod name {
     pub(crate) const LIMITS: &str = "HOUSEKEEPING-LIMITS";
     pub(crate) const LIMITS_RO: &str = "HOUSEKEEPING-LIMITS_RO";
     pub(crate) const CHECK: &str = "HOUSEKEEPING-CHECK";
+    pub(crate) const DELETED: &str = "HOUSEKEEPING-DELETED";
     pub(crate) const SAMPLE: &str = "HOUSEKEEPING-SAMPLE";
     pub(crate) const COMPARE: &str = "HOUSEKEEPING-COMPARE";
     pub(crate) const EXPORT: &str = "HOUSEKEEPING-EXPORT";

@@ -55,6 +55,8 @@ mod stored;
 mod tables;
 pub(crate) mod watches;
 
+use std::rc::Rc;
+
 use crate::error::{Error, Result};
 use crate::extension::TableRange;
 use crate::store::{ReadAccess, Store, View};
@@ -168,6 +170,42 @@ pub fn add(store: &mut Store<'_>, watch: Watch) -> Result<()> {
     Ok(())
 }
 
+/// Passes the keys of a named watch of the selected database to its trigger again, as
+/// [`Event::Existing`] and without [`Event::Reset`]. So the trigger keeps what it knows, and can add to
+/// it. Meanwhile the watch [is scanning](Status::is_only_scanning). Returns false if there is no such watch.
+pub fn rescan(store: &mut Store<'_>, name: impl AsRef<[u8]>) -> bool {
+    let Some(part) = Part::of(store.scope()) else { return false };
+    let database = store.context().database;
+    let watches = watches::current(&store.view());
+    let is_named = |it: &&Rc<Watched>| {
+        (it.part.tables, it.database, &it.name[..]) == (part.tables, database, name.as_ref())
+            && !it.declared().is_fixed()
+    };
+    let Some(watch) = watches.all.iter().find(is_named) else { return false };
+    let mut progress = Progress::load(&store.view(), watch).expect("a named watch has a progress");
+    if progress.stage != Stage::Reset && !watch.declared().gets_only_writes() {
+        progress.stage = Stage::Scan;
+        progress.cursor.clear();
+        progress.scanned = 0;
+        progress.save(store, watch);
+    }
+    journal::with(|journal| journal.added.push(watch.clone()));
+    true
+}
+
+/// Starts the watches of all other extensions again that may match keys of the selected database with
+/// these prefixes.
+pub(crate) fn restart_others(store: &mut Store<'_>, prefixes: &[Vec<u8>]) {
+    let (own_tables, database) = (store.scope().tables, store.context().database);
+    for watch in &watches::current(&store.view()).all {
+        let is_other = watch.part.tables != own_tables && watch.database == database;
+        if is_other && watch.overlaps(prefixes) && !watch.declared().gets_only_writes() {
+            watch.enter(store, |store| Progress::begin(store, watch, Stage::Reset));
+            journal::with(|journal| journal.added.push(watch.clone()));
+        }
+    }
+}
+
 /// Removes a named watch of the selected database, without an event. Returns false if there is none.
 pub fn remove(store: &mut Store<'_>, name: impl AsRef<[u8]>) -> bool {
     let removed = Part::of(store.scope()).and_then(|part| watches::remove(store, part, name.as_ref()));
@@ -213,6 +251,7 @@ pub struct Status {
     /// Why the last of them has failed.
     pub error: Option<String>,
     is_catching_up: bool,
+    is_only_scanning: bool,
     /// The number of keys in the database.
     keys: u64,
     signal: Vec<u8>,
@@ -225,7 +264,9 @@ impl Status {
         let progress = Progress::load(view, watch).filter(|it| it.is_current(view, watch)).unwrap_or_default();
         let failed = progress.queued(Queue::Failed) + u64::from(progress.has_failed_reset());
         let is_catching_up = progress.is_catching_up() || check::has_inherited_failures(view, watch, &progress);
+        let is_only_scanning = progress.stage == Stage::Scan && progress.queued(Queue::Waiting) + failed == 0;
         Status {
+            is_only_scanning,
             scanned: progress.scanned,
             failed,
             error: (failed > 0).then_some(progress.error),
@@ -246,6 +287,12 @@ impl Status {
     /// [failures](Status::failed), this is false.
     pub fn is_catching_up(&self) -> bool {
         self.is_catching_up
+    }
+
+    /// Whether the trigger has seen all changes, and lacks only the rest of a scan of the keys: that of
+    /// [`rescan`], or the one after [`Event::Reset`] or [`Event::Swapped`].
+    pub fn is_only_scanning(&self) -> bool {
+        self.is_only_scanning
     }
 
     /// The part of the catch-up that is done, from 0 to 1. It is too low if only some keys of the

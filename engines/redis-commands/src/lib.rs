@@ -1,7 +1,8 @@
 //! The commands of the engine `redis`: the data commands of Redis 7.4, and many of Redis 8 and
 //! Valkey 9. Their tables have the layout `redis/1`, or `redis/2` once they hold a field's
-//! expiry, a library of functions, or an element of more than 1 MiB, and `redis/3` once a stream
-//! uses XNACK or XADD IDMP, or a key has the type of a module (`keyspace/layout.rs`).
+//! expiry, a library of functions, or an element of more than 1 MiB, `redis/3` once a stream
+//! uses XNACK or XADD IDMP, or a key has the type of a module, and `redis/4` once a module has
+//! deleted keys in the background (`keyspace/layout.rs`).
 //!
 //! Your engine can [extend](outboard_sdk::extension) [`ENGINE`](static@ENGINE). The functions of this
 //! crate run the common commands, and [`Engine::call`](outboard_sdk::Engine::call) runs any:
@@ -29,7 +30,7 @@
 //! the exceptions, and `engines/redis/tests` compares random commands with a real server.
 //!
 //! - `keyspace` finds, writes and removes keys, and frees what expired and deleted keys leave.
-//! - [`key_types`] lets a module define a type of key.
+//! - [`key_types`] lets a module define a type of key, and [`deletions`] lets it delete many keys.
 //! - `limits` keeps a limited user away from other keys, channels and commands.
 //! - `tree` holds the elements of a collection, however many there are.
 //! - Each data type has a module with its encoding and its commands.
@@ -40,6 +41,7 @@
 mod bitmap;
 mod compare;
 mod conversion;
+pub mod deletions;
 mod elements;
 mod expiry;
 mod functions;
@@ -74,6 +76,7 @@ pub use conversion::{EXPIRY_TABLES, SETTINGS_TABLE, TABLES_THAT_KV_LACKS, from_k
 pub use expiry::{Expiries, expiries};
 pub use functions::*;
 pub use key_types::{KeyType, OldEncoding, Raw, rdb};
+pub use keys::count_keys;
 pub use keyspace::DATABASES;
 pub use limits::{may_change_prefix, may_read_key, may_use_prefix};
 
@@ -81,7 +84,7 @@ outboard_sdk::engine! {
     name: "redis",
     version: "0.4.1",
     layout: "redis/1",
-    reads: ["redis/2", "redis/3"],
+    reads: ["redis/2", "redis/3", "redis/4"],
     converts: [
         "kv/1" => {
             forward: { _ => from_kv },
@@ -96,6 +99,7 @@ outboard_sdk::engine! {
     reports_keys: true,
     key_table: |database| keyspace::DatabaseTables::of(database).keys,
     long_arguments: true,
+    open: keyspace::deleted::check_modules,
     commands: COMMANDS,
     library: true,
     // Extensions of version 0.2.0 may have their own commands with these names.

@@ -5,11 +5,12 @@ use quote::{format_ident, quote};
 use syn::{Error, Ident, ItemFn, Result, parse_quote};
 
 /// Each hook with its signature in `outboard_sdk::hooks`, and the kind and the name of its command.
-const HOOKS: [[&str; 4]; 8] = [
+const HOOKS: [[&str; 4]; 9] = [
     ["housekeeping", "Housekeeping", "write", "HOUSEKEEPING"],
     ["housekeeping_due", "HousekeepingDue", "read", "HOUSEKEEPING-DUE"],
     ["before_watch", "BeforeWatch", "write", "HOUSEKEEPING-WATCH"],
     ["check_access", "CheckAccess", "read", "HOUSEKEEPING-CHECK"],
+    ["is_deleted", "IsDeleted", "read", "HOUSEKEEPING-DELETED"],
     ["count_expiries", "Count", "read", "HOUSEKEEPING-EXPIRES"],
     ["count_scripts", "Count", "read", "HOUSEKEEPING-SCRIPTS"],
     ["get_settings", "GetSettings", "read", "HOUSEKEEPING-CONFIG_RO"],

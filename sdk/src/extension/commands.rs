@@ -71,10 +71,7 @@ pub const fn commands<S: Stack, const N: usize>() -> Commands<N> {
                     Owner::Base if is_replaceable(S::Base::REPLACEABLE, &other) => owners[at] = Owner::Nobody,
                     _ if is_shared(command) => {
                         let is_alike = command.writes() == other.writes();
-                        assert!(
-                            is_alike,
-                            "HOUSEKEEPING-DUE and HOUSEKEEPING-CHECK read, and the other two commands write"
-                        );
+                        assert!(is_alike, "HOUSEKEEPING and HOUSEKEEPING-WATCH write, and the other shared hooks read");
                         slots[at].run =
                             if other.writes() { Handler::Write(write_all::<S>) } else { Handler::Read(read_all::<S>) };
                         continue 'own;
@@ -118,6 +115,7 @@ const fn is_shared(command: &Command) -> bool {
         || given.eq_ignore_ascii_case(name::DUE)
         || given.eq_ignore_ascii_case(name::WATCH)
         || given.eq_ignore_ascii_case(name::CHECK)
+        || given.eq_ignore_ascii_case(name::DELETED)
 }
 
 const fn is_replaceable(mut names: &[&str], of_base: &Command) -> bool {

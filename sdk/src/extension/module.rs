@@ -10,6 +10,7 @@ use crate::describe::line;
 use crate::engine::{Command, Layout, Open};
 use crate::error::Result;
 use crate::guest::ExportedEngine;
+use crate::hooks::name;
 use crate::marks::EngineMark;
 use crate::rows::import;
 use crate::store::{Store, View};
@@ -41,6 +42,8 @@ pub struct Module {
     pub(crate) key_types: &'static [Declared],
     pub(crate) triggers: Option<&'static Triggers>,
     pub(crate) caches: bool,
+    /// Whether it has the hook `is_deleted`.
+    pub(crate) deletes_keys: bool,
     pub(crate) long_arguments: bool,
     /// Runs any of its commands that writes, on its tables.
     pub(crate) write: fn(&mut Store<'_>, Args) -> Result<Vec<u8>>,
@@ -78,6 +81,7 @@ impl Module {
             key_types: E::KEY_TYPES,
             triggers: E::TRIGGERS,
             caches: E::CACHES,
+            deletes_keys: has(E::COMMANDS, name::DELETED),
             long_arguments: E::LONG_ARGUMENTS,
             write: run::write::<E>,
             read: run::read::<E>,

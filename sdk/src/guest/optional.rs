@@ -120,7 +120,7 @@ impl Offers {
             name::PATTERNS | name::PATTERNS_RO => self.patterns,
             name::RULES | name::RULES_RO => self.rules,
             name::LIMITS | name::LIMITS_RO => self.limits,
-            name::CHECK => true,
+            name::CHECK | name::DELETED => true,
             name::SET_SETTINGS | name::GET_SETTINGS => self.settings,
             name::EXPIRIES => self.expiries,
             name::SCRIPTS => self.scripts,

@@ -70,6 +70,11 @@ impl Watched {
         self.prefixes.iter().any(|prefix| key.starts_with(prefix)) && self.accepts(key)
     }
 
+    /// Whether a key with one of these prefixes may match.
+    pub(super) fn overlaps(&self, prefixes: &[Vec<u8>]) -> bool {
+        self.prefixes.iter().any(|own| prefixes.iter().any(|other| own.starts_with(other) || other.starts_with(own)))
+    }
+
     fn settings_key(&self) -> Vec<u8> {
         [b"d", &self.database.to_be_bytes()[..], &self.name].concat()
     }

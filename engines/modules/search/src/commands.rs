@@ -7,19 +7,15 @@ use outboard_sdk::{Args, Error, FromArgs, Key, OneOrMore, ReadAccess, Result, Se
 use redis_commands as redis;
 
 use crate::aggregate::{Aggregation, Pipeline};
+use crate::dropping::{self, retired};
 use crate::index::Index;
 use crate::opened::{NAME_BYTES_MAX, Opened, check_access, check_source};
 use crate::options::{take_if, unsupported};
-use crate::query::Query;
 use crate::request::Request;
 use crate::results::Answer;
 use crate::schema::{Schema, Source};
-use crate::search::Search;
-use crate::term::EVERY_DOCUMENT;
 use crate::{catalog, info};
 
-/// Maximum number of documents that FT.DROPINDEX deletes. Other writes wait meanwhile.
-const DELETED_DOCUMENTS_MAX: u64 = 50_000;
 /// Maximum number of aliases of a database.
 const ALIASES_MAX: usize = 1024;
 
@@ -45,10 +41,23 @@ pub(crate) fn create(store: &mut Store, name: Key, schema: Schema) -> Result<()>
         return Err("Index already exists".into());
     }
     check_paths(&store.view(), &name, &schema)?;
-    triggers::add(store, Watch::new(&name[..], &schema.prefixes))?;
-    let index = Index::create(store, &name, schema)?;
+    let index = match retired::revive(store, &name, &schema) {
+        Some(index) => index,
+        None => build(store, &name, &schema)?,
+    };
     catalog::put(store, &name, &index);
     Ok(())
+}
+
+/// Creates an empty index, which then catches up with the keys. Retired indexes make room for it.
+fn build(store: &mut Store<'_>, name: &[u8], schema: &Schema) -> Result<Index> {
+    loop {
+        let index = triggers::add(store, Watch::new(name, &schema.prefixes))
+            .and_then(|()| Index::create(store, name, schema.clone()));
+        if index.is_ok() || !retired::remove_oldest(store) {
+            return index;
+        }
+    }
 }
 
 /// FT.ALTER index SCHEMA ADD field [AS name] type [option ...] ... -- adds fields to an index.
@@ -62,10 +71,16 @@ pub(crate) fn alter(store: &mut Store, name: Key, words: OneOrMore<Vec<u8>>) -> 
     if !take_if(args, "SCHEMA") || !take_if(args, "ADD") {
         return Err("ERR ALTER must be followed by SCHEMA ADD".into());
     }
+    let has_present_layout = index.schema.additions.is_some();
+    let old_attributes = index.schema.attributes.len();
     index.schema.add_attributes(args)?;
     check_paths(&store.view(), &name, &index.schema)?;
-    triggers::add(store, Watch::new(&name, &index.schema.prefixes))?;
-    index.grow(store, status.is_caught_up());
+    if has_present_layout {
+        index.grow(store, &name, &status, old_attributes);
+    } else {
+        index.empty(store);
+        triggers::add(store, Watch::new(&name, &index.schema.prefixes))?;
+    }
     catalog::put(store, &name, &index);
     Ok(())
 }
@@ -151,49 +166,6 @@ pub(crate) fn remove_alias(store: &mut Store, alias: Key) -> Result<()> {
     Ok(())
 }
 
-/// FT.DROPINDEX index [DD] -- removes an index, and with DD also its documents.
-#[command(write, frees, name = "FT.DROPINDEX")]
-pub(crate) fn drop_index(store: &mut Store, name: Key, option: Option<Value>) -> Result<()> {
-    // Clients compare this spelling, which differs from that of FT.INFO.
-    let opened = Opened::to_change(&store.view(), &name)?.ok_or("Unknown Index name")?;
-    check_deletion(&opened.index, option.as_ref().map(|word| &word.0))?;
-    let keys = match option.as_deref() {
-        // Older versions of redis-py send an empty word.
-        None | Some(b"") => Vec::new(),
-        Some(word) if !word.eq_ignore_ascii_case(b"DD") => {
-            return Err(format!("ERR Unknown argument `{}`", Error::quote(word)).into());
-        }
-        Some(_) if !opened.status.is_caught_up() => return Err(opened.incomplete()),
-        Some(_) => documents_to_delete(store.view(), &opened.index)?,
-    };
-    remove(store, &opened.name, &opened.index);
-    store.audit("FT.DROPINDEX", &[&opened.name, option.as_deref().unwrap_or_default()]);
-    keys.chunks(1024).try_for_each(|keys| redis::ENGINE.call(store, ("DEL", keys)))
-}
-
-/// Fails if the option of FT.DROPINDEX would delete documents that the user may only read.
-fn check_deletion(index: &Index, option: Option<&Vec<u8>>) -> Result<()> {
-    let deletes = option.is_some_and(|word| word.eq_ignore_ascii_case(b"DD"));
-    if deletes && !index.schema.prefixes.iter().all(|prefix| redis::may_change_prefix(prefix)) {
-        return Err("NOPERM DD deletes keys that the user may only read; drop the index without DD".into());
-    }
-    Ok(())
-}
-
-fn documents_to_delete(view: View<'_>, index: &Index) -> Result<Vec<Vec<u8>>> {
-    if index.list(view, EVERY_DOCUMENT).len() > DELETED_DOCUMENTS_MAX {
-        let advice = "drop the index without DD, and delete its keys with SCAN and DEL";
-        return Err(format!("ERR DD deletes at most {DELETED_DOCUMENTS_MAX} documents; {advice}").into());
-    }
-    Ok(Search::new(view, index, &Query::everything()).matches().map(|it| it.entry().key.clone()).collect())
-}
-
-fn remove(store: &mut Store<'_>, name: &[u8], index: &Index) {
-    triggers::remove(store, name);
-    catalog::remove(store, name);
-    index.destroy(store);
-}
-
 /// Fails like a command about an index with keys that the user lacks.
 #[hook(check_access)]
 pub(crate) fn dry_run(store: &View, words: OneOrMore<Vec<u8>>) -> Result<()> {
@@ -201,7 +173,8 @@ pub(crate) fn dry_run(store: &View, words: OneOrMore<Vec<u8>>) -> Result<()> {
     match &command.to_ascii_uppercase()[..] {
         b"FT.CREATE" => check_access(&Schema::from_args(&mut Args::new("FT.CREATE", Vec::from(options).into_iter()))?),
         b"FT.DROPINDEX" => {
-            Opened::to_change(store, name)?.map_or(Ok(()), |it| check_deletion(&it.index, options.first()))
+            let option = options.first().map_or(&[][..], Vec::as_slice);
+            Opened::to_change(store, name)?.map_or(Ok(()), |opened| dropping::check_access(&opened.index, option))
         }
         b"FT.ALTER" => Opened::to_change(store, name).map(drop),
         b"FT.SEARCH" | b"FT.AGGREGATE" | b"FT.INFO" | b"FT.ALIASDEL" => Opened::find(store, name).map(drop),
@@ -212,19 +185,29 @@ pub(crate) fn dry_run(store: &View, words: OneOrMore<Vec<u8>>) -> Result<()> {
 
 /// The trigger of all watches.
 pub(crate) fn follow(store: &mut Store, change: &Change) -> Result<()> {
-    let index = catalog::get(&store.view(), change.watch).expect("every watch has an index");
+    let live = catalog::get(&store.view(), change.watch);
+    let is_retired = live.is_none();
+    let index = live.or_else(|| catalog::get_retired(&store.view(), change.watch)).expect("every watch has an index");
     match change.event {
         Event::Changed(_) | Event::Expired | Event::Existing => {
             // A document that cannot be read now would still be missing when the module returns.
             if let Err(error) = check_source(&store.view(), &index.schema)
                 && redis::ENGINE.read::<String>(store, ("TYPE", change.key))? == JSON_TYPE
             {
-                return Err(error);
+                if !is_retired {
+                    return Err(error);
+                }
+                retired::remove(store, change.watch, &index);
+                return Ok(());
             }
             index.update(store, change.key);
         }
         Event::Reset | Event::Swapped => index.reset(store),
-        Event::Flushed => remove(store, change.watch, &index),
+        Event::Flushed if is_retired => retired::remove(store, change.watch, &index),
+        Event::Flushed => {
+            catalog::remove(store, change.watch);
+            index.remove(store, change.watch);
+        }
     }
     Ok(())
 }

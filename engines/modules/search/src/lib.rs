@@ -8,7 +8,7 @@
 //! - `schema`, `request` and `query` parse the commands.
 //! - `document` reads a key, and `text`, `number`, `geo` and `term` make terms of its values.
 //! - `vector` has the distances of vectors, and the codes that bound them.
-//! - `catalog` and `index` have the stored form.
+//! - `catalog` and `index` have the stored form, and `dropping` removes an index.
 //! - `search` finds documents, and `results`, `aggregate` and `info` answer the commands.
 //!
 //! Invariant: a search returns what a scan of all keys would, or an error. Only a vector field
@@ -19,6 +19,7 @@ mod catalog;
 mod commands;
 mod content;
 mod document;
+mod dropping;
 #[cfg(not(target_family = "wasm"))]
 #[doc(hidden)]
 pub mod fuzz;
@@ -49,8 +50,9 @@ outboard_sdk::module! {
     listed_as: ("search", 21000),
     reports_keys: true,
     commands: [
-        commands::create, commands::search, commands::describe, commands::list, commands::drop_index, commands::dry_run,
+        commands::create, commands::search, commands::describe, commands::list, commands::dry_run,
         commands::aggregate, commands::alter, commands::add_alias, commands::update_alias, commands::remove_alias,
+        dropping::drop_index, dropping::housekeeping, dropping::housekeeping_due, dropping::deletion::is_deleted,
     ],
     // Those of Redis 8.
     categories: {

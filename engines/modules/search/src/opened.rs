@@ -9,6 +9,7 @@ use outboard_sdk::{Error, Result, View};
 use redis_commands as redis;
 
 use crate::catalog;
+use crate::dropping::deletion;
 use crate::index::Index;
 use crate::schema::{Schema, Source};
 
@@ -34,11 +35,12 @@ impl Opened {
         let named = |name: Vec<u8>| Some((catalog::get(view, &name)?, name));
         let found = (given.len() <= NAME_BYTES_MAX)
             .then(|| named(given.to_vec()).or_else(|| named(catalog::resolve(view, given)?)));
-        let Some((index, name)) = found.flatten() else { return Ok(None) };
+        let Some((mut index, name)) = found.flatten() else { return Ok(None) };
         if name != given && !redis::may_read_key(&name) {
             return Err(FOREIGN_ALIAS);
         }
         check_access(&index.schema)?;
+        index.has_deleted_keys = deletion::concerns(view, &index);
         Ok(Some(Opened { status: triggers::status(view, &name).expect("every index has a watch"), name, index }))
     }
 
@@ -60,6 +62,11 @@ impl Opened {
         if self.status.is_caught_up() {
             return answer();
         }
+        self.wait(view)
+    }
+
+    /// Lets the client wait until the index has caught up, if that helps. Otherwise it fails.
+    pub(crate) fn wait(&self, view: &View<'_>) -> Result<Encoded> {
         if !self.status.is_catching_up() || !view.context().may_wait {
             return Err(self.incomplete());
         }

@@ -4,7 +4,7 @@
 use outboard_sdk::args::parse_i64;
 use outboard_sdk::{Args, Command, Error, ReadAccess, Result, Store, Value, command, commands, triggers};
 
-use crate::keyspace::{DATABASES, DatabaseTables};
+use crate::keyspace::{DATABASES, DatabaseTables, deleted};
 use crate::limits;
 use crate::numbers::integer;
 use crate::rest::Rest;
@@ -92,6 +92,7 @@ fn flush(store: &mut Store, listing: &mut Listing) {
     if has_keys(store, database) {
         listing.report(store);
         DatabaseTables::of(database).all().into_iter().for_each(|table| store.clear(table));
+        deleted::change(store, |all| all.retain(|deletion| deletion.database != database));
         store.notify_all();
     }
     triggers::flushed(store);
@@ -109,6 +110,11 @@ fn swapdb(store: &mut Store, first: Value, second: Value) -> Result<()> {
         for (table, other_table) in DatabaseTables::of(one).all().into_iter().zip(DatabaseTables::of(other).all()) {
             store.swap(table, other_table);
         }
+        deleted::change(store, |all| {
+            for deletion in all.iter_mut().filter(|it| it.database == one || it.database == other) {
+                deletion.database = if deletion.database == one { other } else { one };
+            }
+        });
         store.select(one).notify_all();
         store.select(other).notify_all();
     }

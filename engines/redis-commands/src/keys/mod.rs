@@ -10,11 +10,12 @@ use kv_commands::ExpiredBacklog;
 use outboard_sdk::glob::Glob;
 use outboard_sdk::reply::{Encoded, LongArray};
 use outboard_sdk::{
-    Command, Error, Key, OneOrMore, Pair, Random, Result, Store, Value, View, command, commands, concat_commands,
+    Command, Error, Key, OneOrMore, Pair, Random, ReadAccess, Result, Store, Value, View, command, commands,
+    concat_commands,
 };
 
 use crate::elements::Cursor;
-use crate::keyspace::{self, Database, DatabaseTables, Record};
+use crate::keyspace::{self, Database, DatabaseTables, Record, deleted};
 use crate::limits;
 use crate::rest::Rest;
 
@@ -83,15 +84,24 @@ fn dbsize(store: &View) -> Result<u64> {
     if limits::has_patterns() {
         return Ok(limits::databases::records(*store, b"").count() as u64);
     }
-    Ok(store.count(keys_table(store)))
+    let hidden: u64 = deleted::of_database(store).map(|deletion| deletion.hidden_keys).sum();
+    Ok(store.count(keys_table(store)).saturating_sub(hidden))
+}
+
+/// Counts the stored keys of the selected database that begin with a prefix, up to a limit. It includes
+/// keys that have expired and keys that the user may not read, so it tells what a walk over them costs.
+pub fn count_keys(store: &impl ReadAccess, prefix: &[u8], limit: usize) -> usize {
+    let view = crate::ENGINE.view(store);
+    view.prefixed(keys_table(&view), prefix).take(limit).count()
 }
 
 /// KEYS pattern -- all keys that match the pattern, in the order of their bytes.
 #[command(read)]
 fn keys(store: &View, pattern: Value) -> Result<LongArray> {
     let pattern = Glob::new(&pattern);
-    let found =
-        |(key, bytes): Pair| (pattern.matches(&key) && Record::decode(bytes).is_live(store.now_ms())).then_some(key);
+    let found = |(key, bytes): Pair| {
+        (pattern.matches(&key) && keyspace::is_visible(store, &key, &Record::decode(bytes))).then_some(key)
+    };
     if limits::has_patterns() {
         return Ok(limits::databases::records(*store, pattern.literal_prefix()).filter_map(found).collect());
     }
@@ -142,7 +152,7 @@ fn randomkey(store: &View) -> Result<Option<Vec<u8>>> {
     // The seed of a read changes only when something is written.
     let mut random = Random::new(store.random().next_u64() ^ store.now_ms());
     let mut position = random.below(POSITIONS);
-    let mut unseen = store.count(keys_table(store));
+    let mut unseen = if dbsize(store)? == 0 { 0 } else { store.count(keys_table(store)) };
     let (mut window, mut tried) = (Vec::new(), 0);
     while unseen > 0 {
         let (keys, next) = store.list_keys(keys_table(store), position, SAMPLE_WINDOW);
@@ -159,10 +169,18 @@ fn randomkey(store: &View) -> Result<Option<Vec<u8>>> {
             if keyspace::peek_head(store, &key).is_some() {
                 return Ok(Some(key));
             } else if tried == ExpiredBacklog::TRIES {
-                let is_live = |_: &[u8], bytes| Record::decode(bytes).is_live(store.now_ms());
-                return Ok(keyspace::sweep::backlog(store).any_key(key, &mut random, is_live));
+                return Ok(key_among_gone(store, key, &mut random));
             }
         }
     }
     Ok(None)
+}
+
+/// Searches for a key in a database where most stored keys have expired or are hidden, like this one.
+fn key_among_gone(view: &View, gone: Vec<u8>, random: &mut Random) -> Option<Vec<u8>> {
+    let is_visible = |key: &[u8], bytes| keyspace::is_visible(view, key, &Record::decode(bytes));
+    let key = keyspace::sweep::backlog(view).any_key(gone, random, is_visible)?;
+    // The search gives up with the key that it was given.
+    let record = Record::decode(view.get(keys_table(view), &key)?);
+    (!deleted::hides(view, &key, &record)).then_some(key)
 }

@@ -1,4 +1,4 @@
-//! The layouts `redis/1`, `redis/2` and `redis/3`.
+//! The layouts `redis/1` to `redis/4`.
 //!
 //! Database `d` has four tables from number `4 * d` on. The first is [`indexed`], which adds 2^31
 //! to its number.
@@ -13,7 +13,7 @@
 //! An expiry is the last millisecond in which the key exists, since 1970. It has 8 bytes, which are
 //! big-endian in keys and little-endian in a [`Record`]. Other numbers are those of Lua's `codec`,
 //! unless a width is given. The tables from [`FIRST_SHARED_TABLE`] on belong to no database
-//! (`scripts/catalog.rs`, `settings.rs`, `sdk/tables/src/keys/ledger.rs`).
+//! (`scripts/catalog.rs`, `settings.rs`, `deleted.rs`, `sdk/tables/src/keys/ledger.rs`).
 //!
 //! `redis/2` adds these forms, and changes nothing else:
 //!
@@ -31,6 +31,8 @@
 //! - a key can have a type that a module defines (`custom.rs`);
 //! - a pending entry can be released, and then has no consumer (`stream/pending.rs`);
 //! - a stream can have settings and messages for XADD IDMP (`stream/producers.rs`).
+//!
+//! `redis/4` adds keys that are stored but deleted (`deleted.rs`).
 //!
 //! The order of pending entries needs no layout, because earlier engines can drop it
 //! (`stream/order.rs`).
@@ -69,6 +71,11 @@ pub(crate) fn report_second_layout(store: &mut Store<'_>) {
 /// The same for the layout `redis/3`.
 pub(super) fn report_third_layout(store: &mut Store<'_>) {
     store.report_layout(Layout { name: "redis", number: 3 });
+}
+
+/// The same for the layout `redis/4`.
+pub(crate) fn report_fourth_layout(store: &mut Store<'_>) {
+    store.report_layout(Layout { name: "redis", number: 4 });
 }
 
 /// The tables of a database.

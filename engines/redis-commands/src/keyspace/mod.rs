@@ -6,6 +6,7 @@
 //! garbage.
 
 pub(crate) mod custom;
+pub(crate) mod deleted;
 mod field_times;
 mod layout;
 mod parts;
@@ -19,7 +20,7 @@ pub(crate) use field_times::FieldTimes;
 pub use layout::DATABASES;
 pub(crate) use layout::{
     DatabaseTables, FIRST_SHARED_TABLE, KEY_BYTES_MAX, Kind, RECORD_BYTES_MAX, Record, VALUE_BYTES_MAX, expiry_key,
-    prefixed, report_second_layout,
+    prefixed, report_fourth_layout, report_second_layout,
 };
 use outboard_lua::codec::Reader;
 pub(crate) use parts::{Owner, Parts, PartsMut};
@@ -60,14 +61,20 @@ pub(crate) fn check_value(value: &[u8]) -> Result<()> {
     if value.len() > VALUE_BYTES_MAX { Err(TOO_LONG) } else { Ok(()) }
 }
 
-/// Returns the record of a key that a client reads, unless it has expired. Counts a hit or a miss.
+/// Whether a stored key of the selected database has neither expired nor been deleted.
+#[inline(always)]
+pub(crate) fn is_visible(view: &View<'_>, key: &[u8], record: &Record) -> bool {
+    record.is_live(view.now_ms()) && !deleted::hides(view, key, record)
+}
+
+/// Returns the record of a key that a client reads, if it is visible. Counts a hit or a miss.
 pub(crate) fn live(store: &impl ReadAccess, key: &[u8]) -> Option<Record> {
     if !limits::admits(key, Access::READ) {
         return None;
     }
     let view = store.view();
     let keys = DatabaseTables::of(view.context().database).keys;
-    view.look_up(keys, key, |bytes| Some(Record::decode(bytes)).filter(|record| record.is_live(view.now_ms())))
+    view.look_up(keys, key, |bytes| Some(Record::decode(bytes)).filter(|record| is_visible(&view, key, record)))
 }
 
 /// Like [`live`], without counting the lookup.
@@ -77,7 +84,7 @@ pub(crate) fn peek(store: &impl ReadAccess, key: &[u8]) -> Option<Record> {
     }
     let view = store.view();
     let record = Record::decode(view.get(DatabaseTables::of(view.context().database).keys, key)?);
-    record.is_live(view.now_ms()).then_some(record)
+    is_visible(&view, key, &record).then_some(record)
 }
 
 /// Like [`live`], for a command that needs no more than [`Record::of_head`] provides.
@@ -96,7 +103,7 @@ pub(crate) fn peek_head(store: &impl ReadAccess, key: &[u8]) -> Option<Record> {
         return None;
     }
     let view = store.view();
-    read_head(store, DatabaseTables::of(view.context().database).keys, key).filter(|it| it.is_live(view.now_ms()))
+    read_head(store, DatabaseTables::of(view.context().database).keys, key).filter(|it| is_visible(&view, key, it))
 }
 
 /// Returns what [`Record::of_head`] provides, even of a key that has expired.
@@ -249,10 +256,10 @@ impl<'a, 's> Database<'a, 's> {
         self.unless_expired(Slot { key, record: read_head(self.store, self.tables.keys, key) })
     }
 
-    /// Removes the key of a slot if it has expired.
+    /// Removes the key of a slot if it has expired or is hidden.
     #[inline(always)]
     fn unless_expired<'k>(&mut self, mut slot: Slot<'k>) -> Slot<'k> {
-        if slot.record.as_ref().is_some_and(|record| !record.is_live(self.store.now_ms())) {
+        if slot.record.as_ref().is_some_and(|record| !is_visible(&self.store.view(), slot.key, record)) {
             self.tidy(|database| database.remove_expired(&mut slot));
         }
         slot
@@ -264,10 +271,13 @@ impl<'a, 's> Database<'a, 's> {
         self.store.tidy(|store| remove(&mut Database::resume(store)));
     }
 
-    /// Removes a key that has expired, or all of whose fields have.
+    /// Removes a key that has expired, all of whose fields have, or that a module has deleted.
     #[cold]
     fn remove_expired(&mut self, slot: &mut Slot<'_>) {
         let Some(record) = self.remove(slot) else { return };
+        if deleted::hides(&self.store.view(), slot.key, &record) {
+            return deleted::on_removed(self.store, slot.key);
+        }
         let (expired_ms, events): (_, &[&str]) = match record.has_expired(self.store.now_ms()) {
             true => (record.expires_ms, &["expired"]),
             false => (FieldTimes::of(&record).map(|times| times.first_ms), &["hexpired", "del"]),
@@ -325,6 +335,9 @@ impl<'a, 's> Database<'a, 's> {
             }
         } else if record.kind == Kind::Custom {
             custom::recount(self.store, old.as_ref(), Some(&record));
+        }
+        if old.as_ref().is_none_or(|old| old.kind != record.kind) {
+            deleted::on_created(self.store, slot.key, &record);
         }
         if let Some(old) = old {
             if old.owner.number != record.owner.number {

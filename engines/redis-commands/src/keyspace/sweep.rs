@@ -3,15 +3,15 @@
 //! step removes depends only on the log entry and the tables.
 //!
 //! The table of a database's state has its [`State`] under the empty key. Its other keys are those
-//! of `field_times.rs` and `custom.rs`, and the positions of a queue (8 bytes, big-endian). Each
-//! position holds the key at which the removal of one owner's parts continues. Every search begins
-//! where the last one has ended, because a store on disk is slow to skip records that were removed.
+//! of `field_times.rs`, `custom.rs` and `deleted.rs`, and the positions of a queue (8 bytes,
+//! big-endian). Each position holds the key at which the removal of one owner's parts continues. Every
+//! search begins where the last one has ended, because a store on disk is slow to skip removed records.
 
 use outboard_sdk::{Moment, ReadAccess, Store, View, triggers};
 
 use super::layout::{DatabaseTables, split_expiry_key};
 use super::parts::{OWNER_BYTES, part_key};
-use super::{Database, Slot, field_times};
+use super::{Database, Slot, deleted, field_times};
 use outboard_lua::codec::{Reader, put_number};
 
 /// One in this many commands that write also sweeps. The command's seed decides which. Even a
@@ -218,7 +218,11 @@ fn remove_expired(store: &mut Store<'_>, state: &mut State, limit: u32) -> u32 {
         let record = super::read_head(store, keys, key).expect("every expiry has its key");
         store.remove(keys, key);
         store.remove(expiries, &entry);
-        triggers::expiring(expires_ms, || store.notify("expired", key));
+        if deleted::hides(&store.view(), key, &record) {
+            deleted::on_removed(store, key);
+        } else {
+            triggers::expiring(expires_ms, || store.notify("expired", key));
+        }
         super::on_removed(store, key, &record);
         if record.owner.number != 0 {
             state.queue(store, record.owner.number);
@@ -273,8 +277,11 @@ pub(crate) fn due_ms(store: &impl ReadAccess) -> Option<u64> {
 }
 
 /// Returns the keys of the selected database that have expired and are still stored, for a page of
-/// this many keys; `None` if a hash may also have lost its last field.
+/// this many keys; `None` if a hash may also have lost its last field, or keys may be hidden.
 pub(crate) fn expired_keys(view: &View, page_keys: usize) -> Option<kv_commands::ExpiredKeys> {
+    if deleted::of_database(view).next().is_some() {
+        return None;
+    }
     let state = State::load(view);
     let read = || kv_commands::ExpiredKeys::read(view, tables(view).expiries, state.swept_ms, page_keys);
     state.first_field_ms(*view).is_none_or(|first_ms| first_ms >= view.now_ms()).then(read)

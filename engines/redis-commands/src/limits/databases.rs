@@ -5,7 +5,7 @@
 use outboard_sdk::{Pair, Random, ReadAccess, Store, View};
 
 use super::{Access, current};
-use crate::keyspace::{self, Database, DatabaseTables, Record};
+use crate::keyspace::{self, Database, DatabaseTables, Record, deleted};
 
 /// The number of positions that the keys of an indexed table can have.
 const POSITIONS: u64 = 1 << 53;
@@ -18,7 +18,9 @@ fn keys_table(view: &View<'_>) -> u32 {
 
 /// Returns the matching keys that begin with `start` in order, with their records.
 pub(crate) fn records<'a>(view: View<'a>, start: &[u8]) -> impl Iterator<Item = Pair> + use<'a> {
-    permitted(view, start, Access::READ)
+    let all = permitted(view, start, Access::READ);
+    let may_be_hidden = deleted::of_database(&view).next().is_some();
+    all.filter(move |(key, bytes)| !may_be_hidden || !deleted::hides(&view, key, &Record::decode(bytes.clone())))
 }
 
 fn permitted<'a>(view: View<'a>, start: &[u8], need: Access) -> impl Iterator<Item = Pair> + use<'a> {

@@ -4,7 +4,7 @@ use outboard_sdk::{Command, Error, Result, Value, View, command, commands};
 
 use super::{Piece, Place, modules};
 use crate::hash::{self, Hash};
-use crate::keyspace::{Collection, DATABASES, DatabaseTables, Kind, Parts, Record};
+use crate::keyspace::{self, Collection, DATABASES, DatabaseTables, Kind, Parts, Record};
 use crate::list::List;
 use crate::numbers::format_double;
 use crate::output::Output;
@@ -78,7 +78,7 @@ impl Page {
             }
             self.items_left -= 1;
             self.bytes += at.key.len() + record.body().len();
-            if !record.is_live(view.now_ms()) {
+            if !keyspace::is_visible(&view, &at.key, record) {
                 return None;
             }
             let mut piece = Piece::new(view, record.kind.name());

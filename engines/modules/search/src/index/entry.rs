@@ -101,6 +101,11 @@ impl Entry {
         Ok(())
     }
 
+    /// Whether the key fits the schema, and has not expired at this time.
+    pub(crate) fn is_document_at(&self, now_ms: u64) -> bool {
+        !self.terms.is_empty() && self.expires_ms.is_none_or(|expires_ms| expires_ms >= now_ms)
+    }
+
     pub(crate) fn has(&self, term: &[u8]) -> bool {
         self.count(term) > 0
     }

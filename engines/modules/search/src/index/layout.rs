@@ -17,6 +17,7 @@
 //! | [`COLUMNS`]        | an attribute or [`LENGTHS`], page  | a page of codes or lengths   |
 //! | [`VECTORS`]        | an attribute, an id                | the document's vectors       |
 //! | [`CENTERS`]        | an attribute                       | the center of its codes      |
+//! | [`COMPLETE`]       | nothing                            | the attributes before ALTER  |
 //!
 //! Ids, bounds, pages and times have 8 bytes, lengths and attributes have 2, and all are big-endian.
 //! Ids begin at 1.
@@ -40,6 +41,7 @@ pub(super) const PATCHES: u8 = 7;
 pub(super) const COLUMNS: u8 = 8;
 pub(super) const VECTORS: u8 = 9;
 pub(super) const CENTERS: u8 = 10;
+pub(super) const COMPLETE: u8 = 11;
 
 /// The column with the lengths of the documents.
 pub(super) const LENGTHS: u16 = u16::MAX;

@@ -4,6 +4,7 @@
 //! for the records of expiries and lengths. Only a document that fits the schema has vectors.
 
 mod column;
+mod documents;
 pub(crate) mod entry;
 mod expiries;
 pub(crate) mod layout;
@@ -12,16 +13,19 @@ mod vectors;
 
 use std::cmp::Ordering;
 
+use outboard_sdk::triggers::{self, Status};
 use outboard_sdk::{Field, ReadAccess, Result, Store, View, stable_hash};
 
 use crate::schema::{Kind, Schema};
 use crate::term::Span;
 use crate::vector::Space;
 use column::Column;
+pub(crate) use documents::Documents;
+use documents::{entry_key, id_key};
 pub(crate) use entry::Entry;
 pub(crate) use expiries::Expiring;
 pub(crate) use layout::TABLES;
-use layout::{ENTRIES, IDS, LENGTHS, STATE};
+use layout::{COMPLETE, LENGTHS, STATE};
 pub(crate) use postings::List;
 use postings::Lists;
 pub(crate) use vectors::Vectors;
@@ -30,10 +34,12 @@ pub(crate) use vectors::Vectors;
 const FAILURE_BYTES_MAX: usize = 200;
 
 /// An index: its table and its definition.
-#[derive(Field, Clone, Debug)]
+#[derive(Clone, Debug)]
 pub(crate) struct Index {
     pub(crate) table: u32,
     pub(crate) schema: Schema,
+    /// Whether it may have entries of keys that DD has deleted through another index. It is not stored.
+    pub(crate) has_deleted_keys: bool,
 }
 
 /// The counters of an index. A table is in use as long as it has this record.
@@ -53,8 +59,8 @@ pub(crate) struct State {
 pub(crate) struct Additions {
     /// The sum of the lengths of all documents.
     pub(crate) length: u64,
-    /// Whether the catch-up that is about to begin only adds fields, so that the entries can stay.
-    is_growing: bool,
+    /// Version 0.2 of the module set this during FT.ALTER.
+    unused: bool,
 }
 
 /// Reads the lengths of documents.
@@ -66,17 +72,22 @@ impl Lengths<'_> {
     }
 }
 
-fn entry_key(id: u64) -> Vec<u8> {
-    [&[ENTRIES][..], &id.to_be_bytes()].concat()
-}
-
 impl Index {
+    pub(crate) fn encode(&self) -> Vec<u8> {
+        layout::encode(&(self.table, self.schema.clone()), &self.schema.additions)
+    }
+
+    pub(crate) fn decode(record: Vec<u8>) -> Index {
+        let (table, schema) = layout::decode(record);
+        Index { table, schema, has_deleted_keys: false }
+    }
+
     /// Creates an empty index in a free table. The name spreads the search for one.
     pub(crate) fn create(store: &mut Store<'_>, name: &[u8], schema: Schema) -> Result<Index> {
         let first = TABLES.start + (stable_hash(name) % TABLES.len() as u64) as u32;
         let free = (first..TABLES.end).chain(TABLES.start..first).find(|table| store.get(*table, &[STATE]).is_none());
         let full = || format!("ERR there are {} indexes, which is the limit; drop one with FT.DROPINDEX", TABLES.len());
-        let index = Index { table: free.ok_or_else(full)?, schema };
+        let index = Index { table: free.ok_or_else(full)?, schema, has_deleted_keys: false };
         index.begin(store);
         Ok(index)
     }
@@ -86,35 +97,46 @@ impl Index {
         self.put_state(store, &State { additions, ..State::default() });
     }
 
-    /// Removes all records, and gives the table up. The node frees the space in the background.
-    pub(crate) fn destroy(&self, store: &mut Store<'_>) {
+    /// Removes the watch and all records, and gives the table up. The node frees the space in the
+    /// background.
+    pub(crate) fn remove(&self, store: &mut Store<'_>, name: &[u8]) {
+        triggers::remove(store, name);
         store.clear(self.table);
     }
 
-    /// Prepares the catch-up for new fields. The documents keep their order if the index is complete
-    /// and has the present layout.
-    pub(crate) fn grow(&self, store: &mut Store<'_>, is_complete: bool) {
-        let mut state = self.state(store);
-        // A new catch-up discards the queued calls for deleted keys, whose entries would stay forever.
-        let is_swept =
-            [Expiring::Key, Expiring::Field].iter().all(|it| it.overdue(store.view(), self, &state).next().is_none());
-        if let Some(additions) = state.additions.as_mut().filter(|_| is_complete && is_swept) {
-            additions.is_growing = true;
-            self.put_state(store, &state);
-        } else {
-            self.destroy(store);
-            self.begin(store);
-        }
+    /// Forgets all documents.
+    pub(crate) fn empty(&self, store: &mut Store<'_>) {
+        store.clear(self.table);
+        self.begin(store);
     }
 
-    /// Forgets all documents before a catch-up, unless that only adds fields.
+    /// Starts the scan for new attributes, which follow this many old ones.
+    pub(crate) fn grow(&self, store: &mut Store<'_>, name: &[u8], status: &Status, old_attributes: usize) {
+        // If an earlier scan for new attributes is still running, its record stays.
+        if status.is_caught_up() {
+            if self.state(store).last_id == 0 {
+                return;
+            }
+            store.put(self.table, &[COMPLETE], &(old_attributes as u16).to_be_bytes());
+        }
+        triggers::rescan(store, name);
+    }
+
+    /// Returns the number of first attributes that the index has for all documents. While that is not
+    /// known for any, it is `None`.
+    pub(crate) fn complete_attributes(&self, view: &View<'_>, status: &Status) -> Option<usize> {
+        if status.is_caught_up() {
+            return Some(self.schema.attributes.len());
+        }
+        // A reset has removed the record, so this is a scan for new attributes.
+        let count = status.is_only_scanning().then(|| view.get(self.table, &[COMPLETE])).flatten()?;
+        Some(u16::from_be_bytes(count.try_into().expect("a count of attributes has 2 bytes")).into())
+    }
+
+    /// Forgets all documents before a catch-up.
     pub(crate) fn reset(&self, store: &mut Store<'_>) {
-        let mut state = self.state(store);
-        if state.additions.as_mut().is_some_and(|it| std::mem::take(&mut it.is_growing)) {
-            self.put_state(store, &state);
-        } else if state.last_id > 0 {
-            self.destroy(store);
-            self.begin(store);
+        if self.state(store).last_id > 0 {
+            self.empty(store);
         }
     }
 
@@ -134,7 +156,11 @@ impl Index {
     }
 
     pub(crate) fn entry(&self, view: &View<'_>, id: u64) -> Entry {
-        layout::decode(view.get(self.table, &entry_key(id)).expect("an id in use has an entry"))
+        self.documents().entry(view, id)
+    }
+
+    pub(crate) fn documents(&self) -> Documents {
+        Documents { table: self.table }
     }
 
     fn postings(&self) -> Lists {
@@ -178,9 +204,7 @@ impl Index {
                 state.last_failure = Some((reason.to_owned(), key[..key.len().min(FAILURE_BYTES_MAX)].to_vec()));
             });
         }
-        let id_key = [&[IDS], key].concat();
-        let known =
-            store.get(self.table, &id_key).map(|id| u64::from_be_bytes(id.try_into().expect("an id has 8 bytes")));
+        let known = self.documents().id_of(&store.view(), key);
         let old = known.map(|id| self.entry(&store.view(), id));
         if old.is_none() && new.is_none() {
             return;
@@ -190,7 +214,7 @@ impl Index {
                 state.last_id += 1;
                 state.last_id
             });
-            store.put(self.table, &id_key, &id.to_be_bytes());
+            store.put(self.table, &id_key(key), &id.to_be_bytes());
             id
         });
         let values = values.and_then(Result::ok);
@@ -207,7 +231,7 @@ impl Index {
             store.put(self.table, &entry_key(id), &layout::encode(new, &new.additions));
         } else {
             store.remove(self.table, &entry_key(id));
-            store.remove(self.table, &id_key);
+            store.remove(self.table, &id_key(key));
         }
         self.replace(store, id, &old.unwrap_or_default(), &new.unwrap_or_default());
     }

@@ -93,6 +93,12 @@ impl Schema {
         self.attributes.iter().position(|attribute| attribute.name == name)
     }
 
+    /// Whether a key can be a document of both indexes.
+    pub(crate) fn overlaps(&self, other: &Schema) -> bool {
+        let overlaps = |own: &Vec<u8>| other.prefixes.iter().any(|it| it.starts_with(own) || own.starts_with(it));
+        self.source == other.source && self.prefixes.iter().any(overlaps)
+    }
+
     /// Whether a module that only reads `search/2` would misread the definition.
     pub(crate) fn needs_third_layout(&self) -> bool {
         self.attributes.iter().any(|it| matches!(it.kind, Kind::Vector(space) if space.needs_third_layout()))

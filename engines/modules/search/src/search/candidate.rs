@@ -5,6 +5,7 @@ use std::collections::VecDeque;
 
 use outboard_sdk::glob::Glob;
 use outboard_sdk::{Result, View};
+use redis_commands as redis;
 
 use crate::document::{self, Values};
 use crate::index::entry::{each_value, keeps_order, order_value};
@@ -72,8 +73,8 @@ impl<'a> Candidate<'a> {
 
     /// Whether the key exists, fits the schema and matches.
     pub(super) fn matches(&self, query: &Query) -> bool {
-        let exists = self.entry().expires_ms.is_none_or(|expires_ms| expires_ms >= self.view.now_ms());
-        exists && !self.entry().terms.is_empty() && self.satisfies(query)
+        let is_deleted = || self.index.has_deleted_keys && redis::expiries(&self.view, &self.entry().key).is_none();
+        self.entry().is_document_at(self.view.now_ms()) && self.satisfies(query) && !is_deleted()
     }
 
     pub(super) fn satisfies(&self, query: &Query) -> bool {

@@ -63,7 +63,7 @@ impl<'a> Search<'a> {
         let mut plan = plan::plan(view, index, &all, query, u64::MAX);
         let listed_max = plan.len_max.clamp(*LISTED_OVERDUE.start(), *LISTED_OVERDUE.end()) as usize;
         let mut overdue: Vec<u64> = Expiring::Key.overdue(view, index, &state).take(listed_max + 1).collect();
-        plan.is_exact &= overdue.len() <= listed_max;
+        plan.is_exact &= overdue.len() <= listed_max && !index.has_deleted_keys;
         let mut changed: Vec<u64> = Expiring::Field.overdue(view, index, &state).collect();
         overdue.extend(&changed);
         overdue.sort_unstable();

@@ -1,8 +1,10 @@
 //! Native tests of the module, in an engine that also has the JSON module.
 
 mod costs;
+mod dropping;
 mod first_layout;
 mod large;
+mod lifecycle;
 mod model;
 mod parsers;
 mod stored;

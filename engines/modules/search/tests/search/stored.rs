@@ -131,5 +131,6 @@ fn altering_an_index_while_expired_keys_are_queued_leaves_nothing_of_them() {
     engine.advance_ms(3);
     assert_eq!([engine.run("DEL k1 k2 k3"), engine.run("FT.ALTER i SCHEMA ADD g TAG")], ["(integer) 0", "OK"]);
     engine.sleep_ms(5_000);
-    assert_eq!(records(&engine).len(), 2, "{:?}", records(&engine));
+    // These are the definition, the counters, and the number of fields before FT.ALTER.
+    assert_eq!(records(&engine).len(), 3, "{:?}", records(&engine));
 }
