@@ -30,6 +30,7 @@ mod fixtures;
 mod foreign_text;
 mod guarantees;
 mod import;
+mod indexes;
 mod maintenance;
 mod membership;
 mod mistakes;

@@ -1,0 +1,83 @@
+//! Dropping and altering search indexes in a cluster. The module's own tests compare the details with
+//! a model.
+
+use crate::OUTBOARD;
+use crate::redis::engine::run;
+use crate::releases::unpacked;
+use crate::stack::redis_stack;
+use outboard_tests::{Cluster, Redis, Reply, wait_for};
+
+const DOCUMENTS: i64 = 12_000;
+const CREATE: &str = "FT.CREATE docs PREFIX 1 doc: SCHEMA genre TAG";
+
+fn fill(client: &mut Redis) {
+    const SCRIPT: &str = "for n = ARGV[1] + 1, ARGV[1] + 1000 do redis.call('HSET', 'doc:' .. n, 'genre', 'a') end";
+    for first in (0..DOCUMENTS).step_by(1_000) {
+        assert_eq!(client.call(["EVAL", SCRIPT, "0", &first.to_string()]), Reply::Nil);
+    }
+}
+
+/// Runs commands in a transaction, where no search can wait for its index. Returns the last reply.
+fn at_once(client: &mut Redis, lines: &[&str]) -> Reply {
+    assert_eq!(run(client, "MULTI"), Reply::ok());
+    for line in lines {
+        assert!(!run(client, line).is_error(), "{line}");
+    }
+    match run(client, "EXEC") {
+        Reply::Array(mut replies) => replies.pop().expect("a reply for each command"),
+        other => panic!("{other:?} from {lines:?}"),
+    }
+}
+
+fn count(documents: i64) -> Reply {
+    Reply::Array(vec![Reply::Integer(documents)])
+}
+
+#[test]
+fn a_released_index_is_recreated_altered_and_deleted_without_a_pause_and_through_a_failover() {
+    let cluster = Cluster::create(OUTBOARD, 3).with_redis();
+    let released = cluster.engine_file("released", &unpacked("2fe0645b", "redis-stack.wasm.gz"));
+    let mut cluster = cluster.with_engine(&released).started();
+    let leader = cluster.leader();
+    let mut client = cluster.redis_client(leader % 3 + 1);
+    assert_eq!(run(&mut client, CREATE), Reply::ok());
+    assert_eq!(run(&mut client, "FT.CREATE other SCHEMA genre TAG"), Reply::ok());
+    fill(&mut client);
+    cluster.run(["engine", "upgrade", redis_stack(), "--trial", "0s"]).ok();
+
+    let search = "FT.SEARCH docs @genre:{a} LIMIT 0 0";
+    assert_eq!(run(&mut client, "FT.DROPINDEX docs"), Reply::ok());
+    assert_eq!(run(&mut client, "DEL doc:1"), Reply::Integer(1));
+    assert_eq!(at_once(&mut client, &[CREATE, search]), count(DOCUMENTS - 1));
+    assert_eq!(at_once(&mut client, &["FT.ALTER docs SCHEMA ADD year NUMERIC", search]), count(DOCUMENTS - 1));
+
+    // A transaction that has read a document must not commit once it is deleted.
+    let mut watcher = cluster.redis_client(leader % 3 + 1);
+    assert_eq!(run(&mut watcher, "WATCH doc:9999"), Reply::ok());
+    wait_for("the new field", || (run(&mut client, "FT.SEARCH docs @year:[0,1]") == count(0)).then_some(()));
+    let deletion = ["FT.DROPINDEX docs DD", "HSET doc:9998 genre b", "FT.SEARCH other * LIMIT 0 0"];
+    assert_eq!(at_once(&mut client, &deletion), count(1));
+    assert_eq!(run(&mut watcher, "MULTI"), Reply::ok());
+    run(&mut watcher, "SET copy stale");
+    assert_eq!(run(&mut watcher, "EXEC"), Reply::Nil);
+
+    cluster.kill(leader);
+    let assert_one_is_left = |client: &mut Redis| {
+        assert_eq!(run(client, "KEYS *"), Reply::Array(vec![Reply::bulk("doc:9998")]));
+        assert_eq!(run(client, "DBSIZE"), Reply::Integer(1));
+    };
+    wait_for("a new leader", || (run(&mut client, "EXISTS doc:9998 doc:9999") == Reply::Integer(1)).then_some(()));
+    assert_one_is_left(&mut client);
+    cluster.start_node(leader);
+
+    // The cluster takes an engine without the module once the keys are removed.
+    let removal = "engine upgrade redis --trial 0s --allow-removed FT.CREATE,FT.SEARCH,FT.ALTER,FT.DROPINDEX";
+    wait_for("the end of the deletion", || {
+        let upgrade = cluster.run(removal.split(' '));
+        assert!(upgrade.code == Some(0) || upgrade.stderr.contains("still deleting keys"), "{upgrade}");
+        (upgrade.code == Some(0)).then_some(())
+    });
+    assert_one_is_left(&mut client);
+    // This also compares what the nodes have written.
+    cluster.settled();
+}
