@@ -4,6 +4,7 @@
 mod columns;
 mod expression;
 mod functions;
+pub(crate) mod given;
 mod groups;
 mod request;
 mod value;

@@ -7,7 +7,7 @@ use crate::options::{self, bad_arguments, take_if};
 use crate::request::{Common, Returned, limit};
 
 /// Maximum number of steps. It bounds the recursion of the pipeline.
-const STEPS_MAX: usize = 64;
+pub(super) const STEPS_MAX: usize = 64;
 /// Maximum number of properties of SORTBY, as in RediSearch.
 const SORT_KEYS_MAX: usize = 8;
 
@@ -58,7 +58,7 @@ impl FromArgs for Aggregation {
 }
 
 impl Aggregation {
-    fn take_option(&mut self, option: &str, args: &mut Args) -> Result<()> {
+    pub(super) fn take_option(&mut self, option: &str, args: &mut Args) -> Result<()> {
         match option {
             "LOAD" if take_if(args, "*") => self.steps.push(Step::LoadWhole),
             "LOAD" => self.steps.push(Step::Load(Returned::list(args, option)?)),
@@ -95,7 +95,7 @@ impl Aggregation {
     }
 
     /// As in RediSearch, SORTBY and LIMIT between two groupings are one step, at the place of the first.
-    fn arrange(&mut self) -> &mut Arrange {
+    pub(super) fn arrange(&mut self) -> &mut Arrange {
         let is_relevant = |step: &&mut Step| matches!(step, Step::Arrange(_) | Step::Group(..));
         if !matches!(self.steps.iter_mut().rfind(is_relevant), Some(Step::Arrange(_))) {
             self.steps.push(Step::Arrange(Arrange::default()));
