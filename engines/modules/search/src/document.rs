@@ -5,6 +5,7 @@ use redis_commands as redis;
 use serde::de::IgnoredAny;
 
 use crate::schema::{Attribute, Kind, Schema, Source};
+use crate::vector::Element;
 
 /// Maximum number of values that a JSONPath finds in a document. It bounds the memory.
 const VALUES_MAX: usize = 1 << 18;
@@ -21,7 +22,11 @@ pub(crate) fn read(view: &View<'_>, schema: &Schema, key: &[u8]) -> Result<Optio
         Source::Hash => hash_fields(view, key, &paths).map(|all| all.into_iter().map(Vec::from_iter).collect()),
         Source::Json => json_matches(view, key, &paths, |position, all| {
             let attribute = &schema.attributes[position];
-            if matches!(attribute.kind, Kind::Vector(_)) { vectors(attribute, all) } else { scalars(attribute, all) }
+            if let Kind::Vector(space) = attribute.kind {
+                vectors(attribute, space.element, all)
+            } else {
+                scalars(attribute, all)
+            }
         }),
     };
     match values {
@@ -114,10 +119,14 @@ fn scalars(attribute: &Attribute, matches: &[&str]) -> Result<Vec<Vec<u8>>> {
 }
 
 /// Returns the vectors of an attribute. Each match is an array of numbers, an array of those, or null.
-fn vectors(attribute: &Attribute, matches: &[&str]) -> Result<Vec<Vec<u8>>> {
+fn vectors(attribute: &Attribute, element: Element, matches: &[&str]) -> Result<Vec<Vec<u8>>> {
     let parse = |array: &str| {
         let numbers = array.strip_prefix('[')?.strip_suffix(']')?.split(',').take(VALUES_MAX);
-        numbers.map(|number| Some((number.parse::<f64>().ok()? as f32).to_le_bytes())).collect::<Option<Vec<_>>>()
+        let mut vector = Vec::new();
+        for number in numbers {
+            element.append(number.parse().ok()?, &mut vector);
+        }
+        Some(vector)
     };
     let invalid =
         || format!("Invalid JSON type: the VECTOR field `{}` has no array of numbers", Error::quote(&attribute.name));
@@ -127,7 +136,7 @@ fn vectors(attribute: &Attribute, matches: &[&str]) -> Result<Vec<Vec<u8>>> {
             if all.len() == VALUES_MAX {
                 return Err(TOO_MANY_VALUES);
             }
-            all.push(parse(array).ok_or_else(invalid)?.into_flattened());
+            all.push(parse(array).ok_or_else(invalid)?);
         }
     }
     Ok(all)

@@ -79,7 +79,7 @@ pub(crate) fn reply(view: View<'_>, Opened { name, index, status }: &Opened) -> 
 fn vector_options(space: Space) -> Vec<(&'static str, AnyReply)> {
     let mut all = vec![
         ("algorithm", word(if space.hnsw.is_some() { "HNSW" } else { "FLAT" })),
-        ("data_type", word("FLOAT32")),
+        ("data_type", word(space.element.name())),
         ("dim", Integer(space.dimensions.into())),
         ("distance_metric", word(space.metric.name())),
     ];

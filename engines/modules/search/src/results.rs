@@ -96,7 +96,7 @@ impl<'a> Answer<'a> {
         let of_text = |text: Vec<u8>| [b"$", &text[..]].concat();
         let position = match self.order.map(|order| order.key) {
             Some(SortKey::Attribute(position)) => position,
-            Some(SortKey::Distance(probe)) => return Ok(document.distance(probe).map(|it| of_number(it.into()))),
+            Some(SortKey::Distance(probe)) => return Ok(document.distance(probe).map(of_number)),
             None => return Ok(None),
         };
         let (schema, is_whole) = (&self.index.schema, self.request.returned.is_empty() && !self.request.only_keys);
@@ -114,9 +114,7 @@ impl<'a> Answer<'a> {
     fn content(&self, document: &Candidate<'_>) -> Result<Pairs<Vec<u8>, Content>> {
         let (key, mut content) = (&document.entry().key, Vec::new());
         for (name, probe) in &self.distances {
-            content.extend(
-                document.distance(probe).map(|it| (name.to_vec(), Content::Text(number::text(it.into()).into()))),
-            );
+            content.extend(document.distance(probe).map(|it| (name.to_vec(), Content::Text(number::text(it).into()))));
         }
         let values = self.names.iter().zip(self.reader.fields(key, &self.paths)?);
         content.extend(values.filter_map(|(name, value)| Some((name.to_vec(), value?))));

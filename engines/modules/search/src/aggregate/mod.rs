@@ -184,7 +184,7 @@ impl<'a> Pipeline<'a> {
         let rows = search.matches().map(move |document| {
             self.total.update(|total| total + 1);
             let score = scorer.as_mut().map(|scorer| Some(scorer.as_mut().map_or(0.0, |it| it.score(&document))));
-            let numbers = distances.iter().map(|(_, probe)| document.distance(probe).map(f64::from)).chain(score);
+            let numbers = distances.iter().map(|(_, probe)| document.distance(probe)).chain(score);
             Ok(Row { id: document.id, values: numbers.map(|it| it.map(Value::Number)).collect(), others: Vec::new() })
         });
         let is_nearest = matches!(self.query, Query::Nearest { .. });

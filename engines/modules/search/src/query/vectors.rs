@@ -12,7 +12,7 @@ use super::scanner::{Scanner, Text, Token};
 use crate::number;
 use crate::schema::{Kind, Schema};
 use crate::text::unescape;
-use crate::vector::Target;
+use crate::vector::{Space, Target};
 
 /// Maximum number of neighbors.
 const NEAREST_MAX: u64 = 1_000_000;
@@ -24,17 +24,27 @@ pub(crate) struct Probe {
     pub(crate) attribute: usize,
     pub(crate) target: Target,
     /// It is infinite for KNN.
-    pub(crate) radius: f32,
+    pub(crate) radius: f64,
     /// The EF_RUNTIME of an approximate KNN.
     pub(crate) effort: Option<u32>,
     /// The name under which results have their distance.
     pub(crate) name: Option<Vec<u8>>,
     /// The ids and distances that a scan has found, sorted by id.
-    pub(crate) found: OnceCell<Vec<(u64, f32)>>,
+    pub(crate) found: OnceCell<Vec<(u64, f64)>>,
 }
 
 impl Probe {
-    pub(crate) fn found_distance(&self, id: u64) -> Option<f32> {
+    /// Fails if the vector does not fit the field.
+    pub(crate) fn new(attribute: usize, space: Space, vector: &[u8], radius: f64) -> Result<Box<Probe>> {
+        if let Some(fault) = space.fault(vector) {
+            return Err(format!("ERR Error parsing vector similarity query: query {fault}.").into());
+        }
+        let target = Target::new(space, vector);
+        let radius = space.element.round_distance(radius);
+        Ok(Box::new(Probe { attribute, target, radius, effort: None, name: None, found: OnceCell::new() }))
+    }
+
+    pub(crate) fn found_distance(&self, id: u64) -> Option<f64> {
         let found = self.found.get()?;
         found.binary_search_by_key(&id, |(id, _)| *id).ok().map(|position| found[position].1)
     }
@@ -61,7 +71,7 @@ impl Probe {
 
 impl Parser<'_> {
     /// Takes the parameter with the vector for a field that the query names at `at`.
-    fn probe(&mut self, field: &[u8], at: Scanner<'_>, radius: f32) -> Result<Box<Probe>> {
+    fn probe(&mut self, field: &[u8], at: Scanner<'_>, radius: f64) -> Result<Box<Probe>> {
         let attribute = self.attribute(field, "VECTOR", at)?;
         let (Kind::Vector(space), Token::Text(Text::Parameter(_), Stars::NONE)) =
             (self.schema.attributes[attribute].kind, self.input.peek())
@@ -70,11 +80,7 @@ impl Parser<'_> {
         };
         let vector = self.input.value()?;
         self.count(vector.len())?;
-        if let Some(fault) = space.fault(vector) {
-            return Err(format!("ERR Error parsing vector similarity query: query {fault}.").into());
-        }
-        let target = Target::new(space, vector);
-        Ok(Box::new(Probe { attribute, target, radius, effort: None, name: None, found: OnceCell::new() }))
+        Probe::new(attribute, space, vector, radius)
     }
 
     /// Parses what follows the word VECTOR_RANGE.
@@ -84,7 +90,7 @@ impl Parser<'_> {
             let fault = format!("negative radius ({}) given in a range query", number::text(radius));
             return Err(format!("ERR Error parsing vector similarity query: {fault}").into());
         }
-        self.probe(field, at, radius as f32).map(Query::Near)
+        self.probe(field, at, radius).map(Query::Near)
     }
 
     /// Parses `=>[KNN count @field $vector [option value ...]]`, and its attributes.
@@ -101,7 +107,7 @@ impl Parser<'_> {
         let at = self.input;
         let Token::Field(field) = self.input.next() else { return Err(at.syntax_error()) };
         let field = unescape(field);
-        let mut probe = self.probe(&field, at, f32::INFINITY)?;
+        let mut probe = self.probe(&field, at, f64::INFINITY)?;
         probe.effort = probe.target.space.hnsw.map(|hnsw| hnsw.ef_runtime);
         while !self.input.take(b']') {
             probe.set(&Error::quote(self.input.value()?).to_ascii_uppercase(), self.input.value()?)?;

@@ -4,7 +4,7 @@ use outboard_sdk::{Args, Error, Result};
 
 use super::parse::factor;
 use crate::options::{self, bad_arguments, take_if, unsupported};
-use crate::vector::{DIMENSIONS_MAX, Hnsw, Metric, Space};
+use crate::vector::{DIMENSIONS_MAX, Element, Hnsw, Metric, Space};
 
 /// Takes the algorithm and the parameters of a VECTOR field.
 pub(super) fn space(args: &mut Args) -> Result<Space> {
@@ -14,7 +14,9 @@ pub(super) fn space(args: &mut Args) -> Result<Space> {
         other => return Err(unsupported(&format!("the vector algorithm {other}"), "use FLAT or HNSW")),
     };
     let args = &mut Args::new("FT.CREATE", options::list(args, "VECTOR")?.into_iter());
-    let (mut has_type, mut dimensions, mut metric) = (false, None, None);
+    let mut element = None;
+    let mut dimensions = None;
+    let mut metric = None;
     while let Some(name) = args.keyword() {
         let name = &Error::quote(&name);
         let count = |args: &mut Args, max: u64| {
@@ -22,11 +24,7 @@ pub(super) fn space(args: &mut Args) -> Result<Space> {
             count.ok_or_else(|| bad_arguments(name, &format!("Expected an integer from 1 to {max}")))
         };
         match (name.as_str(), &mut hnsw) {
-            ("TYPE", _) if take_if(args, "FLOAT32") => has_type = true,
-            ("TYPE", _) => {
-                let what = format!("the vector type {}", Error::quote(&options::value(args, name)?));
-                return Err(unsupported(&what, "use FLOAT32"));
-            }
+            ("TYPE", _) => element = Some(element_type(args)?),
             ("DIM", _) => dimensions = Some(count(args, DIMENSIONS_MAX)? as u16),
             ("DISTANCE_METRIC", _) => {
                 let named = Metric::ALL.into_iter().find(|metric| take_if(args, metric.name()));
@@ -40,8 +38,17 @@ pub(super) fn space(args: &mut Args) -> Result<Space> {
             _ => return Err(bad_arguments("VECTOR", &format!("This algorithm has no parameter {name}"))),
         }
     }
-    let (true, Some(dimensions), Some(metric)) = (has_type, dimensions, metric) else {
+    let (Some(element), Some(dimensions), Some(metric)) = (element, dimensions, metric) else {
         return Err("ERR Missing mandatory parameter: a VECTOR field needs TYPE, DIM and DISTANCE_METRIC".into());
     };
-    Ok(Space { dimensions, metric, hnsw })
+    Ok(Space { dimensions, element, metric, hnsw })
+}
+
+/// Takes the value of TYPE.
+fn element_type(args: &mut Args) -> Result<Element> {
+    if let Some(element) = Element::ALL.into_iter().find(|element| take_if(args, element.name())) {
+        return Ok(element);
+    }
+    let what = format!("the vector type {}", Error::quote(&options::value(args, "TYPE")?));
+    Err(unsupported(&what, "use FLOAT16, BFLOAT16, FLOAT32 or FLOAT64"))
 }

@@ -61,7 +61,7 @@ impl<'a> Candidate<'a> {
     }
 
     /// The distance of its nearest vector, if that is within the radius.
-    pub(crate) fn distance(&self, probe: &Probe) -> Option<f32> {
+    pub(crate) fn distance(&self, probe: &Probe) -> Option<f64> {
         let stored = || self.index.vectors(probe.attribute, probe.target.space).get(&self.view, self.id);
         let distance = match self.is_fresh {
             true => probe.target.distance(&self.values(probe.attribute).concat()),

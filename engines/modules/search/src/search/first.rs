@@ -109,7 +109,7 @@ impl<'a> Search<'a> {
                 false => Rank::Ascending(value.into()),
             }),
             SortKey::Distance(probe) => {
-                let distance = candidate.distance(probe).map(f64::from);
+                let distance = candidate.distance(probe);
                 distance.map(|it| Rank::Number(sorting_bits(if order.is_descending { -it } else { it })))
             }
         };

@@ -38,13 +38,13 @@ pub(super) struct Nearest<'a> {
 
 impl<'a> Nearest<'a> {
     pub(super) fn new(view: View<'a>, index: &Index, probe: &'a Probe, count: usize) -> Nearest<'a> {
-        let (vectors, limit) = (index.vectors(probe.attribute, probe.target.space), probe.radius.into());
+        let (vectors, limit) = (index.vectors(probe.attribute, probe.target.space), probe.radius);
         Nearest { view, vectors, probe, count, pending: BinaryHeap::new(), measured: BinaryHeap::new(), limit }
     }
 
     /// Adds a document whose distance is known.
-    pub(super) fn offer(&mut self, distance: Option<f32>, id: u64) {
-        let Some(distance) = distance.map(f64::from).filter(|distance| *distance <= self.limit) else { return };
+    pub(super) fn offer(&mut self, distance: Option<f64>, id: u64) {
+        let Some(distance) = distance.filter(|distance| *distance <= self.limit) else { return };
         self.measured.push((sorting_bits(distance), id));
         if self.measured.len() > self.count {
             self.measured.pop();
@@ -61,7 +61,7 @@ impl<'a> Nearest<'a> {
         ids: Option<Cursor<'_>>,
         len_max: u64,
         accepts: impl Fn(u64) -> bool,
-    ) -> Vec<(u64, f32)> {
+    ) -> Vec<(u64, f64)> {
         let deviations = match self.probe.effort.filter(|_| len_max > FEW_DOCUMENTS) {
             Some(effort) => 0.5 + 0.5 * f64::from(effort).ln(),
             None => SAFE_DEVIATIONS,
@@ -90,7 +90,7 @@ impl<'a> Nearest<'a> {
             codes.pages(view).for_each(|(first_id, page)| scan(first_id, &page));
         }
         self.measure(usize::MAX, &accepts);
-        let mut all = Vec::from_iter(self.measured.into_iter().map(|(bits, id)| (id, from_sorting_bits(bits) as f32)));
+        let mut all = Vec::from_iter(self.measured.into_iter().map(|(bits, id)| (id, from_sorting_bits(bits))));
         all.sort_unstable_by_key(|(id, _)| *id);
         all
     }

@@ -37,7 +37,7 @@ pub(super) struct Plan<'a> {
 
 impl Plan<'_> {
     /// The plan that has just these documents, which a scan of vectors has found.
-    pub(super) fn of(found: &[(u64, f32)]) -> Self {
+    pub(super) fn of(found: &[(u64, f64)]) -> Self {
         Plan {
             cursor: Cursor::of(found.iter().map(|(id, _)| *id).collect()),
             is_exact: true,

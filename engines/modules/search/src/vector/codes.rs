@@ -15,7 +15,7 @@ use std::f64::consts::PI;
 
 use super::kernels::{self, Factors, Lanes};
 use super::rotation::{NORM, rotated};
-use super::{Metric, Space, Target, numbers};
+use super::{Element, Metric, Space, Target};
 
 const HEADER_BYTES: usize = 12;
 /// The signs of a shorter vector say too little, so HNSW has bytes for it too.
@@ -26,6 +26,9 @@ const FACTOR_MAX: f64 = 4095.0;
 const ZERO: u8 = 127;
 /// The relative error of numbers that are stored as `f32`, with room to spare.
 const ROUNDING: f64 = 1e-6;
+/// A smaller number of a residual counts as 0, so that the norm of the others can be computed. The
+/// error is far below any spread. Only FLOAT64 has such numbers.
+const NEGLIGIBLE: f64 = 1e-100;
 /// The standard deviation of an estimated cosine, times the root of the number of signs.
 const DEVIATION: f64 = 0.76;
 /// How much a Hamming distance may exceed the expected one, in roots of the number of signs: a
@@ -66,7 +69,9 @@ impl Space {
         let sample: Vec<Vec<f64>> = sample.map(|vector| Target::new(self, vector).split(&[]).1).collect();
         let median = |dimension| {
             let mut column: Vec<f32> = sample.iter().map(|vector: &Vec<f64>| vector[dimension] as f32).collect();
-            *column.select_nth_unstable_by(sample.len() / 2, f32::total_cmp).1
+            let median = *column.select_nth_unstable_by(sample.len() / 2, f32::total_cmp).1;
+            // A center has `f32`, whatever the type of the field.
+            if median.is_finite() { median } else { 0.0 }
         };
         (0..usize::from(self.dimensions)).flat_map(|dimension: usize| median(dimension).to_le_bytes()).collect()
     }
@@ -99,9 +104,15 @@ impl Target {
     fn split(&self, center: &[u8]) -> (Vec<f64>, Vec<f64>) {
         let is_scaled = self.space.metric == Metric::Cosine && self.squared_norm > 0.0;
         let scale = if is_scaled { self.squared_norm.sqrt().recip() } else { 1.0 };
-        let mut center: Vec<f64> = numbers(center).map(f64::from).collect();
+        let mut center = Element::Float32.numbers(center);
         center.resize(self.numbers.len(), 0.0);
-        let residual = self.numbers.iter().zip(&center).map(|(number, center)| scale * number - center).collect();
+        let mut residual: Vec<f64> =
+            self.numbers.iter().zip(&center).map(|(number, center)| scale * number - center).collect();
+        if self.space.element == Element::Float64 {
+            for number in residual.iter_mut().filter(|number| number.abs() < NEGLIGIBLE) {
+                *number = 0.0;
+            }
+        }
         (center, residual)
     }
 }
@@ -128,6 +139,10 @@ enum Method {
         error: f64,
     },
     Signs(Signs),
+    /// The query is too long for the arithmetic of codes, so any vector can be near.
+    Unbounded {
+        cell_bytes: usize,
+    },
 }
 
 struct Signs {
@@ -194,7 +209,9 @@ impl Estimator {
         let (square, of_center) = (dot(&residual, &residual), dot(&center, &center));
         let base = if target.space.metric == Metric::L2 { square } else { 1.0 - of_center - dot(&center, &residual) };
         let norm = square.sqrt();
-        let (step, method) = if let Some(count) = target.space.sign_count() {
+        let (step, method) = if norm > f64::from(f32::MAX) {
+            (0.0, Method::Unbounded { cell_bytes: 1 + target.space.code_bytes() })
+        } else if let Some(count) = target.space.sign_count() {
             (norm / NORM, Method::Signs(Signs::new(&rotated(&residual, norm, count), norm, deviations)))
         } else {
             let (multiples, step, error) = quantized(&residual, FACTOR_MAX);
@@ -221,6 +238,11 @@ impl Estimator {
             }
         };
         match &self.method {
+            Method::Unbounded { cell_bytes } => {
+                for cell in page.chunks_exact(*cell_bytes) {
+                    offer(cell[0], f64::NAN);
+                }
+            }
             Method::Bytes { factors, of_zeros, error } => {
                 while let Some((first, header, body)) = take_cell(&mut page, factors.len()) {
                     let [offset, scale, spread] = header.map(f64::from);

@@ -11,16 +11,15 @@ pub(super) type Factors = [Lanes; 2];
 
 /// Sums a function of the numbers of two vectors.
 #[cfg_attr(target_family = "wasm", target_feature(enable = "simd128"))]
-pub(super) fn sum(own: &[f64], other: &[u8], of: impl Fn(f64, f64) -> f64) -> f64 {
+pub(super) fn sum<T>(own: &[f64], other: &[T], of: impl Fn(f64, &T) -> f64) -> f64 {
     let mut sums = [0.0; 8];
-    let ((own, own_rest), (other, other_rest)) = (own.as_chunks::<8>(), other.as_chunks::<4>().0.as_chunks::<8>());
-    let of = |own: &f64, other: &[u8; 4]| of(*own, f32::from_le_bytes(*other).into());
+    let ((own, own_rest), (other, other_rest)) = (own.as_chunks::<8>(), other.as_chunks::<8>());
     for (own, other) in own.iter().zip(other) {
         for lane in 0..8 {
-            sums[lane] += of(&own[lane], &other[lane]);
+            sums[lane] += of(own[lane], &other[lane]);
         }
     }
-    sums.into_iter().chain(own_rest.iter().zip(other_rest).map(|(own, other)| of(own, other))).sum()
+    sums.into_iter().chain(own_rest.iter().zip(other_rest).map(|(own, other)| of(*own, other))).sum()
 }
 
 /// Sums the entry of each byte in its own table.

@@ -5,23 +5,57 @@
 //! Nothing is trained or linked, so a write costs the same at any size, and a deletion leaves no trace.
 
 pub(crate) mod codes;
+mod element;
 mod kernels;
 mod rotation;
 
 use outboard_sdk::Field;
+use outboard_sdk::rows::{Encoding, type_hash};
+
+pub(crate) use element::Element;
 
 pub(crate) const DIMENSIONS_MAX: u64 = 4096;
 
 /// The definition of a VECTOR field.
-#[derive(Field, Copy, Clone, PartialEq, Debug)]
+#[derive(Copy, Clone, PartialEq, Debug)]
 pub(crate) struct Space {
     pub(crate) dimensions: u16,
+    pub(crate) element: Element,
     pub(crate) metric: Metric,
     /// `None` for FLAT.
     pub(crate) hnsw: Option<Hnsw>,
 }
 
-#[derive(Field, Copy, Clone, PartialEq, Debug)]
+/// The stored form has the dimensions, a byte of *traits*, and the parameters of HNSW.
+///
+/// | bits of the traits | meaning                             |
+/// |--------------------|-------------------------------------|
+/// | 0 and 1            | the metric                          |
+/// | 2 to 4             | the element; always 0 in `search/2` |
+/// | 5 to 7             | free for flags; always 0            |
+impl Field for Space {
+    const HASH: u64 = type_hash("search::Space/1", &[]);
+
+    fn write(&self, out: &mut Vec<u8>, encoding: Encoding) {
+        let traits = self.metric as u8 | (self.element as u8) << 2;
+        self.dimensions.write(out, encoding);
+        traits.write(out, encoding);
+        self.hnsw.write(out, encoding);
+    }
+
+    fn read(input: &mut &[u8], encoding: Encoding) -> Option<Space> {
+        let dimensions = u16::read(input, encoding)?;
+        let traits = usize::from(u8::read(input, encoding)?);
+        let metric = *Metric::ALL.get(traits & 0b11)?;
+        // An unknown flag makes this fail too.
+        let element = *Element::ALL.get(traits >> 2)?;
+        let hnsw = Field::read(input, encoding)?;
+        Some(Space { dimensions, element, metric, hnsw })
+    }
+}
+
+/// Definitions store the discriminant.
+#[derive(Copy, Clone, PartialEq, Debug)]
 pub(crate) enum Metric {
     L2,
     InnerProduct,
@@ -49,19 +83,14 @@ impl Hnsw {
     pub(crate) const DEFAULT: Hnsw = Hnsw { m: 16, ef_construction: 200, ef_runtime: 10, epsilon: 0.01 };
 }
 
-/// Iterates over the numbers of a vector, which are `f32` in little-endian order.
-fn numbers(vector: &[u8]) -> impl Iterator<Item = f32> {
-    vector.as_chunks().0.iter().map(|bytes| f32::from_le_bytes(*bytes))
-}
-
 impl Space {
     /// Whether a module that only reads `search/2` would misread the field.
     pub(crate) fn needs_third_layout(self) -> bool {
-        false
+        self.element != Element::Float32
     }
 
     pub(crate) fn vector_bytes(self) -> usize {
-        usize::from(self.dimensions) * size_of::<f32>()
+        usize::from(self.dimensions) * self.element.bytes()
     }
 
     /// Returns what is wrong with a vector, if anything is.
@@ -70,7 +99,25 @@ impl Space {
         if found != expected {
             return Some(format!("vector blob size ({found}) does not match index's expected size ({expected})"));
         }
-        numbers(vector).any(|number| !number.is_finite()).then(|| "vector has NaN or an infinity".to_owned())
+        if self.element.numbers(vector).iter().all(|number| number.is_finite()) {
+            return None;
+        }
+        Some("vector has NaN or an infinity".to_owned())
+    }
+
+    /// Returns the numbers from which the distances of a vector are computed.
+    fn numbers(self, vector: &[u8]) -> Vec<f64> {
+        let mut numbers = self.element.numbers(vector);
+        // The squares of doubles can overflow or vanish. Dividing by a power of two prevents that,
+        // and changes no angle.
+        if self.element == Element::Float64 && self.metric == Metric::Cosine {
+            let largest = numbers.iter().fold(f64::MIN_POSITIVE, |largest, number| largest.max(number.abs()));
+            let power_of_two = f64::from_bits(largest.to_bits() & f64::INFINITY.to_bits());
+            for number in &mut numbers {
+                *number /= power_of_two;
+            }
+        }
+        numbers
     }
 }
 
@@ -83,23 +130,37 @@ pub(crate) struct Target {
 
 impl Target {
     pub(crate) fn new(space: Space, vector: &[u8]) -> Target {
-        let numbers: Vec<f64> = numbers(vector).map(f64::from).collect();
-        Target { space, squared_norm: kernels::sum(&numbers, vector, |own, _| own * own), numbers }
+        let numbers = space.numbers(vector);
+        let squared_norm = kernels::sum(&numbers, &numbers, |own, _| own * own);
+        Target { space, numbers, squared_norm }
     }
 
     /// Returns the distance of the nearest of some vectors that follow each other.
-    pub(crate) fn distance(&self, vectors: &[u8]) -> Option<f32> {
-        let of = |vector| {
-            let product = || kernels::sum(&self.numbers, vector, |own, other| own * other);
-            match self.space.metric {
-                Metric::L2 => kernels::sum(&self.numbers, vector, |own, other| (own - other) * (own - other)),
-                Metric::InnerProduct => 1.0 - product(),
-                Metric::Cosine => match self.squared_norm * kernels::sum(&self.numbers, vector, |_, it| it * it) {
-                    0.0 => 1.0,
-                    squares => (1.0 - product() / squares.sqrt()).clamp(0.0, 2.0),
-                },
-            }
+    pub(crate) fn distance(&self, vectors: &[u8]) -> Option<f64> {
+        let element = self.space.element;
+        let of = |vector: &[u8]| {
+            // The usual type is read in place.
+            let distance = if element == Element::Float32 {
+                self.distance_to(vector.as_chunks().0, element::from_float32)
+            } else {
+                self.distance_to(&self.space.numbers(vector), |number| *number)
+            };
+            // Products of doubles can overflow in both directions.
+            if distance.is_nan() { f64::INFINITY } else { element.round_distance(distance) }
         };
-        vectors.chunks_exact(self.space.vector_bytes()).map(|vector| of(vector) as f32).reduce(f32::min)
+        vectors.chunks_exact(self.space.vector_bytes()).map(of).reduce(f64::min)
+    }
+
+    fn distance_to<T>(&self, vector: &[T], number: impl Fn(&T) -> f64) -> f64 {
+        let own = &self.numbers;
+        let product = || kernels::sum(own, vector, |own, other| own * number(other));
+        match self.space.metric {
+            Metric::L2 => kernels::sum(own, vector, |own, other| (own - number(other)) * (own - number(other))),
+            Metric::InnerProduct => 1.0 - product(),
+            Metric::Cosine => match self.squared_norm * kernels::sum(own, vector, |_, it| number(it) * number(it)) {
+                0.0 => 1.0,
+                squares => (1.0 - product() / squares.sqrt()).clamp(0.0, 2.0),
+            },
+        }
     }
 }
