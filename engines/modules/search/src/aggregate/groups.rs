@@ -84,9 +84,11 @@ impl Reducer {
         let elements = value.map_or(&[][..], Value::elements);
         let number = || value.and_then(Value::to_number);
         match self.function {
-            // As in RediSearch 2.10, a row without a number counts as 0 in an average.
-            Function::Count | Function::Sum | Function::Average => {
-                (to.count, to.number) = (to.count + 1, to.number + number().unwrap_or(0.0));
+            Function::Count => to.count += 1,
+            Function::Sum | Function::Average => {
+                let Some(number) = number() else { return Ok(()) };
+                to.count += 1;
+                to.number += number;
             }
             Function::Minimum | Function::Maximum => {
                 let Some(number) = number() else { return Ok(()) };
@@ -143,10 +145,14 @@ impl Reducer {
     fn finish(&self, Gathered { count, number, squares, mut values, distinct }: Gathered) -> Value {
         match self.function {
             Function::Count => Value::Number(count as f64),
+            // These are the results of RediSearch 8 for a group without any number.
+            Function::Sum | Function::Average if count == 0 => Value::Number(f64::NAN),
+            Function::Minimum if count == 0 => Value::Number(f64::INFINITY),
+            Function::Maximum if count == 0 => Value::Number(f64::NEG_INFINITY),
+            Function::Quantile(_) if values.is_empty() => Value::Number(f64::NAN),
             Function::Sum | Function::Minimum | Function::Maximum => Value::Number(number),
             Function::Average => Value::Number(number / count as f64),
             Function::Deviation => Value::Number(if count < 2 { 0.0 } else { (squares / (count - 1) as f64).sqrt() }),
-            Function::Quantile(_) if values.is_empty() => Value::Number(0.0),
             Function::Quantile(part) => {
                 let rank = (part * values.len() as f64).ceil() as usize;
                 values.select_nth_unstable(rank.saturating_sub(1)).1.clone()

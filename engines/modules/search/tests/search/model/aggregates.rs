@@ -56,5 +56,44 @@ impl World {
         if rows.len() > 5 {
             self.note("many groups");
         }
+        self.compare_missing_values(scan);
     }
+
+    /// Some documents of a group have no number, and in some groups none has.
+    fn compare_missing_values(&mut self, scan: &Scan) {
+        let query = self.query(scan);
+        let mut groups: Map<&String, Vec<f64>> = Map::new();
+        for (_, document) in scan.matches(&query) {
+            let [Some(tags), number] = ["g", "n"].map(|field| document.get(field)?.first()) else { continue };
+            groups.entry(tags).or_default().extend(number.map(|it| it.parse::<f64>().expect("a number")));
+        }
+
+        let reducers = ["SUM", "AVG", "MIN", "MAX", "STDDEV"].map(|name| format!("REDUCE {name} 1 @n")).join(" ");
+        let steps = format!("LOAD 1 @g FILTER exists(@g) GROUPBY 1 @g {reducers} REDUCE QUANTILE 2 @n 0.5");
+        let reply = self.ask("FT.AGGREGATE", scan, &query.text(), &steps);
+        assert_eq!(reply[0], groups.len().to_string());
+        for row in reply[1..].chunks(14) {
+            let numbers = &groups[&row[1]];
+            let found = row[2..].chunks(2).map(|pair| pair[1].parse::<f64>().expect("a number"));
+            // Replies have 12 digits, and a sum loses what is small beside its largest number.
+            let tolerance = 1e-9 * numbers.iter().map(|number| number.abs()).sum::<f64>();
+            for (found, expected) in found.zip(statistics(numbers.clone())) {
+                let agrees = found.to_string() == expected.to_string() || (found - expected).abs() <= tolerance;
+                assert!(agrees, "{row:.40?} for {numbers:?} in {}", scan.index);
+            }
+        }
+    }
+}
+
+/// The sum, the mean, the minimum, the maximum, the standard deviation and the median.
+fn statistics(mut numbers: Vec<f64>) -> [f64; 6] {
+    if numbers.is_empty() {
+        return [f64::NAN, f64::NAN, f64::INFINITY, f64::NEG_INFINITY, 0.0, f64::NAN];
+    }
+    numbers.sort_by(f64::total_cmp);
+    let last = numbers.len() - 1;
+    let sum: f64 = numbers.iter().sum();
+    let mean = sum / numbers.len() as f64;
+    let squares: f64 = numbers.iter().map(|number| (number - mean).powi(2)).sum();
+    [sum, mean, numbers[0], numbers[last], (squares / last.max(1) as f64).sqrt(), numbers[last / 2]]
 }
