@@ -7,12 +7,13 @@ use std::sync::LazyLock;
 type Read = fn(&[u8]) -> bool;
 
 /// The targets of the modules, whose own tests run them briefly.
-const OF_MODULES: [(&str, Read); 7] = [
+const OF_MODULES: [(&str, Read); 8] = [
     ("json_text", outboard_json::fuzz::json_text),
     ("json_path", outboard_json::fuzz::json_path),
     ("json_stored", outboard_json::fuzz::json_stored),
     ("json_cbor", outboard_json::fuzz::json_cbor),
     ("search_aggregate", outboard_search::fuzz::aggregate),
+    ("search_hybrid", outboard_search::fuzz::hybrid),
     ("search_query", outboard_search::fuzz::query),
     ("search_schema", outboard_search::fuzz::schema),
 ];

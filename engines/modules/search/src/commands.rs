@@ -204,6 +204,7 @@ pub(crate) fn dry_run(store: &View, words: OneOrMore<Vec<u8>>) -> Result<()> {
             Opened::to_change(store, name)?.map_or(Ok(()), |it| check_deletion(&it.index, options.first()))
         }
         b"FT.ALTER" => Opened::to_change(store, name).map(drop),
+        b"FT.HYBRID" => Opened::find(store, name).map(drop),
         b"FT.SEARCH" | b"FT.AGGREGATE" | b"FT.INFO" | b"FT.ALIASDEL" => Opened::find(store, name).map(drop),
         b"FT.ALIASADD" | b"FT.ALIASUPDATE" => words.0[1..].iter().try_for_each(|it| Opened::find(store, it).map(drop)),
         _ => Ok(()),

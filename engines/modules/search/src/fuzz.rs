@@ -40,6 +40,12 @@ pub fn query(bytes: &[u8]) -> bool {
     first || second
 }
 
+/// The arguments of FT.HYBRID after the name of the index, separated by spaces.
+pub fn hybrid(bytes: &[u8]) -> bool {
+    let words: Vec<&[u8]> = [&b"FT.HYBRID"[..], b"i"].into_iter().chain(bytes.split(|byte| *byte == b' ')).collect();
+    ENGINE.with_borrow_mut(|engine| engine.call(&words)).is_ok()
+}
+
 /// The arguments of FT.AGGREGATE after the name of the index, separated by spaces.
 pub fn aggregate(bytes: &[u8]) -> bool {
     let words: Vec<&[u8]> = [&b"FT.AGGREGATE"[..], b"i"].into_iter().chain(bytes.split(|byte| *byte == b' ')).collect();

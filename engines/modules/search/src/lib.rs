@@ -9,7 +9,7 @@
 //! - `document` reads a key, and `text`, `number`, `geo` and `term` make terms of its values.
 //! - `vector` has the distances of vectors, and the codes that bound them.
 //! - `catalog` and `index` have the stored form.
-//! - `search` finds documents, and `results`, `aggregate` and `info` answer the commands.
+//! - `search` finds documents, and `results`, `aggregate`, `hybrid` and `info` answer the commands.
 //!
 //! Invariant: a search returns what a scan of all keys would, or an error. Only a vector field
 //! with HNSW can miss a document.
@@ -23,6 +23,7 @@ mod document;
 #[doc(hidden)]
 pub mod fuzz;
 mod geo;
+mod hybrid;
 mod index;
 mod info;
 mod number;
@@ -51,12 +52,14 @@ outboard_sdk::module! {
     commands: [
         commands::create, commands::search, commands::describe, commands::list, commands::drop_index, commands::dry_run,
         commands::aggregate, commands::alter, commands::add_alias, commands::update_alias, commands::remove_alias,
+        hybrid::hybrid,
     ],
     // Those of Redis 8.
     categories: {
         "FT.CREATE": [write], "FT.SEARCH": [read], "FT.INFO": [read],
         "FT._LIST": [admin, slow], "FT.DROPINDEX": [slow, dangerous], "FT.AGGREGATE": [read],
         "FT.ALTER": [write], "FT.ALIASADD": [write], "FT.ALIASUPDATE": [write], "FT.ALIASDEL": [write],
+        "FT.HYBRID": [read],
     },
     // The layout places the table of each index, so the trigger clears it.
     on_change: {

@@ -132,6 +132,10 @@ impl Query {
         }
     }
 
+    pub(crate) fn has_vectors(&self) -> bool {
+        !self.probes().is_empty()
+    }
+
     /// The distances that results have, with their names.
     pub(crate) fn distances(&self) -> Vec<(&[u8], &Probe)> {
         self.probes().into_iter().filter_map(|probe| Some((probe.name.as_deref()?, probe))).collect()

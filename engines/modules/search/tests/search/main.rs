@@ -3,6 +3,7 @@
 mod costs;
 mod elements;
 mod first_layout;
+mod hybrid;
 mod large;
 mod model;
 mod parsers;

@@ -47,6 +47,17 @@ fn no_schema_makes_the_module_panic() {
 }
 
 #[test]
+fn no_hybrid_search_makes_the_module_panic() {
+    let inputs = [
+        "SEARCH cat|run YIELD_SCORE_AS a VSIM @v $v KNN 4 K 3 EF_RUNTIME 9 COMBINE RRF 2 CONSTANT 1 PARAMS 2 v aaa?bbb?",
+        "SEARCH * VSIM @v $v RANGE 2 RADIUS 0.5 FILTER 3 @g:{x} POLICY ADHOC PARAMS 2 v aaa?bbb? LOAD * NOSORT",
+        "SEARCH cat VSIM @v $v COMBINE LINEAR 6 ALPHA 1 BETA 2 WINDOW 5 PARAMS 2 v aaa?bbb? FILTER @__score>1",
+        "SEARCH c1 VSIM @v $v LIMIT 1 2 PARAMS 2 v aaa?bbb? GROUPBY 1 @g REDUCE AVG 1 __score AS s",
+    ];
+    round(fuzz::hybrid, &inputs, "@ $ - 0 1 9 . inf nan 1e999 é FILTER YIELD_SCORE_AS 18446744073709551615");
+}
+
+#[test]
 fn no_aggregation_makes_the_module_panic() {
     let inputs = [
         "cat ADDSCORES LOAD * APPLY substr(format('%s-%s',@t,@n%3),-9,4) AS s FILTER !(@n^2>9)||exists(@s) LIMIT 1 5",

@@ -2,6 +2,7 @@
 //! `SEEDS=100` runs more seeds.
 
 mod aggregates;
+mod hybrids;
 mod queries;
 mod scores;
 mod searches;
@@ -215,6 +216,7 @@ impl World {
             self.compare_aggregate(&scan);
             if index != "old" {
                 (0..2).for_each(|_| self.compare_nearest(&scan));
+                self.compare_hybrid(&scan);
             }
         }
     }

@@ -61,7 +61,7 @@ impl World {
         self.note(if matches.len() > 128 { "a long result" } else { "a short result" });
     }
 
-    fn checked_scores(&mut self, scan: &Scan, query: &Query) -> Map<String, f64> {
+    pub(super) fn checked_scores(&mut self, scan: &Scan, query: &Query) -> Map<String, f64> {
         let reply = self.search(scan, query, "WITHSCORES LIMIT 0 9999");
         let scores: Map<_, f64> =
             reply[1..].chunks(2).map(|it| (it[0].clone(), it[1].parse().expect("a score"))).collect();
