@@ -4,7 +4,7 @@ from typing import Any
 
 from redisvl.extensions.router import Route, SemanticRouter
 from redisvl.index import SearchIndex
-from redisvl.query import AggregateHybridQuery, TextQuery
+from redisvl.query import AggregateHybridQuery, HybridQuery, TextQuery, VectorQuery
 from redisvl.query.filter import Tag
 from redisvl.redis.utils import array_to_buffer
 from redisvl.utils.vectorize import CustomVectorizer
@@ -60,6 +60,45 @@ def check_hybrid(index: SearchIndex) -> None:
         expect_close(row["hybrid_score"], 0.3 * float(row["text_score"]) + 0.7 * similarity, row["name"])
 
 
+def check_fusion(index: SearchIndex) -> None:
+    """Checks the queries that RedisVL sends as FT.HYBRID."""
+    start = ("tea", "text", embed("lamp rug"), "vector")
+    rows = index.query(
+        HybridQuery(
+            *start,
+            vector_search_method="KNN",
+            combination_method="LINEAR",
+            yield_text_score_as="by_text",
+            yield_vsim_score_as="by_vector",
+            yield_combined_score_as="fused",
+            return_fields=["name"],
+            stopwords=None,
+        )
+    )
+    expect(sorted(names(rows)), sorted(TEXTS), "the documents of both searches")
+    expect(rows, sorted(rows, key=lambda row: -float(row["fused"])), "the order of the fused scores")
+    for row in rows:
+        similarity = 1 - distance("lamp rug", TEXTS[row["name"]]) / 2
+        expect_close(row["by_vector"], similarity, row["name"])
+        expect_close(row["fused"], 0.3 * float(row.get("by_text", 0)) + 0.7 * similarity, row["name"])
+
+    rows = index.query(HybridQuery(*start, filter_expression=Tag("name") == "twice", stopwords=None))
+    expect(len(rows), 1, "the results with a filter")
+    expect_close(rows[0]["__score"], 2 / 61, "the score of the first rank in both searches")
+
+
+def check_types() -> None:
+    for datatype in ["float16", "bfloat16", "float64"]:
+        attributes = {"dims": 2, "algorithm": "flat", "datatype": datatype, "distance_metric": "l2"}
+        fields = [{"name": "vector", "type": "vector", "attrs": attributes}]
+        schema = {"index": {"name": datatype, "prefix": datatype}, "fields": fields}
+        index: SearchIndex = SearchIndex.from_dict(schema, redis_url=url())
+        index.create()
+        index.load([{"vector": array_to_buffer([1.5, -2], datatype)}])
+        rows = index.query(VectorQuery([0.5, 1], "vector", dtype=datatype))
+        expect_close(rows[0]["vector_distance"], 10, f"the distance in {datatype}")
+
+
 def check_router() -> None:
     routes = [Route(name=name, references=texts, distance_threshold=0.6) for name, texts in ROUTES.items()]
     router = SemanticRouter(name="desk", routes=routes, vectorizer=CustomVectorizer(embed), redis_url=url())
@@ -74,6 +113,8 @@ def main() -> None:
     index = create_index()
     check_text(index)
     check_hybrid(index)
+    check_fusion(index)
+    check_types()
     check_router()
     print("verified text queries, hybrid queries and the router")
 

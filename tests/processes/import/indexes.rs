@@ -62,6 +62,23 @@ fn indexes_travel_in_json_and_from_a_server_and_are_printed_where_they_cannot() 
 }
 
 #[test]
+fn a_vector_field_keeps_its_type_through_an_export() {
+    let cluster = cluster_of(redis_stack(), 1);
+    let client = &mut cluster.redis_client(1);
+    let types = ["FLOAT16", "BFLOAT16", "FLOAT64"];
+    for name in types {
+        let command = format!("FT.CREATE {name} SCHEMA v VECTOR FLAT 6 TYPE {name} DIM 2 DISTANCE_METRIC L2");
+        assert_eq!(run(client, &command), Reply::ok());
+    }
+    let exported = export(&cluster, &[]);
+    assert!(types.iter().all(|name| exported.contains(&format!(r#""TYPE","{name}""#))), "{exported}");
+
+    run(client, "FLUSHALL");
+    import(&cluster, &exported).ok();
+    assert_eq!(export(&cluster, &[]), exported);
+}
+
+#[test]
 fn vectors_and_aliases_come_along_and_an_alias_of_another_index_stays() {
     let cluster = cluster_of(redis_stack(), 1);
     let (client, path) = (&mut cluster.redis_client(1), save(&cluster, "out", b""));

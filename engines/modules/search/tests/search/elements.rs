@@ -283,6 +283,28 @@ fn doubles_are_ordered_by_their_last_bits() {
 }
 
 #[test]
+fn hnsw_finds_doubles_whose_norms_are_beyond_its_codes() {
+    let mut indexes = Indexes::new("FLOAT64", "HNSW", "IP", 128);
+    let put = |indexes: &mut Indexes, name: &str, number: f64| {
+        let blob = number.to_le_bytes().repeat(128);
+        indexes.engine.call(&[b"HSET", format!("h{name}").as_bytes(), b"v", &blob]).expect("a write");
+    };
+    // The squares of these vanish. They leave the center at 0.
+    for number in 0..128 {
+        put(&mut indexes, &number.to_string(), 1e-170);
+    }
+    let tiny = indexes.format.vector(&[1e-170; 128]).expect("it is in range");
+    assert_eq!(indexes.search("hashes", "*=>[KNN 1 @v $v AS d]", &tiny), [("0".to_owned(), 1.0)]);
+
+    // All point away from the query, and the nearest comes when the scan has a limit.
+    for number in 0..600 {
+        put(&mut indexes, &number.to_string(), f64::from(number - 600) * 1e-30);
+    }
+    let huge = indexes.format.vector(&[1e60; 128]).expect("it is in range");
+    assert_eq!(indexes.search("hashes", "*=>[KNN 1 @v $v AS d]", &huge)[0].0, "599");
+}
+
+#[test]
 fn a_distance_beyond_the_range_of_doubles_is_infinite() {
     for (metric, expected) in [("L2", f64::INFINITY), ("IP", f64::INFINITY), ("COSINE", 1.0)] {
         let mut indexes = Indexes::new("FLOAT64", "FLAT", metric, 2);
