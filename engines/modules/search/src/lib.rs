@@ -9,7 +9,7 @@
 //! - `document` reads a key, and `text`, `number`, `geo` and `term` make terms of its values.
 //! - `vector` has the distances of vectors, and the codes that bound them.
 //! - `catalog` and `index` have the stored form, and `dropping` removes an index.
-//! - `search` finds documents, and `results`, `aggregate` and `info` answer the commands.
+//! - `search` finds documents, and `results`, `aggregate`, `hybrid` and `info` answer the commands.
 //!
 //! Invariant: a search returns what a scan of all keys would, or an error. Only a vector field
 //! with HNSW can miss a document.
@@ -24,6 +24,7 @@ mod dropping;
 #[doc(hidden)]
 pub mod fuzz;
 mod geo;
+mod hybrid;
 mod index;
 mod info;
 mod number;
@@ -53,12 +54,14 @@ outboard_sdk::module! {
         commands::create, commands::search, commands::describe, commands::list, commands::dry_run,
         commands::aggregate, commands::alter, commands::add_alias, commands::update_alias, commands::remove_alias,
         dropping::drop_index, dropping::housekeeping, dropping::housekeeping_due, dropping::deletion::is_deleted,
+        hybrid::hybrid,
     ],
     // Those of Redis 8.
     categories: {
         "FT.CREATE": [write], "FT.SEARCH": [read], "FT.INFO": [read],
         "FT._LIST": [admin, slow], "FT.DROPINDEX": [slow, dangerous], "FT.AGGREGATE": [read],
         "FT.ALTER": [write], "FT.ALIASADD": [write], "FT.ALIASUPDATE": [write], "FT.ALIASDEL": [write],
+        "FT.HYBRID": [read],
     },
     // The layout places the table of each index, so the trigger clears it.
     on_change: {

@@ -2,7 +2,9 @@
 
 mod costs;
 mod dropping;
+mod elements;
 mod first_layout;
+mod hybrid;
 mod large;
 mod lifecycle;
 mod model;
