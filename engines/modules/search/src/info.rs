@@ -5,6 +5,7 @@ use outboard_sdk::call::AnyReply::{self, Array, Bytes, Double, Integer, Status};
 use outboard_sdk::{Protocol, View};
 
 use crate::catalog;
+use crate::language::Language;
 use crate::opened::Opened;
 use crate::query::Query;
 use crate::schema::{Kind, Schema, Source};
@@ -44,8 +45,12 @@ pub(crate) fn reply(view: View<'_>, Opened { name, index, status }: &Opened) -> 
         Source::Json => "JSON",
     };
     let score = schema.additions.as_ref().map_or(1.0, |it| it.score);
-    let definition =
-        vec![("key_type", word(key_type)), ("prefixes", strings(&schema.prefixes)), ("default_score", Double(score))];
+    let mut definition = vec![("key_type", word(key_type)), ("prefixes", strings(&schema.prefixes))];
+    // RediSearch leaves English out.
+    if schema.extensions.language != Language::English {
+        definition.push(("default_language", word(schema.extensions.language.name())));
+    }
+    definition.push(("default_score", Double(score)));
     let attributes = (0..schema.attributes.len()).map(|it| attribute(schema, it, view.context().protocol)).collect();
     let (error, key) = state.last_failure.unwrap_or_else(|| ("N/A".into(), "N/A".into()));
     let errors = vec![

@@ -6,7 +6,8 @@
 //! on terms, which a search answers from these lists.
 //!
 //! - `schema`, `request` and `query` parse the commands.
-//! - `document` reads a key, and `text`, `number`, `geo` and `term` make terms of its values.
+//! - `document` reads a key, and `text`, `language`, `number`, `geo` and `term` make terms of it.
+//! - `fuzzy` finds the terms that resemble a word.
 //! - `vector` has the distances of vectors, and the codes that bound them.
 //! - `catalog` and `index` have the stored form.
 //! - `search` finds documents, and `results`, `aggregate` and `info` answer the commands.
@@ -22,9 +23,11 @@ mod document;
 #[cfg(not(target_family = "wasm"))]
 #[doc(hidden)]
 pub mod fuzz;
+mod fuzzy;
 mod geo;
 mod index;
 mod info;
+mod language;
 mod number;
 mod opened;
 mod options;

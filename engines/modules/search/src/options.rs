@@ -47,13 +47,3 @@ pub(crate) fn is_descending(args: &mut Args) -> bool {
 pub(crate) fn list(args: &mut Args, option: &str) -> Result<Vec<Vec<u8>>> {
     (0..integer(args, option)?).map(|_| value(args, option)).collect()
 }
-
-/// Takes the value of LANGUAGE.
-pub(crate) fn language(args: &mut Args) -> Result<()> {
-    let language = value(args, "LANGUAGE")?;
-    if language.eq_ignore_ascii_case(b"english") {
-        return Ok(());
-    }
-    let what = format!("LANGUAGE {}", Error::quote(&language));
-    Err(unsupported(&what, "only English is stemmed, so declare other text as NOSTEM"))
-}

@@ -1,7 +1,9 @@
 //! The options of FT.SEARCH, and those that FT.AGGREGATE shares with it.
 
+use outboard_sdk::args::parse_i64;
 use outboard_sdk::{Args, ArgumentSpec, Error, FromArgs, Result};
 
+use crate::language::Language;
 use crate::options::{self, bad_arguments, take_if, unsupported};
 use crate::query::{self, Query, Settings};
 use crate::schema::Schema;
@@ -44,6 +46,16 @@ pub(crate) fn limit(args: &mut Args, sum_max: u64) -> Result<(usize, usize)> {
     Ok((offset as usize, count as usize))
 }
 
+/// Takes the value of TIMEOUT. It has no effect: an engine has no clock that runs during a command,
+/// and a search ends with an error at the cluster's limit `fuel`.
+fn check_timeout(args: &mut Args) -> Result<()> {
+    let value = args.take().map_err(|_| "ERR Need argument for TIMEOUT")?;
+    if parse_i64(&value).is_none_or(|timeout_ms| timeout_ms < 0) {
+        return Err("ERR TIMEOUT requires a non negative integer".into());
+    }
+    Ok(())
+}
+
 /// The options of both commands.
 pub(crate) struct Common {
     pub(crate) settings: Settings,
@@ -74,7 +86,7 @@ impl Common {
     pub(crate) fn take_option(&mut self, option: &str, args: &mut Args) -> Result<()> {
         match option {
             "VERBATIM" => self.settings.is_verbatim = true,
-            "LANGUAGE" => options::language(args)?,
+            "LANGUAGE" => self.settings.language = Some(Language::take(args)?),
             "PARAMS" => self.take_parameters(args)?,
             "DIALECT" => match options::integer(args, option)? {
                 dialect @ 1..=4 => self.settings.dialect = dialect,
@@ -83,9 +95,14 @@ impl Common {
             "SCORER" if take_if(args, "BM25STD") || take_if(args, "BM25") => {}
             "SCORER" => self.unknown_scorer = Some(Error::quote(&options::value(args, option)?)),
             "WITHCOUNT" => {}
-            "TIMEOUT" if take_if(args, "0") => {}
-            "TIMEOUT" => return Err(unsupported(option, "a search ends at the cluster's limit `fuel`")),
-            "SLOP" | "INORDER" => return Err(unsupported(option, "put a phrase into double quotes")),
+            "TIMEOUT" => check_timeout(args)?,
+            "SLOP" => {
+                let slop = parse_i64(&options::value(args, option)?);
+                let slop = slop.ok_or_else(|| bad_arguments(option, "Expected an integer"))?;
+                // A negative slop allows any distance.
+                self.settings.proximity.slop = u64::try_from(slop).ok();
+            }
+            "INORDER" => self.settings.proximity.is_in_order = true,
             "INKEYS" | "NOSTOPWORDS" | "WITHPAYLOADS" | "PAYLOAD" | "SUMMARIZE" | "HIGHLIGHT" | "EXPANDER"
             | "EXPLAINSCORE" | "FORMAT" | "WITHSCHEMA" => return Err(unsupported(option, "leave it out")),
             _ => return Err(format!("ERR Unknown argument `{option}`").into()),

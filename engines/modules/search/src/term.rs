@@ -47,6 +47,13 @@ pub(crate) fn append_shortened(out: &mut Vec<u8>, value: &[u8]) {
     }
 }
 
+/// The position of the attribute of a term. [`EVERY_DOCUMENT`] has none.
+pub(crate) fn attribute_of(term: &[u8]) -> Option<usize> {
+    let number = u16::from_be_bytes(*term.first_chunk()?);
+    // The roles of `search/2` begin above the numbers of the others.
+    (term != EVERY_DOCUMENT).then_some(usize::from(number % Role::RepeatedValue as u16 / 4))
+}
+
 /// The value of a term, which may be shortened.
 pub(crate) fn value_of(term: &[u8]) -> &[u8] {
     &term[2..]
@@ -55,6 +62,14 @@ pub(crate) fn value_of(term: &[u8]) -> &[u8] {
 /// The value of a term, unless it is shortened.
 pub(crate) fn whole_value_of(term: &[u8]) -> Option<&[u8]> {
     Some(value_of(term)).filter(|value| value.len() <= WHOLE_BYTES_MAX)
+}
+
+/// Returns the lowest bytes that are above all terms with this beginning.
+pub(crate) fn after_prefix(prefix: &[u8]) -> Vec<u8> {
+    let last = prefix.iter().rposition(|byte| *byte < u8::MAX).expect("an attribute's first byte is small");
+    let mut after = prefix[..=last].to_vec();
+    after[last] += 1;
+    after
 }
 
 /// The terms with `start <= term < end`.
@@ -68,10 +83,7 @@ impl Span {
     /// The terms whose values begin with a prefix, or with as much of it as terms have.
     pub(crate) fn prefixed(attribute: usize, role: Role, prefix: &[u8]) -> Span {
         let start = term(attribute, role, &prefix[..prefix.len().min(WHOLE_BYTES_MAX)]);
-        let last = start.iter().rposition(|byte| *byte < u8::MAX).expect("an attribute's first byte is small");
-        let mut end = start[..=last].to_vec();
-        end[last] += 1;
-        Span { start, end }
+        Span { end: after_prefix(&start), start }
     }
 
     /// Returns the part of a sorted list that lies in the span.

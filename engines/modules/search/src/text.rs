@@ -1,15 +1,10 @@
 //! Divides text into words and tags, in the same way for documents and for queries.
 
-use rust_stemmers::{Algorithm, Stemmer};
-
 /// The stop words of an index that names none, as in RediSearch. They are sorted.
 pub(crate) const STOP_WORDS: [&str; 33] = [
     "a", "an", "and", "are", "as", "at", "be", "but", "by", "for", "if", "in", "into", "is", "it", "no", "not", "of",
     "on", "or", "such", "that", "the", "their", "then", "there", "these", "they", "this", "to", "was", "will", "with",
 ];
-
-/// A word with more bytes is its own stem.
-const STEMMED_BYTES_MAX: usize = 64;
 
 /// Whether a byte belongs to a word without a backslash before it.
 pub(crate) fn is_in_word(byte: u8) -> bool {
@@ -86,13 +81,6 @@ pub(crate) fn words(mut rest: &[u8]) -> impl Iterator<Item = Vec<u8>> {
             rest.split_off_first()?;
         }
     })
-}
-
-/// Returns the English stem of a word in lowercase, if it differs from the word.
-pub(crate) fn stem(word: &[u8]) -> Option<Vec<u8>> {
-    let word = str::from_utf8(word).ok().filter(|word| word.len() <= STEMMED_BYTES_MAX)?;
-    let stem = Stemmer::create(Algorithm::English).stem(word);
-    (stem != word && !stem.is_empty()).then(|| stem.into_owned().into_bytes())
 }
 
 /// Iterates over the tags of a value, without the spaces around them. Some may be empty.

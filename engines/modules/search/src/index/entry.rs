@@ -85,7 +85,7 @@ impl Entry {
                 })?;
             }
             length += f64::from(count) * schema.weight(position);
-            terms.add_words(position, attribute, words, last_text == Some(position))?;
+            terms.add_words(schema, position, words, last_text == Some(position))?;
             let first = if keeps_order(attribute) { order_value(attribute, values)? } else { None };
             if let Some(first) = &first {
                 terms.count(first.len())?;
@@ -141,11 +141,10 @@ impl Terms {
     }
 
     /// Adds the terms of a field's words, and what follows from them.
-    fn add_words(&mut self, position: usize, field: &Attribute, words: Map<Vec<u8>, u32>, is_last: bool) -> Result<()> {
+    fn add_words(&mut self, schema: &Schema, position: usize, words: Map<Vec<u8>, u32>, is_last: bool) -> Result<()> {
         let mut stems = Map::new();
-        for (word, count) in words.iter().filter(|_| field.kind == Kind::Text { is_stemmed: true }) {
-            let word = Some(term::value_of(word)).filter(|word| !self.is_ranked || word.len() >= STEMMED_BYTES_MIN);
-            if let Some(stem) = word.and_then(text::stem) {
+        for (word, count) in &words {
+            if let Some(stem) = stem_of(schema, position, term::value_of(word)) {
                 *stems.entry(term(position, Role::Stem, &stem)).or_default() += count;
             }
         }
@@ -166,6 +165,13 @@ impl Terms {
         self.bytes += bytes + 2;
         if self.all.len() > TERMS_MAX || self.bytes > TERM_BYTES_MAX { Err(TOO_MANY_TERMS) } else { Ok(()) }
     }
+}
+
+/// Returns the stem under which an index also has a word of a text field.
+pub(crate) fn stem_of(schema: &Schema, position: usize, word: &[u8]) -> Option<Vec<u8>> {
+    let is_stemmed = schema.attributes[position].kind == Kind::Text { is_stemmed: true };
+    let is_short = schema.additions.is_some() && word.len() < STEMMED_BYTES_MIN;
+    if is_stemmed && !is_short { schema.extensions.language.stem(word) } else { None }
 }
 
 /// Calls `visit` with each tag, word, number or place in a value of an attribute. A vector is checked.

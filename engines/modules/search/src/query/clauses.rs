@@ -66,12 +66,6 @@ pub(super) fn both(first: Query, second: Query) -> Query {
     Query::And(clauses)
 }
 
-pub(super) fn either(first: Query, second: Query) -> Query {
-    let mut clauses = if let Query::Or(clauses) = first { clauses } else { vec![first] };
-    clauses.push(second);
-    Query::Or(clauses)
-}
-
 /// One of the clauses holds.
 pub(super) fn any(clauses: Vec<Query>) -> Query {
     <[_; 1]>::try_from(clauses).map_or_else(Query::Or, |[only]| only)

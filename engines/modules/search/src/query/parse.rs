@@ -1,16 +1,13 @@
-//! The parser of RediSearch's query language: its operators and fields.
+//! The parser of RediSearch's query language: its clauses, fields and attributes.
 //!
 //! ```text
 //! query  = group [ "=>" "[" "KNN" ... "]" [ attributes ] ]
 //! group  = clause { ["|"] clause | attributes }
-//! clause = ( "-" | "~" | "@" name { "|" name } ":" ) group | "(" group ")" | "*" | text
+//! clause = ( "-" | "~" | "@" name { "|" name } ":" ) group | "(" group ")" | "*" | text | "%" text "%"
 //!        | "@" name ":" ( "{" tag { "|" tag } "}" | "[" ... "]" ) | "@" name comparison number
 //!        | "ismissing(@" name ")"
 //! attributes = "=>" "{" { "$" name ":" value [";"] } "}"
 //! ```
-//!
-//! The group after an operator ends before the first token that [pulls](Parser::pull) no more than
-//! the operator [holds](Parser::hold). A clause that has only stop words is `None`, and is left out.
 //!
 //! A query that RediSearch answers means the same here, or is refused. Some of its syntax errors
 //! have their obvious meaning here, such as a parameter in dialect 1.
@@ -18,22 +15,24 @@
 use std::ops::Bound::{Excluded, Included, Unbounded};
 use std::rc::Rc;
 
+use outboard_sdk::args::parse_i64;
 use outboard_sdk::{Error, Map, Result};
 
 use super::clauses::{self, Stars, any};
+use super::operators::{Beginning, Operator};
 use super::scanner::{Scanner, Text, Token};
-use super::{Fields, Query};
+use super::tree::Clause;
+use super::{Fields, Proximity, Query, question};
 use crate::geo::Circle;
+use crate::language::Language;
 use crate::number::{self, Number};
 use crate::options::{bad_arguments, unsupported};
 use crate::schema::Schema;
 use crate::term::{Role, term};
 use crate::text::unescape;
 
-/// Bounds the recursion over a query, which must not depend on the stack of a node.
-const DEPTH_MAX: u32 = 128;
 /// Maximum number of words, tags and ranges. A word counts for each field that it is sought in.
-pub(super) const TERMS_MAX: usize = 1 << 14;
+pub(super) const TERMS_MAX: usize = 1 << 15;
 /// Maximum size of these terms, in bytes, with the values of parameters.
 const TERM_BYTES_MAX: usize = 1 << 21;
 
@@ -43,6 +42,10 @@ pub(crate) struct Settings {
     pub(crate) dialect: u64,
     pub(crate) parameters: Map<Vec<u8>, Vec<u8>>,
     pub(crate) is_verbatim: bool,
+    /// `None` for the language of the index.
+    pub(crate) language: Option<Language>,
+    /// SLOP and INORDER, which apply to every intersection.
+    pub(crate) proximity: Proximity,
     /// The only fields in which words are sought. If it is empty, these are all text fields.
     pub(crate) fields: Vec<Vec<u8>>,
     /// The field and the bounds of each FILTER.
@@ -59,21 +62,6 @@ pub(super) struct Scope {
     pub(super) is_named: bool,
 }
 
-#[derive(Copy, Clone)]
-enum Operator {
-    Parenthesis,
-    Optional,
-    Not,
-    Field,
-    And,
-    Or,
-    /// From dialect 2 on, a second or later `|` after clauses that name no field. A field ends its
-    /// group: `a|b|c @f:d` is `(a|b|c) @f:d`, although `a|b @f:d` is `a|(b @f:d)`.
-    TextOr,
-    /// The same after other clauses. Its group takes further alternatives until it names a field.
-    MixedOr,
-}
-
 pub(super) struct Parser<'a> {
     pub(super) input: Scanner<'a>,
     pub(super) schema: &'a Schema,
@@ -81,22 +69,33 @@ pub(super) struct Parser<'a> {
     /// The scope of the whole query.
     all_fields: Fields,
     /// How many clauses have named a field.
-    field_clauses: usize,
-    depth: u32,
+    pub(super) field_clauses: usize,
     terms: usize,
     term_bytes: usize,
 }
 
 pub(crate) fn parse(text: &[u8], schema: &Schema, settings: &Settings) -> Result<Query> {
+    let parsed = parse_as_written(text, schema, settings);
+    if parsed.is_err()
+        && settings.dialect > 1
+        && let Some(plain) = question::without_punctuation(text)
+    {
+        // The offset in an error has to refer to what the client has sent.
+        return parse_as_written(&plain, schema, settings).or(parsed);
+    }
+    parsed
+}
+
+fn parse_as_written(text: &[u8], schema: &Schema, settings: &Settings) -> Result<Query> {
     let (input, all_fields) = (Scanner::new(text, settings), schema.text_fields().collect());
-    let mut parser =
-        Parser { input, schema, settings, all_fields, field_clauses: 0, depth: 0, terms: 0, term_bytes: 0 };
+    let mut parser = Parser { input, schema, settings, all_fields, field_clauses: 0, terms: 0, term_bytes: 0 };
     if !settings.fields.is_empty() {
         let named: Vec<usize> = settings.fields.iter().map(|it| parser.of_option(it, "TEXT")).collect::<Result<_>>()?;
         parser.all_fields = schema.text_fields().filter(|field| named.contains(field)).collect();
     }
     let scope = Scope { fields: Rc::clone(&parser.all_fields), is_named: false };
-    let query = if parser.input.peek() == Token::End { None } else { parser.group(&scope, Operator::Parenthesis)? };
+    let clause = if parser.input.peek() == Token::End { None } else { parser.expression(scope)? };
+    let query = clause.map(Clause::into_query);
     let is_nearest = parser.input.peek() == Token::Arrow;
     let mut query = query.unwrap_or_else(|| if is_nearest { Query::everything() } else { any(Vec::new()) });
     let circles = settings.circles.iter().map(|circle| parser.circle(circle));
@@ -117,86 +116,25 @@ impl<'a> Parser<'a> {
         self.settings.dialect == 1
     }
 
-    fn hold(&self, operator: Operator) -> u8 {
-        let [first, later] = match operator {
-            Operator::Parenthesis | Operator::MixedOr => [0, 0],
-            Operator::Optional => [1, 2],
-            Operator::Not => [2, 2],
-            Operator::Field => [3, 2],
-            Operator::And => [3, 3],
-            Operator::Or | Operator::TextOr => [4, 1],
-        };
-        if self.is_first_dialect() { first } else { later }
-    }
-
-    /// How strongly the next token attaches to what precedes it.
-    fn pull(&mut self) -> u8 {
-        let [first, later] = match self.input.peek() {
-            Token::End | Token::Sign(b')') => [0, 0],
-            Token::Arrow if self.input.rest[2..].trim_ascii_start().starts_with(b"[") => [0, 0],
-            Token::Arrow => [5, 5],
-            Token::Sign(b'|') => [4, 1],
-            Token::Sign(b'~') => [1, 2],
-            Token::Sign(b'-') | Token::Text(Text::Quoted(_), Stars::NONE) => [2, 2],
-            Token::Sign(_) | Token::Field(_) | Token::Missing | Token::Text(Text::Word(_), Stars::NONE) => [3, 2],
-            Token::Text(..) | Token::Wildcard => [3, 3],
-        };
-        if self.is_first_dialect() { first } else { later }
-    }
-
-    fn group(&mut self, scope: &Scope, after: Operator) -> Result<Option<Query>> {
-        let (before, mut is_union) = (self.field_clauses, false);
-        let mut group = self.clause(scope)?;
-        while self.pull() > self.hold(after) {
-            let (next, is_text) = (self.input.peek(), self.field_clauses == before);
-            match (after, next) {
-                (Operator::TextOr, Token::Field(_) | Token::Missing) if is_text => break,
-                (Operator::MixedOr, Token::Sign(b'|')) if !is_text => break,
-                (Operator::Field, Token::Arrow) if !self.is_first_dialect() => break,
-                _ => {}
-            }
-            let was_union = std::mem::replace(&mut is_union, next == Token::Sign(b'|'));
-            group = if next == Token::Arrow {
-                self.attributes()?.into_iter().try_fold(group, |group, it| self.with_attribute(group, it))?
-            } else if self.input.take(b'|') {
-                let further = if is_text { Operator::TextOr } else { Operator::MixedOr };
-                let or = if was_union && !self.is_first_dialect() { further } else { Operator::Or };
-                group.into_iter().chain(self.group(scope, or)?).reduce(clauses::either)
-            } else {
-                // Within fields that exclude each other, not even two negations match.
-                let is_void = scope.is_named && scope.fields.is_empty();
-                let both = |first, second| if is_void { any(Vec::new()) } else { clauses::both(first, second) };
-                group.into_iter().chain(self.group(scope, Operator::And)?).reduce(both)
-            };
-        }
-        Ok(group)
-    }
-
-    fn clause(&mut self, scope: &Scope) -> Result<Option<Query>> {
-        self.depth += 1;
-        if self.depth > DEPTH_MAX {
-            let advice = "nest fewer clauses, and write `(@a:x)|(@b:y)` instead of `@a:x|@b:y` in dialect 1";
-            return Err(format!("ERR a query has at most {DEPTH_MAX} levels; {advice}").into());
-        }
+    /// Parses a clause, or the operator with which it begins.
+    pub(super) fn beginning(&mut self, scope: &Scope) -> Result<Beginning> {
         self.field_clauses += usize::from(matches!(self.input.peek(), Token::Field(_) | Token::Missing));
         let at = self.input;
-        let clause = match self.input.next() {
-            Token::Sign(b'-') => self.group(scope, Operator::Not)?.map(|it| Query::Not(Box::new(it))),
-            Token::Sign(b'~') => self.group(scope, Operator::Optional)?.map(|it| Query::Optional(Box::new(it))),
-            Token::Sign(b'(') => {
-                let group = self.group(scope, Operator::Parenthesis)?;
-                self.input.expect(b')').map(|()| group)?
+        Ok(match self.input.next() {
+            Token::Sign(b'-') => Beginning::Operator(Operator::Not, scope.clone()),
+            Token::Sign(b'~') => Beginning::Operator(Operator::Optional, scope.clone()),
+            Token::Sign(b'(') => Beginning::Operator(Operator::Parenthesis, scope.clone()),
+            Token::Sign(b'*') => {
+                self.count(0)?;
+                whole(Query::everything())
             }
-            Token::Sign(b'*') => self.count(0).map(|()| Some(Query::everything()))?,
-            Token::Sign(b'%') => return Err(unsupported("fuzzy matching (%)", "use a * before or after a word")),
+            Token::Sign(b'%') => whole(self.fuzzy(scope)?),
             Token::Wildcard => return Err(no_wildcards()),
             Token::Field(name) => self.field_clause(scope, &unescape(name), at)?,
-            Token::Missing => Some(self.missing()?),
-            Token::Text(text, stars) => self.words(scope, text, stars, at)?,
+            Token::Missing => whole(self.missing()?),
+            Token::Text(text, stars) => Beginning::Whole(self.words(scope, text, stars, at)?),
             Token::Sign(_) | Token::Arrow | Token::End => return Err(at.syntax_error()),
-        };
-        self.depth -= 1;
-        Ok(clause)
+        })
     }
 
     /// Takes an arrow and the attributes after it. Their names are in uppercase.
@@ -214,19 +152,47 @@ impl<'a> Parser<'a> {
         self.input.expect(b'}').map(|()| all)
     }
 
-    fn with_attribute(&mut self, clause: Option<Query>, (name, value): (String, &[u8])) -> Result<Option<Query>> {
-        let Some(mut clause) = clause else { return Ok(None) };
+    /// Takes an arrow and the attributes after it, and gives them to a clause.
+    pub(super) fn apply_attributes(&mut self, clause: Option<&mut Clause>) -> Result<()> {
+        let attributes = self.attributes()?;
+        let Some(clause) = clause else { return Ok(()) };
+        for (name, value) in attributes {
+            self.apply_attribute(clause, &name, value)?;
+        }
+        Ok(())
+    }
+
+    fn apply_attribute(&self, clause: &mut Clause, name: &str, value: &[u8]) -> Result<()> {
         let weight = || number::factor(value).ok_or_else(|| bad_arguments("$weight", "Expected a number from 0 on"));
-        match (name.as_str(), &mut clause) {
+        let invalid = || format!("ERR Invalid value ({}) for `{}`", Error::quote(value), name.to_ascii_lowercase());
+        let of_query = self.settings.proximity;
+        match (name, clause.single_mut()) {
+            ("SLOP", _) => {
+                let slop = parse_i64(value).filter(|slop| *slop >= -1).ok_or_else(invalid)?;
+                if let Some(proximity) = clause.make_unit() {
+                    // -1 stands for the slop of the query.
+                    proximity.slop = u64::try_from(slop).ok().or(of_query.slop);
+                }
+            }
+            ("INORDER", _) => {
+                let is_in_order = match &value.to_ascii_lowercase()[..] {
+                    b"true" | b"1" => true,
+                    b"false" | b"0" => false,
+                    _ => return Err(invalid().into()),
+                };
+                if let Some(proximity) = clause.make_unit() {
+                    // As in RediSearch, `false` does not undo the option INORDER.
+                    proximity.is_in_order = is_in_order || of_query.is_in_order;
+                }
+            }
             // A distance does not add to the score.
-            ("WEIGHT", Query::Near(_)) => _ = weight()?,
-            (_, Query::Near(probe)) => probe.set(&name, value)?,
-            ("WEIGHT", Query::Weighted(old, _)) => *old = weight()?,
-            ("WEIGHT", _) => clause = Query::Weighted(weight()?, Box::new(clause)),
-            ("SLOP" | "INORDER" | "PHONETIC", _) => return Err(unsupported(&format!("${name}"), "leave it out")),
+            ("WEIGHT", Some(Query::Near(_))) => _ = weight()?,
+            (_, Some(Query::Near(probe))) => probe.set(name, value)?,
+            ("WEIGHT", _) => clause.set_weight(weight()?),
+            ("PHONETIC", _) => return Err(unsupported("$PHONETIC", "leave it out, or use %word% for similar words")),
             _ => return Err(format!("ERR Invalid attribute {name}").into()),
         }
-        Ok(Some(clause))
+        Ok(())
     }
 
     /// Returns the position of the attribute that a query names at `at`. It must have this type.
@@ -254,10 +220,10 @@ impl<'a> Parser<'a> {
         Ok(())
     }
 
-    fn field_clause(&mut self, scope: &Scope, name: &[u8], at: Scanner<'_>) -> Result<Option<Query>> {
+    fn field_clause(&mut self, scope: &Scope, name: &[u8], at: Scanner<'_>) -> Result<Beginning> {
         self.input.skip_spaces();
         if let Some(operator) = ["==", "!=", "<=", ">=", "<", ">"].into_iter().find(|it| self.input.take_bytes(it)) {
-            return self.comparison(self.attribute(name, "NUMERIC", at)?, operator).map(Some);
+            return self.comparison(self.attribute(name, "NUMERIC", at)?, operator).map(whole);
         }
         let mut named = Vec::new();
         while self.input.take(b'|') {
@@ -267,17 +233,17 @@ impl<'a> Parser<'a> {
         }
         self.input.expect(b':')?;
         if named.is_empty() && self.input.take(b'{') {
-            return self.tags(self.attribute(name, "TAG", at)?).map(Some);
+            return self.tags(self.attribute(name, "TAG", at)?).map(whole);
         }
         if named.is_empty() && self.input.take(b'[') {
             self.count(0)?;
             let clause = self.bracketed(name, at)?;
-            return self.input.expect(b']').map(|()| Some(clause));
+            return self.input.expect(b']').map(|()| whole(clause));
         }
         named.push(self.attribute(name, "TEXT", at)?);
         let outer = if self.is_first_dialect() { &scope.fields } else { &self.all_fields };
         let fields = outer.iter().copied().filter(|field| named.contains(field)).collect();
-        self.group(&Scope { fields, is_named: true }, Operator::Field)
+        Ok(Beginning::Operator(Operator::Field, Scope { fields, is_named: true }))
     }
 
     fn missing(&mut self) -> Result<Query> {
@@ -341,6 +307,10 @@ impl<'a> Parser<'a> {
             _ => range(Excluded(number), Unbounded),
         })
     }
+}
+
+fn whole(query: Query) -> Beginning {
+    Beginning::Whole(Some(Clause::of(query)))
 }
 
 pub(super) fn no_wildcards() -> Error {

@@ -119,10 +119,12 @@ impl Query {
         match self {
             Query::Near(probe) => vec![probe],
             Query::Nearest { filter, probe, .. } => [vec![&**probe], filter.probes()].concat(),
-            Query::And(clauses) | Query::Or(clauses) => clauses.iter().flat_map(Query::probes).collect(),
+            Query::And(clauses) | Query::Adjacent(_, clauses) | Query::Or(clauses) => {
+                clauses.iter().flat_map(Query::probes).collect()
+            }
             Query::Not(clause) | Query::Optional(clause) | Query::Weighted(_, clause) => clause.probes(),
             Query::Term(_) | Query::Span(_) | Query::Pattern { .. } | Query::Within(..) => Vec::new(),
-            Query::Word { .. } | Query::Phrase { .. } | Query::Partial(_) => Vec::new(),
+            Query::Word { .. } | Query::Phrase { .. } | Query::Fuzzy { .. } | Query::Partial(_) => Vec::new(),
         }
     }
 

@@ -7,13 +7,18 @@ use outboard_sdk::{Error, Result};
 use super::clauses::{self, Stars, any};
 use super::parse::{Parser, Scope, TERMS_MAX};
 use super::scanner::{Scanner, Text, Token};
+use super::tree::Clause;
 use super::{Fields, Query};
+use crate::fuzzy::{self, Fuzzy};
 use crate::schema::Kind;
 use crate::term::Role;
 use crate::text::{self, is_in_word, lowercase, without_escapes};
 
 pub(super) const NO_EMPTY: Error =
     Error::constant("ERR Use `INDEXEMPTY` in field creation in order to index and query for empty strings");
+
+/// Maximum number of percent signs before a word, each of which allows one edit.
+const EDITS_MAX: u8 = 3;
 
 impl<'a> Parser<'a> {
     /// Parses a text that began at `at`. In dialect 1, adjacent words form one clause. It ends before
@@ -24,7 +29,7 @@ impl<'a> Parser<'a> {
         text: Text<'a>,
         stars: Stars,
         at: Scanner<'a>,
-    ) -> Result<Option<Query>> {
+    ) -> Result<Option<Clause>> {
         let mut all = Vec::from_iter(self.text(scope, text, stars, at)?);
         let is_member = |text, position| match text {
             Text::Word(word) => !self.schema.is_stop_word(&lowercase(word)),
@@ -41,7 +46,33 @@ impl<'a> Parser<'a> {
             self.input.next();
             all.extend(self.text(scope, text, Stars::NONE, at)?);
         }
-        Ok(all.into_iter().reduce(clauses::both))
+        let mut members = all.into_iter().map(Clause::of);
+        let Some(mut list) = members.next() else { return Ok(None) };
+        for member in members {
+            list = list.and(member, self.settings.proximity)?;
+        }
+        Ok(Some(list))
+    }
+
+    /// Parses what follows the first percent sign of `%word%`. A stop word is sought too.
+    pub(super) fn fuzzy(&mut self, scope: &Scope) -> Result<Query> {
+        let mut edits = 1;
+        while edits < EDITS_MAX && self.input.take(b'%') {
+            edits += 1;
+        }
+        let at = self.input;
+        let written = self.input.value()?;
+        for _ in 0..edits {
+            self.input.expect(b'%')?;
+        }
+        self.count_in(scope, written)?;
+        let word = lowercase(&without_escapes(written));
+        // RediSearch measures the distance from an empty text in bytes.
+        let finds_empty_text = !self.is_first_dialect() && word.len() <= edits.into();
+        let Some(fuzzy) = Fuzzy::new(&word, edits, finds_empty_text) else {
+            return Err(at.error(&format!("Expected a fuzzy word of at most {} characters", fuzzy::CHARACTERS_MAX)));
+        };
+        Ok(Query::Fuzzy { fields: Rc::clone(&scope.fields), fuzzy: Box::new(fuzzy) })
     }
 
     fn text(&mut self, scope: &Scope, text: Text<'a>, stars: Stars, at: Scanner<'a>) -> Result<Option<Query>> {
@@ -60,7 +91,7 @@ impl<'a> Parser<'a> {
                 Query::word(Role::Value, word, &scope.fields)
             }
             _ if stars != Stars::NONE => self.partial(scope, &word, stars),
-            Text::Quoted(_) => return self.phrase(scope, written, at),
+            Text::Quoted(_) => return self.phrase(scope, written),
             Text::Number(_) => Query::word(Role::Value, word, &scope.fields),
             // A parameter is sought even if it is a stop word.
             Text::Parameter(_) if !self.is_first_dialect() => self.stemmed(scope, word),
@@ -88,7 +119,7 @@ impl<'a> Parser<'a> {
         if !self.settings.is_verbatim {
             let is_stemmed = |field: &usize| self.schema.attributes[*field].kind == Kind::Text { is_stemmed: true };
             let stemmed: Fields = scope.fields.iter().copied().filter(is_stemmed).collect();
-            let stem = text::stem(&word);
+            let stem = self.settings.language.unwrap_or(self.schema.extensions.language).stem(&word);
             forms.push(Query::word(Role::Stem, stem.clone().unwrap_or(word), &stemmed));
             let fields = if scope.is_named { &stemmed } else { &scope.fields };
             forms.extend(stem.map(|stem| Query::word(Role::Value, stem, fields)));
@@ -96,24 +127,17 @@ impl<'a> Parser<'a> {
         any(forms)
     }
 
-    fn phrase(&mut self, scope: &Scope, text: &'a [u8], at: Scanner<'a>) -> Result<Option<Query>> {
+    fn phrase(&mut self, scope: &Scope, text: &'a [u8]) -> Result<Option<Query>> {
         let written = if self.is_first_dialect() { self.tokens(text) } else { Some(pieces(text)) };
         let mut words: Vec<Vec<u8>> = match written {
             Some(words) => words.into_iter().map(|word| lowercase(&without_escapes(word))).collect(),
             None => text::words(text).take(TERMS_MAX + 1).collect(),
         };
         words.iter().try_for_each(|word| self.count_in(scope, word))?;
-        if !self.is_first_dialect()
-            && let Some(word) = words.iter().find(|word| self.schema.is_stop_word(word))
-        {
-            let what = format!("finds no phrase with the stop word `{}`", Error::quote(word));
-            return Err(at.quirk(&what, "leave it out, or create the index with STOPWORDS 0"));
-        }
+        // Documents are compared without their stop words too.
         words.retain(|word| !self.schema.is_stop_word(word));
-        if words.windows(2).any(|pair| pair[0] == pair[1]) {
-            return Err(at.quirk("takes a word that a phrase repeats for a single one", "divide the phrase there"));
-        }
         Ok(match words.len() {
+            // Leaving the clause out would widen a filter.
             0 if !self.is_first_dialect() => Some(any(Vec::new())),
             0 | 1 => words.pop().map(|word| Query::word(Role::Value, word, &scope.fields)),
             _ => Some(Query::Phrase { fields: Rc::clone(&scope.fields), words }),

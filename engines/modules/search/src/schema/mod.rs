@@ -1,5 +1,6 @@
 //! The definition of an index.
 
+mod extensions;
 mod parse;
 mod space;
 
@@ -7,6 +8,7 @@ use outboard_sdk::{Field, Set};
 
 use crate::text;
 use crate::vector::Space;
+use extensions::Extensions;
 
 /// Which keys an index covers, and what it keeps of them.
 #[derive(Field, Clone, PartialEq, Debug)]
@@ -19,6 +21,8 @@ pub(crate) struct Schema {
     pub(crate) attributes: Vec<Attribute>,
     /// `None` for an index of the layout `search/1`, which has no scores.
     pub(crate) additions: Option<Additions>,
+    /// They take no bytes unless the index has the layout `search/3`.
+    pub(crate) extensions: Extensions,
 }
 
 #[derive(Field, Clone, PartialEq, Debug)]
@@ -95,6 +99,9 @@ impl Schema {
 
     /// Whether a module that only reads `search/2` would misread the definition.
     pub(crate) fn needs_third_layout(&self) -> bool {
+        if self.extensions != Extensions::default() {
+            return true;
+        }
         self.attributes.iter().any(|it| matches!(it.kind, Kind::Vector(space) if space.needs_third_layout()))
     }
 

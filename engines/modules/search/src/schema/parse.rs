@@ -3,7 +3,8 @@
 use outboard_sdk::{Args, ArgumentSpec, Error, FromArgs, Result};
 
 use super::space::space;
-use super::{Additions, Attribute, Extras, Kind, NO_EXTRAS, Schema, Source, is_json_path};
+use super::{Additions, Attribute, Extensions, Extras, Kind, NO_EXTRAS, Schema, Source, is_json_path};
+use crate::language::Language;
 use crate::options::{self, bad_arguments, take_if, unsupported};
 use crate::{number, text};
 
@@ -61,6 +62,7 @@ impl FromArgs for Schema {
             stop_words: None,
             attributes: Vec::new(),
             additions: None,
+            extensions: Extensions::default(),
         };
         while !take_if(args, "SCHEMA") {
             index_option(&mut schema, args)?;
@@ -82,14 +84,15 @@ fn index_option(schema: &mut Schema, args: &mut Args) -> Result<()> {
         "STOPWORDS" => {
             schema.stop_words = Some(options::list(args, "STOPWORDS")?.iter().map(|it| text::lowercase(it)).collect());
         }
-        "LANGUAGE" => options::language(args)?,
+        "LANGUAGE" => schema.extensions.language = Language::take(args)?,
         "SCORE" => schema.additions_mut().score = factor(args, "SCORE")?,
         // These only save space in RediSearch, or allow what all indexes do here.
         "NOFREQS" | "NOHL" | "MAXTEXTFIELDS" => {}
         "SCORE_FIELD" => return Err(unsupported(&option, "combine the field with `@__score` in FT.AGGREGATE")),
         "FILTER" => return Err(unsupported(&option, "index the field, and put the condition into your queries")),
         "SKIPINITIALSCAN" => return Err(unsupported(&option, "an index covers all keys with its prefixes")),
-        "LANGUAGE_FIELD" | "PAYLOAD_FIELD" | "TEMPORARY" | "NOOFFSETS" | "NOFIELDS" | "INDEXALL" | "ASYNC" => {
+        "LANGUAGE_FIELD" => return Err(unsupported(&option, "give each LANGUAGE a prefix and an index of its own")),
+        "PAYLOAD_FIELD" | "TEMPORARY" | "NOOFFSETS" | "NOFIELDS" | "INDEXALL" | "ASYNC" => {
             return Err(unsupported(&option, "leave it out"));
         }
         _ => return Err(format!("ERR Unknown argument `{option}`").into()),

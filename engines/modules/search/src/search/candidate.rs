@@ -6,7 +6,9 @@ use std::collections::VecDeque;
 use outboard_sdk::glob::Glob;
 use outboard_sdk::{Result, View};
 
+use super::positions::Concordance;
 use crate::document::{self, Values};
+use crate::fuzzy::Fuzzy;
 use crate::index::entry::{each_value, keeps_order, order_value};
 use crate::index::{Entry, Index};
 use crate::query::{Probe, Query};
@@ -20,11 +22,20 @@ pub(crate) struct Candidate<'a> {
     pub(super) is_fresh: bool,
     entry: OnceCell<Box<Entry>>,
     values: OnceCell<Option<Values>>,
+    concordance: OnceCell<Box<Concordance>>,
 }
 
 impl<'a> Candidate<'a> {
     pub(crate) fn new(view: View<'a>, index: &'a Index, id: u64) -> Candidate<'a> {
-        Candidate { view, index, id, is_fresh: false, entry: OnceCell::new(), values: OnceCell::new() }
+        Candidate {
+            view,
+            index,
+            id,
+            is_fresh: false,
+            entry: OnceCell::new(),
+            values: OnceCell::new(),
+            concordance: OnceCell::new(),
+        }
     }
 
     /// Returns a document as it is now, also if a field has expired.
@@ -50,6 +61,19 @@ impl<'a> Candidate<'a> {
         // An entry has terms only if its key could be read.
         let read = || document::read(&self.view, &self.index.schema, &self.entry().key).ok().flatten();
         self.values.get_or_init(read).as_ref().map_or(&[], |values| &values[attribute])
+    }
+
+    pub(super) fn concordance(&self) -> &Concordance {
+        self.concordance.get_or_init(|| Box::new(Concordance::of(&self.index.schema, |field| self.values(field))))
+    }
+
+    /// Returns the first of its stems and words in these fields that resembles a word.
+    pub(super) fn first_similar(&self, fuzzy: &Fuzzy, fields: &[usize]) -> Option<(Role, &[u8])> {
+        let terms = &self.entry().terms;
+        Fuzzy::ROLES.into_iter().find_map(|role| {
+            let first = fields.iter().filter_map(|field| fuzzy.first_in(terms, *field, role)).min()?;
+            Some((role, first))
+        })
     }
 
     /// The value by which it sorts.
@@ -94,8 +118,10 @@ impl<'a> Candidate<'a> {
                 words.iter().all(|word| entry.has(&term(*field, Role::Value, word)))
                     && self.values(*field).iter().any(|text| self.has_phrase(text, words))
             }),
+            Query::Fuzzy { fields, fuzzy } => self.first_similar(fuzzy, fields).is_some(),
             Query::Partial(clauses) => clauses.iter().any(|(_, clause)| self.satisfies(clause)),
             Query::And(clauses) => clauses.iter().all(|clause| self.satisfies(clause)),
+            Query::Adjacent(..) => self.locate(query).is_some(),
             Query::Or(clauses) => clauses.iter().any(|clause| self.satisfies(clause)),
             Query::Not(clause) => !self.satisfies(clause),
             Query::Optional(_) => true,

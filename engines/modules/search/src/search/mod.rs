@@ -6,9 +6,11 @@
 
 mod candidate;
 mod cursor;
+mod dictionary;
 mod first;
 mod nearest;
 mod plan;
+mod positions;
 mod score;
 
 use std::ops::RangeInclusive;

@@ -9,7 +9,9 @@
 use outboard_sdk::View;
 
 use super::cursor::Cursor;
+use super::dictionary;
 use super::nearest::Nearest;
+use crate::fuzzy::Fuzzy;
 use crate::index::{Index, List};
 use crate::query::{Probe, Query};
 use crate::term::{self, EVERY_DOCUMENT, Role, Span, term};
@@ -17,7 +19,7 @@ use crate::term::{self, EVERY_DOCUMENT, Role, Span, term};
 /// So few documents are checked without a look at any range.
 const FEW_DOCUMENTS: u64 = 16;
 /// Checking an entry costs as much as scanning this many records.
-const RECORDS_PER_CHECK: u64 = 4;
+pub(super) const RECORDS_PER_CHECK: u64 = 4;
 /// Reading this many ids costs as much as scanning a record.
 const IDS_PER_RECORD: u64 = 16;
 const FIRST_ALLOWANCE: u64 = 64;
@@ -84,6 +86,7 @@ impl<'a> Planner<'a, '_> {
                 let parts = |field| words.iter().map(|word| self.term(&term(field, Role::Value, word))).collect();
                 self.or(fields.iter().map(|field| Plan { is_exact: false, ..self.and(parts(*field)) }).collect())
             }
+            Query::Fuzzy { fields, fuzzy } => self.similar(fuzzy, fields),
             Query::Partial(clauses) => {
                 let parts = clauses.iter().map(|(_, clause)| self.plan(clause)).collect();
                 self.or(parts)
@@ -95,6 +98,10 @@ impl<'a> Planner<'a, '_> {
             Query::And(clauses) => {
                 let parts = clauses.iter().map(|clause| self.plan(clause)).collect();
                 self.and(parts)
+            }
+            Query::Adjacent(_, clauses) => {
+                let parts = clauses.iter().map(|clause| self.plan(clause)).collect();
+                Plan { is_exact: false, ..self.and(parts) }
             }
             Query::Or(clauses) => {
                 let parts = clauses.iter().map(|clause| self.plan(clause)).collect();
@@ -151,15 +158,28 @@ impl<'a> Planner<'a, '_> {
         if found.len() == NEAR_MAX { self.anything() } else { Plan::of(found) }
     }
 
+    fn similar(&mut self, fuzzy: &Fuzzy, fields: &[usize]) -> Plan<'a> {
+        let mut lists = dictionary::walk(self.view, self.index, fuzzy, fields).map(|it| (it.list, Some(it.is_match)));
+        self.gather(&mut lists)
+    }
+
     /// Gathers the ids of the terms in a span that fit. `None` says that only the document can tell.
     fn expand(&mut self, span: &Span, fits: &dyn Fn(&[u8]) -> Option<bool>) -> Plan<'a> {
+        let mut lists = self.index.lists(self.view, span, false).map(|list| {
+            let fits = fits(&list.term);
+            (list, fits)
+        });
+        self.gather(&mut lists)
+    }
+
+    /// Gathers the ids of the lists that fit, as far as the allowance goes.
+    fn gather(&mut self, lists: &mut dyn Iterator<Item = (List<'a>, Option<bool>)>) -> Plan<'a> {
         let (mut ids, mut is_exact, mut records) = (Vec::new(), true, 0);
         if self.allowance == 0 {
             self.has_run_out = true;
             return self.anything();
         }
-        for list in self.index.lists(self.view, span, false) {
-            let fits = fits(&list.term);
+        for (list, fits) in lists {
             let len = if fits == Some(false) { 0 } else { list.len() };
             records += 1 + len / IDS_PER_RECORD;
             if records > self.allowance {

@@ -42,16 +42,22 @@ fn a_large_document_is_indexed_unless_it_has_too_many_words() {
 fn a_query_that_is_too_deep_or_too_long_is_refused() {
     let mut engine = resp2_engine();
     engine.run("FT.CREATE i SCHEMA g TAG t TEXT");
-    engine.run("HSET k g t9999");
+    engine.run("HSET k g t9999 t cat,dog");
     let tags =
         |count| format!("@g:{{{}}}", (0..count).map(|number| format!("t{number}")).collect::<Vec<_>>().join("|"));
-    let nested = |depth| format!("{}*{}", "(* ".repeat(depth), ")".repeat(depth));
-    for query in [tags(10_000), nested(127)] {
+    // Each repetition has two levels, and each level has a weight.
+    let nested = |times| {
+        let end = ")=>{$weight: 2; $slop: 9})=>{$weight: 0.5}";
+        format!("{}dog{}", "(cat (fox | ".repeat(times), end.repeat(times))
+    };
+    for query in [tags(30_000), nested(128), format!("{}*", "-".repeat(256))] {
         assert_eq!(call(&mut engine, &["FT.SEARCH", "i", &query, "NOCONTENT"]), ["1", "k"]);
     }
     for query in [
-        tags(20_000),
-        nested(128),
+        tags(40_000),
+        nested(129),
+        format!("{}*", "-".repeat(257)),
+        "(".repeat(500_000),
         "-".repeat(500_000),
         "@t:".repeat(200_000),
         "a ".repeat(400_000),

@@ -2,9 +2,11 @@
 
 mod costs;
 mod first_layout;
+mod languages;
 mod large;
 mod model;
 mod parsers;
+mod programs;
 mod stored;
 mod vectors;
 

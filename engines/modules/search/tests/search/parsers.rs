@@ -25,6 +25,8 @@ fn no_query_makes_the_module_panic() {
     let inputs = [
         "(@g:{x|y\\ z|*1*} -@n:[(1 5]) | \"cats run\" ca*",
         "@t|u:(run $w) @n>=$n ismissing(@g)\nPARAMS\n4\nw\ncat\nn\n3",
+        "(%cot% (%%$w%% | \"the run\") c1*)=>{$slop:2;$inorder:true}\nPARAMS\n2\nw\nrén\nSLOP\n1\nTIMEOUT\n9",
+        "@t:(\"the cats 5%\" | the | cats | 5%) ~%%%é%%%\nINORDER\nLANGUAGE\nfrench",
         "*\nSORTBY\nt\nDESC\nLIMIT\n2\n3\nRETURN\n3\nn\nAS\nm\nFILTER\nn\n(1\n+inf",
         "(~cat=>{$weight:2} @p:[1 2 900 km])=>[KNN 3 @v $v EF_RUNTIME 9 AS d]\nPARAMS\n2\nv\naaa?bbb?\nWITHSCORES",
         "@v:[VECTOR_RANGE 0.5 $v]=>{$YIELD_DISTANCE_AS:d} -3.5e1\nPARAMS\n2\nv\naaa?bbb?\nSORTBY\nd\nWITHSORTKEYS",
@@ -32,7 +34,7 @@ fn no_query_makes_the_module_panic() {
     round(
         fuzz::query,
         &inputs,
-        "( ) { } [ ] | - * @ : \" \\ $ é inf 1e999 @t: @g:{ the = => ~ ; ' 18446744073709551615",
+        "( ) { } [ ] | - * @ : \" \\ $ é inf 1e999 @t: @g:{ the = => ~ ; ' % %% $slop: 18446744073709551615",
     );
 }
 
@@ -40,7 +42,7 @@ fn no_query_makes_the_module_panic() {
 fn no_schema_makes_the_module_panic() {
     let inputs = [
         "ON HASH PREFIX 2 a b STOPWORDS 1 x SCHEMA a TEXT NOSTEM WEIGHT 1 SORTABLE UNF b AS c NUMERIC NOINDEX",
-        "ON JSON SCORE 1.0 SCHEMA $.a[*] AS a TAG SEPARATOR | CASESENSITIVE INDEXEMPTY INDEXMISSING",
+        "ON JSON LANGUAGE german SCORE 1.0 SCHEMA $.a[*] AS a TAG SEPARATOR | CASESENSITIVE INDEXEMPTY INDEXMISSING",
         "SCHEMA p GEO v VECTOR HNSW 10 TYPE FLOAT32 DIM 3 DISTANCE_METRIC IP M 4 EPSILON 0.1 INDEXMISSING",
     ];
     round(fuzz::schema, &inputs, "AS TAG SCHEMA 0 18446744073709551615 é $");

@@ -12,6 +12,7 @@ use outboard_sdk::{Map, Random};
 use serde_json::{Value, json};
 
 use crate::{ENGINE, call, first_layout, resp2_engine};
+pub(crate) use queries::edits;
 use queries::{Document, number_text, parse_quarters, pick, quarters, tag, word};
 use searches::Scan;
 

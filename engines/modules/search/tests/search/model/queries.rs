@@ -1,8 +1,12 @@
 //! Random queries, and what they mean for a document. It shares no code with the module.
 
+mod distances;
+
 use outboard_sdk::{Map, Random};
 
 use super::spaces::{self, TARGETS};
+use distances::Closeness;
+pub(crate) use distances::edits;
 
 /// The values of each field: the tags `g` and `c`, the number `n`, the texts `t` and `u`, the place
 /// `p` and the vector `v`.
@@ -68,7 +72,9 @@ pub(super) enum Query {
     All,
     /// A field, a value, and whether a star stands before and after it.
     Value(&'static str, String, bool, bool),
-    Phrase(&'static str, [&'static str; 2]),
+    Phrase(&'static str, String),
+    /// A field, a word, and the number of edits.
+    Fuzzy(&'static str, String, usize),
     /// The bounds, and whether each is left out.
     Range([(i128, bool); 2]),
     Missing,
@@ -81,6 +87,74 @@ pub(super) enum Query {
     Halved(Box<Query>),
     And(Vec<Query>),
     Or(Vec<Query>),
+    /// An intersection with `$slop` and `$inorder`.
+    Close(Vec<Query>, Closeness),
+    /// An intersection or a union that is written in pairs, and whether these nest to the left.
+    Nested(Box<Query>, bool),
+}
+
+/// It can have stop words anywhere, and the same word twice.
+fn phrase(random: &mut Random) -> Query {
+    let mut text = pick(random, &["", "the "]).to_owned();
+    text += word(random);
+    for _ in 0..pick(random, &[0, 1, 1, 1, 2]) {
+        text += pick(random, &[" ", " the ", " the the "]);
+        text += word(random);
+    }
+    Query::Phrase(pick(random, &["t", "u"]), text)
+}
+
+fn fuzzy(random: &mut Random) -> Query {
+    let mut letters: Vec<char> = word(random).chars().collect();
+    for _ in 0..random.below(3) {
+        let start = random.below(letters.len() as u64) as usize;
+        let end = start + usize::from(letters.len() > 1 && random.below(3) > 0);
+        letters.splice(start..end, pick(random, &["", "a", "é", "n"]).chars());
+    }
+    Query::Fuzzy(pick(random, &["t", "u"]), letters.into_iter().collect(), 1 + random.below(3) as usize)
+}
+
+fn close(random: &mut Random, depth: u32, metric: Option<&'static str>) -> Query {
+    let plain = |random: &mut Random| Query::Value(pick(random, &["t", "t", "u"]), word(random).into(), false, false);
+    let mut members = Vec::new();
+    for _ in 0..pick(random, &[2, 2, 3]) {
+        members.push(match random.below(7) {
+            0 | 1 => plain(random),
+            2 => fuzzy(random),
+            3 => Query::Value("t", pick(random, &["n", "s"]).into(), true, random.below(2) == 0),
+            4 => Query::Or(vec![plain(random), plain(random), phrase(random)]),
+            // An intersection would join the outer one, and a union keeps it apart.
+            _ => Query::Or(vec![plain(random), Query::random(random, depth - 1, metric)]),
+        });
+    }
+    Query::Close(members, Closeness { slop: pick(random, &[-1, 0, 0, 1, 2, 99]), is_in_order: random.below(2) == 0 })
+}
+
+/// It has more parentheses inside each other than a query has levels.
+fn nested(random: &mut Random, depth: u32, metric: Option<&'static str>) -> Query {
+    let is_union = random.below(2) == 0;
+    let mut members = Vec::new();
+    for _ in 0..270 {
+        let number = 4 * i128::from(random.below(3_000));
+        let rare = Query::Range([(number, false); 2]);
+        members.push(if is_union { rare } else { Query::Not(Box::new(rare)) });
+    }
+    members.insert(random.below(270) as usize, Query::random(random, depth - 1, metric));
+    let whole = if is_union { Query::Or(members) } else { Query::And(members) };
+    Query::Nested(Box::new(whole), random.below(2) == 0)
+}
+
+/// The stems and words of a field that resemble a word. A stem begins with `+`.
+pub(super) fn similar(document: &Document, field: &str, sought: &str, edits_max: usize) -> Vec<String> {
+    let mut terms = Vec::new();
+    for word in document.get(field).into_iter().flatten().flat_map(|text| words(text)) {
+        if field == "t" && stem(&word) != word {
+            terms.push(format!("+{}", stem(&word)));
+        }
+        terms.push(word);
+    }
+    terms.retain(|term| edits(term, sought) <= edits_max);
+    terms
 }
 
 impl Query {
@@ -96,10 +170,10 @@ impl Query {
         }
         let several =
             |random: &mut Random| (0..2 + random.below(2)).map(|_| Query::random(random, depth - 1, metric)).collect();
-        match random.below(if depth == 0 { 13 } else { 30 }) {
+        match random.below(if depth == 0 { 15 } else { 39 }) {
             0 => Query::All,
             1 => Query::Missing,
-            2 => Query::Phrase(pick(random, &["t", "u"]), [pick(random, &WORDS[..4]).0, pick(random, &WORDS[4..]).0]),
+            2 => phrase(random),
             3..=5 => {
                 let mut bounds = [(); 2].map(|()| (quarters(random), random.below(2) == 0));
                 bounds.sort();
@@ -114,10 +188,13 @@ impl Query {
                 let end = value.len() - usize::from(after && value.len() > start + 1);
                 Query::Value(field, value[start..end].iter().collect(), before, after)
             }
-            13..=15 => Query::Not(Box::new(Query::random(random, depth - 1, metric))),
+            13 | 14 => fuzzy(random),
+            15 | 30 | 31 => Query::Not(Box::new(Query::random(random, depth - 1, metric))),
             16..=21 => Query::And(several(random)),
             22 | 23 => Query::Optional(Box::new(Query::random(random, depth - 1, metric))),
             24 | 25 => Query::Halved(Box::new(Query::And(several(random)))),
+            32..=37 => close(random, depth, metric),
+            38 => nested(random, depth, metric),
             _ => Query::Or(several(random)),
         }
     }
@@ -131,7 +208,17 @@ impl Query {
                 let value = format!("{before}{}{after}", value.replace('-', "\\-").replace(' ', "\\ "));
                 if *field < "t" { format!("@{field}:{{{value}}}") } else { format!("@{field}:{value}") }
             }
-            Query::Phrase(field, words) => format!("@{field}:\"{}\"", words.join(" ")),
+            Query::Phrase(field, text) => format!("@{field}:\"{text}\""),
+            Query::Fuzzy(field, word, edits) => format!("@{field}:{0}{word}{0}", "%".repeat(*edits)),
+            Query::Close(all, Closeness { slop, is_in_order }) => {
+                format!("({})=>{{$slop: {slop}; $inorder: {is_in_order}}}", joined(all, " "))
+            }
+            Query::Nested(whole, leans_left) => {
+                let (Query::And(all) | Query::Or(all)) = &**whole else { unreachable!("it has members") };
+                let operator = if matches!(**whole, Query::Or(_)) { " | " } else { " " };
+                let clauses: Vec<String> = all.iter().map(|member| format!("({})", member.text())).collect();
+                crate::programs::nested(&clauses, operator, *leans_left)
+            }
             Query::Range(bounds) => {
                 let bounds =
                     bounds.map(|(at, is_open)| format!("{}{}", if is_open { "(" } else { "" }, number_text(at)));
@@ -152,7 +239,7 @@ impl Query {
         let values = |field: &str| document.get(field).into_iter().flatten();
         match self {
             Query::All | Query::Optional(_) => true,
-            Query::Halved(query) => query.matches(document),
+            Query::Halved(query) | Query::Nested(query, _) => query.matches(document),
             Query::Value(field, wanted, before, after) => {
                 let folded = |text: &str| if *field == "c" { text.to_owned() } else { text.to_lowercase() };
                 let parts = |text: &String| match *field {
@@ -169,7 +256,14 @@ impl Query {
                     (true, true) => value.contains(&wanted),
                 })
             }
-            Query::Phrase(field, phrase) => values(field).any(|text| words(text).windows(2).any(|pair| pair == phrase)),
+            Query::Phrase(field, phrase) => {
+                let phrase = words(phrase);
+                values(field).any(|text| words(text).windows(phrase.len()).any(|part| part == phrase))
+            }
+            Query::Fuzzy(field, word, edits) => !similar(document, field, word, *edits).is_empty(),
+            Query::Close(all, closeness) => {
+                all.iter().all(|query| query.matches(document)) && closeness.holds(all, document)
+            }
             Query::Range([(low, without_low), (high, without_high)]) => {
                 let range = low + i128::from(*without_low)..=high - i128::from(*without_high);
                 values("n").filter_map(|text| parse_quarters(text)).any(|number| range.contains(&number))

@@ -2,7 +2,7 @@
 
 use outboard_sdk::{Map, Set};
 
-use super::queries::{Document, Query, stem, words};
+use super::queries::{Document, Query, similar, stem, words};
 
 fn weight(field: &str) -> f64 {
     if field == "u" { 3.0 } else { 1.0 }
@@ -44,6 +44,9 @@ impl Statistics {
     }
 
     pub(super) fn score(&self, query: &Query, document: &Document) -> f64 {
+        if !query.matches(document) {
+            return 0.0;
+        }
         let all = occurrences(document);
         let curve =
             |count: f64| count * 2.2 / (count + 1.2 * (0.25 + 0.75 * length(&all) * self.documents / self.length));
@@ -53,15 +56,19 @@ impl Statistics {
             if fields.clone().any(|it| it == field) { rarity() * curve(fields.map(weight).sum()) } else { 0.0 }
         };
         match query {
-            _ if !query.matches(document) => 0.0,
             Query::Value("u", word, false, false) => of_term("u", word),
             Query::Value("t", word, false, false) => {
                 Set::from([word, stem(word), &format!("+{}", stem(word))]).iter().map(|it| of_term("t", it)).sum()
             }
             Query::Value(field @ ("t" | "u"), ..) => curve(weight(field)),
-            Query::Phrase(field, words) => words.iter().map(|word| of_term(field, word)).sum(),
-            Query::And(all) | Query::Or(all) => all.iter().map(|query| self.score(query, document)).sum(),
-            Query::Optional(query) => self.score(query, document),
+            Query::Phrase(field, text) => words(text).iter().map(|word| of_term(field, word)).sum(),
+            Query::Fuzzy(field, word, edits) => {
+                of_term(field, similar(document, field, word, *edits).iter().min().expect("it matches"))
+            }
+            Query::And(all) | Query::Or(all) | Query::Close(all, _) => {
+                all.iter().map(|query| self.score(query, document)).sum()
+            }
+            Query::Optional(query) | Query::Nested(query, _) => self.score(query, document),
             Query::Halved(query) => self.score(query, document) / 2.0,
             Query::All | Query::Value(..) | Query::Range(_) | Query::Missing | Query::Not(_) => 0.0,
             Query::Circle(..) | Query::Near(..) => 0.0,
