@@ -5,10 +5,12 @@ mod dropping;
 mod elements;
 mod first_layout;
 mod hybrid;
+mod languages;
 mod large;
 mod lifecycle;
 mod model;
 mod parsers;
+mod programs;
 mod stored;
 mod vectors;
 
