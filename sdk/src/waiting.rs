@@ -58,6 +58,24 @@ impl Wait {
     /// both arguments, and must skip them.
     pub const AFTER: &str = "!AFTER";
 
+    /// The first word of a [`Wait::retry`] that [`Wait::commit`] has set.
+    pub const COMMIT: &str = "!COMMIT";
+
+    /// Lets the reply of a read count only after a write, as when a cursor advances. The read does
+    /// the work without holding up other writes, and passes what is to be stored in `write`.
+    ///
+    /// The client runs `write` at once and exactly once. If that replies `false`, because the tables
+    /// have changed meanwhile, the client runs the read again. If it fails, the client gets its error.
+    ///
+    /// The write does not have the limits of the user. So begin its name with `HOUSEKEEPING.`, which
+    /// hides it, and refuse it unless the context [`has_waited`](crate::Context::has_waited). Scripts
+    /// of tests run the write, but `TestEngine::call` does not.
+    pub fn commit(write: Vec<Vec<u8>>) -> Wait {
+        let retry = [Wait::COMMIT.into()].into_iter().chain(write).collect();
+        // Only a client of an earlier release reaches this timeout.
+        Wait { keys: Vec::new(), class: Vec::new(), timeout_ms: 1, retry }
+    }
+
     /// Waits until one of these keys is woken, for at most `timeout_ms`, or forever if that is 0.
     pub fn on<K: AsRef<[u8]>>(keys: impl IntoIterator<Item = K>, timeout_ms: u64) -> Wait {
         let keys = keys.into_iter().map(|key| key.as_ref().to_vec()).collect();

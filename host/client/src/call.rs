@@ -14,6 +14,7 @@ use bytes::Bytes;
 use outboard_resp::Reply;
 use outboard_wire::adapter::spell_as_incidental;
 use outboard_wire::client::{CommandRequest, Consistency, RequestBody, Response};
+use outboard_wire::commit::{ALWAYS_OUTDATED, COMMITS_MAX, Commit, Decision};
 use outboard_wire::context::Context;
 
 /// A command with its options. It is sent when it is awaited.
@@ -105,9 +106,30 @@ impl<'a> Call<'a> {
         self.client.inner.call(body, self.client.retry_policy(self.idempotent), self.timeout).await
     }
 
+    /// Makes an attempt, and runs the write that it asks for: see [`outboard_wire::commit`].
+    async fn attempt_and_commit(&self, arguments: Vec<Bytes>) -> Result<Response, ClientError> {
+        let send = |arguments, idempotent| {
+            let body =
+                RequestBody::Command(CommandRequest { arguments, consistency: Consistency::Linearizable, id: None });
+            self.client.inner.call(body, self.client.retry_policy(idempotent), self.timeout)
+        };
+        let mut response = self.attempt(arguments.clone()).await?;
+        for _ in 0..COMMITS_MAX {
+            let Response::Blocked(blocked) = &response else { return Ok(response) };
+            let Some(commit) = Commit::of(&arguments, blocked) else { return Ok(response) };
+            let written = send(commit.write(), false).await?;
+            let Response::Reply(reply) = written else { return Ok(written) };
+            match commit.decide(reply) {
+                Decision::Reply(reply) => return Ok(Response::Reply(reply)),
+                Decision::ReadAgain => response = send(commit.read_again(), true).await?,
+            }
+        }
+        Err(ClientError::Rejected(ALWAYS_OUTDATED.into()))
+    }
+
     /// Repeats a command at each of its turns, until it is not blocked or its time is up.
     async fn wait(&self, command: OwnedInvocation) -> Result<Response, ClientError> {
-        let blocked = match self.attempt(command.clone().encode()).await {
+        let blocked = match self.attempt_and_commit(command.clone().encode()).await {
             Ok(Response::Blocked(blocked)) => blocked,
             // A cluster before format level 4 has taken the context for the name. No command can
             // wait there.
@@ -118,7 +140,7 @@ impl<'a> Call<'a> {
         };
         let mut waiting = Waiting::new(self.client.inner.clone(), &command.encode(), *blocked);
         while waiting.next_turn().await? {
-            let response = self.attempt(waiting.waiter.retry()).await?;
+            let response = self.attempt_and_commit(waiting.waiter.retry()).await?;
             let Response::Blocked(blocked) = response else { return Ok(response) };
             waiting.waiter.on_blocked(*blocked);
         }

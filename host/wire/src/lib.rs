@@ -23,6 +23,7 @@ pub mod client;
 mod codec;
 pub mod command;
 mod command_arguments;
+pub mod commit;
 pub mod context;
 pub mod conversion_check;
 mod deprecated;

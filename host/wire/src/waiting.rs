@@ -12,7 +12,8 @@
 //! 4. When it has a reply, gives up or disconnects, it sends [`WaitRequest::Leave`]. At its
 //!    timeout, the reply is [`Blocked::reply`], but only once its last attempt is decided.
 //!
-//! [`Waiter`] keeps the state of these steps.
+//! [`Waiter`] keeps the state of these steps. Any attempt of a read can also ask for a
+//! [commit](crate::commit).
 
 use crate::client::RequestBody;
 use crate::context::Context;

@@ -1,6 +1,7 @@
 //! Plays the parts of a cluster around an engine: its clients, their transactions, and its clock.
 
 mod clock;
+mod commit;
 mod derived;
 mod timers;
 
@@ -200,7 +201,7 @@ impl Driver {
         let kind = backend.kind(&words).unwrap_or_default();
         let call = self.call(kind, context, words);
         let waiting = (call.context.may_wait && !client.is_empty()).then(|| call.clone());
-        let done = if kind.writes { backend.write(call) } else { backend.read(call) }?;
+        let done = if kind.writes { backend.write(call) } else { self.read(backend, call) }?;
         let Done { reply, wait, .. } = self.report(done);
         let (Some(call), Some(blocked)) = (waiting, wait) else { return Ok(Some(reply)) };
         self.clients.waiters.block(client, call, reply, blocked);

@@ -13,6 +13,7 @@
 //! - `transfer.rs`: exports, imports and other commands of the program with all types.
 //! - `field_expiry.rs`: fields of hashes that expire.
 //! - `streams.rs`: the stream commands of Redis 8, with waiting, exports and imports.
+//! - `cursors.rs`: the pages of an aggregation while the leader is killed.
 //! - `settings.rs`: the order of fields, which depends on a setting.
 //! - `listeners.rs`: passwords, TLS, and the config file.
 //! - `unix_socket.rs`: the listener on a Unix socket.
@@ -50,6 +51,7 @@ mod cluster_counts;
 mod command_rules;
 mod compiled_scripts;
 mod connections;
+mod cursors;
 pub(crate) mod engine;
 mod failover;
 mod field_expiry;

@@ -16,7 +16,7 @@ use crate::results::Answer;
 use crate::schema::{Schema, Source};
 use crate::search::Search;
 use crate::term::EVERY_DOCUMENT;
-use crate::{catalog, info};
+use crate::{catalog, cursors, info};
 
 /// Maximum number of documents that FT.DROPINDEX deletes. Other writes wait meanwhile.
 const DELETED_DOCUMENTS_MAX: u64 = 50_000;
@@ -94,13 +94,17 @@ pub(crate) fn search(store: &View, name: Key, query: Value, request: Request) ->
 
 /// FT.AGGREGATE index query [LOAD count field ...] [APPLY expression AS name] [FILTER expression]
 /// [GROUPBY count property ... [REDUCE function count argument ... [AS name]] ...]
-/// [SORTBY count property ...] [LIMIT offset count] -- transforms and groups the matching documents.
+/// [SORTBY count property ...] [LIMIT offset count] [WITHCURSOR [COUNT count] [MAXIDLE ms]] --
+/// transforms and groups the matching documents.
 #[command(read, waits, name = "FT.AGGREGATE")]
 pub(crate) fn aggregate(store: &View, name: Key, query: Value, request: Aggregation) -> Result<Encoded> {
     let opened = Opened::to_search(store, &name)?;
-    let query = request.common.query(&query, &opened.index.schema, false)?;
-    let pipeline = Pipeline::new(*store, &opened.index, &query, &request)?;
-    opened.when_ready(store, || pipeline.run())
+    let parsed = request.common.query(&query, &opened.index.schema, false)?;
+    let pipeline = Pipeline::new(*store, &opened.index, &parsed, &request)?;
+    opened.when_ready(store, || match &request.paging {
+        Some(paging) => cursors::open(store, &opened, &pipeline, &query, paging),
+        None => pipeline.run(),
+    })
 }
 
 /// FT.INFO index -- the definition of an index, its size, and how far it has caught up.
@@ -206,6 +210,8 @@ pub(crate) fn dry_run(store: &View, words: OneOrMore<Vec<u8>>) -> Result<()> {
         b"FT.ALTER" => Opened::to_change(store, name).map(drop),
         b"FT.SEARCH" | b"FT.AGGREGATE" | b"FT.INFO" | b"FT.ALIASDEL" => Opened::find(store, name).map(drop),
         b"FT.ALIASADD" | b"FT.ALIASUPDATE" => words.0[1..].iter().try_for_each(|it| Opened::find(store, it).map(drop)),
+        // The name of the index follows the subcommand.
+        b"FT.CURSOR" => options.first().map_or(Ok(()), |name| Opened::find(store, name).map(drop)),
         _ => Ok(()),
     }
 }

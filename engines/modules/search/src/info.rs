@@ -4,19 +4,18 @@
 use outboard_sdk::call::AnyReply::{self, Array, Bytes, Double, Integer, Status};
 use outboard_sdk::{Protocol, View};
 
-use crate::catalog;
 use crate::opened::Opened;
 use crate::query::Query;
 use crate::schema::{Kind, Schema, Source};
 use crate::search::Search;
 use crate::vector::{Hnsw, Space};
+use crate::{catalog, cursors};
 
 const SIZES: &str = "num_terms num_records inverted_sz_mb vector_index_sz_mb total_inverted_index_blocks \
     offset_vectors_sz_mb doc_table_size_mb sortable_values_size_mb key_table_size_mb records_per_doc_avg \
     bytes_per_record_avg offsets_per_term_avg offset_bits_per_record_avg";
 const COLLECTIONS: &str = "bytes_collected total_ms_run total_cycles average_cycle_time_ms last_run_time_ms \
     gc_numeric_trees_missed gc_blocks_denied";
-const CURSORS: &str = "global_idle global_total index_capacity index_total";
 
 /// Gives each name the value 0, in the type that it has in RediSearch.
 fn zeros(names: &'static str) -> Vec<(&'static str, AnyReply)> {
@@ -68,12 +67,22 @@ pub(crate) fn reply(view: View<'_>, Opened { name, index, status }: &Opened) -> 
         ("indexing", Integer((!status.is_caught_up()).into())),
         ("percent_indexed", Double(status.fraction())),
         ("gc_stats", map(zeros(COLLECTIONS))),
-        ("cursor_stats", map(zeros(CURSORS))),
+        ("cursor_stats", cursor_stats(cursors::count(&view, index))),
     ]);
     fields.extend(schema.stop_words.as_ref().map(|words| ("stopwords_list", strings(words))));
     fields.push(("Index Errors", map(errors)));
     fields.push(("aliases", strings(&catalog::aliases_of(&view, name))));
     map(fields)
+}
+
+/// The global numbers are those of the index, because counting all cursors would read all indexes.
+fn cursor_stats(open: usize) -> AnyReply {
+    map(vec![
+        ("global_idle", Integer(open as i64)),
+        ("global_total", Integer(open as i64)),
+        ("index_capacity", Integer(cursors::CURSORS_MAX as i64)),
+        ("index_total", Integer(open as i64)),
+    ])
 }
 
 fn vector_options(space: Space) -> Vec<(&'static str, AnyReply)> {

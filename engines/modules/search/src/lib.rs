@@ -10,6 +10,7 @@
 //! - `vector` has the distances of vectors, and the codes that bound them.
 //! - `catalog` and `index` have the stored form.
 //! - `search` finds documents, and `results`, `aggregate` and `info` answer the commands.
+//! - `cursors` keeps an aggregation between its pages.
 //!
 //! Invariant: a search returns what a scan of all keys would, or an error. Only a vector field
 //! with HNSW can miss a document.
@@ -18,6 +19,7 @@ mod aggregate;
 mod catalog;
 mod commands;
 mod content;
+mod cursors;
 mod document;
 #[cfg(not(target_family = "wasm"))]
 #[doc(hidden)]
@@ -51,12 +53,14 @@ outboard_sdk::module! {
     commands: [
         commands::create, commands::search, commands::describe, commands::list, commands::drop_index, commands::dry_run,
         commands::aggregate, commands::alter, commands::add_alias, commands::update_alias, commands::remove_alias,
+        cursors::read, cursors::delete, cursors::moves::apply, cursors::moves::sweep,
     ],
     // Those of Redis 8.
     categories: {
         "FT.CREATE": [write], "FT.SEARCH": [read], "FT.INFO": [read],
         "FT._LIST": [admin, slow], "FT.DROPINDEX": [slow, dangerous], "FT.AGGREGATE": [read],
         "FT.ALTER": [write], "FT.ALIASADD": [write], "FT.ALIASUPDATE": [write], "FT.ALIASDEL": [write],
+        "FT.CURSOR|READ": [read], "FT.CURSOR|DEL": [read],
     },
     // The layout places the table of each index, so the trigger clears it.
     on_change: {

@@ -1,6 +1,6 @@
 //! Commands that may let their client wait. Each has a task, which follows the steps of
-//! [`outboard_wire::waiting`] and sleeps between them. Its connection sees one request with one
-//! response.
+//! [`outboard_wire::waiting`] and [`outboard_wire::commit`], and sleeps between them. Its connection
+//! sees one request with one response.
 //!
 //! Invariants:
 //!
@@ -13,7 +13,9 @@ use crate::features::pause::Paused;
 use crate::features::request_ids::HeldId;
 use crate::replies::inbox::Completion;
 use crate::worker::Worker;
+use bytes::Bytes;
 use outboard_wire::client::{CommandRequest, Consistency, RequestBody, Response, UpdateRequest};
+use outboard_wire::commit::{ALWAYS_OUTDATED, COMMITS_MAX, Commit, Decision};
 use outboard_wire::gateway::{ReplyTo, Submission};
 use outboard_wire::limits::REQUEST_TIMEOUT_MS_MAX;
 use outboard_wire::waiting::{Blocked, Waiter};
@@ -62,11 +64,22 @@ enum Outcome {
     /// The connection has the engine's reply.
     Delivered,
     Blocked(Blocked),
-    /// With this final error.
-    Failed(Response),
+    /// With this final response, which the connection does not have yet.
+    Ended(Response),
     /// The client has left, or its time was over before the attempt was executed. The response is
     /// the last one.
     GivenUp(Response),
+}
+
+/// A command that a task sends until it is decided.
+enum Attempt<'a> {
+    First,
+    /// The one at a waiter's turn.
+    Next(&'a Waiter),
+    /// The write that a read has asked for.
+    Write(&'a Commit),
+    /// The read that this write has found outdated.
+    ReadAgain(&'a Commit),
 }
 
 struct Task {
@@ -78,10 +91,9 @@ impl Task {
     async fn run(self, number: u64) {
         let began = Instant::now();
         // Only the engine can tell the client's timeout, so that of any request applies until then.
-        let deadline = began + Duration::from_millis(self.worker.listener.options.timeout_ms.into());
-        let (keys, mut waiter) = match self.attempt(None, Some(deadline)).await {
+        let (keys, mut waiter) = match self.attempt_and_commit(Attempt::First, self.request_deadline()).await {
             Outcome::Delivered => return,
-            Outcome::Failed(response) => return self.answer(response),
+            Outcome::Ended(response) => return self.answer(response),
             Outcome::GivenUp(response) => return self.give_up(response),
             Outcome::Blocked(blocked) => {
                 (blocked.queues.keys.clone(), Waiter::new(&self.command.invocation.clone().encode(), blocked, number))
@@ -100,9 +112,9 @@ impl Task {
                 () = self.until_over(deadline) => break self.give_up(Response::Reply(waiter.reply().clone())),
                 () = self.until_next_attempt(&waiter) => {}
             }
-            match self.attempt(Some(&waiter), deadline).await {
+            match self.attempt_and_commit(Attempt::Next(&waiter), deadline).await {
                 Outcome::Delivered => break,
-                Outcome::Failed(response) => break self.answer(response),
+                Outcome::Ended(response) => break self.answer(response),
                 Outcome::GivenUp(_) => break self.give_up(Response::Reply(waiter.reply().clone())),
                 Outcome::Blocked(blocked) => waiter.on_blocked(blocked),
             }
@@ -137,17 +149,45 @@ impl Task {
         }
     }
 
-    /// Makes the first attempt, or the next one of a waiter.
-    async fn attempt(&self, waiter: Option<&Waiter>, deadline: Option<Instant>) -> Outcome {
+    fn request_deadline(&self) -> Option<Instant> {
+        Some(Instant::now() + Duration::from_millis(self.worker.listener.options.timeout_ms.into()))
+    }
+
+    /// Makes an attempt, and runs the write that it asks for. The outcome never asks for a commit.
+    async fn attempt_and_commit(&self, attempt: Attempt<'_>, deadline: Option<Instant>) -> Outcome {
+        let mut outcome = self.attempt(&attempt, deadline).await;
+        let is_read = !self.command.writes;
+        for _ in 0..COMMITS_MAX {
+            let Outcome::Blocked(blocked) = &outcome else { return outcome };
+            let Some(commit) = is_read.then(|| Commit::of(&self.arguments(&attempt), blocked)).flatten() else {
+                return outcome;
+            };
+            // The read may have used up the time of the request.
+            let written = self.attempt(&Attempt::Write(&commit), self.request_deadline()).await;
+            let Outcome::Ended(Response::Reply(reply)) = written else { return written };
+            if let Decision::Reply(reply) = commit.decide(reply) {
+                return Outcome::Ended(Response::Reply(reply));
+            }
+            outcome = self.attempt(&Attempt::ReadAgain(&commit), self.request_deadline()).await;
+        }
+        match outcome {
+            Outcome::Blocked(_) => Outcome::Ended(Response::Rejected(ALWAYS_OUTDATED.into())),
+            outcome => outcome,
+        }
+    }
+
+    /// Sends a command until it is decided.
+    async fn attempt(&self, attempt: &Attempt<'_>, deadline: Option<Instant>) -> Outcome {
+        let writes = self.command.writes || matches!(attempt, Attempt::Write(_));
         let ids = &self.worker.listener.shared.blocked.ids;
         let mut id: Option<HeldId<'_>> = None;
-        let mut is_first_send = waiter.is_none();
+        let mut is_first_send = !matches!(attempt, Attempt::Next(_));
         let mut may_have_written = false;
         let mut pause = PAUSE_MIN;
         let mut last = Response::NotDone("the cluster did not respond in time; nothing was changed".into());
         loop {
             let mut refusal = None;
-            if self.command.writes && id.is_none() {
+            if writes && id.is_none() {
                 let over = async {
                     if is_first_send {
                         sleep(FIRST_SEND_WITHIN).await;
@@ -168,23 +208,23 @@ impl Task {
             }
             let response = match refusal {
                 Some(response) => Some(response),
-                None => self.send(waiter, id.as_ref()).await,
+                None => self.send(attempt, id.as_ref()).await,
             };
             match response {
                 None => return Outcome::Delivered,
                 Some(Response::Blocked(blocked)) => return Outcome::Blocked(*blocked),
                 Some(response @ (Response::NotDone(_) | Response::Overloaded)) => last = response,
                 Some(response @ Response::Unknown(_)) => {
-                    may_have_written = self.command.writes;
+                    may_have_written = writes;
                     last = response;
                 }
                 Some(Response::SessionExpired) => {
                     id.take().into_iter().for_each(HeldId::expire);
                     if may_have_written {
-                        return Outcome::Failed(Response::SessionExpired);
+                        return Outcome::Ended(Response::SessionExpired);
                     }
                 }
-                Some(response) => return Outcome::Failed(response),
+                Some(response) => return Outcome::Ended(response),
             }
             tokio::select! {
                 biased;
@@ -197,19 +237,31 @@ impl Task {
         }
     }
 
-    /// Sends the command once. Returns `None` if the response is a reply. That goes straight to the
-    /// connection, so that a listener that is stopping still writes it.
-    async fn send(&self, waiter: Option<&Waiter>, id: Option<&HeldId<'_>>) -> Option<Response> {
-        let (arguments, consistency) = match waiter {
-            None => (self.command.invocation.clone().encode(), self.command.consistency),
-            // A stale read could miss what has woken the client.
-            Some(waiter) => (waiter.retry(), Consistency::Linearizable),
+    /// Returns the command of an attempt, with its context word.
+    fn arguments(&self, attempt: &Attempt<'_>) -> Vec<Bytes> {
+        match attempt {
+            Attempt::First => self.command.invocation.clone().encode(),
+            Attempt::Next(waiter) => waiter.retry(),
+            Attempt::Write(commit) => commit.write(),
+            Attempt::ReadAgain(commit) => commit.read_again(),
+        }
+    }
+
+    /// Sends the command once. Returns `None` if the response is the client's reply. That goes straight
+    /// to the connection, so that a listener that is stopping still writes it.
+    async fn send(&self, attempt: &Attempt<'_>, id: Option<&HeldId<'_>>) -> Option<Response> {
+        let arguments = self.arguments(attempt);
+        let consistency = match attempt {
+            Attempt::First => self.command.consistency,
+            // A stale read could miss what has woken the client, or has outdated its read.
+            Attempt::Next(_) | Attempt::Write(_) | Attempt::ReadAgain(_) => Consistency::Linearizable,
         };
+        let is_for_client = !matches!(attempt, Attempt::Write(_));
         let body = RequestBody::Command(CommandRequest { arguments, consistency, id: id.map(|held| held.id) });
         let (sender, response) = oneshot::channel();
         let (queue, ticket) = (self.worker.listener.inbox.clone(), self.command.ticket);
         self.submit(body, self.worker.listener.options.timeout_ms, self.command.client.clone(), move |response| {
-            let other = if matches!(response, Response::Reply(_)) {
+            let other = if is_for_client && matches!(response, Response::Reply(_)) {
                 queue.answer_once(ticket, response);
                 None
             } else {

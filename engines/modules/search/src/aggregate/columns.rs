@@ -115,6 +115,11 @@ impl<'a> Columns<'a> {
 }
 
 impl Load {
+    /// The attributes whose values it takes from the index.
+    pub(super) fn attributes(&self) -> impl Iterator<Item = usize> {
+        self.fields.iter().filter_map(|loaded| loaded.sorted)
+    }
+
     pub(super) fn fill<'a>(&'a self, row: &mut Row, reader: Reader<'a>, document: &Candidate<'_>) -> Result<()> {
         let (key, mut read, mut paths) = (&document.entry().key, Vec::new(), Vec::new());
         for loaded in &self.fields {

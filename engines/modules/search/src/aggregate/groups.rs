@@ -170,6 +170,31 @@ impl Gathered {
     }
 }
 
+/// The groups that one pass over the rows gathers.
+pub(super) struct Window {
+    /// The lowest key.
+    pub(super) start: Vec<Value>,
+    /// The lowest key that did not fit.
+    pub(super) end: Option<Vec<Value>>,
+    pub(super) bytes_max: usize,
+}
+
+impl Window {
+    pub(super) fn all() -> Window {
+        Window { start: Vec::new(), end: None, bytes_max: usize::MAX }
+    }
+
+    fn contains(&self, key: &Vec<Value>) -> bool {
+        *key >= self.start && self.end.as_ref().is_none_or(|end| key < end)
+    }
+}
+
+struct Group {
+    gathered: Vec<Gathered>,
+    /// What it has taken of the budget.
+    bytes: usize,
+}
+
 /// Returns a row for each group, in the order of their keys. A row with a list in a key column
 /// belongs to the group of each element.
 pub(super) fn group(
@@ -178,8 +203,10 @@ pub(super) fn group(
     reducers: &[Reducer],
     mut random: Random,
     budget: &Budget,
+    window: &mut Window,
 ) -> Result<Vec<Row>> {
-    let mut groups: Map<Vec<Value>, Vec<Gathered>> = Map::new();
+    let mut groups: Map<Vec<Value>, Group> = Map::new();
+    let mut bytes = 0;
     for row in rows {
         let row = row?;
         let choices = |column: &usize| row.get(*column).map(Value::elements).filter(|all| !all.is_empty());
@@ -190,15 +217,31 @@ pub(super) fn group(
                 chosen
             };
             let key: Vec<Value> = keys.iter().map(|column| choices(column).map_or(Value::Null, &mut choose)).collect();
+            if !window.contains(&key) {
+                continue;
+            }
+            let held = budget.0.get();
             if !groups.contains_key(&key) {
                 budget.take(key.iter().map(Value::bytes).sum::<usize>() + REDUCER_BYTES * (1 + reducers.len()))?;
             }
-            let group = groups.entry(key).or_insert_with(|| vec![Gathered::default(); reducers.len()]);
-            reducers.iter().zip(group).try_for_each(|(reducer, to)| reducer.add(to, &row, &mut random, budget))?;
+            let empty = || Group { gathered: vec![Gathered::default(); reducers.len()], bytes: 0 };
+            let group = groups.entry(key).or_insert_with(empty);
+            for (reducer, to) in reducers.iter().zip(&mut group.gathered) {
+                reducer.add(to, &row, &mut random, budget)?;
+            }
+            group.bytes = group.bytes + budget.0.get() - held;
+            bytes = bytes + budget.0.get() - held;
+            // The groups with the highest keys give way, and a later pass gathers them anew.
+            while bytes > window.bytes_max && groups.len() > 1 {
+                let (key, group) = groups.pop_last().expect("there are groups");
+                bytes -= group.bytes;
+                budget.give_back(group.bytes);
+                window.end = Some(key);
+            }
         }
     }
-    let row = |(id, (key, group)): (u64, (Vec<Value>, Vec<Gathered>))| {
-        let reduced = reducers.iter().zip(group).map(|(reducer, gathered)| reducer.finish(gathered));
+    let row = |(id, (key, group)): (u64, (Vec<Value>, Group))| {
+        let reduced = reducers.iter().zip(group.gathered).map(|(reducer, gathered)| reducer.finish(gathered));
         Row { id, values: key.into_iter().chain(reduced).map(Some).collect(), others: Vec::new() }
     };
     Ok((0..).zip(groups).map(row).collect())

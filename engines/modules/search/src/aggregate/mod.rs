@@ -1,31 +1,37 @@
 //! Answers FT.AGGREGATE. Rows flow through its steps one at a time. Only groups, the first rows of a
-//! sorting and the reply are held in memory, within a [`Budget`].
+//! sorting and the reply are held in memory, within a [`Budget`]. `pages` runs the same steps for a
+//! cursor.
 
+mod batch;
 mod columns;
 mod expression;
 mod functions;
 mod groups;
+mod pages;
+mod remainder;
 mod request;
 mod value;
 
 use std::cell::Cell;
 use std::cmp::Reverse;
 
-use outboard_sdk::reply::{Encoded, encode};
-use outboard_sdk::{Error, Map, Result, View};
+use outboard_sdk::reply::Encoded;
+use outboard_sdk::{Error, Map, Result, Set, View};
 
 use crate::content::Reader;
 use crate::index::Index;
 use crate::options::unsupported;
 use crate::query::Query;
 use crate::reply::{Pairs, Results};
-use crate::schema::Source;
+use crate::schema::{Kind, Source};
 use crate::search::{Candidate, Scorer, Search};
 use columns::{Columns, Load};
 use expression::Expression;
-use groups::Reducer;
-pub(crate) use request::Aggregation;
+use groups::{Reducer, Window};
+pub(crate) use pages::{Page, Position, Remainder};
+pub(crate) use remainder::Upcoming;
 use request::Step;
+pub(crate) use request::{Aggregation, Paging};
 use value::Value;
 
 /// Maximum size of what an aggregation holds, in bytes.
@@ -33,7 +39,7 @@ const BYTES_MAX: usize = 48 << 20;
 /// Maximum size of a row, and of the arguments of a function, in bytes.
 const VALUE_BYTES_MAX: usize = 20 << 20;
 const TOO_LARGE: Error = Error::constant(
-    "ERR the aggregation needs more than 48 MiB, or 20 MiB for one row; narrow the query, load less, or add a LIMIT",
+    "ERR the aggregation needs more than 48 MiB, or 20 MiB for one row; load less, or add a LIMIT or WITHCURSOR",
 );
 /// The number of rows that SORTBY keeps without MAX or LIMIT.
 const SORTED_ROWS: usize = 10;
@@ -44,6 +50,7 @@ fn property(word: &[u8]) -> &[u8] {
 }
 
 /// A document or a group.
+#[derive(Clone)]
 struct Row {
     /// The id of the document, or the position of the group.
     id: u64,
@@ -160,34 +167,64 @@ impl<'a> Pipeline<'a> {
         Ok(())
     }
 
+    /// Returns the positions of the attributes whose indexed data the stages and the scores use.
+    #[allow(dead_code, reason = "a search waits for all attributes of its index")]
+    pub(crate) fn attributes(&self) -> Set<usize> {
+        let mut used = Set::new();
+        for stage in &self.stages {
+            if let Stage::Load(load) = stage {
+                used.extend(load.attributes());
+            }
+        }
+        // A score depends on the length of all texts of the document.
+        for (position, attribute) in self.index.schema.attributes.iter().enumerate() {
+            if self.request.common.has_scores && matches!(attribute.kind, Kind::Text { .. }) {
+                used.insert(position);
+            }
+        }
+        used
+    }
+
     pub(crate) fn run(&self) -> Result<Encoded> {
-        let (search, names) = (Search::new(self.view, self.index, self.query), &self.columns.names);
+        let search = Search::new(self.view, self.index, self.query);
         let mut results = Results::new(&self.view, 1);
         for row in self.stages.iter().try_fold(self.documents(&search)?, |rows, stage| self.pass(rows, stage))? {
             let row = row?;
-            let named = names.iter().zip(&row.values).filter_map(|(name, value)| Some((name, value.as_ref()?)));
-            let others = row.others.iter().filter(|(name, _)| !names.contains(name)).map(|(name, value)| (name, value));
-            let pairs: Vec<_> = named.chain(others).collect();
-            self.budget.take(pairs.iter().map(|(name, value)| name.len() + value.bytes()).sum::<usize>() + 32)?;
-            results.add_part("extra_attributes", &Pairs(pairs));
+            let (pairs, bytes) = self.properties(&row);
+            self.budget.take(bytes)?;
+            results.add_part("extra_attributes", &pairs);
         }
-        let reply = results.finish(self.total.get());
-        // A read can leave nothing behind, so a cursor ends with its first page.
-        Ok(if self.request.has_cursor { Encoded(encode(&(reply, 0))) } else { reply })
+        Ok(results.finish(self.total.get()))
     }
 
-    /// Returns a row for each match, with its distances and its score. Those of KNN come by distance.
+    /// Returns what the client gets of a row, and roughly its size in bytes.
+    fn properties<'r>(&'r self, row: &'r Row) -> (Pairs<&'r Vec<u8>, &'r Value>, usize) {
+        let names = &self.columns.names;
+        let named = names.iter().zip(&row.values).filter_map(|(name, value)| Some((name, value.as_ref()?)));
+        let others = row.others.iter().filter(|(name, _)| !names.contains(name)).map(|(name, value)| (name, value));
+        let pairs: Vec<_> = named.chain(others).collect();
+        let bytes = pairs.iter().map(|(name, value)| name.len() + value.bytes()).sum::<usize>() + 32;
+        (Pairs(pairs), bytes)
+    }
+
+    /// Returns a row for each match. Those of KNN come by distance.
     fn documents<'r>(&'r self, search: &'r Search<'a>) -> Result<Rows<'r>> {
+        let rows = self.rows_of(search, search.matches());
+        let is_nearest = matches!(self.query, Query::Nearest { .. });
+        if is_nearest { self.sorted(rows, &[(0, false)], usize::MAX) } else { Ok(rows) }
+    }
+
+    /// Gives each of these matches a row with its distances and its score. Their ids must rise.
+    fn rows_of<'r>(&'r self, search: &Search<'a>, matches: impl Iterator<Item = Candidate<'a>> + 'r) -> Rows<'r> {
         let distances = self.query.distances();
         let mut scorer = self.request.common.has_scores.then(|| Scorer::of(search));
-        let rows = search.matches().map(move |document| {
+        let rows = matches.map(move |document| {
             self.total.update(|total| total + 1);
             let score = scorer.as_mut().map(|scorer| Some(scorer.as_mut().map_or(0.0, |it| it.score(&document))));
             let numbers = distances.iter().map(|(_, probe)| document.distance(probe).map(f64::from)).chain(score);
             Ok(Row { id: document.id, values: numbers.map(|it| it.map(Value::Number)).collect(), others: Vec::new() })
         });
-        let is_nearest = matches!(self.query, Query::Nearest { .. });
-        if is_nearest { self.sorted(Box::new(rows), &[(0, false)], usize::MAX) } else { Ok(Box::new(rows)) }
+        Box::new(rows)
     }
 
     fn pass<'r>(&'r self, mut rows: Rows<'r>, stage: &'r Stage) -> Result<Rows<'r>> {
@@ -206,11 +243,12 @@ impl<'a> Pipeline<'a> {
             })),
             Stage::Filter(expression) => Box::new(rows.filter_map(|row| {
                 let kept = row.and_then(|row| Ok(expression.value(&row)?.is_true().then_some(row))).transpose();
-                self.total.update(|total| total - u64::from(kept.is_none()));
+                // The rows from a cursor's buffer were counted by an earlier command.
+                self.total.update(|total| total.saturating_sub(kept.is_none().into()));
                 kept
             })),
             Stage::Group(keys, reducers) => {
-                let groups = groups::group(rows, keys, reducers, self.view.random(), &self.budget)?;
+                let groups = groups::group(rows, keys, reducers, self.view.random(), &self.budget, &mut Window::all())?;
                 self.total.set(groups.len() as u64);
                 Box::new(groups.into_iter().map(Ok))
             }

@@ -10,6 +10,10 @@ use crate::request::{Common, Returned, limit};
 const STEPS_MAX: usize = 64;
 /// Maximum number of properties of SORTBY, as in RediSearch.
 const SORT_KEYS_MAX: usize = 8;
+/// The default number of rows of a page, as in RediSearch.
+const PAGE_ROWS: u64 = 1_000;
+/// The default and the maximum of MAXIDLE, in milliseconds.
+const IDLE_MS_MAX: u64 = 300_000;
 
 pub(super) enum Step {
     Load(Vec<Returned>),
@@ -35,23 +39,37 @@ pub(super) struct Arrange {
     pub(super) count: Option<usize>,
 }
 
+/// The option WITHCURSOR.
+pub(crate) struct Paging {
+    /// The number of rows of a page.
+    pub(crate) count: u64,
+    pub(crate) idle_ms: u64,
+    /// All arguments after the query, from which later pages are computed.
+    pub(crate) words: Vec<Vec<u8>>,
+}
+
 #[derive(Default)]
 pub(crate) struct Aggregation {
     pub(crate) common: Common,
     pub(super) steps: Vec<Step>,
-    pub(super) has_cursor: bool,
+    pub(crate) paging: Option<Paging>,
 }
 
 impl FromArgs for Aggregation {
     const SPEC: ArgumentSpec = ArgumentSpec::OPTIONS;
 
     fn from_args(args: &mut Args) -> Result<Aggregation> {
+        let words: Vec<Vec<u8>> = std::iter::from_fn(|| args.take().ok()).collect();
+        let args = &mut Args::new("FT.AGGREGATE", words.clone().into_iter());
         let mut aggregation = Aggregation::default();
         while let Some(option) = args.keyword() {
             aggregation.take_option(&Error::quote(&option), args)?;
             if aggregation.steps.len() > STEPS_MAX {
                 return Err(format!("ERR an aggregation has at most {STEPS_MAX} steps").into());
             }
+        }
+        if let Some(paging) = &mut aggregation.paging {
+            paging.words = words;
         }
         Ok(aggregation)
     }
@@ -83,12 +101,7 @@ impl Aggregation {
                 (arrange.offset, arrange.count) = (offset, Some(count));
             }
             "ADDSCORES" => self.common.has_scores = true,
-            "WITHCURSOR" => {
-                self.has_cursor = true;
-                while take_if(args, "COUNT") || take_if(args, "MAXIDLE") {
-                    options::value(args, option)?;
-                }
-            }
+            "WITHCURSOR" => self.paging = Some(Paging::take(args)?),
             _ => self.common.take_option(option, args)?,
         }
         Ok(())
@@ -104,6 +117,25 @@ impl Aggregation {
             unreachable!("it was added")
         };
         arrange
+    }
+}
+
+impl Paging {
+    fn take(args: &mut Args) -> Result<Paging> {
+        let positive = |args: &mut Args, option: &str| match options::integer(args, option)? {
+            0 => Err(bad_arguments(option, "Value is outside acceptable bounds")),
+            number => Ok(number),
+        };
+        let mut paging = Paging { count: PAGE_ROWS, idle_ms: IDLE_MS_MAX, words: Vec::new() };
+        loop {
+            if take_if(args, "COUNT") {
+                paging.count = positive(args, "COUNT")?;
+            } else if take_if(args, "MAXIDLE") {
+                paging.idle_ms = positive(args, "MAXIDLE")?.min(IDLE_MS_MAX);
+            } else {
+                return Ok(paging);
+            }
+        }
     }
 }
 

@@ -20,6 +20,15 @@
 //!
 //! Ids, bounds, pages and times have 8 bytes, lengths and attributes have 2, and all are big-endian.
 //! Ids begin at 1.
+//!
+//! `search/3` adds the records of cursors. A base has 8 bytes and the number of a chunk has 4.
+//!
+//! | first byte          | rest of the key                 | value                            |
+//! |---------------------|---------------------------------|----------------------------------|
+//! | [`CURSOR_HEADS`]    | the base of a cursor's ids      | its position and expiry          |
+//! | [`CURSOR_REQUESTS`] | the base                        | its query and options            |
+//! | [`CURSOR_CHUNKS`]   | the base, the number of a chunk | a part of its buffer             |
+//! | [`CURSOR_MARK`]     | nothing                         | the log index of the first write |
 
 use std::ops::Range;
 
@@ -40,6 +49,11 @@ pub(super) const PATCHES: u8 = 7;
 pub(super) const COLUMNS: u8 = 8;
 pub(super) const VECTORS: u8 = 9;
 pub(super) const CENTERS: u8 = 10;
+
+pub(crate) const CURSOR_HEADS: u8 = 20;
+pub(crate) const CURSOR_REQUESTS: u8 = 21;
+pub(crate) const CURSOR_CHUNKS: u8 = 22;
+pub(crate) const CURSOR_MARK: u8 = 23;
 
 /// The column with the lengths of the documents.
 pub(super) const LENGTHS: u16 = u16::MAX;

@@ -137,6 +137,10 @@ impl Index {
         layout::decode(view.get(self.table, &entry_key(id)).expect("an id in use has an entry"))
     }
 
+    pub(crate) fn has_entry(&self, view: &View<'_>, id: u64) -> bool {
+        view.head(self.table, &entry_key(id)).is_some()
+    }
+
     fn postings(&self) -> Lists {
         Lists { table: self.table, has_counts: self.schema.additions.is_some() }
     }

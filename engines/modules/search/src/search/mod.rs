@@ -9,6 +9,7 @@ mod cursor;
 mod first;
 mod nearest;
 mod plan;
+mod resume;
 mod score;
 
 use std::ops::RangeInclusive;
@@ -23,6 +24,7 @@ use cursor::Cursor;
 pub(crate) use first::{Found, Order, SortKey, first_in_order};
 use nearest::Nearest;
 use plan::Plan;
+pub(crate) use resume::still_matches;
 pub(crate) use score::Scorer;
 
 /// A search lists the overdue keys unless they outnumber its candidates, within these bounds.
@@ -59,8 +61,13 @@ impl<'a> Search<'a> {
     }
 
     fn filtered(view: View<'a>, index: &'a Index, query: &'a Query) -> Search<'a> {
+        Search::planned_for(view, index, query, u64::MAX)
+    }
+
+    /// Returns a search that is meant to test at most `asked` documents.
+    fn planned_for(view: View<'a>, index: &'a Index, query: &'a Query, asked: u64) -> Search<'a> {
         let (state, all) = (index.state(&view), index.list(view, EVERY_DOCUMENT));
-        let mut plan = plan::plan(view, index, &all, query, u64::MAX);
+        let mut plan = plan::plan(view, index, &all, query, asked);
         let listed_max = plan.len_max.clamp(*LISTED_OVERDUE.start(), *LISTED_OVERDUE.end()) as usize;
         let mut overdue: Vec<u64> = Expiring::Key.overdue(view, index, &state).take(listed_max + 1).collect();
         plan.is_exact &= overdue.len() <= listed_max;

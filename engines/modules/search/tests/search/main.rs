@@ -1,6 +1,7 @@
 //! Native tests of the module, in an engine that also has the JSON module.
 
 mod costs;
+mod cursors;
 mod first_layout;
 mod large;
 mod model;

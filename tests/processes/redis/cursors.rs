@@ -1,0 +1,82 @@
+//! The cursors of FT.AGGREGATE, whose reads commit a write.
+
+use super::acl::{create_boss, log_in};
+use super::engine::run;
+use super::finding::items;
+use crate::OUTBOARD;
+use outboard_tests::{Cluster, Redis, Reply, wait_for};
+
+const DOCUMENTS: usize = 300;
+const PAGE_ROWS: usize = 3;
+/// The number of reads in the pipeline during which the leader is killed.
+const PIPELINED: usize = 60;
+
+/// Adds the numbers of a page, and returns its cursor.
+#[track_caller]
+fn take_page(reply: Reply, numbers: &mut Vec<Reply>) -> i64 {
+    let [rows, Reply::Integer(cursor)] = &items(reply)[..] else { panic!("no page") };
+    for row in items(rows.clone()).split_off(1) {
+        numbers.extend(items(row).pop());
+    }
+    *cursor
+}
+
+fn read_to_end(client: &mut Redis, mut cursor: i64, numbers: &mut Vec<Reply>) {
+    while cursor != 0 {
+        cursor = take_page(run(client, &format!("FT.CURSOR READ docs {cursor} COUNT 50")), numbers);
+    }
+}
+
+#[test]
+fn a_user_that_may_only_read_gets_each_row_once_while_the_leader_is_killed() {
+    let mut cluster = Cluster::create(OUTBOARD, 3).with_engine(crate::redis_stack()).with_redis().started();
+    create_boss(&cluster);
+    let leader = cluster.leader();
+    let follower = leader % 3 + 1;
+    let mut boss = wait_for("the user", || log_in(&cluster, follower, "boss", "boss-secret"));
+    let fill = format!("for n = 1, {DOCUMENTS} do redis.call('HSET', 'doc:' .. n, 'n', n) end");
+    assert_eq!(run(&mut boss, "FT.CREATE docs PREFIX 1 doc: SCHEMA n NUMERIC"), Reply::ok());
+    assert_eq!(boss.call(["EVAL", &fill, "0"]), Reply::Nil);
+    assert_eq!(run(&mut boss, "ACL SETUSER ana on >p %R~doc* +@read +echo"), Reply::ok());
+    assert_eq!(run(&mut boss, "ACL SETUSER ben on >p %R~docs +@read"), Reply::ok());
+    let mut ana = wait_for("the user", || log_in(&cluster, follower, "ana", "p"));
+
+    let mut streamed = Vec::new();
+    let mut sorted = Vec::new();
+    let aggregate = |steps: &str| format!("FT.AGGREGATE docs * {steps} WITHCURSOR COUNT {PAGE_ROWS}");
+    let first_id = take_page(run(&mut ana, &aggregate("LOAD 1 n")), &mut streamed);
+    let sorted_id = take_page(run(&mut ana, &aggregate("SORTBY 2 @n DESC MAX 999")), &mut sorted);
+    assert!(run(&mut ana, "HOUSEKEEPING.FT.CURSOR-SWEEP docs").is_error_of("NOPERM"));
+    assert_eq!(items(run(&mut boss, "COMMAND LIST FILTERBY PATTERN housekeeping*")), []);
+    assert_ne!(run(&mut boss, &format!("ACL DRYRUN ben FT.CURSOR READ docs {first_id}")), Reply::ok());
+    assert_eq!(run(&mut boss, &format!("ACL DRYRUN ana FT.CURSOR READ docs {first_id}")), Reply::ok());
+
+    // The program moves the same cursor over the native protocol.
+    let page = cluster.run(["call", "FT.CURSOR", "READ", "docs", &first_id.to_string()]).ok().text();
+    assert!(page.contains("\"4\"") && page.contains("\"6\""), "{page}");
+    streamed.extend(["4", "5", "6"].map(Reply::bulk));
+
+    let pipeline: String =
+        (0..PIPELINED).map(|at| format!("FT.CURSOR READ docs {first_id}\r\nECHO {at}\r\n")).collect();
+    ana.send(pipeline.as_bytes()).expect("it is sent");
+    for at in 0..PIPELINED {
+        if at == 2 {
+            cluster.kill(leader);
+        }
+        let reply = ana.reply().expect("a reply");
+        // Such a read has not moved the cursor.
+        if !reply.is_error_of("TRYAGAIN") {
+            take_page(reply, &mut streamed);
+        }
+        assert_eq!(ana.reply().expect("a reply"), Reply::bulk(at.to_string()));
+    }
+    wait_for("a new leader", || (run(&mut boss, "SET other 1") == Reply::ok()).then_some(()));
+
+    read_to_end(&mut ana, first_id, &mut streamed);
+    let mut elsewhere = wait_for("the user", || log_in(&cluster, follower % 3 + 1, "ana", "p"));
+    read_to_end(&mut elsewhere, sorted_id, &mut sorted);
+    let numbers = (1..=DOCUMENTS).map(|number| Reply::bulk(number.to_string()));
+    assert_eq!(streamed, Vec::from_iter(numbers.clone()));
+    assert_eq!(sorted, Vec::from_iter(numbers.rev()));
+    assert!(run(&mut ana, &format!("FT.CURSOR READ docs {first_id}")).is_error_of("Cursor not found"));
+}
