@@ -11,6 +11,7 @@
 //! - `vector` has the distances of vectors, and the codes that bound them.
 //! - `catalog` and `index` have the stored form, and `dropping` removes an index.
 //! - `search` finds documents, and `results`, `aggregate`, `hybrid` and `info` answer the commands.
+//! - `cursors` keeps an aggregation between its pages.
 //!
 //! Invariant: a search returns what a scan of all keys would, or an error. Only a vector field
 //! with HNSW can miss a document.
@@ -19,6 +20,7 @@ mod aggregate;
 mod catalog;
 mod commands;
 mod content;
+mod cursors;
 mod document;
 mod dropping;
 #[cfg(not(target_family = "wasm"))]
@@ -57,7 +59,7 @@ outboard_sdk::module! {
         commands::create, commands::search, commands::describe, commands::list, commands::dry_run,
         commands::aggregate, commands::alter, commands::add_alias, commands::update_alias, commands::remove_alias,
         dropping::drop_index, dropping::housekeeping, dropping::housekeeping_due, dropping::deletion::is_deleted,
-        hybrid::hybrid,
+        hybrid::hybrid, cursors::read, cursors::delete, cursors::moves::apply, cursors::moves::sweep,
     ],
     // Those of Redis 8.
     categories: {
@@ -65,6 +67,7 @@ outboard_sdk::module! {
         "FT._LIST": [admin, slow], "FT.DROPINDEX": [slow, dangerous], "FT.AGGREGATE": [read],
         "FT.ALTER": [write], "FT.ALIASADD": [write], "FT.ALIASUPDATE": [write], "FT.ALIASDEL": [write],
         "FT.HYBRID": [read],
+        "FT.CURSOR|READ": [read], "FT.CURSOR|DEL": [read],
     },
     // The layout places the table of each index, so the trigger clears it.
     on_change: {

@@ -5,7 +5,7 @@
 
 use outboard_sdk::reply::{Encoded, KeptError, encode};
 use outboard_sdk::triggers::{self, Status};
-use outboard_sdk::{Error, Result, View};
+use outboard_sdk::{Error, Result, Set, View};
 use redis_commands as redis;
 
 use crate::catalog;
@@ -57,12 +57,21 @@ impl Opened {
         check_source(view, &opened.index.schema).map(|()| opened)
     }
 
-    /// Answers if the index has caught up. Otherwise it lets the client wait, if that helps.
-    pub(crate) fn when_ready(&self, view: &View<'_>, answer: impl FnOnce() -> Result<Encoded>) -> Result<Encoded> {
+    /// Answers if the index has the needed attributes of all documents. Otherwise it lets the client
+    /// wait, if that helps.
+    pub(crate) fn when_ready(
+        &self,
+        view: &View<'_>,
+        needed: impl FnOnce() -> Set<usize>,
+        answer: impl FnOnce() -> Result<Encoded>,
+    ) -> Result<Encoded> {
         if self.status.is_caught_up() {
             return answer();
         }
-        self.wait(view)
+        match self.index.complete_attributes(view, &self.status) {
+            Some(complete) if needed().iter().all(|position| *position < complete) => answer(),
+            Some(_) | None => self.wait(view),
+        }
     }
 
     /// Lets the client wait until the index has caught up, if that helps. Otherwise it fails.

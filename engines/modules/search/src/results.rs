@@ -53,6 +53,15 @@ impl<'a> Answer<'a> {
         Ok(Answer { view, index, request, query, order, distances, reader, names, paths })
     }
 
+    /// Returns the positions of the attributes whose indexed data it uses.
+    pub(crate) fn attributes(&self) -> Set<usize> {
+        let mut used = self.query.attributes();
+        if let Some(Order { key: SortKey::Attribute(position), .. }) = self.order {
+            used.insert(position);
+        }
+        used
+    }
+
     pub(crate) fn run(&self) -> Result<Encoded> {
         let (&Answer { view, index, request, order, .. }, mut scores) = (self, Map::new());
         let wanted = if request.count == 0 { 0 } else { request.offset + request.count };

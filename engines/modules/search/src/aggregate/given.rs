@@ -1,7 +1,7 @@
 //! Runs the steps of an aggregation over documents that another command has chosen and ordered.
 
 use outboard_sdk::reply::{Encoded, encode, write_array_header};
-use outboard_sdk::{Args, Result, View};
+use outboard_sdk::{Args, Result, Set, View};
 
 use super::columns::Columns;
 use super::request::{STEPS_MAX, Step};
@@ -125,6 +125,11 @@ impl<'a, const N: usize> Tail<'a, N> {
         }
         pipeline.stages.extend(pipeline.columns.take_load().map(Stage::Load));
         Ok(Tail { pipeline, targets, hidden })
+    }
+
+    /// Returns the positions of the attributes whose indexed data the query and the steps use.
+    pub(crate) fn attributes(&self) -> Set<usize> {
+        self.pipeline.attributes()
     }
 
     /// The rows keep the order of the documents until a step sorts or groups them.

@@ -6,6 +6,7 @@ use outboard_sdk::{ReadAccess, Store, View};
 use redis_commands as redis;
 
 use crate::catalog::{self, Retired};
+use crate::cursors;
 use crate::index::Index;
 use crate::opened::Opened;
 use crate::schema::Schema;
@@ -39,6 +40,7 @@ pub(super) fn retire(store: &mut Store<'_>, name: &[u8], index: &Index) {
     if catalog::all_retired(&store.view()).count() >= RETIRED_MAX {
         remove_oldest(store);
     }
+    cursors::remove_all(store, index);
     catalog::put_retired(store, name, index, store.now_ms() + RETIRED_MS);
 }
 

@@ -30,7 +30,8 @@ pub(crate) fn hybrid(store: &View, name: Key, request: Hybrid) -> Result<Encoded
     let vector_query = vector_query(&request, &index.schema)?;
     let tail = Tail::new(*store, index, &text_query, &request.tail, score_names(&request, &index.schema)?)?;
 
-    opened.when_ready(store, || {
+    let needed = || &tail.attributes() | &vector_query.attributes();
+    opened.when_ready(store, needed, || {
         let by_text = best_by_text(*store, index, &text_query, request.fusion.window)?;
         let by_vector = best_by_vector(*store, index, &vector_query);
         Ok(reply(&tail.run(request.fusion.fuse(&by_text, &by_vector))?))

@@ -122,12 +122,9 @@ impl Index {
         triggers::rescan(store, name);
     }
 
-    /// Returns the number of first attributes that the index has for all documents. While that is not
-    /// known for any, it is `None`.
+    /// Returns the number of first attributes that an index has for all documents while it catches up.
+    /// It is `None` unless FT.ALTER is the only reason for that.
     pub(crate) fn complete_attributes(&self, view: &View<'_>, status: &Status) -> Option<usize> {
-        if status.is_caught_up() {
-            return Some(self.schema.attributes.len());
-        }
         // A reset has removed the record, so this is a scan for new attributes.
         let count = status.is_only_scanning().then(|| view.get(self.table, &[COMPLETE])).flatten()?;
         Some(u16::from_be_bytes(count.try_into().expect("a count of attributes has 2 bytes")).into())
@@ -161,6 +158,10 @@ impl Index {
 
     pub(crate) fn documents(&self) -> Documents {
         Documents { table: self.table }
+    }
+
+    pub(crate) fn has_entry(&self, view: &View<'_>, id: u64) -> bool {
+        view.head(self.table, &entry_key(id)).is_some()
     }
 
     fn postings(&self) -> Lists {

@@ -91,7 +91,6 @@ impl Query {
     ///
     /// Scores also depend on the other text fields, and so does the distance between words of
     /// different fields. A field that is added to the end of a schema changes no distance.
-    #[allow(dead_code)]
     pub(crate) fn attributes(&self) -> Set<usize> {
         let mut all = Set::new();
         let mut pending = vec![self];
