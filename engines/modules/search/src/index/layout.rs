@@ -1,5 +1,7 @@
-//! The layouts `search/1` and `search/2`. An index keeps the layout in which it was created, so a
-//! cluster can return to an engine with `search/1` until it creates an index or an alias.
+//! The layouts `search/1` to `search/3`. An index keeps the layout in which it was created, so a
+//! cluster can return to an engine with `search/1` until it creates an index or an alias. It can
+//! return to `search/2` until it stores something that such an engine would misread or leave behind:
+//! a language, a type of vectors, a cursor, a retired index or an unfinished deletion.
 //!
 //! Each index has a table of its own, so that one call clears it. The first byte of a key says what
 //! the record is. Those from [`PATCHES`] on are new in `search/2`.
@@ -74,5 +76,5 @@ pub(crate) fn encode<T>(record: &impl Field, additions: &Option<T>) -> Vec<u8> {
 
 pub(crate) fn decode<T: Field>(mut bytes: Vec<u8>) -> T {
     None::<u8>.write(&mut bytes, Encoding::Compact);
-    T::read(&mut &bytes[..], Encoding::Compact).expect("a record has the layout search/1 or search/2")
+    T::read(&mut &bytes[..], Encoding::Compact).expect("a record has a known layout")
 }

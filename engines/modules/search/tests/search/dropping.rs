@@ -5,10 +5,13 @@ use outboard_sdk::triggers::{Change, KeyView, Output, Sums};
 use outboard_sdk::{Protocol, Result, Store, View, command};
 use redis_commands as redis;
 
-use crate::stored::records;
+use crate::stored::{hex, records};
 use crate::{call, resp2_engine};
 
 const CREATE: &str = "FT.CREATE i PREFIX 1 k SCHEMA g TAG";
+/// The table in which `redis` lists the deletions, and the first byte of a record that spares a key.
+const DELETIONS_OF_REDIS: u32 = 72;
+const SPARED: u8 = 253;
 
 mod totals {
     use super::*;
@@ -202,4 +205,24 @@ fn an_engine_without_the_module_can_follow_a_deletion() {
     engine.sleep_ms(1);
     engine.upgrade(&redis::ENGINE);
     assert_eq!(engine.run("DBSIZE"), "(integer) 0");
+}
+
+/// Never change these records: an engine that writes others has a new layout.
+#[test]
+fn a_deletion_and_a_retired_index_have_their_stored_form() {
+    let mut engine = filled(2_100);
+    engine.run("FT.CREATE other PREFIX 1 k SCHEMA g TAG");
+    engine.sleep_ms(1);
+    engine.run("FT.DROPINDEX i DD");
+    engine.run("HOUSEKEEPING");
+    engine.run("SET k999 spared");
+
+    let is_own = |record: &String| record.starts_with("0 ") || record.starts_with("1 ");
+    let mut found: Vec<String> = records(&engine).into_iter().filter(is_own).collect();
+    for (table, key, value) in engine.tables().records() {
+        if table == DELETIONS_OF_REDIS || key.starts_with(&[SPARED]) {
+            found.push(format!("redis {table} {} ={}", hex(key), hex(value)));
+        }
+    }
+    assert_eq!(found.join("\n"), include_str!("search-3-dropping.txt").trim_end());
 }

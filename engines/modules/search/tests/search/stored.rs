@@ -6,10 +6,13 @@ use outboard_sdk::testing::TestEngine;
 
 use crate::{call, first_layout, resp2_engine};
 
+pub(crate) fn hex(bytes: &[u8]) -> String {
+    bytes.iter().map(|byte| format!("{byte:02x}")).collect()
+}
+
 /// Returns the records of the catalog and of the indexes: the module's number of the table, the key
 /// and the value.
 pub(crate) fn records(engine: &TestEngine) -> Vec<String> {
-    let hex = |bytes: &[u8]| bytes.iter().map(|byte| format!("{byte:02x}")).collect::<String>();
     // Each module has a range of 10,000 tables, of which the last hundred are the SDK's.
     let own = engine
         .tables()

@@ -10,6 +10,7 @@ use crate::stored::records;
 use crate::{call, resp2_engine};
 use client::{all_pages, begin, finish, page, words};
 
+const CREATE: &str = "FT.CREATE i SCHEMA n NUMERIC g TAG";
 const OPEN: &str = "FT.AGGREGATE i * LOAD 1 n WITHCURSOR COUNT 2";
 
 /// Returns steps that give each row the property `pad`, with 3,000 bytes that are doubled so often.
@@ -19,7 +20,7 @@ fn padding(doublings: usize) -> String {
 
 fn engine_with(documents: u32) -> TestEngine {
     let mut engine = resp2_engine();
-    engine.run("FT.CREATE i SCHEMA n NUMERIC g TAG");
+    engine.run(CREATE);
     engine.run(&format!(".repeat {documents} HSET k{{n}} n {{n}} g x"));
     engine
 }
@@ -119,6 +120,17 @@ fn a_cursor_ends_when_its_documents_get_other_ids() {
     let next = begin(&mut engine, words(&format!("FT.CURSOR READ i {cursor}"))).expect("a reply");
     rebuild(&mut engine);
     assert_eq!(finish(&mut engine, next).expect_err("an error"), not_found(cursor));
+}
+
+#[test]
+fn a_dropped_index_comes_back_without_its_cursors() {
+    let mut engine = engine_with(600);
+    engine.sleep_ms(1);
+    let cursor = open(&mut engine, "");
+    engine.run("FT.DROPINDEX i");
+    assert_eq!(cursor_records(&engine), [""; 0]);
+    engine.run(CREATE);
+    assert_eq!(read(&mut engine, cursor), not_found(cursor));
 }
 
 #[test]
