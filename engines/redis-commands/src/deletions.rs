@@ -25,7 +25,9 @@ use crate::keyspace::{Database, DatabaseTables, report_fourth_layout, sweep};
 const STEP_WEIGHT: u32 = 256;
 
 /// Deletes the keys of the selected database that the module's hook lists for `id`. They begin with
-/// one of the prefixes, and `count` of them exist. No unfinished deletion of the module has this id.
+/// one of the prefixes. No unfinished deletion of the module has this id.
+///
+/// `count` of the keys exist. If it is too low, DBSIZE counts the others until they are removed.
 ///
 /// Check first whether the user [may change](crate::may_change_prefix) these keys. The tables have
 /// the layout `redis/4` afterwards.
@@ -56,6 +58,11 @@ pub fn unfinished(store: &impl ReadAccess) -> Vec<u32> {
     let module = modules::module_of(store);
     let own = deleted::of_database(&ENGINE.view(store)).filter(|deletion| deletion.module == module);
     own.map(|deletion| deletion.id).collect()
+}
+
+/// Returns the number of keys in the selected database that all deletions have still to remove.
+pub fn hidden_keys(store: &impl ReadAccess) -> u64 {
+    deleted::of_database(&ENGINE.view(store)).map(|deletion| deletion.hidden_keys).sum()
 }
 
 /// Removes the first of these keys of an unfinished deletion, and returns how many it has handled. It

@@ -117,7 +117,10 @@ impl<'a> Call<'a> {
         for _ in 0..COMMITS_MAX {
             let Response::Blocked(blocked) = &response else { return Ok(response) };
             let Some(commit) = Commit::of(&arguments, blocked) else { return Ok(response) };
-            let written = send(commit.write(), false).await?;
+            let written = match send(commit.write(), false).await {
+                Err(ClientError::Forbidden(_)) => return self.attempt(commit.read_without_commit()).await,
+                written => written?,
+            };
             let Response::Reply(reply) = written else { return Ok(written) };
             match commit.decide(reply) {
                 Decision::Reply(reply) => return Ok(Response::Reply(reply)),

@@ -49,6 +49,11 @@ const QUEUES: [(TimerQueue, &str); 2] = [(TimerQueue::Pending, "PENDING"), (Time
 const SCOPES: [(ExportScope, &str); 3] =
     [(ExportScope::All, "ALL"), (ExportScope::Database, "DATABASE"), (ExportScope::Key, "KEY")];
 
+/// Whether a command with this name serves only the engine's own commits and timers.
+pub fn is_internal(name: &[u8]) -> bool {
+    is_reserved(name) && name.get(PREFIX.len()) == Some(&b'.')
+}
+
 /// Whether the name of a command, in any case, is reserved for hooks.
 #[inline]
 pub fn is_reserved(name: &[u8]) -> bool {

@@ -78,6 +78,13 @@ impl Commit {
     pub fn read_again(&self) -> Vec<Bytes> {
         self.read.clone().encode()
     }
+
+    /// The read for a client whose role forbids the write. The engine answers it as in a script.
+    pub fn read_without_commit(&self) -> Vec<Bytes> {
+        let read = self.read.view();
+        let context = Context { may_wait: false, has_waited: false, ..read.context() };
+        context.attach_from(read.sender().unwrap_or_default(), self.read.words.clone())
+    }
 }
 
 #[cfg(test)]
@@ -101,6 +108,8 @@ mod tests {
         let again = Context { has_waited: true, ..first };
         assert_eq!(commit.write(), Context { may_wait: false, ..again }.attach(words("MOVE c")));
         assert_eq!(commit.read_again(), again.attach_from(sender, words("NEXT c")));
+        let in_one_step = Context { may_wait: false, ..first };
+        assert_eq!(commit.read_without_commit(), in_one_step.attach_from(sender, words("NEXT c")));
         assert_eq!(commit.decide("#t\r\n".into()), Decision::Reply(":7\r\n".into()));
         assert_eq!(commit.decide("-ERR no\r\n".into()), Decision::Reply("-ERR no\r\n".into()));
         assert_eq!(commit.decide("#f\r\n".into()), Decision::ReadAgain);

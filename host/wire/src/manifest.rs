@@ -1,7 +1,7 @@
 //! What an engine says about itself. The sandbox reads and checks it; listeners learn the engine's
 //! commands from it.
 
-use crate::adapter::FREEING_BY_NAME;
+use crate::adapter::{FREEING_BY_NAME, is_internal};
 use crate::command::{Conversion, Layout};
 use crate::hooks::Hook;
 use outboard_access::Categories;
@@ -137,6 +137,6 @@ impl CommandSpec {
     /// Whether the command encodes the calls of a hook, or serves only the engine's own commits and
     /// timers. No list of commands shows it.
     pub fn is_hook(&self) -> bool {
-        Hook::of_listed(&self.name).is_some() || self.name.starts_with("HOUSEKEEPING.")
+        Hook::of_listed(&self.name).is_some() || is_internal(self.name.as_bytes())
     }
 }

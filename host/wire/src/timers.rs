@@ -16,6 +16,7 @@ pub use edit::{EDIT_BYTES, EDIT_TIMERS_MAX, NewTimer, TimerEdit, TimerId};
 
 crate::deprecated::level!(EDIT_LEVEL = TimerEdits);
 
+use crate::adapter::is_internal;
 use crate::hooks::Hook;
 use crate::packed::{pack, unpack};
 
@@ -106,6 +107,11 @@ impl Timer {
     /// Whether a trigger has derived it from a key. It then runs only while that key still derives it.
     pub fn is_bound(&self) -> bool {
         matches!(self.name.as_deref(), Some([mark, _, _, _]) if mark == b"@key")
+    }
+
+    /// Whether the engine has set it for its own upkeep, such as the end of an idle cursor.
+    pub fn is_internal(&self) -> bool {
+        self.words.first().is_some_and(|name| is_internal(name))
     }
 
     /// Decodes a record of the table. Returns `None` for heads, names and malformed records.

@@ -79,6 +79,23 @@ fn a_vector_field_keeps_its_type_through_an_export() {
 }
 
 #[test]
+fn an_export_has_the_language_of_an_index_and_nothing_of_its_cursors() {
+    let cluster = cluster_of(redis_stack(), 1);
+    let client = &mut cluster.redis_client(1);
+    for command in ["FT.CREATE i LANGUAGE french SCHEMA t TEXT", "HSET a t cheval", "HSET b t chevaux"] {
+        assert!(!run(client, command).is_error(), "{command}");
+    }
+    let exported = export(&cluster, &[]);
+    assert!(exported.contains(r#""LANGUAGE","french""#), "{exported}");
+
+    assert!(!run(client, "FT.AGGREGATE i * WITHCURSOR COUNT 1").is_error());
+    assert_eq!(export(&cluster, &[]), exported);
+    run(client, "FLUSHALL");
+    import(&cluster, &exported).ok();
+    assert_eq!(run(client, "FT.SEARCH i cheval LIMIT 0 0"), Reply::Array(vec![Reply::Integer(2)]));
+}
+
+#[test]
 fn vectors_and_aliases_come_along_and_an_alias_of_another_index_stays() {
     let cluster = cluster_of(redis_stack(), 1);
     let (client, path) = (&mut cluster.redis_client(1), save(&cluster, "out", b""));

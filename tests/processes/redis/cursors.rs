@@ -80,3 +80,16 @@ fn a_user_that_may_only_read_gets_each_row_once_while_the_leader_is_killed() {
     assert_eq!(sorted, Vec::from_iter(numbers.rev()));
     assert!(run(&mut ana, &format!("FT.CURSOR READ docs {first_id}")).is_error_of("Cursor not found"));
 }
+
+#[test]
+fn a_native_client_that_cannot_write_gets_all_rows_in_one_page() {
+    let cluster = Cluster::start_with(OUTBOARD, 1, crate::redis_stack());
+    for line in ["FT.CREATE docs SCHEMA n NUMERIC", "HSET a n 1", "HSET b n 2"] {
+        cluster.run(["call"].into_iter().chain(line.split(' '))).ok();
+    }
+    let token = cluster.run(["token", "create", "--client", "reader"]).ok().text().to_owned();
+    cluster.program().run(["join", &cluster.address(1).to_string(), &token, "-c", "reader"]).ok();
+
+    let page = cluster.program().run("-c reader call FT.AGGREGATE docs * LOAD 1 n WITHCURSOR COUNT 1".split(' ')).ok();
+    assert!(page.text().contains("\"1\"") && page.text().contains("\"2\""), "{page}");
+}

@@ -298,8 +298,8 @@ impl Lines {
             (self, _) = tables::take_all(view, (self, parts), |(lines, parts), key, value| {
                 lines.bar.inc((key.len() + value.len()) as u64);
                 let listed = Listed::decode(parts, key, value)?;
-                // An import derives such a timer from its key.
-                if listed.timer.is_bound() {
+                // An import derives the former from its key, and leaves behind what the latter is for.
+                if listed.timer.is_bound() || listed.timer.is_internal() {
                     return Ok(());
                 }
                 lines.timers += 1;

@@ -162,6 +162,7 @@ impl Task {
             let Some(commit) = is_read.then(|| Commit::of(&self.arguments(&attempt), blocked)).flatten() else {
                 return outcome;
             };
+            self.worker.listener.shared.pause.until_free(Paused::Writes).await;
             // The read may have used up the time of the request.
             let written = self.attempt(&Attempt::Write(&commit), self.request_deadline()).await;
             let Outcome::Ended(Response::Reply(reply)) = written else { return written };

@@ -15,12 +15,15 @@ use crate::catalog;
 use crate::index::{Documents, Expiring, Index, layout};
 use crate::query::Query;
 use crate::search::Search;
+use crate::term::EVERY_DOCUMENT;
 
 /// The id of a deletion (4 bytes, big-endian) -> a [`Deletion`].
 const DELETIONS: u32 = 1;
 
 /// Maximum number of documents that the command deletes itself. Other writes wait meanwhile.
 const AT_ONCE_MAX: u64 = 2_048;
+/// Maximum number of documents for which the command checks whether an earlier deletion has them.
+const CHECKED_MAX: u64 = 8_192;
 /// Maximum number of keys in a step of housekeeping.
 const STEP_KEYS: u32 = 256;
 /// A step ends after it has removed this many terms from other indexes.
@@ -61,22 +64,45 @@ pub(super) fn delete_documents(store: &mut Store<'_>, name: &[u8], index: Index)
 
     // A key that does not fit the schema stays, and has an entry.
     let is_emptied = index.state(store).failures == 0;
-    let everything = Query::everything();
-    let search = Search::new(store.view(), &index, &everything);
-    let count = search.count();
-    if count <= AT_ONCE_MAX {
-        let keys: Vec<Vec<u8>> = search.matches().map(|document| document.entry().key.clone()).collect();
-        store.clear(index.table);
-        for keys in keys.chunks(1024) {
-            redis::ENGINE.call::<()>(store, ("DEL", keys))?;
+    match Doomed::of(store.view(), &index) {
+        Doomed::Few(keys) => {
+            store.clear(index.table);
+            for keys in keys.chunks(1024) {
+                redis::ENGINE.call::<()>(store, ("DEL", keys))?;
+            }
         }
-    } else {
-        let others = catalog::followed(&store.view()).filter(|other| other.schema.overlaps(&index.schema));
-        let overlapping = others.map(|other| other.table).collect();
-        Deletion { began_ms: store.now_ms(), next_key: Vec::new(), overlapping }.save(store, index.table);
-        deletions::begin(store, index.table, &index.schema.prefixes, count);
+        Doomed::AtLeast(count) => {
+            let others = catalog::followed(&store.view()).filter(|other| other.schema.overlaps(&index.schema));
+            let overlapping = others.map(|other| other.table).collect();
+            Deletion { began_ms: store.now_ms(), next_key: Vec::new(), overlapping }.save(store, index.table);
+            deletions::begin(store, index.table, &index.schema.prefixes, count);
+        }
     }
     Ok(is_emptied.then(|| Index::create(store, name, index.schema).ok()).flatten())
+}
+
+/// The documents that DD deletes.
+enum Doomed {
+    Few(Vec<Vec<u8>>),
+    /// The count is exact unless an earlier deletion has many of the same keys.
+    AtLeast(u64),
+}
+
+impl Doomed {
+    fn of(view: View<'_>, index: &Index) -> Doomed {
+        let everything = Query::everything();
+        if index.has_deleted_keys && index.list(view, EVERY_DOCUMENT).len() > CHECKED_MAX {
+            let unchecked = Index { has_deleted_keys: false, ..index.clone() };
+            let entries = Search::new(view, &unchecked, &everything).count();
+            return Doomed::AtLeast(entries.saturating_sub(deletions::hidden_keys(&view)));
+        }
+        let search = Search::new(view, index, &everything);
+        match search.count() {
+            0 => Doomed::Few(Vec::new()),
+            ..=AT_ONCE_MAX => Doomed::Few(search.matches().map(|document| document.entry().key.clone()).collect()),
+            count => Doomed::AtLeast(count),
+        }
+    }
 }
 
 /// Whether an index of the selected database may have entries of keys that are hidden.

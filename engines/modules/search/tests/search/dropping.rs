@@ -155,6 +155,26 @@ fn deleting_documents_costs_the_same_for_any_number_and_leaves_nothing() {
 }
 
 #[test]
+fn a_second_deletion_of_the_same_keys_does_not_check_them_all() {
+    let mut engine = resp2_engine();
+    engine.run("FT.CREATE second SCHEMA g TAG");
+    fill(&mut engine, 9_000);
+    engine.run("HSET other g a");
+    engine.run("FT.DROPINDEX i DD");
+    let first = engine.least_fuel();
+    engine.run("HSET k5 g between");
+
+    assert_eq!(engine.run("FT.DROPINDEX second DD"), "OK");
+    assert!(engine.least_fuel() < 2 * first, "{first} and {}", engine.least_fuel());
+    engine.run("HSET k6 g after");
+    for _ in 0..2 {
+        assert_eq!(call(&mut engine, &["KEYS", "*"]), ["k6"]);
+        assert_eq!(engine.run("DBSIZE"), "(integer) 1");
+        engine.sleep_ms(1);
+    }
+}
+
+#[test]
 fn deleted_documents_are_gone_for_exports_and_for_users_with_patterns() {
     let mut engine = filled(2_100);
     engine.run("SET kept text");
@@ -215,7 +235,7 @@ fn a_deletion_and_a_retired_index_have_their_stored_form() {
     engine.sleep_ms(1);
     engine.run("FT.DROPINDEX i DD");
     engine.run("HOUSEKEEPING");
-    engine.run("SET k999 spared");
+    engine.run("HSET k999 g spared");
 
     let is_own = |record: &String| record.starts_with("0 ") || record.starts_with("1 ");
     let mut found: Vec<String> = records(&engine).into_iter().filter(is_own).collect();

@@ -5,21 +5,21 @@ use crate::{call, resp2_engine};
 
 /// Two forms of a word in each language. The English stemmer takes them for different words.
 const FORMS: [(&str, &str, &str); 16] = [
-    ("arabic", "المكتبات", "مكتبات"),
-    ("danish", "hestene", "hesten"),
+    ("arabic", "المعلمون", "المعلمين"),
+    ("danish", "hestene", "hest"),
     ("dutch", "boeken", "boek"),
     ("finnish", "talossa", "talosta"),
     ("french", "chevaux", "cheval"),
     ("german", "Häuser", "Haus"),
     ("hungarian", "házakban", "házak"),
     ("italian", "gatti", "gatto"),
-    ("norwegian", "bilene", "bilen"),
+    ("norwegian", "bilene", "biler"),
     ("portuguese", "meninas", "menino"),
     ("romanian", "cărțile", "cărți"),
     ("russian", "книгами", "книга"),
     ("spanish", "corriendo", "correr"),
     ("swedish", "flickorna", "flicka"),
-    ("tamil", "மரங்கள்", "மரம்"),
+    ("tamil", "வீடுகள்", "வீடு"),
     ("turkish", "kitapları", "kitaplar"),
 ];
 
@@ -72,7 +72,7 @@ fn stored(options: &str) -> (String, bool) {
 #[test]
 fn only_another_language_needs_the_third_layout() {
     let (english, is_third) = stored("");
-    assert_eq!(english, "PIN");
+    assert_eq!(english, "0 0000000069 =e40900000001000001017401740201010000000001000000000000f03f01000000000000f03f00");
     assert!(!is_third);
     assert_eq!(stored("LANGUAGE english"), (english.clone(), false));
 

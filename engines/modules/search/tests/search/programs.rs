@@ -124,25 +124,28 @@ fn a_fuzzy_word_has_at_most_a_hundred_characters() {
     assert!(refusal.is_err_and(|error| error.contains("at most 100 characters")));
 }
 
-#[test]
-fn a_fuzzy_word_skips_most_of_a_large_dictionary() {
+/// Returns the fuel of a fuzzy word among so many thousand words, alone and beside a rare tag.
+fn fuzzy_costs(thousands: u32) -> [u64; 2] {
     let mut engine = resp2_engine();
     let mut random = Random::new(1);
     engine.run("FT.CREATE i SCHEMA t TEXT NOSTEM g TAG");
-    for key in 0..30 {
+    for key in 0..thousands {
         let mut word = || (0..8).map(|_| char::from(b'a' + random.below(26) as u8)).collect::<String>();
         let words: Vec<String> = (0..1_000).map(|_| word()).collect();
         call(&mut engine, &["HSET", &format!("k{key}"), "t", &words.join(" ")]);
     }
     engine.run("HSET house t household g rare");
-    let mut fuel = |query| {
+    ["%housahold%", "%%%hausaholt%%% @g:{rare}"].map(|query| {
         assert_eq!(search(&mut engine, query), ["1", "house"]);
         engine.least_fuel()
-    };
-    let whole_dictionary = fuel("*ousehold");
-    let fuzzy = fuel("%housahold%");
-    let filtered = fuel("%%%hausaholt%%% @g:{rare}");
-    assert!(fuzzy < whole_dictionary / 8 && filtered < fuzzy / 8, "{whole_dictionary}, {fuzzy} and {filtered}");
+    })
+}
+
+#[test]
+fn a_fuzzy_word_skips_most_of_a_large_dictionary() {
+    let [among_few, _] = fuzzy_costs(30);
+    let [among_many, filtered] = fuzzy_costs(60);
+    assert!(2 * among_many < 3 * among_few && filtered < among_many / 8, "{among_few}, {among_many} and {filtered}");
 }
 
 /// The dictionary has all words of up to four of these letters, whose sizes differ.
