@@ -52,8 +52,8 @@ fn a_user_that_may_only_read_gets_each_row_once_while_the_leader_is_killed() {
     assert_eq!(run(&mut boss, &format!("ACL DRYRUN ana FT.CURSOR READ docs {first_id}")), Reply::ok());
 
     // The program moves the same cursor over the native protocol.
-    let page = cluster.run(["call", "FT.CURSOR", "READ", "docs", &first_id.to_string()]).ok().text();
-    assert!(page.contains("\"4\"") && page.contains("\"6\""), "{page}");
+    let page = cluster.run(["call", "FT.CURSOR", "READ", "docs", &first_id.to_string()]).ok();
+    assert!(page.text().contains("n => 4") && page.text().contains("n => 6"), "{page}");
     streamed.extend(["4", "5", "6"].map(Reply::bulk));
 
     let pipeline: String =
@@ -91,5 +91,5 @@ fn a_native_client_that_cannot_write_gets_all_rows_in_one_page() {
     cluster.program().run(["join", &cluster.address(1).to_string(), &token, "-c", "reader"]).ok();
 
     let page = cluster.program().run("-c reader call FT.AGGREGATE docs * LOAD 1 n WITHCURSOR COUNT 1".split(' ')).ok();
-    assert!(page.text().contains("\"1\"") && page.text().contains("\"2\""), "{page}");
+    assert!(page.text().contains("n => 1") && page.text().contains("n => 2"), "{page}");
 }
