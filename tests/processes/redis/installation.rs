@@ -31,6 +31,11 @@ pub(super) fn llama_index() -> Client {
     install("python-llama-index", &[("python3", "python3-venv")], "requirements.txt", install_python)
 }
 
+/// mem0 brings many libraries that the other programs do not need.
+pub(super) fn mem0() -> Client {
+    install("python-mem0", &[("python3", "python3-venv")], "requirements.txt", install_python)
+}
+
 pub(crate) fn node() -> Client {
     install("node", &[("node", "nodejs"), ("npm", "npm")], "package-lock.json", install_node)
 }

@@ -86,6 +86,13 @@ fn outside_llama_index_persists_its_vector_store() {
 
 #[test]
 #[ignore = "needs outside programs"]
+fn outside_mem0_finds_its_memories_at_once_after_each_start() {
+    let python = installation::mem0();
+    test_program(crate::redis_stack(), &python, "restarts.py", 0);
+}
+
+#[test]
+#[ignore = "needs outside programs"]
 fn outside_redisvl_ranks_texts_and_routes_questions() {
     let python = installation::python_modules();
     test_program(crate::redis_stack(), &python, "retrieval.py", 0);
