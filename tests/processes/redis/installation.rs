@@ -130,7 +130,8 @@ fn install_python(folder: &Path) -> Result<PathBuf, String> {
             .map_err(|error| format!("python3 -m venv (apt-get install python3-venv): {error}"))?;
         let mut pip = Command::new(&python);
         pip.args(["-m", "pip", "install", "--quiet", "--no-compile", "--require-hashes", "--only-binary", ":all:"]);
-        run(pip.arg("--requirement").arg(folder.join("requirements.txt")))?;
+        // The lock file is complete. An old pip would seek the newest version of a dependency with an extra.
+        run(pip.args(["--no-deps", "--requirement"]).arg(folder.join("requirements.txt")))?;
     }
     Ok(python)
 }

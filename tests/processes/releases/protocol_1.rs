@@ -8,6 +8,9 @@ use outboard_net::ClientConnection;
 use outboard_tests::{Cluster, read, runtime, utf8};
 use outboard_wire::client::{Response, ResponseFrame};
 
+/// The request of the fixture for a stale `GET n`.
+const STALE_READ: &str = "01a08d06000203474554016e0100";
+
 /// A frame of the fixture. `SESSION` and `WATCHER` stand for the numbers that the node has chosen.
 fn frame(text: &str, session: &[u8], watcher: &[u8]) -> Vec<u8> {
     let part = |part: &str| match part {
@@ -47,6 +50,10 @@ fn requests_for_data_are_served_and_others_get_an_error_that_the_old_client_can_
         let (mut session, mut watcher) = (Vec::new(), Vec::new());
         for line in conversation.lines().filter(|line| !line.starts_with('#')) {
             let (request, expected) = line.split_once(" => ").expect("a line has a request and a response");
+            if request == STALE_READ {
+                // The follower answers it from its own state, which may lack the last write.
+                cluster.caught_up();
+            }
             let response = connection.request(frame(request, &session, &watcher).into()).await.expect("a response");
             let response = without_head(&response);
             if let Some(head) = expected.strip_suffix(" …") {

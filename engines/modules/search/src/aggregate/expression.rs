@@ -4,7 +4,7 @@ use outboard_sdk::{Error, Result};
 
 use super::columns::Columns;
 use super::functions::{self, Function};
-use super::value::Value;
+use super::value::{Value, with_sign_of_nan};
 use super::{Row, TOO_LARGE, VALUE_BYTES_MAX};
 use crate::{number, text};
 
@@ -84,15 +84,16 @@ fn operate(left: &Value, operator: &str, right: &Expression, row: &Row) -> Resul
 }
 
 fn calculate(left: f64, operator: &str, right: f64) -> f64 {
-    match operator {
+    let result = match operator {
         "+" => left + right,
         "-" => left - right,
         "*" => left * right,
-        "/" if right == 0.0 => f64::NAN,
+        "/" if right == 0.0 => return f64::NAN,
         "/" => left / right,
         "%" => left.trunc() % right.trunc(),
         _ => left.powf(right),
-    }
+    };
+    with_sign_of_nan(result, &[left, right])
 }
 
 struct Parser<'p, 'a> {

@@ -2,7 +2,7 @@
 
 use outboard_sdk::{Error, Result};
 
-use super::value::Value;
+use super::value::{Value, with_sign_of_nan};
 use crate::geo::Place;
 use crate::options::unsupported;
 
@@ -17,7 +17,7 @@ const PARTS_MAX: usize = 1024;
 
 pub(super) fn named(name: &str, arguments: usize) -> Result<Function> {
     let (counts, function): (_, Function) = match name {
-        "abs" => (1..=1, |all| math(all, f64::abs)),
+        "abs" => (1..=1, |all| Ok(Value::Number(all[0].to_number().map_or(f64::NAN, f64::abs)))),
         "ceil" => (1..=1, |all| math(all, f64::ceil)),
         "floor" => (1..=1, |all| math(all, f64::floor)),
         "exp" => (1..=1, |all| math(all, f64::exp)),
@@ -58,7 +58,8 @@ fn text(value: &Value) -> Result<&[u8]> {
 }
 
 fn math(all: &[Value], function: fn(f64) -> f64) -> Result<Value> {
-    Ok(Value::Number(all[0].to_number().map_or(f64::NAN, function)))
+    let operand = all[0].to_number().unwrap_or(f64::NAN);
+    Ok(Value::Number(with_sign_of_nan(function(operand), &[operand])))
 }
 
 /// Counts the occurrences, also overlapping ones.

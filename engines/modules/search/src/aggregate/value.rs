@@ -60,6 +60,7 @@ impl Value {
 
     pub(super) fn to_text(&self) -> Rc<[u8]> {
         match self {
+            Value::Number(number) if number.is_nan() && number.is_sign_negative() => b"-nan"[..].into(),
             Value::Number(number) => number::text(*number).as_bytes().into(),
             Value::Text(text) => Rc::clone(text),
             Value::Null | Value::List(_) => Rc::default(),
@@ -124,4 +125,13 @@ impl Reply for Value {
             }
         }
     }
+}
+
+/// Gives a NaN the sign that RediSearch shows on x86: that of the first operand that is NaN, or else
+/// a minus.
+pub(super) fn with_sign_of_nan(result: f64, operands: &[f64]) -> f64 {
+    if !result.is_nan() {
+        return result;
+    }
+    operands.iter().copied().find(|operand| operand.is_nan()).unwrap_or(-f64::NAN)
 }
