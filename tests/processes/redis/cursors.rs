@@ -78,7 +78,8 @@ fn a_user_that_may_only_read_gets_each_row_once_while_the_leader_is_killed() {
     let numbers = (1..=DOCUMENTS).map(|number| Reply::bulk(number.to_string()));
     assert_eq!(streamed, Vec::from_iter(numbers.clone()));
     assert_eq!(sorted, Vec::from_iter(numbers.rev()));
-    assert!(run(&mut ana, &format!("FT.CURSOR READ docs {first_id}")).is_error_of("Cursor not found"));
+    let after_the_end = run(&mut ana, &format!("FT.CURSOR READ docs {first_id}"));
+    assert_eq!(after_the_end, Reply::Error(format!("Cursor not found, id: {first_id}")));
 }
 
 #[test]
