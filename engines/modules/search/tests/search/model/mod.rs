@@ -209,7 +209,14 @@ impl World {
                 continue;
             }
             let (keys, mut all) = (reply.split_off(1), self.scan(kind));
-            all.retain(|_, document| index == "old" || spaces::fits(document));
+            let fits = |document: &Document| index == "old" || spaces::fits(document);
+            if call(&mut self.engine, &["FT.INFO", index]).join(" ").contains(" indexing 1 ") {
+                // A document that does not fit an added field stays until the scan of FT.ALTER reads it.
+                assert!(keys.iter().all(|key| all.remove(key).is_some()), "{index} has a key too many");
+                assert!(!all.values().any(fits), "{index} lacks a document");
+                continue;
+            }
+            all.retain(|_, document| fits(document));
             assert_eq!(keys.len(), all.len(), "the documents of {index}");
             let documents = keys.iter().map(|key| all.remove_entry(key).expect("a document that fits")).collect();
             let scan = Scan { index, documents, is_swept };
