@@ -173,7 +173,7 @@ impl Task {
         }
         match outcome {
             Outcome::Blocked(_) => Outcome::Ended(Response::Rejected(ALWAYS_OUTDATED.into())),
-            outcome => outcome,
+            Outcome::Delivered | Outcome::Ended(_) | Outcome::GivenUp(_) => outcome,
         }
     }
 

@@ -99,7 +99,7 @@ impl Doomed {
         let search = Search::new(view, index, &everything);
         match search.count() {
             0 => Doomed::Few(Vec::new()),
-            ..=AT_ONCE_MAX => Doomed::Few(search.matches().map(|document| document.entry().key.clone()).collect()),
+            1..=AT_ONCE_MAX => Doomed::Few(search.matches().map(|document| document.entry().key.clone()).collect()),
             count => Doomed::AtLeast(count),
         }
     }
