@@ -23,10 +23,9 @@ fn at_once(client: &mut Redis, lines: &[&str]) -> Reply {
     for line in lines {
         assert!(!run(client, line).is_error(), "{line}");
     }
-    match run(client, "EXEC") {
-        Reply::Array(mut replies) => replies.pop().expect("a reply for each command"),
-        other => panic!("{other:?} from {lines:?}"),
-    }
+    let reply = run(client, "EXEC");
+    let Reply::Array(mut replies) = reply else { panic!("{reply:?} from {lines:?}") };
+    replies.pop().expect("a reply for each command")
 }
 
 fn count(documents: i64) -> Reply {
