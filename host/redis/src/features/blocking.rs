@@ -6,6 +6,7 @@ use crate::access::user::UserId;
 use crate::lock::Lock;
 use crate::memory::MemoryQuota;
 use crate::replies::inbox::Ticket;
+use outboard_wire::audit::Actor;
 use outboard_wire::client::Consistency;
 use outboard_wire::invocation::OwnedInvocation;
 use outboard_wire::limits::redis::SMALL_BYTES;
@@ -68,6 +69,8 @@ pub(crate) struct BlockingCommand {
     pub(crate) consistency: Consistency,
     pub(crate) client: Weak<()>,
     pub(crate) user: Option<UserId>,
+    /// The client as the audit trail names it.
+    pub(crate) actor: Arc<Actor>,
     pub(crate) signal: Arc<StopSignal>,
 }
 

@@ -295,7 +295,8 @@ impl Task {
         client: Weak<()>,
         reply: impl FnOnce(Response) + Send + 'static,
     ) {
-        let request = Submission { actor: None, body, timeout_ms, client, reply: ReplyTo::callback(Box::new(reply)) };
+        let actor = body.needs_actor().then(|| self.command.actor.clone());
+        let request = Submission { actor, body, timeout_ms, client, reply: ReplyTo::callback(Box::new(reply)) };
         self.worker.listener.requests.submit(|requests| requests.push(request));
     }
 

@@ -149,7 +149,7 @@ fn start_blocking(call: &mut Call<'_>, command: OwnedInvocation, writes: bool) -
     wait.is_judged_again = Feature::WholeLimits.is_in(call.commands.format_level);
     let signal = call.session.wait.insert(wait).signal.clone();
     let (consistency, client) = (call.session.consistency(), call.replies.client());
-    let user = call.session.user_id();
+    let (user, actor) = (call.session.user_id(), call.actor());
     call.listener.jobs.blocking.push(BlockingCommand {
         ticket,
         invocation: command,
@@ -157,6 +157,7 @@ fn start_blocking(call: &mut Call<'_>, command: OwnedInvocation, writes: bool) -
         consistency,
         client,
         user,
+        actor,
         signal,
     });
     Then::Watch
