@@ -9,21 +9,27 @@ fn invalidation(keys: &[&str]) -> Reply {
     Reply::Push(vec![Reply::bulk("invalidate"), keys])
 }
 
-/// Returns a connection with RESP3 that has run these commands without an invalidation. Rarely, the
-/// reply to a write overtakes its change on the way to the listener, which then sends one in vain.
+/// Returns a connection with RESP3 that has run these commands without an invalidation.
 fn caching(cluster: &Cluster, node: usize, lines: &[&str]) -> Redis {
-    for _ in 0..3 {
-        let mut client = cluster.redis_client(node);
-        let is_quiet = |line: &&str| {
-            let reply = run(&mut client, line);
-            assert!(!reply.is_error(), "{line}: {reply:?}");
-            !matches!(reply, Reply::Push(_))
-        };
-        if ["HELLO 3"].iter().chain(lines).all(is_quiet) {
-            return client;
-        }
+    let mut client = cluster.redis_client(node);
+    for line in ["HELLO 3"].iter().chain(lines) {
+        let reply = run(&mut client, line);
+        assert!(!reply.is_error() && !matches!(reply, Reply::Push(_)), "{line}: {reply:?}");
     }
-    panic!("{lines:?} cause an invalidation each time")
+    client
+}
+
+/// Waits until a node runs reads on its own tables. A follower first has to learn the log's time.
+/// Until then it cannot catch up before a read, and may invalidate what the read has already seen.
+fn wait_until_it_reads(cluster: &Cluster, node: usize) {
+    let mut client = caching(cluster, node, &["CLIENT TRACKING ON"]);
+    let mut observer = cluster.redis_client(node);
+    let before = fields(&mut observer, "stats").remove("keyspace_misses");
+    wait_for("a read on the node itself", || {
+        run(&mut client, "GET missing");
+        (fields(&mut observer, "stats").remove("keyspace_misses") != before).then_some(())
+    });
+    assert_eq!(run(&mut client, "CLIENT TRACKING OFF"), Reply::ok());
 }
 
 #[track_caller]
@@ -35,6 +41,7 @@ fn expect(client: &mut Redis, invalidations: &[&[&str]]) {
 fn every_mode_gets_its_invalidations_for_writes_through_any_node() {
     let cluster = on_threads(3);
     for (node, other) in [(1, 2), (2, 3), (3, 1)] {
+        wait_until_it_reads(&cluster, node);
         let mut writer = cluster.redis_client(other);
         // A write that the read has seen invalidates nothing, also on a follower that lags.
         let mut default = caching(&cluster, node, &["CLIENT TRACKING ON", "MSET a 0 b 0 c 0", "GET a", "MGET b end"]);
