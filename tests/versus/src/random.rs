@@ -18,6 +18,11 @@ impl Random {
         Random(RandomState::new().hash_one(()) >> 1)
     }
 
+    /// Returns a sequence that is the same in every run, and differs for each seed.
+    pub(crate) fn seeded(seed: u64) -> Random {
+        Random(mix(seed) >> 1)
+    }
+
     pub(crate) fn number(&mut self) -> u64 {
         self.0 += 1;
         mix(self.0)

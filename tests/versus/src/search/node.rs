@@ -1,13 +1,12 @@
 //! One Outboard node with one index.
 
-use super::index::{Index, Search};
+use super::index::{Algorithm, Index, PIPELINE, Search};
 use super::options::Options;
-use super::vectors::{DIMENSIONS, RESULTS, Vector, tag};
+use super::vectors::{RESULTS, Vector, tag};
 use crate::outboard::Cluster;
 use crate::redis::protocol::{Connection, await_set, words};
 use crate::redis::threads::Clocks;
 use anyhow::Result;
-use std::ops::Range;
 
 pub(super) struct Node {
     pub(super) connection: Connection,
@@ -17,33 +16,54 @@ pub(super) struct Node {
 
 impl Node {
     /// Starts a node with the index `items`, which covers the hashes `item:ID`.
-    pub(super) fn start(options: &Options, schema: &str) -> Result<Node> {
-        let cluster = Cluster::start_local(&options.outboard, 1, &["--memory", "1GiB", "--engine", &options.engine])?;
+    pub(super) fn start(options: &Options, engine: &str, schema: &str) -> Result<Node> {
+        let cluster = Cluster::start_local(&options.outboard, 1, &["--memory", &options.memory, "--engine", engine])?;
         await_set(cluster.port(1))?;
         let mut connection = Connection::open(cluster.port(1))?;
         connection.call(&[words(&format!("FT.CREATE items PREFIX 1 item: SCHEMA {schema}"))])?;
         Ok(Node { connection, ef: None, cluster })
     }
 
-    /// Returns the CPU time of the writes so far. It leaves out compaction, which starts in any pause.
+    /// Returns the CPU time of the writes so far. It leaves out compaction, which starts in any
+    /// pause.
     pub(super) fn cpu_ms(&self) -> f64 {
         Clocks::read(self.cluster.node(1)).us_of("apply") / 1_000.0
     }
 
-    /// Starts a node that has these vectors in an index of the algorithm `FLAT` or `HNSW`.
-    pub(super) fn with_vectors(options: &Options, algorithm: &str, vectors: &[Vector]) -> Result<Node> {
-        let schema = format!("tag TAG v VECTOR {algorithm} 6 TYPE FLOAT32 DIM {DIMENSIONS} DISTANCE_METRIC COSINE");
-        let mut node = Node::start(options, &schema)?;
-        let rate = node.load(vectors, 0..vectors.len())?;
-        eprintln!("wrote {} vectors into {algorithm}, {rate:.0} per second", vectors.len());
+    /// Starts a node with an empty index of vectors.
+    pub(super) fn empty(options: &Options, engine: &str, algorithm: Algorithm, dimensions: usize) -> Result<Node> {
+        let algorithm = algorithm.name();
+        let schema = format!("tag TAG v VECTOR {algorithm} 6 TYPE FLOAT32 DIM {dimensions} DISTANCE_METRIC COSINE");
+        Node::start(options, engine, &schema)
+    }
+
+    /// Starts a node, and writes these vectors in the order of their ids.
+    pub(super) fn with_vectors(
+        options: &Options,
+        engine: &str,
+        algorithm: Algorithm,
+        vectors: &[Vector],
+    ) -> Result<Node> {
+        let mut node = Node::empty(options, engine, algorithm, vectors[0].len())?;
+        let rate = node.load(vectors, &Vec::from_iter(0..vectors.len()))?;
+        eprintln!("wrote {} vectors into {}, {rate:.0} per second", vectors.len(), algorithm.name());
         Ok(node)
+    }
+
+    /// Deletes documents, each with its own command.
+    pub(super) fn delete(&mut self, ids: &[usize]) -> Result<()> {
+        for pipeline in ids.chunks(PIPELINE) {
+            let commands: Vec<_> = pipeline.iter().map(|id| words(&format!("DEL item:{id}"))).collect();
+            self.connection.call(&commands)?;
+        }
+        Ok(())
     }
 }
 
 impl Index for Node {
-    fn write(&mut self, vectors: &[Vector], ids: Range<usize>) -> Result<()> {
+    fn write(&mut self, vectors: &[Vector], ids: &[usize]) -> Result<()> {
         let set = |id| with_vector(words(&format!("HSET item:{id} tag t{} v", tag(id))), &vectors[id]);
-        self.connection.call(&ids.map(set).collect::<Vec<_>>())?;
+        self.connection.call(&ids.iter().copied().map(set).collect::<Vec<_>>())?;
         Ok(())
     }
 
@@ -64,6 +84,6 @@ impl Index for Node {
 
 /// Appends a vector to a command.
 fn with_vector(command: Vec<String>, vector: &Vector) -> Vec<Vec<u8>> {
-    let bytes = vector.map(f32::to_le_bytes).as_flattened().to_vec();
+    let bytes = vector.iter().flat_map(|number| number.to_le_bytes()).collect();
     command.into_iter().map(String::into_bytes).chain([bytes]).collect()
 }

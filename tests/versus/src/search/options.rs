@@ -6,14 +6,16 @@ use crate::outboard;
 use anyhow::{Result, ensure};
 use std::path::PathBuf;
 
-const USAGE: &str = "--parts writes,nearest,filter,exact,text,scale --embeddings <file> --postgres <bin_dir> \
-                     --vectors 100000 --generated 1000000 --documents 200000 --queries 300 --rounds 5 \
-                     --outboard <path> --engine <file>";
-const PARTS: [(&str, Part); 6] = [
+const USAGE: &str = "--parts writes,nearest,filter,exact,wide,drift,text,scale --embeddings <file> \
+                     --postgres <bin_dir> --vectors 100000 --generated 1000000 --documents 200000 --queries 300 \
+                     --rounds 5 --memory 1GiB --outboard <path> --engine <file> --baseline <file>";
+const PARTS: [(&str, Part); 8] = [
     ("writes", Part::Writes),
     ("nearest", Part::Nearest),
     ("filter", Part::Filter),
     ("exact", Part::Exact),
+    ("wide", Part::Wide),
+    ("drift", Part::Drift),
     ("text", Part::Text),
     ("scale", Part::Scale),
 ];
@@ -24,6 +26,8 @@ pub(super) enum Part {
     Nearest,
     Filter,
     Exact,
+    Wide,
+    Drift,
     Text,
     Scale,
 }
@@ -33,11 +37,15 @@ pub(super) struct Options {
     pub(super) outboard: PathBuf,
     /// The name or the file of the engine with the search module.
     pub(super) engine: String,
+    /// The name or the file of another engine to compare with, on the same program.
+    pub(super) baseline: Option<String>,
+    /// The `--memory` of each node.
+    pub(super) memory: String,
     /// The directory with PostgreSQL's programs.
     pub(super) postgres: Option<PathBuf>,
     /// The output of `embeddings/embed.py`.
     pub(super) embeddings: Option<PathBuf>,
-    /// Number of embeddings to index.
+    /// Number of embeddings to index. The parts `wide` and `drift` search a fraction of them.
     pub(super) vectors: usize,
     /// Number of vectors in the larger index of the part `scale`.
     pub(super) generated: usize,
@@ -63,9 +71,24 @@ impl Options {
         ensure!([vectors, generated, documents].iter().all(|size| *size >= 1_000), "each size must be at least 1000");
         let outboard = outboard::program(&flags)?;
         let engine = outboard::engine_with_modules(&outboard, &flags)?;
+        let baseline = flags.get("--baseline").map(str::to_owned);
+        let memory = flags.text("--memory").to_owned();
         let postgres = flags.path("--postgres");
         let embeddings = flags.path("--embeddings");
-        Ok(Options { parts, outboard, engine, postgres, embeddings, vectors, generated, documents, queries, rounds })
+        Ok(Options {
+            parts,
+            outboard,
+            engine,
+            baseline,
+            memory,
+            postgres,
+            embeddings,
+            vectors,
+            generated,
+            documents,
+            queries,
+            rounds,
+        })
     }
 
     pub(super) fn has(&self, part: Part) -> bool {

@@ -2,11 +2,10 @@
 
 use super::index::{Index, Search};
 use super::postgres::Connection;
-use super::vectors::{DIMENSIONS, RESULTS, Vector, tag};
+use super::vectors::{RESULTS, Vector, tag};
 use crate::pages;
 use crate::process::{self, Server, free_ports, output};
 use anyhow::{Result, bail, ensure};
-use std::ops::Range;
 use std::os::unix::process::CommandExt;
 use std::path::Path;
 use std::process::Command;
@@ -53,14 +52,15 @@ impl Pgvector {
             }
         };
         let mut pgvector = Pgvector { connection, stop, _server: server, _folder: folder };
+        let dimensions = vectors[0].len();
         pgvector.connection.run(&format!(
             "CREATE EXTENSION vector;
-             CREATE TABLE items (id int PRIMARY KEY, tag int, v vector({DIMENSIONS}));
+             CREATE TABLE items (id int PRIMARY KEY, tag int, v vector({dimensions}));
              CREATE INDEX tags ON items (tag);
              PREPARE put (int, int, vector) AS INSERT INTO items VALUES ($1, $2, $3);
              PREPARE nearest AS SELECT"
         ))?;
-        pgvector.load(vectors, 0..vectors.len())?;
+        pgvector.load(vectors, &Vec::from_iter(0..vectors.len()))?;
         pgvector.connection.run("VACUUM ANALYZE items")?;
         Ok(pgvector)
     }
@@ -75,15 +75,17 @@ impl Pgvector {
 }
 
 impl Index for Pgvector {
-    fn write(&mut self, vectors: &[Vector], ids: Range<usize>) -> Result<()> {
-        self.connection.execute("put", ids.map(|id| [integer(id), integer(tag(id)), vector(&vectors[id])]))?;
+    fn write(&mut self, vectors: &[Vector], ids: &[usize]) -> Result<()> {
+        self.connection.execute("put", ids.iter().map(|&id| [integer(id), integer(tag(id)), vector(&vectors[id])]))?;
         Ok(())
     }
 
     fn prepare(&mut self, search: Search, ef: Option<usize>) -> Result<()> {
         let (settings, step) = match search {
             Search::Approximate => ("SET enable_sort = off", "using graph"),
-            Search::Filtered => ("SET enable_sort = off; SET hnsw.iterative_scan = relaxed_order", "using graph"),
+            Search::Filtered | Search::FilteredWidely => {
+                ("SET enable_sort = off; SET hnsw.iterative_scan = relaxed_order", "using graph")
+            }
             Search::FilteredByTree => ("SET enable_indexscan = off; SET enable_seqscan = off", "Scan on tags"),
             Search::Exact => ("SET enable_indexscan = off", "Seq Scan"),
         };
@@ -120,5 +122,7 @@ fn integer(number: usize) -> Vec<u8> {
 
 /// Encodes the dimensions, two unused bytes and the numbers.
 fn vector(vector: &Vector) -> Vec<u8> {
-    [&(DIMENSIONS as u16).to_be_bytes(), &[0, 0], vector.map(f32::to_be_bytes).as_flattened()].concat()
+    let mut bytes = [(vector.len() as u16).to_be_bytes(), [0, 0]].concat();
+    bytes.extend(vector.iter().flat_map(|number| number.to_be_bytes()));
+    bytes
 }

@@ -44,7 +44,7 @@ const ROWS: [(&str, Option<usize>, Step); 8] = [
 ];
 
 pub(super) fn measure(options: &Options) -> Result<String> {
-    let node = Node::start(options, "body TEXT ts NUMERIC SORTABLE")?;
+    let node = Node::start(options, &options.engine, "body TEXT ts NUMERIC SORTABLE")?;
     let mut corpus = Corpus { node, random: Random::default(), ids: Vec::new(), next_id: 0 };
     eprintln!("wrote {} documents, each at {:.2?}", options.documents, corpus.insert(options.documents)?);
     let mut rounds = Vec::new();
