@@ -11,7 +11,7 @@ use super::layout::COLUMNS;
 
 /// Maximum size of a page with several cells, in bytes. A node caches records of up to 4 KiB.
 const PAGE_BYTES_MAX: usize = 4_000;
-/// How many pages are fetched after a gap.
+/// The most pages that are fetched after a gap.
 const PAGES_AFTER_GAP: u32 = 32;
 
 #[derive(Copy, Clone)]
@@ -56,14 +56,21 @@ impl Column {
         if new.is_empty() { store.remove(self.table, &key) } else { store.put(self.table, &key, &new) }
     }
 
-    /// Iterates over the pages, each with the id of the remainder 0. A lookup is faster than a scan,
-    /// so only a missing page causes one.
-    pub(crate) fn pages(self, view: View<'_>) -> impl Iterator<Item = (u64, Vec<u8>)> {
-        let (mut next, mut fetched) = (0, VecDeque::<Pair>::new());
+    /// Divides cells of a page into those below an id and the others.
+    pub(crate) fn split(self, first_id: u64, cells: &[u8], id: u64) -> (&[u8], &[u8]) {
+        let remainder = u8::try_from(id.saturating_sub(first_id));
+        cells.split_at(remainder.map_or(cells.len(), |remainder| self.find(cells, remainder).start))
+    }
+
+    /// Iterates over the pages from that of an id on, each with the id of the remainder 0. A lookup is
+    /// faster than a scan, so only a missing page causes one.
+    pub(crate) fn pages(self, view: View<'_>, from: u64) -> impl Iterator<Item = (u64, Vec<u8>)> {
+        let (mut next, mut fetched, mut limit) = (from / self.page_ids, VecDeque::<Pair>::new(), 1);
         std::iter::from_fn(move || {
             let page = fetched.is_empty().then(|| view.get(self.table, &self.key(next))).flatten().or_else(|| {
                 if fetched.is_empty() {
-                    fetched = view.scan(self.table, &self.key(next), Some(&self.key(u64::MAX)), PAGES_AFTER_GAP).into();
+                    fetched = view.scan(self.table, &self.key(next), Some(&self.key(u64::MAX)), limit).into();
+                    limit = PAGES_AFTER_GAP.min(2 * limit);
                 }
                 let (key, page) = fetched.pop_front()?;
                 next = u64::from_be_bytes(*key.last_chunk()?);
@@ -74,10 +81,17 @@ impl Column {
         })
     }
 
-    pub(super) fn ids(self, view: View<'_>) -> impl Iterator<Item = u64> {
-        self.pages(view).flat_map(move |(first, page)| {
+    /// Iterates over the ids from this one on.
+    pub(crate) fn ids(self, view: View<'_>, from: u64) -> impl Iterator<Item = u64> {
+        let ids = self.pages(view, from).flat_map(move |(first, page)| {
             page.into_iter().step_by(self.cell_bytes).map(move |it| first + u64::from(it))
-        })
+        });
+        ids.skip_while(move |id| *id < from)
+    }
+
+    pub(super) fn last_id(self, view: View<'_>) -> Option<u64> {
+        let (key, page) = view.scan_reverse(self.table, &self.key(0), Some(&self.key(u64::MAX)), 1).pop()?;
+        Some(u64::from_be_bytes(*key.last_chunk()?) * self.page_ids + u64::from(page[page.len() - self.cell_bytes]))
     }
 
     pub(crate) fn reader(self, view: View<'_>) -> Reader<'_> {

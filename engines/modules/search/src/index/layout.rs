@@ -1,7 +1,7 @@
 //! The layouts `search/1` to `search/3`. An index keeps the layout in which it was created, so a
 //! cluster can return to an engine with `search/1` until it creates an index or an alias. It can
 //! return to `search/2` until it stores something that such an engine would misread or leave behind:
-//! a language, a type of vectors, a cursor, a retired index or an unfinished deletion.
+//! a language, a new VECTOR field, a cursor, a retired index or an unfinished deletion.
 //!
 //! Each index has a table of its own, so that one call clears it. The first byte of a key says what
 //! the record is. Those from [`PATCHES`] on are new in `search/2`.
@@ -24,10 +24,17 @@
 //! Ids, bounds, pages and times have 8 bytes, lengths and attributes have 2, and all are big-endian.
 //! Ids begin at 1.
 //!
-//! `search/3` adds the records of cursors. A base has 8 bytes and the number of a chunk has 4.
+//! `search/3` adds the records of adaptive VECTOR fields, and of cursors. A base has 8 bytes, the
+//! number of a chunk has 4, and a level has 1. The number of a partition has 8, or 7 before a row.
 //!
 //! | first byte          | rest of the key                 | value                            |
 //! |---------------------|---------------------------------|----------------------------------|
+//! | [`COLUMNS`]         | [`STRAYS`] + an attribute, page | a page of ids                    |
+//! | [`CENTERS`]         | an attribute, the byte 1        | the previous center              |
+//! | [`TALLIES`]         | an attribute                    | a `Tally`                        |
+//! | [`TREES`]           | an attribute                    | the `Top` of its partitions      |
+//! | [`PARTITIONS`]      | an attribute, a partition, row  | a part of a `Partition`          |
+//! | [`HOMES`]           | an attribute, a level, a member | the partition with that member   |
 //! | [`CURSOR_HEADS`]    | the base of a cursor's ids      | its position and expiry          |
 //! | [`CURSOR_REQUESTS`] | the base                        | its query and options            |
 //! | [`CURSOR_CHUNKS`]   | the base, the number of a chunk | a part of its buffer             |
@@ -53,6 +60,10 @@ pub(super) const COLUMNS: u8 = 8;
 pub(super) const VECTORS: u8 = 9;
 pub(super) const CENTERS: u8 = 10;
 pub(super) const COMPLETE: u8 = 11;
+pub(super) const TALLIES: u8 = 12;
+pub(super) const TREES: u8 = 13;
+pub(super) const PARTITIONS: u8 = 14;
+pub(super) const HOMES: u8 = 15;
 
 pub(crate) const CURSOR_HEADS: u8 = 20;
 pub(crate) const CURSOR_REQUESTS: u8 = 21;
@@ -61,6 +72,9 @@ pub(crate) const CURSOR_MARK: u8 = 23;
 
 /// The column with the lengths of the documents.
 pub(super) const LENGTHS: u16 = u16::MAX;
+
+/// The column with the strays of an attribute has this number plus the attribute.
+pub(super) const STRAYS: u16 = 1 << 15;
 
 /// The tables for indexes. There are as many as a module can have watches.
 pub(crate) const TABLES: Range<u32> = 2_000..3_024;
@@ -72,6 +86,10 @@ pub(crate) fn encode<T>(record: &impl Field, additions: &Option<T>) -> Vec<u8> {
     record.write(&mut bytes, Encoding::Compact);
     bytes.pop_if(|_| additions.is_none());
     bytes
+}
+
+pub(super) fn encode_whole(record: &impl Field) -> Vec<u8> {
+    encode(record, &Some(()))
 }
 
 pub(crate) fn decode<T: Field>(mut bytes: Vec<u8>) -> T {

@@ -3,11 +3,13 @@
 //! Invariant: an id is in the list of a term if and only if its entry has that term. The same holds
 //! for the records of expiries and lengths. Only a document that fits the schema has vectors.
 
+mod center;
 mod column;
 mod documents;
 pub(crate) mod entry;
 mod expiries;
 pub(crate) mod layout;
+mod partitions;
 mod postings;
 mod vectors;
 
@@ -26,9 +28,10 @@ pub(crate) use entry::Entry;
 pub(crate) use expiries::Expiring;
 pub(crate) use layout::TABLES;
 use layout::{COMPLETE, LENGTHS, STATE};
+pub(crate) use partitions::Walk;
 pub(crate) use postings::List;
 use postings::Lists;
-pub(crate) use vectors::Vectors;
+pub(crate) use vectors::{Tally, Vectors};
 
 /// How much is kept of a failure's reason and key, in bytes. Every new document rewrites them.
 const FAILURE_BYTES_MAX: usize = 200;

@@ -1,15 +1,11 @@
-//! The records of a VECTOR field: the vectors of each document, a column of codes, and the center.
-//!
-//! The center is 0 until the field has [`SAMPLE`] documents. It is then computed from those, and
-//! stays. Until then, its record is one byte with the number of documents.
+//! The records of a VECTOR field: the vectors of each document, and a column with their codes.
+//! `center` keeps the codes exact enough, and an HNSW field also has `partitions`.
 
-use outboard_sdk::{ReadAccess, Store, View};
+use outboard_sdk::{Field, ReadAccess, Store, View};
 
 use super::column::Column;
-use super::layout::{CENTERS, VECTORS};
+use super::layout::{self, STRAYS, TALLIES, VECTORS};
 use crate::vector::Space;
-
-const SAMPLE: u8 = 128;
 
 #[derive(Copy, Clone)]
 pub(crate) struct Vectors {
@@ -18,18 +14,42 @@ pub(crate) struct Vectors {
     pub(super) space: Space,
 }
 
+/// The counters of an adaptive field. A field without documents has no record of them.
+#[derive(Field, Default)]
+pub(crate) struct Tally {
+    pub(crate) documents: u64,
+    /// How many of them have no point, if the field has partitions.
+    pub(crate) strays: u64,
+    /// The number of writes until the center is checked.
+    pub(super) countdown: u64,
+    /// The codes from this id on are still relative to the previous center.
+    pub(super) outdated_from: Option<u64>,
+}
+
 impl Vectors {
-    fn key(self, kind: u8, id: &[u8]) -> Vec<u8> {
-        [&[kind][..], &self.attribute.to_be_bytes(), id].concat()
+    pub(super) fn key(self, kind: u8, rest: &[u8]) -> Vec<u8> {
+        [&[kind][..], &self.attribute.to_be_bytes(), rest].concat()
+    }
+
+    pub(super) fn put_or_remove(self, store: &mut Store<'_>, key: &[u8], value: Option<&[u8]>) {
+        match value {
+            Some(value) => store.put(self.table, key, value),
+            None => store.remove(self.table, key),
+        }
     }
 
     pub(crate) fn codes(self) -> Column {
         Column::new(self.table, self.attribute, self.space.code_bytes())
     }
 
-    /// It has no whole number until it is computed.
-    pub(crate) fn center(self, view: &View<'_>) -> Vec<u8> {
-        view.get(self.table, &self.key(CENTERS, b"")).unwrap_or_else(|| vec![0])
+    /// The documents that are in no partition. The cells have no value.
+    pub(crate) fn strays(self) -> Column {
+        Column::new(self.table, STRAYS + self.attribute, 0)
+    }
+
+    pub(crate) fn tally(self, view: &View<'_>) -> Tally {
+        let record = self.space.is_adaptive.then(|| view.get(self.table, &self.key(TALLIES, b""))).flatten();
+        record.map(layout::decode).unwrap_or_default()
     }
 
     /// Returns the vectors of a document, one after the other.
@@ -41,34 +61,37 @@ impl Vectors {
         if old == new {
             return;
         }
-        let (key, center) = (self.key(VECTORS, &id.to_be_bytes()), self.center(&store.view()));
-        if new.is_empty() {
-            store.remove(self.table, &key)
-        } else {
-            store.put(self.table, &key, new)
+        let mut tally = self.tally(&store.view());
+        let centers = self.centers(&store.view(), &tally);
+        let present = Some(new).filter(|new| !new.is_empty());
+        self.put_or_remove(store, &self.key(VECTORS, &id.to_be_bytes()), present);
+        self.codes().set(store, id, present.map(|new| self.space.code(new, centers.of(id))).as_deref());
+        let growth = i8::from(old.is_empty()) - i8::from(new.is_empty());
+        if !self.space.is_adaptive {
+            return self.fix_center(store, &centers, growth);
         }
-        self.codes().set(store, id, (!new.is_empty()).then(|| self.space.code(new, &center)).as_deref());
-        if let [count] = center[..] {
-            let count = count + u8::from(old.is_empty()) - u8::from(new.is_empty());
-            let record = if count == SAMPLE { self.recenter(store) } else { vec![count] };
-            store.put(self.table, &self.key(CENTERS, b""), &record);
+        tally.documents = tally.documents.strict_add_signed(growth.into());
+        if self.space.has_partitions() {
+            self.place(store, id, [old, new], &mut tally);
         }
+        self.adapt_center(store, &centers, &mut tally);
+        let record = (tally.documents > 0).then(|| layout::encode_whole(&tally));
+        self.put_or_remove(store, &self.key(TALLIES, b""), record.as_deref());
     }
 
-    /// Computes the center, and the codes with it. Each vector is read by its id, because a scan of
-    /// them would also pass all that were deleted.
-    fn recenter(self, store: &mut Store<'_>) -> Vec<u8> {
-        let (view, bytes) = (store.view(), self.space.vector_bytes());
-        let read = |id| {
-            let vectors = self.get(&view, id);
-            // Two vectors stand for any further ones.
-            (id, vectors[..vectors.len().min(2 * bytes)].to_vec())
-        };
-        let sample: Vec<(u64, Vec<u8>)> = self.codes().ids(view).map(read).collect();
-        let center = self.space.center(sample.iter().map(|(_, vectors)| &vectors[..bytes]));
-        for (id, vectors) in &sample {
-            self.codes().set(store, *id, Some(&self.space.code(vectors, &center)));
+    /// Moves a document to the partition for its new vector, or among the strays.
+    fn place(self, store: &mut Store<'_>, id: u64, [old, new]: [&[u8]; 2], tally: &mut Tally) {
+        if self.space.point(old).is_some() {
+            self.remove_point(store, id);
+        } else if !old.is_empty() {
+            self.strays().set(store, id, None);
+            tally.strays -= 1;
         }
-        center
+        if let Some(point) = self.space.point(new) {
+            self.add_point(store, id, point);
+        } else if !new.is_empty() {
+            self.strays().set(store, id, Some(&[]));
+            tally.strays += 1;
+        }
     }
 }

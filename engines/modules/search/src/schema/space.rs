@@ -41,7 +41,7 @@ pub(super) fn space(args: &mut Args) -> Result<Space> {
     let (Some(element), Some(dimensions), Some(metric)) = (element, dimensions, metric) else {
         return Err("ERR Missing mandatory parameter: a VECTOR field needs TYPE, DIM and DISTANCE_METRIC".into());
     };
-    Ok(Space { dimensions, element, metric, hnsw })
+    Ok(Space { dimensions, element, metric, hnsw, is_adaptive: true })
 }
 
 /// Takes the value of TYPE.

@@ -64,6 +64,17 @@ impl<'a> Cursor<'a> {
         }
     }
 
+    /// Whether it has the id of a document. Nothing may have been read from it.
+    pub(super) fn contains(&self, id: u64) -> bool {
+        match &self.set {
+            IdSet::List(list) => list.clone().seek(id) == Some(id),
+            IdSet::Sorted(ids) => ids.binary_search(&id).is_ok(),
+            IdSet::And(parts) => parts.iter().all(|part| part.contains(id)),
+            IdSet::Or(parts, _) => parts.iter().any(|part| part.contains(id)),
+            IdSet::Not(_, other) => !other.contains(id),
+        }
+    }
+
     /// Returns the lowest id from `target` on. Targets begin at 1, and must not decrease.
     pub(super) fn seek(&mut self, target: u64) -> Option<u64> {
         if self.current? < target {

@@ -11,6 +11,7 @@ mod first;
 mod nearest;
 mod plan;
 mod positions;
+mod probing;
 mod resume;
 mod score;
 

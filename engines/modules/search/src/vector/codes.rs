@@ -5,8 +5,7 @@
 //! minus the product of the residuals (twice, for L2). Only that product is estimated, from one of:
 //!
 //! - A byte for each number. The *spread* is the norm of the rounding error, so the bounds are sure.
-//! - A sign for each number of the rotated residual, as in RaBitQ (Gao and Long, 2024). The spread is
-//!   the norm of the residual. The error is about normally distributed, so the bounds are probable.
+//! - The [signs](super::signs) of the residual. The spread is its norm, and the bounds are probable.
 //!
 //! A code has the offset, a scale and the spread as `f32`, and then the bytes or signs. If they are
 //! not numbers, the code says nothing. A poor center widens the bounds, but does not falsify them.
@@ -15,11 +14,10 @@ use std::f64::consts::PI;
 
 use super::kernels::{self, Factors, Lanes};
 use super::rotation::{NORM, rotated};
+use super::signs::{DEVIATION, Products, scaled, signs};
 use super::{Element, Metric, Space, Target};
 
 const HEADER_BYTES: usize = 12;
-/// The signs of a shorter vector say too little, so HNSW has bytes for it too.
-const SIGNS_MIN: usize = 128;
 /// The highest factor of a query. With it, the product of the longest vectors fits into `i32`.
 const FACTOR_MAX: f64 = 4095.0;
 /// The byte that stands for 0, which is also the highest magnitude.
@@ -29,8 +27,6 @@ const ROUNDING: f64 = 1e-6;
 /// A smaller number of a residual counts as 0, so that the norm of the others can be computed. The
 /// error is far below any spread. Only FLOAT64 has such numbers.
 const NEGLIGIBLE: f64 = 1e-100;
-/// The standard deviation of an estimated cosine, times the root of the number of signs.
-const DEVIATION: f64 = 0.76;
 /// How much a Hamming distance may exceed the expected one, in roots of the number of signs: a
 /// constant part, and a part for each standard deviation that the bounds cover.
 const HAMMING_SLACK: [f64; 2] = [0.4, 0.35];
@@ -49,24 +45,14 @@ fn quantized(numbers: &[f64], highest: f64) -> (Vec<i16>, f64, f64) {
     (multiples, step, dot(&errors, &errors).sqrt())
 }
 
-fn signs(numbers: &[i32]) -> Vec<u8> {
-    numbers.as_chunks::<8>().0.iter().map(|it| it.iter().rfold(0, |byte, it| byte << 1 | u8::from(*it > 0))).collect()
-}
-
 impl Space {
-    /// The number of signs in a code, unless it has bytes.
-    fn sign_count(self) -> Option<usize> {
-        let dimensions = usize::from(self.dimensions);
-        (self.hnsw.is_some() && dimensions >= SIGNS_MIN).then(|| dimensions.next_multiple_of(128))
-    }
-
     pub(crate) fn code_bytes(self) -> usize {
         HEADER_BYTES + self.sign_count().map_or(usize::from(self.dimensions).next_multiple_of(16), |count| count / 8)
     }
 
     /// Returns the center for a sample of vectors. A median is not moved by a few strange ones.
-    pub(crate) fn center<'v>(self, sample: impl Iterator<Item = &'v [u8]>) -> Vec<u8> {
-        let sample: Vec<Vec<f64>> = sample.map(|vector| Target::new(self, vector).split(&[]).1).collect();
+    pub(crate) fn center(self, sample: &[Vec<u8>]) -> Vec<u8> {
+        let sample: Vec<Vec<f64>> = sample.iter().map(|vector| Target::new(self, vector).split(&[]).1).collect();
         let median = |dimension| {
             let mut column: Vec<f32> = sample.iter().map(|vector: &Vec<f64>| vector[dimension] as f32).collect();
             let median = *column.select_nth_unstable_by(sample.len() / 2, f32::total_cmp).1;
@@ -76,15 +62,21 @@ impl Space {
         (0..usize::from(self.dimensions)).flat_map(|dimension: usize| median(dimension).to_le_bytes()).collect()
     }
 
+    /// Returns the median of the squared residuals of a sample.
+    pub(crate) fn typical_square(self, sample: &[Vec<u8>], center: &[u8]) -> f64 {
+        let residuals = sample.iter().map(|vector| Target::new(self, vector).split(center).1);
+        let mut squares: Vec<f64> = residuals.map(|residual| dot(&residual, &residual)).collect();
+        *squares.select_nth_unstable_by(sample.len() / 2, f64::total_cmp).1
+    }
+
     /// Returns the code for the vectors of a document. It says nothing if there are several.
     pub(crate) fn code(self, vectors: &[u8], center: &[u8]) -> Vec<u8> {
         let (center, residual) = Target::new(self, &vectors[..self.vector_bytes()]).split(center);
         let square = dot(&residual, &residual);
         let (offset, factor) = if self.metric == Metric::L2 { (square, 2.0) } else { (-dot(&center, &residual), 1.0) };
         let (body, scale, spread) = if let Some(count) = self.sign_count() {
-            let (norm, numbers) = (square.sqrt(), rotated(&residual, square.sqrt(), count));
-            let magnitudes: u32 = numbers.iter().map(|number| number.unsigned_abs()).sum();
-            (signs(&numbers), norm * NORM / f64::from(magnitudes.max(1)), norm)
+            let (numbers, scale) = scaled(&residual, square.sqrt(), count);
+            (signs(&numbers), scale, square.sqrt())
         } else {
             let (multiples, step, error) = quantized(&residual, ZERO.into());
             (multiples.into_iter().map(|multiple| (multiple + i16::from(ZERO)) as u8).collect(), step, error)
@@ -149,8 +141,7 @@ struct Signs {
     own: Vec<Lanes>,
     /// For each Hamming distance, the highest probable product with a residual of the norm 1.
     highest: Vec<f32>,
-    /// For each byte of a code, the product with each combination of eight signs.
-    products: Vec<[i32; 256]>,
+    products: Products,
     /// The highest probable error of a cosine.
     error: f64,
 }
@@ -160,17 +151,10 @@ impl Signs {
         let count = numbers.len() as f64;
         let slack = (HAMMING_SLACK[0] + HAMMING_SLACK[1] * deviations) * count.sqrt();
         let highest = |distance| (norm * (PI * (distance as f64 - slack).max(0.0) / count).cos()) as f32;
-        let products = |numbers: &[i32; 8]| {
-            let mut all = [-numbers.iter().sum::<i32>(); 256];
-            for (bit, number) in numbers.iter().enumerate() {
-                (0..1 << bit).for_each(|lower| all[1 << bit | lower] = all[lower] + 2 * number);
-            }
-            all
-        };
         Signs {
             own: signs(numbers).as_chunks().0.to_vec(),
             highest: (0..=numbers.len()).map(highest).collect(),
-            products: numbers.as_chunks().0.iter().map(products).collect(),
+            products: Products::new(numbers),
             error: deviations * DEVIATION / count.sqrt(),
         }
     }
@@ -254,7 +238,7 @@ impl Estimator {
             Method::Signs(signs) => {
                 while let Some((first, header, body)) = signs.next_close(&mut page, reach as f32) {
                     let [offset, scale, spread] = header.map(f64::from);
-                    let product = scale * self.step * f64::from(kernels::looked_up(&signs.products, body));
+                    let product = scale * self.step * f64::from(signs.products.with(body));
                     // The error shrinks with the sine of the angle between the residuals.
                     let norms = self.norm * spread;
                     let across = (norms * norms - product * product).abs().sqrt() + signs.error * product.abs();

@@ -2,19 +2,32 @@
 //!
 //! An index keeps each vector, and a small *code* of it. A search reads the codes of all candidates,
 //! which give bounds of their distances, and then only those vectors that can be among the results.
-//! Nothing is trained or linked, so a write costs the same at any size, and a deletion leaves no trace.
+//! An HNSW field also groups the vectors around centroids, so that a search can skip most of them.
+//!
+//! - `element` has the types of numbers, and `kernels` the inner loops.
+//! - `codes` has the codes in a column, which are relative to one center.
+//! - `point`, `clusters` and `cells` have the arithmetic of partitions.
+//! - `rotation` and `signs` reduce a vector to one bit for each dimension.
 
+pub(crate) mod cells;
+pub(crate) mod clusters;
 pub(crate) mod codes;
 mod element;
 mod kernels;
+mod point;
 mod rotation;
+mod signs;
 
 use outboard_sdk::Field;
 use outboard_sdk::rows::{Encoding, type_hash};
 
 pub(crate) use element::Element;
+pub(crate) use point::Point;
 
 pub(crate) const DIMENSIONS_MAX: u64 = 4096;
+/// The signs of a shorter vector say too little, so HNSW treats it as FLAT does.
+const SIGNS_MIN: usize = 128;
+const ADAPTIVE: u8 = 1 << 5;
 
 /// The definition of a VECTOR field.
 #[derive(Copy, Clone, PartialEq, Debug)]
@@ -24,6 +37,9 @@ pub(crate) struct Space {
     pub(crate) metric: Metric,
     /// `None` for FLAT.
     pub(crate) hnsw: Option<Hnsw>,
+    /// Whether its center and its partitions follow the vectors. A field of `search/2` has one center
+    /// for good, and no partitions.
+    pub(crate) is_adaptive: bool,
 }
 
 /// The stored form has the dimensions, a byte of *traits*, and the parameters of HNSW.
@@ -32,12 +48,13 @@ pub(crate) struct Space {
 /// |--------------------|-------------------------------------|
 /// | 0 and 1            | the metric                          |
 /// | 2 to 4             | the element; always 0 in `search/2` |
-/// | 5 to 7             | free for flags; always 0            |
+/// | 5                  | adaptive; always 0 in `search/2`    |
+/// | 6 and 7            | free for flags; always 0            |
 impl Field for Space {
     const HASH: u64 = type_hash("search::Space/1", &[]);
 
     fn write(&self, out: &mut Vec<u8>, encoding: Encoding) {
-        let traits = self.metric as u8 | (self.element as u8) << 2;
+        let traits = self.metric as u8 | (self.element as u8) << 2 | if self.is_adaptive { ADAPTIVE } else { 0 };
         self.dimensions.write(out, encoding);
         traits.write(out, encoding);
         self.hnsw.write(out, encoding);
@@ -45,12 +62,13 @@ impl Field for Space {
 
     fn read(input: &mut &[u8], encoding: Encoding) -> Option<Space> {
         let dimensions = u16::read(input, encoding)?;
-        let traits = usize::from(u8::read(input, encoding)?);
+        let traits = u8::read(input, encoding)?;
+        let (is_adaptive, traits) = (traits & ADAPTIVE != 0, usize::from(traits & !ADAPTIVE));
         let metric = *Metric::ALL.get(traits & 0b11)?;
         // An unknown flag makes this fail too.
         let element = *Element::ALL.get(traits >> 2)?;
         let hnsw = Field::read(input, encoding)?;
-        Some(Space { dimensions, element, metric, hnsw })
+        Some(Space { dimensions, element, metric, hnsw, is_adaptive })
     }
 }
 
@@ -86,7 +104,17 @@ impl Hnsw {
 impl Space {
     /// Whether a module that only reads `search/2` would misread the field.
     pub(crate) fn needs_third_layout(self) -> bool {
-        self.element != Element::Float32
+        self.element != Element::Float32 || self.is_adaptive
+    }
+
+    /// The number of signs in a code, unless it has bytes.
+    fn sign_count(self) -> Option<usize> {
+        let dimensions = usize::from(self.dimensions);
+        (self.hnsw.is_some() && dimensions >= SIGNS_MIN).then(|| dimensions.next_multiple_of(128))
+    }
+
+    pub(crate) fn has_partitions(self) -> bool {
+        self.is_adaptive && self.sign_count().is_some()
     }
 
     pub(crate) fn vector_bytes(self) -> usize {

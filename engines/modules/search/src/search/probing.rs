@@ -1,0 +1,133 @@
+//! Finds the nearest documents in the partitions around a query.
+//!
+//! It reads partitions from the nearest on, until two conditions hold:
+//!
+//! - It has read a minimum of cells. That grows with the number of results, with the documents that a
+//!   filter rejects, and where the centroids say little about their members.
+//! - The later half of those partitions has brought few *contenders*, which are the documents that can
+//!   be among the results according to their cells.
+//!
+//! The constants are for the default effort. They give a recall above 0.95 on real embeddings, and on
+//! generated ones with any size and tightness of clusters.
+
+use std::cell::RefCell;
+use std::collections::BTreeSet;
+
+use super::nearest::{Contender, Nearest};
+use crate::index::Walk;
+use crate::number::sorting_bits;
+use crate::vector::Hnsw;
+use crate::vector::cells::{Conversion, Gauge};
+
+/// The minimum of cells for each result. The more results are wanted, the more lie in far partitions.
+const CELLS_PER_RESULT: f64 = 1_000.0;
+/// A search for fewer results reads as much as one for this many.
+const RESULTS_MIN: usize = 10;
+/// If the centroids explain less of the spread of the vectors, the minimum grows with the square.
+const EXPLAINED_ENOUGH: f64 = 0.2;
+/// The highest share of the contenders that may be from the later half.
+const LATE_SHARE_MAX: f64 = 0.08;
+/// The breadth of the walk.
+const BREADTH: f64 = 16.0;
+/// The bounds cover this many more standard deviations than in the column, where nothing else is missed.
+const EXTRA_DEVIATIONS: f64 = 0.35;
+/// A search with a filter reads at most this share of the cells. Beyond that the column is faster,
+/// because it has the cells in the order of the filter's ids.
+const FILTERED_SHARE_MAX: f64 = 1.0 / 3.0;
+/// Before it turns to the column, it may reject one document for this many pages of that.
+const PAGES_PER_REJECTION: u64 = 8;
+/// The column is also faster if more than this share of the documents are strays, as a divisor.
+const STRAYS_DIVISOR: u64 = 4;
+
+/// What a search has seen.
+#[derive(Default)]
+struct Progress {
+    partitions: usize,
+    cells: usize,
+    /// The sum of the explained shares of the partitions.
+    explained: f64,
+    accepted: Vec<Contender>,
+    rejected: u64,
+}
+
+impl Progress {
+    fn judge(&mut self, contender: Contender, is_accepted: bool) -> bool {
+        if is_accepted {
+            self.accepted.push(contender);
+        } else {
+            self.rejected += 1;
+        }
+        is_accepted
+    }
+
+    /// By how much the minimum of cells grows.
+    fn difficulty(&self) -> f64 {
+        let weakness = (EXPLAINED_ENOUGH * self.partitions as f64 / self.explained).max(1.0);
+        weakness * weakness * (1.0 + self.rejected as f64 / (self.accepted.len() + 1) as f64)
+    }
+
+    /// The share of the contenders for this limit that are from the later half of the partitions.
+    fn late_share(&self, limit: f64) -> f64 {
+        let contenders = self.accepted.iter().filter(|contender| contender.low <= sorting_bits(limit));
+        let late = contenders.clone().filter(|contender| contender.rank >= self.partitions / 2);
+        late.count() as f64 / contenders.count().max(1) as f64
+    }
+}
+
+impl Nearest<'_> {
+    /// Searches the documents that `accepts` takes, of which there are at most `len_max`. If that is
+    /// left to the column, the error has the ids that need no second look.
+    pub(super) fn probe_partitions(
+        &mut self,
+        len_max: u64,
+        deviations: f64,
+        accepts: &dyn Fn(u64) -> bool,
+    ) -> Result<(), BTreeSet<u64>> {
+        let (view, vectors, target, documents) = (self.view, self.vectors, &self.probe.target, self.tally.documents);
+        let effort = self.probe.effort.filter(|_| target.space.has_partitions()).ok_or_else(BTreeSet::new)?;
+        let thoroughness = (f64::from(effort) / f64::from(Hnsw::DEFAULT.ef_runtime)).sqrt();
+        let cells_min = CELLS_PER_RESULT * thoroughness * self.count.max(RESULTS_MIN) as f64;
+        let is_selective = len_max < documents && cells_min > FILTERED_SHARE_MAX * len_max as f64;
+        if is_selective || self.tally.strays > documents / STRAYS_DIVISOR {
+            return Err(BTreeSet::new());
+        }
+        let (top, point) = vectors.top(&view).zip(target.point()).ok_or_else(BTreeSet::new)?;
+        let (gauge, conversion) = (Gauge::new(target.space, point), Conversion::new(target));
+        let center = target.space.center_point(&vectors.centers(&view, &self.tally).current);
+        let rejected_max = documents / vectors.codes().page_ids / PAGES_PER_REJECTION;
+
+        let mut walk = Walk::new(view, vectors, top, &gauge, (BREADTH * thoroughness) as usize);
+        let (progress, mut next_check, mut found) = (RefCell::new(Progress::default()), 0, Vec::new());
+        let judge = &mut |contender: Contender| progress.borrow_mut().judge(contender, accepts(contender.id));
+        while let Some(number) = walk.next(0) {
+            let (partition, rank) = (vectors.partition(view, number), progress.borrow().partitions);
+            let limit = conversion.square(self.limit);
+            gauge.scan(&partition.centroid, &partition.cells, deviations + EXTRA_DEVIATIONS, limit, &mut found);
+            self.propose(found.drain(..).map(|(id, square)| (id, conversion.distance(square))), rank, judge);
+
+            let mut seen = progress.borrow_mut();
+            seen.partitions += 1;
+            seen.cells += partition.len();
+            seen.explained += partition.explained_share(&center);
+            let cells_due = cells_min * seen.difficulty();
+            if seen.rejected > rejected_max && cells_due > FILTERED_SHARE_MAX * documents as f64 {
+                return Err(seen.accepted.iter().map(|contender| contender.id).collect());
+            }
+            if rank >= next_check && seen.cells as f64 >= cells_due {
+                drop(seen);
+                self.measure(usize::MAX, judge);
+                if self.limit < f64::INFINITY
+                    && progress.borrow().late_share(self.limit) <= LATE_SHARE_MAX / thoroughness
+                {
+                    break;
+                }
+                next_check = rank + rank / 4;
+            }
+        }
+        self.measure(usize::MAX, judge);
+        if self.tally.strays > 0 {
+            self.scan_codes(Some(vectors.strays().ids(view, 0)), deviations, judge);
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,149 @@
+//! The cells of a partition, and the distances that follow from them.
+//!
+//! A member is the partition's centroid plus a residual. Its squared distance from a query is that of
+//! the centroid, plus the square of the residual, minus twice the product of the residual with the
+//! way from the centroid to the query. That product is estimated from the [signs](super::signs) of
+//! the residual. The centroid's part of it is known when the cell is written, and goes into the
+//! *offset*. So one table of products serves a query in all partitions.
+//!
+//! A cell has the member's number in 8 bytes, the offset, a scale and the residual's norm as `f32`,
+//! and then the signs.
+
+use super::kernels::Lanes;
+use super::point::Point;
+use super::rotation::{NORM, rotated};
+use super::signs::{self, DEVIATION, Products};
+use super::{Metric, Space, Target};
+
+const HEADER_BYTES: usize = 20;
+/// The relative error of a point, of its rotation and of sums in `f32`, with room to spare.
+const ROUNDING: f64 = 4e-6;
+/// Squares below this may have vanished in `f32`.
+const UNDERFLOW: f64 = 1e-34;
+
+impl Space {
+    fn cell_signs(self) -> usize {
+        self.sign_count().expect("only a field with signs has partitions")
+    }
+
+    pub(crate) fn cell_bytes(self) -> usize {
+        HEADER_BYTES + self.cell_signs() / 8
+    }
+}
+
+/// Returns the number of the member in a cell.
+pub(crate) fn member_of(cell: &[u8]) -> u64 {
+    u64::from_le_bytes(*cell.first_chunk().expect("a cell begins with a number"))
+}
+
+/// Returns the norm of the residual in a cell.
+pub(crate) fn residual_of(cell: &[u8]) -> f64 {
+    f32::from_le_bytes(cell.as_chunks().0[4]).into()
+}
+
+/// Writes the cells of one partition.
+pub(crate) struct Coder<'a> {
+    centroid: &'a Point,
+    rotated: Vec<i32>,
+    /// The value of 1 in the rotated centroid.
+    step: f64,
+    /// Whether the members are documents of IP, which do not have exactly the norm 1.
+    corrects_norm: bool,
+}
+
+impl<'a> Coder<'a> {
+    pub(crate) fn new(space: Space, centroid: &'a Point, has_documents: bool) -> Coder<'a> {
+        let norm = centroid.norm();
+        let corrects_norm = has_documents && space.metric == Metric::InnerProduct;
+        Coder {
+            centroid,
+            rotated: rotated(centroid.numbers(), norm, space.cell_signs()),
+            step: norm / NORM,
+            corrects_norm,
+        }
+    }
+
+    pub(crate) fn cell(&self, member: u64, point: &Point) -> Vec<u8> {
+        let residual = point.minus(self.centroid);
+        let norm = residual.norm();
+        let (numbers, scale) = signs::scaled(residual.numbers(), norm, self.rotated.len());
+        let signed = |(own, centroid): (&i32, &i32)| centroid.wrapping_mul(2 * i32::from(*own > 0) - 1);
+        let of_centroid =
+            self.step * f64::from(numbers.iter().zip(&self.rotated).map(signed).fold(0, i32::wrapping_add));
+        let correction = if self.corrects_norm { 1.0 - point.dot(point) } else { 0.0 };
+        let header = [norm * norm + 2.0 * scale * of_centroid + correction, 2.0 * scale, norm];
+        let header = header.map(|number| (number as f32).to_le_bytes());
+        [&member.to_le_bytes(), header.as_flattened(), &signs::signs(&numbers)].concat()
+    }
+}
+
+/// A point that is prepared for cells.
+pub(crate) struct Gauge {
+    pub(crate) point: Point,
+    norm: f64,
+    products: Products,
+    sign_count: usize,
+}
+
+impl Gauge {
+    pub(crate) fn new(space: Space, point: Point) -> Gauge {
+        let (norm, sign_count) = (point.norm(), space.cell_signs());
+        let products = Products::new(&rotated(point.numbers(), norm, sign_count));
+        Gauge { point, norm, products, sign_count }
+    }
+
+    /// Passes on the members whose squared distances can be within `limit`, each with a bound that
+    /// lies this many standard deviations below its estimate.
+    pub(crate) fn scan(
+        &self,
+        centroid: &Point,
+        cells: &[u8],
+        deviations: f64,
+        limit: f64,
+        found: &mut Vec<(u64, f64)>,
+    ) {
+        let square = self.point.squared_distance(centroid);
+        // The centroid is no longer than the point plus the way to it.
+        let rounding = ROUNDING * (2.0 * self.norm + square.sqrt());
+        let base = square - rounding * (square.sqrt() + rounding) - UNDERFLOW;
+        let error = 2.0 * (deviations * DEVIATION * (square / self.sign_count as f64).sqrt() + rounding);
+        let step = self.norm / NORM;
+        for cell in cells.chunks_exact(HEADER_BYTES + self.sign_count / 8) {
+            let (header, signs) = cell.split_first_chunk::<HEADER_BYTES>().expect("a cell has a header");
+            let number = |at: usize| f64::from(f32::from_le_bytes(header.as_chunks().0[at]));
+            let signs: &[Lanes] = signs.as_chunks().0;
+            let product = step * f64::from(self.products.with(signs));
+            let low = base + number(2) - number(3) * product - (error + ROUNDING * number(4)) * number(4);
+            if low <= limit {
+                found.push((member_of(cell), low));
+            }
+        }
+    }
+}
+
+/// Converts between the distances of a metric and the squared distances of points, so that rounding
+/// loses no document.
+#[derive(Copy, Clone)]
+pub(crate) struct Conversion {
+    constant: f64,
+    factor: f64,
+}
+
+impl Conversion {
+    pub(crate) fn new(target: &Target) -> Conversion {
+        let norm = if target.space.metric == Metric::Cosine { 1.0 } else { target.squared_norm.sqrt() };
+        match target.space.metric {
+            Metric::L2 => Conversion { constant: 0.0, factor: 1.0 },
+            Metric::Cosine => Conversion { constant: -1e-12, factor: 0.5 },
+            Metric::InnerProduct => Conversion { constant: 1.0 - norm - ROUNDING * (1.0 + norm), factor: norm / 2.0 },
+        }
+    }
+
+    pub(crate) fn distance(self, square: f64) -> f64 {
+        self.constant + self.factor * square
+    }
+
+    pub(crate) fn square(self, distance: f64) -> f64 {
+        (distance - self.constant) / self.factor
+    }
+}
