@@ -117,8 +117,8 @@ impl Vectors {
 
     fn code_again(self, store: &mut Store<'_>, ids: &[u64], center: &[u8]) {
         for id in ids {
-            let code = self.space.code(&self.get(&store.view(), *id), center);
-            self.codes().set(store, *id, Some(&code));
+            let vectors = self.get(&store.view(), *id);
+            self.put_codes(store, *id, Some(&vectors), center);
         }
     }
 }

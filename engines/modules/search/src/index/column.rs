@@ -56,6 +56,10 @@ impl Column {
         if new.is_empty() { store.remove(self.table, &key) } else { store.put(self.table, &key, &new) }
     }
 
+    pub(crate) fn len_of(self, page: &[u8]) -> usize {
+        page.len() / self.cell_bytes
+    }
+
     /// Divides cells of a page into those below an id and the others.
     pub(crate) fn split(self, first_id: u64, cells: &[u8], id: u64) -> (&[u8], &[u8]) {
         let remainder = u8::try_from(id.saturating_sub(first_id));

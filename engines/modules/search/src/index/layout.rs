@@ -29,6 +29,7 @@
 //!
 //! | first byte          | rest of the key                 | value                            |
 //! |---------------------|---------------------------------|----------------------------------|
+//! | [`COLUMNS`]         | [`COARSE`] + an attribute, page | a page of coarse codes           |
 //! | [`COLUMNS`]         | [`STRAYS`] + an attribute, page | a page of ids                    |
 //! | [`CENTERS`]         | an attribute, the byte 1        | the previous center              |
 //! | [`TALLIES`]         | an attribute                    | a `Tally`                        |
@@ -73,6 +74,8 @@ pub(crate) const CURSOR_MARK: u8 = 23;
 /// The column with the lengths of the documents.
 pub(super) const LENGTHS: u16 = u16::MAX;
 
+/// The column with the coarse codes of an attribute has this number plus the attribute.
+pub(super) const COARSE: u16 = 1 << 14;
 /// The column with the strays of an attribute has this number plus the attribute.
 pub(super) const STRAYS: u16 = 1 << 15;
 

@@ -21,7 +21,8 @@ use outboard_sdk::{Field, ReadAccess, Result, Store, View, stable_hash};
 use crate::schema::{Kind, Schema};
 use crate::term::Span;
 use crate::vector::Space;
-use column::Column;
+pub(crate) use center::Centers;
+pub(crate) use column::{Column, Reader};
 pub(crate) use documents::Documents;
 use documents::{entry_key, id_key};
 pub(crate) use entry::Entry;
@@ -67,7 +68,7 @@ pub(crate) struct Additions {
 }
 
 /// Reads the lengths of documents.
-pub(crate) struct Lengths<'a>(column::Reader<'a>);
+pub(crate) struct Lengths<'a>(Reader<'a>);
 
 impl Lengths<'_> {
     pub(crate) fn of(&mut self, id: u64) -> u32 {

@@ -1,11 +1,12 @@
-//! The records of a VECTOR field: the vectors of each document, and a column with their codes.
+//! The records of a VECTOR field: the vectors of each document, and columns with their codes.
 //! `center` keeps the codes exact enough, and an HNSW field also has `partitions`.
 
 use outboard_sdk::{Field, ReadAccess, Store, View};
 
 use super::column::Column;
-use super::layout::{self, STRAYS, TALLIES, VECTORS};
+use super::layout::{self, COARSE, STRAYS, TALLIES, VECTORS};
 use crate::vector::Space;
+use crate::vector::codes::Grain;
 
 #[derive(Copy, Clone)]
 pub(crate) struct Vectors {
@@ -39,7 +40,19 @@ impl Vectors {
     }
 
     pub(crate) fn codes(self) -> Column {
-        Column::new(self.table, self.attribute, self.space.code_bytes())
+        Column::new(self.table, self.attribute, self.space.code_bytes(self.space.grain()))
+    }
+
+    pub(crate) fn coarse_codes(self) -> Option<(Column, Grain)> {
+        let grain = self.space.coarse_grain()?;
+        Some((Column::new(self.table, COARSE + self.attribute, self.space.code_bytes(grain)), grain))
+    }
+
+    /// Sets or removes the codes of a document.
+    pub(super) fn put_codes(self, store: &mut Store<'_>, id: u64, vectors: Option<&[u8]>, center: &[u8]) {
+        for (column, grain) in [(self.codes(), self.space.grain())].into_iter().chain(self.coarse_codes()) {
+            column.set(store, id, vectors.map(|vectors| self.space.code(grain, vectors, center)).as_deref());
+        }
     }
 
     /// The documents that are in no partition. The cells have no value.
@@ -65,7 +78,7 @@ impl Vectors {
         let centers = self.centers(&store.view(), &tally);
         let present = Some(new).filter(|new| !new.is_empty());
         self.put_or_remove(store, &self.key(VECTORS, &id.to_be_bytes()), present);
-        self.codes().set(store, id, present.map(|new| self.space.code(new, centers.of(id))).as_deref());
+        self.put_codes(store, id, present, centers.of(id));
         let growth = i8::from(old.is_empty()) - i8::from(new.is_empty());
         if !self.space.is_adaptive {
             return self.fix_center(store, &centers, growth);

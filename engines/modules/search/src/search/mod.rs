@@ -13,6 +13,7 @@ mod plan;
 mod positions;
 mod probing;
 mod resume;
+mod scanning;
 mod score;
 
 use std::ops::RangeInclusive;

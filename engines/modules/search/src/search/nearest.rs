@@ -1,18 +1,18 @@
 //! Finds the documents whose vectors are nearest to that of a query, or within a radius of it.
 //!
 //! A document is dropped only if its lower bound exceeds distances that were measured. Estimates would
-//! not do: the lowest of many is far too low.
+//! not do: the lowest of many is far too low. The bounds come from `probing` or from `scanning`.
 
 use std::cmp::Reverse;
-use std::collections::BinaryHeap;
+use std::collections::{BTreeSet, BinaryHeap};
 
 use outboard_sdk::View;
 
 use super::cursor::Cursor;
+use super::scanning::SecondLook;
 use crate::index::{Index, Tally, Vectors};
 use crate::number::{from_sorting_bits, sorting_bits};
 use crate::query::Probe;
-use crate::vector::codes::Estimator;
 
 /// After this many further candidates, the best ones are measured, which narrows the rest of the scan.
 const PENDING_STEP: usize = 256;
@@ -47,6 +47,10 @@ pub(super) struct Nearest<'a> {
     pending_max: usize,
     /// The sorting bits of the lowest distances so far, each with an id.
     measured: BinaryHeap<(u64, u64)>,
+    /// The ids that were among those when the search started over.
+    known: BTreeSet<u64>,
+    /// It checks contenders whose bounds are from coarse codes.
+    pub(super) second_look: Option<SecondLook<'a>>,
     /// No higher distance can get in.
     pub(super) limit: f64,
 }
@@ -63,6 +67,8 @@ impl<'a> Nearest<'a> {
             pending: BinaryHeap::new(),
             pending_max: PENDING_STEP,
             measured: BinaryHeap::new(),
+            known: BTreeSet::new(),
+            second_look: None,
             limit: probe.radius,
         }
     }
@@ -92,44 +98,26 @@ impl<'a> Nearest<'a> {
             None => SAFE_DEVIATIONS,
         };
         let is_listed = |id| ids.as_ref().is_none_or(|ids| ids.contains(id));
-        if let Err(judged) = self.probe_partitions(len_max, deviations, &|id| is_listed(id) && accepts(id)) {
-            self.pending.clear();
-            let ids = ids.map(Cursor::ids);
-            self.scan_codes(ids, deviations, &mut |it| !judged.contains(&it.id) && accepts(it.id));
+        if !self.probe_partitions(len_max, deviations, &|id| is_listed(id) && accepts(id)) {
+            let judge = &mut |contender: Contender| accepts(contender.id);
+            if ids.is_some() || !self.scan_coarse_codes(len_max, judge) {
+                self.scan_codes(ids.map(Cursor::ids), deviations, judge);
+            }
         }
         let mut all = Vec::from_iter(self.measured.into_iter().map(|(bits, id)| (id, from_sorting_bits(bits))));
         all.sort_unstable_by_key(|(id, _)| *id);
         all
     }
 
-    /// Measures the documents that can get in according to the column, of these ids or of all.
-    pub(super) fn scan_codes(&mut self, ids: Option<impl Iterator<Item = u64>>, deviations: f64, judge: Judge<'_>) {
-        let (view, codes, centers) = (self.view, self.vectors.codes(), self.vectors.centers(&self.view, &self.tally));
-        let prepare = |center| Estimator::new(&self.probe.target, center, deviations);
-        let (current, previous) =
-            (prepare(&centers.current), centers.previous.as_ref().map(|(id, it)| (*id, prepare(it))));
-        let mut found = Vec::new();
-        let mut scan = |first_id: u64, mut cells: &[u8]| {
-            if let Some((outdated_from, previous)) = &previous {
-                let outdated;
-                (cells, outdated) = codes.split(first_id, cells, *outdated_from);
-                previous.scan(outdated, self.limit, &mut found);
-            }
-            current.scan(cells, self.limit, &mut found);
-            let contenders = found.drain(..).map(|(remainder, low)| (first_id + u64::from(remainder), low));
-            self.propose(contenders, 0, judge);
-        };
-        if let Some(ids) = ids {
-            let mut reader = codes.reader(view);
-            for id in ids {
-                if let cell @ [remainder, ..] = reader.cell(id) {
-                    scan(id - u64::from(*remainder), cell);
-                }
-            }
-        } else {
-            codes.pages(view, 0).for_each(|(first_id, page)| scan(first_id, &page));
-        }
-        self.measure(usize::MAX, judge);
+    /// Forgets the contenders, because another method will go through all documents.
+    pub(super) fn start_over(&mut self) {
+        self.pending.clear();
+        (self.pending_max, self.second_look) = (PENDING_STEP, None);
+        self.known = self.measured.iter().map(|(_, id)| *id).collect();
+    }
+
+    pub(super) fn pending_len(&self) -> usize {
+        self.pending.len()
     }
 
     /// Adds ids with the lower bounds of their distances.
@@ -147,9 +135,12 @@ impl<'a> Nearest<'a> {
             && let Some(Reverse(contender)) = self.pending.pop()
             && contender.low <= sorting_bits(self.limit)
         {
-            if judge(contender) {
+            if self.known.contains(&contender.id) || !judge(contender) {
+                continue;
+            }
+            count -= 1;
+            if self.second_look.as_mut().is_none_or(|look| look.is_within(contender.id, self.limit)) {
                 self.offer(self.probe.target.distance(&self.vectors.get(&self.view, contender.id)), contender.id);
-                count -= 1;
             }
         }
         let limit = sorting_bits(self.limit);

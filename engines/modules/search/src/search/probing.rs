@@ -11,7 +11,6 @@
 //! generated ones with any size and tightness of clusters.
 
 use std::cell::RefCell;
-use std::collections::BTreeSet;
 
 use super::nearest::{Contender, Nearest};
 use crate::index::Walk;
@@ -75,23 +74,18 @@ impl Progress {
 }
 
 impl Nearest<'_> {
-    /// Searches the documents that `accepts` takes, of which there are at most `len_max`. If that is
-    /// left to the column, the error has the ids that need no second look.
-    pub(super) fn probe_partitions(
-        &mut self,
-        len_max: u64,
-        deviations: f64,
-        accepts: &dyn Fn(u64) -> bool,
-    ) -> Result<(), BTreeSet<u64>> {
+    /// Searches the documents that `accepts` takes, of which there are at most `len_max`. Returns
+    /// false if that is left to the column.
+    pub(super) fn probe_partitions(&mut self, len_max: u64, deviations: f64, accepts: &dyn Fn(u64) -> bool) -> bool {
         let (view, vectors, target, documents) = (self.view, self.vectors, &self.probe.target, self.tally.documents);
-        let effort = self.probe.effort.filter(|_| target.space.has_partitions()).ok_or_else(BTreeSet::new)?;
+        let Some(effort) = self.probe.effort.filter(|_| target.space.has_partitions()) else { return false };
         let thoroughness = (f64::from(effort) / f64::from(Hnsw::DEFAULT.ef_runtime)).sqrt();
         let cells_min = CELLS_PER_RESULT * thoroughness * self.count.max(RESULTS_MIN) as f64;
         let is_selective = len_max < documents && cells_min > FILTERED_SHARE_MAX * len_max as f64;
         if is_selective || self.tally.strays > documents / STRAYS_DIVISOR {
-            return Err(BTreeSet::new());
+            return false;
         }
-        let (top, point) = vectors.top(&view).zip(target.point()).ok_or_else(BTreeSet::new)?;
+        let Some((top, point)) = vectors.top(&view).zip(target.point()) else { return false };
         let (gauge, conversion) = (Gauge::new(target.space, point), Conversion::new(target));
         let center = target.space.center_point(&vectors.centers(&view, &self.tally).current);
         let rejected_max = documents / vectors.codes().page_ids / PAGES_PER_REJECTION;
@@ -111,7 +105,8 @@ impl Nearest<'_> {
             seen.explained += partition.explained_share(&center);
             let cells_due = cells_min * seen.difficulty();
             if seen.rejected > rejected_max && cells_due > FILTERED_SHARE_MAX * documents as f64 {
-                return Err(seen.accepted.iter().map(|contender| contender.id).collect());
+                self.start_over();
+                return false;
             }
             if rank >= next_check && seen.cells as f64 >= cells_due {
                 drop(seen);
@@ -128,6 +123,6 @@ impl Nearest<'_> {
         if self.tally.strays > 0 {
             self.scan_codes(Some(vectors.strays().ids(view, 0)), deviations, judge);
         }
-        Ok(())
+        true
     }
 }

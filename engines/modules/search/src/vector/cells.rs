@@ -4,20 +4,19 @@
 //! the centroid, plus the square of the residual, minus twice the product of the residual with the
 //! way from the centroid to the query. That product is estimated from the [signs](super::signs) of
 //! the residual. The centroid's part of it is known when the cell is written, and goes into the
-//! *offset*. So one table of products serves a query in all partitions.
+//! *offset*. So a query is prepared once for all partitions.
 //!
 //! A cell has the member's number in 8 bytes, the offset, a scale and the residual's norm as `f32`,
 //! and then the signs.
 
-use super::kernels::Lanes;
 use super::point::Point;
 use super::rotation::{NORM, rotated};
 use super::signs::{self, DEVIATION, Products};
 use super::{Metric, Space, Target};
 
 const HEADER_BYTES: usize = 20;
-/// The relative error of a point, of its rotation and of sums in `f32`, with room to spare.
-const ROUNDING: f64 = 4e-6;
+/// The relative error of a point, of its factors and of sums in `f32`, with room to spare.
+const ROUNDING: f64 = 1e-5;
 /// Squares below this may have vanished in `f32`.
 const UNDERFLOW: f64 = 1e-34;
 
@@ -71,7 +70,7 @@ impl<'a> Coder<'a> {
         let of_centroid =
             self.step * f64::from(numbers.iter().zip(&self.rotated).map(signed).fold(0, i32::wrapping_add));
         let correction = if self.corrects_norm { 1.0 - point.dot(point) } else { 0.0 };
-        let header = [norm * norm + 2.0 * scale * of_centroid + correction, 2.0 * scale, norm];
+        let header = [(1.0 - ROUNDING) * norm * norm + 2.0 * scale * of_centroid + correction, 2.0 * scale, norm];
         let header = header.map(|number| (number as f32).to_le_bytes());
         [&member.to_le_bytes(), header.as_flattened(), &signs::signs(&numbers)].concat()
     }
@@ -88,7 +87,7 @@ pub(crate) struct Gauge {
 impl Gauge {
     pub(crate) fn new(space: Space, point: Point) -> Gauge {
         let (norm, sign_count) = (point.norm(), space.cell_signs());
-        let products = Products::new(&rotated(point.numbers(), norm, sign_count));
+        let products = Products::new(&rotated(point.numbers(), norm, sign_count), norm);
         Gauge { point, norm, products, sign_count }
     }
 
@@ -107,15 +106,24 @@ impl Gauge {
         let rounding = ROUNDING * (2.0 * self.norm + square.sqrt());
         let base = square - rounding * (square.sqrt() + rounding) - UNDERFLOW;
         let error = 2.0 * (deviations * DEVIATION * (square / self.sign_count as f64).sqrt() + rounding);
-        let step = self.norm / NORM;
-        for cell in cells.chunks_exact(HEADER_BYTES + self.sign_count / 8) {
-            let (header, signs) = cell.split_first_chunk::<HEADER_BYTES>().expect("a cell has a header");
-            let number = |at: usize| f64::from(f32::from_le_bytes(header.as_chunks().0[at]));
-            let signs: &[Lanes] = signs.as_chunks().0;
-            let product = step * f64::from(self.products.with(signs));
-            let low = base + number(2) - number(3) * product - (error + ROUNDING * number(4)) * number(4);
-            if low <= limit {
-                found.push((member_of(cell), low));
+        let (first, reach) = (found.len(), ((limit - base) as f32).next_up());
+        self.pick(cells, [self.products.step as f32, error as f32, reach], found);
+        found[first..].iter_mut().for_each(|(_, low)| *low += base);
+    }
+
+    /// Most time of a search is spent here. In a function of its own, the compiler of a node cannot
+    /// move the computation of the arguments into the loop.
+    #[inline(never)]
+    #[cfg_attr(target_family = "wasm", target_feature(enable = "simd128"))]
+    fn pick(&self, mut cells: &[u8], [step, error, reach]: [f32; 3], found: &mut Vec<(u64, f64)>) {
+        let cell_bytes = HEADER_BYTES + self.sign_count / 8;
+        while let Some((header, signs)) =
+            cells.split_off(..cell_bytes).and_then(<[u8]>::split_first_chunk::<HEADER_BYTES>)
+        {
+            let [offset, scale, norm] = [2, 3, 4].map(|at| f32::from_le_bytes(header.as_chunks().0[at]));
+            let low = offset - error * norm - scale * step * self.products.with(signs.as_chunks().0) as f32;
+            if low <= reach {
+                found.push((member_of(header), low.into()));
             }
         }
     }

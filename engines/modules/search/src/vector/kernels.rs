@@ -2,7 +2,8 @@
 //! sums of integers are exact, and sums of floats have a fixed order.
 //!
 //! A node compiles for the oldest processors of its architecture, where a general shuffle is a
-//! function call. So these loops use none.
+//! function call. So these loops use none. Each operation on floats takes seven instructions, because
+//! a node gives every NaN the same bits.
 
 /// The bytes of a SIMD register.
 pub(super) type Lanes = [u8; 16];
@@ -22,15 +23,7 @@ pub(super) fn sum<T>(own: &[f64], other: &[T], of: impl Fn(f64, &T) -> f64) -> f
     sums.into_iter().chain(own_rest.iter().zip(other_rest).map(|(own, other)| of(*own, other))).sum()
 }
 
-/// Sums the entry of each byte in its own table.
-#[inline]
-pub(super) fn looked_up(tables: &[[i32; 256]], bytes: &[Lanes]) -> i32 {
-    tables.as_chunks::<16>().0.iter().zip(bytes).fold(0, |sum, (tables, bytes)| {
-        tables.iter().zip(bytes).fold(sum, |sum, (table, byte)| sum.wrapping_add(table[usize::from(*byte)]))
-    })
-}
-
-pub(super) use target::{differing_bits, product};
+pub(super) use target::{differing_bits, product, shifted_product};
 
 #[cfg(target_family = "wasm")]
 mod target {
@@ -60,6 +53,27 @@ mod target {
         let (factors, bytes) = (factors.as_chunks::<8>(), bytes.as_chunks::<8>());
         factors.0.iter().zip(bytes.0).for_each(|(factors, bytes)| add(factors, bytes));
         add(factors.1, bytes.1);
+        total(sums)
+    }
+
+    #[inline]
+    #[target_feature(enable = "simd128")]
+    pub(crate) fn shifted_product<const DIGITS: usize>(weights: &[[Lanes; DIGITS]], code: &[Lanes]) -> i32 {
+        let (mut sums, sign) = (i32x4_splat(0), i16x8_splat(i16::MIN));
+        // A longer turn would be slower, because its weights would not fit into the registers.
+        for (weights, lanes) in weights.iter().zip(code) {
+            let mut lanes = v128_xor(load(lanes), sign);
+            for weights in weights {
+                sums = i32x4_add(sums, i32x4_dot_i16x8(lanes, load(weights)));
+                lanes = i16x8_shr(lanes, 16 / DIGITS as u32);
+            }
+        }
+        total(sums)
+    }
+
+    #[inline]
+    #[target_feature(enable = "simd128")]
+    fn total(sums: v128) -> i32 {
         let halves = [i64x2_extract_lane::<0>(sums), i64x2_extract_lane::<1>(sums)];
         halves.into_iter().fold(0, |sum, half| sum.wrapping_add(half as i32).wrapping_add((half >> 32) as i32))
     }
@@ -87,6 +101,21 @@ mod target {
         let products =
             bytes.as_flattened().iter().enumerate().map(|(at, byte)| i32::from(*byte) * i32::from(factor(at)));
         products.fold(0, i32::wrapping_add)
+    }
+
+    /// The sum of each lane of 16 bits, minus 2^15 and shifted by each position of a digit, times its
+    /// weight. It wraps around.
+    pub(crate) fn shifted_product<const DIGITS: usize>(weights: &[[Lanes; DIGITS]], code: &[Lanes]) -> i32 {
+        let mut sum = 0_i32;
+        for (weights, lanes) in weights.iter().zip(code) {
+            for (position, weights) in weights.iter().enumerate() {
+                for (weight, lane) in weights.as_chunks().0.iter().zip(lanes.as_chunks().0) {
+                    let shifted = (i16::from_le_bytes(*lane) ^ i16::MIN) >> (position * 16 / DIGITS);
+                    sum = sum.wrapping_add(i32::from(shifted) * i32::from(i16::from_le_bytes(*weight)));
+                }
+            }
+        }
+        sum
     }
 
     /// The Hamming distance, with at most 255 bits in each lane.

@@ -4,8 +4,8 @@
 //! which give bounds of their distances, and then only those vectors that can be among the results.
 //! An HNSW field also groups the vectors around centroids, so that a search can skip most of them.
 //!
-//! - `element` has the types of numbers, and `kernels` the inner loops.
-//! - `codes` has the codes in a column, which are relative to one center.
+//! - `element` has the types of numbers, and `kernels` and `weights` the inner loops.
+//! - `codes` has the codes in a column, which are relative to one center, and `estimator` reads them.
 //! - `point`, `clusters` and `cells` have the arithmetic of partitions.
 //! - `rotation` and `signs` reduce a vector to one bit for each dimension.
 
@@ -13,10 +13,12 @@ pub(crate) mod cells;
 pub(crate) mod clusters;
 pub(crate) mod codes;
 mod element;
+pub(crate) mod estimator;
 mod kernels;
 mod point;
 mod rotation;
 mod signs;
+mod weights;
 
 use outboard_sdk::Field;
 use outboard_sdk::rows::{Encoding, type_hash};

@@ -3,8 +3,9 @@
 //! The product of another vector with the signs, times a scale, estimates that with the vector. The
 //! error is about normally distributed, and grows with both norms.
 
-use super::kernels::{self, Lanes};
+use super::kernels::Lanes;
 use super::rotation::{NORM, rotated};
+use super::weights::Weights;
 
 /// The standard deviation of an estimated cosine, times the root of the number of signs.
 pub(super) const DEVIATION: f64 = 0.76;
@@ -20,33 +21,29 @@ pub(super) fn scaled(vector: &[impl Copy + Into<f64>], norm: f64, count: usize) 
     (numbers, norm * NORM / f64::from(magnitudes.max(1)))
 }
 
-/// For each byte of signs, the product of rotated numbers with each of its values.
-pub(super) struct Products(Vec<[i32; 256]>);
-
-impl Products {
-    #[cfg_attr(target_family = "wasm", target_feature(enable = "simd128"))]
-    pub(super) fn new(numbers: &[i32]) -> Products {
-        let mut tables = vec![[0; 256]; numbers.len() / 8];
-        for (table, [low, high]) in tables.iter_mut().zip(numbers.as_chunks::<4>().0.as_chunks().0) {
-            let lows = of_four(low);
-            for (row, high) in table.as_chunks_mut::<16>().0.iter_mut().zip(of_four(high)) {
-                row.iter_mut().zip(lows).for_each(|(product, low)| *product = low.wrapping_add(high));
-            }
-        }
-        Products(tables)
-    }
-
-    #[inline]
-    pub(super) fn with(&self, signs: &[Lanes]) -> i32 {
-        kernels::looked_up(&self.0, signs)
-    }
+/// A vector that is prepared for products with signs.
+pub(super) struct Products {
+    weights: Weights<16>,
+    /// The sum of the factors.
+    sum: i32,
+    /// The value of 1 in a factor.
+    pub(super) step: f64,
 }
 
-/// The products of four numbers with each combination of signs.
-fn of_four(numbers: &[i32; 4]) -> [i32; 16] {
-    let mut products = [-numbers.iter().sum::<i32>(); 16];
-    for (bit, number) in numbers.iter().enumerate() {
-        (0..1 << bit).for_each(|lower| products[1 << bit | lower] = products[lower] + 2 * number);
+impl Products {
+    /// Takes the rotated numbers of a vector with this norm.
+    pub(super) fn new(numbers: &[i32], norm: f64) -> Products {
+        let largest = numbers.iter().map(|number| number.unsigned_abs()).max().unwrap_or_default();
+        let shift = (largest / (Weights::<16>::FACTOR_MAX as u32 - 1) + 1).next_power_of_two().ilog2();
+        let factors: Vec<i16> = numbers.iter().map(|number| ((number + (1 << shift >> 1)) >> shift) as i16).collect();
+        let sum = factors.iter().map(|factor| i32::from(*factor)).fold(0, i32::wrapping_add);
+        Products { weights: Weights::new(&factors), sum, step: norm / NORM * f64::from(1 << shift) }
     }
-    products
+
+    /// Returns the product in steps.
+    #[inline]
+    #[cfg_attr(target_family = "wasm", target_feature(enable = "simd128"))]
+    pub(super) fn with(&self, signs: &[Lanes]) -> i32 {
+        self.weights.with(signs).wrapping_mul(2).wrapping_sub(self.sum)
+    }
 }
