@@ -10,7 +10,7 @@
 //! and then the signs.
 
 use super::point::Point;
-use super::rotation::{NORM, rotated};
+use super::rotation::NORM;
 use super::signs::{self, DEVIATION, Products};
 use super::{Metric, Space, Target};
 
@@ -52,21 +52,16 @@ pub(crate) struct Coder<'a> {
 
 impl<'a> Coder<'a> {
     pub(crate) fn new(space: Space, centroid: &'a Point, has_documents: bool) -> Coder<'a> {
-        let norm = centroid.norm();
+        let (rotated, norm) = centroid.rotated(space.cell_signs());
         let corrects_norm = has_documents && space.metric == Metric::InnerProduct;
-        Coder {
-            centroid,
-            rotated: rotated(centroid.numbers(), norm, space.cell_signs()),
-            step: norm / NORM,
-            corrects_norm,
-        }
+        Coder { centroid, rotated, step: norm / NORM, corrects_norm }
     }
 
+    #[cfg_attr(target_family = "wasm", target_feature(enable = "simd128"))]
     pub(crate) fn cell(&self, member: u64, point: &Point) -> Vec<u8> {
-        let residual = point.minus(self.centroid);
-        let norm = residual.norm();
-        let (numbers, scale) = signs::scaled(residual.numbers(), norm, self.rotated.len());
-        let signed = |(own, centroid): (&i32, &i32)| centroid.wrapping_mul(2 * i32::from(*own > 0) - 1);
+        let (numbers, norm) = point.minus(self.centroid).rotated(self.rotated.len());
+        let scale = signs::scale(&numbers, norm);
+        let signed = |(own, centroid): (&i32, &i32)| if *own > 0 { *centroid } else { centroid.wrapping_neg() };
         let of_centroid =
             self.step * f64::from(numbers.iter().zip(&self.rotated).map(signed).fold(0, i32::wrapping_add));
         let correction = if self.corrects_norm { 1.0 - point.dot(point) } else { 0.0 };
@@ -78,7 +73,7 @@ impl<'a> Coder<'a> {
 
 /// A point that is prepared for cells.
 pub(crate) struct Gauge {
-    pub(crate) point: Point,
+    point: Point,
     norm: f64,
     products: Products,
     sign_count: usize,
@@ -86,9 +81,8 @@ pub(crate) struct Gauge {
 
 impl Gauge {
     pub(crate) fn new(space: Space, point: Point) -> Gauge {
-        let (norm, sign_count) = (point.norm(), space.cell_signs());
-        let products = Products::new(&rotated(point.numbers(), norm, sign_count), norm);
-        Gauge { point, norm, products, sign_count }
+        let (numbers, norm) = point.rotated(space.cell_signs());
+        Gauge { point, norm, products: Products::new(&numbers, norm), sign_count: numbers.len() }
     }
 
     /// Passes on the members whose squared distances can be within `limit`, each with a bound that

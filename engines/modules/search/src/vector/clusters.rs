@@ -5,9 +5,9 @@ use super::point::Point;
 /// A smaller part of a division is taken for outliers.
 const PART_MIN: usize = 16;
 /// The rounds that find the direction in which the points spread most.
-const DIRECTION_ROUNDS: usize = 3;
+const DIRECTION_ROUNDS: usize = 2;
 /// The most rounds of k-means.
-const MEANS_ROUNDS: usize = 6;
+const MEANS_ROUNDS: usize = 3;
 /// A centroid ignores the points that are this many times as far as the median, in squares.
 const OUTLIER_FACTOR: f64 = 16.0;
 const TRIMMING_ROUNDS: usize = 3;

@@ -11,7 +11,8 @@
 //! A code has the offset, a scale and the spread as `f32`, and then those bits. If they are not
 //! numbers, the code says nothing. A poor center widens the bounds, but does not falsify them.
 
-use super::signs::{scaled, signs};
+use super::rotation::rotated;
+use super::signs::{scale, signs};
 use super::{Element, Metric, Space, Target};
 
 pub(super) const HEADER_BYTES: usize = 12;
@@ -119,8 +120,8 @@ impl Space {
         let (offset, factor) = if self.metric == Metric::L2 { (square, 2.0) } else { (-dot(&center, &residual), 1.0) };
         let (body, scale, spread) = match grain {
             Grain::Signs(count) => {
-                let (numbers, scale) = scaled(&residual, square.sqrt(), count);
-                (signs(&numbers), scale, square.sqrt())
+                let numbers = rotated(&residual, square.sqrt(), count);
+                (signs(&numbers), scale(&numbers, square.sqrt()), square.sqrt())
             }
             Grain::Nibbles => nibbles(&residual, square.sqrt()),
             Grain::Bytes => {

@@ -59,16 +59,22 @@ mod target {
     #[inline]
     #[target_feature(enable = "simd128")]
     pub(crate) fn shifted_product<const DIGITS: usize>(weights: &[[Lanes; DIGITS]], code: &[Lanes]) -> i32 {
-        let (mut sums, sign) = (i32x4_splat(0), i16x8_splat(i16::MIN));
-        // A longer turn would be slower, because its weights would not fit into the registers.
-        for (weights, lanes) in weights.iter().zip(code) {
-            let mut lanes = v128_xor(load(lanes), sign);
-            for weights in weights {
-                sums = i32x4_add(sums, i32x4_dot_i16x8(lanes, load(weights)));
-                lanes = i16x8_shr(lanes, 16 / DIGITS as u32);
+        // Several sums do not wait for each other.
+        let (mut sums, sign) = ([i32x4_splat(0); 4], i16x8_splat(i16::MIN));
+        let mut add = |weights: &[[Lanes; DIGITS]], code: &[Lanes]| {
+            for (weights, lanes) in weights.iter().zip(code) {
+                let mut lanes = v128_xor(load(lanes), sign);
+                for (position, weights) in weights.iter().enumerate() {
+                    sums[position % 4] = i32x4_add(sums[position % 4], i32x4_dot_i16x8(lanes, load(weights)));
+                    lanes = i16x8_shr(lanes, 16 / DIGITS as u32);
+                }
             }
-        }
-        total(sums)
+        };
+        // A turn of the loop takes sixteen weights. More would not fit into the registers.
+        let (weights, code) = (weights.chunks_exact(16 / DIGITS), code.chunks_exact(16 / DIGITS));
+        add(weights.remainder(), code.remainder());
+        weights.zip(code).for_each(|(weights, code)| add(weights, code));
+        total(i32x4_add(i32x4_add(sums[0], sums[1]), i32x4_add(sums[2], sums[3])))
     }
 
     #[inline]

@@ -3,10 +3,13 @@
 //!
 //! Every sum has a fixed order and stays finite, so all nodes compute the same bits.
 
+use super::rotation::{NORM, rotate};
 use super::{Metric, Space, Target};
 
 /// A longer vector is no point, because the squares of its distances could overflow `f32`.
 const SQUARED_NORM_MAX: f64 = 1e30;
+/// A shorter point is rotated as if it were 0, because some of its squares have vanished.
+const NORM_MIN: f64 = 1e-18;
 /// With IP, a vector is a point only if its squared norm is this close to 1. The products with
 /// longer ones can be the highest from anywhere.
 const UNIT_TOLERANCE: f64 = 0.05;
@@ -56,6 +59,14 @@ impl Target {
     }
 }
 
+/// Rounds a number of at most 2^22 without a conversion, which is slow in Wasm. The sum has it in its
+/// last bits.
+#[inline(always)]
+fn whole(number: f32) -> i32 {
+    const SHIFT: f32 = (3 << 22) as f32;
+    (number + SHIFT).to_bits().wrapping_sub(SHIFT.to_bits()) as i32
+}
+
 impl Point {
     pub(crate) fn decode(bytes: &[u8]) -> Point {
         Point(bytes.as_chunks().0.iter().map(|bytes| f32::from_le_bytes(*bytes)).collect())
@@ -65,12 +76,16 @@ impl Point {
         self.0.iter().map(|number| number.to_le_bytes()).collect::<Vec<_>>().into_flattened()
     }
 
-    pub(super) fn numbers(&self) -> &[f32] {
-        &self.0
+    /// Returns its rotated numbers, and its norm.
+    pub(super) fn rotated(&self, length: usize) -> (Vec<i32>, f64) {
+        let norm = self.dot(self).sqrt();
+        let scale = if norm < NORM_MIN { 0.0 } else { (NORM / norm) as f32 };
+        (rotate(self.rounded(scale), length), norm)
     }
 
-    pub(super) fn norm(&self) -> f64 {
-        self.dot(self).sqrt()
+    #[cfg_attr(target_family = "wasm", target_feature(enable = "simd128"))]
+    fn rounded(&self, scale: f32) -> Vec<i32> {
+        self.0.iter().map(|number| whole(number * scale)).collect()
     }
 
     pub(super) fn dot(&self, other: &Point) -> f64 {
@@ -102,6 +117,7 @@ impl Point {
         }
     }
 
+    #[inline(never)]
     #[cfg_attr(target_family = "wasm", target_feature(enable = "simd128"))]
     fn sum(&self, other: &Point, of: impl Fn(f32, f32) -> f32) -> f64 {
         let mut sums = [0.0; LANES];

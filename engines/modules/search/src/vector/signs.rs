@@ -4,7 +4,7 @@
 //! error is about normally distributed, and grows with both norms.
 
 use super::kernels::Lanes;
-use super::rotation::{NORM, rotated};
+use super::rotation::NORM;
 use super::weights::Weights;
 
 /// The standard deviation of an estimated cosine, times the root of the number of signs.
@@ -14,11 +14,11 @@ pub(super) fn signs(numbers: &[i32]) -> Vec<u8> {
     numbers.as_chunks::<8>().0.iter().map(|it| it.iter().rfold(0, |byte, it| byte << 1 | u8::from(*it > 0))).collect()
 }
 
-/// Returns the rotated numbers of a vector with this norm, and the scale of their signs.
-pub(super) fn scaled(vector: &[impl Copy + Into<f64>], norm: f64, count: usize) -> (Vec<i32>, f64) {
-    let numbers = rotated(vector, norm, count);
-    let magnitudes: u32 = numbers.iter().map(|number| number.unsigned_abs()).sum();
-    (numbers, norm * NORM / f64::from(magnitudes.max(1)))
+/// Returns the scale of the signs of some rotated numbers, whose vector has this norm.
+#[cfg_attr(target_family = "wasm", target_feature(enable = "simd128"))]
+pub(super) fn scale(numbers: &[i32], norm: f64) -> f64 {
+    let magnitudes = numbers.iter().map(|number| number.unsigned_abs()).fold(0, u32::wrapping_add);
+    norm * NORM / f64::from(magnitudes.max(1))
 }
 
 /// A vector that is prepared for products with signs.
@@ -32,10 +32,12 @@ pub(super) struct Products {
 
 impl Products {
     /// Takes the rotated numbers of a vector with this norm.
+    #[cfg_attr(target_family = "wasm", target_feature(enable = "simd128"))]
     pub(super) fn new(numbers: &[i32], norm: f64) -> Products {
         let largest = numbers.iter().map(|number| number.unsigned_abs()).max().unwrap_or_default();
         let shift = (largest / (Weights::<16>::FACTOR_MAX as u32 - 1) + 1).next_power_of_two().ilog2();
-        let factors: Vec<i16> = numbers.iter().map(|number| ((number + (1 << shift >> 1)) >> shift) as i16).collect();
+        let factors: Vec<i16> =
+            numbers.iter().map(|number| (number.wrapping_add(1 << shift >> 1) >> shift) as i16).collect();
         let sum = factors.iter().map(|factor| i32::from(*factor)).fold(0, i32::wrapping_add);
         Products { weights: Weights::new(&factors), sum, step: norm / NORM * f64::from(1 << shift) }
     }

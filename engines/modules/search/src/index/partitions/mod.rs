@@ -29,9 +29,9 @@ const MEMBERS_MIN: usize = 24;
 /// A centroid is computed again after as many changes as the partition has members, or this many.
 const CHANGES_MIN: usize = 8;
 /// The breadth of the walk that finds a home.
-const BREADTH: usize = 4;
+const BREADTH: usize = 3;
 /// How many partitions are compared exactly, of those that seem nearest.
-const COMPARED: usize = 4;
+const COMPARED: usize = 3;
 
 /// A tree that is being changed.
 struct Tree<'s, 'a> {

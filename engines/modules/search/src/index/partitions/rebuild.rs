@@ -12,7 +12,7 @@ use crate::vector::cells::Coder;
 use crate::vector::clusters::{Member, centroid, divide};
 
 /// This share of the members looks for a better home, as a divisor.
-const MISFITS_DIVISOR: usize = 4;
+const MISFITS_DIVISOR: usize = 8;
 
 impl Tree<'_, '_> {
     pub(super) fn rebuild(&mut self, level: u8, old: &Partition) {
