@@ -75,7 +75,7 @@ impl Vectors {
             self.check_center(store, &centers.current, tally);
         }
         if tally.documents == 0 {
-            store.remove(self.table, &self.key(CENTERS, b""));
+            store.delete(self.table, &self.key(CENTERS, b""));
         }
     }
 

@@ -5,7 +5,7 @@ use outboard_sdk::testing::TestEngine;
 use outboard_sdk::{Map, Random};
 
 use crate::stored::records;
-use crate::{call, flat, resp2_engine};
+use crate::{call, earlier_layouts, flat, resp2_engine};
 
 const TYPES: [&str; 4] = ["FLOAT16", "BFLOAT16", "FLOAT32", "FLOAT64"];
 const METRICS: [&str; 3] = ["L2", "IP", "COSINE"];
@@ -339,21 +339,14 @@ fn each_type_has_its_name_its_size_and_its_infinities() {
 
 /// Never change `search-3-elements.txt`: a module that writes other records has a new layout.
 #[test]
-fn a_field_of_another_type_than_float32_has_the_third_layout() {
+fn the_types_of_numbers_are_stored_in_the_third_layout() {
     let mut engine = resp2_engine();
-    let has_third_layout = |engine: &TestEngine| {
-        engine.tables().reported_layouts().iter().any(|layout| layout.to_string() == "redis/1+search/3")
-    };
-    engine.run("FT.CREATE v ON JSON SCHEMA $.v AS a VECTOR FLAT 6 TYPE FLOAT32 DIM 3 DISTANCE_METRIC IP");
-    assert!(!has_third_layout(&engine));
-    for field in [
-        "$.v AS b VECTOR FLAT 6 TYPE FLOAT16 DIM 3 DISTANCE_METRIC L2",
-        "$.v AS c VECTOR HNSW 6 TYPE BFLOAT16 DIM 3 DISTANCE_METRIC IP",
-        "$.v AS d VECTOR FLAT 6 TYPE FLOAT64 DIM 3 DISTANCE_METRIC COSINE",
-    ] {
-        assert_eq!(engine.run(&format!("FT.ALTER v SCHEMA ADD {field}")), "OK");
-        assert!(has_third_layout(&engine));
-    }
+    let fields = "$.v AS a VECTOR FLAT 6 TYPE FLOAT32 DIM 3 DISTANCE_METRIC IP \
+                  $.v AS b VECTOR FLAT 6 TYPE FLOAT16 DIM 3 DISTANCE_METRIC L2 \
+                  $.v AS c VECTOR HNSW 6 TYPE BFLOAT16 DIM 3 DISTANCE_METRIC IP \
+                  $.v AS d VECTOR FLAT 6 TYPE FLOAT64 DIM 3 DISTANCE_METRIC COSINE";
+    assert_eq!(engine.run(&format!("FT.CREATE v ON JSON SCHEMA {fields}")), "OK");
+    earlier_layouts::fix_centers(&mut engine, "v", 3);
     // These fix the centers.
     for number in 1..=130 {
         call(&mut engine, &["JSON.SET", &format!("j{number}"), "$", &format!(r#"{{"v":[0.1,-{number},1e-6]}}"#)]);

@@ -3,13 +3,14 @@
 mod costs;
 mod cursors;
 mod dropping;
+mod earlier_layouts;
 mod elements;
-mod first_layout;
 mod hybrid;
 mod languages;
 mod large;
 mod lifecycle;
 mod model;
+mod neighbors;
 mod parsers;
 mod programs;
 mod stored;

@@ -1,10 +1,10 @@
-//! The stored form. `search-1.txt` and `search-2.txt` have the records of these layouts, so never
-//! change them: a module that writes or needs other records has a new layout.
+//! The stored form. The files `search-*.txt` have the records of these layouts, so never change them:
+//! a module that writes or needs other records has a new layout.
 
-use outboard_sdk::Random;
 use outboard_sdk::testing::TestEngine;
+use outboard_sdk::{Random, stable_hash};
 
-use crate::{call, first_layout, resp2_engine};
+use crate::{call, earlier_layouts, resp2_engine};
 
 pub(crate) fn hex(bytes: &[u8]) -> String {
     bytes.iter().map(|byte| format!("{byte:02x}")).collect()
@@ -12,19 +12,22 @@ pub(crate) fn hex(bytes: &[u8]) -> String {
 
 /// Returns the records of the catalog and of the indexes: the module's number of the table, the key
 /// and the value.
-pub(crate) fn records(engine: &TestEngine) -> Vec<String> {
+pub(crate) fn own_records(engine: &TestEngine) -> impl Iterator<Item = (u32, &[u8], &[u8])> {
     // Each module has a range of 10,000 tables, of which the last hundred are the SDK's.
-    let own = engine
-        .tables()
-        .records()
-        .filter(|(table, ..)| (500_000_000..990_000_000).contains(table) && table % 10_000 < 9_900);
-    own.map(|(table, key, value)| format!("{} {} ={}", table % 10_000, hex(key), hex(value))).collect()
+    let is_own = |table: u32| (500_000_000..990_000_000).contains(&table) && table % 10_000 < 9_900;
+    let own = engine.tables().records().filter(move |(table, ..)| is_own(*table));
+    own.map(|(table, key, value)| (table % 10_000, key, value))
+}
+
+/// Returns those records as text.
+pub(crate) fn records(engine: &TestEngine) -> Vec<String> {
+    own_records(engine).map(|(table, key, value)| format!("{table} {} ={}", hex(key), hex(value))).collect()
 }
 
 #[test]
 fn an_index_of_the_first_layout_keeps_it() {
     let mut engine = resp2_engine();
-    INDEXES.into_iter().for_each(|(name, definition)| first_layout::create(&mut engine, name, definition));
+    INDEXES.into_iter().for_each(|(name, definition)| earlier_layouts::create_first(&mut engine, name, definition));
     engine.sleep_ms(0);
     write_documents(&mut engine);
     assert_eq!(records(&engine).join("\n"), include_str!("search-1.txt").trim_end());
@@ -34,12 +37,13 @@ fn an_index_of_the_first_layout_keeps_it() {
 }
 
 #[test]
-fn a_new_index_has_the_second_layout() {
+fn an_index_of_the_second_layout_keeps_it() {
     let mut engine = resp2_engine();
     let space = "6 TYPE FLOAT32 DIM 129 DISTANCE_METRIC";
     let fields = format!("$.v AS f VECTOR FLAT {space} L2 $.v AS h VECTOR HNSW {space} COSINE $.p GEO $.n NUMERIC");
     engine
         .run(&format!("FT.CREATE v ON JSON SCORE 0.5 SCHEMA $.t AS t TEXT WEIGHT 2 $.t TEXT WITHSUFFIXTRIE {fields}"));
+    earlier_layouts::fix_centers(&mut engine, "v", 129);
     engine.run("FT.CREATE h SCHEMA g TAG");
     engine.run("FT.ALIASADD alias v");
     // These fix the centers, and fill blocks and a patch.
@@ -58,6 +62,35 @@ fn a_new_index_has_the_second_layout() {
     let found: Vec<String> = records(&engine).into_iter().filter(|record| !is_entry(record)).collect();
     assert_eq!(found.join("\n"), include_str!("search-2.txt").trim_end());
     assert!(engine.tables().reported_layouts().iter().any(|layout| layout.to_string() == "redis/1+search/2"));
+}
+
+#[test]
+fn a_new_vector_field_has_the_third_layout() {
+    let mut engine = resp2_engine();
+    let fields = "$.h[*] VECTOR HNSW 6 TYPE FLOAT32 DIM 129 DISTANCE_METRIC COSINE \
+                  $.f VECTOR FLAT 6 TYPE FLOAT32 DIM 257 DISTANCE_METRIC L2";
+    assert_eq!(engine.run(&format!("FT.CREATE v ON JSON SCHEMA {fields}")), "OK");
+    assert!(engine.tables().reported_layouts().iter().any(|layout| layout.to_string() == "redis/1+search/3"));
+    // The first field splits once and has a stray. The second is in the middle of moving its center.
+    for number in 1..=131 {
+        let vector = |length| (0..length).map(|at| (at * number) % 17 + at % 5).collect::<Vec<i32>>();
+        let own = vec![vector(129); if number == 9 { 2 } else { 1 }];
+        let other = if number < 66 { format!(r#","f":{:?}"#, vector(257)) } else { String::new() };
+        call(&mut engine, &["JSON.SET", &format!("j{number}"), "$", &format!(r#"{{"h":{own:?}{other}}}"#)]);
+    }
+    // Long values are cut short, and a hash stands for the rest. Vectors are as in the second layout.
+    let line = |(table, key, value): (u32, &[u8], &[u8])| {
+        format!(
+            "{table} {} ={} {} {:016x}",
+            hex(key),
+            hex(&value[..value.len().min(40)]),
+            value.len(),
+            stable_hash(value)
+        )
+    };
+    let is_new = |(table, key, _): &(u32, &[u8], &[u8])| *table == 0 || [8, 10, 12, 13, 14, 15].contains(&key[0]);
+    let found: Vec<String> = own_records(&engine).filter(is_new).map(line).collect();
+    assert_eq!(found.join("\n"), include_str!("search-3-vectors.txt").trim_end());
 }
 
 const INDEXES: [(&str, &str); 2] = [
@@ -82,7 +115,7 @@ fn write_documents(engine: &mut TestEngine) {
 }
 
 #[test]
-fn an_index_without_documents_has_only_its_definition_its_counters_and_its_center() {
+fn an_index_without_documents_has_only_its_definition_and_its_counters() {
     let mut engine = resp2_engine();
     engine.run("FT.CREATE i SCHEMA g TEXT n NUMERIC v VECTOR FLAT 6 TYPE FLOAT32 DIM 1 DISTANCE_METRIC L2");
     engine.run(".repeat 500 HSET k{n} g old n {n} v aaaa");
@@ -96,7 +129,7 @@ fn an_index_without_documents_has_only_its_definition_its_counters_and_its_cente
         ["500", "k499", "k500"]
     );
     engine.sleep_ms(5_000);
-    assert_eq!(records(&engine).len(), 3, "{:?}", records(&engine));
+    assert_eq!(records(&engine).len(), 2, "{:?}", records(&engine));
 }
 
 /// Random changes move through the heads and patches of long lists into their blocks.

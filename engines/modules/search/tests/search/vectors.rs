@@ -16,7 +16,7 @@ pub(crate) fn distance(metric: &str, one: &[f64], other: &[f64]) -> f32 {
     }) as f32
 }
 
-fn blob(vector: &[f64]) -> Vec<u8> {
+pub(crate) fn blob(vector: &[f64]) -> Vec<u8> {
     vector.iter().flat_map(|number| (*number as f32).to_le_bytes()).collect()
 }
 
@@ -111,6 +111,30 @@ fn a_search_reads_few_of_the_vectors() {
         let (hits, fuel) = recall(algorithm, "COSINE", "clustered", 128, 1_500);
         // A lookup costs 6,000 units.
         assert!(hits >= 95 && fuel < 150 * 6_000, "{algorithm}: {hits} for {fuel}");
+    }
+}
+
+/// Returns the fuel of a search among vectors far from 0, after other vectors have come first.
+fn fuel_after(algorithm: &str, earlier: &[Vec<f64>], query: &str) -> u64 {
+    let shifted = |number| vector("clustered", 128, number).into_iter().map(|it| it + 30.0).collect::<Vec<_>>();
+    let mut engine = index(algorithm, "L2", &[&[shifted(0)], earlier].concat());
+    for number in 1..700 {
+        engine.call(&[b"HSET", number.to_string().as_bytes(), b"v", &blob(&shifted(number))]).expect("a write");
+    }
+    ask(&mut engine, query, &shifted(700)).expect("a reply");
+    engine.least_fuel()
+}
+
+#[test]
+fn earlier_vectors_do_not_slow_down_a_search() {
+    let (placeholders, others) =
+        (vec![vec![0.0; 128]; 128], Vec::from_iter((0..699).map(|it| vector("even", 128, it))));
+    // A radius is sought in the column.
+    for (algorithm, query) in
+        [("FLAT", "*=>[KNN 10 @v $v]"), ("HNSW", "*=>[KNN 10 @v $v]"), ("HNSW", "@v:[VECTOR_RANGE 20 $v]")]
+    {
+        let [clean, used @ ..] = [&[][..], &placeholders, &others].map(|earlier| fuel_after(algorithm, earlier, query));
+        assert!(used.iter().all(|fuel| 2 * fuel <= 3 * clean), "{algorithm}, {query}: {clean} and {used:?}");
     }
 }
 

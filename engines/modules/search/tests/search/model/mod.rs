@@ -12,7 +12,7 @@ use outboard_sdk::testing::TestEngine;
 use outboard_sdk::{Map, Random};
 use serde_json::{Value, json};
 
-use crate::{ENGINE, call, first_layout, resp2_engine};
+use crate::{ENGINE, call, earlier_layouts, resp2_engine};
 pub(crate) use queries::edits;
 use queries::{Document, number_text, parse_quarters, pick, quarters, tag, word};
 use searches::Scan;
@@ -123,7 +123,7 @@ impl World {
 
     fn create_indexes(&mut self) {
         let [(old, _, definition), others @ ..] = INDEXES;
-        first_layout::create(&mut self.engine, old, definition);
+        earlier_layouts::create_first(&mut self.engine, old, definition);
         for (name, _, definition) in others {
             call(&mut self.engine, &["FT.CREATE", name].into_iter().chain(definition.split(' ')).collect::<Vec<_>>());
         }
