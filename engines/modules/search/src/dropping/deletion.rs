@@ -28,6 +28,8 @@ const CHECKED_MAX: u64 = 8_192;
 const STEP_KEYS: u32 = 256;
 /// A step ends after it has removed this many terms from other indexes.
 const STEP_TERMS: usize = 1_000;
+/// This many bytes of a vector count as a term, because its removal can dissolve a partition.
+const VECTOR_BYTES_PER_TERM: usize = 64;
 
 #[derive(Field)]
 struct Deletion {
@@ -168,6 +170,7 @@ fn remove_from_others(store: &mut Store<'_>, deletion: &Deletion, keys: &[Vec<u8
         }
         for other in &others {
             terms += 1 + other.documents().entry_of(&store.view(), key).map_or(0, |entry| entry.terms.len());
+            terms += other.schema.spaces().map(|space| space.vector_bytes() / VECTOR_BYTES_PER_TERM).sum::<usize>();
             other.update(store, key);
         }
     }

@@ -19,11 +19,10 @@ const FIRST_SAMPLE: u8 = 128;
 const SAMPLE: u64 = 64;
 /// A new center has to bring the typical squared residual down by this factor.
 const GAIN_MIN: f64 = 1.25;
-/// The center is checked after this share of the documents is written, as a divisor.
-const CHECK_AFTER: u64 = 16;
-/// The same after a change of the center. It limits the codes that are computed again to so many for
-/// each write, on average.
-const REST_AFTER_CHANGE: u64 = 4;
+/// How often the center is checked while there are as many writes as documents.
+const CHECKS_PER_TURNOVER: u64 = 16;
+/// How often it can change in that time. Each change computes all codes again.
+const CHANGES_PER_TURNOVER: u64 = 4;
 /// The codes that one write computes again.
 const CODES_PER_WRITE: usize = 8;
 /// The end of the key of the previous center.
@@ -83,11 +82,11 @@ impl Vectors {
         let sample = self.first_vectors(store.view(), self.sample(store.view()).into_iter());
         let better = self.space.center(&sample);
         let [before, after] = [current, &better].map(|center| self.space.typical_square(&sample, center));
-        let mut divisor = CHECK_AFTER;
+        let mut divisor = CHECKS_PER_TURNOVER;
         if before > GAIN_MIN * after {
             store.put(self.table, &self.key(CENTERS, PREVIOUS), current);
             store.put(self.table, &self.key(CENTERS, b""), &better);
-            (tally.outdated_from, divisor) = (Some(0), REST_AFTER_CHANGE);
+            (tally.outdated_from, divisor) = (Some(0), CHANGES_PER_TURNOVER);
         }
         tally.countdown = (tally.documents / divisor).max(2 * SAMPLE);
     }

@@ -105,10 +105,12 @@ impl Schema {
 
     /// Whether a module that only reads `search/2` would misread the definition.
     pub(crate) fn needs_third_layout(&self) -> bool {
-        if self.extensions != Extensions::default() {
-            return true;
-        }
-        self.attributes.iter().any(|it| matches!(it.kind, Kind::Vector(space) if space.needs_third_layout()))
+        self.extensions != Extensions::default() || self.spaces().any(Space::needs_third_layout)
+    }
+
+    /// The definitions of the VECTOR fields.
+    pub(crate) fn spaces(&self) -> impl Iterator<Item = Space> {
+        self.attributes.iter().filter_map(|it| if let Kind::Vector(space) = it.kind { Some(space) } else { None })
     }
 
     pub(crate) fn extras(&self, position: usize) -> Extras {

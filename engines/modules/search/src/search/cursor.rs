@@ -64,6 +64,16 @@ impl<'a> Cursor<'a> {
         }
     }
 
+    /// The number of posting lists that it reads.
+    pub(super) fn lists(&self) -> usize {
+        match &self.set {
+            IdSet::List(_) => 1,
+            IdSet::Sorted(_) => 0,
+            IdSet::And(parts) | IdSet::Or(parts, _) => parts.iter().map(Cursor::lists).sum(),
+            IdSet::Not(_, other) => other.lists(),
+        }
+    }
+
     /// Whether it has the id of a document. Nothing may have been read from it.
     pub(super) fn contains(&self, id: u64) -> bool {
         match &self.set {

@@ -3,12 +3,14 @@
 //! A document is dropped only if its lower bound exceeds distances that were measured. Estimates would
 //! not do: the lowest of many is far too low. The bounds come from `probing` or from `scanning`.
 
+use std::cell::LazyCell;
 use std::cmp::Reverse;
 use std::collections::{BTreeSet, BinaryHeap};
 
 use outboard_sdk::View;
 
 use super::cursor::Cursor;
+use super::plan::HELD_IDS_MAX;
 use super::scanning::SecondLook;
 use crate::index::{Index, Tally, Vectors};
 use crate::number::{from_sorting_bits, sorting_bits};
@@ -18,6 +20,8 @@ use crate::query::Probe;
 const PENDING_STEP: usize = 256;
 /// Beyond this many candidates, all are measured.
 const PENDING_MAX: usize = 1 << 16;
+/// A filter with more posting lists is read once, instead of being asked for each contender.
+const LISTS_MAX: usize = 4;
 /// Among this many documents, an approximate search takes no noticeable risk.
 const FEW_DOCUMENTS: u64 = 256;
 /// The standard deviations that the bounds cover then, and for a radius.
@@ -97,11 +101,15 @@ impl<'a> Nearest<'a> {
             Some(effort) => 0.5 + 0.5 * f64::from(effort).ln(),
             None => SAFE_DEVIATIONS,
         };
-        let is_listed = |id| ids.as_ref().is_none_or(|ids| ids.contains(id));
+        let listed = LazyCell::new(|| match ids.clone()? {
+            ids if ids.lists() > LISTS_MAX && len_max <= HELD_IDS_MAX => Some(Cursor::of(ids.ids().collect())),
+            ids => Some(ids),
+        });
+        let is_listed = |id| listed.as_ref().is_none_or(|ids| ids.contains(id));
         if !self.probe_partitions(len_max, deviations, &|id| is_listed(id) && accepts(id)) {
             let judge = &mut |contender: Contender| accepts(contender.id);
             if ids.is_some() || !self.scan_coarse_codes(len_max, judge) {
-                self.scan_codes(ids.map(Cursor::ids), deviations, judge);
+                self.scan_codes(ids.clone().map(Cursor::ids), deviations, judge);
             }
         }
         let mut all = Vec::from_iter(self.measured.into_iter().map(|(bits, id)| (id, from_sorting_bits(bits))));

@@ -24,7 +24,7 @@ pub(super) const RECORDS_PER_CHECK: u64 = 4;
 const IDS_PER_RECORD: u64 = 16;
 const FIRST_ALLOWANCE: u64 = 64;
 /// Maximum number of ids that a plan holds in memory: 32 MiB.
-const HELD_IDS_MAX: u64 = 1 << 22;
+pub(super) const HELD_IDS_MAX: u64 = 1 << 22;
 /// Maximum number of documents within a radius that a plan holds with their distances.
 const NEAR_MAX: usize = 1 << 17;
 

@@ -30,13 +30,17 @@ const LATE_SHARE_MAX: f64 = 0.08;
 const BREADTH: f64 = 16.0;
 /// The bounds cover this many more standard deviations than in the column, where nothing else is missed.
 const EXTRA_DEVIATIONS: f64 = 0.35;
-/// A search with a filter reads at most this share of the cells. Beyond that the column is faster,
-/// because it has the cells in the order of the filter's ids.
-const FILTERED_SHARE_MAX: f64 = 1.0 / 3.0;
-/// Before it turns to the column, it may reject one document for this many pages of that.
+/// If the minimum is a higher share of all cells because of a filter, or of weak centroids, the column
+/// is faster.
+const SHARE_MAX: f64 = 1.0 / 3.0;
+/// Before a search turns to the column, it may reject one document for this many pages of that,
 const PAGES_PER_REJECTION: u64 = 8;
-/// The column is also faster if more than this share of the documents are strays, as a divisor.
-const STRAYS_DIVISOR: u64 = 4;
+/// or read this many partitions with weak centroids.
+const WEAK_PARTITIONS_MAX: usize = 16;
+/// It also turns to the column with this many contenders, to limit its memory.
+const ACCEPTED_MAX: usize = 1 << 16;
+/// The column is faster if more than one in this many documents is a stray.
+const DOCUMENTS_PER_STRAY: u64 = 4;
 
 /// What a search has seen.
 #[derive(Default)]
@@ -59,10 +63,15 @@ impl Progress {
         is_accepted
     }
 
-    /// By how much the minimum of cells grows.
+    /// By how much the minimum of cells grows because the centroids explain little.
+    fn weakness(&self) -> f64 {
+        let shortfall = (EXPLAINED_ENOUGH * self.partitions as f64 / self.explained).max(1.0);
+        shortfall * shortfall
+    }
+
+    /// By how much it grows in all.
     fn difficulty(&self) -> f64 {
-        let weakness = (EXPLAINED_ENOUGH * self.partitions as f64 / self.explained).max(1.0);
-        weakness * weakness * (1.0 + self.rejected as f64 / (self.accepted.len() + 1) as f64)
+        self.weakness() * (1.0 + self.rejected as f64 / (self.accepted.len() + 1) as f64)
     }
 
     /// The share of the contenders for this limit that are from the later half of the partitions.
@@ -81,13 +90,16 @@ impl Nearest<'_> {
         let Some(effort) = self.probe.effort.filter(|_| target.space.has_partitions()) else { return false };
         let thoroughness = (f64::from(effort) / f64::from(Hnsw::DEFAULT.ef_runtime)).sqrt();
         let cells_min = CELLS_PER_RESULT * thoroughness * self.count.max(RESULTS_MIN) as f64;
-        let is_selective = len_max < documents && cells_min > FILTERED_SHARE_MAX * len_max as f64;
-        if is_selective || self.tally.strays > documents / STRAYS_DIVISOR {
+        let is_selective = len_max < documents && cells_min > SHARE_MAX * len_max as f64;
+        if is_selective || self.tally.strays > documents / DOCUMENTS_PER_STRAY {
             return false;
         }
         let Some((top, point)) = vectors.top(&view).zip(target.point()) else { return false };
         let (gauge, conversion) = (Gauge::new(target.space, point), Conversion::new(target));
         let center = target.space.center_point(&vectors.centers(&view, &self.tally).current);
+        if !gauge.resolves(&center) {
+            return false;
+        }
         let rejected_max = documents / vectors.codes().page_ids / PAGES_PER_REJECTION;
 
         let mut walk = Walk::new(view, vectors, top, &gauge, (BREADTH * thoroughness) as usize);
@@ -104,7 +116,8 @@ impl Nearest<'_> {
             seen.cells += partition.len();
             seen.explained += partition.explained_share(&center);
             let cells_due = cells_min * seen.difficulty();
-            if seen.rejected > rejected_max && cells_due > FILTERED_SHARE_MAX * documents as f64 {
+            let is_hard = seen.rejected > rejected_max || (rank >= WEAK_PARTITIONS_MAX && seen.weakness() > 2.0);
+            if (is_hard && cells_due > SHARE_MAX * documents as f64) || seen.accepted.len() > ACCEPTED_MAX {
                 self.start_over();
                 return false;
             }

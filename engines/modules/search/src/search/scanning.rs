@@ -6,10 +6,7 @@ use crate::vector::Target;
 use crate::vector::codes::Grain;
 use crate::vector::estimator::Estimator;
 
-/// The coarse codes are given up if they leave more than half of the documents, once this share of
-/// them is read, as a divisor. That happens among vectors that are all about equally far.
-const TRIAL_DIVISOR: u64 = 4;
-/// The trial has at least this many documents.
+/// The coarse codes are on trial for a quarter of the documents, and for at least this many.
 const TRIAL_MIN: u64 = 1_024;
 
 /// A query that is prepared for a column, whose center may be changing.
@@ -80,7 +77,7 @@ impl Nearest<'_> {
 
     /// Does the same for all of so many documents. Returns false if that is left to the finer codes.
     pub(super) fn scan_coarse_codes(&mut self, documents: u64, judge: Judge<'_>) -> bool {
-        let trial = TRIAL_MIN.max(documents / TRIAL_DIVISOR);
+        let trial = TRIAL_MIN.max(documents / 4);
         let Some((coarse, grain)) = self.vectors.coarse_codes().filter(|_| documents > trial) else { return false };
         let (target, codes) = (&self.probe.target, self.vectors.codes());
         let centers = self.vectors.centers(&self.view, &self.tally);
@@ -91,7 +88,8 @@ impl Nearest<'_> {
             self.propose(bounds.of_cells(first_id, &page, self.limit), 0, judge);
             read += coarse.len_of(&page);
             let left = self.pending_len() + self.second_look.as_ref().map_or(0, |look| look.taken);
-            if read as u64 >= trial && left > read / 2 {
+            // Each second look reads a page. They pile up among vectors that are about equally far.
+            if read as u64 >= trial && left as u64 > read as u64 / codes.page_ids.max(2) {
                 self.start_over();
                 return false;
             }

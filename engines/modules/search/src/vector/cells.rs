@@ -17,8 +17,10 @@ use super::{Metric, Space, Target};
 const HEADER_BYTES: usize = 20;
 /// The relative error of a point, of its factors and of sums in `f32`, with room to spare.
 const ROUNDING: f64 = 1e-5;
-/// Squares below this may have vanished in `f32`.
-const UNDERFLOW: f64 = 1e-34;
+/// The error of a distance between points that are too short for `f32`.
+const UNDERFLOW: f64 = 1e-29;
+/// Rounding makes the bounds useless for a query that is this many times as far from 0 as from the data.
+const REMOTENESS_MAX: f64 = 1_000.0;
 
 impl Space {
     fn cell_signs(self) -> usize {
@@ -83,6 +85,11 @@ impl Gauge {
     pub(crate) fn new(space: Space, point: Point) -> Gauge {
         let (numbers, norm) = point.rotated(space.cell_signs());
         Gauge { point, norm, products: Products::new(&numbers, norm), sign_count: numbers.len() }
+    }
+
+    /// Whether cells can tell the points around this center apart.
+    pub(crate) fn resolves(&self, center: &Point) -> bool {
+        self.norm <= REMOTENESS_MAX * self.point.squared_distance(center).sqrt()
     }
 
     /// Passes on the members whose squared distances can be within `limit`, each with a bound that

@@ -8,7 +8,7 @@ use super::{Metric, Space, Target};
 
 /// A longer vector is no point, because the squares of its distances could overflow `f32`.
 const SQUARED_NORM_MAX: f64 = 1e30;
-/// A shorter point is rotated as if it were 0, because some of its squares have vanished.
+/// A shorter point has only zeros as its rotated numbers, because some of its squares have vanished.
 const NORM_MIN: f64 = 1e-18;
 /// With IP, a vector is a point only if its squared norm is this close to 1. The products with
 /// longer ones can be the highest from anywhere.

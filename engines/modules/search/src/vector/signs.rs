@@ -18,7 +18,7 @@ pub(super) fn signs(numbers: &[i32]) -> Vec<u8> {
 #[cfg_attr(target_family = "wasm", target_feature(enable = "simd128"))]
 pub(super) fn scale(numbers: &[i32], norm: f64) -> f64 {
     let magnitudes = numbers.iter().map(|number| number.unsigned_abs()).fold(0, u32::wrapping_add);
-    norm * NORM / f64::from(magnitudes.max(1))
+    if magnitudes == 0 { 0.0 } else { norm * NORM / f64::from(magnitudes) }
 }
 
 /// A vector that is prepared for products with signs.

@@ -29,6 +29,7 @@ fn vector(shape: &str, dimensions: usize, number: u64) -> Vec<f64> {
         "clustered" => draw(&mut cluster) + draw(&mut own) / 2.0,
         "nearly equal" => draw(&mut cluster) + draw(&mut own) / 10.0,
         "far from 0" => 100.0 + draw(&mut own),
+        "very far from 0" => 1e5 + draw(&mut own),
         "drifting" => number as f64 / 100.0 + draw(&mut own),
         "sparse" => f64::from(own.below(20) == 0) * draw(&mut own),
         "of all magnitudes" => draw(&mut own) * 10_f64.powi(number as i32 % 80 - 42),
@@ -112,6 +113,29 @@ fn a_search_reads_few_of_the_vectors() {
         // A lookup costs 6,000 units.
         assert!(hits >= 95 && fuel < 150 * 6_000, "{algorithm}: {hits} for {fuel}");
     }
+}
+
+#[test]
+fn a_large_common_offset_does_not_slow_down_a_search() {
+    let [(_, usual), (hits, fuel)] = ["even", "very far from 0"].map(|shape| recall("HNSW", "L2", shape, 128, 600));
+    assert!(hits >= 95 && fuel < 2 * usual, "{hits} for {fuel} instead of {usual}");
+}
+
+#[test]
+fn a_search_skips_far_partitions_and_no_write_costs_much() {
+    let (mut engine, mut dearest) = (index("HNSW", "L2", &[vector("clustered", 128, 0)]), 0);
+    for number in 1..8_000 {
+        let vector = blob(&vector("clustered", 128, number));
+        engine.call(&[b"HSET", number.to_string().as_bytes(), b"v", &vector]).expect("a write");
+        dearest = dearest.max(engine.least_fuel());
+    }
+    let [(few, little), (all, much)] = [1, 100].map(|effort| {
+        let query = format!("*=>[KNN 1 @v $v EF_RUNTIME {effort}]");
+        (ask(&mut engine, &query, &vector("clustered", 128, 4_000)), engine.least_fuel())
+    });
+    assert!(few == all && 2 * little < much, "{few:?} for {little}, and {all:?} for {much}");
+    // A lookup costs 6,000 units.
+    assert!(dearest < 600 * 6_000, "{dearest}");
 }
 
 /// Returns the fuel of a search among vectors far from 0, after other vectors have come first.

@@ -24,9 +24,9 @@ use stored::{Partition, Top};
 pub(crate) use walk::Walk;
 
 const CAPACITY: usize = 128;
-/// A partition that shrinks to fewer members is dissolved.
+/// A partition that loses a member and has fewer is dissolved. A split can create such a small one.
 const MEMBERS_MIN: usize = 24;
-/// A centroid is computed again after as many changes as the partition has members, or this many.
+/// A centroid is computed again after this many changes, or three for every four members.
 const CHANGES_MIN: usize = 8;
 /// The breadth of the walk that finds a home.
 const BREADTH: usize = 3;
@@ -113,7 +113,7 @@ impl Tree<'_, '_> {
     /// Gives a member a cell in its home, and stores that.
     fn join(&mut self, level: u8, mut home: Partition, member: u64, point: &Point) {
         home.push(&Coder::new(self.vectors.space, &home.centroid, level == 0).cell(member, point));
-        if home.len() > CAPACITY || usize::from(home.changes) >= home.len().max(CHANGES_MIN) {
+        if home.len() > CAPACITY || usize::from(home.changes) >= CHANGES_MIN.max(home.len() * 3 / 4) {
             self.rebuild(level, &home);
         } else {
             self.vectors.put_partition(self.store, &home);

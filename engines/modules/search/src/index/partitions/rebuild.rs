@@ -11,8 +11,8 @@ use crate::vector::Point;
 use crate::vector::cells::Coder;
 use crate::vector::clusters::{Member, centroid, divide};
 
-/// This share of the members looks for a better home, as a divisor.
-const MISFITS_DIVISOR: usize = 8;
+/// One in this many members looks for a better home.
+const MEMBERS_PER_MISFIT: usize = 8;
 
 impl Tree<'_, '_> {
     pub(super) fn rebuild(&mut self, level: u8, old: &Partition) {
@@ -66,7 +66,7 @@ impl Tree<'_, '_> {
     fn release_misfits(&mut self, level: u8, home: u64, part: &mut Vec<Member>) {
         let own = centroid(part);
         part.sort_by_cached_key(|(_, point)| sorting_bits(point.squared_distance(&own)));
-        for (member, point) in part.split_off(part.len() - part.len() / MISFITS_DIVISOR) {
+        for (member, point) in part.split_off(part.len() - part.len() / MEMBERS_PER_MISFIT) {
             let mut near = self.near(level, &point);
             near.retain(|(number, _)| *number != home);
             let position = nearest(&point, iter::once(&own).chain(near.iter().map(|(_, centroid)| centroid)));

@@ -25,7 +25,7 @@ pub(crate) struct Partition {
     pub(super) number: u64,
     pub(crate) centroid: Point,
     pub(crate) cells: Vec<u8>,
-    /// How many members have come or moved since the centroid was computed.
+    /// How many cells were added or replaced since the centroid was computed.
     pub(super) changes: u8,
     pub(super) cell_bytes: usize,
 }
@@ -84,7 +84,7 @@ impl Vectors {
 
     pub(crate) fn partition(self, view: View<'_>, number: u64) -> Partition {
         let mut bytes = self.rows(view, number).collect::<Vec<_>>().concat();
-        let changes = bytes.pop().expect("a member of a partition exists");
+        let changes = bytes.pop().expect("a partition has a record");
         let centroid = Point::decode(bytes.drain(..self.space.point_bytes()).as_slice());
         Partition { number, centroid, cells: bytes, changes, cell_bytes: self.space.cell_bytes() }
     }

@@ -153,7 +153,10 @@ impl World {
         let distances: Map<u64, f32> = self.documents.iter().map(|(key, document)| (*key, of(document))).collect();
         // The order of the sums differs.
         let is_close = |one: f32, other: f32| one == other || (one - other).abs() <= 1e-6 * one.abs() + 1e-9;
-        for (filter, tags) in [("*", 0..8), ("(-@g:{t0})", 1..8), ("(@g:{t0|t1|t2})", 0..3)] {
+        // The length of these negations is not known, so their searches begin in the partitions.
+        for (filter, tags) in
+            [("*", 0..8), ("(-@g:{t0|t1})", 2..8), ("(@g:{t0|t1|t2})", 0..3), ("(-@g:{t0|t1|t2|t3|t4})", 5..8)]
+        {
             let is_match = |key: &u64| self.documents.get(key).is_some_and(|document| tags.contains(&document.tag));
             let matches: Map<u64, f32> =
                 distances.iter().filter(|(key, _)| is_match(key)).map(|(a, b)| (*a, *b)).collect();
