@@ -30,8 +30,8 @@ const LATE_SHARE_MAX: f64 = 0.08;
 const BREADTH: f64 = 16.0;
 /// The bounds cover this many more standard deviations than in the column, where nothing else is missed.
 const EXTRA_DEVIATIONS: f64 = 0.35;
-/// If the minimum is a higher share of all cells because of a filter, or of weak centroids, the column
-/// is faster.
+/// If a filter raises the minimum to a higher share of all cells, the column is faster, because it has
+/// the cells in the order of the filter's ids.
 const SHARE_MAX: f64 = 1.0 / 3.0;
 /// Before a search turns to the column, it may reject one document for this many pages of that,
 const PAGES_PER_REJECTION: u64 = 8;
@@ -72,6 +72,14 @@ impl Progress {
     /// By how much it grows in all.
     fn difficulty(&self) -> f64 {
         self.weakness() * (1.0 + self.rejected as f64 / (self.accepted.len() + 1) as f64)
+    }
+
+    /// Whether the search should give up, if it has to read this share of all cells.
+    fn needs_column(&self, share_due: f64, rejected_max: u64) -> bool {
+        let has_no_clusters = self.partitions > WEAK_PARTITIONS_MAX && self.weakness() > 2.0;
+        (self.rejected > rejected_max && share_due > SHARE_MAX)
+            || (has_no_clusters && share_due > 1.0)
+            || self.accepted.len() > ACCEPTED_MAX
     }
 
     /// The share of the contenders for this limit that are from the later half of the partitions.
@@ -116,8 +124,7 @@ impl Nearest<'_> {
             seen.cells += partition.len();
             seen.explained += partition.explained_share(&center);
             let cells_due = cells_min * seen.difficulty();
-            let is_hard = seen.rejected > rejected_max || (rank >= WEAK_PARTITIONS_MAX && seen.weakness() > 2.0);
-            if (is_hard && cells_due > SHARE_MAX * documents as f64) || seen.accepted.len() > ACCEPTED_MAX {
+            if seen.needs_column(cells_due / documents as f64, rejected_max) {
                 self.start_over();
                 return false;
             }
