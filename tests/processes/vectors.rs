@@ -84,7 +84,7 @@ fn flat_stays_exact_when_it_reads_half_bytes() {
 
 /// Returns a vector of 128 numbers from one of 400 topics. Each era has other topics, elsewhere.
 fn topical(number: u64, era: u64) -> Vec<f32> {
-    let (topic, origin) = (1 << 20 | era << 10 | number % 400, 1 << 21 | era);
+    let (topic, origin) = (1 << 20 | era << 10 | (number % 400), 1 << 21 | era);
     let own = 1 << 22 | era << 18 | number;
     (0..128).map(|at| 2.0 * draw(origin << 16 | at) + draw(topic << 16 | at) + draw(own << 16 | at) / 2.0).collect()
 }
