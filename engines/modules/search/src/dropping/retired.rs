@@ -46,10 +46,14 @@ pub(super) fn retire(store: &mut Store<'_>, name: &[u8], index: &Index) {
 
 /// Returns the retired index with this name if it has this definition. Otherwise it removes it.
 pub(crate) fn revive(store: &mut Store<'_>, name: &[u8], schema: &Schema) -> Option<Index> {
-    let index = catalog::get_retired(&store.view(), name)?;
+    let mut index = catalog::get_retired(&store.view(), name)?;
+    let outdated = index.schema.make_adaptive();
     if index.schema != *schema {
         remove(store, name, &index);
         return None;
+    }
+    for (position, space) in outdated {
+        index.vectors(position, space).begin_conversion(store);
     }
     catalog::remove_retired(store, name);
     Some(index)

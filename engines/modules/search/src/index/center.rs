@@ -63,9 +63,8 @@ impl Vectors {
     pub(super) fn adapt_center(self, store: &mut Store<'_>, centers: &Centers, tally: &mut Tally) {
         tally.countdown = tally.countdown.saturating_sub(1).min(tally.documents);
         if let Some(first) = tally.outdated_from {
-            let mut ids: Vec<u64> = self.codes().ids(store.view(), first).take(CODES_PER_WRITE + 1).collect();
-            tally.outdated_from = ids.get(CODES_PER_WRITE).copied();
-            ids.truncate(CODES_PER_WRITE);
+            let ids;
+            (ids, tally.outdated_from) = self.codes().some_ids(store.view(), first, CODES_PER_WRITE);
             self.code_again(store, &ids, &centers.current);
             if tally.outdated_from.is_none() {
                 store.remove(self.table, &self.key(CENTERS, PREVIOUS));

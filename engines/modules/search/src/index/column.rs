@@ -93,6 +93,12 @@ impl Column {
         ids.skip_while(move |id| *id < from)
     }
 
+    /// Returns up to `count` ids from this one on, and the next id after them.
+    pub(super) fn some_ids(self, view: View<'_>, from: u64, count: usize) -> (Vec<u64>, Option<u64>) {
+        let mut ids = self.ids(view, from).fuse();
+        (ids.by_ref().take(count).collect(), ids.next())
+    }
+
     pub(super) fn last_id(self, view: View<'_>) -> Option<u64> {
         let (key, page) = view.scan_reverse(self.table, &self.key(0), Some(&self.key(u64::MAX)), 1).pop()?;
         Some(u64::from_be_bytes(*key.last_chunk()?) * self.page_ids + u64::from(page[page.len() - self.cell_bytes]))

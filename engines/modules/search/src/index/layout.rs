@@ -1,4 +1,4 @@
-//! The layouts `search/1` to `search/3`. An index keeps the layout in which it was created, so a
+//! The layouts `search/1` to `search/3`. An index keeps its layout until it is created again, so a
 //! cluster can return to an engine with `search/1` until it creates an index or an alias. It can
 //! return to `search/2` until it stores something that such an engine would misread or leave behind:
 //! a language, a new VECTOR field, a cursor, a retired index or an unfinished deletion.

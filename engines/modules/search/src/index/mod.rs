@@ -5,6 +5,7 @@
 
 mod center;
 mod column;
+mod conversion;
 mod documents;
 pub(crate) mod entry;
 mod expiries;

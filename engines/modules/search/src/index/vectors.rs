@@ -25,6 +25,15 @@ pub(crate) struct Tally {
     pub(super) countdown: u64,
     /// The codes from this id on are still relative to the previous center.
     pub(super) outdated_from: Option<u64>,
+    /// The documents from this id on still have the form of `search/2`, and are not counted.
+    pub(super) unconverted_from: Option<u64>,
+}
+
+impl Tally {
+    /// Whether the partitions or the coarse codes have all documents.
+    pub(crate) fn is_complete(&self) -> bool {
+        self.unconverted_from.is_none()
+    }
 }
 
 impl Vectors {
@@ -65,6 +74,11 @@ impl Vectors {
         record.map(layout::decode).unwrap_or_default()
     }
 
+    pub(super) fn put_tally(self, store: &mut Store<'_>, tally: &Tally) {
+        let record = (tally.documents > 0 || !tally.is_complete()).then(|| layout::encode_whole(tally));
+        self.put_or_remove(store, &self.key(TALLIES, b""), record.as_deref());
+    }
+
     /// Returns the vectors of a document, one after the other.
     pub(crate) fn get(self, view: &View<'_>, id: u64) -> Vec<u8> {
         view.get(self.table, &self.key(VECTORS, &id.to_be_bytes())).unwrap_or_default()
@@ -78,22 +92,27 @@ impl Vectors {
         let centers = self.centers(&store.view(), &tally);
         let present = Some(new).filter(|new| !new.is_empty());
         self.put_or_remove(store, &self.key(VECTORS, &id.to_be_bytes()), present);
-        self.put_codes(store, id, present, centers.of(id));
-        let growth = i8::from(old.is_empty()) - i8::from(new.is_empty());
+        let is_adaptive = self.space.is_adaptive && tally.unconverted_from.is_none_or(|first| id < first);
+        Vectors { space: Space { is_adaptive, ..self.space }, ..self }.put_codes(store, id, present, centers.of(id));
         if !self.space.is_adaptive {
-            return self.fix_center(store, &centers, growth);
+            return self.fix_center(store, &centers, growth(old, new));
         }
-        tally.documents = tally.documents.strict_add_signed(growth.into());
-        if self.space.has_partitions() {
-            self.place(store, id, [old, new], &mut tally);
+        if is_adaptive {
+            self.enroll(store, id, [old, new], &mut tally);
         }
-        self.adapt_center(store, &centers, &mut tally);
-        let record = (tally.documents > 0).then(|| layout::encode_whole(&tally));
-        self.put_or_remove(store, &self.key(TALLIES, b""), record.as_deref());
+        self.convert_some(store, &centers.current, &mut tally);
+        if tally.is_complete() {
+            self.adapt_center(store, &centers, &mut tally);
+        }
+        self.put_tally(store, &tally);
     }
 
-    /// Moves a document to the partition for its new vector, or among the strays.
-    fn place(self, store: &mut Store<'_>, id: u64, [old, new]: [&[u8]; 2], tally: &mut Tally) {
+    /// Counts a document, and moves it to the partition for its new vector or among the strays.
+    pub(super) fn enroll(self, store: &mut Store<'_>, id: u64, [old, new]: [&[u8]; 2], tally: &mut Tally) {
+        tally.documents = tally.documents.strict_add_signed(growth(old, new).into());
+        if !self.space.has_partitions() {
+            return;
+        }
         if self.space.point(old).is_some() {
             self.remove_point(store, id);
         } else if !old.is_empty() {
@@ -107,4 +126,9 @@ impl Vectors {
             tally.strays += 1;
         }
     }
+}
+
+/// By how much a write changes the number of documents with vectors.
+fn growth(old: &[u8], new: &[u8]) -> i8 {
+    i8::from(old.is_empty()) - i8::from(new.is_empty())
 }

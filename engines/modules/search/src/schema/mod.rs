@@ -108,6 +108,19 @@ impl Schema {
         self.extensions != Extensions::default() || self.spaces().any(Space::needs_third_layout)
     }
 
+    /// Defines the VECTOR fields as FT.CREATE does now. Returns those that this changes, with their
+    /// positions.
+    pub(crate) fn make_adaptive(&mut self) -> Vec<(usize, Space)> {
+        let mut changed = Vec::new();
+        for (position, attribute) in self.attributes.iter_mut().enumerate() {
+            if let Kind::Vector(space @ Space { is_adaptive: false, .. }) = &mut attribute.kind {
+                space.is_adaptive = true;
+                changed.push((position, *space));
+            }
+        }
+        changed
+    }
+
     /// The definitions of the VECTOR fields.
     pub(crate) fn spaces(&self) -> impl Iterator<Item = Space> {
         self.attributes.iter().filter_map(|it| if let Kind::Vector(space) = it.kind { Some(space) } else { None })

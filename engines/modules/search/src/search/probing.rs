@@ -95,7 +95,8 @@ impl Nearest<'_> {
     /// false if that is left to the column.
     pub(super) fn probe_partitions(&mut self, len_max: u64, deviations: f64, accepts: &dyn Fn(u64) -> bool) -> bool {
         let (view, vectors, target, documents) = (self.view, self.vectors, &self.probe.target, self.tally.documents);
-        let Some(effort) = self.probe.effort.filter(|_| target.space.has_partitions()) else { return false };
+        let has_all = target.space.has_partitions() && self.tally.is_complete();
+        let Some(effort) = self.probe.effort.filter(|_| has_all) else { return false };
         let thoroughness = (f64::from(effort) / f64::from(Hnsw::DEFAULT.ef_runtime)).sqrt();
         let cells_min = CELLS_PER_RESULT * thoroughness * self.count.max(RESULTS_MIN) as f64;
         let is_selective = len_max < documents && cells_min > SHARE_MAX * len_max as f64;

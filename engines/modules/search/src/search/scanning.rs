@@ -78,7 +78,8 @@ impl Nearest<'_> {
     /// Does the same for all of so many documents. Returns false if that is left to the finer codes.
     pub(super) fn scan_coarse_codes(&mut self, documents: u64, judge: Judge<'_>) -> bool {
         let trial = TRIAL_MIN.max(documents / 4);
-        let Some((coarse, grain)) = self.vectors.coarse_codes().filter(|_| documents > trial) else { return false };
+        let is_useful = documents > trial && self.tally.is_complete();
+        let Some((coarse, grain)) = self.vectors.coarse_codes().filter(|_| is_useful) else { return false };
         let (target, codes) = (&self.probe.target, self.vectors.codes());
         let centers = self.vectors.centers(&self.view, &self.tally);
         let fine = Bounds::new(target, (codes, target.space.grain()), &centers, 0.0);

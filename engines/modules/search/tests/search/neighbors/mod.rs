@@ -27,7 +27,9 @@ struct World {
     dimensions: usize,
     is_json: bool,
     is_flat: bool,
-    has_partitions: bool,
+    is_second_layout: bool,
+    /// The command that creates the index.
+    creation: String,
     documents: Map<u64, Document>,
     tree: Tree,
     /// The results of searches with the default effort that were right, and all of them.
@@ -39,13 +41,14 @@ impl World {
     fn new(seed: u64) -> World {
         let mut random = Random::new(seed);
         let metric = ["COSINE", "L2", "IP"][seed as usize % 3];
-        let (is_flat, is_second_layout, is_json) = (seed % 4 == 3, seed % 7 == 4, random.below(3) == 0);
+        let (is_flat, is_second_layout, is_json) = (seed % 4 == 3, seed % 5 >= 3, random.below(3) == 0);
         let dimensions = if is_flat { 256 } else { 128 } + 5 * random.below(2) as usize;
         let (path, algorithm) = (if is_json { "JSON" } else { "HASH" }, if is_flat { "FLAT" } else { "HNSW" });
         let fields = if is_json { "$.g AS g TAG $.v[*] AS v" } else { "g TAG v" };
         let mut engine = resp2_engine();
         let space = format!("{algorithm} 6 TYPE FLOAT32 DIM {dimensions} DISTANCE_METRIC {metric}");
-        assert_eq!(engine.run(&format!("FT.CREATE i ON {path} SCHEMA {fields} VECTOR {space}")), "OK");
+        let creation = format!("FT.CREATE i ON {path} SCHEMA {fields} VECTOR {space}");
+        assert_eq!(engine.run(&creation), "OK");
         if is_second_layout {
             earlier_layouts::fix_centers(&mut engine, "i", dimensions);
         }
@@ -57,7 +60,8 @@ impl World {
             dimensions,
             is_json,
             is_flat,
-            has_partitions: !is_flat && !is_second_layout,
+            is_second_layout,
+            creation,
             documents: Map::new(),
             tree: Tree::default(),
             hits: [0; 2],
@@ -106,6 +110,20 @@ impl World {
         }
     }
 
+    /// An index with many documents is back at once. One of the second layout then changes its form.
+    fn create_again(&mut self, count: u64) {
+        assert_eq!([self.engine.run("FT.DROPINDEX i"), self.engine.run(&self.creation)], ["OK", "OK"]);
+        self.is_second_layout = false;
+        for _ in 0..3 {
+            self.compare();
+            let [one, other] = [0; 2].map(|_| self.random.below(count));
+            self.put(one);
+            self.remove(other);
+        }
+        self.sweep();
+        self.documents.retain(|_, document| document.expires_ms == u64::MAX);
+    }
+
     fn pause(&mut self) {
         match self.random.below(5) {
             // The expired keys stay in the index.
@@ -125,13 +143,18 @@ impl World {
         self.engine.sleep_ms(5_000);
         let tree = tree::read(&self.engine, self.dimensions);
         let alive = self.documents.values().filter(|document| document.expires_ms == u64::MAX).count();
-        assert_eq!(tree.points + tree.strays, if self.has_partitions { alive } else { 0 });
+        if self.is_flat || self.is_second_layout {
+            assert_eq!(tree.points + tree.strays, 0);
+        } else if !tree.is_converting {
+            assert_eq!(tree.points + tree.strays, alive);
+        }
         let events = [
             ("a split", tree.leaves.difference(&self.tree.leaves).count() > 1),
             ("a merge", tree.points > 0 && !self.tree.leaves.is_subset(&tree.leaves)),
             ("a lower root", tree.points > 0 && tree.height < self.tree.height),
             ("a stray", tree.strays > 0),
             ("two centers", tree.has_two_centers),
+            ("a conversion", tree.is_converting),
         ];
         self.seen.extend(events.into_iter().filter(|(_, has_happened)| *has_happened).map(|(name, _)| name));
         self.tree = tree;
@@ -189,9 +212,12 @@ fn neighbors_are_found_while_partitions_split_and_merge() {
     for seed in 0..setting("SEEDS", 5) {
         eprintln!("seed {seed}");
         let mut world = World::new(seed);
-        // A FLAT field uses its coarse codes only if it is large.
-        let count = if world.is_flat { count.max(1_100) } else { count };
+        // Only a large FLAT field uses its coarse codes, and only a large index is kept after a drop.
+        let count = count.max(if world.is_flat { 1_100 } else { 600 * u64::from(world.is_second_layout) });
         world.phase(count, [100, 0]);
+        if world.is_second_layout && seed % 10 < 5 {
+            world.create_again(count);
+        }
         for chances in [[90, 5], [20, 60], [0, 85], [50, 0], [0, 95]] {
             if world.random.below(3) > 0 || chances[0] == 90 {
                 world.source.drift();
@@ -206,5 +232,5 @@ fn neighbors_are_found_while_partitions_split_and_merge() {
         assert!(crate::stored::records(&world.engine).len() <= 3, "{:.99?}", crate::stored::records(&world.engine));
         seen.extend(world.seen);
     }
-    assert_eq!(seen.len(), 5, "{seen:?}");
+    assert_eq!(seen.len(), 6, "{seen:?}");
 }

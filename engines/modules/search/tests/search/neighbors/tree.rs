@@ -14,6 +14,7 @@ pub(super) struct Tree {
     pub(super) points: usize,
     pub(super) strays: usize,
     pub(super) has_two_centers: bool,
+    pub(super) is_converting: bool,
 }
 
 fn big_endian(bytes: &[u8]) -> u64 {
@@ -27,6 +28,8 @@ pub(super) fn read(engine: &TestEngine, dimensions: usize) -> Tree {
         match key {
             [8, 0x80, ..] => tree.strays += value.len(),
             [10, _, _, 1] => tree.has_two_centers = true,
+            // A tally ends with two optional ids.
+            [12, ..] => tree.is_converting = value[24..].starts_with(&[0, 1]),
             [13, ..] => {
                 (root, tree.height) = (Some(u64::from_le_bytes(*value.first_chunk().expect("a root"))), value[8])
             }
