@@ -87,6 +87,13 @@ fn flat_is_exact() {
 }
 
 #[test]
+fn flat_is_exact_with_coarse_codes() {
+    for (metric, shape) in METRICS.into_iter().zip(["clustered", "clustered", "even"]) {
+        assert_eq!(recall("FLAT", metric, shape, 261, 1_100).0, 100, "{metric}, {shape}");
+    }
+}
+
+#[test]
 fn hnsw_finds_nearly_all_neighbors_in_any_data() {
     let shapes = [("even", 128), ("far from 0", 130), ("drifting", 128), ("sparse", 384), ("of all magnitudes", 128)];
     for (metric, (shape, dimensions)) in METRICS.into_iter().flat_map(|metric| shapes.map(|shape| (metric, shape))) {
@@ -138,9 +145,9 @@ fn a_search_skips_far_partitions_and_no_write_costs_much() {
     assert!(dearest < 600 * 6_000, "{dearest}");
 }
 
-/// Returns the fuel of a search among vectors far from 0, after other vectors have come first.
-fn fuel_after(algorithm: &str, earlier: &[Vec<f64>], query: &str) -> u64 {
-    let shifted = |number| vector("clustered", 128, number).into_iter().map(|it| it + 30.0).collect::<Vec<_>>();
+/// Returns the fuel of a search among shifted vectors, after other vectors have come first.
+fn fuel_after(algorithm: &str, shift: f64, earlier: &[Vec<f64>], query: &str) -> u64 {
+    let shifted = |number| vector("clustered", 128, number).into_iter().map(|it| it + shift).collect::<Vec<_>>();
     let mut engine = index(algorithm, "L2", &[&[shifted(0)], earlier].concat());
     for number in 1..700 {
         engine.call(&[b"HSET", number.to_string().as_bytes(), b"v", &blob(&shifted(number))]).expect("a write");
@@ -157,7 +164,8 @@ fn earlier_vectors_do_not_slow_down_a_search() {
     for (algorithm, query) in
         [("FLAT", "*=>[KNN 10 @v $v]"), ("HNSW", "*=>[KNN 10 @v $v]"), ("HNSW", "@v:[VECTOR_RANGE 20 $v]")]
     {
-        let [clean, used @ ..] = [&[][..], &placeholders, &others].map(|earlier| fuel_after(algorithm, earlier, query));
+        let clean = fuel_after(algorithm, 0.0, &[], query);
+        let used = [&[][..], &placeholders, &others].map(|earlier| fuel_after(algorithm, 30.0, earlier, query));
         assert!(used.iter().all(|fuel| 2 * fuel <= 3 * clean), "{algorithm}, {query}: {clean} and {used:?}");
     }
 }
