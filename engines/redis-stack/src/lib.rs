@@ -1,4 +1,4 @@
-//! The engine `redis-stack`: `redis` with the modules for JSON and search.
+//! The engine `redis-stack`: `redis` with the modules for JSON, search, Bloom filters and time series.
 //!
 //! The program does not contain it. `outboard engine build redis-stack` builds it, and packages
 //! install it beside the program.
@@ -9,5 +9,5 @@ outboard_sdk::engine! {
     name: "redis-stack",
     version: "0.2.1",
     extends: redis::ENGINE,
-    modules: [outboard_json::MODULE, outboard_search::MODULE],
+    modules: [outboard_bloom::MODULE, outboard_json::MODULE, outboard_search::MODULE, outboard_timeseries::MODULE],
 }
