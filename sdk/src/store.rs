@@ -149,10 +149,21 @@ impl<'a> View<'a> {
 
     /// Iterates over all records of a range, which it fetches page by page.
     pub fn pages(&self, table: u32, start: &[u8], end: Option<&[u8]>) -> Records<'a> {
-        let table = self.scope.tables.stored(table);
-        let start = start.to_vec();
-        let end = end.map(<[u8]>::to_vec);
-        Records { tables: self.tables, table, start, end, page: Vec::new().into_iter(), page_records: PAGE_RECORDS_MIN }
+        Records {
+            tables: self.tables,
+            table: self.scope.tables.stored(table),
+            start: start.to_vec(),
+            end: end.map(<[u8]>::to_vec),
+            is_reverse: false,
+            page: Vec::new().into_iter(),
+            page_records: PAGE_RECORDS_MIN,
+        }
+    }
+
+    /// Iterates over the same range as [`View::pages`], beginning with the last record. The first page
+    /// has only that record, because many callers need no other.
+    pub fn pages_reverse(&self, table: u32, start: &[u8], end: Option<&[u8]>) -> Records<'a> {
+        Records { is_reverse: true, page_records: 1, ..self.pages(table, start, end) }
     }
 
     /// Iterates over all records whose key begins with `prefix`, which it fetches page by page.
@@ -426,6 +437,7 @@ pub struct Records<'a> {
     table: u32,
     start: Vec<u8>,
     end: Option<Vec<u8>>,
+    is_reverse: bool,
     page: std::vec::IntoIter<Pair>,
     /// Maximum number of records of the next page; 0 after the last page.
     page_records: u32,
@@ -449,10 +461,11 @@ impl Iterator for Records<'_> {
 
 impl Records<'_> {
     fn fetch(&mut self) {
-        let page = self.tables.scan(self.table, &self.start, self.end.as_deref(), self.page_records, false);
-        self.page_records = (2 * self.page_records).min(PAGE_RECORDS_MAX);
+        let page = self.tables.scan(self.table, &self.start, self.end.as_deref(), self.page_records, self.is_reverse);
+        self.page_records = (2 * self.page_records).clamp(PAGE_RECORDS_MIN, PAGE_RECORDS_MAX);
         match page.last() {
             None => self.page_records = 0,
+            Some((last, _)) if self.is_reverse => self.end = Some(last.clone()),
             Some((last, _)) => {
                 // The smallest key after `last`.
                 self.start.clone_from(last);
@@ -491,6 +504,12 @@ mod tests {
         assert_eq!(collect(view.pages(0, b"", None)), keys);
         assert_eq!(collect(view.pages(0, &keys[3], Some(&keys[17]))), keys[3..17]);
         assert_eq!(collect(view.pages(0, &keys[17], Some(&keys[3]))), Vec::<Vec<u8>>::new());
+        for (start, end) in [(0, None), (3, Some(4)), (3, Some(900)), (17, Some(3))] {
+            let (start, end) = (&keys[start], end.map(|end: usize| &keys[end][..]));
+            let mut reversed = collect(view.pages_reverse(0, start, end));
+            reversed.reverse();
+            assert_eq!(reversed, collect(view.pages(0, start, end)));
+        }
     }
 
     #[test]

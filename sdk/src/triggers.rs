@@ -5,6 +5,7 @@
 //! ```text
 //! derives: {
 //!     count_user: { keys: ["user:*", "admin:*"], tables: { TOTALS: Sums<String> } },
+//!     index_labels: { key_type: SERIES, tables: { LABELS: Rows<Label> } },
 //! },
 //! on_write: { "order:*" => validate },
 //! on_change: {
@@ -18,9 +19,9 @@
 //! - A function in `on_change` has that type too. It also gets the keys that exist, and manages its data
 //!   itself. `host/docs/reference/trigger-rules.md` has its rules.
 //!
-//! The patterns of a function are a *fixed watch* in every database. `watches` stands for the *named
-//! watches*, which commands [`add`] and [`remove`]. A trigger runs after the command, in the same
-//! transaction, once for each watch and changed key. An `Err` rejects the command.
+//! The patterns of a function, or its type of keys, are a *fixed watch* in every database. `watches`
+//! stands for the *named watches*, which commands [`add`] and [`remove`]. A trigger runs after the
+//! command, in the same transaction, once for each watch and changed key. An `Err` rejects the command.
 //!
 //! Invariant: a derived table equals a rebuild from the keys, or says that it is behind.
 //!
@@ -34,6 +35,7 @@
 //! [`expiring`] and [`flushed`], so that triggers can tell these from other changes. For the
 //! catch-up it has either a command `SCAN` like that of Redis, or the field `key_table` in `engine!`:
 //! a function from the number of a database to the table that has one record under each key.
+//! A base with key types needs that field, and also calls [`changed_with_type`].
 
 mod blocks;
 pub(crate) mod bound;
@@ -79,7 +81,7 @@ pub type Trigger = fn(&mut Store<'_>, &Change<'_>) -> Result<()>;
 #[derive(Copy, Clone, Eq, PartialEq, Debug)]
 #[non_exhaustive]
 pub struct Change<'a> {
-    /// The name of the watch that matches. For a fixed watch, it is the pattern.
+    /// The name of the watch that matches. For a fixed watch, it is the pattern or the name of the type.
     pub watch: &'a [u8],
     /// The database of the watch and of the key.
     pub database: u32,
@@ -335,6 +337,18 @@ pub fn unrejectable<T>(change: impl FnOnce() -> T) -> T {
 /// follows [`Store::notify_all`], which otherwise becomes [`Event::Swapped`].
 pub fn flushed(store: &mut Store<'_>) {
     journal::report(store, Report::Flushed);
+}
+
+/// For a base: reports a change of a key to the triggers of the type that it has or had, before the
+/// event of the change. `name` is the stored name of the type.
+pub fn changed_with_type(store: &mut Store<'_>, key: &[u8], name: &str) {
+    journal::report(store, Report::Typed { name, key });
+}
+
+/// For a base: whether a function of `derives` with a `key_type` is running. It must not see what
+/// can change without [`changed_with_type`].
+pub fn derives_from_type() -> bool {
+    is_running() && guard::derives_from_type()
 }
 
 /// For a base: reports a change of a key to triggers only, if clients get no event for it.

@@ -35,8 +35,8 @@ impl Kind {
     /// The error for an unknown field of the long form.
     fn fields(self) -> &'static str {
         match self {
-            Kind::Derives => "expected `keys`, `tables` or `revision`",
-            Kind::OnWrite => "expected `keys`; a function with tables belongs into `derives`",
+            Kind::Derives => "expected `keys`, `key_type`, `tables` or `revision`",
+            Kind::OnWrite => "expected `keys` or `key_type`; a function with tables belongs into `derives`",
             Kind::OnChange => "expected `keys`, `derives`, `definitions` or `revision`",
         }
     }
@@ -49,8 +49,9 @@ pub(crate) struct Triggers(Vec<Trigger>);
 struct Trigger {
     kind: Kind,
     function: Path,
-    /// Empty for the named watches.
+    /// Empty for the named watches, and with a type.
     patterns: BTreeSet<String>,
+    key_type: Option<Path>,
     /// `None` in the short form of `on_change`.
     revision: Option<Expr>,
     /// By name, so that their order has no effect.
@@ -85,7 +86,8 @@ impl Trigger {
         let function = input.parse().map_err(|error| Error::new(error.span(), kind.forms()))?;
         let (patterns, tables) = (short.clone().unwrap_or_default(), BTreeMap::new());
         let revision = (short.is_none() || kind != Kind::OnChange).then(|| syn::parse_quote!(1));
-        let trigger = Trigger { kind, function, patterns, revision, tables, own_tables: None, definitions: None };
+        let (key_type, own_tables, definitions) = (None, None, None);
+        let trigger = Trigger { kind, function, patterns, key_type, revision, tables, own_tables, definitions };
         if short.is_some() { Ok(trigger) } else { trigger.with_fields(input) }
     }
 
@@ -101,6 +103,7 @@ impl Trigger {
                     return Err(Error::new(name.span(), "duplicate field"));
                 }
                 ("keys", _) => self.patterns = keys(&fields)?,
+                ("key_type", Kind::Derives | Kind::OnWrite) => self.key_type = Some(fields.parse()?),
                 ("tables", Kind::Derives) => self.parse_tables(&fields)?,
                 ("derives", Kind::OnChange) if fields.peek(token::Brace) => self.parse_tables(&fields)?,
                 ("derives", Kind::OnChange) => self.own_tables = Some(fields.parse()?),
@@ -115,7 +118,11 @@ impl Trigger {
         if self.definitions.is_some() && !self.patterns.is_empty() {
             return Err(Error::new_spanned(self.definitions, "only `keys: watches` have definitions"));
         }
-        if given.contains("keys") { Ok(self) } else { Err(Error::new_spanned(self.function, "missing field `keys`")) }
+        match (given.contains("keys"), &self.key_type) {
+            (false, None) => Err(Error::new_spanned(self.function, "missing field `keys`")),
+            (true, Some(key_type)) => Err(Error::new_spanned(key_type, "a trigger has `keys` or `key_type`, not both")),
+            (true, None) | (false, Some(_)) => Ok(self),
+        }
     }
 
     fn parse_tables(&mut self, input: ParseStream<'_>) -> Result<()> {
@@ -139,8 +146,10 @@ impl Trigger {
     /// Whether `triggers::status` or the stored progress would have to tell the two apart, and could not.
     fn clashes_with(&self, other: &Trigger) -> bool {
         let has_no_tables = self.tables.is_empty() && other.tables.is_empty();
-        self.patterns.is_empty() && other.patterns.is_empty()
-            || self.kind == other.kind && has_no_tables && !self.patterns.is_disjoint(&other.patterns)
+        let [own_type, other_type] = [self, other].map(|it| it.key_type.as_ref().map(last_name));
+        let share_keys = !self.patterns.is_disjoint(&other.patterns) || own_type.is_some() && own_type == other_type;
+        [self, other].iter().all(|it| it.patterns.is_empty() && it.key_type.is_none())
+            || self.kind == other.kind && has_no_tables && share_keys
     }
 }
 
@@ -188,7 +197,7 @@ impl Triggers {
         let layout = quote!(<OutboardExtension as ::outboard_sdk::extension::definition::Extension>::LAYOUT);
         let own = commands.replace(Commands::Shared(syn::parse_quote!(OUTBOARD_WITH_CATCH_UP)));
         let (mut constants, mut declared) = (Vec::new(), Vec::new());
-        for (trigger, Trigger { kind, function, patterns, revision, tables, own_tables, definitions }) in
+        for (trigger, Trigger { kind, function, patterns, key_type, revision, tables, own_tables, definitions }) in
             self.0.iter().enumerate()
         {
             let (variant, constant) = match kind {
@@ -211,9 +220,15 @@ impl Triggers {
             let own_tables = own_tables.as_ref().map_or(quote!(0..0), Expr::to_token_stream);
             let definitions = definitions.as_ref().map(|table| (last_name(table), table));
             let definitions = optional(definitions.map(|(name, number)| quote!((#name, #number))));
+            let patterns =
+                key_type.as_ref().map_or(quote!(&[#(#patterns),*]), |it| quote!(const { &[#it.names()[1]] }));
+            let key_type = optional(key_type.as_ref().map(|it| {
+                let declared = quote!(::outboard_sdk::extension::key_types::Declared);
+                quote!(const { #declared { names: #it.names(), definition: &(&#it).definition() } })
+            }));
             declared.push(quote! {
                 #sdk::definition::Declared {
-                    name: #name, patterns: &[#(#patterns),*], revision: #revision,
+                    name: #name, patterns: #patterns, key_type: #key_type, revision: #revision,
                     function: #sdk::definition::Function::#variant(#function),
                     tables: &[#(#tables),*], own_tables: #own_tables, definitions: #definitions,
                 }
@@ -253,6 +268,9 @@ mod tests {
         ] {
             assert_refused(&format!("on_change: {written}"), expected);
         }
+        assert_refused(r#"derives: { f: { keys: ["a"], key_type: A } }"#, "not both");
+        assert_refused("on_change: { f: { key_type: A } }", "expected `keys`");
+        assert_refused("on_write: { f: { key_type: A }, g: { key_type: A } }", "already have a trigger");
         assert_refused("derives: { f }", "tables: { TOTALS: Sums<String> }");
         assert_refused("derives: { f: { keys: watches, derives: { A: Counter } } }", "`tables`");
         assert_refused("on_write: { f: { keys: watches, tables: { A: Counter } } }", "belongs into `derives`");

@@ -31,6 +31,16 @@ pub trait Definition: Any + Sync {
 
     /// Says which stored keys the type does not read, and what to do about that.
     fn refusal(&self, view: &View<'_>) -> Option<String>;
+
+    /// Whether the selected database may have keys of the type. If not, a trigger needs no scan.
+    fn has_keys(&self, _: &View<'_>) -> bool {
+        true
+    }
+
+    /// Whether a record of the base's `key_table` may be that of a key of the type.
+    fn owns(&self, _record: Vec<u8>) -> bool {
+        true
+    }
 }
 
 /// The types of the running engine.

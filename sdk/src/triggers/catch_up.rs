@@ -39,6 +39,8 @@ struct Page {
     keys: VecDeque<Vec<u8>>,
     /// What was read ahead in a queue.
     queued: Vec<Pair>,
+    /// The number of keys of other types that the last move of the scan has passed.
+    skipped: u64,
 }
 
 /// When a watch next has work, in milliseconds since 1970.
@@ -60,6 +62,7 @@ pub(super) fn advance(store: &mut Store<'_>, watch: &Watched, budget: &mut Budge
             Next::Advanced => budget.spend(0, 4),
             Next::Nothing => break,
         }
+        budget.spend(0, std::mem::take(&mut page.skipped) as usize);
     }
     Ok(())
 }
@@ -188,7 +191,13 @@ fn scan(store: &mut Store<'_>, watch: &Watched, progress: &mut Progress, page: &
         return scan_by_command(store, watch, progress).map(|()| None);
     }
     if page.keys.is_empty() || page.cursor != progress.cursor {
-        page.keys = keys::page(&store.view(), watch, &progress.cursor, PAGE_KEYS)?.keys.into();
+        let keys::Page { keys, skipped, next } = keys::page(&store.view(), watch, &progress.cursor, PAGE_KEYS)?;
+        (page.keys, page.skipped) = (keys.into(), skipped);
+        progress.scanned += skipped;
+        if let Some(next) = next.filter(|_| page.keys.is_empty()) {
+            progress.cursor = next;
+            return Ok(None);
+        }
     }
     let Some(key) = page.keys.pop_front() else {
         (progress.stage, progress.cursor) = (Stage::Done, Vec::new());
@@ -202,7 +211,7 @@ fn scan(store: &mut Store<'_>, watch: &Watched, progress: &mut Progress, page: &
 
 /// Queues the matching keys of the next page of the base's SCAN.
 fn scan_by_command(store: &mut Store<'_>, watch: &Watched, progress: &mut Progress) -> Result<()> {
-    let keys::Page { keys, next } = keys::page(&store.view(), watch, &progress.cursor, 4)?;
+    let keys::Page { keys, next, .. } = keys::page(&store.view(), watch, &progress.cursor, 4)?;
     progress.scanned += keys.len() as u64;
     let event = &StoredEvent::new(Event::Existing, &[]);
     keys.iter().filter(|key| watch.matches(key)).for_each(|key| progress.push(store, Queue::Waiting, key, event));

@@ -67,7 +67,7 @@ pub(super) fn next_keys(view: &View<'_>, watch: &Watched, progress: &mut Progres
         progress.cursor.clear();
         progress.retry_now();
     }
-    let keys::Page { mut keys, next } = keys::page(view, watch, &progress.cursor, PAGE_KEYS)?;
+    let keys::Page { mut keys, next, .. } = keys::page(view, watch, &progress.cursor, PAGE_KEYS)?;
     progress.check = if next.is_some() { Check::Running } else { Check::Done };
     progress.cursor = next.unwrap_or_default();
     // A key that waits for a call differs for that reason.

@@ -13,7 +13,7 @@ use crate::describe::{line, text};
 use crate::engine::{Command, Engine, Handler, name_code};
 use crate::error::{Error, Result};
 use crate::extension::definition::{first_base, has};
-use crate::extension::{Module, Scope, TableRange, Trace, running};
+use crate::extension::{Module, Scope, TableRange, Trace, key_types, running};
 use crate::guest::ExportedEngine;
 use crate::hash::stable_hash;
 use crate::hooks::name;
@@ -42,12 +42,14 @@ pub enum Function {
     OnChange(Trigger),
 }
 
-/// A trigger, with its patterns or with the named watches.
+/// A trigger, with its patterns, its type of keys, or the named watches.
 pub struct Declared {
     /// The name of the function.
     pub name: &'static str,
-    /// In order. There are none for the named watches.
+    /// In order. There are none for the named watches, and a type has its stored name here.
     pub patterns: &'static [&'static str],
+    /// The type whose keys it watches, whatever their names.
+    pub key_type: Option<key_types::Declared>,
     /// The function.
     pub function: Function,
     /// `None` in the short form.
@@ -123,6 +125,9 @@ impl Declared {
         if !matches!(self.function, Function::OnChange(_)) {
             identity.extend(self.kind());
         }
+        if self.key_type.is_some() {
+            identity.push_str(" of a type");
+        }
         match (self.is_fixed(), self.is_plain()) {
             (true, _) => format!("@{:016x}", stable_hash(identity.as_bytes())),
             (false, true) => "@watches".to_owned(),
@@ -162,6 +167,7 @@ impl Triggers {
                 tables <= BLOCK_TABLES as usize,
                 "a trigger has at most 19 tables in `derives`, or 20 in `on_change`"
             );
+            assert!(first.key_type.is_none() || B::KEY_TABLE.is_some(), "`key_type` needs a base with a `key_table`");
             rest = later;
         }
         let runtime = Runtime {
@@ -304,14 +310,6 @@ impl Part {
         self.base().read(view, ("EXISTS", key)).unwrap_or(true)
     }
 
-    /// Like [`Part::has_key`] for a view at the time 0, when no key has expired.
-    pub(super) fn has_record(self, view: &View<'_>, key: &[u8]) -> bool {
-        match self.key_table(view.context().database) {
-            Some(table) => self.base().view(view).get(table, key).is_some(),
-            None => self.has_key(view, key),
-        }
-    }
-
     /// The number of keys in the selected database, or 0 if the base cannot tell.
     pub(super) fn count_keys(self, view: &View<'_>) -> u64 {
         match self.key_table(view.context().database).filter(|table| table & indexed(0) != 0) {
@@ -342,6 +340,15 @@ impl Part {
 }
 
 impl Watched {
+    /// Whether a key exists and has the type of the watch, for a view at the time 0, when no key has
+    /// expired.
+    pub(super) fn has_record(&self, view: &View<'_>, key: &[u8]) -> bool {
+        match self.part.key_table(self.database) {
+            Some(table) => self.part.base().view(view).get(table, key).is_some_and(|record| self.owns(record)),
+            None => self.part.has_key(view, key),
+        }
+    }
+
     /// Runs a function with the tables of the watch's extension, and with its database selected.
     pub(super) fn enter<T>(&self, store: &mut Store<'_>, run: impl FnOnce(&mut Store<'_>) -> T) -> T {
         let (outer, module) = (store.scope(), self.part.module);

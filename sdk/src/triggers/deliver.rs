@@ -7,7 +7,7 @@ use super::Event;
 use super::call::{Budget, Cause, call};
 use super::catch_up::{self, Call};
 use super::definition::Part;
-use super::journal::{self, DatabaseChange, IS_DELIVERING, IS_HOUSEKEEPING, Journal, KeyChange};
+use super::journal::{self, DatabaseChange, IS_DELIVERING, IS_HOUSEKEEPING, Journal};
 use super::stored::{Progress, Queue, Stage, StoredEvent};
 use super::watches::{self, Watched};
 use crate::error::Result;
@@ -68,10 +68,10 @@ impl Delivery<'_> {
         }
         let mut keys: Vec<_> = keys.into_iter().collect();
         keys.sort_by_key(|(_, change)| change.position);
-        for ((database, key), KeyChange { event, is_rejectable, .. }) in keys {
-            for watch in watches::current(&store.view()).matching(database, &key) {
-                watch.enter(store, |store| match &event {
-                    Some(event) if !is_rejectable => self.queue(store, watch, &key, Event::Changed(event)),
+        for ((database, key), change) in keys {
+            for watch in watches::current(&store.view()).matching(database, &key).chain(&change.of_types) {
+                watch.enter(store, |store| match change.event() {
+                    Some(event) if !change.is_rejectable() => self.queue(store, watch, &key, Event::Changed(event)),
                     Some(event) => self.on_change(store, watch, &key, Event::Changed(event)),
                     None => self.on_expiry(store, watch, &key),
                 })?;

@@ -162,11 +162,7 @@ fn contributions(
     let (result, seen) = guard::run(store, (watch, key), first_table, |store| {
         // A trace would give each call of a command a seed that depends on the earlier ones.
         let view = store.view().at(Moment::default()).within(Scope { trace: None, ..store.scope() });
-        if watch.part.has_record(&view, key) {
-            function(&KeyView { view, name: key, watch }, &mut output)
-        } else {
-            Ok(())
-        }
+        if watch.has_record(&view, key) { function(&KeyView { view, name: key, watch }, &mut output) } else { Ok(()) }
     });
     seen.refuse_outside_reads(watch)?;
     match (result, output.mistake) {

@@ -70,6 +70,8 @@ struct Guard {
     database: u32,
     key: Vec<u8>,
     first_table: u32,
+    /// Whether the watch is that of a type.
+    has_type: bool,
     /// The table that describes the named watches, which the function may read.
     definitions: Option<u32>,
     activity: Activity,
@@ -90,9 +92,15 @@ pub(super) fn run<T>(
     let Watched { part, database, .. } = *watch;
     let definitions = watch.declared().definitions.map(|(_, number)| part.tables.stored(number));
     let (key, activity, seen) = (key.to_vec(), Activity::Own, Seen::default());
-    GUARD.set(Some(Guard { part, database, key, first_table, definitions, activity, seen }));
+    let has_type = watch.declared().key_type.is_some();
+    GUARD.set(Some(Guard { part, database, key, first_table, has_type, definitions, activity, seen }));
     let result = observed::guarded(store, function);
     (result, GUARD.take().expect("no trigger runs within the function of another").seen)
+}
+
+/// Whether the running function derives tables from the keys of a type.
+pub(super) fn derives_from_type() -> bool {
+    GUARD.with_borrow(|guard| guard.as_ref().is_some_and(|guard| guard.has_type))
 }
 
 /// Ends a call that has panicked in a native test.
@@ -191,7 +199,7 @@ impl Guard {
     /// Describes a record unless the function may depend on it.
     fn outside(&self, table: u32, key: Option<&[u8]>) -> Option<String> {
         match Owner::of(table) {
-            Owner::Sdk => None,
+            Owner::Sdk => (table == crate::settings::TABLE).then(|| "a setting".to_owned()),
             Owner::Extension if self.definitions.is_some_and(|it| [it, it + INDEX_TABLES].contains(&table)) => None,
             Owner::Extension => Some("a table that is not derived".to_owned()),
             // Whatever else the base has for a key, it finds that through the record of the key.

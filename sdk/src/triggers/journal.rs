@@ -21,7 +21,15 @@ const PROMPT_MS: u64 = 1_500;
 /// What a command reports about its selected database.
 #[derive(Copy, Clone)]
 pub(crate) enum Report<'a> {
-    Key { event: &'a str, key: &'a [u8] },
+    Key {
+        event: &'a str,
+        key: &'a [u8],
+    },
+    /// A key has or had the type that is stored under this name.
+    Typed {
+        name: &'a str,
+        key: &'a [u8],
+    },
     AnyKey,
     Flushed,
 }
@@ -48,13 +56,36 @@ pub(super) struct Journal {
     pub(super) refusal: Option<Error>,
 }
 
+impl Journal {
+    fn change_of(&mut self, database: u32, key: &[u8]) -> &mut KeyChange {
+        let new = KeyChange { position: self.keys.len(), ..KeyChange::default() };
+        self.keys.entry((database, key.to_vec())).or_insert(new)
+    }
+}
+
+#[derive(Default)]
 pub(super) struct KeyChange {
     /// The number of keys that were reported earlier.
     pub(super) position: usize,
-    /// The last event of the command; `None` if only expiry has changed the key.
-    pub(super) event: Option<String>,
+    /// The last event of the command, apart from those of expiry.
+    event: Option<String>,
+    has_expired: bool,
     /// Whether a trigger may reject the change.
-    pub(super) is_rejectable: bool,
+    is_rejectable: bool,
+    /// The watches of the types that the key has or had.
+    pub(super) of_types: Vec<Rc<Watched>>,
+}
+
+impl KeyChange {
+    /// The last event; `None` if only expiry has changed the key. The watch of a type misses the
+    /// events that precede the change.
+    pub(super) fn event(&self) -> Option<&str> {
+        self.event.as_deref().or((!self.has_expired).then_some(""))
+    }
+
+    pub(super) fn is_rejectable(&self) -> bool {
+        self.is_rejectable || self.event.is_none()
+    }
 }
 
 #[derive(Copy, Clone, Default)]
@@ -95,7 +126,12 @@ pub(crate) fn runtime() -> Option<&'static Runtime> {
 /// Whether the running command may have made changes that this watch has yet to see.
 pub(super) fn is_ahead_of(watch: &Watched) -> bool {
     let is_written = |((database, key), change): (&(u32, Vec<u8>), &KeyChange)| {
-        *database == watch.database && change.event.is_some() && watch.accepts(key)
+        let is_watch = |it: &Rc<Watched>| (it.part.tables, it.trigger) == (watch.part.tables, watch.trigger);
+        let matches = match watch.declared().key_type {
+            Some(_) => change.of_types.iter().any(is_watch),
+            None => watch.accepts(key),
+        };
+        *database == watch.database && change.event().is_some() && matches
     };
     let has_changes = |it: &Journal| it.databases.contains_key(&watch.database) || it.keys.iter().any(is_written);
     IS_DELIVERING.get() || JOURNAL.with_borrow(|journal| journal.as_ref().is_some_and(has_changes))
@@ -161,8 +197,11 @@ pub(crate) fn report(store: &Store<'_>, report: Report<'_>) {
 pub(super) fn note(store: &Store<'_>, report: Report<'_>) {
     let database = store.context().database;
     match report {
-        Report::Key { event, key } if watches::is_watched(&store.view(), key) => note_key(store, event, key),
+        Report::Key { event, key } if watches::is_watched(&store.view(), key) || is_noted(database, key) => {
+            note_key(store, event, key);
+        }
         Report::Key { .. } => {}
+        Report::Typed { name, key } => note_type(store, name, key),
         // An extension may say the same of its own tables.
         Report::AnyKey if store.scope().tables.is_extension() => {}
         Report::AnyKey => with(|journal| journal.databases.entry(database).or_default().is_swapped = true),
@@ -173,12 +212,30 @@ pub(super) fn note(store: &Store<'_>, report: Report<'_>) {
     }
 }
 
+#[inline]
+fn is_noted(database: u32, key: &[u8]) -> bool {
+    JOURNAL.with_borrow(|journal| journal.as_ref().is_some_and(|it| it.keys.contains_key(&(database, key.to_vec()))))
+}
+
+#[inline(never)]
+fn note_type(store: &Store<'_>, name: &str, key: &[u8]) {
+    let database = store.context().database;
+    for watch in watches::current(&store.view()).of_type(database, name) {
+        with(|journal| {
+            let noted = &mut journal.change_of(database, key).of_types;
+            if noted.iter().all(|it| (it.part.tables, it.trigger) != (watch.part.tables, watch.trigger)) {
+                noted.push(watch.clone());
+            }
+        });
+    }
+}
+
 #[inline(never)]
 fn note_key(store: &Store<'_>, event: &str, key: &[u8]) {
     with(|journal| {
-        let new = KeyChange { position: journal.keys.len(), event: None, is_rejectable: false };
-        let change = journal.keys.entry((store.context().database, key.to_vec())).or_insert(new);
+        let change = journal.change_of(store.context().database, key);
         change.is_rejectable |= EXPIRED_MS.get().is_none() && !IS_UNREJECTABLE.get();
+        change.has_expired |= EXPIRED_MS.get().is_some();
         match EXPIRED_MS.get() {
             Some(expired_ms) => journal.is_late |= store.now_ms().saturating_sub(expired_ms) > PROMPT_MS,
             None if event.is_empty() && change.event.is_some() => {}

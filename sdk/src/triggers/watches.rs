@@ -51,7 +51,8 @@ impl Watched {
         let declared = &part.declared()[trigger];
         let (first, visit_key) = (*declared.patterns.first()?, declared.visit_key());
         let name = if declared.is_plain() { first } else { &visit_key }.into();
-        let globs: Vec<Glob> = declared.patterns.iter().map(|pattern| Glob::new(pattern.as_bytes())).collect();
+        let patterns = if declared.key_type.is_some() { &["*"] } else { declared.patterns };
+        let globs: Vec<Glob> = patterns.iter().map(|pattern| Glob::new(pattern.as_bytes())).collect();
         let prefixes = disjoint(globs.iter().map(|glob| glob.literal_prefix().to_vec()).collect());
         Some(Rc::new(Watched { part, trigger, visit_key, database, name, prefixes, globs }))
     }
@@ -65,7 +66,17 @@ impl Watched {
         self.globs.is_empty() || self.globs.iter().any(|glob| glob.matches(key))
     }
 
-    /// Whether any key matches.
+    /// Whether a record of the base's `key_table` has the type of the watch, if that has one.
+    pub(super) fn owns(&self, record: Vec<u8>) -> bool {
+        self.declared().key_type.as_ref().is_none_or(|key_type| key_type.definition.owns(record))
+    }
+
+    /// Whether it watches a type of which the selected database has no key.
+    pub(super) fn lacks_keys(&self, view: &View<'_>) -> bool {
+        self.declared().key_type.as_ref().is_some_and(|key_type| !key_type.definition.has_keys(view))
+    }
+
+    /// Whether the name of any key matches.
     pub(super) fn matches(&self, key: &[u8]) -> bool {
         self.prefixes.iter().any(|prefix| key.starts_with(prefix)) && self.accepts(key)
     }
@@ -103,7 +114,7 @@ fn disjoint(mut prefixes: Vec<Vec<u8>>) -> Vec<Vec<u8>> {
 /// The watches of all extensions.
 pub(super) struct Watches {
     pub(super) all: Vec<Rc<Watched>>,
-    /// The prefixes of all watches, in the order of their databases and bytes.
+    /// The prefixes of all watches of names, in the order of their databases and bytes.
     prefixes: Vec<Prefix>,
 }
 
@@ -134,7 +145,7 @@ impl Prefix {
 impl Watches {
     fn new(all: Vec<Rc<Watched>>) -> Watches {
         let mut prefixes = Vec::new();
-        for watch in &all {
+        for watch in all.iter().filter(|watch| watch.declared().key_type.is_none()) {
             for bytes in watch.prefixes.iter().cloned() {
                 prefixes.push(Prefix { rank: rank(watch.database, &bytes), bytes, watch: watch.clone(), parent: None });
             }
@@ -156,7 +167,13 @@ impl Watches {
         std::iter::successors(position.checked_sub(1), |at| self.prefixes[*at].parent)
     }
 
-    /// The watches that match a key, each once.
+    /// The watches of the type that is stored under this name.
+    pub(super) fn of_type(&self, database: u32, name: &str) -> impl Iterator<Item = &Rc<Watched>> {
+        let has_type = move |it: &Watched| it.declared().key_type.as_ref().is_some_and(|it| it.names.contains(&name));
+        self.all.iter().filter(move |watch| watch.database == database && has_type(watch))
+    }
+
+    /// The watches of names that match a key, each once.
     #[inline]
     pub(super) fn matching(&self, database: u32, key: &[u8]) -> impl Iterator<Item = &Rc<Watched>> {
         let rank = rank(database, key);

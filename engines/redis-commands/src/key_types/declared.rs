@@ -10,8 +10,8 @@ use redis_rdb::module::TypeId;
 
 use super::reshaping::readable_form;
 use super::{KeyType, KeyValue, OldEncoding, Raw};
-use crate::keyspace::DATABASES;
 use crate::keyspace::custom::{self, Form};
+use crate::keyspace::{DATABASES, Record};
 
 /// A [`KeyType`] with any type of value.
 pub(crate) trait AnyKeyType: Sync {
@@ -151,6 +151,15 @@ impl Definition for Erased {
 
     fn describe(&self, out: &mut String) {
         self.0.describe(out);
+    }
+
+    fn has_keys(&self, view: &View<'_>) -> bool {
+        let view = crate::ENGINE.view(view);
+        self.0.all_names().into_iter().any(|name| custom::counts(view, name).next().is_some())
+    }
+
+    fn owns(&self, record: Vec<u8>) -> bool {
+        Form::of(&Record::decode(record)).is_some_and(|form| self.0.all_names().contains(form.name))
     }
 
     fn refusal(&self, view: &View<'_>) -> Option<String> {

@@ -14,6 +14,8 @@ pub struct Entry<'a, T: KeyValue> {
     pub(super) key_type: KeyType<T>,
     /// Its record lacks the value.
     pub(super) slot: Slot<'a>,
+    /// The encoded outline of the stored value.
+    pub(super) outline: Option<Vec<u8>>,
 }
 
 impl<T: KeyValue> Entry<'_, T> {
@@ -22,10 +24,11 @@ impl<T: KeyValue> Entry<'_, T> {
     /// Without a value, it deletes the key with all its parts and also reports `del`. If the key
     /// did not exist either, nothing happens.
     pub fn save(self, event: &str) -> Result<()> {
-        let Entry { value, parts: PartsMut { mut store, changes, .. }, key_type, mut slot } = self;
+        let Entry { value, parts: PartsMut { mut store, changes, .. }, key_type, mut slot, outline } = self;
         let mut database = Database::resume(&mut store);
         if let Some(value) = value {
-            return key_type.write(&mut database, &mut slot, &value, Some(changes.into_iter().collect()), event);
+            let parts = Some(changes.into_iter().collect());
+            return key_type.write(&mut database, &mut slot, (&value, parts), outline, event);
         }
         if database.remove(&mut slot).is_some() {
             database.notify(event, slot.key);

@@ -49,6 +49,7 @@ mod declared;
 mod encodings;
 mod entry;
 pub(crate) mod orders;
+mod outline;
 mod parts;
 pub mod rdb;
 pub(crate) mod reshaping;
@@ -67,6 +68,7 @@ pub use declared::Erased;
 pub(crate) use declared::{AnyKeyType, declared, rdb_types};
 pub use encodings::OldEncoding;
 pub use entry::Entry;
+pub use outline::Outlined;
 pub use parts::{Parts, PartsMut};
 pub use value::{KeyValue, Raw};
 pub(crate) use way::Candidate;
@@ -81,6 +83,7 @@ pub struct KeyType<T: KeyValue> {
     form: Form<'static>,
     old: &'static [OldEncoding<T>],
     saving: Option<rdb::Saving<T>>,
+    encode_outline: Option<fn(&T) -> Vec<u8>>,
 }
 
 impl<T: KeyValue> Copy for KeyType<T> {}
@@ -102,7 +105,7 @@ impl<T: KeyValue> KeyType<T> {
             "the name of a key type has 1 to 64 letters, digits, dashes and underscores, and is not that of a built-in \
              type or `module`"
         );
-        KeyType { name, form, old: &[], saving: None }
+        KeyType { name, form, old: &[], saving: None, encode_outline: None }
     }
 
     /// Declares the name that the type had at first. Keys are still stored and exported under that
@@ -152,8 +155,13 @@ impl<T: KeyValue> KeyType<T> {
         store: &'a impl ReadAccess,
         key: &(impl AsRef<[u8]> + ?Sized),
     ) -> Result<Option<(T, Parts<'a>)>> {
+        self.check_reader()?;
+        self.read_whole(store, key.as_ref())
+    }
+
+    fn read_whole<'a>(&self, store: &'a impl ReadAccess, key: &[u8]) -> Result<Option<(T, Parts<'a>)>> {
         let view = ENGINE.view(store);
-        let Some(mut record) = keyspace::live(&view, key.as_ref()) else { return Ok(None) };
+        let Some(mut record) = keyspace::live(&view, key) else { return Ok(None) };
         Ok(Some((self.take_value(view, &mut record)?, Parts::new(view, record.owner))))
     }
 
@@ -164,7 +172,9 @@ impl<T: KeyValue> KeyType<T> {
         let mut database = Database::open(&mut store);
         let mut slot = database.find(key.as_ref())?;
         slot.record().map(|record| self.expect(record)).transpose()?;
-        self.write(&mut database, &mut slot, value, None, event)
+        let old = slot.record_mut().filter(|_| self.encode_outline.is_some());
+        let outline = old.and_then(|old| self.encoded_outline(&self.take_value(database.view(), old).ok()?));
+        self.write(&mut database, &mut slot, (value, None), outline, event)
     }
 
     /// Opens a key, which need not exist, to change its value or its parts.
@@ -173,7 +183,8 @@ impl<T: KeyValue> KeyType<T> {
         let mut slot = Database::open(&mut store).find(key.as_ref())?;
         let value = slot.record_mut().map(|record| self.take_value(store.view(), record)).transpose()?;
         let owner = slot.record().map(|record| record.owner).unwrap_or_default();
-        Ok(Entry { value, parts: PartsMut { store, owner, changes: BTreeMap::new() }, key_type: *self, slot })
+        let outline = value.as_ref().and_then(|value| self.encoded_outline(value));
+        Ok(Entry { value, parts: PartsMut { store, owner, changes: BTreeMap::new() }, key_type: *self, slot, outline })
     }
 
     /// Deletes a key and reports `del`. Returns whether it existed.
@@ -224,12 +235,13 @@ impl<T: KeyValue> KeyType<T> {
     }
 
     /// Stores a value and reports the event. Without `parts` to change, the key loses all of them.
+    /// `old_outline` is that of the stored value.
     fn write(
         &self,
         database: &mut Database<'_, '_>,
         slot: &mut Slot<'_>,
-        value: &T,
-        parts: Option<Vec<custom::PartChange>>,
+        (value, parts): (&T, Option<Vec<custom::PartChange>>),
+        old_outline: Option<Vec<u8>>,
         event: &str,
     ) -> Result<()> {
         let name = self.name;
@@ -239,6 +251,7 @@ impl<T: KeyValue> KeyType<T> {
         if !declared.reads(self.form) {
             return Err(self.form.unreadable());
         }
+        let is_seen = old_outline.is_none() || old_outline != self.encoded_outline(value);
         let (value, expires_ms) = (value.encode(), slot.record().and_then(|record| record.expires_ms));
         let (keeps_parts, parts) = (parts.is_some(), parts.unwrap_or_default());
         let had_parts = slot.record().is_some_and(|record| keeps_parts && Custom::of(record).part_bytes > 0);
@@ -246,7 +259,9 @@ impl<T: KeyValue> KeyType<T> {
         let candidate = Candidate { key_type: self, name: self.form.name, key: slot.key, value: &value, has_parts };
         let converted = candidate.for_other_engine(database.store)?;
         let (form, value) = converted.as_ref().map_or((self.form, &*value), |(form, value)| (*form, value));
-        custom::write(database, slot, Write { form, value: Some(value), expires_ms, keeps_parts, parts })?;
+        let new = Write { form, value: Some(value), expires_ms, keeps_parts, parts };
+        // The encoding of another engine may lose a piece of the outline.
+        custom::write_as(database, slot, new, is_seen || converted.is_some())?;
         database.notify(event, slot.key);
         Ok(())
     }

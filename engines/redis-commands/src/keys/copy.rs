@@ -125,7 +125,7 @@ fn batch(parts: Parts<'_>, start: &[u8]) -> Vec<Pair> {
 
 /// Stores a whole value, and wakes the clients that wait for it.
 fn put(database: &mut Database<'_, '_>, slot: &mut Slot<'_>, record: Record) {
-    let is_awaited = matches!(record.kind, Kind::List | Kind::SortedSet | Kind::Stream);
+    let is_awaited = matches!(record.kind, Kind::List | Kind::SortedSet | Kind::Stream | Kind::Custom);
     database.put(slot, record);
     if is_awaited {
         database.store.wake(slot.key, u64::MAX);

@@ -17,7 +17,7 @@
 
 use std::borrow::Cow;
 
-use outboard_sdk::{Error, Result, Store, View};
+use outboard_sdk::{Error, Result, Store, View, triggers};
 
 use super::layout::{DatabaseTables, Kind, Record, VALUE_BYTES_MAX, report_third_layout};
 use super::{Database, Owner, Parts, Slot};
@@ -165,6 +165,16 @@ pub(crate) fn check_part(name: &[u8], bytes: &[u8]) -> Result<()> {
 
 /// Stores a value in a slot, without an event. After an error, nothing has changed.
 pub(crate) fn write(database: &mut Database<'_, '_>, slot: &mut Slot<'_>, new: Write<'_>) -> Result<()> {
+    write_as(database, slot, new, true)
+}
+
+/// Like [`write`]. `is_seen` says whether the triggers of the type get the change.
+pub(crate) fn write_as(
+    database: &mut Database<'_, '_>,
+    slot: &mut Slot<'_>,
+    new: Write<'_>,
+    is_seen: bool,
+) -> Result<()> {
     new.check()?;
     let old = slot.record().filter(|record| new.keeps_parts && record.kind == Kind::Custom).map(Custom::of);
     let (mut owner, mut part_bytes, mut long_part, mut value_bytes, mut short) =
@@ -198,17 +208,23 @@ pub(crate) fn write(database: &mut Database<'_, '_>, slot: &mut Slot<'_>, new: W
         put_number(out, long_part);
         if long_part == 0 { out.extend_from_slice(short) } else { put_number(out, value_bytes) }
     });
-    database.put(slot, record);
+    database.replace(slot, record, is_seen);
     Ok(())
 }
 
-/// Updates the counts for a key whose record is replaced, added or removed.
+/// Must be called with the old and the new record of a key, if one of them has a module's type.
 #[inline(never)]
-pub(super) fn recount(store: &mut Store<'_>, from: Option<&Record>, to: Option<&Record>) {
-    let [from, to] = [from, to].map(|record| Form::of(record?));
-    if from == to {
-        return;
+pub(super) fn on_replaced(store: &mut Store<'_>, key: &[u8], records: [Option<&Record>; 2], is_seen: bool) {
+    let [from, to] = records.map(|record| Form::of(record?));
+    if is_seen {
+        from.iter().chain(&to).for_each(|form| triggers::changed_with_type(store, key, form.name));
     }
+    if from != to {
+        recount(store, from, to);
+    }
+}
+
+fn recount(store: &mut Store<'_>, from: Option<Form<'_>>, to: Option<Form<'_>>) {
     let table = DatabaseTables::of(store.context().database).state;
     for (form, change) in [(from, -1), (to, 1)] {
         let Some(form) = form else { continue };

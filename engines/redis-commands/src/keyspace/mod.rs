@@ -323,7 +323,13 @@ impl<'a, 's> Database<'a, 's> {
     }
 
     /// Stores a record. The parts of the old one become garbage unless the new one has them.
+    #[inline(always)]
     pub(crate) fn put(&mut self, slot: &mut Slot<'_>, record: Record) {
+        self.replace(slot, record, true);
+    }
+
+    /// Like [`Database::put`]. `is_seen` says whether the triggers of a module's type get the change.
+    fn replace(&mut self, slot: &mut Slot<'_>, record: Record, is_seen: bool) {
         // Right after the lookup, the host still knows whether the key is new.
         self.store.put(self.tables.keys, slot.key, record.bytes());
         let old = slot.record.take();
@@ -334,7 +340,7 @@ impl<'a, 's> Database<'a, 's> {
                 field_times::move_entry(self.store, slot.key, from, to);
             }
         } else if record.kind == Kind::Custom {
-            custom::recount(self.store, old.as_ref(), Some(&record));
+            custom::on_replaced(self.store, slot.key, [old.as_ref(), Some(&record)], is_seen);
         }
         if old.as_ref().is_none_or(|old| old.kind != record.kind) {
             deleted::on_created(self.store, slot.key, &record);
@@ -404,6 +410,6 @@ fn on_removed(store: &mut Store<'_>, key: &[u8], record: &Record) {
     } else if let from @ Some(_) = FieldTimes::of(record) {
         field_times::move_entry(store, key, from, None);
     } else if record.kind == Kind::Custom {
-        custom::recount(store, Some(record), None);
+        custom::on_replaced(store, key, [Some(record), None], true);
     }
 }

@@ -153,6 +153,12 @@ impl<'a> Parts<'a> {
         without_owner(records)
     }
 
+    /// Like [`Parts::range`], beginning with the last part.
+    pub(crate) fn range_reverse(&self, start: &[u8], end: &[u8]) -> impl Iterator<Item = Pair> + use<'a> {
+        let [start, end] = [start, end].map(|name| part_key(self.owner, name));
+        without_owner(self.view.pages_reverse(self.table, &start, Some(&end)))
+    }
+
     /// Iterates over all records from a name on, including the numbered ones.
     pub(crate) fn all_from(&self, start: &[u8]) -> impl Iterator<Item = Pair> + use<'a> {
         without_owner(self.view.pages(self.table, &part_key(self.owner, start), Some(&part_key(self.owner + 1, b""))))

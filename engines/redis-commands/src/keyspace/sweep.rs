@@ -218,12 +218,12 @@ fn remove_expired(store: &mut Store<'_>, state: &mut State, limit: u32) -> u32 {
         let record = super::read_head(store, keys, key).expect("every expiry has its key");
         store.remove(keys, key);
         store.remove(expiries, &entry);
+        super::on_removed(store, key, &record);
         if deleted::hides(&store.view(), key, &record) {
             deleted::on_removed(store, key);
         } else {
             triggers::expiring(expires_ms, || store.notify("expired", key));
         }
-        super::on_removed(store, key, &record);
         if record.owner.number != 0 {
             state.queue(store, record.owner.number);
         }

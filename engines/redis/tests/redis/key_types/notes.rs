@@ -62,7 +62,9 @@ fn file(store: &mut Store, key: Key, files: Vec<(Value, Value)>) -> Result<u32> 
     }
     let folder = entry.value.get_or_insert_default();
     folder.files += added;
-    assert_eq!(entry.parts.range(b"", None).count(), folder.files as usize);
+    let all = Vec::from_iter(entry.parts.range(b"", None));
+    assert_eq!(all.len(), folder.files as usize);
+    assert!(entry.parts.range_reverse(b"", None).eq(all.into_iter().rev()));
     entry.save("hset").map(|()| added)
 }
 
@@ -71,7 +73,7 @@ fn file(store: &mut Store, key: Key, files: Vec<(Value, Value)>) -> Result<u32> 
 fn unfile(store: &mut Store, key: Key, names: Vec<Value>) -> Result<u32> {
     let mut entry = FOLDER.edit(store, &key)?;
     names.iter().for_each(|name| entry.parts.remove(name));
-    let files = entry.parts.range(b"", None).count() as u32;
+    let files = entry.parts.range_reverse(b"", None).count() as u32;
     let removed = entry.value.as_ref().map_or(0, |folder| folder.files) - files;
     if removed > 0 {
         entry.value = (files > 0).then_some(Folder { files });
@@ -84,7 +86,10 @@ fn unfile(store: &mut Store, key: Key, names: Vec<Value>) -> Result<u32> {
 #[command(read)]
 fn list(store: &View, key: Key, start: Value, end: Option<Value>) -> Result<Vec<(Vec<u8>, Vec<u8>)>> {
     let end = end.as_ref().map(|end| &end[..]);
-    Ok(FOLDER.read(store, &key)?.into_iter().flat_map(|(_, parts)| parts.range(&start, end)).collect())
+    let Some((_, parts)) = FOLDER.read(store, &key)? else { return Ok(Vec::new()) };
+    let files = Vec::from_iter(parts.range(&start, end));
+    assert!(parts.range_reverse(&start, end).eq(files.iter().cloned().rev()));
+    Ok(files)
 }
 
 /// STRAY key undeclared|write|read -- uses a type that is not among `key_types`.

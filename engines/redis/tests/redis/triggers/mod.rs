@@ -23,6 +23,8 @@ mod orders;
 mod rebuilds;
 #[allow(unreachable_pub, missing_docs, reason = "an engine is a crate of its own")]
 mod rules;
+#[allow(unreachable_pub, missing_docs, reason = "an engine is a crate of its own")]
+mod typed;
 mod versions;
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
