@@ -180,7 +180,7 @@ mod run;
 pub(crate) mod running;
 #[doc(hidden)]
 pub mod stack;
-mod text;
+pub(crate) mod text;
 pub(crate) mod version;
 
 pub use module::Module;

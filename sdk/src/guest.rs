@@ -22,6 +22,8 @@ use crate::extension::definition::has_housekeeping;
 use crate::host::HostTables;
 use crate::housekeeping::find_for_host;
 use crate::rows::import;
+use crate::settings::commands::{GET, GET_ALL, SET};
+use crate::settings::declared::Declared;
 use crate::store::{Moment, View};
 
 pub use crate::deprecated::Exported;
@@ -232,8 +234,21 @@ fn manifest<T: ExportedEngine>() -> types::Manifest {
         databases: T::DATABASES,
         reports_keys: T::REPORTS_KEYS,
         long_arguments: T::LONG_ARGUMENTS,
-        commands: engine.commands.iter().map(command_spec).collect(),
+        commands: engine.commands.iter().map(command_spec).chain(settings_specs(T::MODULES)).collect(),
     }
+}
+
+/// The commands for the settings of modules, if there are any.
+fn settings_specs(modules: &[&Module]) -> Vec<types::CommandSpec> {
+    let subcommand = |setting: &Declared| types::CommandSpec {
+        name: format!("{}|{}", GET.name, setting.name.to_ascii_uppercase()),
+        ..command_spec(&GET)
+    };
+    let mut specs = Vec::from_iter(modules.iter().flat_map(|module| module.settings).map(subcommand));
+    if !specs.is_empty() {
+        specs.extend([&SET, &GET_ALL].map(command_spec));
+    }
+    specs
 }
 
 fn command_spec(command: &Command) -> types::CommandSpec {

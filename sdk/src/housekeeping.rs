@@ -1,8 +1,9 @@
 //! The commands that the SDK provides for the leader: they run timers, and the housekeeping of a
 //! base apart from that of its extensions. They serve the interfaces `timers` and `housekeeping`,
-//! and native tests call them directly. Two further commands examine what triggers derive.
+//! and native tests call them directly. Further commands examine what triggers derive, and serve the
+//! settings of modules.
 //!
-//! They are not among [`Engine::commands`], so no client or script can call them.
+//! They are not among [`Engine::commands`], so no script can call them.
 
 use crate::args::{Args, FromArgs};
 use crate::call::{AnyReply, FromReply};
@@ -12,27 +13,33 @@ use crate::error::{Error, Result};
 use crate::extension::{Scope, TableRange, Trace};
 use crate::hooks::name;
 use crate::reply::encode;
+use crate::settings::commands as settings;
 use crate::shape::{ArgumentSpec, KeyPositions};
 use crate::store::{Store, View};
 use crate::timers::run;
 use crate::triggers::journal;
 
-const fn command(name: &'static str, min: u32, max: u32, run: Handler) -> Command {
-    let arguments = ArgumentSpec { min, max: Some(max), keys: KeyPositions::NONE };
-    Command { name, summary: "The leader runs it.", arguments, run, code: name_code(name.as_bytes()) }
+pub(crate) const fn command(name: &'static str, min: u32, max: Option<u32>, run: Handler) -> Command {
+    let arguments = ArgumentSpec { min, max, keys: KeyPositions::NONE };
+    Command { name, summary: "A node runs it.", arguments, run, code: name_code(name.as_bytes()) }
 }
 
 static PROVIDED: [Command; 5] = [
-    command(name::RUN_PART, 1, 1, Handler::Write(part)),
-    command(name::PART_DUE, 1, 1, Handler::Read(part_due)),
-    command(name::RUN_TIMERS, 3, 4, Handler::Write(run::step)),
-    command(name::TIMERS_DUE, 1, 1, Handler::Read(run::due)),
-    command(name::POSTPONE, 3, 3, Handler::Write(run::failed)),
+    command(name::RUN_PART, 1, Some(1), Handler::Write(part)),
+    command(name::PART_DUE, 1, Some(1), Handler::Read(part_due)),
+    command(name::RUN_TIMERS, 3, Some(4), Handler::Write(run::step)),
+    command(name::TIMERS_DUE, 1, Some(1), Handler::Read(run::due)),
+    command(name::POSTPONE, 3, Some(3), Handler::Write(run::failed)),
 ];
 
 /// These belong to no interface, so the host runs them like commands of the engine.
-static EXAMINING: [Command; 2] =
-    [command(name::SAMPLE, 0, 0, Handler::Write(sample)), command(name::COMPARE, 0, 0, Handler::Write(compare))];
+static PLAIN: [Command; 5] = [
+    command(name::SAMPLE, 0, Some(0), Handler::Write(sample)),
+    command(name::COMPARE, 0, Some(0), Handler::Write(compare)),
+    settings::SET,
+    settings::GET_ALL,
+    settings::GET,
+];
 
 /// Finds a command among those of an engine, or else among the provided ones.
 #[inline]
@@ -43,7 +50,7 @@ pub(crate) fn find(commands: &'static [Command], words: &[Vec<u8>]) -> Result<&'
 /// Finds a command that the host passes to the interface `commands`.
 #[inline(always)]
 pub(crate) fn find_for_host(commands: &'static [Command], words: &[Vec<u8>]) -> Result<&'static Command> {
-    dispatch::find(commands, words).or_else(|error| dispatch::find(&EXAMINING, words).map_err(|_| error))
+    dispatch::find(commands, words).or_else(|error| dispatch::find(&PLAIN, words).map_err(|_| error))
 }
 
 /// The engine in which a provided command runs.

@@ -49,6 +49,7 @@
 //! - [`hooks`]: functions that the node calls, such as housekeeping that removes expired records.
 //! - [`extension`]: engines that add commands to another one, such as `redis`.
 //! - [`triggers`]: functions of an extension that run when keys change.
+//! - [`settings`]: values of an extension that `CONFIG SET` changes.
 //! - [`testing`]: scripts, native tests and random tests.
 //! - [`log`] and [`mod@print`]: the engine's log, which also receives `println!` and panics.
 //!
@@ -118,6 +119,7 @@ pub mod print;
 pub mod random;
 pub mod reply;
 pub mod rows;
+pub mod settings;
 mod shape;
 mod storage;
 pub mod store;
@@ -147,6 +149,7 @@ pub use host::HostTables;
 pub use random::Random;
 pub use reply::{Reply, SimpleString};
 pub use rows::{Counter, Field, Row, Rows};
+pub use settings::Setting;
 pub use shape::{ArgumentSpec, KeyPositions};
 pub use storage::{ListRecords, ReadRecords, Storage, WriteRecords};
 pub use store::{Head, Moment, Pair, ReadAccess, ReadTables, Store, Tables, View, indexed};
@@ -191,6 +194,7 @@ pub use outboard_sdk_macros::module;
 ///   number whenever existing records would be misread.
 /// - `tables: { ORDERS: Rows<Order> = 0, IDS: Counter = 1 }` declares tables: see below.
 /// - `key_types: [BLOOM]` adds types of keys to `redis`: see `redis_commands::KeyType`.
+/// - `settings: [ERROR_RATE]` lists the [`Setting`]s of an engine with `extends`.
 /// - `derives: { function: { keys: ["user:*"], tables: { TOTALS: Sums<String> } } }` keeps tables that
 ///   follow from keys of the base, and `on_write: { "user:*" => function }` runs a function when such
 ///   keys change. See [`triggers`], also for `on_change` and `key_table`.

@@ -49,6 +49,7 @@
 //! | `@ana TAKE jobs 500 => (waits)` | a command of the client `ana`, which can wait |
 //! | `@ana => "job"` | the reply that has ended its wait; or `(waits)`, or `(none)` |
 //! | `MULTI`, `EXEC`, `DISCARD` | a transaction of the line's client, with Redis' replies |
+//! | `CONFIG SET name 5 => OK` | changes [settings](crate::settings) of modules; `CONFIG GET name` reads one |
 //! | `.messages => "news" "text"` | what was published since the last such line, or `(none)` |
 //! | `.events => "set" "key"` | the same for [`Store::notify`](crate::Store::notify) |
 //!
@@ -143,8 +144,9 @@ struct Previous {
 }
 
 impl TestEngine {
-    /// Creates an engine with empty tables.
+    /// Creates an engine with empty tables. Panics if one of its settings refuses its default.
     pub fn new(engine: &'static Engine) -> TestEngine {
+        checks::assert_defaults_are_valid(engine);
         TestEngine {
             engine,
             tables: MemoryTables::default(),
@@ -169,6 +171,15 @@ impl TestEngine {
     /// Sets who sends the next commands. At first it is the Redis user `default`.
     pub fn set_caller(&mut self, caller: Option<Caller>) {
         self.driver.caller = caller;
+    }
+
+    /// Changes a [setting](crate::settings) of a module, like `CONFIG SET`. Panics if the engine
+    /// refuses the name or the value.
+    #[track_caller]
+    pub fn configure(&mut self, name: &str, value: &str) {
+        if let Err(error) = self.call(&[crate::settings::commands::SET.name, name, value]) {
+            panic!("{error}");
+        }
     }
 
     /// Runs a command. Returns its reply in RESP3 notation, or the text of its error. After an
@@ -263,6 +274,7 @@ impl TestEngine {
             self.engine.storage.is_none() && engine.storage.is_none(),
             "upgrades of an engine with a storage run only in a cluster: see `outboard demo`"
         );
+        checks::assert_defaults_are_valid(engine);
         checks::assert_timers_can_run(&self.tables, engine);
         let keys = self.prepare_keys(engine, false);
         let old = self.engine;

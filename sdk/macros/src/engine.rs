@@ -39,6 +39,7 @@ pub(crate) struct Engine {
     replaceable: Option<Expr>,
     timers: Option<LitBool>,
     pub(crate) key_types: Option<Vec<Path>>,
+    pub(crate) settings: Option<Vec<Path>>,
     pub(crate) tables: Option<Tables>,
     pub(crate) triggers: Option<Triggers>,
     pub(crate) key_table: Option<Expr>,
@@ -87,6 +88,7 @@ impl Engine {
                 "layout" => once(&field, &mut engine.layout, input.parse()?)?,
                 "tables" => once(&field, &mut engine.tables, input.parse()?)?,
                 "key_types" => once(&field, &mut engine.key_types, list(input)?)?,
+                "settings" => once(&field, &mut engine.settings, list(input)?)?,
                 "reads" => once(&field, &mut engine.reads, list(input)?)?,
                 "converts" => once(&field, &mut engine.converts, list(input)?)?,
                 "caches" => once(&field, &mut engine.caches, input.parse()?)?,
@@ -108,9 +110,9 @@ impl Engine {
                 "schema" | "reads_schemas" | "migrate" => engine.schemas.parse_field(&field, input)?,
                 _ => {
                     let known = "unknown field: an engine has name, version, layout and commands, and optionally \
-                                 extends, modules, tables, key_types, derives, on_write, on_change, categories, \
-                                 reads, converts, databases, reports_keys, key_table, long_arguments, caches, open, \
-                                 storage, timers, library and replaceable";
+                                 extends, modules, tables, key_types, settings, derives, on_write, on_change, \
+                                 categories, reads, converts, databases, reports_keys, key_table, long_arguments, \
+                                 caches, open, storage, timers, library and replaceable";
                     return Err(Error::new(field.span(), known));
                 }
             }

@@ -14,6 +14,7 @@ pub(crate) fn has_own_part(engine: &Engine) -> bool {
         || engine.commands.as_ref().is_some_and(|commands| !matches!(commands, Commands::Listed(it) if it.is_empty()))
         || engine.tables.is_some()
         || engine.key_types.is_some()
+        || engine.settings.is_some()
         || engine.categories.is_some()
         || engine.layout.is_some()
         || engine.reads.is_some()
@@ -33,8 +34,11 @@ pub(crate) fn complete(engine: &mut Engine) -> Result<()> {
         return refuse("a module has no `modules`; list all of them in the `engine!`");
     }
     if engine.extends.is_none() {
-        let needs_base =
-            engine.is_module || engine.modules.is_some() || engine.key_types.is_some() || engine.triggers.is_some();
+        let needs_base = engine.is_module
+            || engine.modules.is_some()
+            || engine.key_types.is_some()
+            || engine.settings.is_some()
+            || engine.triggers.is_some();
         return if needs_base { refuse("missing field `extends`, such as `extends: redis::ENGINE`") } else { Ok(()) };
     }
     if let Some(databases) = &engine.databases {
@@ -46,7 +50,7 @@ pub(crate) fn complete(engine: &mut Engine) -> Result<()> {
     if let Some(storage) = &engine.storage {
         return Err(Error::new_spanned(storage, "an engine that extends another cannot have a `storage`"));
     }
-    if engine.is_module || engine.modules.is_some() || engine.triggers.is_some() {
+    if engine.is_module || engine.modules.is_some() || engine.settings.is_some() || engine.triggers.is_some() {
         engine.commands.get_or_insert(Commands::Listed(Vec::new()));
     }
     if !has_own_part(engine) {
@@ -82,6 +86,8 @@ fn own_part(engine: &Engine, base: &Path, layout: &TokenStream, described: &Toke
     let declared = quote!(#sdk::extension::key_types::Declared);
     let key_types = engine.key_types.iter().flatten();
     let key_types = key_types.map(|it| quote!(#declared { names: #it.names(), definition: &(&#it).definition() }));
+    let setting = quote!(#sdk::settings::declared::Declared);
+    let settings = engine.settings.iter().flatten();
     let triggers: Vec<TokenStream> = engine.triggers.iter().map(|_| quote!(OUTBOARD_TRIGGERS)).collect();
     let imports = crate::import::tables(engine.tables.as_ref());
     let (definition, name) = match is_module {
@@ -102,6 +108,7 @@ fn own_part(engine: &Engine, base: &Path, layout: &TokenStream, described: &Toke
             const IMPORTS: &'static [(&'static str, #sdk::rows::import::Write)] = #imports;
             const COMMANDS: &'static [#sdk::Command] = #commands;
             const KEY_TYPES: &'static [#declared] = &[#(#key_types),*];
+            const SETTINGS: &'static [#setting] = &[#(#setting::of(&#settings)),*];
             const OPEN: #option<#sdk::engine::Open> = #open;
             const CACHES: bool = #caches;
             const REPORTS_KEYS: bool = #reports_keys;

@@ -11,6 +11,9 @@ use crate::table::Table;
 pub use super::merge::Merge;
 pub use super::rows::ConvertRow;
 
+/// The SDK's own tables that a conversion copies unless a rule names them.
+const KEPT_TABLES: [u32; 3] = [crate::timers::TIMERS, crate::triggers::TABLE, crate::settings::TABLE];
+
 /// The rules for the tables of a source layout.
 pub struct Plan {
     /// Each table is in at most one rule.
@@ -69,7 +72,7 @@ impl Plan {
             Some(Rule { action: Action::Merge(merge), tables, .. }) => {
                 Piece::new(record, merge, tables, self.opposite).map(|piece| converted.pieces.push(piece))
             }
-            None if matches!(record.table, crate::timers::TIMERS | crate::triggers::TABLE) => copy(record, converted),
+            None if KEPT_TABLES.contains(&record.table) => copy(record, converted),
             None if crate::extension::DERIVED_TABLES.contains(&record.table) => copy(record, converted),
             // An earlier conversion may have left notes, which the engine's functions don't know.
             None if record.table == merge::NOTES && self.merges => Ok(()),

@@ -8,6 +8,7 @@ use crate::engine::{Command, Engine, Layout, Open, is_engine_name};
 use crate::guest::ExportedEngine;
 use crate::marks::EngineMark;
 use crate::rows::import;
+use crate::settings;
 use crate::triggers::definition::Triggers;
 
 /// What a module or an extension declares itself. The macros implement it.
@@ -34,6 +35,8 @@ pub trait Extension {
     const COMMANDS: &'static [Command];
     /// The types of keys that it adds.
     const KEY_TYPES: &'static [Declared];
+    /// Its settings.
+    const SETTINGS: &'static [settings::declared::Declared] = &[];
     /// Fills its caches.
     const OPEN: Option<Open>;
     /// Whether it keeps data in memory between commands.

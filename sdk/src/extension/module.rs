@@ -13,6 +13,7 @@ use crate::guest::ExportedEngine;
 use crate::hooks::name;
 use crate::marks::EngineMark;
 use crate::rows::import;
+use crate::settings;
 use crate::store::{Store, View};
 use crate::triggers::definition::Triggers;
 
@@ -40,6 +41,7 @@ pub struct Module {
     pub(crate) imports: &'static [(&'static str, import::Write)],
     pub(crate) commands: &'static [Command],
     pub(crate) key_types: &'static [Declared],
+    pub(crate) settings: &'static [settings::declared::Declared],
     pub(crate) triggers: Option<&'static Triggers>,
     pub(crate) caches: bool,
     /// Whether it has the hook `is_deleted`.
@@ -79,6 +81,7 @@ impl Module {
             imports: E::IMPORTS,
             commands: E::COMMANDS,
             key_types: E::KEY_TYPES,
+            settings: E::SETTINGS,
             triggers: E::TRIGGERS,
             caches: E::CACHES,
             deletes_keys: has(E::COMMANDS, name::DELETED),

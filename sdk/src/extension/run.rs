@@ -158,9 +158,10 @@ pub(super) fn read<E: Extension>(view: &View<'_>, args: Args) -> Result<Vec<u8>>
     })
 }
 
-/// Checks the keys of an extension's types, and fills its caches.
+/// Checks the defaults of an extension's settings and the keys of its types, and fills its caches.
 pub(super) fn open<E: Extension>(view: &View<'_>) {
-    if let Some(reason) = super::key_types::refusal(E::KEY_TYPES, view) {
+    let refusal = crate::settings::declared::refusal(E::SETTINGS);
+    if let Some(reason) = refusal.or_else(|| super::key_types::refusal(E::KEY_TYPES, view)) {
         crate::rows::declared::refuse(&format!("LAYOUT {reason}"));
     }
     if let Some(open) = E::OPEN {

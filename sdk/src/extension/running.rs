@@ -52,6 +52,11 @@ pub(crate) mod native {
         engine.open.filter(|_| TableRange::of(engine.layout).is_extension())
     }
 
+    /// The modules of an engine, whether or not it runs.
+    pub(crate) fn modules_of(engine: &Engine) -> &'static [&'static Module] {
+        ask(open_of(engine))
+    }
+
     pub(super) fn ask(open: Option<Open>) -> &'static [&'static Module] {
         let Some(open) = open else { return &[] };
         QUESTION.set(Some(&[]));

@@ -145,6 +145,7 @@ const fn check<S: Stack>(module: &Module, earlier: &[&Module], all: &[&Module]) 
         None => {}
     }
     super::key_types::assert_distinct(module, earlier);
+    crate::settings::declared::assert_distinct(module, earlier);
     let mut others = earlier;
     while let [other, rest @ ..] = others {
         if other.is_module && module.is_module && other.name().eq_ignore_ascii_case(name) {

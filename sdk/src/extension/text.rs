@@ -47,6 +47,6 @@ impl Text {
 }
 
 /// Ends the compilation with a message that consists of these pieces.
-pub(super) const fn refuse(pieces: &[&str]) -> ! {
+pub(crate) const fn refuse(pieces: &[&str]) -> ! {
     panic!("{}", Text::of(pieces).as_str())
 }

@@ -10,9 +10,9 @@ use super::{MemoryTables, show};
 use crate::conversion::plan::Fate;
 use crate::conversion::{Change, Conversion, Converted, Record, quoted};
 use crate::engine::Engine;
-use crate::extension::TableRange;
+use crate::extension::{TableRange, running};
 use crate::store::ReadTables;
-use crate::{dispatch, timers};
+use crate::{dispatch, settings, timers};
 
 /// The conversions from an old layout to a new one and back.
 #[derive(Copy, Clone)]
@@ -147,6 +147,14 @@ pub(super) fn assert_all_are_converted(conversion: &Conversion, tables: &MemoryT
             "in the conversion from {source} to {target}, {} is lost; {CONVERT_OR_DROP}",
             name(table, key)
         );
+    }
+}
+
+/// Checks that each setting of an engine accepts its default.
+pub(super) fn assert_defaults_are_valid(engine: &Engine) {
+    let modules = running::native::modules_of(engine);
+    if let Some(reason) = modules.iter().find_map(|module| settings::declared::refusal(module.settings)) {
+        panic!("{reason}");
     }
 }
 

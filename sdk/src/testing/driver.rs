@@ -13,6 +13,7 @@ use super::waiters::Waiters;
 use crate::caller::Caller;
 use crate::context::Context;
 use crate::random::Random;
+use crate::settings::commands as settings;
 use crate::store::Moment;
 
 /// The time at which a test begins, in milliseconds since 1970. It is far from zero and from any
@@ -138,6 +139,7 @@ impl Driver {
             return Err(Problem::Busy(format!("{client} still waits, so it can't send a command")));
         }
         let words = try_words(line).map_err(|why| Problem::Syntax(why.to_owned()))?;
+        let words = for_settings(backend, &words).unwrap_or(words);
         let is_of_node = words.len() == 1 && backend.kind(&words).is_none();
         let is = |name: &[u8]| is_of_node && words[0].eq_ignore_ascii_case(name);
         let reply = match self.clients.transactions.remove(client) {
@@ -333,10 +335,26 @@ fn published(backend: &dyn Backend, words: &[Vec<u8>]) -> Option<Done> {
     })
 }
 
+/// Translates CONFIG SET and CONFIG GET into the command for the settings of modules.
+fn for_settings(backend: &dyn Backend, words: &[Vec<u8>]) -> Option<Words> {
+    let [name, verb, arguments @ ..] = words else { return None };
+    if !name.eq_ignore_ascii_case(b"CONFIG") || backend.kind(words).is_some() {
+        return None;
+    }
+    let command = match &verb.to_ascii_uppercase()[..] {
+        b"SET" => settings::SET,
+        b"GET" => settings::GET,
+        _ => return None,
+    };
+    let words = [&[command.name.into()], arguments].concat();
+    backend.kind(&words).map(|_| words)
+}
+
 /// Whether a line is a command that neither the engine nor the node has.
 pub(super) fn is_unknown(backend: &dyn Backend, line: &str) -> bool {
     let (first, rest) = first_word(line);
     let Ok(words) = try_words(if first.starts_with('@') { rest } else { line }) else { return false };
+    let words = for_settings(backend, &words).unwrap_or(words);
     let Some(name) = words.first() else { return false };
     let mut others = DIRECTIVES.iter().chain(&[".messages", ".events", "MULTI", "EXEC", "DISCARD", "PUBLISH"]);
     backend.kind(&words).is_none() && !others.any(|other| name.eq_ignore_ascii_case(other.as_bytes()))

@@ -2,6 +2,7 @@
 
 pub(crate) mod engines;
 mod model;
+mod settings;
 
 use engines::*;
 use outboard_sdk::guest::ExportedEngine;
