@@ -2,7 +2,8 @@
 //! value can be carried without its module.
 //!
 //! Outside of files and payloads, a value is the bytes of its fields. They are not compressed, and
-//! lack the code that ends them, so equal fields have equal bytes.
+//! lack the code that ends them, so equal fields have equal bytes. The bytes of a long value travel
+//! in pieces, which can end anywhere, also within a field.
 
 use std::io::{self, Write};
 
@@ -19,6 +20,8 @@ pub(crate) const STRING: u64 = 5;
 const LETTERS: &[u8; 64] = b"ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-_";
 const NAME_LETTERS: usize = 9;
 const VERSION_BITS: u32 = 10;
+/// Maximum length of a field without the bytes of its string: a code, and a number of nine bytes.
+const HEAD_BYTES_MAX: usize = 10;
 
 /// The name of a type and the version of its fields: nine letters of six bits, and ten bits.
 #[derive(Copy, Clone, Eq, PartialEq, Debug)]
@@ -109,15 +112,65 @@ impl<'a> Field<'a> {
     }
 }
 
-/// Writes a value as a file or a payload has it.
-pub(crate) fn write(out: &mut dyn Write, id: TypeId, fields: &[u8]) -> io::Result<()> {
-    encode::length(out, id.0)?;
-    out.write_all(fields).and_then(|()| encode::length(out, END))
+/// Appends what precedes the bytes of a string of this length.
+pub fn begin_string(fields: &mut Vec<u8>, length: u64) {
+    fields.push(STRING as u8);
+    encode::length(fields, length).expect("a vector takes all bytes");
 }
 
-/// Whether the bytes are whole fields.
-pub(crate) fn are_fields(mut fields: &[u8]) -> bool {
-    std::iter::from_fn(|| (!fields.is_empty()).then(|| Field::take(&mut fields))).all(|field| field.is_some())
+/// Takes what precedes the bytes of a string, and returns their number. Returns `None` if the first
+/// field is no string, or if its length is incomplete.
+pub fn take_string_length(fields: &mut &[u8]) -> Option<u64> {
+    let mut rest = fields.strip_prefix(&[STRING as u8])?;
+    let length = take_length(&mut rest)?;
+    *fields = rest;
+    Some(length)
+}
+
+/// Checks that the pieces of a value add up to whole fields.
+#[derive(Default)]
+pub struct Checker {
+    /// The beginning of a field that the last piece has cut. It only grows if the field is damaged.
+    head: Vec<u8>,
+    /// The number of bytes that the current string lacks.
+    string_left: u64,
+}
+
+impl Checker {
+    /// Adds a piece.
+    pub fn add(&mut self, mut piece: &[u8]) {
+        while !piece.is_empty() && self.head.len() < HEAD_BYTES_MAX {
+            if self.string_left > 0 {
+                let count = self.string_left.min(piece.len() as u64);
+                self.string_left -= count;
+                piece = &piece[count as usize..];
+                continue;
+            }
+            let known = self.head.len();
+            self.head.extend_from_slice(&piece[..piece.len().min(HEAD_BYTES_MAX - known)]);
+            let mut rest = &self.head[..];
+            let length = take_string_length(&mut rest).or_else(|| Field::take(&mut rest).map(|_| 0));
+            let Some(length) = length else { return };
+            piece = &piece[self.head.len() - rest.len() - known..];
+            self.string_left = length;
+            self.head.clear();
+        }
+    }
+
+    /// Whether the pieces so far are whole fields.
+    pub fn is_whole(&self) -> bool {
+        self.head.is_empty() && self.string_left == 0
+    }
+}
+
+/// Writes what precedes the fields of a value in a file or a payload.
+pub(crate) fn begin(out: &mut dyn Write, id: TypeId) -> io::Result<()> {
+    encode::length(out, id.0)
+}
+
+/// Writes what follows them.
+pub(crate) fn end(out: &mut dyn Write) -> io::Result<()> {
+    encode::length(out, END)
 }
 
 fn take<const N: usize>(bytes: &mut &[u8]) -> Option<[u8; N]> {

@@ -10,13 +10,25 @@ pub fn seal(body: &mut Vec<u8>, version: Version) {
     body.extend(crc64(0, body).to_le_bytes());
 }
 
+/// What the payload of a module's value has in addition to the fields, at most, in bytes.
+pub const MODULE_FRAME_BYTES_MAX: usize = 21;
+
 /// Returns the whole payload for the [fields](crate::module) of a module's value.
 pub fn of_module(id: TypeId, fields: &[u8]) -> Vec<u8> {
-    let mut body = Vec::with_capacity(fields.len() + 32);
-    body.push(code::MODULE_VALUE);
-    module::write(&mut body, id, fields).expect("a vector takes all bytes");
-    seal(&mut body, Version::REDIS_7_2);
-    body
+    let mut copy = Vec::with_capacity(fields.len() + MODULE_FRAME_BYTES_MAX);
+    copy.extend_from_slice(fields);
+    around_fields(id, copy)
+}
+
+/// Like [`of_module`], within the memory of the fields.
+pub fn around_fields(id: TypeId, mut fields: Vec<u8>) -> Vec<u8> {
+    let mut head = vec![code::MODULE_VALUE];
+    module::begin(&mut head, id).expect("a vector takes all bytes");
+    fields.reserve_exact(MODULE_FRAME_BYTES_MAX);
+    fields.splice(..0, head);
+    module::end(&mut fields).expect("a vector takes all bytes");
+    seal(&mut fields, Version::REDIS_7_2);
+    fields
 }
 
 /// Returns what precedes the footer, unless the checksum is wrong or the version is unknown.

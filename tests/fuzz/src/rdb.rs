@@ -50,13 +50,15 @@ fn parse(reply: Vec<u8>) -> Reply {
     Reply::parse(&Bytes::from(reply)).expect("the reply was checked")
 }
 
-/// The value of a module must consist of fields that are written as they were read.
-fn check(item: Item) -> io::Result<()> {
-    if let Item::Module(id, Ok(fields)) = item {
-        assert_eq!(TypeId::new(id.name().as_bytes(), id.version().into()), Some(id));
+/// The pieces of a module's value must add up to fields that are written as they were read.
+fn check(fields: &mut Vec<u8>, item: Item) -> io::Result<()> {
+    let Item::Module { id, fields: piece, more } = item else { return Ok(()) };
+    assert_eq!(TypeId::new(id.name().as_bytes(), id.version().into()), Some(id));
+    fields.extend(piece);
+    if !more {
         let (mut rest, mut again) = (&fields[..], Vec::new());
         std::iter::from_fn(|| Field::take(&mut rest)).for_each(|field| field.append(&mut again));
-        assert_eq!(again, fields);
+        assert_eq!(again, std::mem::take(fields));
     }
     Ok(())
 }
@@ -80,9 +82,10 @@ pub fn indexes(bytes: &[u8]) -> bool {
 pub fn file(mut bytes: &[u8]) -> bool {
     let mut read = || -> io::Result<()> {
         let mut file = File::open(&mut bytes)?;
+        let mut fields = Vec::new();
         loop {
             match file.record()? {
-                Record::Key { value, .. } => file.value(value, &spool_in_memory, &mut check)?,
+                Record::Key { value, .. } => file.value(value, &spool_in_memory, &mut |item| check(&mut fields, item))?,
                 Record::End(_) => return Ok(()),
                 Record::Foreign(..) | Record::Library(_) | Record::ModuleData(..) | Record::KeyMetadata => {}
             }

@@ -8,6 +8,7 @@ use outboard_sdk::extension::key_types::{self, Definition};
 use outboard_sdk::{Result, Set, View, describe};
 use redis_rdb::module::TypeId;
 
+use super::rdb::{Loading, Saver};
 use super::reshaping::readable_form;
 use super::{KeyType, KeyValue, OldEncoding, Raw};
 use crate::keyspace::custom::{self, Form};
@@ -47,8 +48,14 @@ pub(crate) trait AnyKeyType: Sync {
     /// Returns a stored value as Redis saves it, unless that form lacks a part of it.
     fn save_rdb(&self, form: Form<'_>, value: Raw) -> Option<(TypeId, Vec<u8>)>;
 
-    /// Returns the value to store for what Redis has saved, unless it has no such form.
-    fn load_rdb(&self, version: u16, fields: &[u8]) -> Option<Result<Raw>>;
+    /// Whether it saves and loads that form in steps.
+    fn has_rdb_steps(&self) -> bool;
+
+    /// Begins to save a stored value in steps, or continues from a state.
+    fn rdb_saver(&self, form: Form<'_>, value: Raw, state: Option<&[u8]>) -> Option<Box<dyn Saver>>;
+
+    /// Begins to load what Redis has saved, or continues from a state.
+    fn rdb_loading(&self, version: u16, state: Option<&[u8]>) -> Option<Loading>;
 
     /// Fails if the module would not have stored this value.
     fn check(&self, form: Form<'_>, value: Raw) -> Result<()>;
@@ -109,8 +116,16 @@ impl<T: KeyValue> AnyKeyType for KeyType<T> {
         Some((saving.id, saving.save_whole(&self.decode(form, value).ok()?)?))
     }
 
-    fn load_rdb(&self, version: u16, fields: &[u8]) -> Option<Result<Raw>> {
-        Some(self.saving?.load(version, fields).map(|value| value.encode().into_owned().into()))
+    fn has_rdb_steps(&self) -> bool {
+        self.saving.is_some_and(|saving| saving.has_steps())
+    }
+
+    fn rdb_saver(&self, form: Form<'_>, value: Raw, state: Option<&[u8]>) -> Option<Box<dyn Saver>> {
+        self.saving?.saver(self.decode(form, value).ok()?, state)
+    }
+
+    fn rdb_loading(&self, version: u16, state: Option<&[u8]>) -> Option<Loading> {
+        self.saving?.loading(version, state)
     }
 
     fn check(&self, form: Form<'_>, value: Raw) -> Result<()> {

@@ -11,32 +11,76 @@ use crate::keyspace::{self, Owner};
 
 /// The parts of a key: byte strings under names, which are read and written one by one.
 #[derive(Copy, Clone)]
-pub struct Parts<'a>(Option<keyspace::Parts<'a>>);
+pub struct Parts<'a>(Source<'a>);
+
+#[derive(Copy, Clone)]
+enum Source<'a> {
+    Stored(keyspace::Parts<'a>),
+    /// Those of a payload, or none.
+    Loaded(&'a BTreeMap<Vec<u8>, Vec<u8>>),
+}
 
 impl<'a> Parts<'a> {
     /// `view` has the tables of `redis`.
     pub(crate) fn new(view: View<'a>, owner: Owner) -> Parts<'a> {
-        Parts((owner.number != 0).then(|| keyspace::Parts::new(view, owner)))
+        static NONE: BTreeMap<Vec<u8>, Vec<u8>> = BTreeMap::new();
+        if owner.number == 0 { Parts::loaded(&NONE) } else { Parts(Source::Stored(keyspace::Parts::new(view, owner))) }
+    }
+
+    /// The parts of a value that is only in memory.
+    pub(crate) fn loaded(parts: &'a BTreeMap<Vec<u8>, Vec<u8>>) -> Parts<'a> {
+        Parts(Source::Loaded(parts))
     }
 
     /// Returns the part with this name.
     pub fn get(&self, name: &[u8]) -> Option<Vec<u8>> {
-        self.0?.get(&stored(name))
+        match self.0 {
+            Source::Stored(parts) => parts.get(&stored(name)),
+            Source::Loaded(parts) => parts.get(name).cloned(),
+        }
     }
 
     /// Iterates over the names and bytes of the parts with `start <= name < end`, in order.
     pub fn range(&self, start: &[u8], end: Option<&[u8]>) -> impl Iterator<Item = Pair> + use<'a> {
-        let end = end.map_or(vec![NAMED + 1], stored);
-        let records = self.0.map(|parts| parts.range(&stored(start), &end));
-        records.into_iter().flatten().map(unstored)
+        match self.0 {
+            Source::Stored(parts) => Range::Stored(parts.range(&stored(start), &stored_end(end))),
+            Source::Loaded(parts) => Range::Loaded(between(parts, start, end)),
+        }
     }
 
     /// Like [`Parts::range`], beginning with the last part.
     pub fn range_reverse(&self, start: &[u8], end: Option<&[u8]>) -> impl Iterator<Item = Pair> + use<'a> {
-        let end = end.map_or(vec![NAMED + 1], stored);
-        let records = self.0.map(|parts| parts.range_reverse(&stored(start), &end));
-        records.into_iter().flatten().map(unstored)
+        match self.0 {
+            Source::Stored(parts) => Range::Stored(parts.range_reverse(&stored(start), &stored_end(end))),
+            Source::Loaded(parts) => Range::Loaded(between(parts, start, end).rev()),
+        }
     }
+}
+
+/// Iterates over the parts of either source.
+enum Range<S, L> {
+    Stored(S),
+    Loaded(L),
+}
+
+impl<'a, S: Iterator<Item = Pair>, L: Iterator<Item = (&'a Vec<u8>, &'a Vec<u8>)>> Iterator for Range<S, L> {
+    type Item = Pair;
+
+    fn next(&mut self) -> Option<Pair> {
+        match self {
+            Range::Stored(records) => records.next().map(unstored),
+            Range::Loaded(parts) => parts.next().map(|(name, bytes)| (name.clone(), bytes.clone())),
+        }
+    }
+}
+
+/// The entries with `start <= name < end`.
+fn between<'a, V>(map: &'a BTreeMap<Vec<u8>, V>, start: &[u8], end: Option<&[u8]>) -> btree_map::Range<'a, Vec<u8>, V> {
+    map.range::<[u8], _>((Bound::Included(start), end.map_or(Bound::Unbounded, |end| Bound::Excluded(end.max(start)))))
+}
+
+fn stored_end(end: Option<&[u8]>) -> Vec<u8> {
+    end.map_or(vec![NAMED + 1], stored)
 }
 
 fn unstored((mut name, bytes): Pair) -> Pair {
@@ -75,8 +119,7 @@ impl PartsMut<'_> {
     }
 
     fn changes_in(&self, start: &[u8], end: Option<&[u8]>) -> btree_map::Range<'_, Vec<u8>, Option<Vec<u8>>> {
-        let end = end.map_or(Bound::Unbounded, |end| Bound::Excluded(end.max(start)));
-        self.changes.range::<[u8], _>((Bound::Included(start), end))
+        between(&self.changes, start, end)
     }
 
     /// Sets a part. Its name can have 1 KiB, and its bytes 1 MiB.

@@ -20,8 +20,7 @@ fn dump(store: &View, key: Key) -> Result<Option<Vec<u8>>> {
     let Some(record) = keyspace::live(store, &key) else { return Ok(None) };
     let (mut body, mut version) = (Vec::new(), Version::REDIS_7_2);
     if record.kind == Kind::Custom {
-        let (id, fields) = modules::dump(*store, &record)?;
-        return Ok(Some(payload::of_module(id, &fields)));
+        return modules::dump(*store, &key, &record).map(Some);
     }
     if record.kind == Kind::Stream
         && stream::needs_redis_8_8(&mut Reader(record.body()), Parts::new(*store, record.owner))

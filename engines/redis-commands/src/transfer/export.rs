@@ -2,7 +2,8 @@
 
 use outboard_sdk::{Command, Error, Result, Value, View, command, commands};
 
-use super::{Piece, Place, modules};
+use super::modules::{self, Position, Wanted};
+use super::{Piece, Place};
 use crate::hash::{self, Hash};
 use crate::keyspace::{self, Collection, DATABASES, DatabaseTables, Kind, Parts, Record};
 use crate::list::List;
@@ -27,8 +28,13 @@ const WORD_BYTES_MAX: u64 = 1 << 20;
 /// The database of a cursor among the libraries of functions, which come before all keys.
 const OF_LIBRARIES: u32 = u32::MAX;
 
-/// Where a page begins. It is encoded as four numbers of 8 bytes, the key and the name of the part;
-/// empty at the start. The upper half of the first number is the length of that name.
+/// The first cursor of an export that wants all keys of modules' types as Redis saves them.
+const FIRST_FOR_RDB: &[u8] = b"rdb";
+/// The bit of the second number of a later cursor of such an export.
+const FOR_RDB: u64 = 1 << 32;
+
+/// Where a page begins. It is encoded as four numbers of 8 bytes, the key and the bytes of the
+/// position; empty at the start. The upper half of the first number is the length of those bytes.
 #[derive(Clone, Default)]
 struct Cursor {
     database: u32,
@@ -36,27 +42,41 @@ struct Cursor {
     piece: u64,
     place: Place,
     key: Vec<u8>,
-    /// In a key of a module's type, the first part of the next piece.
+    /// In a key of a module's type, the bytes of the [`Position`]. Its checksum is in `place`.
     part: Vec<u8>,
+    is_for_rdb: bool,
 }
 
 impl Cursor {
     fn decode(bytes: &[u8]) -> Option<Cursor> {
-        if bytes.is_empty() {
-            return Some(Cursor::default());
+        if bytes.is_empty() || bytes == FIRST_FOR_RDB {
+            return Some(Cursor { is_for_rdb: !bytes.is_empty(), ..Cursor::default() });
         }
         let (numbers, names) = bytes.split_at_checked(32)?;
         let mut reader = Reader(numbers);
         let [first, piece, section, position] = std::array::from_fn(|_| u64::from_be_bytes(reader.array()));
-        let (database, piece) = (first as u32, u32::try_from(piece).ok()?.into());
+        let is_for_rdb = piece & FOR_RDB != 0;
+        let (database, piece) = (first as u32, u32::try_from(piece & !FOR_RDB).ok()?.into());
         let (key, part) = names.split_at(names.len().checked_sub((first >> 32) as usize)?);
-        Some(Cursor { database, piece, place: Place { section, position }, key: key.to_vec(), part: part.to_vec() })
+        let place = Place { section, position };
+        Some(Cursor { database, piece, place, key: key.to_vec(), part: part.to_vec(), is_for_rdb })
     }
 
     fn encode(&self) -> Vec<u8> {
         let first = (self.part.len() as u64) << 32 | u64::from(self.database);
-        let numbers = [first, self.piece, self.place.section, self.place.position];
+        let second = if self.is_for_rdb { self.piece | FOR_RDB } else { self.piece };
+        let numbers = [first, second, self.place.section, self.place.position];
         [numbers.map(u64::to_be_bytes).as_flattened(), &self.key, &self.part].concat()
+    }
+
+    /// Writes the next piece of a key of a module's type, and returns the place of the one after it.
+    fn fill(&mut self, piece: &mut Piece, view: View<'_>, record: &Record, wanted: Wanted) -> Result<Option<Place>> {
+        let checksum = (self.place.section == 1).then_some(self.place.position);
+        let from = (self.piece > 0).then(|| Position { checksum, bytes: std::mem::take(&mut self.part) });
+        let next = modules::fill(piece, view, (&self.key, record), wanted, from.as_ref())?;
+        let Some(Position { checksum, bytes }) = next else { return Ok(None) };
+        self.part = bytes;
+        Ok(Some(Place { section: checksum.is_some().into(), position: checksum.unwrap_or(0) }))
     }
 }
 
@@ -67,24 +87,24 @@ struct Page {
     /// How many more keys and elements it may have.
     items_left: usize,
     bytes: usize,
+    wanted: Wanted,
 }
 
 impl Page {
     /// Adds the pieces of a key from the cursor on. Returns the cursor if they do not all fit.
-    fn add(&mut self, view: View<'_>, record: &Record, mut at: Cursor) -> Option<Cursor> {
+    fn add(&mut self, view: View<'_>, record: &Record, mut at: Cursor) -> Result<Option<Cursor>> {
         loop {
             if self.items_left == 0 || self.bytes >= PAGE_BYTES {
-                return Some(at);
+                return Ok(Some(at));
             }
             self.items_left -= 1;
             self.bytes += at.key.len() + record.body().len();
-            if !keyspace::is_visible(&view, &at.key, record) {
-                return None;
+            if !keyspace::is_visible(&view, &at.key, record) || modules::is_loading(record) {
+                return Ok(None);
             }
             let mut piece = Piece::new(view, record.kind.name());
             let next = if record.kind == Kind::Custom {
-                let part = modules::fill(&mut piece, view, record, (at.piece > 0).then_some(&at.part));
-                part.map(|part| at.part = part).map(|()| at.place)
+                at.fill(&mut piece, view, record, self.wanted)?
             } else {
                 fill(&mut piece, view, record, at.place)
             };
@@ -94,14 +114,15 @@ impl Page {
             self.items_left = self.items_left.saturating_sub(piece.elements);
             self.bytes += piece.encoded.len();
             self.out.array(piece.words).append(piece.encoded);
-            (at.piece, at.place) = (at.piece + 1, next?);
+            let Some(next) = next else { return Ok(None) };
+            (at.piece, at.place) = (at.piece + 1, next);
         }
     }
 }
 
 /// HOUSEKEEPING-EXPORT ALL|DATABASE|KEY prefix cursor -- the next cursor or nil, and pieces of the
-/// values whose keys have a prefix, or of one key. The first cursor is empty. `outboard export`
-/// runs it.
+/// values whose keys have a prefix, or of one key. The first cursor is empty, or `rdb` to get keys
+/// with parts as Redis saves them. `outboard export` runs it.
 ///
 /// A piece is an array: database, key, kind, expiry or nil, length of the value, number of the
 /// piece, 1 if more follow, and the words.
@@ -110,29 +131,37 @@ fn export(store: &View, scope: Value, prefix: Value, cursor: Value) -> Result<Ou
     crate::limits::refuse("HOUSEKEEPING-EXPORT")?;
     let mut start = Cursor::decode(&cursor).ok_or(Error::constant("ERR invalid cursor"))?;
     let mut context = store.context();
-    let mut page = Page { out: Output::new(store), pieces: 0, items_left: PAGE_ITEMS, bytes: 0 };
+    let is_for_rdb = start.is_for_rdb;
+    let wanted = match is_for_rdb {
+        false => Wanted::Stored,
+        true if scope.eq_ignore_ascii_case(b"KEY") => Wanted::Dump,
+        true => Wanted::Snapshot,
+    };
+    let mut page = Page { out: Output::new(store), pieces: 0, items_left: PAGE_ITEMS, bytes: 0, wanted };
     let next = match &scope.to_ascii_uppercase()[..] {
         b"KEY" => {
             // One piece is enough to show a value.
             page.items_left = 1;
             let record = store.get(DatabaseTables::of(context.database).keys, &prefix).map(Record::decode);
             (start.database, start.key) = (context.database, prefix.0);
-            record.and_then(|record| page.add(*store, &record, start))
+            record.map_or(Ok(None), |record| page.add(*store, &record, start))?
         }
-        b"DATABASE" => add_database(&mut page, *store, &prefix, &start),
+        b"DATABASE" => add_database(&mut page, *store, &prefix, &start)?,
         b"ALL" => {
-            if prefix.is_empty() && (cursor.is_empty() || start.database == OF_LIBRARIES) {
+            let is_first = cursor.is_empty() || *cursor == *FIRST_FOR_RDB;
+            if prefix.is_empty() && (is_first || start.database == OF_LIBRARIES) {
                 start = add_libraries(&mut page, *store, &start.key).unwrap_or_default();
             }
             let next = (start.database..DATABASES).find_map(|database| {
                 context.database = database;
-                add_database(&mut page, store.with_context(context), &prefix, &start)
+                add_database(&mut page, store.with_context(context), &prefix, &start).transpose()
             });
-            next.or((start.database == OF_LIBRARIES && prefix.is_empty()).then_some(start))
+            next.transpose()?.or((start.database == OF_LIBRARIES && prefix.is_empty()).then_some(start))
         }
         _ => return Err(Error::SYNTAX),
     };
-    Ok(Output::new(store).array(2).value(next.map(|next| next.encode())).array(page.pieces).append(page.out).done())
+    let next = next.map(|next| Cursor { is_for_rdb, ..next }.encode());
+    Ok(Output::new(store).array(2).value(next).array(page.pieces).append(page.out).done())
 }
 
 /// Adds the libraries from one on. Returns where to continue if they do not all fit.
@@ -150,15 +179,16 @@ fn add_libraries(page: &mut Page, view: View<'_>, first: &[u8]) -> Option<Cursor
 }
 
 /// Adds the keys of the selected database. Returns where to continue if they do not all fit.
-fn add_database(page: &mut Page, view: View<'_>, prefix: &[u8], start: &Cursor) -> Option<Cursor> {
+fn add_database(page: &mut Page, view: View<'_>, prefix: &[u8], start: &Cursor) -> Result<Option<Cursor>> {
     let database = view.context().database;
     let first = if database == start.database { prefix.max(&start.key) } else { prefix };
     let records = view.pages(DatabaseTables::of(database).keys, first, None);
-    records.take_while(|(key, _)| key.starts_with(prefix)).find_map(|(key, bytes)| {
+    let next = records.take_while(|(key, _)| key.starts_with(prefix)).find_map(|(key, bytes)| {
         let continues = database == start.database && key == start.key;
         let at = if continues { start.clone() } else { Cursor { database, key, ..Cursor::default() } };
-        page.add(view, &Record::decode(bytes), at)
-    })
+        page.add(view, &Record::decode(bytes), at).transpose()
+    });
+    next.transpose()
 }
 
 /// Writes the piece of a value that begins at a place, and returns the place of the next one.

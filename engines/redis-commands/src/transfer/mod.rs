@@ -19,6 +19,9 @@
 //! | `module_parts`     | type, encoding, hash                 | name, bytes                      |
 //! | `rdb_value`        | type, version, fields                |                                  |
 //!
+//! A key has several pieces of the kind `rdb_value` only if the export asks for the form of Redis.
+//! Their fields are cut anywhere, and RDB.LOAD imports them.
+//!
 //! A `bitmap` is a string of more than 1 MiB. It has zeros between its elements. A pending entry
 //! that XNACK has released has the form of [`redis_rdb::is_released`].
 //!

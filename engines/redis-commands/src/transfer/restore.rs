@@ -8,7 +8,7 @@ use outboard_sdk::{Args, Command, Error, Key, Result, Store, Value, command, com
 use redis_rdb::read::{Fixed, Input, Item, Kind, Type, Word};
 use redis_rdb::{payload, spool_in_memory};
 
-use super::modules::Incoming;
+use super::modules::{Arriving, Incoming};
 use crate::keyspace::{self, Collection, Database, Open, PartsMut, Record, Slot};
 use crate::numbers::integer;
 use crate::rest::Rest;
@@ -20,7 +20,7 @@ use crate::{hash, list, long_string};
 pub(super) const COMMANDS: &[Command] = commands![restore, restore_asking];
 
 pub(crate) const BAD_DATA: Error = Error::constant("ERR Bad data format");
-const TOO_LARGE: Error = Error::constant(
+pub(super) const TOO_LARGE: Error = Error::constant(
     "ERR the payload holds too large a value: RESTORE takes up to 512 MiB, and elements of up to 256 MiB; \
      use outboard import",
 );
@@ -118,13 +118,14 @@ enum Decoded {
     /// Each field with its value and its expiry.
     Hash(Vec<(Vec<u8>, Vec<u8>, Option<u64>)>),
     Stream(RestoredStream),
-    /// It is `None` until the value is read.
-    Module(Option<Incoming>),
+    /// The value of a module's type before its last piece.
+    Arriving(Arriving),
+    Module(Incoming),
 }
 
 /// Decodes and checks a payload that must have the type of a module.
 pub(super) fn module_value(payload: &[u8]) -> Result<Incoming> {
-    if let Decoded::Module(Some(value)) = Decoded::of(payload)? { Ok(value) } else { Err(BAD_DATA) }
+    if let Decoded::Module(value) = Decoded::of(payload)? { Ok(value) } else { Err(BAD_DATA) }
 }
 
 impl Decoded {
@@ -141,9 +142,9 @@ impl Decoded {
             Kind::SortedSet => Decoded::SortedSet(Vec::new()),
             Kind::Hash => Decoded::Hash(Vec::new()),
             Kind::Stream => Decoded::Stream(RestoredStream::default()),
-            Kind::Module => Decoded::Module(None),
+            Kind::Module => Decoded::Arriving(Arriving::default()),
         };
-        let (mut budget, mut refusal) = (Budget(DECODED_BYTES_MAX), None);
+        let (mut budget, mut refusal) = (Budget::default(), None);
         let read = encoded.read(&mut input, &spool_in_memory, &mut |item| {
             refusal = value.add(item, &mut budget).err();
             if refusal.is_some() { Err(io::ErrorKind::InvalidData.into()) } else { Ok(()) }
@@ -153,7 +154,7 @@ impl Decoded {
     }
 
     fn add(&mut self, item: Item, budget: &mut Budget) -> Result<()> {
-        match (self, item) {
+        match (&mut *self, item) {
             (Decoded::String(value), Item::String(bytes)) => *value = bytes,
             (value, Item::LongString(length)) => {
                 long_string::check_length(length)?;
@@ -170,8 +171,10 @@ impl Decoded {
                 fields.push((budget.take(field)?, budget.take(value)?, expires_ms));
             }
             (Decoded::Stream(stream), item) => stream.add(item, budget)?,
-            (Decoded::Module(value), Item::Module(id, fields)) => {
-                *value = Some(Incoming::of_payload(id, &budget.take(fields)?, budget)?);
+            (Decoded::Arriving(arriving), Item::Module { id, fields, more }) => {
+                if let Some(value) = arriving.add(id, budget.take(Ok(fields))?, !more, budget)? {
+                    *self = Decoded::Module(value);
+                }
             }
             _ => return Err(BAD_DATA),
         }
@@ -181,6 +184,7 @@ impl Decoded {
     fn is_valid(&self) -> bool {
         match self {
             Decoded::String(_) | Decoded::LongString(..) | Decoded::Module(_) => true,
+            Decoded::Arriving(_) => false,
             Decoded::List(elements) => !elements.is_empty(),
             Decoded::Set(members) => !members.is_empty() && differ(members.iter().map(|member| &member[..]).collect()),
             Decoded::SortedSet(members) => !members.is_empty() && differ(members.iter().map(|it| &it.0[..]).collect()),
@@ -204,7 +208,8 @@ impl Decoded {
             Decoded::SortedSet(members) => create(database, slot, |parts| SortedSet::build(parts, members)),
             Decoded::Hash(fields) => hash::restore(database, slot, fields),
             Decoded::Stream(stream) => create(database, slot, |parts| stream.build(parts)),
-            Decoded::Module(value) => value.ok_or(BAD_DATA)?.store(database, &mut slot)?,
+            Decoded::Arriving(_) => return Err(BAD_DATA),
+            Decoded::Module(value) => value.store(database, &mut slot)?,
         }
         Ok(())
     }
@@ -229,6 +234,12 @@ pub(crate) fn differ(mut names: Vec<&[u8]>) -> bool {
 
 /// The number of bytes by which a decoded value may still grow.
 pub(crate) struct Budget(usize);
+
+impl Default for Budget {
+    fn default() -> Budget {
+        Budget(DECODED_BYTES_MAX)
+    }
+}
 
 impl Budget {
     /// Pays for a word.

@@ -96,6 +96,12 @@ impl<'a> Input<'a> {
         Input { source, buffer: vec![0; BUFFER_BYTES], unread: 0..0, checksum: Some(0), before: 0, is_at_end: false }
     }
 
+    /// Reads a whole payload of this length, and computes its checksum.
+    pub(super) fn of_sealed(source: &'a mut dyn Read, length: u64) -> Input<'a> {
+        let buffer = vec![0; length.clamp(1, BUFFER_BYTES as u64) as usize];
+        Input { source, buffer, unread: 0..0, checksum: Some(0), before: 0, is_at_end: false }
+    }
+
     /// Reads what [`payload::open`](crate::payload::open) has returned.
     pub fn of_payload(body: &'a mut &[u8]) -> Input<'a> {
         let buffer = vec![0; body.len().clamp(1, BUFFER_BYTES)];

@@ -15,6 +15,7 @@ use crate::module::TypeId;
 use crate::{Producers, StreamId};
 pub use file::{File, Record, is_file};
 pub use input::{Fixed, Input, read_word};
+pub use module::module_payload;
 pub(crate) use stream::HAS_NAMES_OF_NODE;
 pub use value::{Kind, Type};
 
@@ -101,6 +102,13 @@ pub enum Item {
         /// The id of its entry, which the stream may no longer have.
         id: StreamId,
     },
-    /// The whole value of a module's type: its [fields](crate::module).
-    Module(TypeId, Word),
+    /// A piece of the value of a module's type.
+    Module {
+        /// The type.
+        id: TypeId,
+        /// About 256 KiB of its [fields](crate::module), or their rest.
+        fields: Vec<u8>,
+        /// Whether further pieces follow.
+        more: bool,
+    },
 }

@@ -108,7 +108,7 @@ impl Type {
     pub fn read(self, input: &mut Input, spool: NewSpool, visit: Visitor) -> io::Result<()> {
         match self.encoding {
             Encoding::String => read_string(input, visit),
-            Encoding::Module => visit(module::read_value(input)?),
+            Encoding::Module => module::read_value(input, visit),
             Encoding::Plain if self.kind == Kind::Hash => {
                 each(input, &mut |input| visit(Item::Field(input.word()?, input.word()?, None)))
             }

@@ -4,12 +4,13 @@ use std::io::{self, Read, Write};
 
 use super::stream::Stream;
 use super::{Piece, elements, length, number, optional_number, string, unknown_form};
-use crate::module::{self, TypeId};
+use crate::module::{self, Checker, TypeId};
 use crate::{Dialect, NewSpool, Version, code, parse};
 
 /// The kind of the pieces of a hash in which fields expire.
 pub const EXPIRING_HASH: &[u8] = b"expiring_hash";
-/// The kind of a piece with the name of a module's type, a version, and [fields](crate::module).
+/// The kind of a piece with the name of a module's type, a version, and all or some bytes of
+/// its [fields](crate::module).
 pub const RDB_VALUE: &[u8] = b"rdb_value";
 
 /// A value that is being written.
@@ -21,8 +22,8 @@ pub struct Value {
 enum State {
     /// Nothing follows the code yet.
     String,
-    /// The same for the value of a module.
-    Module,
+    /// The value of a module.
+    Module(Checker),
     /// A string in ranges, of which this many bytes are written.
     LongString {
         length: u64,
@@ -49,7 +50,7 @@ impl Value {
         let (code, state) = match first.kind {
             b"string" => (code::STRING, State::String),
             b"bitmap" => (code::STRING, State::LongString { length: first.length, written: 0 }),
-            RDB_VALUE => (code::MODULE_VALUE, State::Module),
+            RDB_VALUE => (code::MODULE_VALUE, State::Module(Checker::default())),
             b"list" => (code::LIST, counted),
             b"set" => (code::SET, counted),
             b"zset" => (code::SORTED_SET, counted),
@@ -72,6 +73,9 @@ impl Value {
         if matches!(state, State::LongString { .. } | State::Elements { .. }) {
             length(out, first.length)?;
         }
+        if let (State::Module(_), [name, version, _]) = (&state, first.words) {
+            module::begin(out, TypeId::new(name, number(version)?).ok_or_else(unknown_form)?)?;
+        }
         Ok(Value { code, state })
     }
 
@@ -79,8 +83,9 @@ impl Value {
     pub fn add(mut self, out: &mut dyn Write, piece: Piece, spool: NewSpool) -> io::Result<Option<Value>> {
         match (&mut self.state, piece.words) {
             (State::String, [value]) if !piece.more => string(out, value)?,
-            (State::Module, [name, version, fields]) if !piece.more && module::are_fields(fields) => {
-                module::write(out, TypeId::new(name, number(version)?).ok_or_else(unknown_form)?, fields)?;
+            (State::Module(checker), [_, _, fields]) if piece.kind == RDB_VALUE => {
+                checker.add(fields);
+                out.write_all(fields)?;
             }
             (State::LongString { written, .. }, [_, ranges @ ..]) => {
                 for [offset, bytes] in elements(ranges)? {
@@ -93,13 +98,14 @@ impl Value {
                 *left = left.checked_sub(write_elements(out, self.code, words)? as u64).ok_or_else(unknown_form)?;
             }
             (State::Stream(stream), _) => stream.add(piece, spool)?,
-            (State::String | State::Module | State::LongString { .. }, _) => return Err(unknown_form()),
+            (State::String | State::Module(_) | State::LongString { .. }, _) => return Err(unknown_form()),
         }
         match self.state {
             _ if piece.more => return Ok(Some(self)),
-            State::String | State::Module | State::Elements { left: 0 } => {}
+            State::String | State::Elements { left: 0 } => {}
+            State::Module(checker) if checker.is_whole() => module::end(out)?,
             State::LongString { length, written } => zeros(out, written, length)?,
-            State::Elements { .. } => return Err(unknown_form()),
+            State::Module(_) | State::Elements { .. } => return Err(unknown_form()),
             State::Stream(stream) => stream.finish(out)?,
         }
         Ok(None)

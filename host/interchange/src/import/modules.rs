@@ -3,15 +3,15 @@
 //! the definitions of search indexes.
 
 use std::collections::BTreeSet;
+use std::io::{self, Read};
 use std::time::Duration;
 
 use super::collector::{Collector, Scope, word};
 use super::sink::Sink;
 use crate::search::{self, Definition, RDB_TYPE, Unreadable};
 use outboard_client::{Client, ClientError};
-use outboard_wire::limits::RAISED_VALUE_BYTES_MAX;
 use redis_rdb::module::{Field, TypeId};
-use redis_rdb::read::{Fixed, Input, Item, Kind, Type, Word};
+use redis_rdb::read::{Item, Word};
 
 /// Names of types, as TYPE returns them.
 pub(super) type TypeNames = BTreeSet<String>;
@@ -37,27 +37,23 @@ pub(super) fn remember(names: &mut TypeNames, id: TypeId) {
     names.extend((names.len() < NAMES_MAX).then(|| id.name()));
 }
 
-/// Gives a key its value, or refuses the key.
-pub(super) fn set_value(key: &mut Collector, id: TypeId, fields: Word) {
-    match fields {
-        Ok(fields) => key.set_header(vec![id.name().into(), word(id.version()), fields.into()]),
-        Err(_) => key.refuse(&format!("its value of type {} is longer than {RAISED_VALUE_BYTES_MAX} bytes", id.name())),
+/// Gives a key the next piece of its value.
+pub(super) fn add_fields(key: &mut Collector, id: TypeId, fields: Vec<u8>, has_more: bool) {
+    key.set_header(vec![id.name().into(), word(id.version()), fields.into()]);
+    if has_more {
+        key.flush();
     }
 }
 
-/// Reads the reply of DUMP. Returns `None` unless it is a value of a module.
-pub(super) fn read_payload(payload: &[u8]) -> Option<(TypeId, Word)> {
-    // These values are the same in every version of the format, also in later ones.
-    let mut body = redis_rdb::payload::checked(payload)?.0;
-    let (mut input, mut found) = (Input::of_payload(&mut body), None);
-    let value = Type::of(input.byte().ok()?, redis_rdb::Dialect::Redis).filter(|value| value.kind == Kind::Module)?;
-    let read = value.read(&mut input, &redis_rdb::spool_in_memory, &mut |item| {
-        if let Item::Module(id, fields) = item {
-            found = Some((id, fields));
+/// Reads the reply of DUMP, and gives its value to a key. Fails with `InvalidData` or `UnexpectedEof`
+/// unless it is the intact value of a module.
+pub(super) fn read_payload(payload: &mut dyn Read, length: u64, key: &mut Collector) -> io::Result<()> {
+    redis_rdb::read::module_payload(payload, length, &mut |item| {
+        if let Item::Module { id, fields, more } = item {
+            add_fields(key, id, fields, more);
         }
         Ok(())
-    });
-    read.ok().and(found)
+    })
 }
 
 /// Passes on the search indexes in the data of a module that belongs to no key, and names the rest.

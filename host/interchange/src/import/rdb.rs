@@ -25,7 +25,7 @@ pub(super) fn read(source: &mut dyn Read, scope: Scope, sink: &Sink) -> io::Resu
                 let key = begin(sink, scope, keys, database, shared(key), value.kind, expires_ms);
                 let mut reading = Value::new(key, scope.types);
                 file.value(value, &spool, &mut |item| {
-                    if let (Item::Module(id, _), false) = (&item, scope.ignores(database)) {
+                    if let (Item::Module { id, .. }, false) = (&item, scope.ignores(database)) {
                         modules::remember(&mut names, *id);
                     }
                     reading.add(item);
@@ -147,7 +147,7 @@ impl Value {
                 key.section(STREAM_PENDING, &self.group);
                 key.push([Ok(word(id)), self.consumer.clone(), Ok(word(delivered_ms)), Ok(word(deliveries))]);
             }
-            Item::Module(id, fields) => modules::set_value(key, id, fields),
+            Item::Module { id, fields, more } => modules::add_fields(key, id, fields, more),
             Item::Producers(producers) => key.begin_producers(producers),
             Item::Message { producer, name, id } => key.push([shared(producer), shared(name), Ok(word(id))]),
         }

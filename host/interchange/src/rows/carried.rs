@@ -13,6 +13,8 @@ const HOST_TABLES: u32 = 1 << 30;
 /// The SDK keeps its own tables at the end of the numbers of a base, and of each extension.
 const BASE_TABLES: u32 = 1_000_000_000;
 const SDK_TABLES: u32 = 100;
+/// The SDK's table of the settings of modules.
+const SETTINGS_TABLE: u32 = 999_999_930;
 /// Maximum number of tables in one note.
 const NAMED_MAX: usize = 10;
 
@@ -48,6 +50,8 @@ impl Carried {
             return Carried { left_out: left_out.into_iter().collect(), ..Carried::default() };
         }
         let mut rest: BTreeSet<u32> = used.iter().copied().filter(|number| number & !INDEXED < HOST_TABLES).collect();
+        // Settings are no data, like those that `redis` keeps in a table of its own.
+        rest.remove(&SETTINGS_TABLE);
         let mut tables = declared;
         for named in tables.iter().filter(|named| named.table.rows().is_some()) {
             rest.remove(&(named.table.number + INDEX_TABLES));

@@ -113,7 +113,7 @@ fn a_row_with_a_custom_field_travels_as_it_is_stored() {
 
 #[test]
 fn an_export_names_every_table_with_records_that_it_lacks() {
-    let used = [0, 1, 9, 1_000, 999_999_999, 874_670_000, 874_670_005 | 1 << 31, 874_679_950, 874_679_951];
+    let used = [0, 1, 9, 1_000, 999_999_930, 999_999_999, 874_670_000, 874_670_005 | 1 << 31, 874_679_950, 874_679_951];
     let carried = Carried::of(&info(), tables(), &used, false, None);
     let names: Vec<_> = carried.tables.iter().map(|table| (&*table.name, table.is_active)).collect();
     assert_eq!(names, [("IDS", true), ("ALL", true), ("RULES", false)]);

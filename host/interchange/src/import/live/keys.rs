@@ -9,7 +9,7 @@ use std::io;
 
 use super::collections::Collection;
 use super::hash;
-use super::server::{Server, Value, unexpected};
+use super::server::{Long, Server, Value, unexpected};
 use crate::encoding::show;
 use crate::import::collector::{Collector, check_key, now_ms};
 use crate::import::modules;
@@ -17,7 +17,7 @@ use crate::import::sink::{Event, Omission, Sink, weight};
 use crate::piece::{HASH, LIST, Piece, RDB_VALUE, SET, SORTED_SET, STREAM, STRING};
 use crate::types::Types;
 use bytes::Bytes;
-use outboard_wire::limits::{RAISED_VALUE_BYTES_MAX, VALUE_BYTES_MAX};
+use outboard_wire::limits::VALUE_BYTES_MAX;
 use redis_rdb::module::TypeId;
 
 /// Number of keys that the server examines for one page.
@@ -199,20 +199,20 @@ impl<'a> Keys<'a> {
     fn read_dumps(&mut self, pieces: &[(Bytes, Piece)]) -> io::Result<()> {
         pieces.iter().for_each(|(_, piece)| self.server.send([b"DUMP".as_slice(), &piece.key]));
         for (name, piece) in pieces.iter().cloned() {
-            match self.server.receive()? {
-                Value::Bytes(payload) => match modules::read_payload(&payload) {
-                    Some((id, fields)) => {
-                        let mut key = self.collector(piece);
-                        modules::set_value(&mut key, id, fields);
-                        key.finish();
-                    }
-                    None => self.sink.send(Event::LeftOut(Omission::Type { name: show(&name), key: piece.key })),
-                },
+            let length = match self.server.begin_string()? {
+                Long::String(length) => length,
                 // The key was deleted meanwhile.
-                Value::Nil => {}
-                Value::Error(why) => self.refuse(&piece.key, &format!("its type {} needs DUMP: {why}", show(&name))),
-                Value::TooLong => self.refuse(&piece.key, &format!("it is longer than {RAISED_VALUE_BYTES_MAX} bytes")),
-                Value::Integer(_) | Value::Array(_) => return Err(unexpected("DUMP")),
+                Long::Other(Value::Nil) => continue,
+                Long::Other(Value::Error(why)) => {
+                    self.refuse(&piece.key, &format!("its type {} needs DUMP: {why}", show(&name)));
+                    continue;
+                }
+                Long::Other(_) => return Err(unexpected("DUMP")),
+            };
+            let mut key = self.collector(piece);
+            match self.server.read_string(length, |payload| modules::read_payload(payload, length, &mut key))? {
+                Ok(()) => key.finish(),
+                Err(why) => key.refuse(&format!("the DUMP of its type {} cannot be read: {why}", show(&name))),
             }
         }
         Ok(())

@@ -83,6 +83,13 @@ pub(super) enum Head {
     Whole(Value),
 }
 
+/// The beginning of a reply that can be a string of any length.
+pub(super) enum Long {
+    /// This many bytes follow.
+    String(u64),
+    Other(Value),
+}
+
 /// A connection to a Redis server.
 pub(super) struct Server {
     stream: BufReader<Box<dyn Transport>>,
@@ -156,6 +163,38 @@ impl Server {
             return Err(io::Error::other(Denied(why.to_owned())));
         }
         Ok(head)
+    }
+
+    /// Like [`Server::receive`], but leaves the bytes of a string to [`Server::read_string`].
+    pub(super) fn begin_string(&mut self) -> io::Result<Long> {
+        self.flush()?;
+        if !self.stream.fill_buf()?.starts_with(b"$") {
+            return self.receive().map(Long::Other);
+        }
+        match &self.line()?[1..] {
+            b"-1" => Ok(Long::Other(Value::Nil)),
+            digits => crate::import::digest::parse(digits).map(Long::String).ok_or_else(malformed),
+        }
+    }
+
+    /// Lets a function read the string that was begun, and skips what it leaves. The outer error is
+    /// that of the connection, and the inner one is about the content.
+    pub(super) fn read_string(
+        &mut self,
+        length: u64,
+        read: impl FnOnce(&mut dyn Read) -> io::Result<()>,
+    ) -> io::Result<io::Result<()>> {
+        let mut bytes = (&mut self.stream).take(length);
+        let result = match read(&mut bytes) {
+            Err(error) if !matches!(error.kind(), io::ErrorKind::InvalidData | io::ErrorKind::UnexpectedEof) => {
+                return Err(error);
+            }
+            result => result,
+        };
+        io::copy(&mut bytes, &mut io::sink())?;
+        let mut end = [0; 2];
+        self.stream.read_exact(&mut end)?;
+        if end == *b"\r\n" { Ok(result) } else { Err(malformed()) }
     }
 
     /// Sends the commands that are queued.
