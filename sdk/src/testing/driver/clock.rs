@@ -42,7 +42,12 @@ impl Driver {
         self.has_skipped_housekeeping = false;
         self.run_timers(backend)?;
         // An engine may tell of its work only once the time has come.
-        if has_housekeeping(backend) { self.keep_house(backend) } else { Ok(()) }
+        if !has_housekeeping(backend) {
+            return Ok(());
+        }
+        self.keep_house(backend)?;
+        // A rebuild may have derived timers that are overdue.
+        self.run_timers(backend)
     }
 
     /// Runs housekeeping until nothing is due.

@@ -80,7 +80,8 @@ fn the_examples_of_the_manual_are_tested() {
         include_str!("../../../../../host/docs/engines/triggers.md"),
         include_str!("../../../../../host/docs/engines/timers.md"),
     ];
-    let sources = [include_str!("cities.rs"), include_str!("audit.rs"), include_str!("holds.rs")];
+    let sources =
+        [include_str!("cities.rs"), include_str!("audit.rs"), include_str!("holds.rs"), include_str!("typed.rs")];
     for quote in pages.iter().flat_map(|page| page.split("```rust\n").skip(1)).filter_map(|it| it.split("```").next()) {
         assert!(sources.iter().any(|source| source.contains(quote)), "{quote}");
     }

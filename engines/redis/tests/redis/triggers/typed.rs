@@ -135,7 +135,8 @@ fn a_trigger_gets_the_keys_of_its_type_when_their_outline_changes() {
 #[test]
 fn other_keys_cost_the_trigger_nothing() {
     let fuel = |engine| {
-        let mut engine = run_script(engine, ".sleep 0 \n SET a 1 => OK \n HSET b f 1 => (integer) 1");
+        let mut engine = run_script(engine, ".sleep 0");
+        (0..2).for_each(|_| drop(engine.run("HINCRBY a f 1")));
         let of_write = engine.least_fuel();
         continue_script(&mut engine, ".repeat 2000 SET key:{n} 1 \n SWAPDB 0 1 => OK \n .select 1");
         (of_write, engine)
