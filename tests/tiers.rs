@@ -1,5 +1,15 @@
 //! Every test belongs to a tier, so that none is left out unnoticed. `host/docs/internals/tests.md`
-//! has the rules.
+//! describes the tiers. The way in which a test is marked determines its tier:
+//!
+//! - A test that takes up to about a second has no mark, and runs in the quick tier.
+//! - A test with many seeds has `both_tiers!(NAME)`, and loops over `0..tier.pick(5, 500)`.
+//! - A longer test has `#[ignore = "slow"]`, and runs in the full tier.
+//! - A test that starts a compiler, or starts `outboard` and is not a story, lies in
+//!   `tests/scripts` or `tests/processes`. It has no mark, and runs in the full tier.
+//! - A test that needs an external program or root has `#[ignore = "needs outside programs"]` and
+//!   the name prefix `outside_`, and runs in the full tier.
+//! - A benchmark, a long run or a test that creates a fixture has `#[ignore = "REASON"]` and the
+//!   name suffix `_manually`, and runs in neither tier.
 
 use super::{metadata, text};
 use outboard_test_support::{files_of_type, read, root};
@@ -51,7 +61,7 @@ fn the_name_of_a_test_agrees_with_the_reason_why_it_is_ignored() {
                 Some(_) => (false, true),
             };
             let found = (name.starts_with("outside_"), name.ends_with("_manually"));
-            assert_eq!(found, expected, "{}: {name}: see host/docs/internals/tests.md", file.display());
+            assert_eq!(found, expected, "{}: {name}: see the header of tests/tiers.rs", file.display());
         }
     }
 }

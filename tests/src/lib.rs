@@ -22,6 +22,38 @@
 //! Invariants: no process outlives its test, even if the test panics. Tests run in parallel, each
 //! with its own ports and directories. Tests never sleep for a fixed time: they wait for a
 //! condition, at most for [`TEST_TIMEOUT`].
+//!
+//! # Avoiding flaky tests
+//!
+//! A failed test prints the end of each node's log, and the directory that keeps its logs and data.
+//!
+//! - **Control elections.** Except in demos and benchmarks, test nodes have a ten-second election
+//!   timeout. The leader changes only when the test kills it, stops it or transfers leadership. If
+//!   your test pauses or partitions a leader, call `with_default_election_timeout`, and list the
+//!   test in `tests/nextest.toml` so that it runs alone. A test that tolerates further elections
+//!   can set a shorter timeout instead.
+//! - **Expect nodes to lag.** Do not assume any order between nodes. To be sure that a node has
+//!   seen an event, write a marker after the event and wait for the marker.
+//! - **Stop the writers before you compare states.** `Cluster::settled` needs a moment in which
+//!   every node has applied the whole log, and that may never come under load. While clients write,
+//!   use `Cluster::caught_up`.
+//! - **Expect entries that no client wrote.** Once a minute, a leader with peers adds an entry to
+//!   compare their tables. To count entries exactly, use a single node.
+//! - **Assert counts and fuel, not durations.** To fill a disk, write until a write is refused. A
+//!   test that has to measure time or memory must run alone.
+//! - **Do not rely on a lucky seed.** Script the situation that you need, or let the test search
+//!   seeds until it occurs.
+//! - **Rule out the client library.** Libraries have their own races, so first make a new scenario
+//!   pass 20 times against redis-server.
+//! - **Test under load.** A new test with real processes must pass 20 times while two busy loops
+//!   are running. Use `tests/full NAME --stress-count 20`.
+//!
+//! # Engines for tests
+//!
+//! `tests/engines` contains engines that misbehave on purpose. Get your sandbox from
+//! `outboard_test_engines`, which shares compiled engines between tests. Add single-file engines to
+//! `tests/engines/samples`. If a test needs many versions of an engine, let one engine read its
+//! version from a constant, as `shop-versions` does. Such variants share one compilation.
 
 #![allow(clippy::print_stderr, reason = "a failed test prints the logs of its nodes")]
 
