@@ -34,7 +34,6 @@ const GUESTS: [&[&str]; 6] = [
         "engines/kv",
         "engines/redb",
         "engines/redis",
-        "engines/examples/bloom",
         "engines/modules/bloom",
         "engines/modules/json",
         "engines/modules/search",

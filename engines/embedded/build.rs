@@ -38,10 +38,9 @@ const CARRIED_CRATES: &[&str] = &[
     "engines/redis-stack",
 ];
 /// The other files and directories that the program carries.
-const CARRIED: [&str; 14] = [
+const CARRIED: [&str; 13] = [
     "Cargo.toml",
     "Cargo.lock",
-    "engines/examples/bloom/src",
     "engines/examples/job-queue/src",
     "engines/examples/ledger/src",
     "engines/examples/ledger-2/src",
