@@ -26,6 +26,7 @@ mod engine_tests;
 mod engine_versions;
 mod engines;
 mod extensions;
+mod filters_and_series;
 mod fixtures;
 mod foreign_text;
 mod guarantees;

@@ -14,7 +14,12 @@ const MIB: u64 = 1 << 20;
 
 /// Starts a single node on a disk of this size.
 fn on_small_disk(megabytes: u32) -> (Cluster, Tmpfs) {
-    let mut cluster = Cluster::create(OUTBOARD, 1).with_redis().with_default_disk_reserve();
+    start_on_small_disk(Cluster::create(OUTBOARD, 1), megabytes)
+}
+
+/// The same for a cluster of one node that has not started yet.
+pub(crate) fn start_on_small_disk(cluster: Cluster, megabytes: u32) -> (Cluster, Tmpfs) {
+    let mut cluster = cluster.with_redis().with_default_disk_reserve();
     let disk = Tmpfs::mount(&cluster.folder().join("disk"), megabytes);
     cluster.move_dir(1, &disk.path().join("n1"));
     cluster.start_all();

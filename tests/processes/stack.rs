@@ -41,7 +41,7 @@ fn the_command_in_the_error_installs_the_modules_and_a_node_restarts_without_the
     let script = error(client.call(["EVAL", "return redis.call('JSON.GET', 'a')", "0"]));
     assert!(script.starts_with("ERR Unknown Redis command called from script") && script.contains(ADVICE), "{script}");
     assert_eq!(client.call(["MULTI"]), Reply::ok());
-    for name in ["JSON.SET", "ft.search"] {
+    for name in ["JSON.SET", "ft.search", "BF.ADD", "ts.add"] {
         let text = error(client.call([name, "a", "$", "1"]));
         assert!(text.starts_with(&format!("ERR unknown command '{name}'")) && text.contains(ADVICE), "{text}");
         cluster.run(["call", name, "a", "$", "1"]).assert_exit(7).assert_stderr([ADVICE]);

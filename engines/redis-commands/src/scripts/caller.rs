@@ -48,7 +48,7 @@ impl From<Error> for Failure {
 
 const UNKNOWN: Failure = Failure::Refused("Unknown Redis command called from script");
 const NEEDS_STACK: Failure = Failure::Refused(
-    "Unknown Redis command called from script (JSON and search need the engine `redis-stack`: outboard engine upgrade \
+    "Unknown Redis command called from script (its module is in the engine `redis-stack`: outboard engine upgrade \
      redis-stack)",
 );
 const WRONG_COUNT: Failure = Failure::Refused("Wrong number of args calling Redis command from script");
@@ -208,7 +208,7 @@ impl Caller {
             let begins = |known: &str| known.get(..prefix.len()).is_some_and(|it| it.eq_ignore_ascii_case(prefix));
             self.commands.iter().any(|command| begins(command.name))
         };
-        ["JSON.", "FT."].into_iter().any(|prefix| name.starts_with(prefix.as_bytes()) && !has(prefix))
+        ["BF.", "FT.", "JSON.", "TS."].into_iter().any(|prefix| name.starts_with(prefix.as_bytes()) && !has(prefix))
     }
 
     /// Answers words for which the engine has the error `not_found`.

@@ -136,8 +136,8 @@ pub(crate) fn upgrade_help(error: &ClientError) -> Option<String> {
 /// Names the engine that has the command `name`. The advice refers to the command as `it`.
 pub(crate) fn engine_with(name: &str, it: &str) -> Option<String> {
     let name = name.to_ascii_uppercase();
-    if name.starts_with("JSON.") || name.starts_with("FT.") {
-        return Some(format!("JSON and search need the engine `redis-stack`: {INSTALL_STACK}"));
+    if ["BF.", "FT.", "JSON.", "TS."].iter().any(|prefix| name.starts_with(prefix)) {
+        return Some(format!("the engine `redis-stack` has {it}: {INSTALL_STACK}"));
     }
     redis_only_commands().contains(&name.as_str()).then(|| redis_has(it))
 }
