@@ -49,7 +49,17 @@ const QUEUES: [(TimerQueue, &str); 2] = [(TimerQueue::Pending, "PENDING"), (Time
 const SCOPES: [(ExportScope, &str); 3] =
     [(ExportScope::All, "ALL"), (ExportScope::Database, "DATABASE"), (ExportScope::Key, "KEY")];
 
-/// Whether a command with this name serves only the engine's own commits and timers.
+/// The write that takes names and values of settings, in an engine whose modules have settings.
+pub const SET_SETTINGS: &str = "HOUSEKEEPING.SETTINGS";
+/// The read that returns them as pairs.
+pub const GET_SETTINGS: &str = "HOUSEKEEPING.SETTINGS_RO";
+
+/// The setting of a module that this command of a manifest stands for.
+pub fn setting_of(command: &str) -> Option<String> {
+    command.strip_prefix("HOUSEKEEPING.SETTING|").map(str::to_ascii_lowercase)
+}
+
+/// Whether a command with this name serves only the engine's own commits, timers and settings.
 pub fn is_internal(name: &[u8]) -> bool {
     is_reserved(name) && name.get(PREFIX.len()) == Some(&b'.')
 }

@@ -134,8 +134,8 @@ pub struct CommandSpec {
 }
 
 impl CommandSpec {
-    /// Whether the command encodes the calls of a hook, or serves only the engine's own commits and
-    /// timers. No list of commands shows it.
+    /// Whether the command encodes the calls of a hook, or serves only the engine's own commits,
+    /// timers and settings. No list of commands shows it.
     pub fn is_hook(&self) -> bool {
         Hook::of_listed(&self.name).is_some() || is_internal(self.name.as_bytes())
     }

@@ -22,6 +22,7 @@ mod pipelines;
 mod security;
 mod sentinel;
 mod sentinel_options;
+mod settings;
 mod starting;
 mod subscribers;
 mod threads;

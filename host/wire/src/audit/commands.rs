@@ -1,6 +1,7 @@
 //! The commands that are audited on every engine, and the arguments of theirs that are recorded.
 
 use super::{Action, Category};
+use crate::adapter::SET_SETTINGS;
 use crate::client::{RequestBody, UpdateRequest};
 use crate::hooks::Hook;
 use crate::invocation::Invocation;
@@ -29,7 +30,12 @@ impl RequestBody {
 
 #[inline]
 fn may_be_audited(name: &[u8]) -> bool {
-    is_among(name, ["FLUSHALL", "FLUSHDB", "SWAPDB", "FT.DROPINDEX", "FUNCTION", "SCRIPT", Hook::SetSettings.command()])
+    is_among(name, ["FLUSHALL", "FLUSHDB", "SWAPDB", "FT.DROPINDEX", "FUNCTION", "SCRIPT"]) || stores_settings(name)
+}
+
+#[inline]
+fn stores_settings(name: &[u8]) -> bool {
+    is_among(name, [Hook::SetSettings.command(), SET_SETTINGS])
 }
 
 #[inline]
@@ -76,7 +82,7 @@ fn of_known(words: &[&[u8]], database: u8) -> Option<Action> {
         (b"FUNCTION", [verb, ..]) if is(verb, "FLUSH") => setting("FUNCTION FLUSH"),
         (b"FUNCTION", [verb, ..]) if is(verb, "RESTORE") => setting("FUNCTION RESTORE"),
         (b"SCRIPT", [verb, ..]) if is(verb, "FLUSH") => setting("SCRIPT FLUSH"),
-        _ if Hook::SetSettings.is_called_by(&name) => setting("CONFIG SET").with(rest.iter().step_by(2)),
+        _ if stores_settings(&name) => setting("CONFIG SET").with(rest.iter().step_by(2)),
         _ => return None,
     })
 }

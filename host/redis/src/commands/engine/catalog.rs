@@ -7,6 +7,7 @@ use bytes::Bytes;
 use hashbrown::HashMap;
 use outboard_access::Categories;
 use outboard_resp::{Protocol, Writer};
+use outboard_wire::adapter::setting_of;
 use outboard_wire::entry_limits::{Oversize, RequestLimits};
 use outboard_wire::hooks::Hook;
 use outboard_wire::manifest::{CommandSpec, Manifest, ModuleSpec};
@@ -29,6 +30,8 @@ pub(crate) struct Commands {
     /// Commands by name in upper case.
     by_name: HashMap<Box<[u8]>, CommandRef>,
     containers: Vec<Container>,
+    /// The names of the settings of modules.
+    pub(crate) settings: Vec<String>,
     pub(crate) hint: Option<UpgradeHint>,
     /// Replies that describe all commands, by kind and protocol version. They are long and stay the
     /// same until the engine changes, so they are cached.
@@ -90,7 +93,12 @@ impl Commands {
     ) -> Commands {
         let mut by_name: HashMap<Box<[u8]>, CommandRef> = HashMap::new();
         let mut containers: Vec<Container> = Vec::new();
+        let mut settings = Vec::new();
         for (place, spec) in manifest.iter().flat_map(|manifest| &manifest.commands).enumerate() {
+            if let Some(name) = setting_of(&spec.name) {
+                settings.push(name);
+                continue;
+            }
             let Some((first, second)) = spec.name.split_once('|') else {
                 by_name.insert(spec.name.as_bytes().into(), CommandRef::Engine(place));
                 continue;
@@ -123,6 +131,7 @@ impl Commands {
             manifest,
             by_name,
             containers,
+            settings,
             hint,
             listings: Default::default(),
             stats,

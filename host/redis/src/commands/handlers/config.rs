@@ -1,13 +1,16 @@
 //! CONFIG: settings that Redis clients ask for, under the names that Redis uses. They are
 //! read-only, because a node is configured by its own files and flags. The exceptions are those of
-//! `tuning.rs`, and `notify-keyspace-events`, `maxmemory` with its policy, `min-replicas-to-write`,
-//! `timeout` and the settings of SLOWLOG and LATENCY, which hold for one node until it restarts.
+//! `tuning.rs` and `replicated.rs`, and those that hold for one node until it restarts:
+//! `notify-keyspace-events`, `maxmemory` with its policy, `min-replicas-to-write`, `timeout` and the
+//! settings of SLOWLOG and LATENCY.
 
 use super::fields;
-use super::tuning::{self, Tuning, size};
+use super::replicated::{self, Values};
+use super::tuning::{Tuning, size};
 use crate::commands::context::call::Call;
 use crate::commands::context::errors::SYNTAX;
 use crate::commands::context::expected::Need;
+use crate::commands::engine::catalog::Commands;
 use crate::commands::spec::Question;
 use crate::features::guards::{MemoryWish, NO_EVICTION, POLICIES};
 use crate::features::subscriptions::event_mask::EventMask;
@@ -47,11 +50,21 @@ const NAMES: &[&str] = &[
 ];
 
 /// Returns the value of a tuning setting. `None` if the engine has it, and has not told it.
-fn tuning_value(setting: Tuning, call: &Call<'_>, of_engine: Option<&Bytes>) -> Option<String> {
+fn tuning_value(setting: Tuning, call: &Call<'_>, of_engine: Option<&Values>) -> Option<String> {
     if setting.is_of_engine(call.commands) {
-        return setting.value_in(of_engine?);
+        return Some(of_engine?.get(setting.name()).unwrap_or_else(|| setting.default().to_owned()));
     }
     Some(call.listener.shared.tuning.lock().get(&setting.0).map_or(setting.default(), String::as_str).to_owned())
+}
+
+/// Returns the names of the settings of modules. Those of the listener take precedence.
+fn of_modules(commands: &Commands) -> impl Iterator<Item = &str> {
+    let is_free = |name: &&str| !NAMES.contains(name) && Tuning::find(name.as_bytes()).is_none();
+    commands.settings.iter().map(String::as_str).filter(is_free)
+}
+
+fn find_in_modules<'a>(commands: &'a Commands, name: &[u8]) -> Option<&'a str> {
+    of_modules(commands).find(|known| known.as_bytes().eq_ignore_ascii_case(name))
 }
 
 fn value(name: &str, call: &Call<'_>) -> String {
@@ -112,8 +125,10 @@ fn shown<'a>(name: &'a str, patterns: &'a [Bytes]) -> Option<&'a [u8]> {
 pub(crate) fn ask_get(call: &Call<'_>, arguments: &[Bytes]) -> Option<Question> {
     let patterns = patterns(arguments).ok()?;
     let is_wanted = |name: &str| shown(name, patterns).is_some();
-    let asks = Tuning::names().any(|(name, setting)| setting.is_of_engine(call.commands) && is_wanted(name));
-    asks.then(|| tuning::read(if NAMES.iter().copied().any(is_wanted) { Need::Glance } else { Need::Read }))
+    let asks = Tuning::names().any(|(name, setting)| setting.is_of_engine(call.commands) && is_wanted(name))
+        || of_modules(call.commands).any(is_wanted);
+    let need = if NAMES.iter().copied().any(is_wanted) { Need::Glance } else { Need::Read };
+    asks.then(|| replicated::read(call.commands, need))
 }
 
 /// Answers CONFIG GET.
@@ -122,10 +137,13 @@ pub(crate) fn get(call: &mut Call<'_>, arguments: &[Bytes], of_engine: Option<By
         Ok(patterns) => patterns,
         Err(error) => return writer.error(error),
     };
+    let of_engine = of_engine.as_ref().and_then(Values::parse);
     let own = NAMES.iter().filter_map(|name| Some((shown(name, patterns)?, value(name, call))));
     let tuning = Tuning::names()
         .filter_map(|(name, setting)| Some((shown(name, patterns)?, tuning_value(setting, call, of_engine.as_ref())?)));
-    let found: Vec<(&[u8], String)> = own.chain(tuning).collect();
+    let modules =
+        of_modules(call.commands).filter_map(|name| Some((shown(name, patterns)?, of_engine.as_ref()?.get(name)?)));
+    let found: Vec<(&[u8], String)> = own.chain(tuning).chain(modules).collect();
     writer.map(found.len());
     fields::texts(writer, &found);
 }
@@ -141,10 +159,18 @@ fn changes(call: &Call<'_>, arguments: &[Bytes]) -> Result<Vec<Change>, Vec<u8>>
 
 /// Passes its settings to the engine if all pairs of CONFIG SET are valid.
 pub(crate) fn ask_set(call: &Call<'_>, arguments: &[Bytes]) -> Option<Question> {
-    tuning::write(changes(call, arguments).ok()?.into_iter().filter_map(|change| {
-        let Change::Tuning(setting, value) = change else { return None };
-        setting.is_of_engine(call.commands).then_some((setting, value))
-    }))
+    let changes = changes(call, arguments).ok()?;
+    let mut settings = Vec::new();
+    for change in &changes {
+        if let Change::OfModule(name, value) = change {
+            settings.push((name.as_str(), value.clone()));
+        } else if let Change::Tuning(setting, value) = change
+            && setting.is_of_engine(call.commands)
+        {
+            settings.push((setting.name(), value.clone().into()));
+        }
+    }
+    replicated::write(call.commands, settings)
 }
 
 /// Answers CONFIG SET, for all pairs or none.
@@ -161,6 +187,8 @@ pub(crate) fn set(call: &mut Call<'_>, arguments: &[Bytes], of_engine: Option<By
             for change in changes {
                 match change {
                     Change::Tuning(setting, value) => drop(call.listener.shared.tuning.lock().insert(setting.0, value)),
+                    // The engine has stored it.
+                    Change::OfModule(..) => {}
                     Change::Mask(mask) => call.listener.recipients.subscriptions.set_mask(mask),
                     Change::SlowThreshold(time_us) => call.listener.shared.slow_log.set_threshold_us(time_us),
                     Change::SpikeThreshold(time_ms) => call.listener.shared.latency.set_threshold_ms(time_ms),
@@ -204,6 +232,7 @@ fn change_maxmemory(call: &Call<'_>, bytes_max: Option<u64>, policy: Option<&'st
 fn audit(call: &mut Call<'_>, arguments: &[Bytes], outcome: Outcome) {
     let is_listed = |name: &&Bytes| match Tuning::find(name) {
         Some(setting) => outcome != Outcome::Done || !setting.is_of_engine(call.commands),
+        None if find_in_modules(call.commands, name).is_some() => outcome != Outcome::Done,
         None => NAMES.iter().any(|known| known.as_bytes().eq_ignore_ascii_case(name)),
     };
     let names =
@@ -235,6 +264,8 @@ pub(crate) fn rewrite(_: &mut Call<'_>, _: &[Bytes], writer: &mut Writer<'_>) {
 /// The effect of one pair of CONFIG SET.
 enum Change {
     Tuning(Tuning, String),
+    /// A name and a value, which only the engine can check.
+    OfModule(String, Bytes),
     Mask(EventMask),
     /// In microseconds.
     SlowThreshold(i64),
@@ -249,12 +280,15 @@ enum Change {
 }
 
 /// Checks one pair of CONFIG SET.
-fn change(name: &[u8], new: &[u8], call: &Call<'_>) -> Result<Option<Change>, Vec<u8>> {
+fn change(name: &[u8], new: &Bytes, call: &Call<'_>) -> Result<Option<Change>, Vec<u8>> {
     let name = &name[..name.len().min(128)];
     let failed =
         |why: &str| [b"ERR CONFIG SET failed (possibly related to argument '", name, b"') - ", why.as_bytes()].concat();
     if let Some(setting) = Tuning::find(name) {
         return setting.parse(new).map(|new| Some(Change::Tuning(setting, new))).map_err(failed);
+    }
+    if let Some(name) = find_in_modules(call.commands, name) {
+        return Ok(Some(Change::OfModule(name.to_owned(), new.clone())));
     }
     match NAMES.iter().copied().find(|known| known.as_bytes().eq_ignore_ascii_case(name)) {
         Some("notify-keyspace-events") => match (EventMask::parse(new), call.commands.is_redis()) {
@@ -294,7 +328,7 @@ fn change(name: &[u8], new: &[u8], call: &Call<'_>) -> Result<Option<Change>, Ve
             None => Err(failed("argument couldn't be parsed into an integer")),
         },
         // Programs may ask for what is the case anyway.
-        Some(known @ ("appendonly" | "save")) if value(known, call).as_bytes() == new => Ok(None),
+        Some(known @ ("appendonly" | "save")) if value(known, call).as_bytes() == &new[..] => Ok(None),
         Some(known @ ("maxclients" | "tls-auth-clients" | "tls-auth-clients-user")) => {
             Err(failed(&format!("can't set immutable config; start the node with --redis-{known}")))
         }

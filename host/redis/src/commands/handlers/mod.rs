@@ -10,7 +10,7 @@
 //! | `client` | the session |
 //! | `monitor`, `tracking`, `transaction` | what a session may have begun |
 //! | `info` | the statistics of the node |
-//! | `module`, `sentinel`, `server`, `tuning` | facts and settings of the node |
+//! | `module`, `replicated`, `sentinel`, `server`, `tuning` | facts and settings of the node |
 //! | `fields` | writes the entries of a map |
 
 pub(crate) mod acl;
@@ -29,6 +29,7 @@ pub(super) mod monitor;
 pub(super) mod pause;
 pub(super) mod pubsub;
 pub(super) mod rdb;
+mod replicated;
 pub(super) mod sentinel;
 pub(super) mod sentinel_port;
 pub(super) mod server;

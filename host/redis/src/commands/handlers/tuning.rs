@@ -4,13 +4,9 @@
 //! The exceptions decide how long a hash keeps the order of its fields. An engine that has the
 //! interface `settings` stores these, so they hold for the whole cluster.
 
-use crate::commands::context::expected::Need;
 use crate::commands::engine::catalog::Commands;
-use crate::commands::spec::Question;
 use crate::protocol::request::integer;
-use bytes::Bytes;
-use outboard_resp::Reply;
-use outboard_wire::hooks::{Hook, HookCall};
+use outboard_wire::hooks::Hook;
 
 /// The names of each setting, and its default. The first name is the one for the engine.
 const SETTINGS: &[(&[&str], &str)] = &[
@@ -57,7 +53,7 @@ impl Tuning {
         Tuning::names().find(|(known, _)| known.as_bytes().eq_ignore_ascii_case(name)).map(|(_, setting)| setting)
     }
 
-    fn name(self) -> &'static str {
+    pub(super) fn name(self) -> &'static str {
         SETTINGS[self.0].0[0]
     }
 
@@ -85,15 +81,6 @@ impl Tuning {
     pub(super) fn is_of_engine(self, commands: &Commands) -> bool {
         self.name().starts_with("hash-max-") && commands.offers(Hook::GetSettings) && commands.offers(Hook::SetSettings)
     }
-
-    /// Returns the value according to the engine's reply to [`read`]. `None` if that is no list.
-    pub(super) fn value_in(self, reply: &Bytes) -> Option<String> {
-        let stored = Reply::parse(reply).ok()?.into_array()?.into_iter().find_map(|pair| {
-            let [name, value] = <[Reply; 2]>::try_from(pair.into_array()?).ok()?.map(Reply::into_bytes);
-            value.filter(|_| name.is_some_and(|name| name == self.name()))
-        });
-        Some(String::from_utf8_lossy(stored.as_deref().unwrap_or(self.default().as_bytes())).into_owned())
-    }
 }
 
 /// Parses a size in bytes with the units of Redis, such as `100mb`.
@@ -103,17 +90,4 @@ pub(super) fn size(text: &[u8]) -> Option<u64> {
     let mut units = units.into_iter().chain([("kb", 1 << 10), ("mb", 1 << 20), ("gb", 1 << 30)]);
     let (_, factor) = units.find(|(name, _)| name.as_bytes().eq_ignore_ascii_case(unit))?;
     std::str::from_utf8(digits).ok()?.parse::<u64>().ok()?.checked_mul(factor)
-}
-
-/// Returns the command that asks the engine for its settings.
-pub(super) fn read(need: Need) -> Question {
-    Question { command: HookCall::GetSettings.words().into(), need }
-}
-
-/// Returns the command that stores these settings of the engine, unless there are none.
-pub(super) fn write(settings: impl Iterator<Item = (Tuning, String)>) -> Option<Question> {
-    let number = |value: String| value.parse().expect("the settings of an engine were parsed as integers");
-    let settings: Vec<(&str, i64)> = settings.map(|(setting, value)| (setting.name(), number(value))).collect();
-    (!settings.is_empty())
-        .then(|| Question { command: HookCall::SetSettings { settings }.words().into(), need: Need::Write })
 }
