@@ -19,14 +19,16 @@ const PLACEHOLDER: &str = "my-engine";
 /// Maximum length of an engine's name, as in `wit/engine.wit`.
 const NAME_BYTES_MAX: usize = 64;
 /// Crates of the SDK and of Rust, whose names a project cannot have.
-const CRATES: [&str; 13] = [
+const CRATES: [&str; 15] = [
     "outboard-access",
     "outboard-sdk",
     "outboard-sdk-macros",
     "outboard-tables",
     "outboard-lua",
+    "outboard-bloom",
     "outboard-json",
     "outboard-search",
+    "outboard-timeseries",
     "redis-commands",
     "redis-rdb",
     "kv-commands",

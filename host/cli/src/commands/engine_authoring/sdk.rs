@@ -21,7 +21,7 @@ static MANUAL: &[(&str, &[u8])] = include!(concat!(env!("OUT_DIR"), "/manual.rs"
 /// The place of the templates among the carried files.
 pub(super) const TEMPLATES: &str = "sdk/templates/";
 /// The carried modules. Each is the crate `outboard-NAME` in `engines/modules/NAME`.
-pub(super) const MODULES: [&str; 2] = ["json", "search"];
+pub(super) const MODULES: [&str; 4] = ["bloom", "json", "search", "timeseries"];
 
 /// The names of the carried crates, and their folders below [`FOLDER`].
 pub(super) fn crates() -> BTreeMap<String, &'static str> {

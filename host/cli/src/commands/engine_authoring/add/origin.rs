@@ -10,7 +10,7 @@ use clap::{ArgGroup, Args};
 #[derive(Args, Default, Debug)]
 #[command(group = ArgGroup::new("origin").required(true))]
 pub(crate) struct AddArgs {
-    /// Directory or git URL of the module, or a built-in module: json or search
+    /// Directory or git URL of the module, or a built-in module: bloom, json, search or timeseries
     #[arg(value_name = "PATH|URL|NAME", group = "origin")]
     module: Option<String>,
     /// Take the module from this directory
@@ -56,14 +56,16 @@ impl AddArgs {
             return Err(CliError::new(Code::Usage, format!("--{key} applies only to a git repository"))
                 .help("name the repository with --git URL"));
         }
-        let name = self.module.as_deref().map(|name| name.trim_start_matches("outboard-"));
-        if let Some(name) = name.filter(|name| sdk::MODULES.contains(name)) {
-            return Ok(Origin::Folder(crates.join("engines/modules").join(name)));
-        }
+        // A user's own module may have the name of a built-in one, so a directory comes first.
         let found = crate::input::home::expand(path.clone()).canonicalize().ok();
-        found.filter(|folder| folder.join("Cargo.toml").is_file()).map(Origin::Folder).ok_or_else(|| {
+        if let Some(folder) = found.filter(|folder| folder.join("Cargo.toml").is_file()) {
+            return Ok(Origin::Folder(folder));
+        }
+        let name = self.module.as_deref().map(|name| name.trim_start_matches("outboard-"));
+        let built_in = name.filter(|name| sdk::MODULES.contains(name));
+        built_in.map(|name| Origin::Folder(crates.join("engines/modules").join(name))).ok_or_else(|| {
             CliError::new(Code::Usage, format!("{} is not a directory with a Cargo.toml", path.display()))
-                .help("name the directory or the git URL of a module, or json or search")
+                .help("name the directory or the git URL of a module, or bloom, json, search or timeseries")
         })
     }
 }
@@ -103,7 +105,9 @@ mod tests {
         for (word, url) in [("https://host/a.git", "https://host/a.git"), ("git@host:a/b", "ssh://git@host/a/b")] {
             assert_eq!(origin(word).expect(word), Origin::Git(vec![("git", url.to_owned())]));
         }
-        assert_eq!(origin("json").expect("built in"), Origin::Folder("/sdk/engines/modules/json".into()));
+        for name in ["bloom", "json", "search", "timeseries"] {
+            assert_eq!(origin(name).expect(name), Origin::Folder(Path::new("/sdk/engines/modules").join(name)));
+        }
     }
 
     #[test]
