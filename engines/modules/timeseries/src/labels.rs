@@ -1,7 +1,9 @@
-//! The labels of a series.
+//! The labels of a series, and the choice of those that a reply shows.
 
-use outboard_sdk::Field;
-use outboard_sdk::rows::{Encoding, Field as _};
+use outboard_sdk::rows::Encoding;
+use outboard_sdk::{Field, Result};
+
+use crate::words::{Words, is};
 
 /// Names and values in the order in which the client gave them. They form one string, so a command
 /// that does not need them reads them with one copy.
@@ -38,4 +40,55 @@ impl Labels {
 fn take_text<'a>(rest: &mut &'a [u8]) -> Option<&'a [u8]> {
     let length = u32::read(rest, Encoding::Compact)?;
     rest.split_off(..length as usize)
+}
+
+/// Maximum number of names after `SELECTED_LABELS`.
+const SELECTED_MAX: usize = 50;
+
+/// The keywords that end the names after `SELECTED_LABELS`.
+const KEYWORDS: [&str; 9] = [
+    "WITHLABELS",
+    "AGGREGATION",
+    "LIMIT",
+    "GROUPBY",
+    "REDUCE",
+    "FILTER_BY_VALUE",
+    "FILTER_BY_TS",
+    "COUNT",
+    "EXCLUDEEMPTY",
+];
+
+/// The labels that a reply shows.
+pub(crate) enum Shown<'a> {
+    All,
+    Selected(Vec<&'a [u8]>),
+}
+
+impl<'a> Shown<'a> {
+    /// Parses the options before `FILTER`.
+    pub(crate) fn parse(options: Words<'_, 'a>) -> Result<Shown<'a>> {
+        let words = match (options.has("WITHLABELS"), options.after("SELECTED_LABELS")) {
+            (true, None) => return Ok(Shown::All),
+            (false, None) => return Ok(Shown::Selected(Vec::new())),
+            (true, Some(_)) => return Err("ERR TSDB: cannot accept WITHLABELS and SELECT_LABELS together".into()),
+            (false, Some(words)) => words,
+        };
+        let is_name = |word: &&[u8]| !KEYWORDS.iter().any(|keyword| is(word, keyword));
+        let names = Vec::from_iter(words.iter().copied().take_while(is_name));
+        match names.len() {
+            0 => Err("ERR TSDB: SELECT_LABELS should have at least 1 parameter".into()),
+            1..=SELECTED_MAX => Ok(Shown::Selected(names)),
+            _ => Err("ERR TSDB: reached max size for SELECT_LABELS".into()),
+        }
+    }
+
+    /// The names and values to show. A selected name matches in any case, and may have no value.
+    pub(crate) fn of<'l>(&'l self, labels: &'l Labels) -> Vec<(&'l [u8], Option<&'l [u8]>)> {
+        let all = || labels.iter().map(|(name, value)| (name, Some(value)));
+        let find = |wanted: &'l [u8]| all().find(|(name, _)| name.eq_ignore_ascii_case(wanted));
+        match self {
+            Shown::All => all().collect(),
+            Shown::Selected(names) => names.iter().map(|name| find(name).unwrap_or((name, None))).collect(),
+        }
+    }
 }

@@ -1,11 +1,15 @@
 //! The options of a series.
 
-use outboard_sdk::Field;
+use outboard_sdk::{Field, Result};
+
+use crate::samples::Sample;
 
 /// A chunk is sealed at this length at the latest, because each write stores the whole tail.
 const CHUNK_BYTES_MAX: u64 = 512;
 /// The least `CHUNK_SIZE`.
 pub(crate) const CHUNK_SIZE_MIN: u64 = 48;
+/// The greatest `CHUNK_SIZE`.
+pub(crate) const CHUNK_SIZE_MAX: u64 = 1 << 20;
 
 #[derive(Field, Copy, Clone, Default)]
 pub(crate) struct Options {
@@ -15,7 +19,7 @@ pub(crate) struct Options {
     pub(crate) chunk_size: u64,
     /// `ENCODING UNCOMPRESSED`. It is reported and exported, but all chunks are compressed.
     pub(crate) is_uncompressed: bool,
-    /// Only a series from an old version of Redis has none. It follows the setting.
+    /// A series without a policy follows the setting.
     pub(crate) duplicate_policy: Option<DuplicatePolicy>,
     pub(crate) ignore: Ignore,
 }
@@ -27,11 +31,34 @@ impl Options {
     }
 }
 
+pub(crate) fn check_chunk_size(size: u64) -> Result<u64> {
+    if (CHUNK_SIZE_MIN..=CHUNK_SIZE_MAX).contains(&size) && size.is_multiple_of(8) {
+        return Ok(size);
+    }
+    Err("ERR TSDB: CHUNK_SIZE value must be a multiple of 8 in the range [48 .. 1048576]".into())
+}
+
+/// Parses the name of an encoding.
+pub(crate) fn is_uncompressed(word: &[u8]) -> Option<bool> {
+    match word.to_ascii_lowercase().as_slice() {
+        b"uncompressed" => Some(true),
+        b"compressed" => Some(false),
+        _ => None,
+    }
+}
+
 /// With the policy `last`, a new sample is dropped if it is this close to the newest sample.
 #[derive(Field, Copy, Clone, Default)]
 pub(crate) struct Ignore {
     pub(crate) time_ms: u64,
     pub(crate) value: f64,
+}
+
+impl Ignore {
+    pub(crate) fn drops(self, last: Sample, new: Sample) -> bool {
+        let is_soon = new.time_ms.checked_sub(last.time_ms).is_some_and(|time_ms| time_ms <= self.time_ms);
+        is_soon && (new.value - last.value).abs() <= self.value
+    }
 }
 
 /// What happens to a sample whose time is taken.

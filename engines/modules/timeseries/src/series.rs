@@ -1,6 +1,7 @@
 //! The value of a key.
 
 use outboard_sdk::Field;
+use redis_commands::key_types::Outlined;
 
 use crate::aggregate::{Accumulator, Aggregator, Buckets};
 use crate::labels::Labels;
@@ -47,7 +48,23 @@ pub(crate) struct OpenBucket {
     pub(crate) before: Option<Sample>,
 }
 
+impl Outlined for Series {
+    type Outline = Outline;
+
+    fn outline(&self) -> &Outline {
+        &self.outline
+    }
+}
+
 impl Series {
+    pub(crate) fn has_source(&self, key: &[u8]) -> bool {
+        self.source.as_deref() == Some(key)
+    }
+
+    pub(crate) fn rule_for(&self, destination: &[u8]) -> Option<&Rule> {
+        self.rules.iter().find(|rule| rule.destination == destination)
+    }
+
     /// The times that the retention keeps. No command sees an earlier sample again.
     pub(crate) fn retained(&self) -> Span {
         match (self.options.retention_ms, self.samples.last()) {

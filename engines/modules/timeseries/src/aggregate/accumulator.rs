@@ -81,6 +81,12 @@ impl Accumulator {
         };
     }
 
+    /// The last number that it has taken, if it computes a time-weighted average.
+    pub(crate) fn last_weighted(&self) -> Option<Sample> {
+        let Total::Twa(area) = self.total else { return None };
+        (self.count > 0).then_some(area.last)
+    }
+
     /// The aggregate. Without samples, it is 0 for sums and counts, and otherwise NaN.
     pub(crate) fn result(&self) -> f64 {
         let count = self.count as f64;

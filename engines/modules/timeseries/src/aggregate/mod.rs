@@ -54,6 +54,10 @@ impl Aggregator {
     pub(crate) fn name(self) -> &'static str {
         Self::ALL[self as usize].1
     }
+
+    pub(crate) fn lowercase_name(self) -> String {
+        self.name().to_ascii_lowercase()
+    }
 }
 
 /// A division of time into buckets of equal length.

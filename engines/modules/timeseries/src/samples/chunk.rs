@@ -14,7 +14,7 @@
 //! If the bit `t` is set, the change of the step comes directly after the first byte. A change is a
 //! zigzag varint. The first sample of a chunk has the step 0.
 
-use outboard_sdk::rows::{Encoding, Field as _};
+use outboard_sdk::rows::Encoding;
 use outboard_sdk::{Field, Result};
 
 use super::{DAMAGED, Sample, TIME_MAX};
@@ -26,6 +26,9 @@ const FLOAT: u8 = 0x20;
 /// The short code of a value that has not changed.
 const UNCHANGED: i64 = 64;
 
+/// What a stored chunk takes besides its codes.
+pub(super) const HEADER_BYTES: usize = 61;
+
 /// The divisor of each scale.
 const POWERS: [f64; 7] = [1.0, 1e1, 1e2, 1e3, 1e4, 1e5, 1e6];
 /// Larger digits would take more space than the bytes of the value.
@@ -36,7 +39,9 @@ const DIGITS_MAX: f64 = 1e15;
 pub(crate) struct Chunk {
     first_ms: u64,
     count: u16,
-    /// The state after the last sample. It lets `push` append without decoding.
+    /// The last sample has no code yet, so a counter can replace its value without decoding.
+    last: Sample,
+    /// The state after the last code. It lets `push` append without decoding.
     end: State,
     codes: Vec<u8>,
 }
@@ -65,7 +70,7 @@ impl Chunk {
 
     /// The bytes of its part.
     pub(crate) fn to_part(&self) -> Vec<u8> {
-        let mut bytes = Vec::with_capacity(size_of::<Chunk>() + self.codes.len());
+        let mut bytes = Vec::with_capacity(self.stored_bytes());
         self.write(&mut bytes, Encoding::Compact);
         bytes
     }
@@ -79,6 +84,10 @@ impl Chunk {
         self.codes.len()
     }
 
+    pub(crate) fn stored_bytes(&self) -> usize {
+        HEADER_BYTES + self.codes.len()
+    }
+
     /// The time of the first sample, or 0 if there is none.
     pub(crate) fn first_ms(&self) -> u64 {
         self.first_ms
@@ -86,11 +95,11 @@ impl Chunk {
 
     /// The time of the last sample, or 0 if there is none.
     pub(crate) fn last_ms(&self) -> u64 {
-        self.end.sample.time_ms
+        self.last.time_ms
     }
 
     pub(crate) fn last(&self) -> Option<Sample> {
-        (self.count > 0).then_some(self.end.sample)
+        (self.count > 0).then_some(self.last)
     }
 
     /// Appends a sample, which is later than all others.
@@ -98,13 +107,23 @@ impl Chunk {
         if self.count == 0 {
             self.first_ms = sample.time_ms;
             self.end.sample.time_ms = sample.time_ms;
+        } else {
+            self.encode(self.last);
         }
+        self.last = sample;
+        self.count = self.count.saturating_add(1);
+    }
+
+    pub(super) fn set_last_value(&mut self, value: f64) {
+        self.last.value = value;
+    }
+
+    fn encode(&mut self, sample: Sample) {
         let old = self.end;
         let step_ms = sample.time_ms.wrapping_sub(old.sample.time_ms).cast_signed();
         let decimal = decimal(sample.value, old.scale);
         let (digits, scale) = decimal.unwrap_or((old.digits, old.scale));
         self.end = State { sample, step_ms, digits, scale };
-        self.count = self.count.saturating_add(1);
 
         let change = digits.wrapping_sub(old.digits);
         let keeps_step = step_ms == old.step_ms;
@@ -137,12 +156,14 @@ impl Chunk {
     }
 
     fn fill(&self, out: &mut [Sample]) -> Option<()> {
+        let Some((last, coded)) = out.split_last_mut() else { return Some(()) };
+        *last = self.last;
         let mut codes = self.codes.as_slice();
         let mut sample = Sample { time_ms: self.first_ms, value: 0.0 };
         let mut step_ms = 0_i64;
         let mut digits = 0_i64;
         let mut power = 1.0;
-        for slot in out.iter_mut() {
+        for slot in coded {
             let code = *codes.split_off_first()?;
             if code < LONG {
                 digits = digits.wrapping_add(i64::from(code) - UNCHANGED);
@@ -164,10 +185,9 @@ impl Chunk {
             sample.time_ms = sample.time_ms.checked_add(step_ms.cast_unsigned())?;
             *slot = sample;
         }
-        // A step never returns to 0, so only the first two samples could have the same time.
-        let begins_well =
-            out.iter().take(2).filter(|sample| sample.time_ms == self.first_ms).count() == out.len().min(1);
-        let ends_well = codes.is_empty() && sample.time_ms == self.last_ms() && sample.time_ms <= TIME_MAX;
+        // A step never returns to 0, so only the first two codes could give the same time.
+        let begins_well = out[0].time_ms == self.first_ms && out.get(1).is_none_or(|it| it.time_ms > self.first_ms);
+        let ends_well = (out.len() == 1 || sample.time_ms < self.last_ms()) && self.last_ms() <= TIME_MAX;
         (begins_well && ends_well).then_some(())
     }
 }

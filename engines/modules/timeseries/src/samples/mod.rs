@@ -5,6 +5,7 @@
 //! Invariants: chunks do not overlap, no sealed chunk is empty, and the tail is empty only if there
 //! is no sample at all.
 
+mod change;
 mod chunk;
 mod scan;
 
@@ -31,6 +32,8 @@ pub(crate) struct Samples {
     tail: Chunk,
     sealed_chunks: u64,
     sealed_samples: u64,
+    /// The length of their codes.
+    sealed_bytes: u64,
     /// No sealed chunk ends before this time. So a write knows without a lookup that none has expired.
     oldest_end_ms: u64,
 }
@@ -43,6 +46,17 @@ impl Samples {
     /// The number of samples, including hidden ones.
     pub(crate) fn count(&self) -> u64 {
         self.sealed_samples.saturating_add(self.tail.count())
+    }
+
+    /// The number of chunks. The tail counts even if it is empty.
+    pub(crate) fn chunk_count(&self) -> u64 {
+        self.sealed_chunks.saturating_add(1)
+    }
+
+    /// About as many bytes as the chunks take when they are stored.
+    pub(crate) fn bytes(&self) -> u64 {
+        let headers = self.chunk_count().saturating_mul(chunk::HEADER_BYTES as u64);
+        headers.saturating_add(self.sealed_bytes).saturating_add(self.tail.bytes() as u64)
     }
 
     /// Appends a sample that is later than all others. If the tail has `chunk_bytes`, this seals and
@@ -64,5 +78,6 @@ impl Samples {
         }
         self.sealed_chunks = self.sealed_chunks.saturating_add(1);
         self.sealed_samples = self.sealed_samples.saturating_add(chunk.count());
+        self.sealed_bytes = self.sealed_bytes.saturating_add(chunk.bytes() as u64);
     }
 }

@@ -13,6 +13,15 @@ pub(crate) enum Direction {
     Backward,
 }
 
+impl Direction {
+    pub(crate) fn reversed(self) -> Direction {
+        match self {
+            Direction::Forward => Direction::Backward,
+            Direction::Backward => Direction::Forward,
+        }
+    }
+}
+
 /// The times from `from_ms` to `to_ms`, including both. It is empty if `from_ms` is greater.
 #[derive(Copy, Clone)]
 pub(crate) struct Span {
@@ -28,12 +37,24 @@ impl Span {
         Span { from_ms, to_ms: TIME_MAX }
     }
 
+    pub(crate) fn at(time_ms: u64) -> Span {
+        Span { from_ms: time_ms, to_ms: time_ms }
+    }
+
     pub(crate) fn before(time_ms: u64) -> Span {
         time_ms.checked_sub(1).map_or(Span::EMPTY, |to_ms| Span { from_ms: 0, to_ms })
     }
 
     pub(crate) fn after(time_ms: u64) -> Span {
         Span::since(time_ms.saturating_add(1))
+    }
+
+    /// The times that follow a time in a direction.
+    pub(crate) fn beyond(time_ms: u64, direction: Direction) -> Span {
+        match direction {
+            Direction::Forward => Span::after(time_ms),
+            Direction::Backward => Span::before(time_ms),
+        }
     }
 
     pub(crate) fn is_empty(self) -> bool {
@@ -115,6 +136,22 @@ impl Samples {
         };
         let sealed = first.into_iter().chain(beginning_in(parts, rest, direction));
         Box::new(sealed.map(|chunk| chunk.map(Cow::Owned)).chain(tail))
+    }
+
+    /// Counts the samples before a time. It decodes only the chunk that contains this time.
+    pub(crate) fn count_before(&self, parts: &dyn Sealed, time_ms: u64) -> Result<u64> {
+        let mut count = 0;
+        for chunk in self.chunks(parts, Span::before(time_ms), Direction::Forward) {
+            let chunk = chunk?;
+            if chunk.last_ms() < time_ms {
+                count += chunk.count();
+            } else {
+                let mut samples = Vec::new();
+                chunk.decode(&mut samples)?;
+                count += samples.partition_point(|sample| sample.time_ms < time_ms) as u64;
+            }
+        }
+        Ok(count)
     }
 
     /// Reads the samples in a span, including hidden ones.
