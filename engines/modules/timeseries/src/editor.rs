@@ -64,6 +64,13 @@ pub(crate) fn edit<T>(
     Ok(Some(result))
 }
 
+/// Stores a series whose samples have not changed. Unlike `put`, it keeps the parts.
+pub(crate) fn replace(store: &mut Store, key: &[u8], series: Series, event: &str) -> Result<()> {
+    let mut entry = SERIES.edit(store, key)?;
+    entry.value = Some(series);
+    entry.save(event)
+}
+
 /// Applies an update if the destination still belongs to the source. Its own rules never run, so a
 /// made-up cycle of rules does no harm.
 fn update_destination(store: &mut Store, source: &[u8], key: &[u8], update: Update) -> Result<()> {

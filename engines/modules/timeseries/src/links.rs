@@ -8,7 +8,7 @@ use outboard_sdk::{Error, ReadAccess, Result, Store};
 use redis_commands as redis;
 
 use crate::SERIES;
-use crate::editor::NO_EVENT;
+use crate::editor::{NO_EVENT, replace};
 use crate::samples::Sample;
 use crate::series::Series;
 
@@ -70,13 +70,6 @@ pub(crate) fn follow(store: &mut Store, change: &Change) -> Result<()> {
         }
     }
     replace(store, key, series, NO_EVENT)
-}
-
-/// Stores a series whose samples have not changed. Unlike `put`, it keeps the parts.
-pub(crate) fn replace(store: &mut Store, key: &[u8], series: Series, event: &str) -> Result<()> {
-    let mut entry = SERIES.edit(store, key)?;
-    entry.value = Some(series);
-    entry.save(event)
 }
 
 /// Changes the other end of a link. Returns whether `change` has found the link there.

@@ -9,6 +9,7 @@ use crate::editor::{self, NO_EVENT};
 use crate::labels::Labels;
 use crate::limits::{LABELS_BYTES_MAX, LABELS_TOO_LONG, TRIMMED_BY_TIMER};
 use crate::options::{self, DuplicatePolicy, Ignore, Options};
+use crate::samples::DAMAGED;
 use crate::series::{Outline, Rule, Series};
 use crate::settings::{self, DefaultRule};
 use crate::words::{self, Words};
@@ -48,12 +49,19 @@ fn alter(store: &mut Store, key: Key, options: Vec<Vec<u8>>) -> Result<()> {
 #[command(write, frees, name = "HOUSEKEEPING.TS.TRIM")]
 fn trim(store: &mut Store, key: Key) -> Result<()> {
     let now_ms = store.now_ms();
-    existing(editor::edit(store, &key, NO_EVENT, |editor| {
+    let trimmed = existing(editor::edit(store, &key, NO_EVENT, |editor| {
         // If chunks remain, the key must derive another timer than the running one.
         let at_ms = &mut editor.series.outline.trim_at_ms;
         *at_ms = Some(if *at_ms == Some(now_ms) { now_ms + 1 } else { now_ms });
         editor.trim(TRIMMED_BY_TIMER)
-    }))
+    }));
+    if trimmed != Err(DAMAGED) {
+        return trimmed;
+    }
+    // A timer that fails would be repeated forever.
+    let mut series = existing(SERIES.get(store, &key))?;
+    series.outline.trim_at_ms = None;
+    editor::replace(store, &key, series, NO_EVENT)
 }
 
 fn is_taken(store: &Store, key: &[u8]) -> Result<bool> {

@@ -7,7 +7,7 @@ use super::read_pruned;
 use crate::aggregate::Buckets;
 use crate::limits::{RULES_MAX, TOO_MANY_RULES};
 use crate::series::Rule;
-use crate::{links, query, words};
+use crate::{editor, query, words};
 
 pub(crate) const COMMANDS: &[Command] = commands![create_rule, delete_rule];
 
@@ -54,8 +54,8 @@ fn create_rule(
 
     source.rules.push(Rule { destination: destination_key.to_vec(), aggregator, buckets, open: None });
     destination.source = Some(source_key.to_vec());
-    links::replace(store, &source_key, source, "ts.createrule:src")?;
-    links::replace(store, &destination_key, destination, "ts.createrule:dest")
+    editor::replace(store, &source_key, source, "ts.createrule:src")?;
+    editor::replace(store, &destination_key, destination, "ts.createrule:dest")
 }
 
 /// TS.DELETERULE source destination -- ends a compaction. The destination keeps its samples.
@@ -68,6 +68,6 @@ fn delete_rule(store: &mut Store, source_key: Key, destination_key: Key) -> Resu
     let (mut destination, _) = read_pruned(store, &destination_key)?;
     source.rules.retain(|rule| rule.destination != *destination_key);
     destination.source = None;
-    links::replace(store, &source_key, source, "ts.deleterule:src")?;
-    links::replace(store, &destination_key, destination, "ts.deleterule:dest")
+    editor::replace(store, &source_key, source, "ts.deleterule:src")?;
+    editor::replace(store, &destination_key, destination, "ts.deleterule:dest")
 }

@@ -170,13 +170,14 @@ impl<'a> Aggregated<'a> {
     fn results(&mut self, bucket: Span, values: &mut [f64]) -> Result<()> {
         for (index, value) in values.iter_mut().enumerate() {
             let accumulator = self.accumulators[index];
-            *value = match self.aggregators[index] {
-                Aggregator::Last if accumulator.count == 0 => self.gap_at(bucket)?.last(),
-                Aggregator::Twa if accumulator.count == 0 => {
-                    let (start_ms, end_ms) = self.edges(bucket);
-                    self.gap_at(bucket)?.weighted_average(start_ms, end_ms)
-                }
-                _ => accumulator.result(),
+            let is_empty = |aggregator| accumulator.count == 0 && self.aggregators[index] == aggregator;
+            *value = if is_empty(Aggregator::Last) {
+                self.gap_at(bucket)?.last()
+            } else if is_empty(Aggregator::Twa) {
+                let (start_ms, end_ms) = self.edges(bucket);
+                self.gap_at(bucket)?.weighted_average(start_ms, end_ms)
+            } else {
+                accumulator.result()
             };
         }
         Ok(())
