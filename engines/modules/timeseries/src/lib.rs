@@ -35,6 +35,7 @@ mod links;
 mod options;
 mod output;
 mod query;
+mod rdb;
 mod samples;
 mod series;
 mod settings;
@@ -47,7 +48,8 @@ use index::Label;
 use series::Series;
 
 /// A series, under the name of RedisTimeSeries's type.
-const SERIES: KeyType<Series> = KeyType::new("TSDB-TYPE", 1).with_outline();
+const SERIES: KeyType<Series> =
+    KeyType::new("TSDB-TYPE", 1).with_outline().with_rdb_steps::<rdb::Saver, rdb::Loader>(rdb::version::LATEST);
 
 outboard_sdk::module! {
     name: "timeseries",

@@ -2,6 +2,7 @@
 
 use outboard_sdk::Result;
 use outboard_sdk::rows::{Encoding, Field};
+use redis_rdb::module::TypeId;
 
 use super::Writer;
 use crate::key_types::{KeyValue, Parts};
@@ -20,12 +21,21 @@ pub trait Save<T>: Field + Default {
     /// The first step may fail for a key that Redis cannot represent, which then travels in
     /// Outboard's own form. The error of a later step ends an export.
     fn step(&mut self, value: &T, parts: Parts<'_>, fields: &mut Writer) -> Result<bool>;
+
+    /// The version that `step` writes for this value, if it is not always that of the type. An older
+    /// version lets older servers load the key.
+    fn version(_value: &T, _fields: &Writer) -> Option<u16> {
+        None
+    }
 }
 
 /// A [`Save`] with its value, of any type.
 pub(crate) trait Saver {
     /// See [`Save::step`].
     fn step(&mut self, parts: Parts<'_>, fields: &mut Writer) -> Result<bool>;
+
+    /// Gives the type's ID the version of these fields.
+    fn id(&self, of_type: TypeId, fields: &Writer) -> TypeId;
 
     /// Encodes where the saving stands.
     fn state(&self) -> Vec<u8>;
@@ -49,6 +59,11 @@ struct Steps<T, S> {
 impl<T, S: Save<T>> Saver for Steps<T, S> {
     fn step(&mut self, parts: Parts<'_>, fields: &mut Writer) -> Result<bool> {
         self.save.step(&self.value, parts, fields)
+    }
+
+    fn id(&self, of_type: TypeId, fields: &Writer) -> TypeId {
+        let Some(version) = S::version(&self.value, fields) else { return of_type };
+        TypeId::new(of_type.name().as_bytes(), version.into()).expect("a version is below 1,024")
     }
 
     fn state(&self) -> Vec<u8> {

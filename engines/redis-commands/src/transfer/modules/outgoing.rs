@@ -122,7 +122,7 @@ fn fill_saved(
     mut fields: Writer,
 ) -> Result<Option<Position>> {
     let has_more = saver.fill(Parts::new(view, record.owner), &mut fields, PIECE_BYTES)?;
-    write_saved(piece, id, &fields.take());
+    write_saved(piece, saver.id(id, &fields), &fields.take());
     Ok(has_more.then(|| Position { checksum: Some(crc64(0, &Custom::of(record).value(view))), bytes: saver.state() }))
 }
 
@@ -150,7 +150,10 @@ pub(in crate::transfer) fn dump(view: View<'_>, key: &[u8], record: &Record) -> 
         return Err("ERR an import has not finished this key; wait for the import, or delete the key".into());
     }
     let saved = match saver(view, record, None) {
-        Some((id, saver)) => dump_saved(saver, Parts::new(view, record.owner), key)?.map(|fields| (id, fields)),
+        Some((id, saver)) => {
+            let id = saver.id(id, &Writer::of_dump(key));
+            dump_saved(saver, Parts::new(view, record.owner), key)?.map(|fields| (id, fields))
+        }
         None => as_in_redis(view, record),
     };
     let (id, fields) = saved.map_or_else(|| dump_stored(view, record).map(|fields| (STORED, fields)), Ok)?;
