@@ -65,6 +65,19 @@ impl TablesView {
         }
     }
 
+    /// Makes a later export of this view list keys with parts as Redis saves them, if the engine can.
+    pub async fn prefer_rdb(&mut self) -> Result<(), ClientError> {
+        self.send(&TablesRequest::PreferRdb).await?;
+        match self.receive().await? {
+            // A node that fails is too early for such an engine.
+            TablesReply::End | TablesReply::Failed(_) => Ok(()),
+            other @ (TablesReply::Records(_)
+            | TablesReply::Used(_)
+            | TablesReply::Details(_)
+            | TablesReply::Forbidden(_)) => Err(unexpected(other)),
+        }
+    }
+
     /// Returns the next keys and values of a scan, or `None` at its end.
     pub async fn next(&mut self) -> Result<Option<Vec<(Bytes, Bytes)>>, ClientError> {
         match self.receive().await? {

@@ -4,6 +4,10 @@
 
 use std::fmt;
 
+/// The first cursor of an export that lists keys with parts as Redis saves them, in several pieces of
+/// the kind `rdb_value`. Only an engine with the command RDB.LOAD knows it.
+pub const FIRST_CURSOR_FOR_RDB: &[u8] = b"rdb";
+
 /// A kind of call that an engine may offer.
 #[derive(Copy, Clone, Eq, PartialEq, Debug)]
 pub enum Hook {

@@ -52,6 +52,9 @@ pub enum TablesRequest {
     /// The timers of the base and of all extensions, by time and sequence number. The response is
     /// that of a scan. Each key follows the number of its table, in four big-endian bytes.
     Timers(TimerScan),
+    /// Makes a later [`TablesRequest::Export`] list keys with parts as Redis saves them, if the engine
+    /// can. The response is [`TablesReply::End`]. Earlier nodes fail, and have no such engine.
+    PreferRdb,
 }
 
 /// What exports and imports need to know about a view, besides its [`TablesInfo`].

@@ -50,3 +50,38 @@ fn json_documents_come_from_an_rdb_file_and_return_to_one_and_other_keys_need_no
     import(&path).ok();
     assert_eq!(export(), EXPORTED.trim_end());
 }
+
+#[test]
+#[ignore = "slow"]
+fn long_filters_series_and_documents_go_to_an_rdb_file_and_come_back_in_pieces() {
+    let cluster = cluster(1);
+    cluster.run(["engine", "upgrade", crate::redis_stack(), "--trial", "0", "--timeout", "200s"]).ok();
+    let client = &mut cluster.redis_client(1);
+    let long_document = format!("JSON.SET document $ [{}1]", "123456,".repeat(100_000));
+    let rule = "TS.CREATERULE series sums AGGREGATION sum 10";
+    for line in ["BF.RESERVE filter 0.001 2000000", "TS.CREATE series", "TS.CREATE sums", rule, &long_document] {
+        assert_eq!(run(client, line), Reply::ok());
+    }
+    run(client, "BF.MADD filter a b c");
+    run(client, "TS.MADD series 1 5 series 2 7");
+    let path = save(&cluster, "dump.rdb", b"");
+    let export = || {
+        let exported = cluster.run(["export", &path, "--format", "rdb", "-o", "json"]).ok();
+        assert_eq!((&exported.document()["records"], &exported.document()["left_out"]), (&json!(4), &json!([])));
+        read_bytes(&path)
+    };
+    let first = export();
+    assert!(first.len() > 4_000_000);
+    run(client, "FLUSHALL");
+    assert_eq!(cluster.run(["import", &path, "-o", "json"]).ok().document()["records"], 4);
+    assert!(export() == first);
+    assert_eq!(run(client, "BF.MEXISTS filter a d"), Reply::Array(vec![Reply::Integer(1), Reply::Integer(0)]));
+    // The rule has kept its open bucket.
+    run(client, "TS.ADD series 10 1");
+    let sums = run(client, "TS.RANGE sums - + FILTER_BY_VALUE 12 12");
+    assert!(matches!(&sums, Reply::Array(samples) if samples.len() == 1), "{sums:?}");
+
+    let cuckoo = [&length(0x3016_e5a2_8982_1404)[..], b"\x02\x01\0"].concat();
+    let path = save(&cluster, "cuckoo.rdb", &file("REDIS0012", &[key(7, "seen", &[&cuckoo])]));
+    cluster.run(["import", &path]).assert_exit(1).assert_stderr(["seen, which has the type MBbloomCF (cuckoo filter)"]);
+}

@@ -91,3 +91,84 @@ fn read_string(input: &mut Input, piece: &mut Vec<u8>, take: Take) -> io::Result
     }
     content.finish()
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::module::Checker;
+    use crate::write::{Piece, RDB_VALUE, Value};
+    use crate::{Version, payload, spool_in_memory};
+
+    const ID: TypeId = TypeId::new(b"some-type", 3).expect("a valid name");
+
+    /// Returns numbers below a bound.
+    fn dice(mut state: u64) -> impl FnMut(usize) -> usize {
+        move |bound| {
+            state = state.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1_442_695_040_888_963_407);
+            (state >> 33) as usize % bound
+        }
+    }
+
+    /// Returns fields, and the offsets at which one ends.
+    fn random_fields(below: &mut impl FnMut(usize) -> usize, lengths: &[usize]) -> (Vec<u8>, Vec<usize>) {
+        let (mut fields, mut ends) = (Vec::new(), vec![0]);
+        for _ in 0..below(12) {
+            let bytes = vec![below(8) as u8; lengths[below(lengths.len())]];
+            let number = Field::Integer(u64::MAX >> below(64));
+            [number, Field::Float(0.5), Field::Double(-1.5), Field::String(&bytes)][below(4)].append(&mut fields);
+            ends.push(fields.len());
+        }
+        (fields, ends)
+    }
+
+    fn read(payload: &[u8]) -> io::Result<Vec<(Vec<u8>, bool)>> {
+        let mut pieces = Vec::new();
+        module_payload(&mut &*payload, payload.len() as u64, &mut |item| {
+            let Item::Module { id: ID, fields, more } = item else { panic!("another item: {item:?}") };
+            pieces.push((fields, more));
+            Ok(())
+        })?;
+        Ok(pieces)
+    }
+
+    #[test]
+    fn a_value_is_read_in_bounded_pieces_from_which_it_is_written_again() {
+        for seed in 0..20 {
+            let below = &mut dice(seed);
+            let (fields, _) = random_fields(below, &[0, 70, PIECE_BYTES - 6, PIECE_BYTES - 9, 2 * PIECE_BYTES + 1]);
+            let mut payload = payload::of_module(ID, &fields);
+            let (mut again, mut value) = (Vec::new(), None);
+            for (fields, more) in read(&payload).expect("it is intact") {
+                assert!(fields.len() < PIECE_BYTES + 10, "seed {seed}");
+                let piece = Piece { kind: RDB_VALUE, length: 0, words: &[b"some-type", b"3", &fields], more };
+                let begin = || Value::begin(&mut again, None, piece, Version::REDIS_7_2, &spool_in_memory).unwrap();
+                value = value.unwrap_or_else(begin).add(&mut again, piece, &spool_in_memory).unwrap();
+            }
+            payload::seal(&mut again, Version::REDIS_7_2);
+            assert!(value.is_none() && again == payload, "seed {seed}");
+
+            let at = below(payload.len());
+            assert!(read(&payload[..at]).is_err() && read(&[&payload[..], b"x"].concat()).is_err(), "seed {seed}");
+            *payload.last_mut().expect("it has a checksum") ^= 1;
+            assert!(read(&payload).is_err(), "seed {seed}");
+        }
+    }
+
+    #[test]
+    fn pieces_are_whole_exactly_if_they_end_with_a_field() {
+        for seed in 0..300 {
+            let below = &mut dice(seed);
+            let (fields, ends) = random_fields(below, &[0, 1, 9, 63, 64, 300]);
+            let (mut checker, mut end) = (Checker::default(), 0);
+            while end < fields.len() {
+                let start = end;
+                end = fields.len().min(start + below(14));
+                checker.add(&fields[start..end]);
+                assert_eq!(checker.is_whole(), ends.contains(&end), "seed {seed}, offset {end}");
+            }
+            checker.add(&[9]);
+            checker.add(&fields);
+            assert!(!checker.is_whole(), "seed {seed}");
+        }
+    }
+}

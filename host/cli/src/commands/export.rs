@@ -219,6 +219,9 @@ async fn write(
         let (info, declared) = (view.info().clone(), tables::declared(view, &parts)?);
         let has_keys = export::has_keys(&info.engine, types);
         let is_rdb = format != export::Format::Jsonl;
+        if is_rdb {
+            view.prefer_rdb().await.map_err(failed)?;
+        }
         let has_only_rows = !is_rdb && !has_keys && !declared.is_empty() && info.engine.publishes.is_none();
         let filter = (!prefix.is_empty()).then_some("--prefix").or(global.database.map(|_| "--database"));
         let filter = is_rdb.then_some("--format rdb").or(filter);

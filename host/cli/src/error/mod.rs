@@ -154,7 +154,7 @@ impl From<UnknownForm> for CliError {
 
 /// The command that installs a module for a type of Redis, if this program has one.
 pub(crate) fn module_for(type_name: &str) -> Option<&'static str> {
-    (type_name == "ReJSON-RL").then_some(INSTALL_STACK)
+    ["ReJSON-RL", "MBbloom--", "TSDB-TYPE"].contains(&type_name).then_some(INSTALL_STACK)
 }
 
 impl From<ContextError> for CliError {

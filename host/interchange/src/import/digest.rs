@@ -68,8 +68,9 @@ struct Open {
     /// The number of elements; in a long string, of bytes.
     position: u64,
     bytes: usize,
+    /// The bytes of a long string, or the fields that a module of Redis has saved.
     long_string: Option<Box<Xxh3>>,
-    /// The counters of a stream, or the length of a long string.
+    /// The counters of a stream, the length of a long string, or the type and version of the fields.
     header: Vec<Bytes>,
     /// The group of the latest piece.
     group: Option<Bytes>,
@@ -91,7 +92,9 @@ impl Open {
         } else if *kind == STRING {
             self.put(kind.name, [&first[..]]);
         } else if *kind == RDB_VALUE {
-            self.put(kind.name, header.iter().map(AsRef::as_ref));
+            let (fields, form) = header.split_last().expect("its kind has a header");
+            self.header = form.to_vec();
+            self.put_range(self.position, fields);
         } else if *kind == STREAM || *kind == BITMAP {
             self.header.clone_from(header);
         } else if *kind == STREAM_GROUP && self.group.replace(first.clone()).as_ref() != Some(&first) {
@@ -148,7 +151,9 @@ impl Open {
     fn finish(mut self, last: &Piece) -> Option<Digest> {
         if last.kind == BITMAP {
             self.put_range(self.header.first().and_then(|length| parse(length)).unwrap_or(0), &[]);
-            self.sum = self.long_string.take().map_or(0, |hasher| hasher.digest());
+        }
+        if let Some(hasher) = self.long_string.take() {
+            self.sum = hasher.digest();
         }
         let hash = self.header.iter().chain([&last.key]).fold(self.sum, |hash, word| xxh3_64_with_seed(word, hash));
         let (length, bytes) = (self.position, self.bytes);

@@ -201,7 +201,7 @@ pub enum Obstacle {
     #[error("the engine has only strings")]
     OnlyStrings,
     /// Keys of the source have a type with this name, for which the engine has no module.
-    #[error("it has keys of the type {0}, and the engine has no module for them")]
+    #[error("it has keys of the type {}, and the engine has no module for them", super::describe_type(.0))]
     NoModule(String),
     /// The database with this number has keys in the cluster.
     #[error("database {0} of the cluster has keys, and must become equal to the source")]

@@ -14,6 +14,7 @@ mod digest;
 mod error;
 mod fields;
 mod file;
+mod gathering;
 mod indexes;
 mod json;
 mod layouts;
@@ -25,6 +26,7 @@ mod position;
 mod progress;
 mod rdb;
 mod rows;
+mod series;
 mod sink;
 mod tally;
 mod timers;
@@ -46,6 +48,7 @@ pub use live::follow::{
     AfterRefusal, Findings, FollowOptions, Lag, MissingCommand, Moved, Operator, RIGHTS, Step, Switched, follow,
 };
 pub use live::{Redis, TlsFiles};
+pub use modules::describe_type;
 pub use pipeline::Target;
 pub use progress::{Pass, Progress};
 pub use tally::{NAMED_MAX, Tally, UPGRADE, UPGRADE_TO_STACK};

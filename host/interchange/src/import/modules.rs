@@ -7,6 +7,7 @@ use std::io::{self, Read};
 use std::time::Duration;
 
 use super::collector::{Collector, Scope, word};
+use super::series;
 use super::sink::Sink;
 use crate::search::{self, Definition, RDB_TYPE, Unreadable};
 use outboard_client::{Client, ClientError};
@@ -23,9 +24,37 @@ const OF_VALKEY_SEARCH: &str = "Vk-Search";
 /// The type under which RediSearch saves its dictionaries.
 const OF_DICTIONARIES: &str = "scdtype00";
 
+/// What the types hold whose names do not say it.
+const PLAIN_WORDS: [(&str, &str); 8] = [
+    ("MBbloom--", "Bloom filter"),
+    ("MBbloomCF", "cuckoo filter"),
+    ("CMSk-TYPE", "count-min sketch"),
+    ("TopK-TYPE", "top-k list"),
+    ("TDIS-TYPE", "t-digest"),
+    (series::TYPE, "time series"),
+    ("vectorset", "vector set"),
+    ("bloomfltr", "Bloom filter of valkey-bloom"),
+];
+
+/// The name of a type, and what it holds unless that is obvious or unknown.
+pub fn describe_type(name: &str) -> String {
+    let words = PLAIN_WORDS.iter().find(|(known, _)| *known == name);
+    words.map_or_else(|| name.to_owned(), |(_, words)| format!("{name} ({words})"))
+}
+
 /// Asks which of Redis' module types the engine can read.
 pub(super) async fn readable(client: &Client, timeout: Duration) -> Result<TypeNames, ClientError> {
-    let names = match client.select(0).command(["RDB.TYPES"]).idempotent(true).incidental(true).timeout(timeout).await {
+    list_types(client, &["RDB.TYPES"], timeout).await
+}
+
+/// Asks which of them it takes in pieces.
+pub(super) async fn with_steps(client: &Client, timeout: Duration) -> Result<TypeNames, ClientError> {
+    list_types(client, &["RDB.TYPES", "STEPS"], timeout).await
+}
+
+async fn list_types(client: &Client, words: &[&'static str], timeout: Duration) -> Result<TypeNames, ClientError> {
+    let client = client.select(0);
+    let names = match client.command(words.iter().copied()).idempotent(true).incidental(true).timeout(timeout).await {
         Ok(reply) => reply.into_array().unwrap_or_default(),
         Err(ClientError::Rejected(_)) => Vec::new(),
         Err(error) => return Err(error),

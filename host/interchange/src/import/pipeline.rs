@@ -9,10 +9,12 @@ use std::collections::{HashMap, HashSet};
 use std::time::Duration;
 
 use super::error::ImportError;
+use super::gathering::{Gathered, Gathering};
 use super::indexes::Indexes;
 use super::library;
-use super::modules::{self, TypeNames};
+use super::modules::{self, TypeNames, describe_type};
 use super::rows::Rows;
+use super::series::Rule;
 use super::sink::{Event, Events, Name, Omission, Share};
 use super::tally::{NAMED_MAX, Size, Tally, UPGRADE};
 use super::timers::{Timers, WantedTimers};
@@ -78,6 +80,9 @@ pub(super) struct Pipeline<'a> {
     argument_bytes_max: Option<usize>,
     /// The types of Redis' modules that the engine can read, once a key has needed one.
     readable: Option<TypeNames>,
+    /// Those that it takes in pieces, once a key has had several.
+    with_steps: Option<TypeNames>,
+    gathering: Gathering,
     /// The types of modules about which the user has got a note.
     noted: TypeNames,
     rows: Rows,
@@ -96,6 +101,8 @@ impl<'a> Pipeline<'a> {
             partial: HashMap::new(),
             argument_bytes_max: None,
             readable: None,
+            with_steps: None,
+            gathering: Gathering::default(),
             noted: TypeNames::new(),
             rows: Rows::default(),
             timers: Timers::default(),
@@ -140,7 +147,11 @@ impl<'a> Pipeline<'a> {
                     self.on_library(at, piece).await?;
                     drop(share);
                 }
-                Some(Event::Piece { at, piece, share }) => self.on_piece(at, piece, share).await?,
+                Some(Event::Piece { at, piece, share }) if piece.kind == RDB_VALUE => {
+                    self.on_saved(at, piece, share).await?;
+                }
+                Some(Event::Piece { at, piece, share }) => self.on_piece(at, piece, vec![share]).await?,
+                Some(Event::Rule { at, database, rule }) => self.on_rule(at, database, &rule).await?,
                 Some(Event::Row { at, row, share }) => {
                     self.rows.add(at, row, self.target, self.tally).await?;
                     drop(share);
@@ -159,6 +170,7 @@ impl<'a> Pipeline<'a> {
                 Some(Event::Refused { at, what, abandoned }) => {
                     self.tally.refuse(at, &what);
                     if let Some(place) = abandoned.map(|name| self.place(name)) {
+                        self.gathering.abandon();
                         self.wait_for(&place).await?;
                         self.failed.remove(&place);
                         self.remove_partial(&place).await?;
@@ -202,14 +214,46 @@ impl<'a> Pipeline<'a> {
         Ok(())
     }
 
-    async fn on_piece(&mut self, at: u64, piece: Piece, share: Share) -> Result<(), ImportError> {
-        let (Target { client, timeout, .. }, size) = (self.target, Size::of(&piece));
-        if let Some(name) = piece.module_type().filter(|_| piece.kind == RDB_VALUE)
-            && !self.can_read(name).await?
-        {
-            self.tally.leave_out(Omission::Type { name: name.to_owned(), key: piece.key });
+    /// Handles a piece of a value as a module of Redis saves it.
+    async fn on_saved(&mut self, at: u64, piece: Piece, share: Share) -> Result<(), ImportError> {
+        let name = String::from_utf8_lossy(&piece.header[0]).into_owned();
+        if !self.can_read(&name).await? {
+            if piece.part == 0 {
+                self.tally.leave_out(Omission::Type { name, key: piece.key });
+            }
             return Ok(());
         }
+        if (piece.part == 0 && !piece.more) || self.takes_pieces(&name).await? {
+            return self.on_piece(at, piece, vec![share]).await;
+        }
+        match self.gathering.add(piece, share) {
+            Gathered::Nothing => {}
+            Gathered::Refused(what) => self.tally.refuse(at, &what),
+            Gathered::Whole(piece, shares) => {
+                let alone = shares.is_empty().then(|| self.place((piece.database, piece.key.clone())));
+                self.on_piece(at, piece, shares).await?;
+                if let Some(place) = alone {
+                    self.wait_for(&place).await?;
+                }
+            }
+        }
+        Ok(())
+    }
+
+    async fn on_rule(&mut self, at: u64, database: Option<u8>, rule: &Rule) -> Result<(), ImportError> {
+        let Some(client) = &self.target.client else { return Ok(()) };
+        let [source, destination] = [&rule.source, &rule.destination].map(|key| self.place((database, key.clone())));
+        self.wait_for(&source).await?;
+        self.wait_for(&destination).await?;
+        let created = rule.create(&client.select(source.0), self.target.timeout).await;
+        if let Some(what) = created.map_err(|source| ImportError::Stopped { unit: self.tally.unit, at, source })? {
+            self.tally.leave_out(Omission::Other(what));
+        }
+        Ok(())
+    }
+
+    async fn on_piece(&mut self, at: u64, piece: Piece, shares: Vec<Share>) -> Result<(), ImportError> {
+        let (Target { client, timeout, .. }, size) = (self.target, Size::of(&piece));
         let Some(client) = client else {
             self.tally.add(size);
             return Ok(());
@@ -237,7 +281,7 @@ impl<'a> Pipeline<'a> {
         self.writes.spawn(async move {
             let mut is_begun = false;
             let result = write(&client, piece, timeout, &mut is_begun).await;
-            drop(share);
+            drop(shares);
             Done { place, result, is_begun }
         });
         Ok(())
@@ -294,14 +338,21 @@ impl<'a> Pipeline<'a> {
         let Target { client, timeout, module_for, .. } = self.target;
         let (can_read, note) = match (client, module_for(name)) {
             (None, None) => (false, None),
-            (None, Some(command)) => (true, Some(format!("keys of type {name} need a module; see: {command}"))),
+            (None, Some(command)) => {
+                (true, Some(format!("keys of type {} need a module; see: {command}", describe_type(name))))
+            }
             (Some(client), command) => {
                 if self.readable.is_none() {
                     self.readable = Some(modules::readable(client, *timeout).await?);
                 }
                 let can_read = self.readable.as_ref().is_some_and(|names| names.contains(name));
                 let help = command.map(|command| format!("; to import them, first run: {command}")).unwrap_or_default();
-                let note = || format!("the engine has no module for the type {name}, so such keys are left out{help}");
+                let note = || {
+                    format!(
+                        "the engine has no module for the type {}, so such keys are left out{help}",
+                        describe_type(name)
+                    )
+                };
                 (can_read, (!can_read).then(note))
             }
         };
@@ -309,6 +360,15 @@ impl<'a> Pipeline<'a> {
             self.tally.note(&note);
         }
         Ok(can_read)
+    }
+
+    /// Whether the engine takes the values of a type in pieces. A dry run assumes so.
+    async fn takes_pieces(&mut self, name: &str) -> Result<bool, ClientError> {
+        let Some(client) = &self.target.client else { return Ok(true) };
+        if self.with_steps.is_none() {
+            self.with_steps = Some(modules::with_steps(client, self.target.timeout).await?);
+        }
+        Ok(self.with_steps.as_ref().is_some_and(|names| names.contains(name)))
     }
 
     async fn argument_bytes_max(&mut self, client: &Client) -> Result<usize, ClientError> {

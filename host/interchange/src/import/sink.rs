@@ -9,6 +9,7 @@ use std::thread::{self, JoinHandle};
 
 use super::error::ImportError;
 use super::modules::TypeNames;
+use super::series::Rule;
 use crate::encoding::show;
 use crate::piece::Piece;
 use crate::search::{self, SearchIndex};
@@ -49,6 +50,12 @@ pub(super) enum Event {
         at: u64,
         index: SearchIndex,
         share: Share,
+    },
+    /// A compaction rule of the time series whose pieces have just come.
+    Rule {
+        at: u64,
+        database: Option<u8>,
+        rule: Rule,
     },
     /// A line or a key is invalid. `abandoned` is a key whose further pieces will not come.
     Refused {
@@ -157,6 +164,11 @@ impl Sink {
 
     pub(super) fn is_discarding(&self) -> bool {
         self.events.is_none() && self.observer.is_none()
+    }
+
+    /// Whether the pieces are written, and not only checked or observed.
+    pub(super) fn has_writer(&self) -> bool {
+        self.events.is_some()
     }
 
     pub(super) fn send(&self, event: Event) {

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use super::collector::now_ms;
+use super::modules::describe_type;
 use super::progress::Progress;
 use super::sink::Omission;
 use crate::encoding::show;
@@ -17,7 +18,7 @@ pub const NAMED_MAX: u64 = 20;
 const LISTED_MAX: usize = 1_000;
 /// The command after which a cluster takes all types and databases.
 pub const UPGRADE: &str = "outboard engine upgrade redis";
-/// The command after which it also takes JSON documents and search indexes.
+/// The command after which it also takes JSON documents, Bloom filters, time series and search indexes.
 pub const UPGRADE_TO_STACK: &str = "outboard engine upgrade redis-stack";
 /// Maximum size of the commands that a tally lists, in bytes. Further ones are only reported.
 const COMMANDS_BYTES_MAX: usize = 4 << 20;
@@ -148,7 +149,7 @@ impl Tally {
         match omission {
             Omission::Type { name, key } => {
                 (self.skipped, self.of_other_type) = (self.skipped + 1, self.of_other_type + 1);
-                let text = format!("left out: {}, which has the type {name}", show(&key));
+                let text = format!("left out: {}, which has the type {}", show(&key), describe_type(&name));
                 self.name(self.of_other_type, "keys of other types", &text);
                 count(&mut self.by_type, name, 1);
             }

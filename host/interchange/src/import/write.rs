@@ -2,7 +2,8 @@
 
 use std::time::Duration;
 
-use crate::piece::{EXPIRING_HASH, Kind, MODULE_VALUE, Piece, STREAM_PRODUCERS, STRING};
+use super::collector::word;
+use crate::piece::{EXPIRING_HASH, Kind, MODULE_VALUE, Piece, RDB_VALUE, STREAM_PRODUCERS, STRING};
 use bytes::Bytes;
 use outboard_client::{Client, ClientError};
 use outboard_wire::hooks::HookCall;
@@ -34,7 +35,7 @@ pub(super) async fn write(
     timeout: Duration,
     is_begun: &mut bool,
 ) -> Result<(), ClientError> {
-    let Piece { key, kind, expires_ms, part, header, elements, .. } = piece;
+    let Piece { key, kind, expires_ms, part, more, mut header, elements, .. } = piece;
     let expiry = expires_ms.map(|expires_ms| Bytes::from(expires_ms.to_string()));
     if kind == STRING {
         let expiry = expiry.into_iter().flat_map(|expiry| ["PXAT".into(), expiry]);
@@ -43,6 +44,11 @@ pub(super) async fn write(
     }
     let mut start = match kind.add {
         Some(name) => vec![name.into(), key.clone()],
+        None if kind == RDB_VALUE && (more || part > 0) => {
+            // The number of the piece stands between the version and the fields.
+            header.splice(2..2, [word(part), if more { "MORE" } else { "LAST" }.into()]);
+            vec!["RDB.LOAD".into(), key.clone()]
+        }
         None => HookCall::ImportKey { key: &key, kind: kind.name, words: &[] }.words(),
     };
     start.extend(header);

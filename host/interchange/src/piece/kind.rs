@@ -122,7 +122,8 @@ pub(crate) const MODULE_PARTS: &Kind = &Kind {
     header: FORM,
     element: &[("name", Codec::Bytes), ("value", Codec::Bytes)],
 };
-/// A whole key of a module's type, as Redis saves it.
+/// A key of a module's type, as Redis saves it. If it has several pieces, each has the next bytes of
+/// its fields.
 pub const RDB_VALUE: &Kind = &Kind {
     name: "rdb_value",
     add: None,

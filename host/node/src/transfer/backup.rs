@@ -50,7 +50,7 @@ pub(super) enum Wanted {
     /// Records of one table.
     Records(KeyPrefix),
     /// The keys and values as the engine lists them.
-    Export { prefix: Vec<u8>, database: Option<u8> },
+    Export { prefix: Vec<u8>, database: Option<u8>, is_for_rdb: bool },
 }
 
 impl Wanted {
@@ -189,8 +189,9 @@ pub(super) fn read(context: &TaskContext, published: Published, wanted: Wanted) 
             let write = super::archive::base(context, &published)?;
             return Ok(Frames::from_reader(move |take| at_low_priority(|| write(take))));
         }
-        (Wanted::Export { prefix, database }, _) => {
+        (Wanted::Export { prefix, database, is_for_rdb }, _) => {
             let pages = Pages::new(sandbox, &published, &prefix, database);
+            let pages = if is_for_rdb { pages.map(Pages::for_rdb) } else { pages };
             pages.ok_or_else(|| format!("the engine {} cannot list its values", info.engine.name))?.into_chunks()
         }
         (Wanted::Records(only), Some(layout)) => {

@@ -8,7 +8,7 @@ use outboard_state::state_machine::Published;
 use outboard_store::{RecordIter, StoreError, Table, View};
 use outboard_wire::context::Context;
 use outboard_wire::entry_limits::VALUE_RANGE;
-use outboard_wire::hooks::{ExportScope, Hook, HookCall};
+use outboard_wire::hooks::{ExportScope, FIRST_CURSOR_FOR_RDB, Hook, HookCall};
 use outboard_wire::invocation::OwnedInvocation;
 use std::io;
 use std::sync::Arc;
@@ -29,6 +29,8 @@ pub(super) struct Pages {
     prefix: Vec<u8>,
     /// `None` after the last page.
     cursor: Option<Bytes>,
+    /// Whether the engine knows [`FIRST_CURSOR_FOR_RDB`].
+    has_rdb_steps: bool,
 }
 
 /// A reply, and the pieces of values in it.
@@ -48,6 +50,7 @@ impl Pages {
         // The limits may have been lowered since a long value was stored.
         let limits = published.limits().map(|limits| limits.with_value_bytes(*VALUE_RANGE.end()));
         Some(Pages {
+            has_rdb_steps: component.command(b"RDB.LOAD").is_some(),
             querier: Querier::new(sandbox, component, state.generation).with_limits(limits),
             view: published.view.clone(),
             at: Moment { index: state.position.index.0, time_ms: state.time_ms, seed: 0 },
@@ -56,6 +59,11 @@ impl Pages {
             prefix: prefix.to_vec(),
             cursor: Some(Bytes::new()),
         })
+    }
+
+    /// Asks for keys with parts as Redis saves them, if the engine can list that.
+    pub(super) fn for_rdb(self) -> Pages {
+        if self.has_rdb_steps { Pages { cursor: Some(FIRST_CURSOR_FOR_RDB.into()), ..self } } else { self }
     }
 
     /// The pages in numbered records.

@@ -62,7 +62,8 @@ pub(crate) async fn serve(context: TaskContext, mut stream: BulkStream) {
             .await
         }
         (Ok(BulkHeader::Export { may_be_stale, prefix, database }), _) => {
-            backup::on_backup(&context, &mut stream, may_be_stale, Wanted::Export { prefix, database }).await
+            let wanted = Wanted::Export { prefix, database, is_for_rdb: false };
+            backup::on_backup(&context, &mut stream, may_be_stale, wanted).await
         }
         (Ok(BulkHeader::Base), _) => backup::on_backup(&context, &mut stream, false, Wanted::Base).await,
         (Ok(BulkHeader::Copy { kind, patience_ms }), _) => {

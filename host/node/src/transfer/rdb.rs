@@ -91,7 +91,7 @@ struct Source {
 
 impl Source {
     fn new(context: &TaskContext, published: &Published) -> Result<Source, String> {
-        let pages = Pages::new(context.component_store.sandbox(), published, b"", None);
+        let pages = Pages::new(context.component_store.sandbox(), published, b"", None).map(Pages::for_rdb);
         let pages = pages.ok_or("the engine cannot list its values; use outboard export --format rdb")?;
         Ok(Source { pages, dir: context.dir.clone() })
     }

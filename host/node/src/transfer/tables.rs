@@ -56,13 +56,19 @@ pub(super) async fn on_tables(
         Err(why) => return answer(stream, BulkReply::Tables(Err(why))).await,
     };
     let mut sent = accepted(stream.write_frame(BulkReply::Tables(Ok(Box::new(info))).encode().into())).await;
+    let mut is_for_rdb = false;
     while sent.is_ok()
         && let Ok(frame) = timeout(UNREAD_BACKUP_TIMEOUT, stream.read_frame_within(TABLES_REQUEST_BYTES_MAX)).await
         && let Some(frame) = frame?
     {
         let wanted = match TablesRequest::decode(&frame) {
             Ok(TablesRequest::Backup(only)) => Wanted::Records(only),
-            Ok(TablesRequest::Export { prefix, database }) => Wanted::Export { prefix, database },
+            Ok(TablesRequest::Export { prefix, database }) => Wanted::Export { prefix, database, is_for_rdb },
+            Ok(TablesRequest::PreferRdb) => {
+                is_for_rdb = true;
+                sent = accepted(stream.write_frame(TablesReply::End.encode().into())).await;
+                continue;
+            }
             Ok(TablesRequest::Scan(scan)) => {
                 // That is how `export` reads rows.
                 let is_copy = scan.end.is_none() && scan.limit.is_none_or(|limit| limit > UNAUDITED_ROWS_MAX);

@@ -4,6 +4,7 @@ mod changes;
 #[allow(unreachable_pub, missing_docs, reason = "a module is a crate of its own")]
 mod notes;
 mod random;
+mod steps;
 mod stored;
 mod transfer;
 #[allow(unreachable_pub, missing_docs, reason = "a module is a crate of its own")]

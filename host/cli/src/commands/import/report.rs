@@ -6,7 +6,7 @@ use crate::error::{CliError, Code, module_for};
 use crate::hint::{self, hint};
 use crate::output::Output;
 use crate::units::{self, plural, thousands};
-use outboard_interchange::import::{NAMED_MAX, Tally, UPGRADE};
+use outboard_interchange::import::{NAMED_MAX, Tally, UPGRADE, describe_type};
 use outboard_interchange::types::Types;
 use serde_json::{Value, json};
 
@@ -59,7 +59,8 @@ pub(super) fn print(
     if tally.by_type.is_empty() {
         return Ok(());
     }
-    let types = tally.by_type.iter().map(|(kind, count)| format!("{} of type {kind}", thousands(*count)));
+    let types =
+        tally.by_type.iter().map(|(kind, count)| format!("{} of type {}", thousands(*count), describe_type(kind)));
     let reason = if tally.types == Some(Types::Strings) { "has only strings" } else { "has no such type" };
     out.line(format!("skipped, because the engine {reason}: {}", types.collect::<Vec<_>>().join(", ")))
 }

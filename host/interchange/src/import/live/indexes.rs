@@ -55,7 +55,7 @@ fn offer(name: &[u8], info: &Reply, number: u8, scope: Scope, sink: &Sink) {
     }
 }
 
-fn into_reply(value: Value) -> Reply {
+pub(super) fn into_reply(value: Value) -> Reply {
     match value {
         Value::Bytes(bytes) => Reply::Bytes(bytes),
         Value::Integer(number) => Reply::Integer(number),

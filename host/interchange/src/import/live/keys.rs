@@ -8,12 +8,12 @@ use std::collections::VecDeque;
 use std::io;
 
 use super::collections::Collection;
-use super::hash;
 use super::server::{Long, Server, Value, unexpected};
+use super::{hash, rules};
 use crate::encoding::show;
 use crate::import::collector::{Collector, check_key, now_ms};
-use crate::import::modules;
 use crate::import::sink::{Event, Omission, Sink, weight};
+use crate::import::{modules, series};
 use crate::piece::{HASH, LIST, Piece, RDB_VALUE, SET, SORTED_SET, STREAM, STRING};
 use crate::types::Types;
 use bytes::Bytes;
@@ -215,7 +215,9 @@ impl<'a> Keys<'a> {
                 Err(why) => key.refuse(&format!("the DUMP of its type {} cannot be read: {why}", show(&name))),
             }
         }
-        Ok(())
+        let series = pieces.iter().filter(|(name, _)| name == series::TYPE && self.sink.has_writer());
+        let keys: Vec<Bytes> = series.map(|(_, piece)| piece.key.clone()).collect();
+        rules::offer(self.server, &keys, pieces[0].1.database, *self.count, self.sink)
     }
 
     /// Reads several collections at a time, with one open request for each.

@@ -13,6 +13,7 @@ mod info;
 mod keys;
 mod libraries;
 mod replication;
+mod rules;
 mod server;
 mod shards;
 mod tls;

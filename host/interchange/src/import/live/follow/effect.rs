@@ -129,7 +129,7 @@ impl Write {
                     "FLUSHDB" | "EVAL" | "EVALSHA" => None,
                     "DEL" | "UNLINK" | "PFCOUNT" => is_whole.then(|| rest(1).collect()),
                     "MSET" | "MSETNX" => is_whole.then(|| rest(1).step_by(2).collect()),
-                    "JSON.MSET" => is_whole.then(|| rest(1).step_by(3).collect()),
+                    "JSON.MSET" | "TS.MADD" => is_whole.then(|| rest(1).step_by(3).collect()),
                     "MSETEX" => {
                         let count = parse(words.get(1)).filter(|_| is_whole);
                         count.map(|count| rest(2).step_by(2).take(count as usize).collect())
@@ -137,6 +137,7 @@ impl Write {
                     "RENAME" | "RENAMENX" | "SMOVE" | "LMOVE" | "RPOPLPUSH" | "BLMOVE" | "BRPOPLPUSH" => {
                         Some(rest(1).take(2).collect())
                     }
+                    "TS.CREATERULE" | "TS.DELETERULE" => Some(rest(1).take(2).collect()),
                     "BITOP" | "XGROUP" => Some(rest(2).take(1).collect()),
                     "SORT" | "GEORADIUS" | "GEORADIUSBYMEMBER" => {
                         Some([after("STORE", 2), after("STOREDIST", 2)].concat())
@@ -209,6 +210,9 @@ mod tests {
             ("MSET a 1 b 2", "MSET in 2: 2/a 2/b"),
             ("MSETEX 2 a 1 b 2 PXAT 5", "MSETEX in 2: 2/a 2/b"),
             ("JSON.MSET a $ 1 b $ 2", "JSON.MSET in 2: 2/a 2/b"),
+            ("TS.MADD a 1 2 b 1 2", "TS.MADD in 2: 2/a 2/b"),
+            ("TS.CREATERULE a b AGGREGATION avg 10", "TS.CREATERULE in 2: 2/a 2/b"),
+            ("BF.MADD a b c", "BF.MADD in 2: 2/a"),
             ("FT._CREATEIFNX i SCHEMA a TAG", "FT.CREATE in 2:"),
             ("LMOVE a b LEFT LEFT", "LMOVE in 2: 2/a 2/b"),
             ("XGROUP CREATE s g 0", "XGROUP in 2: 2/s"),

@@ -7,6 +7,7 @@ use super::effect::{Reach, Write};
 use super::parts::{Due, Large, Part, Shape};
 use crate::import::pipeline::Place;
 use crate::import::sink::weight;
+use bytes::Bytes;
 use outboard_client::Reply;
 
 /// Maximum memory for the stale keys, in bytes. The comparison finds further ones.
@@ -15,6 +16,8 @@ const STALE_BYTES_MAX: usize = 8 << 20;
 const WRITTEN_BYTES_MAX: usize = 16 << 20;
 /// Maximum memory for the names of the large keys, in bytes. Further ones are compared whole.
 const LARGE_BYTES_MAX: usize = 8 << 20;
+/// Maximum memory for the names in compaction rules, in bytes.
+const RULES_BYTES_MAX: usize = 32 << 20;
 
 /// The keys whose value in the cluster is wrong. Their commands are dropped until they are copied
 /// again, because a copy may already include them.
@@ -78,6 +81,9 @@ pub(super) struct Written {
     /// The keys whose written parts become due instead.
     large: HashMap<Place, Large>,
     large_bytes: usize,
+    /// For each time series, those that its compaction rules write. No command names them.
+    destinations: HashMap<Place, Vec<Bytes>>,
+    rules_bytes: usize,
     /// Whether further keys were written, which are not known.
     pub(super) is_incomplete: bool,
 }
@@ -177,6 +183,20 @@ impl Marks {
     pub(super) fn compare_whole(&mut self, place: &Place) {
         if let Some(written) = &mut self.written {
             written.insert(place);
+            for key in written.destinations.get(place).cloned().unwrap_or_default() {
+                written.insert(&(place.0, key));
+            }
+        }
+    }
+
+    /// During a switch, lets each write of a time series count for the destination of its rule too.
+    pub(super) fn follow_rule(&mut self, source: Place, destination: &Bytes) {
+        let Some(written) = self.written.as_mut().filter(|it| it.rules_bytes < RULES_BYTES_MAX) else { return };
+        let bytes = weight([&source.1, destination]);
+        let destinations = written.destinations.entry(source).or_default();
+        if !destinations.contains(destination) {
+            destinations.push(destination.clone());
+            written.rules_bytes += bytes;
         }
     }
 
@@ -245,6 +265,17 @@ mod tests {
         }
         marks.stale.begin_copy(&place);
         assert!(marks.stale.end_copy(&place) && !marks.is_unsettled(&place));
+    }
+
+    #[test]
+    fn a_write_of_a_series_unsettles_the_destination_of_its_rule() {
+        let mut marks = Marks { written: Some(Written::default()), ..Marks::default() };
+        marks.follow_rule((0, "a".into()), &"b".into());
+        marks.follow_rule((0, "c".into()), &"d".into());
+        marks.follow_rule((0, "e".into()), &"f".into());
+        marks.on_applied(&Write::parse("TS.ADD a 1 1"), &Reply::Nil, Harm::None, 0);
+        marks.spoil(&Write::parse("TS.ADD c 1 1"));
+        assert_eq!(["b", "d", "f"].map(|key| marks.is_unsettled(&(0, key.into()))), [true, true, false]);
     }
 
     #[test]

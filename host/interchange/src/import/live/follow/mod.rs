@@ -39,6 +39,7 @@ mod report;
 mod rights;
 mod rounds;
 mod sentinels;
+mod settings;
 mod sides;
 mod source;
 mod state;
@@ -124,6 +125,7 @@ pub async fn follow(
     let (source, databases) = examine(redis, target).await?;
     if let Some(client) = &target.client {
         check_cluster(client, target, databases, options).await?.map_err(|it| source.access.obstacle(it))?;
+        settings::compare(&source, client, target.timeout, &*progress).await?;
     }
     let watch = Watch::new(&source, options.commands, &progress, operator);
     let guard = Guard::new(&watch, options.refuses_missing_commands);

@@ -41,6 +41,7 @@ pub(super) fn simplify(name: &mut String, words: &mut Vec<Bytes>) -> bool {
             words.truncate(2);
             (*name, words[0]) = ("DEL".to_owned(), "DEL".into());
         }
+        "TS.INCRBY" | "TS.DECRBY" => advance_timestamp(words),
         "XTRIM" => _ = drop_idle_options(words),
         // Redis 8 also sends an entry that it has recognized as a repetition, but without an id.
         "XADD" => return drop_idle_options(words).is_none_or(|id| !id.ends_with(b"*")),
@@ -56,6 +57,15 @@ fn drop_conditions(words: &mut Vec<Bytes>, mut options: std::ops::Range<usize>) 
             Some((_, count)) => options.end -= words.drain(at..options.end.min(at + count)).len(),
             None => options.start += 1,
         }
+    }
+}
+
+/// The source appends the time that it has chosen, also after LABELS, where it would be a label.
+fn advance_timestamp(words: &mut [Bytes]) {
+    let Some(options) = words.get_mut(3..) else { return };
+    let first = options.iter().position(|word| word.eq_ignore_ascii_case(b"TIMESTAMP"));
+    if first.is_some_and(|at| at + 2 == options.len()) {
+        options.rotate_right(2);
     }
 }
 
@@ -102,6 +112,8 @@ mod tests {
             ("MSETEX 1 NX XX nx PXAT 5", Some("MSETEX 1 NX XX PXAT 5")),
             ("HSETEX NX FXX FIELDS 1 XX NX PXAT 5 XX", Some("HSETEX NX FIELDS 1 XX NX PXAT 5")),
             ("PEXPIREAT a 5 GT", Some("PEXPIREAT a 5")),
+            ("TS.INCRBY a 1 LABELS b c TIMESTAMP 7", Some("TS.INCRBY a 1 TIMESTAMP 7 LABELS b c")),
+            ("TS.DECRBY a 1 timestamp 7 LABELS TIMESTAMP 8", Some("TS.DECRBY a 1 timestamp 7 LABELS TIMESTAMP 8")),
             ("DELEX a IFEQ 1", Some("DEL a")),
             ("XADD s MAXLEN = 5 LIMIT 9 1-1 LIMIT 3", Some("XADD s MAXLEN = 5 1-1 LIMIT 3")),
             (

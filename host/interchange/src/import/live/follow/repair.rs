@@ -110,6 +110,11 @@ impl<'a> Repairs<'a> {
         Ok(keys)
     }
 
+    /// The number of copies so far that the cluster has not taken.
+    pub(super) fn refusals(&self) -> u64 {
+        self.tally.refused + self.tally.skipped
+    }
+
     /// Compares the parts that are due, and sets them right.
     pub(super) async fn check(&mut self, patience: Duration, spare_rows: u64) -> Result<Checked, Setback> {
         let checked = check(self.state, patience, spare_rows).await?;

@@ -7,7 +7,7 @@
 use std::collections::{HashMap, HashSet};
 use std::time::Duration;
 
-use super::compare::{Compared, compare};
+use super::compare::{Compared, Outcome, compare};
 use super::marks::Written;
 use super::parts::{Large, Part};
 use super::repair::{Repairs, by_database};
@@ -102,13 +102,22 @@ impl<'a, 's> Rounds<'a, 's> {
     async fn settle(&mut self, database: u8, mut keys: Vec<Bytes>) -> Result<(), Setback> {
         let (state, place) = (self.state, |key: &Bytes| (database, key.clone()));
         let is_settled = |key: &Bytes| !state.marks.borrow().is_unsettled(&place(key));
+        let refusals = self.repairs.refusals();
         for copies in 0.. {
             keys.retain(|key| state.marks.borrow_mut().begin_comparison(&place(key)));
             if keys.is_empty() {
                 break;
             }
             let slack = if copies == 0 { Duration::ZERO } else { CLOCK_SLACK };
-            let compared = compare(state, database, keys, slack).await?;
+            let mut compared = compare(state, database, keys, slack).await?;
+            for compared in compared.iter_mut().filter(|compared| compared.outcome == Outcome::Undecided) {
+                // A copy is equal if the cluster has taken it, and the source has not written it since.
+                if copies > 0 && self.repairs.refusals() == refusals {
+                    compared.outcome = Outcome::Equal;
+                    let key = show(&compared.key);
+                    state.progress.on_note(&format!("{key} was copied again, because it is too large to be compared"));
+                }
+            }
             keys = compared.into_iter().filter_map(|compared| self.on_compared(database, compared)).collect();
             if keys.iter().any(is_settled) {
                 // The difference may be a write that is on its way.
@@ -132,7 +141,8 @@ impl<'a, 's> Rounds<'a, 's> {
     }
 
     /// Returns the key if it differs, and nothing else will set it right.
-    fn on_compared(&mut self, database: u8, Compared { key, is_equal, theirs }: Compared) -> Option<Bytes> {
+    fn on_compared(&mut self, database: u8, Compared { key, outcome, theirs }: Compared) -> Option<Bytes> {
+        let is_equal = outcome == Outcome::Equal;
         let (mut marks, place) = (self.state.marks.borrow_mut(), (database, key));
         let (is_settled, has_groups) = (!marks.is_unsettled(&place), theirs.is_some_and(|it| it.has_groups));
         if has_groups && self.streams.len() < LAST_LOOK_MAX.0 {
