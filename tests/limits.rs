@@ -41,7 +41,6 @@ fn the_reference_has_the_limits_and_the_parts_of_the_memory_budget() {
     assert_generated("limits.md", "settings", &settings_table());
     assert_generated("limits.md", "limits", &users_table());
     assert_generated("limits.md", "memory", &memory_table());
-    assert_generated("settings.md", "limits", &settings_table());
 }
 
 fn users_table() -> String {

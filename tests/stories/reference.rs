@@ -86,9 +86,10 @@ fn syntax(arguments: &Value, separator: &str) -> String {
     Vec::from_iter(arguments.elements().iter().map(map).map(one)).join(separator)
 }
 
-/// One table for each group, in alphabetical order.
+/// One table for each group, in alphabetical order. The page mentions the subcommands HELP once.
 fn sections<const N: usize>(header: [&str; N], rows: impl IntoIterator<Item = (String, [String; N])>) -> String {
     let mut rows = Vec::from_iter(rows);
+    rows.retain(|(_, row)| !row[0].ends_with(" HELP`"));
     rows.sort_by_key(|(group, row)| (group.clone(), row[0].replace('`', "")));
     let groups = rows.chunk_by(|a, b| a.0 == b.0);
     groups.map(|rows| format!("\n### {}\n\n{}", rows[0].0, table(header, rows.iter().map(|it| it.1.clone())))).collect()
