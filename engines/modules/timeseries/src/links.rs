@@ -35,6 +35,8 @@ pub(crate) fn prune(store: &impl ReadAccess, key: &[u8], series: &mut Series) ->
             series.rules.push(rule);
         }
     }
+    // No trigger has corrected the name if the key was renamed while the module was removed.
+    series.name = key.to_vec();
     Ok(())
 }
 
