@@ -1,7 +1,11 @@
-//! The order of a hash's fields, which depends on a setting that the engine stores.
+//! The settings that the engine stores: those of modules, and that which decides the order of a
+//! hash's fields.
 
-use crate::OUTBOARD;
+use super::acl::{boss, create_boss, log_in, ok};
+use super::engine::{cluster_of, run};
 use crate::releases::built_redis;
+use crate::stack::redis_stack;
+use crate::{OUTBOARD, audit};
 use outboard_tests::{Cluster, Redis, Reply};
 
 const VALUE: &str = "hash-max-listpack-value";
@@ -51,4 +55,41 @@ fn the_order_survives_exports_and_a_rollback_to_the_released_engine() {
     assert_eq!(client.call(["HSET", "h", "new", "1"]), Reply::Integer(1));
     assert_eq!(client.call(["HDEL", "h", "new"]), Reply::Integer(1));
     assert!(!is_ordered(&mut client, "h"), "that engine has made it large");
+}
+
+#[test]
+fn the_settings_of_a_module_hold_on_all_nodes_and_outlast_the_module() {
+    const SIZE: &str = "bf-initial-size";
+    let mut cluster = cluster_of(redis_stack(), 3);
+    create_boss(&cluster);
+    let client = &mut boss(&cluster, 1);
+    assert_eq!(run(client, "CONFIG GET bf-initial-*"), setting(SIZE, "100"));
+    ok(client, "CONFIG SET bf-initial-size 50 hash-max-listpack-value 1kb");
+    audit::expect(&cluster, "user boss: CONFIG SET bf-initial-size hash-max-listpack-value: ok");
+
+    let refused = run(client, "CONFIG SET bf-initial-size 60 hash-max-listpack-value 5 timeout 9 bf-error-rate 7");
+    let start = "ERR CONFIG SET failed (possibly related to argument 'bf-error-rate') - ";
+    assert!(matches!(&refused, Reply::Error(text) if text.starts_with(start)), "{refused:?}");
+    audit::expect(&cluster, "user boss: CONFIG SET * bf-error-rate: failed");
+    assert_eq!(run(client, "CONFIG GET timeout"), setting("timeout", "0"));
+    ok(client, "ACL SETUSER app on >secret ~* +@all -config|set");
+    let app = &mut log_in(&cluster, 1, "app", "secret").expect("the password is right");
+    for line in ["CONFIG SET bf-initial-size 70", "HOUSEKEEPING.SETTINGS bf-initial-size 70"] {
+        assert!(run(app, line).is_error_of("NOPERM"), "{line}");
+    }
+
+    ok(client, "FLUSHALL");
+    cluster.run(["engine", "upgrade", "redis", "--trial", "0", "--timeout", "100s"]).ok();
+    assert_eq!(run(client, "CONFIG GET bf-*"), Reply::Array(Vec::new()));
+    cluster.run(["engine", "rollback", "--timeout", "100s"]).ok();
+    cluster.crash_and_restart_all();
+    cluster.settled();
+    for node in cluster.all() {
+        let client = &mut boss(&cluster, node);
+        assert_eq!(run(client, "CONFIG GET bf-initial-size"), setting(SIZE, "50"));
+        assert_eq!(client.call(["CONFIG", "GET", VALUE]), setting(VALUE, "1024"));
+    }
+    let client = &mut boss(&cluster, 2);
+    assert_eq!(run(client, "BF.ADD seen a"), Reply::Integer(1));
+    assert_eq!(run(client, "BF.INFO seen CAPACITY"), Reply::Array(vec![Reply::Integer(50)]));
 }
