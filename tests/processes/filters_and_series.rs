@@ -107,7 +107,7 @@ fn they_come_back_from_exports_and_from_a_backup() {
     }
     // The rule and its open bucket have come back too.
     add(client, 3_000..3_100);
-    assert_eq!(total(&run(client, "TS.RANGE hourly - + LATEST")), (0..3_100).sum());
+    assert_eq!(total(&run(client, "TS.RANGE hourly - + LATEST")), (0..3_100).sum::<u64>());
 
     let dir = cluster.folder().join("restored").display().to_string();
     let [address, redis] = free_addresses(2)[..] else { panic!("two addresses are free") };
