@@ -21,7 +21,7 @@ pub(crate) const JOINED_KEYS_MAX: usize = 1024;
 pub(crate) const TOO_MANY_KEYS: Error = Error::constant("ERR TSDB: numkeys is at most 1024; use several commands");
 
 pub(crate) const REPLY_BYTES_MAX: usize = 64 << 20;
-/// More consecutive empty buckets would not fit in a reply.
+/// Maximum number of buckets with `EMPTY`. More would hardly fit in a reply.
 pub(crate) const EMPTY_BUCKETS_MAX: u64 = 4 << 20;
 pub(crate) const REPLY_TOO_LARGE: Error =
     Error::constant("ERR TSDB: the reply would exceed 64 MiB; use COUNT, a shorter range or longer buckets");

@@ -12,12 +12,13 @@ use crate::samples::{Direction, Sample, Samples, Scan, Sealed, Span};
 pub(crate) struct Series {
     pub(crate) outline: Outline,
     pub(crate) options: Options,
-    pub(crate) samples: Samples,
     /// The name by which other series know this one. A trigger keeps it equal to that of the key.
     pub(crate) name: Vec<u8>,
     /// The series that is compacted into this one. It counts only if it has a rule for this key.
     pub(crate) source: Option<Vec<u8>>,
     pub(crate) rules: Vec<Rule>,
+    /// The longest field comes last, so encoding the value grows its buffer only once.
+    pub(crate) samples: Samples,
 }
 
 /// What the triggers depend on. They do not run for a write that leaves it unchanged.

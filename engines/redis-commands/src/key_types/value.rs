@@ -37,7 +37,7 @@ impl<T: Field + 'static> KeyValue for T {
     const NOTATION: Option<fn(&mut String)> = Some(T::describe);
 
     fn encode(&self) -> Cow<'_, [u8]> {
-        let mut bytes = Vec::with_capacity(64);
+        let mut bytes = Vec::with_capacity(size_of::<T>().max(64));
         self.write(&mut bytes, Encoding::Compact);
         Cow::Owned(bytes)
     }

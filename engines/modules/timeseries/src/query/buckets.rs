@@ -97,11 +97,25 @@ impl<'a> Aggregated<'a> {
         if !is_inner && !self.gap_at(bucket)?.has_both_ends() {
             return Ok(None);
         }
-        let buckets = next_ms.abs_diff(filled.map_or(end_ms, |it| it.from_ms)) / self.aggregation.buckets.duration_ms;
-        if buckets.min(self.selection.query.count) > EMPTY_BUCKETS_MAX {
+        if self.has_too_many_buckets(next_ms, filled.map_or(end_ms, |filled| filled.from_ms)) {
             return Err(REPLY_TOO_LARGE);
         }
         Ok(Some(bucket))
+    }
+
+    /// For `EMPTY`: fails at once if the buckets from the first to the last sample are too many.
+    fn check_extent(&self, first: Sample) -> Result<()> {
+        let range = self.selection.query.span;
+        if !self.has_too_many_buckets(range.from_ms, range.to_ms) {
+            return Ok(());
+        }
+        let last = self.selection.cursor(range, self.direction().reversed()).next()?.unwrap_or(first);
+        if self.has_too_many_buckets(first.time_ms, last.time_ms) { Err(REPLY_TOO_LARGE) } else { Ok(()) }
+    }
+
+    fn has_too_many_buckets(&self, one_ms: u64, other_ms: u64) -> bool {
+        let buckets = one_ms.abs_diff(other_ms) / self.aggregation.buckets.duration_ms;
+        buckets.min(self.selection.query.count) > EMPTY_BUCKETS_MAX
     }
 
     fn gap_at(&mut self, bucket: Span) -> Result<Gap> {
@@ -131,6 +145,9 @@ impl<'a> Aggregated<'a> {
         let is_weighted = self.aggregators.contains(&Aggregator::Twa);
         if is_weighted && !self.has_begun {
             self.previous = self.number_beyond(first, self.direction().reversed())?;
+        }
+        if self.aggregation.wants_empty && !self.has_begun {
+            self.check_extent(first)?;
         }
         self.has_begun = true;
         let next = loop {

@@ -40,7 +40,7 @@ impl Samples {
         let sealed = self.sealed_for(parts, sample.time_ms)?;
         let chunk = sealed.as_ref().unwrap_or(&self.tail);
         let mut samples = Vec::new();
-        chunk.decode(&mut samples)?;
+        chunk.decode(Span::ALL, &mut samples)?;
         match samples.binary_search_by_key(&sample.time_ms, |sample| sample.time_ms) {
             Ok(index) => samples[index].value = resolve(samples[index].value)?,
             Err(index) => samples.insert(index, sample),
@@ -67,7 +67,7 @@ impl Samples {
             let chunk = chunk?;
             let mut kept = Vec::new();
             if !span.contains(chunk.first_ms()) || !span.contains(chunk.last_ms()) {
-                chunk.decode(&mut kept)?;
+                chunk.decode(Span::ALL, &mut kept)?;
                 kept.retain(|sample| !span.contains(sample.time_ms));
             }
             if (kept.len() as u64) < chunk.count() {

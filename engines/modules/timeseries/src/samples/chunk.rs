@@ -4,20 +4,20 @@
 //! since that sample. Its value is `digits / 10^scale` if such whole numbers exist, so readings with
 //! a few decimals are as small as counters.
 //!
-//! | first byte  | meaning                                               | what follows             |
-//! | ----------- | ----------------------------------------------------- | ------------------------ |
-//! | `0ddd dddd` | the same step and scale; the digits change by `d - 64` | nothing                  |
-//! | `1t00 ssss` | the scale is `s`                                      | the change of the digits |
-//! | `1t01 0000` | the value is the previous one                         | nothing                  |
-//! | `1t10 0000` | any other value                                       | its 8 bytes              |
+//! | first byte | meaning | what follows |
+//! | --- | --- | --- |
+//! | `0ddd dddd` | the same step and scale; the digits change by `d - 64` | nothing |
+//! | `1t00 ssss` | the scale is `s` | the change of the digits |
+//! | `1t10 0000` | a value without such digits | its 8 bytes |
+//! | `1t01 0000` | that value again | nothing |
 //!
 //! If the bit `t` is set, the change of the step comes directly after the first byte. A change is a
-//! zigzag varint. The first sample of a chunk has the step 0.
+//! zigzag varint. The first sample of a chunk has the step 1.
 
 use outboard_sdk::rows::Encoding;
 use outboard_sdk::{Field, Result};
 
-use super::{DAMAGED, Sample, TIME_MAX};
+use super::{DAMAGED, Sample, Span, TIME_MAX};
 
 const LONG: u8 = 0x80;
 const NEW_STEP: u8 = 0x40;
@@ -55,12 +55,19 @@ struct State {
     scale: u8,
 }
 
+impl State {
+    /// The state before the first code of a chunk.
+    fn before(first_ms: u64) -> State {
+        State { sample: Sample { time_ms: first_ms.wrapping_sub(1), value: 0.0 }, step_ms: 1, digits: 0, scale: 0 }
+    }
+}
+
 impl Chunk {
     /// Reads the part of a key.
     pub(crate) fn from_part(name: &[u8], mut bytes: &[u8]) -> Result<Chunk> {
         let chunk = Chunk::read(&mut bytes, Encoding::Compact).ok_or(DAMAGED)?;
-        let is_valid = chunk.last().is_some_and(|last| chunk.first_ms <= last.time_ms && last.time_ms <= TIME_MAX);
-        if is_valid && name == chunk.name() { Ok(chunk) } else { Err(DAMAGED) }
+        let is_valid = chunk.count > 0 && chunk.has_valid_times() && name == chunk.name();
+        if is_valid { Ok(chunk) } else { Err(DAMAGED) }
     }
 
     /// The name of its part. Names sort as the chunks do.
@@ -106,7 +113,7 @@ impl Chunk {
     pub(crate) fn push(&mut self, sample: Sample) {
         if self.count == 0 {
             self.first_ms = sample.time_ms;
-            self.end.sample.time_ms = sample.time_ms;
+            self.end = State::before(sample.time_ms);
         } else {
             self.encode(self.last);
         }
@@ -148,47 +155,59 @@ impl Chunk {
         }
     }
 
-    /// Replaces the content of `out` with the samples. Their times ascend and are at most
-    /// [`TIME_MAX`], even if a client has made up the chunk.
-    pub(crate) fn decode(&self, out: &mut Vec<Sample>) -> Result<()> {
-        out.resize(self.count.into(), Sample::default());
-        self.fill(out).ok_or(DAMAGED)
+    /// Replaces the content of `out` with the samples in a span. Their times ascend from the chunk's
+    /// first to its last time, even if a client has made up the chunk.
+    pub(crate) fn decode(&self, span: Span, out: &mut Vec<Sample>) -> Result<()> {
+        out.clear();
+        let Some(last) = self.last() else { return Ok(()) };
+        if !self.has_valid_times() {
+            return Err(DAMAGED);
+        }
+        out.reserve(self.count.into());
+        self.decode_codes(span, out).ok_or(DAMAGED)?;
+        if span.contains(last.time_ms) {
+            out.push(last);
+        }
+        Ok(())
     }
 
-    fn fill(&self, out: &mut [Sample]) -> Option<()> {
-        let Some((last, coded)) = out.split_last_mut() else { return Some(()) };
-        *last = self.last;
+    fn has_valid_times(&self) -> bool {
+        self.first_ms <= self.last_ms() && self.last_ms() <= TIME_MAX
+    }
+
+    fn decode_codes(&self, span: Span, out: &mut Vec<Sample>) -> Option<()> {
+        let end_ms = self.last_ms().min(span.to_ms.saturating_add(1));
+        let State { sample: Sample { mut time_ms, value: mut float }, mut step_ms, mut digits, .. } =
+            State::before(self.first_ms);
+        let mut power = POWERS[0];
         let mut codes = self.codes.as_slice();
-        let mut sample = Sample { time_ms: self.first_ms, value: 0.0 };
-        let mut step_ms = 0_i64;
-        let mut digits = 0_i64;
-        let mut power = 1.0;
-        for slot in coded {
+        for _ in 1..self.count {
             let code = *codes.split_off_first()?;
+            let mut is_decimal = true;
             if code < LONG {
                 digits = digits.wrapping_add(i64::from(code) - UNCHANGED);
-                sample.value = digits as f64 / power;
             } else {
                 if code & NEW_STEP != 0 {
                     step_ms = step_ms.checked_add(take_change(&mut codes)?).filter(|step_ms| *step_ms > 0)?;
                 }
-                match code & !(LONG | NEW_STEP) {
-                    REPEATED => {}
-                    FLOAT => sample.value = f64::read(&mut codes, Encoding::Compact)?,
-                    scale => {
-                        power = *POWERS.get(usize::from(scale))?;
-                        digits = digits.wrapping_add(take_change(&mut codes)?);
-                        sample.value = digits as f64 / power;
-                    }
+                let form = code & !(LONG | NEW_STEP);
+                is_decimal = form != FLOAT && form != REPEATED;
+                if is_decimal {
+                    power = *POWERS.get(usize::from(form))?;
+                    digits = digits.wrapping_add(take_change(&mut codes)?);
+                } else if form == FLOAT {
+                    float = f64::read(&mut codes, Encoding::Compact)?;
                 }
             }
-            sample.time_ms = sample.time_ms.checked_add(step_ms.cast_unsigned())?;
-            *slot = sample;
+            time_ms = time_ms.wrapping_add(step_ms.cast_unsigned());
+            if time_ms >= end_ms {
+                return (time_ms < self.last_ms()).then_some(());
+            }
+            if time_ms >= span.from_ms {
+                out.push(Sample { time_ms, value: if is_decimal { digits as f64 / power } else { float } });
+            }
         }
-        // A step never returns to 0, so only the first two codes could give the same time.
-        let begins_well = out[0].time_ms == self.first_ms && out.get(1).is_none_or(|it| it.time_ms > self.first_ms);
-        let ends_well = (out.len() == 1 || sample.time_ms < self.last_ms()) && self.last_ms() <= TIME_MAX;
-        (begins_well && ends_well).then_some(())
+        Some(())
     }
 }
 

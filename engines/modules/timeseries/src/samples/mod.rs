@@ -29,13 +29,13 @@ pub(crate) struct Sample {
 /// The tail, and a summary of the sealed chunks. It includes samples that the retention hides.
 #[derive(Field, Clone, Default)]
 pub(crate) struct Samples {
-    tail: Chunk,
     sealed_chunks: u64,
     sealed_samples: u64,
     /// The length of their codes.
     sealed_bytes: u64,
     /// No sealed chunk ends before this time. So a write knows without a lookup that none has expired.
     oldest_end_ms: u64,
+    tail: Chunk,
 }
 
 impl Samples {

@@ -147,8 +147,8 @@ impl Samples {
                 count += chunk.count();
             } else {
                 let mut samples = Vec::new();
-                chunk.decode(&mut samples)?;
-                count += samples.partition_point(|sample| sample.time_ms < time_ms) as u64;
+                chunk.decode(Span::before(time_ms), &mut samples)?;
+                count += samples.len() as u64;
             }
         }
         Ok(count)
@@ -177,9 +177,7 @@ impl Scan<'_> {
                 continue;
             }
             self.check_order(&chunk)?;
-            chunk.decode(batch)?;
-            batch.truncate(batch.partition_point(|sample| sample.time_ms <= self.span.to_ms));
-            batch.drain(..batch.partition_point(|sample| sample.time_ms < self.span.from_ms));
+            chunk.decode(self.span, batch)?;
             if self.direction == Direction::Backward {
                 batch.reverse();
             }
