@@ -1,8 +1,8 @@
 //! Stores the bits of a layer. Bit `n` has the value `1 << (n % 8)` in the byte `n / 8`.
 //!
 //! A small layer lies in the value of its key. A larger one is divided into blocks, which are parts
-//! of the key. The name of a block is the number of its layer (2 bytes) and its own number (4 bytes),
-//! both big-endian.
+//! of the key. The name of a block is the number of its layer (2 bytes) and its own number (4
+//! bytes), both big-endian.
 //!
 //! Bytes that are not stored are zero, whether a block is missing or ends early. So a new layer
 //! stores nothing, and no stored length can be wrong.
@@ -12,8 +12,8 @@ use std::ops::Range;
 use outboard_sdk::{Field, Pair};
 use redis_commands::key_types::{Parts, PartsMut};
 
-/// The size of a block, in bytes. An item changes about ten blocks, each of which the node writes as
-/// a whole. With smaller blocks, their keys would take much of the space.
+/// The size of a block, in bytes. An item changes about ten blocks, each of which the node writes
+/// as a whole. With smaller blocks, their keys would take much of the space.
 const BLOCK_BYTES: u64 = 256;
 const BLOCK_BITS: u64 = 8 * BLOCK_BYTES;
 
@@ -57,7 +57,8 @@ pub(crate) enum Bits {
 }
 
 impl Bits {
-    /// Returns bits that are all zero. `total_bytes` is the size of this layer and all earlier ones.
+    /// Returns bits that are all zero. `total_bytes` is the size of this layer and all earlier
+    /// ones.
     pub(crate) fn new(layer: u16, total_bytes: u64) -> Bits {
         if total_bytes <= INLINE_BYTES_MAX { Bits::Inline(Vec::new()) } else { Bits::InBlocks { layer } }
     }

@@ -71,7 +71,8 @@ pub(crate) fn from_header(mut input: &[u8]) -> Result<Filter> {
     if is_valid { Ok(filter) } else { Err(BAD_DATA) }
 }
 
-/// Returns the cursor and the bytes of the chunk that follows a cursor, unless the filter ends there.
+/// Returns the cursor and the bytes of the chunk that follows a cursor, unless the filter ends
+/// there.
 pub(crate) fn next(filter: &Filter, parts: &Parts<'_>, cursor: i64) -> Option<(i64, Vec<u8>)> {
     let (index, offset) = locate(filter, cursor)?;
     let layer = &filter.layers[index];

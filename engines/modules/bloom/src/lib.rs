@@ -1,9 +1,10 @@
-//! The Bloom module: scalable Bloom filters as a key type, with the `BF.*` commands of RedisBloom. It
-//! uses only the public SDK. `host/docs/using/bloom-filters.md` is its manual.
+//! The Bloom module: scalable Bloom filters as a key type, with the `BF.*` commands of RedisBloom.
+//! It uses only the public SDK. `host/docs/using/bloom-filters.md` is its manual.
 //!
 //! A filter is a list of layers, and a layer is an array of bits. An item sets a few bits of the
-//! newest layer, and is present if any layer has all of its bits. When the newest layer is full, the
-//! filter gets another one with half the error rate, so that the sum of the rates stays bounded.
+//! newest layer, and is present if any layer has all of its bits. When the newest layer is full,
+//! the filter gets another one with half the error rate, so that the sum of the rates stays
+//! bounded.
 //!
 //! | module | job |
 //! | --- | --- |

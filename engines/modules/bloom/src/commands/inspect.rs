@@ -85,8 +85,8 @@ fn debug(store: &View, key: Key) -> Result<Vec<String>> {
     Ok(lines)
 }
 
-/// Formats a number between 0 and 1 like `%g` in C: with at most six digits, and with an exponent if
-/// it is below 0.0001.
+/// Formats a number between 0 and 1 like `%g` in C: with at most six digits, and with an exponent
+/// if it is below 0.0001.
 fn format_rate(rate: f64) -> String {
     let trimmed = |digits: &str| digits.trim_end_matches('0').trim_end_matches('.').to_owned();
     let scientific = format!("{rate:.5e}");

@@ -1,7 +1,7 @@
 //! The commands, and how they open a key.
 //!
-//! A command reports an event only if it has changed the key. RedisBloom reports none, but WATCH and
-//! client-side caches depend on them here.
+//! A command reports an event only if it has changed the key. RedisBloom reports none, but WATCH
+//! and client-side caches depend on them here.
 
 pub(crate) mod add;
 pub(crate) mod exists;

@@ -8,7 +8,8 @@ use crate::chunks::{self, HEADER_CURSOR};
 
 pub(crate) const COMMANDS: &[Command] = commands![scandump, loadchunk];
 
-/// BF.SCANDUMP key cursor -- returns the next cursor and chunk. The first and the last cursor are 0.
+/// BF.SCANDUMP key cursor -- returns the next cursor and chunk. The first and the last cursor are
+/// 0.
 #[command(read, name = "BF.SCANDUMP")]
 fn scandump(store: &View, key: Key, cursor: Value) -> Result<(i64, Vec<u8>)> {
     let (filter, parts) = read(store, &key)?.ok_or(NOT_FOUND)?;
@@ -18,7 +19,8 @@ fn scandump(store: &View, key: Key, cursor: Value) -> Result<(i64, Vec<u8>)> {
     })
 }
 
-/// BF.LOADCHUNK key cursor chunk -- restores a chunk that BF.SCANDUMP has returned with this cursor.
+/// BF.LOADCHUNK key cursor chunk -- restores a chunk that BF.SCANDUMP has returned with this
+/// cursor.
 #[command(write, name = "BF.LOADCHUNK")]
 fn loadchunk(store: &mut Store, key: Key, cursor: Value, chunk: Value) -> Result<()> {
     let cursor = parse_i64(&cursor).ok_or("ERR Second argument must be numeric")?;

@@ -14,8 +14,8 @@ fn measure(parameters: &str, added: usize) -> f64 {
     count(engine, "BF.MEXISTS k", &items("out", PROBES)) as f64 / PROBES as f64
 }
 
-/// The expected rate of these filters is close to the promised one, so chance gets a margin of three
-/// standard deviations.
+/// The expected rate of these filters is close to the promised one, so chance gets a margin of
+/// three standard deviations.
 fn assert_near_limit(measured: f64, promised: f64) {
     let margin = 3.0 * (promised / PROBES as f64).sqrt();
     assert!(promised / 2.0 < measured && measured < promised + margin, "{measured} instead of {promised}");
