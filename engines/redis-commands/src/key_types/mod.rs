@@ -57,7 +57,6 @@ mod value;
 mod way;
 
 use std::borrow::Cow;
-use std::collections::BTreeMap;
 
 use outboard_sdk::{Error, ReadAccess, Result, Store, View};
 
@@ -184,7 +183,7 @@ impl<T: KeyValue> KeyType<T> {
         let value = slot.record_mut().map(|record| self.take_value(store.view(), record)).transpose()?;
         let owner = slot.record().map(|record| record.owner).unwrap_or_default();
         let outline = value.as_ref().and_then(|value| self.encoded_outline(value));
-        Ok(Entry { value, parts: PartsMut { store, owner, changes: BTreeMap::new() }, key_type: *self, slot, outline })
+        Ok(Entry { value, parts: PartsMut::new(store, owner), key_type: *self, slot, outline })
     }
 
     /// Deletes a key and reports `del`. Returns whether it existed.
@@ -240,7 +239,7 @@ impl<T: KeyValue> KeyType<T> {
         &self,
         database: &mut Database<'_, '_>,
         slot: &mut Slot<'_>,
-        (value, parts): (&T, Option<Vec<custom::PartChange>>),
+        (value, parts): (&T, Option<Vec<(Vec<u8>, custom::PartChange)>>),
         old_outline: Option<Vec<u8>>,
         event: &str,
     ) -> Result<()> {
@@ -255,7 +254,7 @@ impl<T: KeyValue> KeyType<T> {
         let (value, expires_ms) = (value.encode(), slot.record().and_then(|record| record.expires_ms));
         let (keeps_parts, parts) = (parts.is_some(), parts.unwrap_or_default());
         let had_parts = slot.record().is_some_and(|record| keeps_parts && Custom::of(record).part_bytes > 0);
-        let has_parts = had_parts || parts.iter().any(|(_, bytes)| bytes.is_some());
+        let has_parts = had_parts || parts.iter().any(|(_, new)| new.bytes.is_some());
         let candidate = Candidate { key_type: self, name: self.form.name, key: slot.key, value: &value, has_parts };
         let converted = candidate.for_other_engine(database.store)?;
         let (form, value) = converted.as_ref().map_or((self.form, &*value), |(form, value)| (*form, value));

@@ -1,12 +1,13 @@
 //! The named parts of a value, as a module sees them.
 
+use std::cell::RefCell;
 use std::cmp::Ordering;
 use std::collections::{BTreeMap, btree_map};
 use std::ops::Bound;
 
 use outboard_sdk::{Pair, ReadAccess, Store, View};
 
-use crate::keyspace::custom::NAMED;
+use crate::keyspace::custom::{Before, NAMED, PartChange};
 use crate::keyspace::{self, Owner};
 
 /// The parts of a key: byte strings under names, which are read and written one by one.
@@ -96,53 +97,68 @@ fn stored(name: &[u8]) -> Vec<u8> {
 pub struct PartsMut<'a> {
     /// It has the tables of `redis`.
     pub(super) store: Store<'a>,
-    pub(super) owner: Owner,
-    pub(super) changes: BTreeMap<Vec<u8>, Option<Vec<u8>>>,
+    owner: Owner,
+    pub(super) changes: BTreeMap<Vec<u8>, PartChange>,
+    /// The stored part that was read last, with its name. It is often the next one to change.
+    last_read: RefCell<(Vec<u8>, Before)>,
 }
 
-impl PartsMut<'_> {
+impl<'a> PartsMut<'a> {
+    pub(super) fn new(store: Store<'a>, owner: Owner) -> PartsMut<'a> {
+        PartsMut { store, owner, changes: BTreeMap::new(), last_read: RefCell::default() }
+    }
+
     /// Returns the part with this name.
     pub fn get(&self, name: &[u8]) -> Option<Vec<u8>> {
-        self.changes.get(name).cloned().unwrap_or_else(|| Parts::new(self.store.view(), self.owner).get(name))
+        if let Some(change) = self.changes.get(name) {
+            return change.bytes.clone();
+        }
+        let stored = Parts::new(self.store.view(), self.owner).get(name);
+        let (last_name, before) = &mut *self.last_read.borrow_mut();
+        name.clone_into(last_name);
+        *before = Before::Read(stored.as_ref().map(Vec::len));
+        stored
     }
 
     /// Iterates over the names and bytes of the parts with `start <= name < end`, in order.
     pub fn range<'p>(&'p self, start: &[u8], end: Option<&[u8]>) -> impl Iterator<Item = Pair> + use<'p> {
         let stored = Parts::new(self.store.view(), self.owner).range(start, end);
-        merge(stored, self.changes_in(start, end), Ordering::Less)
+        merge(stored, between(&self.changes, start, end), Ordering::Less)
     }
 
     /// Like [`PartsMut::range`], beginning with the last part.
     pub fn range_reverse<'p>(&'p self, start: &[u8], end: Option<&[u8]>) -> impl Iterator<Item = Pair> + use<'p> {
         let stored = Parts::new(self.store.view(), self.owner).range_reverse(start, end);
-        merge(stored, self.changes_in(start, end).rev(), Ordering::Greater)
-    }
-
-    fn changes_in(&self, start: &[u8], end: Option<&[u8]>) -> btree_map::Range<'_, Vec<u8>, Option<Vec<u8>>> {
-        between(&self.changes, start, end)
+        merge(stored, between(&self.changes, start, end).rev(), Ordering::Greater)
     }
 
     /// Sets a part. Its name can have 1 KiB, and its bytes 1 MiB.
     pub fn put(&mut self, name: &[u8], bytes: Vec<u8>) {
-        self.changes.insert(name.to_vec(), Some(bytes));
+        self.change(name, Some(bytes));
     }
 
     /// Removes a part, if it exists.
     pub fn remove(&mut self, name: &[u8]) {
-        self.changes.insert(name.to_vec(), None);
+        self.change(name, None);
+    }
+
+    fn change(&mut self, name: &[u8], bytes: Option<Vec<u8>>) {
+        let (last_name, last) = self.last_read.get_mut();
+        let before = if last_name == name { *last } else { Before::Unread };
+        self.changes.entry(name.to_vec()).or_insert(PartChange { bytes: None, before }).bytes = bytes;
     }
 }
 
 /// Applies changes to stored parts. In both, `order` is how a name compares with the next one.
 fn merge<'c>(
     stored: impl Iterator<Item = Pair>,
-    changes: impl Iterator<Item = (&'c Vec<u8>, &'c Option<Vec<u8>>)>,
+    changes: impl Iterator<Item = (&'c Vec<u8>, &'c PartChange)>,
     order: Ordering,
 ) -> impl Iterator<Item = Pair> {
     let (mut stored, mut changes) = (stored.peekable(), changes.peekable());
     let merged = std::iter::from_fn(move || {
         match changes.next_if(|(name, _)| stored.peek().is_none_or(|(first, _)| first.cmp(name) != order)) {
-            Some((name, bytes)) => {
+            Some((name, PartChange { bytes, .. })) => {
                 stored.next_if(|(first, _)| first == name);
                 Some(bytes.clone().map(|bytes| (name.clone(), bytes)))
             }

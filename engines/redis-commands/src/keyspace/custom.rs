@@ -131,8 +131,27 @@ impl<'a> Custom<'a> {
     }
 }
 
-/// The name of a part, and its new bytes or `None` to remove it.
-pub(crate) type PartChange = (Vec<u8>, Option<Vec<u8>>);
+/// The new content of a part.
+pub(crate) struct PartChange {
+    /// `None` removes the part.
+    pub(crate) bytes: Option<Vec<u8>>,
+    pub(crate) before: Before,
+}
+
+impl PartChange {
+    pub(crate) fn to(bytes: Vec<u8>) -> PartChange {
+        PartChange { bytes: Some(bytes), before: Before::Unread }
+    }
+}
+
+/// What a command knows about the stored part, which can save a lookup.
+#[derive(Copy, Clone, Default)]
+pub(crate) enum Before {
+    #[default]
+    Unread,
+    /// Its length, or `None` if it is missing.
+    Read(Option<usize>),
+}
 
 /// The new content of a key.
 pub(crate) struct Write<'a> {
@@ -144,7 +163,7 @@ pub(crate) struct Write<'a> {
     /// Whether the parts of the key stay. It must have the same type then, if it exists.
     pub(crate) keeps_parts: bool,
     /// Named parts to set or to remove.
-    pub(crate) parts: Vec<PartChange>,
+    pub(crate) parts: Vec<(Vec<u8>, PartChange)>,
 }
 
 impl Write<'_> {
@@ -153,7 +172,7 @@ impl Write<'_> {
         if self.value.is_some_and(|value| value.len() > VALUE_BYTES_MAX) {
             return Err(format!("ERR value is too long: one of the type {name} has at most 256 MiB").into());
         }
-        self.parts.iter().try_for_each(|(name, value)| check_part(name, value.as_deref().unwrap_or_default()))
+        self.parts.iter().try_for_each(|(name, new)| check_part(name, new.bytes.as_deref().unwrap_or_default()))
     }
 }
 
@@ -179,17 +198,20 @@ pub(crate) fn write_as(
     let old = slot.record().filter(|record| new.keeps_parts && record.kind == Kind::Custom).map(Custom::of);
     let (mut owner, mut part_bytes, mut long_part, mut value_bytes, mut short) =
         old.map_or_else(Default::default, |old| (old.owner, old.part_bytes, old.long_part, old.value_bytes, old.short));
-    let written_bytes = new.parts.iter().flat_map(|(_, value)| value).map(Vec::len).sum();
+    let written_bytes = new.parts.iter().flat_map(|(_, new)| &new.bytes).map(Vec::len).sum();
     if written_bytes > LARGE_WRITE_BYTES {
         database.make_room(written_bytes);
     }
     let mut parts = database.parts(&mut owner);
-    for (name, value) in &new.parts {
+    for (name, PartChange { bytes, before }) in &new.parts {
         let stored_name = [&[NAMED], &name[..]].concat();
-        let bytes = |value: &Option<Vec<u8>>| value.as_ref().map_or(0, |value| (name.len() + value.len()) as u64);
-        let before = parts.read().get(&stored_name);
-        part_bytes = part_bytes + bytes(value) - bytes(&before);
-        match value {
+        let before = match *before {
+            Before::Read(length) => length,
+            Before::Unread => parts.read().get(&stored_name).map(|stored| stored.len()),
+        };
+        let size = |length: Option<usize>| length.map_or(0, |length| (name.len() + length) as u64);
+        part_bytes = part_bytes + size(bytes.as_ref().map(Vec::len)) - size(before);
+        match bytes {
             Some(value) => parts.put(&stored_name, value),
             None if before.is_some() => parts.remove(&stored_name),
             None => {}

@@ -10,7 +10,7 @@ use super::load::LOADING;
 use crate::key_types::rdb::Loading;
 use crate::key_types::reshaping::reshaped_whole;
 use crate::key_types::{self, AnyKeyType, Candidate, Raw};
-use crate::keyspace::custom::{self, Custom, Form, Write};
+use crate::keyspace::custom::{self, Custom, Form, PartChange, Write};
 use crate::keyspace::{self, Database, Slot};
 use crate::transfer::restore::TOO_LARGE;
 use crate::transfer::{BAD_DATA, Budget, number};
@@ -129,7 +129,8 @@ impl Incoming {
         let begun = slot.record().filter(|_| continues);
         let has_parts = !self.parts.is_empty() || begun.is_some_and(|record| Custom::of(record).part_bytes > 0);
         let expires_ms = begun.and_then(|record| record.expires_ms);
-        let parts = std::mem::take(&mut self.parts).into_iter().map(|(name, bytes)| (name, Some(bytes))).collect();
+        let parts =
+            std::mem::take(&mut self.parts).into_iter().map(|(name, bytes)| (name, PartChange::to(bytes))).collect();
         let mut value = std::mem::take(&mut self.value);
         let mut form = self.form();
         if let Some(key_type) = key_types::declared(form.name) {
@@ -186,7 +187,7 @@ pub(in crate::transfer) fn import_parts(database: &mut Database<'_, '_>, key: &[
     let (name, mut parts) = (words.take()?, Vec::new());
     let form = form(&name, number(&mut words)?, number(&mut words)?)?;
     while !words.is_empty() {
-        parts.push((words.take()?, Some(words.take()?)));
+        parts.push((words.take()?, PartChange::to(words.take()?)));
     }
     let mut slot = database.find(key)?;
     let Some(record) = slot.record() else { return Ok(()) };
