@@ -127,10 +127,6 @@ pub(super) async fn compare(
             }
             continue;
         }
-        // A module's settings can have given a series further series, which no command has named.
-        for rule in series.get(&key).filter(|_| ours == Found::Unreadable).iter().flat_map(|links| &links.rules) {
-            state.marks.borrow_mut().compare_whole(&(database, rule.destination.clone()));
-        }
         let outcome = if is_equal { Outcome::Equal } else { Outcome::Different };
         compared.push(Compared { key, outcome, theirs: theirs.digest() });
     }

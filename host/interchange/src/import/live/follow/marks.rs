@@ -181,12 +181,18 @@ impl Marks {
 
     /// During a switch, arranges for all of a key to be compared.
     pub(super) fn compare_whole(&mut self, place: &Place) {
+        let destinations = self.destinations(place).to_vec();
         if let Some(written) = &mut self.written {
             written.insert(place);
-            for key in written.destinations.get(place).cloned().unwrap_or_default() {
+            for key in destinations {
                 written.insert(&(place.0, key));
             }
         }
+    }
+
+    /// The series that the rules of a time series write, as far as a switch has seen them.
+    pub(super) fn destinations(&self, source: &Place) -> &[Bytes] {
+        self.written.as_ref().and_then(|written| written.destinations.get(source)).map_or(&[], Vec::as_slice)
     }
 
     /// During a switch, lets each write of a time series count for the destination of its rule too.

@@ -67,6 +67,12 @@ impl<'a> Repairs<'a> {
     /// The others stay stale, unless a switch can sweep them.
     pub(super) async fn copy(&mut self, database: u8, mut keys: Vec<Bytes>) -> Result<Vec<Bytes>, Setback> {
         let Following { source, client, target, databases, marks, deadlines, tally, .. } = self.state;
+        // A rule needs its destination, which the source's settings may have created unnoticed.
+        for key in keys.clone() {
+            keys.extend_from_slice(marks.borrow().destinations(&(database, key)));
+        }
+        keys.sort_unstable();
+        keys.dedup();
         for place in keys.iter().map(|key| (database, key.clone())) {
             let stale = &mut marks.borrow_mut().stale;
             stale.insert(&place);
