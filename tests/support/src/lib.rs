@@ -3,6 +3,7 @@
 //! - `outside.rs` finds outside programs, and explains how the tests that need them are marked.
 //! - `folder.rs` keeps the files of a failed test. `files.rs` finds, reads and copies files.
 //! - `pages.rs` checks links, and keeps the generated reference up to date.
+//! - `records.rs` writes and reads fixtures of records.
 //! - `tier.rs` runs a random test with a few seeds in the quick tier, and with all in the full tier.
 //! - `value.rs` reads replies in RESP and encodes commands.
 //! - `redis_server.rs` runs a real redis-server, on one of the free ports of `ports.rs`.
@@ -12,6 +13,7 @@ mod folder;
 mod outside;
 mod pages;
 mod ports;
+mod records;
 mod redis_server;
 mod tier;
 mod value;
@@ -21,6 +23,7 @@ pub use folder::TestFolder;
 pub use outside::{is_installed, require, require_program};
 pub use pages::{assert_generated, assert_no_dead_link, links, table};
 pub use ports::free_addresses;
+pub use records::{load_records, save_records};
 pub use redis_server::{Connection, RedisServer};
 pub use tier::Tier;
 pub use value::{Value, command, quoted};

@@ -7,6 +7,7 @@ mod model;
 mod rates;
 mod samples;
 mod sizes;
+mod stored;
 
 use outboard_bloom::ENGINE;
 use outboard_sdk::Protocol;

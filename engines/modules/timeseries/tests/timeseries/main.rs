@@ -7,6 +7,7 @@ mod damage;
 mod histories;
 mod model;
 mod rdb;
+mod stored;
 
 use outboard_sdk::testing::run_scripts;
 use outboard_timeseries::ENGINE;

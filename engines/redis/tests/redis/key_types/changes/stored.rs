@@ -6,7 +6,7 @@ use outboard_sdk::extension::key_types::changes::{Cursor, LEDGER_TABLE, Misfit, 
 use outboard_sdk::store::ReadTables;
 use outboard_sdk::testing::{continue_script, show, words};
 
-use super::super::stored::{load, save};
+use super::super::stored::load;
 use super::items::{limited, plain, released_plain, rich};
 use super::with_items;
 
@@ -25,7 +25,7 @@ fn make_manually() {
     let order = format!("1 9999999999999\nform 1 {hash}\nlose note");
     let cursor = Cursor { time_ms: 1, keys: 1, rounds: 0, database: 0, start: b"a\0".to_vec() }.encode();
     let more = [(Order::key("item"), order.into_bytes()), (Cursor::key("item"), cursor)];
-    save(
+    outboard_test_support::save_records(
         FIXTURE,
         engine.tables().records().chain(more.iter().map(|(key, value)| (LEDGER_TABLE, &key[..], &value[..]))),
     );
