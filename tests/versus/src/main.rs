@@ -5,7 +5,7 @@
 //! | --- | --- | --- |
 //! | `redis` | servers for Redis clients | `speed.md`, `redis/` |
 //! | `draw` | none: it publishes the saved runs in the given files | `results/` |
-//! | `modules` | JSON and search in the engine `redis-stack` | `measurements.md`, `redis/modules/` |
+//! | `modules` | the modules of the engine `redis-stack` | `measurements.md`, `redis/modules/` |
 //! | `search` | vectors beside pgvector, and changes of indexed text | `measurements.md`, `search/` |
 //! | `distant` | the same servers with a slower network and disk | `latency.md`, `distant/` |
 //! | `large` | Kvrocks, with more data than memory | `large-data.md`, `large/` |

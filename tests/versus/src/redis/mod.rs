@@ -4,7 +4,7 @@
 //! `lineup.rs` chooses the servers and `peer.rs` starts them. `load.rs` lists the loads, and
 //! `data.rs` what is written before them. `clients.rs` sends a load, and `contestant.rs` measures a
 //! turn. `threads.rs` divides the CPU time, and `goals.rs` has the ratios to reach. `page.rs` makes
-//! the tables and `picture.rs` the picture. `modules/` is the benchmark of JSON and search.
+//! the tables and `picture.rs` the picture. `modules/` is the benchmark of the modules.
 
 mod bullmq;
 pub(crate) mod clients;

@@ -221,6 +221,17 @@ impl Peer {
         if self == Peer::Kvrocks { 4 } else { 0 }
     }
 
+    /// Runs a turn of a load, and repeats it up to [`Peer::repeats_max`] times if it fails.
+    pub(crate) fn repeating<T>(self, load: &str, mut turn: impl FnMut() -> Result<T>) -> Result<T> {
+        let mut result = turn();
+        for _ in 0..self.repeats_max() {
+            let Err(error) = &result else { break };
+            eprintln!("repeating {load} on {}: {error:#}", self.title());
+            result = turn();
+        }
+        result.with_context(|| format!("failed to measure {load} on {}", self.title()))
+    }
+
     /// Starts the processes in a new directory, and waits until they accept writes.
     pub(crate) fn start(self, program: &Path, folder: &Path, site: &dyn Site) -> Result<Servers> {
         self.start_with(program, folder, site, &[])

@@ -68,13 +68,7 @@ impl Run {
         for round in 0..rounds {
             for index in (0..servers.len()).cycle().skip(round).take(servers.len()) {
                 let (peer, server) = &mut servers[index];
-                let mut figures = turn(server);
-                for _ in 0..peer.repeats_max() {
-                    let Err(error) = &figures else { break };
-                    eprintln!("repeating {load} on {}: {error:#}", peer.title());
-                    figures = turn(server);
-                }
-                let figures = figures.with_context(|| format!("failed to measure {load} on {}", peer.title()))?;
+                let figures = peer.repeating(load, || turn(server))?;
                 self.record(load, *peer, figures);
             }
         }

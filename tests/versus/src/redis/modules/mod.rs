@@ -2,10 +2,14 @@
 //! groups of servers, which take turns round by round.
 //!
 //! `queries.rs` compares a large index with a small one. `rates.rs` compares JSON with Kvrocks, and
-//! SET with the engine `redis`.
+//! SET with the engine `redis`. `bloom.rs` compares a Bloom filter with Kvrocks, and `series.rs` time
+//! series with streams; `checked.rs` runs their loads.
 
+mod bloom;
+mod checked;
 mod queries;
 mod rates;
+mod series;
 
 use super::peer::{Peer, Servers};
 use super::protocol::words;
@@ -13,15 +17,21 @@ use crate::figures::{in_turns, markdown, rounded};
 use crate::flags::Flags;
 use crate::site::Local;
 use crate::{outboard, pages, process};
-use anyhow::{Result, ensure};
+use anyhow::{Context, Result, ensure};
 use std::path::PathBuf;
 
 /// Measures, and returns a table.
 type Part = fn(&Bench) -> Result<String>;
 
-const USAGE: &str = "--parts queries,json,set --documents 1000000 --seconds 3 --rounds 5 --engine <file> \
-                     --outboard <path> --valkey <dir> --kvrocks <path>";
-const PARTS: [(&str, Part); 3] = [("queries", queries::compare), ("json", rates::json), ("set", rates::set)];
+const USAGE: &str = "--parts queries,json,set,bloom,series --documents 1000000 --seconds 3 --rounds 5 \
+                     --engine <file> --outboard <path> --valkey <dir> --kvrocks <path>";
+const PARTS: [(&str, Part); 5] = [
+    ("queries", queries::compare),
+    ("json", rates::json),
+    ("set", rates::set),
+    ("bloom", bloom::compare),
+    ("series", series::compare),
+];
 
 /// The programs and the length of a run.
 struct Bench {
@@ -46,10 +56,13 @@ pub(crate) fn compare(args: impl Iterator<Item = String>) -> Result<()> {
     let rounds = flags.number("--rounds")? as usize;
     let kvrocks = flags.path("--kvrocks");
     let valkey_benchmark = flags.path("--valkey").map(|folder| folder.join("valkey-benchmark"));
-    let names = flags.text("--parts");
+    let has_any = |names: [&str; 2]| flags.text("--parts").split(',').any(|name| names.contains(&name));
     ensure!(documents >= queries::FEW, "--documents must be at least {}", queries::FEW);
-    ensure!(kvrocks.is_some() || !names.contains("json"), "the part json needs --kvrocks");
-    ensure!(valkey_benchmark.is_some() || names == "queries", "the parts json and set need --valkey for their client");
+    ensure!(kvrocks.is_some() || !has_any(["json", "bloom"]), "the parts json and bloom need --kvrocks");
+    ensure!(
+        valkey_benchmark.is_some() || !has_any(["json", "set"]),
+        "the parts json and set need --valkey for their client"
+    );
     let outboard = outboard::program(&flags)?;
     let engine = outboard::engine_with_modules(&outboard, &flags)?;
     let folder = process::folder()?;
@@ -66,6 +79,13 @@ impl Bench {
     fn start(&self, name: &str, engine: &str) -> Result<Servers> {
         let flags = ["--engine", engine, "--memory", "1GiB"].map(str::to_owned);
         Peer::Outboard.start_with(&self.outboard, &self.folder.path().join(name), &Local, &flags)
+    }
+
+    /// Starts three nodes with the modules, and Kvrocks with two replicas.
+    fn start_beside_kvrocks(&self, name: &str) -> Result<[(Peer, Servers); 2]> {
+        let program = self.kvrocks.as_ref().context("Kvrocks is missing")?;
+        let kvrocks = Peer::Kvrocks.start(program, &self.folder.path().join(format!("{name}-kvrocks")), &Local)?;
+        Ok([(Peer::Outboard, self.start(name, &self.engine)?), (Peer::Kvrocks, kvrocks)])
     }
 
     /// Measures the sides 0 and 1 in turns. Returns a row for each of the figures that `measure`

@@ -6,7 +6,6 @@ use crate::redis::CLIENTS;
 use crate::redis::data::Data;
 use crate::redis::peer::{Peer, Servers};
 use crate::redis::protocol::Connection;
-use crate::site::Local;
 use anyhow::{Context, Result};
 use std::process::Command;
 
@@ -16,9 +15,7 @@ const BATCH: u64 = 100;
 
 /// Compares JSON.SET and JSON.GET with Kvrocks, whose writes wait for a replica that syncs.
 pub(super) fn json(bench: &Bench) -> Result<String> {
-    let program = bench.kvrocks.as_ref().context("Kvrocks is missing")?;
-    let kvrocks = Peer::Kvrocks.start(program, &bench.folder.path().join("kvrocks"), &Local)?;
-    let sides = [(Peer::Outboard, bench.start("json", &bench.engine)?), (Peer::Kvrocks, kvrocks)];
+    let sides = bench.start_beside_kvrocks("json")?;
     let document = document();
     for (_, servers) in &sides {
         let mut connection = Connection::open(servers.port)?;
