@@ -3,7 +3,7 @@
 //! | kind | numbers | string |
 //! | --- | --- | --- |
 //! | uncompressed | first time, samples, bytes | the time and value of each sample, little-endian |
-//! | compressed | bytes, samples, bits, the first sample, the final [`Coder`] | its [codes](super::gorilla) |
+//! | compressed | bytes, samples, bits, first sample, final [`Coder`] | [codes](super::gorilla) |
 
 use outboard_sdk::{Field, Result};
 use redis_commands::rdb::{Reader, Writer};

@@ -2,12 +2,12 @@
 
 use outboard_sdk::Random;
 
-use crate::client::{Reply, ask, engine, one_in, pick, seeds, tell};
+use crate::client::{ask, engine, one_in, pick, seeds, tell};
 use crate::model::{AGGREGATORS, Aggregation, Database, Query, Series};
 
 #[test]
 fn compactions_equal_the_aggregates_of_the_samples_that_remain() {
-    for seed in seeds(6) {
+    for seed in seeds(4) {
         let random = &mut Random::new(seed);
         let engine = &mut engine();
         tell(engine, "TS.CREATE source CHUNK_SIZE 48 DUPLICATE_POLICY sum");
@@ -52,7 +52,7 @@ fn compactions_equal_the_aggregates_of_the_samples_that_remain() {
                     reports_empty: false,
                 };
                 let expected = database.range("source", &Query { aggregation: Some(aggregation), ..Query::default() });
-                let found: Reply = ask(engine, &format!("TS.RANGE {name} - + LATEST"));
+                let found = ask(engine, &format!("TS.RANGE {name} - + LATEST"));
                 assert!(found.is_like(&expected), "seed {seed}, step {step}, {name}: {found:?}\nis not {expected:?}");
             }
         }

@@ -1,5 +1,5 @@
-//! What a database of series should do, with plain maps and no care for speed. It shares no code with
-//! the module. Each method that stands for a command returns the expected reply.
+//! What a database of series should do, with plain maps and no care for speed. It shares no code
+//! with the module. Each method that stands for a command returns the expected reply.
 
 mod aggregate;
 mod query;

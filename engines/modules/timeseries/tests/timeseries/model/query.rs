@@ -103,8 +103,8 @@ impl Query {
             let [first, end] = [start_ms, end_ms].map(|edge_ms| inside.partition_point(|it| it.0 < edge_ms));
             let earlier = &numbers[..numbers.partition_point(|it| it.0 < start_ms.max(from_ms))];
             let later = &numbers[numbers.partition_point(|it| it.0 < end_ms && it.0 <= to_ms)..];
-            // Within the range, a line of `TWA` comes only from the last number of the previous bucket,
-            // and leads only to the very next sample.
+            // Within the range, a line of `TWA` comes only from the last number of the previous
+            // bucket, and leads only to the very next sample.
             let neighbor = |index: Option<usize>, is_behind: bool, outer: Option<&Sample>| {
                 let Some(nearest) = index.and_then(|index| inside.get(index)) else { return outer.copied() };
                 let start_of = |sample: &Sample| bucket_start(sample.0, duration_ms, alignment_ms);
