@@ -239,7 +239,7 @@ impl<T: KeyValue> KeyType<T> {
         &self,
         database: &mut Database<'_, '_>,
         slot: &mut Slot<'_>,
-        (value, parts): (&T, Option<Vec<(Vec<u8>, custom::PartChange)>>),
+        (value, parts): (&T, Option<custom::PartChanges>),
         old_outline: Option<Vec<u8>>,
         event: &str,
     ) -> Result<()> {

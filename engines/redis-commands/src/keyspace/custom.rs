@@ -131,6 +131,9 @@ impl<'a> Custom<'a> {
     }
 }
 
+/// Named parts to set or to remove.
+pub(crate) type PartChanges = Vec<(Vec<u8>, PartChange)>;
+
 /// The new content of a part.
 pub(crate) struct PartChange {
     /// `None` removes the part.
@@ -162,8 +165,7 @@ pub(crate) struct Write<'a> {
     pub(crate) expires_ms: Option<u64>,
     /// Whether the parts of the key stay. It must have the same type then, if it exists.
     pub(crate) keeps_parts: bool,
-    /// Named parts to set or to remove.
-    pub(crate) parts: Vec<(Vec<u8>, PartChange)>,
+    pub(crate) parts: PartChanges,
 }
 
 impl Write<'_> {
