@@ -90,8 +90,8 @@ fn update_destination(store: &mut Store, source: &[u8], key: &[u8], update: Upda
 }
 
 impl Editor<'_, '_> {
-    /// Adds a sample, and returns its time. If `IGNORE` drops it, returns the time of the last sample.
-    /// `policy` overrides that of the series. After an error, nothing has changed.
+    /// Adds a sample, and returns its time. If `IGNORE` drops it, returns the time of the last
+    /// sample. `policy` overrides that of the series. After an error, nothing has changed.
     pub(crate) fn add(&mut self, sample: Sample, policy: Option<DuplicatePolicy>) -> Result<u64> {
         let policy = policy.or(self.series.options.duplicate_policy).unwrap_or(self.default_policy);
         let last = self.series.samples.last();

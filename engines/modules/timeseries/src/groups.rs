@@ -1,4 +1,5 @@
-//! `GROUPBY label REDUCE reducer`: combines the rows of all series that have the same value of a label.
+//! `GROUPBY label REDUCE reducer`: combines the rows of all series that have the same value of a
+//! label.
 
 use outboard_sdk::{Error, Map, Protocol, Result, View};
 

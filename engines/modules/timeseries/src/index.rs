@@ -1,8 +1,8 @@
 //! What is derived from the outline of each series: the index of labels, and the timer that removes
 //! expired chunks.
 //!
-//! The index only proposes keys. A query reads each series and tests its labels, so it never returns
-//! a key that has expired, and the index needs only the beginning of a long label.
+//! The index only proposes keys. A query reads each series and tests its labels, so it never
+//! returns a key that has expired, and the index needs only the beginning of a long label.
 
 use outboard_sdk::triggers::{KeyView, Output, ReadOnlyRows};
 use outboard_sdk::{Error, Result, Row, Set, View};

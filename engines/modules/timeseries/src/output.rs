@@ -61,8 +61,8 @@ impl Output {
         self.insert_header(mark, elements, reply::write_array_header);
     }
 
-    /// Begins an entry that has a name and some values. In RESP3, entries form a map. In RESP2, each
-    /// entry is an array that begins with the name.
+    /// Begins an entry that has a name and some values. In RESP3, entries form a map. In RESP2,
+    /// each entry is an array that begins with the name.
     pub(crate) fn entry(&mut self, name: &[u8], values: usize) {
         if self.protocol == Protocol::Resp2 {
             self.array(1 + values);

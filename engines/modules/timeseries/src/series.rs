@@ -45,7 +45,8 @@ pub(crate) struct OpenBucket {
     /// A bucket that would begin before 0 has 0 here.
     pub(crate) start_ms: u64,
     pub(crate) accumulator: Accumulator,
-    /// For `twa`, the last number before the bucket. It is used when the bucket gets its first number.
+    /// For `twa`, the last number before the bucket. It is used when the bucket gets its first
+    /// number.
     pub(crate) before: Option<Sample>,
 }
 

@@ -173,8 +173,8 @@ impl Moments {
     }
 }
 
-/// The area under the straight lines between samples. To reach the edge of a bucket, the caller adds
-/// a sample from [`interpolate`].
+/// The area under the straight lines between samples. To reach the edge of a bucket, the caller
+/// adds a sample from [`interpolate`].
 #[derive(Field, Copy, Clone, Default)]
 pub(crate) struct Area {
     pub(crate) sum: f64,

@@ -17,8 +17,8 @@ use crate::words::{self, Words};
 pub(crate) const COMMANDS: &[Command] = commands![create, alter, trim];
 
 /// TS.CREATE key [RETENTION milliseconds] [ENCODING COMPRESSED|UNCOMPRESSED] [CHUNK_SIZE bytes]
-/// [DUPLICATE_POLICY policy] [IGNORE milliseconds difference] [LABELS label value ...] -- creates an
-/// empty series.
+/// [DUPLICATE_POLICY policy] [IGNORE milliseconds difference] [LABELS label value ...] -- creates
+/// an empty series.
 #[command(write, name = "TS.CREATE")]
 fn create(store: &mut Store, key: Key, options: Vec<Vec<u8>>) -> Result<()> {
     let series = Given::parse("TS.CREATE", Words(&words::borrowed(&options)))?.new_series(store, &key);

@@ -12,11 +12,13 @@ use crate::words::{self, Words};
 
 pub(crate) const COMMANDS: &[Command] = commands![read];
 
-/// The last argument of a waiting `TS.READ` whose key has existed. The deletion of the key ends the wait.
+/// The last argument of a waiting `TS.READ` whose key has existed. The deletion of the key ends the
+/// wait.
 const EXISTED: &[u8] = b"!EXISTED";
 
-/// TS.READ key timestamp|-|+|$ [BLOCK milliseconds min-count] [MAX_COUNT count] -- the samples from a
-/// timestamp on. + is the last sample, and $ follows it. BLOCK waits until there are enough samples.
+/// TS.READ key timestamp|-|+|$ [BLOCK milliseconds min-count] [MAX_COUNT count] -- the samples from
+/// a timestamp on. + is the last sample, and $ follows it. BLOCK waits until there are enough
+/// samples.
 #[command(read, waits, name = "TS.READ")]
 fn read(view: &View, key: Key, start: Value, mut options: Vec<Vec<u8>>) -> Result<Encoded> {
     let has_existed = options.pop_if(|last| view.context().has_waited && last == EXISTED).is_some();
@@ -49,7 +51,8 @@ fn read(view: &View, key: Key, start: Value, mut options: Vec<Vec<u8>>) -> Resul
         let mut retry = vec![b"TS.READ".to_vec(), key.to_vec(), from_ms.to_string().into_bytes()];
         retry.extend(options);
         retry.extend(found.is_some().then(|| EXISTED.to_vec()));
-        // Clients wait for the same thing if they repeat the same command, and have the same reply so far.
+        // Clients wait for the same thing if they repeat the same command, and have the same reply
+        // so far.
         let class = format!("ts {from_ms} {} {count} {}", block.count_min, found.is_some());
         view.wait(Wait::on([&key], block.timeout_ms).class(class).retry(retry));
     }

@@ -27,8 +27,8 @@ fn query_index(view: &View, filters: OneOrMore<Vec<u8>>) -> Result<Set<Key>> {
     Ok(keys)
 }
 
-/// TS.QUERYLABELS LABELS|VALUES [label] [FILTER filter ...] -- the names of the labels of all matching
-/// series, or the values of one label.
+/// TS.QUERYLABELS LABELS|VALUES [label] [FILTER filter ...] -- the names of the labels of all
+/// matching series, or the values of one label.
 #[command(read, waits, name = "TS.QUERYLABELS")]
 fn query_labels(view: &View, arguments: OneOrMore<Vec<u8>>) -> Result<Set<Vec<u8>>> {
     let words = words::borrowed(&arguments);
@@ -83,15 +83,16 @@ fn get(view: &View, first: Value, rest: OneOrMore<Vec<u8>>) -> Result<Encoded> {
     out.finish()
 }
 
-/// TS.MRANGE from to [option ...] [WITHLABELS] [SELECTED_LABELS label ...] [EXCLUDEEMPTY] FILTER filter
-/// [filter ...] [GROUPBY label REDUCE reducer] -- like TS.RANGE, for each matching series or group.
+/// TS.MRANGE from to [option ...] [WITHLABELS] [SELECTED_LABELS label ...] [EXCLUDEEMPTY] FILTER
+/// filter [filter ...] [GROUPBY label REDUCE reducer] -- like TS.RANGE, for each matching series or
+/// group.
 #[command(read, waits, name = "TS.MRANGE")]
 fn range(view: &View, from: Value, to: Value, options: OneOrMore<Vec<u8>>) -> Result<Encoded> {
     read_ranges(view, "TS.MRANGE", &words::range(&from, &to, &options), Direction::Forward)
 }
 
-/// TS.MREVRANGE from to [option ...] FILTER filter [filter ...] [GROUPBY label REDUCE reducer] -- like
-/// TS.MRANGE, with the newest sample first.
+/// TS.MREVRANGE from to [option ...] FILTER filter [filter ...] [GROUPBY label REDUCE reducer] --
+/// like TS.MRANGE, with the newest sample first.
 #[command(read, waits, name = "TS.MREVRANGE")]
 fn reverse_range(view: &View, from: Value, to: Value, options: OneOrMore<Vec<u8>>) -> Result<Encoded> {
     read_ranges(view, "TS.MREVRANGE", &words::range(&from, &to, &options), Direction::Backward)

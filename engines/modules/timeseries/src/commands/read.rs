@@ -25,9 +25,9 @@ fn get(view: &View, key: Key, option: Option<Value>) -> Result<Encoded> {
     out.finish()
 }
 
-/// TS.RANGE key from to [LATEST] [FILTER_BY_TS timestamp ...] [FILTER_BY_VALUE min max] [COUNT count]
-/// [ALIGN alignment] [AGGREGATION aggregators milliseconds] [BUCKETTIMESTAMP start|mid|end] [EMPTY]
-/// -- the samples in a range, or their aggregates for each bucket.
+/// TS.RANGE key from to [LATEST] [FILTER_BY_TS timestamp ...] [FILTER_BY_VALUE min max] [COUNT
+/// count] [ALIGN alignment] [AGGREGATION aggregators milliseconds] [BUCKETTIMESTAMP start|mid|end]
+/// [EMPTY] -- the samples in a range, or their aggregates for each bucket.
 #[command(read, name = "TS.RANGE")]
 fn range(view: &View, key: Key, from: Value, to: Value, options: Vec<Vec<u8>>) -> Result<Encoded> {
     read_range(view, "TS.RANGE", &key, &words::range(&from, &to, &options), Direction::Forward)
@@ -54,7 +54,8 @@ fn join(view: &View, count: Value, first: (Value, Value, Value), rest: Vec<Vec<u
     read_joined(view, "TS.NRANGE", &count, first, &rest, Direction::Forward)
 }
 
-/// TS.NREVRANGE numkeys key [key ...] from to [option ...] -- like TS.NRANGE, with the newest row first.
+/// TS.NREVRANGE numkeys key [key ...] from to [option ...] -- like TS.NRANGE, with the newest row
+/// first.
 #[command(read, name = "TS.NREVRANGE")]
 fn reverse_join(view: &View, count: Value, first: (Value, Value, Value), rest: Vec<Vec<u8>>) -> Result<Encoded> {
     read_joined(view, "TS.NREVRANGE", &count, first, &rest, Direction::Backward)

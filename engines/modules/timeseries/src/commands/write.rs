@@ -16,8 +16,8 @@ pub(crate) const COMMANDS: &[Command] = commands![add, add_many, increment, decr
 
 const NOT_A_SERIES: Error = Error::constant("ERR TSDB: the key is not a TSDB key");
 
-/// TS.ADD key timestamp|* value [ON_DUPLICATE policy] [option ...] -- adds a sample, and returns its
-/// timestamp. A missing series is created with the options of TS.CREATE.
+/// TS.ADD key timestamp|* value [ON_DUPLICATE policy] [option ...] -- adds a sample, and returns
+/// its timestamp. A missing series is created with the options of TS.CREATE.
 #[command(write, name = "TS.ADD")]
 fn add(store: &mut Store, key: Key, time: Value, value: Value, options: Vec<Vec<u8>>) -> Result<u64> {
     let sample = parse_sample(&time, &value, store.now_ms())?;
@@ -27,8 +27,8 @@ fn add(store: &mut Store, key: Key, time: Value, value: Value, options: Vec<Vec<
     added.map_err(|error| if error == WRONG_TYPE { NOT_A_SERIES } else { error })
 }
 
-/// TS.MADD key timestamp|* value [key timestamp|* value ...] -- adds samples to existing series, and
-/// returns the timestamp or the error of each.
+/// TS.MADD key timestamp|* value [key timestamp|* value ...] -- adds samples to existing series,
+/// and returns the timestamp or the error of each.
 #[command(write, name = "TS.MADD")]
 fn add_many(store: &mut Store, samples: OneOrMore<(Key, Value, Value)>) -> Result<Encoded> {
     let now_ms = store.now_ms();

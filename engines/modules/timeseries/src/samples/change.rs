@@ -136,7 +136,8 @@ impl Samples {
     }
 }
 
-/// Appends chunks of at most `bytes_max`. It splits in the middle, so both halves have room for more.
+/// Appends chunks of at most `bytes_max`. It splits in the middle, so both halves have room for
+/// more.
 fn encode(samples: &[Sample], bytes_max: usize, chunks: &mut Vec<Chunk>) {
     let mut chunk = Chunk::default();
     for sample in samples {

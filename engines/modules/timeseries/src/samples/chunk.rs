@@ -1,8 +1,8 @@
 //! A run of consecutive samples, and its compressed form.
 //!
 //! Each sample has a code that says how it differs from the previous sample. Its *step* is the time
-//! since that sample. Its value is `digits / 10^scale` if such whole numbers exist, so readings with
-//! a few decimals are as small as counters.
+//! since that sample. Its value is `digits / 10^scale` if such whole numbers exist, so readings
+//! with a few decimals are as small as counters.
 //!
 //! | first byte | meaning | what follows |
 //! | --- | --- | --- |
@@ -155,8 +155,8 @@ impl Chunk {
         }
     }
 
-    /// Replaces the content of `out` with the samples in a span. Their times ascend from the chunk's
-    /// first to its last time, even if a client has made up the chunk.
+    /// Replaces the content of `out` with the samples in a span. Their times ascend from the
+    /// chunk's first to its last time, even if a client has made up the chunk.
     pub(crate) fn decode(&self, span: Span, out: &mut Vec<Sample>) -> Result<()> {
         out.clear();
         let Some(last) = self.last() else { return Ok(()) };

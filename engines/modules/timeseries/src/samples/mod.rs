@@ -33,7 +33,8 @@ pub(crate) struct Samples {
     sealed_samples: u64,
     /// The length of their codes.
     sealed_bytes: u64,
-    /// No sealed chunk ends before this time. So a write knows without a lookup that none has expired.
+    /// No sealed chunk ends before this time. So a write knows without a lookup that none has
+    /// expired.
     oldest_end_ms: u64,
     tail: Chunk,
 }
@@ -59,8 +60,8 @@ impl Samples {
         headers.saturating_add(self.sealed_bytes).saturating_add(self.tail.bytes() as u64)
     }
 
-    /// Appends a sample that is later than all others. If the tail has `chunk_bytes`, this seals and
-    /// returns it, and the caller stores it as a part.
+    /// Appends a sample that is later than all others. If the tail has `chunk_bytes`, this seals
+    /// and returns it, and the caller stores it as a part.
     #[must_use]
     pub(crate) fn append(&mut self, sample: Sample, chunk_bytes: usize) -> Option<Chunk> {
         debug_assert!(self.last().is_none_or(|last| last.time_ms < sample.time_ms), "times ascend");
