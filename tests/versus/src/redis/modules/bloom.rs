@@ -20,11 +20,10 @@ pub(super) fn compare(bench: &Bench) -> Result<String> {
         let (peer, servers) = &sides[side];
         peer.repeating("BF.ADD", || add(bench, *peer, servers))
     })?;
-    sides.iter().try_for_each(|(peer, servers)| fill(*peer, servers))?;
+    sides.iter().try_for_each(|(_, servers)| fill(servers))?;
     rows.extend(bench.rows([format!("BF.EXISTS in pipelines of {PIPELINE}")], |side| {
-        let (peer, servers) = &sides[side];
-        let mut load = Lookups { filled: filled(*peer), random: Random::unseeded(), errors: FalsePositives::default() };
-        Ok([checked::run(bench, servers, &mut load)?.per_second * PIPELINE as f64])
+        let mut load = Lookups { random: Random::unseeded(), errors: FalsePositives::default() };
+        Ok([checked::run(bench, &sides[side].1, &mut load)?.per_second * PIPELINE as f64])
     })?);
     sides[0].1.check(Peer::Outboard)?;
     Ok(table(["Commands per second", Peer::Outboard.title(), Peer::Kvrocks.title()], rows))
@@ -44,15 +43,10 @@ fn reserve(servers: &Servers, key: &str) -> Result<Connection> {
     Ok(connection)
 }
 
-/// The number of items in the filter for lookups. Kvrocks would take minutes to fill it, and its
-/// lookups cost the same however many items it has.
-fn filled(peer: Peer) -> u64 {
-    if peer == Peer::Kvrocks { CAPACITY / 10 } else { CAPACITY }
-}
-
-fn fill(peer: Peer, servers: &Servers) -> Result<()> {
+/// Adds the items below [`CAPACITY`] to a new filter.
+fn fill(servers: &Servers) -> Result<()> {
     let mut connection = reserve(servers, "seen")?;
-    for first in (0..filled(peer)).step_by(BATCH as usize) {
+    for first in (0..CAPACITY).step_by(BATCH as usize) {
         let items: String = (first..first + BATCH).map(|item| format!(" item:{item}")).collect();
         connection.call(&[words(&format!("BF.MADD seen{items}"))])?;
     }
@@ -100,14 +94,13 @@ impl Checked for Additions {
 
 /// Asks alternately for an item that the filter has, and for one that it lacks.
 struct Lookups {
-    filled: u64,
     random: Random,
     errors: FalsePositives,
 }
 
 impl Checked for Lookups {
     fn commands(&mut self, _: usize) -> Vec<String> {
-        let item = |position: u64| position % 2 * CAPACITY + self.random.number() % self.filled;
+        let item = |position: u64| position % 2 * CAPACITY + self.random.number() % CAPACITY;
         (0..PIPELINE as u64).map(item).map(|item| format!("BF.EXISTS seen item:{item}")).collect()
     }
 
