@@ -73,7 +73,7 @@ pub struct Command {
     /// The function that runs the command.
     pub run: Handler,
     /// [`name_code`] of the name. A lookup compares it before it compares names. The bits that no
-    /// name sets are [`WAITS`], [`FREES`], [`TAKES`], [`FEEDS`] and [`TRACKS`].
+    /// name sets are [`WAITS`], [`FREES`], [`TAKES`], [`FEEDS`], [`TRACKS`] and [`FINDS_KEYS`].
     pub code: u64,
 }
 
@@ -91,8 +91,11 @@ pub const FEEDS: u64 = 1 << 39;
 /// Set by `tracks`: workers record their own state with the command. On a full disk, it can use a
 /// small share of the reserve for consumers.
 pub const TRACKS: u64 = 1 << 31;
+/// Set by `finds_keys`: the command has no key at a fixed position, and reveals only keys that its
+/// user may read. Without it, a user with key patterns cannot run such a command.
+pub const FINDS_KEYS: u64 = 1 << 23;
 /// The bits of [`Command::code`] that do not belong to the name.
-pub(crate) const FLAGS: u64 = WAITS | FREES | TAKES | FEEDS | TRACKS;
+pub(crate) const FLAGS: u64 = WAITS | FREES | TAKES | FEEDS | TRACKS | FINDS_KEYS;
 
 /// The function of a command. A write receives a [`Store`], a read a [`View`].
 #[derive(Copy, Clone)]

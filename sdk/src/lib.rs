@@ -165,6 +165,9 @@ pub use waiting::Wait;
 /// `name = "ORDER|CANCEL"` is a subcommand, which clients call as `ORDER CANCEL …`. A command that
 /// may let its client [`Wait`] declares that: `#[command(write, waits)]`.
 ///
+/// A command without key arguments declares [`finds_keys`](engine::FINDS_KEYS) if it is safe for
+/// users with key patterns.
+///
 /// A write that removes data declares [`frees`](engine::FREES), so that it runs above `maxmemory`.
 /// The commands of a queue declare [`takes`](engine::TAKES), [`feeds`](engine::FEEDS) and
 /// [`tracks`](engine::TRACKS), so that its consumers go on while a disk is full.

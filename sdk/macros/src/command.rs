@@ -1,5 +1,5 @@
 //! Implements `#[command(write)]` and `#[command(read)]`, each with an optional `name = "…"` and
-//! `waits`. A write can also declare its [`KINDS`].
+//! `waits` and `finds_keys`. A write can also declare its [`KINDS`].
 
 use proc_macro2::{Span, TokenStream};
 use quote::{ToTokens, format_ident, quote};
@@ -33,6 +33,8 @@ impl Parse for Attribute {
             let key: Ident = input.call(Ident::parse_any)?;
             if key == "waits" {
                 attribute.waits = true;
+            } else if key == "finds_keys" {
+                attribute.kinds.push(key);
             } else if KINDS.iter().any(|kind| key == kind) {
                 if !writes {
                     return Err(Error::new(key.span(), format!("only a command that writes can declare `{key}`")));
@@ -42,7 +44,8 @@ impl Parse for Attribute {
                 input.parse::<Token![=]>()?;
                 attribute.name = Some(input.parse()?);
             } else {
-                return Err(Error::new(key.span(), "expected name = \"…\", waits, frees, takes, feeds or tracks"));
+                let known = "expected name = \"…\", waits, finds_keys, frees, takes, feeds or tracks";
+                return Err(Error::new(key.span(), known));
             }
         }
         Ok(attribute)

@@ -130,7 +130,7 @@ pub(crate) fn describe(store: &View, name: Key) -> Result<AnyReply> {
 }
 
 /// FT._LIST -- the names of the indexes of the selected database that the user may search.
-#[command(read, name = "FT._LIST")]
+#[command(read, finds_keys, name = "FT._LIST")]
 pub(crate) fn list(store: &View) -> Result<Set<Vec<u8>>> {
     Ok(catalog::names(store).filter(|name| redis::may_read_key(name) && Opened::find(store, name).is_ok()).collect())
 }

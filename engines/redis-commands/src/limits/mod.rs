@@ -17,6 +17,7 @@ mod hooks;
 
 use outboard_access::keys::{KeyPositions, KeyRules};
 use outboard_access::{Categories, Denial, Described, Names, Patterns};
+use outboard_sdk::engine::FINDS_KEYS;
 use outboard_sdk::{Command, Error, Result, Set};
 
 pub(crate) use current::{NO_KEY, admits, attempt, has_name, has_patterns, has_strayed};
@@ -26,13 +27,13 @@ pub(crate) use outboard_access::Access;
 
 const NO_CHANNEL: Error = Error::constant("NOPERM No permissions to access a channel");
 
-/// The commands without keys at fixed positions that stay within patterns.
+/// The commands without keys at fixed positions that stay within patterns. Those of a module declare
+/// `finds_keys` instead.
 const WITHOUT_DECLARED_KEYS: &str = "EVALSHA EVAL EVALSHA_RO EVAL_RO XREAD XREADGROUP LMPOP BLMPOP ZMPOP BZMPOP \
     SINTERCARD ZUNION ZINTER ZDIFF ZINTERCARD KEYS SCAN RANDOMKEY DBSIZE FLUSHDB FLUSHALL SCRIPT|LOAD SCRIPT|EXISTS \
     SCRIPT|KILL SCRIPT|DEBUG SCRIPT|HELP OBJECT|HELP MEMORY|HELP XINFO|HELP XGROUP|HELP FCALL FCALL_RO \
     FUNCTION|LOAD FUNCTION|DELETE FUNCTION|FLUSH FUNCTION|LIST FUNCTION|STATS FUNCTION|KILL FUNCTION|HELP \
-    FUNCTION|DUMP FUNCTION|RESTORE MSETEX RDB.TYPES JSON.DEBUG|HELP FT._LIST TS.NRANGE TS.NREVRANGE TS.MRANGE \
-    TS.MREVRANGE TS.MGET TS.QUERYINDEX TS.QUERYLABELS";
+    FUNCTION|DUMP FUNCTION|RESTORE MSETEX RDB.TYPES";
 
 fn described(command: &Command) -> Described<'static> {
     let outboard_sdk::KeyPositions { first, last, step } = command.arguments.keys;
@@ -62,7 +63,8 @@ fn has_declared_keys(command: &Command, words: &[Vec<u8>]) -> bool {
 
 /// Fails if there are key patterns, and a command may go beyond them in a way that no lookup notices.
 fn check_reach(command: &Command, words: &[Vec<u8>]) -> Result<()> {
-    let is_known = || WITHOUT_DECLARED_KEYS.split(' ').any(|name| name == command.name);
+    let is_known =
+        || command.code & FINDS_KEYS != 0 || WITHOUT_DECLARED_KEYS.split(' ').any(|name| name == command.name);
     let may_stray = || command.name.starts_with("HOUSEKEEPING") || !has_declared_keys(command, words) && !is_known();
     if has_patterns() && may_stray() { refuse(command.name) } else { Ok(()) }
 }

@@ -89,7 +89,7 @@ fn debug_memory(store: &View, key: Key, path: Option<Path>) -> Result<Encoded> {
 }
 
 /// JSON.DEBUG HELP -- lists the subcommands.
-#[command(read, name = "JSON.DEBUG|HELP")]
+#[command(read, finds_keys, name = "JSON.DEBUG|HELP")]
 fn debug_help(_: &View) -> Result<[&'static str; 2]> {
     Ok(["MEMORY <key> [path] - returns the sizes of values, in bytes", "HELP - lists the subcommands"])
 }

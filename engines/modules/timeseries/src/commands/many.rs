@@ -17,7 +17,7 @@ use crate::words::{self, Words, is};
 pub(crate) const COMMANDS: &[Command] = commands![query_index, query_labels, get, range, reverse_range];
 
 /// TS.QUERYINDEX filter [filter ...] -- the keys of the series whose labels match all filters.
-#[command(read, waits, name = "TS.QUERYINDEX")]
+#[command(read, waits, finds_keys, name = "TS.QUERYINDEX")]
 fn query_index(view: &View, filters: OneOrMore<Vec<u8>>) -> Result<Set<Key>> {
     let mut keys = Set::new();
     index::for_each_match(view, &Filter::parse(&words::borrowed(&filters))?, Foreign::Skip, |key, _, _| {
@@ -29,7 +29,7 @@ fn query_index(view: &View, filters: OneOrMore<Vec<u8>>) -> Result<Set<Key>> {
 
 /// TS.QUERYLABELS LABELS|VALUES [label] [FILTER filter ...] -- the names of the labels of all
 /// matching series, or the values of one label.
-#[command(read, waits, name = "TS.QUERYLABELS")]
+#[command(read, waits, finds_keys, name = "TS.QUERYLABELS")]
 fn query_labels(view: &View, arguments: OneOrMore<Vec<u8>>) -> Result<Set<Vec<u8>>> {
     let words = words::borrowed(&arguments);
     let (label, rest) = match &words[..] {
@@ -61,7 +61,7 @@ fn query_labels(view: &View, arguments: OneOrMore<Vec<u8>>) -> Result<Set<Vec<u8
 
 /// TS.MGET [LATEST] [WITHLABELS] [SELECTED_LABELS label ...] FILTER filter [filter ...] -- the last
 /// sample of each matching series.
-#[command(read, waits, name = "TS.MGET")]
+#[command(read, waits, finds_keys, name = "TS.MGET")]
 fn get(view: &View, first: Value, rest: OneOrMore<Vec<u8>>) -> Result<Encoded> {
     let words = [&[&*first][..], &words::borrowed(&rest)].concat();
     let filter_at = Words(&words).position("FILTER").ok_or_else(|| Error::wrong_count("TS.MGET"))?;
@@ -86,14 +86,14 @@ fn get(view: &View, first: Value, rest: OneOrMore<Vec<u8>>) -> Result<Encoded> {
 /// TS.MRANGE from to [option ...] [WITHLABELS] [SELECTED_LABELS label ...] [EXCLUDEEMPTY] FILTER
 /// filter [filter ...] [GROUPBY label REDUCE reducer] -- like TS.RANGE, for each matching series or
 /// group.
-#[command(read, waits, name = "TS.MRANGE")]
+#[command(read, waits, finds_keys, name = "TS.MRANGE")]
 fn range(view: &View, from: Value, to: Value, options: OneOrMore<Vec<u8>>) -> Result<Encoded> {
     read_ranges(view, "TS.MRANGE", &words::range(&from, &to, &options), Direction::Forward)
 }
 
 /// TS.MREVRANGE from to [option ...] FILTER filter [filter ...] [GROUPBY label REDUCE reducer] --
 /// like TS.MRANGE, with the newest sample first.
-#[command(read, waits, name = "TS.MREVRANGE")]
+#[command(read, waits, finds_keys, name = "TS.MREVRANGE")]
 fn reverse_range(view: &View, from: Value, to: Value, options: OneOrMore<Vec<u8>>) -> Result<Encoded> {
     read_ranges(view, "TS.MREVRANGE", &words::range(&from, &to, &options), Direction::Backward)
 }

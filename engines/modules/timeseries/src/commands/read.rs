@@ -49,14 +49,14 @@ fn read_range(view: &View, command: &str, key: &[u8], words: &[&[u8]], direction
 
 /// TS.NRANGE numkeys key [key ...] from to [option ...] -- like TS.RANGE, with one row for each
 /// timestamp of any of the keys. AGGREGATION takes a list of aggregators for each key.
-#[command(read, name = "TS.NRANGE")]
+#[command(read, finds_keys, name = "TS.NRANGE")]
 fn join(view: &View, count: Value, first: (Value, Value, Value), rest: Vec<Vec<u8>>) -> Result<Encoded> {
     read_joined(view, "TS.NRANGE", &count, first, &rest, Direction::Forward)
 }
 
 /// TS.NREVRANGE numkeys key [key ...] from to [option ...] -- like TS.NRANGE, with the newest row
 /// first.
-#[command(read, name = "TS.NREVRANGE")]
+#[command(read, finds_keys, name = "TS.NREVRANGE")]
 fn reverse_join(view: &View, count: Value, first: (Value, Value, Value), rest: Vec<Vec<u8>>) -> Result<Encoded> {
     read_joined(view, "TS.NREVRANGE", &count, first, &rest, Direction::Backward)
 }
