@@ -159,6 +159,10 @@ fn they_work_with_transactions_scripts_events_and_access_rules() {
         assert!(!by_labels.contains(&format!("{:?}", Reply::bulk("hourly"))), "{by_labels}");
     }
 
+    ok(client, "ACL SETUSER careful on >secret ~* +@all -@dangerous");
+    let careful = &mut log_in(&cluster, 1, "careful", "secret").expect("the password is right");
+    assert!(run(careful, "RDB.LOAD seen MBbloom-- 4 0 MORE x").is_error_of("NOPERM"));
+
     client.send(&[command(["HELLO", "3"]), command(["BF.EXISTS", "seen", "other"])].concat()).expect("it is sent");
     client.send(&command(["TS.GET", "meter"])).expect("it is sent");
     let [_, exists, sample] = [(); 3].map(|()| format!("{:?}", client.value().expect("a reply")));

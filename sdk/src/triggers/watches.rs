@@ -13,6 +13,7 @@ use super::{Watch, journal, stored};
 use crate::error::{Error, Result};
 use crate::glob::Glob;
 use crate::store::{ReadAccess, Store, View};
+use crate::{Map, Set};
 
 /// Maximum number of named watches of an extension.
 const WATCHES_MAX: usize = 1_024;
@@ -116,6 +117,8 @@ pub(super) struct Watches {
     pub(super) all: Vec<Rc<Watched>>,
     /// The prefixes of all watches of names, in the order of their databases and bytes.
     prefixes: Vec<Prefix>,
+    /// The watches of types, under each name of their type.
+    of_types: Map<&'static str, Vec<Rc<Watched>>>,
 }
 
 struct Prefix {
@@ -144,14 +147,20 @@ impl Prefix {
 
 impl Watches {
     fn new(all: Vec<Rc<Watched>>) -> Watches {
-        let mut prefixes = Vec::new();
-        for watch in all.iter().filter(|watch| watch.declared().key_type.is_none()) {
+        let (mut prefixes, mut of_types) = (Vec::new(), Map::<_, Vec<_>>::new());
+        for watch in &all {
+            if let Some(key_type) = &watch.declared().key_type {
+                Set::from(key_type.names)
+                    .into_iter()
+                    .for_each(|it| of_types.entry(it).or_default().push(watch.clone()));
+                continue;
+            }
             for bytes in watch.prefixes.iter().cloned() {
                 prefixes.push(Prefix { rank: rank(watch.database, &bytes), bytes, watch: watch.clone(), parent: None });
             }
         }
         prefixes.sort_by(|one, other| (one.rank, &one.bytes).cmp(&(other.rank, &other.bytes)));
-        let mut watches = Watches { all, prefixes };
+        let mut watches = Watches { all, prefixes, of_types };
         for position in 1..watches.prefixes.len() {
             let Prefix { rank, bytes, .. } = &watches.prefixes[position];
             let parent = watches.ancestors(position).find(|at| watches.prefixes[*at].begins(*rank, bytes));
@@ -169,8 +178,7 @@ impl Watches {
 
     /// The watches of the type that is stored under this name.
     pub(super) fn of_type(&self, database: u32, name: &str) -> impl Iterator<Item = &Rc<Watched>> {
-        let has_type = move |it: &Watched| it.declared().key_type.as_ref().is_some_and(|it| it.names.contains(&name));
-        self.all.iter().filter(move |watch| watch.database == database && has_type(watch))
+        self.of_types.get(name).into_iter().flatten().filter(move |watch| watch.database == database)
     }
 
     /// The watches of names that match a key, each once.

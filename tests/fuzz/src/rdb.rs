@@ -85,7 +85,9 @@ pub fn file(mut bytes: &[u8]) -> bool {
         let mut fields = Vec::new();
         loop {
             match file.record()? {
-                Record::Key { value, .. } => file.value(value, &spool_in_memory, &mut |item| check(&mut fields, item))?,
+                Record::Key { value, .. } => {
+                    file.value(value, &spool_in_memory, &mut |item| check(&mut fields, item))?
+                }
                 Record::End(_) => return Ok(()),
                 Record::Foreign(..) | Record::Library(_) | Record::ModuleData(..) | Record::KeyMetadata => {}
             }

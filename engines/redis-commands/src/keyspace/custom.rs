@@ -240,10 +240,11 @@ pub(crate) fn write_as(
 #[inline(never)]
 pub(super) fn on_replaced(store: &mut Store<'_>, key: &[u8], records: [Option<&Record>; 2], is_seen: bool) {
     let [from, to] = records.map(|record| Form::of(record?));
-    if is_seen {
-        from.iter().chain(&to).for_each(|form| triggers::changed_with_type(store, key, form.name));
+    if let Some(to) = to.filter(|_| is_seen) {
+        triggers::changed_with_type(store, key, to.name);
     }
     if from != to {
+        from.filter(|_| is_seen).inspect(|from| triggers::changed_with_type(store, key, from.name));
         recount(store, from, to);
     }
 }

@@ -14,7 +14,7 @@ mod prices {
     const RATE: Setting<i64> = Setting::new("prices-rate", "1", |text| text.parse().map_err(|_| "no rate".into()));
 
     fn add(key: &KeyView, out: &mut Output) -> Result<()> {
-        TOTALS.add(out, &"all".to_owned(), RATE.get(key));
+        TOTALS.add(out, "all", RATE.get(key));
         Ok(())
     }
 }

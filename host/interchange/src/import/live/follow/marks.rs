@@ -132,6 +132,9 @@ impl Marks {
         self.touch_databases(write);
         for place in write.keys() {
             self.stale.set_written(place, true);
+            for destination in self.destinations(place).to_vec() {
+                self.stale.set_written(&(place.0, destination), true);
+            }
             let large = self.written.as_mut().and_then(|written| written.large.get_mut(place));
             if large.and_then(|large| large.on_write(place, write, reply, now_ms, &mut self.due)).is_none() {
                 self.compare_whole(place);
@@ -282,6 +285,12 @@ mod tests {
         marks.on_applied(&Write::parse("TS.ADD a 1 1"), &Reply::Nil, Harm::None, 0);
         marks.spoil(&Write::parse("TS.ADD c 1 1"));
         assert_eq!(["b", "d", "f"].map(|key| marks.is_unsettled(&(0, key.into()))), [true, true, false]);
+
+        let copied = (0, "f".into());
+        marks.condemn(&copied);
+        marks.stale.begin_copy(&copied);
+        marks.on_applied(&Write::parse("TS.ADD e 1 1"), &Reply::Nil, Harm::None, 0);
+        assert!(!marks.stale.end_copy(&copied));
     }
 
     #[test]
