@@ -12,6 +12,7 @@ use crate::import::progress::Progress;
 use crate::import::series::flat;
 use bytes::Bytes;
 use outboard_client::{Client, ClientError, Reply};
+use outboard_wire::adapter::GET_SETTINGS;
 
 /// How the names of the settings begin that decide what a command stores.
 const PREFIXES: [&[u8]; 2] = [b"bf-", b"ts-"];
@@ -23,7 +24,7 @@ pub(super) async fn compare(
     timeout: Duration,
     progress: &dyn Progress,
 ) -> Result<(), ClientError> {
-    let asked = client.command(["HOUSEKEEPING.SETTINGS_RO"]).idempotent(true).incidental(true).timeout(timeout);
+    let asked = client.command([GET_SETTINGS]).idempotent(true).incidental(true).timeout(timeout);
     let words: Vec<Bytes> = match asked.await {
         Ok(reply) => flat(reply).unwrap_or_default().into_iter().flat_map(words_of).collect(),
         // The engine has no module with settings.
