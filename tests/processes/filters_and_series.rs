@@ -99,7 +99,7 @@ fn they_come_back_from_exports_and_from_a_backup() {
     let expected = answers(client);
     let backup = cluster.folder().join("all.obk").display().to_string();
     cluster.run(["backup", "save", &backup]).ok();
-    for format in ["json", "rdb"] {
+    for format in ["jsonl", "rdb"] {
         let exported = cluster.run(["export", "-", "--format", format]).ok().stdout;
         ok(client, "FLUSHALL");
         cluster.run_with_input(["import", "-"], &exported).ok();
@@ -178,7 +178,9 @@ fn outside_a_full_disk_refuses_items_and_samples_and_lets_them_be_read_and_delet
     add(client, 0..1_000);
     let expected = answers(client);
     fill(client, 60_000);
-    for line in ["BF.ADD large new", "BF.RESERVE other 0.1 10", "TS.ADD meter 999999 1", "TS.CREATE other"] {
+    // A single sample may still fit into the allowance for counters.
+    let samples: String = (100_000..100_100).map(|time| format!(" meter {time} 0.{time}7")).collect();
+    for line in ["BF.ADD large new", "BF.RESERVE other 0.1 10", &format!("TS.MADD{samples}"), "TS.CREATE other"] {
         assert!(run(client, line).is_error_of("DISKFULL"), "{line}");
     }
     assert_eq!(answers(client), expected);

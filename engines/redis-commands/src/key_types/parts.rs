@@ -107,7 +107,9 @@ impl<'a> PartsMut<'a> {
     pub(super) fn new(store: Store<'a>, owner: Owner) -> PartsMut<'a> {
         PartsMut { store, owner, changes: BTreeMap::new(), last_read: RefCell::default() }
     }
+}
 
+impl PartsMut<'_> {
     /// Returns the part with this name.
     pub fn get(&self, name: &[u8]) -> Option<Vec<u8>> {
         if let Some(change) = self.changes.get(name) {
