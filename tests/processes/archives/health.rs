@@ -52,6 +52,8 @@ fn slow_one_dead_follower_of_two_degrades_the_cluster_until_it_returns_or_is_for
     cluster.run(["backup", "base", &dead.dir]).assert_exit(10).assert_stderr(["has stopped"]);
 
     cluster.crash_and_restart_all();
+    // The node lists the archive once it has applied its log again.
+    wait_for_status(&cluster, 10, &[&finding]);
     cluster.run(["backup", "forget", &dead.dir, "--dry-run"]).ok();
     cluster.program().run(["-c", &live.context, "backup", "forget", &dead.dir]).assert_exit(6);
     wait_for_status(&cluster, 10, &[&finding]);
