@@ -69,7 +69,8 @@ fn one_repair_names_the_command_and_a_damaged_list_does_not_stop_the_node() {
     let (mut cluster, n) = cluster_with_a_restarted_node();
     cluster.run(["put", "secret-key", "secret-value"]).ok();
     repaired(&cluster, n, 1).ok();
-    let shown = cluster.run(["status"]).ok();
+    // The leader may report the end of the snapshot a moment after the node.
+    let shown = wait_for("a healthy status", || Some(cluster.run(["status"])).filter(|it| it.code == Some(0)));
     assert!(shown.text().contains(", command SET (engine chaos-2 "), "{shown}");
     let file = cluster.dir(n).join("repairs.toml");
     let (log, list) = (cluster.log(n), read(&file));
