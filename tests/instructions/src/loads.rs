@@ -24,6 +24,11 @@ pub(crate) struct Load {
 enum Kind {
     Write(&'static str),
     Read(&'static str),
+    /// A request is a push and a pop.
+    Queue {
+        push: &'static str,
+        pop: &'static str,
+    },
     Jobs,
     /// A batch is a step of housekeeping, and a request is an expired key that it removes.
     Sweep,
@@ -39,7 +44,7 @@ const fn load(name: &'static str, batches: usize, batch_requests: usize, fill: F
     Load { name, batches, batch_requests, fill, kind }
 }
 
-pub(crate) static LOADS: [Load; 12] = [
+pub(crate) static LOADS: [Load; 13] = [
     load("set", 200, 16, STRINGS, Kind::Write("SET key:? VXK")),
     load("set:16", 16, 256, STRINGS, Kind::Write("SET key:? VXK")),
     load("get:16", 16, 256, STRINGS, Kind::Read("GET key:?")),
@@ -48,6 +53,7 @@ pub(crate) static LOADS: [Load; 12] = [
     load("expiring", 200, 16, STRINGS, Kind::Write("SET key:?+ VXK PX 100")),
     load("expired", 8, 400, STRINGS, Kind::Sweep),
     load("lpush", 100, 16, ("LPUSH mylist", "VXK"), Kind::Write("LPUSH mylist VXK")),
+    load("queue", 100, 16, ("LPUSH jobs", "job:#"), Kind::Queue { push: "LPUSH jobs job:?", pop: "RPOP jobs" }),
     load("hset", 100, 16, ("HSET myhash", "element:# VXK"), Kind::Write("HSET myhash element:? VXK")),
     load("sadd", 100, 16, ("SADD myset", "element:#"), Kind::Write("SADD myset element:?+")),
     load("zrank", 100, 16, MEMBERS, Kind::Read("ZRANK myzset element:?")),
@@ -90,6 +96,9 @@ impl Load {
         match self.kind {
             Kind::Write(command) => steps.extend(batches.map(|_| machine.writes(batch(command)))),
             Kind::Read(command) => steps.extend(batches.map(|_| Machine::reads(batch(command).into_iter()))),
+            Kind::Queue { push, pop } => {
+                steps.extend(batches.map(|_| machine.writes([batch(push), batch(pop)].concat())));
+            }
             Kind::Sweep => {
                 // Some keys remain, so that the last step does not return nil.
                 for _ in 0..2 * self.batches + 2 {
