@@ -99,6 +99,8 @@ const COMMAND_LINES: &[&str] = &[
     "backup verify TMP/archive",
     "backup log TMP/archive --command set",
     "backup restore TMP/archive --data-dir TMP/restored --dry-run",
+    "backup list",
+    "backup forget nothing --dry-run",
     "redis acl setuser app ~app:* +get",
     "redis acl getuser app",
     "redis acl list",

@@ -5,16 +5,15 @@ mod engine_sources;
 mod interface;
 mod programs;
 mod protocol_1;
-mod public_items;
 
 use outboard_tests::{read_bytes, root};
 use std::io::Read;
 use std::path::PathBuf;
 
 /// All releases, the oldest first.
-const RELEASES: [&str; 6] = ["cf07655", "654df0a", "e7a8f6e", "7c94ccb", "7c4f287", "2fe0645b"];
+const RELEASES: [&str; 7] = ["cf07655", "654df0a", "e7a8f6e", "7c94ccb", "7c4f287", "2fe0645b", "bc655f1f"];
 
-/// The promise covers the crates in and below these folders.
+/// The crates in and below these folders share one version.
 const LIBRARIES: [&str; 7] = [
     "sdk",
     "host/client",

@@ -53,6 +53,13 @@ mod of_2fe0645b {
     pub mod raft;
 }
 
+#[allow(deprecated, unreachable_pub, clippy::all, reason = "these programs never change")]
+#[path = "../../fixtures/releases/bc655f1f"]
+mod of_bc655f1f {
+    pub mod client;
+    pub mod engine;
+}
+
 #[test]
 fn the_sources_of_engines_run() {
     of_cf07655::engine::run();
@@ -61,6 +68,7 @@ fn the_sources_of_engines_run() {
     of_7c94ccb::engine::run();
     of_7c4f287::engine::run();
     of_2fe0645b::engine::run();
+    of_bc655f1f::engine::run();
 }
 
 #[test]
@@ -132,8 +140,15 @@ fn the_client_of_2fe0645b_runs_with_the_engine_redis_stack_of_that_release_and_o
 }
 
 #[test]
+fn the_client_of_bc655f1f_runs_with_the_engine_redis_stack_of_that_release_and_of_this_version() {
+    for cluster in [with_built_stack("bc655f1f"), Cluster::start_with(OUTBOARD, 1, redis_stack())] {
+        runtime().block_on(of_bc655f1f::client::run(&cluster.client_context())).expect("the client succeeds");
+    }
+}
+
+#[test]
 fn the_built_redis_stack_indexes_documents() {
-    for release in ["7c4f287", "2fe0645b"] {
+    for release in ["7c4f287", "2fe0645b", "bc655f1f"] {
         let cluster = with_built_stack(release);
         let call = |line: &str| cluster.run(["call"].into_iter().chain(line.split(' '))).ok();
         call("FT.CREATE users ON JSON SCHEMA $.city AS city TAG");
