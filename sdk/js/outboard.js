@@ -5,10 +5,11 @@
 // the log, `Math.random` is seeded anew for each command, and `console` writes to the node's log.
 
 /// <reference path="./contract.d.ts" />
-import * as callers from "outboard:engine/callers@0.7.0";
-import * as changes from "outboard:engine/changes@0.7.0";
-import * as log from "outboard:engine/log@0.7.0";
-import * as tables from "outboard:engine/tables@0.7.0";
+import * as callers from "outboard:engine/callers@0.8.0";
+import * as changes from "outboard:engine/changes@0.8.0";
+import * as log from "outboard:engine/log@0.8.0";
+import * as returns from "outboard:engine/returns@0.8.0";
+import * as tables from "outboard:engine/tables@0.8.0";
 
 /**
  * What a command returns. `null` and `undefined` are nil, and a boolean is 0 or 1.
@@ -19,8 +20,8 @@ import * as tables from "outboard:engine/tables@0.7.0";
 /**
  * A command. `help` begins with its name and its arguments, which determine how many there can be:
  * `VISIT page [count] -- …` or `FORGET page [page ...] -- …`. `keys` is the number of arguments at
- * the beginning that are keys, or `"all"`. A write of the kind `frees` runs above `maxmemory`.
- * @typedef {{help: string, keys?: number | "all", kinds?: ("frees" | "takes" | "feeds" | "tracks")[]} & (
+ * the beginning that are keys, or `"all"`. A write with one of the `kinds` runs above `maxmemory`.
+ * @typedef {{help: string, keys?: number | "all", kinds?: ("frees" | "takes")[]} & (
  *   {write: (store: Store, ...words: string[]) => Reply} | {read: (store: View, ...words: string[]) => Reply}
  * )} Command
  */
@@ -112,6 +113,23 @@ export class Store extends View {
    */
   publish(channel, message) {
     changes.publish(encoder.encode(channel), encoder.encode(message));
+  }
+
+  /**
+   * Declares the write that puts back what this command hands out. It runs if the reply may be lost.
+   * @param {string} key
+   * @param {string[]} command
+   */
+  returnIfUndelivered(key, ...command) {
+    returns.declare(0, encoder.encode(key), pack(command));
+  }
+
+  /**
+   * Drops the returns of earlier commands for a key that this command deletes.
+   * @param {string} key
+   */
+  cancelReturns(key) {
+    returns.cancel(0, encoder.encode(key));
   }
 }
 
@@ -226,6 +244,20 @@ function unpack(packed) {
     at = end;
   }
   return words;
+}
+
+/** @param {string[]} words */
+function pack(words) {
+  const encoded = words.map((word) => encoder.encode(word));
+  const packed = new Uint8Array(encoded.reduce((bytes, word) => bytes + 4 + word.length, 0));
+  const lengths = new DataView(packed.buffer);
+  let at = 0;
+  for (const word of encoded) {
+    lengths.setUint32(at, word.length, true);
+    packed.set(word, at + 4);
+    at += 4 + word.length;
+  }
+  return packed;
 }
 
 /**

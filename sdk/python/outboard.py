@@ -19,7 +19,7 @@ from typing import ClassVar, Literal, NewType, get_type_hints
 from componentize_py_types import Err
 from wit_world import exports
 from wit_world.exports import conversion
-from wit_world.imports import callers, changes, log, tables, types
+from wit_world.imports import callers, changes, log, returns, tables, types
 
 Key = NewType("Key", bytes)
 """An argument that is a key. Keys come before all other arguments."""
@@ -84,6 +84,14 @@ class Store(View):
         """Sends a message to the subscribers of a channel."""
         changes.publish(channel, text)
 
+    def return_if_undelivered(self, key: bytes, *command: bytes) -> None:
+        """Declares the write that puts back what this command hands out. It runs if the reply may be lost."""
+        returns.declare(0, key, b"".join(struct.pack("<I", len(word)) + word for word in command))
+
+    def cancel_returns(self, key: bytes) -> None:
+        """Drops the returns of earlier commands for a key that this command deletes."""
+        returns.cancel(0, key)
+
 
 @dataclass
 class _Command:
@@ -119,8 +127,8 @@ class Engine:
         self._add(function, writes=True)
         return function
 
-    def declare(self, kind: Literal["frees", "takes", "feeds", "tracks"], *writes: Callable[..., Reply]) -> None:
-        """Declares the kind of some commands. Those of the kind `frees` run above `maxmemory`."""
+    def declare(self, kind: Literal["frees", "takes"], *writes: Callable[..., Reply]) -> None:
+        """Declares the kind of some commands. Both kinds run above `maxmemory`."""
         self.description += "".join(f"{kind} {function.__name__.upper()}\n" for function in writes)
 
     def _add(self, function: Callable[..., Reply], writes: bool) -> None:

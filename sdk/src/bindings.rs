@@ -209,7 +209,7 @@ pub mod outboard {
                     let ptr0 = vec0.as_ptr().cast::<u8>();
                     let len0 = vec0.len();
                     #[cfg(target_arch = "wasm32")]
-                    #[link(wasm_import_module = "outboard:engine/buffer@0.7.0")]
+                    #[link(wasm_import_module = "outboard:engine/buffer@0.8.0")]
                     unsafe extern "C" {
                         #[link_name = "lend"]
                         fn wit_import1(_: i32, _: *mut u8, _: usize);
@@ -229,7 +229,7 @@ pub mod outboard {
                     let ptr0 = vec0.as_ptr().cast::<u8>();
                     let len0 = vec0.len();
                     #[cfg(target_arch = "wasm32")]
-                    #[link(wasm_import_module = "outboard:engine/buffer@0.7.0")]
+                    #[link(wasm_import_module = "outboard:engine/buffer@0.8.0")]
                     unsafe extern "C" {
                         #[link_name = "get"]
                         fn wit_import1(_: i32, _: *mut u8, _: usize, _: i32) -> i32;
@@ -263,7 +263,7 @@ pub mod outboard {
                     let ptr0 = vec0.as_ptr().cast::<u8>();
                     let len0 = vec0.len();
                     #[cfg(target_arch = "wasm32")]
-                    #[link(wasm_import_module = "outboard:engine/buffer@0.7.0")]
+                    #[link(wasm_import_module = "outboard:engine/buffer@0.8.0")]
                     unsafe extern "C" {
                         #[link_name = "head"]
                         fn wit_import1(_: i32, _: *mut u8, _: usize) -> i32;
@@ -297,7 +297,7 @@ pub mod outboard {
                     );
                     let ptr0 = ret_area.0.as_mut_ptr().cast::<u8>();
                     #[cfg(target_arch = "wasm32")]
-                    #[link(wasm_import_module = "outboard:engine/buffer@0.7.0")]
+                    #[link(wasm_import_module = "outboard:engine/buffer@0.8.0")]
                     unsafe extern "C" {
                         #[link_name = "long-value"]
                         fn wit_import1(_: *mut u8);
@@ -326,7 +326,7 @@ pub mod outboard {
                     let ptr0 = vec0.as_ptr().cast::<u8>();
                     let len0 = vec0.len();
                     #[cfg(target_arch = "wasm32")]
-                    #[link(wasm_import_module = "outboard:engine/buffer@0.7.0")]
+                    #[link(wasm_import_module = "outboard:engine/buffer@0.8.0")]
                     unsafe extern "C" {
                         #[link_name = "long-reply"]
                         fn wit_import1(_: *mut u8, _: usize);
@@ -367,7 +367,7 @@ pub mod outboard {
                     let len0 = vec0.len();
                     let ptr1 = ret_area.0.as_mut_ptr().cast::<u8>();
                     #[cfg(target_arch = "wasm32")]
-                    #[link(wasm_import_module = "outboard:engine/tables@0.7.0")]
+                    #[link(wasm_import_module = "outboard:engine/tables@0.8.0")]
                     unsafe extern "C" {
                         #[link_name = "get"]
                         fn wit_import2(_: i32, _: *mut u8, _: usize, _: *mut u8);
@@ -425,7 +425,7 @@ pub mod outboard {
                     let len0 = vec0.len();
                     let ptr1 = ret_area.0.as_mut_ptr().cast::<u8>();
                     #[cfg(target_arch = "wasm32")]
-                    #[link(wasm_import_module = "outboard:engine/tables@0.7.0")]
+                    #[link(wasm_import_module = "outboard:engine/tables@0.8.0")]
                     unsafe extern "C" {
                         #[link_name = "get-counted"]
                         fn wit_import2(_: i32, _: *mut u8, _: usize, _: *mut u8);
@@ -483,7 +483,7 @@ pub mod outboard {
                     let len0 = vec0.len();
                     let ptr1 = ret_area.0.as_mut_ptr().cast::<u8>();
                     #[cfg(target_arch = "wasm32")]
-                    #[link(wasm_import_module = "outboard:engine/tables@0.7.0")]
+                    #[link(wasm_import_module = "outboard:engine/tables@0.8.0")]
                     unsafe extern "C" {
                         #[link_name = "head"]
                         fn wit_import2(_: i32, _: *mut u8, _: usize, _: *mut u8);
@@ -532,7 +532,7 @@ pub mod outboard {
             pub fn count_lookups(hits: i8, misses: i8) -> () {
                 unsafe {
                     #[cfg(target_arch = "wasm32")]
-                    #[link(wasm_import_module = "outboard:engine/tables@0.7.0")]
+                    #[link(wasm_import_module = "outboard:engine/tables@0.8.0")]
                     unsafe extern "C" {
                         #[link_name = "count-lookups"]
                         fn wit_import0(_: i32, _: i32);
@@ -555,7 +555,7 @@ pub mod outboard {
                     let ptr1 = vec1.as_ptr().cast::<u8>();
                     let len1 = vec1.len();
                     #[cfg(target_arch = "wasm32")]
-                    #[link(wasm_import_module = "outboard:engine/tables@0.7.0")]
+                    #[link(wasm_import_module = "outboard:engine/tables@0.8.0")]
                     unsafe extern "C" {
                         #[link_name = "put"]
                         fn wit_import2(
@@ -593,7 +593,7 @@ pub mod outboard {
                     let ptr0 = vec0.as_ptr().cast::<u8>();
                     let len0 = vec0.len();
                     #[cfg(target_arch = "wasm32")]
-                    #[link(wasm_import_module = "outboard:engine/tables@0.7.0")]
+                    #[link(wasm_import_module = "outboard:engine/tables@0.8.0")]
                     unsafe extern "C" {
                         #[link_name = "delete"]
                         fn wit_import1(_: i32, _: *mut u8, _: usize) -> i32;
@@ -618,7 +618,7 @@ pub mod outboard {
                     let ptr0 = vec0.as_ptr().cast::<u8>();
                     let len0 = vec0.len();
                     #[cfg(target_arch = "wasm32")]
-                    #[link(wasm_import_module = "outboard:engine/tables@0.7.0")]
+                    #[link(wasm_import_module = "outboard:engine/tables@0.8.0")]
                     unsafe extern "C" {
                         #[link_name = "remove"]
                         fn wit_import1(_: i32, _: *mut u8, _: usize);
@@ -635,7 +635,7 @@ pub mod outboard {
             pub fn clear(table: u32) -> () {
                 unsafe {
                     #[cfg(target_arch = "wasm32")]
-                    #[link(wasm_import_module = "outboard:engine/tables@0.7.0")]
+                    #[link(wasm_import_module = "outboard:engine/tables@0.8.0")]
                     unsafe extern "C" {
                         #[link_name = "clear"]
                         fn wit_import0(_: i32);
@@ -652,7 +652,7 @@ pub mod outboard {
             pub fn swap(one: u32, other: u32) -> () {
                 unsafe {
                     #[cfg(target_arch = "wasm32")]
-                    #[link(wasm_import_module = "outboard:engine/tables@0.7.0")]
+                    #[link(wasm_import_module = "outboard:engine/tables@0.8.0")]
                     unsafe extern "C" {
                         #[link_name = "swap"]
                         fn wit_import0(_: i32, _: i32);
@@ -699,7 +699,7 @@ pub mod outboard {
                     };
                     let ptr3 = ret_area.0.as_mut_ptr().cast::<u8>();
                     #[cfg(target_arch = "wasm32")]
-                    #[link(wasm_import_module = "outboard:engine/tables@0.7.0")]
+                    #[link(wasm_import_module = "outboard:engine/tables@0.8.0")]
                     unsafe extern "C" {
                         #[link_name = "scan"]
                         fn wit_import4(
@@ -758,7 +758,7 @@ pub mod outboard {
             pub fn count(table: u32) -> u64 {
                 unsafe {
                     #[cfg(target_arch = "wasm32")]
-                    #[link(wasm_import_module = "outboard:engine/tables@0.7.0")]
+                    #[link(wasm_import_module = "outboard:engine/tables@0.8.0")]
                     unsafe extern "C" {
                         #[link_name = "count"]
                         fn wit_import0(_: i32) -> i64;
@@ -791,7 +791,7 @@ pub mod outboard {
                     );
                     let ptr0 = ret_area.0.as_mut_ptr().cast::<u8>();
                     #[cfg(target_arch = "wasm32")]
-                    #[link(wasm_import_module = "outboard:engine/tables@0.7.0")]
+                    #[link(wasm_import_module = "outboard:engine/tables@0.8.0")]
                     unsafe extern "C" {
                         #[link_name = "list-keys"]
                         fn wit_import1(_: i32, _: i64, _: i32, _: *mut u8);
@@ -862,7 +862,7 @@ pub mod outboard {
                     let ptr1 = vec1.as_ptr().cast::<u8>();
                     let len1 = vec1.len();
                     #[cfg(target_arch = "wasm32")]
-                    #[link(wasm_import_module = "outboard:engine/changes@0.7.0")]
+                    #[link(wasm_import_module = "outboard:engine/changes@0.8.0")]
                     unsafe extern "C" {
                         #[link_name = "report"]
                         fn wit_import2(
@@ -897,7 +897,7 @@ pub mod outboard {
             pub fn report_all(database: u32) -> () {
                 unsafe {
                     #[cfg(target_arch = "wasm32")]
-                    #[link(wasm_import_module = "outboard:engine/changes@0.7.0")]
+                    #[link(wasm_import_module = "outboard:engine/changes@0.8.0")]
                     unsafe extern "C" {
                         #[link_name = "report-all"]
                         fn wit_import0(_: i32);
@@ -917,7 +917,7 @@ pub mod outboard {
                     let ptr0 = vec0.as_ptr().cast::<u8>();
                     let len0 = vec0.len();
                     #[cfg(target_arch = "wasm32")]
-                    #[link(wasm_import_module = "outboard:engine/changes@0.7.0")]
+                    #[link(wasm_import_module = "outboard:engine/changes@0.8.0")]
                     unsafe extern "C" {
                         #[link_name = "report-key"]
                         fn wit_import1(_: *mut u8, _: usize);
@@ -937,7 +937,7 @@ pub mod outboard {
                     let ptr0 = vec0.as_ptr().cast::<u8>();
                     let len0 = vec0.len();
                     #[cfg(target_arch = "wasm32")]
-                    #[link(wasm_import_module = "outboard:engine/changes@0.7.0")]
+                    #[link(wasm_import_module = "outboard:engine/changes@0.8.0")]
                     unsafe extern "C" {
                         #[link_name = "audit"]
                         fn wit_import1(_: i32, _: *mut u8, _: usize);
@@ -960,7 +960,7 @@ pub mod outboard {
                     let ptr1 = vec1.as_ptr().cast::<u8>();
                     let len1 = vec1.len();
                     #[cfg(target_arch = "wasm32")]
-                    #[link(wasm_import_module = "outboard:engine/changes@0.7.0")]
+                    #[link(wasm_import_module = "outboard:engine/changes@0.8.0")]
                     unsafe extern "C" {
                         #[link_name = "publish"]
                         fn wit_import2(_: *mut u8, _: usize, _: *mut u8, _: usize);
@@ -985,7 +985,7 @@ pub mod outboard {
                     let ptr0 = vec0.as_ptr().cast::<u8>();
                     let len0 = vec0.len();
                     #[cfg(target_arch = "wasm32")]
-                    #[link(wasm_import_module = "outboard:engine/changes@0.7.0")]
+                    #[link(wasm_import_module = "outboard:engine/changes@0.8.0")]
                     unsafe extern "C" {
                         #[link_name = "subscribers"]
                         fn wit_import1(_: *mut u8, _: usize) -> i64;
@@ -1010,7 +1010,7 @@ pub mod outboard {
                     let ptr1 = vec1.as_ptr().cast::<u8>();
                     let len1 = vec1.len();
                     #[cfg(target_arch = "wasm32")]
-                    #[link(wasm_import_module = "outboard:engine/changes@0.7.0")]
+                    #[link(wasm_import_module = "outboard:engine/changes@0.8.0")]
                     unsafe extern "C" {
                         #[link_name = "report-layout"]
                         fn wit_import2(_: *mut u8, _: usize, _: i32);
@@ -1054,7 +1054,7 @@ pub mod outboard {
                         None => (0i32, ::core::ptr::null_mut(), 0usize),
                     };
                     #[cfg(target_arch = "wasm32")]
-                    #[link(wasm_import_module = "outboard:engine/changes@0.7.0")]
+                    #[link(wasm_import_module = "outboard:engine/changes@0.8.0")]
                     unsafe extern "C" {
                         #[link_name = "report-record"]
                         fn wit_import6(
@@ -1119,7 +1119,7 @@ pub mod outboard {
                     let ptr2 = vec2.as_ptr().cast::<u8>();
                     let len2 = vec2.len();
                     #[cfg(target_arch = "wasm32")]
-                    #[link(wasm_import_module = "outboard:engine/waiting@0.7.0")]
+                    #[link(wasm_import_module = "outboard:engine/waiting@0.8.0")]
                     unsafe extern "C" {
                         #[link_name = "wait"]
                         fn wit_import3(
@@ -1163,7 +1163,7 @@ pub mod outboard {
                     let ptr0 = vec0.as_ptr().cast::<u8>();
                     let len0 = vec0.len();
                     #[cfg(target_arch = "wasm32")]
-                    #[link(wasm_import_module = "outboard:engine/waiting@0.7.0")]
+                    #[link(wasm_import_module = "outboard:engine/waiting@0.8.0")]
                     unsafe extern "C" {
                         #[link_name = "wake"]
                         fn wit_import1(_: i32, _: *mut u8, _: usize, _: i32);
@@ -1183,6 +1183,87 @@ pub mod outboard {
                         len0,
                         _rt::as_i32(&count),
                     );
+                }
+            }
+        }
+        #[allow(dead_code, async_fn_in_trait, unused_imports, clippy::all)]
+        pub mod returns {
+            #[used]
+            #[doc(hidden)]
+            static __FORCE_SECTION_REF: fn() = super::super::super::__link_custom_section_describing_imports;
+            use super::super::super::_rt;
+            pub type Bytes = super::super::super::outboard::engine::types::Bytes;
+            pub type Packed = super::super::super::outboard::engine::types::Packed;
+            #[allow(unused_unsafe, clippy::all)]
+            #[allow(async_fn_in_trait)]
+            pub fn declare(database: u32, key: &[u8], command: &[u8]) -> () {
+                unsafe {
+                    let vec0 = key;
+                    let ptr0 = vec0.as_ptr().cast::<u8>();
+                    let len0 = vec0.len();
+                    let vec1 = command;
+                    let ptr1 = vec1.as_ptr().cast::<u8>();
+                    let len1 = vec1.len();
+                    #[cfg(target_arch = "wasm32")]
+                    #[link(wasm_import_module = "outboard:engine/returns@0.8.0")]
+                    unsafe extern "C" {
+                        #[link_name = "declare"]
+                        fn wit_import2(
+                            _: i32,
+                            _: *mut u8,
+                            _: usize,
+                            _: *mut u8,
+                            _: usize,
+                        );
+                    }
+                    #[cfg(not(target_arch = "wasm32"))]
+                    unsafe extern "C" fn wit_import2(
+                        _: i32,
+                        _: *mut u8,
+                        _: usize,
+                        _: *mut u8,
+                        _: usize,
+                    ) {
+                        unreachable!()
+                    }
+                    wit_import2(
+                        _rt::as_i32(&database),
+                        ptr0.cast_mut(),
+                        len0,
+                        ptr1.cast_mut(),
+                        len1,
+                    );
+                }
+            }
+            #[allow(unused_unsafe, clippy::all)]
+            #[allow(async_fn_in_trait)]
+            pub fn cancel(database: u32, key: Option<&[u8]>) -> () {
+                unsafe {
+                    let (result1_0, result1_1, result1_2) = match key {
+                        Some(e) => {
+                            let vec0 = e;
+                            let ptr0 = vec0.as_ptr().cast::<u8>();
+                            let len0 = vec0.len();
+                            (1i32, ptr0.cast_mut(), len0)
+                        }
+                        None => (0i32, ::core::ptr::null_mut(), 0usize),
+                    };
+                    #[cfg(target_arch = "wasm32")]
+                    #[link(wasm_import_module = "outboard:engine/returns@0.8.0")]
+                    unsafe extern "C" {
+                        #[link_name = "cancel"]
+                        fn wit_import2(_: i32, _: i32, _: *mut u8, _: usize);
+                    }
+                    #[cfg(not(target_arch = "wasm32"))]
+                    unsafe extern "C" fn wit_import2(
+                        _: i32,
+                        _: i32,
+                        _: *mut u8,
+                        _: usize,
+                    ) {
+                        unreachable!()
+                    }
+                    wit_import2(_rt::as_i32(&database), result1_0, result1_1, result1_2);
                 }
             }
         }
@@ -1230,7 +1311,7 @@ pub mod outboard {
                     );
                     let ptr0 = ret_area.0.as_mut_ptr().cast::<u8>();
                     #[cfg(target_arch = "wasm32")]
-                    #[link(wasm_import_module = "outboard:engine/callers@0.7.0")]
+                    #[link(wasm_import_module = "outboard:engine/callers@0.8.0")]
                     unsafe extern "C" {
                         #[link_name = "current"]
                         fn wit_import1(_: *mut u8);
@@ -1313,7 +1394,7 @@ pub mod outboard {
                     );
                     let ptr0 = ret_area.0.as_mut_ptr().cast::<u8>();
                     #[cfg(target_arch = "wasm32")]
-                    #[link(wasm_import_module = "outboard:engine/callers@0.7.0")]
+                    #[link(wasm_import_module = "outboard:engine/callers@0.8.0")]
                     unsafe extern "C" {
                         #[link_name = "limits"]
                         fn wit_import1(_: *mut u8);
@@ -1402,7 +1483,7 @@ pub mod outboard {
                     let ptr0 = vec0.as_ptr().cast::<u8>();
                     let len0 = vec0.len();
                     #[cfg(target_arch = "wasm32")]
-                    #[link(wasm_import_module = "outboard:engine/log@0.7.0")]
+                    #[link(wasm_import_module = "outboard:engine/log@0.8.0")]
                     unsafe extern "C" {
                         #[link_name = "write"]
                         fn wit_import1(_: i32, _: *mut u8, _: usize);
@@ -1900,10 +1981,10 @@ pub mod exports {
                 }
                 #[doc(hidden)]
                 #[macro_export]
-                macro_rules! __export_outboard_engine_buffered_commands_0_7_0_cabi {
+                macro_rules! __export_outboard_engine_buffered_commands_0_8_0_cabi {
                     ($ty:ident with_types_in $($path_to_types:tt)*) => {
                         const _ : () = { #[unsafe (export_name =
-                        "outboard:engine/buffered-commands@0.7.0#run")] unsafe extern "C"
+                        "outboard:engine/buffered-commands@0.8.0#run")] unsafe extern "C"
                         fn export_run(arg0 : i64, arg1 : i64, arg2 : i64, arg3 : i32,
                         arg4 : i32, arg5 : i32, arg6 : i32, arg7 : i32, arg8 : i32, arg9
                         : i32,) -> * mut u8 { unsafe { $($path_to_types)*::
@@ -1912,7 +1993,7 @@ pub mod exports {
                     };
                 }
                 #[doc(hidden)]
-                pub use __export_outboard_engine_buffered_commands_0_7_0_cabi;
+                pub use __export_outboard_engine_buffered_commands_0_8_0_cabi;
                 #[repr(align(4))]
                 struct _RetArea([::core::mem::MaybeUninit<u8>; 8]);
                 static mut _RET_AREA: _RetArea = _RetArea(
@@ -2120,37 +2201,37 @@ pub mod exports {
                 }
                 #[doc(hidden)]
                 #[macro_export]
-                macro_rules! __export_outboard_engine_housekeeping_0_7_0_cabi {
+                macro_rules! __export_outboard_engine_housekeeping_0_8_0_cabi {
                     ($ty:ident with_types_in $($path_to_types:tt)*) => {
                         const _ : () = { #[unsafe (export_name =
-                        "outboard:engine/housekeeping@0.7.0#parts")] unsafe extern "C" fn
+                        "outboard:engine/housekeeping@0.8.0#parts")] unsafe extern "C" fn
                         export_parts() -> * mut u8 { unsafe { $($path_to_types)*::
                         _export_parts_cabi::<$ty > () } } #[unsafe (export_name =
-                        "cabi_post_outboard:engine/housekeeping@0.7.0#parts")] unsafe
+                        "cabi_post_outboard:engine/housekeeping@0.8.0#parts")] unsafe
                         extern "C" fn _post_return_parts(arg0 : * mut u8,) { unsafe {
                         $($path_to_types)*:: __post_return_parts::<$ty > (arg0) } }
                         #[unsafe (export_name =
-                        "outboard:engine/housekeeping@0.7.0#due")] unsafe extern "C" fn
+                        "outboard:engine/housekeeping@0.8.0#due")] unsafe extern "C" fn
                         export_due(arg0 : i64, arg1 : i64, arg2 : i64, arg3 : i32, arg4 :
                         i32,) -> * mut u8 { unsafe { $($path_to_types)*::
                         _export_due_cabi::<$ty > (arg0, arg1, arg2, arg3, arg4) } }
                         #[unsafe (export_name =
-                        "cabi_post_outboard:engine/housekeeping@0.7.0#due")] unsafe
+                        "cabi_post_outboard:engine/housekeeping@0.8.0#due")] unsafe
                         extern "C" fn _post_return_due(arg0 : * mut u8,) { unsafe {
                         $($path_to_types)*:: __post_return_due::<$ty > (arg0) } }
                         #[unsafe (export_name =
-                        "outboard:engine/housekeeping@0.7.0#run")] unsafe extern "C" fn
+                        "outboard:engine/housekeeping@0.8.0#run")] unsafe extern "C" fn
                         export_run(arg0 : i64, arg1 : i64, arg2 : i64, arg3 : i32, arg4 :
                         i32,) -> * mut u8 { unsafe { $($path_to_types)*::
                         _export_run_cabi::<$ty > (arg0, arg1, arg2, arg3, arg4) } }
                         #[unsafe (export_name =
-                        "cabi_post_outboard:engine/housekeeping@0.7.0#run")] unsafe
+                        "cabi_post_outboard:engine/housekeeping@0.8.0#run")] unsafe
                         extern "C" fn _post_return_run(arg0 : * mut u8,) { unsafe {
                         $($path_to_types)*:: __post_return_run::<$ty > (arg0) } } };
                     };
                 }
                 #[doc(hidden)]
-                pub use __export_outboard_engine_housekeeping_0_7_0_cabi;
+                pub use __export_outboard_engine_housekeeping_0_8_0_cabi;
                 #[repr(align(8))]
                 struct _RetArea([::core::mem::MaybeUninit<u8>; 24]);
                 static mut _RET_AREA: _RetArea = _RetArea(
@@ -2725,38 +2806,38 @@ pub mod exports {
                 }
                 #[doc(hidden)]
                 #[macro_export]
-                macro_rules! __export_outboard_engine_timers_0_7_0_cabi {
+                macro_rules! __export_outboard_engine_timers_0_8_0_cabi {
                     ($ty:ident with_types_in $($path_to_types:tt)*) => {
                         const _ : () = { #[unsafe (export_name =
-                        "outboard:engine/timers@0.7.0#due")] unsafe extern "C" fn
+                        "outboard:engine/timers@0.8.0#due")] unsafe extern "C" fn
                         export_due(arg0 : i64, arg1 : i64, arg2 : i64, arg3 : i32,) -> *
                         mut u8 { unsafe { $($path_to_types)*:: _export_due_cabi::<$ty >
                         (arg0, arg1, arg2, arg3) } } #[unsafe (export_name =
-                        "cabi_post_outboard:engine/timers@0.7.0#due")] unsafe extern "C"
+                        "cabi_post_outboard:engine/timers@0.8.0#due")] unsafe extern "C"
                         fn _post_return_due(arg0 : * mut u8,) { unsafe {
                         $($path_to_types)*:: __post_return_due::<$ty > (arg0) } }
-                        #[unsafe (export_name = "outboard:engine/timers@0.7.0#run")]
+                        #[unsafe (export_name = "outboard:engine/timers@0.8.0#run")]
                         unsafe extern "C" fn export_run(arg0 : i64, arg1 : i64, arg2 :
                         i64, arg3 : i32, arg4 : i32, arg5 : i32, arg6 : i32, arg7 : * mut
                         u8, arg8 : usize,) -> * mut u8 { unsafe { $($path_to_types)*::
                         _export_run_cabi::<$ty > (arg0, arg1, arg2, arg3, arg4, arg5,
                         arg6, arg7, arg8) } } #[unsafe (export_name =
-                        "cabi_post_outboard:engine/timers@0.7.0#run")] unsafe extern "C"
+                        "cabi_post_outboard:engine/timers@0.8.0#run")] unsafe extern "C"
                         fn _post_return_run(arg0 : * mut u8,) { unsafe {
                         $($path_to_types)*:: __post_return_run::<$ty > (arg0) } }
-                        #[unsafe (export_name = "outboard:engine/timers@0.7.0#postpone")]
+                        #[unsafe (export_name = "outboard:engine/timers@0.8.0#postpone")]
                         unsafe extern "C" fn export_postpone(arg0 : i64, arg1 : i64, arg2
                         : i64, arg3 : i32, arg4 : * mut u8, arg5 : usize, arg6 : * mut
                         u8, arg7 : usize,) -> * mut u8 { unsafe { $($path_to_types)*::
                         _export_postpone_cabi::<$ty > (arg0, arg1, arg2, arg3, arg4,
                         arg5, arg6, arg7) } } #[unsafe (export_name =
-                        "cabi_post_outboard:engine/timers@0.7.0#postpone")] unsafe extern
+                        "cabi_post_outboard:engine/timers@0.8.0#postpone")] unsafe extern
                         "C" fn _post_return_postpone(arg0 : * mut u8,) { unsafe {
                         $($path_to_types)*:: __post_return_postpone::<$ty > (arg0) } } };
                     };
                 }
                 #[doc(hidden)]
-                pub use __export_outboard_engine_timers_0_7_0_cabi;
+                pub use __export_outboard_engine_timers_0_8_0_cabi;
                 #[repr(align(8))]
                 struct _RetArea(
                     [::core::mem::MaybeUninit<
@@ -2878,22 +2959,22 @@ pub mod exports {
                 }
                 #[doc(hidden)]
                 #[macro_export]
-                macro_rules! __export_outboard_engine_expiry_0_7_0_cabi {
+                macro_rules! __export_outboard_engine_expiry_0_8_0_cabi {
                     ($ty:ident with_types_in $($path_to_types:tt)*) => {
                         const _ : () = { #[unsafe (export_name =
-                        "outboard:engine/expiry@0.7.0#before-watch")] unsafe extern "C"
+                        "outboard:engine/expiry@0.8.0#before-watch")] unsafe extern "C"
                         fn export_before_watch(arg0 : i64, arg1 : i64, arg2 : i64, arg3 :
                         i32, arg4 : * mut u8, arg5 : usize,) -> * mut u8 { unsafe {
                         $($path_to_types)*:: _export_before_watch_cabi::<$ty > (arg0,
                         arg1, arg2, arg3, arg4, arg5) } } #[unsafe (export_name =
-                        "cabi_post_outboard:engine/expiry@0.7.0#before-watch")] unsafe
+                        "cabi_post_outboard:engine/expiry@0.8.0#before-watch")] unsafe
                         extern "C" fn _post_return_before_watch(arg0 : * mut u8,) {
                         unsafe { $($path_to_types)*:: __post_return_before_watch::<$ty >
                         (arg0) } } };
                     };
                 }
                 #[doc(hidden)]
-                pub use __export_outboard_engine_expiry_0_7_0_cabi;
+                pub use __export_outboard_engine_expiry_0_8_0_cabi;
                 #[repr(align(8))]
                 struct _RetArea([::core::mem::MaybeUninit<u8>; 24]);
                 static mut _RET_AREA: _RetArea = _RetArea(
@@ -3335,13 +3416,13 @@ pub mod exports {
                 }
                 #[doc(hidden)]
                 #[macro_export]
-                macro_rules! __export_outboard_engine_access_0_7_0_cabi {
+                macro_rules! __export_outboard_engine_access_0_8_0_cabi {
                     ($ty:ident with_types_in $($path_to_types:tt)*) => {
                         const _ : () = { #[unsafe (export_name =
-                        "outboard:engine/access@0.7.0#enforces")] unsafe extern "C" fn
+                        "outboard:engine/access@0.8.0#enforces")] unsafe extern "C" fn
                         export_enforces() -> * mut u8 { unsafe { $($path_to_types)*::
                         _export_enforces_cabi::<$ty > () } } #[unsafe (export_name =
-                        "outboard:engine/access@0.7.0#apply")] unsafe extern "C" fn
+                        "outboard:engine/access@0.8.0#apply")] unsafe extern "C" fn
                         export_apply(arg0 : i64, arg1 : i64, arg2 : i64, arg3 : i32, arg4
                         : i32, arg5 : i32, arg6 : i32, arg7 : i32, arg8 : * mut u8, arg9
                         : usize, arg10 : i32, arg11 : i32, arg12 : * mut u8, arg13 :
@@ -3349,32 +3430,32 @@ pub mod exports {
                         $($path_to_types)*:: _export_apply_cabi::<$ty > (arg0, arg1,
                         arg2, arg3, arg4, arg5, arg6, arg7, arg8, arg9, arg10, arg11,
                         arg12, arg13, arg14, arg15) } } #[unsafe (export_name =
-                        "cabi_post_outboard:engine/access@0.7.0#apply")] unsafe extern
+                        "cabi_post_outboard:engine/access@0.8.0#apply")] unsafe extern
                         "C" fn _post_return_apply(arg0 : * mut u8,) { unsafe {
                         $($path_to_types)*:: __post_return_apply::<$ty > (arg0) } }
-                        #[unsafe (export_name = "outboard:engine/access@0.7.0#query")]
+                        #[unsafe (export_name = "outboard:engine/access@0.8.0#query")]
                         unsafe extern "C" fn export_query(arg0 : i64, arg1 : i64, arg2 :
                         i64, arg3 : i32, arg4 : i32, arg5 : i32, arg6 : i32, arg7 : i32,
                         arg8 : * mut u8, arg9 : usize, arg10 : * mut u8, arg11 : usize,)
                         -> * mut u8 { unsafe { $($path_to_types)*::
                         _export_query_cabi::<$ty > (arg0, arg1, arg2, arg3, arg4, arg5,
                         arg6, arg7, arg8, arg9, arg10, arg11) } } #[unsafe (export_name =
-                        "cabi_post_outboard:engine/access@0.7.0#query")] unsafe extern
+                        "cabi_post_outboard:engine/access@0.8.0#query")] unsafe extern
                         "C" fn _post_return_query(arg0 : * mut u8,) { unsafe {
                         $($path_to_types)*:: __post_return_query::<$ty > (arg0) } }
-                        #[unsafe (export_name = "outboard:engine/access@0.7.0#check")]
+                        #[unsafe (export_name = "outboard:engine/access@0.8.0#check")]
                         unsafe extern "C" fn export_check(arg0 : i64, arg1 : i64, arg2 :
                         i64, arg3 : i32, arg4 : * mut u8, arg5 : usize, arg6 : * mut u8,
                         arg7 : usize,) -> * mut u8 { unsafe { $($path_to_types)*::
                         _export_check_cabi::<$ty > (arg0, arg1, arg2, arg3, arg4, arg5,
                         arg6, arg7) } } #[unsafe (export_name =
-                        "cabi_post_outboard:engine/access@0.7.0#check")] unsafe extern
+                        "cabi_post_outboard:engine/access@0.8.0#check")] unsafe extern
                         "C" fn _post_return_check(arg0 : * mut u8,) { unsafe {
                         $($path_to_types)*:: __post_return_check::<$ty > (arg0) } } };
                     };
                 }
                 #[doc(hidden)]
-                pub use __export_outboard_engine_access_0_7_0_cabi;
+                pub use __export_outboard_engine_access_0_8_0_cabi;
                 #[cfg_attr(target_pointer_width = "64", repr(align(8)))]
                 #[cfg_attr(target_pointer_width = "32", repr(align(4)))]
                 struct _RetArea(
@@ -3634,28 +3715,28 @@ pub mod exports {
                 }
                 #[doc(hidden)]
                 #[macro_export]
-                macro_rules! __export_outboard_engine_settings_0_7_0_cabi {
+                macro_rules! __export_outboard_engine_settings_0_8_0_cabi {
                     ($ty:ident with_types_in $($path_to_types:tt)*) => {
                         const _ : () = { #[unsafe (export_name =
-                        "outboard:engine/settings@0.7.0#get")] unsafe extern "C" fn
+                        "outboard:engine/settings@0.8.0#get")] unsafe extern "C" fn
                         export_get(arg0 : i64, arg1 : i64, arg2 : i64,) -> * mut u8 {
                         unsafe { $($path_to_types)*:: _export_get_cabi::<$ty > (arg0,
                         arg1, arg2) } } #[unsafe (export_name =
-                        "cabi_post_outboard:engine/settings@0.7.0#get")] unsafe extern
+                        "cabi_post_outboard:engine/settings@0.8.0#get")] unsafe extern
                         "C" fn _post_return_get(arg0 : * mut u8,) { unsafe {
                         $($path_to_types)*:: __post_return_get::<$ty > (arg0) } }
-                        #[unsafe (export_name = "outboard:engine/settings@0.7.0#set")]
+                        #[unsafe (export_name = "outboard:engine/settings@0.8.0#set")]
                         unsafe extern "C" fn export_set(arg0 : i64, arg1 : i64, arg2 :
                         i64, arg3 : * mut u8, arg4 : usize,) -> * mut u8 { unsafe {
                         $($path_to_types)*:: _export_set_cabi::<$ty > (arg0, arg1, arg2,
                         arg3, arg4) } } #[unsafe (export_name =
-                        "cabi_post_outboard:engine/settings@0.7.0#set")] unsafe extern
+                        "cabi_post_outboard:engine/settings@0.8.0#set")] unsafe extern
                         "C" fn _post_return_set(arg0 : * mut u8,) { unsafe {
                         $($path_to_types)*:: __post_return_set::<$ty > (arg0) } } };
                     };
                 }
                 #[doc(hidden)]
-                pub use __export_outboard_engine_settings_0_7_0_cabi;
+                pub use __export_outboard_engine_settings_0_8_0_cabi;
                 #[cfg_attr(target_pointer_width = "64", repr(align(8)))]
                 #[cfg_attr(target_pointer_width = "32", repr(align(4)))]
                 struct _RetArea(
@@ -3895,28 +3976,28 @@ pub mod exports {
                 }
                 #[doc(hidden)]
                 #[macro_export]
-                macro_rules! __export_outboard_engine_counts_0_7_0_cabi {
+                macro_rules! __export_outboard_engine_counts_0_8_0_cabi {
                     ($ty:ident with_types_in $($path_to_types:tt)*) => {
                         const _ : () = { #[unsafe (export_name =
-                        "outboard:engine/counts@0.7.0#offered")] unsafe extern "C" fn
+                        "outboard:engine/counts@0.8.0#offered")] unsafe extern "C" fn
                         export_offered() -> * mut u8 { unsafe { $($path_to_types)*::
                         _export_offered_cabi::<$ty > () } } #[unsafe (export_name =
-                        "cabi_post_outboard:engine/counts@0.7.0#offered")] unsafe extern
+                        "cabi_post_outboard:engine/counts@0.8.0#offered")] unsafe extern
                         "C" fn _post_return_offered(arg0 : * mut u8,) { unsafe {
                         $($path_to_types)*:: __post_return_offered::<$ty > (arg0) } }
-                        #[unsafe (export_name = "outboard:engine/counts@0.7.0#count")]
+                        #[unsafe (export_name = "outboard:engine/counts@0.8.0#count")]
                         unsafe extern "C" fn export_count(arg0 : i64, arg1 : i64, arg2 :
                         i64, arg3 : i32, arg4 : i32, arg5 : i32, arg6 : * mut u8, arg7 :
                         usize,) -> * mut u8 { unsafe { $($path_to_types)*::
                         _export_count_cabi::<$ty > (arg0, arg1, arg2, arg3, arg4, arg5,
                         arg6, arg7) } } #[unsafe (export_name =
-                        "cabi_post_outboard:engine/counts@0.7.0#count")] unsafe extern
+                        "cabi_post_outboard:engine/counts@0.8.0#count")] unsafe extern
                         "C" fn _post_return_count(arg0 : * mut u8,) { unsafe {
                         $($path_to_types)*:: __post_return_count::<$ty > (arg0) } } };
                     };
                 }
                 #[doc(hidden)]
-                pub use __export_outboard_engine_counts_0_7_0_cabi;
+                pub use __export_outboard_engine_counts_0_8_0_cabi;
                 #[repr(align(8))]
                 struct _RetArea(
                     [::core::mem::MaybeUninit<
@@ -5631,22 +5712,22 @@ pub mod exports {
                 }
                 #[doc(hidden)]
                 #[macro_export]
-                macro_rules! __export_outboard_engine_key_export_0_7_0_cabi {
+                macro_rules! __export_outboard_engine_key_export_0_8_0_cabi {
                     ($ty:ident with_types_in $($path_to_types:tt)*) => {
                         const _ : () = { #[unsafe (export_name =
-                        "outboard:engine/key-export@0.7.0#read")] unsafe extern "C" fn
+                        "outboard:engine/key-export@0.8.0#read")] unsafe extern "C" fn
                         export_read(arg0 : i64, arg1 : i64, arg2 : i64, arg3 : i32, arg4
                         : i32, arg5 : * mut u8, arg6 : usize, arg7 : i32, arg8 : * mut
                         u8, arg9 : usize,) -> * mut u8 { unsafe { $($path_to_types)*::
                         _export_read_cabi::<$ty > (arg0, arg1, arg2, arg3, arg4, arg5,
                         arg6, arg7, arg8, arg9) } } #[unsafe (export_name =
-                        "cabi_post_outboard:engine/key-export@0.7.0#read")] unsafe extern
+                        "cabi_post_outboard:engine/key-export@0.8.0#read")] unsafe extern
                         "C" fn _post_return_read(arg0 : * mut u8,) { unsafe {
                         $($path_to_types)*:: __post_return_read::<$ty > (arg0) } } };
                     };
                 }
                 #[doc(hidden)]
-                pub use __export_outboard_engine_key_export_0_7_0_cabi;
+                pub use __export_outboard_engine_key_export_0_8_0_cabi;
                 #[cfg_attr(target_pointer_width = "64", repr(align(8)))]
                 #[cfg_attr(target_pointer_width = "32", repr(align(4)))]
                 struct _RetArea(
@@ -6440,10 +6521,10 @@ pub mod exports {
                 }
                 #[doc(hidden)]
                 #[macro_export]
-                macro_rules! __export_outboard_engine_key_import_0_7_0_cabi {
+                macro_rules! __export_outboard_engine_key_import_0_8_0_cabi {
                     ($ty:ident with_types_in $($path_to_types:tt)*) => {
                         const _ : () = { #[unsafe (export_name =
-                        "outboard:engine/key-import@0.7.0#add")] unsafe extern "C" fn
+                        "outboard:engine/key-import@0.8.0#add")] unsafe extern "C" fn
                         export_add(arg0 : i64, arg1 : i64, arg2 : i64, arg3 : i32, arg4 :
                         * mut u8, arg5 : usize, arg6 : i32, arg7 :
                         ::core::mem::MaybeUninit::< u64 >, arg8 :
@@ -6455,13 +6536,13 @@ pub mod exports {
                         _export_add_cabi::<$ty > (arg0, arg1, arg2, arg3, arg4, arg5,
                         arg6, arg7, arg8, arg9, arg10, arg11, arg12, arg13, arg14) } }
                         #[unsafe (export_name =
-                        "cabi_post_outboard:engine/key-import@0.7.0#add")] unsafe extern
+                        "cabi_post_outboard:engine/key-import@0.8.0#add")] unsafe extern
                         "C" fn _post_return_add(arg0 : * mut u8,) { unsafe {
                         $($path_to_types)*:: __post_return_add::<$ty > (arg0) } } };
                     };
                 }
                 #[doc(hidden)]
-                pub use __export_outboard_engine_key_import_0_7_0_cabi;
+                pub use __export_outboard_engine_key_import_0_8_0_cabi;
                 #[cfg_attr(target_pointer_width = "64", repr(align(8)))]
                 #[cfg_attr(target_pointer_width = "32", repr(align(4)))]
                 struct _RetArea(
@@ -6702,21 +6783,21 @@ pub mod exports {
                 }
                 #[doc(hidden)]
                 #[macro_export]
-                macro_rules! __export_outboard_engine_row_import_0_7_0_cabi {
+                macro_rules! __export_outboard_engine_row_import_0_8_0_cabi {
                     ($ty:ident with_types_in $($path_to_types:tt)*) => {
                         const _ : () = { #[unsafe (export_name =
-                        "outboard:engine/row-import@0.7.0#write")] unsafe extern "C" fn
+                        "outboard:engine/row-import@0.8.0#write")] unsafe extern "C" fn
                         export_write(arg0 : i64, arg1 : i64, arg2 : i64, arg3 : i32, arg4
                         : * mut u8, arg5 : usize,) -> * mut u8 { unsafe {
                         $($path_to_types)*:: _export_write_cabi::<$ty > (arg0, arg1,
                         arg2, arg3, arg4, arg5) } } #[unsafe (export_name =
-                        "cabi_post_outboard:engine/row-import@0.7.0#write")] unsafe
+                        "cabi_post_outboard:engine/row-import@0.8.0#write")] unsafe
                         extern "C" fn _post_return_write(arg0 : * mut u8,) { unsafe {
                         $($path_to_types)*:: __post_return_write::<$ty > (arg0) } } };
                     };
                 }
                 #[doc(hidden)]
-                pub use __export_outboard_engine_row_import_0_7_0_cabi;
+                pub use __export_outboard_engine_row_import_0_8_0_cabi;
                 #[cfg_attr(target_pointer_width = "64", repr(align(8)))]
                 #[cfg_attr(target_pointer_width = "32", repr(align(4)))]
                 struct _RetArea(
@@ -7425,50 +7506,50 @@ pub mod exports {
                 }
                 #[doc(hidden)]
                 #[macro_export]
-                macro_rules! __export_outboard_engine_commands_0_7_0_cabi {
+                macro_rules! __export_outboard_engine_commands_0_8_0_cabi {
                     ($ty:ident with_types_in $($path_to_types:tt)*) => {
                         const _ : () = { #[unsafe (export_name =
-                        "outboard:engine/commands@0.7.0#describe")] unsafe extern "C" fn
+                        "outboard:engine/commands@0.8.0#describe")] unsafe extern "C" fn
                         export_describe() -> * mut u8 { unsafe { $($path_to_types)*::
                         _export_describe_cabi::<$ty > () } } #[unsafe (export_name =
-                        "cabi_post_outboard:engine/commands@0.7.0#describe")] unsafe
+                        "cabi_post_outboard:engine/commands@0.8.0#describe")] unsafe
                         extern "C" fn _post_return_describe(arg0 : * mut u8,) { unsafe {
                         $($path_to_types)*:: __post_return_describe::<$ty > (arg0) } }
                         #[unsafe (export_name =
-                        "outboard:engine/commands@0.7.0#describe-tables")] unsafe extern
+                        "outboard:engine/commands@0.8.0#describe-tables")] unsafe extern
                         "C" fn export_describe_tables() -> * mut u8 { unsafe {
                         $($path_to_types)*:: _export_describe_tables_cabi::<$ty > () } }
                         #[unsafe (export_name =
-                        "cabi_post_outboard:engine/commands@0.7.0#describe-tables")]
+                        "cabi_post_outboard:engine/commands@0.8.0#describe-tables")]
                         unsafe extern "C" fn _post_return_describe_tables(arg0 : * mut
                         u8,) { unsafe { $($path_to_types)*::
                         __post_return_describe_tables::<$ty > (arg0) } } #[unsafe
-                        (export_name = "outboard:engine/commands@0.7.0#open")] unsafe
+                        (export_name = "outboard:engine/commands@0.8.0#open")] unsafe
                         extern "C" fn export_open() { unsafe { $($path_to_types)*::
                         _export_open_cabi::<$ty > () } } #[unsafe (export_name =
-                        "outboard:engine/commands@0.7.0#apply")] unsafe extern "C" fn
+                        "outboard:engine/commands@0.8.0#apply")] unsafe extern "C" fn
                         export_apply(arg0 : i64, arg1 : i64, arg2 : i64, arg3 : i32, arg4
                         : i32, arg5 : i32, arg6 : i32, arg7 : i32, arg8 : * mut u8, arg9
                         : usize,) -> * mut u8 { unsafe { $($path_to_types)*::
                         _export_apply_cabi::<$ty > (arg0, arg1, arg2, arg3, arg4, arg5,
                         arg6, arg7, arg8, arg9) } } #[unsafe (export_name =
-                        "cabi_post_outboard:engine/commands@0.7.0#apply")] unsafe extern
+                        "cabi_post_outboard:engine/commands@0.8.0#apply")] unsafe extern
                         "C" fn _post_return_apply(arg0 : * mut u8,) { unsafe {
                         $($path_to_types)*:: __post_return_apply::<$ty > (arg0) } }
-                        #[unsafe (export_name = "outboard:engine/commands@0.7.0#query")]
+                        #[unsafe (export_name = "outboard:engine/commands@0.8.0#query")]
                         unsafe extern "C" fn export_query(arg0 : i64, arg1 : i64, arg2 :
                         i64, arg3 : i32, arg4 : i32, arg5 : i32, arg6 : i32, arg7 : i32,
                         arg8 : * mut u8, arg9 : usize,) -> * mut u8 { unsafe {
                         $($path_to_types)*:: _export_query_cabi::<$ty > (arg0, arg1,
                         arg2, arg3, arg4, arg5, arg6, arg7, arg8, arg9) } } #[unsafe
-                        (export_name = "cabi_post_outboard:engine/commands@0.7.0#query")]
+                        (export_name = "cabi_post_outboard:engine/commands@0.8.0#query")]
                         unsafe extern "C" fn _post_return_query(arg0 : * mut u8,) {
                         unsafe { $($path_to_types)*:: __post_return_query::<$ty > (arg0)
                         } } };
                     };
                 }
                 #[doc(hidden)]
-                pub use __export_outboard_engine_commands_0_7_0_cabi;
+                pub use __export_outboard_engine_commands_0_8_0_cabi;
                 #[cfg_attr(target_pointer_width = "64", repr(align(8)))]
                 #[cfg_attr(target_pointer_width = "32", repr(align(4)))]
                 struct _RetArea(
@@ -7981,41 +8062,41 @@ pub mod exports {
                 }
                 #[doc(hidden)]
                 #[macro_export]
-                macro_rules! __export_outboard_engine_conversion_0_7_0_cabi {
+                macro_rules! __export_outboard_engine_conversion_0_8_0_cabi {
                     ($ty:ident with_types_in $($path_to_types:tt)*) => {
                         const _ : () = { #[unsafe (export_name =
-                        "outboard:engine/conversion@0.7.0#convert")] unsafe extern "C" fn
+                        "outboard:engine/conversion@0.8.0#convert")] unsafe extern "C" fn
                         export_convert(arg0 : * mut u8, arg1 : usize, arg2 : i32, arg3 :
                         * mut u8, arg4 : usize, arg5 : i32, arg6 : * mut u8, arg7 :
                         usize,) -> * mut u8 { unsafe { $($path_to_types)*::
                         _export_convert_cabi::<$ty > (arg0, arg1, arg2, arg3, arg4, arg5,
                         arg6, arg7) } } #[unsafe (export_name =
-                        "cabi_post_outboard:engine/conversion@0.7.0#convert")] unsafe
+                        "cabi_post_outboard:engine/conversion@0.8.0#convert")] unsafe
                         extern "C" fn _post_return_convert(arg0 : * mut u8,) { unsafe {
                         $($path_to_types)*:: __post_return_convert::<$ty > (arg0) } }
                         #[unsafe (export_name =
-                        "outboard:engine/conversion@0.7.0#records")] unsafe extern "C" fn
+                        "outboard:engine/conversion@0.8.0#records")] unsafe extern "C" fn
                         export_records(arg0 : i32, arg1 : i32, arg2 : * mut u8, arg3 :
                         usize, arg4 : i32,) -> * mut u8 { unsafe { $($path_to_types)*::
                         _export_records_cabi::<$ty > (arg0, arg1, arg2, arg3, arg4) } }
                         #[unsafe (export_name =
-                        "cabi_post_outboard:engine/conversion@0.7.0#records")] unsafe
+                        "cabi_post_outboard:engine/conversion@0.8.0#records")] unsafe
                         extern "C" fn _post_return_records(arg0 : * mut u8,) { unsafe {
                         $($path_to_types)*:: __post_return_records::<$ty > (arg0) } }
                         #[unsafe (export_name =
-                        "outboard:engine/conversion@0.7.0#exceptions")] unsafe extern "C"
+                        "outboard:engine/conversion@0.8.0#exceptions")] unsafe extern "C"
                         fn export_exceptions(arg0 : * mut u8, arg1 : usize, arg2 : i32,
                         arg3 : * mut u8, arg4 : usize, arg5 : i32,) -> * mut u8 { unsafe
                         { $($path_to_types)*:: _export_exceptions_cabi::<$ty > (arg0,
                         arg1, arg2, arg3, arg4, arg5) } } #[unsafe (export_name =
-                        "cabi_post_outboard:engine/conversion@0.7.0#exceptions")] unsafe
+                        "cabi_post_outboard:engine/conversion@0.8.0#exceptions")] unsafe
                         extern "C" fn _post_return_exceptions(arg0 : * mut u8,) { unsafe
                         { $($path_to_types)*:: __post_return_exceptions::<$ty > (arg0) }
                         } };
                     };
                 }
                 #[doc(hidden)]
-                pub use __export_outboard_engine_conversion_0_7_0_cabi;
+                pub use __export_outboard_engine_conversion_0_8_0_cabi;
                 #[cfg_attr(target_pointer_width = "64", repr(align(8)))]
                 #[cfg_attr(target_pointer_width = "32", repr(align(4)))]
                 struct _RetArea(
@@ -8185,48 +8266,48 @@ macro_rules! __export_complete_engine_impl {
     };
     ($ty:ident with_types_in $($path_to_types_root:tt)*) => {
         $($path_to_types_root)*::
-        exports::outboard::engine::buffered_commands::__export_outboard_engine_buffered_commands_0_7_0_cabi!($ty
+        exports::outboard::engine::buffered_commands::__export_outboard_engine_buffered_commands_0_8_0_cabi!($ty
         with_types_in $($path_to_types_root)*::
         exports::outboard::engine::buffered_commands); $($path_to_types_root)*::
-        exports::outboard::engine::housekeeping::__export_outboard_engine_housekeeping_0_7_0_cabi!($ty
+        exports::outboard::engine::housekeeping::__export_outboard_engine_housekeeping_0_8_0_cabi!($ty
         with_types_in $($path_to_types_root)*:: exports::outboard::engine::housekeeping);
         $($path_to_types_root)*::
-        exports::outboard::engine::timers::__export_outboard_engine_timers_0_7_0_cabi!($ty
+        exports::outboard::engine::timers::__export_outboard_engine_timers_0_8_0_cabi!($ty
         with_types_in $($path_to_types_root)*:: exports::outboard::engine::timers);
         $($path_to_types_root)*::
-        exports::outboard::engine::expiry::__export_outboard_engine_expiry_0_7_0_cabi!($ty
+        exports::outboard::engine::expiry::__export_outboard_engine_expiry_0_8_0_cabi!($ty
         with_types_in $($path_to_types_root)*:: exports::outboard::engine::expiry);
         $($path_to_types_root)*::
-        exports::outboard::engine::access::__export_outboard_engine_access_0_7_0_cabi!($ty
+        exports::outboard::engine::access::__export_outboard_engine_access_0_8_0_cabi!($ty
         with_types_in $($path_to_types_root)*:: exports::outboard::engine::access);
         $($path_to_types_root)*::
-        exports::outboard::engine::settings::__export_outboard_engine_settings_0_7_0_cabi!($ty
+        exports::outboard::engine::settings::__export_outboard_engine_settings_0_8_0_cabi!($ty
         with_types_in $($path_to_types_root)*:: exports::outboard::engine::settings);
         $($path_to_types_root)*::
-        exports::outboard::engine::counts::__export_outboard_engine_counts_0_7_0_cabi!($ty
+        exports::outboard::engine::counts::__export_outboard_engine_counts_0_8_0_cabi!($ty
         with_types_in $($path_to_types_root)*:: exports::outboard::engine::counts);
         $($path_to_types_root)*::
-        exports::outboard::engine::key_export::__export_outboard_engine_key_export_0_7_0_cabi!($ty
+        exports::outboard::engine::key_export::__export_outboard_engine_key_export_0_8_0_cabi!($ty
         with_types_in $($path_to_types_root)*:: exports::outboard::engine::key_export);
         $($path_to_types_root)*::
-        exports::outboard::engine::key_import::__export_outboard_engine_key_import_0_7_0_cabi!($ty
+        exports::outboard::engine::key_import::__export_outboard_engine_key_import_0_8_0_cabi!($ty
         with_types_in $($path_to_types_root)*:: exports::outboard::engine::key_import);
         $($path_to_types_root)*::
-        exports::outboard::engine::row_import::__export_outboard_engine_row_import_0_7_0_cabi!($ty
+        exports::outboard::engine::row_import::__export_outboard_engine_row_import_0_8_0_cabi!($ty
         with_types_in $($path_to_types_root)*:: exports::outboard::engine::row_import);
         $($path_to_types_root)*::
-        exports::outboard::engine::commands::__export_outboard_engine_commands_0_7_0_cabi!($ty
+        exports::outboard::engine::commands::__export_outboard_engine_commands_0_8_0_cabi!($ty
         with_types_in $($path_to_types_root)*:: exports::outboard::engine::commands);
         $($path_to_types_root)*::
-        exports::outboard::engine::conversion::__export_outboard_engine_conversion_0_7_0_cabi!($ty
+        exports::outboard::engine::conversion::__export_outboard_engine_conversion_0_8_0_cabi!($ty
         with_types_in $($path_to_types_root)*:: exports::outboard::engine::conversion);
         const _ : () = { #[rustfmt::skip] #[cfg(target_arch = "wasm32")] #[unsafe
         (link_section =
-        "component-type:wit-bindgen:0.60.0:outboard:engine@0.7.0:complete-engine:imports and exports")]
+        "component-type:wit-bindgen:0.60.0:outboard:engine@0.8.0:complete-engine:imports and exports")]
         #[doc(hidden)] #[allow(clippy::octal_escapes)] pub static
-        __WIT_BINDGEN_COMPONENT_TYPE : [u8; 5877] = *
+        __WIT_BINDGEN_COMPONENT_TYPE : [u8; 6022] = *
         b"\
-\0asm\x0d\0\x01\0\0\x19\x16wit-component-encoding\x04\0\x07\xef,\x01A\x02\x01A1\x01\
+\0asm\x0d\0\x01\0\0\x19\x16wit-component-encoding\x04\0\x07\x80.\x01A\x02\x01A3\x01\
 B\x1c\x01p}\x04\0\x05bytes\x03\0\0\x01p}\x04\0\x06packed\x03\0\x02\x01r\x03\x05i\
 ndexw\x07time-msw\x04seedw\x04\0\x06moment\x03\0\x04\x01r\x05\x08databasey\x08pr\
 otocol}\x0bkeeps-going\x7f\x08may-wait\x7f\x0ahas-waited\x7f\x04\0\x07context\x03\
@@ -8239,12 +8320,12 @@ er\x11\x04\0\x06change\x03\0\x12\x01p\x0e\x01p\x10\x01k\x0e\x01p\x0c\x01r\x0b\x0
 names\x07versions\x06layout\x0e\x05reads\x14\x08converts\x15\x09publishes\x16\x06\
 caches\x7f\x09databasesy\x0creports-keys\x7f\x0elong-arguments\x7f\x08commands\x17\
 \x04\0\x08manifest\x03\0\x18\x01s\x04\0\x0buser-limits\x03\0\x1a\x03\0\x1boutboa\
-rd:engine/types@0.7.0\x05\0\x02\x03\0\0\x05bytes\x01B\x0c\x02\x03\x02\x01\x01\x04\
+rd:engine/types@0.8.0\x05\0\x02\x03\0\0\x05bytes\x01B\x0c\x02\x03\x02\x01\x01\x04\
 \0\x05bytes\x03\0\0\x01@\x02\x07addressy\x06buffer\x01\x01\0\x04\0\x04lend\x01\x02\
 \x01@\x03\x05tabley\x03key\x01\x07counted\x7f\0y\x04\0\x03get\x01\x03\x01@\x02\x05\
 tabley\x03key\x01\0y\x04\0\x04head\x01\x04\x01@\0\0\x01\x04\0\x0along-value\x01\x05\
 \x01@\x01\x05reply\x01\x01\0\x04\0\x0along-reply\x01\x06\x03\0\x1coutboard:engin\
-e/buffer@0.7.0\x05\x02\x02\x03\0\0\x06packed\x01B\x20\x02\x03\x02\x01\x01\x04\0\x05\
+e/buffer@0.8.0\x05\x02\x02\x03\0\0\x06packed\x01B\x20\x02\x03\x02\x01\x01\x04\0\x05\
 bytes\x03\0\0\x02\x03\x02\x01\x03\x04\0\x06packed\x03\0\x02\x01k\x01\x01@\x02\x05\
 tabley\x03key\x01\0\x04\x04\0\x03get\x01\x05\x04\0\x0bget-counted\x01\x05\x01o\x02\
 y\x01\x01k\x06\x01@\x02\x05tabley\x03key\x01\0\x07\x04\0\x04head\x01\x08\x01@\x02\
@@ -8255,7 +8336,7 @@ key\x01\x05value\x01\x01\0\x04\0\x03put\x01\x0a\x01@\x02\x05tabley\x03key\x01\0\
 \0\x04\0\x04swap\x01\x0e\x01@\x05\x05tabley\x05start\x01\x03end\x04\x05limity\x07\
 reverse\x7f\0\x03\x04\0\x04scan\x01\x0f\x01@\x01\x05tabley\0w\x04\0\x05count\x01\
 \x10\x01kw\x01o\x02\x03\x11\x01@\x03\x05tabley\x08positionw\x05limity\0\x12\x04\0\
-\x09list-keys\x01\x13\x03\0\x1coutboard:engine/tables@0.7.0\x05\x04\x02\x03\0\0\x06\
+\x09list-keys\x01\x13\x03\0\x1coutboard:engine/tables@0.8.0\x05\x04\x02\x03\0\0\x06\
 change\x02\x03\0\0\x06layout\x01B\x18\x02\x03\x02\x01\x01\x04\0\x05bytes\x03\0\0\
 \x02\x03\x02\x01\x05\x04\0\x06change\x03\0\x02\x02\x03\x02\x01\x06\x04\0\x06layo\
 ut\x03\0\x04\x02\x03\x02\x01\x03\x04\0\x06packed\x03\0\x06\x01@\x03\x08databasey\
@@ -8265,108 +8346,112 @@ ut\x03\0\x04\x02\x03\x02\x01\x03\x04\0\x06packed\x03\0\x06\x01@\x03\x08databasey
 \x01\x04text\x01\x01\0\x04\0\x07publish\x01\x0c\x01@\x01\x07channel\x01\0w\x04\0\
 \x0bsubscribers\x01\x0d\x01@\x01\x06layout\x05\x01\0\x04\0\x0dreport-layout\x01\x0e\
 \x01@\x01\x06change\x03\x01\0\x04\0\x0dreport-record\x01\x0f\x03\0\x1doutboard:e\
-ngine/changes@0.7.0\x05\x07\x01B\x08\x02\x03\x02\x01\x01\x04\0\x05bytes\x03\0\0\x02\
+ngine/changes@0.8.0\x05\x07\x01B\x08\x02\x03\x02\x01\x01\x04\0\x05bytes\x03\0\0\x02\
 \x03\x02\x01\x03\x04\0\x06packed\x03\0\x02\x01@\x04\x04keys\x03\x05class\x01\x0a\
 timeout-msw\x05retry\x03\x01\0\x04\0\x04wait\x01\x04\x01@\x03\x08databasey\x03ke\
-y\x01\x05county\x01\0\x04\0\x04wake\x01\x05\x03\0\x1doutboard:engine/waiting@0.7\
-.0\x05\x08\x02\x03\0\0\x0buser-limits\x01B\x0a\x02\x03\x02\x01\x09\x04\0\x0buser\
--limits\x03\0\0\x01q\x02\x04user\x01s\0\x06client\x01s\0\x04\0\x06caller\x03\0\x02\
-\x01k\x03\x01@\0\0\x04\x04\0\x07current\x01\x05\x01k\x01\x01@\0\0\x06\x04\0\x06l\
-imits\x01\x07\x03\0\x1doutboard:engine/callers@0.7.0\x05\x0a\x01B\x04\x01m\x05\x05\
-trace\x05debug\x04info\x04warn\x05error\x04\0\x05level\x03\0\0\x01@\x02\x05level\
-\x01\x07messages\x01\0\x04\0\x05write\x01\x02\x03\0\x19outboard:engine/log@0.7.0\
-\x05\x0b\x01B4\x02\x03\x02\x01\x01\x04\0\x05bytes\x03\0\0\x01r\x02\x04name\x01\x05\
-value\x01\x04\0\x05field\x03\0\x02\x01kw\x01r\x03\x04name\x01\x05value\x01\x0aex\
-pires-ms\x04\x04\0\x0eexpiring-field\x03\0\x05\x01r\x02\x05scores\x06member\x01\x04\
-\0\x0dscored-member\x03\0\x07\x01r\x02\x06offsetw\x04data\x01\x04\0\x0abyte-rang\
-e\x03\0\x09\x01p\x0a\x01r\x02\x06lengthw\x06ranges\x0b\x04\0\x06bitmap\x03\0\x0c\
-\x01r\x02\x02msw\x08sequencew\x04\0\x08entry-id\x03\0\x0e\x01p\x03\x01r\x02\x02i\
-d\x0f\x06fields\x10\x04\0\x05entry\x03\0\x11\x01p\x12\x01r\x04\x07last-id\x0f\x0e\
-max-deleted-id\x0f\x05addedw\x07entries\x13\x04\0\x0estream-entries\x03\0\x14\x01\
-r\x03\x04name\x01\x07last-id\x0f\x0centries-read\x04\x04\0\x05group\x03\0\x16\x01\
-r\x03\x04name\x01\x07seen-msw\x09active-ms\x04\x04\0\x08consumer\x03\0\x18\x01r\x04\
-\x02id\x0f\x08consumer\x01\x0cdelivered-msw\x0adeliveriesw\x04\0\x0dpending-entr\
-y\x03\0\x1a\x01p\x19\x01r\x02\x05group\x17\x09consumers\x1c\x04\0\x0cstream-grou\
-p\x03\0\x1d\x01p\x1b\x01r\x02\x05group\x17\x07entries\x1f\x04\0\x0estream-pendin\
-g\x03\0\x20\x01r\x03\x08producer\x01\x04name\x01\x02id\x0f\x04\0\x07message\x03\0\
-\"\x01p#\x01r\x05\x0aduration-sw\x08size-maxw\x05addedw\x0aduplicatesw\x08messag\
-es$\x04\0\x10stream-producers\x03\0%\x01r\x03\x09type-names\x08encodingw\x0bfiel\
-ds-hashw\x04\0\x0bmodule-form\x03\0'\x01r\x02\x04form(\x05value\x01\x04\0\x0cmod\
-ule-value\x03\0)\x01r\x02\x04form(\x05parts\x10\x04\0\x0cmodule-parts\x03\0+\x01\
-r\x03\x09type-names\x07versionw\x06fields\x01\x04\0\x09rdb-value\x03\0-\x01p\x01\
-\x01p\x06\x01p\x08\x01q\x0f\x06string\x01\x01\0\x06bitmap\x01\x0d\0\x04list\x01/\
-\0\x03set\x01/\0\x04hash\x01\x10\0\x0dexpiring-hash\x010\0\x0asorted-set\x011\0\x06\
-stream\x01\x15\0\x0cstream-group\x01\x1e\0\x0estream-pending\x01!\0\x07library\x01\
-\x01\0\x10stream-producers\x01&\0\x0cmodule-value\x01*\0\x0cmodule-parts\x01,\0\x09\
-rdb-value\x01.\0\x04\0\x07content\x03\02\x03\0\x1coutboard:engine/values@0.7.0\x05\
-\x0c\x02\x03\0\0\x06moment\x02\x03\0\0\x07context\x01B\x07\x02\x03\x02\x01\x0d\x04\
-\0\x06moment\x03\0\0\x02\x03\x02\x01\x0e\x04\0\x07context\x03\0\x02\x01j\x01y\x01\
-y\x01@\x04\x02at\x01\x07context\x03\x06writes\x7f\x06lengthy\0\x04\x04\0\x03run\x01\
-\x05\x04\0'outboard:engine/buffered-commands@0.7.0\x05\x0f\x01B\x0b\x02\x03\x02\x01\
-\x0d\x04\0\x06moment\x03\0\0\x01py\x01@\0\0\x02\x04\0\x05parts\x01\x03\x01ky\x01\
-kw\x01j\x01\x05\x01s\x01@\x02\x02at\x01\x04part\x04\0\x06\x04\0\x03due\x01\x07\x04\
-\0\x03run\x01\x07\x04\0\"outboard:engine/housekeeping@0.7.0\x05\x10\x01B\x14\x02\
-\x03\x02\x01\x01\x04\0\x05bytes\x03\0\0\x02\x03\x02\x01\x0d\x04\0\x06moment\x03\0\
-\x02\x01m\x02\x07pending\x06failed\x04\0\x05queue\x03\0\x04\x01r\x03\x02id\x01\x07\
-commands\x06reasons\x04\0\x0bfirst-timer\x03\0\x06\x01kw\x01k\x07\x01r\x03\x06du\
-e-ms\x08\x05countw\x05first\x09\x04\0\x0bqueue-state\x03\0\x0a\x01j\x01\x0b\x01s\
-\x01@\x02\x02at\x03\x05queue\x05\0\x0c\x04\0\x03due\x01\x0d\x01k\x01\x01@\x05\x02\
-at\x03\x05queue\x05\x05county\x0breport-keys\x7f\x04only\x0e\0\x0c\x04\0\x03run\x01\
-\x0f\x01@\x04\x02at\x03\x05queue\x05\x02id\x01\x06reasons\0\x0c\x04\0\x08postpon\
-e\x01\x10\x04\0\x1coutboard:engine/timers@0.7.0\x05\x11\x01B\x09\x02\x03\x02\x01\
-\x01\x04\0\x05bytes\x03\0\0\x02\x03\x02\x01\x0d\x04\0\x06moment\x03\0\x02\x01p\x01\
-\x01kw\x01j\x01\x05\x01s\x01@\x03\x02at\x03\x08databasey\x04keys\x04\0\x06\x04\0\
-\x0cbefore-watch\x01\x07\x04\0\x1coutboard:engine/expiry@0.7.0\x05\x12\x01B\x1a\x02\
-\x03\x02\x01\x01\x04\0\x05bytes\x03\0\0\x02\x03\x02\x01\x03\x04\0\x06packed\x03\0\
-\x02\x02\x03\x02\x01\x0d\x04\0\x06moment\x03\0\x04\x02\x03\x02\x01\x0e\x04\0\x07\
-context\x03\0\x06\x02\x03\x02\x01\x09\x04\0\x0buser-limits\x03\0\x08\x01r\x02\x08\
-patterns\x7f\x05rules\x7f\x04\0\x08enforced\x03\0\x0a\x01ps\x01q\x02\x0bno-repli\
-cas\0\0\x0dout-of-memory\x01\x0c\0\x04\0\x07refusal\x03\0\x0d\x01@\0\0\x0b\x04\0\
-\x08enforces\x01\x0f\x01k\x0e\x01j\x01\x01\x01s\x01@\x05\x02at\x05\x07context\x07\
-\x06limits\x09\x07refusal\x10\x07command\x03\0\x11\x04\0\x05apply\x01\x12\x01@\x04\
-\x02at\x05\x07context\x07\x06limits\x09\x07command\x03\0\x11\x04\0\x05query\x01\x13\
-\x01j\0\x01s\x01@\x04\x02at\x05\x08databasey\x06limits\x09\x07command\x03\0\x14\x04\
-\0\x05check\x01\x15\x04\0\x1coutboard:engine/access@0.7.0\x05\x13\x01B\x0b\x02\x03\
-\x02\x01\x0d\x04\0\x06moment\x03\0\0\x01r\x02\x04names\x05valuex\x04\0\x07settin\
-g\x03\0\x02\x01p\x03\x01j\x01\x04\x01s\x01@\x01\x02at\x01\0\x05\x04\0\x03get\x01\
-\x06\x01j\0\x01s\x01@\x02\x02at\x01\x08settings\x04\0\x07\x04\0\x03set\x01\x08\x04\
-\0\x1eoutboard:engine/settings@0.7.0\x05\x14\x01B\x0f\x02\x03\x02\x01\x01\x04\0\x05\
-bytes\x03\0\0\x02\x03\x02\x01\x0d\x04\0\x06moment\x03\0\x02\x01m\x02\x08expiries\
-\x07scripts\x04\0\x07counted\x03\0\x04\x01k\x01\x01r\x02\x05countw\x04next\x06\x04\
-\0\x05tally\x03\0\x07\x01p\x05\x01@\0\0\x09\x04\0\x07offered\x01\x0a\x01j\x01\x08\
-\x01s\x01@\x04\x02at\x03\x08databasey\x04what\x05\x06cursor\x06\0\x0b\x04\0\x05c\
-ount\x01\x0c\x04\0\x1coutboard:engine/counts@0.7.0\x05\x15\x02\x03\0\x07\x07cont\
-ent\x01B\x12\x02\x03\x02\x01\x01\x04\0\x05bytes\x03\0\0\x02\x03\x02\x01\x0d\x04\0\
-\x06moment\x03\0\x02\x02\x03\x02\x01\x16\x04\0\x07content\x03\0\x04\x01m\x03\x03\
-all\x08database\x03key\x04\0\x05scope\x03\0\x06\x01kw\x01r\x07\x08databasey\x03k\
-ey\x01\x0aexpires-ms\x08\x06lengthw\x06numberw\x08has-more\x7f\x07content\x05\x04\
-\0\x05piece\x03\0\x09\x01p\x0a\x01k\x01\x01r\x02\x06pieces\x0b\x04next\x0c\x04\0\
-\x04page\x03\0\x0d\x01j\x01\x0e\x01s\x01@\x05\x02at\x03\x08databasey\x05scope\x07\
-\x06prefix\x01\x06cursor\x0c\0\x0f\x04\0\x04read\x01\x10\x04\0\x20outboard:engin\
-e/key-export@0.7.0\x05\x17\x01B\x09\x02\x03\x02\x01\x01\x04\0\x05bytes\x03\0\0\x02\
-\x03\x02\x01\x0d\x04\0\x06moment\x03\0\x02\x02\x03\x02\x01\x16\x04\0\x07content\x03\
-\0\x04\x01j\0\x01s\x01@\x04\x02at\x03\x08databasey\x03key\x01\x07content\x05\0\x06\
-\x04\0\x03add\x01\x07\x04\0\x20outboard:engine/key-import@0.7.0\x05\x18\x01B\x0d\
-\x02\x03\x02\x01\x01\x04\0\x05bytes\x03\0\0\x02\x03\x02\x01\x0d\x04\0\x06moment\x03\
-\0\x02\x01r\x03\x05tables\x03key\x01\x05value\x01\x04\0\x03row\x03\0\x04\x01r\x02\
-\x08positiony\x06reasons\x04\0\x0brefused-row\x03\0\x06\x01p\x05\x01p\x07\x01j\x01\
-\x09\x01s\x01@\x03\x02at\x03\x05firsty\x04rows\x08\0\x0a\x04\0\x05write\x01\x0b\x04\
-\0\x20outboard:engine/row-import@0.7.0\x05\x19\x02\x03\0\0\x08manifest\x01B\x14\x02\
-\x03\x02\x01\x01\x04\0\x05bytes\x03\0\0\x02\x03\x02\x01\x03\x04\0\x06packed\x03\0\
-\x02\x02\x03\x02\x01\x0d\x04\0\x06moment\x03\0\x04\x02\x03\x02\x01\x0e\x04\0\x07\
-context\x03\0\x06\x02\x03\x02\x01\x1a\x04\0\x08manifest\x03\0\x08\x01@\0\0\x09\x04\
-\0\x08describe\x01\x0a\x01@\0\0s\x04\0\x0fdescribe-tables\x01\x0b\x01@\0\x01\0\x04\
+y\x01\x05county\x01\0\x04\0\x04wake\x01\x05\x03\0\x1doutboard:engine/waiting@0.8\
+.0\x05\x08\x01B\x09\x02\x03\x02\x01\x01\x04\0\x05bytes\x03\0\0\x02\x03\x02\x01\x03\
+\x04\0\x06packed\x03\0\x02\x01@\x03\x08databasey\x03key\x01\x07command\x03\x01\0\
+\x04\0\x07declare\x01\x04\x01k\x01\x01@\x02\x08databasey\x03key\x05\x01\0\x04\0\x06\
+cancel\x01\x06\x03\0\x1doutboard:engine/returns@0.8.0\x05\x09\x02\x03\0\0\x0buse\
+r-limits\x01B\x0a\x02\x03\x02\x01\x0a\x04\0\x0buser-limits\x03\0\0\x01q\x02\x04u\
+ser\x01s\0\x06client\x01s\0\x04\0\x06caller\x03\0\x02\x01k\x03\x01@\0\0\x04\x04\0\
+\x07current\x01\x05\x01k\x01\x01@\0\0\x06\x04\0\x06limits\x01\x07\x03\0\x1doutbo\
+ard:engine/callers@0.8.0\x05\x0b\x01B\x04\x01m\x05\x05trace\x05debug\x04info\x04\
+warn\x05error\x04\0\x05level\x03\0\0\x01@\x02\x05level\x01\x07messages\x01\0\x04\
+\0\x05write\x01\x02\x03\0\x19outboard:engine/log@0.8.0\x05\x0c\x01B4\x02\x03\x02\
+\x01\x01\x04\0\x05bytes\x03\0\0\x01r\x02\x04name\x01\x05value\x01\x04\0\x05field\
+\x03\0\x02\x01kw\x01r\x03\x04name\x01\x05value\x01\x0aexpires-ms\x04\x04\0\x0eex\
+piring-field\x03\0\x05\x01r\x02\x05scores\x06member\x01\x04\0\x0dscored-member\x03\
+\0\x07\x01r\x02\x06offsetw\x04data\x01\x04\0\x0abyte-range\x03\0\x09\x01p\x0a\x01\
+r\x02\x06lengthw\x06ranges\x0b\x04\0\x06bitmap\x03\0\x0c\x01r\x02\x02msw\x08sequ\
+encew\x04\0\x08entry-id\x03\0\x0e\x01p\x03\x01r\x02\x02id\x0f\x06fields\x10\x04\0\
+\x05entry\x03\0\x11\x01p\x12\x01r\x04\x07last-id\x0f\x0emax-deleted-id\x0f\x05ad\
+dedw\x07entries\x13\x04\0\x0estream-entries\x03\0\x14\x01r\x03\x04name\x01\x07la\
+st-id\x0f\x0centries-read\x04\x04\0\x05group\x03\0\x16\x01r\x03\x04name\x01\x07s\
+een-msw\x09active-ms\x04\x04\0\x08consumer\x03\0\x18\x01r\x04\x02id\x0f\x08consu\
+mer\x01\x0cdelivered-msw\x0adeliveriesw\x04\0\x0dpending-entry\x03\0\x1a\x01p\x19\
+\x01r\x02\x05group\x17\x09consumers\x1c\x04\0\x0cstream-group\x03\0\x1d\x01p\x1b\
+\x01r\x02\x05group\x17\x07entries\x1f\x04\0\x0estream-pending\x03\0\x20\x01r\x03\
+\x08producer\x01\x04name\x01\x02id\x0f\x04\0\x07message\x03\0\"\x01p#\x01r\x05\x0a\
+duration-sw\x08size-maxw\x05addedw\x0aduplicatesw\x08messages$\x04\0\x10stream-p\
+roducers\x03\0%\x01r\x03\x09type-names\x08encodingw\x0bfields-hashw\x04\0\x0bmod\
+ule-form\x03\0'\x01r\x02\x04form(\x05value\x01\x04\0\x0cmodule-value\x03\0)\x01r\
+\x02\x04form(\x05parts\x10\x04\0\x0cmodule-parts\x03\0+\x01r\x03\x09type-names\x07\
+versionw\x06fields\x01\x04\0\x09rdb-value\x03\0-\x01p\x01\x01p\x06\x01p\x08\x01q\
+\x0f\x06string\x01\x01\0\x06bitmap\x01\x0d\0\x04list\x01/\0\x03set\x01/\0\x04has\
+h\x01\x10\0\x0dexpiring-hash\x010\0\x0asorted-set\x011\0\x06stream\x01\x15\0\x0c\
+stream-group\x01\x1e\0\x0estream-pending\x01!\0\x07library\x01\x01\0\x10stream-p\
+roducers\x01&\0\x0cmodule-value\x01*\0\x0cmodule-parts\x01,\0\x09rdb-value\x01.\0\
+\x04\0\x07content\x03\02\x03\0\x1coutboard:engine/values@0.8.0\x05\x0d\x02\x03\0\
+\0\x06moment\x02\x03\0\0\x07context\x01B\x07\x02\x03\x02\x01\x0e\x04\0\x06moment\
+\x03\0\0\x02\x03\x02\x01\x0f\x04\0\x07context\x03\0\x02\x01j\x01y\x01y\x01@\x04\x02\
+at\x01\x07context\x03\x06writes\x7f\x06lengthy\0\x04\x04\0\x03run\x01\x05\x04\0'\
+outboard:engine/buffered-commands@0.8.0\x05\x10\x01B\x0b\x02\x03\x02\x01\x0e\x04\
+\0\x06moment\x03\0\0\x01py\x01@\0\0\x02\x04\0\x05parts\x01\x03\x01ky\x01kw\x01j\x01\
+\x05\x01s\x01@\x02\x02at\x01\x04part\x04\0\x06\x04\0\x03due\x01\x07\x04\0\x03run\
+\x01\x07\x04\0\"outboard:engine/housekeeping@0.8.0\x05\x11\x01B\x14\x02\x03\x02\x01\
+\x01\x04\0\x05bytes\x03\0\0\x02\x03\x02\x01\x0e\x04\0\x06moment\x03\0\x02\x01m\x02\
+\x07pending\x06failed\x04\0\x05queue\x03\0\x04\x01r\x03\x02id\x01\x07commands\x06\
+reasons\x04\0\x0bfirst-timer\x03\0\x06\x01kw\x01k\x07\x01r\x03\x06due-ms\x08\x05\
+countw\x05first\x09\x04\0\x0bqueue-state\x03\0\x0a\x01j\x01\x0b\x01s\x01@\x02\x02\
+at\x03\x05queue\x05\0\x0c\x04\0\x03due\x01\x0d\x01k\x01\x01@\x05\x02at\x03\x05qu\
+eue\x05\x05county\x0breport-keys\x7f\x04only\x0e\0\x0c\x04\0\x03run\x01\x0f\x01@\
+\x04\x02at\x03\x05queue\x05\x02id\x01\x06reasons\0\x0c\x04\0\x08postpone\x01\x10\
+\x04\0\x1coutboard:engine/timers@0.8.0\x05\x12\x01B\x09\x02\x03\x02\x01\x01\x04\0\
+\x05bytes\x03\0\0\x02\x03\x02\x01\x0e\x04\0\x06moment\x03\0\x02\x01p\x01\x01kw\x01\
+j\x01\x05\x01s\x01@\x03\x02at\x03\x08databasey\x04keys\x04\0\x06\x04\0\x0cbefore\
+-watch\x01\x07\x04\0\x1coutboard:engine/expiry@0.8.0\x05\x13\x01B\x1a\x02\x03\x02\
+\x01\x01\x04\0\x05bytes\x03\0\0\x02\x03\x02\x01\x03\x04\0\x06packed\x03\0\x02\x02\
+\x03\x02\x01\x0e\x04\0\x06moment\x03\0\x04\x02\x03\x02\x01\x0f\x04\0\x07context\x03\
+\0\x06\x02\x03\x02\x01\x0a\x04\0\x0buser-limits\x03\0\x08\x01r\x02\x08patterns\x7f\
+\x05rules\x7f\x04\0\x08enforced\x03\0\x0a\x01ps\x01q\x02\x0bno-replicas\0\0\x0do\
+ut-of-memory\x01\x0c\0\x04\0\x07refusal\x03\0\x0d\x01@\0\0\x0b\x04\0\x08enforces\
+\x01\x0f\x01k\x0e\x01j\x01\x01\x01s\x01@\x05\x02at\x05\x07context\x07\x06limits\x09\
+\x07refusal\x10\x07command\x03\0\x11\x04\0\x05apply\x01\x12\x01@\x04\x02at\x05\x07\
+context\x07\x06limits\x09\x07command\x03\0\x11\x04\0\x05query\x01\x13\x01j\0\x01\
+s\x01@\x04\x02at\x05\x08databasey\x06limits\x09\x07command\x03\0\x14\x04\0\x05ch\
+eck\x01\x15\x04\0\x1coutboard:engine/access@0.8.0\x05\x14\x01B\x0b\x02\x03\x02\x01\
+\x0e\x04\0\x06moment\x03\0\0\x01r\x02\x04names\x05valuex\x04\0\x07setting\x03\0\x02\
+\x01p\x03\x01j\x01\x04\x01s\x01@\x01\x02at\x01\0\x05\x04\0\x03get\x01\x06\x01j\0\
+\x01s\x01@\x02\x02at\x01\x08settings\x04\0\x07\x04\0\x03set\x01\x08\x04\0\x1eout\
+board:engine/settings@0.8.0\x05\x15\x01B\x0f\x02\x03\x02\x01\x01\x04\0\x05bytes\x03\
+\0\0\x02\x03\x02\x01\x0e\x04\0\x06moment\x03\0\x02\x01m\x02\x08expiries\x07scrip\
+ts\x04\0\x07counted\x03\0\x04\x01k\x01\x01r\x02\x05countw\x04next\x06\x04\0\x05t\
+ally\x03\0\x07\x01p\x05\x01@\0\0\x09\x04\0\x07offered\x01\x0a\x01j\x01\x08\x01s\x01\
+@\x04\x02at\x03\x08databasey\x04what\x05\x06cursor\x06\0\x0b\x04\0\x05count\x01\x0c\
+\x04\0\x1coutboard:engine/counts@0.8.0\x05\x16\x02\x03\0\x08\x07content\x01B\x12\
+\x02\x03\x02\x01\x01\x04\0\x05bytes\x03\0\0\x02\x03\x02\x01\x0e\x04\0\x06moment\x03\
+\0\x02\x02\x03\x02\x01\x17\x04\0\x07content\x03\0\x04\x01m\x03\x03all\x08databas\
+e\x03key\x04\0\x05scope\x03\0\x06\x01kw\x01r\x07\x08databasey\x03key\x01\x0aexpi\
+res-ms\x08\x06lengthw\x06numberw\x08has-more\x7f\x07content\x05\x04\0\x05piece\x03\
+\0\x09\x01p\x0a\x01k\x01\x01r\x02\x06pieces\x0b\x04next\x0c\x04\0\x04page\x03\0\x0d\
+\x01j\x01\x0e\x01s\x01@\x05\x02at\x03\x08databasey\x05scope\x07\x06prefix\x01\x06\
+cursor\x0c\0\x0f\x04\0\x04read\x01\x10\x04\0\x20outboard:engine/key-export@0.8.0\
+\x05\x18\x01B\x09\x02\x03\x02\x01\x01\x04\0\x05bytes\x03\0\0\x02\x03\x02\x01\x0e\
+\x04\0\x06moment\x03\0\x02\x02\x03\x02\x01\x17\x04\0\x07content\x03\0\x04\x01j\0\
+\x01s\x01@\x04\x02at\x03\x08databasey\x03key\x01\x07content\x05\0\x06\x04\0\x03a\
+dd\x01\x07\x04\0\x20outboard:engine/key-import@0.8.0\x05\x19\x01B\x0d\x02\x03\x02\
+\x01\x01\x04\0\x05bytes\x03\0\0\x02\x03\x02\x01\x0e\x04\0\x06moment\x03\0\x02\x01\
+r\x03\x05tables\x03key\x01\x05value\x01\x04\0\x03row\x03\0\x04\x01r\x02\x08posit\
+iony\x06reasons\x04\0\x0brefused-row\x03\0\x06\x01p\x05\x01p\x07\x01j\x01\x09\x01\
+s\x01@\x03\x02at\x03\x05firsty\x04rows\x08\0\x0a\x04\0\x05write\x01\x0b\x04\0\x20\
+outboard:engine/row-import@0.8.0\x05\x1a\x02\x03\0\0\x08manifest\x01B\x14\x02\x03\
+\x02\x01\x01\x04\0\x05bytes\x03\0\0\x02\x03\x02\x01\x03\x04\0\x06packed\x03\0\x02\
+\x02\x03\x02\x01\x0e\x04\0\x06moment\x03\0\x04\x02\x03\x02\x01\x0f\x04\0\x07cont\
+ext\x03\0\x06\x02\x03\x02\x01\x1b\x04\0\x08manifest\x03\0\x08\x01@\0\0\x09\x04\0\
+\x08describe\x01\x0a\x01@\0\0s\x04\0\x0fdescribe-tables\x01\x0b\x01@\0\x01\0\x04\
 \0\x04open\x01\x0c\x01j\x01\x01\x01s\x01@\x03\x02at\x05\x07context\x07\x07comman\
 d\x03\0\x0d\x04\0\x05apply\x01\x0e\x04\0\x05query\x01\x0e\x04\0\x1eoutboard:engi\
-ne/commands@0.7.0\x05\x1b\x01B\x15\x02\x03\x02\x01\x01\x04\0\x05bytes\x03\0\0\x02\
+ne/commands@0.8.0\x05\x1c\x01B\x15\x02\x03\x02\x01\x01\x04\0\x05bytes\x03\0\0\x02\
 \x03\x02\x01\x06\x04\0\x06layout\x03\0\x02\x02\x03\x02\x01\x05\x04\0\x06change\x03\
 \0\x04\x01m\x03\x07rebuilt\x07altered\x07dropped\x04\0\x04fate\x03\0\x06\x01r\x02\
 \x05tabley\x04fate\x07\x04\0\x09exception\x03\0\x08\x01p\x05\x01j\0\x01s\x01@\x03\
 \x06source\x03\x06target\x03\x07changes\x0a\0\x0b\x04\0\x07convert\x01\x0c\x01o\x02\
 y\x01\x01k\x0d\x01@\x02\x05after\x0e\x05limity\0\x0a\x04\0\x07records\x01\x0f\x01\
 p\x09\x01@\x02\x06source\x03\x06target\x03\0\x10\x04\0\x0aexceptions\x01\x11\x04\
-\0\x20outboard:engine/conversion@0.7.0\x05\x1c\x04\0%outboard:engine/complete-en\
-gine@0.7.0\x04\0\x0b\x15\x01\0\x0fcomplete-engine\x03\0\0\0G\x09producers\x01\x0c\
+\0\x20outboard:engine/conversion@0.8.0\x05\x1d\x04\0%outboard:engine/complete-en\
+gine@0.8.0\x04\0\x0b\x15\x01\0\x0fcomplete-engine\x03\0\0\0G\x09producers\x01\x0c\
 processed-by\x02\x0dwit-component\x070.254.2\x10wit-bindgen-rust\x060.60.0";
         };
     };
@@ -8376,13 +8461,13 @@ pub use __export_complete_engine_impl as export_component;
 #[rustfmt::skip]
 #[cfg(target_arch = "wasm32")]
 #[unsafe(
-    link_section = "component-type:wit-bindgen:0.60.0:outboard:engine@0.7.0:complete-engine-with-all-of-its-exports-removed:encoded world"
+    link_section = "component-type:wit-bindgen:0.60.0:outboard:engine@0.8.0:complete-engine-with-all-of-its-exports-removed:encoded world"
 )]
 #[doc(hidden)]
 #[allow(clippy::octal_escapes)]
-pub static __WIT_BINDGEN_COMPONENT_TYPE: [u8; 3344] = *b"\
-\0asm\x0d\0\x01\0\0\x19\x16wit-component-encoding\x04\0\x07\xea\x18\x01A\x02\x01\
-A\x15\x01B\x1c\x01p}\x04\0\x05bytes\x03\0\0\x01p}\x04\0\x06packed\x03\0\x02\x01r\
+pub static __WIT_BINDGEN_COMPONENT_TYPE: [u8; 3489] = *b"\
+\0asm\x0d\0\x01\0\0\x19\x16wit-component-encoding\x04\0\x07\xfb\x19\x01A\x02\x01\
+A\x17\x01B\x1c\x01p}\x04\0\x05bytes\x03\0\0\x01p}\x04\0\x06packed\x03\0\x02\x01r\
 \x03\x05indexw\x07time-msw\x04seedw\x04\0\x06moment\x03\0\x04\x01r\x05\x08databa\
 sey\x08protocol}\x0bkeeps-going\x7f\x08may-wait\x7f\x0ahas-waited\x7f\x04\0\x07c\
 ontext\x03\0\x06\x01r\x03\x05firsty\x04lastz\x04stepy\x04\0\x0dkey-positions\x03\
@@ -8394,12 +8479,12 @@ ts-miny\x0darguments-max\x0a\x04keys\x09\x04\0\x0ccommand-spec\x03\0\x0b\x01r\x0
 \x0b\x04names\x07versions\x06layout\x0e\x05reads\x14\x08converts\x15\x09publishe\
 s\x16\x06caches\x7f\x09databasesy\x0creports-keys\x7f\x0elong-arguments\x7f\x08c\
 ommands\x17\x04\0\x08manifest\x03\0\x18\x01s\x04\0\x0buser-limits\x03\0\x1a\x03\0\
-\x1boutboard:engine/types@0.7.0\x05\0\x02\x03\0\0\x05bytes\x01B\x0c\x02\x03\x02\x01\
+\x1boutboard:engine/types@0.8.0\x05\0\x02\x03\0\0\x05bytes\x01B\x0c\x02\x03\x02\x01\
 \x01\x04\0\x05bytes\x03\0\0\x01@\x02\x07addressy\x06buffer\x01\x01\0\x04\0\x04le\
 nd\x01\x02\x01@\x03\x05tabley\x03key\x01\x07counted\x7f\0y\x04\0\x03get\x01\x03\x01\
 @\x02\x05tabley\x03key\x01\0y\x04\0\x04head\x01\x04\x01@\0\0\x01\x04\0\x0along-v\
 alue\x01\x05\x01@\x01\x05reply\x01\x01\0\x04\0\x0along-reply\x01\x06\x03\0\x1cou\
-tboard:engine/buffer@0.7.0\x05\x02\x02\x03\0\0\x06packed\x01B\x20\x02\x03\x02\x01\
+tboard:engine/buffer@0.8.0\x05\x02\x02\x03\0\0\x06packed\x01B\x20\x02\x03\x02\x01\
 \x01\x04\0\x05bytes\x03\0\0\x02\x03\x02\x01\x03\x04\0\x06packed\x03\0\x02\x01k\x01\
 \x01@\x02\x05tabley\x03key\x01\0\x04\x04\0\x03get\x01\x05\x04\0\x0bget-counted\x01\
 \x05\x01o\x02y\x01\x01k\x06\x01@\x02\x05tabley\x03key\x01\0\x07\x04\0\x04head\x01\
@@ -8410,7 +8495,7 @@ remove\x01\x0c\x01@\x01\x05tabley\x01\0\x04\0\x05clear\x01\x0d\x01@\x02\x03oney\
 othery\x01\0\x04\0\x04swap\x01\x0e\x01@\x05\x05tabley\x05start\x01\x03end\x04\x05\
 limity\x07reverse\x7f\0\x03\x04\0\x04scan\x01\x0f\x01@\x01\x05tabley\0w\x04\0\x05\
 count\x01\x10\x01kw\x01o\x02\x03\x11\x01@\x03\x05tabley\x08positionw\x05limity\0\
-\x12\x04\0\x09list-keys\x01\x13\x03\0\x1coutboard:engine/tables@0.7.0\x05\x04\x02\
+\x12\x04\0\x09list-keys\x01\x13\x03\0\x1coutboard:engine/tables@0.8.0\x05\x04\x02\
 \x03\0\0\x06change\x02\x03\0\0\x06layout\x01B\x18\x02\x03\x02\x01\x01\x04\0\x05b\
 ytes\x03\0\0\x02\x03\x02\x01\x05\x04\0\x06change\x03\0\x02\x02\x03\x02\x01\x06\x04\
 \0\x06layout\x03\0\x04\x02\x03\x02\x01\x03\x04\0\x06packed\x03\0\x06\x01@\x03\x08\
@@ -8420,44 +8505,47 @@ ey\x01\x0a\x01@\x02\x08databasey\x05words\x07\x01\0\x04\0\x05audit\x01\x0b\x01@\
 \x07channel\x01\x04text\x01\x01\0\x04\0\x07publish\x01\x0c\x01@\x01\x07channel\x01\
 \0w\x04\0\x0bsubscribers\x01\x0d\x01@\x01\x06layout\x05\x01\0\x04\0\x0dreport-la\
 yout\x01\x0e\x01@\x01\x06change\x03\x01\0\x04\0\x0dreport-record\x01\x0f\x03\0\x1d\
-outboard:engine/changes@0.7.0\x05\x07\x01B\x08\x02\x03\x02\x01\x01\x04\0\x05byte\
+outboard:engine/changes@0.8.0\x05\x07\x01B\x08\x02\x03\x02\x01\x01\x04\0\x05byte\
 s\x03\0\0\x02\x03\x02\x01\x03\x04\0\x06packed\x03\0\x02\x01@\x04\x04keys\x03\x05\
 class\x01\x0atimeout-msw\x05retry\x03\x01\0\x04\0\x04wait\x01\x04\x01@\x03\x08da\
 tabasey\x03key\x01\x05county\x01\0\x04\0\x04wake\x01\x05\x03\0\x1doutboard:engin\
-e/waiting@0.7.0\x05\x08\x02\x03\0\0\x0buser-limits\x01B\x0a\x02\x03\x02\x01\x09\x04\
-\0\x0buser-limits\x03\0\0\x01q\x02\x04user\x01s\0\x06client\x01s\0\x04\0\x06call\
-er\x03\0\x02\x01k\x03\x01@\0\0\x04\x04\0\x07current\x01\x05\x01k\x01\x01@\0\0\x06\
-\x04\0\x06limits\x01\x07\x03\0\x1doutboard:engine/callers@0.7.0\x05\x0a\x01B\x04\
-\x01m\x05\x05trace\x05debug\x04info\x04warn\x05error\x04\0\x05level\x03\0\0\x01@\
-\x02\x05level\x01\x07messages\x01\0\x04\0\x05write\x01\x02\x03\0\x19outboard:eng\
-ine/log@0.7.0\x05\x0b\x01B4\x02\x03\x02\x01\x01\x04\0\x05bytes\x03\0\0\x01r\x02\x04\
-name\x01\x05value\x01\x04\0\x05field\x03\0\x02\x01kw\x01r\x03\x04name\x01\x05val\
-ue\x01\x0aexpires-ms\x04\x04\0\x0eexpiring-field\x03\0\x05\x01r\x02\x05scores\x06\
-member\x01\x04\0\x0dscored-member\x03\0\x07\x01r\x02\x06offsetw\x04data\x01\x04\0\
-\x0abyte-range\x03\0\x09\x01p\x0a\x01r\x02\x06lengthw\x06ranges\x0b\x04\0\x06bit\
-map\x03\0\x0c\x01r\x02\x02msw\x08sequencew\x04\0\x08entry-id\x03\0\x0e\x01p\x03\x01\
-r\x02\x02id\x0f\x06fields\x10\x04\0\x05entry\x03\0\x11\x01p\x12\x01r\x04\x07last\
--id\x0f\x0emax-deleted-id\x0f\x05addedw\x07entries\x13\x04\0\x0estream-entries\x03\
-\0\x14\x01r\x03\x04name\x01\x07last-id\x0f\x0centries-read\x04\x04\0\x05group\x03\
-\0\x16\x01r\x03\x04name\x01\x07seen-msw\x09active-ms\x04\x04\0\x08consumer\x03\0\
-\x18\x01r\x04\x02id\x0f\x08consumer\x01\x0cdelivered-msw\x0adeliveriesw\x04\0\x0d\
-pending-entry\x03\0\x1a\x01p\x19\x01r\x02\x05group\x17\x09consumers\x1c\x04\0\x0c\
-stream-group\x03\0\x1d\x01p\x1b\x01r\x02\x05group\x17\x07entries\x1f\x04\0\x0est\
-ream-pending\x03\0\x20\x01r\x03\x08producer\x01\x04name\x01\x02id\x0f\x04\0\x07m\
-essage\x03\0\"\x01p#\x01r\x05\x0aduration-sw\x08size-maxw\x05addedw\x0aduplicate\
-sw\x08messages$\x04\0\x10stream-producers\x03\0%\x01r\x03\x09type-names\x08encod\
-ingw\x0bfields-hashw\x04\0\x0bmodule-form\x03\0'\x01r\x02\x04form(\x05value\x01\x04\
-\0\x0cmodule-value\x03\0)\x01r\x02\x04form(\x05parts\x10\x04\0\x0cmodule-parts\x03\
-\0+\x01r\x03\x09type-names\x07versionw\x06fields\x01\x04\0\x09rdb-value\x03\0-\x01\
-p\x01\x01p\x06\x01p\x08\x01q\x0f\x06string\x01\x01\0\x06bitmap\x01\x0d\0\x04list\
-\x01/\0\x03set\x01/\0\x04hash\x01\x10\0\x0dexpiring-hash\x010\0\x0asorted-set\x01\
-1\0\x06stream\x01\x15\0\x0cstream-group\x01\x1e\0\x0estream-pending\x01!\0\x07li\
-brary\x01\x01\0\x10stream-producers\x01&\0\x0cmodule-value\x01*\0\x0cmodule-part\
-s\x01,\0\x09rdb-value\x01.\0\x04\0\x07content\x03\02\x03\0\x1coutboard:engine/va\
-lues@0.7.0\x05\x0c\x04\0Eoutboard:engine/complete-engine-with-all-of-its-exports\
--removed@0.7.0\x04\0\x0b5\x01\0/complete-engine-with-all-of-its-exports-removed\x03\
-\0\0\0G\x09producers\x01\x0cprocessed-by\x02\x0dwit-component\x070.254.2\x10wit-\
-bindgen-rust\x060.60.0";
+e/waiting@0.8.0\x05\x08\x01B\x09\x02\x03\x02\x01\x01\x04\0\x05bytes\x03\0\0\x02\x03\
+\x02\x01\x03\x04\0\x06packed\x03\0\x02\x01@\x03\x08databasey\x03key\x01\x07comma\
+nd\x03\x01\0\x04\0\x07declare\x01\x04\x01k\x01\x01@\x02\x08databasey\x03key\x05\x01\
+\0\x04\0\x06cancel\x01\x06\x03\0\x1doutboard:engine/returns@0.8.0\x05\x09\x02\x03\
+\0\0\x0buser-limits\x01B\x0a\x02\x03\x02\x01\x0a\x04\0\x0buser-limits\x03\0\0\x01\
+q\x02\x04user\x01s\0\x06client\x01s\0\x04\0\x06caller\x03\0\x02\x01k\x03\x01@\0\0\
+\x04\x04\0\x07current\x01\x05\x01k\x01\x01@\0\0\x06\x04\0\x06limits\x01\x07\x03\0\
+\x1doutboard:engine/callers@0.8.0\x05\x0b\x01B\x04\x01m\x05\x05trace\x05debug\x04\
+info\x04warn\x05error\x04\0\x05level\x03\0\0\x01@\x02\x05level\x01\x07messages\x01\
+\0\x04\0\x05write\x01\x02\x03\0\x19outboard:engine/log@0.8.0\x05\x0c\x01B4\x02\x03\
+\x02\x01\x01\x04\0\x05bytes\x03\0\0\x01r\x02\x04name\x01\x05value\x01\x04\0\x05f\
+ield\x03\0\x02\x01kw\x01r\x03\x04name\x01\x05value\x01\x0aexpires-ms\x04\x04\0\x0e\
+expiring-field\x03\0\x05\x01r\x02\x05scores\x06member\x01\x04\0\x0dscored-member\
+\x03\0\x07\x01r\x02\x06offsetw\x04data\x01\x04\0\x0abyte-range\x03\0\x09\x01p\x0a\
+\x01r\x02\x06lengthw\x06ranges\x0b\x04\0\x06bitmap\x03\0\x0c\x01r\x02\x02msw\x08\
+sequencew\x04\0\x08entry-id\x03\0\x0e\x01p\x03\x01r\x02\x02id\x0f\x06fields\x10\x04\
+\0\x05entry\x03\0\x11\x01p\x12\x01r\x04\x07last-id\x0f\x0emax-deleted-id\x0f\x05\
+addedw\x07entries\x13\x04\0\x0estream-entries\x03\0\x14\x01r\x03\x04name\x01\x07\
+last-id\x0f\x0centries-read\x04\x04\0\x05group\x03\0\x16\x01r\x03\x04name\x01\x07\
+seen-msw\x09active-ms\x04\x04\0\x08consumer\x03\0\x18\x01r\x04\x02id\x0f\x08cons\
+umer\x01\x0cdelivered-msw\x0adeliveriesw\x04\0\x0dpending-entry\x03\0\x1a\x01p\x19\
+\x01r\x02\x05group\x17\x09consumers\x1c\x04\0\x0cstream-group\x03\0\x1d\x01p\x1b\
+\x01r\x02\x05group\x17\x07entries\x1f\x04\0\x0estream-pending\x03\0\x20\x01r\x03\
+\x08producer\x01\x04name\x01\x02id\x0f\x04\0\x07message\x03\0\"\x01p#\x01r\x05\x0a\
+duration-sw\x08size-maxw\x05addedw\x0aduplicatesw\x08messages$\x04\0\x10stream-p\
+roducers\x03\0%\x01r\x03\x09type-names\x08encodingw\x0bfields-hashw\x04\0\x0bmod\
+ule-form\x03\0'\x01r\x02\x04form(\x05value\x01\x04\0\x0cmodule-value\x03\0)\x01r\
+\x02\x04form(\x05parts\x10\x04\0\x0cmodule-parts\x03\0+\x01r\x03\x09type-names\x07\
+versionw\x06fields\x01\x04\0\x09rdb-value\x03\0-\x01p\x01\x01p\x06\x01p\x08\x01q\
+\x0f\x06string\x01\x01\0\x06bitmap\x01\x0d\0\x04list\x01/\0\x03set\x01/\0\x04has\
+h\x01\x10\0\x0dexpiring-hash\x010\0\x0asorted-set\x011\0\x06stream\x01\x15\0\x0c\
+stream-group\x01\x1e\0\x0estream-pending\x01!\0\x07library\x01\x01\0\x10stream-p\
+roducers\x01&\0\x0cmodule-value\x01*\0\x0cmodule-parts\x01,\0\x09rdb-value\x01.\0\
+\x04\0\x07content\x03\02\x03\0\x1coutboard:engine/values@0.8.0\x05\x0d\x04\0Eout\
+board:engine/complete-engine-with-all-of-its-exports-removed@0.8.0\x04\0\x0b5\x01\
+\0/complete-engine-with-all-of-its-exports-removed\x03\0\0\0G\x09producers\x01\x0c\
+processed-by\x02\x0dwit-component\x070.254.2\x10wit-bindgen-rust\x060.60.0";
 #[inline(never)]
 #[doc(hidden)]
 pub fn __link_custom_section_describing_imports() {
@@ -8467,8 +8555,8 @@ pub fn __link_custom_section_describing_imports() {
 /// Encoded worlds, from which `export!` puts together that of an engine.
 pub mod worlds {
     pub const REQUIRED: &[u8] = b"\
-\x00asm\r\x00\x01\x00\x00\x19\x16wit-component-encoding\x04\x00\x07\xf0\x12\x01A\
-\x02\x01A\x18\x01B\x1c\x01p}\x04\x00\x05bytes\x03\x00\x00\x01p}\x04\x00\x06packed\x03\x00\x02\x01r\x03\x05\
+\x00asm\r\x00\x01\x00\x00\x19\x16wit-component-encoding\x04\x00\x07\x81\x14\x01A\
+\x02\x01A\x1a\x01B\x1c\x01p}\x04\x00\x05bytes\x03\x00\x00\x01p}\x04\x00\x06packed\x03\x00\x02\x01r\x03\x05\
 indexw\x07time-msw\x04seedw\x04\x00\x06moment\x03\x00\x04\x01r\x05\x08dat\
 abasey\x08protocol}\x0bkeeps-going\x7f\x08may-wait\x7f\n\
 has-waited\x7f\x04\x00\x07context\x03\x00\x06\x01r\x03\x05firsty\x04lastz\
@@ -8482,7 +8570,7 @@ names\x07versions\x06layout\x0e\x05reads\x14\x08converts\x15\t\
 publishes\x16\x06caches\x7f\tdatabasesy\x0creports-ke\
 ys\x7f\x0elong-arguments\x7f\x08commands\x17\x04\x00\x08manifest\
 \x03\x00\x18\x01s\x04\x00\x0buser-limits\x03\x00\x1a\x03\x00\x1boutboard:engine\
-/types@0.7.0\x05\x00\x02\x03\x00\x00\x05bytes\x02\x03\x00\x00\x06packed\x01B\x20\x02\x03\
+/types@0.8.0\x05\x00\x02\x03\x00\x00\x05bytes\x02\x03\x00\x00\x06packed\x01B\x20\x02\x03\
 \x02\x01\x01\x04\x00\x05bytes\x03\x00\x00\x02\x03\x02\x01\x02\x04\x00\x06packed\x03\x00\x02\x01k\x01\x01@\x02\x05ta\
 bley\x03key\x01\x00\x04\x04\x00\x03get\x01\x05\x04\x00\x0bget-counted\x01\x05\x01o\x02y\x01\
 \x01k\x06\x01@\x02\x05tabley\x03key\x01\x00\x07\x04\x00\x04head\x01\x08\x01@\x02\x04hits~\x06m\
@@ -8493,7 +8581,7 @@ bley\x01\x00\x04\x00\x05clear\x01\r\x01@\x02\x03oney\x05othery\x01\x00\x04\x00\x
 \x01\x0e\x01@\x05\x05tabley\x05start\x01\x03end\x04\x05limity\x07reverse\x7f\
 \x00\x03\x04\x00\x04scan\x01\x0f\x01@\x01\x05tabley\x00w\x04\x00\x05count\x01\x10\x01kw\x01o\x02\x03\
 \x11\x01@\x03\x05tabley\x08positionw\x05limity\x00\x12\x04\x00\tlist-ke\
-ys\x01\x13\x03\x00\x1coutboard:engine/tables@0.7.0\x05\x03\x02\x03\x00\
+ys\x01\x13\x03\x00\x1coutboard:engine/tables@0.8.0\x05\x03\x02\x03\x00\
 \x00\x06change\x02\x03\x00\x00\x06layout\x01B\x18\x02\x03\x02\x01\x01\x04\x00\x05bytes\x03\x00\x00\x02\x03\
 \x02\x01\x04\x04\x00\x06change\x03\x00\x02\x02\x03\x02\x01\x05\x04\x00\x06layout\x03\x00\x04\x02\x03\x02\x01\x02\x04\x00\x06\
 packed\x03\x00\x06\x01@\x03\x08databasey\x03key\x01\x05events\x01\x00\x04\x00\x06r\
@@ -8503,37 +8591,40 @@ s\x07\x01\x00\x04\x00\x05audit\x01\x0b\x01@\x02\x07channel\x01\x04text\x01\x01\x
 lish\x01\x0c\x01@\x01\x07channel\x01\x00w\x04\x00\x0bsubscribers\x01\r\x01@\x01\x06\
 layout\x05\x01\x00\x04\x00\rreport-layout\x01\x0e\x01@\x01\x06change\x03\x01\x00\
 \x04\x00\rreport-record\x01\x0f\x03\x00\x1doutboard:engine/cha\
-nges@0.7.0\x05\x06\x01B\x08\x02\x03\x02\x01\x01\x04\x00\x05bytes\x03\x00\x00\x02\x03\x02\x01\x02\x04\x00\x06p\
+nges@0.8.0\x05\x06\x01B\x08\x02\x03\x02\x01\x01\x04\x00\x05bytes\x03\x00\x00\x02\x03\x02\x01\x02\x04\x00\x06p\
 acked\x03\x00\x02\x01@\x04\x04keys\x03\x05class\x01\ntimeout-msw\x05ret\
 ry\x03\x01\x00\x04\x00\x04wait\x01\x04\x01@\x03\x08databasey\x03key\x01\x05county\x01\
-\x00\x04\x00\x04wake\x01\x05\x03\x00\x1doutboard:engine/waiting@0.7\
-.0\x05\x07\x02\x03\x00\x00\x0buser-limits\x01B\n\x02\x03\x02\x01\x08\x04\x00\x0buser-limi\
-ts\x03\x00\x00\x01q\x02\x04user\x01s\x00\x06client\x01s\x00\x04\x00\x06caller\x03\x00\x02\x01k\
-\x03\x01@\x00\x00\x04\x04\x00\x07current\x01\x05\x01k\x01\x01@\x00\x00\x06\x04\x00\x06limits\x01\x07\x03\x00\x1d\
-outboard:engine/callers@0.7.0\x05\t\x01B\x04\x01m\x05\x05tr\
-ace\x05debug\x04info\x04warn\x05error\x04\x00\x05level\x03\x00\x00\x01@\x02\x05\
-level\x01\x07messages\x01\x00\x04\x00\x05write\x01\x02\x03\x00\x19outboard:e\
-ngine/log@0.7.0\x05\n\x02\x03\x00\x00\x06moment\x02\x03\x00\x00\x07context\
-\x02\x03\x00\x00\x08manifest\x01B\x14\x02\x03\x02\x01\x01\x04\x00\x05bytes\x03\x00\x00\x02\x03\x02\x01\x02\x04\x00\x06\
-packed\x03\x00\x02\x02\x03\x02\x01\x0b\x04\x00\x06moment\x03\x00\x04\x02\x03\x02\x01\x0c\x04\x00\x07contex\
-t\x03\x00\x06\x02\x03\x02\x01\r\x04\x00\x08manifest\x03\x00\x08\x01@\x00\x00\t\x04\x00\x08describe\x01\
-\n\x01@\x00\x00s\x04\x00\x0fdescribe-tables\x01\x0b\x01@\x00\x01\x00\x04\x00\x04open\x01\x0c\
-\x01j\x01\x01\x01s\x01@\x03\x02at\x05\x07context\x07\x07command\x03\x00\r\x04\x00\x05appl\
-y\x01\x0e\x04\x00\x05query\x01\x0e\x04\x00\x1eoutboard:engine/commands\
-@0.7.0\x05\x0e\x01B\x15\x02\x03\x02\x01\x01\x04\x00\x05bytes\x03\x00\x00\x02\x03\x02\x01\x05\x04\x00\x06layou\
-t\x03\x00\x02\x02\x03\x02\x01\x04\x04\x00\x06change\x03\x00\x04\x01m\x03\x07rebuilt\x07altered\
-\x07dropped\x04\x00\x04fate\x03\x00\x06\x01r\x02\x05tabley\x04fate\x07\x04\x00\texc\
-eption\x03\x00\x08\x01p\x05\x01j\x00\x01s\x01@\x03\x06source\x03\x06target\x03\x07cha\
-nges\n\x00\x0b\x04\x00\x07convert\x01\x0c\x01o\x02y\x01\x01k\r\x01@\x02\x05after\x0e\x05li\
-mity\x00\n\x04\x00\x07records\x01\x0f\x01p\t\x01@\x02\x06source\x03\x06target\x03\
-\x00\x10\x04\x00\nexceptions\x01\x11\x04\x00\x20outboard:engine/conv\
-ersion@0.7.0\x05\x0f\x04\x00#outboard:engine/with-re\
-quired@0.7.0\x04\x00\x0b\x13\x01\x00\rwith-required\x03\x00\x00\x00/\tpr\
-oducers\x01\x0cprocessed-by\x01\rwit-component\x070.2\
-54.2";
+\x00\x04\x00\x04wake\x01\x05\x03\x00\x1doutboard:engine/waiting@0.8\
+.0\x05\x07\x01B\t\x02\x03\x02\x01\x01\x04\x00\x05bytes\x03\x00\x00\x02\x03\x02\x01\x02\x04\x00\x06packed\x03\x00\x02\
+\x01@\x03\x08databasey\x03key\x01\x07command\x03\x01\x00\x04\x00\x07declare\x01\
+\x04\x01k\x01\x01@\x02\x08databasey\x03key\x05\x01\x00\x04\x00\x06cancel\x01\x06\x03\x00\x1dou\
+tboard:engine/returns@0.8.0\x05\x08\x02\x03\x00\x00\x0buser-l\
+imits\x01B\n\x02\x03\x02\x01\t\x04\x00\x0buser-limits\x03\x00\x00\x01q\x02\x04user\x01s\
+\x00\x06client\x01s\x00\x04\x00\x06caller\x03\x00\x02\x01k\x03\x01@\x00\x00\x04\x04\x00\x07curren\
+t\x01\x05\x01k\x01\x01@\x00\x00\x06\x04\x00\x06limits\x01\x07\x03\x00\x1doutboard:engine\
+/callers@0.8.0\x05\n\x01B\x04\x01m\x05\x05trace\x05debug\x04info\x04\
+warn\x05error\x04\x00\x05level\x03\x00\x00\x01@\x02\x05level\x01\x07messages\
+\x01\x00\x04\x00\x05write\x01\x02\x03\x00\x19outboard:engine/log@0.8.0\
+\x05\x0b\x02\x03\x00\x00\x06moment\x02\x03\x00\x00\x07context\x02\x03\x00\x00\x08manifest\x01B\
+\x14\x02\x03\x02\x01\x01\x04\x00\x05bytes\x03\x00\x00\x02\x03\x02\x01\x02\x04\x00\x06packed\x03\x00\x02\x02\x03\x02\x01\x0c\x04\
+\x00\x06moment\x03\x00\x04\x02\x03\x02\x01\r\x04\x00\x07context\x03\x00\x06\x02\x03\x02\x01\x0e\x04\x00\x08man\
+ifest\x03\x00\x08\x01@\x00\x00\t\x04\x00\x08describe\x01\n\x01@\x00\x00s\x04\x00\x0fdescri\
+be-tables\x01\x0b\x01@\x00\x01\x00\x04\x00\x04open\x01\x0c\x01j\x01\x01\x01s\x01@\x03\x02at\x05\x07c\
+ontext\x07\x07command\x03\x00\r\x04\x00\x05apply\x01\x0e\x04\x00\x05query\x01\x0e\x04\x00\
+\x1eoutboard:engine/commands@0.8.0\x05\x0f\x01B\x15\x02\x03\x02\x01\
+\x01\x04\x00\x05bytes\x03\x00\x00\x02\x03\x02\x01\x05\x04\x00\x06layout\x03\x00\x02\x02\x03\x02\x01\x04\x04\x00\x06cha\
+nge\x03\x00\x04\x01m\x03\x07rebuilt\x07altered\x07dropped\x04\x00\x04fate\
+\x03\x00\x06\x01r\x02\x05tabley\x04fate\x07\x04\x00\texception\x03\x00\x08\x01p\x05\x01j\x00\
+\x01s\x01@\x03\x06source\x03\x06target\x03\x07changes\n\x00\x0b\x04\x00\x07conve\
+rt\x01\x0c\x01o\x02y\x01\x01k\r\x01@\x02\x05after\x0e\x05limity\x00\n\x04\x00\x07record\
+s\x01\x0f\x01p\t\x01@\x02\x06source\x03\x06target\x03\x00\x10\x04\x00\nexceptions\
+\x01\x11\x04\x00\x20outboard:engine/conversion@0.8.0\x05\x10\x04\
+\x00#outboard:engine/with-required@0.8.0\x04\x00\x0b\
+\x13\x01\x00\rwith-required\x03\x00\x00\x00/\tproducers\x01\x0cproces\
+sed-by\x01\rwit-component\x070.254.2";
     pub const NOTHING: &[u8] = b"\
 \x00asm\r\x00\x01\x00\x00\x19\x16wit-component-encoding\x04\x00\x07-\x01A\x02\
-\x01A\x00\x04\x00\"outboard:engine/with-nothing@0.7.0\
+\x01A\x00\x04\x00\"outboard:engine/with-nothing@0.8.0\
 \x04\x00\x0b\x12\x01\x00\x0cwith-nothing\x03\x00\x00\x00/\tproducers\x01\x0cproc\
 essed-by\x01\rwit-component\x070.254.2";
     pub const BUFFERED_COMMANDS: &[u8] = b"\
@@ -8552,12 +8643,12 @@ names\x07versions\x06layout\x0e\x05reads\x14\x08converts\x15\t\
 publishes\x16\x06caches\x7f\tdatabasesy\x0creports-ke\
 ys\x7f\x0elong-arguments\x7f\x08commands\x17\x04\x00\x08manifest\
 \x03\x00\x18\x01s\x04\x00\x0buser-limits\x03\x00\x1a\x03\x00\x1boutboard:engine\
-/types@0.7.0\x05\x00\x02\x03\x00\x00\x06moment\x02\x03\x00\x00\x07context\x01B\x07\
+/types@0.8.0\x05\x00\x02\x03\x00\x00\x06moment\x02\x03\x00\x00\x07context\x01B\x07\
 \x02\x03\x02\x01\x01\x04\x00\x06moment\x03\x00\x00\x02\x03\x02\x01\x02\x04\x00\x07context\x03\x00\x02\x01j\x01y\x01\
 y\x01@\x04\x02at\x01\x07context\x03\x06writes\x7f\x06lengthy\x00\x04\x04\x00\x03ru\
 n\x01\x05\x04\x00\'outboard:engine/buffered-commands@\
-0.7.0\x05\x03\x04\x00,outboard:engine/with-buffered-\
-commands@0.7.0\x04\x00\x0b\x1c\x01\x00\x16with-buffered-comma\
+0.8.0\x05\x03\x04\x00,outboard:engine/with-buffered-\
+commands@0.8.0\x04\x00\x0b\x1c\x01\x00\x16with-buffered-comma\
 nds\x03\x00\x00\x00/\tproducers\x01\x0cprocessed-by\x01\rwit-co\
 mponent\x070.254.2";
     pub const HOUSEKEEPING: &[u8] = b"\
@@ -8576,11 +8667,11 @@ names\x07versions\x06layout\x0e\x05reads\x14\x08converts\x15\t\
 publishes\x16\x06caches\x7f\tdatabasesy\x0creports-ke\
 ys\x7f\x0elong-arguments\x7f\x08commands\x17\x04\x00\x08manifest\
 \x03\x00\x18\x01s\x04\x00\x0buser-limits\x03\x00\x1a\x03\x00\x1boutboard:engine\
-/types@0.7.0\x05\x00\x02\x03\x00\x00\x06moment\x01B\x0b\x02\x03\x02\x01\x01\x04\x00\x06mome\
+/types@0.8.0\x05\x00\x02\x03\x00\x00\x06moment\x01B\x0b\x02\x03\x02\x01\x01\x04\x00\x06mome\
 nt\x03\x00\x00\x01py\x01@\x00\x00\x02\x04\x00\x05parts\x01\x03\x01ky\x01kw\x01j\x01\x05\x01s\x01@\x02\x02a\
 t\x01\x04part\x04\x00\x06\x04\x00\x03due\x01\x07\x04\x00\x03run\x01\x07\x04\x00\"outboard:en\
-gine/housekeeping@0.7.0\x05\x02\x04\x00\'outboard:eng\
-ine/with-housekeeping@0.7.0\x04\x00\x0b\x17\x01\x00\x11with-h\
+gine/housekeeping@0.8.0\x05\x02\x04\x00\'outboard:eng\
+ine/with-housekeeping@0.8.0\x04\x00\x0b\x17\x01\x00\x11with-h\
 ousekeeping\x03\x00\x00\x00/\tproducers\x01\x0cprocessed-by\
 \x01\rwit-component\x070.254.2";
     pub const TIMERS: &[u8] = b"\
@@ -8599,7 +8690,7 @@ names\x07versions\x06layout\x0e\x05reads\x14\x08converts\x15\t\
 publishes\x16\x06caches\x7f\tdatabasesy\x0creports-ke\
 ys\x7f\x0elong-arguments\x7f\x08commands\x17\x04\x00\x08manifest\
 \x03\x00\x18\x01s\x04\x00\x0buser-limits\x03\x00\x1a\x03\x00\x1boutboard:engine\
-/types@0.7.0\x05\x00\x02\x03\x00\x00\x05bytes\x02\x03\x00\x00\x06moment\x01B\x14\x02\x03\
+/types@0.8.0\x05\x00\x02\x03\x00\x00\x05bytes\x02\x03\x00\x00\x06moment\x01B\x14\x02\x03\
 \x02\x01\x01\x04\x00\x05bytes\x03\x00\x00\x02\x03\x02\x01\x02\x04\x00\x06moment\x03\x00\x02\x01m\x02\x07pendi\
 ng\x06failed\x04\x00\x05queue\x03\x00\x04\x01r\x03\x02id\x01\x07commands\x06rea\
 sons\x04\x00\x0bfirst-timer\x03\x00\x06\x01kw\x01k\x07\x01r\x03\x06due-ms\x08\x05c\
@@ -8607,8 +8698,8 @@ ountw\x05first\t\x04\x00\x0bqueue-state\x03\x00\n\x01j\x01\x0b\x01s\x01@\x02\x02
 t\x03\x05queue\x05\x00\x0c\x04\x00\x03due\x01\r\x01k\x01\x01@\x05\x02at\x03\x05queue\x05\x05cou\
 nty\x0breport-keys\x7f\x04only\x0e\x00\x0c\x04\x00\x03run\x01\x0f\x01@\x04\x02at\x03\x05\
 queue\x05\x02id\x01\x06reasons\x00\x0c\x04\x00\x08postpone\x01\x10\x04\x00\x1coutb\
-oard:engine/timers@0.7.0\x05\x03\x04\x00!outboard:en\
-gine/with-timers@0.7.0\x04\x00\x0b\x11\x01\x00\x0bwith-timers\
+oard:engine/timers@0.8.0\x05\x03\x04\x00!outboard:en\
+gine/with-timers@0.8.0\x04\x00\x0b\x11\x01\x00\x0bwith-timers\
 \x03\x00\x00\x00/\tproducers\x01\x0cprocessed-by\x01\rwit-compo\
 nent\x070.254.2";
     pub const EXPIRY: &[u8] = b"\
@@ -8627,11 +8718,11 @@ names\x07versions\x06layout\x0e\x05reads\x14\x08converts\x15\t\
 publishes\x16\x06caches\x7f\tdatabasesy\x0creports-ke\
 ys\x7f\x0elong-arguments\x7f\x08commands\x17\x04\x00\x08manifest\
 \x03\x00\x18\x01s\x04\x00\x0buser-limits\x03\x00\x1a\x03\x00\x1boutboard:engine\
-/types@0.7.0\x05\x00\x02\x03\x00\x00\x05bytes\x02\x03\x00\x00\x06moment\x01B\t\x02\x03\
+/types@0.8.0\x05\x00\x02\x03\x00\x00\x05bytes\x02\x03\x00\x00\x06moment\x01B\t\x02\x03\
 \x02\x01\x01\x04\x00\x05bytes\x03\x00\x00\x02\x03\x02\x01\x02\x04\x00\x06moment\x03\x00\x02\x01p\x01\x01kw\x01j\x01\
 \x05\x01s\x01@\x03\x02at\x03\x08databasey\x04keys\x04\x00\x06\x04\x00\x0cbefore-wa\
-tch\x01\x07\x04\x00\x1coutboard:engine/expiry@0.7.0\x05\x03\x04\x00\
-!outboard:engine/with-expiry@0.7.0\x04\x00\x0b\x11\x01\x00\
+tch\x01\x07\x04\x00\x1coutboard:engine/expiry@0.8.0\x05\x03\x04\x00\
+!outboard:engine/with-expiry@0.8.0\x04\x00\x0b\x11\x01\x00\
 \x0bwith-expiry\x03\x00\x00\x00/\tproducers\x01\x0cprocessed-b\
 y\x01\rwit-component\x070.254.2";
     pub const ACCESS: &[u8] = b"\
@@ -8650,7 +8741,7 @@ names\x07versions\x06layout\x0e\x05reads\x14\x08converts\x15\t\
 publishes\x16\x06caches\x7f\tdatabasesy\x0creports-ke\
 ys\x7f\x0elong-arguments\x7f\x08commands\x17\x04\x00\x08manifest\
 \x03\x00\x18\x01s\x04\x00\x0buser-limits\x03\x00\x1a\x03\x00\x1boutboard:engine\
-/types@0.7.0\x05\x00\x02\x03\x00\x00\x05bytes\x02\x03\x00\x00\x06packed\x02\x03\x00\x00\x06\
+/types@0.8.0\x05\x00\x02\x03\x00\x00\x05bytes\x02\x03\x00\x00\x06packed\x02\x03\x00\x00\x06\
 moment\x02\x03\x00\x00\x07context\x02\x03\x00\x00\x0buser-limits\x01B\x1a\x02\x03\x02\
 \x01\x01\x04\x00\x05bytes\x03\x00\x00\x02\x03\x02\x01\x02\x04\x00\x06packed\x03\x00\x02\x02\x03\x02\x01\x03\x04\x00\x06mo\
 ment\x03\x00\x04\x02\x03\x02\x01\x04\x04\x00\x07context\x03\x00\x06\x02\x03\x02\x01\x05\x04\x00\x0buser-li\
@@ -8661,8 +8752,8 @@ mits\x03\x00\x08\x01r\x02\x08patterns\x7f\x05rules\x7f\x04\x00\x08enforced\x03\x
 \x00\x11\x04\x00\x05apply\x01\x12\x01@\x04\x02at\x05\x07context\x07\x06limits\t\x07com\
 mand\x03\x00\x11\x04\x00\x05query\x01\x13\x01j\x00\x01s\x01@\x04\x02at\x05\x08databasey\x06\
 limits\t\x07command\x03\x00\x14\x04\x00\x05check\x01\x15\x04\x00\x1coutboard:\
-engine/access@0.7.0\x05\x06\x04\x00!outboard:engine/\
-with-access@0.7.0\x04\x00\x0b\x11\x01\x00\x0bwith-access\x03\x00\x00\x00/\
+engine/access@0.8.0\x05\x06\x04\x00!outboard:engine/\
+with-access@0.8.0\x04\x00\x0b\x11\x01\x00\x0bwith-access\x03\x00\x00\x00/\
 \tproducers\x01\x0cprocessed-by\x01\rwit-component\x07\
 0.254.2";
     pub const SETTINGS: &[u8] = b"\
@@ -8681,12 +8772,12 @@ names\x07versions\x06layout\x0e\x05reads\x14\x08converts\x15\t\
 publishes\x16\x06caches\x7f\tdatabasesy\x0creports-ke\
 ys\x7f\x0elong-arguments\x7f\x08commands\x17\x04\x00\x08manifest\
 \x03\x00\x18\x01s\x04\x00\x0buser-limits\x03\x00\x1a\x03\x00\x1boutboard:engine\
-/types@0.7.0\x05\x00\x02\x03\x00\x00\x06moment\x01B\x0b\x02\x03\x02\x01\x01\x04\x00\x06mome\
+/types@0.8.0\x05\x00\x02\x03\x00\x00\x06moment\x01B\x0b\x02\x03\x02\x01\x01\x04\x00\x06mome\
 nt\x03\x00\x00\x01r\x02\x04names\x05valuex\x04\x00\x07setting\x03\x00\x02\x01p\x03\x01j\x01\
 \x04\x01s\x01@\x01\x02at\x01\x00\x05\x04\x00\x03get\x01\x06\x01j\x00\x01s\x01@\x02\x02at\x01\x08setting\
 s\x04\x00\x07\x04\x00\x03set\x01\x08\x04\x00\x1eoutboard:engine/settings@\
-0.7.0\x05\x02\x04\x00#outboard:engine/with-settings@\
-0.7.0\x04\x00\x0b\x13\x01\x00\rwith-settings\x03\x00\x00\x00/\tproducers\
+0.8.0\x05\x02\x04\x00#outboard:engine/with-settings@\
+0.8.0\x04\x00\x0b\x13\x01\x00\rwith-settings\x03\x00\x00\x00/\tproducers\
 \x01\x0cprocessed-by\x01\rwit-component\x070.254.2";
     pub const COUNTS: &[u8] = b"\
 \x00asm\r\x00\x01\x00\x00\x19\x16wit-component-encoding\x04\x00\x07\xc4\x06\x01A\
@@ -8704,13 +8795,13 @@ names\x07versions\x06layout\x0e\x05reads\x14\x08converts\x15\t\
 publishes\x16\x06caches\x7f\tdatabasesy\x0creports-ke\
 ys\x7f\x0elong-arguments\x7f\x08commands\x17\x04\x00\x08manifest\
 \x03\x00\x18\x01s\x04\x00\x0buser-limits\x03\x00\x1a\x03\x00\x1boutboard:engine\
-/types@0.7.0\x05\x00\x02\x03\x00\x00\x05bytes\x02\x03\x00\x00\x06moment\x01B\x0f\x02\x03\
+/types@0.8.0\x05\x00\x02\x03\x00\x00\x05bytes\x02\x03\x00\x00\x06moment\x01B\x0f\x02\x03\
 \x02\x01\x01\x04\x00\x05bytes\x03\x00\x00\x02\x03\x02\x01\x02\x04\x00\x06moment\x03\x00\x02\x01m\x02\x08expir\
 ies\x07scripts\x04\x00\x07counted\x03\x00\x04\x01k\x01\x01r\x02\x05countw\x04ne\
 xt\x06\x04\x00\x05tally\x03\x00\x07\x01p\x05\x01@\x00\x00\t\x04\x00\x07offered\x01\n\x01j\x01\x08\x01s\
 \x01@\x04\x02at\x03\x08databasey\x04what\x05\x06cursor\x06\x00\x0b\x04\x00\x05coun\
-t\x01\x0c\x04\x00\x1coutboard:engine/counts@0.7.0\x05\x03\x04\x00!o\
-utboard:engine/with-counts@0.7.0\x04\x00\x0b\x11\x01\x00\x0bw\
+t\x01\x0c\x04\x00\x1coutboard:engine/counts@0.8.0\x05\x03\x04\x00!o\
+utboard:engine/with-counts@0.8.0\x04\x00\x0b\x11\x01\x00\x0bw\
 ith-counts\x03\x00\x00\x00/\tproducers\x01\x0cprocessed-by\x01\
 \rwit-component\x070.254.2";
     pub const KEY_EXPORT: &[u8] = b"\
@@ -8729,7 +8820,7 @@ names\x07versions\x06layout\x0e\x05reads\x14\x08converts\x15\t\
 publishes\x16\x06caches\x7f\tdatabasesy\x0creports-ke\
 ys\x7f\x0elong-arguments\x7f\x08commands\x17\x04\x00\x08manifest\
 \x03\x00\x18\x01s\x04\x00\x0buser-limits\x03\x00\x1a\x03\x00\x1boutboard:engine\
-/types@0.7.0\x05\x00\x02\x03\x00\x00\x05bytes\x01B4\x02\x03\x02\x01\x01\x04\x00\x05bytes\
+/types@0.8.0\x05\x00\x02\x03\x00\x00\x05bytes\x01B4\x02\x03\x02\x01\x01\x04\x00\x05bytes\
 \x03\x00\x00\x01r\x02\x04name\x01\x05value\x01\x04\x00\x05field\x03\x00\x02\x01kw\x01r\x03\x04nam\
 e\x01\x05value\x01\nexpires-ms\x04\x04\x00\x0eexpiring-field\x03\x00\
 \x05\x01r\x02\x05scores\x06member\x01\x04\x00\rscored-member\x03\x00\x07\x01r\
@@ -8756,7 +8847,7 @@ string\x01\x01\x00\x06bitmap\x01\r\x00\x04list\x01/\x00\x03set\x01/\x00\x04hash\
 \x01\x15\x00\x0cstream-group\x01\x1e\x00\x0estream-pending\x01!\x00\x07li\
 brary\x01\x01\x00\x10stream-producers\x01&\x00\x0cmodule-valu\
 e\x01*\x00\x0cmodule-parts\x01,\x00\trdb-value\x01.\x00\x04\x00\x07cont\
-ent\x03\x002\x03\x00\x1coutboard:engine/values@0.7.0\x05\x02\x02\
+ent\x03\x002\x03\x00\x1coutboard:engine/values@0.8.0\x05\x02\x02\
 \x03\x00\x00\x06moment\x02\x03\x00\x01\x07content\x01B\x12\x02\x03\x02\x01\x01\x04\x00\x05bytes\x03\x00\
 \x00\x02\x03\x02\x01\x03\x04\x00\x06moment\x03\x00\x02\x02\x03\x02\x01\x04\x04\x00\x07content\x03\x00\x04\x01m\x03\x03\
 all\x08database\x03key\x04\x00\x05scope\x03\x00\x06\x01kw\x01r\x07\x08databa\
@@ -8764,8 +8855,8 @@ sey\x03key\x01\nexpires-ms\x08\x06lengthw\x06numberw\x08has\
 -more\x7f\x07content\x05\x04\x00\x05piece\x03\x00\t\x01p\n\x01k\x01\x01r\x02\x06piec\
 es\x0b\x04next\x0c\x04\x00\x04page\x03\x00\r\x01j\x01\x0e\x01s\x01@\x05\x02at\x03\x08databas\
 ey\x05scope\x07\x06prefix\x01\x06cursor\x0c\x00\x0f\x04\x00\x04read\x01\x10\x04\x00\x20o\
-utboard:engine/key-export@0.7.0\x05\x05\x04\x00%outb\
-oard:engine/with-key-export@0.7.0\x04\x00\x0b\x15\x01\x00\x0f\
+utboard:engine/key-export@0.8.0\x05\x05\x04\x00%outb\
+oard:engine/with-key-export@0.8.0\x04\x00\x0b\x15\x01\x00\x0f\
 with-key-export\x03\x00\x00\x00/\tproducers\x01\x0cprocesse\
 d-by\x01\rwit-component\x070.254.2";
     pub const KEY_IMPORT: &[u8] = b"\
@@ -8784,7 +8875,7 @@ names\x07versions\x06layout\x0e\x05reads\x14\x08converts\x15\t\
 publishes\x16\x06caches\x7f\tdatabasesy\x0creports-ke\
 ys\x7f\x0elong-arguments\x7f\x08commands\x17\x04\x00\x08manifest\
 \x03\x00\x18\x01s\x04\x00\x0buser-limits\x03\x00\x1a\x03\x00\x1boutboard:engine\
-/types@0.7.0\x05\x00\x02\x03\x00\x00\x05bytes\x01B4\x02\x03\x02\x01\x01\x04\x00\x05bytes\
+/types@0.8.0\x05\x00\x02\x03\x00\x00\x05bytes\x01B4\x02\x03\x02\x01\x01\x04\x00\x05bytes\
 \x03\x00\x00\x01r\x02\x04name\x01\x05value\x01\x04\x00\x05field\x03\x00\x02\x01kw\x01r\x03\x04nam\
 e\x01\x05value\x01\nexpires-ms\x04\x04\x00\x0eexpiring-field\x03\x00\
 \x05\x01r\x02\x05scores\x06member\x01\x04\x00\rscored-member\x03\x00\x07\x01r\
@@ -8811,12 +8902,12 @@ string\x01\x01\x00\x06bitmap\x01\r\x00\x04list\x01/\x00\x03set\x01/\x00\x04hash\
 \x01\x15\x00\x0cstream-group\x01\x1e\x00\x0estream-pending\x01!\x00\x07li\
 brary\x01\x01\x00\x10stream-producers\x01&\x00\x0cmodule-valu\
 e\x01*\x00\x0cmodule-parts\x01,\x00\trdb-value\x01.\x00\x04\x00\x07cont\
-ent\x03\x002\x03\x00\x1coutboard:engine/values@0.7.0\x05\x02\x02\
+ent\x03\x002\x03\x00\x1coutboard:engine/values@0.8.0\x05\x02\x02\
 \x03\x00\x00\x06moment\x02\x03\x00\x01\x07content\x01B\t\x02\x03\x02\x01\x01\x04\x00\x05bytes\x03\x00\
 \x00\x02\x03\x02\x01\x03\x04\x00\x06moment\x03\x00\x02\x02\x03\x02\x01\x04\x04\x00\x07content\x03\x00\x04\x01j\x00\x01\
 s\x01@\x04\x02at\x03\x08databasey\x03key\x01\x07content\x05\x00\x06\x04\x00\x03add\
-\x01\x07\x04\x00\x20outboard:engine/key-import@0.7.0\x05\x05\x04\
-\x00%outboard:engine/with-key-import@0.7.0\x04\
+\x01\x07\x04\x00\x20outboard:engine/key-import@0.8.0\x05\x05\x04\
+\x00%outboard:engine/with-key-import@0.8.0\x04\
 \x00\x0b\x15\x01\x00\x0fwith-key-import\x03\x00\x00\x00/\tproducers\x01\x0cpr\
 ocessed-by\x01\rwit-component\x070.254.2";
     pub const ROW_IMPORT: &[u8] = b"\
@@ -8835,13 +8926,13 @@ names\x07versions\x06layout\x0e\x05reads\x14\x08converts\x15\t\
 publishes\x16\x06caches\x7f\tdatabasesy\x0creports-ke\
 ys\x7f\x0elong-arguments\x7f\x08commands\x17\x04\x00\x08manifest\
 \x03\x00\x18\x01s\x04\x00\x0buser-limits\x03\x00\x1a\x03\x00\x1boutboard:engine\
-/types@0.7.0\x05\x00\x02\x03\x00\x00\x05bytes\x02\x03\x00\x00\x06moment\x01B\r\x02\x03\
+/types@0.8.0\x05\x00\x02\x03\x00\x00\x05bytes\x02\x03\x00\x00\x06moment\x01B\r\x02\x03\
 \x02\x01\x01\x04\x00\x05bytes\x03\x00\x00\x02\x03\x02\x01\x02\x04\x00\x06moment\x03\x00\x02\x01r\x03\x05table\
 s\x03key\x01\x05value\x01\x04\x00\x03row\x03\x00\x04\x01r\x02\x08positiony\x06reas\
 ons\x04\x00\x0brefused-row\x03\x00\x06\x01p\x05\x01p\x07\x01j\x01\t\x01s\x01@\x03\x02at\x03\x05\
 firsty\x04rows\x08\x00\n\x04\x00\x05write\x01\x0b\x04\x00\x20outboard:engi\
-ne/row-import@0.7.0\x05\x03\x04\x00%outboard:engine/\
-with-row-import@0.7.0\x04\x00\x0b\x15\x01\x00\x0fwith-row-imp\
+ne/row-import@0.8.0\x05\x03\x04\x00%outboard:engine/\
+with-row-import@0.8.0\x04\x00\x0b\x15\x01\x00\x0fwith-row-imp\
 ort\x03\x00\x00\x00/\tproducers\x01\x0cprocessed-by\x01\rwit-co\
 mponent\x070.254.2";
 }

@@ -34,6 +34,8 @@ pub(crate) enum Queued {
     Report = 2,
     Wake = 3,
     CountLookups = 4,
+    DeclareReturn = 5,
+    CancelReturns = 6,
 }
 
 /// Lends the buffer to the host, which first runs the calls that are queued.

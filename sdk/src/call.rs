@@ -23,6 +23,7 @@ use crate::engine::{Command, Engine};
 use crate::error::{Error, Result};
 use crate::extension::{Scope, TableRange, Trace, running};
 use crate::random::Random;
+use crate::returns;
 use crate::store::{Moment, ReadAccess, Store, View};
 use crate::triggers::{guard, journal};
 
@@ -115,7 +116,8 @@ fn apply(commands: &'static [Command], store: &mut Store<'_>, given: &dyn ToArgs
     let (moment, context) = inner_call(&store.view());
     let scope = Scope { tables: TableRange::default(), ..store.scope() };
     let store = &mut store.within(scope).at(moment).with_context(context);
-    Ok((command, guard::calling(command, words, |words| command.apply(store, words))?))
+    let reply = returns::called(|| guard::calling(command, words, |words| command.apply(store, words)))?;
+    Ok((command, reply))
 }
 
 fn query(commands: &'static [Command], view: View<'_>, given: &dyn ToArgs) -> Result<Called> {

@@ -5,7 +5,7 @@ use std::fmt::Write;
 
 use crate::conversion::Conversion;
 use crate::conversion::plan::ConvertRow;
-use crate::engine::{Command, FEEDS, FREES, Layout, TAKES, TRACKS};
+use crate::engine::{Command, FREES, Layout, TAKES};
 use crate::extension::TableRange;
 use crate::guest::ExportedEngine;
 use crate::rows::{Encoding, Field};
@@ -23,7 +23,7 @@ pub fn part(out: &mut String, layout: Layout, commands: &[Command]) {
 
 /// Lists the commands of each kind that writes can declare.
 pub(crate) fn kinds(out: &mut String, commands: &[Command]) {
-    for (kind, flag) in [("frees", FREES), ("takes", TAKES), ("feeds", FEEDS), ("tracks", TRACKS)] {
+    for (kind, flag) in [("frees", FREES), ("takes", TAKES)] {
         let declared = commands.iter().filter(|command| command.code & flag != 0);
         let names: String = declared.flat_map(|command| [" ", command.name]).collect();
         if !names.is_empty() {

@@ -73,7 +73,7 @@ pub struct Command {
     /// The function that runs the command.
     pub run: Handler,
     /// [`name_code`] of the name. A lookup compares it before it compares names. The bits that no
-    /// name sets are [`WAITS`], [`FREES`], [`TAKES`], [`FEEDS`], [`TRACKS`] and [`FINDS_KEYS`].
+    /// name sets are [`WAITS`], [`FREES`], [`TAKES`] and [`FINDS_KEYS`].
     pub code: u64,
 }
 
@@ -83,19 +83,13 @@ pub const WAITS: u64 = 1 << 63;
 /// to none. It runs above `maxmemory`.
 pub const FREES: u64 = 1 << 55;
 /// Set by `takes`: the command hands a job to a consumer, or acknowledges one. It runs above
-/// `maxmemory`. On a full disk, its whole transaction can use the reserve for consumers.
+/// `maxmemory`.
 pub const TAKES: u64 = 1 << 47;
-/// Set by `feeds`: the command adds a job to a queue. A full disk refuses a transaction with it,
-/// unless that also takes a job.
-pub const FEEDS: u64 = 1 << 39;
-/// Set by `tracks`: workers record their own state with the command. On a full disk, it can use a
-/// small share of the reserve for consumers.
-pub const TRACKS: u64 = 1 << 31;
 /// Set by `finds_keys`: the command has no key at a fixed position, and reveals only keys that its
 /// user may read. Without it, a user with key patterns cannot run such a command.
 pub const FINDS_KEYS: u64 = 1 << 23;
 /// The bits of [`Command::code`] that do not belong to the name.
-pub(crate) const FLAGS: u64 = WAITS | FREES | TAKES | FEEDS | TRACKS | FINDS_KEYS;
+pub(crate) const FLAGS: u64 = WAITS | FREES | TAKES | FINDS_KEYS;
 
 /// The function of a command. A write receives a [`Store`], a read a [`View`].
 #[derive(Copy, Clone)]

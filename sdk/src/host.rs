@@ -2,6 +2,7 @@
 
 use crate::conversion::Change;
 use crate::engine::Layout;
+use crate::returns::Undo;
 use crate::store::{Head, Pair, ReadTables, Tables};
 use crate::waiting::Wait;
 
@@ -18,7 +19,7 @@ pub struct HostTables;
 #[cfg(target_family = "wasm")]
 mod node {
     use super::*;
-    use crate::bindings::outboard::engine::{changes, tables, types, waiting};
+    use crate::bindings::outboard::engine::{changes, returns, tables, types, waiting};
     use crate::buffer::{self, Queued, queue};
     use crate::guest::{packed, unpacked};
 
@@ -118,6 +119,18 @@ mod node {
             }
         }
 
+        fn declare_return(&mut self, database: u32, key: &[u8], command: &Undo) {
+            if !queue(Queued::DeclareReturn, database, key, command.packed()) {
+                returns::declare(database, key, command.packed());
+            }
+        }
+
+        fn cancel_returns(&mut self, database: u32, key: Option<&[u8]>) {
+            if !key.is_some_and(|key| queue(Queued::CancelReturns, database, key, &[])) {
+                returns::cancel(database, key);
+            }
+        }
+
         fn report_layout(&mut self, layout: Layout) {
             changes::report_layout(&crate::guest::layout(layout));
         }
@@ -200,6 +213,14 @@ impl Tables for HostTables {
 
     fn wake(&mut self, database: u32, key: &[u8], count: u32) {
         lent(|tables| tables.wake(database, key, count));
+    }
+
+    fn declare_return(&mut self, database: u32, key: &[u8], command: &Undo) {
+        lent(|tables| tables.declare_return(database, key, command));
+    }
+
+    fn cancel_returns(&mut self, database: u32, _: Option<&[u8]>) {
+        lent(|tables| tables.cancel_returns(database));
     }
 
     fn report_layout(&mut self, layout: Layout) {

@@ -45,6 +45,7 @@
 //! - [`reply`]: the types that a command can return.
 //! - [`Store`] and [`View`]: tables, time, random numbers, events and messages.
 //! - [`Wait`]: commands that let their client wait.
+//! - [`Store::return_if_undelivered`]: commands that hand out something which must not be lost.
 //! - [`timers`]: commands that run later.
 //! - [`hooks`]: functions that the node calls, such as housekeeping that removes expired records.
 //! - [`extension`]: engines that add commands to another one, such as `redis`.
@@ -118,6 +119,7 @@ mod memory;
 pub mod print;
 pub mod random;
 pub mod reply;
+mod returns;
 pub mod rows;
 pub mod settings;
 mod shape;
@@ -148,6 +150,7 @@ pub use hash::stable_hash;
 pub use host::HostTables;
 pub use random::Random;
 pub use reply::{Reply, SimpleString};
+pub use returns::Undo;
 pub use rows::{Counter, Field, Row, Rows};
 pub use settings::Setting;
 pub use shape::{ArgumentSpec, KeyPositions};
@@ -169,8 +172,7 @@ pub use waiting::Wait;
 /// users with key patterns.
 ///
 /// A write that removes data declares [`frees`](engine::FREES), so that it runs above `maxmemory`.
-/// The commands of a queue declare [`takes`](engine::TAKES), [`feeds`](engine::FEEDS) and
-/// [`tracks`](engine::TRACKS), so that its consumers go on while a disk is full.
+/// So does one that declares [`takes`](engine::TAKES), because it hands out or acknowledges a job.
 pub use outboard_sdk_macros::command;
 
 /// Turns a function into one that the node calls by itself, such as `#[hook(housekeeping)]`: see
@@ -397,22 +399,22 @@ macro_rules! export {
                     }
                 }
                 type Commands = optional::WithoutHooks<OutboardEngine, Component>;
-                $crate::export_interface!(Commands, commands, __export_outboard_engine_commands_0_7_0_cabi);
-                $crate::export_interface!(OutboardEngine, conversion, __export_outboard_engine_conversion_0_7_0_cabi);
+                $crate::export_interface!(Commands, commands, __export_outboard_engine_commands_0_8_0_cabi);
+                $crate::export_interface!(OutboardEngine, conversion, __export_outboard_engine_conversion_0_8_0_cabi);
                 $crate::export_interface!(
                     Component,
                     buffered_commands,
-                    __export_outboard_engine_buffered_commands_0_7_0_cabi
+                    __export_outboard_engine_buffered_commands_0_8_0_cabi
                 );
-                $crate::export_interface!(Component, housekeeping, __export_outboard_engine_housekeeping_0_7_0_cabi);
-                $crate::export_interface!(Component, timers, __export_outboard_engine_timers_0_7_0_cabi);
-                $crate::export_interface!(Component, expiry, __export_outboard_engine_expiry_0_7_0_cabi);
-                $crate::export_interface!(Component, access, __export_outboard_engine_access_0_7_0_cabi);
-                $crate::export_interface!(Component, settings, __export_outboard_engine_settings_0_7_0_cabi);
-                $crate::export_interface!(Component, counts, __export_outboard_engine_counts_0_7_0_cabi);
-                $crate::export_interface!(Component, key_export, __export_outboard_engine_key_export_0_7_0_cabi);
-                $crate::export_interface!(Component, key_import, __export_outboard_engine_key_import_0_7_0_cabi);
-                $crate::export_interface!(Component, row_import, __export_outboard_engine_row_import_0_7_0_cabi);
+                $crate::export_interface!(Component, housekeeping, __export_outboard_engine_housekeeping_0_8_0_cabi);
+                $crate::export_interface!(Component, timers, __export_outboard_engine_timers_0_8_0_cabi);
+                $crate::export_interface!(Component, expiry, __export_outboard_engine_expiry_0_8_0_cabi);
+                $crate::export_interface!(Component, access, __export_outboard_engine_access_0_8_0_cabi);
+                $crate::export_interface!(Component, settings, __export_outboard_engine_settings_0_8_0_cabi);
+                $crate::export_interface!(Component, counts, __export_outboard_engine_counts_0_8_0_cabi);
+                $crate::export_interface!(Component, key_export, __export_outboard_engine_key_export_0_8_0_cabi);
+                $crate::export_interface!(Component, key_import, __export_outboard_engine_key_import_0_8_0_cabi);
+                $crate::export_interface!(Component, row_import, __export_outboard_engine_row_import_0_8_0_cabi);
         $crate::export_world!(REQUIRED if true);
         $crate::export_world!(BUFFERED_COMMANDS if OFFERS.buffered_commands);
         $crate::export_world!(HOUSEKEEPING if OFFERS.housekeeping);

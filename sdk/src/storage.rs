@@ -185,6 +185,14 @@ impl Tables for Watched<'_> {
         self.node.wake(database, key, count);
     }
 
+    fn declare_return(&mut self, database: u32, key: &[u8], command: &crate::Undo) {
+        self.node.declare_return(database, key, command);
+    }
+
+    fn cancel_returns(&mut self, database: u32, key: Option<&[u8]>) {
+        self.node.cancel_returns(database, key);
+    }
+
     fn report_layout(&mut self, layout: Layout) {
         self.node.report_layout(layout);
     }

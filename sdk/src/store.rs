@@ -366,12 +366,9 @@ impl<'a> Store<'a> {
         self.tables.wake(self.context.database, key.as_ref(), count.try_into().unwrap_or(u32::MAX));
     }
 
-    /// Reports that this command has taken or acknowledged a job. While a disk is full, the node
-    /// then treats it like a command that declares `takes`. It is for commands that run others.
-    pub fn report_taken_job(&mut self) {
-        self.scope.note_effect();
-        self.tables.wake(0, b"", 0);
-    }
+    /// Has no effect. The manual of 0.6.0 shows it.
+    #[doc(hidden)]
+    pub fn report_taken_job(&mut self) {}
 
     /// Reports that this command has changed the data that clients see under `key`, for clients
     /// that watch the key.

@@ -212,6 +212,20 @@ impl TestEngine {
         or_panic(self.step(line))
     }
 
+    /// Runs the [returns](crate::Store::return_if_undelivered) of the last command, as a cluster does if
+    /// its reply has not arrived. Panics if one of them fails.
+    #[track_caller]
+    pub fn lose_reply(&mut self) {
+        let (context, caller) = (self.driver.context, self.driver.caller.take());
+        for (database, undo) in std::mem::take(&mut self.tables.effects.returns).into_iter().rev() {
+            self.driver.context = Context { database, ..Context::default() };
+            if let Err(error) = self.call(&Vec::from_iter(undo.words())) {
+                panic!("a return has failed: {error}");
+            }
+        }
+        (self.driver.context, self.driver.caller) = (context, caller);
+    }
+
     fn step(&mut self, line: &str) -> Result<String, Problem> {
         self.drive(|driver, engine| driver.step(engine, line))
     }

@@ -41,10 +41,10 @@ fn surface(component: &[u8]) -> (BTreeSet<String>, BTreeSet<String>) {
 fn engines_import_only_what_the_contract_offers() {
     // With `callers`, every log entry would be longer.
     let offered = ["types", "values", "tables", "changes", "waiting", "buffer", "log"]
-        .map(|name| format!("outboard:engine/{name}@0.7.0"));
+        .map(|name| format!("outboard:engine/{name}@0.8.0"));
     for (name, component) in ALL {
         let (imports, _) = surface(component);
-        assert!(imports.contains("outboard:engine/tables@0.7.0"), "{name} imports {imports:?}");
+        assert!(imports.contains("outboard:engine/tables@0.8.0"), "{name} imports {imports:?}");
         let foreign: Vec<_> = imports.iter().filter(|import| !offered.contains(import)).collect();
         assert!(foreign.is_empty(), "{name} imports {foreign:?}");
     }
@@ -58,7 +58,7 @@ fn engines_export_only_the_optional_interfaces_that_they_serve() {
         let interfaces = ["commands", "buffered-commands", "conversion"].into_iter().chain(optional.split_whitespace());
         assert_eq!(
             surface(component).1,
-            interfaces.map(|it| format!("outboard:engine/{it}@0.7.0")).collect(),
+            interfaces.map(|it| format!("outboard:engine/{it}@0.8.0")).collect(),
             "{name}"
         );
     }

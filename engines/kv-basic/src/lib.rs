@@ -13,7 +13,7 @@ use outboard_sdk::{Key, OneOrMore, Result, Store, Table, Value, View, command, g
 // a name of its own; this one shares the layout of `kv`.) `commands` lists functions of this file.
 outboard_sdk::engine! {
     name: "kv-basic",
-    version: "0.3.2",
+    version: "0.3.3",
     layout: "kv/1",
     reads: ["kv-basic/1"], // the name of the same layout in the first release
     timers: false, // no command schedules another, so the component needs no code for that

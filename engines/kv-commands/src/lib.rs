@@ -64,7 +64,7 @@ pub use keyspace::count_records;
 
 outboard_sdk::engine! {
     name: "kv",
-    version: "0.3.2",
+    version: "0.3.3",
     layout: "kv/1",
     // The first release of `kv-basic` named its layout after itself, although it is the same.
     reads: ["kv-basic/1"],

@@ -15,7 +15,7 @@ mod records;
 
 outboard_sdk::engine! {
     name: "redb",
-    version: "0.3.2",
+    version: "0.3.3",
     layout: "redb/1",
     storage: STORAGE,
     reports_keys: true,

@@ -48,27 +48,27 @@ pub(crate) fn remove(database: &mut Database<'_, '_>, slot: &mut Slot<'_>) -> bo
 }
 
 /// EXPIRE key seconds [NX|XX|GT|LT] -- sets the time to live, in seconds; 1 if it was set, else 0.
-#[command(write, frees, tracks)]
+#[command(write, frees)]
 fn expire(store: &mut Store, key: Key, seconds: Value, options: ExpireOptions) -> Result<i64> {
     set_if(store, "expire", &key, Unit::Seconds, &seconds, &options)
 }
 
 /// PEXPIRE key ms [NX|XX|GT|LT] -- sets the time to live, in milliseconds; 1 if it was set, else 0.
-#[command(write, frees, tracks)]
+#[command(write, frees)]
 fn pexpire(store: &mut Store, key: Key, ms: Value, options: ExpireOptions) -> Result<i64> {
     set_if(store, "pexpire", &key, Unit::Ms, &ms, &options)
 }
 
 /// EXPIREAT key unix-seconds [NX|XX|GT|LT] -- sets when the key expires, in seconds since 1970; 1
 /// if it was set, else 0.
-#[command(write, frees, tracks)]
+#[command(write, frees)]
 fn expireat(store: &mut Store, key: Key, seconds: Value, options: ExpireOptions) -> Result<i64> {
     set_if(store, "expireat", &key, Unit::UnixSeconds, &seconds, &options)
 }
 
 /// PEXPIREAT key unix-ms [NX|XX|GT|LT] -- sets when the key expires, in milliseconds since 1970; 1
 /// if it was set, else 0.
-#[command(write, frees, tracks)]
+#[command(write, frees)]
 fn pexpireat(store: &mut Store, key: Key, ms: Value, options: ExpireOptions) -> Result<i64> {
     set_if(store, "pexpireat", &key, Unit::UnixMs, &ms, &options)
 }

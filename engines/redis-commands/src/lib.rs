@@ -33,6 +33,7 @@
 //! - [`key_types`] lets a module define a type of key, and [`deletions`] lets it delete many keys.
 //! - `limits` keeps a limited user away from other keys, channels and commands.
 //! - `tree` holds the elements of a collection, however many there are.
+//! - `undelivered` puts back what a pop has taken for a reply that never arrives.
 //! - Each data type has a module with its encoding and its commands.
 //!
 //! Invariant: a command checks all arguments and types before it writes, because a script may
@@ -69,6 +70,7 @@ mod stream;
 mod string;
 mod transfer;
 mod tree;
+mod undelivered;
 
 use outboard_sdk::{Command, concat_commands};
 
@@ -82,7 +84,7 @@ pub use limits::{may_change_prefix, may_read_key, may_use_prefix};
 
 outboard_sdk::engine! {
     name: "redis",
-    version: "0.4.1",
+    version: "0.5.0",
     layout: "redis/1",
     reads: ["redis/2", "redis/3", "redis/4"],
     converts: [

@@ -7,7 +7,7 @@ use redis_commands as redis;
 
 outboard_sdk::engine! {
     name: "redis-stack",
-    version: "0.2.1",
+    version: "0.2.2",
     extends: redis::ENGINE,
     modules: [outboard_bloom::MODULE, outboard_json::MODULE, outboard_search::MODULE, outboard_timeseries::MODULE],
 }

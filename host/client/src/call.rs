@@ -191,6 +191,8 @@ pub(crate) fn unexpected_response(question: &str, response: &Response) -> Client
         Response::Engines(_) => "a list of engines",
         Response::EngineChanges(_) => "a list of engine changes",
         Response::Archives(_) => "a list of archives",
+        Response::Queues(_) => "the state of the queues",
+        Response::Taken { .. } | Response::TakenAll { .. } => "a reply for another node",
         Response::EngineModules(_) => "a list of modules",
         Response::EngineCommands(_) => "a list of commands",
         Response::EngineLogs(_) => "messages of the engine",

@@ -20,6 +20,7 @@ pub(crate) fn page(state: &NodeState, metrics: &Metrics, keys: &[u64], memory: M
     log(&mut page, &state.report);
     requests(&mut page, &state.report, metrics);
     limits(&mut page, &state.report, metrics);
+    returns(&mut page, metrics);
     disk(&mut page, &state.report, metrics);
     faults(&mut page, &state.report);
     catch_ups(&mut page, &state.report);
@@ -147,7 +148,7 @@ fn requests(page: &mut Exposition, report: &NodeReport, metrics: &Metrics) {
         .with(&[("for", "leader")], pending.leader as f64);
     page.gauge("outboard_pending_requests_limit", "Limit on waiting requests; further requests are refused.")
         .value(PENDING_REQUESTS_MAX as f64);
-    page.gauge("outboard_write_queue_bytes", "Size of the writes that are queued behind expensive writes.")
+    page.gauge("outboard_write_queue_bytes", "Size of the writes that are queued behind those in the log.")
         .value(report.write_queue_bytes as f64);
     page.gauge("outboard_write_queue_limit_bytes", "Limit on queued writes; further writes are refused.")
         .value(report.limits.waiting_bytes_max() as f64);
@@ -162,6 +163,16 @@ fn limits(page: &mut Exposition, report: &NodeReport, metrics: &Metrics) {
     for limit in Limit::ALL {
         refusals = refusals.with(&[("limit", limit.name())], metrics.refusals(limit).0 as f64);
     }
+}
+
+fn returns(page: &mut Exposition, metrics: &Metrics) {
+    let (counts, open) = metrics.returns();
+    let help = "Returns of replies that may not have reached their clients, by outcome: returned, exempt, failed.";
+    page.counter("outboard_returns_total", help)
+        .with(&[("outcome", "returned")], counts.returned as f64)
+        .with(&[("outcome", "exempt")], counts.exempt as f64)
+        .with(&[("outcome", "failed")], counts.failed as f64);
+    page.gauge("outboard_open_returns", "Returns of replies whose delivery is not confirmed yet.").value(open as f64);
 }
 
 fn disk(page: &mut Exposition, report: &NodeReport, metrics: &Metrics) {

@@ -128,8 +128,12 @@ pub(crate) fn assemble(
     let (persist, persist_jobs) = channel();
     let (census, census_jobs) = channel();
     let changes = Arc::new(ChangeHistory::new(machine.applied_state().position.index.0, sizes.change_bytes));
-    let replies =
-        ReplySender { transport: transport.clone(), loop_sender: loop_sender.clone(), metrics: metrics.clone() };
+    let replies = ReplySender {
+        transport: transport.clone(),
+        loop_sender: loop_sender.clone(),
+        metrics: metrics.clone(),
+        receipts: core.receipts(),
+    };
     let long = Arc::new(LongReads::new(replies.clone()));
     let long_worker = || LongWorker::new(sandbox.clone(), published.clone(), long.clone());
     let query_worker = || {

@@ -14,9 +14,11 @@ use outboard_wire::engine_change::LogMoment;
 use outboard_wire::level::Feature;
 use outboard_wire::metrics::{Metrics, ResponseKind};
 use outboard_wire::peer::{ForwardOutcome, PeerMessage};
+use outboard_wire::returns::{Receipt, Receipts};
 use outboard_wire::wakeups;
 use std::any::Any;
 use std::sync::Arc;
+use std::time::Instant;
 use tokio::sync::oneshot;
 
 /// Sends answers from any thread, and counts them. It never blocks.
@@ -25,6 +27,7 @@ pub(crate) struct ReplySender {
     pub(crate) transport: Arc<dyn PeerTransport>,
     pub(crate) loop_sender: LoopSender,
     pub(crate) metrics: Arc<Metrics>,
+    pub(crate) receipts: Arc<Receipts>,
 }
 
 impl ReplySender {
@@ -74,10 +77,14 @@ impl ReplySender {
 
     /// Sends a response, and tells a client the leader's address.
     fn deliver(&self, to: ReplyHandle, response: Response, leader: Option<NodeAddress>, seen: Option<LogMoment>) {
+        if matches!(response, Response::Taken { .. } | Response::TakenAll { .. }) && !matches!(to, ReplyHandle::Peer(_))
+        {
+            return self.hand_over(to, ResponseFrame { leader, response }, seen);
+        }
         match to {
             ReplyHandle::Client(connection) => {
                 self.metrics.count_response(ResponseKind::from(&response));
-                responder(connection).send(ResponseFrame { leader, response }.encode().into());
+                client(connection).responder.send(ResponseFrame { leader, response }.encode().into());
             }
             ReplyHandle::Gateway(reply) => {
                 self.metrics.count_response(ResponseKind::from(&response));
@@ -87,6 +94,23 @@ impl ReplySender {
             ReplyHandle::Local(answer) => answer(response),
             ReplyHandle::Core(request) => self.loop_sender.event(Event::Answered { request, response }),
             ReplyHandle::Discard => {}
+        }
+    }
+
+    /// Sends a reply with returns to a receiver on this node. A listener confirms it when its client has
+    /// it. A native client that still waits gets it on this connection, or else from its session.
+    fn hand_over(&self, to: ReplyHandle, mut answer: ResponseFrame, seen: Option<LogMoment>) {
+        let receipt = answer.response.take_open_entry().map(|entry| self.receipts.issue(entry));
+        match (to, receipt) {
+            (ReplyHandle::Gateway(reply), Some(receipt)) => {
+                self.metrics.count_response(ResponseKind::from(&answer.response));
+                reply.send_with_receipt(answer.response, seen, receipt);
+            }
+            (to, receipt) => {
+                let is_awaited = is_awaited(&to);
+                self.deliver(to, answer.response, answer.leader, seen);
+                receipt.into_iter().filter(|_| is_awaited).for_each(Receipt::confirm);
+            }
         }
     }
 
@@ -111,6 +135,11 @@ impl ReplySender {
 
     /// Sends an encoded response that came from another node.
     fn pass_on(&self, to: ReplyHandle, ForwardedAnswer { encoded, outcome, seen }: ForwardedAnswer) {
+        if ResponseFrame::is_taken(&encoded)
+            && let Ok(ResponseFrame { leader, response }) = ResponseFrame::decode(&encoded)
+        {
+            return self.deliver(to, response, leader, seen);
+        }
         if let ReplyHandle::Client(_) | ReplyHandle::Gateway(_) = &to
             && let Some(kind) = ResponseKind::of_forwarded(outcome)
         {
@@ -121,7 +150,7 @@ impl ReplySender {
             Err(error) => Response::Unknown(format!("cannot decode the leader's response: {error}")),
         };
         match to {
-            ReplyHandle::Client(connection) => responder(connection).send(encoded),
+            ReplyHandle::Client(connection) => client(connection).responder.send(encoded),
             ReplyHandle::Gateway(reply) => reply.send(decode(), seen),
             ReplyHandle::Peer(_) | ReplyHandle::Local(_) | ReplyHandle::Core(_) => self.send(to, decode()),
             ReplyHandle::Discard => {}
@@ -135,27 +164,44 @@ pub(crate) fn accepts_seen(to: &ReplyHandle, format_level: u8) -> bool {
 }
 
 /// The connection of a QUIC client.
-struct QuicClient(Responder);
+struct QuicClient {
+    responder: Responder,
+    /// When the client stops waiting, if its request can have returns.
+    deadline: Option<Instant>,
+}
 
 const ONLY_QUIC: &str = "`client_handle` creates all handles of connected clients";
 
 impl Connection for QuicClient {
     fn id(&self) -> usize {
-        self.0.client().id()
+        self.responder.client().id()
     }
 
     fn is_disconnected(&self) -> bool {
-        self.0.client().is_disconnected()
+        self.responder.client().is_disconnected()
     }
 }
 
-fn responder(connection: Box<dyn Any>) -> Responder {
-    connection.downcast::<QuicClient>().expect(ONLY_QUIC).0
+fn client(connection: Box<dyn Any>) -> QuicClient {
+    *connection.downcast::<QuicClient>().expect(ONLY_QUIC)
+}
+
+/// Whether the receiver still waits for its response.
+fn is_awaited(to: &ReplyHandle) -> bool {
+    let ReplyHandle::Client(connection) = to else { return !matches!(to, ReplyHandle::Discard) };
+    let any: &dyn Any = &**connection;
+    let deadline = any.downcast_ref::<QuicClient>().expect(ONLY_QUIC).deadline;
+    !connection.is_disconnected() && deadline.is_none_or(|deadline| Instant::now() < deadline)
 }
 
 /// The reply handle of a request from a QUIC client.
 pub(crate) fn client_handle(responder: Responder) -> ReplyHandle {
-    ReplyHandle::Client(Box::new(QuicClient(responder)))
+    client_handle_until(responder, None)
+}
+
+/// The same for a client that waits only until this time.
+pub(crate) fn client_handle_until(responder: Responder, deadline: Option<Instant>) -> ReplyHandle {
+    ReplyHandle::Client(Box::new(QuicClient { responder, deadline }))
 }
 
 /// A reply handle for a task of this node, and the channel on which the task gets the response.
@@ -169,7 +215,7 @@ pub(crate) fn task_handle() -> (ReplyHandle, oneshot::Receiver<Response>) {
 pub(crate) fn expect_no_reply_soon(reply: &mut ReplyHandle) {
     if let ReplyHandle::Client(connection) = reply {
         let connection: &mut dyn Any = &mut **connection;
-        connection.downcast_mut::<QuicClient>().expect(ONLY_QUIC).0.expect_no_reply_soon();
+        connection.downcast_mut::<QuicClient>().expect(ONLY_QUIC).responder.expect_no_reply_soon();
     }
 }
 
@@ -178,7 +224,7 @@ pub(crate) fn watch_client(reply: &ReplyHandle) -> Arc<dyn Fn() -> bool + Send +
     match reply {
         ReplyHandle::Client(connection) => {
             let connection: &dyn Any = &**connection;
-            let client = connection.downcast_ref::<QuicClient>().expect(ONLY_QUIC).0.client();
+            let client = connection.downcast_ref::<QuicClient>().expect(ONLY_QUIC).responder.client();
             Arc::new(move || client.is_disconnected())
         }
         ReplyHandle::Gateway(reply) => {
@@ -204,6 +250,6 @@ impl ReplySender {
         }
 
         let loop_sender = LoopSender(tokio::sync::mpsc::unbounded_channel().0);
-        ReplySender { transport: Arc::new(Nowhere), loop_sender, metrics: Arc::default() }
+        ReplySender { transport: Arc::new(Nowhere), loop_sender, metrics: Arc::default(), receipts: Arc::default() }
     }
 }

@@ -18,7 +18,6 @@ use crate::error::{StartError, log_halt};
 use crate::loop_sender::{LoopMessage, LoopSender};
 use crate::published::PublishedState;
 use crate::recovery::{Recovery, raft_config};
-use crate::reply_sender::task_handle;
 use crate::transport::PeerTransport;
 use crate::workers::apply::ApplyInput;
 use crate::workers::persist;
@@ -28,7 +27,7 @@ use outboard_replica::action::{Action, OwnerAction, StopReason};
 use outboard_replica::core::Core;
 use outboard_replica::event::{EngineCheck, Event, ListenerRequest};
 use outboard_replica::jobs::{AppendJob, ApplyJob};
-use outboard_replica::reply::GatewayReply;
+use outboard_replica::reply::{GatewayReply, ReplyHandle};
 use outboard_replica::settings::{CoreSettings, Durability};
 use outboard_sandbox::{Component, Sandbox};
 use outboard_state::component_store::ComponentStore;
@@ -49,6 +48,7 @@ use outboard_wire::health::MemberFault;
 use outboard_wire::limits::MemoryBudget;
 use outboard_wire::metrics::Metrics;
 use outboard_wire::peer::PeerMessage;
+use outboard_wire::returns::Receipt;
 use outboard_wire::status::{DiskSpace, Divergence, NodeStatus, StateHash};
 use std::collections::{BTreeSet, VecDeque};
 use std::path::Path;
@@ -178,8 +178,9 @@ pub struct FlushOutput {
     pub damaged: Option<String>,
 }
 
-/// A request that waits for its response.
-pub struct Waiting(oneshot::Receiver<Response>);
+/// A request that waits for its response. If it is dropped before that is polled, the client of a listener
+/// has never received it.
+pub struct Waiting(oneshot::Receiver<(Response, Option<Receipt>)>);
 
 /// A connection of a listener. It is closed when its last clone is dropped.
 #[derive(Clone, Debug)]
@@ -202,6 +203,14 @@ pub struct Unanswered;
 impl Waiting {
     /// Returns the response if it has arrived.
     pub fn poll(&mut self) -> Result<Option<Response>, Unanswered> {
+        Ok(self.poll_unconfirmed()?.map(|(response, receipt)| {
+            receipt.into_iter().for_each(Receipt::confirm);
+            response
+        }))
+    }
+
+    /// Like [`Waiting::poll`], for a listener that has yet to deliver the response.
+    pub fn poll_unconfirmed(&mut self) -> Result<Option<(Response, Option<Receipt>)>, Unanswered> {
         match self.0.try_recv() {
             Ok(response) => Ok(Some(response)),
             Err(oneshot::error::TryRecvError::Empty) => Ok(None),
@@ -394,7 +403,9 @@ impl SteppedNode {
 
     /// Handles a request of a client.
     pub fn on_request(&mut self, owner: Owner, request: Request, now: Now) -> Waiting {
-        let (reply, waiting) = task_handle();
+        let (sender, waiting) = oneshot::channel();
+        // An error means that nobody waits any more.
+        let reply = ReplyHandle::Local(Box::new(|response| drop(sender.send((response, None)))));
         let actor = request.body.needs_actor().then(|| Actor::of_owner(&owner).into());
         self.on_event(Event::Request { request, encoded: None, owner, actor, reply }, now);
         Waiting(waiting)
@@ -410,7 +421,7 @@ impl SteppedNode {
         let with_reply = |(client, request): (&ListenerClient, Request)| {
             let (sender, waiting) = oneshot::channel();
             // An error means that nobody waits any more.
-            let answer = ReplyTo::callback(Box::new(|response| drop(sender.send(response))));
+            let answer = ReplyTo::courier(Box::new(|response, receipt| drop(sender.send((response, receipt)))));
             let reply = GatewayReply::with_id(client.id, Arc::downgrade(&client.alive), answer);
             let actor = request.body.needs_actor().then(|| Actor::new(ActorKind::User, client.id.to_string()).into());
             (ListenerRequest { request, actor, reply }, Waiting(waiting))

@@ -67,6 +67,7 @@ pub(crate) fn send_other(transport: &dyn PeerTransport, to: NodeId, message: &Pe
         | PeerMessage::Health(_)
         | PeerMessage::ReadLease(_)
         | PeerMessage::Succession(_)
+        | PeerMessage::Claims(_)
         | PeerMessage::Capacity(_) => Lane::Control,
     };
     transport.send(to, lane, message.encode_in_parts())

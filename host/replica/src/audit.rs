@@ -8,6 +8,7 @@ use outboard_wire::archives::ArchiveChange;
 use outboard_wire::audit::{Action, Category};
 use outboard_wire::client::{AdminRequest, LocalRequest, RequestBody, UpdateRequest};
 use outboard_wire::redis_users::UserChange;
+use outboard_wire::returns::QueueChange;
 
 /// Returns the first audited action of a request.
 pub fn of_request(body: &RequestBody, control: &Control) -> Option<Action> {
@@ -33,7 +34,13 @@ pub(crate) fn of_update(update: &UpdateRequest, control: &Control) -> Option<Act
             ArchiveChange::WantBase(name) => Some(Action::new(Category::Copies, "backup base").with([name])),
             ArchiveChange::Forget(name) => Some(named("backup forget").with([name])),
         },
-        UpdateRequest::Watch { .. }
+        UpdateRequest::Queues(change) => Some(match change {
+            QueueChange::Exempt(pattern) => named("queues exempt").with([pattern]),
+            QueueChange::Unexempt(pattern) => named("queues exempt").with([pattern]).with(["--remove"]),
+            QueueChange::Drain => named("queues drain"),
+        }),
+        UpdateRequest::Delivered(_)
+        | UpdateRequest::Watch { .. }
         | UpdateRequest::WatchIn { .. }
         | UpdateRequest::Unwatch { .. }
         | UpdateRequest::SessionOpen

@@ -48,7 +48,7 @@ pub(crate) struct RemainingWork {
     pub(crate) election: Option<Term>,
     /// Clients wait for the outcome of entries that this node has proposed.
     pub(crate) has_proposals: bool,
-    /// Requests wait for answers of the leader.
+    /// Requests wait for answers of the leader, or it has yet to learn that replies were delivered.
     pub(crate) has_forwarded: bool,
 }
 

@@ -12,6 +12,7 @@ use outboard_wire::engine_change::LogMoment;
 use outboard_wire::gateway::ReplyTo;
 use outboard_wire::peer::ForwardOutcome;
 use outboard_wire::pipeline::WriteOrder;
+use outboard_wire::returns::Receipt;
 use std::any::Any;
 use std::collections::BTreeSet;
 use std::sync::{Arc, Mutex, PoisonError, Weak};
@@ -93,6 +94,14 @@ impl GatewayReply {
         self.answer.send_seen(response, seen);
     }
 
+    /// Like [`GatewayReply::send`], for a reply whose delivery the listener has to confirm.
+    pub fn send_with_receipt(self, response: Response, seen: Option<LogMoment>, receipt: Receipt) {
+        if let Some(write) = self.pipelined {
+            write.end(&response);
+        }
+        self.answer.send_with_receipt(response, seen, receipt);
+    }
+
     pub(crate) fn attach_id(&mut self, guard: RequestIdGuard) {
         self.id_guard = Some(guard);
     }
@@ -110,6 +119,8 @@ pub enum OwnRequest {
     Housekeeping(u32),
     /// The step of a change of the engine that has this number.
     ChangeStep(u64),
+    /// The confirmation of delivered replies that has this number.
+    Delivered(u64),
 }
 
 /// Identifies a client among those that exist at the same time.

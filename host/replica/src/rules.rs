@@ -7,6 +7,7 @@ use outboard_wire::client::{
     AdminRequest, CommandRequest, LocalRequest, RequestBody, TransactionRequest, UpdateRequest,
 };
 use outboard_wire::hooks::Hook;
+use outboard_wire::returns::QueueChange;
 use outboard_wire::waiting::{Queues, WaitRequest};
 
 /// The role that a request requires.
@@ -144,6 +145,11 @@ fn update_rule(update: &UpdateRequest) -> Rule {
             };
             Rule::new(role, action, RetryPolicy::Idempotent)
         }
+        UpdateRequest::Queues(QueueChange::Drain) => Rule::new(OPERATE, "drain the queues", RetryPolicy::Idempotent),
+        UpdateRequest::Queues(QueueChange::Exempt(_) | QueueChange::Unexempt(_)) => {
+            Rule::new(OPERATE, "exempt keys from returns", RetryPolicy::Idempotent)
+        }
+        UpdateRequest::Delivered(_) => Rule::new(NODE, "confirm deliveries", RetryPolicy::Idempotent),
         UpdateRequest::Subscribers { .. } => Rule::new(NODE, "report subscribers", RetryPolicy::Idempotent),
         UpdateRequest::RedisUsers(_) => Rule::new(NODE, "store Redis users", RetryPolicy::Idempotent),
         UpdateRequest::Audit(_) => Rule::new(NODE, "write to the audit trail", RetryPolicy::Idempotent),
@@ -186,7 +192,9 @@ fn local_rule(request: &LocalRequest) -> Rule {
         LocalRequest::Status | LocalRequest::NodeStatus => "see the cluster's status",
         LocalRequest::EngineList => "list the engines",
         LocalRequest::EngineCommands | LocalRequest::EngineModules | LocalRequest::ModulesOf(_) => "list the commands",
-        LocalRequest::EngineOpens | LocalRequest::MemberFaults | LocalRequest::Archives => "see the cluster's status",
+        LocalRequest::EngineOpens | LocalRequest::MemberFaults | LocalRequest::Archives | LocalRequest::Queues => {
+            "see the cluster's status"
+        }
         // Messages can quote keys and values.
         LocalRequest::EngineLogs(_) | LocalRequest::NodeEngineLog(_) => {
             return Rule::new(ADMINISTER, "read the engine's messages", RetryPolicy::Idempotent);

@@ -286,13 +286,17 @@ fn check(
         },
         conversion: match contract {
             Contract::V0_1 => None,
-            Contract::V0_2 | Contract::V0_3 | Contract::V0_4 | Contract::V0_5 | Contract::V0_6 | Contract::V0_7 => {
-                Some([exported("conversion", "convert")?, exported("conversion", "records")?])
-            }
+            Contract::V0_2
+            | Contract::V0_3
+            | Contract::V0_4
+            | Contract::V0_5
+            | Contract::V0_6
+            | Contract::V0_7
+            | Contract::V0_8 => Some([exported("conversion", "convert")?, exported("conversion", "records")?]),
         },
         exceptions: match contract {
             Contract::V0_1 | Contract::V0_2 => None,
-            Contract::V0_3 | Contract::V0_4 | Contract::V0_5 | Contract::V0_6 | Contract::V0_7 => {
+            Contract::V0_3 | Contract::V0_4 | Contract::V0_5 | Contract::V0_6 | Contract::V0_7 | Contract::V0_8 => {
                 exported("conversion", "exceptions").ok()
             }
         },
@@ -411,7 +415,7 @@ fn describe(code: &mut Code, limits: &Limits) -> Result<(Manifest, Exceptions, D
         match code.contract {
             Contract::V0_1 => check_type::<CommandParamsV1<'_>, CommandResults>(&mut store, instance, export, name)?,
             Contract::V0_2 => check_type::<CommandParamsV2<'_>, CommandResults>(&mut store, instance, export, name)?,
-            Contract::V0_3 | Contract::V0_4 | Contract::V0_5 | Contract::V0_6 | Contract::V0_7 => {
+            Contract::V0_3 | Contract::V0_4 | Contract::V0_5 | Contract::V0_6 | Contract::V0_7 | Contract::V0_8 => {
                 check_type::<CommandParams<'_>, CommandResults>(&mut store, instance, export, name)?
             }
         }
@@ -426,7 +430,7 @@ fn describe(code: &mut Code, limits: &Limits) -> Result<(Manifest, Exceptions, D
         Contract::V0_3 => {
             check_type::<DescribeParams, DescribeResultsV3>(&mut store, instance, code.describe, "describe")?;
         }
-        Contract::V0_4 | Contract::V0_5 | Contract::V0_6 | Contract::V0_7 => {
+        Contract::V0_4 | Contract::V0_5 | Contract::V0_6 | Contract::V0_7 | Contract::V0_8 => {
             check_type::<DescribeParams, DescribeResults>(&mut store, instance, code.describe, "describe")?;
         }
     }
@@ -544,7 +548,7 @@ fn call_describe(
                 .expect(checked);
             describe.call(&mut *store, ()).map(|(manifest,)| manifest.into())
         }
-        Contract::V0_4 | Contract::V0_5 | Contract::V0_6 | Contract::V0_7 => {
+        Contract::V0_4 | Contract::V0_5 | Contract::V0_6 | Contract::V0_7 | Contract::V0_8 => {
             let describe =
                 instance.get_typed_func::<DescribeParams, DescribeResults>(&mut *store, code.describe).expect(checked);
             describe.call(&mut *store, ()).map(|(manifest,)| manifest)

@@ -20,6 +20,7 @@
 //! the node is never stored as an outcome. The tests are in `tests/sandbox/outcomes.rs`,
 //! `tests/sandbox/determinism.rs` and `tests/sandbox/transactions.rs`.
 
+mod overrun;
 mod replay;
 
 use crate::component::Component;
@@ -66,6 +67,8 @@ pub struct Applier {
     fuel_spent: u64,
     /// Fuel that each command of the last transaction has used.
     fuel_by_command: Vec<u64>,
+    /// Fuel of the run whose outcome counts, and whether its instance was fresh.
+    last_run: (u64, bool),
     /// The index in the manifest of each command of the last transaction.
     places: Vec<Option<usize>>,
     /// An empty list for the results of the next transaction.
@@ -97,6 +100,7 @@ impl Applier {
             placeholder: None,
             fuel_spent: 0,
             fuel_by_command: Vec::new(),
+            last_run: (0, false),
             places: Vec::new(),
             done: Vec::new(),
             reported: Some(Vec::new()),
@@ -369,6 +373,7 @@ impl Applier {
         if let Some(warm) = self.warm.take().filter(|_| calls.iter().all(is_short)) {
             let run = self.run(warm, txn, self.warm_fuel(), calls)?;
             if run.is_conclusive() {
+                self.last_run = (run.fuel, false);
                 return Ok(run.outcome);
             }
             txn.rollback_command();
@@ -377,13 +382,15 @@ impl Applier {
         }
         match self.open(txn, None) {
             Ok(fresh) => {
-                let outcome = self.run(fresh, txn, self.limits.apply_fuel, calls)?.outcome;
+                let Run { outcome, fuel, .. } = self.run(fresh, txn, self.limits.apply_fuel, calls)?;
+                self.last_run = (fuel, true);
                 if let TransactionOutcome::Failed(place, _) = outcome {
                     self.diagnose(txn, calls, place);
                 }
                 Ok(outcome)
             }
             Err(CallError::Failure(failure)) => {
+                self.last_run = (0, true);
                 self.detail.get_or_insert_with(|| failure.short().to_owned());
                 self.messages = Messages::default();
                 if let Some(Call { at, command }) = calls.first() {
@@ -443,7 +450,7 @@ impl Applier {
         fuel: u64,
         calls: &[Call<'_>],
     ) -> Result<Run, NodeFault> {
-        let mut run = Run { outcome: TransactionOutcome::Done(Vec::new()), refused_memory: false };
+        let mut run = Run { outcome: TransactionOutcome::Done(Vec::new()), fuel: 0, refused_memory: false };
         let mut done = std::mem::take(&mut self.done);
         done.reserve_exact(calls.len());
         let mut reply_bytes = 0;
@@ -464,6 +471,7 @@ impl Applier {
             self.messages.add(&self.component, (Source::Write, call.at, call.command), instance.take_lines());
             let used = fuel_left - instance.fuel_left();
             self.fuel_spent += used;
+            run.fuel += used;
             match self.fuel_by_command.get_mut(place) {
                 Some(fuel) => *fuel += used,
                 None => self.fuel_by_command.push(used),
@@ -570,6 +578,7 @@ pub(crate) fn restore_tables(placeholder: &mut Option<Transaction>, txn: &mut Tr
 /// The result of running an entry on one instance.
 struct Run {
     outcome: TransactionOutcome,
+    fuel: u64,
     refused_memory: bool,
 }
 

@@ -172,6 +172,11 @@ impl Component {
         self.code.contract.format_level().max(of_kinds).max(self.level_of_tables).max(of_triggers)
     }
 
+    /// Whether its contract lets it declare returns.
+    pub fn knows_returns(&self) -> bool {
+        self.code.contract >= Contract::V0_8
+    }
+
     /// Whether the engine keeps a command within the key patterns of its client.
     pub fn checks_patterns(&self) -> bool {
         self.has_wrappers(Hook::PATTERNS)

@@ -1,4 +1,4 @@
-//! What a command has reported besides its writes and its reply: events, messages and wakes.
+//! What a command has reported besides its writes and its reply: events, messages, wakes and returns.
 
 use crate::host::key_hash;
 use outboard_wire::command::Layout;
@@ -15,6 +15,10 @@ pub struct Effects {
     pub layouts: Vec<Layout>,
     /// Whether there is a [`Report::Audit`] or a [`Report::Database`].
     pub is_sweeping: bool,
+    /// Whether there is a [`Report::Return`].
+    pub has_returns: bool,
+    /// Whether there is a [`Report::Cancel`].
+    pub has_cancels: bool,
     /// Its lookups and expired keys. They are not part of the replicated state.
     pub stats: KeyStats,
 }
@@ -33,6 +37,10 @@ pub enum Report<'a> {
     Audit { database: u8, words: &'a [u8] },
     /// From `waiting.wake`. The key is a [`queue_key`].
     Wake { key: u64, count: u32 },
+    /// From `returns.declare`. The command is packed.
+    Return { database: u8, key: &'a [u8], command: &'a [u8] },
+    /// From `returns.cancel`.
+    Cancel { database: u8, key: Option<&'a [u8]> },
 }
 
 /// Identifies a key of a database among watched keys and those at which clients wait. In database 0
@@ -44,6 +52,8 @@ pub fn queue_key(database: u8, key: &[u8]) -> u64 {
 impl Effects {
     pub(crate) fn push(&mut self, report: Report<'_>) {
         self.is_sweeping |= matches!(report, Report::Audit { .. } | Report::Database(_));
+        self.has_returns |= matches!(report, Report::Return { .. });
+        self.has_cancels |= matches!(report, Report::Cancel { .. });
         let mut add = |kind: u8, database: u8, one: &[u8], other: &[u8]| {
             self.encoded.reserve(64 + one.len() + other.len());
             self.encoded.extend_from_slice(&[kind, database]);
@@ -56,6 +66,9 @@ impl Effects {
             Report::Message { channel, text } => add(2, 0, channel, text),
             Report::Wake { key, count } => add(3, 0, &key.to_le_bytes(), &count.to_le_bytes()),
             Report::Audit { database, words } => add(4, database, words, b""),
+            Report::Return { database, key, command } => add(5, database, key, command),
+            Report::Cancel { database, key: Some(key) } => add(6, database, key, b""),
+            Report::Cancel { database, key: None } => add(7, database, b"", b""),
         }
     }
 
@@ -63,7 +76,7 @@ impl Effects {
     pub(crate) fn clear(&mut self) {
         self.encoded.clear();
         self.encoded.shrink_to(crate::limits::REUSED_BYTES_MAX);
-        (self.lacks_events, self.is_sweeping) = (false, false);
+        (self.lacks_events, self.is_sweeping, self.has_returns, self.has_cancels) = (false, false, false, false);
         self.layouts.clear();
         self.stats = KeyStats::default();
     }
@@ -86,6 +99,9 @@ impl Effects {
                 1 => Report::Database(database),
                 2 => Report::Message { channel: one, text: other },
                 4 => Report::Audit { database, words: one },
+                5 => Report::Return { database, key: one, command: other },
+                6 => Report::Cancel { database, key: Some(one) },
+                7 => Report::Cancel { database, key: None },
                 _ => Report::Wake {
                     key: u64::from_le_bytes(*one.first_chunk()?),
                     count: u32::from_le_bytes(*other.first_chunk()?),

@@ -77,6 +77,7 @@ const NO_TABLES: Reason = Reason::Contract("it read a table while it started or 
 pub(crate) struct EntryUsage {
     pub(crate) event_bytes: usize,
     pub(crate) message_bytes: usize,
+    pub(crate) return_bytes: usize,
     pub(crate) cleared_records: usize,
 }
 

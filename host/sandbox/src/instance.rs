@@ -88,7 +88,7 @@ impl Instance {
         let mut command = |export| match code.contract {
             Contract::V0_1 => CommandFunction::V0_1(instance.get_typed_func(&mut store, export).expect(checked)),
             Contract::V0_2 => CommandFunction::V0_2(instance.get_typed_func(&mut store, export).expect(checked)),
-            Contract::V0_3 | Contract::V0_4 | Contract::V0_5 | Contract::V0_6 | Contract::V0_7 => {
+            Contract::V0_3 | Contract::V0_4 | Contract::V0_5 | Contract::V0_6 | Contract::V0_7 | Contract::V0_8 => {
                 CommandFunction::V0_3(instance.get_typed_func(&mut store, export).expect(checked))
             }
         };

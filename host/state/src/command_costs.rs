@@ -1,13 +1,13 @@
 //! Estimated costs of commands, based on the commands that this node has applied.
 //!
 //! The state machine records the fuel that each command uses, and the core looks up the estimate
-//! before it proposes a write. The estimates differ between nodes. They influence when a write is
-//! proposed, but never its result.
+//! before it proposes a write. The estimates differ between nodes. They influence when a write runs,
+//! but never its result.
 
 use outboard_raft::SplitMix64;
 use outboard_wire::invocation::{Invocation, OwnedInvocation};
 use outboard_wire::limits::ENTRY_FUEL_MAX;
-use outboard_wire::limits::writes::FUEL_PER_ARGUMENT_BYTE;
+use outboard_wire::limits::writes::{FUEL_PER_ARGUMENT_BYTE, HEADROOM_FUEL_MAX};
 use std::sync::atomic::{AtomicU64, Ordering};
 
 /// Number of slots for the costs of commands. Two whose names have the same hash share a slot.
@@ -43,6 +43,49 @@ impl CostKey {
     }
 }
 
+/// What a write will cost, as far as the latest ones with the same commands tell.
+#[derive(Copy, Clone, Eq, PartialEq, Debug)]
+pub struct Estimate {
+    /// The fuel that it probably needs.
+    pub usual: u64,
+    /// The fuel that its entry is told to expect. This is more if a few calls have lately needed more,
+    /// because an entry that needs far more than that takes several runs.
+    pub expected: u64,
+}
+
+impl Estimate {
+    /// The estimate for commands whose cost does not vary.
+    pub fn exactly(fuel: u64) -> Estimate {
+        Estimate { usual: fuel, expected: fuel }
+    }
+
+    /// The estimate for both writes in one entry.
+    pub fn plus(self, other: Estimate) -> Estimate {
+        let sum = |one: u64, other: u64| one.saturating_add(other).min(ENTRY_FUEL_MAX);
+        Estimate { usual: sum(self.usual, other.usual), expected: sum(self.expected, other.expected) }
+    }
+}
+
+/// The content of a slot: two averages that rise at once. The first falls over a few dozen commands, and
+/// the second over a few thousand.
+#[derive(Copy, Clone)]
+struct Recent(u64);
+
+impl Recent {
+    fn usual(self) -> u64 {
+        self.0 & u64::from(u32::MAX)
+    }
+
+    fn peak(self) -> u64 {
+        self.0 >> 32
+    }
+
+    fn after(self, fuel: u64) -> Recent {
+        let (usual, peak) = (self.usual(), self.peak());
+        Recent(fuel.max(usual - usual / 16) | fuel.max(peak - peak / 1_024) << 32)
+    }
+}
+
 /// Estimated fuel for each command name and each script, without the fuel that depends on the length
 /// of the arguments.
 pub struct CommandCosts {
@@ -62,21 +105,18 @@ impl Default for CommandCosts {
 }
 
 impl CommandCosts {
-    /// Records the fuel that a command has used. The estimate rises to a higher value at once, and
-    /// falls to a lower one over a few dozen commands.
+    /// Records the fuel that a command has used.
     pub fn record(&self, command: Invocation<'_>, fuel: u64) {
-        let fuel = fuel.saturating_sub(argument_fuel(command)).max(UNKNOWN + 1);
+        let fuel = fuel.saturating_sub(argument_fuel(command)).clamp(UNKNOWN + 1, u32::MAX.into());
         // Only the apply thread writes to the slots.
-        let learn = |slot: &AtomicU64| {
-            let before = slot.load(Ordering::Relaxed);
-            slot.store(fuel.max(before - before / 16), Ordering::Relaxed);
-        };
+        let learn =
+            |slot: &AtomicU64| slot.store(Recent(slot.load(Ordering::Relaxed)).after(fuel).0, Ordering::Relaxed);
         if let Some(hash) = script(command.words).map(hash) {
             let [owner, cost] = &self.scripts[slot(hash, SCRIPT_SLOTS)];
             if owner.load(Ordering::Relaxed) == hash {
                 return learn(cost);
             }
-            cost.store(fuel, Ordering::Relaxed);
+            cost.store(Recent(UNKNOWN).after(fuel).0, Ordering::Relaxed);
             owner.store(hash, Ordering::Relaxed);
         }
         learn(&self.commands[slot(hash(command.name()), SLOTS)]);
@@ -84,14 +124,19 @@ impl CommandCosts {
 
     /// Estimates the fuel that a command will use. A new script counts as much as other new ones.
     /// Returns `None` for a command that was never applied here.
-    pub fn expected<A: AsRef<[u8]>>(&self, command: Invocation<'_, A>) -> Option<u64> {
-        let of_script = script(command.words).and_then(|script| self.learned(CostKey::Script(hash(script))));
-        let learned = of_script.or_else(|| self.learned(CostKey::Command(hash(command.name()))))?;
-        Some(learned.saturating_add(argument_fuel(command)).min(ENTRY_FUEL_MAX))
+    pub fn estimate<A: AsRef<[u8]>>(&self, command: Invocation<'_, A>) -> Option<Estimate> {
+        let of_script = script(command.words).and_then(|script| self.recent(CostKey::Script(hash(script))));
+        let recent = of_script.or_else(|| self.recent(CostKey::Command(hash(command.name()))))?;
+        let expected = recent.usual().max((recent.peak() / 4 * 3).min(HEADROOM_FUEL_MAX));
+        Some(Estimate { usual: recent.usual(), expected }.plus(Estimate::exactly(argument_fuel(command))))
     }
 
     /// The fuel that a command or script has used recently, if this node has applied it.
     pub fn learned(&self, key: CostKey) -> Option<u64> {
+        self.recent(key).map(Recent::usual)
+    }
+
+    fn recent(&self, key: CostKey) -> Option<Recent> {
         let cost = match key {
             CostKey::Command(hash) => &self.commands[slot(hash, SLOTS)],
             CostKey::Script(hash) => {
@@ -99,7 +144,7 @@ impl CommandCosts {
                 (owner.load(Ordering::Relaxed) == hash).then_some(cost)?
             }
         };
-        Some(cost.load(Ordering::Relaxed)).filter(|fuel| *fuel != UNKNOWN)
+        Some(cost.load(Ordering::Relaxed)).filter(|recent| *recent != UNKNOWN).map(Recent)
     }
 }
 
@@ -151,12 +196,14 @@ mod tests {
     #[test]
     fn the_expected_cost_of_a_command_depends_on_its_recent_costs_and_its_length() {
         let costs = CommandCosts::default();
-        let expected = |words: &[&[u8]]| costs.expected(Invocation::plain(words)).expect("an estimate");
-        assert_eq!(costs.expected(Invocation::plain(&["KEYS"])), None, "there is no estimate yet");
+        let expected = |words: &[&[u8]]| costs.estimate(Invocation::plain(words)).expect("an estimate").usual;
+        assert_eq!(costs.estimate(Invocation::plain(&["KEYS"])), None, "there is no estimate yet");
         costs.record(Invocation::plain(&[b"keys", b"*"]), 5_000_000);
         assert!((5_000_000..5_001_000).contains(&expected(&[b"KEYS", b"*"])));
         (0..200).for_each(|_| costs.record(Invocation::plain(&[b"KEYS", b"*"]), 1_000));
         assert!(expected(&[b"KEYS", b"*"]) < 2_000, "the estimate falls");
+        let entry = costs.estimate(Invocation::plain(&["KEYS"])).expect("an estimate").expected;
+        assert!(entry >= HEADROOM_FUEL_MAX, "its entries still expect a rare expensive call");
         let long = vec![b'x'; 1 << 20];
         costs.record(Invocation::plain(&[b"SET", b"k", &long]), 4_000_000);
         assert!(expected(&[b"SET", b"k", b"x"]) < 1_000, "a long value makes only itself expensive");
@@ -165,7 +212,8 @@ mod tests {
     #[test]
     fn each_script_has_its_own_estimate() {
         let costs = CommandCosts::default();
-        let expected = |sha: &'static str| costs.expected(Invocation::plain(&["EVALSHA", sha])).expect("an estimate");
+        let expected =
+            |sha: &'static str| costs.estimate(Invocation::plain(&["EVALSHA", sha])).expect("an estimate").usual;
         costs.record(Invocation::plain(&[b"EVALSHA", b"cheap"]), 1_000);
         costs.record(Invocation::plain(&[b"evalsha", b"heavy"]), 2_000);
         costs.record(Invocation::plain(&[b"EVALSHA", b"heavy"]), 50_000_000);

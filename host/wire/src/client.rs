@@ -21,6 +21,7 @@ use crate::manifest::ModuleSpec;
 use crate::modules::Rebuild;
 use crate::redis_users::{AclCommand, RedisUsers, UserChange};
 use crate::report::{NodeReport, ReportRequest};
+use crate::returns::{QueueChange, QueuesReport};
 use crate::status::{ClusterStatus, LogTime, NodeStatus};
 use crate::subscribers::ListUpdate;
 use crate::timers::TimerEdit;
@@ -152,6 +153,10 @@ pub enum UpdateRequest {
     Audit(Box<NoteBatch>),
     /// Changes the slots of archives. Safe to retry.
     Archive(Box<ArchiveChange>),
+    /// Confirms the replies of the entries with these indexes. Only nodes send this. Safe to retry.
+    Delivered(Vec<u64>),
+    /// Changes how queues are treated. Safe to retry.
+    Queues(QueueChange),
 }
 
 /// A request to manage the cluster.
@@ -320,6 +325,8 @@ pub enum LocalRequest {
     Archives,
     /// Lists the modules of an engine that the node has ready.
     ModulesOf(Digest),
+    /// Returns the state of the queues, as the node that is asked knows it.
+    Queues,
 }
 
 impl LocalRequest {
@@ -488,6 +495,23 @@ pub enum Response {
     EngineModules(Vec<ModuleSpec>),
     /// The archives of the cluster.
     Archives(Box<ArchiveList>),
+    /// A [`Response::Reply`] of an entry with [`crate::returns`]. Only nodes see it: the one that holds
+    /// the client passes the reply on, and confirms it.
+    Taken {
+        /// The index of the entry.
+        entry: u64,
+        /// The engine's reply.
+        reply: Bytes,
+    },
+    /// The same for [`Response::Replies`].
+    TakenAll {
+        /// The index of the entry.
+        entry: u64,
+        /// The engine's replies.
+        replies: Vec<Bytes>,
+    },
+    /// The state of the queues.
+    Queues(Box<QueuesReport>),
 }
 
 /// The first variant of [`Response`], borrowing its bytes. Decoding any other variant fails.
@@ -561,6 +585,14 @@ impl ResponseFrame {
         bytes.last() == Some(&REPLY_EVICTED)
             && bytes.len() <= 2 * crate::limits::ADDRESS_BYTES_MAX
             && ResponseFrame::decode(bytes).is_ok_and(|frame| frame.response == Response::ReplyEvicted)
+    }
+
+    /// Whether an encoded response is [`Response::Taken`] or [`Response::TakenAll`].
+    pub fn is_taken(bytes: &[u8]) -> bool {
+        /// The positions of these variants.
+        const TAKEN: [u8; 2] = [43, 44];
+        let start = bytes.get(1..).and_then(|body| postcard::take_from_bytes::<(Option<(u64, &str)>, u8)>(body).ok());
+        start.is_some_and(|((_, variant), _)| TAKEN.contains(&variant))
     }
 
     /// Decodes a response without copying a long reply. The reply shares the frame's memory and
@@ -658,13 +690,28 @@ pub fn argument_bytes(arguments: &[Bytes]) -> usize {
 impl Response {
     /// Total size of the engine's replies in this response, in bytes.
     pub fn reply_bytes(&self) -> usize {
-        if let Response::Reply(reply) = self {
+        if let Response::Reply(reply) | Response::Taken { reply, .. } = self {
             reply.len()
-        } else if let Response::Replies(replies) = self {
+        } else if let Response::Replies(replies) | Response::TakenAll { replies, .. } = self {
             argument_bytes(replies)
         } else {
             0
         }
+    }
+
+    /// Turns the response into the one for its client. Returns the index of its entry if the delivery
+    /// has to be confirmed.
+    #[inline]
+    pub fn take_open_entry(&mut self) -> Option<u64> {
+        let (entry, plain) = if let Response::Taken { entry, reply } = self {
+            (*entry, Response::Reply(std::mem::take(reply)))
+        } else if let Response::TakenAll { entry, replies } = self {
+            (*entry, Response::Replies(std::mem::take(replies)))
+        } else {
+            return None;
+        };
+        *self = plain;
+        Some(entry)
     }
 
     /// Whether the request was certainly not executed, so that a retry cannot execute it twice.
@@ -706,6 +753,15 @@ mod tests {
         let evicted = encoded(Response::ReplyEvicted);
         assert!(ResponseFrame::is_reply_evicted(&evicted));
         assert!(!ResponseFrame::is_reply_evicted(&encoded(Response::Reply(evicted.into()))));
+    }
+
+    #[test]
+    fn a_response_that_needs_a_confirmation_is_recognized() {
+        let leader = Some(NodeAddress { node: 300, address: "127.0.0.1:1".into() });
+        let is_taken = |response| ResponseFrame::is_taken(&ResponseFrame { leader: leader.clone(), response }.encode());
+        assert!(is_taken(Response::Taken { entry: 7, reply: "+OK\r\n".into() }));
+        assert!(is_taken(Response::TakenAll { entry: 7, replies: Vec::new() }));
+        assert!(!is_taken(Response::Reply("+OK\r\n".into())) && !is_taken(Response::Queues(Box::default())));
     }
 
     #[test]

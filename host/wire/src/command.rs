@@ -16,6 +16,7 @@ use crate::level::Feature;
 use crate::modules::Rebuild;
 use crate::pipeline::WriteOrder;
 use crate::redis_users::UserChange;
+use crate::returns::QueueChange;
 use crate::subscribers::ListUpdate;
 use crate::timers::TimerEdit;
 use crate::{level_zero, numbered};
@@ -52,6 +53,10 @@ pub struct TimestampedCommand<'a> {
     /// level 6 on.
     #[serde(skip)]
     pub order: Option<WriteOrder>,
+    /// The fuel that the leader expects a write to need, in thousands; 0 if it expects nothing. Entries
+    /// have this field from format level 9 on.
+    #[serde(skip)]
+    pub expected_kilofuel: u32,
     /// An encoded [`Claim`](crate::audit::Claim), or nothing. From format level 7 on, an entry that
     /// has one ends with its length and its bytes.
     #[serde(skip)]
@@ -241,11 +246,23 @@ pub enum Command<'a> {
     Audit(Box<NoteBatch>),
     /// Changes the slots of archives.
     Archive(Box<ArchiveChange>),
-    /// Sets by how much consumers may make the tables larger, until no disk is full any more.
+    /// Sets by how much writes may still make the tables larger, until no disk is full any more.
     ConsumerReserve {
         /// The size of the reserve, in bytes.
         bytes: u64,
     },
+    /// Drops the [`crate::returns`] of entries whose replies have reached their clients.
+    Delivered {
+        /// The indexes of these entries.
+        entries: Vec<u64>,
+    },
+    /// Runs the last open return of an entry, if it has one.
+    Return {
+        /// The index of that entry.
+        entry: u64,
+    },
+    /// Changes how queues are treated.
+    Queues(QueueChange),
 }
 
 /// A command has exceeded a limit that an admin can raise.
@@ -295,6 +312,9 @@ numbered!(Command<'a> {
     32 => Audit(notes),
     33 => Archive(change),
     34 => ConsumerReserve { bytes },
+    35 => Delivered { entries },
+    36 => Return { entry },
+    37 => Queues(change),
 });
 
 /// Command numbers that are recognized in an entry without decoding it.
@@ -353,6 +373,9 @@ impl<'a> Command<'a> {
             | Command::Limits(_)
             | Command::Grant
             | Command::Resume
+            | Command::Delivered { .. }
+            | Command::Return { .. }
+            | Command::Queues(_)
             | Command::Subscribers { .. }
             | Command::RedisUsers(_)
             | Command::Rebuild(_)
@@ -387,6 +410,7 @@ impl<'a> Command<'a> {
             Command::Audit(_) => Feature::Audit,
             Command::Archive(_) => Feature::Archives,
             Command::ConsumerReserve { .. } => Feature::ConsumerReserve,
+            Command::Delivered { .. } | Command::Return { .. } | Command::Queues(_) => Feature::Returns,
             Command::EngineReturn(_) => Feature::NamedLoss,
             Command::EngineChecked { .. } | Command::EngineAllowLoss { .. } => Feature::ConversionCheck,
             Command::Engine(_)
@@ -555,13 +579,20 @@ impl TimestampedCommand<'_> {
             let entry = EngineEntryV1 { number, engine, time_ms: self.time_ms, behind_ms: self.behind_ms };
             return codec::encode_version(level, &entry, Vec::new()).into();
         }
+        let room = self.size_hint() + size_of::<WriteOrder>() + self.claim.len();
+        if Feature::Overruns.is_in(level) {
+            let fields = (self, self.order, self.expected_kilofuel);
+            return match self.claim {
+                [] => encode_entry(level, &fields, room),
+                claim => encode_entry(level, &(fields, Blob(claim)), room),
+            };
+        }
         if !self.claim.is_empty() {
             assert!(Feature::Audit.is_in(level), "an entry has the format level that it needs");
-            let room = self.size_hint() + size_of::<WriteOrder>() + self.claim.len();
             return encode_entry(level, &(self, self.order, Blob(self.claim)), room);
         }
         if Feature::Pipelines.is_in(level) {
-            return encode_entry(level, &(self, self.order), self.size_hint() + size_of::<WriteOrder>());
+            return encode_entry(level, &(self, self.order), room);
         }
         assert!(self.order.is_none(), "an entry has the format level that it needs");
         encode_entry(level, self, self.size_hint())
@@ -617,6 +648,7 @@ impl TimestampedCommand<'_> {
             Command::EditTimers { edit, .. } => edit.bytes() + 96,
             Command::Rebuild(it) => it.module.len() + it.name.as_ref().map_or(0, |name| name.len()) + 16,
             Command::CheckContent { key, .. } => key.0.len() + 32,
+            Command::Delivered { entries } => 5 * entries.len() + 24,
             Command::Unwatch { .. } | Command::SessionOpen { .. } | Command::SessionClose { .. } => 32,
             _ => 128,
         }
@@ -638,6 +670,7 @@ impl TimestampedCommand<'_> {
                 time_ms,
                 behind_ms,
                 order: None,
+                expected_kilofuel: 0,
                 claim: &[],
             });
         }
@@ -647,18 +680,25 @@ impl TimestampedCommand<'_> {
         }
         let ((stamped, order), rest) =
             postcard::take_from_bytes(body).map_err(|error| CodecError::Malformed(error.to_string()))?;
-        Ok(TimestampedCommand { order, claim: claim_in(*level, rest)?, ..stamped })
+        let (expected_kilofuel, claim) = last_fields(*level, rest)?;
+        Ok(TimestampedCommand { order, expected_kilofuel, claim, ..stamped })
     }
 }
 
-/// Returns the claim, given the bytes of an entry after its other fields.
+/// Returns the expected fuel and the claim, given the bytes of an entry after its other fields.
 #[inline]
-pub(crate) fn claim_in(level: u8, rest: &[u8]) -> Result<&[u8], CodecError> {
-    match rest {
-        [] => Ok(rest),
-        [1..=u8::MAX, ..] if Feature::Audit.is_in(level) => codec::decode_body(rest).map(|Blob(claim)| claim),
-        _ => Err(CodecError::Trailing(rest.len())),
-    }
+pub(crate) fn last_fields(level: u8, rest: &[u8]) -> Result<(u32, &[u8]), CodecError> {
+    let (expected_kilofuel, rest) = match rest {
+        _ if !Feature::Overruns.is_in(level) => (0, rest),
+        [short @ 0..0x80, rest @ ..] => (u32::from(*short), rest),
+        _ => postcard::take_from_bytes(rest).map_err(|error| CodecError::Malformed(error.to_string()))?,
+    };
+    let claim = match rest {
+        [] => rest,
+        [1..=u8::MAX, ..] if Feature::Audit.is_in(level) => codec::decode_body(rest).map(|Blob(claim)| claim)?,
+        _ => return Err(CodecError::Trailing(rest.len())),
+    };
+    Ok((expected_kilofuel, claim))
 }
 
 /// Encodes an entry of about `room` bytes.
@@ -738,7 +778,8 @@ mod tests {
     #[test]
     fn an_engine_command_survives_and_borrows() {
         let command = Command::Engine(vec![Blob(b"SET"), Blob(b"k"), Blob(b"\0")]);
-        let stamped = TimestampedCommand { command, time_ms: 7, behind_ms: 0, order: None, claim: &[] };
+        let stamped =
+            TimestampedCommand { command, time_ms: 7, behind_ms: 0, order: None, expected_kilofuel: 0, claim: &[] };
         let bytes = stamped.to_payload(FORMAT_LEVEL);
         assert_eq!(TimestampedCommand::decode(&bytes).expect("own bytes"), stamped);
     }
@@ -749,7 +790,8 @@ mod tests {
         let id = Some(RequestId { session: 300, sequence: 9, acked_below: 4 });
         let owner = Owner::Client("ana".into());
         let command = Command::Transaction { commands, watcher: Some(5), id, owner };
-        let stamped = TimestampedCommand { command, time_ms: 7, behind_ms: 0, order: None, claim: &[] };
+        let stamped =
+            TimestampedCommand { command, time_ms: 7, behind_ms: 0, order: None, expected_kilofuel: 0, claim: &[] };
         let bytes = stamped.to_payload(FORMAT_LEVEL);
         assert_eq!(TimestampedCommand::decode(&bytes).expect("own bytes"), stamped);
         for cut in 0..bytes.len() {

@@ -1,7 +1,7 @@
 //! Reads the most frequent entry, a [`Command::Engine`], without an allocation.
 
 use crate::codec::{Blob, CodecError};
-use crate::command::{Command, TimestampedCommand, claim_in, number};
+use crate::command::{Command, TimestampedCommand, last_fields, number};
 use crate::context::Context;
 use crate::level::Feature;
 
@@ -18,8 +18,9 @@ impl<'a> TimestampedCommand<'a> {
                 postcard::take_from_bytes(arguments.rest).map(|(times, rest)| ((times, None), rest))
             };
             if let (0, Ok((((time_ms, behind_ms), order), rest))) = (arguments.left, end) {
-                let claim = claim_in(payload[0], rest)?;
-                return Ok(TimestampedCommand { command: Command::Engine(spare), time_ms, behind_ms, order, claim });
+                let (expected_kilofuel, claim) = last_fields(payload[0], rest)?;
+                let command = Command::Engine(spare);
+                return Ok(TimestampedCommand { command, time_ms, behind_ms, order, expected_kilofuel, claim });
             }
         }
         TimestampedCommand::decode(payload)
@@ -82,6 +83,7 @@ mod tests {
                 time_ms: 1 << 40,
                 behind_ms: 5,
                 order,
+                expected_kilofuel: 0,
                 claim: &[],
             };
             let entry = stamped.to_payload(level).to_vec();

@@ -82,6 +82,9 @@ impl Response {
             | Response::RedisUsers(_)
             | Response::Reports(_)
             | Response::Limits(_)
+            | Response::Taken { .. }
+            | Response::TakenAll { .. }
+            | Response::Queues(_)
             | Response::ChangesGone { .. } => return None,
         })
     }

@@ -7,6 +7,7 @@ use crate::command::EngineRecord;
 use crate::engine_change::LogMoment;
 use crate::entry_limits::EntryLimits;
 use crate::listeners::{Endpoint, Listeners, Port};
+use crate::returns::Receipt;
 use crate::subscribers::OwnList;
 use std::collections::BTreeMap;
 use std::sync::{Arc, Weak};
@@ -80,6 +81,12 @@ pub trait ReplySink: Send + Sync {
     /// Takes the response to the request with this tag, on one of the node's threads. It must not
     /// block. `seen` is the state that a read has seen or a write has left, if that is known.
     fn take(&self, tag: u64, response: Response, seen: Option<LogMoment>);
+
+    /// The same for a reply whose receipt has to be confirmed when the client has it.
+    fn take_with_receipt(&self, tag: u64, response: Response, seen: Option<LogMoment>, receipt: Receipt) {
+        self.take(tag, response, seen);
+        receipt.confirm();
+    }
 }
 
 /// Where the response to one request goes.
@@ -87,6 +94,7 @@ pub struct ReplyTo(Target);
 
 enum Target {
     Callback(Box<dyn FnOnce(Response) + Send>),
+    Courier(Box<dyn FnOnce(Response, Option<Receipt>) + Send>),
     Sink(Tagged),
 }
 
@@ -97,9 +105,14 @@ struct Tagged {
 }
 
 impl ReplyTo {
-    /// The response goes to a function, as with [`GatewayRequest::reply`].
+    /// The response goes to a function, as with [`GatewayRequest::reply`], and then counts as delivered.
     pub fn callback(callback: Box<dyn FnOnce(Response) + Send>) -> ReplyTo {
         ReplyTo(Target::Callback(callback))
+    }
+
+    /// The response goes to a function that has yet to deliver it, and confirms its receipt then.
+    pub fn courier(courier: Box<dyn FnOnce(Response, Option<Receipt>) + Send>) -> ReplyTo {
+        ReplyTo(Target::Courier(courier))
     }
 
     /// The response goes to a sink. If this is dropped without one, the sink gets
@@ -117,10 +130,28 @@ impl ReplyTo {
     pub fn send_seen(self, response: Response, seen: Option<LogMoment>) {
         match self.0 {
             Target::Callback(callback) => callback(response),
-            Target::Sink(mut tagged) => {
-                tagged.sink.take().expect("a response is sent once").take(tagged.tag, response, seen)
-            }
+            Target::Courier(courier) => courier(response, None),
+            Target::Sink(mut tagged) => tagged.take_sink().take(tagged.tag, response, seen),
         }
+    }
+
+    /// Like [`Self::send_seen`], for a reply whose delivery has to be confirmed.
+    pub fn send_with_receipt(self, response: Response, seen: Option<LogMoment>, receipt: Receipt) {
+        match self.0 {
+            Target::Callback(callback) => {
+                callback(response);
+                receipt.confirm();
+            }
+            Target::Courier(courier) => courier(response, Some(receipt)),
+            Target::Sink(mut tagged) => tagged.take_sink().take_with_receipt(tagged.tag, response, seen, receipt),
+        }
+    }
+}
+
+impl Tagged {
+    #[inline]
+    fn take_sink(&mut self) -> Arc<dyn ReplySink> {
+        self.sink.take().expect("a response is sent once")
     }
 }
 

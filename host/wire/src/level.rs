@@ -5,7 +5,7 @@
 //! cluster uses that level. Other code names a feature, and never a number.
 
 /// The highest format level that this program reads and writes.
-pub const FORMAT_LEVEL: u8 = 8;
+pub const FORMAT_LEVEL: u8 = 9;
 
 macro_rules! features {
     ($($level:literal => { $($(#[$doc:meta])+ $name:ident,)+ })+) => {
@@ -144,6 +144,16 @@ features! {
         SnapshotFiles,
         /// Engines can have contract 0.7, and read the head of a value.
         Heads,
+    }
+    9 => {
+        /// Engines can have contract 0.8, and what a lost reply has taken goes back ([`crate::returns`]).
+        Returns,
+        /// On a full disk, jobs stop being handed out before the writes of their workers are refused,
+        /// and the commits of reads have room.
+        Overdraft,
+        /// Entries say how much fuel their leader expects, and writes are deferred behind those that
+        /// need far more.
+        Overruns,
     }
 }
 

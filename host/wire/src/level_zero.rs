@@ -68,7 +68,7 @@ pub(crate) fn decode(payload: &[u8]) -> Result<TimestampedCommand<'_>, CodecErro
         StoredCommand::SessionClose(session) => Command::SessionClose { session, owner },
         StoredCommand::Access(command) => Command::Access(command),
     };
-    Ok(TimestampedCommand { command, time_ms, behind_ms: 0, order: None, claim: &[] })
+    Ok(TimestampedCommand { command, time_ms, behind_ms: 0, order: None, expected_kilofuel: 0, claim: &[] })
 }
 
 #[cfg(test)]
@@ -83,8 +83,14 @@ mod tests {
         let old = [&BEGIN[..], &[5, 9, 2, 1, 1, 3], b"DEL"].concat();
         let id = RequestId { session: 9, sequence: 2, acked_below: 1 };
         let command = Command::SessionCommand { id, owner: NO_OWNER, arguments: vec![Blob(b"DEL")] };
-        let expected =
-            TimestampedCommand { command, time_ms: 1_700_000_000_000, behind_ms: 0, order: None, claim: &[] };
+        let expected = TimestampedCommand {
+            command,
+            time_ms: 1_700_000_000_000,
+            behind_ms: 0,
+            order: None,
+            expected_kilofuel: 0,
+            claim: &[],
+        };
         for (payload, level) in [(&old[..], 0), (&expected.to_payload(1)[..], 1)] {
             assert_eq!(TimestampedCommand::decode(payload).as_ref(), Ok(&expected));
             assert_eq!(TimestampedCommand::level_of(payload), level);

@@ -55,6 +55,7 @@ pub mod pipeline;
 pub mod protocol_1;
 pub mod redis_users;
 pub mod report;
+pub mod returns;
 pub mod sender;
 pub mod status;
 pub mod subscribers;

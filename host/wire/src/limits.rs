@@ -143,20 +143,36 @@ pub const DISK_RESERVE_BYTES_MAX: u64 = 4 << 30;
 /// Maximum size of the ballast file, in bytes. It occupies a part of the reserve; a node deletes it
 /// to be able to start on a full disk.
 pub const DISK_BALLAST_BYTES_MAX: u64 = 256 << 20;
-/// Maximum growth of the tables by one command while a voter's disk is full, in bytes. Commands
-/// beyond it need the reserve for consumers. It is enough for a counter that gains a digit, and less
-/// than any new record needs.
+/// Growth of the tables that any command may cause while a voter's disk is full, in bytes. It is enough
+/// for a counter that gains a digit, and less than any new record needs.
 pub const FULL_DISK_COMMAND_GROWTH_MAX: u64 = 16;
 /// Maximum growth of the tables by all such commands together, in bytes.
 pub const FULL_DISK_GROWTH_MAX: u64 = 1 << 20;
-/// The consumers of queues may use one in this many bytes of a full disk's reserve, or of its free
-/// space if that is less. Beyond it, their writes are rejected too.
+/// Other writes may use one in this many bytes of a full disk's reserve, or of its free space if that
+/// is less. This is the *overdraft*.
 pub const CONSUMER_RESERVE_PART: u64 = 8;
-/// Writes of one form with which workers record their state may use one in this many bytes of the
-/// reserve for consumers. Each job that is taken renews a part of this share.
+/// No job is handed out once one in this many bytes of the overdraft is used. The commits of reads have
+/// as much again.
+pub const OVERDRAFT_FREE_PART: u64 = 4;
+/// From then on, a connection may use one in this many bytes of what is left.
+pub const OVERDRAFT_SHARE_PART: u64 = 8;
+/// With an engine before contract 0.8, writes of one form with which workers record their state may use
+/// one in this many bytes of the overdraft. Each job that is taken renews a part of this share.
 pub const TRACKING_SHARE_PART: u64 = 16;
 /// Maximum growth of the tables by such a write outside of a transaction or script, in bytes.
 pub const TRACKING_COMMAND_GROWTH_MAX: u64 = 512;
+
+/// Maximum number of returns whose replies are not confirmed. Beyond it, a write that declares one gets
+/// `TRYAGAIN`.
+pub const OPEN_RETURNS_MAX: usize = 1 << 19;
+/// Maximum size of the returns that a node keeps in memory, in bytes. Further ones are only in its
+/// tables.
+pub const OPEN_RETURN_BYTES_MAX: usize = 8 << 20;
+/// Time for which no node must have claimed a reply before its returns run, unless twice the election
+/// timeout is more.
+pub const RETURN_DELAY: Duration = Duration::from_secs(3);
+/// Maximum number of patterns that exempt keys from returns.
+pub const EXEMPT_PATTERNS_MAX: usize = 256;
 
 /// Maximum number of nodes in a cluster. More nodes would make it slower, not safer.
 pub const MEMBERS_MAX: usize = 15;
@@ -389,19 +405,32 @@ impl Default for MemoryBudget {
     }
 }
 
-/// Limits on writes that are expensive to apply. Cheap writes are proposed at once.
+/// Limits on the writes that are in the log and not applied yet. Others wait at the leader, where their
+/// clients take turns.
 pub mod writes {
     use std::time::Duration;
 
-    use super::ENTRY_FUEL_MAX;
+    use super::{ENTRY_FUEL_MAX, FUEL_PER_SECOND};
 
-    /// Fuel up to which a write is cheap, about 0.1 ms. The estimate for a write is what the same
-    /// command has used recently.
+    /// Fuel up to which a write is cheap. The estimate for a write is what the same command has used
+    /// recently.
     pub const CHEAP_FUEL_MAX: u64 = 100_000;
-    /// Maximum fuel of the expensive writes in the log that are not applied yet, about 125 ms; a
-    /// single write may use more. Beyond it, expensive writes wait at the leader and cheaper ones
-    /// overtake them.
+    /// Maximum fuel of the cheap writes in the log that are not applied yet. Each counts as the most
+    /// expensive of them, or as more if its command has lately needed more.
+    pub const UNAPPLIED_CHEAP_FUEL_MAX: u64 = 2_048 * CHEAP_FUEL_MAX;
+    /// Maximum fuel of the expensive writes in the log that are not applied yet; a single write may use
+    /// more. Beyond it, expensive writes wait at the leader and cheaper ones overtake them.
     pub const UNAPPLIED_FUEL_MAX: u64 = ENTRY_FUEL_MAX / 2;
+    /// Fuel up to which the estimate of a write covers its rare expensive calls too.
+    pub const HEADROOM_FUEL_MAX: u64 = 2_000_000;
+    /// A write that needs this many times its estimate, and as many times the fuel of a cheap one, has
+    /// an overrun.
+    pub const OVERRUN_FACTOR: u64 = 6;
+    /// Fuel that overruns may take in a burst, about 30 ms. Beyond it, the writes behind them in the log
+    /// are deferred, and take turns again with new estimates.
+    pub const OVERRUN_FUEL_MAX: u64 = FUEL_PER_SECOND / 32;
+    /// Fuel that overruns may take in each millisecond without that, about a quarter of the time.
+    pub const OVERRUN_FUEL_PER_MS: u64 = FUEL_PER_SECOND / 4_000;
     /// Fuel that one byte of a write's arguments counts for, because replicating and storing a byte
     /// costs more than running the command on it.
     pub const FUEL_PER_ARGUMENT_BYTE: u64 = 10;
@@ -579,6 +608,9 @@ pub mod redis {
     /// Time for which a client may send nothing in the middle of a command. After that, the
     /// connection is closed.
     pub const HALF_COMMAND_TIMEOUT: Duration = Duration::from_secs(60);
+    /// Maximum number of replies with returns that a client has not acknowledged. Beyond it, its next
+    /// commands wait.
+    pub const UNACKNOWLEDGED_POPS_MAX: usize = 1_024;
     /// Time for which a client may read nothing while it has unread replies. After that, the
     /// connection is closed.
     pub const STUCK_READER_TIMEOUT: Duration = Duration::from_secs(60);

@@ -12,6 +12,7 @@ use crate::failure::Failure;
 use crate::health::MemberFault;
 use crate::key_stats::KeyTotals;
 use crate::peer::ForwardOutcome;
+use crate::returns::ReturnCounts;
 use crate::status::{LogTime, NodeStatus};
 use crate::workload::Workload;
 use std::collections::{BTreeMap, VecDeque};
@@ -162,6 +163,8 @@ pub struct Metrics {
     workload: Mutex<Option<Workload>>,
     backup_times: Mutex<BackupTimes>,
     archives: Mutex<Vec<ArchiveStatus>>,
+    returns: Mutex<ReturnCounts>,
+    open_returns: AtomicU64,
 }
 
 /// A point in time that an operator watches.
@@ -216,6 +219,19 @@ impl ReadDurations {
 }
 
 impl Metrics {
+    /// Notes what a batch of entries has done with returns, and how many it has left open.
+    pub fn count_returns(&self, counts: ReturnCounts, open: usize) {
+        self.open_returns.store(open as u64, Ordering::Relaxed);
+        if counts != ReturnCounts::default() {
+            self.returns.lock().unwrap_or_else(PoisonError::into_inner).add(counts);
+        }
+    }
+
+    /// What has become of the returns whose replies were never confirmed, and the number of open ones.
+    pub fn returns(&self) -> (ReturnCounts, u64) {
+        (*self.returns.lock().unwrap_or_else(PoisonError::into_inner), self.open_returns.load(Ordering::Relaxed))
+    }
+
     /// Sets the time of a moment, if it is known.
     pub fn set_time(&self, moment: Moment, time: Option<SystemTime>) {
         self.times.lock().unwrap_or_else(PoisonError::into_inner).extend(time.map(|time| (moment, time)));

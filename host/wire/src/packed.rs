@@ -19,3 +19,13 @@ pub fn unpack(mut packed: &[u8]) -> Option<Vec<&[u8]>> {
     }
     Some(parts)
 }
+
+/// Whether a buffer has the type `packed`.
+#[inline]
+pub fn is_packed(mut packed: &[u8]) -> bool {
+    while let Some((length, rest)) = packed.split_first_chunk() {
+        let Some(rest) = rest.get(u32::from_le_bytes(*length) as usize..) else { return false };
+        packed = rest;
+    }
+    packed.is_empty()
+}

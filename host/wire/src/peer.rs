@@ -95,6 +95,8 @@ pub enum PeerMessage {
     ReadLease(LeaseMessage),
     /// A step before a planned change. Sent only to programs that support format level 7.
     Succession(SuccessionMessage),
+    /// To the leader: the sender is still delivering the replies of these entries ([`crate::returns`]).
+    Claims(Vec<u64>),
 }
 
 crate::deprecated::level!(READ_LEASE_LEVEL = ReadLease);
@@ -220,6 +222,7 @@ impl PeerMessage {
             }
             PeerMessage::ReadLocally { .. } | PeerMessage::ReceivingSnapshot(_) | PeerMessage::ReadLease(_) => 32,
             PeerMessage::Succession(_) => 16,
+            PeerMessage::Claims(entries) => entries.len() * 5 + 8,
             PeerMessage::Health(health) => health.faults.len() * 100 + 24,
             PeerMessage::StateHashes(marks) => marks.len() * 40 + 8,
             PeerMessage::StateReport(report) => (report.chain.len() + report.content.len()) * 40 + 16,
@@ -281,6 +284,7 @@ impl PeerMessage {
             Frame::Health(health) => PeerMessage::Health(health),
             Frame::ReadLease(message) => PeerMessage::ReadLease(message),
             Frame::Succession(message) => PeerMessage::Succession(message),
+            Frame::Claims(entries) => PeerMessage::Claims(entries),
         })
     }
 }
@@ -350,6 +354,7 @@ enum Frame<'a> {
         #[serde(borrow)]
         request: Blob<'a>,
     },
+    Claims(Vec<u64>),
 }
 
 impl<'a> From<&'a PeerMessage> for Frame<'a> {
@@ -389,6 +394,7 @@ impl<'a> From<&'a PeerMessage> for Frame<'a> {
             PeerMessage::Health(health) => Frame::Health(health.clone()),
             PeerMessage::ReadLease(message) => Frame::ReadLease(*message),
             PeerMessage::Succession(message) => Frame::Succession(*message),
+            PeerMessage::Claims(entries) => Frame::Claims(entries.clone()),
         }
     }
 }

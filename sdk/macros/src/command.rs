@@ -9,7 +9,9 @@ use syn::spanned::Spanned;
 use syn::{Error, Expr, ExprLit, FnArg, Ident, ItemFn, Lit, LitStr, Meta, Result, Token, Type};
 
 /// What a write can declare about its effect on space and queues.
-const KINDS: [&str; 4] = ["frees", "takes", "feeds", "tracks"];
+const KINDS: [&str; 2] = ["frees", "takes"];
+/// Kinds that the manual of 0.6.0 shows. They have no effect.
+const FORMER_KINDS: [&str; 2] = ["feeds", "tracks"];
 
 /// The arguments of the attribute.
 pub(crate) struct Attribute {
@@ -43,8 +45,8 @@ impl Parse for Attribute {
             } else if key == "name" {
                 input.parse::<Token![=]>()?;
                 attribute.name = Some(input.parse()?);
-            } else {
-                let known = "expected name = \"…\", waits, finds_keys, frees, takes, feeds or tracks";
+            } else if !FORMER_KINDS.iter().any(|kind| key == kind) {
+                let known = "expected name = \"…\", waits, finds_keys, frees or takes";
                 return Err(Error::new(key.span(), known));
             }
         }

@@ -5,6 +5,7 @@ use super::{Head, PAGE_RECORDS_MAX, Pair};
 use crate::conversion::Change;
 use crate::engine::Layout;
 use crate::hash::stable_hash;
+use crate::returns::Undo;
 use crate::waiting::Wait;
 
 /// Tables that can be read.
@@ -114,6 +115,10 @@ pub trait Tables: ReadTables {
     }
     /// Gives turns to clients that wait at a key.
     fn wake(&mut self, _database: u32, _key: &[u8], _count: u32) {}
+    /// Declares the write that runs if the reply does not arrive.
+    fn declare_return(&mut self, _database: u32, _key: &[u8], _command: &Undo) {}
+    /// Drops the returns of earlier commands for a key, or for all keys of a database.
+    fn cancel_returns(&mut self, _database: u32, _key: Option<&[u8]>) {}
     /// Reports that the command stores a record of a later layout.
     fn report_layout(&mut self, _: Layout) {}
     /// Reports a change of a record in a [`Storage`](crate::Storage).

@@ -18,6 +18,8 @@ pub struct Effects {
     pub messages: Vec<(Vec<u8>, Vec<u8>)>,
     /// Database, key and count of each [`Store::wake`](crate::Store::wake).
     pub wakes: Vec<(u32, Vec<u8>, u32)>,
+    /// Database and command of each [`Store::return_if_undelivered`](crate::Store::return_if_undelivered).
+    pub returns: Vec<(u32, crate::Undo)>,
     pub(super) wait: OnceLock<Wait>,
 }
 

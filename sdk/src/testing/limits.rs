@@ -375,6 +375,15 @@ impl Limited {
         self.tables.wake(database, key, count);
     }
 
+    pub(crate) fn declare_return(&mut self, database: u32, key: &[u8], command: &crate::Undo) {
+        self.usage.report(database, (key.len() + command.bytes()) / 4, 0);
+        self.tables.declare_return(database, key, command);
+    }
+
+    pub(crate) fn cancel_returns(&mut self, database: u32) {
+        self.usage.report(database, 0, 0);
+    }
+
     pub(crate) fn report_layout(&mut self, layout: crate::Layout) {
         self.usage.report(0, 0, 0);
         self.tables.report_layout(layout);

@@ -248,6 +248,10 @@ impl Tables for MemoryTables {
         self.effects.wakes.push((database, key.to_vec(), count));
     }
 
+    fn declare_return(&mut self, database: u32, _: &[u8], command: &crate::Undo) {
+        self.effects.returns.push((database, command.clone()));
+    }
+
     fn report_layout(&mut self, layout: Layout) {
         if !self.reported_layouts.contains(&layout) {
             self.reported_layouts.push(layout);

@@ -247,6 +247,11 @@ impl Tables for Observed<'_> {
         self.cause(move |tables| tables.wake(database, &key, count));
     }
 
+    fn cancel_returns(&mut self, database: u32, key: Option<&[u8]>) {
+        let key = key.map(<[u8]>::to_vec);
+        self.cause(move |tables| tables.cancel_returns(database, key.as_deref()));
+    }
+
     fn report_layout(&mut self, layout: Layout) {
         self.cause(move |tables| tables.report_layout(layout));
     }

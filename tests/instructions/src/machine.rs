@@ -83,7 +83,8 @@ impl Machine {
     fn entry(&mut self, command: Command<'_>, order: Option<WriteOrder>) -> Entry {
         self.last_index += 1;
         let time_ms = START_MS + self.paused_ms + self.last_index / ENTRIES_PER_MS;
-        let payload = TimestampedCommand { command, time_ms, behind_ms: 0, order, claim: &[] }.to_payload(FORMAT_LEVEL);
+        let payload = TimestampedCommand { command, time_ms, behind_ms: 0, order, expected_kilofuel: 0, claim: &[] }
+            .to_payload(FORMAT_LEVEL);
         Entry { index: Index(self.last_index), term: Term(1), payload: Payload::Command(payload) }
     }
 

@@ -132,6 +132,7 @@ impl Simulation<'_> {
             | PeerMessage::Health(_)
             | PeerMessage::ReadLease(_)
             | PeerMessage::Succession(_)
+            | PeerMessage::Claims(_)
             | PeerMessage::Listener(_) => Ok(()),
         }
     }

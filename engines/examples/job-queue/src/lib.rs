@@ -60,7 +60,7 @@ struct PushOptions {
 }
 
 /// PUSH queue payload -- adds a job and returns its id.
-#[command(write, feeds)]
+#[command(write)]
 fn push(store: &mut Store, queue: Key, payload: Value, options: PushOptions) -> Result<u64> {
     let id = JOB_IDS.next(store);
     let mut job = Job { queue, id, attempt: 0, due_ms: store.now_ms() };
@@ -106,7 +106,7 @@ fn take(store: &mut Store, queue: Key, options: TakeOptions) -> Result<Option<Le
 }
 
 /// RENEW queue id attempt ms -- lets a lease end after this time. With 0, it returns the job.
-#[command(write, tracks)]
+#[command(write)]
 fn renew(store: &mut Store, queue: Key, id: u64, attempt: u64, lease_ms: u32) -> Result<()> {
     let mut job = leased(store, &queue, id, attempt)?;
     job.postpone(store, lease_ms)?;

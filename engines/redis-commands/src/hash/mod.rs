@@ -122,19 +122,19 @@ fn update(
 }
 
 /// HSET key field value [field value ...] -- sets the fields, and returns how many are new.
-#[command(write, tracks)]
+#[command(write)]
 fn hset(store: &mut Store, key: Key, fields: OneOrMore<(Value, Value)>) -> Result<u64> {
     set(store, &key, &fields)
 }
 
 /// HMSET key field value [field value ...] -- sets the fields.
-#[command(write, tracks)]
+#[command(write)]
 fn hmset(store: &mut Store, key: Key, fields: OneOrMore<(Value, Value)>) -> Result<()> {
     set(store, &key, &fields).map(drop)
 }
 
 /// HSETNX key field value -- sets the field unless it exists. Returns 1 if it is new, or 0.
-#[command(write, tracks)]
+#[command(write)]
 fn hsetnx(store: &mut Store, key: Key, field: Value, value: Value) -> Result<u64> {
     let mut unused = Some(value.0);
     update(store, &key, field, "hset", &mut |old| Ok(unused.take_if(|_| old.is_none())))?;
@@ -142,7 +142,7 @@ fn hsetnx(store: &mut Store, key: Key, field: Value, value: Value) -> Result<u64
 }
 
 /// HINCRBY key field increment -- adds an integer to the field, and returns the sum.
-#[command(write, tracks)]
+#[command(write)]
 fn hincrby(store: &mut Store, key: Key, field: Value, increment: i64) -> Result<i64> {
     let mut sum = 0;
     update(store, &key, field, "hincrby", &mut |old| {
@@ -154,7 +154,7 @@ fn hincrby(store: &mut Store, key: Key, field: Value, increment: i64) -> Result<
 }
 
 /// HINCRBYFLOAT key field increment -- adds a number to the field, and returns the sum.
-#[command(write, tracks)]
+#[command(write)]
 fn hincrbyfloat(store: &mut Store, key: Key, field: Value, increment: Value) -> Result<String> {
     let increment = LongDouble::parse(&increment).ok_or(Error::NOT_A_FLOAT)?;
     if !increment.is_finite() {

@@ -89,6 +89,7 @@ fn flush(store: &mut Store, listing: &mut Listing) {
     if limits::has_patterns() {
         return limits::databases::flush(store);
     }
+    store.cancel_all_returns();
     if has_keys(store, database) {
         listing.report(store);
         DatabaseTables::of(database).all().into_iter().for_each(|table| store.clear(table));

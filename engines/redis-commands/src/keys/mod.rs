@@ -44,6 +44,8 @@ fn del(store: &mut Store, keys: OneOrMore<Key>) -> Result<u64> {
     let mut database = Database::open(store);
     let mut removed = 0;
     for key in keys.iter() {
+        // The last element of a missing key may be on its way to a client.
+        database.store.cancel_returns(key);
         let mut slot = database.find_existing_head(key);
         if database.remove(&mut slot).is_some() {
             database.notify("del", key);

@@ -181,6 +181,10 @@ impl<'k, C: Collection> Open<'k, C> {
         self.slot.record.is_some()
     }
 
+    pub(crate) fn expires_ms(&self) -> Option<u64> {
+        self.expires_ms
+    }
+
     /// Whether the collection has got an owner or numbered parts since it was last saved.
     pub(crate) fn has_new_parts(&self) -> bool {
         self.slot.record.as_ref().is_none_or(|record| record.owner != self.owner)

@@ -34,6 +34,7 @@ pub(crate) fn flush(store: &mut Store<'_>) {
     let keys: Vec<Vec<u8>> = permitted(store.view(), b"", Access::WRITE).map(|(key, _)| key).collect();
     let mut database = Database::open(store);
     for key in keys {
+        database.store.cancel_returns(&key);
         let mut slot = database.find_any(&key);
         if database.remove(&mut slot).is_some() {
             database.notify("del", &key);

@@ -11,6 +11,7 @@ use crate::numbers::timeout_ms;
 use crate::output::Output;
 use crate::rest::Rest;
 use crate::tree::End;
+use crate::undelivered::{Popped, Source};
 
 pub(super) const COMMANDS: &[Command] = commands![
     lpush, rpush, lpop, rpop, brpop, blpop, lmove, rpoplpush, blmove, brpoplpush, lmpop, blmpop, lpushx, rpushx
@@ -69,25 +70,25 @@ fn push(store: &mut Store, key: &[u8], end: End, elements: &[Vec<u8>], if_missin
 }
 
 /// LPUSH key element [element ...] -- adds elements at the start of a list. Returns its length.
-#[command(write, feeds)]
+#[command(write)]
 fn lpush(store: &mut Store, key: Key, elements: OneOrMore<Vec<u8>>) -> Result<u64> {
     push(store, &key, End::Front, &elements, IfMissing::Create)
 }
 
 /// RPUSH key element [element ...] -- adds elements at the end of a list. Returns its length.
-#[command(write, feeds)]
+#[command(write)]
 fn rpush(store: &mut Store, key: Key, elements: OneOrMore<Vec<u8>>) -> Result<u64> {
     push(store, &key, End::Back, &elements, IfMissing::Create)
 }
 
 /// LPUSHX key element [element ...] -- like LPUSH, but only if the list exists.
-#[command(write, feeds)]
+#[command(write)]
 fn lpushx(store: &mut Store, key: Key, elements: OneOrMore<Vec<u8>>) -> Result<u64> {
     push(store, &key, End::Front, &elements, IfMissing::Skip)
 }
 
 /// RPUSHX key element [element ...] -- like RPUSH, but only if the list exists.
-#[command(write, feeds)]
+#[command(write)]
 fn rpushx(store: &mut Store, key: Key, elements: OneOrMore<Vec<u8>>) -> Result<u64> {
     push(store, &key, End::Back, &elements, IfMissing::Skip)
 }
@@ -98,13 +99,16 @@ fn pop_into(out: &mut Output, database: &mut Database<'_, '_>, mut open: Open<'_
         out.array(count.min(open.value.len()) as usize);
     }
     if count != Some(0) {
+        let mut popped = Popped::from(database.view(), &open, Source::List(end));
         let (list, mut parts) = open.edit(database);
         let mut reply = |_: &[u8], element: &[u8]| {
             out.bulk(element);
+            popped.add(element, 0.0);
             true
         };
         list.0.pop(&mut parts, end, count.unwrap_or(1), Some(&mut reply));
         save(database, &mut open, pop_event(end));
+        popped.end(database.store);
     }
 }
 

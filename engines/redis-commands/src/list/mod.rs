@@ -203,7 +203,7 @@ impl FromArgs for Side {
 
 /// LINSERT key BEFORE|AFTER pivot element -- inserts an element beside the first one that equals
 /// pivot. Returns the new length, or -1 if there is no such element.
-#[command(write, feeds)]
+#[command(write)]
 fn linsert(store: &mut Store, key: Key, side: Side, pivot: Value, element: Value) -> Result<i64> {
     check_element(&element)?;
     let mut database = Database::open(store);

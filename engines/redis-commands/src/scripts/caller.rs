@@ -3,10 +3,10 @@
 //! Most are commands of the engine. A few others normally belong to the node, which a script can't
 //! reach, so they are answered here.
 
-use outboard_sdk::engine::TAKES;
 use outboard_sdk::reply::encode;
 use outboard_sdk::{Command, Context, Error, HostTables, Moment, Protocol, Random, SimpleString, Store, View};
 
+use super::pops::Pops;
 use super::refusal::Refusal;
 use super::shebang::Access;
 use crate::elements::at_least;
@@ -72,6 +72,7 @@ pub(super) struct Caller {
     incomplete: Option<Error>,
     /// The last name that was answered here. A search for a name that the engine lacks is slow.
     answered: Option<Vec<u8>>,
+    pops: Pops,
 }
 
 impl Caller {
@@ -110,6 +111,7 @@ impl Caller {
             refusal,
             incomplete: None,
             answered: None,
+            pops: Pops::default(),
         })
     }
 
@@ -130,6 +132,12 @@ impl Caller {
     /// left its key patterns. Only the failure of the whole script undoes that write.
     pub(super) fn take_incomplete(&mut self) -> Option<Error> {
         self.incomplete.take()
+    }
+
+    /// The script has ended with this reply.
+    #[inline]
+    pub(super) fn on_reply(&mut self, reply: &[u8]) {
+        self.pops.on_reply(reply, self.moment);
     }
 
     pub(super) fn next_seed(&mut self) -> u64 {
@@ -185,12 +193,11 @@ impl Caller {
                 self.refusal = None;
             }
             self.has_written = true;
-            let reply = command.attempt(&mut Store::new(&mut HostTables, moment).with_context(self.context), words);
+            let context = self.context;
+            let run = |words| command.attempt(&mut Store::new(&mut HostTables, moment).with_context(context), words);
+            let reply = self.pops.write(command, words, run);
             if limits::has_strayed() {
                 return Err(self.incomplete.insert(limits::NO_KEY).clone().into());
-            }
-            if reply.as_ref().is_ok_and(|reply| has_taken_silently(command, reply)) {
-                Store::new(&mut HostTables, moment).report_taken_job();
             }
             reply.map_err(|failure| {
                 self.incomplete = failure.is_incomplete.then(|| failure.error.clone());
@@ -198,7 +205,9 @@ impl Caller {
             })
         } else {
             let query = || Ok(command.query(&View::new(&HostTables, moment).with_context(self.context), words));
-            Ok(limits::attempt(query).map_err(denied)??)
+            let reply = limits::attempt(query).map_err(denied)??;
+            self.pops.on_read(command, &reply);
+            Ok(reply)
         }
     }
 
@@ -286,11 +295,6 @@ impl Caller {
             command.name.split('|').zip(words).all(|(part, word)| word.eq_ignore_ascii_case(part.as_bytes()))
         })
     }
-}
-
-/// Whether a command has taken or acknowledged an entry of a stream. No event shows that to the node.
-fn has_taken_silently(command: &Command, reply: &[u8]) -> bool {
-    command.code & TAKES != 0 && command.name.starts_with('X') && !matches!(reply, b"_\r\n" | b":0\r\n" | b"*0\r\n")
 }
 
 fn is_answered_here(name: &[u8]) -> bool {

@@ -13,6 +13,7 @@ mod caller;
 mod catalog;
 pub(crate) mod libraries;
 mod lua;
+mod pops;
 pub(crate) mod refusal;
 mod shebang;
 
@@ -161,7 +162,7 @@ fn reply_of_read(ending: Ending) -> Result<Encoded> {
 }
 
 /// SCRIPT LOAD script -- stores a script until SCRIPT FLUSH, and returns its SHA-1.
-#[command(write, tracks, name = "SCRIPT|LOAD")]
+#[command(write, name = "SCRIPT|LOAD")]
 fn script_load(store: &mut Store, source: Value) -> Result<Vec<u8>> {
     let sha = Sha::of(&source);
     if catalog::origin(&store.view(), sha) == Some(Origin::Load) {

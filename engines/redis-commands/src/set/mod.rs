@@ -10,6 +10,7 @@ use outboard_sdk::{
 use crate::elements::{Cursor, Rest, Sample, Scan, distinct_ranks, pop_count, read};
 use crate::keyspace::{Database, Open, check_value};
 use crate::output::Output;
+use crate::undelivered::{Popped, Source};
 pub(crate) use encoding::{Probe, Set};
 
 const OWN_COMMANDS: &[Command] =
@@ -49,7 +50,7 @@ fn remove(database: &mut Database<'_, '_>, open: &mut Open<'_, Set>, members: &[
 }
 
 /// SADD key member [member ...] -- adds the members, and returns how many are new.
-#[command(write, tracks)]
+#[command(write)]
 fn sadd(store: &mut Store, key: Key, members: OneOrMore<Value>) -> Result<u64> {
     members.iter().try_for_each(|member| check_value(member))?;
     let mut database = Database::open(store);
@@ -90,6 +91,7 @@ fn spop(store: &mut Store, key: Key, options: Rest<0>) -> Result<Output> {
     let mut database = Database::open(store);
     let mut open = database.collection::<Set>(&key)?;
     let (wanted, len) = (count.unwrap_or(1), open.value.len());
+    let mut popped = Popped::from(database.view(), &open, Source::Set);
     let mut members = Vec::new();
     if wanted >= len && len > 0 {
         let (set, parts) = open.read(&database);
@@ -104,6 +106,8 @@ fn spop(store: &mut Store, key: Key, options: Rest<0>) -> Result<Output> {
         members.reverse();
         database.save(&mut open, "spop");
     }
+    members.iter().for_each(|member| popped.add(member, 0.0));
+    popped.end(database.store);
     Ok(match count {
         Some(_) => reply(database.view(), &members),
         None => members

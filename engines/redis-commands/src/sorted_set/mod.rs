@@ -13,7 +13,7 @@ mod ranges;
 mod trim;
 
 use outboard_sdk::{
-    Args, Command, Error, Key, OneOrMore, Result, Store, Value, View, command, commands, concat_commands,
+    Args, Command, Error, Key, OneOrMore, ReadAccess, Result, Store, Value, View, command, commands, concat_commands,
 };
 
 use crate::elements::{Cursor, Rest, Sample, Scan, is_keyword, pick, position, read, reads_all, save_result};
@@ -21,6 +21,7 @@ use crate::keyspace::{Database, Open, PartsMut, check_value};
 use crate::numbers::{format_double, parse_double};
 use crate::output::Output;
 use crate::tree::Root;
+use crate::undelivered::Popped;
 use encoding::Score;
 pub(crate) use encoding::{Cut, Scored, SortedSet};
 
@@ -219,6 +220,12 @@ fn zincrby(store: &mut Store, key: Key, increment: Value, member: Value) -> Resu
 fn zrem(store: &mut Store, key: Key, members: OneOrMore<Value>) -> Result<u64> {
     let mut database = Database::open(store);
     let mut open = database.collection::<SortedSet>(&key)?;
+    if let Some(mut popped) = Popped::by_script(database.view(), &open, members.len() as u64) {
+        let (set, parts) = open.read(&database);
+        let scored = members.iter().filter_map(|member| Some((member, set.score(&parts, member)?)));
+        scored.for_each(|(member, score)| popped.add(member, score));
+        popped.end(database.store);
+    }
     let (set, mut parts) = open.edit(&mut database);
     let removed = set.remove_all(&mut parts, &members);
     if removed > 0 {

@@ -1,7 +1,8 @@
 //! Removes the members with the lowest or highest scores, or waits for them.
 
 use outboard_sdk::{
-    Args, ArgumentSpec, Command, Error, FromArgs, Key, KeyPositions, Result, Store, Value, Wait, command, commands,
+    Args, ArgumentSpec, Command, Error, FromArgs, Key, KeyPositions, ReadAccess, Result, Store, Value, Wait, command,
+    commands,
 };
 
 use super::{SortedSet, save};
@@ -9,6 +10,7 @@ use crate::elements::{Rest, at_least, pop_count};
 use crate::keyspace::Database;
 use crate::numbers::timeout_ms;
 use crate::output::Output;
+use crate::undelivered::{Popped, Source};
 
 pub(super) const COMMANDS: &[Command] = commands![zpopmin, bzpopmin, zpopmax, bzpopmax, zmpop, bzmpop];
 
@@ -67,24 +69,30 @@ fn pop(store: &mut Store<'_>, keys: &[Key], end: End, count: u64, form: Form) ->
             Ok(_) | Err(_) => continue,
         };
         let mut out = Output::new(&database);
+        let mut popped = Popped::from(database.view(), &open, Source::SortedSet);
         let (set, mut parts) = open.edit(&mut database);
         let (len, count) = (set.len(), count.min(set.len()));
         let ranks = if end == End::Min { 0..count } else { len - count..len };
         form.begin(&mut out, key, count as usize);
+        let mut hand_out = |member: &[u8], score| {
+            form.add(&mut out, member, score);
+            popped.add(member, score);
+        };
         if count > ONE_PASS_MEMBERS_MAX {
             let members = set.range(parts.read(), ranks.clone(), end == End::Max);
-            members.for_each(|(member, score)| form.add(&mut out, &member, score));
+            members.for_each(|(member, score)| hand_out(&member, score));
             set.remove_range(&mut parts, ranks);
         } else if end == End::Min || count == 1 {
-            set.take(&mut parts, ranks, &mut |member, score| form.add(&mut out, member, score));
+            set.take(&mut parts, ranks, &mut hand_out);
         } else {
             let mut members = Vec::new();
             set.take(&mut parts, ranks, &mut |member, score| members.push((member.to_vec(), score)));
-            members.into_iter().rev().for_each(|(member, score)| form.add(&mut out, &member, score));
+            members.into_iter().rev().for_each(|(member, score)| hand_out(&member, score));
         }
         if count > 0 {
             save(&mut database, &mut open, if end == End::Min { "zpopmin" } else { "zpopmax" });
         }
+        popped.end(database.store);
         return Ok(Some(out));
     }
     Ok(None)
@@ -92,7 +100,7 @@ fn pop(store: &mut Store<'_>, keys: &[Key], end: End, count: u64, form: Form) ->
 
 /// Lets the client wait for a sorted set, and returns the reply for the timeout.
 fn wait(store: &Store<'_>, keys: &[Key], timeout_ms: u64) -> Result<Output> {
-    crate::list::wait(outboard_sdk::ReadAccess::view(store), Wait::on(keys, timeout_ms).class("zset"))?;
+    crate::list::wait(store.view(), Wait::on(keys, timeout_ms).class("zset"))?;
     Ok(Output::new(store).nil_array().done())
 }
 

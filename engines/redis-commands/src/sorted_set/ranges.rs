@@ -10,6 +10,7 @@ use crate::elements::{Rest, read};
 use crate::keyspace::{Database, Parts};
 use crate::numbers::{integer, parse_double};
 use crate::output::Output;
+use crate::undelivered::Popped;
 
 pub(super) const COMMANDS: &[Command] = commands![
     zrange,
@@ -245,10 +246,15 @@ fn zlexcount(store: &View, key: Key, min: Value, max: Value) -> Result<u64> {
 fn remove(store: &mut Store<'_>, key: &[u8], bounds: &Bounds, event: &str) -> Result<u64> {
     let mut database = Database::open(store);
     let mut open = database.collection::<SortedSet>(key)?;
-    let (set, mut parts) = open.edit(&mut database);
-    let ranks = bounds.ranks(set, &parts.read());
+    let (set, parts) = open.read(&database);
+    let ranks = bounds.ranks(set, &parts);
     let removed = ranks.end - ranks.start;
     if removed > 0 {
+        if let Some(mut popped) = Popped::by_script(database.view(), &open, removed) {
+            set.range(parts, ranks.clone(), false).for_each(|(member, score)| popped.add(&member, score));
+            popped.end(database.store);
+        }
+        let (set, mut parts) = open.edit(&mut database);
         set.remove_range(&mut parts, ranks);
         save(&mut database, &mut open, event);
     }
@@ -269,7 +275,7 @@ fn zremrangebyscore(store: &mut Store, key: Key, min: Value, max: Value) -> Resu
 
 /// ZREMRANGEBYLEX key min max -- removes a range of members that have equal scores, and returns how
 /// many.
-#[command(write, frees)]
+#[command(write, takes)]
 fn zremrangebylex(store: &mut Store, key: Key, min: Value, max: Value) -> Result<u64> {
     remove(store, &key, &Bounds::parse(By::Lex, &min, &max)?, "zremrangebylex")
 }

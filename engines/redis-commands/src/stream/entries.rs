@@ -85,7 +85,7 @@ impl Addition {
 /// [=|~] threshold [LIMIT count]] *|id field value [field value ...] -- appends an entry to a stream,
 /// trims it like XTRIM, and returns the entry's id. If the producer has recently sent a message with
 /// this name, or with these fields, it only returns the id of that entry.
-#[command(write, feeds)]
+#[command(write)]
 fn xadd(store: &mut Store, key: Key, rest: Rest<3>) -> Result<Option<Id>> {
     let mut args = rest.0;
     let Addition { must_exist, trim, mut sender, id, .. } = Addition::parse(&mut args)?;

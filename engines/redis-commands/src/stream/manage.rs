@@ -67,7 +67,7 @@ fn existing<'k>(database: &mut Database<'_, '_>, key: &'k [u8], name: &[u8]) -> 
 
 /// XGROUP CREATE key group id|$ [MKSTREAM] [ENTRIESREAD count] -- creates a consumer group that
 /// delivers the entries after an id; $ is the last one. MKSTREAM creates a missing stream.
-#[command(write, tracks, name = "XGROUP|CREATE")]
+#[command(write, name = "XGROUP|CREATE")]
 fn create(store: &mut Store, key: Key, name: Value, id: Value, rest: Rest<0>) -> Result<()> {
     let options = Subcommand::Create.options(rest.0)?;
     let mut database = Database::open(store);
@@ -119,7 +119,7 @@ fn destroy(store: &mut Store, key: Key, name: Value) -> Result<u64> {
 }
 
 /// XGROUP CREATECONSUMER key group consumer -- adds a consumer. Returns 1 if it is new.
-#[command(write, tracks, name = "XGROUP|CREATECONSUMER")]
+#[command(write, name = "XGROUP|CREATECONSUMER")]
 fn create_consumer(store: &mut Store, key: Key, group: Value, name: Value) -> Result<u64> {
     Consumer::check_name(&name)?;
     let now_ms = store.now_ms();

@@ -13,26 +13,26 @@ pub(super) const COMMANDS: &[Command] = commands![incr, incrby, decr, decrby, in
 const NUMBER_BYTES_MAX: u64 = 16 << 10;
 
 /// INCR key -- adds 1 to the number and returns the result; a missing key counts as 0.
-#[command(write, tracks)]
+#[command(write)]
 fn incr(store: &mut Store, key: Key) -> Result<i64> {
     incrby(store, key, 1)
 }
 
 /// DECR key -- subtracts 1 from the number and returns the result; a missing key counts as 0.
-#[command(write, tracks)]
+#[command(write)]
 fn decr(store: &mut Store, key: Key) -> Result<i64> {
     incrby(store, key, -1)
 }
 
 /// DECRBY key number -- subtracts from the number and returns the result; a missing key counts
 /// as 0.
-#[command(write, tracks)]
+#[command(write)]
 fn decrby(store: &mut Store, key: Key, by: i64) -> Result<i64> {
     incrby(store, key, by.checked_neg().ok_or(Error::constant("ERR decrement would overflow"))?)
 }
 
 /// INCRBY key number -- adds to the number and returns the result; a missing key counts as 0.
-#[command(write, tracks)]
+#[command(write)]
 fn incrby(store: &mut Store, key: Key, by: i64) -> Result<i64> {
     let mut database = Database::open(store);
     let mut slot = database.find(&key)?;
@@ -44,7 +44,7 @@ fn incrby(store: &mut Store, key: Key, by: i64) -> Result<i64> {
 
 /// INCRBYFLOAT key number -- adds a number that may have a fraction, and returns the result; a
 /// missing key counts as 0.
-#[command(write, tracks)]
+#[command(write)]
 fn incrbyfloat(store: &mut Store, key: Key, by: Value) -> Result<String> {
     let mut database = Database::open(store);
     let mut slot = database.find(&key)?;

@@ -11,7 +11,7 @@
 //! | `shell` | runs commands from a terminal or a script |
 //! | `engine_operating` | for operators: `engine upgrade`, `rollback`, `push` and the others |
 //! | `data`, `scan`, `watch`, `table`, `timer`, `trigger`, `import`, `export`, `bench` | work with data |
-//! | `status`, `top`, `debug`, `limits`, `time`, `leader`, `member`, `client`, `audit` | manage a cluster |
+//! | `status`, `top`, `debug`, `limits`, `queues`, `time`, `leader`, `member`, `client`, `audit` | manage a cluster |
 //! | `join`, `cluster`, `recover`, `config`, `redis` | set up nodes |
 //! | `start` | runs a node |
 //! | `discovery` | how nodes with a shared secret find their cluster, and replace their old members |
@@ -46,6 +46,7 @@ pub(crate) mod limits;
 pub(crate) mod manual;
 pub(crate) mod member;
 pub(crate) mod precompile;
+pub(crate) mod queues;
 pub(crate) mod recover;
 pub(crate) mod redis;
 pub(crate) mod scan;

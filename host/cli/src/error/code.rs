@@ -236,10 +236,10 @@ codes! {
     NotAnEngine = "OB7003", "this is not an engine",
         "An engine is a WebAssembly component that exports outboard:engine/commands and outboard:engine/conversion, \
          and imports nothing but outboard:engine/tables, outboard:engine/changes, outboard:engine/waiting, \
-         outboard:engine/callers, outboard:engine/buffer and outboard:engine/log. A core module that was built with \
-         the SDK is converted to a component automatically. Build it for wasm32-unknown-unknown, not for WASI. The \
-         first engine of a cluster must also open on empty tables. `outboard engine inspect FILE` runs all these \
-         checks.";
+         outboard:engine/returns, outboard:engine/callers, outboard:engine/buffer and outboard:engine/log. A core \
+         module that was built with the SDK is converted to a component automatically. Build it for \
+         wasm32-unknown-unknown, not for WASI. The first engine of a cluster must also open on empty tables. \
+         `outboard engine inspect FILE` runs all these checks.";
     UpgradeRefused = "OB7004", "the upgrade was rejected",
         "The current engine is still running. Every voter must be ready to run the new engine, which `outboard engine \
          list` shows, and the new engine must be able to read or convert the current layout. An upgrade or a rollback \

@@ -3,8 +3,8 @@
 
 use crate::commands::{
     audit, backup, bench, client, cluster, config, data, debug, demo, engine, explain, export, import, join,
-    kubernetes, leader, limits, manual, member, recover, redis, scan, shell, start, table, time, timer, token, top,
-    trigger, watch,
+    kubernetes, leader, limits, manual, member, queues, recover, redis, scan, shell, start, table, time, timer, token,
+    top, trigger, watch,
 };
 use crate::input::global::Global;
 use crate::input::home;
@@ -97,6 +97,9 @@ pub(crate) enum Command {
     Time(time::TimeCommand),
     /// Show or change the limits of one command: its fuel, its sizes and the engine's memory
     Limits(limits::LimitsArgs),
+    /// Show what went back into queues, exempt keys from that, or hand out jobs on a full disk
+    #[command(subcommand)]
+    Queues(queues::QueuesCommand),
     /// Create a cluster offline, renew a certificate, or replace the certificate authority
     #[command(subcommand)]
     Cluster(cluster::ClusterCommand),

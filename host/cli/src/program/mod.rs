@@ -130,6 +130,7 @@ async fn dispatch(global: &Global, command: Command, out: &mut Output) -> Result
         Command::Token(command) => commands::token::run(global, command, out).await.map_err(shown_by("token list")),
         Command::Client(command) => commands::client::run(global, command, out).await.map_err(shown_by("client list")),
         Command::Leader(command) => commands::leader::run(global, command, out).await.map_err(shown_by("status")),
+        Command::Queues(command) => commands::queues::run(global, command, out).await.map_err(shown_by("queues show")),
         Command::Time(command) => commands::time::run(global, command, out).await.map_err(shown_by("time show")),
         Command::Limits(args) => commands::limits::run(global, args, out).await.map_err(shown_by("limits show")),
         Command::Cluster(command) => commands::cluster::run(command, out),

@@ -22,7 +22,7 @@ use outboard_identity::{ClusterId, Credentials};
 use outboard_raft::{HardState, Membership, NodeId, Position, Term};
 use outboard_replica::settings::RELEASED_LEVEL_MIN;
 use outboard_state::component_store;
-use outboard_state::control::{Allowance, AppliedState, Control, FullDisks, redis_users};
+use outboard_state::control::{Allowance, AppliedState, Control, FullDisks, redis_users, returns};
 use outboard_store::{DiskStore, Store, StoreError, Transaction};
 use outboard_wal::{FileDisk, LockedLog, WalError};
 use outboard_wire::FORMAT_LEVEL;
@@ -210,8 +210,8 @@ impl Drop for Restore {
     }
 }
 
-/// The control state of the new cluster: its only member, the engine, the Redis users, the limits and
-/// the audit trail.
+/// The control state of the new cluster: its only member, the engine, the Redis users, the limits, the
+/// returns and the audit trail.
 fn control_records<R: Read>(
     backup: &BackupReader<R>,
     position: Position,
@@ -237,6 +237,7 @@ fn control_records<R: Read>(
     Control::default().stage(&info.engine, &mut txn)?;
     redis_users::restore(&info.redis_users, &mut txn)?;
     Allowance::restore(&backup.administration().limits, &mut txn)?;
+    returns::restore(&backup.administration().returns, &mut txn)?;
     crate::audit::record_restore(info, &backup.administration().trail, position.index.0, &mut txn)?;
     state.save(&mut txn)?;
     let batch = txn.into_batch(position.index.0);

@@ -142,7 +142,8 @@ mod tests {
         let lock = || LockedLog::open(Box::new(disk.clone()), 7, Default::default()).expect("free");
         let entry = |(index, command)| {
             let payload =
-                TimestampedCommand { command, time_ms: 0, behind_ms: 0, order: None, claim: &[] }.to_payload(4);
+                TimestampedCommand { command, time_ms: 0, behind_ms: 0, order: None, expected_kilofuel: 0, claim: &[] }
+                    .to_payload(4);
             Entry { index: Index(index), term: Term(1), payload: Payload::Command(payload) }
         };
         let entries: Vec<Entry> = (1..).zip(commands).map(entry).collect();

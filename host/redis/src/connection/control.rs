@@ -130,7 +130,7 @@ impl Connection {
             Stage::Open | Stage::Ending { .. } => {
                 if self.socket.transport.is_handshaking() && over(self.info.opened, HANDSHAKE_TIMEOUT) {
                     self.disconnect(LogTopic::Tls, "the client did not complete its TLS handshake", accounts);
-                } else if self.socket.stuck_since.is_some_and(|since| over(since, STUCK_READER_TIMEOUT)) {
+                } else if self.stuck_since().is_some_and(|since| over(since, STUCK_READER_TIMEOUT)) {
                     let seconds = STUCK_READER_TIMEOUT.as_secs();
                     let why = format!("the client has not read its replies for {seconds} s");
                     self.disconnect(LogTopic::SlowReader, &why, accounts);
@@ -147,6 +147,11 @@ impl Connection {
             }
             Stage::Lingering { .. } | Stage::Over => {}
         }
+    }
+
+    /// Since when the client has accepted no reply data.
+    fn stuck_since(&self) -> Option<Instant> {
+        self.socket.stuck_since.or(self.replies.deliveries.stuck_since())
     }
 
     /// Closes the connection if nothing has happened on it for this time. As in Redis, a client may
@@ -194,8 +199,7 @@ impl Connection {
     fn has_stuck_commands(&self, now: Instant) -> bool {
         let is_long = |since| now.saturating_duration_since(since) >= UNREAD_PIPELINE_TIMEOUT;
         self.is_parked()
-            && (self.socket.stuck_since.is_some_and(is_long)
-                || self.session.wait.is_some() && is_long(self.info.active))
+            && (self.stuck_since().is_some_and(is_long) || self.session.wait.is_some() && is_long(self.info.active))
     }
 
     /// Refuses the waiting commands, because they need too much memory.

@@ -3,15 +3,15 @@
 //!
 //! Two tasks of one thread drive a connection. Its own task reads and writes when the socket is
 //! ready (this file); the delivery task brings responses. Both execute as many commands as are
-//! allowed now (`pump`). What other tasks and threads do to a connection is in `control` and
-//! `account`. The other files hold its parts, which know nothing of it.
+//! allowed now (`pump`), and confirm the replies to pops (`delivery`). What other tasks and threads do
+//! to a connection is in `control` and `account`. The other files hold its parts, which know nothing of it.
 //!
 //! ```text
 //! Open ──▶ Ending ──▶ Lingering ──▶ Over
 //! ```
 //!
 //! A connection is `Ending` after QUIT, after a protocol error, or when the client has closed its
-//! side; the remaining replies are then still sent. If the client has not closed its side, the
+//! side; the remaining replies are then still sent, and those to pops acknowledged. If the client has not closed its side, the
 //! connection is `Lingering` until the client does so or a timeout passes.
 //!
 //! The connection stops reading while a command waits for earlier ones or for memory, so TCP flow
@@ -26,6 +26,7 @@
 
 mod account;
 pub(crate) mod control;
+mod delivery;
 mod intake;
 mod memory;
 mod pump;
@@ -46,6 +47,7 @@ use crate::features::subscriptions::unread::UnreadMessages;
 use crate::protocol::stream::Address;
 use crate::protocol::transport::Transport;
 use crate::replies::Replies;
+use crate::replies::deliveries::Deliveries;
 use crate::replies::route::ReplyRoute;
 use crate::state::accounts::Accounts;
 use crate::state::log_throttle::LogTopic;
@@ -170,9 +172,9 @@ impl Connection {
         }
         let result = self.read(cx, turn).and_then(|()| self.write(cx, turn));
         self.end_turn(turn);
-        if result.is_err() {
-            // The client is gone or cannot be reached.
-            self.stage = Stage::Over;
+        match result {
+            Ok(()) => self.watch_deliveries(),
+            Err(error) => self.on_socket_error(&error),
         }
         if self.stage == Stage::Over { Poll::Ready(()) } else { Poll::Pending }
     }
@@ -199,6 +201,7 @@ impl Connection {
                 return Ok(());
             };
             drop(scratch);
+            self.confirm_deliveries();
             match count.inspect_err(|error| self.on_read_error(error, &turn.listener.accounts))? {
                 0 => {
                     self.stop_waiting();
@@ -301,7 +304,7 @@ impl Connection {
 
     /// Returns whether commands may have to wait for any time.
     fn is_parked(&self) -> bool {
-        (self.socket.is_full || self.session.wait.is_some())
+        (self.socket.is_full || self.session.wait.is_some() || self.replies.deliveries.is_full())
             && !self.intake.needs_input
             && self.stage == Stage::Open
             && !self.refusal.is_open()
@@ -330,7 +333,9 @@ impl Connection {
         }
         match self.stage {
             Stage::Open | Stage::Ending { .. } if self.refusal.is_active() => self.continue_refusal(cx, turn),
+            Stage::Open if self.replies.deliveries.is_full() => self.read_backlog(cx, &turn.listener.accounts),
             Stage::Open => self.resume(turn),
+            Stage::Ending { .. } if self.replies.deliveries.has_written() => Ok(()),
             Stage::Ending { by_client: true } if self.replies.order.is_empty() => {
                 self.stage = Stage::Over;
                 Ok(())
@@ -365,7 +370,11 @@ impl Connection {
 
     /// Writes what the socket accepts in one turn. Returns true if nothing is left.
     fn flush(&mut self, accounts: &Accounts) -> io::Result<bool> {
-        self.socket.flush(&mut self.replies.output, &accounts.counters)
+        let is_whole = self.socket.flush(&mut self.replies.output, &accounts.counters)?;
+        if is_whole && self.replies.deliveries.has_unwritten() {
+            self.on_flushed();
+        }
+        Ok(is_whole)
     }
 
     // ---- The end
@@ -393,6 +402,8 @@ impl Connection {
         if !self.session.is_logged_in() && !self.replies.order.is_empty() {
             listener.shared.logins.cancel(self.info.peer.into(), self.info.id);
         }
+        self.confirm_deliveries();
+        self.replies.deliveries = Deliveries::default();
         listener.jobs.paused.remove(self.info.id);
         self.standing.leave(&listener.accounts.newcomers);
         self.memory.release(&mut self.info, &listener.accounts.budgets);

@@ -242,10 +242,15 @@ impl Connection {
             if self.intake.needs_input { self.flush(&turn.listener.accounts).map(drop) } else { self.pump(turn) };
         self.end_turn(turn);
         let blocked = result.is_err() || !self.replies.output.is_empty() || self.socket.transport.wants_write();
-        if result.is_err() {
-            self.stage = Stage::Over;
+        if let Err(error) = &result {
+            self.on_socket_error(error);
         }
-        if blocked || self.stage != Stage::Open || self.refusal.is_active() || self.intake.needs_input && !was_starved {
+        if blocked
+            || self.stage != Stage::Open
+            || self.refusal.is_active()
+            || self.intake.needs_input && !was_starved
+            || self.replies.deliveries.is_full()
+        {
             self.wake();
         }
     }
@@ -265,6 +270,12 @@ impl Connection {
             if matches!(completion, Completion::Abandoned) && self.stage == Stage::Open {
                 self.stop_reading(Stage::Ending { by_client: true });
             }
+            let completion = if let Completion::Taken(response, receipt) = completion {
+                self.replies.deliveries.push(receipt);
+                Completion::Answer(response)
+            } else {
+                completion
+            };
             respond(&mut self.call(turn, &commands), expected, completion);
             if !after.is_empty() {
                 self.replies.output.small().extend_from_slice(&after);

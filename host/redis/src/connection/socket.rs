@@ -16,11 +16,13 @@ pub(super) struct Socket {
     pub(super) stuck_since: Option<Instant>,
     /// Whether the last write has ended because the socket accepted no more.
     pub(super) is_full: bool,
+    /// Number of bytes that the transport has accepted.
+    pub(super) written: u64,
 }
 
 impl Socket {
     pub(super) fn new(transport: Transport) -> Socket {
-        Socket { transport, stuck_since: None, is_full: false }
+        Socket { transport, stuck_since: None, is_full: false, written: 0 }
     }
 
     /// Writes what the socket accepts, up to the limit of one turn. Returns true if nothing is
@@ -30,6 +32,7 @@ impl Socket {
             return Ok(true);
         }
         let written = output.write_to(&mut self.transport, WRITE_BYTES_PER_TURN)?;
+        self.written += written as u64;
         let whole = output.is_empty() && self.flush_transport()?;
         counters.output_bytes.add(written as u64);
         self.is_full = !whole && written < WRITE_BYTES_PER_TURN;

@@ -3,6 +3,7 @@
 //! | file | job |
 //! | --- | --- |
 //! | `transport` `stream` | the socket, for TCP or Unix, and with or without TLS |
+//! | `send_queue` | the written bytes that the client has not acknowledged |
 //! | `input` | received bytes, and the requests in them |
 //! | `request` `inline` `http` | the parsers of arrays, of inline commands, and of stray HTTP |
 //! | `output` | replies that the socket has not accepted; `outboard_resp` encodes them |
@@ -12,6 +13,7 @@ mod inline;
 pub(crate) mod input;
 pub(crate) mod output;
 pub(crate) mod request;
+mod send_queue;
 pub(crate) mod stream;
 pub(crate) mod transport;
 

@@ -1,6 +1,7 @@
 //! The byte stream of a connection, with or without TLS. No method blocks: an operation that is not
 //! possible now is repeated when the socket is ready.
 
+use super::send_queue;
 use super::stream::Stream;
 use bytes::{BufMut, BytesMut};
 use outboard_wire::limits::redis::READ_BYTES;
@@ -111,6 +112,21 @@ impl Transport {
     /// Returns whether the socket has data that has not been read.
     pub(crate) fn has_input(&self) -> bool {
         rustix::io::ioctl_fionread(self.stream()).is_ok_and(|count| count > 0)
+    }
+
+    /// Returns at least the number of written bytes that the client's machine has not acknowledged.
+    pub(crate) fn unacknowledged_bytes(&self) -> u64 {
+        send_queue::unacknowledged(self.stream())
+    }
+
+    /// Returns at least the number of written bytes that have not left this machine.
+    pub(crate) fn unsent_bytes(&self) -> u64 {
+        send_queue::unsent(self.stream())
+    }
+
+    /// Takes the error that the next read or write would return.
+    pub(crate) fn take_error(&self) -> Option<io::Error> {
+        rustix::net::sockopt::socket_error(self.stream()).and_then(|pending| pending).err().map(io::Error::from)
     }
 
     /// Returns whether the TLS handshake is still in progress.

@@ -8,7 +8,7 @@
 //! the budget is dropped here, and the read is repeated later. The reply to a write may hold the
 //! only copy of a job, so it is kept: the node slows down, and clients that do not read are
 //! disconnected. Only if such clients hold three times the budget before that, the reply becomes an
-//! `UNKNOWN` error. No method blocks for longer than a push takes.
+//! `UNKNOWN` error, and its job goes back. No method blocks for longer than a push takes.
 
 use crate::access::logins::LoginOutcome;
 use crate::memory::MemoryQuota;
@@ -16,6 +16,7 @@ use bytes::Bytes;
 use outboard_wire::client::Response;
 use outboard_wire::engine_change::LogMoment;
 use outboard_wire::limits::redis::SMALL_BYTES;
+use outboard_wire::returns::Receipt;
 use outboard_wire::wakeups;
 use std::cell::RefCell;
 use std::collections::BTreeMap;
@@ -40,6 +41,8 @@ pub(crate) enum Completion {
     /// The response to a read that can be repeated, and the state that it has seen. In its slot it
     /// becomes an `Answer`.
     Read(Response, LogMoment),
+    /// The reply to a write whose delivery has to be confirmed.
+    Taken(Response, Receipt),
     /// The reply to a read was dropped for lack of memory. It had this many bytes.
     NoMemory(usize),
     /// The result of a login.
@@ -74,7 +77,9 @@ impl Completion {
     /// Returns the size of the response, in bytes.
     pub(crate) fn bytes(&self) -> usize {
         match self {
-            Completion::Answer(response) | Completion::Read(response, _) => response_bytes(response),
+            Completion::Answer(response) | Completion::Read(response, _) | Completion::Taken(response, _) => {
+                response_bytes(response)
+            }
             Completion::Text(text) => text.len(),
             Completion::NoMemory(_)
             | Completion::Login(_)
@@ -130,8 +135,11 @@ impl Inbox {
     }
 
     /// Like [`Self::answer`], for a response that cannot be computed again.
-    pub(crate) fn answer_once(self: &Arc<Self>, ticket: Ticket, response: Response) {
-        self.answer(ticket, response, None, false, 0);
+    pub(crate) fn answer_once(self: &Arc<Self>, ticket: Ticket, response: Response, receipt: Option<Receipt>) {
+        self.add(ticket, response, false, 0, |response| match receipt {
+            Some(receipt) => Completion::Taken(response, receipt),
+            None => Completion::Answer(response),
+        });
     }
 
     /// Adds a response as far as there is memory for it. `is_read` tells whether the request can be
@@ -143,6 +151,21 @@ impl Inbox {
         seen: Option<LogMoment>,
         is_read: bool,
         reserved: usize,
+    ) {
+        self.add(ticket, response, is_read, reserved, |response| match seen {
+            Some(seen) if is_read => Completion::Read(response, seen),
+            Some(_) | None => Completion::Answer(response),
+        });
+    }
+
+    #[inline]
+    fn add(
+        self: &Arc<Self>,
+        ticket: Ticket,
+        response: Response,
+        is_read: bool,
+        reserved: usize,
+        complete: impl FnOnce(Response) -> Completion,
     ) {
         let quota = &self.quota;
         let bytes = response_bytes(&response);
@@ -156,10 +179,7 @@ impl Inbox {
             (0, quota.claim(0, bytes).or_else(|| if is_read { None } else { quota.claim_beyond(bytes) }))
         };
         let completion = if is_covered || claim.is_some() {
-            match seen {
-                Some(seen) if is_read => Completion::Read(response, seen),
-                Some(_) | None => Completion::Answer(response),
-            }
+            complete(response)
         } else if is_read {
             Completion::NoMemory(bytes)
         } else {

@@ -13,10 +13,12 @@
 //! | `inbox` | thread | takes responses from any thread, and wakes its own thread once |
 //! | `order` | connection | keeps a response until all earlier ones have arrived; repeats reads that are out of order |
 //! | [`Output`] | connection | keeps encoded replies until the socket accepts them |
+//! | `deliveries` | connection | confirms the replies to pops when the client has acknowledged them |
 //!
 //! [`Replies`] holds the parts of one connection.
 
 pub(crate) mod admission;
+pub(crate) mod deliveries;
 pub(crate) mod inbox;
 pub(crate) mod order;
 pub(crate) mod route;
@@ -24,6 +26,7 @@ pub(crate) mod route;
 use crate::memory::MemoryQuota;
 use crate::protocol::output::Output;
 use admission::{Admission, Concurrency};
+use deliveries::Deliveries;
 use inbox::{Completion, Ticket};
 use order::ReplyOrder;
 use outboard_wire::client::RequestBody;
@@ -41,6 +44,7 @@ pub(crate) struct Replies<E> {
     pub(crate) admission: Admission,
     pub(crate) order: ReplyOrder<E>,
     pub(crate) output: Output,
+    pub(crate) deliveries: Deliveries,
     /// Whether a response has arrived that the connection has not looked at yet.
     pub(crate) has_news: bool,
 }
@@ -48,7 +52,15 @@ pub(crate) struct Replies<E> {
 impl<E> Replies<E> {
     pub(crate) fn new(route: Arc<ReplyRoute>) -> Replies<E> {
         let (admission, order, output) = (Admission::new(), ReplyOrder::new(), Output::default());
-        Replies { route, alive: Arc::default(), admission, order, output, has_news: false }
+        Replies {
+            route,
+            alive: Arc::default(),
+            admission,
+            order,
+            output,
+            deliveries: Deliveries::default(),
+            has_news: false,
+        }
     }
 
     /// Records that a command is in progress, and returns the ticket for its response.
@@ -124,6 +136,7 @@ impl<E> Replies<E> {
         self.admission.is_full(self.unread_bytes() + self.order.reserved_bytes(), memory.modest_share())
             || !memory.allows(self.own_bytes(), 0)
             || self.order.is_reordering()
+            || self.deliveries.is_full()
     }
 
     /// Returns whether the connection may hold the reply to a read, which has this many bytes. The

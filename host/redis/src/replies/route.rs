@@ -4,6 +4,7 @@ use super::inbox::{Inbox, Ticket};
 use outboard_wire::client::Response;
 use outboard_wire::engine_change::LogMoment;
 use outboard_wire::gateway::{ReplySink, ReplyTo};
+use outboard_wire::returns::Receipt;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
@@ -55,6 +56,11 @@ impl ReplySink for ReplyRoute {
             self.last_entry.fetch_max(seen.index, Ordering::Relaxed);
         }
         self.queue.answer(self.ticket(tag / 2), response, seen, is_read, 0);
+    }
+
+    fn take_with_receipt(&self, tag: u64, response: Response, seen: Option<LogMoment>, receipt: Receipt) {
+        self.last_entry.fetch_max(seen.map_or(0, |seen| seen.index), Ordering::Relaxed);
+        self.queue.answer_once(self.ticket(tag / 2), response, Some(receipt));
     }
 }
 

@@ -18,6 +18,7 @@ use outboard_wire::client::{CommandRequest, Consistency, RequestBody, Response, 
 use outboard_wire::commit::{ALWAYS_OUTDATED, COMMITS_MAX, Commit, Decision};
 use outboard_wire::gateway::{ReplyTo, Submission};
 use outboard_wire::limits::REQUEST_TIMEOUT_MS_MAX;
+use outboard_wire::returns::Receipt;
 use outboard_wire::waiting::{Blocked, Waiter};
 use std::convert::Infallible;
 use std::rc::Rc;
@@ -120,7 +121,7 @@ impl Task {
             }
         }
         // If this request is lost, the leader passes the turn on when the client does not take it.
-        self.submit(waiter.leave(), self.worker.listener.options.timeout_ms, Weak::new(), drop);
+        self.submit(waiter.leave(), self.worker.listener.options.timeout_ms, Weak::new(), |_, _| {});
     }
 
     /// Returns when the client may make its next attempt.
@@ -261,16 +262,22 @@ impl Task {
         let body = RequestBody::Command(CommandRequest { arguments, consistency, id: id.map(|held| held.id) });
         let (sender, response) = oneshot::channel();
         let (queue, ticket) = (self.worker.listener.inbox.clone(), self.command.ticket);
-        self.submit(body, self.worker.listener.options.timeout_ms, self.command.client.clone(), move |response| {
-            let other = if is_for_client && matches!(response, Response::Reply(_)) {
-                queue.answer_once(ticket, response);
-                None
-            } else {
-                Some(response)
-            };
-            // An error means that the task has ended.
-            drop(sender.send(other));
-        });
+        self.submit(
+            body,
+            self.worker.listener.options.timeout_ms,
+            self.command.client.clone(),
+            move |response, receipt| {
+                let other = if is_for_client && matches!(response, Response::Reply(_)) {
+                    queue.answer_once(ticket, response, receipt);
+                    None
+                } else {
+                    receipt.into_iter().for_each(Receipt::confirm);
+                    Some(response)
+                };
+                // An error means that the task has ended.
+                drop(sender.send(other));
+            },
+        );
         response.await.unwrap_or_else(|_| Some(no_response()))
     }
 
@@ -284,7 +291,7 @@ impl Task {
     async fn ask(&self, body: RequestBody, timeout_ms: u32, client: Weak<()>) -> Response {
         let (sender, response) = oneshot::channel();
         // An error means that the task has ended.
-        self.submit(body, timeout_ms, client, |response| drop(sender.send(response)));
+        self.submit(body, timeout_ms, client, |response, _| drop(sender.send(response)));
         response.await.unwrap_or_else(|_| no_response())
     }
 
@@ -293,10 +300,10 @@ impl Task {
         body: RequestBody,
         timeout_ms: u32,
         client: Weak<()>,
-        reply: impl FnOnce(Response) + Send + 'static,
+        reply: impl FnOnce(Response, Option<Receipt>) + Send + 'static,
     ) {
         let actor = body.needs_actor().then(|| self.command.actor.clone());
-        let request = Submission { actor, body, timeout_ms, client, reply: ReplyTo::callback(Box::new(reply)) };
+        let request = Submission { actor, body, timeout_ms, client, reply: ReplyTo::courier(Box::new(reply)) };
         self.worker.listener.requests.submit(|requests| requests.push(request));
     }
 

@@ -24,7 +24,8 @@ pub(crate) async fn run_surveys(worker: Rc<Worker>) -> Infallible {
         let others = current_lists(&*listener.backend, listener.options.timeout_ms).await;
         for (ticket, surveys) in waiting {
             let response = respond(&worker, ticket, surveys, others.as_ref()).await;
-            listener.inbox.answer_once(ticket, response.unwrap_or_else(|error| Response::NotDone(error.to_string())));
+            let response = response.unwrap_or_else(|error| Response::NotDone(error.to_string()));
+            listener.inbox.answer_once(ticket, response, None);
         }
     }
 }

@@ -59,6 +59,7 @@ use crate::reply::{ForwardedAnswer, OwnRequest, PeerReply, Replies, ReplyHandle}
 use crate::settings::{CoreSettings, STATE_HASH_TICKS};
 use duties::Duties;
 use duties::observations::note_control_change;
+use duties::returns::CLAIM_TICKS;
 use duties::snapshots::cluster_state;
 use duties::succession;
 use handlers::{Handlers, members, time_step, writes};
@@ -76,6 +77,7 @@ use outboard_wire::listeners::{Advertised, FurtherPorts};
 use outboard_wire::metrics::NodeReport;
 use outboard_wire::peer::{PeerMessage, StateReport};
 use outboard_wire::redis_users::RedisUsers;
+use outboard_wire::returns::Receipts;
 use outboard_wire::status::NodeStatus;
 use outboard_wire::succession::SuccessionMessage;
 use router::{Router, STOPPING};
@@ -197,6 +199,9 @@ impl Core {
             Event::Answered { request: OwnRequest::ChangeStep(step), .. } => {
                 duties.engine_change.on_step_ended(step, now)
             }
+            Event::Answered { request: OwnRequest::Delivered(number), response } => {
+                duties.deliveries.on_answer(number, &response)
+            }
             Event::HasClients(has_clients) => node.lifecycle.has_clients = has_clients,
             Event::Stop => node.lifecycle.stop(now),
         }
@@ -251,6 +256,14 @@ impl Core {
         }
         upkeep::on_flush(&mut self.server, &mut self.duties, out);
         self.router(out).release();
+        // An entry of its own would take a sync of the log, so a confirmation waits for company until the
+        // next tick.
+        let has_company = |core: &Core| core.server.proposals.len() + core.handlers.forwarder.len() > 0;
+        if self.duties.deliveries.receipts().has_delivered()
+            && (has_company(self) || self.server.node.lifecycle.is_stopping())
+        {
+            self.router(out).confirm_deliveries(false);
+        }
         let Core { server, duties, handlers, .. } = self;
         let steps = duties.housekeeping.resume(&server.node);
         upkeep::run_housekeeping(server, &mut handlers.reads, steps, &mut duties.housekeeping, out);
@@ -268,7 +281,7 @@ impl Core {
         self.router(out).on_leader_change();
         self.duties.snapshots.discard_unneeded(out);
         self.handlers.transfer.finish(&self.server.node, &mut self.server.replies);
-        shutdown::maybe_end(&mut self.server, &mut self.handlers, out);
+        shutdown::maybe_end(&mut self.server, &mut self.handlers, &self.duties, out);
     }
 
     /// Turns the output of Raft into actions. Committed entries and confirmed reads are matched
@@ -351,6 +364,10 @@ impl Core {
         handlers.on_tick(server, is_pulse, out);
         handlers.local.finish(&server.node, duties, true, &mut server.replies);
         Router { server, handlers, duties, out }.resume_postponed();
+        Router { server, handlers, duties, out }.confirm_deliveries(true);
+        if self.ticks.is_multiple_of(CLAIM_TICKS) {
+            upkeep::claim_replies(&server.node, duties, out);
+        }
         members::admit_enrolled_nodes(server);
         upkeep::on_tick(server, &mut handlers.reads, duties, is_pulse, out);
         if is_pulse {
@@ -421,6 +438,7 @@ impl Core {
                     shutdown::end(server, handlers, reason, out);
                 }
             }
+            PeerMessage::Claims(entries) => duties.lost_replies.on_claims(&entries),
             PeerMessage::ReceivingSnapshot(index) => duties.log.holds.on_receiving(from, index, node.now.mono_us),
             PeerMessage::StillWorking { client } => handlers.on_still_working(server, client),
             PeerMessage::Ports(ports) => duties.listeners.on_ports(from, ports),
@@ -577,6 +595,11 @@ impl Core {
     /// withdrawn applies nothing, and forwards its requests.
     pub fn loads_until(&self) -> Option<u64> {
         self.server.node.loads_until().filter(|_| !self.duties.health.own().is_withdrawn)
+    }
+
+    /// Where the node keeps track of the replies with returns that it delivers.
+    pub fn receipts(&self) -> Arc<Receipts> {
+        self.duties.deliveries.receipts().clone()
     }
 
     /// The reads that the query worker is running.

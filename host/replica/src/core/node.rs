@@ -66,6 +66,8 @@ pub(super) enum Tracked {
     /// It closes the list of subscribers of a listener that is gone.
     AbandonedList,
     Resume,
+    /// It runs a return.
+    Undo,
     FormatLevel,
 }
 
@@ -140,6 +142,7 @@ impl NodeState {
             (Command::Subscribers { .. }, ReplyHandle::Discard) => Tracked::AbandonedList,
             (Command::FormatLevel(_), _) => Tracked::FormatLevel,
             (Command::Resume, _) => Tracked::Resume,
+            (Command::Return { .. }, _) => Tracked::Undo,
             _ => return,
         };
         self.proposed.insert(kind, position);

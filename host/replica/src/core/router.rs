@@ -22,7 +22,7 @@ use crate::action::Action;
 use crate::audit;
 use crate::event::ListenerRequest;
 use crate::pending::{PendingRequest, RequestContext};
-use crate::reply::{Answer, ForwardedAnswer, GatewayReply, ReplyHandle};
+use crate::reply::{Answer, ForwardedAnswer, GatewayReply, OwnRequest, ReplyHandle};
 use bytes::Bytes;
 use outboard_raft::NodeId;
 use outboard_state::admission::{Access, admit};
@@ -300,6 +300,14 @@ impl Router<'_> {
         }
     }
 
+    /// Tells the leader which replies with returns have reached their clients.
+    pub(super) fn confirm_deliveries(&mut self, with_failed: bool) {
+        for (number, request) in self.duties.deliveries.confirmations(with_failed) {
+            let reply = ReplyHandle::Core(OwnRequest::Delivered(number));
+            self.on_request(request, None, (self.server.node.as_owner(), None), reply);
+        }
+    }
+
     /// Routes requests again. A write of a listener first waits for the others of its connection.
     pub(super) fn route(&mut self, requests: impl IntoIterator<Item = PendingRequest>) {
         for request in requests {
@@ -326,8 +334,10 @@ impl Router<'_> {
         let Server { node, replies, parked, .. } = self.server;
         if self.handlers.local.on_answer(node.now, from, ticket, &answer.encoded) {
             self.handlers.local.finish(node, self.duties, false, replies);
-        } else if let Some(request) = self.handlers.forwarder.on_forward_reply(node, parked, ticket, answer, replies) {
-            self.route([request]);
+        } else {
+            let receipts = self.duties.deliveries.receipts();
+            let again = self.handlers.forwarder.on_forward_reply(node, parked, receipts, ticket, answer, replies);
+            self.route(again);
         }
     }
 

@@ -43,6 +43,28 @@ impl Server {
         action: Option<&Action>,
         context: RequestContext,
     ) -> Result<Position, (RaftError, RequestContext)> {
+        self.append(command, action, 0, context)
+    }
+
+    /// Like [`Server::propose`], for a write of a client that is expected to need this much fuel.
+    #[expect(clippy::result_large_err, reason = "see `propose`")]
+    pub(super) fn propose_write(
+        &mut self,
+        command: Command<'_>,
+        expected_fuel: u64,
+        context: RequestContext,
+    ) -> Result<Position, (RaftError, RequestContext)> {
+        self.append(command, None, u32::try_from(expected_fuel / 1_000 + 1).unwrap_or(0), context)
+    }
+
+    #[expect(clippy::result_large_err, reason = "see `propose`")]
+    fn append(
+        &mut self,
+        command: Command<'_>,
+        action: Option<&Action>,
+        expected_kilofuel: u32,
+        context: RequestContext,
+    ) -> Result<Position, (RaftError, RequestContext)> {
         if self.node.awaits_time_step() || self.node.is_handing_over() {
             // As during a transfer, the request waits until a leader can process it.
             return Err((RaftError::Transferring, context));
@@ -56,6 +78,7 @@ impl Server {
             time_ms: self.node.log_time_ms(),
             behind_ms: self.node.clock.behind_ms(),
             order,
+            expected_kilofuel,
             claim: claim.as_deref().unwrap_or_default(),
         };
         // A new cluster begins at the highest level that its members are known to support. At

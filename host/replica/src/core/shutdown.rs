@@ -1,5 +1,6 @@
 //! Ends a node that its operator stops, that was removed, or whose state is wrong.
 
+use super::duties::Duties;
 use super::duties::state_check::{ISOLATED, Remedy};
 use super::handlers::Handlers;
 use super::planned;
@@ -10,7 +11,7 @@ use outboard_raft::Ready;
 use outboard_wire::client::Response;
 
 /// Ends a node that is stopping or was removed, once it has finished its work.
-pub(super) fn maybe_end(server: &mut Server, handlers: &mut Handlers, out: &mut Vec<Action>) {
+pub(super) fn maybe_end(server: &mut Server, handlers: &mut Handlers, duties: &Duties, out: &mut Vec<Action>) {
     let work = RemainingWork {
         applied: server.node.raft.applied(),
         commit: server.node.raft.commit(),
@@ -19,7 +20,8 @@ pub(super) fn maybe_end(server: &mut Server, handlers: &mut Handlers, out: &mut 
             .then(|| server.node.raft.term()),
         has_proposals: !server.proposals.are_answered(server.node.raft.applied()),
         has_forwarded: handlers.counts(server).forwarded > 0
-            || server.parked.pipelines.len() > 0 && server.node.reaches_leader(),
+            || server.parked.pipelines.len() > 0 && server.node.reaches_leader()
+            || duties.deliveries.is_busy(),
     };
     if let Some(reason) = server.node.lifecycle.poll(server.node.now, work) {
         end(server, handlers, reason, out);

@@ -1,11 +1,12 @@
 //! Calls the duties when they are due, and carries out what they return.
 
 use super::duties::Duties;
+use super::duties::deliveries::ENTRIES_PER_MESSAGE;
 use super::duties::housekeeping::{Housekeeping, Task};
 use super::duties::snapshots::STALE;
 use super::handlers::Handlers;
 use super::handlers::reads::Reads;
-use super::node::NodeState;
+use super::node::{Leader, NodeState};
 use super::server::Server;
 use super::shutdown;
 use crate::action::{Action, OwnerAction};
@@ -16,6 +17,7 @@ use crate::reply::{OwnRequest, ReplyHandle};
 use outboard_raft::{Membership, Position, SnapshotMeta};
 use outboard_wire::Blob;
 use outboard_wire::command::Command;
+use outboard_wire::peer::PeerMessage;
 
 /// The work of every flush, which comes before that for requests.
 pub(super) fn on_flush(server: &mut Server, duties: &mut Duties, out: &mut Vec<Action>) {
@@ -58,12 +60,25 @@ pub(super) fn on_tick(
     }
     duties.snapshots.on_tick(&server.node, duties.observations.peers_applied());
     server.propose_all(duties.subscribers.on_tick(&server.node, &duties.listeners));
+    let returns = duties.lost_replies.on_tick(&server.node);
+    server.propose_all(returns);
     let higher_level = server.node.raise_format_level();
     server.propose_all(higher_level);
     let slice = duties.state_check.content.next_slice(&server.node, duties.disks.tables_bytes);
     server.propose_all(slice.as_ref().map(|at| Command::CheckContent { table: at.table.0, key: Blob(&at.key) }));
     server.propose_all(duties.limits.fit(&server.node));
     duties.limits.on_tick(&server.node, is_pulse, out);
+}
+
+/// Tells the leader which replies this node is still delivering.
+pub(super) fn claim_replies(node: &NodeState, duties: &mut Duties, out: &mut Vec<Action>) {
+    let entries = duties.deliveries.claims();
+    if let Leader::Peer(to) = node.locate_leader() {
+        let messages = entries.chunks(ENTRIES_PER_MESSAGE).map(|some| PeerMessage::Claims(some.to_vec()));
+        out.extend(messages.map(|message| Action::SendPeer { to, message }));
+    } else {
+        duties.lost_replies.on_claims(&entries);
+    }
 }
 
 /// The work of every second.

@@ -6,6 +6,7 @@ use crate::rules::RetryPolicy;
 use bytes::Bytes;
 use outboard_raft::NodeId;
 use outboard_wire::client::Response;
+use outboard_wire::returns::Receipt;
 use std::collections::BTreeMap;
 
 /// Number of tickets that a node can issue between two restarts, as a power of two.
@@ -34,6 +35,8 @@ pub(crate) struct ForwardedRequest {
     /// The request as it was sent.
     pub(crate) encoded: Bytes,
     pub(crate) context: RequestContext,
+    /// Keeps the returns of its entry from running, while this node has yet to produce the reply itself.
+    pub(crate) claim: Option<Receipt>,
 }
 
 impl Forwarded {

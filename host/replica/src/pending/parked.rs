@@ -93,7 +93,6 @@ impl Parked {
         let is_late = |request: &mut PendingRequest| now_us >= request.context.deadline_us;
         self.awaiting_leader.extract_if(.., is_late).for_each(|request| request.context.end(why, replies));
         self.pipelines.end_due(now_us, why, replies);
-        self.pipelines.reclaim();
         for request in self.postponed.extract_if(.., is_late) {
             request.context.end("no leader accepted the request before the timeout", replies);
         }

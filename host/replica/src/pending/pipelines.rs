@@ -156,14 +156,16 @@ impl Pipelines {
         }
     }
 
-    /// Takes the pipelines back that their connections do not need any more.
-    pub(crate) fn reclaim(&mut self) {
+    /// Takes the pipelines back that their connections do not need any more. While a disk is full, the
+    /// state machine tells connections apart by their pipelines, so none changes hands.
+    pub(crate) fn reclaim(&mut self, is_disk_full: bool) {
         self.interrupted.retain(|id, it| !it.others.is_empty() || self.lent[id].progress.unanswered() > 0);
         let is_unused = |id: &usize, Pipeline { client, progress, .. }: &mut Pipeline| {
             let is_idle = progress.unanswered() == 0 && !self.interrupted.contains_key(id);
-            is_idle && (!progress.is_in_doubt() || has_left_listener(client))
+            is_idle && (!progress.is_in_doubt() && !is_disk_full || has_left_listener(client))
         };
-        self.free.extend(self.lent.extract_if(.., is_unused).map(|(_, it)| (it.progress.pipeline(), it.last)));
+        let unused = self.lent.extract_if(.., is_unused).filter(|_| !is_disk_full);
+        self.free.extend(unused.map(|(_, it)| (it.progress.pipeline(), it.last)));
     }
 }
 

@@ -29,8 +29,8 @@ fn context(ticket: u64, deadline_us: u64) -> RequestContext {
 
 fn forward(all: &mut Forwarded, ticket: u64, to: u64, retry: RetryPolicy, deadline_us: u64) {
     let context = context(ticket, deadline_us);
-    all.requests
-        .insert(ticket, ForwardedRequest { to: NodeId(to), retry, is_write: false, encoded: Bytes::new(), context });
+    let (to, encoded) = (NodeId(to), Bytes::new());
+    all.requests.insert(ticket, ForwardedRequest { to, retry, is_write: false, encoded, context, claim: None });
 }
 
 /// Proposals, whose tickets are 1, 2 and so on.

@@ -2,7 +2,7 @@
 
 use super::request::{PendingRequest, RequestContext};
 use bytes::Bytes;
-use outboard_state::command_costs::{CommandCosts, CostKey};
+use outboard_state::command_costs::{CommandCosts, CostKey, Estimate};
 use outboard_wire::Blob;
 use outboard_wire::audit::Action;
 use outboard_wire::client::{CommandRequest, Consistency, Owner, RequestBody, RequestId, TransactionRequest};
@@ -16,7 +16,7 @@ pub(crate) struct Write {
     pub(crate) commands: WriteCommands,
     pub(crate) context: RequestContext,
     /// Estimated fuel; `None` if this node has never applied one of the commands.
-    pub(crate) estimate: Option<u64>,
+    pub(crate) estimate: Option<Estimate>,
     pub(crate) length: Length,
 }
 
@@ -40,8 +40,8 @@ impl Write {
     }
 
     /// The fuel that the write counts for. Without an estimate, that is the limit for an entry.
-    pub(crate) fn fuel(&self) -> u64 {
-        self.estimate.unwrap_or(ENTRY_FUEL_MAX)
+    pub(crate) fn cost(&self) -> Estimate {
+        self.estimate.unwrap_or(Estimate::exactly(ENTRY_FUEL_MAX))
     }
 }
 
@@ -71,9 +71,8 @@ impl WriteCommands {
     }
 
     /// Estimates the fuel, if this node has applied each of the commands before.
-    pub(crate) fn estimate(&self, costs: &CommandCosts) -> Option<u64> {
-        let fuel: Option<u64> = self.all().iter().map(|command| costs.expected(command.view())).sum();
-        Some(fuel?.min(ENTRY_FUEL_MAX))
+    pub(crate) fn estimate(&self, costs: &CommandCosts) -> Option<Estimate> {
+        self.all().iter().try_fold(Estimate::exactly(0), |sum, command| Some(sum.plus(costs.estimate(command.view())?)))
     }
 
     /// The content of the log entry.

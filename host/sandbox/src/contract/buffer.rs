@@ -7,7 +7,8 @@
 
 use super::placed::{AREA_BYTES, Placed};
 use super::{
-    Called, Contract, Define, Guest, Passed, WitContext, WitMoment, charge, fuel, reports, set_fuel, stop, tables,
+    Called, Contract, Define, Guest, Passed, WitContext, WitMoment, charge, fuel, reports, returns, set_fuel, stop,
+    tables,
 };
 use crate::host::Host;
 use crate::limits::price;
@@ -40,6 +41,8 @@ pub(crate) struct Buffer {
     long_reply: Option<Vec<u8>>,
     /// Whether `run` is running and has not passed a long reply.
     awaits_reply: bool,
+    /// Whether the contract of the guest has the interface `returns`.
+    has_returns: bool,
     /// Whether a queued call has ended the guest.
     pub(crate) has_failed: bool,
 }
@@ -64,12 +67,13 @@ impl Buffer {
 pub(super) fn link(linker: &mut Linker<Host>) -> wasmtime::Result<()> {
     for contract in Contract::V0_6.and_later() {
         let mut buffer = linker.instance(&contract.interface("buffer"))?;
-        buffer.define("lend", |mut guest, (address, lent): (u32, WasmList<u8>)| {
+        buffer.define("lend", move |mut guest, (address, lent): (u32, WasmList<u8>)| {
             if lent.len() != BUFFER_BYTES {
                 return stop(guest, Reason::Contract("`buffer.lend` of a buffer that does not have 16 KiB"));
             }
             let buffer = &mut guest.data_mut().buffer;
             (buffer.lent, buffer.address, buffer.done) = (Some(lent), address, 0);
+            buffer.has_returns = contract >= Contract::V0_8;
             charge(&mut guest, price::WRITTEN, 0)
         })?;
         buffer.define("get", |mut guest, (table, key, is_counted): (u32, WasmList<u8>, bool)| {
@@ -164,6 +168,7 @@ fn run_new_calls(guest: &mut Guest<'_>) -> Called<()> {
         None => return stop(guest, Reason::Contract("the queue in its buffer has an impossible length")),
     }
     let (mut rest, before, mut count) = (&calls[..], fuel(guest), 0);
+    let has_returns = guest.data().buffer.has_returns;
     while !rest.is_empty() {
         count += 1;
         let queued = guest.as_context_mut();
@@ -175,6 +180,8 @@ fn run_new_calls(guest: &mut Guest<'_>) -> Called<()> {
                 reports::wake(queued, database, &key, u32::from_le_bytes([a, b, c, d]))
             }
             Some((4, 0, &[hits, misses], [])) => tables::count_lookups(queued, hits as i8, misses as i8),
+            Some((5, database, key, command)) if has_returns => returns::declare(queued, database, &key, &command),
+            Some((6, database, key, [])) if has_returns => returns::cancel(queued, database, Some(&key)),
             Some(_) | None => stop(queued, Reason::Contract("the queue in its buffer has a malformed call")),
         };
         called.inspect_err(|_| guest.data_mut().buffer.has_failed = true)?;

@@ -17,6 +17,7 @@ mod hooks;
 mod pieces;
 mod placed;
 mod reports;
+mod returns;
 mod tables;
 mod types;
 mod user_limits;
@@ -56,13 +57,16 @@ pub(crate) enum Contract {
     V0_5,
     /// An engine could read only whole values.
     V0_6,
-    /// The version in `wit/engine.wit`.
+    /// A write could not be undone if its reply was lost.
     V0_7,
+    /// The version in `wit/engine.wit`.
+    V0_8,
 }
 
 impl Contract {
     /// All versions, beginning with the newest.
-    pub(crate) const ALL: [Contract; 7] = [
+    pub(crate) const ALL: [Contract; 8] = [
+        Contract::V0_8,
         Contract::V0_7,
         Contract::V0_6,
         Contract::V0_5,
@@ -87,6 +91,7 @@ impl Contract {
             Contract::V0_5 => "0.5.0",
             Contract::V0_6 => "0.6.0",
             Contract::V0_7 => "0.7.0",
+            Contract::V0_8 => "0.8.0",
         };
         format!("{PACKAGE}{name}@{version}")
     }
@@ -100,6 +105,7 @@ impl Contract {
             Contract::V0_5 => Feature::Hooks.level(),
             Contract::V0_6 => Feature::WholeLimits.level(),
             Contract::V0_7 => Feature::Heads.level(),
+            Contract::V0_8 => Feature::Returns.level(),
         }
     }
 
@@ -111,6 +117,7 @@ impl Contract {
             Contract::V0_3 => &["tables", "changes", "waiting", "log"],
             Contract::V0_4 | Contract::V0_5 => &["tables", "changes", "waiting", callers::CALLERS, "log"],
             Contract::V0_6 | Contract::V0_7 => &["tables", "changes", "waiting", callers::CALLERS, "buffer", "log"],
+            Contract::V0_8 => &["tables", "changes", "waiting", "returns", callers::CALLERS, "buffer", "log"],
         }
     }
 }
@@ -161,6 +168,7 @@ pub(crate) fn linker(engine: &Engine) -> wasmtime::Result<Linker<Host>> {
     let mut linker = Linker::new(engine);
     tables::link(&mut linker)?;
     reports::link(&mut linker)?;
+    returns::link(&mut linker)?;
     callers::link(&mut linker)?;
     buffer::link(&mut linker)?;
     for contract in Contract::ALL {

@@ -61,7 +61,7 @@ pub(super) fn link(linker: &mut Linker<Host>) -> wasmtime::Result<()> {
 }
 
 /// Charges for a report of this size, and returns the database if the guest may report there.
-fn admit(guest: &mut Guest<'_>, database: u32, bytes: usize) -> Called<u8> {
+pub(super) fn admit(guest: &mut Guest<'_>, database: u32, bytes: usize) -> Called<u8> {
     if guest.data().phase != Phase::Apply {
         return stop(guest, Reason::ReadOnly);
     }
@@ -74,7 +74,7 @@ fn admit(guest: &mut Guest<'_>, database: u32, bytes: usize) -> Called<u8> {
 }
 
 /// Adds a report that refers to the guest's memory.
-fn add(guest: &mut Guest<'_>, add: impl FnOnce(&Guest<'_>, &mut crate::Effects)) {
+pub(super) fn add(guest: &mut Guest<'_>, add: impl FnOnce(&Guest<'_>, &mut crate::Effects)) {
     let mut effects = std::mem::take(&mut guest.data_mut().effects);
     add(guest, &mut effects);
     guest.data_mut().effects = effects;

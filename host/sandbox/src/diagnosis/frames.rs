@@ -183,7 +183,7 @@ mod tests {
             ("core::ptr::drop_in_place<shop::Order>", Origin::Library),
             ("<alloc::vec::Vec<shop::Order> as core::clone::Clone>::clone", Origin::Library),
             ("<T as outboard_sdk::guest::Guest>::run", Origin::Library),
-            ("outboard:engine/commands@0.7.0#apply", Origin::Glue),
+            ("outboard:engine/commands@0.8.0#apply", Origin::Glue),
             ("memcmp", Origin::Library),
         ] {
             assert_eq!(origin(path), expected, "{path}");

@@ -117,10 +117,10 @@ fn an_import_of_another_contract_version_has_its_own_error() {
 #[test]
 fn our_interfaces_with_other_functions_are_refused() {
     for text in [
-        r#"(component (import "outboard:engine/tables@0.7.0" (instance (export "drop-all" (func)))))"#,
-        r#"(component (import "outboard:engine/tables@0.7.0" (instance (export "get" (func (param "x" u64))))))"#,
-        r#"(component (import "outboard:engine/log@0.7.0" (func)))"#,
-        r#"(component (import "outboard:engine/types@0.7.0" (instance (export "now" (func (result u64))))))"#,
+        r#"(component (import "outboard:engine/tables@0.8.0" (instance (export "drop-all" (func)))))"#,
+        r#"(component (import "outboard:engine/tables@0.8.0" (instance (export "get" (func (param "x" u64))))))"#,
+        r#"(component (import "outboard:engine/log@0.8.0" (func)))"#,
+        r#"(component (import "outboard:engine/types@0.8.0" (instance (export "now" (func (result u64))))))"#,
     ] {
         let error = admission_error(&wat::parse_str(text).unwrap());
         assert!(matches!(error, AdmissionError::WrongImport { .. }), "{text}: {error}");
@@ -130,7 +130,7 @@ fn our_interfaces_with_other_functions_are_refused() {
 #[test]
 fn the_error_for_a_component_without_exports_names_the_first_missing_one() {
     let error = admission_error(&wat::parse_str("(component)").unwrap());
-    assert_eq!(error, AdmissionError::MissingExport { name: "outboard:engine/commands@0.7.0.describe".into() });
+    assert_eq!(error, AdmissionError::MissingExport { name: "outboard:engine/commands@0.8.0.describe".into() });
 }
 
 /// The component was built with the SDK of the first contract. Engines that are in use must keep

@@ -29,7 +29,7 @@ fn engine(body: Option<&str>, declared: &[[u32; 2]]) -> Vec<u8> {
     let list = words([1024, u32::try_from(declared.len()).expect("a short list")]);
     let declared = words(declared.concat());
     let export = |name: &str, params: &str, rest: &str| {
-        format!("(func (export \"outboard:engine/{}\") (param {params}) {rest})", name.replace('#', "@0.7.0#"))
+        format!("(func (export \"outboard:engine/{}\") (param {params}) {rest})", name.replace('#', "@0.8.0#"))
     };
     let unused = "(result i32) unreachable";
     let call = "i64 i64 i64 i32 i32 i32 i32 i32 i32 i32";
@@ -46,7 +46,7 @@ fn engine(body: Option<&str>, declared: &[[u32; 2]]) -> Vec<u8> {
     .concat();
     let module = format!(
         r#"(module
-        (import "outboard:engine/tables@0.7.0" "get" (func $get (param i32 i32 i32 i32)))
+        (import "outboard:engine/tables@0.8.0" "get" (func $get (param i32 i32 i32 i32)))
         (memory (export "memory") 1)
         (data (i32.const 16) "{list}")
         (data (i32.const 64) "a1.0.0DO")

@@ -34,7 +34,7 @@ fn engine(wit: &str, command: &str) -> Vec<u8> {
         ("counts#count", "i64 i64 i64 i32 i32 i32 i32 i32", count),
     ]
     .map(|(name, params, body)| {
-        let name = name.replace('#', "@0.7.0#");
+        let name = name.replace('#', "@0.8.0#");
         format!("(func (export \"outboard:engine/{name}\") (param {params}) (result i32) {body})")
     })
     .concat();
@@ -46,7 +46,7 @@ fn engine(wit: &str, command: &str) -> Vec<u8> {
         (data (i32.const 128) "{manifest}")
         (data (i32.const 384) "{spec}")
         (func (export "cabi_realloc") (param i32 i32 i32 i32) (result i32) (i32.const 512))
-        (func (export "outboard:engine/commands@0.7.0#open"))
+        (func (export "outboard:engine/commands@0.8.0#open"))
         {exports})"#
     );
     component(wat::parse_str(module).expect("the module is valid"), wit)
@@ -83,7 +83,7 @@ fn a_call_reaches_the_typed_export_or_else_the_command_of_earlier_contracts() {
 fn an_interface_must_be_whole_have_its_types_and_replace_its_commands() {
     let wit = contract("export counts;");
     let refusal = |wit: &str, command| sandbox().admit(&engine(wit, command)).expect_err("it is refused");
-    let name = "outboard:engine/counts@0.7.0.offered".to_owned();
+    let name = "outboard:engine/counts@0.8.0.offered".to_owned();
     assert_eq!(
         refusal(&wit.replace("offered: func() -> list<counted>;", ""), "DO"),
         AdmissionError::MissingExport { name }

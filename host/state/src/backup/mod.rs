@@ -4,8 +4,8 @@
 //! [`BackupReader`] reads and checks one.
 //!
 //! A backup contains the engine's tables, the component of the active engine, the Redis users with
-//! the hashes of their passwords, the chosen limits, the audit trail, and the names and roles of the
-//! clients. It contains no private keys, certificates, tokens or sessions: the new cluster has its
+//! the hashes of their passwords, the chosen limits, the audit trail, the open returns with the exempt
+//! keys, and the names and roles of the clients. It contains no private keys, certificates, tokens or sessions: the new cluster has its
 //! own certificate authority, so clients have to join again. Their roles are only information for the
 //! operator.
 //!
@@ -24,6 +24,9 @@
 //!          follow the first, sorted by name
 //! kind 6   a record of the audit trail, likewise encoded; these follow the users, oldest first
 //! kind 7   the number of those records, and the chosen limits, likewise encoded; it follows them
+//! kind 8   the key and the value of a record in the table of returns, likewise encoded; these follow
+//!          kind 7, sorted by key
+//! kind 9   the number of those records, likewise encoded; it follows them
 //!
 //! record   table (4 bytes), length of the key (4 bytes), length of the value (4 bytes), key, value
 //! ```
@@ -35,8 +38,9 @@
 //! A complete backup has the tables under their stored numbers, without the generation. It includes
 //! their indexes, their description and the map of moved tables (`host/store/FORMAT.md`).
 //!
-//! Version 3 has the kinds 6 and 7. A backup without them has version 2 if it has Redis users, and
-//! otherwise version 1. From version 2 on, the first piece ends with the number of users (4 bytes).
+//! Version 4 has the kinds 8 and 9, and is written only if there are such records. Version 3 has the kinds
+//! 6 and 7. A backup without them has version 2 if it has Redis users, and otherwise version 1.
+//! From version 2 on, the first piece ends with the number of users (4 bytes).
 //! A program refuses later versions than it knows.
 
 mod administration;
@@ -44,7 +48,7 @@ pub mod piece;
 mod read;
 pub mod write;
 
-pub use administration::{Administration, Trail};
+pub use administration::{Administration, Trail, Unread};
 pub use read::{BackupReader, BackupSummary};
 pub use write::write;
 
@@ -56,7 +60,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 
 const MAGIC: &[u8; 15] = b"OUTBOARD-BACKUP";
-const VERSION: u8 = 3;
+const VERSION: u8 = 4;
+const VERSION_WITH_TRAIL: u8 = 3;
 const VERSION_WITH_USERS: u8 = 2;
 const VERSION_WITHOUT_USERS: u8 = 1;
 
@@ -67,6 +72,8 @@ const END: u8 = 4;
 const USER: u8 = 5;
 const AUDIT_RECORD: u8 = 6;
 const LIMITS: u8 = 7;
+const RETURN_RECORD: u8 = 8;
+const RETURNS_END: u8 = 9;
 
 const RECORD_HEADER_BYTES: usize = 12;
 /// A piece ends when its content has reached this size, in bytes. Writing or checking a larger one

@@ -3,7 +3,7 @@
 use super::piece::Pieces;
 use super::{
     Administration, BackupError, BackupInfo, END, ENGINE, INFO, MAGIC, PIECE_BYTES_MAX, RECORDS, USER, VERSION,
-    VERSION_WITH_USERS, VERSION_WITHOUT_USERS, administration,
+    VERSION_WITH_TRAIL, VERSION_WITH_USERS, VERSION_WITHOUT_USERS, administration,
 };
 use bytes::{Buf, Bytes};
 use outboard_store::{KEY_BYTES_MAX, Table};
@@ -61,8 +61,11 @@ impl<R: Read> BackupReader<R> {
             _ => return Err(pieces.damaged("the description cannot be decoded")),
         };
         info.redis_users = read_users(&mut pieces, users)?;
-        let administration =
-            if version == VERSION { administration::read(&mut pieces)? } else { Administration::default() };
+        let mut administration =
+            if version >= VERSION_WITH_TRAIL { administration::read(&mut pieces)? } else { Administration::default() };
+        if version == VERSION {
+            administration.returns = administration::read_returns(&mut pieces)?;
+        }
         let mut reader = BackupReader {
             pieces,
             info,
@@ -83,7 +86,7 @@ impl<R: Read> BackupReader<R> {
         &self.info
     }
 
-    /// The limits and the audit trail. Both are empty before version 3.
+    /// The limits, the audit trail and the returns, as far as the version of the backup has them.
     pub fn administration(&self) -> &Administration {
         &self.administration
     }

@@ -3,7 +3,8 @@
 mod samples;
 
 use super::*;
-use outboard_store::Store;
+use outboard_store::{RangeIter, Store};
+use outboard_wire::entry_limits::Limit;
 use samples::*;
 
 fn verify(bytes: &[u8]) -> Result<BackupSummary, BackupError> {
@@ -37,32 +38,56 @@ fn only_a_backup_with_users_has_version_2() {
     }
 }
 
+/// The pieces of a backup that has these limits, this audit trail, and these records of returns.
+fn with_administration(limits: Vec<(Limit, u64)>, trail: Trail, returns: &[(Bytes, Bytes)]) -> Vec<Bytes> {
+    let returns: RangeIter = Box::new(Vec::from(returns).into_iter().map(Ok));
+    let administration = Some(Administration { limits, trail, returns: returns.peekable() });
+    let mut parts = Vec::new();
+    let take = |part| {
+        parts.push(part);
+        true
+    };
+    write(&with_users(), administration, COMPONENT, store(10).view().records(), take).expect("memory");
+    parts
+}
+
 #[test]
 fn version_3_has_the_limits_and_the_whole_audit_trail() {
     use outboard_wire::audit::{Action, Actor, ActorKind, Outcome, Record};
-    use outboard_wire::entry_limits::Limit;
     let event = Action::login().by(Actor::new(ActorKind::User, "ana"), Outcome::Denied);
     let trail = [3, 4, 9].map(|number| Record { number, index: 5, time_ms: 6, node: None, event: event.clone() });
     let written = |fuel| {
-        let mut parts = Vec::new();
         let trail: Trail = Box::new(trail.clone().into_iter().map(Ok));
-        let administration = Some(Administration { limits: vec![(Limit::Fuel, fuel)], trail });
-        let take = |part| {
-            parts.push(part);
-            true
-        };
-        write(&with_users(), administration, COMPONENT, store(10).view().records(), take).expect("memory");
-        parts
+        with_administration(vec![(Limit::Fuel, fuel)], trail, &[])
     };
     let parts = written(1 << 30);
     let bytes = parts.concat();
-    let expected = Administration { limits: vec![(Limit::Fuel, 1 << 30)], trail: trail.to_vec() };
+    let expected = Administration { limits: vec![(Limit::Fuel, 1 << 30)], trail: trail.to_vec(), returns: Vec::new() };
     assert_eq!(BackupReader::open(&bytes[..]).expect("a backup").administration(), &expected);
     assert_eq!((bytes[MAGIC.len()], verify(&bytes).expect("whole").info), (3, with_users()));
     for at in 0..parts.len() {
         assert!(verify(&[&parts[..at], &parts[at + 1..]].concat().concat()).is_err(), "without the piece {at}");
     }
     assert!(verify(&written(0).concat()).is_err(), "no cluster has this limit");
+}
+
+#[test]
+fn version_4_has_every_open_return() {
+    let written = |returns: &[(Bytes, Bytes)]| with_administration(Vec::new(), Box::new(std::iter::empty()), returns);
+    let part = |entry: u8, part: u8| {
+        (Bytes::from([b's', 0, 0, 0, 0, 0, 0, 0, entry, 0, 0, 0, 0, 0, 0, 0, part].to_vec()), "job".into())
+    };
+    let returns = [part(7, 0), part(7, 1), part(9, 0)];
+    let parts = written(&returns);
+    let bytes = parts.concat();
+    assert_eq!(BackupReader::open(&bytes[..]).expect("a backup").administration().returns, returns);
+    assert_eq!((bytes[MAGIC.len()], verify(&bytes).expect("whole").info), (4, with_users()));
+    for at in 0..parts.len() {
+        assert!(verify(&[&parts[..at], &parts[at + 1..]].concat().concat()).is_err(), "without the piece {at}");
+    }
+    for malformed in [part(7, 1), ("p".into(), "job".into())] {
+        assert!(verify(&written(&[malformed]).concat()).is_err(), "a node could not load it");
+    }
 }
 
 #[test]

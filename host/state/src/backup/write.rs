@@ -2,8 +2,8 @@
 
 use super::piece::{Piece, length};
 use super::{
-    Administration, BackupInfo, END, ENGINE, INFO, MAGIC, PIECE_BYTES, RECORD_HEADER_BYTES, RECORDS, Trail, USER,
-    VERSION, VERSION_WITH_USERS, VERSION_WITHOUT_USERS,
+    BackupInfo, END, ENGINE, INFO, MAGIC, PIECE_BYTES, RECORD_HEADER_BYTES, RECORDS, USER, Unread, VERSION,
+    VERSION_WITH_TRAIL, VERSION_WITH_USERS, VERSION_WITHOUT_USERS,
 };
 use bytes::Bytes;
 use outboard_store::RecordIter;
@@ -14,14 +14,15 @@ use std::io::Read;
 /// returns false. The error is the reason why the backup cannot be completed.
 pub fn write(
     info: &BackupInfo,
-    administration: Option<Administration<Trail>>,
+    mut administration: Option<Unread>,
     mut engine: impl Read,
     records: RecordIter,
     mut take: impl FnMut(Bytes) -> bool,
 ) -> Result<(), String> {
     let mut begin = MAGIC.to_vec();
-    let version = match administration {
-        Some(_) => VERSION,
+    let version = match administration.as_mut().map(Unread::has_returns) {
+        Some(true) => VERSION,
+        Some(false) => VERSION_WITH_TRAIL,
         None if info.redis_users.is_empty() => VERSION_WITHOUT_USERS,
         None => VERSION_WITH_USERS,
     };

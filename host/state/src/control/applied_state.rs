@@ -1,7 +1,9 @@
 //! The state of the tables after the last applied entry. It is a single record that is written with
 //! every batch, so a restart or a snapshot always finds a consistent one.
 
-use super::{Allowance, ConsumerReserve, FullDisks, HEAD, decode_versions, encode_record, encode_version, put_record};
+use super::{
+    Allowance, ConsumerReserve, FullDisks, HEAD, Overdraft, decode_versions, encode_record, encode_version, put_record,
+};
 use outboard_raft::{Membership, NodeId, Position, SnapshotMeta};
 use outboard_store::{StoreError, Transaction, View};
 use outboard_wire::command::{EngineRecord, EngineRecordV1, Layout};
@@ -148,6 +150,7 @@ impl AppliedState {
         let unreadable = |why: String| StoreError::Corrupt { what: format!("the applied state: {why}") };
         let mut stored: Stored = decode_versions::<Stored<ActiveEngineV1>, _>("applied state", &bytes)?;
         stored.full_disks.reserve = ConsumerReserve::load(view)?;
+        stored.full_disks.overdraft = Overdraft::load(view)?;
         let applied_state = AppliedState {
             position: Position::new(stored.index, stored.term),
             time_ms: stored.time_ms,
@@ -194,6 +197,9 @@ impl AppliedState {
         put_record(txn, HEAD, KEY, record)?;
         if let Some(reserve) = &self.full_disks.reserve {
             reserve.save(txn)?;
+        }
+        if let Some(overdraft) = &self.full_disks.overdraft {
+            overdraft.save(txn)?;
         }
         txn.commit_command();
         Ok(())

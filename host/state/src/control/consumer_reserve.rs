@@ -1,5 +1,5 @@
-//! The space that the consumers of queues may use while a disk is full, so that they can work off
-//! the backlog that has filled it.
+//! The space that the consumers of queues may use while a disk is full, with an engine before contract
+//! 0.8. Later engines have an overdraft of the same size.
 //!
 //! An entry that takes a job may use all of the reserve. Workers also write without taking: they
 //! register, lock, and store results. The same commands serve other programs, so each *form* of

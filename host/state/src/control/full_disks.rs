@@ -1,11 +1,11 @@
 //! The voters whose disks are full, as recorded in the log, and which commands are still allowed.
 //!
 //! This is part of [`AppliedState`](super::AppliedState), so all nodes decide in the same way.
-//! Commands that make the tables larger are refused, whichever engine runs them; commands that make
-//! them smaller are allowed. So that counters keep working, small growth is allowed within a limit
-//! for all commands together. Consumers of queues also have a [`ConsumerReserve`].
+//! Commands that make the tables smaller are allowed, whichever engine runs them. So that counters keep
+//! working, so is small growth, within a limit for all commands together. Other writes use the
+//! [`Overdraft`] or, with an engine before contract 0.8, the [`ConsumerReserve`].
 
-use super::ConsumerReserve;
+use super::{ConsumerReserve, Overdraft};
 use outboard_raft::NodeId;
 use outboard_store::{StoreError, Transaction};
 use outboard_wire::limits::{FULL_DISK_COMMAND_GROWTH_MAX, FULL_DISK_GROWTH_MAX};
@@ -21,6 +21,9 @@ pub struct FullDisks {
     /// It exists from its entry until no disk is full, and has a record of its own.
     #[serde(skip)]
     pub(crate) reserve: Option<ConsumerReserve>,
+    /// It exists from the first write that it judges until no disk is full, and has a record of its own.
+    #[serde(skip)]
+    pub(crate) overdraft: Option<Overdraft>,
 }
 
 impl FullDisks {
@@ -32,9 +35,20 @@ impl FullDisks {
         self.nodes = nodes.iter().copied().collect();
     }
 
-    /// Ends the reserve for consumers if no disk is full any more.
+    /// Ends the reserve for consumers and the overdraft if no disk is full any more.
     pub(crate) fn end_needless_reserve(&mut self, txn: &mut Transaction) -> Result<(), StoreError> {
-        if self.nodes.is_empty() && self.reserve.take().is_some() { ConsumerReserve::remove(txn) } else { Ok(()) }
+        if self.nodes.is_empty() && self.reserve.take().is_some() {
+            ConsumerReserve::remove(txn)?;
+        }
+        if self.nodes.is_empty() && self.overdraft.take().is_some() {
+            Overdraft::remove(txn)?;
+        }
+        Ok(())
+    }
+
+    /// Whether no job is handed out, until a drain.
+    pub fn are_jobs_stopped(&self) -> bool {
+        self.overdraft.as_ref().is_some_and(|overdraft| overdraft.is_stopped)
     }
 
     /// Sets the size of the reserve for consumers, in bytes. What they have used stays used.

@@ -8,6 +8,8 @@
 //! | 0 | `allowance` | [`Allowance`]: the limits of entries, the last grant, whether writes are deferred |
 //! | 0 | `copied-from` | the node whose state this is a copy of; not from the log ([`origin`]) |
 //! | 0 | `reserve` | [`ConsumerReserve`]: its size and its use, while a disk is full |
+//! | 0 | `overdraft` | [`Overdraft`]: what writes have added while a disk is full |
+//! | 0 | `overruns` | the fuel of the latest [`overruns`], and their time |
 //! | 1 | digest | `EngineRecord` of a staged engine |
 //! | 2 | digest, node (8 bytes, big-endian) | `EngineReadiness` |
 //! | 3 | session (8 bytes, big-endian) | session: owner, last use, settled sequence, replies, size |
@@ -30,18 +32,19 @@
 //! | 13 | `n`, node (8 bytes, big-endian) | the id of the last batch of its notes |
 //! | 14 | name and site of an archive | its slot ([`Archives`]) |
 //! | 15 | watcher, page (8 bytes each, big-endian) | hashes of further keys of a watcher |
+//! | 16 | see [`returns`] | the open returns, and the exempt keys |
 //! | 103, 104 | number (8 bytes, big-endian) | session or watcher of format level 0 ([`level_zero`]) |
 //!
-//! Every value begins with a byte for the version of the record, except `next`, `generation` and
-//! the counts of subscribers, whose formats never change. Enums are stored as explicit numbers.
+//! Every value begins with a byte for the version of the record, except `next`, `generation`, the
+//! counts of subscribers and the parts of returns, whose formats never change. Enums are stored as explicit numbers.
 //! `formats.rs` checks the stored bytes of all records.
 //!
 //! If table 5 is empty, the cluster has never changed its members, and the directory consists of
 //! the founding nodes.
 //!
-//! Head, reserve, sessions, watchers and pipelines are written once per batch. Batches differ between
-//! nodes, so these writes are not part of the hash chain. Neither are table 8 and the audit trail,
-//! whose texts another release may word differently; the writes to the other tables are.
+//! Head, reserve, overdraft, sessions, watchers, pipelines and pages of returns are written once per batch.
+//! Batches differ between nodes, so these writes are not part of the hash chain. Neither are table 8 and
+//! the audit trail, whose texts another release may word differently; the writes to the other tables are.
 //! [`Control`] is published to the core whenever it changes.
 //! [`Sessions`], [`Watchers`] and [`Pipelines`] change with nearly every entry and are used by the
 //! state machine only.
@@ -64,9 +67,12 @@ mod full_disks;
 mod leases;
 pub mod level_zero;
 pub(crate) mod origin;
+mod overdraft;
+pub(crate) mod overruns;
 mod pipelines;
 pub mod redis_users;
 mod refusal;
+pub mod returns;
 mod sessions;
 mod state_hashes;
 mod upgrade;
@@ -82,6 +88,7 @@ pub use directory::{Directory, DirectoryEntry, InitialMembers, Member, is_name};
 pub use engine_changes::EngineChanges;
 pub(crate) use engine_changes::FirstTimers;
 pub use full_disks::FullDisks;
+pub(crate) use overdraft::Overdraft;
 pub(crate) use pipelines::Pipelines;
 pub use refusal::ChangeRefusal;
 pub(crate) use sessions::{Lookup, Sessions};
@@ -130,6 +137,8 @@ pub struct Control {
     /// As of the last entry that changed them. The bytes that commands have added since are counted
     /// in [`AppliedState`].
     pub full_disks: FullDisks,
+    /// The patterns of the keys that are exempt from returns, in ascending order.
+    pub exempt: Arc<Vec<bytes::Bytes>>,
     /// The format level of the cluster.
     pub format_level: u8,
     /// What entries may use.
@@ -158,6 +167,7 @@ impl Control {
             redis_users: Arc::new(redis_users::load(view)?),
             archives: Arc::new(Archives::load(view)?),
             full_disks: applied_state.full_disks.clone(),
+            exempt: Arc::new(returns::load_patterns(view)?),
             format_level: applied_state.format_level,
             allowance: applied_state.allowance.clone(),
             changes: EngineChanges::load(view)?,

@@ -63,6 +63,8 @@ pub(super) enum KeptReply {
     WatchBroken,
     Invalid(String),
     Blocked(Box<Blocked>),
+    Taken { entry: u64, reply: Bytes },
+    TakenAll { entry: u64, replies: Vec<Bytes> },
 }
 
 numbered!(KeptReply {
@@ -73,6 +75,8 @@ numbered!(KeptReply {
     4 => WatchBroken,
     5 => Invalid(text),
     6 => Blocked(blocked),
+    7 => Taken { entry, reply },
+    8 => TakenAll { entry, replies },
 });
 
 impl KeptReply {
@@ -89,6 +93,10 @@ impl KeptReply {
             KeptReply::Invalid(text.clone())
         } else if let Response::Blocked(blocked) = response {
             KeptReply::Blocked(blocked.clone())
+        } else if let Response::Taken { entry, reply } = response {
+            KeptReply::Taken { entry: *entry, reply: reply.clone() }
+        } else if let Response::TakenAll { entry, replies } = response {
+            KeptReply::TakenAll { entry: *entry, replies: replies.clone() }
         } else {
             assert!(*response == Response::WatchFailed, "commands and transactions have no other outcomes");
             KeptReply::WatchBroken
@@ -104,14 +112,18 @@ impl KeptReply {
             KeptReply::WatchBroken => Response::WatchFailed,
             KeptReply::Invalid(text) => Response::Invalid(text),
             KeptReply::Blocked(blocked) => Response::Blocked(blocked),
+            KeptReply::Taken { entry, reply } => Response::Taken { entry, reply },
+            KeptReply::TakenAll { entry, replies } => Response::TakenAll { entry, replies },
         }
     }
 
     /// Memory that the reply takes in addition to [`REPLY_OVERHEAD_BYTES`].
     fn bytes(&self) -> usize {
         match self {
-            KeptReply::Reply(reply) => reply.len(),
-            KeptReply::Replies(replies) => replies.iter().map(|reply| reply.len() + REPLY_OVERHEAD_BYTES).sum(),
+            KeptReply::Reply(reply) | KeptReply::Taken { reply, .. } => reply.len(),
+            KeptReply::Replies(replies) | KeptReply::TakenAll { replies, .. } => {
+                replies.iter().map(|reply| reply.len() + REPLY_OVERHEAD_BYTES).sum()
+            }
             KeptReply::Rejected(text) | KeptReply::Failed(text) | KeptReply::Invalid(text) => text.len(),
             KeptReply::Blocked(blocked) => {
                 let retry: usize = blocked.retry.iter().map(|word| word.len() + REPLY_OVERHEAD_BYTES).sum();

@@ -7,6 +7,7 @@ use crate::changes::EncodedChanges;
 use crate::control::content::RecordPosition;
 use crate::reuse::emptied;
 use outboard_raft::NodeId;
+use outboard_sandbox::{Call, Done};
 use outboard_store::{Transaction, View};
 use outboard_wire::Blob;
 use outboard_wire::access::{EnrolRejection, Enrolled};
@@ -16,6 +17,7 @@ use outboard_wire::client::Response;
 use outboard_wire::command::{EngineRecord, Layout};
 use outboard_wire::key_stats::KeyStats;
 use outboard_wire::limits::ENTRY_FUEL_MAX;
+use outboard_wire::returns::ReturnCounts;
 use outboard_wire::status::StateHash;
 use std::borrow::Cow;
 use std::sync::Arc;
@@ -41,6 +43,19 @@ pub(super) mod outcome {
 
 /// The kind of outcome for the hash chain, and the response.
 pub(super) type Decided = (u8, Response);
+
+/// The commands that the engine has run for an entry.
+#[derive(Copy, Clone, Default)]
+pub(super) struct Executed<'a> {
+    pub(super) calls: &'a [Call<'a>],
+    pub(super) done: &'a [Done],
+    /// Whether the client has sent a transaction. Its messages are not among the calls.
+    pub(super) is_transaction: bool,
+    /// Identifies the connection, or is 0 if the entry does not.
+    pub(super) writer: u64,
+    /// Whether they have declared returns that count.
+    pub(super) hands_out: bool,
+}
 
 /// The outcome of a write behind a deferred one. The response says that it was not executed.
 pub(super) const SKIPPED: Decided = (outcome::SKIPPED, Response::Overloaded);
@@ -107,6 +122,7 @@ pub(crate) struct Batch {
     /// The replies for which somebody waits on this node. They are left after the commit.
     pub(super) awaited: Vec<(AwaitedReply, Response)>,
     pub(super) key_stats: KeyStats,
+    pub(super) returns: ReturnCounts,
     pub(super) control_changed: bool,
     pub(super) has_stepped_back: bool,
     pub(super) missing_engine: Option<EngineRecord>,
@@ -142,6 +158,7 @@ impl Batch {
             refused: Vec::new(),
             awaited: Vec::new(),
             key_stats: KeyStats::default(),
+            returns: ReturnCounts::default(),
             control_changed: false,
             has_stepped_back: false,
             missing_engine: None,
@@ -198,11 +215,11 @@ impl Batch {
 /// errors is not included, so that releases can word it differently.
 pub(super) fn chained(response: &Response) -> Cow<'_, [u8]> {
     Cow::Borrowed(match response {
-        Response::Reply(bytes) => bytes,
+        Response::Reply(bytes) | Response::Taken { reply: bytes, .. } => bytes,
         Response::Blocked(blocked) => &blocked.reply,
         Response::Upgraded(upgraded) => &upgraded.to.digest.0,
         Response::Done | Response::Overloaded => b"",
-        Response::Replies(replies) => {
+        Response::Replies(replies) | Response::TakenAll { replies, .. } => {
             let mut all = Vec::with_capacity(replies.iter().map(|reply| size_of::<u64>() + reply.len()).sum());
             for reply in replies {
                 all.extend_from_slice(&(reply.len() as u64).to_le_bytes());
@@ -256,6 +273,7 @@ pub(super) fn chained(response: &Response) -> Cow<'_, [u8]> {
         | Response::RedisUsers(_)
         | Response::Reports(_)
         | Response::Limits(_)
+        | Response::Queues(_)
         | Response::ChangesGone { .. }
         | Response::Certificate { .. } => unreachable!("this response is never the outcome of an entry"),
     })

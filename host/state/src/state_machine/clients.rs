@@ -1,4 +1,5 @@
-//! What the state machine remembers of its clients: sessions, watchers, and the order of pipelines.
+//! What the state machine remembers of its clients: sessions, watchers, the order of pipelines, and
+//! the returns of their replies.
 //!
 //! Invariant: a write runs only once within its session, and only in its turn within its pipeline.
 //! If it does not run, neither the engine nor its tables are used.
@@ -7,6 +8,7 @@ use super::batch::{Batch, Decided, SKIPPED, outcome};
 use super::replicated::Replicated;
 use crate::awaited::AwaitedReplies;
 use crate::control::level_zero::LevelZero;
+use crate::control::returns::{OpenEntries, Returns};
 use crate::control::{Lookup, Pipelines, Sessions, Watchers};
 use crate::halt::Halt;
 use outboard_store::{StoreError, Transaction, View};
@@ -18,6 +20,7 @@ use std::sync::Arc;
 pub(super) struct Clients {
     pub(super) sessions: Sessions,
     pub(super) watchers: Watchers,
+    pub(super) returns: Returns,
     /// The sessions and watchers of the first release.
     pub(super) level_zero: LevelZero,
     pipelines: Pipelines,
@@ -25,13 +28,18 @@ pub(super) struct Clients {
 }
 
 impl Clients {
-    pub(super) fn load(view: &dyn View, format_level: u8, awaited: Arc<AwaitedReplies>) -> Result<Clients, StoreError> {
-        let (sessions, watchers) = (Sessions::load(view)?, Watchers::load(view, format_level)?);
+    pub(super) fn load(
+        view: &Arc<dyn View>,
+        format_level: u8,
+        awaited: Arc<AwaitedReplies>,
+        open: Arc<OpenEntries>,
+    ) -> Result<Clients, StoreError> {
         Ok(Clients {
-            sessions,
-            watchers,
-            pipelines: Pipelines::load(view)?,
-            level_zero: LevelZero::load(view)?,
+            sessions: Sessions::load(&**view)?,
+            watchers: Watchers::load(&**view, format_level)?,
+            returns: Returns::load(view.clone(), open)?,
+            pipelines: Pipelines::load(&**view)?,
+            level_zero: LevelZero::load(&**view)?,
             awaited,
         })
     }
@@ -39,6 +47,7 @@ impl Clients {
     pub(super) fn save(&mut self, txn: &mut Transaction) -> Result<(), StoreError> {
         self.sessions.save(txn)?;
         self.watchers.save(txn)?;
+        self.returns.save(txn)?;
         self.pipelines.save(txn)?;
         self.level_zero.save(txn)
     }
@@ -53,7 +62,7 @@ impl Clients {
         stamped: &TimestampedCommand<'_>,
         state: &mut Replicated,
         batch: &mut Batch,
-        run: impl FnOnce(&mut Watchers, &mut Replicated, &mut Batch) -> Result<Decided, Halt>,
+        run: impl FnOnce(&mut Watchers, &mut Returns, &mut Replicated, &mut Batch) -> Result<Decided, Halt>,
     ) -> Result<Decided, Halt> {
         let (request, now_ms) = (stamped.command.request_id(), state.applied.time_ms);
         let (kind, response) = match request.map(|(id, owner)| self.sessions.on_request(id, owner, now_ms)) {
@@ -68,7 +77,7 @@ impl Clients {
                 return Ok(if is_deferring { SKIPPED } else { (outcome::OUT_OF_TURN, Response::Overloaded) });
             }
             Some(Lookup::First) | None => {
-                let (kind, response) = run(&mut self.watchers, state, batch)?;
+                let (kind, response) = run(&mut self.watchers, &mut self.returns, state, batch)?;
                 if state.cause_of_deferral(kind).is_some() {
                     return Ok((kind, response));
                 }

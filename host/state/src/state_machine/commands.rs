@@ -3,19 +3,20 @@
 //! Invariant: after an entry, the batch's transaction contains the writes of all its commands if
 //! all succeeded, and none otherwise.
 
-use super::batch::{Batch, Decided, SKIPPED, outcome};
+use super::batch::{Batch, Decided, Executed, SKIPPED, outcome};
 use super::deferral::Refused;
 use super::effects::{on_done, watched_hashes};
 use super::engines::{Engines, Runner};
-use super::full_disks::{Executed, refuse_growth};
+use super::full_disks::refuse_growth;
 use super::replicated::Replicated;
 use crate::command_costs::title;
-use crate::control::Watchers;
+use crate::control::returns::{Returns, Undo};
+use crate::control::{Watchers, overruns};
 use crate::halt::Halt;
 use crate::reuse::emptied;
 use bytes::Bytes;
 use outboard_raft::SplitMix64;
-use outboard_sandbox::{Call, Done, Failure, Moment, TransactionOutcome, count_receivers};
+use outboard_sandbox::{Call, Done, Failure, Moment, Report, TransactionOutcome, count_receivers};
 use outboard_wire::Blob;
 use outboard_wire::changes::{Change, Effect};
 use outboard_wire::client::{Response, in_transaction};
@@ -34,6 +35,7 @@ const PATTERNS_FUEL: u64 = 2_000_000_000;
 
 const NO_CONTEXTS: &str = "ERR unknown command: a context needs format level 4";
 pub(super) const NO_ENGINE: &str = "the cluster has no engine yet";
+const TOO_MANY_RETURNS: &str = "TRYAGAIN too many clients have not received what they have popped; nothing was changed";
 
 /// An entry of a client, with what it may change.
 pub(super) struct CommandEntry<'a> {
@@ -42,7 +44,12 @@ pub(super) struct CommandEntry<'a> {
     pub(super) engines: &'a mut Engines,
     pub(super) runner: &'a mut Runner,
     pub(super) watchers: &'a mut Watchers,
+    pub(super) returns: &'a mut Returns,
     pub(super) batch: &'a mut Batch,
+    /// Identifies the connection, or is 0 if the entry does not.
+    pub(super) writer: u64,
+    /// The fuel that the leader has expected, or 0.
+    pub(super) expected_fuel: u64,
 }
 
 impl CommandEntry<'_> {
@@ -72,14 +79,19 @@ impl CommandEntry<'_> {
         let Some(ended) = self.run(calls)? else { return Ok(rejected(NO_ENGINE)) };
         Ok(match ended {
             TransactionOutcome::Done(mut all) => {
-                let executed = Executed { calls, done: &all, is_transaction: false };
-                if let Some(refused) = refuse_growth(self.state, self.engines, self.batch, executed)? {
-                    return Ok(refused);
-                }
+                let is_open = match self.accept(calls, &all, false)? {
+                    Ok(is_open) => is_open,
+                    Err(refused) => return Ok(refused),
+                };
                 let done = all.first_mut().expect("one command has one reply");
                 self.on_done(0, &call, done);
-                let reply = || Response::Reply(std::mem::take(&mut done.reply).into());
-                let response = done.blocked.take().map_or_else(reply, Response::Blocked);
+                let response = match done.blocked.take() {
+                    _ if is_open => {
+                        Response::Taken { entry: self.at.index, reply: std::mem::take(&mut done.reply).into() }
+                    }
+                    Some(blocked) => Response::Blocked(blocked),
+                    None => Response::Reply(std::mem::take(&mut done.reply).into()),
+                };
                 self.engines.active().expect("an engine ran the command").reuse(all);
                 (outcome::REPLY, response)
             }
@@ -139,10 +151,10 @@ impl CommandEntry<'_> {
         let location = |place: usize| in_transaction(places.get(place).copied().unwrap_or(place));
         Ok(match ended {
             TransactionOutcome::Done(done) => {
-                let executed = Executed { calls: &calls, done: &done, is_transaction: true };
-                if let Some(refused) = refuse_growth(self.state, self.engines, self.batch, executed)? {
-                    return Ok(refused);
-                }
+                let is_open = match self.accept(&calls, &done, true)? {
+                    Ok(is_open) => is_open,
+                    Err(refused) => return Ok(refused),
+                };
                 let mut done = done.into_iter().enumerate();
                 let mut replies = Vec::with_capacity(all.len());
                 let mut fuel = PATTERNS_FUEL;
@@ -155,7 +167,11 @@ impl CommandEntry<'_> {
                     self.on_done(number, call, &done);
                     replies.push(done.reply.into());
                 }
-                (outcome::REPLIES, Response::Replies(replies))
+                let entry = self.at.index;
+                (
+                    outcome::REPLIES,
+                    if is_open { Response::TakenAll { entry, replies } } else { Response::Replies(replies) },
+                )
             }
             TransactionOutcome::Rejected(place, text) => rejected(text + &location(place)),
             TransactionOutcome::Failed(place, failure) => {
@@ -163,6 +179,65 @@ impl CommandEntry<'_> {
                 self.on_failure(failure, command, &location(place))?
             }
         })
+    }
+
+    /// Keeps the returns of successful commands, and says whether there are any. If the commands are
+    /// refused instead, their writes are discarded.
+    #[inline(always)]
+    fn accept(
+        &mut self,
+        calls: &[Call<'_>],
+        done: &[Done],
+        is_transaction: bool,
+    ) -> Result<Result<bool, Decided>, Halt> {
+        let hands_out = done.iter().any(|done| done.effects.has_returns) && self.is_for_client(calls);
+        if hands_out && !self.returns.has_room() {
+            self.engines.discard_writes(&mut self.batch.txn);
+            return Ok(Err(rejected(TOO_MANY_RETURNS)));
+        }
+        let executed = Executed { calls, done, is_transaction, writer: self.writer, hands_out };
+        if let Some(refused) = refuse_growth(self.state, self.engines, self.batch, executed)? {
+            return Ok(Err(refused));
+        }
+        if hands_out || done.iter().any(|done| done.effects.has_cancels) {
+            self.keep_returns(done, hands_out)?;
+        }
+        Ok(Ok(hands_out))
+    }
+
+    /// Whether a client gets the replies to these commands, and not a hook of the engine.
+    fn is_for_client(&mut self, calls: &[Call<'_>]) -> bool {
+        let applier = self.engines.active().expect("an engine ran the command");
+        (0..calls.len()).any(|number| applier.spec_of(number).is_some_and(|spec| !spec.is_hook()))
+    }
+
+    fn keep_returns(&mut self, done: &[Done], hands_out: bool) -> Result<(), Halt> {
+        let cancelling = done.iter().filter(|done| done.effects.has_cancels);
+        let cancelled = cancelling.flat_map(|done| done.effects.reports()).filter_map(|report| {
+            if let Report::Cancel { database, key } = report { Some((database, key)) } else { None }
+        });
+        self.returns.cancel(cancelled, &mut self.batch.txn)?;
+        let declaring = done.iter().filter(|done| hands_out && done.effects.has_returns);
+        let undos = declaring.flat_map(|done| done.effects.reports()).filter_map(|report| {
+            if let Report::Return { database, key, command } = report {
+                Some(Undo { database, key, command })
+            } else {
+                None
+            }
+        });
+        Ok(self.returns.declare(self.at.index, undos, &mut self.batch.txn)?)
+    }
+
+    /// Counts the overrun of the entry, if it had one. It has taken effect, but those behind it may not.
+    #[inline]
+    pub(super) fn count_overrun(&mut self) -> Result<(), Halt> {
+        if let Some(fuel) = self.runner.take_overrun()
+            && overruns::add(fuel, self.at.time_ms, &mut self.batch.txn)?
+            && self.state.applied.allowance.defers_at(self.at.index)
+        {
+            self.state.change_allowance(self.batch, |allowance| allowance.is_deferring = true)?;
+        }
+        Ok(())
     }
 
     /// Takes the place of a write that the leader has refused.
@@ -205,19 +280,19 @@ impl CommandEntry<'_> {
     }
 
     fn run(&mut self, calls: &[Call<'_>]) -> Result<Option<TransactionOutcome>, Halt> {
-        self.runner.run(self.engines, self.state, calls, self.batch)
+        self.runner.run(self.engines, self.state, calls, self.expected_fuel, self.batch)
     }
 
-    /// Runs the hook for many watched keys. A watch cannot be deferred to get a grant, and the
-    /// number of its keys bounds the work.
-    fn run_with_whole_fuel(&mut self, call: Call<'_>) -> Result<Option<TransactionOutcome>, Halt> {
+    /// Runs a command that cannot be deferred to get a grant: the hook for many watched keys, whose
+    /// number bounds the work, or a return.
+    pub(super) fn run_with_whole_fuel(&mut self, call: Call<'_>) -> Result<Option<TransactionOutcome>, Halt> {
         let granted = std::mem::replace(&mut self.state.applied.allowance.granted, self.at.index);
         let ended = self.run(&[call]);
         self.state.applied.allowance.granted = granted;
         ended
     }
 
-    fn on_done(&mut self, number: usize, call: &Call<'_>, done: &Done) {
+    pub(super) fn on_done(&mut self, number: usize, call: &Call<'_>, done: &Done) {
         on_done(
             self.engines.active().expect("an engine ran the command"),
             self.watchers,

@@ -97,7 +97,7 @@ pub(super) fn on_done(
                 batch.announce(&[channel, text]);
                 Effect::Message { channel: Blob(channel), text: Blob(text) }
             }
-            Report::Audit { .. } => continue,
+            Report::Audit { .. } | Report::Return { .. } | Report::Cancel { .. } => continue,
             Report::Wake { key, count } => {
                 batch.announce(&[&key.to_le_bytes(), &count.to_le_bytes()]);
                 batch.wakes.push((at.index, Wake::Key { key, count }));

@@ -1,33 +1,26 @@
-//! Refuses commands that make the tables larger while no majority has room on disk. The engine
-//! executes every command; whether it is refused depends on what it has written, and on the kinds of
-//! writes that the engine declares.
+//! Judges the commands that make the tables larger while no majority has room on disk. The engine
+//! executes every command; whether it is refused depends on what it has written and declared.
 
-use super::batch::{Batch, Decided, outcome};
+use super::batch::{Batch, Decided, Executed, outcome};
 use super::engines::Engines;
+use super::purposes::purpose;
 use super::replicated::Replicated;
-use crate::control::Purpose;
+use crate::control::{FullDisks, Purpose};
 use crate::halt::Halt;
 use outboard_raft::NodeId;
-use outboard_sandbox::{Applier, Call, Done, Report, TableMap, is_indexed, key_hash, queue_key};
+use outboard_sandbox::{Applier, TableMap};
 use outboard_store::{StoreError, Transaction};
 use outboard_wire::client::Response;
-use outboard_wire::limits::TRACKING_COMMAND_GROWTH_MAX;
-use outboard_wire::manifest::{WriteKind, runs_script};
-use std::collections::BTreeSet;
+use outboard_wire::level::Feature;
 
 /// Growth that is allowed for a command that moves tables, in bytes.
 const MAP_BYTES_MAX: u64 = 4 << 10;
-/// Commands with this many words or more have the same form. It tells a lock from a cached value.
-const FORM_WORDS_MAX: usize = 6;
 
-/// The commands that the engine has run for an entry.
-#[derive(Copy, Clone, Default)]
-pub(super) struct Executed<'a> {
-    pub(super) calls: &'a [Call<'a>],
-    pub(super) done: &'a [Done],
-    /// Whether the client has sent a transaction. Its messages are not among the calls.
-    pub(super) is_transaction: bool,
-}
+const REFUSED: &str = "so writes that add data are refused; delete data or free up disk space (see: outboard status)";
+const USED_UP: &str =
+    "and the reserve for consumers is used up; delete data or free up disk space (see: outboard status)";
+const STOPPED: &str = "so no job is handed out that its worker might be unable to put back; free up disk space, or \
+                       stop the producers and run: outboard queues drain";
 
 /// Sets which disks are full, as the leader has proposed.
 pub(super) fn set(state: &mut Replicated, nodes: &[u64], batch: &mut Batch) -> Result<Decided, Halt> {
@@ -38,7 +31,7 @@ pub(super) fn set(state: &mut Replicated, nodes: &[u64], batch: &mut Batch) -> R
         names if names.is_empty() => {
             tracing::info!("enough disks have free space again: all writes are accepted")
         }
-        names => tracing::warn!(disks = names, "a disk is almost full: writes that add data are refused"),
+        names => tracing::warn!(disks = names, "a disk is almost full: writes can add only a little more data"),
     }
     Ok(batch.changes_control(Response::Done))
 }
@@ -47,7 +40,7 @@ pub(super) fn set(state: &mut Replicated, nodes: &[u64], batch: &mut Batch) -> R
 pub(super) fn set_reserve(state: &mut Replicated, bytes: u64, batch: &mut Batch) -> Decided {
     state.applied.full_disks.set_reserve(bytes);
     state.control.full_disks = state.applied.full_disks.clone();
-    tracing::info!(bytes, "the consumers of queues can still add this much data");
+    tracing::info!(bytes, "writes can still add this much data");
     batch.changes_control(Response::Done)
 }
 
@@ -63,6 +56,26 @@ pub(super) fn refuse_growth(
     if state.applied.full_disks.is_empty() { Ok(None) } else { judge(state, engines, batch, executed) }
 }
 
+/// Hands out jobs again, as an operator has asked.
+pub(super) fn drain(state: &mut Replicated, batch: &mut Batch) -> Decided {
+    let disks = &mut state.applied.full_disks;
+    let size = disks.reserve_bytes().unwrap_or(0);
+    if let Some(overdraft) = &mut disks.overdraft {
+        overdraft.drain(size);
+        tracing::info!("jobs are handed out again, although a disk is almost full");
+    }
+    state.control.full_disks = disks.clone();
+    batch.changes_control(Response::Done)
+}
+
+/// What an entry does to the size of the tables.
+#[derive(Copy, Clone)]
+struct Growth {
+    bytes: u64,
+    /// Whether it has only cleared or swapped tables. That frees their space, but writes a record.
+    moves_tables: bool,
+}
+
 #[cold]
 fn judge(
     state: &mut Replicated,
@@ -70,100 +83,87 @@ fn judge(
     batch: &mut Batch,
     executed: Executed<'_>,
 ) -> Result<Option<Decided>, Halt> {
+    let bytes = batch.txn.command_growth()?;
+    let moves_tables = TableMap::is_changed(&batch.txn, state.applied.generation) && bytes <= MAP_BYTES_MAX;
+    let growth = Growth { bytes, moves_tables };
+    let has_overdraft = state.applied.has(Feature::Overdraft);
     let disks = &mut state.applied.full_disks;
-    let growth = batch.txn.command_growth()?;
-    let purpose = match engines.active() {
-        Some(applier) if disks.reserve.is_some() => purpose(applier, executed, &batch.txn, growth)?,
-        Some(_) | None => Purpose::Other,
+    let were_stopped = disks.are_jobs_stopped();
+    let refusal = if has_overdraft && is_commit_of_read(executed) {
+        judge_read(disks, growth, &batch.txn)?
+    } else if engines.component().is_some_and(|engine| engine.knows_returns()) {
+        judge_write(disks, executed, growth, &batch.txn)?
+    } else {
+        judge_by_purpose(disks, engines.active().map(|applier| &*applier), executed, growth, &batch.txn)?
     };
-    // A short job must not use up the room of counters.
-    let is_small = growth == 0 || purpose != Purpose::Feeds && disks.admit(growth);
-    // Clearing a large table frees its space, but writes a record.
-    if is_small || TableMap::is_changed(&batch.txn, state.applied.generation) && growth <= MAP_BYTES_MAX {
-        if let Some(reserve) = &mut disks.reserve {
-            reserve.on_done(purpose, batch.txn.command_shrinkage()?);
-        }
-        return Ok(None);
+    if disks.are_jobs_stopped() && !were_stopped {
+        state.control.full_disks = disks.clone();
+        batch.control_changed = true;
+        tracing::warn!("a disk is almost full, {STOPPED}");
     }
-    if disks.reserve.as_mut().is_some_and(|reserve| reserve.admit(purpose, growth)) {
-        return Ok(None);
-    }
+    let Some(consequence) = refusal else { return Ok(None) };
     engines.discard_writes(&mut batch.txn);
-    let consequence = match purpose {
-        Purpose::Takes => "and the reserve for consumers is used up",
-        Purpose::Tracks { .. } | Purpose::Feeds | Purpose::Other => "so writes that add data are refused",
-    };
-    let text = format!(
-        "DISKFULL the disk of {} is almost full, {consequence}; delete data or free up disk space (see: outboard \
-         status)",
-        names(state)
-    );
+    let text = format!("DISKFULL the disk of {} is almost full, {consequence}", names(state));
     Ok(Some((outcome::REJECTED, Response::Rejected(text))))
 }
 
-/// Tells from the engine's declarations what an entry does for a queue. Commands without an effect
-/// do not count. An event counts as a call of the command with its name, which shows what a script
-/// has done.
-fn purpose(applier: &Applier, executed: Executed<'_>, txn: &Transaction, growth: u64) -> Result<Purpose, StoreError> {
-    let Executed { calls, done, is_transaction } = executed;
-    let manifest = applier.component().manifest();
-    let mut commands = BTreeSet::new();
-    let mut events = BTreeSet::new();
-    let mut has_taken = false;
-    for (number, (call, done)) in calls.iter().zip(done).enumerate().filter(|(_, (_, done))| done.wrote) {
-        let name = applier.spec_of(number).map_or(&b""[..], |spec| spec.name.as_bytes());
-        commands.insert((name, call.command.words.len().min(FORM_WORDS_MAX)));
-        for report in done.effects.reports() {
-            if let Report::Event { event, .. } = report {
-                events.insert(event);
-            }
-            // This is what `Store::report_taken_job` sends.
-            has_taken |= matches!(report, Report::Wake { key, count: 0 } if key == queue_key(0, b""));
-        }
-    }
-    let calls_one = |kind| commands.iter().any(|(name, _)| manifest.declares(name, kind));
-    let reports_one = |kind| events.iter().any(|event| manifest.declares(&command_of(event), kind));
-    if has_taken || calls_one(WriteKind::Takes) || reports_one(WriteKind::Takes) {
-        return Ok(Purpose::Takes);
-    }
-    if calls_one(WriteKind::Feeds) {
-        return Ok(Purpose::Feeds);
-    }
-    let has_script = commands.iter().any(|(name, _)| runs_script(name));
-    // A script without events has only stored itself, or changed the state of a consumer.
-    let tracks = calls_one(WriteKind::Tracks)
-        || reports_one(WriteKind::Tracks)
-        || has_script && events.is_empty() && !manifest.kinds.is_empty();
-    // A script that reports the progress of a job appends to a stream too, but creates no key.
-    if reports_one(WriteKind::Feeds) && (!tracks || creates_key(txn)?) {
-        return Ok(Purpose::Feeds);
-    }
-    let is_plain_value = !is_transaction && !has_script && !events.is_empty() && growth > TRACKING_COMMAND_GROWTH_MAX;
-    let only_frees = !commands.is_empty() && commands.iter().all(|(name, _)| manifest.declares(name, WriteKind::Frees));
-    if !only_frees && (!tracks || is_plain_value) {
-        return Ok(Purpose::Other);
-    }
-    let mut form = Vec::new();
-    for (name, words) in commands.into_iter().chain(events.into_iter().map(|event| (event, 0))) {
-        form.extend_from_slice(name);
-        form.push(words as u8);
-    }
-    Ok(Purpose::Tracks { form: key_hash(&form) })
+/// The end of the error, if an entry is refused.
+type Verdict = Result<Option<&'static str>, StoreError>;
+
+/// Whether the entry is the write that a read has asked for, as for the page of a cursor.
+fn is_commit_of_read(executed: Executed<'_>) -> bool {
+    let [call] = executed.calls else { return false };
+    let context = call.command.context();
+    context.has_waited && !context.may_wait && !executed.hands_out
 }
 
-/// Returns the command that an event is named after, such as `xgroup|create` for `xgroup-create`.
-fn command_of(event: &[u8]) -> Vec<u8> {
-    event.iter().map(|byte| if *byte == b'-' { b'|' } else { *byte }).collect()
+fn judge_read(disks: &mut FullDisks, growth: Growth, txn: &Transaction) -> Verdict {
+    let size = disks.reserve_bytes().unwrap_or(0);
+    let overdraft = disks.overdraft.get_or_insert_default();
+    overdraft.credit_reads(txn.command_shrinkage()?);
+    Ok((growth.bytes > 0 && !overdraft.admit_read(size, growth.bytes)).then_some(REFUSED))
 }
 
-/// Whether the current entry adds a record to an indexed table, where engines keep their keys.
-fn creates_key(txn: &Transaction) -> Result<bool, StoreError> {
-    for (table, key, value) in txn.command_writes() {
-        if is_indexed(table) && value.is_some() && txn.length_before_command(table, key)?.is_none() {
-            return Ok(true);
-        }
+fn judge_write(disks: &mut FullDisks, executed: Executed<'_>, growth: Growth, txn: &Transaction) -> Verdict {
+    if executed.hands_out && disks.are_jobs_stopped() {
+        return Ok(Some(STOPPED));
     }
-    Ok(false)
+    let is_small = disks.admit(growth.bytes) || growth.moves_tables;
+    let size = disks.reserve_bytes().unwrap_or(0);
+    let overdraft = disks.overdraft.get_or_insert_default();
+    if !is_small {
+        return Ok((!overdraft.admit(size, executed.writer, growth.bytes)).then_some(REFUSED));
+    }
+    let freed = txn.command_shrinkage()?;
+    // The engine's background work removes the cursors that no client has finished.
+    let freed = if executed.writer == 0 { overdraft.credit_reads(freed) } else { freed };
+    overdraft.credit(size, executed.writer, freed);
+    Ok(None)
+}
+
+fn judge_by_purpose(
+    disks: &mut FullDisks,
+    applier: Option<&Applier>,
+    executed: Executed<'_>,
+    growth: Growth,
+    txn: &Transaction,
+) -> Verdict {
+    let purpose = match applier {
+        Some(applier) if disks.reserve.is_some() => purpose(applier, executed, txn, growth.bytes)?,
+        Some(_) | None => Purpose::Other,
+    };
+    // A short job must not use up the room of counters.
+    let is_small = growth.bytes == 0 || purpose != Purpose::Feeds && disks.admit(growth.bytes);
+    if is_small || growth.moves_tables {
+        let freed = txn.command_shrinkage()?;
+        disks.reserve.iter_mut().for_each(|reserve| reserve.on_done(purpose, freed));
+        if let Some(overdraft) = disks.overdraft.as_mut().filter(|_| executed.writer == 0) {
+            overdraft.credit_reads(freed);
+        }
+        return Ok(None);
+    }
+    let is_admitted = disks.reserve.as_mut().is_some_and(|reserve| reserve.admit(purpose, growth.bytes));
+    Ok((!is_admitted).then_some(if purpose == Purpose::Takes { USED_UP } else { REFUSED }))
 }
 
 fn names(state: &Replicated) -> String {

@@ -16,13 +16,15 @@
 //! | module | job |
 //! | --- | --- |
 //! | `level_zero`, `timers` | the rules for entries of the first release; cancels and adds timers |
+//! | `returns` | puts back what was taken for a reply that has not arrived |
 //! | `commands` | commands, transactions and WATCH |
 //! | `full_disks` | refuses commands that add data while no majority has room on disk |
+//! | `purposes` | what that means for an engine before contract 0.8 |
 //! | `engines` | the active engine, and everything about a change of the engine |
 //! | `access`, `subscribers`, `time_step` | members and tokens; counts of subscribers; the time |
 //! | `effects` | watched keys, events, messages and wakes |
 //! | `audit` | what an entry adds to the audit trail |
-//! | `clients` | sessions, watchers and pipelines, by which a write runs once and in its turn |
+//! | `clients` | sessions, watchers and pipelines, by which a write runs once and in its turn; open returns |
 //! | `published` | the state that other threads read |
 //! | `snapshot_source`, `garbage` | the records of a snapshot; the deletion of unused tables |
 //! | `replicated` | the applied state and the control state |
@@ -43,7 +45,9 @@ mod garbage;
 mod level_zero;
 mod prefetch;
 mod published;
+mod purposes;
 mod replicated;
+mod returns;
 mod snapshot_source;
 mod subscribers;
 mod time_step;
@@ -54,6 +58,7 @@ use crate::changes::EncodedChanges;
 use crate::command_costs::CommandCosts;
 use crate::component_store::ComponentStore;
 use crate::control::content::{RecordPosition, Slice};
+use crate::control::returns::OpenEntries;
 use crate::control::{AppliedState, Chain, Control, InitialMembers, origin, redis_users};
 use crate::halt::Halt;
 use crate::housekeeping::Steps;
@@ -75,6 +80,7 @@ use outboard_wire::command::{Command, EngineRecord, TimestampedCommand};
 use outboard_wire::engine_change::LogMoment;
 use outboard_wire::key_stats::KeyStats;
 use outboard_wire::level::Feature;
+use outboard_wire::returns::ReturnCounts;
 use outboard_wire::status::StateHash;
 use prefetch::Prefetcher;
 use replicated::Replicated;
@@ -125,6 +131,10 @@ pub struct Applied {
     pub awaited_bytes: Option<usize>,
     /// What the successful commands have counted.
     pub key_stats: KeyStats,
+    /// What has become of the returns that were due.
+    pub returns: ReturnCounts,
+    /// The number of returns that are open now.
+    pub open_returns: usize,
     /// The fuel that the engine has used on this node.
     pub fuel: u64,
 }
@@ -162,7 +172,7 @@ impl StateMachine {
         let genesis = || AppliedState::genesis(Membership::of_voters(initial_members.keys().copied()));
         let applied = AppliedState::load(&*view)?.unwrap_or_else(genesis);
         let state = Replicated::load(&*view, applied, &initial_members, format_level_max)?;
-        let clients = Clients::load(&*view, state.applied.format_level, Arc::default())?;
+        let clients = Clients::load(&view, state.applied.format_level, Arc::default(), Arc::default())?;
         let mut engines = Engines::new(component_store, store.clone(), stopwatch);
         engines.load(&state);
         let (runner, installed_at) = (Runner::default(), Index(0));
@@ -223,6 +233,11 @@ impl StateMachine {
     /// Where the core registers the requests whose replies it needs.
     pub fn awaited_replies(&self) -> Arc<AwaitedReplies> {
         self.clients.awaited()
+    }
+
+    /// The entries whose replies are not confirmed.
+    pub fn open_entries(&self) -> Arc<OpenEntries> {
+        self.clients.returns.shared()
     }
 
     /// The fuel that commands have used on this node.
@@ -409,7 +424,7 @@ impl StateMachine {
 
     /// Passes a command to the part that applies it.
     fn dispatch(&mut self, at: Moment, stamped: &TimestampedCommand<'_>, batch: &mut Batch) -> Result<Decided, Halt> {
-        let StateMachine { state, clients, engines, runner, .. } = self;
+        let StateMachine { state, clients, engines, .. } = self;
         let Clients { sessions, watchers, .. } = clients;
         let control = |response| Ok((outcome::CONTROL, response));
         match &stamped.command {
@@ -429,11 +444,9 @@ impl StateMachine {
             Command::Refusal { watcher, owner, exceeded, .. } => {
                 self.write(at, stamped, batch, |entry| Ok(entry.refusal(*watcher, owner, exceeded)))
             }
-            Command::Watch { watcher, owner, keys } => {
-                CommandEntry { at, state, engines, runner, watchers, batch }.watch(*watcher, owner, 0, keys)
-            }
+            Command::Watch { watcher, owner, keys } => self.own_entry(at, batch).watch(*watcher, owner, 0, keys),
             Command::WatchIn { database, watcher, owner, keys } => {
-                CommandEntry { at, state, engines, runner, watchers, batch }.watch(*watcher, owner, *database, keys)
+                self.own_entry(at, batch).watch(*watcher, owner, *database, keys)
             }
             Command::Unwatch { watcher, owner } => {
                 watchers.consume(*watcher, owner, at.time_ms);
@@ -468,6 +481,12 @@ impl StateMachine {
             Command::Subscribers { node, update } => control(subscribers::update(state, *node, update, batch)?),
             Command::FullDisks { nodes } => full_disks::set(state, nodes, batch),
             Command::ConsumerReserve { bytes } => Ok(full_disks::set_reserve(state, *bytes, batch)),
+            Command::Delivered { entries } => {
+                entries.iter().try_for_each(|entry| clients.returns.close(*entry, &mut batch.txn))?;
+                control(Response::Done)
+            }
+            Command::Return { entry } => returns::run(&mut self.own_entry(at, batch), *entry),
+            Command::Queues(change) => returns::change(state, change, batch),
             Command::StepTimeBack { to_ms } => {
                 time_step::step_back(state, clients, *to_ms, batch).map(|it| batch.changes_control(it))
             }
@@ -510,9 +529,20 @@ impl StateMachine {
         run: impl FnOnce(&mut CommandEntry<'_>) -> Result<Decided, Halt>,
     ) -> Result<Decided, Halt> {
         let StateMachine { state, clients, engines, runner, .. } = self;
-        clients.write(stamped, state, batch, |watchers, state, batch| {
-            run(&mut CommandEntry { at, state, engines, runner, watchers, batch })
+        clients.write(stamped, state, batch, |watchers, returns, state, batch| {
+            let (writer, expected_fuel) = (writer_of(stamped), u64::from(stamped.expected_kilofuel) * 1_000);
+            let mut entry =
+                CommandEntry { at, state, engines, runner, watchers, returns, batch, writer, expected_fuel };
+            let decided = run(&mut entry)?;
+            entry.count_overrun()?;
+            Ok(decided)
         })
+    }
+
+    /// An entry that runs the engine, but is no write of a client.
+    fn own_entry<'a>(&'a mut self, at: Moment, batch: &'a mut Batch) -> CommandEntry<'a> {
+        let StateMachine { state, clients: Clients { watchers, returns, .. }, engines, runner, .. } = self;
+        CommandEntry { at, state, engines, runner, watchers, returns, batch, writer: 0, expected_fuel: 0 }
     }
 
     /// Applies an entry about engines.
@@ -536,6 +566,7 @@ impl StateMachine {
             self.state.applied.save(&mut batch.txn)?;
             self.store.commit(batch.txn.into_batch(self.state.index()))?;
         }
+        returns::log(batch.returns);
         let awaited_bytes =
             batch.awaited.iter().map(|(_, response)| response.reply_bytes()).reduce(usize::saturating_add);
         batch.awaited.into_iter().for_each(|(awaited, response)| awaited.set(response));
@@ -556,6 +587,7 @@ impl StateMachine {
             refused: batch.refused,
             awaited_bytes,
             key_stats: batch.key_stats,
+            returns: batch.returns,
             fuel: batch.fuel,
             ..self.report(batch.control_changed)
         })
@@ -565,7 +597,8 @@ impl StateMachine {
     fn report(&self, with_control: bool) -> Applied {
         let AppliedState { position, time_ms, behind_ms, .. } = self.state.applied;
         let control = with_control.then(|| self.control());
-        Applied { index: position.index, control, time_ms, behind_ms, ..Applied::default() }
+        let open_returns = self.clients.returns.len();
+        Applied { index: position.index, control, time_ms, behind_ms, open_returns, ..Applied::default() }
     }
 
     fn state_hash(&self) -> StateHash {
@@ -624,10 +657,18 @@ impl StateMachine {
             .ok_or(StoreError::Corrupt { what: "the snapshot does not contain the applied state".into() })?;
         assert!(state.position == meta.position, "the position in the metadata is that of the tables");
         self.state = Replicated::load(&*view, state, &self.initial_members, self.format_level_max)?;
-        self.clients = Clients::load(&*view, self.state.applied.format_level, self.clients.awaited())?;
+        self.clients =
+            Clients::load(&view, self.state.applied.format_level, self.clients.awaited(), self.open_entries())?;
         self.engines.reload(&self.state);
         self.installed_at = meta.position.index;
         let (state_hashes, wakes) = (vec![self.state_hash()], vec![(self.state.index(), Wake::All(None))]);
         Ok(Applied { state_hashes, wakes, may_have_stepped_back: true, ..self.report(true) })
     }
+}
+
+/// Identifies the connection that has sent a write: by its pipeline, or else by its session.
+#[inline]
+fn writer_of(stamped: &TimestampedCommand<'_>) -> u64 {
+    let of_session = || stamped.command.request_id().map_or(0, |(id, _)| id.session | 1 << 63);
+    stamped.order.map_or_else(of_session, |order| order.pipeline)
 }

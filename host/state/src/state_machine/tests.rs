@@ -60,7 +60,8 @@ impl TestMachine {
     /// Appends a command without applying it. The receiver gets the response later.
     fn push(&mut self, time_ms: u64, command: Command<'_>) -> Receiver<Response> {
         let payload = Payload::Command(
-            TimestampedCommand { command, time_ms, behind_ms: 0, order: None, claim: &[] }.to_payload(FORMAT_LEVEL),
+            TimestampedCommand { command, time_ms, behind_ms: 0, order: None, expected_kilofuel: 0, claim: &[] }
+                .to_payload(FORMAT_LEVEL),
         );
         let entry = Entry { index: Index(self.next), term: Term(1), payload };
         let (reply, answer) = channel();
@@ -331,7 +332,8 @@ fn an_entry_of_a_newer_format_is_never_skipped_and_what_is_before_it_is_kept() {
 #[test]
 fn only_switches_are_decoded_ahead() {
     let payload = |time_ms, command| {
-        TimestampedCommand { command, time_ms, behind_ms: 0, order: None, claim: &[] }.to_payload(FORMAT_LEVEL)
+        TimestampedCommand { command, time_ms, behind_ms: 0, order: None, expected_kilofuel: 0, claim: &[] }
+            .to_payload(FORMAT_LEVEL)
     };
     for time_ms in [0, 127, 128, 1 << 41] {
         assert!(!TimestampedCommand::is_engine_change(&payload(time_ms, engine_command(&["SET", "k", "v"]))));

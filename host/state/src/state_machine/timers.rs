@@ -4,9 +4,9 @@
 //! Its writes are mirrored like those of any entry. The leader notices them when it next asks the
 //! engine what is due.
 
-use super::batch::{Decided, outcome};
+use super::batch::{Decided, Executed, outcome};
 use super::commands::CommandEntry;
-use super::full_disks::{Executed, refuse_growth};
+use super::full_disks::refuse_growth;
 use crate::halt::Halt;
 use outboard_sandbox::TableMap;
 use outboard_store::{StoreError, Transaction};

@@ -21,6 +21,7 @@ impl RequestBody {
                 | UpdateRequest::EngineStage(_)
                 | UpdateRequest::RedisUsers(_)
                 | UpdateRequest::Archive(_)
+                | UpdateRequest::Queues(_)
                 | UpdateRequest::Rebuild(_),
             ) => true,
             RequestBody::Update(_) | RequestBody::Local(_) | RequestBody::Wait(_) => false,

@@ -16,6 +16,7 @@ use outboard_wire::entry_limits::{EntryLimits, Limit, LimitChange};
 use outboard_wire::modules::Rebuild;
 use outboard_wire::pipeline::WriteOrder;
 use outboard_wire::redis_users::UserChange;
+use outboard_wire::returns::QueueChange;
 use outboard_wire::subscribers::{ListUpdate, Subject};
 use outboard_wire::timers::{self, NewTimer, TimerEdit, TimerId};
 use outboard_wire::{Blob, FORMAT_LEVEL};
@@ -28,7 +29,17 @@ fn check(name: &str, command: Command<'_>) {
 }
 
 fn check_with_order(name: &str, command: Command<'_>, order: Option<WriteOrder>) {
-    check_entry(name, TimestampedCommand { command, time_ms: 1_700_000_000_000, behind_ms: 300, order, claim: &[] });
+    check_entry(
+        name,
+        TimestampedCommand {
+            command,
+            time_ms: 1_700_000_000_000,
+            behind_ms: 300,
+            order,
+            expected_kilofuel: 0,
+            claim: &[],
+        },
+    );
 }
 
 fn check_entry(name: &str, stamped: TimestampedCommand<'_>) {
@@ -148,7 +159,8 @@ fn entries_are_stored_as_fixed_bytes() {
 #[test]
 fn the_format_level_that_an_entry_needs_is_known_without_reading_the_rest() {
     let payload = |level, command| {
-        TimestampedCommand { command, time_ms: 1, behind_ms: 0, order: None, claim: &[] }.to_payload(level)
+        TimestampedCommand { command, time_ms: 1, behind_ms: 0, order: None, expected_kilofuel: 0, claim: &[] }
+            .to_payload(level)
     };
     let set = || Command::Engine(vec![Blob(b"SET"), Blob(b"k"), Blob(b"v")]);
     assert_eq!(TimestampedCommand::level_of(&payload(FORMAT_LEVEL, set())), FORMAT_LEVEL);
@@ -162,9 +174,26 @@ fn claims_and_notes_are_stored_as_fixed_bytes() {
     let actor = Actor::new(ActorKind::Client, "ana").at(Origin::UnixSocket);
     let claim = &Claim::encode(&actor, 3, Some(&Action::login()));
     let command = Command::Engine(vec![Blob(b"X")]);
-    check_entry("claim", TimestampedCommand { command, time_ms: 5, behind_ms: 0, order: None, claim });
+    let expected_kilofuel = 0;
+    check_entry(
+        "claim",
+        TimestampedCommand { command, time_ms: 5, behind_ms: 0, order: None, expected_kilofuel, claim },
+    );
     let events = vec![(Action::login().by(actor, Outcome::Denied), 300)];
     check("audit", Command::Audit(Box::new(NoteBatch { node: 3, id: Some((7, 8)), events })));
+}
+
+#[test]
+fn what_concerns_queues_is_stored_as_fixed_bytes() {
+    check("delivered", Command::Delivered { entries: vec![7, 300] });
+    check("return", Command::Return { entry: 300 });
+    check("exempt", Command::Queues(QueueChange::Exempt("coupons:*".into())));
+    check("unexempt", Command::Queues(QueueChange::Unexempt("coupons:*".into())));
+    check("drain", Command::Queues(QueueChange::Drain));
+    let command = Command::Engine(vec![Blob(b"X")]);
+    let entry =
+        TimestampedCommand { command, time_ms: 5, behind_ms: 0, order: None, expected_kilofuel: 300, claim: &[] };
+    check_entry("expected-fuel", entry);
 }
 
 #[test]

@@ -213,9 +213,16 @@ fn entry() -> Vec<Sample> {
     };
     let readiness = |refusal| EngineReadiness { node: 2, digest: Digest([7; 32]), environment: 1, refusal };
     let stamped = |command| {
-        TimestampedCommand { command, time_ms: 1_700_000_000_000, behind_ms: 0, order: Some(ORDER), claim: &[] }
-            .to_payload(FORMAT_LEVEL)
-            .to_vec()
+        TimestampedCommand {
+            command,
+            time_ms: 1_700_000_000_000,
+            behind_ms: 0,
+            order: Some(ORDER),
+            expected_kilofuel: 0,
+            claim: &[],
+        }
+        .to_payload(FORMAT_LEVEL)
+        .to_vec()
     };
     let blobs = |words: &[&'static str]| words.iter().map(|word| Blob(word.as_bytes())).collect::<Vec<_>>();
     let enrolment = Enrolment { token: 7, key: [1; 32], name: "oslo".into(), address: "10.0.0.4:4410".into() };

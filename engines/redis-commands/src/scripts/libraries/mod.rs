@@ -74,7 +74,7 @@ fn prepare(store: &View, name: &[u8], key_count: &[u8], words: Vec<Value>) -> Re
 }
 
 /// FUNCTION LOAD [REPLACE] code -- stores a library of functions, and returns its name.
-#[command(write, tracks, name = "FUNCTION|LOAD")]
+#[command(write, name = "FUNCTION|LOAD")]
 fn function_load(store: &mut Store, words: Rest<1>) -> Result<Vec<u8>> {
     let (change, name) = loading(&store.view(), words.0)?;
     change.apply(store)?;

@@ -110,7 +110,10 @@ fn finish(lua: &mut Lua, name: &[u8], function: Val, arguments: &[Val]) -> Resul
     }
     let error = match outcome {
         Ok(value) => match replies::from_value(lua, value) {
-            Ok(reply) => return Ok(Ending::Returned(reply)),
+            Ok(reply) => {
+                redis::caller(lua).on_reply(&reply);
+                return Ok(Ending::Returned(reply));
+            }
             Err(error) => error,
         },
         Err(error) => describe(lua, error, name),

@@ -158,7 +158,8 @@ pub(crate) fn refused_writes(status: &ClusterStatus) -> Option<String> {
     let full = cluster::latest(status).map(|node| &node.full_disks).filter(|full| !full.is_empty())?;
     let names = full.iter().map(|node| name_of(status, *node)).collect::<Vec<_>>().join(", ");
     Some(format!(
-        "the disk of {names} is almost full, so writes that add data are refused; delete data or free up disk space"
+        "the disk of {names} is almost full, so writes that add data are refused, and jobs may stop (see: outboard \
+         queues show); delete data or free up disk space"
     ))
 }
 

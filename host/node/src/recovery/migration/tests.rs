@@ -161,7 +161,8 @@ fn decode(entry: &Entry) -> Option<TimestampedCommand<'_>> {
 fn push(log: &mut Vec<Entry>, command: Command<'_>) {
     let time_ms = log.iter().rev().find_map(decode).expect("the log has commands").time_ms;
     let payload = Payload::Command(
-        TimestampedCommand { command, time_ms, behind_ms: 0, order: None, claim: &[] }.to_payload(FORMAT_LEVEL),
+        TimestampedCommand { command, time_ms, behind_ms: 0, order: None, expected_kilofuel: 0, claim: &[] }
+            .to_payload(FORMAT_LEVEL),
     );
     let last = log.last().expect("the log has commands");
     log.push(Entry { index: last.index.next(), term: last.term, payload });

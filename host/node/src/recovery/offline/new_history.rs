@@ -70,8 +70,14 @@ fn audit_record(plan: &RecoveryPlan, machine: &StateMachine) -> Option<Payload> 
         audit::offline("recover", &Vec::from_iter(plan.missing_voters.iter().flat_map(|(_, name)| ["without", name])));
     let events = vec![(event, (state.time_ms + state.behind_ms).wrapping_sub(now_ms).cast_signed())];
     let command = Command::Audit(Box::new(NoteBatch { node: plan.leader().node.0, id: None, events }));
-    let stamped =
-        TimestampedCommand { command, time_ms: state.time_ms, behind_ms: state.behind_ms, order: None, claim: &[] };
+    let stamped = TimestampedCommand {
+        command,
+        time_ms: state.time_ms,
+        behind_ms: state.behind_ms,
+        order: None,
+        expected_kilofuel: 0,
+        claim: &[],
+    };
     Some(Payload::Command(stamped.to_payload(state.format_level)))
 }
 

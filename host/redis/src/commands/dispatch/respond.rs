@@ -112,6 +112,7 @@ fn write_blocking(call: &mut Call<'_>, writes: bool, completion: Completion) {
         Completion::Answer(response) => call.write_read_failure(&response),
         Completion::Abandoned => {}
         Completion::Read(..)
+        | Completion::Taken(..)
         | Completion::NoMemory(_)
         | Completion::Login(_)
         | Completion::Text(_)

@@ -9,6 +9,8 @@
 //! | `engines` | tests staged engines on this node, and reports the results |
 //! | `housekeeping` | runs the engine's background work: removing expired keys, and timers |
 //! | `limits` | fits the limits of entries to the members' memory, and reports what they refuse |
+//! | `returns` | puts back what was taken for replies that no node claims |
+//! | `deliveries` | confirms and claims the replies that this node delivers |
 //! | `subscribers` | stops counting the subscribers of listeners that are gone |
 //! | `succession` | asks the peers before a planned change whether they could lead, and have clients |
 //! | `health` | keeps members with sick disks from stopping the others |
@@ -26,6 +28,7 @@
 mod archives;
 mod catch_up;
 mod content_check;
+pub(crate) mod deliveries;
 pub(crate) mod disks;
 pub(crate) mod engine_change;
 pub(crate) mod engines;
@@ -36,6 +39,7 @@ pub(crate) mod listeners;
 mod log_holds;
 pub(crate) mod log_retention;
 pub(crate) mod observations;
+pub(crate) mod returns;
 pub(crate) mod snapshots;
 pub(crate) mod state_check;
 pub(crate) mod subscribers;
@@ -45,6 +49,7 @@ use super::node::NodeState;
 use crate::action::Action;
 use crate::settings::CoreSettings;
 use archives::ArchiveWatch;
+use deliveries::Deliveries;
 use disks::Disks;
 use engine_change::ChangeProgress;
 use engines::Engines;
@@ -58,6 +63,7 @@ use outboard_raft::{Index, NodeId};
 use outboard_state::state_machine::StateMachine;
 use outboard_wire::level::Feature;
 use outboard_wire::peer::{PeerMessage, StateReport};
+use returns::LostReplies;
 use snapshots::Snapshots;
 use state_check::{Remedy, StateCheck};
 use subscribers::Absences;
@@ -69,6 +75,8 @@ pub(crate) struct Duties {
     pub(crate) engines: Engines,
     pub(crate) housekeeping: Housekeeping,
     pub(crate) limits: Capacities,
+    pub(crate) lost_replies: LostReplies,
+    pub(crate) deliveries: Deliveries,
     pub(crate) subscribers: Absences,
     pub(crate) succession: Succession,
     pub(crate) listeners: Announcements,
@@ -89,6 +97,8 @@ impl Duties {
             engines: Engines::new(settings.own_engine.clone(), machine.missing(), environment),
             housekeeping: Housekeeping::new(machine.housekeeping_steps()),
             limits: Capacities::new(settings.memory.total(), settings.default_fuel),
+            lost_replies: LostReplies::new(machine.open_entries()),
+            deliveries: Deliveries::default(),
             subscribers: Absences::default(),
             succession: Succession::default(),
             listeners: Announcements::default(),

@@ -29,6 +29,7 @@ use outboard_wire::client::{CommandRequest, Owner, Request, RequestBody, Respons
 use outboard_wire::level::Feature;
 use outboard_wire::limits::{REQUEST_TIMEOUT_MS_MAX, SESSION_REPLY_BYTES_MAX};
 use outboard_wire::peer::{ForwardOutcome, PeerMessage};
+use outboard_wire::returns::Receipts;
 use outboard_wire::waiting::WaitRequest;
 use std::sync::Arc;
 
@@ -46,6 +47,11 @@ impl Forwarder {
     /// `epoch` is the number of this run of the node.
     pub(crate) fn new(epoch: u64) -> Forwarder {
         Forwarder { session: NodeSession::default(), forwarded: Forwarded::for_epoch(epoch) }
+    }
+
+    /// The number of forwarded requests, without those of waiting clients.
+    pub(crate) fn len(&self) -> usize {
+        self.forwarded.requests.len()
     }
 
     /// Sends a request to the leader `to`, and remembers it until the answer arrives. Returns it if
@@ -79,7 +85,7 @@ impl Forwarder {
         let actor = context.actor.clone().filter(|_| is_understood());
         let ticket = self.send(node, to, (context.owner.clone(), actor, &context.reply), encoded.clone(), out);
         let forwarded = if is_wait { &mut self.forwarded.waits } else { &mut self.forwarded.requests };
-        forwarded.insert(ticket, ForwardedRequest { to, retry, is_write, encoded, context });
+        forwarded.insert(ticket, ForwardedRequest { to, retry, is_write, encoded, context, claim: None });
         None
     }
 
@@ -140,6 +146,7 @@ impl Forwarder {
         &mut self,
         node: &NodeState,
         parked: &mut Parked,
+        receipts: &Arc<Receipts>,
         ticket: u64,
         answer: ForwardedAnswer,
         replies: &mut Replies,
@@ -172,6 +179,7 @@ impl Forwarder {
                 if missing == MissingReply::Evicted {
                     forwarded.context.maybe_applied = true;
                     forwarded.context.extend(node.now.mono_us + OWN_REPLY_PATIENCE_US);
+                    forwarded.claim = answer.seen.map(|seen| receipts.issue(seen.index));
                 }
                 self.forwarded.requests.insert(ticket, forwarded);
             }

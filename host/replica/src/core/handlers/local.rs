@@ -16,6 +16,7 @@ use crate::reply::{Replies, ReplyHandle};
 use crate::settings::STATUS_TIMEOUT_MS;
 use outboard_raft::NodeId;
 use outboard_wire::client::{LocalRequest, Request, RequestBody, Response, ResponseFrame};
+use outboard_wire::returns::QueuesReport;
 use outboard_wire::status::{ClusterStatus, MemberStatus, NodeStatus};
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -99,6 +100,7 @@ impl LocalRequests {
             LocalRequest::NodeReport(request) => Response::Reports(vec![own.engine_report(request)]),
             LocalRequest::NodeEngineLog(request) => own.engine_log(&request),
             LocalRequest::Archives => Response::Archives(Box::new(duties.archives.list(node, &duties.log))),
+            LocalRequest::Queues => Response::Queues(Box::new(queues_report(node))),
             LocalRequest::MemberFaults => Response::MemberFaults(duties.health.member_faults(node)),
             LocalRequest::Limits => Response::Limits(Box::new(duties.limits.report(node))),
             LocalRequest::EngineList => Response::Engines(node.control.infos()),
@@ -229,6 +231,18 @@ fn middle(values: impl Iterator<Item = i64>) -> i64 {
     values.sort_unstable();
     let Some(last) = values.len().checked_sub(1) else { return 0 };
     values[last / 2].midpoint(values[last.div_ceil(2)])
+}
+
+fn queues_report(node: &NodeState) -> QueuesReport {
+    let (counts, open) = node.metrics.returns();
+    QueuesReport {
+        has_returns: node.component.as_ref().is_some_and(|engine| engine.knows_returns()),
+        exempt: node.control.exempt.to_vec(),
+        is_disk_full: !node.control.full_disks.is_empty(),
+        is_stopped: node.control.full_disks.are_jobs_stopped(),
+        open,
+        counts,
+    }
 }
 
 #[cfg(test)]

@@ -73,7 +73,7 @@ impl Handlers {
     /// The number of pending requests, by what they wait for, without those of waiting clients.
     pub(crate) fn counts(&self, server: &Server) -> PendingCounts {
         let (commit, leader) = (server.proposals.len(), server.parked.len());
-        let forwarded = self.forwarder.forwarded.requests.len();
+        let forwarded = self.forwarder.len();
         PendingCounts { commit, write_queue: self.writes.len(), reads: self.reads.len(), forwarded, leader }
     }
 
@@ -184,6 +184,7 @@ impl Handlers {
         self.forwarder.forwarded.expire(now_us, replies);
         self.waiters.expire(now_us, replies);
         server.parked.expire(now_us, server.node.raft.leader().is_some(), replies);
+        server.parked.pipelines.reclaim(!server.node.control.full_disks.is_empty());
         self.transfer.end_due(now_us, "the leadership transfer timed out", replies);
     }
 

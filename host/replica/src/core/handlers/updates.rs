@@ -1,5 +1,5 @@
 //! Requests that become one log entry each and change replicated state without running the engine:
-//! sessions, watchers, subscribers, tokens, clients, Redis users, timers, archives and staged engines.
+//! sessions, watchers, subscribers, tokens, clients, Redis users, timers, archives, queues and staged engines.
 
 use crate::audit;
 use crate::core::node::NodeState;
@@ -60,6 +60,8 @@ fn check_level(node: &NodeState, update: &UpdateRequest) -> Result<(), Response>
         UpdateRequest::EditTimers { .. } => ("a change of timers", "run the command"),
         UpdateRequest::Rebuild(_) => ("a rebuild", "run the command"),
         UpdateRequest::Archive(_) => ("the list of archives", "run the command"),
+        UpdateRequest::Delivered(_) => ("a confirmation", "send it"),
+        UpdateRequest::Queues(_) => ("a setting of queues", "run the command"),
         UpdateRequest::Audit(_) => ("the audit trail", "report the events"),
         UpdateRequest::RedisUsers(_) => ("storing Redis users", "run the command"),
         UpdateRequest::WatchIn { .. } => ("another database", "watch the keys"),
@@ -88,6 +90,8 @@ fn to_entry<'a>(update: &'a UpdateRequest, owner: &Owner) -> Command<'a> {
         UpdateRequest::EditTimers { id, edit } => Command::EditTimers { id: *id, owner, edit: edit.clone() },
         UpdateRequest::Rebuild(selection) => Command::Rebuild(selection.clone()),
         UpdateRequest::Archive(change) => Command::Archive(change.clone()),
+        UpdateRequest::Delivered(entries) => Command::Delivered { entries: entries.clone() },
+        UpdateRequest::Queues(change) => Command::Queues(change.clone()),
         UpdateRequest::Audit(notes) => Command::Audit(notes.clone()),
         UpdateRequest::RedisUsers(change) => Command::RedisUsers(change.clone()),
         UpdateRequest::EngineStage(engine) => Command::EngineStage(engine.clone()),

@@ -1,9 +1,9 @@
 //! The leader's writes, from their admission to the log.
 //!
-//! A write passes the queue for expensive ones (`pending/write_queue.rs`), and is then proposed with
-//! a small part of the fuel. If that is too little, its entry and those behind it are deferred and
-//! come back (`state/src/control/allowance.rs`). `pending/long_writes.rs` decides when the long one
-//! gets a grant.
+//! A write waits for its turn (`pending/write_queue.rs`), and is then proposed with a small part of the
+//! fuel. If that is too little, its entry and those behind it are deferred and come back
+//! (`state/src/control/allowance.rs`). `pending/long_writes.rs` decides when the long one gets a grant.
+//! Those behind writes that need far more than their estimates come back too (`state/src/control/overruns.rs`).
 //!
 //! Invariant: no write of a client is proposed while a granted one is unapplied. So a write either
 //! gets its reply, or an error that truthfully says that it was not executed.
@@ -50,7 +50,7 @@ const OUT_OF_TURN: &str = "an earlier command of this connection was not execute
 /// The writes that the leader has not proposed yet, and what it knows about grants in its log.
 #[derive(Default)]
 pub(crate) struct Writes {
-    /// Writes that wait until expensive ones are applied.
+    /// Writes that wait until earlier ones are applied.
     queue: WriteQueue,
     long: LongWrites,
     /// Writes whose entries were deferred, in the order of the log.
@@ -130,7 +130,7 @@ impl Writes {
         }
         let write = Write::new(commands, context, &self.command_costs);
         if is_held || !self.queue.lets_pass(&write) {
-            self.queue.push(write, server.node.now.mono_us);
+            self.queue.push(write);
         } else {
             self.dispatch(server, waiters, write);
         }
@@ -152,14 +152,13 @@ impl Writes {
         }
         self.propose_resume(server);
         if !self.holds_writes(&server.node) {
-            self.requeue_deferred(server.node.now.mono_us);
+            self.requeue_deferred();
             while let Some(write) = self.queue.next(&self.command_costs) {
                 self.dispatch(server, waiters, write);
             }
             self.take_long_steps(server, waiters, out);
         }
-        let bytes_max = waiting_bytes_max(&server.node);
-        while let Some(excess) = self.queue.pop_excess(bytes_max) {
+        for excess in self.queue.take_excess(waiting_bytes_max(&server.node)) {
             excess.end_overloaded(&mut server.replies);
         }
         Vec::new()
@@ -172,12 +171,12 @@ impl Writes {
     }
 
     /// Queues the writes of deferred entries again, ahead of the later ones of their clients.
-    fn requeue_deferred(&mut self, now_us: u64) {
+    fn requeue_deferred(&mut self) {
         let mut writes = std::mem::take(&mut self.deferred);
         if !writes.is_empty() {
             let clients: BTreeSet<ClientId> = writes.iter().map(|write| write.context.reply.client()).collect();
             writes.extend(clients.into_iter().flat_map(|client| self.long.take(client)));
-            self.queue.put_back(writes, now_us);
+            self.queue.put_back(writes);
         }
     }
 
@@ -216,7 +215,7 @@ impl Writes {
     }
 
     fn propose_write(&mut self, server: &mut Server, waiters: &mut Waiters, write: Write) {
-        let fuel = write.fuel();
+        let cost = write.cost();
         let Write { mut commands, mut context, .. } = write;
         let with_callers = self.next_engines.logs_callers(&server.node, commands.all_mut());
         // A change of the engine may have begun while the write was queued.
@@ -229,9 +228,9 @@ impl Writes {
         if let Some(first) = commands.all().first().filter(|_| !with_callers) {
             context.preamble = first.preamble.clone();
         }
-        match server.propose(commands.to_entry(&context.owner, with_callers), None, context) {
+        match server.propose_write(commands.to_entry(&context.owner, with_callers), cost.expected, context) {
             Ok(position) => {
-                self.queue.on_proposed(position.index, fuel);
+                self.queue.on_proposed(position.index, cost);
                 let now_us = server.node.now.mono_us;
                 waiters.on_proposed(position.index.0, &commands, now_us, &mut server.replies);
             }
@@ -268,7 +267,7 @@ impl Writes {
             }
         }
         // The entries that were just proposed cause the next flush.
-        self.queue.put_back(released, server.node.now.mono_us);
+        self.queue.put_back(released);
     }
 
     fn propose_granted(&mut self, server: &mut Server, waiters: &mut Waiters, mut write: Write) {
@@ -325,7 +324,7 @@ impl Writes {
     }
 
     pub(crate) fn on_dry_run_ended(&mut self, ticket: (ClientId, u64), verdict: Verdict, now_us: u64) {
-        self.queue.put_back(self.long.on_verdict(ticket, verdict, now_us), now_us);
+        self.queue.put_back(self.long.on_verdict(ticket, verdict, now_us));
     }
 
     pub(crate) fn on_limits_changed(&mut self) {
@@ -353,7 +352,7 @@ impl Writes {
         }
         let limits = node.control.allowance.limits().filter(|_| !self.holds_writes(node));
         let (mut late, behind) = self.long.expire(limits, now_us);
-        self.queue.put_back(behind, now_us);
+        self.queue.put_back(behind);
         late.extend(self.deferred.extract_if(.., |write| now_us >= write.context.deadline_us).map(|it| it.context));
         late.into_iter().chain(self.queue.take_late(now_us)).for_each(|context| context.end_overloaded(replies));
         // A long entry, or one behind it, may be an earlier attempt at a request.

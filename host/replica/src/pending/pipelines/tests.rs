@@ -65,12 +65,12 @@ fn a_connection_keeps_its_pipeline_only_while_one_of_its_writes_can_take_effect(
     let [doubting, done, new] = [(); 3].map(Arc::new);
     answer(write(all, &doubting), Response::Unknown(String::new()));
     answer(write(all, &done), SUCCESS);
-    all.reclaim();
+    all.reclaim(false);
     let late = write(all, &new);
     assert_eq!(order(&late), (1, 2, 0));
     all.hold(late);
     all.end_due(10, "", &mut Replies::default());
     drop(doubting);
-    all.reclaim();
+    all.reclaim(false);
     assert!(all.lent.is_empty() && all.interrupted.is_empty() && all.len() == 0);
 }

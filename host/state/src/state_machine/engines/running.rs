@@ -27,6 +27,8 @@ pub(crate) struct Runner {
     pub(crate) usage: Arc<Usage>,
     /// How the new engine has failed to run the current entry, which the old one has run instead.
     failure: Option<String>,
+    /// The fuel of the current entry, if that is far more than its leader has expected.
+    overrun: Option<u64>,
 }
 
 impl Runner {
@@ -36,6 +38,12 @@ impl Runner {
         self.failure.take()
     }
 
+    /// The fuel of the current entry, if it has an overrun.
+    #[inline]
+    pub(crate) fn take_overrun(&mut self) -> Option<u64> {
+        self.overrun.take()
+    }
+
     /// Runs commands on the active engine, if there is one. If it fails, and the old engine of a
     /// change can run them, the result is that of the old engine.
     pub(crate) fn run(
@@ -43,6 +51,7 @@ impl Runner {
         engines: &mut Engines,
         state: &Replicated,
         calls: &[Call<'_>],
+        expected_fuel: u64,
         batch: &mut Batch,
     ) -> Result<Option<TransactionOutcome>, Halt> {
         let Engines { active: Some(applier), standby, trial, .. } = engines else { return Ok(None) };
@@ -53,7 +62,9 @@ impl Runner {
             .and_then(|standby| trial.run(standby, state, calls, &mut batch.txn));
         applier.set_limits(state.limits());
         let work = Steps::begin(calls, &mut batch.txn);
-        let outcome = applier.transaction(&mut batch.txn, calls)?;
+        let expected_fuel = if is_granted { 0 } else { expected_fuel };
+        let (outcome, overrun) = applier.expected_transaction(&mut batch.txn, calls, expected_fuel)?;
+        self.overrun = overrun;
         if let Some(work) = work {
             self.steps.end((work, state.index()), applier, &outcome, &mut batch.txn);
         }

@@ -9,7 +9,7 @@ const SET: [&str; 3] = ["SET", "key", "1"];
 /// Applies a write with this pipeline, number and distance. Returns why it was deferred, if it was.
 fn apply(machine: &mut TestMachine, [pipeline, number, distance]: [u64; 3], command: Command<'_>) -> Option<Cause> {
     let order = Some(WriteOrder { pipeline, number, distance });
-    let stamped = TimestampedCommand { command, time_ms: 1_000, behind_ms: 0, order, claim: &[] };
+    let stamped = TimestampedCommand { command, time_ms: 1_000, behind_ms: 0, order, expected_kilofuel: 0, claim: &[] };
     machine.push_bytes(stamped.to_payload(FORMAT_LEVEL).to_vec());
     machine.drain().deferred.pop().map(|deferred| deferred.cause)
 }

@@ -272,7 +272,8 @@ fn entries_before_format_level_8_watch_and_wait_at_few_keys() {
     let words = ["BLPOP"].iter().chain(&keys).chain(&["0"]).map(|word| Bytes::copy_from_slice(word.as_bytes()));
     let pop = outboard_wire::invocation::OwnedInvocation::new(context, words.collect()).encode();
     let mut apply = |level, command| {
-        let stamped = TimestampedCommand { command, time_ms: 1_000, behind_ms: 0, order: None, claim: &[] };
+        let stamped =
+            TimestampedCommand { command, time_ms: 1_000, behind_ms: 0, order: None, expected_kilofuel: 0, claim: &[] };
         machine.push_bytes(stamped.to_payload(level).to_vec());
         machine.machine.apply(&mut machine.queue, usize::MAX).expect("memory").responses.remove(0)
     };

@@ -190,7 +190,7 @@ fn replied(reply: Vec<u8>, effects: &Effects, blocked: Option<Box<waiting::Block
         match report {
             Report::Event { event, key, .. } => done.events.push([event.to_vec(), key.to_vec()]),
             Report::Message { channel, text } => done.messages.push([channel.to_vec(), text.to_vec()]),
-            Report::Audit { .. } => {}
+            Report::Audit { .. } | Report::Return { .. } | Report::Cancel { .. } => {}
             Report::Wake { key, count } => done.wakes.push(Wake::Key { key, count }),
             Report::Database(database) => done.wakes.push(Wake::Database(database.into())),
         }

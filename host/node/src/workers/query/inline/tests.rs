@@ -41,7 +41,8 @@ fn state(folder: &std::path::Path) -> PublishedState {
         let sets = keys.iter().map(|set| Command::Engine(set.each_ref().map(|word| Blob(word.as_bytes())).into()));
         let commands = (store.applied() == 0).then(|| Command::InitEngine(record(&engine))).into_iter().chain(sets);
         let entry = |(index, command)| {
-            let command = TimestampedCommand { command, time_ms: 1, behind_ms: 0, order: None, claim: &[] };
+            let command =
+                TimestampedCommand { command, time_ms: 1, behind_ms: 0, order: None, expected_kilofuel: 0, claim: &[] };
             Entry { index: Index(index), term: Term(1), payload: Payload::Command(command.to_payload(FORMAT_LEVEL)) }
         };
         let mut entries: VecDeque<Entry> = (store.applied() + 1..).zip(commands).map(entry).collect();
