@@ -12,6 +12,8 @@ import { waitForCount } from "./waiting.mjs";
 const BATCH = 1_000;
 // Number of jobs that `removeOnComplete` keeps, and of new jobs that run with it.
 const [KEPT, NEW_JOBS] = [100, 200];
+// A full disk refuses a producer before it has added this many jobs of 10 KB.
+const FULL_DISK_WRITES_MAX = 2_000;
 
 const [port, db, size] = process.argv.slice(2, 5).map(Number);
 const connection = { host: "127.0.0.1", port, db };
@@ -118,15 +120,18 @@ const scenarios = {
   enqueue: (jobs) => timed(() => queue.addBulk(range(1, jobs).map((n) => ({ name: "mail", data: dataOf(n) })))),
 
   async "work-off"(jobs) {
-    const refuseProducers = async (error) => {
-      for (const opts of [{}, { delay: 1_000 }, { priority: 1 }]) {
-        await assert.rejects(queue.add("mail", dataOf(0), opts), error);
-      }
-    };
-    await refuseProducers(/DISKFULL/);
+    // The first jobs of a producer still pass, so they go to a queue without workers.
+    const unserved = new Queue("unserved", { connection }).on("error", fail);
+    for (const opts of [{}, { delay: 1_000 }, { priority: 1 }]) {
+      await assert.rejects(async () => {
+        for (let added = 0; added < FULL_DISK_WRITES_MAX; added += 1) {
+          await unserved.add("mail", "x".repeat(10_000), opts);
+        }
+      }, /DISKFULL/);
+    }
+    await unserved.close();
+
     const perform = async (job) => {
-      // A refused EVAL does not store its script, and ioredis repeats only one of several concurrent calls.
-      await refuseProducers(/DISKFULL|NOSCRIPT/);
       await job.updateProgress(50);
       return echo(job);
     };

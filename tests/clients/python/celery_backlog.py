@@ -77,7 +77,7 @@ def work_off(count: int) -> float:
         seconds = timed(lambda: wait_for("all results", lambda: all(task.ready() for task in tasks)))
         wait_for("all tasks to be acknowledged", lambda: not client.exists("celery", "unacked", "unacked_index"))
     expect([task.result for task in tasks], [part(number) for number in range(count)], "the results")
-    expect_disk_full(lambda: part.delay(0))
+    expect_disk_full(lambda: checksum.delay([text_of(10_000)]))
     return seconds
 
 

@@ -13,6 +13,8 @@ import redis
 
 # A program gives up if what it waits for does not happen within this time.
 TIMEOUT_S = 100
+# A full disk refuses a producer before it has added this many jobs of 10 KB.
+FULL_DISK_WRITES_MAX = 2_000
 # Runs a command, and kills its process group when stdin ends. So no worker outlives the program,
 # even if the program is killed.
 GUARD = 'exec 3<&0; (read _ <&3; kill -KILL 0) & exec "$@" </dev/null'
@@ -39,14 +41,15 @@ def expect(found: object, expected: object, label: str) -> None:
 
 
 def expect_disk_full(write: Callable[[], object]) -> None:
-    """Checks that a write is refused because a disk is full."""
+    """Repeats a write until it is refused because a disk is full."""
     try:
-        write()
+        for _ in range(FULL_DISK_WRITES_MAX):
+            write()
     except Exception as error:
         if "DISKFULL" not in str(error):
             raise
     else:
-        raise AssertionError("a producer has succeeded on a full disk")
+        raise AssertionError("a producer is never refused on a full disk")
 
 
 def wait_for(what: str, condition: Callable[[], object]) -> None:

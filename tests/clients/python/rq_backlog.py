@@ -121,8 +121,8 @@ def work_off(count: int) -> float:
     """A worker starts while the disk is full, and finishes all jobs."""
     jobs = queue.jobs
     seconds = timed(lambda: work(queue, with_scheduler=True))
-    expect_disk_full(lambda: queue.enqueue(len, "abc"))
     expect_enqueued(queue, jobs, count, 3)
+    expect_disk_full(lambda: queue.enqueue(len, random.randbytes(ARGUMENT_BYTES)))
     return seconds
 
 

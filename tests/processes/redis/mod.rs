@@ -34,6 +34,7 @@
 //! - `glide.rs`, `socket_io.rs`: the standalone client of Valkey GLIDE, and Socket.IO's adapter.
 //! - `programs.rs`: job queues, a lock, a rate limiter and PHP's sessions.
 //! - `queue_maintenance.rs`: BullMQ and Sidekiq while nodes are restarted, replaced or upgraded.
+//! - `job_losses/`: five job queues lose no job when the leader is killed or the disk is full.
 //! - `backlogs/`: job queues with large backlogs, and commands on large collections.
 //! - `installation.rs` installs the libraries for those tests.
 //! - `limits.rs`, `long_commands.rs`: the limits of a command, and commands that come near them.
@@ -60,6 +61,7 @@ mod foreign_protocols;
 mod glide;
 mod hooks;
 pub(crate) mod installation;
+mod job_losses;
 mod latency;
 mod libraries;
 mod limits;

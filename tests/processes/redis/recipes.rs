@@ -6,6 +6,7 @@ use super::installation;
 use crate::OUTBOARD;
 use outboard_tests::{Cluster, Program, Running, free_addresses, read, utf8, write_file};
 use std::net::SocketAddr;
+use std::path::Path;
 
 const PAGE: &str = "host/docs/using/redis-clients.md";
 
@@ -57,9 +58,15 @@ impl Recipe {
     /// Starts the program, with node `first` as the first address of the recipe. `name` must be
     /// unique in the cluster, because it names the program's file and keys.
     pub(super) fn spawn(&self, cluster: &Cluster, first: usize, name: &str) -> Running {
-        let code = self.code(cluster, first);
+        let others = without(cluster, first);
+        self.spawn_at(cluster.folder(), [first, others[0], others[1]].map(|n| cluster.redis(n)), name)
+    }
+
+    /// Like [`Recipe::spawn`], for any three addresses with the same port. The file is in `folder`.
+    pub(super) fn spawn_at(&self, folder: &Path, addresses: [SocketAddr; 3], name: &str) -> Running {
+        let code = self.code(addresses);
         let save = |extension: &str, source: String| {
-            let file = cluster.folder().join(name).with_extension(extension);
+            let file = folder.join(name).with_extension(extension);
             write_file(&file, source);
             file
         };
@@ -69,7 +76,7 @@ impl Recipe {
             Language::Php => (installation::php(), save("php", format!("<?php\n{code}return $client;"))),
             Language::LaravelConfig => (installation::laravel(), save("php", format!("<?php\nreturn [{code}];"))),
             Language::Node(exports) => {
-                let (node, link) = (installation::node(), cluster.folder().join("node_modules"));
+                let (node, link) = (installation::node(), folder.join("node_modules"));
                 if !link.exists() {
                     std::os::unix::fs::symlink(node.folder.join("node_modules"), link).expect("a link can be created");
                 }
@@ -80,30 +87,26 @@ impl Recipe {
                 let code: String = code.split_inclusive('\n').filter(|line| !line.starts_with("\tDialer:")).collect();
                 let header = r#"package main; import ("time"; "gopkg.in/redis.v5")"#;
                 let file = save("go", format!("{header}\nfunc init() {{\n{code}recipeClient = client\n}}"));
-                return Program::new(installation::go(self.program, &file), cluster.folder()).spawn([name]);
+                return Program::new(installation::go(self.program, &file), folder).spawn([name]);
             }
         };
         let program = client.folder.join(self.program);
         // With this flag, Python caches the libraries' bytecode regardless of the environment.
         let flag = matches!(self.language, Language::Python).then_some("-E");
-        Program::new(client.program, cluster.folder()).spawn(flag.into_iter().chain([
-            utf8(&program),
-            utf8(&file),
-            name,
-        ]))
+        Program::new(client.program, folder).spawn(flag.into_iter().chain([utf8(&program), utf8(&file), name]))
     }
 
-    /// Returns all code blocks below the heading, with the addresses of the cluster.
-    fn code(&self, cluster: &Cluster, first: usize) -> String {
+    /// Returns all code blocks below the heading, with these addresses.
+    fn code(&self, addresses: [SocketAddr; 3]) -> String {
         let (page, heading) = (read(PAGE), format!("# {}\n", self.heading));
         let section = page.split("\n##").find(|section| section.starts_with(&heading));
         let section = section.unwrap_or_else(|| panic!("{PAGE} has no heading {:?}", self.heading));
         let blocks = section.split("```").skip(1).step_by(2);
         let code: String = blocks.map(|block| block.split_once('\n').expect("a block has lines").1).collect();
-        let mut code = code.replace("6379", &cluster.redis(first).port().to_string());
-        for (host, n) in ["db1", "db2", "db3"].into_iter().zip([first].into_iter().chain(without(cluster, first))) {
+        let mut code = code.replace("6379", &addresses[0].port().to_string());
+        for (host, address) in ["db1", "db2", "db3"].into_iter().zip(addresses) {
             assert!(code.contains(host), "the recipe {:?} lacks {host}", self.heading);
-            code = code.replace(host, &cluster.redis(n).ip().to_string());
+            code = code.replace(host, &address.ip().to_string());
         }
         code
     }

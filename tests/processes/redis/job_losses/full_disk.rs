@@ -1,0 +1,164 @@
+//! Workers begin a backlog on a full disk, and another client uses up the remaining space while
+//! they hold jobs. Their retries, scheduled jobs and results must still be stored.
+
+use super::ledger::{Jobs, Ledger};
+use super::queue::Queue;
+use super::{BULLMQ, CELERY, HUEY, MANY_JOBS, RQ, SIDEKIQ};
+use crate::OUTBOARD;
+use crate::disks::fill;
+use crate::redis::engine::run;
+use crate::redis::recipes::Recipe;
+use outboard_tests::{Cluster, Program, Reply, Tmpfs, utf8, wait_for};
+use std::fs::OpenOptions;
+use std::io::{self, Read};
+use std::time::Duration;
+
+/// Number of jobs in a short run.
+const JOBS: usize = 400;
+/// Free space on the full disk, in bytes. The reserve of a test node is 64 MiB.
+const FREE_BYTES: u64 = 60 << 20;
+/// The operator steps in when no job has completed for this time. Delayed jobs fall due meanwhile.
+const STALL_TIME: Duration = Duration::from_secs(3);
+
+/// One node on a small disk.
+struct Site {
+    // Must be the first field, so that it is unmounted before the cluster's directory is deleted.
+    disk: Tmpfs,
+    cluster: Cluster,
+}
+
+impl Site {
+    fn start() -> Site {
+        let mut cluster = Cluster::create(OUTBOARD, 1).with_redis().with_engine("redis");
+        let disk = Tmpfs::mount(&cluster.folder().join("disk"), 512);
+        cluster.move_dir(1, &disk.path().join("n1"));
+        cluster.start_all();
+        cluster.redis_client(1);
+        Site { disk, cluster }
+    }
+
+    /// Lets another file take all but [`FREE_BYTES`], including what the node has freed.
+    fn occupy_disk(&self) {
+        let arguments = ["--output=avail", "--block-size=1", utf8(self.disk.path())];
+        let df = Program::new("df", self.cluster.folder()).run(arguments).ok();
+        let free_bytes: u64 = df.text().lines().find_map(|line| line.trim().parse().ok()).expect("df prints a number");
+
+        let other = OpenOptions::new().create(true).append(true).open(self.disk.path().join("other"));
+        let mut filler = io::repeat(1).take(free_bytes.saturating_sub(FREE_BYTES));
+        io::copy(&mut filler, &mut other.expect("the file can be opened")).expect("the disk has that space");
+    }
+
+    /// Writes to an empty database until the node refuses that.
+    fn flood(&self, database: u8) {
+        self.occupy_disk();
+        wait_for("a full disk", || self.cluster.run(["status"]).stderr.contains("is almost full").then_some(()));
+
+        let mut client = self.cluster.redis_client(1);
+        assert_eq!(run(&mut client, &format!("SELECT {database}")), Reply::ok());
+        fill(&mut client, 60_000);
+    }
+
+    fn drain_queues(&self) {
+        self.occupy_disk();
+        self.cluster.run(["queues", "drain"]).ok();
+    }
+}
+
+fn test_full_disk(library: &Recipe, jobs: usize) -> Ledger {
+    let site = Site::start();
+    let mut queue = Queue::start(library, site.cluster.folder(), [site.cluster.redis(1); 3]);
+    queue.add(jobs);
+    queue.wait_for_producer();
+
+    site.flood(1);
+    site.drain_queues();
+    queue.start_workers();
+    queue.wait_for_completions(jobs / 10);
+
+    // Pops stop in the middle of the work.
+    site.flood(2);
+    queue.wait_for_pause(STALL_TIME);
+
+    // The workers' own writes can stop the pops again, so the operator repeats the command.
+    loop {
+        let before = queue.completed();
+        site.drain_queues();
+        // A worker that exits after an error can leave jobs in a registry, but most jobs must run.
+        if before < jobs * 3 / 4 {
+            queue.wait_for_completions(before + 1);
+        }
+        queue.wait_for_pause(STALL_TIME);
+        if queue.completed() == before {
+            break;
+        }
+    }
+
+    let ledger = queue.finish();
+    assert_eq!(ledger.lost(), Jobs::new(), "{ledger}");
+    ledger
+}
+
+fn test_huey(jobs: usize) {
+    let ledger = test_full_disk(&HUEY, jobs);
+    assert_eq!(&ledger.completed - &ledger.results, Jobs::new(), "completed jobs have no result");
+}
+
+#[test]
+#[ignore = "needs outside programs"]
+fn outside_sidekiq_loses_no_job_on_a_full_disk() {
+    test_full_disk(&SIDEKIQ, JOBS);
+}
+
+#[test]
+#[ignore = "needs outside programs"]
+fn outside_celery_loses_no_job_on_a_full_disk() {
+    test_full_disk(&CELERY, JOBS);
+}
+
+#[test]
+#[ignore = "needs outside programs"]
+fn outside_rq_loses_no_job_on_a_full_disk() {
+    test_full_disk(&RQ, JOBS);
+}
+
+#[test]
+#[ignore = "needs outside programs"]
+fn outside_huey_loses_no_job_and_no_result_on_a_full_disk() {
+    test_huey(JOBS);
+}
+
+#[test]
+#[ignore = "needs outside programs"]
+fn outside_bullmq_loses_no_job_on_a_full_disk() {
+    test_full_disk(&BULLMQ, JOBS);
+}
+
+#[test]
+#[ignore = "takes minutes"]
+fn sidekiq_with_20_000_jobs_manually() {
+    test_full_disk(&SIDEKIQ, MANY_JOBS);
+}
+
+#[test]
+#[ignore = "takes minutes"]
+fn celery_with_20_000_jobs_manually() {
+    test_full_disk(&CELERY, MANY_JOBS);
+}
+
+#[test]
+#[ignore = "takes minutes"]
+fn rq_with_20_000_jobs_manually() {
+    test_full_disk(&RQ, MANY_JOBS);
+}
+
+#[test]
+#[ignore = "takes minutes"]
+fn huey_with_20_000_jobs_manually() {
+    test_huey(MANY_JOBS);
+}
+
+#[test]
+#[ignore = "takes minutes"]
+fn bullmq_with_20_000_jobs_manually() {
+    test_full_disk(&BULLMQ, MANY_JOBS);
+}
