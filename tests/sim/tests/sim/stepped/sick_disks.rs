@@ -62,7 +62,8 @@ fn a_full_disk_blocks_writes_only_while_the_majority_needs_its_node() {
     let full = (leader + 1) % 3;
     let healthy = (leader + 2) % 3;
     let now = cluster.now();
-    cluster.nodes[full].on_disk_space(DiskSpace { total: 1 << 40, free: 1 << 30, reserve: 1 << 31 }, now);
+    // Writes may use a part of the free space, so there is next to none.
+    cluster.nodes[full].on_disk_space(DiskSpace { total: 1 << 40, free: 8, reserve: 1 << 31 }, now);
     cluster.pass_ticks(40);
     cluster.set(leader, "first", "1");
 
