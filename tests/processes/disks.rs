@@ -3,10 +3,12 @@
 
 use crate::OUTBOARD;
 use outboard_raft::SplitMix64;
-use outboard_tests::{Cluster, Redis, Reply, Tmpfs, copy_folder, is_root, skip, wait_for, write_file};
+use outboard_tests::{Cluster, Program, Redis, Reply, Tmpfs, copy_folder, is_root, skip, utf8, wait_for, write_file};
+use std::fs::OpenOptions;
+use std::io::{self, Read};
 use std::net::UdpSocket;
 use std::os::unix::fs::PermissionsExt;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 #[test]
 fn only_the_owner_can_read_a_data_directory() {
@@ -143,6 +145,18 @@ fn on_small_disks(megabytes: u32) -> (Cluster, Vec<Tmpfs>) {
     cluster.start_all();
     cluster.leader();
     (cluster, disks)
+}
+
+/// Lets another file take so much of a disk that less than the reserve of a test node is free, and returns it.
+pub(crate) fn occupy(disk: &Tmpfs) -> PathBuf {
+    const FREE_BYTES: u64 = 60 << 20;
+    let df = Program::new("df", disk.path()).run(["--output=avail", "--block-size=1", utf8(disk.path())]).ok();
+    let free_bytes: u64 = df.text().lines().find_map(|line| line.trim().parse().ok()).expect("df prints a number");
+
+    let path = disk.path().join("other");
+    let mut file = OpenOptions::new().create(true).append(true).open(&path).expect("the file can be opened");
+    io::copy(&mut io::repeat(1).take(free_bytes.saturating_sub(FREE_BYTES)), &mut file).expect("it has that space");
+    path
 }
 
 /// Writes until a write is refused because a disk is full. Returns the number of successful writes.

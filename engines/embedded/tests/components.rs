@@ -40,7 +40,7 @@ fn surface(component: &[u8]) -> (BTreeSet<String>, BTreeSet<String>) {
 #[test]
 fn engines_import_only_what_the_contract_offers() {
     // With `callers`, every log entry would be longer.
-    let offered = ["types", "values", "tables", "changes", "waiting", "buffer", "log"]
+    let offered = ["types", "values", "tables", "changes", "waiting", "buffer", "log", "returns"]
         .map(|name| format!("outboard:engine/{name}@0.8.0"));
     for (name, component) in ALL {
         let (imports, _) = surface(component);

@@ -451,3 +451,18 @@ tests:
             exp_annotations:
               summary: 'An archive of outboard cannot restore the latest writes'
               description: 'Run outboard backup list, which names the archive and the cause.'
+  - interval: 1m
+    input_series:
+      - series: 'outboard_returns_total{job="outboard", instance="n1", outcome="failed"}'
+        values: '0x20 1x20'
+      - series: 'outboard_returns_total{job="outboard", instance="n1", outcome="returned"}'
+        values: '0+5x40'
+    alert_rule_test:
+      - { eval_time: 20m, alertname: OutboardReturnFailed, exp_alerts: [] }
+      - eval_time: 25m
+        alertname: OutboardReturnFailed
+        exp_alerts:
+          - exp_labels: { job: outboard, severity: warning }
+            exp_annotations:
+              summary: 'A job of outboard could not be put back into its queue'
+              description: 'Its key has another type by now, or the engine has failed. The log of each node has the error.'

@@ -64,6 +64,7 @@
 //!
 //! Tests are in `tests/`, with real sockets on loopback. `examples/pingpong.rs` measures the speed.
 
+mod arrivals;
 mod bulk;
 mod client;
 mod clients;

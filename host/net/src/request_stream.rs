@@ -40,8 +40,10 @@ pub(crate) async fn serve(
         result = read(shared, client, &exchange, receive) => result,
         _ = write(shared, &exchange, &mut send) => Ok(()),
         _ = exchange.connection.closed() => Ok(()),
+        () = exchange.arrivals.watch(&exchange.connection) => Ok(()),
     };
     exchange.responses.close();
+    exchange.arrivals.end(&exchange.connection);
     // quinn keeps unacknowledged data until the connection is dropped, which a client can delay. An
     // error means that the client has acknowledged everything.
     send.reset(CloseCode::Done.number()).ok();
@@ -68,6 +70,7 @@ async fn read(
             Err(ReadEnd::Closed) => return std::future::pending().await,
         };
         add(&shared.counters.bytes_received, bytes);
+        exchange.arrivals.confirm(&exchange.connection);
         // Once a long request is charged, the client has no room for the larger window.
         if account.received(bytes) || reader.unfinished().is_some_and(|length| length > VALUE_BYTES_MAX) {
             account.widen(&exchange.connection);

@@ -7,8 +7,10 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use outboard_identity::{Principal, Serial};
+use outboard_wire::returns::Receipt;
 use quinn::Connection;
 
+use crate::arrivals::Arrivals;
 use crate::clients::{Account, Charge, Clients};
 use crate::frame::{CLIENT_FRAME_BYTES_MAX, Frame, ID_BYTES};
 use crate::outbox::{Outbox, QueueLimits};
@@ -35,11 +37,12 @@ pub struct Responder {
     charge: Charge,
     exchange: Arc<Exchange>,
     translate: fn(Bytes) -> Bytes,
+    has_blocked: bool,
 }
 
 impl Responder {
     pub(crate) fn new(id: u64, charge: Charge, exchange: Arc<Exchange>) -> Responder {
-        Responder { id, charge, exchange, translate: std::convert::identity }
+        Responder { id, charge, exchange, translate: std::convert::identity, has_blocked: false }
     }
 
     /// Passes the response through this function before it is sent, for a client that speaks an
@@ -57,12 +60,21 @@ impl Responder {
     /// no longer counts among those that the connection has in flight.
     pub fn expect_no_reply_soon(&mut self) {
         self.charge.set_aside();
+        self.has_blocked = true;
+    }
+
+    /// Like [`Self::send`], and confirms the receipt when the client has the response.
+    pub fn send_with_receipt(self, response: Bytes, receipt: Receipt) {
+        if !self.client().is_disconnected() {
+            self.exchange.arrivals.expect(&self.exchange.connection, response.len(), self.has_blocked, receipt);
+        }
+        self.send(response);
     }
 
     /// Queues the response. Never blocks. If the response does not fit into
     /// [`CLIENT_FRAME_BYTES_MAX`] with its id, the connection is closed.
     pub fn send(self, response: Bytes) {
-        let Responder { id, mut charge, exchange, translate } = self;
+        let Responder { id, mut charge, exchange, translate, .. } = self;
         let response = translate(response);
         if response.len() > CLIENT_FRAME_BYTES_MAX - ID_BYTES {
             tracing::error!(bytes = response.len(), "response is too long for a frame");
@@ -107,12 +119,13 @@ pub(crate) struct Exchange {
     pub(crate) account: Arc<Account>,
     clients: Arc<Clients>,
     pub(crate) responses: Outbox,
+    pub(crate) arrivals: Arrivals,
 }
 
 impl Exchange {
     pub(crate) fn new(connection: Connection, account: Arc<Account>, clients: Arc<Clients>) -> Arc<Exchange> {
         // The client's account limits the queued responses.
         let responses = Outbox::new(QueueLimits { frames_max: usize::MAX, bytes_max: usize::MAX }, true);
-        Arc::new(Exchange { connection, account, clients, responses })
+        Arc::new(Exchange { connection, account, clients, responses, arrivals: Arrivals::default() })
     }
 }

@@ -97,19 +97,22 @@ impl ReplySender {
         }
     }
 
-    /// Sends a reply with returns to a receiver on this node. A listener confirms it when its client has
-    /// it. A native client that still waits gets it on this connection, or else from its session.
+    /// Sends a reply with returns to a receiver on this node, which confirms it when its client has it.
     fn hand_over(&self, to: ReplyHandle, mut answer: ResponseFrame, seen: Option<LogMoment>) {
         let receipt = answer.response.take_open_entry().map(|entry| self.receipts.issue(entry));
-        match (to, receipt) {
+        let is_awaited = is_awaited(&to);
+        match (to, receipt.filter(|_| is_awaited)) {
             (ReplyHandle::Gateway(reply), Some(receipt)) => {
                 self.metrics.count_response(ResponseKind::from(&answer.response));
                 reply.send_with_receipt(answer.response, seen, receipt);
             }
+            (ReplyHandle::Client(connection), Some(receipt)) => {
+                self.metrics.count_response(ResponseKind::from(&answer.response));
+                client(connection).responder.send_with_receipt(answer.encode().into(), receipt);
+            }
             (to, receipt) => {
-                let is_awaited = is_awaited(&to);
                 self.deliver(to, answer.response, answer.leader, seen);
-                receipt.into_iter().filter(|_| is_awaited).for_each(Receipt::confirm);
+                receipt.into_iter().for_each(Receipt::confirm);
             }
         }
     }

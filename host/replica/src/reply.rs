@@ -7,7 +7,7 @@
 use crate::pipelined::Pipelined;
 use bytes::Bytes;
 use outboard_raft::NodeId;
-use outboard_wire::client::{NodeAddress, Response};
+use outboard_wire::client::{NodeAddress, Response, ResponseFrame};
 use outboard_wire::engine_change::LogMoment;
 use outboard_wire::gateway::ReplyTo;
 use outboard_wire::peer::ForwardOutcome;
@@ -249,6 +249,16 @@ impl Replies {
 
     pub(crate) fn is_empty(&self) -> bool {
         self.0.is_empty()
+    }
+
+    /// Whether an answer has returns. It gets its receipt only when it is sent.
+    pub(crate) fn has_taken(&self) -> bool {
+        self.0.iter().any(|(_, answer)| match answer {
+            Answer::Response(response) | Answer::Redirect(response, _) => {
+                matches!(response, Response::Taken { .. } | Response::TakenAll { .. })
+            }
+            Answer::Forwarded(answer) => ResponseFrame::is_taken(&answer.encoded),
+        })
     }
 }
 

@@ -7,7 +7,6 @@ use bytes::Bytes;
 use outboard_store::{Change, Hashed, Table, Transaction, View};
 use outboard_wire::command::Layout;
 use outboard_wire::context::Context;
-use outboard_wire::limits::ENGINE_MEMORY_BYTES_MAX;
 use outboard_wire::waiting::Blocked;
 use wasmtime::ResourceLimiter;
 
@@ -15,7 +14,7 @@ use crate::contract::KnownCaller;
 use crate::contract::buffer::Buffer;
 use crate::diagnosis::Incident;
 use crate::effects::Effects;
-use crate::large_reads::LargeTurn;
+use crate::large_reads::{LargeTurn, is_large};
 use crate::limits::{CORE_INSTANCES_MAX, FUNCTION_TABLES_MAX, Limits, MEMORIES_MAX, TABLE_ELEMENTS_MAX};
 use crate::outcome::NodeFault;
 use crate::prefetch::FirstLookups;
@@ -318,7 +317,7 @@ impl ResourceLimiter for Host {
             (self.memory.refused, self.memory.refused_elements) = (true, false);
             return Ok(false);
         }
-        if let Some(turn) = self.memory.turn.as_mut().filter(|_| bytes > ENGINE_MEMORY_BYTES_MAX) {
+        if let Some(turn) = self.memory.turn.as_mut().filter(|_| is_large(bytes, self.limits.memory_bytes_max)) {
             turn.take();
         }
         self.memory.bytes = bytes;

@@ -1,13 +1,42 @@
 //! Lets one read at a time use much memory. The limit of an instance is a quarter of a node's
-//! budget, which not every thread for reads can have.
+//! budget, which not every thread for reads can have. That read also needs the memory that the
+//! allocator has kept for long values.
 
-use std::sync::{Arc, Condvar, Mutex, PoisonError};
+use crate::limits::WARM_MEMORY_BYTES_MAX;
+use std::sync::{Arc, Condvar, Mutex, OnceLock, PoisonError};
+
+/// A read is large if it uses more than one in this many bytes of an instance's limit.
+const LARGE_PART: usize = 8;
+
+static RELEASE: OnceLock<fn()> = OnceLock::new();
+
+/// Names the function with which the allocator of this process returns freed memory to the system.
+pub fn release_freed_memory_with(release: fn()) {
+    RELEASE.get_or_init(|| release);
+}
+
+/// Whether an instance with this much memory and this limit needs the turn. A warm one never does, because
+/// it would keep it.
+pub(crate) fn is_large(bytes: usize, bytes_max: usize) -> bool {
+    bytes > WARM_MEMORY_BYTES_MAX.max(bytes_max / LARGE_PART)
+}
 
 /// Whether a read of this sandbox has the turn.
 #[derive(Default)]
 pub(crate) struct LargeReads {
     is_taken: Mutex<bool>,
     freed: Condvar,
+}
+
+impl LargeReads {
+    /// Returns freed memory to the system if a read has the turn. Long reads call it all the time.
+    pub(crate) fn make_room(&self) {
+        if *self.is_taken.lock().unwrap_or_else(PoisonError::into_inner)
+            && let Some(release) = RELEASE.get()
+        {
+            release();
+        }
+    }
 }
 
 /// The claim of one instance. Once it has the turn, it keeps it until it is dropped.
@@ -27,6 +56,7 @@ impl LargeTurn {
             let is_taken = self.all.is_taken.lock().unwrap_or_else(PoisonError::into_inner);
             *self.all.freed.wait_while(is_taken, |is_taken| *is_taken).unwrap_or_else(PoisonError::into_inner) = true;
         }
+        self.all.make_room();
     }
 }
 

@@ -82,6 +82,7 @@ pub use engine_log::{EngineLog, Messages};
 pub use host::key_hash;
 pub use index::{is_index, is_indexed};
 pub use installed::Installation;
+pub use large_reads::release_freed_memory_with;
 pub use limits::{
     GUEST_STACK_BYTES, INDEXED_KEY_BYTES_MAX, KEY_BYTES_MAX, LOG_LINE_BYTES_MAX, Limits, REJECTION_BYTES_MAX,
     THREAD_STACK_BYTES_MIN, VALUE_BYTES_MAX,

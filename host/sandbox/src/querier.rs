@@ -26,6 +26,7 @@ use crate::diagnosis::{Diagnosis, Incident};
 use crate::engine_log::Messages;
 use crate::host::Tables;
 use crate::instance::Instance;
+use crate::large_reads::LargeTurn;
 use crate::limits::{Limits, WARM_MEMORY_BYTES_MAX};
 use crate::outcome::{Call, CallError, Failure, NodeFault, Outcome};
 use crate::sandbox::Sandbox;
@@ -270,7 +271,7 @@ impl Querier {
         let mut instance = Instance::start(&self.component, self.generation, &self.limits)?;
         // A short read has too little fuel to fill much memory, and its thread must not wait.
         if let Cost::Time(_) = cost {
-            instance.set_large_turn(self.sandbox.large_turn());
+            instance.set_large_turn(LargeTurn::new(self.sandbox.large_reads()));
         }
         // `open` has no time limit: otherwise, a cache that takes longer to fill than a query may
         // take would never be filled.
@@ -303,7 +304,12 @@ impl Querier {
         let (fuel, is_watched) = match cost {
             Cost::Fuel(fuel) => (fuel, false),
             Cost::Time(go_on) => {
-                warm.instance.watch(ENDLESS_FUEL, go_on);
+                let large_reads = self.sandbox.large_reads();
+                let check = move || {
+                    large_reads.make_room();
+                    go_on()
+                };
+                warm.instance.watch(ENDLESS_FUEL, Box::new(check));
                 (ENDLESS_FUEL, true)
             }
         };

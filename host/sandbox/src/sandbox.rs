@@ -7,7 +7,7 @@ use crate::compile::{self, Offer};
 use crate::component::{Component, Digest};
 use crate::engine_log::EngineLog;
 use crate::host::Host;
-use crate::large_reads::{LargeReads, LargeTurn};
+use crate::large_reads::LargeReads;
 use crate::limits::{Limits, VALUE_BYTES_MAX};
 use crate::recompile::Recompiler;
 use crate::spares::Spares;
@@ -151,8 +151,8 @@ impl Sandbox {
         &self.inner.engine_log
     }
 
-    pub(crate) fn large_turn(&self) -> LargeTurn {
-        LargeTurn::new(self.inner.large_reads.clone())
+    pub(crate) fn large_reads(&self) -> Arc<LargeReads> {
+        self.inner.large_reads.clone()
     }
 
     pub(crate) fn spares(&self) -> &Arc<Spares> {

@@ -122,8 +122,7 @@ pub const QUERY_REPLY_BYTES_MAX: usize = 16 << 20;
 /// Maximum fuel for an engine's `open` function, which fills its caches when an instance starts, at
 /// the prices before format level 5. An engine that needs more cannot run.
 pub const ENGINE_OPEN_FUEL_MAX: u64 = 50_000_000;
-/// Maximum linear memory of one engine instance before format level 5, in bytes. From then on, only
-/// one read at a time may use more.
+/// Maximum linear memory of one engine instance before format level 5, in bytes.
 pub const ENGINE_MEMORY_BYTES_MAX: usize = 64 << 20;
 
 /// Maximum number of state hashes that a node keeps for the newest entries, 40 bytes each. A

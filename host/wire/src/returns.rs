@@ -56,6 +56,12 @@ impl Receipts {
         self.lock().held.keys().copied().collect()
     }
 
+    /// Whether any reply is under way, or was confirmed since the last [`Receipts::take_delivered`].
+    pub fn is_busy(&self) -> bool {
+        let ledger = self.lock();
+        !ledger.held.is_empty() || !ledger.delivered.is_empty()
+    }
+
     /// Whether [`Receipts::take_delivered`] has something.
     #[inline]
     pub fn has_delivered(&self) -> bool {

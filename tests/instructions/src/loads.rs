@@ -97,7 +97,7 @@ impl Load {
             Kind::Write(command) => steps.extend(batches.map(|_| machine.writes(batch(command)))),
             Kind::Read(command) => steps.extend(batches.map(|_| Machine::reads(batch(command).into_iter()))),
             Kind::Queue { push, pop } => {
-                steps.extend(batches.map(|_| machine.writes([batch(push), batch(pop)].concat())));
+                steps.extend(batches.map(|_| machine.pushes_and_pops(batch(push), batch(pop))));
             }
             Kind::Sweep => {
                 // Some keys remain, so that the last step does not return nil.

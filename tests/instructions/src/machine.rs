@@ -41,6 +41,8 @@ pub(crate) struct Machine {
     last_index: u64,
     /// How long no entries were written, in milliseconds.
     paused_ms: u64,
+    /// The indexes of the pops that no entry has confirmed.
+    undelivered: Vec<u64>,
 }
 
 impl Machine {
@@ -52,7 +54,14 @@ impl Machine {
         let engine = components.insert(engine)?;
         let members = [(NodeId(1), Member { name: "n1".into(), address: "n1:1".into() })].into();
         let state = StateMachine::open(store, components, members, 1, FORMAT_LEVEL, || 0)?;
-        let mut machine = Machine { published: state.publish(), state, querier: None, last_index: 0, paused_ms: 0 };
+        let mut machine = Machine {
+            published: state.publish(),
+            state,
+            querier: None,
+            last_index: 0,
+            paused_ms: 0,
+            undelivered: Vec::new(),
+        };
         let limits = Command::Limits(LimitChange::Fit(EntryLimits::default()));
         let first = [limits, Command::InitEngine(outboard_state::inspect::record(&engine))];
         let first = first.map(|command| machine.entry(command, None));
@@ -64,11 +73,26 @@ impl Machine {
 
     /// Returns the next entries of the log, as the leader makes them for its Redis clients.
     pub(crate) fn writes(&mut self, commands: impl IntoIterator<Item = Words>) -> Step {
+        Step::Writes(self.entries(commands))
+    }
+
+    /// Like [`Machine::writes`], after the entry that confirms the pops of the step before.
+    pub(crate) fn pushes_and_pops(&mut self, pushes: Vec<Words>, pops: Vec<Words>) -> Step {
+        let delivered = Command::Delivered { entries: std::mem::take(&mut self.undelivered) };
+        let mut entries = VecDeque::from([self.entry(delivered, None)]);
+        entries.extend(self.entries(pushes));
+        let pops = self.entries(pops);
+        self.undelivered.extend(pops.iter().map(|entry| entry.index.0));
+        entries.extend(pops);
+        Step::Writes(entries)
+    }
+
+    fn entries(&mut self, commands: impl IntoIterator<Item = Words>) -> VecDeque<Entry> {
         let entries = commands.into_iter().map(with_context).map(|words| {
             let order = WriteOrder { pipeline: self.last_index % CLIENTS, number: self.last_index, distance: 0 };
             self.entry(Command::Engine(words.iter().map(|word| Blob(word)).collect()), Some(order))
         });
-        Step::Writes(entries.collect())
+        entries.collect()
     }
 
     /// Lets time pass before the next entry.
@@ -83,7 +107,9 @@ impl Machine {
     fn entry(&mut self, command: Command<'_>, order: Option<WriteOrder>) -> Entry {
         self.last_index += 1;
         let time_ms = START_MS + self.paused_ms + self.last_index / ENTRIES_PER_MS;
-        let payload = TimestampedCommand { command, time_ms, behind_ms: 0, order, expected_kilofuel: 0, claim: &[] }
+        // No load has an overrun.
+        let expected_kilofuel = if order.is_some() { 2_000 } else { 0 };
+        let payload = TimestampedCommand { command, time_ms, behind_ms: 0, order, expected_kilofuel, claim: &[] }
             .to_payload(FORMAT_LEVEL);
         Entry { index: Index(self.last_index), term: Term(1), payload: Payload::Command(payload) }
     }
@@ -104,7 +130,8 @@ impl Machine {
             self.published = self.state.publish();
             fuel += applied.fuel;
             for response in &applied.responses {
-                let has_replied = matches!(response, Response::Reply(reply) if is_success(reply));
+                let has_replied =
+                    matches!(response, Response::Reply(reply) | Response::Taken { reply, .. } if is_success(reply));
                 ensure!(has_replied || *response == Response::Done, "a write has failed: {response:?}");
             }
         }

@@ -2,8 +2,9 @@
 
 use super::run::{NODES, Shared};
 use crate::OUTBOARD;
+use crate::disks::{fill, occupy};
 use outboard_sim::random::Random;
-use outboard_tests::{Cluster, LinkConditions, Redis, Reply, wait_for};
+use outboard_tests::{Cluster, LinkConditions, Redis, Reply, Tmpfs, wait_for};
 use std::sync::atomic::Ordering;
 use std::thread::sleep;
 use std::time::Duration;
@@ -18,6 +19,7 @@ const BEYOND_TIMEOUT: Duration = Duration::from_millis(6_500);
 /// The shortest and the longest time of a fault that lasts "for a while", in milliseconds. Such a
 /// fault may end before, during or after an election.
 const WHILE_MS: (u64, u64) = (200, 6_000);
+const DISK_MEGABYTES: u32 = 256;
 
 /// A kind of fault.
 #[derive(Copy, Clone, Eq, PartialEq, Ord, PartialOrd, Debug)]
@@ -72,6 +74,9 @@ pub(super) enum Fault {
     BadNetwork,
     /// A node is killed while packets are lost, repeated, delayed and reordered.
     Storm,
+    /// Another file fills all disks, and a client uses up the overdraft. The operator drains the queues,
+    /// and then deletes the file.
+    FullDisks,
 }
 
 impl Fault {
@@ -82,6 +87,13 @@ impl Fault {
             || self.silences_leader()
     }
 
+    /// Whether no node fails, so that no job may run twice.
+    pub(super) fn is_planned(self) -> bool {
+        use Fault::*;
+        matches!(self, Transfer | TerminateLeader | TerminateFollower | DemoteLeader | RemoveLeader)
+            || matches!(self, UpgradeAndRollback | LowerLimit | LongScripts | FullDisks)
+    }
+
     /// Whether only an election timeout ends the fault.
     fn silences_leader(self) -> bool {
         matches!(self, Fault::FreezeLeader | Fault::FreezeLeaderBeyondTimeout | Fault::IsolateLeader)
@@ -90,6 +102,8 @@ impl Fault {
 
 /// Injects faults into its cluster.
 pub(super) struct Injector {
+    // The first field, so that they are unmounted before the cluster's directory is deleted.
+    disks: Vec<Tmpfs>,
     pub(super) cluster: Cluster,
     random: Random,
 }
@@ -99,13 +113,19 @@ impl Injector {
     pub(super) fn start(seed: u64, faults: &[Fault]) -> Injector {
         let has_silence = faults.iter().any(|fault| fault.silences_leader());
         let create = if has_silence { Cluster::create_behind_proxy } else { Cluster::create };
-        let cluster = create(OUTBOARD, NODES).with_redis().with_engine("redis");
-        Injector::new(cluster.with_arguments(["--redis-threads", "2"]).started(), seed)
+        let mut cluster = create(OUTBOARD, NODES).with_redis().with_engine("redis");
+        let mut disks = Vec::new();
+        for n in cluster.all().into_iter().filter(|_| faults.contains(&Fault::FullDisks)) {
+            let disk = Tmpfs::mount(&cluster.folder().join(format!("disk-{n}")), DISK_MEGABYTES);
+            cluster.move_dir(n, &disk.path().join("data"));
+            disks.push(disk);
+        }
+        Injector { disks, ..Injector::new(cluster.with_arguments(["--redis-threads", "2"]).started(), seed) }
     }
 
     /// Takes a running cluster that serves Redis clients. Faults of the network need its proxy.
     pub(super) fn new(cluster: Cluster, seed: u64) -> Injector {
-        Injector { cluster, random: Random::of(seed, "faults") }
+        Injector { disks: Vec::new(), cluster, random: Random::of(seed, "faults") }
     }
 
     /// Sets the limit of fuel, and returns the steps of a loop that needs a quarter to half of it.
@@ -235,6 +255,7 @@ impl Injector {
                 self.cluster.start_node(any);
                 self.cluster.proxy().heal();
             }
+            Fault::FullDisks => self.fill_disks(follower),
         }
         self.cluster.start_all();
     }
@@ -248,6 +269,19 @@ impl Injector {
 
     pub(super) fn transfer(&self, to: usize) {
         self.administer(&["leader", "transfer", &format!("n{to}")]);
+    }
+
+    fn fill_disks(&mut self, node: usize) {
+        let files = Vec::from_iter(self.disks.iter().map(occupy));
+        wait_for("full disks", || self.cluster.run(["status"]).stderr.contains("is almost full").then_some(()));
+        let mut client = self.cluster.redis_client(node);
+        assert_eq!(client.call(["SELECT", "1"]), Reply::ok());
+        fill(&mut client, 60_000);
+        self.hold(2_000);
+        self.administer(&["queues", "drain"]);
+        self.hold(2_000);
+        assert_eq!(client.call(["FLUSHDB"]), Reply::ok());
+        files.iter().for_each(|file| std::fs::remove_file(file).expect("the file exists"));
     }
 
     fn replace(&mut self, node: usize) {

@@ -88,6 +88,12 @@ fn guarantees_hold_during_pauses_and_partitions() {
 }
 
 #[test]
+#[ignore = "needs outside programs"]
+fn outside_queues_lose_no_job_on_full_disks() {
+    schedule::check(&[queues::WORKLOAD], &[Fault::FullDisks, Fault::KillLeader], 1, 2);
+}
+
+#[test]
 fn native_clients_are_linearizable_during_crashes_pauses_and_partitions() {
     let faults = [
         Fault::KillLeader,

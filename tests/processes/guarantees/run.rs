@@ -3,6 +3,7 @@
 use outboard_client::Context;
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
+use std::ops::Range;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::{Duration, Instant};
@@ -38,8 +39,16 @@ pub(super) struct Shared {
     pub(super) long_script_turn: AtomicU64,
     /// Number of faults that have begun.
     pub(super) faults: AtomicU64,
+    /// When faults that were not planned began, and when the cluster had recovered from each.
+    pub(super) failures: Mutex<Vec<Range<Duration>>>,
     /// Set when the cluster has recovered from the last fault.
     pub(super) is_over: AtomicBool,
+}
+
+impl Shared {
+    pub(super) fn failures(&self) -> MutexGuard<'_, Vec<Range<Duration>>> {
+        self.failures.lock().expect("no thread panics while it holds this lock")
+    }
 }
 
 /// The run of one workload.

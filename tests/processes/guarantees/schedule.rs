@@ -58,6 +58,7 @@ impl Schedule {
             long_steps,
             long_script_turn: 0.into(),
             faults: 0.into(),
+            failures: Vec::new().into(),
             began: Instant::now(),
             is_over: false.into(),
         });
@@ -109,8 +110,10 @@ impl Schedule {
     fn inject(&mut self, fault: Fault, await_recovery: impl FnOnce(&Injector)) {
         let (leader, term) = self.injector.leader();
         println!("{:.3?}: {fault:?}, while n{leader} leads in term {term}", self.shared.began.elapsed());
+        let began = self.shared.began.elapsed();
         self.injector.inject(fault, leader, &self.shared);
         await_recovery(&self.injector);
+        self.shared.failures().extend((!fault.is_planned()).then(|| began..self.shared.began.elapsed()));
         self.runs.await_progress();
         self.leader_changes.entry(fault).or_default().push(self.injector.leader().1 > term);
     }

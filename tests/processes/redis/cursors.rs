@@ -94,3 +94,22 @@ fn a_native_client_that_cannot_write_gets_all_rows_in_one_page() {
     let page = cluster.program().run("-c reader call FT.AGGREGATE docs * LOAD 1 n WITHCURSOR COUNT 1".split(' ')).ok();
     assert!(page.text().contains("n => 1") && page.text().contains("n => 2"), "{page}");
 }
+
+#[test]
+fn a_search_with_a_cursor_works_on_a_full_disk() {
+    let mut cluster = Cluster::create(OUTBOARD, 1).with_engine(crate::redis_stack()).with_redis().started();
+    let mut client = cluster.redis_client(1);
+    let fill = format!("for n = 1, {DOCUMENTS} do redis.call('HSET', 'doc:' .. n, 'n', n) end");
+    assert_eq!(run(&mut client, "FT.CREATE docs PREFIX 1 doc: SCHEMA n NUMERIC"), Reply::ok());
+    assert_eq!(client.call(["EVAL", &fill, "0"]), Reply::Nil);
+    cluster.terminate(1);
+    cluster = cluster.with_arguments(["--disk-reserve", "1000000GiB"]);
+    cluster.start_all();
+    cluster.wait_for_log(1, "writes can still add this much data");
+
+    let (mut client, mut numbers) = (cluster.redis_client(1), Vec::new());
+    let aggregate = format!("FT.AGGREGATE docs * SORTBY 2 @n ASC MAX 999 WITHCURSOR COUNT {PAGE_ROWS}");
+    let cursor = take_page(run(&mut client, &aggregate), &mut numbers);
+    read_to_end(&mut client, cursor, &mut numbers);
+    assert_eq!(numbers, Vec::from_iter((1..=DOCUMENTS).map(|n| Reply::bulk(n.to_string()))));
+}

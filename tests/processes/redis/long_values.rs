@@ -6,7 +6,7 @@
 use crate::OUTBOARD;
 use crate::archives::{Archive, path_in, present};
 use outboard_client::{Client, ClientError};
-use outboard_tests::{Cluster, Redis, Reply, free_addresses, resident_kib, runtime, wait_for, write_file};
+use outboard_tests::{Cluster, Redis, Reply, command, free_addresses, resident_kib, runtime, wait_for, write_file};
 use std::path::Path;
 use std::time::{Duration, Instant};
 
@@ -180,6 +180,25 @@ fn a_value_of_20_mib_needs_no_setting() {
     cluster.crash_and_restart_all();
     cluster.settled();
     assert_has(&mut cluster.redis_client(3), &TYPES, &value);
+}
+
+#[test]
+fn scripts_that_read_with_much_memory_beside_a_writer_of_long_values_stay_within_the_budget() {
+    const SCRIPT: &str = "local all = {} for n = 1, 100 do all[n] = string.rep('x', 1000000) .. n end return #all";
+    let cluster = Cluster::create(OUTBOARD, 1).with_redis().with_engine("redis");
+    let cluster = cluster.with_arguments(["--memory", "512MiB"]).started();
+    let (mut client, value) = (cluster.redis_client(1), noise(16 * MIB));
+    std::thread::scope(|threads| {
+        let writer = threads.spawn(move || {
+            (0..24).for_each(|n| drop(succeed(&mut client, &format!("SET k{} VALUE", n % 8), &value)));
+        });
+        let mut readers = [(); 2].map(|()| cluster.redis_client(1));
+        while !writer.is_finished() {
+            readers.iter_mut().for_each(|it| it.send(&command(["EVAL_RO", SCRIPT, "0"])).expect("the node reads"));
+            readers.iter_mut().for_each(|it| assert_eq!(it.reply().expect("a reply"), Reply::Integer(100)));
+        }
+    });
+    assert_within_budget(&cluster, 512);
 }
 
 #[test]

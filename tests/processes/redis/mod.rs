@@ -40,6 +40,8 @@
 //! - `limits.rs`, `long_commands.rs`: the limits of a command, and commands that come near them.
 //! - `long_values.rs`: values as long as those limits allow.
 //! - `pops.rs`: large replies while the leader is killed.
+//! - `returns.rs`: what a pop has taken goes back if its reply is lost.
+//! - `greedy_clients.rs`: others get their turns beside pipelines of expensive writes.
 //! - `scripts_of_releases.rs`: what scripts for earlier releases expect of the program.
 //! - `rolling.rs`: a queue during an upgrade from a released program.
 
@@ -59,6 +61,7 @@ mod field_expiry;
 pub(crate) mod finding;
 mod foreign_protocols;
 mod glide;
+mod greedy_clients;
 mod hooks;
 pub(crate) mod installation;
 mod job_losses;
@@ -75,6 +78,7 @@ mod pops;
 mod programs;
 mod queue_maintenance;
 mod recipes;
+mod returns;
 mod rolling;
 mod scripts_of_releases;
 mod sentinel_options;

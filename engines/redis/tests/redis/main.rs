@@ -29,6 +29,7 @@ mod long_values;
 mod module_settings;
 mod patterns;
 mod queues;
+mod returns;
 mod scripts;
 mod set;
 mod sort;

@@ -59,6 +59,11 @@ impl FormatLevels {
             && feature.is_in(self.own)
     }
 
+    /// Whether this node supports a feature, and no peer has last reported a level without it.
+    pub(super) fn may_all_support(&self, feature: Feature) -> bool {
+        feature.is_in(self.own) && self.programs.values().all(|program| feature.is_in(program.format_level))
+    }
+
     /// The level that a peer has reported last, or 0.
     pub(super) fn reported(&self, peer: NodeId) -> u8 {
         self.programs.get(&peer).map_or(0, |program| program.format_level)

@@ -438,7 +438,7 @@ impl Core {
                     shutdown::end(server, handlers, reason, out);
                 }
             }
-            PeerMessage::Claims(entries) => duties.lost_replies.on_claims(&entries),
+            PeerMessage::Claims(entries) => duties.due_returns.on_claims(&entries),
             PeerMessage::ReceivingSnapshot(index) => duties.log.holds.on_receiving(from, index, node.now.mono_us),
             PeerMessage::StillWorking { client } => handlers.on_still_working(server, client),
             PeerMessage::Ports(ports) => duties.listeners.on_ports(from, ports),

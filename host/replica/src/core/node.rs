@@ -177,11 +177,20 @@ impl NodeState {
         !self.control.has(Feature::Audit) && (!self.has_applied_earlier_terms() || self.expects_higher_level())
     }
 
-    /// Returns the entry that raises the format level, once all members support a higher one.
+    /// Returns the entry that raises the format level, once all members support a higher one or an open
+    /// return needs it.
     pub(super) fn raise_format_level(&mut self) -> Option<Command<'static>> {
-        let level =
-            self.common_format_level().filter(|it| *it > self.control.format_level && self.is_ready_leader())?;
+        let level = self.common_format_level().or_else(|| self.level_for_returns());
+        let level = level.filter(|it| *it > self.control.format_level && self.is_ready_leader())?;
         self.format_levels.may_propose(self.now.mono_us).then_some(Command::FormatLevel(level))
+    }
+
+    /// The level at which deliveries can be confirmed, if a return is open. Only the first engine of a new
+    /// cluster can declare one below that level. Absent members are not awaited, because a release without
+    /// the level cannot run that engine.
+    fn level_for_returns(&self) -> Option<u8> {
+        let (_, open) = self.metrics.returns();
+        (open > 0 && self.format_levels.may_all_support(Feature::Returns)).then(|| Feature::Returns.level())
     }
 
     pub(super) fn is_leader(&self) -> bool {

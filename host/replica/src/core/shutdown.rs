@@ -21,7 +21,7 @@ pub(super) fn maybe_end(server: &mut Server, handlers: &mut Handlers, duties: &D
         has_proposals: !server.proposals.are_answered(server.node.raft.applied()),
         has_forwarded: handlers.counts(server).forwarded > 0
             || server.parked.pipelines.len() > 0 && server.node.reaches_leader()
-            || duties.deliveries.is_busy(),
+            || server.node.lifecycle.is_stopping() && (duties.deliveries.is_busy() || server.replies.has_taken()),
     };
     if let Some(reason) = server.node.lifecycle.poll(server.node.now, work) {
         end(server, handlers, reason, out);

@@ -60,7 +60,7 @@ pub(super) fn on_tick(
     }
     duties.snapshots.on_tick(&server.node, duties.observations.peers_applied());
     server.propose_all(duties.subscribers.on_tick(&server.node, &duties.listeners));
-    let returns = duties.lost_replies.on_tick(&server.node);
+    let returns = duties.due_returns.on_tick(&server.node);
     server.propose_all(returns);
     let higher_level = server.node.raise_format_level();
     server.propose_all(higher_level);
@@ -77,7 +77,7 @@ pub(super) fn claim_replies(node: &NodeState, duties: &mut Duties, out: &mut Vec
         let messages = entries.chunks(ENTRIES_PER_MESSAGE).map(|some| PeerMessage::Claims(some.to_vec()));
         out.extend(messages.map(|message| Action::SendPeer { to, message }));
     } else {
-        duties.lost_replies.on_claims(&entries);
+        duties.due_returns.on_claims(&entries);
     }
 }
 

@@ -59,6 +59,8 @@ struct Backlog {
     bytes: usize,
     /// The lane and the turn of the first write.
     place: (usize, Turn),
+    /// Whether the client has had a turn since the last [`WriteQueue::take_advancing`].
+    has_advanced: bool,
 }
 
 /// The lane of a write with this cost, and the fuel that it counts for in the log.
@@ -98,7 +100,7 @@ impl WriteQueue {
             backlog.bytes += bytes;
         } else {
             let place = self.give_turn(client, &write, None);
-            self.clients.insert(client, Backlog { writes: [write].into(), bytes, place });
+            self.clients.insert(client, Backlog { writes: [write].into(), bytes, place, has_advanced: false });
         }
     }
 
@@ -115,6 +117,12 @@ impl WriteQueue {
     pub(crate) fn extend(&mut self, client: ClientId, until_us: u64) {
         let writes = self.clients.get_mut(&client).into_iter().flat_map(|backlog| &mut backlog.writes);
         writes.for_each(|write| write.context.extend(until_us));
+    }
+
+    /// The clients that have had a turn since the last call, and still have queued writes. Those should not
+    /// time out only because their pipeline is long.
+    pub(crate) fn take_advancing(&mut self) -> impl Iterator<Item = ClientId> {
+        self.clients.iter_mut().filter_map(|(client, it)| std::mem::take(&mut it.has_advanced).then_some(*client))
     }
 
     /// Removes and returns the next write if it may be proposed now.
@@ -165,6 +173,7 @@ impl WriteQueue {
         turns.remove(&turn);
         if let Some(next) = backlog.writes.front() {
             backlog.place = self.give_turn(client, next, Some((lane, turn.0)));
+            backlog.has_advanced = true;
             self.clients.insert(client, backlog);
         }
         write
@@ -259,7 +268,7 @@ impl WriteQueue {
     }
 
     fn take_all(&mut self, client: ClientId) -> VecDeque<Write> {
-        let Some(Backlog { writes, bytes, place: (lane, turn) }) = self.clients.remove(&client) else {
+        let Some(Backlog { writes, bytes, place: (lane, turn), .. }) = self.clients.remove(&client) else {
             return VecDeque::new();
         };
         self.lanes[lane].turns.remove(&turn);

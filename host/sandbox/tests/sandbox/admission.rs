@@ -105,7 +105,7 @@ fn an_engine_that_also_imports_wasi_is_refused_by_that_name() {
 
 #[test]
 fn an_import_of_another_contract_version_has_its_own_error() {
-    for name in ["outboard:engine/tables@0.8.0", "outboard:engine/tables@0.1.1", "outboard:engine/files@0.1.0"] {
+    for name in ["outboard:engine/tables@0.9.0", "outboard:engine/tables@0.1.1", "outboard:engine/files@0.1.0"] {
         let text = format!(r#"(component (import "{name}" (instance (export "get" (func)))))"#);
         assert_eq!(
             admission_error(&wat::parse_str(text).unwrap()),

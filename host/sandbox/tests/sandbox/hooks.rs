@@ -70,7 +70,7 @@ fn count_expiries(engine: &[u8]) -> Outcome {
 #[test]
 fn the_smallest_engine_has_no_hooks() {
     let component = admitted(&sandbox(), &engine(&contract(""), "DO"));
-    assert_eq!((hooks(&component), component.format_level()), (Vec::new(), 8));
+    assert_eq!((hooks(&component), component.format_level()), (Vec::new(), 9));
 }
 
 #[test]

@@ -3,6 +3,7 @@
 mod samples;
 
 use super::*;
+use bytes::Bytes;
 use outboard_store::{RangeIter, Store};
 use outboard_wire::entry_limits::Limit;
 use samples::*;

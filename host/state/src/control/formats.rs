@@ -190,6 +190,20 @@ fn the_outcome_of_a_blocked_command_is_stored_as_fixed_bytes() {
 }
 
 #[test]
+fn what_concerns_queues_is_stored_as_fixed_bytes() {
+    let taken = KeptReply::Taken { entry: 300, reply: "+a\r\n".into() };
+    let taken_all = KeptReply::TakenAll { entry: 301, replies: vec!["+b\r\n".into()] };
+    let value = Session { acked_below: 3, replies: [(3, Some(taken)), (4, Some(taken_all))].into(), bytes: 1_000 };
+    check("session-taken", &Lease { owner: Owner::Node(3), used_ms: 5, value });
+    let mut overdraft = super::overdraft::Overdraft::default();
+    assert!(overdraft.admit(1_000, 7, 240) && overdraft.admit(1_000, 7, 40));
+    overdraft.drain(1_000);
+    assert!(overdraft.admit(1_000, 8, 240) && overdraft.admit(1_000, 9, 20) && overdraft.admit_read(1_000, 5));
+    check("overdraft", &overdraft);
+    check("overruns", &super::overruns::Overruns { fuel: 300, time_ms: 5 });
+}
+
+#[test]
 fn tokens_are_stored_as_fixed_bytes() {
     let used_by =
         [(KeyHash([1; 32]), Principal::Node(NodeId(4))), (KeyHash([2; 32]), Principal::Client { name: "ben".into() })];

@@ -2,11 +2,15 @@
 
 mod allowance;
 mod audit;
+mod bench;
 mod consumers;
 mod conversion_checks;
 mod engine_changes;
 mod full_disks;
+mod overdraft;
+mod overruns;
 mod pipelines;
+mod returns;
 mod sessions;
 mod snapshots;
 mod subscribers;
@@ -59,10 +63,11 @@ impl TestMachine {
 
     /// Appends a command without applying it. The receiver gets the response later.
     fn push(&mut self, time_ms: u64, command: Command<'_>) -> Receiver<Response> {
-        let payload = Payload::Command(
-            TimestampedCommand { command, time_ms, behind_ms: 0, order: None, expected_kilofuel: 0, claim: &[] }
-                .to_payload(FORMAT_LEVEL),
-        );
+        self.push_stamped(&stamped(time_ms, command))
+    }
+
+    fn push_stamped(&mut self, stamped: &TimestampedCommand<'_>) -> Receiver<Response> {
+        let payload = Payload::Command(stamped.to_payload(FORMAT_LEVEL));
         let entry = Entry { index: Index(self.next), term: Term(1), payload };
         let (reply, answer) = channel();
         self.waiting.insert(self.next, reply);
@@ -137,6 +142,10 @@ fn open(folder: &tempfile::TempDir, store: Arc<MemoryStore>) -> StateMachine {
     let member = |node: u64| Member { name: format!("n{node}"), address: format!("h{node}:1") };
     let initial_members = (1..=3).map(|node| (NodeId(node), member(node))).collect();
     StateMachine::open(store, library, initial_members, 7, FORMAT_LEVEL, || 0).expect("memory")
+}
+
+fn stamped(time_ms: u64, command: Command<'_>) -> TimestampedCommand<'_> {
+    TimestampedCommand { command, time_ms, behind_ms: 0, order: None, expected_kilofuel: 0, claim: &[] }
 }
 
 fn engine_command<'a>(words: &[&'a str]) -> Command<'a> {

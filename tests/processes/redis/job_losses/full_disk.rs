@@ -5,18 +5,14 @@ use super::ledger::{Jobs, Ledger};
 use super::queue::Queue;
 use super::{BULLMQ, CELERY, HUEY, MANY_JOBS, RQ, SIDEKIQ};
 use crate::OUTBOARD;
-use crate::disks::fill;
+use crate::disks::{fill, occupy};
 use crate::redis::engine::run;
 use crate::redis::recipes::Recipe;
-use outboard_tests::{Cluster, Program, Reply, Tmpfs, utf8, wait_for};
-use std::fs::OpenOptions;
-use std::io::{self, Read};
+use outboard_tests::{Cluster, Reply, Tmpfs, wait_for};
 use std::time::Duration;
 
 /// Number of jobs in a short run.
 const JOBS: usize = 400;
-/// Free space on the full disk, in bytes. The reserve of a test node is 64 MiB.
-const FREE_BYTES: u64 = 60 << 20;
 /// The operator steps in when no job has completed for this time. Delayed jobs fall due meanwhile.
 const STALL_TIME: Duration = Duration::from_secs(3);
 
@@ -37,20 +33,9 @@ impl Site {
         Site { disk, cluster }
     }
 
-    /// Lets another file take all but [`FREE_BYTES`], including what the node has freed.
-    fn occupy_disk(&self) {
-        let arguments = ["--output=avail", "--block-size=1", utf8(self.disk.path())];
-        let df = Program::new("df", self.cluster.folder()).run(arguments).ok();
-        let free_bytes: u64 = df.text().lines().find_map(|line| line.trim().parse().ok()).expect("df prints a number");
-
-        let other = OpenOptions::new().create(true).append(true).open(self.disk.path().join("other"));
-        let mut filler = io::repeat(1).take(free_bytes.saturating_sub(FREE_BYTES));
-        io::copy(&mut filler, &mut other.expect("the file can be opened")).expect("the disk has that space");
-    }
-
     /// Writes to an empty database until the node refuses that.
     fn flood(&self, database: u8) {
-        self.occupy_disk();
+        occupy(&self.disk);
         wait_for("a full disk", || self.cluster.run(["status"]).stderr.contains("is almost full").then_some(()));
 
         let mut client = self.cluster.redis_client(1);
@@ -59,7 +44,7 @@ impl Site {
     }
 
     fn drain_queues(&self) {
-        self.occupy_disk();
+        occupy(&self.disk);
         self.cluster.run(["queues", "drain"]).ok();
     }
 }

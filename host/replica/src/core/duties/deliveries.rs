@@ -31,7 +31,7 @@ impl Deliveries {
 
     /// Whether a node that ended now would cause returns.
     pub(crate) fn is_busy(&self) -> bool {
-        !self.sent.is_empty() || !self.unsent.is_empty() || self.receipts.has_delivered()
+        !self.sent.is_empty() || !self.unsent.is_empty() || self.receipts.is_busy()
     }
 
     /// Returns the requests that confirm the latest deliveries, each with its number.

@@ -63,7 +63,7 @@ use outboard_raft::{Index, NodeId};
 use outboard_state::state_machine::StateMachine;
 use outboard_wire::level::Feature;
 use outboard_wire::peer::{PeerMessage, StateReport};
-use returns::LostReplies;
+use returns::DueReturns;
 use snapshots::Snapshots;
 use state_check::{Remedy, StateCheck};
 use subscribers::Absences;
@@ -75,7 +75,7 @@ pub(crate) struct Duties {
     pub(crate) engines: Engines,
     pub(crate) housekeeping: Housekeeping,
     pub(crate) limits: Capacities,
-    pub(crate) lost_replies: LostReplies,
+    pub(crate) due_returns: DueReturns,
     pub(crate) deliveries: Deliveries,
     pub(crate) subscribers: Absences,
     pub(crate) succession: Succession,
@@ -97,7 +97,7 @@ impl Duties {
             engines: Engines::new(settings.own_engine.clone(), machine.missing(), environment),
             housekeeping: Housekeeping::new(machine.housekeeping_steps()),
             limits: Capacities::new(settings.memory.total(), settings.default_fuel),
-            lost_replies: LostReplies::new(machine.open_entries()),
+            due_returns: DueReturns::new(machine.open_entries()),
             deliveries: Deliveries::default(),
             subscribers: Absences::default(),
             succession: Succession::default(),

@@ -17,7 +17,7 @@ pub(crate) const CLAIM_TICKS: u32 = 5;
 const RETURNS_PER_TICK: usize = 64;
 
 /// Watches the open entries.
-pub(crate) struct LostReplies {
+pub(crate) struct DueReturns {
     open: Arc<OpenEntries>,
     /// The tick at which each open entry was first seen or last claimed.
     claimed: BTreeMap<u64, u64>,
@@ -27,9 +27,9 @@ pub(crate) struct LostReplies {
     has_more: bool,
 }
 
-impl LostReplies {
-    pub(crate) fn new(open: Arc<OpenEntries>) -> LostReplies {
-        LostReplies { open, claimed: BTreeMap::new(), now: 0, has_more: false }
+impl DueReturns {
+    pub(crate) fn new(open: Arc<OpenEntries>) -> DueReturns {
+        DueReturns { open, claimed: BTreeMap::new(), now: 0, has_more: false }
     }
 
     /// A node is still delivering the replies of these entries.

@@ -331,9 +331,9 @@ impl Writes {
         self.long.on_limits_changed();
     }
 
-    /// Extends the time of the clients that wait for a long write, and ends that of the others.
-    /// `tells_peers` is set once a second. The returned predicate selects the requests in other
-    /// queues whose time has to be extended too.
+    /// Extends the time of the clients that wait for a long write or get their turns, and ends that of
+    /// the others. `tells_peers` is set once a second. The returned predicate selects the requests in
+    /// other queues whose time has to be extended too.
     #[must_use]
     pub(super) fn on_tick(
         &mut self,
@@ -343,7 +343,10 @@ impl Writes {
         out: &mut Vec<Action>,
     ) -> Option<impl Fn(&RequestContext) -> bool + use<>> {
         let now_us = node.now.mono_us;
-        let clients = self.long.extend(now_us + LEADER_PATIENCE_US);
+        let mut clients = self.long.extend(now_us + LEADER_PATIENCE_US);
+        if tells_peers {
+            clients.extend(self.queue.take_advancing());
+        }
         for &client in &clients {
             self.queue.extend(client, now_us + LEADER_PATIENCE_US);
             if let (ClientId::Remote(to, client), true) = (client, tells_peers) {

@@ -1,8 +1,12 @@
-//! Consumers work off their queues while a disk is full. Random producers and consumers run on the
-//! engine `redis`, and are compared with a model that knows the jobs and measures the tables.
+//! With an engine before contract 0.8, the purposes of commands decide on a full disk. Random producers and
+//! consumers run on the engine `redis` of release 0.6.0, and are compared with a model that knows the jobs
+//! and measures the tables.
 
+use super::bench::{Bench, Lines, is_refused, lines, text};
 use super::*;
+use outboard_test_support::{read_bytes, root};
 use outboard_wire::limits::FULL_DISK_GROWTH_MAX;
+use std::io::Read;
 
 /// Like the scripts of BullMQ: a job has a hash, a lock, events and a result.
 const ADD: &str = "redis.call('incr', 'ids') redis.call('hset', 'job:' .. ARGV[1], 'data', ARGV[2]) \
@@ -39,16 +43,8 @@ enum Queue {
 const QUEUES: [Queue; 6] =
     [Queue::Script, Queue::Pop, Queue::Move, Queue::Stream, Queue::ScriptedStream, Queue::SortedSet];
 
-/// The commands of one entry.
-type Lines = Vec<Vec<String>>;
-
 fn line(words: &[&str]) -> Vec<String> {
     words.iter().map(|word| (*word).to_owned()).collect()
-}
-
-/// The commands of a text in which semicolons separate them.
-fn lines(text: &str) -> Lines {
-    text.split(';').map(|line| line.split(' ').map(str::to_owned).collect()).collect()
 }
 
 impl Queue {
@@ -97,17 +93,13 @@ impl Queue {
     }
 }
 
-/// Two machines with the same log. The first restarts often, and the second has long batches.
-struct Bench {
-    one: TestMachine,
-    other: TestMachine,
-}
-
 impl Bench {
     /// Returns machines with a backlog in each queue and a full disk, and the size of their tables.
     fn with_backlog(random: &mut SplitMix64, reserve: Option<u64>) -> (Bench, u64) {
-        let machine = || TestMachine::with_engine(outboard_embedded::REDIS);
-        let mut bench = Bench { one: machine(), other: machine() };
+        let packed = read_bytes(root().join("tests/fixtures/releases/bc655f1f/redis.wasm.gz"));
+        let mut engine = Vec::new();
+        flate2::read::GzDecoder::new(&packed[..]).read_to_end(&mut engine).expect("the fixture is intact");
+        let mut bench = Bench::with_engine(&engine);
         bench.run(&lines("XGROUP CREATE stream group 0 MKSTREAM;XGROUP CREATE leased group 0 MKSTREAM"));
         for job in 1..=BACKLOG {
             for queue in QUEUES {
@@ -121,46 +113,6 @@ impl Bench {
         let bytes = bench.table_bytes();
         (bench, bytes)
     }
-
-    fn apply(&mut self, command: Command<'_>) -> Response {
-        self.other.push(1_000, command.clone());
-        self.one.apply(command)
-    }
-
-    fn run(&mut self, lines: &Lines) -> Response {
-        let mut commands: Vec<Vec<Blob<'_>>> =
-            lines.iter().map(|line| line.iter().map(|word| Blob(word.as_bytes())).collect()).collect();
-        let response = self.apply(match commands.len() {
-            1 => Command::Engine(commands.remove(0)),
-            _ => Command::Transaction { commands, watcher: None, id: None, owner: ana() },
-        });
-        let has_run = matches!(response, Response::Reply(_) | Response::Replies(_));
-        assert!(has_run || is_refused(&response), "{lines:?}: {response:?}");
-        response
-    }
-
-    /// The size of the engine's tables, as the reserve counts it.
-    fn table_bytes(&self) -> u64 {
-        let records = self.one.store.view().records().map(|record| record.expect("memory"));
-        let of_engine = records.filter(|(table, ..)| table.generation() > 0);
-        of_engine.map(|(_, key, value)| (outboard_store::RECORD_BYTES + key.len() + value.len()) as u64).sum()
-    }
-
-    fn assert_same_state(&mut self) {
-        while !self.other.queue.is_empty() {
-            self.other.drain();
-        }
-        let (one, other) = (self.one.machine.applied_state(), self.other.machine.applied_state());
-        assert_eq!((one.chain, &one.full_disks), (other.chain, &other.full_disks));
-    }
-}
-
-fn text(random: &mut SplitMix64, bytes_max: u64) -> String {
-    "x".repeat(1 + random.below(bytes_max) as usize)
-}
-
-fn is_refused(response: &Response) -> bool {
-    matches!(response, Response::Rejected(text) if text.starts_with("DISKFULL"))
 }
 
 /// Lets consumers empty all queues while producers go on. Returns the first refusal of a consumer.

@@ -1,0 +1,79 @@
+//! Connections that pipeline expensive writes cannot make another client wait for all of them.
+//!
+//! A wait is counted in the expensive writes that run meanwhile, so the speed of the machine does not matter.
+
+#![allow(clippy::print_stdout, reason = "the tests print the longest wait")]
+
+use super::engine::{self, run};
+use outboard_tests::{Cluster, Redis, Reply, TEST_TIMEOUT, command};
+use std::time::Instant;
+
+const CONNECTIONS: usize = 5;
+const PIPELINED: usize = 256;
+/// The test ends after this many expensive writes.
+const WATCHED: i64 = 60;
+/// An expensive write takes 25 ms, and a client waits for at most 250 ms and one command.
+const WAIT_MAX: i64 = 11;
+
+/// Lets each connection send `cheap` often, and then a pipeline of `expensive`. `count` is a write that
+/// returns how many of the latter have run.
+fn assert_turns(cluster: &Cluster, cheap: &[&str], expensive: &[&str], mut count: impl FnMut(&mut Redis) -> i64) {
+    let mut greedy = Vec::from_iter((0..CONNECTIONS).map(|number| cluster.redis_client(1 + number % 2)));
+    for client in &mut greedy {
+        (0..50).for_each(|_| assert!(!client.call(cheap).is_error()));
+    }
+    let mut other = cluster.redis_client(2);
+    let first = count(&mut other);
+    for client in &mut greedy {
+        client.send(&command(expensive).repeat(PIPELINED)).expect("the node reads");
+    }
+    let (mut seen, mut longest) = (first, 0);
+    let began = Instant::now();
+    while seen < first + WATCHED {
+        assert!(began.elapsed() < TEST_TIMEOUT, "only {} expensive writes have run", seen - first);
+        let now = count(&mut other);
+        (seen, longest) = (now, longest.max(now - seen));
+    }
+    println!("the other client has waited for at most {longest} expensive writes");
+    assert!(longest <= WAIT_MAX, "the other client has waited for {longest} expensive writes");
+}
+
+#[track_caller]
+fn number(reply: Reply) -> i64 {
+    let Reply::Integer(number) = reply else { panic!("{reply:?}") };
+    number
+}
+
+#[test]
+fn another_client_gets_its_turn_beside_pipelines_of_a_script_that_was_cheap_before() {
+    let script = "for step = 1, tonumber(ARGV[1]) do end return redis.call('INCR', 'calls')";
+    let [cheap, expensive] = ["1", "2500000"].map(|steps| ["EVAL", script, "0", steps]);
+    assert_turns(&engine::cluster(2), &cheap, &expensive, |other| number(run(other, "INCRBY calls 0")));
+}
+
+#[test]
+fn another_client_gets_its_turn_beside_pipelines_of_lrem() {
+    let cluster = engine::cluster(2);
+    let mut client = cluster.redis_client(1);
+    for _ in 0..12 {
+        number(client.call(["RPUSH", "long"].into_iter().chain(std::iter::repeat_n("kept", 50_000))));
+    }
+    number(client.call(["RPUSH", "long"].into_iter().chain(std::iter::repeat_n("last", CONNECTIONS * PIPELINED))));
+    let mut pushed = 0;
+    assert_turns(&cluster, &["LREM", "short", "1", "last"], &["LREM", "long", "1", "last"], |other| {
+        pushed += 1;
+        pushed - number(run(other, "RPUSH long kept"))
+    });
+}
+
+#[test]
+#[ignore = "slow"]
+fn slow_a_pipeline_that_takes_longer_than_the_timeout_of_a_command_succeeds_through_every_node() {
+    let cluster = engine::cluster(2);
+    let mut clients = [1, 2].map(|n| cluster.redis_client(n));
+    let pipeline = command(["EVAL", "for step = 1, 2500000 do end return 1", "0"]).repeat(PIPELINED);
+    clients.iter_mut().for_each(|client| client.send(&pipeline).expect("the node reads"));
+    for client in &mut clients {
+        (0..PIPELINED).for_each(|_| assert_eq!(client.reply().expect("a reply"), Reply::Integer(1)));
+    }
+}

@@ -1,0 +1,197 @@
+//! What a pop has taken goes back if its reply may not have reached the client.
+
+#![allow(clippy::print_stdout, reason = "a test prints the number of repeats")]
+
+use super::engine::run;
+use super::recipes::wait_until_ready;
+use crate::OUTBOARD;
+use crate::archives::path_in;
+use crate::disks::noise;
+use crate::monitoring::{get, with_pages};
+use outboard_tests::{Cluster, LinkConditions, Redis, Reply, command, free_addresses, wait_for};
+use std::collections::BTreeMap;
+use std::path::Path;
+use std::sync::Mutex;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
+
+/// Returns run after twice this time.
+const ELECTION_TIMEOUT: [&str; 2] = ["--election-timeout", "3s"];
+/// Longer than a leader waits for a claim.
+const BEYOND_DELAY: Duration = Duration::from_secs(8);
+
+fn create(nodes: usize) -> Cluster {
+    Cluster::create_behind_proxy(OUTBOARD, nodes).with_redis().with_engine("redis").with_arguments(ELECTION_TIMEOUT)
+}
+
+/// An element that does not fit into the buffer of a client that does not read.
+fn long_job() -> Vec<u8> {
+    noise(1, 1 << 20)
+}
+
+/// Stores the long job with `put`, and returns a client of the node `n` that has sent `take` and reads nothing.
+fn take_unread(cluster: &Cluster, n: usize, put: &str, take: &[&str]) -> Redis {
+    let (mut producer, mut worker) = (cluster.redis_client(n), cluster.redis_client(n));
+    let (job, exists) = (long_job(), format!("EXISTS {}", put.split(' ').nth(1).expect("a key")));
+    assert_eq!(producer.call(put.split(' ').map(str::as_bytes).chain([&job[..]])), Reply::Integer(1));
+    worker.send(&Vec::from_iter(take.iter().flat_map(|line| command(line.split(' '))))).expect("the node reads");
+    wait_for("the pop", || (run(&mut producer, &exists) == Reply::Integer(0)).then_some(()));
+    worker
+}
+
+fn wait_for_no_open_return(cluster: &Cluster) -> serde_json::Value {
+    wait_for("the end of all returns", || {
+        Some(cluster.run(["queues", "show", "-o", "json"]).ok().document()).filter(|it| it["open_returns"] == 0)
+    })
+}
+
+/// Lets a follower fail while it holds the replies to all kinds of pops.
+fn assert_returns_after(fail: impl FnOnce(&mut Cluster, usize)) {
+    let mut cluster = create(3).started();
+    let leader = cluster.leader();
+    let follower = leader % 3 + 1;
+    let cases: [(&str, &[&str], &str); 4] = [
+        ("RPUSH list", &["BRPOP list 0"], "LRANGE list 0 -1"),
+        ("ZADD zset 7", &["ZPOPMIN zset"], "ZRANGE zset 7 7 BYSCORE"),
+        ("SADD set", &["MULTI", "SPOP set", "EXEC"], "SMEMBERS set"),
+        ("RPUSH scripted", &["EVAL return{redis.call('LPOP',KEYS[1])} 1 scripted"], "LRANGE scripted 0 -1"),
+    ];
+    let _workers = cases.map(|(put, take, _)| take_unread(&cluster, follower, put, take));
+    let mut client = cluster.redis_client(leader);
+    fail(&mut cluster, follower);
+    let expected = Reply::Array(vec![Reply::bulk(long_job())]);
+    for (.., read) in cases {
+        wait_for(read, || (run(&mut client, read) == expected).then_some(()));
+    }
+}
+
+#[test]
+fn what_a_killed_node_has_not_delivered_goes_back_without_its_disk() {
+    assert_returns_after(Cluster::kill);
+}
+
+#[test]
+fn what_a_hanging_node_has_not_delivered_goes_back() {
+    assert_returns_after(|cluster, n| cluster.freeze(n));
+}
+
+#[test]
+fn what_an_isolated_node_has_not_delivered_goes_back() {
+    assert_returns_after(|cluster, n| {
+        for other in cluster.all() {
+            cluster.proxy().set_both(n, other, LinkConditions { is_cut: true, ..LinkConditions::default() });
+        }
+    });
+}
+
+#[test]
+fn a_slow_client_keeps_its_job_and_that_of_a_departed_one_goes_back_unless_its_key_is_exempt() {
+    let (cluster, pages) = with_pages(create(2));
+    let follower = 3 - cluster.leader();
+    cluster.run(["queues", "exempt", "coupons:*"]).ok();
+    let mut slow = take_unread(&cluster, follower, "RPUSH slow", &["LPOP slow"]);
+    drop(take_unread(&cluster, follower, "RPUSH jobs", &["LPOP jobs"]));
+    drop(take_unread(&cluster, follower, "RPUSH coupons:1", &["LPOP coupons:1"]));
+    let mut client = cluster.redis_client(follower);
+    drop(take_unread(&cluster, follower, "RPUSH purged", &["LPOP purged"]));
+    run(&mut client, "DEL purged");
+
+    std::thread::sleep(BEYOND_DELAY);
+    assert!(slow.reply().expect("the connection is open") == Reply::bulk(long_job()));
+    let report = wait_for_no_open_return(&cluster);
+    assert_eq!(report["returns"], serde_json::json!({ "returned": 1, "exempt": 1, "failed": 0 }));
+    assert_eq!(run(&mut client, "KEYS *"), Reply::Array(vec![Reply::bulk("jobs")]));
+    cluster.wait_for_log(follower, "put back what was taken");
+    let (_, metrics) = wait_for("the metrics", || get(pages[follower - 1], "/metrics"));
+    assert!(metrics.contains("outboard_returns_total{outcome=\"returned\"} 1\n"), "{metrics}");
+}
+
+#[test]
+fn a_native_client_keeps_what_it_has_printed_and_a_killed_one_gives_it_back() {
+    let cluster = create(1).started();
+    let mut client = cluster.redis_client(1);
+    run(&mut client, "RPUSH printed a b");
+    assert!(cluster.run(["call", "LPOP", "printed"]).ok().text().contains('a'));
+    assert!(cluster.run(["call", "BLPOP", "printed", "0"]).ok().text().contains('b'));
+
+    let waiting = cluster.spawn(["call", "BLPOP", "jobs", "0"]);
+    // On a busy machine, the command may not have blocked by then. The job stays in that case too.
+    std::thread::sleep(Duration::from_secs(1));
+    waiting.signal("KILL");
+    waiting.finish();
+    run(&mut client, "RPUSH jobs c");
+    wait_for_no_open_return(&cluster);
+    assert_eq!(run(&mut client, "KEYS *"), Reply::Array(vec![Reply::bulk("jobs")]));
+}
+
+#[test]
+fn a_backup_has_the_job_whose_reply_was_under_way() {
+    let cluster = create(1).started();
+    let _worker = take_unread(&cluster, 1, "RPUSH jobs", &["LPOP jobs"]);
+    let (file, dir) = (path_in(&cluster, "backup.obk"), path_in(&cluster, "restored"));
+    cluster.run(["backup", "save", &file]).ok();
+
+    let [listen, redis] = free_addresses(2)[..] else { unreachable!("two addresses") };
+    cluster.program().run(["backup", "restore", &file, "--data-dir", &dir, "--listen", &listen.to_string()]).ok();
+    outboard_test_engines::add_compiled(Path::new(&dir), outboard_embedded::REDIS);
+    let start = ["start", "--data-dir", &dir, "--redis", &redis.to_string(), "--http", "off"];
+    let _node = cluster.program().spawn(start.iter().chain(&ELECTION_TIMEOUT));
+    let job = Reply::bulk(long_job());
+    wait_for("the job", || (Redis::connect(redis).ok()?.try_call(["LINDEX", "jobs", "0"]).ok()? == job).then_some(()));
+}
+
+#[test]
+fn ten_workers_lose_no_job_while_the_leader_is_killed_eight_times() {
+    const WORKERS: usize = 10;
+    const KILLS: usize = 8;
+    const JOBS_PER_KILL: usize = 2_000;
+    let cluster = Cluster::create(OUTBOARD, 3).with_redis().with_engine("redis");
+    let mut cluster = cluster.with_arguments(ELECTION_TIMEOUT).started();
+    let listeners = [1, 2, 3].map(|n| cluster.redis(n));
+    let (runs, is_over) = (Mutex::new(BTreeMap::<Vec<u8>, usize>::new()), AtomicBool::new(false));
+    let jobs_run = || runs.lock().expect("no worker panics").len();
+    let work = |worker: usize| {
+        while !is_over.load(Ordering::Relaxed) {
+            let mut client = wait_for("a listener", || Redis::connect(listeners[worker % 3]).ok());
+            while let Ok(reply) = client.try_call(["BRPOP", "jobs", "0.2"])
+                && !is_over.load(Ordering::Relaxed)
+            {
+                if let Reply::Array(parts) = reply
+                    && let [_, Reply::Bulk(job)] = &parts[..]
+                {
+                    *runs.lock().expect("no worker panics").entry(job.clone()).or_default() += 1;
+                }
+            }
+        }
+    };
+    /// Ends the workers, also if the test fails.
+    struct End<'a>(&'a AtomicBool);
+    impl Drop for End<'_> {
+        fn drop(&mut self) {
+            self.0.store(true, Ordering::Relaxed);
+        }
+    }
+
+    let mut repeats_max = 0;
+    std::thread::scope(|threads| {
+        let _end = End(&is_over);
+        (0..WORKERS).for_each(|worker| drop(threads.spawn(move || work(worker))));
+        for round in 0..KILLS {
+            let (leader, first) = (wait_until_ready(&cluster), round * JOBS_PER_KILL);
+            let jobs = (first..first + JOBS_PER_KILL).map(|job| job.to_string());
+            let push = ["LPUSH", "jobs"].map(String::from).into_iter().chain(jobs);
+            assert!(!cluster.redis_client(leader).call(push).is_error());
+            wait_for("busy workers", || (jobs_run() > first + JOBS_PER_KILL / 10).then_some(()));
+            cluster.kill(leader);
+            repeats_max += 2 * (0..WORKERS).filter(|worker| worker % 3 + 1 == leader).count();
+            cluster.leader();
+            cluster.start_node(leader);
+        }
+        wait_for("all jobs", || (jobs_run() == KILLS * JOBS_PER_KILL).then_some(()));
+        wait_for_no_open_return(&cluster);
+    });
+    let Reply::Integer(waiting) = run(&mut cluster.redis_client(1), "LLEN jobs") else { panic!("a length") };
+    let repeats = runs.lock().expect("no worker panics").values().sum::<usize>() + waiting as usize - jobs_run();
+    println!("{repeats} of {} jobs were repeated", jobs_run());
+    assert!(repeats <= repeats_max, "{repeats} jobs were repeated");
+}
