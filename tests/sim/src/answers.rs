@@ -72,6 +72,8 @@ impl Simulation<'_> {
             Purpose::Trap { client } => self.schedule_next_request(client, false),
             Purpose::Queue { client, round } => self.on_queue_response(client, round, response)?,
             Purpose::Pipelined { connection, number } => self.on_pipelined_response(connection, number, response)?,
+            Purpose::Greedy { is_expensive } => self.on_greedy_response(is_expensive, &response)?,
+            Purpose::Modest { asked_us } => self.on_modest_response(asked_us, &response)?,
             Purpose::QueueContents { decided } => self.on_queue_contents(decided, &response)?,
             Purpose::Stage(digest) => self.on_stage_response(digest, &response),
             Purpose::Upgrade { digest } => self.on_upgrade_response(digest, &response),

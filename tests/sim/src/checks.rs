@@ -293,6 +293,11 @@ impl Checks {
         Ok(())
     }
 
+    /// Returns the engine that has run the entry with this index.
+    pub fn engine_at(&self, index: u64) -> Option<Digest> {
+        self.switches.range(..=index).next_back().map(|(_, digest)| *digest)
+    }
+
     /// Checks a message that a node sends.
     pub fn on_message(&mut self, from: NodeId, to: NodeId, term: Term, message: &Message) -> Checked {
         if let Message::VoteReply { granted: true } = message {

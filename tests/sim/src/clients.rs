@@ -12,10 +12,12 @@ use crate::plan::{Fault, MILLI};
 use crate::random::Random;
 use crate::simulation::{Simulation, Step};
 use bytes::Bytes;
+use outboard_node::stepped::{ListenerClient, SteppedNode};
 use outboard_wire::client::{
     CommandRequest, Consistency, Owner, Request, RequestBody, RequestId, Response, TransactionRequest, UpdateRequest,
 };
 use outboard_wire::command::Digest;
+use outboard_wire::gateway::Service;
 use std::collections::BTreeMap;
 
 /// Time that a client waits after the node's own timeout, in microseconds.
@@ -63,8 +65,10 @@ pub(crate) struct Attempt {
 
 /// A request without a response.
 pub(crate) struct PendingRequest {
-    purpose: Purpose,
+    pub(crate) purpose: Purpose,
     request: Option<Request>,
+    /// The connection of the request until it arrives, if it goes to a listener.
+    pub(crate) connection: Option<ListenerClient>,
 }
 
 /// The purpose of a request.
@@ -143,6 +147,14 @@ pub(crate) enum Purpose {
         connection: usize,
         number: i64,
     },
+    /// A write of a greedy client.
+    Greedy {
+        is_expensive: bool,
+    },
+    /// A cheap command beside greedy clients.
+    Modest {
+        asked_us: u64,
+    },
     /// Reads the queues after all faults have ended.
     QueueContents {
         decided: u64,
@@ -162,6 +174,14 @@ pub(crate) enum Purpose {
 }
 
 impl Purpose {
+    /// Returns whether the sender is a listener, which is part of the node's process.
+    fn is_local(&self) -> bool {
+        matches!(
+            self,
+            Purpose::Application { .. } | Purpose::Pipelined { .. } | Purpose::Greedy { .. } | Purpose::Modest { .. }
+        )
+    }
+
     /// Returns the identity in the client's certificate; each client has its own.
     fn owner(&self) -> Owner {
         match self {
@@ -176,7 +196,10 @@ impl Purpose {
             | Purpose::TimedRead { client, .. }
             | Purpose::Trap { client } => Owner::Client(format!("client-{client}")),
             Purpose::Queue { client, .. } => Owner::Client(format!("queue-client-{client}")),
-            Purpose::Application { .. } | Purpose::Pipelined { .. } => {
+            Purpose::Application { .. }
+            | Purpose::Pipelined { .. }
+            | Purpose::Greedy { .. }
+            | Purpose::Modest { .. } => {
                 unreachable!("the node owns the requests of its listener")
             }
             Purpose::Probe { .. }
@@ -367,7 +390,7 @@ impl Simulation<'_> {
         self.figures.requests += 1;
         self.trace.note(&[13, self.now, node as u64, ticket]);
         self.trace.line(self.now, || format!("request {ticket} to n{}: {} ({purpose:?})", node + 1, describe(request)));
-        self.tickets.insert(ticket, PendingRequest { purpose, request: None });
+        self.tickets.insert(ticket, PendingRequest { purpose, request: None, connection: None });
         ticket
     }
 
@@ -389,23 +412,22 @@ impl Simulation<'_> {
         let Some(pending) = self.tickets.get_mut(&ticket) else { return Ok(()) };
         let owner = pending.purpose.owner();
         let Some(request) = pending.request.take() else { return Ok(()) };
-        if self.nodes[node].live.is_some() {
-            self.push_input(node, Input::Request { ticket, owner, request });
-        } else {
-            // The node is not running.
-            self.send_response(ticket, Some(Response::NotDone("no connection".into())));
+        match (self.nodes[node].live.as_ref().map(SteppedNode::service), pending.connection.take()) {
+            (Some(_), None) => self.push_input(node, Input::Request { ticket, owner, request }),
+            (Some(Service::Open), Some(client)) => {
+                self.push_input(node, Input::ListenerRequest { ticket, client, request });
+            }
+            // The node is not running, or its listener sends clients away.
+            (Some(_), Some(_)) | (None, _) => {
+                self.send_response(ticket, Some(Response::NotDone("no connection".into())))
+            }
         }
         Ok(())
     }
 
     /// Sends a response to the client; `None` means that the connection broke.
     pub(crate) fn send_response(&mut self, ticket: Ticket, response: Option<Response>) {
-        // A listener is part of the node's process.
-        if self
-            .tickets
-            .get(&ticket)
-            .is_some_and(|pending| matches!(pending.purpose, Purpose::Pipelined { .. } | Purpose::Application { .. }))
-        {
+        if self.tickets.get(&ticket).is_some_and(|pending| pending.purpose.is_local()) {
             return self.plan_in(0, Step::ResponseArrive { ticket, response: response.map(Box::new) });
         }
         if self.should_inject(Fault::Loss) {

@@ -29,6 +29,10 @@ pub(crate) enum FaultEnd {
     FastTables(usize),
     /// Cures all sick disks.
     HealthyDisks,
+    /// Gives all disks room again.
+    Room,
+    /// Lets the operator drain the queues, although the disks have no room.
+    Drain,
     /// Corrects the machine's clocks.
     CorrectClock(usize),
     /// Cuts the power although the disk has not reached the step at which it was to stop.
@@ -138,6 +142,7 @@ impl Simulation<'_> {
             Fault::SilentCorruption => return Ok(self.corrupt(node)),
             Fault::TableDamage => return Ok(self.damage_tables(node)),
             Fault::SickDisk => return Ok(self.sicken()),
+            Fault::NoRoom => return Ok(self.take_room()),
             Fault::Upgrade => self.push_engine(),
             Fault::Transfer => self.transfer(),
             Fault::Loss
@@ -368,6 +373,8 @@ impl Simulation<'_> {
             FaultEnd::FastLog(number) => self.nodes[number].slow_log = 1,
             FaultEnd::FastTables(number) => self.nodes[number].slow_tables = 1,
             FaultEnd::HealthyDisks => self.sick_disks = Default::default(),
+            FaultEnd::Room => self.queues.has_room = true,
+            FaultEnd::Drain => self.drain_queues(),
             FaultEnd::CorrectClock(number) => self.correct_clock(number),
             FaultEnd::PowerLoss { node, epoch } => {
                 if self.nodes[node].epoch == epoch && self.nodes[node].loses_power {

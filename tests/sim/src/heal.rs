@@ -34,6 +34,7 @@ impl Simulation<'_> {
         self.heal = Some(Heal { since_us: self.now, written: none(), read: none(), asking: none() });
         self.links.unblock_all();
         self.sick_disks = Default::default();
+        self.queues.has_room = true;
         for number in 0..count {
             self.correct_clock(number);
             let node = &mut self.nodes[number];

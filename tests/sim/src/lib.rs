@@ -12,6 +12,7 @@
 //!             ├─ clients, operator, members   requests
 //!             ├─ queues                       producers and waiting clients
 //!             ├─ pipelines                    connections that do not wait for replies
+//!             ├─ greed                        expensive pipelines: no other client may wait long
 //!             ├─ faults, clocks               injected faults
 //!             ├─ sickness                     sick disks: the other nodes must keep serving
 //!             ├─ maintenance                  planned changes: no client may notice them
@@ -41,6 +42,7 @@ pub mod disk;
 pub mod engines;
 mod expiry;
 mod faults;
+mod greed;
 mod heal;
 pub mod history;
 mod lifecycle;

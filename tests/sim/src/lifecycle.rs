@@ -14,6 +14,7 @@ use outboard_node::{Durability, Halt, HaltKind, StartError};
 use outboard_raft::{Config, NodeId};
 use outboard_wal::{CrashOutcome, Options};
 use outboard_wire::command::Digest;
+use outboard_wire::entry_limits::{EntryLimits, Limit};
 use outboard_wire::limits::reads::SHORT_READ_FUEL_MAX;
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -96,7 +97,7 @@ impl Simulation<'_> {
             wal: Options { segment_bytes: self.plan.segment_bytes, sync: true },
             log_keep_bytes: self.plan.log_keep_bytes,
             format_level: self.plan.format_level(),
-            entry_fuel: 16_000_000,
+            entry_fuel: if self.plan.has_greedy_clients { EntryLimits::default().get(Limit::Fuel) } else { 16_000_000 },
             durability: Durability::Sync,
             // Some seeds treat every read as a long one.
             short_read_fuel: if self.plan.seed.is_multiple_of(4) { 1 } else { SHORT_READ_FUEL_MAX },
@@ -184,7 +185,7 @@ impl Simulation<'_> {
             self.lose_power(number, 50 * MILLI);
             return Ok(());
         }
-        self.end_process(number);
+        self.close_process(number);
         let after = self.streams.times.scale(10 * MILLI, 3 * SECOND);
         self.plan_in(after, Step::Start { node: number });
         Ok(())
@@ -294,7 +295,14 @@ impl Simulation<'_> {
         node.misdirecting = Misdirecting::No;
     }
 
+    /// Ends a process that has failed.
     pub(crate) fn end_process(&mut self, number: usize) {
+        self.queues.outages.on_failure(number, self.now);
+        self.close_process(number);
+    }
+
+    /// Ends a process, and its connections with it.
+    fn close_process(&mut self, number: usize) {
         self.cancel_misdirection(number);
         self.real_time.ended_us = Some(self.real_us());
         let node = &mut self.nodes[number];
@@ -346,8 +354,11 @@ fn tolerates_data_loss(mutation: Option<Mutation>) -> bool {
             | Mutation::IdsRenewed
             | Mutation::LeftWaitersTake
             | Mutation::WaitersPoll
+            | Mutation::ReturnsOmitted
+            | Mutation::ReceiptsDropped
             | Mutation::LossesAllowed
-            | Mutation::OrderIgnored,
+            | Mutation::OrderIgnored
+            | Mutation::OverrunsIgnored,
         )
         | None => false,
     }

@@ -37,6 +37,9 @@ struct Arguments {
     /// Make only planned changes while one node is slow, and check that no client notices them.
     #[arg(long, conflicts_with = "sick_minority")]
     maintenance: bool,
+    /// Let connections pipeline expensive writes, and check that no other client waits for long.
+    #[arg(long, conflicts_with_all = ["sick_minority", "maintenance"])]
+    greedy: bool,
     /// Disable these faults (separated by commas).
     #[arg(long, value_delimiter = ',')]
     without: Vec<String>,
@@ -92,6 +95,8 @@ impl Arguments {
             Plan::with_sick_minority(seed)
         } else if self.maintenance {
             Plan::with_maintenance(seed)
+        } else if self.greedy {
+            Plan::with_greedy_clients(seed)
         } else {
             Plan::of(seed)
         };
@@ -100,7 +105,7 @@ impl Arguments {
         plan.operations_max = self.operations.unwrap_or(u64::MAX);
         if let Some(name) = &self.mutation {
             let mutation = Mutation::ALL.into_iter().find(|mutation| mutation.name() == name);
-            plan.mutation = Some(mutation.with_context(|| format!("unknown mutation {name}"))?);
+            plan = plan.mutated(mutation.with_context(|| format!("unknown mutation {name}"))?);
         }
         Ok(plan)
     }
@@ -184,7 +189,7 @@ fn print_mutation_table(engines: &Engines) -> ExitCode {
     let mut all_found = true;
     for mutation in Mutation::ALL {
         let campaign = Campaign { seeds: 0..MUTATION_SEEDS, limit: None, threads: 1, failures_max: 1 };
-        let outcome = campaign.run(engines, |seed| Plan { mutation: Some(mutation), ..Plan::of(seed) }, |_| {});
+        let outcome = campaign.run(engines, |seed| Plan::with_mutation(seed, mutation), |_| {});
         match outcome.failures.first() {
             Some((plan, failure)) => {
                 println!("{:18} {:24} seed {}", mutation.name(), failure.violation.check, plan.seed);

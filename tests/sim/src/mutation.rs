@@ -33,15 +33,21 @@ pub enum Mutation {
     LeftWaitersTake,
     /// A waiting client makes attempts without a turn.
     WaitersPoll,
+    /// A consumer's command declares no return.
+    ReturnsOmitted,
+    /// A listener confirms no reply that it has delivered.
+    ReceiptsDropped,
     /// The operator gives up all records that a conversion would lose.
     LossesAllowed,
     /// The cluster stays at a format level whose entries do not say in which order they must run.
     OrderIgnored,
+    /// The cluster stays at a format level whose entries do not say how much fuel they should need.
+    OverrunsIgnored,
 }
 
 impl Mutation {
     /// All mutations.
-    pub const ALL: [Mutation; 16] = [
+    pub const ALL: [Mutation; 19] = [
         Mutation::SyncsDropped,
         Mutation::AckBeforeSync,
         Mutation::DiskGoesBack,
@@ -56,8 +62,11 @@ impl Mutation {
         Mutation::IdsRenewed,
         Mutation::LeftWaitersTake,
         Mutation::WaitersPoll,
+        Mutation::ReturnsOmitted,
+        Mutation::ReceiptsDropped,
         Mutation::LossesAllowed,
         Mutation::OrderIgnored,
+        Mutation::OverrunsIgnored,
     ];
 
     /// Returns the name on the command line.
@@ -77,8 +86,11 @@ impl Mutation {
             Mutation::IdsRenewed => "ids-renewed",
             Mutation::LeftWaitersTake => "left-waiters-take",
             Mutation::WaitersPoll => "waiters-poll",
+            Mutation::ReturnsOmitted => "returns-omitted",
+            Mutation::ReceiptsDropped => "receipts-dropped",
             Mutation::LossesAllowed => "losses-allowed",
             Mutation::OrderIgnored => "order-ignored",
+            Mutation::OverrunsIgnored => "overruns-ignored",
         }
     }
 }

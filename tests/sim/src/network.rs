@@ -80,6 +80,12 @@ impl Links {
         self.broken[self.at(one, other)] > 0 || self.broken[self.at(other, one)] > 0
     }
 
+    /// Returns the time at which the last frame that was sent in this direction arrives, in microseconds.
+    pub(crate) fn busy_until(&self, from: usize, to: usize) -> u64 {
+        let [control, append] = self.last[self.at(from, to)];
+        control.max(append)
+    }
+
     pub(crate) fn cut(&mut self, from: usize, to: usize) {
         let at = self.at(from, to);
         self.up[at] = None;

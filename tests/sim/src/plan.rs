@@ -85,11 +85,13 @@ pub enum Fault {
     TableDamage,
     /// Makes the disks of a minority slow, hung or full for seconds.
     SickDisk,
+    /// Leaves so little space on all disks that jobs are no longer handed out.
+    NoRoom,
 }
 
 impl Fault {
     /// All faults.
-    pub const ALL: [Fault; 35] = [
+    pub const ALL: [Fault; 36] = [
         Fault::Loss,
         Fault::Duplication,
         Fault::Reordering,
@@ -125,6 +127,7 @@ impl Fault {
         Fault::SilentCorruption,
         Fault::TableDamage,
         Fault::SickDisk,
+        Fault::NoRoom,
     ];
 
     /// Returns the name on the command line and in the report.
@@ -165,6 +168,7 @@ impl Fault {
             Fault::SilentCorruption => "silent-corruption",
             Fault::TableDamage => "table-damage",
             Fault::SickDisk => "sick-disk",
+            Fault::NoRoom => "no-room",
         }
     }
 
@@ -250,6 +254,8 @@ pub struct Plan {
     pub checks_service: bool,
     /// There are only planned changes and a slow node, and no client may notice them.
     pub is_maintenance: bool,
+    /// There are no faults, but connections that pipeline expensive writes. No other client may wait long.
+    pub has_greedy_clients: bool,
     /// Every node tells its leader that it is ready. The checks of planned changes must then fail.
     pub feigns_readiness: bool,
     /// Nodes learn the state of their disks. Without that, the check of the service must fail.
@@ -301,6 +307,7 @@ impl Plan {
             rates: rates(&mut random),
             checks_service: false,
             is_maintenance: false,
+            has_greedy_clients: false,
             feigns_readiness: false,
             watches_disks: true,
             mutation: None,
@@ -345,12 +352,37 @@ impl Plan {
         }
     }
 
+    /// Draws a plan with greedy clients, in which all nodes are fast and sound.
+    pub fn with_greedy_clients(seed: u64) -> Plan {
+        Plan {
+            nodes: 3,
+            faults_us: 8 * SECOND,
+            engine: QUEUE_ENGINE,
+            is_maintenance: false,
+            has_greedy_clients: true,
+            ..Plan::with_maintenance(seed)
+        }
+    }
+
+    /// Draws a plan in which a guarantee is broken, of the kind whose checks can find that.
+    pub fn with_mutation(seed: u64, mutation: Mutation) -> Plan {
+        let draw = if mutation == Mutation::OverrunsIgnored { Plan::with_greedy_clients } else { Plan::of };
+        draw(seed).mutated(mutation)
+    }
+
+    /// Breaks a guarantee.
+    pub fn mutated(self, mutation: Mutation) -> Plan {
+        let plan = Plan { mutation: Some(mutation), ..self };
+        // Below this level, no delivery of an element can be confirmed.
+        Plan { queues: plan.queues && Feature::Returns.is_in(plan.format_level()), ..plan }
+    }
+
     /// Returns the highest format level that the nodes support.
     pub fn format_level(&self) -> u8 {
-        if self.mutation == Some(Mutation::OrderIgnored) {
-            Feature::Pipelines.level() - 1
-        } else {
-            outboard_wire::FORMAT_LEVEL
+        match self.mutation {
+            Some(Mutation::OrderIgnored) => Feature::Pipelines.level() - 1,
+            Some(Mutation::OverrunsIgnored) => Feature::Overruns.level() - 1,
+            Some(_) | None => outboard_wire::FORMAT_LEVEL,
         }
     }
 
@@ -394,6 +426,7 @@ impl Plan {
         let (drawn, kind) = match self {
             Plan { checks_service: true, .. } => (Plan::with_sick_minority(self.seed), " --sick-minority"),
             Plan { is_maintenance: true, .. } => (Plan::with_maintenance(self.seed), " --maintenance"),
+            Plan { has_greedy_clients: true, .. } => (Plan::with_greedy_clients(self.seed), " --greedy"),
             _ => (Plan::of(self.seed), ""),
         };
         let mut line = format!("cargo run --release -p outboard-sim -- --seed {}{kind}", self.seed);

@@ -56,6 +56,12 @@ pub struct Figures {
     pub lease_reads: u64,
     /// Elements that consumers took from queues.
     pub taken: u64,
+    /// Elements that went back to their queues.
+    pub returned: u64,
+    /// Elements that went back although a consumer had received them.
+    pub repeated: u64,
+    /// Commands of consumers that were refused because the disks had no room.
+    pub stopped_takes: u64,
     /// Commands that were blocked.
     pub waits: u64,
     /// Turns that waiting clients got.
@@ -66,6 +72,10 @@ pub struct Figures {
     pub pipelined: u64,
     /// Pipelined commands that were refused, or whose outcome is unknown.
     pub pipelined_errors: u64,
+    /// Expensive writes of greedy clients that were answered.
+    pub greedy_writes: u64,
+    /// The longest time that another client has waited beside them, in simulated microseconds.
+    pub waited_max_us: u64,
     /// Engine upgrades that were acknowledged.
     pub upgrades: u64,
     /// Returns to the old engine that were acknowledged.
@@ -139,11 +149,16 @@ impl Figures {
             lifetimes,
             lease_reads,
             taken,
+            returned,
+            repeated,
+            stopped_takes,
             waits,
             turns,
             left,
             pipelined,
             pipelined_errors,
+            greedy_writes,
+            waited_max_us,
             upgrades,
             rollbacks,
             losses_prevented,
@@ -177,11 +192,16 @@ impl Figures {
         self.lifetimes += lifetimes;
         self.lease_reads += lease_reads;
         self.taken += taken;
+        self.returned += returned;
+        self.repeated += repeated;
+        self.stopped_takes += stopped_takes;
         self.waits += waits;
         self.turns += turns;
         self.left += left;
         self.pipelined += pipelined;
         self.pipelined_errors += pipelined_errors;
+        self.greedy_writes += greedy_writes;
+        self.waited_max_us = self.waited_max_us.max(*waited_max_us);
         self.upgrades += upgrades;
         self.rollbacks += rollbacks;
         self.losses_prevented += losses_prevented;
@@ -217,6 +237,16 @@ impl fmt::Display for Figures {
         writeln!(f, "{} frames sent, {} frames blocked", self.frames, self.frames_blocked)?;
         write!(f, "{} elements taken from queues, {} blocked commands, ", self.taken, self.waits)?;
         writeln!(f, "{} turns, {} waiting clients left", self.turns, self.left)?;
+        write!(f, "{} elements put back, {} of them after a delivery, ", self.returned, self.repeated)?;
+        writeln!(f, "{} consumers refused for lack of room", self.stopped_takes)?;
+        if self.greedy_writes > 0 {
+            let longest = self.waited_max_us / 1_000;
+            writeln!(
+                f,
+                "{} writes of greedy clients, beside which others waited up to {longest} ms",
+                self.greedy_writes
+            )?;
+        }
         writeln!(f, "{} pipelined commands with a result, {} without", self.pipelined, self.pipelined_errors)?;
         write!(f, "{} elected leaders, {} leadership transfers, ", self.terms, self.transfers)?;
         writeln!(f, "{} engine upgrades, {} snapshots", self.upgrades, self.snapshots)?;

@@ -4,6 +4,7 @@
 use crate::checks::{Checked, violation};
 use crate::clients::{Purpose, command};
 use crate::plan::{Fault, MILLI, SECOND};
+use crate::queues::NO_ROOM_FREE_BYTES;
 use crate::simulation::{Simulation, Step};
 use outboard_node::stepped::DiskWait;
 use outboard_raft::{Index, Term};
@@ -92,7 +93,7 @@ impl Simulation<'_> {
 
     /// Tells a node before its tick what the watch of a real node would measure.
     pub(crate) fn watch_disk(&mut self, number: usize) {
-        if self.plan.rate(Fault::SickDisk).is_none() || !self.plan.watches_disks {
+        if self.plan.rate(Fault::SickDisk).or(self.plan.rate(Fault::NoRoom)).is_none() || !self.plan.watches_disks {
             return;
         }
         let now = self.nodes[number].clock(self.now);
@@ -104,6 +105,7 @@ impl Simulation<'_> {
             Some((Sickness::Hung(_), for_us)) => (1 << 30, for_us),
             Some((Sickness::Slow(_), for_us)) => (1 << 30, for_us % SLOW_US),
         };
+        let free = if self.queues.has_room { free } else { NO_ROOM_FREE_BYTES };
         live.on_disk_space(DiskSpace { total: 1 << 31, free, reserve: 1 << 20 }, now);
         live.on_disk_wait(DiskWait { what: "a simulated operation", ms: (waited_us / MILLI) as u32 }, now);
     }

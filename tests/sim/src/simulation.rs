@@ -11,6 +11,7 @@ use crate::clocks::RealTime;
 use crate::engines::Engines;
 use crate::expiry::TimedKey;
 use crate::faults::FaultEnd;
+use crate::greed::{Greed, GreedStep};
 use crate::heal::Heal;
 use crate::history::Operation;
 use crate::linear;
@@ -117,6 +118,7 @@ pub(crate) enum Step {
     },
     Queue(QueueStep),
     Pipeline(PipelineStep),
+    Greed(GreedStep),
     /// The operator registers an engine again.
     Stage {
         digest: Digest,
@@ -204,6 +206,7 @@ pub(crate) struct Simulation<'a> {
     pub(crate) timed: Vec<TimedKey>,
     pub(crate) queues: Queues,
     pub(crate) pipelines: Pipelines,
+    pub(crate) greed: Greed,
     pub(crate) sick_disks: SickDisks,
     pub(crate) maintenance: Maintenance,
     pub(crate) real_time: RealTime,
@@ -266,6 +269,7 @@ impl<'a> Simulation<'a> {
             timed: Vec::new(),
             queues: Queues::new(plan),
             pipelines: Pipelines::new(plan),
+            greed: Greed::default(),
             sick_disks: SickDisks::default(),
             maintenance: Maintenance::default(),
             real_time: RealTime::default(),
@@ -300,6 +304,9 @@ impl<'a> Simulation<'a> {
         self.start_pipelines();
         if self.plan.is_maintenance {
             self.plan_in(0, Step::Maintenance);
+        }
+        if self.plan.has_greedy_clients {
+            self.plan_in(0, Step::Greed(GreedStep::Connect));
         }
         for (fault, rate) in &self.plan.rates {
             if let Rate::EveryUs(mean) = rate {
@@ -364,6 +371,7 @@ impl<'a> Simulation<'a> {
             Step::RequestTimeout { ticket } => self.on_request_timeout(ticket),
             Step::Queue(step) => self.on_queue_step(step),
             Step::Pipeline(step) => self.on_pipeline_step(step),
+            Step::Greed(step) => self.on_greed_step(step),
             Step::Stage { digest } => self.on_stage(digest),
             Step::Upgrade { digest } => self.on_upgrade(digest),
             Step::Rollback => self.on_rollback(),
@@ -401,6 +409,7 @@ impl<'a> Simulation<'a> {
             | Step::RequestTimeout { .. }
             | Step::Queue(_)
             | Step::Pipeline(_)
+            | Step::Greed(_)
             | Step::Stage { .. }
             | Step::Upgrade { .. }
             | Step::Rollback

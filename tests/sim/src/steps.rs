@@ -21,7 +21,7 @@ const RESPONSE_LATE_US: u64 = 2 * SECOND;
 /// How long a node may wait after the leader has said that it still works on a long write.
 const STILL_WORKING_US: u64 = 5 * SECOND;
 /// How long a node may wait to apply a write itself, if the leader has left out its long reply.
-const OWN_REPLY_US: u64 = 30 * SECOND;
+pub(crate) const OWN_REPLY_US: u64 = 30 * SECOND;
 /// How long a long write, and those behind it, may wait after the leader last worked on it.
 const GRANTED_US: u64 = 3 * SECOND;
 
@@ -80,6 +80,7 @@ impl Simulation<'_> {
         for input in std::mem::take(&mut self.nodes[number].inbox) {
             self.process_input(number, input)?;
         }
+        self.report_consumers(number);
         let node = &mut self.nodes[number];
         let now = node.clock(self.now);
         let Some(live) = &mut node.live else { return Ok(()) };
@@ -109,6 +110,7 @@ impl Simulation<'_> {
         }
         self.check_read_leases()?;
         self.note_writes(&output.committed);
+        self.note_expected_fuel(&output.committed);
         if output.appended.iter().any(|entry| matches!(entry.payload, Payload::Membership(_))) {
             self.record_wrong_clocks();
         }
@@ -211,7 +213,8 @@ impl Simulation<'_> {
         if live.has_table_work() && !std::mem::replace(&mut node.tables_planned, true) {
             let (low, high) = self.plan.tables_us;
             let after = self.streams.disk.between(low, high) * node.slow_tables
-                + self.sick_disks.delay_us(number, Part::Tables);
+                + self.sick_disks.delay_us(number, Part::Tables)
+                + self.greed.busy_us(number, self.now);
             self.plan_in(after, Step::Tables { node: number, epoch });
         }
         let node = &mut self.nodes[number];
@@ -230,17 +233,17 @@ impl Simulation<'_> {
         let mono_us = self.nodes[number].clock(now).mono_us;
         let mut responses = Vec::new();
         let mut late = false;
-        self.nodes[number].waiting.retain_mut(|(ticket, waiting, late_at)| match waiting.poll() {
+        self.nodes[number].waiting.retain_mut(|(ticket, waiting, late_at)| match waiting.poll_unconfirmed() {
             Ok(None) => {
                 late |= mono_us > *late_at;
                 true
             }
-            Ok(Some(response)) => {
-                responses.push((*ticket, Some(response)));
+            Ok(Some((response, receipt))) => {
+                responses.push((*ticket, Some(response), receipt));
                 false
             }
             Err(_) => {
-                responses.push((*ticket, None));
+                responses.push((*ticket, None, None));
                 false
             }
         });
@@ -254,12 +257,18 @@ impl Simulation<'_> {
         if late && !busy() && self.nodes[number].paused_until + RESPONSE_LATE_US < now {
             return violation("responses", format!("{} did not respond to a request in time", self.nodes[number].id));
         }
-        for (ticket, response) in responses {
+        for (ticket, response, receipt) in responses {
             // A worker that finds damage ends, and its requests end like those of a lost connection.
             if response.is_none() && !self.nodes[number].store.was_damaged() {
                 return violation("responses", format!("{} dropped a request", self.nodes[number].id));
             }
-            self.send_response(ticket, response);
+            match (response, receipt) {
+                (Some(response), Some(receipt)) => self.begin_delivery(number, ticket, response, receipt),
+                (response, _) => {
+                    self.queues.on_response_sent(ticket, response.as_ref());
+                    self.send_response(ticket, response);
+                }
+            }
         }
         Ok(())
     }
@@ -351,6 +360,7 @@ impl Simulation<'_> {
         let (at, running) = live.running();
         self.trace.note(&[6, self.now, number as u64, at.index.0]);
         self.checks.on_running(self.nodes[number].id, at, running)?;
+        self.charge_fuel(number);
         self.nodes[number].tables_planned = false;
         self.wake(number);
         self.settle(number)

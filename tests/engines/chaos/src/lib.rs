@@ -32,7 +32,7 @@ const COMMANDS: &[Command] = concat_commands![OWN_COMMANDS, queue::COMMANDS, cal
 #[rustfmt::skip]
 const OWN_COMMANDS: &[Command] = commands![
     set, get,
-    trap, trapq, spin, spinq, recurse, recurseq, eat, eatq,
+    trap, trapq, spin, spinq, burn, recurse, recurseq, eat, eatq,
     garbage, garbageq, huge, hugeq,
     bigkey, bigvalue, writemany, writeq,
     reject, rejectq, logspam, logspamq, drift, driftq,
@@ -85,6 +85,15 @@ fn spin(store: &mut Store, key: Key) -> Result<()> {
 #[command(read)]
 fn spinq(_store: &View) -> Result<()> {
     misbehaviour::spin()
+}
+
+/// BURN key rounds -- computes for this many rounds. If there are any, it sets the key that
+/// consists of `key` and the log index.
+#[command(write)]
+fn burn(store: &mut Store, key: Key, rounds: u64) -> Result<()> {
+    misbehaviour::burn(rounds);
+    let index = store.moment().index;
+    if rounds > 0 { put(store, &[&key[..], index.to_string().as_bytes()].concat(), b"") } else { Ok(()) }
 }
 
 /// RECURSE key -- writes, then calls itself until the stack overflows.

@@ -28,6 +28,15 @@ pub(crate) fn spin() -> ! {
     }
 }
 
+/// Uses the same fuel in each round. The operations are cheap, so that this takes little real time.
+pub(crate) fn burn(rounds: u64) {
+    let mut lanes = black_box([1_u64, 2, 3, 4]);
+    for round in 0..rounds {
+        lanes = lanes.map(|lane| lane.rotate_left(7) ^ round);
+    }
+    black_box(lanes);
+}
+
 /// The addition after the call prevents a tail call, so that the stack grows.
 pub(crate) fn recurse(depth: u64) -> u64 {
     let frame = black_box([depth; 16]);

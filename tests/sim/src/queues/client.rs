@@ -1,8 +1,10 @@
-//! Producers and waiting clients. They follow the steps of [`outboard_wire::waiting`] like the
-//! Redis listener: an attempt that may have written is repeated with its request id until it is
-//! decided, and the command's timeout does not end it.
+//! Producers and waiting clients. They follow the steps of [`outboard_wire::waiting`]. A native client
+//! repeats an attempt that may have written with its request id until it is decided, and the command's
+//! timeout does not end it. The client of a listener has no ids: it connects again and makes a new attempt.
 
-use super::ledger::Element;
+use super::listener::Connection;
+use super::repeats::Delivery;
+use super::word::{Element, Word};
 use super::{QUEUES, QueueStep, text_of};
 use crate::checks::{Checked, violation};
 use crate::clients::{Purpose, Session, Ticket};
@@ -31,6 +33,9 @@ pub(super) enum Role {
 
 pub(super) struct QueueClient {
     role: Role,
+    is_native: bool,
+    /// The connection to a listener, if the client is not native.
+    connection: Option<Connection>,
     /// Number of commands that have ended.
     pub(super) round: u64,
     /// Number of requests for a turn that have ended without one while the log has rested.
@@ -60,6 +65,8 @@ struct Job {
 #[derive(Default)]
 struct Attempt {
     id: Option<RequestId>,
+    /// Time at which it was first sent, in microseconds.
+    sent_us: Option<u64>,
     /// An earlier request with this id may have been applied.
     maybe_done: bool,
     /// A node has received a snapshot meanwhile, so it may never apply the request.
@@ -79,8 +86,23 @@ impl QueueClient {
         }
     }
 
-    pub(super) fn new(role: Role) -> QueueClient {
-        QueueClient { role, round: 0, renewals: 0, node: None, session: None, ticket: 0, job: None }
+    pub(super) fn new(role: Role, is_native: bool) -> QueueClient {
+        QueueClient {
+            role,
+            is_native,
+            connection: None,
+            round: 0,
+            renewals: 0,
+            node: None,
+            session: None,
+            ticket: 0,
+            job: None,
+        }
+    }
+
+    /// Returns whether the listener of this node has yet to answer an attempt of the client.
+    pub(super) fn awaits_listener(&self, node: usize) -> bool {
+        !self.is_native && self.node == Some(node) && self.is_attempting()
     }
 
     /// Returns whether an attempt is not decided yet.
@@ -98,13 +120,14 @@ impl QueueClient {
     }
 
     /// Returns the next request of the current command.
-    fn next_request(&mut self) -> Option<RequestBody> {
+    fn next_request(&mut self, now_us: u64) -> Option<RequestBody> {
         let job = self.job.as_mut()?;
         let Some(attempt) = &mut job.attempt else { return job.waiter.as_ref().map(Waiter::turn) };
-        if self.role != Role::Reader && attempt.id.is_none() {
+        if self.is_native && self.role != Role::Reader && attempt.id.is_none() {
             let Some(session) = &mut self.session else { return Some(RequestBody::Update(UpdateRequest::SessionOpen)) };
             attempt.id = Some(session.next_id());
         }
+        attempt.sent_us.get_or_insert(now_us);
         let arguments = job.waiter.as_ref().map_or_else(|| job.command.clone(), Waiter::retry);
         let consistency = if self.round.is_multiple_of(2) { Consistency::Linearizable } else { Consistency::Follower };
         Some(RequestBody::Command(CommandRequest { arguments, consistency, id: attempt.id }))
@@ -123,7 +146,7 @@ impl Simulation<'_> {
                 Role::Reader => self.begin_wait(client, "PEEK", first),
             }
         }
-        if let Some(body) = self.queues.clients[client].next_request() {
+        if let Some(body) = self.queues.clients[client].next_request(self.now) {
             self.send_as(client, body);
         }
     }
@@ -136,7 +159,7 @@ impl Simulation<'_> {
             Some(_) | None => "none",
         };
         let is_large = self.queues.large_percent > 0 && self.queues.random.percent(self.queues.large_percent);
-        let text = format!("{}{element}", if is_large { "0" } else { "" });
+        let text = format!("{}{element}", if is_large { "00" } else { "" });
         let command = ["ENQUEUE", QUEUES[queue], &text, flaw].map(word).to_vec();
         self.queues.clients[client].job = Some(Job::new(command, vec![queue], Some(element)));
     }
@@ -148,6 +171,9 @@ impl Simulation<'_> {
         let timeout_ms = if random.percent(50) { 0 } else { random.scale(TIMEOUT_MS.0, TIMEOUT_MS.1) };
         let death_us = random.percent(self.queues.deaths_percent).then(|| random.scale(MILLI, 2 * SECOND));
         let mut command = vec![word(name), word(&timeout_ms.to_string())];
+        if self.queues.clients[client].role == Role::Consumer {
+            command.push(word(if self.plan.mutation == Some(Mutation::ReturnsOmitted) { "final" } else { "none" }));
+        }
         command.extend(queues.iter().map(|queue| word(QUEUES[*queue])));
         let command = Context { may_wait: true, ..Context::default() }.attach(command);
         self.queues.clients[client].job = Some(Job::new(command, queues, None));
@@ -162,12 +188,24 @@ impl Simulation<'_> {
         let state = &mut self.queues.clients[client];
         state.node = Some(node);
         let purpose = Purpose::Queue { client, round: state.round };
+        let is_take = state.role == Role::Consumer && matches!(body, RequestBody::Command(_));
         let mut request = self.request(body);
         if self.queues.ending.is_some() {
             request.timeout_ms = ENDING_TIMEOUT_MS;
         }
         self.send_request(node, request, purpose);
-        self.queues.clients[client].ticket = self.timestamps;
+
+        let ticket = self.timestamps;
+        let state = &mut self.queues.clients[client];
+        state.ticket = ticket;
+        if !state.is_native {
+            let epoch = self.nodes[node].epoch;
+            state.connection.take_if(|connection| !connection.leads_to(node, epoch));
+            let connection = state.connection.get_or_insert_with(|| self.queues.listeners.connect(node, epoch));
+            self.tickets.entry(ticket).and_modify(|pending| pending.connection = Some(connection.client.clone()));
+        } else if is_take {
+            self.queues.native_attempts.insert(ticket, (client, state.round));
+        }
     }
 
     #[expect(clippy::wildcard_enum_match_arm, reason = "any other response is a violation")]
@@ -188,7 +226,8 @@ impl Simulation<'_> {
             Response::Blocked(blocked) if is_attempting => self.on_blocked(client, *blocked),
             Response::Reply(reply) if is_attempting => self.on_queue_reply(client, text_of(&reply))?,
             // The engine has no queues, or a disk is full.
-            Response::Rejected(_) if is_attempting => {
+            Response::Rejected(text) if is_attempting => {
+                self.figures.stopped_takes += u64::from(state.role == Role::Consumer && text.starts_with("DISKFULL"));
                 state.job().element.into_iter().for_each(|element| self.queues.ledger.on_refused(element));
                 self.end_command(client);
             }
@@ -198,6 +237,7 @@ impl Simulation<'_> {
                     self.abandon_attempt(client);
                 }
             }
+            Response::ReplyEvicted if is_attempting && !state.is_native => self.end_command(client),
             Response::ReplyEvicted
                 if is_attempting && state.job().attempt.as_ref().is_some_and(Attempt::may_lose_long_reply) =>
             {
@@ -218,7 +258,8 @@ impl Simulation<'_> {
     fn retry_queue_request(&mut self, client: usize, is_unknown: bool) {
         let state = &mut self.queues.clients[client];
         state.node = None;
-        let round = state.round;
+        state.connection = None;
+        let (round, is_native) = (state.round, state.is_native);
         let job = state.job();
         if let Some(attempt) = &mut job.attempt {
             attempt.maybe_done |= is_unknown && attempt.id.is_some();
@@ -227,6 +268,9 @@ impl Simulation<'_> {
             }
             if self.plan.mutation == Some(Mutation::IdsRenewed) {
                 attempt.id = None;
+            }
+            if !is_native {
+                *attempt = Attempt::default();
             }
         }
         let after = self.queues.random.scale(10 * MILLI, RETRY_US_MAX);
@@ -254,16 +298,23 @@ impl Simulation<'_> {
     }
 
     fn on_queue_reply(&mut self, client: usize, text: &str) -> Checked {
-        let numbers: Result<Vec<u64>, _> = text.split(' ').map(str::parse).collect();
         let state = &mut self.queues.clients[client];
         let ledger = &mut self.queues.ledger;
-        match (state.role, state.job().element, numbers.as_deref()) {
-            (Role::Producer, Some(element), Ok(&[index])) => ledger.on_pushed(element, index),
-            (Role::Consumer, _, Ok(&[element, index])) => {
-                ledger.on_taken(element as Element, &state.job().queues, index)?;
+        match (state.role, state.job().element, Word::with_index(text)) {
+            (Role::Producer, Some(element), None) if let Ok(index) = text.parse() => ledger.on_pushed(element, index),
+            (Role::Consumer, _, Some((word, index))) => {
+                let attempt = state.job().attempt.take().expect("only an attempt gets a reply");
+                let delivery = Delivery {
+                    node: state.node.expect("the client keeps its node until a request fails"),
+                    connection: state.connection.as_ref().map(|connection| connection.number),
+                    asked_us: attempt.sent_us.expect("the attempt was sent"),
+                    received_us: self.now,
+                    was_retried: attempt.maybe_done,
+                };
+                ledger.on_received(&word, &state.job().queues, index, delivery)?;
                 self.figures.taken += 1;
             }
-            (Role::Reader, _, Ok(&[element, _])) => ledger.on_seen(element as Element, &state.job().queues)?,
+            (Role::Reader, _, Some((word, _))) => ledger.on_seen(word.element, &state.job().queues)?,
             _ => return violation("responses", format!("client {client} of the queues got the reply {text:?}")),
         }
         self.end_command(client);
@@ -288,8 +339,11 @@ impl Simulation<'_> {
     pub(super) fn die(&mut self, client: usize) {
         let state = &mut self.queues.clients[client];
         state.session = None;
+        state.connection = None;
         state.job().waiter = None;
-        if let Some(node) = state.node.take().filter(|_| self.queues.random.percent(50)) {
+        // A stepped node confirms every reply to a native client, so the ledger has to see it.
+        let may_be_noticed = !self.queues.native_attempts.contains_key(&state.ticket);
+        if let Some(node) = state.node.take().filter(|_| self.queues.random.percent(50) && may_be_noticed) {
             self.nodes[node].waiting.retain(|(ticket, ..)| *ticket != state.ticket);
         }
         if state.job().attempt.as_ref().is_some_and(|attempt| attempt.id.is_some()) {
@@ -301,9 +355,7 @@ impl Simulation<'_> {
 
     /// Ends a command whose last attempt may have written.
     fn abandon_attempt(&mut self, client: usize) {
-        if self.queues.clients[client].role == Role::Consumer {
-            self.queues.ledger.on_abandoned();
-        }
+        self.queues.ledger.on_abandoned((client, self.queues.clients[client].round));
         self.end_command(client);
     }
 

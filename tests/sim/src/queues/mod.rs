@@ -3,14 +3,20 @@
 //!
 //! | check | what must hold | file |
 //! | --- | --- | --- |
-//! | queues | every acknowledged element is taken once and in order, or is still there | `ledger` |
+//! | queues | every acknowledged element reaches a client, in order, or is still there | `ledger` |
+//! | repeats | a delivered element goes back only if its node has failed or was cut off | `repeats` |
 //! | wake-ups | after the faults, no client stays blocked while its queue has an element | `ending` |
 //! | waiting | blocked clients write nothing to the log | `ending` |
 //!
-//! An element may be missing only if a client died during an attempt. So a client that leaves while
-//! it waits must take nothing. In some schedules, elements are larger than the replies that a session
-//! keeps. Such a reply may be gone only after the client's node has said that it knows no outcome,
-//! or if a snapshot has replaced the entry.
+//! Most consumers use a `listener`, which confirms a reply when the client has it. The others are native
+//! clients, for which a node confirms a reply when it sends it. An element may be missing in two cases:
+//!
+//! - A node has sent it to a native client, which then died or could not get it from its session.
+//! - Its return ran after an upgrade to an engine without queues.
+//!
+//! In some schedules, elements are larger than the replies that a session keeps. Such a reply may be
+//! gone only after the client's node has said that it knows no outcome, or if a snapshot has replaced the
+//! entry. In some, all disks run out of `room`.
 //!
 //! A later push or a new consumer would hide a lost wake-up. So the queues close while the faults
 //! still last: from then on no client begins a command, and those that wait do so forever.
@@ -18,14 +24,26 @@
 mod client;
 mod ending;
 mod ledger;
+mod listener;
+mod repeats;
+mod room;
+mod word;
 
 use crate::checks::Checked;
+use crate::clients::Ticket;
 use crate::plan::{Plan, SECOND};
 use crate::random::Random;
 use crate::simulation::{Simulation, Step};
 use client::{QueueClient, Role};
 use ending::Ending;
 use ledger::Ledger;
+use listener::Listeners;
+use outboard_wire::client::Response;
+use repeats::Outages;
+use std::collections::BTreeMap;
+use word::Word;
+
+pub(crate) use room::NO_ROOM_FREE_BYTES;
 
 /// The keys of the queues.
 const QUEUES: [&str; 2] = ["queue0", "queue1"];
@@ -35,6 +53,14 @@ pub(crate) struct Queues {
     /// The first one is a producer.
     clients: Vec<QueueClient>,
     ledger: Ledger,
+    listeners: Listeners,
+    /// The attempts of native consumers, each with its client and round.
+    native_attempts: BTreeMap<Ticket, (usize, u64)>,
+    /// The returns in the log, by their indexes.
+    returns: BTreeMap<u64, Return>,
+    pub(crate) outages: Outages,
+    /// False while all disks are almost full.
+    pub(crate) has_room: bool,
     random: Random,
     /// Time at which the queues close, in microseconds.
     closes_us: u64,
@@ -46,10 +72,19 @@ pub(crate) struct Queues {
     large_percent: u32,
     /// Number of commands that have begun.
     begun: u64,
-    /// Number of responses that have decided an attempt.
+    /// Number of responses that have decided an attempt, and of returns.
     decided: u64,
     /// Set when the cluster has recovered.
     ending: Option<Ending>,
+}
+
+/// A committed entry that runs a return.
+#[derive(Copy, Clone)]
+struct Return {
+    /// The index of the entry that it undoes.
+    taken_at: u64,
+    /// Time at which it was committed, in microseconds.
+    at_us: u64,
 }
 
 /// A step of the queues. One for an earlier round of a client does nothing.
@@ -61,6 +96,12 @@ pub(crate) enum QueueStep {
     Timeout { client: usize, round: u64 },
     /// A client dies, and a new one takes its place.
     Death { client: usize, round: u64 },
+    /// A reply of a listener arrives at its client, or is lost.
+    Delivery { ticket: Ticket },
+    /// A client sends a write for which the disks have no room.
+    LargeWrite,
+    /// Notes which nodes are cut off from the leader.
+    Watch,
     /// Checks the queues after the cluster has recovered.
     Inspect,
 }
@@ -71,13 +112,31 @@ impl Queues {
         self.clients.iter_mut().for_each(QueueClient::on_snapshot);
     }
 
+    /// A node has sent a response that needs no confirmation from its client.
+    pub(crate) fn on_response_sent(&mut self, ticket: Ticket, response: Option<&Response>) {
+        if let Some(command) = self.native_attempts.remove(&ticket)
+            && let Some(Response::Reply(reply)) = response
+            && let Some((word, index)) = Word::with_index(text_of(reply))
+        {
+            self.ledger.on_sent_natively(&word, index, command);
+        }
+    }
+
     pub(crate) fn new(plan: &Plan) -> Queues {
         let mut random = Random::of(plan.seed, "queue clients");
         let counts = [(Role::Producer, 1, 2), (Role::Consumer, 1, 4), (Role::Reader, 0, 1)];
         let roles = counts.into_iter().flat_map(|(role, low, high)| vec![role; random.between(low, high) as usize]);
+        let mut kinds = Random::of(plan.seed, "native consumers");
+        let native_percent = *kinds.pick(&[0, 0, 50, 100]);
+        let client = |role| QueueClient::new(role, role != Role::Consumer || kinds.percent(native_percent));
         Queues {
-            clients: if plan.queues { roles.map(QueueClient::new).collect() } else { Vec::new() },
+            clients: if plan.queues { roles.map(client).collect() } else { Vec::new() },
             ledger: Ledger::default(),
+            listeners: Listeners::new(plan),
+            native_attempts: BTreeMap::new(),
+            returns: BTreeMap::new(),
+            outages: Outages::default(),
+            has_room: true,
             closes_us: random.between(plan.faults_us * 2 / 3, plan.faults_us),
             pause_us: random.scale(SECOND / 10, SECOND),
             deaths_percent: *random.pick(&[0, 0, 5, 30]),
@@ -96,6 +155,9 @@ impl Simulation<'_> {
             let after = self.queues.random.below(SECOND);
             self.plan_in(after, Step::Queue(QueueStep::Send { client, round: 0 }));
         }
+        if self.plan.queues {
+            self.plan_in(0, Step::Queue(QueueStep::Watch));
+        }
     }
 
     pub(crate) fn on_queue_step(&mut self, step: QueueStep) -> Checked {
@@ -106,6 +168,9 @@ impl Simulation<'_> {
             QueueStep::Timeout { client, round } if is_current(client, round) && is_open => self.time_out(client),
             QueueStep::Death { client, round } if is_current(client, round) && is_open => self.die(client),
             QueueStep::Send { .. } | QueueStep::Timeout { .. } | QueueStep::Death { .. } => {}
+            QueueStep::Delivery { ticket } => return self.end_delivery(ticket),
+            QueueStep::LargeWrite => self.send_large_write(),
+            QueueStep::Watch => self.watch_outages(),
             QueueStep::Inspect => return self.inspect_queues(),
         }
         Ok(())

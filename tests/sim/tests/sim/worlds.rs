@@ -7,6 +7,7 @@ use outboard_sim::campaign::{Campaign, Outcome};
 use outboard_sim::engines::Engines;
 use outboard_sim::mutation::Mutation;
 use outboard_sim::plan::{Fault, Plan, Rate};
+use outboard_sim::report::Figures;
 use outboard_sim::{shrink, simulation};
 use outboard_test_support::{Tier, both_tiers};
 use std::collections::BTreeSet;
@@ -126,6 +127,47 @@ fn reads_with_a_lease_are_linearizable_while_clocks_drift_and_the_leader_keeps_c
 }
 both_tiers!(reads_with_a_lease_are_linearizable_while_clocks_drift_and_the_leader_keeps_changing);
 
+/// A schedule with queues, and only these faults, each at this mean interval in microseconds.
+fn with_queues(seed: u64, faults: &[Fault], every_us: u64) -> Plan {
+    let rates = faults.iter().map(|fault| (*fault, Rate::EveryUs(every_us))).collect();
+    Plan { nodes: 3, clients: 0, engine: 2, queues: true, pipelines: 0, faults_us: 12_000_000, rates, ..Plan::of(seed) }
+}
+
+fn assert_all_hold(outcome: Outcome) -> Figures {
+    let failures: Vec<_> = outcome.failures.iter().map(|(plan, failure)| (plan.seed, failure)).collect();
+    assert!(failures.is_empty(), "{failures:#?}");
+    outcome.figures
+}
+
+fn no_job_is_lost_and_few_are_repeated_while_nodes_are_killed(tier: Tier) {
+    let plan = |seed| with_queues(seed, &[Fault::Kill], 700_000);
+    let figures = assert_all_hold(campaign(0..tier.pick(3, 40), 1, plan));
+    assert!(figures.repeated > 0 && figures.returned > figures.repeated, "{figures}");
+}
+both_tiers!(no_job_is_lost_and_few_are_repeated_while_nodes_are_killed);
+
+fn no_job_is_lost_while_the_disks_have_no_room_and_nodes_fail(tier: Tier) {
+    let plan = |seed| with_queues(seed, &[Fault::NoRoom, Fault::PowerLoss, Fault::Partition], 3_000_000);
+    let figures = assert_all_hold(campaign(0..tier.pick(2, 30), 1, plan));
+    assert!(figures.stopped_takes > 0 && figures.taken > 10 * figures.schedules, "{figures}");
+}
+both_tiers!(no_job_is_lost_while_the_disks_have_no_room_and_nodes_fail);
+
+/// A node is back before the next one stops, as in a rolling restart.
+fn no_job_is_repeated_after_a_planned_restart(tier: Tier) {
+    let plan = |seed| Plan { faults_us: 30_000_000, ..with_queues(seed, &[Fault::Stop, Fault::Transfer], 7_000_000) };
+    let figures = assert_all_hold(campaign(0..tier.pick(1, 16), 1, plan));
+    assert!(figures.of(Fault::Stop) > 2 * figures.schedules && figures.taken > 10 * figures.schedules, "{figures}");
+    assert_eq!(figures.repeated, 0);
+}
+both_tiers!(no_job_is_repeated_after_a_planned_restart);
+
+fn no_client_waits_long_beside_connections_that_pipeline_expensive_writes(tier: Tier) {
+    let figures = assert_all_hold(campaign(0..tier.pick(1, 6), 1, Plan::with_greedy_clients));
+    assert!(figures.greedy_writes > 20 * figures.schedules && figures.answered > 20 * figures.schedules, "{figures}");
+}
+both_tiers!(no_client_waits_long_beside_connections_that_pipeline_expensive_writes);
+
 /// Among all faults, a rollback succeeds too rarely for a fixed set of seeds to have one.
 #[test]
 #[ignore = "slow"]
@@ -188,6 +230,9 @@ fn the_checks_find_every_mutation() {
             Mutation::TableWritesLost => &["hash chains", "linearizability", "tables"],
             Mutation::WakesDropped => &["wake-ups"],
             Mutation::ElementsOvertake | Mutation::IdsRenewed | Mutation::LeftWaitersTake => &["queues"],
+            Mutation::ReturnsOmitted => &["queues"],
+            Mutation::ReceiptsDropped => &["repeats"],
+            Mutation::OverrunsIgnored => &["fair turns"],
             Mutation::OrderIgnored => &["order"],
             Mutation::WaitersPoll => &["waiting"],
             Mutation::LossesAllowed => &["linearizability", "queues", "stale reads", "expiry"],
@@ -195,7 +240,7 @@ fn the_checks_find_every_mutation() {
         // Few schedules show these two, and the first ones that do not would take minutes.
         let rare = [(Mutation::VotesForgotten, 360), (Mutation::LossesAllowed, 302)];
         let first = rare.into_iter().find(|(it, _)| *it == mutation).map_or(0, |(_, seed)| seed);
-        let outcome = campaign(first..first + 500, 1, |seed| Plan { mutation: Some(mutation), ..Plan::of(seed) });
+        let outcome = campaign(first..first + 500, 1, |seed| Plan::with_mutation(seed, mutation));
         let Some((plan, failure)) = outcome.failures.first() else { panic!("no check found {}", mutation.name()) };
         let check = failure.violation.check;
         assert!(checks.contains(&check), "{} was found by {check}: {}", mutation.name(), plan.line());

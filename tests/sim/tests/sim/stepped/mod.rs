@@ -16,6 +16,7 @@ mod positions;
 mod read_lease;
 mod readiness;
 mod reads;
+mod returns;
 mod sessions;
 mod sick_disks;
 mod stalled;
