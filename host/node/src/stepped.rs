@@ -751,6 +751,11 @@ impl SteppedNode {
         self.core.has_read_lease(now)
     }
 
+    /// The number of writes that wait at this leader before they are proposed.
+    pub fn queued_writes(&self) -> usize {
+        self.core.queued_writes()
+    }
+
     /// What the node has measured since it started.
     pub fn metrics(&self) -> &Metrics {
         &self.metrics

@@ -21,7 +21,7 @@ use std::path::{Path, PathBuf};
 /// admin may run all. Then the arguments, and a part of the error for all other roles.
 type CommandAccess = (&'static str, &'static [&'static str], &'static str);
 
-const COMMANDS: [CommandAccess; 37] = [
+const COMMANDS: [CommandAccess; 40] = [
     ("RWODB", &["status"], ""),
     ("RWODB", &["engine", "list"], ""),
     ("RWODB", &["member", "list"], ""),
@@ -46,6 +46,9 @@ const COMMANDS: [CommandAccess; 37] = [
     ("O", &["member", "replace", "n1", "n1"], "change the members"),
     ("", &["member", "add", "n2=127.0.0.1:1", "--out", "added"], "create or revoke tokens: that takes an admin"),
     ("RWODB", &["time", "show"], ""),
+    ("RWODB", &["queues", "show"], ""),
+    ("O", &["queues", "exempt", "coupons:*"], "that takes an operator or an admin"),
+    ("O", &["queues", "drain"], "that takes an operator or an admin"),
     ("", &["time", "step-back"], "step the time back: that takes an admin"),
     ("", &["time", "step-back", "--dry-run"], "step the time back"),
     ("", &["token", "create"], "create or revoke tokens: that takes an admin"),
@@ -66,7 +69,7 @@ const COMMANDS: [CommandAccess; 37] = [
 ];
 
 /// Requests that no command sends directly, with the roles that may send them.
-fn requests() -> [(&'static str, RequestBody); 18] {
+fn requests() -> [(&'static str, RequestBody); 19] {
     let words = |words: &[&str]| words.iter().map(|word| Bytes::copy_from_slice(word.as_bytes())).collect::<Vec<_>>();
     let write = || words(&["SET", PROTECTED_KEY.0, "changed"]);
     let spec =
@@ -99,6 +102,7 @@ fn requests() -> [(&'static str, RequestBody); 18] {
         ("", access(AccessCommand::TokenCreate(spec))),
         ("", access(AccessCommand::ClientRole { name: "reader".to_owned(), role: Role::Admin })),
         // Not even an admin may send these requests; only nodes may.
+        ("-", RequestBody::Update(UpdateRequest::Delivered(vec![1]))),
         ("-", archive(ArchiveChange::Standby(Box::new(standby)))),
         ("-", access(AccessCommand::Enrol(enrolment))),
         ("-", RequestBody::Admin(AdminRequest::EngineReadiness(readiness))),

@@ -5,12 +5,11 @@
 use super::engine::run;
 use super::recipes::wait_until_ready;
 use crate::OUTBOARD;
-use crate::archives::path_in;
 use crate::disks::noise;
+use crate::fixtures::restore;
 use crate::monitoring::{get, with_pages};
-use outboard_tests::{Cluster, LinkConditions, Redis, Reply, command, free_addresses, wait_for};
+use outboard_tests::{Cluster, LinkConditions, Redis, Reply, command, utf8, wait_for};
 use std::collections::BTreeMap;
-use std::path::Path;
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
@@ -128,16 +127,11 @@ fn a_native_client_keeps_what_it_has_printed_and_a_killed_one_gives_it_back() {
 fn a_backup_has_the_job_whose_reply_was_under_way() {
     let cluster = create(1).started();
     let _worker = take_unread(&cluster, 1, "RPUSH jobs", &["LPOP jobs"]);
-    let (file, dir) = (path_in(&cluster, "backup.obk"), path_in(&cluster, "restored"));
-    cluster.run(["backup", "save", &file]).ok();
-
-    let [listen, redis] = free_addresses(2)[..] else { unreachable!("two addresses") };
-    cluster.program().run(["backup", "restore", &file, "--data-dir", &dir, "--listen", &listen.to_string()]).ok();
-    outboard_test_engines::add_compiled(Path::new(&dir), outboard_embedded::REDIS);
-    let start = ["start", "--data-dir", &dir, "--redis", &redis.to_string(), "--http", "off"];
-    let _node = cluster.program().spawn(start.iter().chain(&ELECTION_TIMEOUT));
-    let job = Reply::bulk(long_job());
-    wait_for("the job", || (Redis::connect(redis).ok()?.try_call(["LINDEX", "jobs", "0"]).ok()? == job).then_some(()));
+    let file = cluster.folder().join("backup.obk");
+    cluster.run(["backup", "save", utf8(&file)]).ok();
+    let restored = restore(&file);
+    let (mut client, job) = (restored.redis_client(1), Reply::bulk(long_job()));
+    wait_for("the job", || (run(&mut client, "LINDEX jobs 0") == job).then_some(()));
 }
 
 #[test]
@@ -191,7 +185,8 @@ fn ten_workers_lose_no_job_while_the_leader_is_killed_eight_times() {
         wait_for_no_open_return(&cluster);
     });
     let Reply::Integer(waiting) = run(&mut cluster.redis_client(1), "LLEN jobs") else { panic!("a length") };
-    let repeats = runs.lock().expect("no worker panics").values().sum::<usize>() + waiting as usize - jobs_run();
+    let deliveries: usize = runs.lock().expect("no worker panics").values().sum();
+    let repeats = deliveries + waiting as usize - jobs_run();
     println!("{repeats} of {} jobs were repeated", jobs_run());
     assert!(repeats <= repeats_max, "{repeats} jobs were repeated");
 }

@@ -597,6 +597,11 @@ impl Core {
         self.server.node.loads_until().filter(|_| !self.duties.health.own().is_withdrawn)
     }
 
+    /// The number of writes that wait at this leader before they are proposed.
+    pub fn queued_writes(&self) -> usize {
+        self.handlers.writes.len()
+    }
+
     /// Where the node keeps track of the replies with returns that it delivers.
     pub fn receipts(&self) -> Arc<Receipts> {
         self.duties.deliveries.receipts().clone()

@@ -13,6 +13,7 @@ use outboard_wire::command::{
 use outboard_wire::context::Context;
 use outboard_wire::conversion_check::{Census, Loss, LossKind, Losses, Return, TableName};
 use outboard_wire::entry_limits::{EntryLimits, Limit, LimitChange};
+use outboard_wire::level::Feature;
 use outboard_wire::modules::Rebuild;
 use outboard_wire::pipeline::WriteOrder;
 use outboard_wire::redis_users::UserChange;
@@ -43,7 +44,9 @@ fn check_with_order(name: &str, command: Command<'_>, order: Option<WriteOrder>)
 }
 
 fn check_entry(name: &str, stamped: TimestampedCommand<'_>) {
-    let payload = stamped.to_payload(stamped.format_level());
+    // A lower level has no place for the expected fuel, so it leaves that out.
+    let level = if stamped.expected_kilofuel > 0 { Feature::Overruns.level() } else { stamped.format_level() };
+    let payload = stamped.to_payload(level);
     let written: String = payload.iter().map(|byte| format!("{byte:02x}")).collect();
     let stored = FORMATS.lines().filter_map(|line| line.split_once(' ')).find(|(known, _)| *known == name);
     let Some((_, stored)) = stored else { panic!("formats.txt lacks the line\n{name} {written}") };
