@@ -24,6 +24,8 @@ const STILL_WORKING_US: u64 = 5 * SECOND;
 pub(crate) const OWN_REPLY_US: u64 = 30 * SECOND;
 /// How long a long write, and those behind it, may wait after the leader last worked on it.
 const GRANTED_US: u64 = 3 * SECOND;
+/// How long the requests of a client may wait after one of its queued writes has had its turn.
+const TURN_US: u64 = SECOND + GRANTED_US;
 
 /// How long the requests of a node may wait after this message, whatever their timeouts.
 fn patience_us(message: PeerMessage) -> Option<u64> {
@@ -96,6 +98,10 @@ impl Simulation<'_> {
         }
         if raft.leader() == Some(raft.id()) && node.granted > raft.applied().0 {
             let late = now.mono_us + GRANTED_US + RESPONSE_LATE_US;
+            node.waiting.iter_mut().for_each(|(.., late_at)| *late_at = late.max(*late_at));
+        }
+        if !output.appended.is_empty() && live.queued_writes() > 0 {
+            let late = now.mono_us + TURN_US + RESPONSE_LATE_US;
             node.waiting.iter_mut().for_each(|(.., late_at)| *late_at = late.max(*late_at));
         }
         let epoch = node.epoch;
