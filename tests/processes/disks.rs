@@ -149,7 +149,8 @@ fn on_small_disks(megabytes: u32) -> (Cluster, Vec<Tmpfs>) {
 
 /// Lets another file take so much of a disk that less than the reserve of a test node is free, and returns it.
 pub(crate) fn occupy(disk: &Tmpfs) -> PathBuf {
-    const FREE_BYTES: u64 = 60 << 20;
+    // A node also counts its ballast of 16 MiB as free.
+    const FREE_BYTES: u64 = 40 << 20;
     let df = Program::new("df", disk.path()).run(["--output=avail", "--block-size=1", utf8(disk.path())]).ok();
     let free_bytes: u64 = df.text().lines().find_map(|line| line.trim().parse().ok()).expect("df prints a number");
 

@@ -3,7 +3,7 @@
 import sys
 from datetime import timedelta
 
-from rq import Queue, Retry
+from rq import Queue, Retry, SimpleWorker
 
 from common import is_delayed
 from ledger import DELAY_S, perform, serve
@@ -32,6 +32,8 @@ def read_stored() -> list[int]:
 
 if __name__ == "__main__":
     if sys.argv[1] == "worker":
-        recipe["create_worker"]().work(logging_level="CRITICAL", with_scheduler=True)
+        # It sends the same commands as the worker of the recipe, but does not fork for each job.
+        worker = SimpleWorker([queue], connection=recipe["client"], worker_ttl=20)
+        worker.work(logging_level="CRITICAL", with_scheduler=True)
     else:
         serve(enqueue, [[__file__, "worker"]] * WORKERS, read_stored)

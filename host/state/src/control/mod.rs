@@ -316,7 +316,10 @@ fn encode_record<T: Serialize>(record: &T) -> Vec<u8> {
 }
 
 fn encode_version<T: Serialize>(version: u8, record: &T) -> Vec<u8> {
-    postcard::to_extend(record, vec![version]).expect("postcard can encode all records of the control state")
+    // Most records fit, so the vector seldom grows.
+    let mut bytes = Vec::with_capacity(64);
+    bytes.push(version);
+    postcard::to_io(record, bytes).expect("postcard can encode all records of the control state")
 }
 
 /// An engine has the first version whenever possible, so that older releases can read it.

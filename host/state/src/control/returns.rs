@@ -23,6 +23,7 @@ use outboard_wire::glob::PATTERN_BYTES_MAX;
 use outboard_wire::limits::{EXEMPT_PATTERNS_MAX, OPEN_RETURN_BYTES_MAX, OPEN_RETURNS_MAX};
 use outboard_wire::packed::pack;
 use std::collections::{BTreeMap, BTreeSet};
+use std::ops::RangeInclusive;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
@@ -232,7 +233,7 @@ impl Returns {
 
     /// Drops the returns of an entry.
     pub(crate) fn close(&mut self, entry: u64, txn: &mut Transaction) -> Result<(), StoreError> {
-        self.remove(entry / PAGE_ENTRIES, |open| open.id.0 == entry, txn)
+        self.remove((entry, 0)..=(entry, u32::MAX), txn)
     }
 
     /// Removes the last return of an entry, and returns its body.
@@ -242,7 +243,7 @@ impl Returns {
             return Ok(None);
         };
         let (id, body) = (last.id, last.body(txn)?);
-        self.remove(page, |open| open.id == id, txn)?;
+        self.remove(id..=id, txn)?;
         Ok(Some(body))
     }
 
@@ -262,7 +263,7 @@ impl Returns {
             return Ok(());
         }
         let hashes = BTreeSet::from_iter(keys.iter().filter_map(|(database, key)| Some(key_hash(*database, (*key)?))));
-        let mut cancelled = BTreeSet::new();
+        let mut cancelled = Vec::new();
         for open in self.pages.values().flatten() {
             let is_cancelled = keys.contains(&(open.database, None))
                 || hashes.contains(&open.key_hash) && {
@@ -272,8 +273,7 @@ impl Returns {
                 };
             cancelled.extend(is_cancelled.then_some(open.id));
         }
-        let pages = BTreeSet::from_iter(cancelled.iter().map(|(entry, _)| entry / PAGE_ENTRIES));
-        pages.into_iter().try_for_each(|page| self.remove(page, |open| cancelled.contains(&open.id), txn))
+        cancelled.into_iter().rev().try_for_each(|id| self.remove(id..=id, txn))
     }
 
     /// Adds a return whose id is above all others of its page.
@@ -288,10 +288,13 @@ impl Returns {
         self.note_change(page);
     }
 
-    fn remove(&mut self, page: u64, applies: impl Fn(&Open) -> bool, txn: &mut Transaction) -> Result<(), StoreError> {
+    /// Removes returns of one entry.
+    fn remove(&mut self, ids: RangeInclusive<Id>, txn: &mut Transaction) -> Result<(), StoreError> {
+        let page = ids.start().0 / PAGE_ENTRIES;
         let Some(all) = self.pages.get_mut(&page) else { return Ok(()) };
-        let before = self.len;
-        for Open { id, key_hash, place, .. } in all.extract_if(.., |open| applies(open)) {
+        let (before, start) = (self.len, all.partition_point(|open| open.id < *ids.start()));
+        let count = all[start..].iter().take_while(|open| open.id <= *ids.end()).count();
+        for Open { id, key_hash, place, .. } in all.drain(start..start + count) {
             self.len -= 1;
             self.filter[slot(key_hash)] -= 1;
             match place {
