@@ -60,7 +60,8 @@ fn measure_redis(library: &Recipe) {
 #[test]
 #[ignore = "needs outside programs"]
 fn outside_no_job_of_sidekiq_vanishes_when_the_leader_is_killed() {
-    test_kills(&SIDEKIQ, SHORT);
+    // Few kills seldom hit one of its pops.
+    test_kills(&SIDEKIQ, Size { jobs: 2_400, kills: 8 });
 }
 
 #[test]
