@@ -50,7 +50,8 @@ async function complete(jobs, options = {}, perform = echo) {
     new Worker(queue.name, perform, { connection, concurrency: 8, ...options })
       .on("completed", (_, result) => results.push(result))
       .on("failed", (_, error) => fail(error))
-      .on("error", fail),
+      // A full disk refuses the pop with which an idle worker waits. The worker then polls for jobs.
+      .on("error", (error) => error.message.includes("no job is handed out") || fail(error)),
   );
   await waitForCount("completed jobs", jobs, () => results.length);
   await Promise.all(workers.map((worker) => worker.close()));

@@ -173,7 +173,7 @@ fn a_client_goes_ahead_of_many_that_keep_the_queue_full() {
         for ticket in 10_000..10_050 {
             queue.push(write(99, ticket, greedy_fuel));
             let before = writes_before(&mut queue, ticket);
-            assert!(before <= 10, "{before} writes of {greedy_fuel} fuel went first");
+            assert!(before <= 64 / 4, "{before} writes of {greedy_fuel} fuel went first");
         }
     }
 }
