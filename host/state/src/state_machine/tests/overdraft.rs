@@ -44,18 +44,17 @@ fn work_off(seed: u64, producers: u64) -> u64 {
             assert!(!is_refused(&bench.run_as(1 + worker, &lines(&line))), "seed {seed}: a worker loses its job");
             done += 1;
         } else {
-            match bench.run_as(1 + worker, &lines("RPOP jobs")) {
-                Response::Taken { entry, .. } => {
-                    has_job[worker as usize] = true;
-                    bench.apply(Command::Delivered { entries: vec![entry] });
-                }
-                Response::Rejected(text) if refusals > 100 => {
-                    assert!(text.ends_with("outboard queues drain"), "{text}");
-                    assert!(bench.table_bytes() <= bytes_max, "seed {seed}: more than the overdraft was added");
-                    bench.apply(Command::Queues(QueueChange::Drain));
-                    (drains, refusals, bytes_max) = (drains + 1, 0, bytes_max + SIZE);
-                }
-                _ => {}
+            let response = bench.run_as(1 + worker, &lines("RPOP jobs"));
+            if let Response::Taken { entry, .. } = response {
+                has_job[worker as usize] = true;
+                bench.apply(Command::Delivered { entries: vec![entry] });
+            } else if let Response::Rejected(text) = response
+                && refusals > 100
+            {
+                assert!(text.ends_with("outboard queues drain"), "{text}");
+                assert!(bench.table_bytes() <= bytes_max, "seed {seed}: more than the overdraft was added");
+                bench.apply(Command::Queues(QueueChange::Drain));
+                (drains, refusals, bytes_max) = (drains + 1, 0, bytes_max + SIZE);
             }
         }
     }
