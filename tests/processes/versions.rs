@@ -95,7 +95,7 @@ fn an_engine_is_refused_until_the_cluster_has_the_format_level_of_its_contract()
 
     restart(&mut cluster, 1, 5);
     cluster.run(push).ok();
-    cluster.run(upgrade).assert_stderr(["contract needs format level 8", "upgrade all members"]);
+    cluster.run(upgrade).assert_stderr(["contract needs format level 9", "upgrade all members"]);
 
     restart(&mut cluster, 1, OLD);
     cluster.run(upgrade).ok();
