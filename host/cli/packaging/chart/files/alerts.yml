@@ -229,13 +229,6 @@ groups:
         annotations:
           summary: 'A job of {{ $labels.job }} could not be put back into its queue'
           description: 'Its key has another type by now, or the engine has failed. The log of each node has the error.'
-      - alert: OutboardReturnFailed
-        expr: max by (job) (increase(outboard_returns_total{outcome="failed"}[1h])) > 0
-        labels:
-          severity: warning
-        annotations:
-          summary: 'A job of {{ $labels.job }} could not be put back into its queue'
-          description: 'Its key has another type by now, or the engine has failed. The log of each node has the error.'
       - alert: OutboardCertificateExpires
         expr: >-
           outboard_certificate_expiry_time_seconds - time() < 14 * 86400
