@@ -465,4 +465,4 @@ tests:
           - exp_labels: { job: outboard, severity: warning }
             exp_annotations:
               summary: 'A job of outboard could not be put back into its queue'
-              description: 'Its key has another type by now, or the engine has failed. The log of each node has the error.'
+              description: 'The cluster keeps the job and tries again. Run outboard queues show, which names the ways out.'

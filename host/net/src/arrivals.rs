@@ -1,84 +1,117 @@
-//! Finds out which replies with [returns](outboard_wire::returns) have reached a client.
+//! Finds out which responses with [returns](outboard_wire::returns) have reached the program that asked.
 //!
-//! quinn does not tell which bytes of an open stream are acknowledged. So a reply has arrived when the
-//! connection has sent as many bytes as it has, and the client has acknowledged a packet since it was
-//! queued. If the packet with the reply itself is lost, the client gets it again from its session.
+//! A client that can tell sets [`TELLS`] in the ids of its requests. The node sets [`NOTICE`] in the id of
+//! such a response, and the client answers with frames that have the same id and a [`Notice`] of one byte.
+//! A client of an earlier release tells nothing, so its response counts as taken when it is sent.
 
-use std::collections::VecDeque;
+use std::collections::BTreeMap;
+use std::collections::btree_map::Entry;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
+use outboard_wire::limits::REQUESTS_PER_CONNECTION_MAX;
 use outboard_wire::returns::Receipt;
-use quinn::{Connection, ConnectionError};
 use tokio::sync::Notify;
 
-/// Interval at which a connection without new requests looks for acknowledgements.
-const CHECK_EVERY: Duration = Duration::from_millis(25);
-/// A program that exits with the reply may not acknowledge it. So silence for this time counts as an
-/// arrival, unless the request has blocked: that client may have died long ago.
-const SILENCE: Duration = Duration::from_secs(1);
+/// The bit in the id of a request whose client sends notices.
+pub(crate) const TELLS: u64 = 1 << 63;
+/// The bit in the id of a response that asks for notices, and in those notices.
+pub(crate) const NOTICE: u64 = 1 << 62;
 
-/// The replies of one connection that are under way, oldest first.
-#[derive(Default)]
+/// How long a client may be silent after [`Notice::Arrived`] before the response counts as taken.
+const SILENCE: Duration = Duration::from_secs(1);
+/// Interval at which a connection looks for such silence.
+const CHECK_EVERY: Duration = Duration::from_millis(250);
+
+/// What a client tells about a response.
+#[derive(Copy, Clone, Eq, PartialEq, Debug)]
+pub(crate) enum Notice {
+    /// The program is about to get it. It may exit with it before the next notice is sent.
+    Arrived = 0,
+    /// The program has it.
+    Taken = 1,
+    /// The program no longer waits for it.
+    Dropped = 2,
+}
+
+impl Notice {
+    /// Reads the frame with this id, if it is a notice.
+    pub(crate) fn decode(id: u64, body: &[u8]) -> Option<Notice> {
+        let all = [Notice::Arrived, Notice::Taken, Notice::Dropped];
+        all.into_iter().find(|notice| id & (TELLS | NOTICE) == TELLS | NOTICE && body == [*notice as u8])
+    }
+}
+
+/// The responses of one connection that are under way, by their ids.
 pub(crate) struct Arrivals {
-    expected: Mutex<VecDeque<Expected>>,
-    added: Notify,
+    /// `None` once the connection has ended.
+    expected: Mutex<Option<BTreeMap<u64, Expected>>>,
+    has_arrived: Notify,
 }
 
 struct Expected {
     receipt: Receipt,
-    /// What the connection has sent at least when the reply is out, in bytes.
-    sent_bytes: u64,
-    /// The number of acknowledgements before the reply.
-    acks: u64,
-    silent_until: Option<Instant>,
+    arrived_at: Option<Instant>,
 }
 
 impl Arrivals {
-    /// A reply of this size is about to be queued.
-    pub(crate) fn expect(&self, connection: &Connection, bytes: usize, has_blocked: bool, receipt: Receipt) {
-        let (stats, mut all) = (connection.stats(), self.lock());
-        let sent_bytes = all.back().map_or(0, |last| last.sent_bytes).max(stats.udp_tx.bytes) + bytes as u64;
-        let silent_until = (!has_blocked).then(|| Instant::now() + SILENCE);
-        all.push_back(Expected { receipt, sent_bytes, acks: stats.frame_rx.acks, silent_until });
-        self.added.notify_one();
+    pub(crate) fn new() -> Arrivals {
+        Arrivals { expected: Mutex::new(Some(BTreeMap::new())), has_arrived: Notify::new() }
     }
 
-    /// Confirms the replies that have arrived. Returns whether others are left.
-    pub(crate) fn confirm(&self, connection: &Connection) -> bool {
+    /// The response to this request is about to be queued. Returns the id that it must have.
+    pub(crate) fn expect(&self, id: u64, receipt: Receipt) -> u64 {
+        match self.lock().as_mut() {
+            Some(_) if id & TELLS == 0 => receipt.confirm(),
+            // A client has no more requests in flight, unless it withholds its notices.
+            Some(all) if all.len() < 2 * REQUESTS_PER_CONNECTION_MAX => {
+                all.insert(id | NOTICE, Expected { receipt, arrived_at: None });
+                return id | NOTICE;
+            }
+            Some(_) | None => {}
+        }
+        id
+    }
+
+    pub(crate) fn on_notice(&self, id: u64, notice: Notice) {
         let mut all = self.lock();
-        if all.is_empty() {
-            return false;
+        let Some(Entry::Occupied(mut expected)) = all.as_mut().map(|all| all.entry(id)) else { return };
+        match notice {
+            Notice::Arrived => {
+                expected.get_mut().arrived_at.get_or_insert_with(Instant::now);
+                self.has_arrived.notify_one();
+            }
+            Notice::Taken => expected.remove().receipt.confirm(),
+            Notice::Dropped => drop(expected.remove()),
         }
-        let stats = connection.stats();
-        let has_left = matches!(connection.close_reason(), Some(ConnectionError::ApplicationClosed(_)));
-        let has_arrived = |reply: &mut Expected| {
-            let is_silent = || reply.silent_until.is_some_and(|until| until <= Instant::now());
-            stats.udp_tx.bytes >= reply.sent_bytes && (stats.frame_rx.acks > reply.acks || has_left || is_silent())
-        };
-        while let Some(reply) = all.pop_front_if(has_arrived) {
-            reply.receipt.confirm();
-        }
-        !all.is_empty()
     }
 
-    /// Confirms replies for as long as it runs.
-    pub(crate) async fn watch(&self, connection: &Connection) {
+    /// Confirms the responses after whose arrival the client is silent, for as long as it runs.
+    pub(crate) async fn watch(&self) {
         loop {
-            self.added.notified().await;
-            while self.confirm(connection) {
+            self.has_arrived.notified().await;
+            while self.confirm_arrived(SILENCE) {
                 tokio::time::sleep(CHECK_EVERY).await;
             }
         }
     }
 
     /// The connection has ended, so whatever has not arrived goes back.
-    pub(crate) fn end(&self, connection: &Connection) {
-        self.confirm(connection);
-        self.lock().clear();
+    pub(crate) fn end(&self) {
+        self.confirm_arrived(Duration::ZERO);
+        self.lock().take();
     }
 
-    fn lock(&self) -> MutexGuard<'_, VecDeque<Expected>> {
+    /// Confirms the responses that have arrived at least this long ago. Returns whether later ones are left.
+    fn confirm_arrived(&self, age: Duration) -> bool {
+        let mut all = self.lock();
+        let Some(all) = all.as_mut() else { return false };
+        let silent = all.extract_if(.., |_, expected| expected.arrived_at.is_some_and(|at| at.elapsed() >= age));
+        silent.for_each(|(_, expected)| expected.receipt.confirm());
+        all.values().any(|expected| expected.arrived_at.is_some())
+    }
+
+    fn lock(&self) -> MutexGuard<'_, Option<BTreeMap<u64, Expected>>> {
         self.expected.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }

@@ -10,7 +10,7 @@ use std::fmt;
 use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, RwLock};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use bytes::{Buf, Bytes};
 use outboard_identity::{CertificateIdentity, Credentials, Principal, cluster_server_name, crypto};
@@ -19,6 +19,7 @@ use quinn::{ClientConfig, Connection, Endpoint, RecvStream, SendStream, TokioRun
 use tokio::sync::{Semaphore, oneshot};
 use tokio::time::timeout;
 
+use crate::arrivals::{NOTICE, Notice, TELLS};
 use crate::bulk::BulkStream;
 use crate::dial::connect_error;
 use crate::error::NetError;
@@ -44,6 +45,9 @@ const REQUEST_UNITS_MAX: usize = REQUESTS_PER_CONNECTION_MAX;
 const UNIT_BYTES: usize = 8 << 10;
 /// Length from which the arrival of a part of a response is noted, in bytes.
 const LONG_RESPONSE_BYTES: usize = 1 << 20;
+/// How long a response waits for its notice to leave: at first without a timer, whose steps are longer, and
+/// at most.
+const NOTICE_WAITS: (Duration, Duration) = (Duration::from_micros(200), Duration::from_millis(50));
 
 /// Opens connections to nodes with one identity. It uses one UDP socket for each IP version that is
 /// needed.
@@ -168,7 +172,7 @@ impl ClientConnection {
 
     /// Sends a request and waits for its response. Any number of requests can be sent concurrently.
     /// At 8,192 requests or 64 MiB in flight, further ones wait. If this future is dropped, the
-    /// request may still be executed.
+    /// request may still be executed, but what it has popped goes back.
     pub async fn request(&self, body: Bytes) -> Result<Bytes, RequestError> {
         if body.len() > REQUEST_FRAME_BYTES_MAX - ID_BYTES {
             return Err(RequestError::TooLarge { bytes: body.len() });
@@ -176,21 +180,26 @@ impl ClientConnection {
         let shared = &*self.shared;
         let room = shared.capacity.acquire_many(units(body.len()) as u32).await;
         let Ok(_room) = room else { return Err(RequestError::NotSent(shared.close_reason())) };
-        let id = shared.next_id.fetch_add(1, Ordering::Relaxed);
+        let id = shared.next_id.fetch_add(1, Ordering::Relaxed) | TELLS;
         let (sender, answered) = oneshot::channel();
         let _waiting = Waiting::enter(shared, id, sender);
         if shared.requests.push(Frame::free(Some(id), body)).is_err() {
             return Err(RequestError::NotSent(shared.close_reason()));
         }
         match answered.await {
-            Ok(result) => result,
+            Ok(Ok((body, None))) => Ok(body),
+            Ok(Ok((body, Some(handover)))) => {
+                handover.complete().await;
+                Ok(body)
+            }
+            Ok(Err(error)) => Err(error),
             Err(_) => Err(RequestError::Lost(shared.close_reason())),
         }
     }
 
     /// When a part of a long response has last arrived. That shows that the node works, although no
     /// request has its response yet.
-    pub fn long_response_at(&self) -> Option<std::time::Instant> {
+    pub fn long_response_at(&self) -> Option<Instant> {
         *self.shared.long_response_at.lock().expect("no thread panics while it holds this lock")
     }
 
@@ -287,7 +296,7 @@ pub enum RequestError {
     },
 }
 
-type ResponseSender = oneshot::Sender<Result<Bytes, RequestError>>;
+type ResponseSender = oneshot::Sender<Result<(Bytes, Option<Handover>), RequestError>>;
 
 struct Shared {
     connection: Connection,
@@ -298,7 +307,7 @@ struct Shared {
     next_id: AtomicU64,
     waiting: Mutex<HashMap<u64, ResponseSender>>,
     /// See [`ClientConnection::long_response_at`].
-    long_response_at: Mutex<Option<std::time::Instant>>,
+    long_response_at: Mutex<Option<Instant>>,
 }
 
 impl Shared {
@@ -327,6 +336,42 @@ impl<'a> Waiting<'a> {
 impl Drop for Waiting<'_> {
     fn drop(&mut self) {
         self.shared.take_waiting(self.id);
+    }
+}
+
+/// Tells the node what becomes of a response that asks for [notices](crate::arrivals).
+struct Handover {
+    shared: Arc<Shared>,
+    id: u64,
+    /// What it tells when it is dropped.
+    last: Notice,
+}
+
+impl Handover {
+    /// The caller must pass the response on without waiting again.
+    async fn complete(mut self) {
+        let frames_sent = || self.shared.connection.stats().frame_tx.stream;
+        let (before, since) = (frames_sent(), Instant::now());
+        self.tell(Notice::Arrived);
+        while frames_sent() == before && since.elapsed() < NOTICE_WAITS.1 {
+            if since.elapsed() < NOTICE_WAITS.0 {
+                tokio::task::yield_now().await;
+            } else {
+                tokio::time::sleep(Duration::from_millis(1)).await;
+            }
+        }
+        self.last = Notice::Taken;
+    }
+
+    fn tell(&self, notice: Notice) {
+        // An error means that the connection has ended, which the node notices too.
+        self.shared.requests.push(Frame::free(Some(self.id), Bytes::copy_from_slice(&[notice as u8]))).ok();
+    }
+}
+
+impl Drop for Handover {
+    fn drop(&mut self) {
+        self.tell(self.last);
     }
 }
 
@@ -379,7 +424,7 @@ async fn write(shared: &Shared, mut send: SendStream) {
     }
 }
 
-async fn read(shared: &Shared, receive: RecvStream) {
+async fn read(shared: &Arc<Shared>, receive: RecvStream) {
     let mut reader = FrameReader::new(receive, CLIENT_FRAME_BYTES_MAX);
     let mut frames = Vec::new();
     loop {
@@ -391,7 +436,7 @@ async fn read(shared: &Shared, receive: RecvStream) {
             }
         }
         if reader.unfinished().is_some_and(|bytes| bytes >= LONG_RESPONSE_BYTES) {
-            let now = std::time::Instant::now();
+            let now = Instant::now();
             *shared.long_response_at.lock().expect("no thread panics while it holds this lock") = Some(now);
         }
         let mut waiting = shared.waiting.lock().expect("no thread panics while it holds this lock");
@@ -400,9 +445,10 @@ async fn read(shared: &Shared, receive: RecvStream) {
                 return CloseCode::Malformed.close(&shared.connection, None);
             }
             let id = body.get_u64_le();
+            let handover = (id & NOTICE != 0).then(|| Handover { shared: shared.clone(), id, last: Notice::Dropped });
             // Without an entry, the request was cancelled or the id is unknown. Both are ignored.
-            if let Some(sender) = waiting.remove(&id) {
-                sender.send(Ok(body)).ok();
+            if let Some(sender) = waiting.remove(&(id & !NOTICE)) {
+                sender.send(Ok((body, handover))).ok();
             }
         }
     }

@@ -10,6 +10,7 @@ use bytes::{Buf, Bytes};
 use outboard_wire::limits::{REQUESTS_BEFORE_LOOP_MAX, VALUE_BYTES_MAX};
 use quinn::{RecvStream, SendStream};
 
+use crate::arrivals::Notice;
 use crate::clients::Charge;
 use crate::counters::add;
 use crate::error::NetError;
@@ -37,13 +38,15 @@ pub(crate) async fn serve(
         return Ok(());
     }
     let result = tokio::select! {
+        // The last notices of a client come with the end of its connection.
+        biased;
         result = read(shared, client, &exchange, receive) => result,
         _ = write(shared, &exchange, &mut send) => Ok(()),
         _ = exchange.connection.closed() => Ok(()),
-        () = exchange.arrivals.watch(&exchange.connection) => Ok(()),
+        () = exchange.arrivals.watch() => Ok(()),
     };
     exchange.responses.close();
-    exchange.arrivals.end(&exchange.connection);
+    exchange.arrivals.end();
     // quinn keeps unacknowledged data until the connection is dropped, which a client can delay. An
     // error means that the client has acknowledged everything.
     send.reset(CloseCode::Done.number()).ok();
@@ -70,7 +73,6 @@ async fn read(
             Err(ReadEnd::Closed) => return std::future::pending().await,
         };
         add(&shared.counters.bytes_received, bytes);
-        exchange.arrivals.confirm(&exchange.connection);
         // Once a long request is charged, the client has no room for the larger window.
         if account.received(bytes) || reader.unfinished().is_some_and(|length| length > VALUE_BYTES_MAX) {
             account.widen(&exchange.connection);
@@ -81,6 +83,11 @@ async fn read(
                 return Err(Malformed::TooShort(body.len()));
             }
             let id = body.get_u64_le();
+            if let Some(notice) = Notice::decode(id, &body) {
+                exchange.arrivals.on_notice(id, notice);
+                paid = None;
+                continue;
+            }
             if account.is_full() {
                 submit(shared, &client, &mut requests).await;
                 account.await_answers().await;

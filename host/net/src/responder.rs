@@ -37,12 +37,11 @@ pub struct Responder {
     charge: Charge,
     exchange: Arc<Exchange>,
     translate: fn(Bytes) -> Bytes,
-    has_blocked: bool,
 }
 
 impl Responder {
     pub(crate) fn new(id: u64, charge: Charge, exchange: Arc<Exchange>) -> Responder {
-        Responder { id, charge, exchange, translate: std::convert::identity, has_blocked: false }
+        Responder { id, charge, exchange, translate: std::convert::identity }
     }
 
     /// Passes the response through this function before it is sent, for a client that speaks an
@@ -60,13 +59,12 @@ impl Responder {
     /// no longer counts among those that the connection has in flight.
     pub fn expect_no_reply_soon(&mut self) {
         self.charge.set_aside();
-        self.has_blocked = true;
     }
 
     /// Like [`Self::send`], and confirms the receipt when the client has the response.
-    pub fn send_with_receipt(self, response: Bytes, receipt: Receipt) {
+    pub fn send_with_receipt(mut self, response: Bytes, receipt: Receipt) {
         if !self.client().is_disconnected() {
-            self.exchange.arrivals.expect(&self.exchange.connection, response.len(), self.has_blocked, receipt);
+            self.id = self.exchange.arrivals.expect(self.id, receipt);
         }
         self.send(response);
     }
@@ -126,6 +124,6 @@ impl Exchange {
     pub(crate) fn new(connection: Connection, account: Arc<Account>, clients: Arc<Clients>) -> Arc<Exchange> {
         // The client's account limits the queued responses.
         let responses = Outbox::new(QueueLimits { frames_max: usize::MAX, bytes_max: usize::MAX }, true);
-        Arc::new(Exchange { connection, account, clients, responses, arrivals: Arrivals::default() })
+        Arc::new(Exchange { connection, account, clients, responses, arrivals: Arrivals::new() })
     }
 }

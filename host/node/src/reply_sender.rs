@@ -18,7 +18,6 @@ use outboard_wire::returns::{Receipt, Receipts};
 use outboard_wire::wakeups;
 use std::any::Any;
 use std::sync::Arc;
-use std::time::Instant;
 use tokio::sync::oneshot;
 
 /// Sends answers from any thread, and counts them. It never blocks.
@@ -84,7 +83,7 @@ impl ReplySender {
         match to {
             ReplyHandle::Client(connection) => {
                 self.metrics.count_response(ResponseKind::from(&response));
-                client(connection).responder.send(ResponseFrame { leader, response }.encode().into());
+                responder(connection).send(ResponseFrame { leader, response }.encode().into());
             }
             ReplyHandle::Gateway(reply) => {
                 self.metrics.count_response(ResponseKind::from(&response));
@@ -100,15 +99,15 @@ impl ReplySender {
     /// Sends a reply with returns to a receiver on this node, which confirms it when its client has it.
     fn hand_over(&self, to: ReplyHandle, mut answer: ResponseFrame, seen: Option<LogMoment>) {
         let receipt = answer.response.take_open_entry().map(|entry| self.receipts.issue(entry));
-        let is_awaited = is_awaited(&to);
-        match (to, receipt.filter(|_| is_awaited)) {
+        match (to, receipt) {
+            (ReplyHandle::Discard, _) => {}
             (ReplyHandle::Gateway(reply), Some(receipt)) => {
                 self.metrics.count_response(ResponseKind::from(&answer.response));
                 reply.send_with_receipt(answer.response, seen, receipt);
             }
             (ReplyHandle::Client(connection), Some(receipt)) => {
                 self.metrics.count_response(ResponseKind::from(&answer.response));
-                client(connection).responder.send_with_receipt(answer.encode().into(), receipt);
+                responder(connection).send_with_receipt(answer.encode().into(), receipt);
             }
             (to, receipt) => {
                 self.deliver(to, answer.response, answer.leader, seen);
@@ -153,7 +152,7 @@ impl ReplySender {
             Err(error) => Response::Unknown(format!("cannot decode the leader's response: {error}")),
         };
         match to {
-            ReplyHandle::Client(connection) => client(connection).responder.send(encoded),
+            ReplyHandle::Client(connection) => responder(connection).send(encoded),
             ReplyHandle::Gateway(reply) => reply.send(decode(), seen),
             ReplyHandle::Peer(_) | ReplyHandle::Local(_) | ReplyHandle::Core(_) => self.send(to, decode()),
             ReplyHandle::Discard => {}
@@ -167,44 +166,27 @@ pub(crate) fn accepts_seen(to: &ReplyHandle, format_level: u8) -> bool {
 }
 
 /// The connection of a QUIC client.
-struct QuicClient {
-    responder: Responder,
-    /// When the client stops waiting, if its request can have returns.
-    deadline: Option<Instant>,
-}
+struct QuicClient(Responder);
 
 const ONLY_QUIC: &str = "`client_handle` creates all handles of connected clients";
 
 impl Connection for QuicClient {
     fn id(&self) -> usize {
-        self.responder.client().id()
+        self.0.client().id()
     }
 
     fn is_disconnected(&self) -> bool {
-        self.responder.client().is_disconnected()
+        self.0.client().is_disconnected()
     }
 }
 
-fn client(connection: Box<dyn Any>) -> QuicClient {
-    *connection.downcast::<QuicClient>().expect(ONLY_QUIC)
-}
-
-/// Whether the receiver still waits for its response.
-fn is_awaited(to: &ReplyHandle) -> bool {
-    let ReplyHandle::Client(connection) = to else { return !matches!(to, ReplyHandle::Discard) };
-    let any: &dyn Any = &**connection;
-    let deadline = any.downcast_ref::<QuicClient>().expect(ONLY_QUIC).deadline;
-    !connection.is_disconnected() && deadline.is_none_or(|deadline| Instant::now() < deadline)
+fn responder(connection: Box<dyn Any>) -> Responder {
+    connection.downcast::<QuicClient>().expect(ONLY_QUIC).0
 }
 
 /// The reply handle of a request from a QUIC client.
 pub(crate) fn client_handle(responder: Responder) -> ReplyHandle {
-    client_handle_until(responder, None)
-}
-
-/// The same for a client that waits only until this time.
-pub(crate) fn client_handle_until(responder: Responder, deadline: Option<Instant>) -> ReplyHandle {
-    ReplyHandle::Client(Box::new(QuicClient { responder, deadline }))
+    ReplyHandle::Client(Box::new(QuicClient(responder)))
 }
 
 /// A reply handle for a task of this node, and the channel on which the task gets the response.
@@ -218,7 +200,7 @@ pub(crate) fn task_handle() -> (ReplyHandle, oneshot::Receiver<Response>) {
 pub(crate) fn expect_no_reply_soon(reply: &mut ReplyHandle) {
     if let ReplyHandle::Client(connection) = reply {
         let connection: &mut dyn Any = &mut **connection;
-        connection.downcast_mut::<QuicClient>().expect(ONLY_QUIC).responder.expect_no_reply_soon();
+        connection.downcast_mut::<QuicClient>().expect(ONLY_QUIC).0.expect_no_reply_soon();
     }
 }
 
@@ -227,7 +209,7 @@ pub(crate) fn watch_client(reply: &ReplyHandle) -> Arc<dyn Fn() -> bool + Send +
     match reply {
         ReplyHandle::Client(connection) => {
             let connection: &dyn Any = &**connection;
-            let client = connection.downcast_ref::<QuicClient>().expect(ONLY_QUIC).responder.client();
+            let client = connection.downcast_ref::<QuicClient>().expect(ONLY_QUIC).0.client();
             Arc::new(move || client.is_disconnected())
         }
         ReplyHandle::Gateway(reply) => {

@@ -48,7 +48,7 @@ use crate::loop_sender::LoopMessage;
 use crate::opening;
 use crate::peers::connections;
 use crate::protocols;
-use crate::reply_sender::{client_handle, client_handle_until};
+use crate::reply_sender::client_handle;
 use crate::task_context::TaskContext;
 use crate::transfer::{self, component, snapshot};
 use crate::transport;
@@ -399,9 +399,7 @@ impl EventLoop<'_> {
                 }
                 let owner = Owner::from(principal.clone());
                 let actor = request.body.needs_actor().then(|| Arc::new(actor()));
-                let deadline = std::time::Instant::now() + Duration::from_millis(request.timeout_ms.into());
-                let reply = client_handle_until(responder, Some(deadline));
-                let event = Event::Request { request, encoded, owner, actor, reply };
+                let event = Event::Request { request, encoded, owner, actor, reply: client_handle(responder) };
                 self.core.on_event(event, self.clock.now(), actions);
             }
             Err(why) => answer(responder, Response::Invalid(why)),

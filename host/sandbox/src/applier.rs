@@ -28,6 +28,7 @@ use crate::diagnosis::{Diagnosis, Incident};
 use crate::engine_log::{Messages, failure_line};
 use crate::host::Tables;
 use crate::instance::Instance;
+use crate::large_turns::{LargeTurn, Work};
 use crate::level_zero;
 use crate::limits::{Limits, REUSED_BYTES_MAX, VALUE_BYTES_MAX, WARM_FUEL_MAX, WARM_FUEL_PART, WARM_MEMORY_BYTES_MAX};
 use crate::outcome::{Call, CallError, Done, Failure, Moment, NodeFault, Outcome, Part, TransactionOutcome};
@@ -37,7 +38,7 @@ use bytes::Bytes;
 use outboard_store::{Change, RangeIter, RecordIter, StoreError, Table, Transaction, View};
 use outboard_tables::misuse::Measured;
 use outboard_wire::FORMAT_LEVEL;
-use outboard_wire::engine_log::Source;
+use outboard_wire::engine_log::{Level, Source};
 use outboard_wire::entry_limits::{EntryLimits, Limit};
 use outboard_wire::invocation::Invocation;
 use outboard_wire::level::Feature;
@@ -227,6 +228,11 @@ impl Applier {
     #[inline]
     pub fn take_messages(&mut self) -> Messages {
         std::mem::take(&mut self.messages)
+    }
+
+    /// Adds an error about the write with this name to the log of the engine.
+    pub fn log_error(&self, command: String, text: String) {
+        self.sandbox.engine_log().add_call(&self.component, &Source::Write(command), vec![(Level::Error, text)], None);
     }
 
     /// Like [`Applier::describe`] for a failure of `open`, with the limit that it has hit.
@@ -424,13 +430,13 @@ impl Applier {
             Some(Spare { mut instance, is_open: true }) => {
                 self.sandbox.engine_log().add_call(&self.component, &Source::Open, instance.take_lines(), None);
                 let mut instance = instance.adopted(self.generation, &self.limits);
-                instance.set_format_level(self.format_level);
+                self.prepare(&mut instance);
                 return Ok(instance);
             }
             Some(Spare { instance, is_open: false }) => instance.adopted(self.generation, &self.limits),
             None => Instance::start(&self.component, self.generation, &self.limits)?,
         };
-        instance.set_format_level(self.format_level);
+        self.prepare(&mut instance);
         let tables = take_tables(&mut self.placeholder, txn);
         let (tables, opened) = instance.open(tables, self.limits.open_fuel);
         restore_tables(&mut self.placeholder, txn, tables);
@@ -440,6 +446,14 @@ impl Applier {
         self.diagnosis = instance.take_incident().filter(|_| !is_silent).map(|it| it.diagnose(&self.component));
         self.sandbox.engine_log().add_call(&self.component, &Source::Open, instance.take_lines(), self.diagnosis());
         opened.map(|()| instance)
+    }
+
+    fn prepare(&self, instance: &mut Instance) {
+        instance.set_format_level(self.format_level);
+        // An instance with caches is kept however large it is, and would keep the turn.
+        if !self.component.manifest.caches {
+            instance.set_large_turn(LargeTurn::new(self.sandbox.large_turns(), Work::Writes));
+        }
     }
 
     /// Runs the commands until one does not reply. Keeps the instance if it can run the next entry.

@@ -14,7 +14,7 @@ use crate::contract::KnownCaller;
 use crate::contract::buffer::Buffer;
 use crate::diagnosis::Incident;
 use crate::effects::Effects;
-use crate::large_reads::{LargeTurn, is_large};
+use crate::large_turns::LargeTurn;
 use crate::limits::{CORE_INSTANCES_MAX, FUNCTION_TABLES_MAX, Limits, MEMORIES_MAX, TABLE_ELEMENTS_MAX};
 use crate::outcome::NodeFault;
 use crate::prefetch::FirstLookups;
@@ -201,7 +201,7 @@ pub(crate) struct Memory {
     pub(crate) refused: bool,
     /// Whether the last refusal was that of a function table with too many elements.
     pub(crate) refused_elements: bool,
-    /// For a read: it waits for this before it uses much memory.
+    /// The instance waits for this before it uses much memory.
     pub(crate) turn: Option<LargeTurn>,
 }
 
@@ -317,8 +317,8 @@ impl ResourceLimiter for Host {
             (self.memory.refused, self.memory.refused_elements) = (true, false);
             return Ok(false);
         }
-        if let Some(turn) = self.memory.turn.as_mut().filter(|_| is_large(bytes, self.limits.memory_bytes_max)) {
-            turn.take();
+        if let Some(turn) = &mut self.memory.turn {
+            turn.grow_to(bytes, self.limits.memory_bytes_max);
         }
         self.memory.bytes = bytes;
         Ok(true)

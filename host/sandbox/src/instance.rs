@@ -17,7 +17,7 @@ use crate::diagnosis::Incident;
 use crate::effects::Effects;
 use crate::engine_log::Lines;
 use crate::host::{CHANGED_BYTES_MAX, EntryUsage, Host, Phase, REPORTED_BYTES_MAX, Tables};
-use crate::large_reads::LargeTurn;
+use crate::large_turns::LargeTurn;
 use crate::limits::{Limits, REJECTION_BYTES_MAX, REUSED_BYTES_MAX};
 use crate::outcome::{CallError, Done, Moment, NodeFault, Outcome, Part};
 use crate::prefetch::FirstLookups;

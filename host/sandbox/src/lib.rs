@@ -21,7 +21,7 @@
 //! | `metering` | checks that this build counts the same fuel as all others |
 //! | `watch` | ends reads and dry runs that take too long |
 //! | `contract` `index` `host` `instance` `spares` | the guest interface, and instances |
-//! | `large_reads` | lets one read at a time use much memory |
+//! | `large_turns` | lets one read at a time use much memory |
 //! | `engine_log` | the latest messages of engines |
 //! | `reason` `diagnosis` | why and where an engine has failed, and where it uses its fuel |
 //! | `exceeded` | names the limit that an engine has hit |
@@ -54,7 +54,7 @@ mod host;
 mod index;
 mod installed;
 mod instance;
-mod large_reads;
+mod large_turns;
 mod level_zero;
 mod limits;
 mod manifest;
@@ -82,7 +82,7 @@ pub use engine_log::{EngineLog, Messages};
 pub use host::key_hash;
 pub use index::{is_index, is_indexed};
 pub use installed::Installation;
-pub use large_reads::release_freed_memory_with;
+pub use large_turns::release_freed_memory_with;
 pub use limits::{
     GUEST_STACK_BYTES, INDEXED_KEY_BYTES_MAX, KEY_BYTES_MAX, LOG_LINE_BYTES_MAX, Limits, REJECTION_BYTES_MAX,
     THREAD_STACK_BYTES_MIN, VALUE_BYTES_MAX,

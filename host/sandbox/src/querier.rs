@@ -12,6 +12,7 @@
 //! `tests/sandbox/queries.rs`.
 
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
 use outboard_store::{Transaction, View};
@@ -26,7 +27,7 @@ use crate::diagnosis::{Diagnosis, Incident};
 use crate::engine_log::Messages;
 use crate::host::Tables;
 use crate::instance::Instance;
-use crate::large_reads::LargeTurn;
+use crate::large_turns::{LargeTurn, Work};
 use crate::limits::{Limits, WARM_MEMORY_BYTES_MAX};
 use crate::outcome::{Call, CallError, Failure, NodeFault, Outcome};
 use crate::sandbox::Sandbox;
@@ -34,6 +35,8 @@ use crate::watch::ContinueCheck;
 
 /// The fuel of a query that has a limit of time. Wasmtime stores fuel as a signed number.
 const ENDLESS_FUEL: u64 = u64::MAX / 4;
+/// How often a read begins again after it has given its memory up for a write. Then it has timed out.
+const RESTARTS_MAX: usize = 8;
 
 /// Runs queries on its own instance. A node has one for each thread that runs queries.
 pub struct Querier {
@@ -177,13 +180,22 @@ impl Querier {
         call: Call<'_>,
         wanted: impl Fn() -> bool + Clone + Send + Sync + 'static,
     ) -> Result<Outcome, NodeFault> {
-        let limit = self.limits.query_timeout;
+        let (limit, large_turns) = (self.limits.query_timeout, self.sandbox.large_turns());
+        let has_yielded = Arc::new(AtomicBool::new(false));
         let cost = || {
             let started = processor_time();
-            let wanted = wanted.clone();
-            Cost::Time(Box::new(move || processor_time().saturating_sub(started) < limit && wanted()))
+            let (wanted, large_turns, has_yielded) = (wanted.clone(), large_turns.clone(), has_yielded.clone());
+            Cost::Time(Box::new(move || {
+                let yields = large_turns.must_yield();
+                has_yielded.store(yields, Ordering::Relaxed);
+                !yields && processor_time().saturating_sub(started) < limit && wanted()
+            }))
         };
-        match self.run_twice(&view, call, cost) {
+        let (mut ended, mut restarts) = (self.run_twice(&view, call, cost), 0..RESTARTS_MAX);
+        while has_yielded.swap(false, Ordering::Relaxed) && restarts.next().is_some() {
+            ended = self.run_twice(&view, call, cost);
+        }
+        match ended {
             Ok(outcome) => Ok(outcome),
             Err(CallError::Failure(failure)) => Ok(self.diagnose(view, call, failure)),
             Err(CallError::Fault(fault)) => Err(fault),
@@ -271,7 +283,7 @@ impl Querier {
         let mut instance = Instance::start(&self.component, self.generation, &self.limits)?;
         // A short read has too little fuel to fill much memory, and its thread must not wait.
         if let Cost::Time(_) = cost {
-            instance.set_large_turn(LargeTurn::new(self.sandbox.large_reads()));
+            instance.set_large_turn(LargeTurn::new(self.sandbox.large_turns(), Work::Reads));
         }
         // `open` has no time limit: otherwise, a cache that takes longer to fill than a query may
         // take would never be filled.
@@ -304,9 +316,9 @@ impl Querier {
         let (fuel, is_watched) = match cost {
             Cost::Fuel(fuel) => (fuel, false),
             Cost::Time(go_on) => {
-                let large_reads = self.sandbox.large_reads();
+                let large_turns = self.sandbox.large_turns();
                 let check = move || {
-                    large_reads.make_room();
+                    large_turns.make_room();
                     go_on()
                 };
                 warm.instance.watch(ENDLESS_FUEL, Box::new(check));

@@ -7,7 +7,7 @@ use crate::compile::{self, Offer};
 use crate::component::{Component, Digest};
 use crate::engine_log::EngineLog;
 use crate::host::Host;
-use crate::large_reads::LargeReads;
+use crate::large_turns::LargeTurns;
 use crate::limits::{Limits, VALUE_BYTES_MAX};
 use crate::recompile::Recompiler;
 use crate::spares::Spares;
@@ -37,7 +37,7 @@ struct Inner {
     cache: Option<Cache>,
     compiler: Compiler,
     spares: Arc<Spares>,
-    large_reads: Arc<LargeReads>,
+    large_turns: Arc<LargeTurns>,
     engine_log: Arc<EngineLog>,
     /// It stops when the last clone is dropped.
     _maintenance: Ticker,
@@ -92,7 +92,7 @@ impl Sandbox {
                 cache,
                 compiler: Compiler::Here,
                 spares,
-                large_reads: Arc::default(),
+                large_turns: Arc::default(),
                 engine_log: Arc::new(EngineLog::new()),
                 _maintenance,
             }),
@@ -151,8 +151,8 @@ impl Sandbox {
         &self.inner.engine_log
     }
 
-    pub(crate) fn large_reads(&self) -> Arc<LargeReads> {
-        self.inner.large_reads.clone()
+    pub(crate) fn large_turns(&self) -> Arc<LargeTurns> {
+        self.inner.large_turns.clone()
     }
 
     pub(crate) fn spares(&self) -> &Arc<Spares> {

@@ -256,10 +256,12 @@ pub enum Command<'a> {
         /// The indexes of these entries.
         entries: Vec<u64>,
     },
-    /// Runs the last open return of an entry, if it has one.
+    /// Runs a return, if it is still open. It stays open if it fails.
     Return {
-        /// The index of that entry.
+        /// The index of the entry that has declared it.
         entry: u64,
+        /// Its position among the returns of that entry.
+        number: u32,
     },
     /// Changes how queues are treated.
     Queues(QueueChange),
@@ -313,7 +315,7 @@ numbered!(Command<'a> {
     33 => Archive(change),
     34 => ConsumerReserve { bytes },
     35 => Delivered { entries },
-    36 => Return { entry },
+    36 => Return { entry, number },
     37 => Queues(change),
 });
 

@@ -165,6 +165,7 @@ pub struct Metrics {
     archives: Mutex<Vec<ArchiveStatus>>,
     returns: Mutex<ReturnCounts>,
     open_returns: AtomicU64,
+    failing_returns: AtomicU64,
 }
 
 /// A point in time that an operator watches.
@@ -219,9 +220,11 @@ impl ReadDurations {
 }
 
 impl Metrics {
-    /// Notes what a batch of entries has done with returns, and how many it has left open.
-    pub fn count_returns(&self, counts: ReturnCounts, open: usize) {
+    /// Notes what a batch of entries has done with returns, how many it has left open, and how many of
+    /// those have failed.
+    pub fn count_returns(&self, counts: ReturnCounts, open: usize, failing: usize) {
         self.open_returns.store(open as u64, Ordering::Relaxed);
+        self.failing_returns.store(failing as u64, Ordering::Relaxed);
         if counts != ReturnCounts::default() {
             self.returns.lock().unwrap_or_else(PoisonError::into_inner).add(counts);
         }
@@ -230,6 +233,11 @@ impl Metrics {
     /// What has become of the returns whose replies were never confirmed, and the number of open ones.
     pub fn returns(&self) -> (ReturnCounts, u64) {
         (*self.returns.lock().unwrap_or_else(PoisonError::into_inner), self.open_returns.load(Ordering::Relaxed))
+    }
+
+    /// The number of open returns that have failed.
+    pub fn failing_returns(&self) -> u64 {
+        self.failing_returns.load(Ordering::Relaxed)
     }
 
     /// Sets the time of a moment, if it is known.

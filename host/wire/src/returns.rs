@@ -7,7 +7,7 @@
 //! 3. When the client has the reply, that node proposes
 //!    [`Command::Delivered`](crate::command::Command::Delivered), which closes the entry.
 //! 4. If nobody has claimed an open entry for some seconds, the leader proposes
-//!    [`Command::Return`](crate::command::Command::Return).
+//!    [`Command::Return`](crate::command::Command::Return). It repeats that for as long as the return fails.
 //!
 //! Invariant: only a confirmation prevents a return. So a reply may be dropped anywhere, and a node may
 //! fail in any way, without any code that has to think of the job.
@@ -133,6 +133,8 @@ pub struct QueuesReport {
     pub is_stopped: bool,
     /// The number of returns whose replies are not confirmed.
     pub open: u64,
+    /// How many of them have failed, and are tried again.
+    pub failing: u64,
     /// What has become of the others since the node has started.
     pub counts: ReturnCounts,
 }
@@ -144,7 +146,7 @@ pub struct ReturnCounts {
     pub returned: u64,
     /// They were dropped, because their keys are exempt.
     pub exempt: u64,
-    /// The engine has rejected them, or has failed.
+    /// Attempts that the engine has rejected, or in which it has failed.
     pub failed: u64,
 }
 

@@ -182,20 +182,24 @@ fn a_value_of_20_mib_needs_no_setting() {
     assert_has(&mut cluster.redis_client(3), &TYPES, &value);
 }
 
+const LARGE_SCRIPT: &str = "local all = {} for n = 1, 100 do all[n] = string.rep('x', 1000000) .. n end";
+
+fn with_512_mib() -> Cluster {
+    Cluster::create(OUTBOARD, 1).with_redis().with_engine("redis").with_arguments(["--memory", "512MiB"]).started()
+}
+
 #[test]
-fn scripts_that_read_with_much_memory_beside_a_writer_of_long_values_stay_within_the_budget() {
-    const SCRIPT: &str = "local all = {} for n = 1, 100 do all[n] = string.rep('x', 1000000) .. n end return #all";
-    let cluster = Cluster::create(OUTBOARD, 1).with_redis().with_engine("redis");
-    let cluster = cluster.with_arguments(["--memory", "512MiB"]).started();
+fn scripts_with_much_memory_beside_a_writer_of_long_values_stay_within_the_budget() {
+    let (cluster, script) = (with_512_mib(), format!("{LARGE_SCRIPT} return #all"));
     let (mut client, value) = (cluster.redis_client(1), noise(16 * MIB));
     std::thread::scope(|threads| {
         let writer = threads.spawn(move || {
             (0..24).for_each(|n| drop(succeed(&mut client, &format!("SET k{} VALUE", n % 8), &value)));
         });
-        let mut readers = [(); 2].map(|()| cluster.redis_client(1));
+        let mut others = ["EVAL_RO", "EVAL_RO", "EVAL"].map(|name| (name, cluster.redis_client(1)));
         while !writer.is_finished() {
-            readers.iter_mut().for_each(|it| it.send(&command(["EVAL_RO", SCRIPT, "0"])).expect("the node reads"));
-            readers.iter_mut().for_each(|it| assert_eq!(it.reply().expect("a reply"), Reply::Integer(100)));
+            others.iter_mut().for_each(|(name, it)| it.send(&command([*name, &script, "0"])).expect("the node reads"));
+            others.iter_mut().for_each(|(_, it)| assert_eq!(it.reply().expect("a reply"), Reply::Integer(100)));
         }
     });
     assert_within_budget(&cluster, 512);

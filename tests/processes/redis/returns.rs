@@ -8,10 +8,14 @@ use crate::OUTBOARD;
 use crate::disks::noise;
 use crate::fixtures::restore;
 use crate::monitoring::{get, with_pages};
-use outboard_tests::{Cluster, LinkConditions, Redis, Reply, command, utf8, wait_for};
-use std::collections::BTreeMap;
+use outboard_client::Client;
+use outboard_tests::{Cluster, LinkConditions, Redis, Reply, command, runtime, utf8, wait_for};
+use std::collections::{BTreeMap, BTreeSet};
+use std::future::poll_fn;
+use std::pin::pin;
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::task::Poll;
 use std::time::Duration;
 
 /// Returns run after twice this time.
@@ -121,6 +125,51 @@ fn a_native_client_keeps_what_it_has_printed_and_a_killed_one_gives_it_back() {
     run(&mut client, "RPUSH jobs c");
     wait_for_no_open_return(&cluster);
     assert_eq!(run(&mut client, "KEYS *"), Reply::Array(vec![Reply::bulk("jobs")]));
+}
+
+#[test]
+fn calls_that_are_dropped_at_any_moment_lose_no_job_and_repeat_none() {
+    const JOBS: usize = 300;
+    let cluster = create(1).started();
+    let push = ["RPUSH", "jobs"].map(String::from).into_iter().chain((0..JOBS).map(|job| job.to_string()));
+    cluster.redis_client(1).call(push);
+    let runtime = runtime();
+    let (client, mut jobs) = runtime.block_on(async {
+        let client = Client::connect_with(&cluster.client_context(), cluster.client_options()).await.expect("a client");
+        let mut jobs = Vec::new();
+        for round in 0..JOBS {
+            // The call is dropped when it is woken for one of the first times, or else it ends.
+            let (mut call, mut polls) = (pin!(client.command(["LPOP", "jobs"]).send_raw()), 0..1 + round % 5);
+            let reply = poll_fn(|cx| polls.next().map_or(Poll::Ready(None), |_| call.as_mut().poll(cx).map(Some)));
+            jobs.extend(reply.await.map(|reply| reply.expect("the node is healthy")));
+        }
+        (client, jobs)
+    });
+    assert!((1..JOBS).contains(&jobs.len()), "{} calls have ended", jobs.len());
+    let pop = || runtime.block_on(client.command(["LPOP", "jobs"]).send_raw()).expect("the node is healthy");
+    wait_for("all jobs", || {
+        jobs.extend(std::iter::repeat_with(pop).take_while(|reply| reply.starts_with(b"$")));
+        (jobs.len() >= JOBS).then_some(())
+    });
+    wait_for_no_open_return(&cluster);
+    assert_eq!((BTreeSet::from_iter(&jobs).len(), &pop()[..]), (JOBS, &b"_\r\n"[..]));
+}
+
+#[test]
+fn a_job_that_cannot_go_back_is_kept_and_named_until_it_can() {
+    let cluster = Cluster::create(OUTBOARD, 1).with_redis().with_engine("redis");
+    let cluster = cluster.with_arguments(["--election-timeout", "1s"]).started();
+    let mut client = cluster.redis_client(1);
+    drop(take_unread(&cluster, 1, "RPUSH jobs", &["LPOP jobs"]));
+    run(&mut client, "SET jobs text");
+    cluster.wait_for_log(1, "cannot put back");
+    wait_for("the report", || cluster.run(["queues", "show"]).ok().text().contains("1 cannot go back").then_some(()));
+    let logs = cluster.run(["engine", "logs"]).ok().text().to_owned();
+    assert!(logs.contains("\"jobs\" in database 0: WRONGTYPE"), "{logs}");
+
+    run(&mut client, "RENAME jobs text");
+    assert_eq!(wait_for_no_open_return(&cluster)["failing_returns"], 0);
+    assert!(run(&mut client, "LPOP jobs") == Reply::bulk(long_job()));
 }
 
 #[test]

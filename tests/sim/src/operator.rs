@@ -82,17 +82,27 @@ impl Simulation<'_> {
         }
         match self.any_live(Fault::Upgrade) {
             Some(node) if self.running_on(node) == Some(digest) => {}
-            Some(node) => {
-                let body = RequestBody::Admin(AdminRequest::EngineUpgrade {
-                    digest: digest.to_string(),
-                    change: None,
-                    switches: true,
-                });
-                self.send_request(node, Request { timeout_ms: TIMEOUT_MS, body }, Purpose::Upgrade { digest });
-            }
+            Some(node) => self.upgrade(node, digest),
             None => self.on_upgrade_response(digest, &Response::Overloaded),
         }
         Ok(())
+    }
+
+    fn upgrade(&mut self, node: usize, digest: Digest) {
+        let upgrade = AdminRequest::EngineUpgrade { digest: digest.to_string(), change: None, switches: true };
+        let request = Request { timeout_ms: TIMEOUT_MS, body: RequestBody::Admin(upgrade) };
+        self.send_request(node, request, Purpose::Upgrade { digest });
+    }
+
+    /// Makes an attempt to upgrade to an engine with queues, if a member runs another. Returns whether one does.
+    pub(crate) fn bring_queues_back(&mut self) -> bool {
+        let digests = self.engines.all().map(|engine| Digest(engine.digest().0));
+        let lacks_queues =
+            |node: &usize| self.running_on(*node).is_some_and(|it| digests[..QUEUE_ENGINE].contains(&it));
+        let Some(node) = self.members().into_iter().find(lacks_queues) else { return false };
+        self.stage(node, digests[QUEUE_ENGINE]);
+        self.upgrade(node, digests[QUEUE_ENGINE]);
+        true
     }
 
     pub(crate) fn on_upgrade_response(&mut self, digest: Digest, response: &Response) {

@@ -1,20 +1,22 @@
 //! Finds the elements that a script hands out, so that they go back if its reply never arrives.
 //!
 //! Such an element was popped, or read from a sorted set and then removed. It is a string in the reply,
-//! and the script has not kept it anywhere. So the schedulers of Sidekiq and Huey have returns, and the
-//! scripts with which BullMQ and Laravel move a job to another key have none.
+//! and the script has not kept it anywhere. So the schedulers of Sidekiq and Huey have returns. BullMQ moves
+//! the id of a job to another key, and Laravel stores a changed copy of the job's JSON and replies with both,
+//! so their scripts have none. In doubt an element goes back, because a repeat is better than a loss.
 
 use std::collections::BTreeSet;
 
 use outboard_sdk::engine::TAKES;
 use outboard_sdk::{Command, HostTables, Moment, Store};
+use xxhash_rust::xxh3::xxh3_64;
 
 use crate::undelivered::{self, Removal};
 
 /// The length of an empty string in a reply.
 const STRING_BYTES_MIN: usize = 6;
-/// Number of removed elements up to which the arguments of later writes are searched for them.
-const SEARCHED_MAX: usize = 4_096;
+/// Length up to which a word is searched for an id after a prefix, in bytes.
+const PREFIXED_BYTES_MAX: usize = 256;
 
 /// What a script has done with the elements of collections.
 #[derive(Default)]
@@ -22,10 +24,10 @@ pub(super) struct Pops {
     removals: Vec<Removal>,
     /// At least the number of members that it has read from sorted sets.
     read: u64,
-    /// Whether it has added to a list or a sorted set, which it may have done with a changed copy of a job.
-    has_queued: bool,
-    /// The arguments of its writes since the first removal, and the parts of them after their last colon.
-    mentioned: BTreeSet<Vec<u8>>,
+    /// The hashes of the arguments of its writes since it first saw an element, and of their parts after a colon.
+    named: Vec<u64>,
+    /// The hashes of the JSON objects among those arguments.
+    objects: Vec<u64>,
 }
 
 impl Pops {
@@ -45,23 +47,29 @@ impl Pops {
         words: Vec<Vec<u8>>,
         run: impl FnOnce(Vec<Vec<u8>>) -> T,
     ) -> T {
-        self.has_queued |= matches!(command.name, "LPUSH" | "RPUSH" | "LPUSHX" | "RPUSHX" | "LINSERT" | "ZADD");
         if command.code & TAKES != 0 {
             return undelivered::noting(self.read, &mut self.removals, || run(words));
         }
-        if !self.removals.is_empty() && !self.has_queued {
-            self.note_mentions(command, &words);
+        if self.read > 0 || !self.removals.is_empty() {
+            self.note_names(command, &words);
         }
         run(words)
     }
 
-    fn note_mentions(&mut self, command: &Command, words: &[Vec<u8>]) {
+    fn note_names(&mut self, command: &Command, words: &[Vec<u8>]) {
         // A counter or an expiry for a job does not keep the job.
-        let is_trivial = ["INCR", "DECR", "EXPIRE"].into_iter().any(|part| command.name.contains(part));
-        if !is_trivial && self.mentioned.len() < SEARCHED_MAX {
-            for word in &words[1..] {
-                let id = word.iter().rposition(|byte| *byte == b':').map(|colon| &word[colon + 1..]);
-                self.mentioned.extend(id.into_iter().chain([&word[..]]).map(<[u8]>::to_vec));
+        if ["INCR", "DECR", "EXPIRE"].into_iter().any(|part| command.name.contains(part)) {
+            return;
+        }
+        let is_score = |place: usize| command.name == "ZADD" && place > 1 && (words.len() - place).is_multiple_of(2);
+        for (_, word) in words.iter().enumerate().skip(1).filter(|(place, _)| !is_score(*place)) {
+            let hash = xxh3_64(word);
+            self.named.push(hash);
+            if word.starts_with(b"{\"") {
+                self.objects.push(hash);
+            } else if word.len() <= PREFIXED_BYTES_MAX {
+                let colons = (0..word.len()).filter(|place| word[*place] == b':');
+                self.named.extend(colons.map(|colon| xxh3_64(&word[colon + 1..])));
             }
         }
     }
@@ -69,15 +77,20 @@ impl Pops {
     /// Declares the returns of a script that has ended with this reply.
     #[inline]
     pub(super) fn on_reply(&mut self, reply: &[u8], moment: Moment) {
-        if !self.removals.is_empty() && !self.has_queued {
+        if !self.removals.is_empty() {
             self.declare(reply, moment);
         }
     }
 
     fn declare(&mut self, reply: &[u8], moment: Moment) {
         let replied = strings_in(reply);
+        self.named.sort_unstable();
+        self.objects.sort_unstable();
+        let is_in = |hashes: &[u64], word: &[u8]| !hashes.is_empty() && hashes.binary_search(&xxh3_64(word)).is_ok();
+        let has_copy = replied.iter().any(|string| is_in(&self.objects, string));
+        let is_kept = |element: &[u8]| is_in(&self.named, element) || has_copy && element.starts_with(b"{\"");
         for mut removal in self.removals.drain(..) {
-            removal.elements.retain(|(it, _)| replied.contains(&it[..]) && !self.mentioned.contains(it));
+            removal.elements.retain(|(it, _)| replied.contains(&it[..]) && !is_kept(it));
             let database = removal.database;
             removal.declare(&mut Store::new(&mut HostTables, moment).select(database));
         }

@@ -70,7 +70,7 @@ fn every_pop_is_undone() {
 fn nothing_goes_back_that_is_stored_elsewhere_or_not_in_the_reply() {
     let scripts = [
         "return redis.call('rpoplpush', 'list', 'active')",
-        "local job = redis.call('lpop', 'list') redis.call('zadd', 'reserved', 1, job .. '+') return job",
+        "local job = redis.call('lpop', 'list') redis.call('zadd', 'reserved', 1, job) return job",
         "local job = redis.call('lpop', 'list') redis.call('hset', 'job:' .. job, 'state', 'active') return job",
         "redis.call('lpop', 'list') return 1",
     ];
@@ -80,4 +80,39 @@ fn nothing_goes_back_that_is_stored_elsewhere_or_not_in_the_reply() {
         engine.lose_reply();
         assert_eq!(engine.call(&["EXISTS", "list"]), Ok(b":0\r\n".to_vec()), "{script}");
     }
+}
+
+/// Whether the job goes back if the reply is lost. The script has popped it into `job`, or has only read it.
+fn goes_back(job: &str, begin: &str, rest: &str) -> bool {
+    let mut engine = crate::harness::engine();
+    engine.call(&["ZADD", "due", "1", job]).expect("the command is valid");
+    engine.call(&["EVAL", &format!("local job = {begin}[1] {rest}"), "0", "worker"]).expect("the script is valid");
+    assert_eq!(engine.call(&["EXISTS", "due"]), Ok(b":0\r\n".to_vec()), "{rest}");
+    engine.lose_reply();
+    engine.call(&["EXISTS", "due"]) == Ok(b":1\r\n".to_vec())
+}
+
+const POP: &str = "redis.call('zpopmin', 'due')";
+
+#[test]
+fn a_job_goes_back_whatever_else_its_script_stores() {
+    let others = [
+        "redis.call('lpush', 'log', 'took a job') return job",
+        "redis.call('zadd', 'heartbeats', 7, ARGV[1]) return {job, ARGV[1]}",
+        "local at = redis.call('time')[1] redis.call('rpush', 'times', at) return {job, at}",
+        "redis.call('rpush', 'log', cjson.encode({worker = ARGV[1]})) return job",
+        "redis.call('hincrby', 'attempts', job, 1) return job",
+    ];
+    for rest in others {
+        assert!(["7", "name", r#"{"id":7}"#].into_iter().all(|job| goes_back(job, POP, rest)), "{rest}");
+    }
+}
+
+#[test]
+fn what_laravel_reserves_and_bullmq_cleans_up_does_not_go_back() {
+    let reserve = "local copy = cjson.decode(job) copy.attempts = 1 copy = cjson.encode(copy) \
+        redis.call('zadd', 'reserved', 90, copy) return {job, copy}";
+    assert!(!goes_back(r#"{"attempts":0}"#, POP, reserve));
+    let clean = "redis.call('del', 'bull:mail:' .. job) redis.call('zrem', 'due', job) return {job}";
+    assert!(!goes_back("repeat:daily:7", "redis.call('zrange', 'due', 0, 9)", clean));
 }

@@ -52,7 +52,7 @@ pub(crate) async fn run(global: &Global, command: QueuesCommand, out: &mut Outpu
 }
 
 fn show(report: &QueuesReport, out: &mut Output) -> Result<(), CliError> {
-    let QueuesReport { has_returns, exempt, is_disk_full, is_stopped, open, counts } = report;
+    let QueuesReport { has_returns, exempt, is_disk_full, is_stopped, open, failing, counts } = report;
     let ReturnCounts { returned, exempt: dropped, failed } = counts;
     let patterns = Vec::from_iter(exempt.iter().map(|pattern| String::from_utf8_lossy(pattern)));
     let jobs = match (is_stopped, is_disk_full) {
@@ -60,14 +60,21 @@ fn show(report: &QueuesReport, out: &mut Output) -> Result<(), CliError> {
         (false, true) => "handed out, although a disk is full",
         (false, false) => "handed out",
     };
+    let stuck = if *failing > 0 { format!(", of which {failing} cannot go back") } else { String::new() };
     let lines = [
         format!("jobs         {jobs}"),
-        format!("unconfirmed  {open}"),
-        format!("lost replies {returned} put back, {dropped} exempt, {failed} failed, since this node started"),
+        format!("unconfirmed  {open}{stuck}"),
+        format!(
+            "lost replies {returned} put back, {dropped} exempt, {failed} failed attempts, since this node started"
+        ),
         format!("exempt keys  {}", if patterns.is_empty() { "none".to_owned() } else { patterns.join("  ") }),
     ];
     if *is_stopped {
         hint!("free up disk space, or stop the producers and run: outboard queues drain");
+    }
+    if *failing > 0 {
+        hint!("the cluster keeps them and tries again; for their keys and errors, run: outboard engine logs");
+        hint!("rename a key of another type, or go back to an engine with the command; DEL of a key gives its jobs up");
     }
     if !has_returns {
         hint!("this engine is too old to put anything back; upgrade it, as with: outboard engine upgrade redis");
@@ -78,6 +85,7 @@ fn show(report: &QueuesReport, out: &mut Output) -> Result<(), CliError> {
         "is_disk_full": is_disk_full,
         "is_stopped": is_stopped,
         "open_returns": open,
+        "failing_returns": failing,
         "returns": { "returned": returned, "exempt": dropped, "failed": failed },
         "exempt": Vec::from_iter(exempt.iter().map(|pattern| encode::bytes(pattern))),
     });

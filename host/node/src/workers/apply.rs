@@ -156,7 +156,7 @@ impl ApplyWorker {
             self.slices.send(slice);
         }
         self.sender.metrics.key_stats.add(applied.key_stats);
-        self.sender.metrics.count_returns(applied.returns, applied.open_returns);
+        self.sender.metrics.count_returns(applied.returns, applied.open_returns, applied.failing_returns);
         let changes = applied.changes.take();
         applied.control.iter().for_each(|control| self.changes.set_users(control.redis_users.clone()));
         // Before the replies, so that a client that subscribes after it has received one does not

@@ -5,7 +5,7 @@ use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::time::Duration;
 
 use crate::common::component_builder::{ANSWER, ComponentBuilder};
-use crate::common::{admitted, at, call, limits, reply, sandbox, words};
+use crate::common::{admitted, at, call, limits, reply, sandbox, transaction, words};
 use bytes::Bytes;
 use outboard_sandbox::{Applier, Failure, Limits, NodeFault, Outcome, Querier, Sandbox};
 use outboard_store::{DiskStore, MemoryStore, Options, Store, StoreError, Table, Transaction, View};
@@ -85,6 +85,38 @@ fn a_query_is_stopped_when_its_client_no_longer_waits() {
     let outcome = querier.query_while(views().0, call("ASK"), wanted).unwrap();
     assert_eq!(outcome, Outcome::Failed(Failure::TimedOut));
     assert_eq!(asked.load(Ordering::Relaxed), 4);
+}
+
+#[test]
+fn a_query_with_much_memory_gives_way_to_such_a_write_and_begins_again() {
+    let limits = Limits { memory_bytes_max: 64 << 20, query_timeout: Duration::from_secs(60), ..limits() };
+    let sandbox = outboard_test_engines::sandbox_with(limits);
+    let grow = "(drop (memory.grow (i32.const 800)))";
+    let builder =
+        ComponentBuilder { apply: format!("{grow} {OK}"), ..with_query(&format!("{grow} (loop (br 0)) unreachable")) };
+    let component = admitted(&sandbox, &builder.build());
+    let (checks, has_written) = (Arc::new(AtomicUsize::new(0)), Arc::new(AtomicBool::new(false)));
+    let (count, flag) = (checks.clone(), has_written.clone());
+    let wanted = move || {
+        count.fetch_add(1, Ordering::Relaxed);
+        !flag.load(Ordering::Relaxed)
+    };
+    let (mut querier, mut applier) =
+        (Querier::new(&sandbox, component.clone(), 1), Applier::new(&sandbox, component, 1));
+    std::thread::scope(|threads| {
+        let query = threads.spawn(|| querier.query_while(views().0, call("ASK"), wanted));
+        let await_checks = || {
+            let enough = checks.load(Ordering::Relaxed) + 2;
+            while checks.load(Ordering::Relaxed) < enough {
+                assert!(!query.is_finished(), "the query has ended");
+                std::thread::yield_now();
+            }
+        };
+        await_checks();
+        assert_eq!(applier.apply(&mut transaction(), at(1), &words("DO")).unwrap(), reply("+OK\r\n"));
+        await_checks();
+        has_written.store(true, Ordering::Relaxed);
+    });
 }
 
 #[test]

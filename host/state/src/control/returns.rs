@@ -41,7 +41,7 @@ const PART_BYTES: usize = 256 << 10;
 const FILTER_SLOTS: usize = 1 << 12;
 
 /// The index of an entry, and the position of a return among those of the entry.
-type Id = (u64, u32);
+pub type Id = (u64, u32);
 
 /// All open returns.
 #[derive(Debug)]
@@ -49,13 +49,15 @@ pub(crate) struct Returns {
     /// The returns of each page that has any, in ascending order of their ids.
     pages: BTreeMap<u64, Vec<Open>>,
     len: usize,
+    /// The returns that have failed since this node has loaded them. This is not replicated.
+    failing: BTreeSet<Id>,
     /// Total size of the bodies in pages, in bytes.
     paged_bytes: usize,
     /// The number of returns whose key has each slot. With it, most deletions need no search.
     filter: Box<[u32]>,
     /// The pages that have changed since the last save.
     changed: Vec<u64>,
-    shared: Arc<OpenEntries>,
+    shared: Arc<OpenReturns>,
 }
 
 #[derive(Debug)]
@@ -82,17 +84,17 @@ pub(crate) struct Undo<'a> {
     pub(crate) command: &'a [u8],
 }
 
-/// The entries with open returns as of the last batch. The state machine and the core share it.
+/// The open returns as of the last batch. The state machine and the core share it.
 #[derive(Debug, Default)]
-pub struct OpenEntries(Mutex<BTreeMap<u64, Vec<u64>>>);
+pub struct OpenReturns(Mutex<BTreeMap<u64, Vec<Id>>>);
 
-impl OpenEntries {
-    /// The index of an entry for each of its open returns, in ascending order.
-    pub fn list(&self) -> Vec<u64> {
+impl OpenReturns {
+    /// Their ids, in ascending order.
+    pub fn list(&self) -> Vec<Id> {
         self.lock().values().flatten().copied().collect()
     }
 
-    fn lock(&self) -> MutexGuard<'_, BTreeMap<u64, Vec<u64>>> {
+    fn lock(&self) -> MutexGuard<'_, BTreeMap<u64, Vec<Id>>> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
@@ -116,7 +118,7 @@ impl<'a> Undo<'a> {
 }
 
 impl Open {
-    /// A body that cannot be decoded has no key. It fails when it is run.
+    /// A body that cannot be decoded has no key. It is dropped when it is due.
     fn new(id: Id, body: &[u8], place: Place) -> Open {
         let (database, key) = Undo::decode(body).map_or((0, &[][..]), |undo| (undo.database, undo.key));
         Open { id, database, key_hash: key_hash(database, key), place }
@@ -135,7 +137,7 @@ impl Open {
 
 impl Returns {
     /// Loads the returns, and lists them in `shared`.
-    pub(crate) fn load(view: Arc<dyn View>, shared: Arc<OpenEntries>) -> Result<Returns, StoreError> {
+    pub(crate) fn load(view: Arc<dyn View>, shared: Arc<OpenReturns>) -> Result<Returns, StoreError> {
         let mut all: Vec<Open> = Vec::new();
         // The id of the return whose parts are being read, its body, and their number.
         let mut long: Option<(Id, Vec<u8>, u32)> = None;
@@ -157,12 +159,18 @@ impl Returns {
         }
         all.extend(long.map(whole));
         all.sort_by_key(|open| open.id);
-        let filter = vec![0; FILTER_SLOTS].into();
-        let mut returns =
-            Returns { pages: BTreeMap::new(), len: 0, paged_bytes: 0, filter, changed: Vec::new(), shared };
+        let mut returns = Returns {
+            pages: BTreeMap::new(),
+            len: 0,
+            failing: BTreeSet::new(),
+            paged_bytes: 0,
+            filter: vec![0; FILTER_SLOTS].into(),
+            changed: Vec::new(),
+            shared,
+        };
         all.into_iter().for_each(|open| returns.insert(open));
         returns.changed.clear();
-        *returns.shared.lock() = returns.pages.iter().map(|(page, open)| (*page, entries_of(open))).collect();
+        *returns.shared.lock() = returns.pages.iter().map(|(page, open)| (*page, ids_of(open))).collect();
         Ok(returns)
     }
 
@@ -187,19 +195,24 @@ impl Returns {
             if open.is_empty() {
                 self.shared.lock().remove(&page);
             } else {
-                self.shared.lock().insert(page, entries_of(open));
+                self.shared.lock().insert(page, ids_of(open));
             }
         }
         txn.commit_command();
         Ok(())
     }
 
-    pub(crate) fn shared(&self) -> Arc<OpenEntries> {
+    pub(crate) fn shared(&self) -> Arc<OpenReturns> {
         self.shared.clone()
     }
 
     pub(crate) fn len(&self) -> usize {
         self.len
+    }
+
+    /// The number of open returns that are known to fail.
+    pub(crate) fn failing(&self) -> usize {
+        self.failing.len()
     }
 
     /// Whether an entry may declare returns. The limit `writes` bounds those of one entry.
@@ -236,15 +249,20 @@ impl Returns {
         self.remove((entry, 0)..=(entry, u32::MAX), txn)
     }
 
-    /// Removes the last return of an entry, and returns its body.
-    pub(crate) fn take_last(&mut self, entry: u64, txn: &mut Transaction) -> Result<Option<Vec<u8>>, StoreError> {
-        let page = entry / PAGE_ENTRIES;
-        let Some(last) = self.pages.get(&page).and_then(|all| all.iter().rfind(|open| open.id.0 == entry)) else {
-            return Ok(None);
-        };
-        let (id, body) = (last.id, last.body(txn)?);
-        self.remove(id..=id, txn)?;
-        Ok(Some(body))
+    /// The body of a return, if it is open.
+    pub(crate) fn body(&self, id: Id, txn: &Transaction) -> Result<Option<Vec<u8>>, StoreError> {
+        let page = self.pages.get(&(id.0 / PAGE_ENTRIES)).map_or(&[][..], Vec::as_slice);
+        page.binary_search_by_key(&id, |open| open.id).ok().map(|place| page[place].body(txn)).transpose()
+    }
+
+    /// Drops one return.
+    pub(crate) fn end(&mut self, id: Id, txn: &mut Transaction) -> Result<(), StoreError> {
+        self.remove(id..=id, txn)
+    }
+
+    /// Notes that an open return has failed. Returns whether that is news.
+    pub(crate) fn note_failure(&mut self, id: Id) -> bool {
+        self.failing.insert(id)
     }
 
     /// Drops the returns for these keys, each with its database. `None` stands for all keys.
@@ -273,7 +291,7 @@ impl Returns {
                 };
             cancelled.extend(is_cancelled.then_some(open.id));
         }
-        cancelled.into_iter().rev().try_for_each(|id| self.remove(id..=id, txn))
+        cancelled.into_iter().rev().try_for_each(|id| self.end(id, txn))
     }
 
     /// Adds a return whose id is above all others of its page.
@@ -296,6 +314,7 @@ impl Returns {
         let count = all[start..].iter().take_while(|open| open.id <= *ids.end()).count();
         for Open { id, key_hash, place, .. } in all.drain(start..start + count) {
             self.len -= 1;
+            self.failing.remove(&id);
             self.filter[slot(key_hash)] -= 1;
             match place {
                 Place::Page(body) => self.paged_bytes -= body.len(),
@@ -394,8 +413,8 @@ pub(crate) fn set_exempt(
     Ok(Response::Done)
 }
 
-fn entries_of(open: &[Open]) -> Vec<u64> {
-    open.iter().map(|open| open.id.0).collect()
+fn ids_of(open: &[Open]) -> Vec<Id> {
+    open.iter().map(|open| open.id).collect()
 }
 
 fn key_hash(database: u8, key: &[u8]) -> u64 {

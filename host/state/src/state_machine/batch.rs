@@ -123,6 +123,8 @@ pub(crate) struct Batch {
     pub(super) awaited: Vec<(AwaitedReply, Response)>,
     pub(super) key_stats: KeyStats,
     pub(super) returns: ReturnCounts,
+    /// Whether a return has failed for the first time.
+    pub(super) has_failed_return: bool,
     pub(super) control_changed: bool,
     pub(super) has_stepped_back: bool,
     pub(super) missing_engine: Option<EngineRecord>,
@@ -159,6 +161,7 @@ impl Batch {
             awaited: Vec::new(),
             key_stats: KeyStats::default(),
             returns: ReturnCounts::default(),
+            has_failed_return: false,
             control_changed: false,
             has_stepped_back: false,
             missing_engine: None,

@@ -8,7 +8,7 @@ use super::batch::{Batch, Decided, SKIPPED, outcome};
 use super::replicated::Replicated;
 use crate::awaited::AwaitedReplies;
 use crate::control::level_zero::LevelZero;
-use crate::control::returns::{OpenEntries, Returns};
+use crate::control::returns::{OpenReturns, Returns};
 use crate::control::{Lookup, Pipelines, Sessions, Watchers};
 use crate::halt::Halt;
 use outboard_store::{StoreError, Transaction, View};
@@ -32,7 +32,7 @@ impl Clients {
         view: &Arc<dyn View>,
         format_level: u8,
         awaited: Arc<AwaitedReplies>,
-        open: Arc<OpenEntries>,
+        open: Arc<OpenReturns>,
     ) -> Result<Clients, StoreError> {
         Ok(Clients {
             sessions: Sessions::load(&**view)?,

@@ -35,7 +35,7 @@ const PATTERNS_FUEL: u64 = 2_000_000_000;
 
 const NO_CONTEXTS: &str = "ERR unknown command: a context needs format level 4";
 pub(super) const NO_ENGINE: &str = "the cluster has no engine yet";
-const TOO_MANY_RETURNS: &str = "TRYAGAIN too many clients have not received what they have popped; nothing was changed";
+const TOO_MANY_RETURNS: &str = "TRYAGAIN too many clients have not received what they have popped; nothing was changed (see: outboard queues show)";
 
 /// An entry of a client, with what it may change.
 pub(super) struct CommandEntry<'a> {

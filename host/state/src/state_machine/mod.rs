@@ -58,7 +58,7 @@ use crate::changes::EncodedChanges;
 use crate::command_costs::CommandCosts;
 use crate::component_store::ComponentStore;
 use crate::control::content::{RecordPosition, Slice};
-use crate::control::returns::OpenEntries;
+use crate::control::returns::OpenReturns;
 use crate::control::{AppliedState, Chain, Control, InitialMembers, origin, redis_users};
 use crate::halt::Halt;
 use crate::housekeeping::Steps;
@@ -135,6 +135,8 @@ pub struct Applied {
     pub returns: ReturnCounts,
     /// The number of returns that are open now.
     pub open_returns: usize,
+    /// How many of them have failed.
+    pub failing_returns: usize,
     /// The fuel that the engine has used on this node.
     pub fuel: u64,
 }
@@ -236,7 +238,7 @@ impl StateMachine {
     }
 
     /// The entries whose replies are not confirmed.
-    pub fn open_entries(&self) -> Arc<OpenEntries> {
+    pub fn open_returns(&self) -> Arc<OpenReturns> {
         self.clients.returns.shared()
     }
 
@@ -485,7 +487,7 @@ impl StateMachine {
                 entries.iter().try_for_each(|entry| clients.returns.close(*entry, &mut batch.txn))?;
                 control(Response::Done)
             }
-            Command::Return { entry } => returns::run(&mut self.own_entry(at, batch), *entry),
+            Command::Return { entry, number } => returns::run(&mut self.own_entry(at, batch), (*entry, *number)),
             Command::Queues(change) => returns::change(state, change, batch),
             Command::StepTimeBack { to_ms } => {
                 time_step::step_back(state, clients, *to_ms, batch).map(|it| batch.changes_control(it))
@@ -566,7 +568,7 @@ impl StateMachine {
             self.state.applied.save(&mut batch.txn)?;
             self.store.commit(batch.txn.into_batch(self.state.index()))?;
         }
-        returns::log(batch.returns);
+        returns::log(&batch);
         let awaited_bytes =
             batch.awaited.iter().map(|(_, response)| response.reply_bytes()).reduce(usize::saturating_add);
         batch.awaited.into_iter().for_each(|(awaited, response)| awaited.set(response));
@@ -597,8 +599,16 @@ impl StateMachine {
     fn report(&self, with_control: bool) -> Applied {
         let AppliedState { position, time_ms, behind_ms, .. } = self.state.applied;
         let control = with_control.then(|| self.control());
-        let open_returns = self.clients.returns.len();
-        Applied { index: position.index, control, time_ms, behind_ms, open_returns, ..Applied::default() }
+        let (open_returns, failing_returns) = (self.clients.returns.len(), self.clients.returns.failing());
+        Applied {
+            index: position.index,
+            control,
+            time_ms,
+            behind_ms,
+            open_returns,
+            failing_returns,
+            ..Applied::default()
+        }
     }
 
     fn state_hash(&self) -> StateHash {
@@ -658,7 +668,7 @@ impl StateMachine {
         assert!(state.position == meta.position, "the position in the metadata is that of the tables");
         self.state = Replicated::load(&*view, state, &self.initial_members, self.format_level_max)?;
         self.clients =
-            Clients::load(&view, self.state.applied.format_level, self.clients.awaited(), self.open_entries())?;
+            Clients::load(&view, self.state.applied.format_level, self.clients.awaited(), self.open_returns())?;
         self.engines.reload(&self.state);
         self.installed_at = meta.position.index;
         let (state_hashes, wakes) = (vec![self.state_hash()], vec![(self.state.index(), Wake::All(None))]);

@@ -189,7 +189,7 @@ fn claims_and_notes_are_stored_as_fixed_bytes() {
 #[test]
 fn what_concerns_queues_is_stored_as_fixed_bytes() {
     check("delivered", Command::Delivered { entries: vec![7, 300] });
-    check("return", Command::Return { entry: 300 });
+    check("return", Command::Return { entry: 300, number: 2 });
     check("exempt", Command::Queues(QueueChange::Exempt("coupons:*".into())));
     check("unexempt", Command::Queues(QueueChange::Unexempt("coupons:*".into())));
     check("drain", Command::Queues(QueueChange::Drain));

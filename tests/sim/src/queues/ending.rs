@@ -1,6 +1,7 @@
 //! The checks of the queues after the cluster has recovered:
 //!
-//! 1. Every open return must run, or its delivery must be confirmed.
+//! 1. Every open return must run, or its delivery must be confirmed. If the engine has no queues, the operator
+//!    upgrades to one that has.
 //! 2. Every blocked client whose queue has an element must be served, and the ledger must be right.
 //! 3. While the other clients keep asking for their turns, the log must come to rest.
 //! 4. Each of them must still be served by a push. The simulation ends when none is left.
@@ -10,7 +11,7 @@ use super::word::Word;
 use super::{QUEUES, QueueStep, Return, text_of};
 use crate::checks::{Checked, violation};
 use crate::clients::Purpose;
-use crate::plan::{MILLI, QUEUE_ENGINE, SECOND};
+use crate::plan::{MILLI, SECOND};
 use crate::simulation::{Simulation, Step};
 use crate::steps::OWN_REPLY_US;
 use outboard_raft::{Entry, Payload};
@@ -21,8 +22,10 @@ use outboard_wire::command::{Command, TimestampedCommand};
 /// out, and for turns that go to dead clients.
 const STEP_US_MAX: u64 = 15 * SECOND;
 /// The same for the returns. A node claims a long reply for as long as it waits to apply the entry itself,
-/// also if a snapshot has replaced that entry.
-const RETURNS_US_MAX: u64 = OWN_REPLY_US + STEP_US_MAX;
+/// also if a snapshot has replaced that entry. A return that has failed waits as long.
+const RETURNS_US_MAX: u64 = OWN_REPLY_US + 2 * STEP_US_MAX;
+/// Pause between two attempts of the operator to bring the queues back, in microseconds.
+const UPGRADE_PAUSE_US: u64 = SECOND;
 /// How often each blocked client must be told to ask again while the log rests.
 const RENEWALS_MIN: u32 = 2;
 /// Pause between two inspections, in microseconds.
@@ -66,7 +69,7 @@ impl Simulation<'_> {
         for entry in entries.iter().filter(|_| self.plan.queues) {
             let Payload::Command(payload) = &entry.payload else { continue };
             let command = TimestampedCommand::decode(payload).map(|stamped| stamped.command);
-            if let Ok(Command::Return { entry: taken_at }) = command {
+            if let Ok(Command::Return { entry: taken_at, .. }) = command {
                 self.queues.returns.entry(entry.index.0).or_insert(Return { taken_at, at_us: self.now });
                 self.queues.decided += 1;
             }
@@ -84,13 +87,6 @@ impl Simulation<'_> {
     /// Returns whether an attempt is not decided, or an element may still go back.
     fn are_queues_busy(&self) -> bool {
         self.queues.clients.iter().any(QueueClient::is_attempting) || self.has_open_returns()
-    }
-
-    /// Returns the number of returns that an engine without queues has run.
-    fn count_unknown_returns(&self) -> usize {
-        let without_queues = &self.engines.all()[..QUEUE_ENGINE];
-        let engines = self.queues.returns.keys().filter_map(|index| self.checks.engine_at(*index));
-        engines.filter(|digest| without_queues.iter().any(|engine| engine.digest().0 == digest.0)).count()
     }
 
     pub(super) fn inspect_queues(&mut self) -> Checked {
@@ -123,10 +119,12 @@ impl Simulation<'_> {
     fn await_returns(&mut self, since_us: u64) -> Checked {
         if !self.has_open_returns() {
             self.begin_stage(Stage::Serving);
-        } else if self.now - since_us <= RETURNS_US_MAX {
-            self.inspect_later();
-        } else {
+        } else if self.now - since_us > RETURNS_US_MAX {
             return violation("queues", "a return stays open");
+        } else if self.bring_queues_back() {
+            self.plan_in(UPGRADE_PAUSE_US, Step::Queue(QueueStep::Inspect));
+        } else {
+            self.inspect_later();
         }
         Ok(())
     }
@@ -142,8 +140,7 @@ impl Simulation<'_> {
         let Some(contents) = replies.iter().map(|reply| parse(reply)).collect::<Option<Vec<Vec<Word>>>>() else {
             return violation("responses", format!("the queues were read as {replies:?}"));
         };
-        let unknown_returns = self.count_unknown_returns();
-        self.queues.ledger.check(&contents, unknown_returns)?;
+        self.queues.ledger.check(&contents)?;
         self.check_repeats()?;
         let clients = &self.queues.clients;
         let ending = self.queues.ending.as_mut().expect("the cluster has recovered");

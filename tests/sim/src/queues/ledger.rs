@@ -115,8 +115,7 @@ impl Ledger {
     }
 
     /// Checks all elements against the content of the queues. No attempt may be pending, and no return open.
-    /// Each of the `unknown_returns`, which an engine without queues has run, may have lost an element.
-    pub(super) fn check(&mut self, contents: &[Vec<Word>], unknown_returns: usize) -> Checked {
+    pub(super) fn check(&mut self, contents: &[Vec<Word>]) -> Checked {
         let mut queued = BTreeSet::new();
         for (queue, word) in contents.iter().enumerate().flat_map(|(queue, all)| all.iter().map(move |it| (queue, it)))
         {
@@ -138,7 +137,7 @@ impl Ledger {
                 lost.push(element);
             }
         }
-        if lost.len() > unknown_returns {
+        if !lost.is_empty() {
             return violation(CHECK, format!("the elements {lost:?} have reached no client, and are in no queue"));
         }
 

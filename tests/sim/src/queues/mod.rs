@@ -8,11 +8,9 @@
 //! | wake-ups | after the faults, no client stays blocked while its queue has an element | `ending` |
 //! | waiting | blocked clients write nothing to the log | `ending` |
 //!
-//! Most consumers use a `listener`, which confirms a reply when the client has it. The others are native
-//! clients, for which a node confirms a reply when it sends it. An element may be missing in two cases:
-//!
-//! - A node has sent it to a native client, which then died or could not get it from its session.
-//! - Its return ran after an upgrade to an engine without queues.
+//! Most consumers use a `listener`, which confirms a reply when the client has it. The others are like the
+//! native clients of release 0.6.0, for which a node confirms a reply when it sends it. So an element may be
+//! missing if such a client then died, or could not get it from its session.
 //!
 //! In some schedules, elements are larger than the replies that a session keeps. Such a reply may be
 //! gone only after the client's node has said that it knows no outcome, or if a snapshot has replaced the

@@ -228,7 +228,7 @@ groups:
           severity: warning
         annotations:
           summary: 'A job of {{ $labels.job }} could not be put back into its queue'
-          description: 'Its key has another type by now, or the engine has failed. The log of each node has the error.'
+          description: 'The cluster keeps the job and tries again. Run outboard queues show, which names the ways out.'
       - alert: OutboardCertificateExpires
         expr: >-
           outboard_certificate_expiry_time_seconds - time() < 14 * 86400

@@ -97,7 +97,7 @@ impl Duties {
             engines: Engines::new(settings.own_engine.clone(), machine.missing(), environment),
             housekeeping: Housekeeping::new(machine.housekeeping_steps()),
             limits: Capacities::new(settings.memory.total(), settings.default_fuel),
-            due_returns: DueReturns::new(machine.open_entries()),
+            due_returns: DueReturns::new(machine.open_returns()),
             deliveries: Deliveries::default(),
             subscribers: Absences::default(),
             succession: Succession::default(),

@@ -241,6 +241,7 @@ fn queues_report(node: &NodeState) -> QueuesReport {
         is_disk_full: !node.control.full_disks.is_empty(),
         is_stopped: node.control.full_disks.are_jobs_stopped(),
         open,
+        failing: node.metrics.failing_returns(),
         counts,
     }
 }
