@@ -568,7 +568,7 @@ impl StateMachine {
             self.state.applied.save(&mut batch.txn)?;
             self.store.commit(batch.txn.into_batch(self.state.index()))?;
         }
-        returns::log(&batch);
+        returns::log(batch.returns, batch.has_failed_return);
         let awaited_bytes =
             batch.awaited.iter().map(|(_, response)| response.reply_bytes()).reduce(usize::saturating_add);
         batch.awaited.into_iter().for_each(|(awaited, response)| awaited.set(response));

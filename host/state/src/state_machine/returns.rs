@@ -78,15 +78,14 @@ fn put_back(entry: &mut CommandEntry<'_>, id: Id, undo: Undo<'_>, words: Vec<&[u
 }
 
 /// Logs what the returns of a batch have done.
-pub(super) fn log(batch: &Batch) {
-    let ReturnCounts { returned, exempt, failed } = batch.returns;
+pub(super) fn log(ReturnCounts { returned, exempt, failed }: ReturnCounts, has_new_failure: bool) {
     if returned > 0 {
         tracing::warn!(returns = returned, "put back what was taken for replies that may not have arrived");
     }
     if exempt > 0 {
         tracing::warn!(returns = exempt, "replies may not have arrived, but their keys are exempt from returns");
     }
-    if batch.has_failed_return {
+    if has_new_failure {
         tracing::error!(returns = failed, "cannot put back what lost replies have taken; see: outboard queues show");
     }
 }
