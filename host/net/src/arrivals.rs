@@ -35,10 +35,11 @@ pub(crate) enum Notice {
 }
 
 impl Notice {
-    /// Reads the frame with this id, if it is a notice.
-    pub(crate) fn decode(id: u64, body: &[u8]) -> Option<Notice> {
-        let all = [Notice::Arrived, Notice::Taken, Notice::Dropped];
-        all.into_iter().find(|notice| id & (TELLS | NOTICE) == TELLS | NOTICE && body == [*notice as u8])
+    /// The id and the content of a frame, if it is a notice.
+    pub(crate) fn decode(frame: &[u8]) -> Option<(u64, Notice)> {
+        let (id, &[code]) = frame.split_first_chunk()? else { return None };
+        let notice = [Notice::Arrived, Notice::Taken, Notice::Dropped].into_iter().find(|it| *it as u8 == code)?;
+        Some((u64::from_le_bytes(*id), notice)).filter(|(id, _)| id & (TELLS | NOTICE) == TELLS | NOTICE)
     }
 }
 
@@ -73,7 +74,12 @@ impl Arrivals {
         id
     }
 
-    pub(crate) fn on_notice(&self, id: u64, notice: Notice) {
+    /// Handles a frame if it is a notice, and returns whether it is.
+    pub(crate) fn take_notice(&self, frame: &[u8]) -> bool {
+        Notice::decode(frame).map(|(id, notice)| self.on_notice(id, notice)).is_some()
+    }
+
+    fn on_notice(&self, id: u64, notice: Notice) {
         let mut all = self.lock();
         let Some(Entry::Occupied(mut expected)) = all.as_mut().map(|all| all.entry(id)) else { return };
         match notice {

@@ -37,15 +37,21 @@ pub(crate) async fn serve(
     if greet(&mut send, StreamKind::Requests).await.is_err() {
         return Ok(());
     }
+    let mut reader = FrameReader::new(receive, exchange.account.request_bytes_max()).copying();
     let result = tokio::select! {
-        // The last notices of a client come with the end of its connection.
-        biased;
-        result = read(shared, client, &exchange, receive) => result,
+        result = read(shared, client, &exchange, &mut reader) => result,
         _ = write(shared, &exchange, &mut send) => Ok(()),
         _ = exchange.connection.closed() => Ok(()),
         () = exchange.arrivals.watch() => Ok(()),
     };
     exchange.responses.close();
+    // The last notices of a client come with the end of its connection, and then no read waits.
+    while result.is_ok()
+        && exchange.connection.close_reason().is_some()
+        && let Ok(mut frames) = reader.next().await
+    {
+        frames.retain(|frame| !exchange.arrivals.take_notice(frame));
+    }
     exchange.arrivals.end();
     // quinn keeps unacknowledged data until the connection is dropped, which a client can delay. An
     // error means that the client has acknowledged everything.
@@ -57,10 +63,9 @@ async fn read(
     shared: &Shared,
     client: Arc<ClientInfo>,
     exchange: &Arc<Exchange>,
-    receive: RecvStream,
+    reader: &mut FrameReader,
 ) -> Result<(), Malformed> {
     let account = &exchange.account;
-    let mut reader = FrameReader::new(receive, exchange.account.request_bytes_max()).copying();
     let mut frames = Vec::new();
     // The charge for a request that has only arrived in part.
     let mut paid: Option<Charge> = None;
@@ -77,17 +82,15 @@ async fn read(
         if account.received(bytes) || reader.unfinished().is_some_and(|length| length > VALUE_BYTES_MAX) {
             account.widen(&exchange.connection);
         }
+        // Notices do not wait for the requests before them to be admitted.
+        paid.take_if(|_| frames.first().is_some_and(|first| Notice::decode(first).is_some()));
+        frames.retain(|frame| !exchange.arrivals.take_notice(frame));
         let mut requests = Vec::with_capacity(frames.len().min(BATCH_MAX));
         for mut body in frames.drain(..) {
             if body.len() < ID_BYTES {
                 return Err(Malformed::TooShort(body.len()));
             }
             let id = body.get_u64_le();
-            if let Some(notice) = Notice::decode(id, &body) {
-                exchange.arrivals.on_notice(id, notice);
-                paid = None;
-                continue;
-            }
             if account.is_full() {
                 submit(shared, &client, &mut requests).await;
                 account.await_answers().await;

@@ -42,8 +42,8 @@ use outboard_wire::catch_up::ClusterState;
 use outboard_wire::client::{Owner, Request, Response};
 use outboard_wire::command::{Digest, EngineRecord};
 use outboard_wire::engine_change::EngineChange;
-use outboard_wire::gateway::ReplyTo;
 use outboard_wire::gateway::Service;
+use outboard_wire::gateway::{Connected, ReplyTo};
 use outboard_wire::health::MemberFault;
 use outboard_wire::limits::MemoryBudget;
 use outboard_wire::metrics::Metrics;
@@ -186,7 +186,7 @@ pub struct Waiting(oneshot::Receiver<(Response, Option<Receipt>)>);
 #[derive(Clone, Debug)]
 pub struct ListenerClient {
     id: usize,
-    alive: Arc<()>,
+    alive: Arc<Connected>,
 }
 
 impl ListenerClient {

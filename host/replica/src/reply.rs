@@ -9,7 +9,7 @@ use bytes::Bytes;
 use outboard_raft::NodeId;
 use outboard_wire::client::{NodeAddress, Response, ResponseFrame};
 use outboard_wire::engine_change::LogMoment;
-use outboard_wire::gateway::ReplyTo;
+use outboard_wire::gateway::{Connected, ReplyTo};
 use outboard_wire::peer::ForwardOutcome;
 use outboard_wire::pipeline::WriteOrder;
 use outboard_wire::returns::Receipt;
@@ -66,7 +66,7 @@ pub struct GatewayReply {
     /// Identifies the client as long as anybody holds `client`.
     pub(crate) id: usize,
     /// Can be upgraded until the client disconnects. It is `Weak::new()` for an unknown client.
-    pub client: Weak<()>,
+    pub client: Weak<Connected>,
     /// Passes the response to the listener.
     answer: ReplyTo,
     /// Marks the request id as in use, if this node has assigned one from its own session.
@@ -77,12 +77,12 @@ pub struct GatewayReply {
 
 impl GatewayReply {
     /// Creates the handle of a request without an id from this node's session.
-    pub fn new(client: Weak<()>, answer: ReplyTo) -> GatewayReply {
+    pub fn new(client: Weak<Connected>, answer: ReplyTo) -> GatewayReply {
         GatewayReply::with_id(client.as_ptr() as usize, client, answer)
     }
 
     /// Like [`GatewayReply::new`], for a simulation, which must not depend on memory addresses.
-    pub fn with_id(id: usize, client: Weak<()>, answer: ReplyTo) -> GatewayReply {
+    pub fn with_id(id: usize, client: Weak<Connected>, answer: ReplyTo) -> GatewayReply {
         GatewayReply { id, client, answer, id_guard: None, pipelined: None }
     }
 
@@ -108,7 +108,7 @@ impl GatewayReply {
 }
 
 /// Whether the client of a listener has disconnected. Always false for an unknown client.
-pub fn has_left_listener(client: &Weak<()>) -> bool {
+pub fn has_left_listener(client: &Weak<Connected>) -> bool {
     client.strong_count() == 0 && !client.ptr_eq(&Weak::new())
 }
 

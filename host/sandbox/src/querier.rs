@@ -35,7 +35,7 @@ use crate::watch::ContinueCheck;
 
 /// The fuel of a query that has a limit of time. Wasmtime stores fuel as a signed number.
 const ENDLESS_FUEL: u64 = u64::MAX / 4;
-/// How often a read begins again after it has given its memory up for a write. Then it has timed out.
+/// How often a read begins again after it has given its memory up for a write. Then the writes wait.
 const RESTARTS_MAX: usize = 8;
 
 /// Runs queries on its own instance. A node has one for each thread that runs queries.
@@ -182,19 +182,23 @@ impl Querier {
     ) -> Result<Outcome, NodeFault> {
         let (limit, large_turns) = (self.limits.query_timeout, self.sandbox.large_turns());
         let has_yielded = Arc::new(AtomicBool::new(false));
-        let cost = || {
+        let cost = |may_yield: bool| {
             let started = processor_time();
             let (wanted, large_turns, has_yielded) = (wanted.clone(), large_turns.clone(), has_yielded.clone());
             Cost::Time(Box::new(move || {
-                let yields = large_turns.must_yield();
+                let yields = may_yield && large_turns.must_yield();
                 has_yielded.store(yields, Ordering::Relaxed);
                 !yields && processor_time().saturating_sub(started) < limit && wanted()
             }))
         };
-        let (mut ended, mut restarts) = (self.run_twice(&view, call, cost), 0..RESTARTS_MAX);
-        while has_yielded.swap(false, Ordering::Relaxed) && restarts.next().is_some() {
-            ended = self.run_twice(&view, call, cost);
-        }
+        let mut restarts = 0;
+        let ended = loop {
+            let ended = self.run_twice(&view, call, || cost(restarts < RESTARTS_MAX));
+            if !has_yielded.swap(false, Ordering::Relaxed) {
+                break ended;
+            }
+            restarts += 1;
+        };
         match ended {
             Ok(outcome) => Ok(outcome),
             Err(CallError::Failure(failure)) => Ok(self.diagnose(view, call, failure)),

@@ -12,6 +12,13 @@ use crate::subscribers::OwnList;
 use std::collections::BTreeMap;
 use std::sync::{Arc, Weak};
 
+/// Lives as long as a client is connected.
+#[derive(Debug, Default)]
+pub struct Connected {
+    /// When it has connected, in milliseconds since 1970.
+    pub at_ms: u64,
+}
+
 /// A request to the cluster.
 pub struct GatewayRequest {
     /// The request itself. A write needs no [`crate::client::RequestId`]: the node assigns
@@ -23,7 +30,7 @@ pub struct GatewayRequest {
     /// until the client disconnects. Its writes take effect in order. Long reads are scheduled
     /// fairly between clients, and end when their client disconnects. Use `Weak::new()` if the
     /// client is not known.
-    pub client: Weak<()>,
+    pub client: Weak<Connected>,
     /// Called once with the response, on one of the node's threads. It must not block: pass the
     /// response on and return.
     pub reply: Box<dyn FnOnce(Response) + Send>,
@@ -57,7 +64,7 @@ pub struct Submission {
     /// See [`GatewayRequest::timeout_ms`].
     pub timeout_ms: u32,
     /// See [`GatewayRequest::client`].
-    pub client: Weak<()>,
+    pub client: Weak<Connected>,
     /// Where the response goes.
     pub reply: ReplyTo,
     /// Who has sent the request, if it [needs that](RequestBody::needs_actor).

@@ -8,6 +8,10 @@ use serde::{Deserialize, Serialize};
 
 crate::deprecated::level!(PIPELINE_LEVEL = Pipelines);
 
+/// The bit in the pipeline of a connection that was opened after a full disk had stopped the jobs, so that
+/// its client holds none.
+pub const LATE: u64 = 1 << 52;
+
 /// The position of a write among those of its connection.
 #[derive(Copy, Clone, Eq, PartialEq, Debug, Serialize, Deserialize)]
 pub struct WriteOrder {

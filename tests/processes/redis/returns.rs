@@ -155,6 +155,42 @@ fn calls_that_are_dropped_at_any_moment_lose_no_job_and_repeat_none() {
     assert_eq!((BTreeSet::from_iter(&jobs).len(), &pop()[..]), (JOBS, &b"_\r\n"[..]));
 }
 
+/// Stops all nodes at once, while workers on the last one take jobs as fast as they can.
+fn assert_no_repeat_after_a_planned_stop(nodes: usize, work: impl Fn(&Cluster) -> Box<dyn FnOnce() -> usize + Send>) {
+    const JOBS: i64 = 200_000;
+    let mut cluster = create(nodes).started();
+    let mut client = cluster.redis_client(nodes);
+    client.call(["RPUSH", "jobs"].into_iter().chain(std::iter::repeat_n("job", JOBS as usize)));
+    let workers = [(); 4].map(|()| std::thread::spawn(work(&cluster)));
+    wait_for("busy workers", || matches!(run(&mut client, "LLEN jobs"), Reply::Integer(..199_900)).then_some(()));
+    cluster.all().into_iter().for_each(|n| cluster.ask_to_stop(n));
+    cluster.all().into_iter().for_each(|n| assert_eq!(cluster.wait_for_end(n), Some(0)));
+    let received: usize = workers.into_iter().map(|worker| worker.join().expect("no worker panics")).sum();
+
+    cluster.start_all();
+    cluster.leader();
+    wait_for_no_open_return(&cluster);
+    assert_eq!(run(&mut cluster.redis_client(1), "LLEN jobs"), Reply::Integer(JOBS - received as i64));
+}
+
+#[test]
+fn a_planned_stop_of_the_whole_cluster_repeats_no_job() {
+    assert_no_repeat_after_a_planned_stop(3, |cluster| {
+        let mut client = cluster.redis_client(3);
+        Box::new(move || (0..).take_while(|_| matches!(client.try_call(["LPOP", "jobs"]), Ok(Reply::Bulk(_)))).count())
+    });
+}
+
+#[test]
+fn a_planned_stop_repeats_no_job_of_a_native_client() {
+    assert_no_repeat_after_a_planned_stop(1, |cluster| {
+        let (context, options, runtime) = (cluster.client_context(), cluster.client_options(), runtime());
+        let client = runtime.block_on(Client::connect_with(&context, options)).expect("a client");
+        let pop = move || runtime.block_on(client.command(["LPOP", "jobs"]).timeout(Duration::from_secs(5)).send_raw());
+        Box::new(move || (0..).take_while(|_| pop().is_ok()).count())
+    });
+}
+
 #[test]
 fn a_job_that_cannot_go_back_is_kept_and_named_until_it_can() {
     let cluster = Cluster::create(OUTBOARD, 1).with_redis().with_engine("redis");

@@ -115,6 +115,10 @@ impl Caller {
         })
     }
 
+    pub(super) fn moment(&self) -> Moment {
+        self.moment
+    }
+
     pub(super) fn protocol(&self) -> Protocol {
         self.context.protocol
     }

@@ -1,9 +1,11 @@
 //! Finds the elements that a script hands out, so that they go back if its reply never arrives.
 //!
 //! Such an element was popped, or read from a sorted set and then removed. It is a string in the reply,
-//! and the script has not kept it anywhere. So the schedulers of Sidekiq and Huey have returns. BullMQ moves
-//! the id of a job to another key, and Laravel stores a changed copy of the job's JSON and replies with both,
-//! so their scripts have none. In doubt an element goes back, because a repeat is better than a loss.
+//! and the script has not queued it anywhere. So the schedulers of Sidekiq and Huey have returns.
+//!
+//! BullMQ moves the id of a job to another key, or deletes the job's key along with it. Laravel queues a
+//! changed copy of the job's JSON, and replies with both. Their scripts have none. In doubt an element goes
+//! back, because a repeat is better than a loss.
 
 use std::collections::BTreeSet;
 
@@ -15,8 +17,8 @@ use crate::undelivered::{self, Removal};
 
 /// The length of an empty string in a reply.
 const STRING_BYTES_MIN: usize = 6;
-/// Length up to which a word is searched for an id after a prefix, in bytes.
-const PREFIXED_BYTES_MAX: usize = 256;
+/// Maximum number of colons in the prefix of a job's key.
+const COLONS_MAX: usize = 8;
 
 /// What a script has done with the elements of collections.
 #[derive(Default)]
@@ -24,9 +26,9 @@ pub(super) struct Pops {
     removals: Vec<Removal>,
     /// At least the number of members that it has read from sorted sets.
     read: u64,
-    /// The hashes of the arguments of its writes since it first saw an element, and of their parts after a colon.
+    /// The hashes of what it has queued or cleaned up since it first saw an element.
     named: Vec<u64>,
-    /// The hashes of the JSON objects among those arguments.
+    /// The hashes of the JSON objects among them.
     objects: Vec<u64>,
 }
 
@@ -57,21 +59,24 @@ impl Pops {
     }
 
     fn note_names(&mut self, command: &Command, words: &[Vec<u8>]) {
-        // A counter or an expiry for a job does not keep the job.
-        if ["INCR", "DECR", "EXPIRE"].into_iter().any(|part| command.name.contains(part)) {
-            return;
-        }
-        let is_score = |place: usize| command.name == "ZADD" && place > 1 && (words.len() - place).is_multiple_of(2);
-        for (_, word) in words.iter().enumerate().skip(1).filter(|(place, _)| !is_score(*place)) {
-            let hash = xxh3_64(word);
+        let (arguments, step) = match command.name {
+            "LPUSH" | "RPUSH" | "LPUSHX" | "RPUSHX" => (words.get(2..), 1),
+            "LINSERT" => (words.get(4..), 1),
+            "ZADD" => (words.get(3..), 2),
+            "DEL" | "UNLINK" if self.read > 0 => return words[1..].iter().for_each(|key| self.note_ids(key)),
+            _ => return,
+        };
+        for element in arguments.unwrap_or_default().iter().rev().step_by(step) {
+            let hash = xxh3_64(element);
             self.named.push(hash);
-            if word.starts_with(b"{\"") {
-                self.objects.push(hash);
-            } else if word.len() <= PREFIXED_BYTES_MAX {
-                let colons = (0..word.len()).filter(|place| word[*place] == b':');
-                self.named.extend(colons.map(|colon| xxh3_64(&word[colon + 1..])));
-            }
+            self.objects.extend(element.starts_with(b"{\"").then_some(hash));
         }
+    }
+
+    /// Notes the ends of a key that begin after a colon.
+    fn note_ids(&mut self, key: &[u8]) {
+        let colons = (0..key.len()).filter(|place| key[*place] == b':').take(COLONS_MAX);
+        self.named.extend(colons.map(|colon| xxh3_64(&key[colon + 1..])));
     }
 
     /// Declares the returns of a script that has ended with this reply.

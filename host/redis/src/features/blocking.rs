@@ -8,6 +8,7 @@ use crate::memory::MemoryQuota;
 use crate::replies::inbox::Ticket;
 use outboard_wire::audit::Actor;
 use outboard_wire::client::Consistency;
+use outboard_wire::gateway::Connected;
 use outboard_wire::invocation::OwnedInvocation;
 use outboard_wire::limits::redis::SMALL_BYTES;
 use std::collections::HashMap;
@@ -67,7 +68,7 @@ pub(crate) struct BlockingCommand {
     pub(crate) writes: bool,
     /// The consistency of the first attempt.
     pub(crate) consistency: Consistency,
-    pub(crate) client: Weak<()>,
+    pub(crate) client: Weak<Connected>,
     pub(crate) user: Option<UserId>,
     /// The client as the audit trail names it.
     pub(crate) actor: Arc<Actor>,

@@ -30,17 +30,18 @@ use deliveries::Deliveries;
 use inbox::{Completion, Ticket};
 use order::ReplyOrder;
 use outboard_wire::client::RequestBody;
-use outboard_wire::gateway::Submission;
+use outboard_wire::gateway::{Connected, Submission};
 use outboard_wire::limits::redis::UNREAD_BYTES_MAX;
 use route::ReplyRoute;
 use std::sync::{Arc, Weak};
 use std::time::Instant;
+use std::time::UNIX_EPOCH;
 
 /// The replies that one connection owes its client. `E` describes how to handle a response.
 pub(crate) struct Replies<E> {
     pub(crate) route: Arc<ReplyRoute>,
     /// Lets the node detect that the connection has ended.
-    alive: Arc<()>,
+    alive: Arc<Connected>,
     pub(crate) admission: Admission,
     pub(crate) order: ReplyOrder<E>,
     pub(crate) output: Output,
@@ -54,7 +55,7 @@ impl<E> Replies<E> {
         let (admission, order, output) = (Admission::new(), ReplyOrder::new(), Output::default());
         Replies {
             route,
-            alive: Arc::default(),
+            alive: Arc::new(Connected { at_ms: UNIX_EPOCH.elapsed().unwrap_or_default().as_millis() as u64 }),
             admission,
             order,
             output,
@@ -93,7 +94,7 @@ impl<E> Replies<E> {
     }
 
     /// Returns a handle that is valid as long as the connection exists.
-    pub(crate) fn client(&self) -> Weak<()> {
+    pub(crate) fn client(&self) -> Weak<Connected> {
         Arc::downgrade(&self.alive)
     }
 

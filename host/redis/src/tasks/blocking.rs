@@ -16,7 +16,7 @@ use crate::worker::Worker;
 use bytes::Bytes;
 use outboard_wire::client::{CommandRequest, Consistency, RequestBody, Response, UpdateRequest};
 use outboard_wire::commit::{ALWAYS_OUTDATED, COMMITS_MAX, Commit, Decision};
-use outboard_wire::gateway::{ReplyTo, Submission};
+use outboard_wire::gateway::{Connected, ReplyTo, Submission};
 use outboard_wire::limits::REQUEST_TIMEOUT_MS_MAX;
 use outboard_wire::returns::Receipt;
 use outboard_wire::waiting::{Blocked, Waiter};
@@ -288,7 +288,7 @@ impl Task {
         if let Response::Unknown(text) = response { Response::NotDone(text) } else { response }
     }
 
-    async fn ask(&self, body: RequestBody, timeout_ms: u32, client: Weak<()>) -> Response {
+    async fn ask(&self, body: RequestBody, timeout_ms: u32, client: Weak<Connected>) -> Response {
         let (sender, response) = oneshot::channel();
         // An error means that the task has ended.
         self.submit(body, timeout_ms, client, |response, _| drop(sender.send(response)));
@@ -299,7 +299,7 @@ impl Task {
         &self,
         body: RequestBody,
         timeout_ms: u32,
-        client: Weak<()>,
+        client: Weak<Connected>,
         reply: impl FnOnce(Response, Option<Receipt>) + Send + 'static,
     ) {
         let actor = body.needs_actor().then(|| self.command.actor.clone());

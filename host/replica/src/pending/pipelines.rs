@@ -12,6 +12,9 @@ use super::request::{PendingRequest, RequestContext};
 use crate::pipelined::Progress;
 use crate::reply::{GatewayReply, Replies, ReplyHandle, has_left_listener};
 use outboard_raft::SplitMix64;
+use outboard_state::control::FullDisks;
+use outboard_wire::gateway::Connected;
+use outboard_wire::pipeline::LATE;
 use std::collections::BTreeMap;
 use std::sync::Weak;
 
@@ -28,6 +31,8 @@ pub(crate) struct Pipelines {
     free: BTreeMap<u64, u64>,
     /// The lowest id that was never used.
     next_id: u64,
+    /// Since when a full disk has stopped the jobs, in milliseconds since 1970.
+    stopped_ms: Option<u64>,
     /// By the id of the connection.
     interrupted: BTreeMap<usize, Interruption>,
     /// Number of held requests.
@@ -36,7 +41,7 @@ pub(crate) struct Pipelines {
 
 struct Pipeline {
     /// Also keeps other connections from getting the same id.
-    client: Weak<()>,
+    client: Weak<Connected>,
     progress: Progress,
     /// The number of the last write.
     last: u64,
@@ -66,9 +71,12 @@ impl Pipelines {
     /// Makes a new write the last one of its connection.
     pub(crate) fn number(&mut self, reply: &mut GatewayReply) {
         let pipeline = self.lent.entry(reply.id).or_insert_with(|| {
+            let is_late = |stopped_ms| reply.client.upgrade().is_none_or(|client| client.at_ms > stopped_ms);
+            let late = if self.stopped_ms.is_some_and(is_late) { LATE } else { 0 };
             // The lowest ids go first, so that the state machine has few pages to write.
-            let (id, last) = self.free.pop_first().unwrap_or((self.next_id, 0));
-            self.next_id = self.next_id.max(id + 1);
+            let free = if late == 0 { self.free.pop_first() } else { None };
+            let (id, last) = free.unwrap_or((self.next_id | late, 0));
+            self.next_id = self.next_id.max((id & !LATE) + 1);
             Pipeline { client: reply.client.clone(), progress: Progress::new(id), last }
         });
         pipeline.last += 1;
@@ -157,14 +165,18 @@ impl Pipelines {
     }
 
     /// Takes the pipelines back that their connections do not need any more. While a disk is full, the
-    /// state machine tells connections apart by their pipelines, so none changes hands.
-    pub(crate) fn reclaim(&mut self, is_disk_full: bool) {
+    /// state machine tells connections apart by their pipelines, so none changes hands. A late connection
+    /// is late only until jobs are handed out again.
+    pub(crate) fn reclaim(&mut self, disks: &FullDisks, wall_ms: u64) {
+        self.stopped_ms = disks.are_jobs_stopped().then(|| self.stopped_ms.unwrap_or(wall_ms));
         self.interrupted.retain(|id, it| !it.others.is_empty() || self.lent[id].progress.unanswered() > 0);
+        let is_late = |progress: &Progress| progress.pipeline() & LATE != 0;
         let is_unused = |id: &usize, Pipeline { client, progress, .. }: &mut Pipeline| {
             let is_idle = progress.unanswered() == 0 && !self.interrupted.contains_key(id);
-            is_idle && (!progress.is_in_doubt() && !is_disk_full || has_left_listener(client))
+            let is_kept = if is_late(progress) { disks.are_jobs_stopped() } else { !disks.is_empty() };
+            is_idle && (!progress.is_in_doubt() && !is_kept || has_left_listener(client))
         };
-        let unused = self.lent.extract_if(.., is_unused).filter(|_| !is_disk_full);
+        let unused = self.lent.extract_if(.., is_unused).filter(|(_, it)| disks.is_empty() && !is_late(&it.progress));
         self.free.extend(unused.map(|(_, it)| (it.progress.pipeline(), it.last)));
     }
 }

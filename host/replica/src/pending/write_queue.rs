@@ -21,7 +21,7 @@ use outboard_raft::Index;
 use outboard_state::command_costs::{CommandCosts, Estimate};
 use outboard_wire::limits::writes::{CHEAP_FUEL_MAX, UNAPPLIED_CHEAP_FUEL_MAX, UNAPPLIED_FUEL_MAX};
 use std::cmp::Reverse;
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 /// The first write of a client counts with this fraction of its fuel.
 const NEWCOMER_PART: u64 = 16;
@@ -106,11 +106,20 @@ impl WriteQueue {
 
     /// Queues writes that have left the queue before, ahead of the others of their clients.
     pub(crate) fn put_back(&mut self, writes: Vec<Write>) {
-        let mut later = Vec::new();
-        for write in &writes {
-            later.extend(self.take_all(write.context.reply.client()));
-        }
+        let clients = BTreeSet::from_iter(writes.iter().map(|write| write.context.reply.client()));
+        let later = Vec::from_iter(clients.iter().flat_map(|client| self.take_all(*client)));
         writes.into_iter().chain(later).for_each(|write| self.push(write));
+        // One of the pipelines may be the next to overrun, and to defer all that is behind it.
+        for client in clients {
+            let mut backlog = self.clients.remove(&client).expect("its writes are queued");
+            if let (true, (lane, turn)) = (backlog.writes.len() > 1, backlog.place) {
+                self.lanes[lane].turns.remove(&turn);
+                let behind = backlog.writes.len() as u64;
+                backlog.place =
+                    self.give_turn(client, &backlog.writes[0], Some((lane, self.lanes[lane].served + behind)));
+            }
+            self.clients.insert(client, backlog);
+        }
     }
 
     /// Lets the writes of a client wait at least until this time.
@@ -130,7 +139,14 @@ impl WriteQueue {
         while self.len > 0 {
             // A new estimate can move a write into the lane that was looked at before.
             let mut has_moved = false;
-            for lane in 0..self.lanes.len() {
+            // A single write goes ahead of a pipeline in the other lane too.
+            let is_pipeline = |lane: usize| {
+                self.lanes[lane]
+                    .turns
+                    .first_key_value()
+                    .is_some_and(|(_, client)| self.clients[client].writes.len() > 1)
+            };
+            for lane in if is_pipeline(0) && !is_pipeline(1) { [1, 0] } else { [0, 1] } {
                 let Some((_, &client)) = self.lanes[lane].turns.first_key_value() else { continue };
                 if self.estimate_again(client, costs) {
                     has_moved = true;

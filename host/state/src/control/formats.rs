@@ -173,7 +173,7 @@ fn sessions_and_watchers_are_stored_as_fixed_bytes() {
 fn the_reserve_for_consumers_is_stored_as_fixed_bytes() {
     let mut full_disks = FullDisks::default();
     full_disks.set(&[2]);
-    full_disks.set_reserve(8 << 20);
+    full_disks.set_reserve(8 << 20, 1);
     let mut reserve = full_disks.reserve.expect("a disk is full");
     assert!(reserve.admit(super::Purpose::Tracks { form: 7 }, 300));
     check("consumer-reserve", &reserve);
@@ -196,9 +196,11 @@ fn what_concerns_queues_is_stored_as_fixed_bytes() {
     let value = Session { acked_below: 3, replies: [(3, Some(taken)), (4, Some(taken_all))].into(), bytes: 1_000 };
     check("session-taken", &Lease { owner: Owner::Node(3), used_ms: 5, value });
     let mut overdraft = super::overdraft::Overdraft::default();
-    assert!(overdraft.admit(1_000, 7, 240) && overdraft.admit(1_000, 7, 40));
-    overdraft.drain(1_000);
-    assert!(overdraft.admit(1_000, 8, 240) && overdraft.admit(1_000, 9, 20) && overdraft.admit_read(1_000, 5));
+    assert!((0..20).all(|_| !overdraft.admit(1_000, (7, 3), 500)));
+    overdraft.drain();
+    assert!(
+        overdraft.admit(1_000, (8, 4), 240) && overdraft.admit(1_000, (9, 5), 20) && overdraft.admit_read(1_000, 5)
+    );
     check("overdraft", &overdraft);
     check("overruns", &super::overruns::Overruns { fuel: 300, time_ms: 5 });
 }

@@ -51,10 +51,13 @@ impl FullDisks {
         self.overdraft.as_ref().is_some_and(|overdraft| overdraft.is_stopped)
     }
 
-    /// Sets the size of the reserve for consumers, in bytes. What they have used stays used.
-    pub(crate) fn set_reserve(&mut self, bytes: u64) {
-        if !self.nodes.is_empty() {
-            self.reserve.get_or_insert_default().bytes = bytes;
+    /// Sets the size of the reserve for consumers in bytes, in the entry `index`. What they have used stays used.
+    pub(crate) fn set_reserve(&mut self, bytes: u64, index: u64) {
+        if !self.nodes.is_empty()
+            && std::mem::replace(&mut self.reserve.get_or_insert_default().bytes, bytes) > bytes
+            && let Some(overdraft) = &mut self.overdraft
+        {
+            overdraft.shrink(bytes, index);
         }
     }
 

@@ -67,7 +67,7 @@ mod full_disks;
 mod leases;
 pub mod level_zero;
 pub(crate) mod origin;
-mod overdraft;
+pub(crate) mod overdraft;
 pub(crate) mod overruns;
 mod pipelines;
 pub mod redis_users;

@@ -38,7 +38,8 @@ pub(super) fn set(state: &mut Replicated, nodes: &[u64], batch: &mut Batch) -> R
 
 /// Sets the size of the reserve for consumers, as the leader has proposed.
 pub(super) fn set_reserve(state: &mut Replicated, bytes: u64, batch: &mut Batch) -> Decided {
-    state.applied.full_disks.set_reserve(bytes);
+    let index = state.index();
+    state.applied.full_disks.set_reserve(bytes, index);
     state.control.full_disks = state.applied.full_disks.clone();
     tracing::info!(bytes, "writes can still add this much data");
     batch.changes_control(Response::Done)
@@ -59,9 +60,8 @@ pub(super) fn refuse_growth(
 /// Hands out jobs again, as an operator has asked.
 pub(super) fn drain(state: &mut Replicated, batch: &mut Batch) -> Decided {
     let disks = &mut state.applied.full_disks;
-    let size = disks.reserve_bytes().unwrap_or(0);
     if let Some(overdraft) = &mut disks.overdraft {
-        overdraft.drain(size);
+        overdraft.drain();
         tracing::info!("jobs are handed out again, although a disk is almost full");
     }
     state.control.full_disks = disks.clone();
@@ -132,7 +132,9 @@ fn judge_write(disks: &mut FullDisks, executed: Executed<'_>, growth: Growth, tx
     let size = disks.reserve_bytes().unwrap_or(0);
     let overdraft = disks.overdraft.get_or_insert_default();
     if !is_small {
-        return Ok((!overdraft.admit(size, executed.writer, growth.bytes)).then_some(REFUSED));
+        return Ok(
+            (!overdraft.admit(size, (executed.writer, executed.calls[0].at.index), growth.bytes)).then_some(REFUSED)
+        );
     }
     let freed = txn.command_shrinkage()?;
     // The engine's background work removes the cursors that no client has finished.

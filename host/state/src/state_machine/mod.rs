@@ -58,6 +58,7 @@ use crate::changes::EncodedChanges;
 use crate::command_costs::CommandCosts;
 use crate::component_store::ComponentStore;
 use crate::control::content::{RecordPosition, Slice};
+use crate::control::overdraft::SESSION;
 use crate::control::returns::OpenReturns;
 use crate::control::{AppliedState, Chain, Control, InitialMembers, origin, redis_users};
 use crate::halt::Halt;
@@ -679,6 +680,6 @@ impl StateMachine {
 /// Identifies the connection that has sent a write: by its pipeline, or else by its session.
 #[inline]
 fn writer_of(stamped: &TimestampedCommand<'_>) -> u64 {
-    let of_session = || stamped.command.request_id().map_or(0, |(id, _)| id.session | 1 << 63);
+    let of_session = || stamped.command.request_id().map_or(0, |(id, _)| id.session | SESSION);
     stamped.order.map_or_else(of_session, |order| order.pipeline)
 }

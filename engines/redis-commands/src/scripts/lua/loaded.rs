@@ -9,12 +9,16 @@
 //! only the fuel of an entry: a fresh instance pays once more for decoding each cached script, and
 //! for hashing its constants. [`BYTECODE_BYTES_MAX`] keeps that far below the fuel that the host
 //! withholds from a used one.
+//!
+//! No script evicts one that has run in the same entry. So the second run of an entry decodes no more
+//! than any used instance does, which the host relies on to find overruns.
 
 use std::cell::RefCell;
 use std::rc::Rc;
 
 use outboard_lua::bytecode::{self, Constants};
 use outboard_lua::{Image, Prototype, Strings};
+use outboard_sdk::Moment;
 
 use super::stamp::{CACHED_BYTES_MAX, Digest, Stamp};
 use super::{Bytecode, CHUNK_NAME, LIBRARY_CHUNK_NAME};
@@ -48,6 +52,8 @@ pub(super) struct Loaded {
     /// `None` if the script is not for the cache.
     digest: Option<Digest>,
     bytecode_bytes: usize,
+    /// The index and the time of the entry in which it has run last.
+    ran_at: (u64, u64),
     form: Form,
     pub(super) start: Start,
     /// The constants. The interpreter has them during a call.
@@ -78,7 +84,7 @@ impl Loaded {
             }
         };
         strings.fix();
-        Loaded { digest, bytecode_bytes: bytes.len(), form, start, strings: Some(strings) }
+        Loaded { digest, bytecode_bytes: bytes.len(), ran_at: (0, 0), form, start, strings: Some(strings) }
     }
 
     fn take(digest: Digest, form: Form) -> Option<Loaded> {
@@ -92,17 +98,20 @@ impl Loaded {
     }
 
     /// Takes the strings back, and puts the script into the cache.
-    pub(super) fn keep(mut self, mut strings: Strings) {
+    pub(super) fn keep(mut self, mut strings: Strings, moment: Moment) {
         if self.digest.is_none() {
             return;
         }
         strings.reset();
         self.strings = Some(strings);
+        let now = (moment.index, moment.time_ms);
+        self.ran_at = now;
         CACHE.with_borrow_mut(|cache| {
             cache.push(self);
             let mut bytes: usize = cache.iter().map(|script| script.bytecode_bytes).sum();
             while cache.len() > SCRIPTS_MAX || bytes > BYTECODE_BYTES_MAX {
-                bytes -= cache.remove(0).bytecode_bytes;
+                let evicted = if cache[0].ran_at == now { cache.len() - 1 } else { 0 };
+                bytes -= cache.remove(evicted).bytecode_bytes;
             }
         });
     }

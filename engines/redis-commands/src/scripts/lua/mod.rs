@@ -90,9 +90,10 @@ fn interpret(
 ) -> Result<Ending> {
     let mut lua = Lua::new(loaded.lend_strings(), globals::GLOBALS, string::LIBRARY);
     math::seed(&mut lua, caller.next_seed());
+    let moment = caller.moment();
     lua.keep(Slot::Host, caller);
     let ending = run(&mut lua, &loaded.start);
-    loaded.keep(lua.into_strings());
+    loaded.keep(lua.into_strings(), moment);
     ending
 }
 

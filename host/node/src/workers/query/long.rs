@@ -262,12 +262,13 @@ mod tests {
     use super::*;
     use bytes::Bytes;
     use outboard_replica::reply::GatewayReply;
+    use outboard_wire::gateway::Connected;
     use outboard_wire::gateway::ReplyTo;
     use std::sync::mpsc::{Receiver, Sender, channel};
 
     /// Clients of a listener and the responses that they have received.
     struct Clients {
-        alive: Vec<Arc<()>>,
+        alive: Vec<Arc<Connected>>,
         answers: Sender<(usize, Response)>,
         answered: Receiver<(usize, Response)>,
     }
@@ -275,7 +276,7 @@ mod tests {
     impl Clients {
         fn new(count: usize) -> Clients {
             let (answers, answered) = channel();
-            Clients { alive: (0..count).map(|_| Arc::new(())).collect(), answers, answered }
+            Clients { alive: (0..count).map(|_| Arc::<Connected>::default()).collect(), answers, answered }
         }
 
         fn query(&self, client: usize, argument: Vec<u8>) -> Query {

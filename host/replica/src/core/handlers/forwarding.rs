@@ -179,7 +179,8 @@ impl Forwarder {
                 if missing == MissingReply::Evicted {
                     forwarded.context.maybe_applied = true;
                     forwarded.context.extend(node.now.mono_us + OWN_REPLY_PATIENCE_US);
-                    forwarded.claim = answer.seen.map(|seen| receipts.issue(seen.index));
+                    let seen = answer.seen.filter(|_| node.control.has(Feature::Returns));
+                    forwarded.claim = seen.map(|seen| receipts.issue(seen.index));
                 }
                 self.forwarded.requests.insert(ticket, forwarded);
             }

@@ -184,7 +184,7 @@ impl Handlers {
         self.forwarder.forwarded.expire(now_us, replies);
         self.waiters.expire(now_us, replies);
         server.parked.expire(now_us, server.node.raft.leader().is_some(), replies);
-        server.parked.pipelines.reclaim(!server.node.control.full_disks.is_empty());
+        server.parked.pipelines.reclaim(&server.node.control.full_disks, server.node.now.wall_ms);
         self.transfer.end_due(now_us, "the leadership transfer timed out", replies);
     }
 

@@ -142,6 +142,14 @@ fn writes_that_come_back_go_before_the_later_ones_of_their_client() {
 }
 
 #[test]
+fn of_the_writes_that_come_back_the_single_ones_and_the_short_pipelines_go_first() {
+    let mut queue = WriteQueue::default();
+    let long = (1..=5).flat_map(|client| (0..100).map(move |_| write(client, client, 1)));
+    queue.put_back(long.chain([write(6, 6, 1), write(6, 6, 1), write(7, 7, 1), write(8, 8, 1 << 20)]).collect());
+    assert_eq!(released(&mut queue)[..3], [7, 8, 6]);
+}
+
+#[test]
 fn writes_that_wait_end_with_their_time_or_when_this_node_does_not_lead_any_more() {
     let mut queue = WriteQueue::default();
     queue.on_proposed(Index(1), MOST);
