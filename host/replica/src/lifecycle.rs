@@ -4,11 +4,12 @@
 //! [`TRANSFER_TIMEOUT`]. A leader that stops also stays until its successor has won, because the
 //! successor may need its vote. Only then does it stop announcing its Redis listener. It sends its
 //! clients away [`NOTICE_TIME`] later, so that no Sentinel leads them back. They get their last replies
-//! within [`DRAIN_TIMEOUT`], which includes that time.
+//! within [`DRAIN_TIMEOUT`], which includes that time. The node then stays for up to [`DELIVERIES_TIMEOUT`],
+//! until the log knows which replies to pops have arrived.
 
 use crate::action::StopReason;
 use crate::event::Now;
-use crate::settings::{DRAIN_TIMEOUT, NOTICE_TIME, SUCCESSOR_TIMEOUT, TRANSFER_TIMEOUT, ticks};
+use crate::settings::{DELIVERIES_TIMEOUT, DRAIN_TIMEOUT, NOTICE_TIME, SUCCESSOR_TIMEOUT, TRANSFER_TIMEOUT, ticks};
 use outboard_raft::{Index, Term};
 use outboard_wire::gateway::Service;
 use std::time::Duration;
@@ -48,8 +49,10 @@ pub(crate) struct RemainingWork {
     pub(crate) election: Option<Term>,
     /// Clients wait for the outcome of entries that this node has proposed.
     pub(crate) has_proposals: bool,
-    /// Requests wait for answers of the leader, or it has yet to learn that replies were delivered.
+    /// Requests wait for answers of the leader.
     pub(crate) has_forwarded: bool,
+    /// Jobs that clients have got would go back if this node ended now.
+    pub(crate) has_deliveries: bool,
 }
 
 impl Lifecycle {
@@ -106,6 +109,11 @@ impl Lifecycle {
         self.stopping.is_some()
     }
 
+    /// Whether the node is stopping, and has handed over or given that up.
+    pub(crate) fn is_closing(&self) -> bool {
+        self.closing.is_some()
+    }
+
     pub(crate) fn on_removed(&mut self, at: Index, now: Now) {
         self.removed.get_or_insert((at, now));
     }
@@ -138,7 +146,9 @@ impl Lifecycle {
         }
         let is_drained = self.closing.is_some_and(|since| !self.has_clients || has_passed(DRAIN_TIMEOUT, since, now));
         let is_idle = has_handed_over && !work.has_proposals && !work.has_forwarded;
-        let stopped = self.stopping.filter(|since| is_drained && (is_idle || is_late(*since)));
+        let is_confirmed =
+            !work.has_deliveries || self.closing.is_some_and(|since| has_passed(DELIVERIES_TIMEOUT, since, now));
+        let stopped = self.stopping.filter(|since| is_drained && is_confirmed && (is_idle || is_late(*since)));
         let ending = removed.map(|(at, _)| StopReason::Removed(at)).or(stopped.map(|_| StopReason::Stopped));
         self.has_ended = ending.is_some();
         ending
@@ -160,6 +170,7 @@ mod tests {
         election: None,
         has_proposals: false,
         has_forwarded: false,
+        has_deliveries: false,
     };
 
     fn at(ms: u64) -> Now {
@@ -195,6 +206,17 @@ mod tests {
         lifecycle.stop(at(0));
         assert_eq!(lifecycle.poll(at(0), IDLE), Some(StopReason::Stopped));
         assert!(lifecycle.has_ended());
+    }
+
+    #[test]
+    fn deliveries_are_awaited_after_a_slow_hand_over_too_but_not_for_ever() {
+        let mut lifecycle = Lifecycle::default();
+        lifecycle.stop(at(0));
+        let work = RemainingWork { is_transferring: true, has_deliveries: true, ..IDLE };
+        assert_eq!(
+            [3_000, 6_999, 7_000].map(|ms| lifecycle.poll(at(ms), work)),
+            [None, None, Some(StopReason::Stopped)]
+        );
     }
 
     #[test]

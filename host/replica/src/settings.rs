@@ -130,6 +130,9 @@ pub(crate) const NOTICE_TIME: Duration = Duration::from_millis(250);
 
 /// How long a node that stops or is removed has to finish the commands of its Redis clients.
 pub(crate) const DRAIN_TIMEOUT: Duration = Duration::from_secs(3);
+/// How long a node that has sent its clients away waits for the confirmation of replies to pops. If all nodes
+/// stop together, the leader sends its clients away [`TRANSFER_TIMEOUT`] after the others.
+pub(crate) const DELIVERIES_TIMEOUT: Duration = Duration::from_secs(4);
 
 /// How long `status` waits for the answers of other nodes, in milliseconds.
 pub(crate) const STATUS_TIMEOUT_MS: u64 = 1_000;

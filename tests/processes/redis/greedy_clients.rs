@@ -15,17 +15,22 @@ const WATCHED: i64 = 60;
 /// An expensive write takes 25 ms, and a client waits for at most 250 ms and one command.
 const WAIT_MAX: i64 = 11;
 
-/// Lets each connection send `cheap` often, and then a pipeline of `expensive`. `count` is a write that
-/// returns how many of the latter have run.
-fn assert_turns(cluster: &Cluster, cheap: &[&str], expensive: &[&str], mut count: impl FnMut(&mut Redis) -> i64) {
-    let mut greedy = Vec::from_iter((0..CONNECTIONS).map(|number| cluster.redis_client(1 + number % 2)));
-    for client in &mut greedy {
-        (0..50).for_each(|_| assert!(!client.call(cheap).is_error()));
+/// Lets each connection send its cheap command often, and then a pipeline of its expensive one. `commands`
+/// gives both for the number of a connection. `count` is a write that returns how many of the latter have run.
+fn assert_turns<'a>(
+    cluster: &Cluster,
+    commands: impl Fn(usize) -> [Vec<&'a str>; 2],
+    mut count: impl FnMut(&mut Redis) -> i64,
+) {
+    let mut greedy =
+        Vec::from_iter((0..CONNECTIONS).map(|number| (cluster.redis_client(1 + number % 2), commands(number))));
+    for (client, [cheap, _]) in &mut greedy {
+        (0..PIPELINED).for_each(|_| assert!(!client.call(&*cheap).is_error()));
     }
     let mut other = cluster.redis_client(2);
     let first = count(&mut other);
-    for client in &mut greedy {
-        client.send(&command(expensive).repeat(PIPELINED)).expect("the node reads");
+    for (client, [_, expensive]) in &mut greedy {
+        client.send(&command(&*expensive).repeat(PIPELINED)).expect("the node reads");
     }
     let (mut seen, mut longest) = (first, 0);
     let began = Instant::now();
@@ -45,10 +50,14 @@ fn number(reply: Reply) -> i64 {
 }
 
 #[test]
-fn another_client_gets_its_turn_beside_pipelines_of_a_script_that_was_cheap_before() {
+fn another_client_gets_its_turn_beside_pipelines_of_scripts_that_were_cheap_before() {
     let script = "for step = 1, tonumber(ARGV[1]) do end return redis.call('INCR', 'calls')";
-    let [cheap, expensive] = ["1", "2500000"].map(|steps| ["EVAL", script, "0", steps]);
-    assert_turns(&engine::cluster(2), &cheap, &expensive, |other| number(run(other, "INCRBY calls 0")));
+    // First all connections have the same script, and then each has its own.
+    for count in [1, CONNECTIONS] {
+        let scripts = Vec::from_iter((0..count).map(|number| format!("{script} -- {number} of {count}")));
+        let commands = |number: usize| ["1", "2500000"].map(|steps| vec!["EVAL", &scripts[number % count], "0", steps]);
+        assert_turns(&engine::cluster(2), commands, |other| number(run(other, "INCRBY calls 0")));
+    }
 }
 
 #[test]
@@ -60,10 +69,14 @@ fn another_client_gets_its_turn_beside_pipelines_of_lrem() {
     }
     number(client.call(["RPUSH", "long"].into_iter().chain(std::iter::repeat_n("last", CONNECTIONS * PIPELINED))));
     let mut pushed = 0;
-    assert_turns(&cluster, &["LREM", "short", "1", "last"], &["LREM", "long", "1", "last"], |other| {
-        pushed += 1;
-        pushed - number(run(other, "RPUSH long kept"))
-    });
+    assert_turns(
+        &cluster,
+        |_| ["short", "long"].map(|key| vec!["LREM", key, "1", "last"]),
+        |other| {
+            pushed += 1;
+            pushed - number(run(other, "RPUSH long kept"))
+        },
+    );
 }
 
 #[test]

@@ -155,7 +155,7 @@ fn calls_that_are_dropped_at_any_moment_lose_no_job_and_repeat_none() {
     assert_eq!((BTreeSet::from_iter(&jobs).len(), &pop()[..]), (JOBS, &b"_\r\n"[..]));
 }
 
-/// Stops all nodes at once, while workers on the last one take jobs as fast as they can.
+/// Stops all nodes, the leader a moment after the others, while workers take jobs as fast as they can.
 fn assert_no_repeat_after_a_planned_stop(nodes: usize, work: impl Fn(&Cluster) -> Box<dyn FnOnce() -> usize + Send>) {
     const JOBS: i64 = 200_000;
     let mut cluster = create(nodes).started();
@@ -163,7 +163,10 @@ fn assert_no_repeat_after_a_planned_stop(nodes: usize, work: impl Fn(&Cluster) -
     client.call(["RPUSH", "jobs"].into_iter().chain(std::iter::repeat_n("job", JOBS as usize)));
     let workers = [(); 4].map(|()| std::thread::spawn(work(&cluster)));
     wait_for("busy workers", || matches!(run(&mut client, "LLEN jobs"), Reply::Integer(..199_900)).then_some(()));
-    cluster.all().into_iter().for_each(|n| cluster.ask_to_stop(n));
+    let leader = cluster.leader();
+    cluster.all().into_iter().filter(|n| *n != leader).for_each(|n| cluster.ask_to_stop(n));
+    std::thread::sleep(Duration::from_millis(100));
+    cluster.ask_to_stop(leader);
     cluster.all().into_iter().for_each(|n| assert_eq!(cluster.wait_for_end(n), Some(0)));
     let received: usize = workers.into_iter().map(|worker| worker.join().expect("no worker panics")).sum();
 
@@ -176,7 +179,7 @@ fn assert_no_repeat_after_a_planned_stop(nodes: usize, work: impl Fn(&Cluster) -
 #[test]
 fn a_planned_stop_of_the_whole_cluster_repeats_no_job() {
     assert_no_repeat_after_a_planned_stop(3, |cluster| {
-        let mut client = cluster.redis_client(3);
+        let mut client = cluster.redis_client(cluster.leader());
         Box::new(move || (0..).take_while(|_| matches!(client.try_call(["LPOP", "jobs"]), Ok(Reply::Bulk(_)))).count())
     });
 }
@@ -200,7 +203,7 @@ fn a_job_that_cannot_go_back_is_kept_and_named_until_it_can() {
     run(&mut client, "SET jobs text");
     cluster.wait_for_log(1, "cannot put back");
     wait_for("the report", || cluster.run(["queues", "show"]).ok().text().contains("1 cannot go back").then_some(()));
-    let logs = cluster.run(["engine", "logs"]).ok().text().to_owned();
+    let logs = cluster.run(["engine", "logs", "--no-follow"]).ok().text().to_owned();
     assert!(logs.contains("\"jobs\" in database 0: WRONGTYPE"), "{logs}");
 
     run(&mut client, "RENAME jobs text");

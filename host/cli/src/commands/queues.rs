@@ -73,7 +73,9 @@ fn show(report: &QueuesReport, out: &mut Output) -> Result<(), CliError> {
         hint!("free up disk space, or stop the producers and run: outboard queues drain");
     }
     if *failing > 0 {
-        hint!("the cluster keeps them and tries again; for their keys and errors, run: outboard engine logs");
+        hint!(
+            "the cluster keeps them and tries again; for their keys and errors, run: outboard engine logs --no-follow"
+        );
         hint!("rename a key of another type, or go back to an engine with the command; DEL of a key gives its jobs up");
     }
     if !has_returns {

@@ -77,6 +77,16 @@ impl Router<'_> {
             let response = Response::NotDone(self.duties.health.withdrawal());
             return self.server.replies.push_answer(reply, Answer::Redirect(response, self.server.node.leader_hint()));
         }
+        // A node that kept handing out jobs could never confirm the last one.
+        if self.server.node.lifecycle.is_closing()
+            && matches!(
+                (&reply, &body),
+                (ReplyHandle::Client(_), RequestBody::Command(_) | RequestBody::Transaction(_))
+            )
+        {
+            let response = Response::NotDone(STOPPING.into());
+            return self.server.replies.push_answer(reply, Answer::Redirect(response, self.server.node.leader_hint()));
+        }
         let deadline_us = self.deadline_us(timeout_ms);
         let context = RequestContext {
             encoded,

@@ -20,12 +20,19 @@ pub(super) fn maybe_end(server: &mut Server, handlers: &mut Handlers, duties: &D
             .then(|| server.node.raft.term()),
         has_proposals: !server.proposals.are_answered(server.node.raft.applied()),
         has_forwarded: handlers.counts(server).forwarded > 0
-            || server.parked.pipelines.len() > 0 && server.node.reaches_leader()
-            || server.node.lifecycle.is_stopping() && (duties.deliveries.is_busy() || server.replies.has_taken()),
+            || server.parked.pipelines.len() > 0 && server.node.reaches_leader(),
+        has_deliveries: server.node.lifecycle.is_stopping() && has_deliveries(server, duties),
     };
     if let Some(reason) = server.node.lifecycle.poll(server.node.now, work) {
         end(server, handlers, reason, out);
     }
+}
+
+/// Whether this node has replies to confirm, or other nodes may have and need it for their quorum.
+fn has_deliveries(server: &Server, duties: &Duties) -> bool {
+    let (node, (_, open)) = (&server.node, server.node.metrics.returns());
+    let is_needed = open > 0 && !node.connected_peers.is_empty() && !duties.listeners.has_quorum_that_stays(node);
+    is_needed || duties.deliveries.is_busy() || server.replies.has_taken()
 }
 
 /// Reduces the output of Raft to what an isolated node may do: take part in consensus, so that

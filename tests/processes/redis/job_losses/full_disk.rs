@@ -8,7 +8,7 @@ use crate::OUTBOARD;
 use crate::disks::{fill, occupy};
 use crate::redis::engine::run;
 use crate::redis::recipes::Recipe;
-use outboard_tests::{Cluster, Reply, Tmpfs, wait_for};
+use outboard_tests::{Cluster, Redis, Reply, Tmpfs, wait_for};
 use std::time::Duration;
 
 /// Number of jobs in a short run.
@@ -86,6 +86,23 @@ fn test_full_disk(library: &Recipe, jobs: usize) -> Ledger {
 fn test_huey(jobs: usize) {
     let ledger = test_full_disk(&HUEY, jobs);
     assert_eq!(&ledger.completed - &ledger.results, Jobs::new(), "completed jobs have no result");
+}
+
+#[test]
+#[ignore = "needs outside programs"]
+fn outside_a_worker_can_retry_its_job_beside_a_producer_that_connects_again_after_each_error() {
+    let (site, job) = (Site::start(), "j".repeat(100_000));
+    let mut worker = site.cluster.redis_client(1);
+    site.cluster.redis_client(1).call(["LPUSH", "jobs", &job]);
+    assert!(!run(&mut worker, "BRPOP jobs 0").is_error());
+    site.flood(1);
+    // The node learns at its next tick that the jobs have stopped.
+    std::thread::sleep(Duration::from_secs(1));
+    let push = |client: &mut Redis| !client.call(["LPUSH", "more", &job[..20_000]]).is_error();
+    let connections = std::iter::repeat_with(|| site.cluster.redis_client(1));
+    let pushes = connections.map(|mut client| (0..).take_while(|_| push(&mut client)).count());
+    assert!(pushes.take_while(|count| *count > 0).count() > 1);
+    assert_eq!(worker.call(["ZADD", "retries", "1", &job]), Reply::Integer(1));
 }
 
 #[test]

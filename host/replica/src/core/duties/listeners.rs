@@ -156,6 +156,12 @@ impl Announcements {
         node.raft.membership().voters.iter().copied().filter(|voter| self.is_live(node, *voter))
     }
 
+    /// Whether a majority of the voters is live without this node, and shows by its listeners that it stays.
+    pub(crate) fn has_quorum_that_stays(&self, node: &NodeState) -> bool {
+        let stays = |id: &NodeId| self.heard.get(id).is_some_and(|heard| heard.announcement.address.is_some());
+        2 * self.live_voters(node).filter(stays).count() > node.raft.membership().voters.len()
+    }
+
     /// The Redis listeners of the cluster, as this node sees them now.
     pub(crate) fn listeners(&self, node: &NodeState) -> Listeners {
         let me = node.raft.id();
