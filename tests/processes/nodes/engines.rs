@@ -1,7 +1,9 @@
 //! Engines reach nodes that are down, have lost their files, or have full disks.
 
 use super::{as_admin, wait_for_node, with_one_key};
-use outboard_tests::{Cluster, TEST_TIMEOUT, wait_for};
+use crate::OUTBOARD;
+use crate::fixtures::fixture;
+use outboard_tests::{Cluster, TEST_TIMEOUT, utf8, wait_for};
 use outboard_wire::bulk::Readiness;
 
 #[test]
@@ -46,7 +48,10 @@ fn restart_with_disk(cluster: &mut Cluster, n: usize, is_full: bool) {
 
 #[test]
 fn a_majority_with_full_disks_stops_writes_that_add_data_but_takes_engines() {
-    let mut cluster = with_one_key(3);
+    // With such a reserve, a newer engine would have an overdraft of gigabytes.
+    let engine = fixture("releases/bc655f1f/kv-basic.wasm");
+    let mut cluster = Cluster::create(OUTBOARD, 3).with_engine(utf8(&engine)).started();
+    cluster.run(["put", "k", "v"]).ok();
     restart_with_disk(&mut cluster, 2, true);
     restart_with_disk(&mut cluster, 3, true);
     for n in [1, 3] {

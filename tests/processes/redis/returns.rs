@@ -24,7 +24,11 @@ const ELECTION_TIMEOUT: [&str; 2] = ["--election-timeout", "3s"];
 const BEYOND_DELAY: Duration = Duration::from_secs(8);
 
 fn create(nodes: usize) -> Cluster {
-    Cluster::create_behind_proxy(OUTBOARD, nodes).with_redis().with_engine("redis").with_arguments(ELECTION_TIMEOUT)
+    with_queues(Cluster::create(OUTBOARD, nodes))
+}
+
+fn with_queues(cluster: Cluster) -> Cluster {
+    cluster.with_redis().with_engine("redis").with_arguments(ELECTION_TIMEOUT)
 }
 
 /// An element that does not fit into the buffer of a client that does not read.
@@ -49,8 +53,8 @@ fn wait_for_no_open_return(cluster: &Cluster) -> serde_json::Value {
 }
 
 /// Lets a follower fail while it holds the replies to all kinds of pops.
-fn assert_returns_after(fail: impl FnOnce(&mut Cluster, usize)) {
-    let mut cluster = create(3).started();
+fn assert_returns_after(cluster: Cluster, fail: impl FnOnce(&mut Cluster, usize)) {
+    let mut cluster = cluster.started();
     let leader = cluster.leader();
     let follower = leader % 3 + 1;
     let cases: [(&str, &[&str], &str); 4] = [
@@ -70,17 +74,17 @@ fn assert_returns_after(fail: impl FnOnce(&mut Cluster, usize)) {
 
 #[test]
 fn what_a_killed_node_has_not_delivered_goes_back_without_its_disk() {
-    assert_returns_after(Cluster::kill);
+    assert_returns_after(create(3), Cluster::kill);
 }
 
 #[test]
 fn what_a_hanging_node_has_not_delivered_goes_back() {
-    assert_returns_after(|cluster, n| cluster.freeze(n));
+    assert_returns_after(create(3), |cluster, n| cluster.freeze(n));
 }
 
 #[test]
 fn what_an_isolated_node_has_not_delivered_goes_back() {
-    assert_returns_after(|cluster, n| {
+    assert_returns_after(with_queues(Cluster::create_behind_proxy(OUTBOARD, 3)), |cluster, n| {
         for other in cluster.all() {
             cluster.proxy().set_both(n, other, LinkConditions { is_cut: true, ..LinkConditions::default() });
         }
@@ -227,8 +231,7 @@ fn ten_workers_lose_no_job_while_the_leader_is_killed_eight_times() {
     const WORKERS: usize = 10;
     const KILLS: usize = 8;
     const JOBS_PER_KILL: usize = 2_000;
-    let cluster = Cluster::create(OUTBOARD, 3).with_redis().with_engine("redis");
-    let mut cluster = cluster.with_arguments(ELECTION_TIMEOUT).started();
+    let mut cluster = create(3).started();
     let listeners = [1, 2, 3].map(|n| cluster.redis(n));
     let (runs, is_over) = (Mutex::new(BTreeMap::<Vec<u8>, usize>::new()), AtomicBool::new(false));
     let jobs_run = || runs.lock().expect("no worker panics").len();
