@@ -189,8 +189,8 @@ impl Applier {
 
     /// Takes back the results of a transaction, to use their memory for the next one.
     pub fn reuse(&mut self, mut done: Vec<Done>) {
-        if let (Some(last), Some(warm)) = (done.pop(), &mut self.warm) {
-            warm.reuse(last.effects);
+        if let (Some(last), Some(warm)) = (done.last_mut(), &mut self.warm) {
+            warm.reuse(std::mem::take(&mut last.effects));
         }
         done.clear();
         done.shrink_to(REUSED_BYTES_MAX / size_of::<Done>());
@@ -490,7 +490,7 @@ impl Applier {
                 Some(fuel) => *fuel += used,
                 None => self.fuel_by_command.push(used),
             }
-            fuel_left = if is_level_zero { fuel } else { instance.fuel_left() };
+            fuel_left = if is_level_zero { fuel } else { fuel_left - used };
             run.refused_memory |= instance.was_refused_memory();
             let replied = match ended {
                 Ok(Outcome::Reply(reply)) => Ok(instance.done(reply, txn.changes() > changes)),

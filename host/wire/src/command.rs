@@ -688,7 +688,7 @@ impl TimestampedCommand<'_> {
 }
 
 /// Returns the expected fuel and the claim, given the bytes of an entry after its other fields.
-#[inline]
+#[inline(always)]
 pub(crate) fn last_fields(level: u8, rest: &[u8]) -> Result<(u32, &[u8]), CodecError> {
     let (expected_kilofuel, rest) = match rest {
         _ if !Feature::Overruns.is_in(level) => (0, rest),

@@ -189,7 +189,7 @@ impl AppliedState {
         // Until the cluster has the new format level, an older release must be able to read the
         // head.
         let is_v1 = self.has(Feature::Levels) && !self.has(Feature::NamedLayouts);
-        let record = match self.active.as_ref().map(ActiveEngine::to_v1) {
+        let record = match self.active.as_ref().filter(|_| is_v1).map(ActiveEngine::to_v1) {
             None if is_v1 => encode_record(&stored.with_active(None::<ActiveEngineV1>)),
             Some(Some(active)) if is_v1 => encode_record(&stored.with_active(Some(active))),
             None | Some(_) => encode_version(2, &stored),

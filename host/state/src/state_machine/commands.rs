@@ -229,10 +229,14 @@ impl CommandEntry<'_> {
     }
 
     /// Counts the overrun of the entry, if it had one. It has taken effect, but those behind it may not.
-    #[inline]
+    #[inline(always)]
     pub(super) fn count_overrun(&mut self) -> Result<(), Halt> {
-        if let Some(fuel) = self.runner.take_overrun()
-            && overruns::add(fuel, self.at.time_ms, &mut self.batch.txn)?
+        self.runner.take_overrun().map_or(Ok(()), |fuel| self.on_overrun(fuel))
+    }
+
+    #[cold]
+    fn on_overrun(&mut self, fuel: u64) -> Result<(), Halt> {
+        if overruns::add(fuel, self.at.time_ms, &mut self.batch.txn)?
             && self.state.applied.allowance.defers_at(self.at.index)
         {
             self.state.change_allowance(self.batch, |allowance| allowance.is_deferring = true)?;
