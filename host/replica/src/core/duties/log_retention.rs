@@ -19,6 +19,8 @@ use std::collections::VecDeque;
 const KEPT_PARTS: u64 = 4_096;
 /// The entries that are not durable in the tables may take one in this many bytes of the free space.
 const ROOM_PER_UNPERSISTED: u64 = 8;
+/// On a full disk, the log may still grow to one in this many bytes of what is usually kept.
+const KEPT_PART_MIN: u64 = 8;
 /// The time that a node takes after its start to learn who still needs its log, in microseconds.
 const LEARNING_US: u64 = 5_000_000;
 
@@ -32,6 +34,8 @@ pub(crate) struct LogRetention {
     committed_bytes: u64,
     /// How much log to keep although the durable tables contain it, in bytes.
     keep_bytes: u64,
+    /// The same while the disk has room.
+    keep_bytes_max: u64,
     /// Size of the entries that may be applied before the tables must be made durable, in bytes.
     unpersisted_bytes_max: u64,
     /// Value of `committed_bytes` when the tables last became durable or were asked to.
@@ -61,6 +65,7 @@ impl LogRetention {
             applied: VecDeque::new(),
             committed_bytes: 0,
             keep_bytes,
+            keep_bytes_max: keep_bytes,
             unpersisted_bytes_max,
             persisted_at: 0,
             dropped_at: 0,
@@ -80,8 +85,11 @@ impl LogRetention {
         self.was_long_at_start = self.committed_bytes / 2 > self.keep_bytes;
     }
 
+    /// A short log does not grow to its usual size on a full disk, where that would take the workers' room.
     pub(crate) fn on_room(&mut self, bytes: u64) {
         self.room_bytes = bytes;
+        let present = (self.committed_bytes - self.dropped_at).max(self.keep_bytes_max / KEPT_PART_MIN);
+        self.keep_bytes = if bytes > 0 { self.keep_bytes_max } else { self.keep_bytes.min(present) };
     }
 
     pub(crate) fn on_committed(&mut self, bytes: usize) {
@@ -213,6 +221,21 @@ mod tests {
             assert_eq!(log.on_applied(Index(index)), index % 5 == 0, "the tables become durable every 450 bytes");
         }
         log
+    }
+
+    #[test]
+    fn a_short_log_stays_short_until_the_disk_has_room_again() {
+        let mut log = LogRetention::new(1_600, 1_600);
+        let mut append = |room: u64, indexes: std::ops::RangeInclusive<u64>| {
+            let bases = indexes.filter_map(|index| {
+                log.on_room(room);
+                log.on_committed(100);
+                log.on_applied(Index(index));
+                dropped(&mut log, Index(index))
+            });
+            bases.last()
+        };
+        assert_eq!([append(1, 1..=5), append(0, 6..=20), append(1, 21..=31)], [None, Some(Index(15)), None]);
     }
 
     #[test]
