@@ -425,6 +425,9 @@ pub mod writes {
     /// A write that needs this many times its estimate, and as many times the fuel of a cheap one, has
     /// an overrun.
     pub const OVERRUN_FACTOR: u64 = 6;
+    /// A write whose seed is a multiple of this may do upkeep for its engine, such as removing expired keys.
+    /// It has no overrun, and does not count in the estimates.
+    pub const UPKEEP_ONE_IN: u64 = 32;
     /// Fuel that overruns may take in a burst, about 30 ms. Beyond it, the writes behind them in the log
     /// are deferred, and take turns again with new estimates.
     pub const OVERRUN_FUEL_MAX: u64 = FUEL_PER_SECOND / 32;

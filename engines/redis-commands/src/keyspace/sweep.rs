@@ -15,7 +15,8 @@ use super::{Database, Slot, deleted, field_times};
 use outboard_lua::codec::{Reader, put_number};
 
 /// One in this many commands that write also sweeps. The command's seed decides which. Even a
-/// search that finds nothing costs more than most commands.
+/// search that finds nothing costs more than most commands. A node expects such work for the seeds that
+/// are multiples of 32.
 const ONE_IN: u64 = 64;
 /// After this many log entries in which no sweep has removed anything, a database is *quiet*.
 const QUIET_ENTRIES: u64 = 4_096;

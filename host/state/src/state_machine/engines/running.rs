@@ -13,6 +13,7 @@ use crate::usage::Usage;
 use outboard_sandbox::{Applier, Call, Failure, TransactionOutcome};
 use outboard_wire::entry_limits::Limit;
 use outboard_wire::level::Feature;
+use outboard_wire::limits::writes::UPKEEP_ONE_IN;
 use std::sync::Arc;
 
 /// A write that exceeds a limit without a grant is a failure of the new engine if the old one
@@ -62,7 +63,9 @@ impl Runner {
             .and_then(|standby| trial.run(standby, state, calls, &mut batch.txn));
         applier.set_limits(state.limits());
         let work = Steps::begin(calls, &mut batch.txn);
-        let expected_fuel = if is_granted { 0 } else { expected_fuel };
+        // A long write runs alone, and upkeep is rare. So neither says what the next writes delay.
+        let is_typical = !is_granted && !calls.first().is_some_and(|call| call.at.seed.is_multiple_of(UPKEEP_ONE_IN));
+        let expected_fuel = if is_typical { expected_fuel } else { 0 };
         let (outcome, overrun) = applier.expected_transaction(&mut batch.txn, calls, expected_fuel)?;
         self.overrun = overrun;
         if let Some(work) = work {
@@ -74,8 +77,7 @@ impl Runner {
             if let TransactionOutcome::Failed(place, failure) = outcome { Some((place, failure)) } else { None };
         let is_deferred = failed.is_some_and(|(_, failure)| state.defers(failure));
         for (number, (call, fuel)) in calls.iter().zip(applier.fuel_by_command()).enumerate() {
-            // A long write runs alone, so it says nothing about what the next ones delay.
-            if !is_deferred && !is_granted {
+            if !is_deferred && is_typical {
                 self.costs.record(call.command, *fuel);
             }
             if let Some(spec) = applier.spec_of(number) {
