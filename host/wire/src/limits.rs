@@ -416,15 +416,19 @@ pub mod writes {
     pub const CHEAP_FUEL_MAX: u64 = 100_000;
     /// Maximum fuel of the cheap writes in the log that are not applied yet. Each counts as the most
     /// expensive of them, or as more if its command has lately needed more.
-    pub const UNAPPLIED_CHEAP_FUEL_MAX: u64 = 2_048 * CHEAP_FUEL_MAX;
+    pub const UNAPPLIED_CHEAP_FUEL_MAX: u64 = 1_536 * CHEAP_FUEL_MAX;
     /// Maximum fuel of the expensive writes in the log that are not applied yet; a single write may use
     /// more. Beyond it, expensive writes wait at the leader and cheaper ones overtake them.
     pub const UNAPPLIED_FUEL_MAX: u64 = ENTRY_FUEL_MAX / 2;
     /// Fuel up to which the estimate of a write covers its rare expensive calls too.
     pub const HEADROOM_FUEL_MAX: u64 = 2_000_000;
-    /// A write that needs this many times its estimate, and as many times the fuel of a cheap one, has
-    /// an overrun.
-    pub const OVERRUN_FACTOR: u64 = 6;
+    /// A write may need this many times its estimate without an overrun.
+    pub const OVERRUN_FACTOR: u64 = 3;
+    /// Any write may need this much fuel without an overrun.
+    pub const OVERRUN_FUEL_MIN: u64 = 6 * CHEAP_FUEL_MAX;
+    /// Each write may need a random part of this fuel on top. Small overruns are so found by samples, and
+    /// each of them counts for this much.
+    pub const OVERRUN_SPREAD: u64 = 32_000_000;
     /// A write whose seed is a multiple of this may do upkeep for its engine, such as removing expired keys.
     /// It has no overrun, and does not count in the estimates.
     pub const UPKEEP_ONE_IN: u64 = 32;

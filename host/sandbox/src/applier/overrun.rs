@@ -6,21 +6,24 @@
 //! second run on a fresh instance. Nearly all entries stay so far below their allowance on the warm
 //! instance that it need not be measured.
 //!
+//! Measuring takes two more runs, also if it finds no overrun. So the allowance has a random part, which
+//! keeps a client from staying just below it with every write.
+//!
 //! Invariant: the verdict is the same on every node if no warm instance needs less than a third of the
-//! steady fuel, by a margin of four times [`CHEAP_FUEL_MAX`] or more. An engine with caches makes no such
-//! promise, so its entries have no overruns.
+//! steady fuel, by a margin of two thirds of [`OVERRUN_FUEL_MIN`] or more. An engine with caches makes no
+//! such promise, so its entries have no overruns.
 
 use super::Applier;
 use crate::outcome::{Call, NodeFault, TransactionOutcome};
 use outboard_store::Transaction;
-use outboard_wire::limits::writes::{CHEAP_FUEL_MAX, OVERRUN_FACTOR};
+use outboard_wire::limits::writes::{OVERRUN_FACTOR, OVERRUN_FUEL_MIN, OVERRUN_SPREAD};
 
 /// An entry is measured if it has used more than this fraction of its allowance.
 const UNMEASURED_PART: u64 = 3;
 
 impl Applier {
-    /// Works like [`Applier::transaction`]. Also returns the steady fuel, if that is more than
-    /// [`OVERRUN_FACTOR`] times the `expected` fuel. Nothing is expected of an entry with 0.
+    /// Works like [`Applier::transaction`]. Also returns the fuel that the entry counts for, if it has
+    /// needed far more than the `expected` fuel. Nothing is expected of an entry with 0.
     #[inline]
     pub fn expected_transaction(
         &mut self,
@@ -29,7 +32,8 @@ impl Applier {
         expected: u64,
     ) -> Result<(TransactionOutcome, Option<u64>), NodeFault> {
         let outcome = self.transaction(txn, calls)?;
-        let allowed = expected.max(CHEAP_FUEL_MAX) * OVERRUN_FACTOR;
+        let spread = calls.first().map_or(0, |call| (call.at.seed >> 32) % OVERRUN_SPREAD);
+        let allowed = (expected * OVERRUN_FACTOR).max(OVERRUN_FUEL_MIN) + spread;
         let is_plain = self.last_run.0 <= allowed / UNMEASURED_PART || expected == 0;
         // The fuel up to a trap can depend on the machine, and a write that exceeds a limit is deferred.
         let has_failed = || matches!(outcome, TransactionOutcome::Failed(..));
@@ -37,7 +41,7 @@ impl Applier {
             return Ok((outcome, None));
         }
         let (outcome, fuel) = self.measure(txn, calls, outcome)?;
-        Ok((outcome, Some(fuel).filter(|fuel| *fuel > allowed)))
+        Ok((outcome, (fuel > allowed).then_some(fuel.max(OVERRUN_SPREAD))))
     }
 
     /// Returns the outcome and the steady fuel of the transaction that has just run.
