@@ -254,7 +254,7 @@ mod tests {
 
     #[test]
     fn the_tables_become_durable_more_often_as_the_disk_fills() {
-        for (room, every) in [(1 << 20, 10), (500 * ROOM_PER_UNPERSISTED, 5), (0, 2)] {
+        for (room, every) in [(1 << 20, 10), (500 * ROOM_PER_UNPERSISTED, 5), (0, 1)] {
             let mut log = LogRetention::new(200, 1_000);
             log.on_room(room);
             for index in 1..=20 {
