@@ -24,7 +24,7 @@ jobs:
     timeout-minutes: 180
     container:
       # tests/setup installs packages of Debian 12, as root.
-      image: rust:1.95.0-bookworm
+      image: rust:1.100.1-bookworm
       # The tests mount small disks, create network namespaces and boot systemd. --init reaps killed nodes.
       options: --privileged --init --shm-size 1g
     env:
@@ -41,7 +41,7 @@ jobs:
       # For the JavaScript clients and engines. Debian 12 has only Node.js 18.
       - uses: actions/setup-node@v5
         with:
-          node-version: 20
+          node-version: 26
       # tests/setup installs Redis 7.2 and 8.8 with it.
       - uses: mamba-org/setup-micromamba@v2
         with:

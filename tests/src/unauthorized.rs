@@ -123,6 +123,7 @@ fn without_certificate(trusted: &Credentials) -> TlsConfig {
 }
 
 /// Starts a configuration that trusts the authority in these credentials.
+#[expect(deprecated, reason = "the other provider, aws-lc, would lengthen the first build")]
 fn config_builder(credentials: &Credentials) -> ConfigBuilder<TlsConfig, WantsClientCert> {
     let mut roots = RootCertStore::empty();
     roots.add(CertificateDer::from_pem_slice(credentials.ca_pem().as_bytes()).expect(VALID)).expect(VALID);

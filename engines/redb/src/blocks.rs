@@ -1,9 +1,8 @@
 //! The blocks of the database file, as records of the node's tables.
 
 use outboard_sdk::{HostTables, ReadTables, Tables};
-use redb::StorageBackend;
+use redb::{BackendError, StorageBackend};
 use std::collections::BTreeMap;
-use std::io;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
@@ -71,11 +70,11 @@ fn blocks_of(length: u64) -> u64 {
 }
 
 impl StorageBackend for Blocks {
-    fn len(&self) -> io::Result<u64> {
+    fn len(&self) -> Result<u64, BackendError> {
         Ok(self.changes().length)
     }
 
-    fn read(&self, offset: u64, mut out: &mut [u8]) -> io::Result<()> {
+    fn read(&self, offset: u64, mut out: &mut [u8]) -> Result<(), BackendError> {
         let changes = self.changes();
         for (number, start, length) in pieces(offset, out.len()) {
             let (piece, rest) = out.split_at_mut(length);
@@ -96,7 +95,7 @@ impl StorageBackend for Blocks {
         Ok(())
     }
 
-    fn set_len(&self, length: u64) -> io::Result<()> {
+    fn set_len(&self, length: u64) -> Result<(), BackendError> {
         let mut changes = self.changes();
         let blocks = blocks_of(length);
         changes.length = length;
@@ -106,11 +105,11 @@ impl StorageBackend for Blocks {
     }
 
     /// The node saves all writes of a command at once, after the command.
-    fn sync_data(&self) -> io::Result<()> {
+    fn sync_data(&self) -> Result<(), BackendError> {
         Ok(())
     }
 
-    fn write(&self, offset: u64, mut data: &[u8]) -> io::Result<()> {
+    fn write(&self, offset: u64, mut data: &[u8]) -> Result<(), BackendError> {
         let mut changes = self.changes();
         for (number, start, length) in pieces(offset, data.len()) {
             let (piece, rest) = data.split_at(length);
@@ -127,7 +126,7 @@ impl StorageBackend for Blocks {
         Ok(())
     }
 
-    fn close(&self) -> io::Result<()> {
+    fn close(&self) -> Result<(), BackendError> {
         if self.is_discarded.load(Ordering::Relaxed) {
             return Ok(());
         }

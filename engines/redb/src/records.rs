@@ -91,7 +91,7 @@ impl<T: ReadableTable<&'static [u8], &'static [u8]>> ReadTables for Records<T> {
         if start >= end {
             return Vec::new();
         }
-        let mut found = self.0.range::<&[u8]>(&*start..&*end).expect(WORKS);
+        let mut found = self.0.range(&*start..&*end).expect(WORKS);
         let mut page = Vec::new();
         let mut bytes = 0;
         while page.len() < limit as usize && bytes < PAGE_BYTES_MAX {

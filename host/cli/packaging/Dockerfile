@@ -6,7 +6,7 @@
 # The program needs no home directory, runs as any user, and writes only to /data. With a second volume at /member and
 # `--cluster-file /member/cluster`, the loss of the first never leads to a second cluster.
 
-FROM rust:1.95.0-slim-bookworm AS build
+FROM rust:1.100.1-slim-bookworm AS build
 # The tools for profile-guided optimization.
 RUN rustup component add llvm-tools \
     && apt-get update \

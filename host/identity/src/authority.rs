@@ -16,7 +16,7 @@ use rcgen::{
 };
 
 use crate::credentials::{Credentials, certificate_der};
-use crate::csr::CertificateRequest;
+use crate::csr::{CertificateRequest, new_key};
 use crate::files::{CredentialsError, ReadText, read_utf8, read_with, write_private};
 use crate::principal::{self, ClusterId, Principal};
 use crate::token::AuthorityPin;
@@ -71,7 +71,7 @@ pub struct Authority {
 impl Authority {
     /// Creates an authority with a new key.
     pub fn create(cluster: ClusterId) -> Result<Authority, CredentialsError> {
-        let key = KeyPair::generate().map_err(not_issued)?;
+        let key = new_key()?;
         // TLS finds an authority by its name, and a cluster has two while it changes its authority.
         let name = format!("outboard {cluster} {:08x}", u32::from_le_bytes(crate::crypto::random_bytes()));
         let mut params = params(name, Validity::lasting(SystemTime::now(), AUTHORITY_LIFETIME));
@@ -204,7 +204,7 @@ impl Authority {
 
     /// Issues credentials for a principal, with a new key.
     pub fn issue(&self, principal: Principal, validity: Validity) -> Result<Credentials, CredentialsError> {
-        let key = KeyPair::generate().map_err(not_issued)?;
+        let key = new_key()?;
         let certificate_pem = self.certify(&key, &principal, validity)?;
         Credentials::from_pem(&certificate_pem, &key.serialize_pem(), &self.certificate_pem)
     }

@@ -21,6 +21,7 @@ pub(crate) fn check_key(certificate: CertificateDer<'static>, key: PrivateKeyDer
 }
 
 /// Returns bytes from the operating system's secure random number generator.
+#[expect(deprecated, reason = "the other provider, aws-lc, would lengthen the first build")]
 pub fn random_bytes<const N: usize>() -> [u8; N] {
     let mut bytes = [0; N];
     ring::default_provider().secure_random.fill(&mut bytes).expect("the system's random number generator works");
@@ -30,6 +31,7 @@ pub fn random_bytes<const N: usize>() -> [u8; N] {
 /// Returns the ring provider with AES-128 first, which is secure enough here and the fastest on
 /// machines with AES instructions. X25519 is the only key exchange: a client that could choose
 /// P-384 would cost a node ten times as much CPU time.
+#[expect(deprecated, reason = "the other provider, aws-lc, would lengthen the first build")]
 pub fn provider() -> Arc<CryptoProvider> {
     let mut provider = ring::default_provider();
     provider.cipher_suites = vec![TLS13_AES_128_GCM_SHA256, TLS13_AES_256_GCM_SHA384, TLS13_CHACHA20_POLY1305_SHA256];

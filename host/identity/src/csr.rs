@@ -23,10 +23,15 @@ pub const REQUEST_BYTES_MAX: usize = 4 << 10;
 /// A private key without a certificate.
 pub struct IdentityKey(KeyPair);
 
+/// Creates a key of the only kind that this system uses.
+pub(crate) fn new_key() -> Result<KeyPair, CredentialsError> {
+    KeyPair::generate_for(&PKCS_ECDSA_P256_SHA256).map_err(|error| CredentialsError::Issue { what: error.to_string() })
+}
+
 impl IdentityKey {
     /// Creates a new key.
     pub fn generate() -> Result<IdentityKey, CredentialsError> {
-        KeyPair::generate().map(IdentityKey).map_err(|error| CredentialsError::Issue { what: error.to_string() })
+        new_key().map(IdentityKey)
     }
 
     /// Loads the key in `dir`, or creates one there. A join that is repeated uses the same key, and

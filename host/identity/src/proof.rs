@@ -28,6 +28,7 @@ pub struct TokenPublicKey(pub [u8; 32]);
 
 impl TokenPublicKey {
     /// Whether the proof is a signature of exactly this statement by the token's key.
+    #[expect(deprecated, reason = "the other provider, aws-lc, would lengthen the first build")]
     pub fn verify(&self, statement: &[u8], proof: &[u8]) -> bool {
         let algorithms = ring::default_provider().signature_verification_algorithms;
         let known = algorithms.mapping.iter().find(|(scheme, _)| *scheme == SignatureScheme::ED25519);

@@ -2,9 +2,10 @@
 
 use std::time::SystemTime;
 
-use rcgen::{BasicConstraints, ExtendedKeyUsagePurpose, IsCa, Issuer, KeyPair, KeyUsagePurpose, SanType};
+use rcgen::{BasicConstraints, ExtendedKeyUsagePurpose, IsCa, Issuer, KeyUsagePurpose, SanType};
 
 use crate::authority::{AUTHORITY_LIFETIME, Validity, dns, not_issued, params};
+use crate::csr::new_key;
 use crate::files::CredentialsError;
 
 /// A certificate, its key, and the certificate of the authority that has signed it, in PEM. The
@@ -26,7 +27,7 @@ impl ServerCertificate {
         let mut of_authority = params(format!("outboard Redis authority {number:08x}"), validity);
         of_authority.is_ca = IsCa::Ca(BasicConstraints::Constrained(0));
         of_authority.key_usages = vec![KeyUsagePurpose::KeyCertSign];
-        let authority_key = KeyPair::generate().map_err(not_issued)?;
+        let authority_key = new_key()?;
         let authority = of_authority.self_signed(&authority_key).map_err(not_issued)?.pem();
 
         let mut of_server = params("outboard".to_owned(), validity);
@@ -35,7 +36,7 @@ impl ServerCertificate {
         of_server.extended_key_usages = vec![ExtendedKeyUsagePurpose::ServerAuth];
         let name = |name: &String| name.parse().map(SanType::IpAddress).or_else(|_| dns(name));
         of_server.subject_alt_names = names.iter().map(name).collect::<Result<_, _>>()?;
-        let key = KeyPair::generate().map_err(not_issued)?;
+        let key = new_key()?;
         let certificate = of_server.signed_by(&key, &Issuer::new(of_authority, authority_key)).map_err(not_issued)?;
         Ok(ServerCertificate { certificate: certificate.pem(), key: key.serialize_pem(), authority })
     }

@@ -21,7 +21,7 @@ pub(crate) fn select(settings: &Settings) -> Result<Option<Proxy>, Error> {
 fn build(address: &str, exceptions: &str) -> Option<Proxy> {
     let is_http = |proxy: &Proxy| matches!(proxy.protocol(), ProxyProtocol::Http | ProxyProtocol::Https);
     let parsed = Proxy::new(address).ok().filter(is_http)?;
-    let mut proxy = Proxy::builder(parsed.protocol()).host(parsed.host()).port(parsed.port());
+    let mut proxy = Proxy::builder(parsed.protocol()).host(parsed.host()).port(parsed.port()).force_tunnel(true);
     proxy = parsed.username().into_iter().fold(proxy, ProxyBuilder::username);
     proxy = parsed.password().into_iter().fold(proxy, ProxyBuilder::password);
     for host in exceptions.split([',', ' ']).map(|host| host.trim_start_matches('.')).filter(|host| !host.is_empty()) {

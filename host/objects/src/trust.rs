@@ -10,6 +10,7 @@ use rustls::{CertificateError, ClientConfig, DigitallySignedStruct, RootCertStor
 use std::sync::Arc;
 
 /// Trusts the certificates in the file `bundle`, or else the system's CAs.
+#[expect(deprecated, reason = "the other provider, aws-lc, would lengthen the first build")]
 pub(crate) fn load(bundle: Option<&str>) -> Result<Arc<ClientConfig>, Error> {
     let found = match bundle {
         Some(path) => rustls_native_certs::load_certs_from_paths(Some(path.as_ref()), None),

@@ -70,6 +70,7 @@ pub fn tls_from_pem(certificates: &[u8], key: &[u8]) -> Result<TlsConfig, TlsErr
 }
 
 /// Like [`tls_from_pem`], for a listener that may ask its clients for certificates.
+#[expect(deprecated, reason = "the other provider, aws-lc, would lengthen the first build")]
 pub fn tls_with_clients(
     certificates: &[u8],
     key: &[u8],

@@ -128,6 +128,9 @@ impl Trigger {
     fn parse_tables(&mut self, input: ParseStream<'_>) -> Result<()> {
         let form = "expected tables with a name and a type, but no number: `{ USERS: Rows<User> }`";
         for table in input.parse::<FieldsNamed>().map_err(|error| Error::new(error.span(), form))?.named {
+            if table.default.is_some() {
+                return Err(Error::new_spanned(table, form));
+            }
             if let Some(twice) = self.tables.insert(table.ident.to_token_stream().to_string(), table) {
                 return Err(Error::new_spanned(twice, "two tables have this name"));
             }

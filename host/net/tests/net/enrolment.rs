@@ -497,6 +497,7 @@ impl Raw {
 
 /// A server in the place of a node. It presents these credentials and that authority, receives one
 /// request and closes the connection.
+#[expect(deprecated, reason = "the other provider, aws-lc, would lengthen the first build")]
 async fn impostor(shows: &Credentials, ca_pem: &str) -> (SocketAddr, impl Future<Output = Option<Vec<u8>>> + use<>) {
     let key = PrivateKeyDer::from_pem_slice(shows.key_pem().as_bytes()).expect("a key");
     let chain = vec![certificate(shows.certificate_pem()), certificate(ca_pem)];

@@ -223,6 +223,7 @@ impl UntrustedClient {
     }
 
     /// Creates an endpoint that presents further certificates in addition to its own.
+    #[expect(deprecated, reason = "the other provider, aws-lc, would lengthen the first build")]
     pub(crate) fn with_chain(
         trusts: &Authority,
         shows: Option<&Credentials>,

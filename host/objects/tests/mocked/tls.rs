@@ -15,6 +15,7 @@ fn authority(name: &str) -> CertificateParams {
     params
 }
 
+#[expect(deprecated, reason = "the other provider, aws-lc, would lengthen the first build")]
 fn serve(certificate: &Certificate, key: &KeyPair) -> Mock {
     let provider = Arc::new(rustls::crypto::ring::default_provider());
     let key = provider.key_provider.load_private_key(key.serialize_der().try_into().unwrap()).unwrap();

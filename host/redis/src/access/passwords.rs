@@ -132,6 +132,7 @@ pub(super) fn hash_text(input: &[u8], salt: &[u8]) -> Result<String, String> {
 }
 
 /// Returns bytes that nobody can guess.
+#[expect(deprecated, reason = "the other provider, aws-lc, would lengthen the first build")]
 pub(crate) fn random<const N: usize>() -> [u8; N] {
     let mut bytes = [0; N];
     let source = rustls::crypto::ring::default_provider().secure_random;

@@ -26,7 +26,7 @@ pub(super) async fn admit_or_drain(worker: Rc<Worker>, mut acceptor: Acceptor) -
         let work = async {
             if service == Service::Open {
                 backend.set_has_clients(true);
-                return acceptor.accept(&worker).await;
+                match acceptor.accept(&worker).await {}
             }
             if service == Service::Closing {
                 acceptor.sockets.close();

@@ -60,6 +60,7 @@ impl Site {
         Client::new(self.connect(&self.config(identity, version)))
     }
 
+    #[expect(deprecated, reason = "the other provider, aws-lc, would lengthen the first build")]
     fn config(&self, identity: Option<&Identity>, version: &'static SupportedProtocolVersion) -> Arc<ClientConfig> {
         let builder = ClientConfig::builder_with_provider(Arc::new(rustls::crypto::ring::default_provider()))
             .with_protocol_versions(&[version])

@@ -170,6 +170,7 @@ impl Secure {
     }
 
     /// Its clients offer only these versions of TLS.
+    #[expect(deprecated, reason = "the other provider, aws-lc, would lengthen the first build")]
     fn with_versions(options: Options, versions: &[&'static rustls::SupportedProtocolVersion]) -> Secure {
         let pair = rcgen::generate_simple_self_signed(vec!["localhost".to_owned()]).expect("a key is made");
         let tls =

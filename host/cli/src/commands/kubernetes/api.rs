@@ -41,6 +41,7 @@ pub(super) struct Api {
 }
 
 impl Api {
+    #[expect(deprecated, reason = "the other provider, aws-lc, would lengthen the first build")]
     pub(super) fn of_this_pod() -> Result<Api, CliError> {
         let variables =
             std::env::var("KUBERNETES_SERVICE_HOST").ok().zip(std::env::var("KUBERNETES_SERVICE_PORT").ok());

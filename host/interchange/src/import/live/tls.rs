@@ -33,6 +33,7 @@ pub(super) struct Tls(Arc<ClientConfig>);
 
 impl Tls {
     /// `host` is the server that the user has named.
+    #[expect(deprecated, reason = "the other provider, aws-lc, would lengthen the first build")]
     pub(super) fn new(files: &TlsFiles, host: &str) -> Result<Tls, ImportError> {
         let pinned = files.authority.as_deref().map(certificates).transpose()?;
         let mut roots = RootCertStore::empty();
