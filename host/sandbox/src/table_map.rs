@@ -214,7 +214,7 @@ impl TableMap {
     /// The number by which the engine knows a stored table. `None` for indexes, garbage, the map,
     /// and the tables of other generations.
     pub fn number(&self, stored: Table) -> Option<u32> {
-        let place = Some(stored.number()).filter(|_| stored.generation() == self.home)?;
+        let place = (stored.generation() == self.home).then_some(stored.number())?;
         let moved = self.places.iter().find(|(_, other)| **other == place).map(|(origin, _)| *origin);
         self.number_at(moved.or((!self.places.contains_key(&place)).then_some(place))?)
     }

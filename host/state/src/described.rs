@@ -94,9 +94,7 @@ pub fn plan(
     let stock = stock(txn, generation, &parts, kept.tables().chain(new.tables()).map(|table| table.number))?;
     let plan = Plan::of(&Upgrade { kept: &kept, stock: &stock, new, route: &route, extensions: &extensions });
     let only_part = match converts {
-        true => {
-            Some(converted_part(&conversion)).filter(|_| active.engine.publishes.is_none() && to.publishes.is_none())
-        }
+        true => (active.engine.publishes.is_none() && to.publishes.is_none()).then(|| converted_part(&conversion)),
         false => plan.reshaped.first().copied().filter(|_| plan.reshaped.len() == 1),
     };
     let tables = ChangeTables {

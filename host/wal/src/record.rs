@@ -284,19 +284,19 @@ fn decode_membership(mut bytes: &[u8]) -> Option<Membership> {
         let (count, rest) = bytes.split_at_checked(4)?;
         let (ids, rest) = rest.split_at_checked((u32_at(count, 0) as usize).checked_mul(8)?)?;
         bytes = rest;
-        Some(ids.chunks_exact(8).map(|id| NodeId(u64_at(id, 0))).collect())
+        Some(ids.as_chunks::<8>().0.iter().map(|id| NodeId(u64_at(id, 0))).collect())
     };
     let [voters, outgoing, learners, learners_next] = [next_set()?, next_set()?, next_set()?, next_set()?];
     let (count, pairs) = bytes.split_at_checked(4)?;
     if pairs.len() != (u32_at(count, 0) as usize).checked_mul(16)? {
         return None;
     }
-    let pair = |pair: &[u8]| {
+    let pair = |pair: &[u8; 16]| {
         let node = NodeId(u64_at(pair, 0));
         let replaced = NodeId(u64_at(pair, 8));
         (node, (replaced != node).then_some(replaced))
     };
-    let joining = pairs.chunks_exact(16).map(pair).collect();
+    let joining = pairs.as_chunks().0.iter().map(pair).collect();
     Some(Membership { voters, outgoing, learners, learners_next, joining })
 }
 

@@ -127,7 +127,7 @@ impl<'a> SegmentReader<'a> {
         while offset < self.capacity {
             let piece = (self.capacity - offset).min(SEARCH_BYTES);
             let bytes = self.bytes(offset, piece)?.unwrap_or(&[]);
-            if let Some(word) = bytes.chunks_exact(ALIGN as usize).position(|word| word == salt) {
+            if let Some(word) = bytes.as_chunks::<{ ALIGN as usize }>().0.iter().position(|word| *word == salt) {
                 return Ok(Some(offset + word as u32 * ALIGN));
             }
             offset += piece;

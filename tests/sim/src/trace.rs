@@ -32,11 +32,11 @@ impl Trace {
 
     /// Adds bytes to the hash.
     pub fn bytes(&mut self, bytes: &[u8]) {
-        let mut chunks = bytes.chunks_exact(8);
-        for chunk in &mut chunks {
-            self.note(&[u64::from_le_bytes(chunk.try_into().expect("eight bytes"))]);
+        let (chunks, rest) = bytes.as_chunks();
+        for chunk in chunks {
+            self.note(&[u64::from_le_bytes(*chunk)]);
         }
-        let rest = chunks.remainder().iter().fold(bytes.len() as u64, |value, byte| (value << 8) | u64::from(*byte));
+        let rest = rest.iter().fold(bytes.len() as u64, |value, byte| (value << 8) | u64::from(*byte));
         self.note(&[rest]);
     }
 

@@ -142,7 +142,7 @@ fn outside_long_entries_of_streams_equal_redis() {
 #[test]
 #[ignore = "needs outside programs"]
 fn outside_a_field_and_a_value_that_each_fit_into_a_record_are_stored_together() {
-    let [field, value] = [b'f', b'v'].map(|last| long(MIB - 1, last));
+    let [field, value] = b"fv".map(|last| long(MIB - 1, last));
     harness::compare_steps(&[
         Step::line("HSET h").args([&field, &value]),
         Step::line("HSCAN h 0").compare(whole_scan::<2>()),

@@ -111,7 +111,8 @@ impl Collection {
         } else if kind == SORTED_SET {
             Reply::Map(elements.map(|words| (word(&words[1]), word(&words[0]))).collect())
         } else if kind == STREAM {
-            let fields = |words: &[Bytes]| Reply::Map(words.chunks_exact(2).map(pair).collect());
+            let fields =
+                |words: &[Bytes]| Reply::Map(words.as_chunks::<2>().0.iter().map(|words| pair(words)).collect());
             Reply::Map(elements.map(|words| (word(&words[0]), fields(&words[2..]))).collect())
         } else if kind == BITMAP {
             let size = |bytes: &Bytes| Reply::Text(format!("({})", units::size(bytes.len() as u64)).into());

@@ -351,7 +351,7 @@ impl Worker {
             }
             (b"SET", _) => return Response::Rejected("ERR syntax error".into()),
             (b"MSET", pairs) => {
-                pairs.chunks_exact(2).for_each(|pair| self.put(&pair[0], pair[1].clone()));
+                pairs.as_chunks().0.iter().for_each(|[key, value]| self.put(key, value.clone()));
                 Bytes::from_static(b"+OK\r\n")
             }
             (b"DEL", keys) => {

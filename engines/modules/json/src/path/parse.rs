@@ -207,7 +207,7 @@ impl<'a> Parser<'a> {
                 _ => {
                     match self.take_while(|character| character.is_ascii_alphanumeric() || "+-.".contains(character)) {
                         "" => break,
-                        word => text.extend(word.bytes().chain([b' '])),
+                        word => text.extend(word.bytes().chain(*b" ")),
                     }
                 }
             }

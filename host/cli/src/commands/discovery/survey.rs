@@ -131,7 +131,7 @@ mod tests {
                 members: members.clone(),
             };
             let cluster = if word.contains('*') { "other" } else { "c" }.to_owned();
-            let view = Some(view).filter(|_| !word.contains('S'));
+            let view = (!word.contains('S')).then_some(view);
             let member = Member { cluster, incarnation: word.contains('\'').into(), view };
             let standing = match *word {
                 "E" => Standing::Empty,

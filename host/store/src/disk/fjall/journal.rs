@@ -162,13 +162,14 @@ impl Batches {
             let [ITEM, kind, compression] = self.take::<3>()? else { return Ok(None) };
             let _keyspace: [u8; 8] = self.take()?;
             let key_bytes = u16::from_le_bytes(self.take()?);
-            let plain_bytes = Some(u32::from_le_bytes(self.take()?)).filter(|_| compression != UNCOMPRESSED);
+            let plain_bytes = u32::from_le_bytes(self.take()?);
+            let plain_bytes = (compression != UNCOMPRESSED).then_some(plain_bytes);
             let stored_bytes = u32::from_le_bytes(self.take()?);
             let mut encoded = vec![0; key_bytes.into()];
             self.fill(&mut encoded)?;
             let location = Location { file: self.file, offset: self.offset, stored_bytes, plain_bytes };
             self.skip(stored_bytes as usize)?;
-            writes.push((encoded.into(), Some(location).filter(|_| kind == VALUE)));
+            writes.push((encoded.into(), (kind == VALUE).then_some(location)));
         }
         let computed = self.checksum.digest();
         let is_valid =
