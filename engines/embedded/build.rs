@@ -123,9 +123,9 @@ fn list_versions(workspace: &Path, out_dir: &Path) -> Result<()> {
     Ok(std::fs::write(out_dir.join("versions.rs"), format!("{versions:?}"))?)
 }
 
-/// Returns the target directory. `OUT_DIR` is `<target>/<profile>/build/<package>/out`.
+/// Returns the target directory. `OUT_DIR` is `<target>/<profile>/build/<package>/<hash>/out`.
 fn target_dir(out_dir: &Path) -> Result<&Path> {
-    out_dir.ancestors().nth(4).context("OUT_DIR is four directories below the target directory")
+    out_dir.ancestors().nth(5).context("OUT_DIR is five directories below the target directory")
 }
 
 /// The paths are relative, so that a copy of a checkout with its target directory watches its own

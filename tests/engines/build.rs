@@ -47,7 +47,7 @@ fn main() -> Result<()> {
 
     let package = PathBuf::from(std::env::var_os("CARGO_MANIFEST_DIR").context("cargo sets CARGO_MANIFEST_DIR")?);
     let out_dir = PathBuf::from(std::env::var_os("OUT_DIR").context("cargo sets OUT_DIR")?);
-    let target = out_dir.ancestors().nth(4).context("OUT_DIR is four directories below the target directory")?;
+    let target = out_dir.ancestors().nth(5).context("OUT_DIR is five directories below the target directory")?;
     println!("cargo::rustc-env=COMPILED_DIR={}", target.join("lib/outboard").display());
 
     let build = Build {
