@@ -5,13 +5,7 @@
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
-#[expect(unsafe_code, reason = "the crate of the allocator has no binding for this function")]
-unsafe extern "C" {
-    // SAFETY: any thread may call it at any time.
-    safe fn mi_collect(force: bool);
-}
-
 fn main() -> std::process::ExitCode {
-    outboard_sandbox::release_freed_memory_with(|| mi_collect(true));
+    outboard_sandbox::release_freed_memory_with(|| mimalloc::collect(true));
     outboard_cli::main()
 }

@@ -202,7 +202,7 @@ pub(crate) struct Memory {
     /// Whether the last refusal was that of a function table with too many elements.
     pub(crate) refused_elements: bool,
     /// The instance waits for this before it uses much memory.
-    pub(crate) turn: Option<LargeTurn>,
+    pub(crate) turn: Option<Arc<LargeTurn>>,
 }
 
 /// The log lines that the current call can still write.
@@ -317,7 +317,7 @@ impl ResourceLimiter for Host {
             (self.memory.refused, self.memory.refused_elements) = (true, false);
             return Ok(false);
         }
-        if let Some(turn) = &mut self.memory.turn {
+        if let Some(turn) = &self.memory.turn {
             turn.grow_to(bytes, self.limits.memory_bytes_max);
         }
         self.memory.bytes = bytes;

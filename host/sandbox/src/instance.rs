@@ -35,10 +35,13 @@ use outboard_wire::invocation::Invocation;
 use outboard_wire::key_stats::KeyStats;
 use outboard_wire::level::Feature;
 use outboard_wire::sender::{Sender, SentLimits};
+use std::sync::Arc;
 
 /// It is boxed, because its owners move it for every command.
 pub(crate) struct Instance {
     store: Store<Host>,
+    /// A store drops its host before it frees the guest's memory. The turn must outlast both.
+    turn: Option<Arc<LargeTurn>>,
     open: TypedFunc<OpenParams, OpenResults>,
     apply: CommandFunction,
     query: CommandFunction,
@@ -99,6 +102,7 @@ impl Instance {
         let checks_patterns = component.checks_patterns();
         Ok(Box::new(Instance {
             store,
+            turn: None,
             open,
             apply,
             query,
@@ -124,7 +128,8 @@ impl Instance {
 
     /// Lets the instance wait for this turn before it uses much memory.
     pub(crate) fn set_large_turn(&mut self, turn: LargeTurn) {
-        self.store.data_mut().memory.turn = Some(turn);
+        self.turn = Some(Arc::new(turn));
+        self.store.data_mut().memory.turn = self.turn.clone();
     }
 
     /// Selects the prices and limits of this format level.
@@ -533,12 +538,7 @@ pub(crate) fn one_line(text: &str) -> String {
 }
 
 /// Creates a store for one instance, with all limits.
-pub(crate) fn store(
-    engine: &wasmtime::Engine,
-    name: std::sync::Arc<str>,
-    generation: u32,
-    limits: &Limits,
-) -> Store<Host> {
+pub(crate) fn store(engine: &wasmtime::Engine, name: Arc<str>, generation: u32, limits: &Limits) -> Store<Host> {
     let mut store = Store::new(engine, Host::new(name, generation, limits));
     store.limiter(|host| host);
     // Limits how much the host copies out of the guest at once, which is a reply. (Keys and values

@@ -6,6 +6,7 @@
 //! stops and begins again.
 
 use crate::limits::WARM_MEMORY_BYTES_MAX;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Condvar, Mutex, MutexGuard, OnceLock, PoisonError};
 use std::thread::{self, ThreadId};
 use std::time::{Duration, Instant};
@@ -68,17 +69,17 @@ impl LargeTurns {
 pub(crate) struct LargeTurn {
     all: Arc<LargeTurns>,
     work: Work,
-    has_turn: bool,
+    has_turn: AtomicBool,
 }
 
 impl LargeTurn {
     pub(crate) fn new(all: Arc<LargeTurns>, work: Work) -> LargeTurn {
-        LargeTurn { all, work, has_turn: false }
+        LargeTurn { all, work, has_turn: false.into() }
     }
 
     /// The instance grows to this size under this limit. If that is large, waits for the turn. A warm
     /// instance never is, because it would keep the turn.
-    pub(crate) fn grow_to(&mut self, bytes: usize, bytes_max: usize) {
+    pub(crate) fn grow_to(&self, bytes: usize, bytes_max: usize) {
         // Only one thread writes, and a long value should not need the turn.
         let part = if self.work == Work::Writes { 2 } else { 8 };
         if bytes > WARM_MEMORY_BYTES_MAX.max(bytes_max / part) {
@@ -87,7 +88,7 @@ impl LargeTurn {
         }
     }
 
-    fn take(&mut self) {
+    fn take(&self) {
         let (writes, mut state) = (usize::from(self.work == Work::Writes), self.all.lock());
         if state.holder.is_some_and(|(id, _)| id == thread::current().id()) {
             return;
@@ -97,13 +98,13 @@ impl LargeTurn {
         let mut state = self.all.freed.wait_while(state, must_wait).unwrap_or_else(PoisonError::into_inner);
         state.waiting_writes -= writes;
         state.holder = Some((thread::current().id(), Instant::now()));
-        self.has_turn = true;
+        self.has_turn.store(true, Ordering::Relaxed);
     }
 }
 
 impl Drop for LargeTurn {
     fn drop(&mut self) {
-        if self.has_turn {
+        if *self.has_turn.get_mut() {
             self.all.lock().holder = None;
             self.all.freed.notify_all();
         }
@@ -113,14 +114,14 @@ impl Drop for LargeTurn {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use std::sync::atomic::{AtomicUsize, Ordering};
+    use std::sync::atomic::AtomicUsize;
 
     #[test]
     fn one_command_has_the_turn_at_a_time_and_all_get_it() {
         let (all, inside) = (Arc::new(LargeTurns::default()), AtomicUsize::new(0));
         let run = |work| {
             for _ in 0..200 {
-                let mut turn = LargeTurn::new(all.clone(), work);
+                let turn = LargeTurn::new(all.clone(), work);
                 turn.take();
                 turn.take();
                 assert_eq!(inside.fetch_add(1, Ordering::SeqCst), 0);

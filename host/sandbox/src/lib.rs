@@ -21,7 +21,7 @@
 //! | `metering` | checks that this build counts the same fuel as all others |
 //! | `watch` | ends reads and dry runs that take too long |
 //! | `contract` `index` `host` `instance` `spares` | the guest interface, and instances |
-//! | `large_turns` | lets one read at a time use much memory |
+//! | `large_turns` | lets one command at a time use much memory |
 //! | `engine_log` | the latest messages of engines |
 //! | `reason` `diagnosis` | why and where an engine has failed, and where it uses its fuel |
 //! | `exceeded` | names the limit that an engine has hit |

@@ -107,10 +107,8 @@ impl Machine {
     fn entry(&mut self, command: Command<'_>, order: Option<WriteOrder>) -> Entry {
         self.last_index += 1;
         let time_ms = START_MS + self.paused_ms + self.last_index / ENTRIES_PER_MS;
-        // No load has an overrun, and a leader expects nothing of its own entries.
-        let is_own =
-            matches!(&command, Command::Engine(words) if words.last().is_some_and(|it| it.0 == b"HOUSEKEEPING"));
-        let expected_kilofuel = if order.is_some() && !is_own { 2_000 } else { 0 };
+        // No load has an overrun, not even while it creates its keys.
+        let expected_kilofuel = if order.is_some() { 100_000 } else { 0 };
         let payload = TimestampedCommand { command, time_ms, behind_ms: 0, order, expected_kilofuel, claim: &[] }
             .to_payload(FORMAT_LEVEL);
         Entry { index: Index(self.last_index), term: Term(1), payload: Payload::Command(payload) }
