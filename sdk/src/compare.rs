@@ -5,11 +5,13 @@
 /// Both pointers must be valid for `bytes` bytes.
 #[cfg(target_family = "wasm")]
 #[unsafe(no_mangle)]
-unsafe extern "C" fn memcmp(one: *const u8, other: *const u8, bytes: usize) -> i32 {
+unsafe extern "C" fn memcmp(one: *const std::ffi::c_void, other: *const std::ffi::c_void, bytes: usize) -> i32 {
     if bytes == 0 {
         return 0;
     }
-    unsafe { difference(std::slice::from_raw_parts(one, bytes), std::slice::from_raw_parts(other, bytes)) }
+    unsafe {
+        difference(std::slice::from_raw_parts(one.cast(), bytes), std::slice::from_raw_parts(other.cast(), bytes))
+    }
 }
 
 /// The difference of the first bytes that differ in two strings of the same length, or 0. It must not
