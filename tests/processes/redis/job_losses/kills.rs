@@ -15,10 +15,12 @@ use outboard_tests::temp_dir;
 struct Size {
     jobs: usize,
     kills: usize,
+    arguments: &'static [&'static str],
 }
 
-const SHORT: Size = Size { jobs: 900, kills: 3 };
-const LONG: Size = Size { jobs: MANY_JOBS, kills: 20 };
+/// A job returns after two election timeouts, and with that of other tests, the workers would count as idle before.
+const SHORT: Size = Size { jobs: 900, kills: 3, arguments: &["--election-timeout", "3s"] };
+const LONG: Size = Size { jobs: MANY_JOBS, kills: 20, arguments: &[] };
 
 /// Adds the jobs in rounds, and calls `fail_over` while the workers are busy with each round.
 fn run_rounds(mut queue: Queue, size: Size, mut fail_over: impl FnMut()) -> Ledger {
@@ -35,7 +37,7 @@ fn run_rounds(mut queue: Queue, size: Size, mut fail_over: impl FnMut()) -> Ledg
 }
 
 fn test_kills(library: &Recipe, size: Size) {
-    let mut cluster = start_cluster(&[]);
+    let mut cluster = start_cluster(size.arguments);
     let queue = Queue::start(library, cluster.folder(), [1, 2, 3].map(|n| cluster.redis(n)));
     let mut leader = cluster.leader();
 
@@ -61,7 +63,7 @@ fn measure_redis(library: &Recipe) {
 #[ignore = "needs outside programs"]
 fn outside_no_job_of_sidekiq_vanishes_when_the_leader_is_killed() {
     // Few kills seldom hit one of its pops.
-    test_kills(&SIDEKIQ, Size { jobs: 2_400, kills: 8 });
+    test_kills(&SIDEKIQ, Size { jobs: 2_400, kills: 8, ..SHORT });
 }
 
 #[test]
