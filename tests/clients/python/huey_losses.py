@@ -6,24 +6,39 @@ from huey import RedisHuey
 from huey.api import Task
 
 from common import is_delayed
-from ledger import DELAY_S, holding, perform, record, serve
+from ledger import DELAY_S, holding, meet_flood, perform, perform_child, record, serve
 from steps import load_recipe
+
+
+def numbers_of(tasks: list[Task]) -> list[int]:
+    """Leaves out the children."""
+    return [task.args[0] for task in tasks if task.name == "job"]
 
 
 class ObservedHuey(RedisHuey):  # type: ignore[misc]
     """Records the tasks that a consumer has popped and then drops after an error."""
 
     def execute(self, task: Task, timestamp: datetime | None = None) -> object:
-        with holding(task.args):
+        with holding(numbers_of([task])):
             return super().execute(task, timestamp)
 
     def enqueue(self, task: Task) -> object:
-        with holding(task.args):
+        with holding(numbers_of([task])):
             return super().enqueue(task)
 
 
 huey = ObservedHuey("jobs", connection_pool=load_recipe()["client"].connection_pool)
-job = huey.task(retries=1, retry_delay=DELAY_S)(perform)
+child = huey.task()(perform_child)
+
+
+def run(number: int) -> int:
+    meet_flood(number, child)
+    return perform(number)
+
+
+# Huey names a task after its module, which is `__main__` in the producer.
+run.__module__ = "huey_losses"
+job = huey.task(name="job", retries=1, retry_delay=DELAY_S)(run)
 
 
 def enqueue(number: int) -> None:
@@ -31,7 +46,7 @@ def enqueue(number: int) -> None:
 
 
 def read_stored() -> list[int]:
-    return [task.args[0] for task in huey.pending() + huey.scheduled()]
+    return numbers_of(huey.pending() + huey.scheduled())
 
 
 if __name__ == "__main__":

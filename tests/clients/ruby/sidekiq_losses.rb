@@ -8,6 +8,8 @@ require_relative 'sidekiq_queue'
 PAUSE_S = 0.25
 # The time after which a delayed or a failed job is due. Sidekiq adds up to 10 s to that of a failed job.
 DELAY_S = 1
+# A child takes this long, so that children come faster than they go.
+CHILD_S = 0.5
 
 load(ENV['RECIPE_FILE'] ||= ARGV.fetch(0))
 FILE_STEM = ENV.fetch('RECIPE_FILE').delete_suffix('.rb').freeze
@@ -17,6 +19,16 @@ FILE_STEM = ENV.fetch('RECIPE_FILE').delete_suffix('.rb').freeze
 # @return [void]
 def record(event, number)
   File.write("#{FILE_STEM}.ledger", "#{event} #{number}\n", mode: 'a')
+end
+
+# A job that the ledger does not count.
+class ChildJob
+  include Sidekiq::Worker
+
+  # @return [void]
+  def perform
+    sleep CHILD_S
+  end
 end
 
 # Records its completion. Some jobs fail at their first attempt.
@@ -29,12 +41,24 @@ class LedgerJob
   # @return [void]
   def perform(number)
     failure = "#{FILE_STEM}.failed-#{number}"
-    if CountingJob.attempts_needed(number) > 1 && !File.exist?(failure)
+    is_parent = File.exist?("#{FILE_STEM}.parents")
+    if (is_parent || CountingJob.attempts_needed(number) > 1) && !File.exist?(failure)
       File.write(failure, '')
+      spawn_children(number) if is_parent
       raise 'planned failure'
     end
 
     record('completed', number)
+  end
+
+  # Adds children until that fails.
+  # @param number [Integer]
+  # @return [void]
+  def spawn_children(number)
+    record('held', number)
+    loop { ChildJob.perform_async }
+  rescue Redis::CommandError
+    record('failed', number)
   end
 end
 
@@ -43,7 +67,7 @@ module ObservedPush
   def push(job)
     super
   rescue StandardError
-    record('dropped', job['args'].first)
+    record('dropped', job['args'].first) unless job['class'] == ChildJob
     raise
   end
 end
@@ -84,11 +108,12 @@ if $PROGRAM_NAME == __FILE__
     $stdin.each_line do |line|
       case line.split
       in ['add', count] then Integer(count).times { add(numbers) }
+      in ['parents'] then File.write("#{FILE_STEM}.parents", '')
       in ['work'] then start_supervised_worker(input)
       end
     end
 
     sets = [Sidekiq::Queue, Sidekiq::ScheduledSet, Sidekiq::RetrySet, Sidekiq::DeadSet]
-    sets.each { |set| set.new.each { |job| record('stored', job.args.first) } }
+    sets.each { |set| set.new.each { |job| record('stored', job.args.first) if job.klass == 'LedgerJob' } }
   end
 end

@@ -196,11 +196,20 @@ fn what_concerns_queues_is_stored_as_fixed_bytes() {
     let value = Session { acked_below: 3, replies: [(3, Some(taken)), (4, Some(taken_all))].into(), bytes: 1_000 };
     check("session-taken", &Lease { owner: Owner::Node(3), used_ms: 5, value });
     let mut overdraft = super::overdraft::Overdraft::default();
-    assert!((0..20).all(|_| !overdraft.admit(1_000, (7, 3), 500)));
+    let write = |connection, bytes| super::overdraft::Addition {
+        index: 4,
+        time_ms: 6,
+        connection,
+        command: 1,
+        key: 2,
+        ids: &[],
+        bytes,
+    };
+    assert!((0..70).all(|_| !overdraft.admit(1_000, write(7, 500))));
     overdraft.drain();
-    assert!(
-        overdraft.admit(1_000, (8, 4), 240) && overdraft.admit(1_000, (9, 5), 20) && overdraft.admit_read(1_000, 5)
-    );
+    overdraft.on_handed_out(1_000, 3, 30, &[11]);
+    assert!(overdraft.admit(1_000, write(8, 240)) && overdraft.admit(1_000, write(9, 20)));
+    assert!(overdraft.admit_read(1_000, 5));
     check("overdraft", &overdraft);
     check("overruns", &super::overruns::Overruns { fuel: 300, time_ms: 5 });
 }

@@ -48,7 +48,7 @@ impl FullDisks {
 
     /// Whether no job is handed out, until a drain.
     pub fn are_jobs_stopped(&self) -> bool {
-        self.overdraft.as_ref().is_some_and(|overdraft| overdraft.is_stopped)
+        self.overdraft.as_ref().is_some_and(Overdraft::is_stopped)
     }
 
     /// Sets the size of the reserve for consumers in bytes, in the entry `index`. What they have used stays used.

@@ -5,16 +5,20 @@ use super::batch::{Batch, Decided, Executed, outcome};
 use super::engines::Engines;
 use super::purposes::purpose;
 use super::replicated::Replicated;
+use crate::control::overdraft::{Addition, find_ids};
 use crate::control::{FullDisks, Purpose};
 use crate::halt::Halt;
 use outboard_raft::NodeId;
-use outboard_sandbox::{Applier, TableMap};
+use outboard_sandbox::{Applier, Call, TableMap};
 use outboard_store::{StoreError, Transaction};
 use outboard_wire::client::Response;
 use outboard_wire::level::Feature;
+use xxhash_rust::xxh3::xxh3_64;
 
 /// Growth that is allowed for a command that moves tables, in bytes.
 const MAP_BYTES_MAX: u64 = 4 << 10;
+/// What is handed out may take this many times the size of its reply in the tables, as in an index.
+const STORED_BYTES_FACTOR: u64 = 2;
 
 const REFUSED: &str = "so writes that add data are refused; delete data or free up disk space (see: outboard status)";
 const USED_UP: &str =
@@ -132,15 +136,38 @@ fn judge_write(disks: &mut FullDisks, executed: Executed<'_>, growth: Growth, tx
     let size = disks.reserve_bytes().unwrap_or(0);
     let overdraft = disks.overdraft.get_or_insert_default();
     if !is_small {
-        return Ok(
-            (!overdraft.admit(size, (executed.writer, executed.calls[0].at.index), growth.bytes)).then_some(REFUSED)
-        );
+        let ids = find_ids(executed.calls.iter().flat_map(|call| call.command.words).copied());
+        if !overdraft.admit(size, addition(executed, &ids, growth.bytes)) {
+            return Ok(Some(REFUSED));
+        }
     }
-    let freed = txn.command_shrinkage()?;
+
+    let freed = if is_small { txn.command_shrinkage()? } else { 0 };
     // The engine's background work removes the cursors that no client has finished.
     let freed = if executed.writer == 0 { overdraft.credit_reads(freed) } else { freed };
     overdraft.credit(size, executed.writer, freed);
+    if executed.hands_out {
+        // An engine may free the records only later, in the background.
+        let replies = executed.done.iter().map(|done| &done.reply[..]);
+        let bytes = STORED_BYTES_FACTOR * replies.clone().map(|reply| reply.len() as u64).sum::<u64>();
+        overdraft.on_handed_out(size, executed.writer, freed.max(bytes), &find_ids(replies));
+    }
     Ok(None)
+}
+
+/// Describes an entry for the overdraft. A transaction counts as the last of its commands that has written.
+fn addition<'a>(executed: Executed<'_>, ids: &'a [u32], bytes: u64) -> Addition<'a> {
+    let writing = executed.calls.iter().zip(executed.done).rfind(|(_, done)| done.wrote);
+    let Call { at, command } = writing.map_or(executed.calls[0], |(call, _)| *call);
+    Addition {
+        index: at.index,
+        time_ms: at.time_ms,
+        connection: executed.writer,
+        command: xxh3_64(&command.name().to_ascii_uppercase()),
+        key: command.words.get(1).map_or(0, |key| xxh3_64(key)),
+        ids,
+        bytes,
+    }
 }
 
 fn judge_by_purpose(

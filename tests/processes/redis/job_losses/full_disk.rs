@@ -3,16 +3,19 @@
 
 use super::ledger::{Jobs, Ledger};
 use super::queue::Queue;
+use super::sentinel::ReplicatedRedis;
 use super::{BULLMQ, CELERY, HUEY, MANY_JOBS, RQ, SIDEKIQ};
 use crate::OUTBOARD;
 use crate::disks::{fill, occupy};
 use crate::redis::engine::run;
 use crate::redis::recipes::Recipe;
-use outboard_tests::{Cluster, Redis, Reply, Tmpfs, wait_for};
+use outboard_tests::{Cluster, Redis, Reply, Tmpfs, temp_dir, utf8, wait_for};
 use std::time::Duration;
 
 /// Number of jobs in a short run.
 const JOBS: usize = 400;
+/// Number of jobs that add children at the same time.
+const PARENTS: usize = 3;
 /// The operator steps in when no job has completed for this time. Delayed jobs fall due meanwhile.
 const STALL_TIME: Duration = Duration::from_secs(3);
 
@@ -33,10 +36,14 @@ impl Site {
         Site { disk, cluster }
     }
 
-    /// Writes to an empty database until the node refuses that.
-    fn flood(&self, database: u8) {
+    fn fill_disk(&self) {
         occupy(&self.disk);
         wait_for("a full disk", || self.cluster.run(["status"]).stderr.contains("is almost full").then_some(()));
+    }
+
+    /// Writes to an empty database until the node refuses that.
+    fn flood(&self, database: u8) {
+        self.fill_disk();
 
         let mut client = self.cluster.redis_client(1);
         assert_eq!(run(&mut client, &format!("SELECT {database}")), Reply::ok());
@@ -83,6 +90,29 @@ fn test_full_disk(library: &Recipe, jobs: usize) -> Ledger {
     ledger
 }
 
+/// When a disk becomes full. The node knows the ids of the jobs that it hands out from then on.
+#[derive(Copy, Clone, PartialEq)]
+enum Full {
+    BeforeTheJobs,
+    DuringTheJobs,
+}
+
+/// Jobs add children until the node refuses that, and then need their retries.
+fn run_parents(library: &Recipe, parents: usize, full: Full) -> Ledger {
+    let site = Site::start();
+    let mut queue = Queue::start(library, site.cluster.folder(), [site.cluster.redis(1); 3]);
+    if full == Full::BeforeTheJobs {
+        site.fill_disk();
+    }
+    queue.run_parents(parents, || site.fill_disk());
+    queue.finish()
+}
+
+fn test_parents(library: &Recipe, parents: usize, full: Full) {
+    let ledger = run_parents(library, parents, full);
+    assert_eq!(ledger.lost(), Jobs::new(), "{ledger}");
+}
+
 fn test_huey(jobs: usize) {
     let ledger = test_full_disk(&HUEY, jobs);
     assert_eq!(&ledger.completed - &ledger.results, Jobs::new(), "completed jobs have no result");
@@ -103,6 +133,9 @@ fn outside_a_worker_can_retry_its_job_beside_a_producer_that_connects_again_afte
     let pushes = connections.map(|mut client| (0..).take_while(|_| push(&mut client)).count());
     assert!(pushes.take_while(|count| *count > 0).count() > 1);
     assert_eq!(worker.call(["ZADD", "retries", "1", &job]), Reply::Integer(1));
+
+    let mut late_worker = site.cluster.redis_client(1);
+    assert_eq!(late_worker.call(["ZADD", "retries", "2", &job[..50_000]]), Reply::Integer(1));
 }
 
 #[test]
@@ -133,6 +166,62 @@ fn outside_huey_loses_no_job_and_no_result_on_a_full_disk() {
 #[ignore = "needs outside programs"]
 fn outside_bullmq_loses_no_job_on_a_full_disk() {
     test_full_disk(&BULLMQ, JOBS);
+}
+
+#[test]
+#[ignore = "needs outside programs"]
+fn outside_sidekiq_retries_a_job_whose_children_have_filled_the_disk() {
+    test_parents(&SIDEKIQ, PARENTS, Full::DuringTheJobs);
+}
+
+#[test]
+#[ignore = "needs outside programs"]
+fn outside_celery_retries_a_job_whose_children_have_filled_the_disk() {
+    test_parents(&CELERY, 1, Full::DuringTheJobs);
+    test_parents(&CELERY, PARENTS, Full::BeforeTheJobs);
+}
+
+#[test]
+#[ignore = "needs outside programs"]
+fn outside_huey_retries_a_job_whose_children_have_filled_the_disk() {
+    test_parents(&HUEY, PARENTS, Full::DuringTheJobs);
+}
+
+#[test]
+#[ignore = "needs outside programs"]
+fn outside_celery_retries_its_jobs_on_new_connections_after_a_producer_has_flooded_their_queue() {
+    let site = Site::start();
+    let mut queue = Queue::start(&CELERY, site.cluster.folder(), [site.cluster.redis(1); 3]);
+    site.fill_disk();
+    queue.run_bystanders(4);
+
+    let ledger = queue.finish();
+    assert_eq!(ledger.lost(), Jobs::new(), "{ledger}");
+}
+
+/// Only prints the figures. Celery sends a retry to the queue of the children, on a new connection. Without the
+/// id, nothing tells it from the children of another job.
+#[test]
+#[ignore = "a measurement"]
+fn parents_beside_redis_manually() {
+    for library in [&SIDEKIQ, &CELERY, &HUEY] {
+        print!("Outboard: ");
+        run_parents(library, PARENTS, Full::DuringTheJobs);
+
+        print!("Redis: ");
+        let folder = temp_dir();
+        let disk = Tmpfs::mount(&folder.path().join("disk"), 2);
+        let redis = ReplicatedRedis::start_alone(folder.path(), &["--enable-protected-configs", "yes"]);
+        assert_eq!(redis.master().call(["CONFIG", "SET", "dir", utf8(disk.path()), "appendonly", "yes"]), Reply::ok());
+
+        let mut queue = Queue::start(library, folder.path(), [redis.sentinel(); 3]);
+        queue.run_parents(PARENTS, || {});
+        queue.wait_for_pause(STALL_TIME);
+
+        // Until it can write again, it answers no PING, and its Sentinel names no master.
+        assert_eq!(run(&mut redis.master(), "CONFIG SET appendonly no"), Reply::ok());
+        queue.finish();
+    }
 }
 
 #[test]

@@ -20,6 +20,9 @@ pub(super) struct Ledger {
     pub(super) completed: Jobs,
     /// Number of completions after the first one of a job.
     repeats: usize,
+    /// Jobs that have begun to flood their queue or to wait for a flood, and those that have failed after it.
+    pub(super) held: Jobs,
+    pub(super) failed: Jobs,
     /// Jobs that reached a worker, which gave them up after an error of a later command.
     dropped: Jobs,
     /// Jobs that are in a queue, a schedule or a registry at the end.
@@ -37,6 +40,8 @@ impl Ledger {
             added: Jobs::new(),
             completed: Jobs::new(),
             repeats: 0,
+            held: Jobs::new(),
+            failed: Jobs::new(),
             dropped: Jobs::new(),
             stored: Jobs::new(),
             results: Jobs::new(),
@@ -54,6 +59,8 @@ impl Ledger {
             let jobs = match event {
                 "added" => &mut self.added,
                 "completed" => &mut self.completed,
+                "held" => &mut self.held,
+                "failed" => &mut self.failed,
                 "dropped" => &mut self.dropped,
                 "stored" => &mut self.stored,
                 "result" => &mut self.results,

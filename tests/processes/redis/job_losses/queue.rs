@@ -36,6 +36,30 @@ impl Queue {
         self.program.type_line(&format!("add {jobs}"));
     }
 
+    /// Runs jobs that add children until that fails, and waits until all have failed. It calls `meanwhile` when
+    /// all have begun.
+    pub(super) fn run_parents(&mut self, jobs: usize, meanwhile: impl FnOnce()) {
+        self.program.type_line("parents");
+        self.add(jobs);
+        self.wait_for_producer();
+
+        self.start_workers();
+        self.wait_for_count("held", jobs, |ledger| ledger.held.len());
+        meanwhile();
+        self.wait_for_count("failed", jobs, |ledger| ledger.failed.len());
+    }
+
+    /// Runs jobs that fail after the producer has flooded their queue, and waits until all have failed.
+    pub(super) fn run_bystanders(&mut self, jobs: usize) {
+        self.program.type_line("bystanders");
+        self.add(jobs);
+        self.start_workers();
+        self.wait_for_count("held", jobs, |ledger| ledger.held.len());
+
+        self.program.type_line("flood");
+        self.wait_for_count("failed", jobs, |ledger| ledger.failed.len());
+    }
+
     /// Returns the number of jobs that have completed.
     pub(super) fn completed(&mut self) -> usize {
         self.refresh().completed.len()

@@ -20,8 +20,15 @@ pub(super) struct ReplicatedRedis {
 impl ReplicatedRedis {
     /// Starts the three processes. The Sentinel keeps its file in `folder`.
     pub(super) fn start(folder: &Path) -> ReplicatedRedis {
+        let mut redis = ReplicatedRedis::start_alone(folder, &SETTINGS);
+        redis.add_replica();
+        redis
+    }
+
+    /// Starts the Sentinel, and a master with these settings.
+    pub(super) fn start_alone(folder: &Path, settings: &[&str]) -> ReplicatedRedis {
         let program = RedisServer::programs().pop().expect("there is one");
-        let master = RedisServer::start(&program, &SETTINGS);
+        let master = RedisServer::start(&program, settings);
 
         let sentinel_address = free_addresses(1)[0];
         let file = folder.join("sentinel.conf");
@@ -37,13 +44,15 @@ impl ReplicatedRedis {
         let mut client = wait_for("the Sentinel", || Redis::connect(sentinel_address).ok());
         assert_eq!(run(&mut client, "SENTINEL DEBUG info-period 200"), Reply::ok());
 
-        let mut redis = ReplicatedRedis { program, servers: vec![master], sentinel_address, sentinel };
-        redis.add_replica();
-        redis
+        ReplicatedRedis { program, servers: vec![master], sentinel_address, sentinel }
     }
 
     pub(super) fn sentinel(&self) -> SocketAddr {
         self.sentinel_address
+    }
+
+    pub(super) fn master(&self) -> Redis {
+        Redis::connect(self.servers[0].address()).expect("the master listens")
     }
 
     /// Kills the master, and returns when its successor has a new replica.
