@@ -67,6 +67,10 @@ impl Wait {
     /// The client runs `write` at once and exactly once. If that replies `false`, because the tables
     /// have changed meanwhile, the client runs the read again. If it fails, the client gets its error.
     ///
+    /// If a full disk refuses the write, the client runs the read again too, so ask for as little as you
+    /// can once the context [`has_waited`](crate::Context::has_waited). After a second refusal, the client
+    /// runs the read without [`may_wait`](crate::Context::may_wait).
+    ///
     /// The write does not have the limits of the user. So begin its name with `HOUSEKEEPING.`, which
     /// hides it, and refuse it unless the context [`has_waited`](crate::Context::has_waited). Scripts
     /// of tests run the write, but `TestEngine::call` does not.

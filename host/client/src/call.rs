@@ -14,7 +14,7 @@ use bytes::Bytes;
 use outboard_resp::Reply;
 use outboard_wire::adapter::spell_as_incidental;
 use outboard_wire::client::{CommandRequest, Consistency, RequestBody, Response};
-use outboard_wire::commit::{ALWAYS_OUTDATED, COMMITS_MAX, Commit, Decision};
+use outboard_wire::commit::{ALWAYS_OUTDATED, COMMITS_MAX, Commit, Decision, lacks_room};
 use outboard_wire::context::Context;
 
 /// A command with its options. It is sent when it is awaited.
@@ -114,11 +114,20 @@ impl<'a> Call<'a> {
             self.client.inner.call(body, self.client.retry_policy(idempotent), self.timeout)
         };
         let mut response = self.attempt(arguments.clone()).await?;
+        let mut has_lacked_room = false;
         for _ in 0..COMMITS_MAX {
             let Response::Blocked(blocked) = &response else { return Ok(response) };
             let Some(commit) = Commit::of(&arguments, blocked) else { return Ok(response) };
             let written = match send(commit.write(), false).await {
                 Err(ClientError::Forbidden(_)) => return self.attempt(commit.read_without_commit()).await,
+                Err(ClientError::Rejected(error)) if lacks_room(&error) => {
+                    if std::mem::replace(&mut has_lacked_room, true) {
+                        let whole = send(commit.read_without_commit(), true).await;
+                        return whole.map_err(|_| ClientError::Rejected(error));
+                    }
+                    response = send(commit.read_again(), true).await?;
+                    continue;
+                }
                 written => written?,
             };
             let Response::Reply(reply) = written else { return Ok(written) };

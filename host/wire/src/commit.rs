@@ -7,6 +7,9 @@
 //! 2. If [`Commit::decide`] accepts the write's reply, it has the reply to its read.
 //! 3. Otherwise it sends [`Commit::read_again`], whose response can ask for another commit.
 //!
+//! If the write [`lacks_room`] on a full disk, the client reads again too, and the engine can then ask for
+//! a smaller write. If that one lacks room as well, the client sends [`Commit::read_without_commit`].
+//!
 //! Invariant: the reply to the read is never delivered without its write. A client of an earlier
 //! release does deliver it, at the timeout. The engine then finds that the write is missing.
 
@@ -24,6 +27,11 @@ const OUTDATED: &[u8] = b"#f\r\n";
 pub const COMMITS_MAX: usize = 16;
 /// The error after as many commits.
 pub const ALWAYS_OUTDATED: &str = "TRYAGAIN other clients keep changing what the command reads; nothing was changed";
+
+/// Whether a write was rejected with this error because a disk is full.
+pub fn lacks_room(error: &str) -> bool {
+    error.split(' ').next() == Some("DISKFULL")
+}
 
 /// The write that a read has asked for.
 #[derive(Debug)]
@@ -79,7 +87,7 @@ impl Commit {
         self.read.clone().encode()
     }
 
-    /// The read for a client whose role forbids the write. The engine answers it as in a script.
+    /// The read for a client whose write is forbidden or has no room. The engine answers it as in a script.
     pub fn read_without_commit(&self) -> Vec<Bytes> {
         let read = self.read.view();
         let context = Context { may_wait: false, has_waited: false, ..read.context() };

@@ -4,7 +4,8 @@ use super::acl::{create_boss, log_in};
 use super::engine::run;
 use super::finding::items;
 use crate::OUTBOARD;
-use outboard_tests::{Cluster, Redis, Reply, wait_for};
+use crate::disks::occupy;
+use outboard_tests::{Cluster, Redis, Reply, Tmpfs, wait_for};
 
 const DOCUMENTS: usize = 300;
 const PAGE_ROWS: usize = 3;
@@ -112,4 +113,40 @@ fn a_search_with_a_cursor_works_on_a_full_disk() {
     let cursor = take_page(run(&mut client, &aggregate), &mut numbers);
     read_to_end(&mut client, cursor, &mut numbers);
     assert_eq!(numbers, Vec::from_iter((1..=DOCUMENTS).map(|n| Reply::bulk(n.to_string()))));
+}
+
+#[test]
+#[ignore = "needs outside programs"]
+fn outside_cursors_work_on_a_full_disk_however_much_they_would_store() {
+    let mut cluster = Cluster::create(OUTBOARD, 1).with_engine(crate::redis_stack()).with_redis();
+    let disk = Tmpfs::mount(&cluster.folder().join("disk"), 512);
+    cluster.move_dir(1, &disk.path().join("n1"));
+    cluster.start_all();
+    let mut client = cluster.redis_client(1);
+    let fill = format!("for n = 1, {DOCUMENTS} do redis.call('HSET', 'doc:' .. n, 'n', n, 'pad', ARGV[1]) end");
+    assert_eq!(run(&mut client, "FT.CREATE docs PREFIX 1 doc: SCHEMA n NUMERIC"), Reply::ok());
+    assert_eq!(client.call(["EVAL", &fill, "0", &"p".repeat(1_500)]), Reply::Nil);
+    occupy(&disk);
+    cluster.wait_for_log(1, "writes can still add this much data");
+
+    // The rows that these cursors would keep are several times the room of reads.
+    let steps = format!("LOAD 2 pad n GROUPBY 2 @pad @n SORTBY 1 @n MAX 999 WITHCURSOR COUNT {PAGE_ROWS}");
+    let open = |client: &mut Redis, options: &str| {
+        let mut numbers = Vec::new();
+        let cursor = take_page(run(client, &format!("FT.AGGREGATE docs * {steps}{options}")), &mut numbers);
+        (cursor, numbers)
+    };
+    let mut cursors = Vec::from_iter((0..40).map(|_| open(&mut client, "")));
+    assert!(cursors.iter().all(|(_, numbers)| numbers.len() == PAGE_ROWS));
+    let native = format!("call FT.AGGREGATE docs * {}", steps.replace('@', "@@"));
+    assert_eq!(cluster.run(native.split(' ')).ok().text().matches("n => ").count(), PAGE_ROWS);
+
+    // Such a request cannot be stored, so all its rows come at once.
+    cursors.push(open(&mut client, &format!(" PARAMS 2 unused {}", "u".repeat(900_000))));
+
+    let expected = Vec::from_iter((1..=DOCUMENTS).map(|n| Reply::bulk(n.to_string())));
+    for (cursor, mut numbers) in cursors.into_iter().rev().step_by(8) {
+        read_to_end(&mut client, cursor, &mut numbers);
+        assert_eq!(numbers, expected);
+    }
 }

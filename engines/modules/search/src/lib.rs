@@ -49,7 +49,7 @@ use redis_commands as redis;
 
 outboard_sdk::module! {
     name: "search",
-    version: "0.3.0",
+    version: "0.3.1",
     extends: redis::ENGINE,
     reads: ["search/2", "search/3"],
     // Clients check this version. It is the first with INDEXEMPTY and INDEXMISSING.

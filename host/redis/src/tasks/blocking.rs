@@ -15,7 +15,7 @@ use crate::replies::inbox::Completion;
 use crate::worker::Worker;
 use bytes::Bytes;
 use outboard_wire::client::{CommandRequest, Consistency, RequestBody, Response, UpdateRequest};
-use outboard_wire::commit::{ALWAYS_OUTDATED, COMMITS_MAX, Commit, Decision};
+use outboard_wire::commit::{ALWAYS_OUTDATED, COMMITS_MAX, Commit, Decision, lacks_room};
 use outboard_wire::gateway::{Connected, ReplyTo, Submission};
 use outboard_wire::limits::REQUEST_TIMEOUT_MS_MAX;
 use outboard_wire::returns::Receipt;
@@ -81,6 +81,8 @@ enum Attempt<'a> {
     Write(&'a Commit),
     /// The read that this write has found outdated.
     ReadAgain(&'a Commit),
+    /// The read, if a full disk has no room for its write.
+    ReadWithoutCommit(&'a Commit),
 }
 
 struct Task {
@@ -158,6 +160,7 @@ impl Task {
     async fn attempt_and_commit(&self, attempt: Attempt<'_>, deadline: Option<Instant>) -> Outcome {
         let mut outcome = self.attempt(&attempt, deadline).await;
         let is_read = !self.command.writes;
+        let mut has_lacked_room = false;
         for _ in 0..COMMITS_MAX {
             let Outcome::Blocked(blocked) = &outcome else { return outcome };
             let Some(commit) = is_read.then(|| Commit::of(&self.arguments(&attempt), blocked)).flatten() else {
@@ -165,10 +168,22 @@ impl Task {
             };
             self.worker.listener.shared.pause.until_free(Paused::Writes).await;
             // The read may have used up the time of the request.
-            let written = self.attempt(&Attempt::Write(&commit), self.request_deadline()).await;
-            let Outcome::Ended(Response::Reply(reply)) = written else { return written };
-            if let Decision::Reply(reply) = commit.decide(reply) {
-                return Outcome::Ended(Response::Reply(reply));
+            match self.attempt(&Attempt::Write(&commit), self.request_deadline()).await {
+                Outcome::Ended(Response::Reply(reply)) => {
+                    if let Decision::Reply(reply) = commit.decide(reply) {
+                        return Outcome::Ended(Response::Reply(reply));
+                    }
+                }
+                Outcome::Ended(Response::Rejected(error)) if lacks_room(&error) => {
+                    if std::mem::replace(&mut has_lacked_room, true) {
+                        let whole = self.attempt(&Attempt::ReadWithoutCommit(&commit), self.request_deadline()).await;
+                        let is_delivered = matches!(whole, Outcome::Delivered);
+                        return if is_delivered { whole } else { Outcome::Ended(Response::Rejected(error)) };
+                    }
+                }
+                other @ (Outcome::Delivered | Outcome::Blocked(_) | Outcome::Ended(_) | Outcome::GivenUp(_)) => {
+                    return other;
+                }
             }
             outcome = self.attempt(&Attempt::ReadAgain(&commit), self.request_deadline()).await;
         }
@@ -246,6 +261,7 @@ impl Task {
             Attempt::Next(waiter) => waiter.retry(),
             Attempt::Write(commit) => commit.write(),
             Attempt::ReadAgain(commit) => commit.read_again(),
+            Attempt::ReadWithoutCommit(commit) => commit.read_without_commit(),
         }
     }
 
@@ -256,7 +272,9 @@ impl Task {
         let consistency = match attempt {
             Attempt::First => self.command.consistency,
             // A stale read could miss what has woken the client, or has outdated its read.
-            Attempt::Next(_) | Attempt::Write(_) | Attempt::ReadAgain(_) => Consistency::Linearizable,
+            Attempt::Next(_) | Attempt::Write(_) | Attempt::ReadAgain(_) | Attempt::ReadWithoutCommit(_) => {
+                Consistency::Linearizable
+            }
         };
         let is_for_client = !matches!(attempt, Attempt::Write(_));
         let body = RequestBody::Command(CommandRequest { arguments, consistency, id: id.map(|held| held.id) });

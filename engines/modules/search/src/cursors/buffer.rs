@@ -10,6 +10,9 @@ use crate::aggregate::{Remainder, Upcoming};
 const CHUNK_BYTES: usize = 8 << 10;
 /// Maximum size of the rows of a buffer, in bytes.
 const ROWS_BYTES_MAX: usize = 512 << 10;
+/// The same when a read is repeated, because a full disk may have refused the first buffer. The next page
+/// then computes the rows again.
+const REPEATED_ROWS_BYTES_MAX: usize = 1 << 10;
 /// Maximum size of the place that follows them, in bytes.
 const PLACE_BYTES_MAX: usize = 512 << 10;
 
@@ -18,18 +21,19 @@ const LONG_PLACE: Error = Error::constant(
 );
 
 /// Returns the chunks of a new buffer, or `None` if none is needed.
-pub(super) fn chunks(remainder: Remainder) -> Result<Option<Vec<Vec<u8>>>> {
+pub(super) fn chunks(view: &View<'_>, remainder: Remainder) -> Result<Option<Vec<Vec<u8>>>> {
     let (rows, mut end) = match remainder {
         Remainder::Nothing | Remainder::Buffered => return Ok(None),
         Remainder::FromId(id) => return Ok(Some(vec![encode(&Upcoming::FromId(id))])),
         Remainder::Batch { rows, end } => (rows, end),
     };
+    let bytes_max = if view.context().has_waited { REPEATED_ROWS_BYTES_MAX } else { ROWS_BYTES_MAX };
     let mut chunks = Vec::new();
     let mut bytes = 0;
     for (row, place) in rows {
         let row = encode(&row);
         bytes += row.len();
-        if bytes > ROWS_BYTES_MAX {
+        if bytes > bytes_max {
             end = Some(place);
             break;
         }

@@ -65,7 +65,7 @@ pub(crate) fn open(
         return Ok(with_id(pipeline.run()?, 0));
     }
     let Page { reply, passed, remainder } = pipeline.page(None, paging.count)?;
-    let Some(chunks) = buffer::chunks(remainder)? else { return Ok(with_id(reply, 0)) };
+    let Some(chunks) = buffer::chunks(view, remainder)? else { return Ok(with_id(reply, 0)) };
 
     let cursors = Cursors::of(&opened.index);
     cursors.check_room(view)?;
@@ -111,7 +111,7 @@ fn next_page(view: &View<'_>, opened: &Opened, pipeline: &Pipeline<'_>, base: u6
         commit(view, opened, Move { base, change: Change::Close { moves: Some(head.moves) } }, []);
         return Ok(with_id(reply, 0));
     }
-    let chunks = buffer::chunks(remainder)?.unwrap_or_default();
+    let chunks = buffer::chunks(view, remainder)?.unwrap_or_default();
     let head = Head { moves: head.moves + 1, passed, next: reader.last_taken(), ..head };
     commit(view, opened, Move { base, change: Change::Advance(head) }, chunks);
     Ok(with_id(reply, Id::after(base, head.moves).number()))

@@ -179,7 +179,10 @@ fn an_index_has_at_most_128_cursors() {
 fn a_late_page_costs_about_as_much_among_ten_times_as_many_documents() {
     for arguments in ["* LOAD 1 n", "@n:[0,+inf]@g:{x} LOAD 1 n", "* SORTBY 2 @n DESC MAX 9999", "* GROUPBY 1 @n"] {
         let [few, many] = [500, 5_000].map(|documents| {
-            let pages = all_pages(&mut engine_with(documents), &format!("{arguments} WITHCURSOR COUNT 50"));
+            let mut engine = engine_with(documents);
+            // The first cursor of an index repeats its read, and so keeps only a few rows.
+            open(&mut engine, "");
+            let pages = all_pages(&mut engine, &format!("{arguments} WITHCURSOR COUNT 50"));
             assert_eq!(pages.len() as u32, documents / 50);
             // The first page of a sorted or grouped result reads all documents.
             let skipped = usize::from(arguments.contains("BY"));
