@@ -228,25 +228,38 @@ fn a_backup_has_the_job_whose_reply_was_under_way() {
 
 #[test]
 fn ten_workers_lose_no_job_while_the_leader_is_killed_eight_times() {
+    assert_few_repeats_after_kills(8, &["BRPOP jobs 0.2"]);
+}
+
+#[test]
+fn workers_that_pipeline_their_pops_lose_no_job_and_repeat_at_most_two_pipelines() {
+    assert_few_repeats_after_kills(3, &["RPOP jobs"; 8]);
+}
+
+/// Ten workers send these commands together, each of which takes one job, and then read the replies.
+fn assert_few_repeats_after_kills(kills: usize, pops: &[&str]) {
     const WORKERS: usize = 10;
-    const KILLS: usize = 8;
     const JOBS_PER_KILL: usize = 2_000;
     let mut cluster = create(3).started();
     let listeners = [1, 2, 3].map(|n| cluster.redis(n));
     let (runs, is_over) = (Mutex::new(BTreeMap::<Vec<u8>, usize>::new()), AtomicBool::new(false));
     let jobs_run = || runs.lock().expect("no worker panics").len();
+    let pipeline = Vec::from_iter(pops.iter().flat_map(|line| command(line.split(' '))));
+    let take_jobs = |client: &mut Redis| -> std::io::Result<()> {
+        client.send(&pipeline)?;
+        for _ in pops {
+            let reply = client.reply()?;
+            let last = if let Reply::Array(mut parts) = reply { parts.pop() } else { Some(reply) };
+            if let Some(Reply::Bulk(job)) = last {
+                *runs.lock().expect("no worker panics").entry(job).or_default() += 1;
+            }
+        }
+        Ok(())
+    };
     let work = |worker: usize| {
         while !is_over.load(Ordering::Relaxed) {
             let mut client = wait_for("a listener", || Redis::connect(listeners[worker % 3]).ok());
-            while let Ok(reply) = client.try_call(["BRPOP", "jobs", "0.2"])
-                && !is_over.load(Ordering::Relaxed)
-            {
-                if let Reply::Array(parts) = reply
-                    && let [_, Reply::Bulk(job)] = &parts[..]
-                {
-                    *runs.lock().expect("no worker panics").entry(job.clone()).or_default() += 1;
-                }
-            }
+            while !is_over.load(Ordering::Relaxed) && take_jobs(&mut client).is_ok() {}
         }
     };
     /// Ends the workers, also if the test fails.
@@ -261,18 +274,18 @@ fn ten_workers_lose_no_job_while_the_leader_is_killed_eight_times() {
     std::thread::scope(|threads| {
         let _end = End(&is_over);
         (0..WORKERS).for_each(|worker| drop(threads.spawn(move || work(worker))));
-        for round in 0..KILLS {
+        for round in 0..kills {
             let (leader, first) = (wait_until_ready(&cluster), round * JOBS_PER_KILL);
             let jobs = (first..first + JOBS_PER_KILL).map(|job| job.to_string());
             let push = ["LPUSH", "jobs"].map(String::from).into_iter().chain(jobs);
             assert!(!cluster.redis_client(leader).call(push).is_error());
             wait_for("busy workers", || (jobs_run() > first + JOBS_PER_KILL / 10).then_some(()));
             cluster.kill(leader);
-            repeats_max += 2 * (0..WORKERS).filter(|worker| worker % 3 + 1 == leader).count();
+            repeats_max += 2 * pops.len() * (0..WORKERS).filter(|worker| worker % 3 + 1 == leader).count();
             cluster.leader();
             cluster.start_node(leader);
         }
-        wait_for("all jobs", || (jobs_run() == KILLS * JOBS_PER_KILL).then_some(()));
+        wait_for("all jobs", || (jobs_run() == kills * JOBS_PER_KILL).then_some(()));
         wait_for_no_open_return(&cluster);
     });
     let Reply::Integer(waiting) = run(&mut cluster.redis_client(1), "LLEN jobs") else { panic!("a length") };
