@@ -75,7 +75,7 @@
 //!
 //! An engine may keep data in its own memory between commands, for example as a cache. It then
 //! declares `caches: true` and fills its memory in `open`. Its replies and writes must be the same
-//! as those of an instance that has just started.
+//! as those of an instance that has just started. A cluster keeps fewer writes of such an engine in flight.
 
 // wit-bindgen generates this module. It needs unsafe code to pass pointers to the host and back;
 // none of that code is written by hand.

@@ -153,8 +153,6 @@ pub const CONSUMER_RESERVE_PART: u64 = 8;
 /// No job is handed out once one in this many bytes of the overdraft is used. The commits of reads have
 /// as much again.
 pub const OVERDRAFT_FREE_PART: u64 = 4;
-/// From then on, a connection may use one in this many bytes of what is left.
-pub const OVERDRAFT_SHARE_PART: u64 = 8;
 /// With an engine before contract 0.8, writes of one form with which workers record their state may use
 /// one in this many bytes of the overdraft. Each job that is taken renews a part of this share.
 pub const TRACKING_SHARE_PART: u64 = 16;
@@ -414,12 +412,15 @@ pub mod writes {
     /// Fuel up to which a write is cheap. The estimate for a write is what the same command has used
     /// recently.
     pub const CHEAP_FUEL_MAX: u64 = 100_000;
-    /// Maximum fuel of the cheap writes in the log that are not applied yet. Each counts as the most
-    /// expensive of them, or as more if its command has lately needed more.
-    pub const UNAPPLIED_CHEAP_FUEL_MAX: u64 = 1_536 * CHEAP_FUEL_MAX;
-    /// Maximum fuel of the expensive writes in the log that are not applied yet; a single write may use
-    /// more. Beyond it, expensive writes wait at the leader and cheaper ones overtake them.
+    /// Maximum fuel of the cheap writes in the log that are not applied yet, and of the expensive ones; a
+    /// single write may use more. Each counts as at least [`CHEAP_FUEL_MAX`].
     pub const UNAPPLIED_FUEL_MAX: u64 = ENTRY_FUEL_MAX / 2;
+    /// The same for both kinds together. Writes that stay just below an overrun take nine times what they
+    /// count for, because they are measured. So this lasts for less than a quarter of a second.
+    pub const UNAPPLIED_TOTAL_FUEL_MAX: u64 = FUEL_PER_SECOND / 40;
+    /// Maximum number of the cheap writes in the log that are not applied yet, and of the expensive ones, if
+    /// the engine declares `caches`. No overrun cuts a burst of its writes short.
+    pub const UNAPPLIED_UNCHECKED_MAX: usize = 32;
     /// Fuel up to which the estimate of a write covers its rare expensive calls too.
     pub const HEADROOM_FUEL_MAX: u64 = 2_000_000;
     /// A write may need this many times its estimate without an overrun.

@@ -5,6 +5,7 @@
 #![allow(clippy::print_stdout, reason = "the tests print the longest wait")]
 
 use super::engine::{self, run};
+use crate::OUTBOARD;
 use outboard_tests::{Cluster, Redis, Reply, TEST_TIMEOUT, command};
 use std::time::Instant;
 
@@ -14,11 +15,14 @@ const PIPELINED: usize = 256;
 const WATCHED: i64 = 60;
 /// An expensive write takes 25 ms, and a client waits for at most 250 ms and one command.
 const WAIT_MAX: i64 = 11;
+/// An engine that declares `caches` can have this many writes in the log beyond that.
+const WRITES_WITH_CACHES: i64 = 32;
 
 /// Lets each connection send its cheap command often, and then a pipeline of its expensive one. `commands`
 /// gives both for the number of a connection. `count` is a write that returns how many of the latter have run.
 fn assert_turns<'a>(
     cluster: &Cluster,
+    wait_max: i64,
     commands: impl Fn(usize) -> [Vec<&'a str>; 2],
     mut count: impl FnMut(&mut Redis) -> i64,
 ) {
@@ -40,7 +44,7 @@ fn assert_turns<'a>(
         (seen, longest) = (now, longest.max(now - seen));
     }
     println!("the other client has waited for at most {longest} expensive writes");
-    assert!(longest <= WAIT_MAX, "the other client has waited for {longest} expensive writes");
+    assert!(longest <= wait_max, "the other client has waited for {longest} expensive writes");
 }
 
 #[track_caller]
@@ -56,7 +60,7 @@ fn another_client_gets_its_turn_beside_pipelines_of_scripts_that_were_cheap_befo
     for count in [1, CONNECTIONS] {
         let scripts = Vec::from_iter((0..count).map(|number| format!("{script} -- {number} of {count}")));
         let commands = |number: usize| ["1", "2500000"].map(|steps| vec!["EVAL", &scripts[number % count], "0", steps]);
-        assert_turns(&engine::cluster(2), commands, |other| number(run(other, "INCRBY calls 0")));
+        assert_turns(&engine::cluster(2), WAIT_MAX, commands, |other| number(run(other, "INCRBY calls 0")));
     }
 }
 
@@ -71,12 +75,23 @@ fn another_client_gets_its_turn_beside_pipelines_of_lrem() {
     let mut pushed = 0;
     assert_turns(
         &cluster,
+        WAIT_MAX,
         |_| ["short", "long"].map(|key| vec!["LREM", key, "1", "last"]),
         |other| {
             pushed += 1;
             pushed - number(run(other, "RPUSH long kept"))
         },
     );
+}
+
+#[test]
+fn an_engine_with_caches_has_few_writes_in_its_log() {
+    let cluster = Cluster::create(OUTBOARD, 2).with_redis();
+    let file = cluster.engine_file("chaos-cache", outboard_test_engines::CHAOS_CACHE);
+    let cluster = cluster.with_engine(&file).started();
+
+    let commands = |_| ["0", "10000000"].map(|rounds| vec!["CHURN", rounds]);
+    assert_turns(&cluster, WRITES_WITH_CACHES + WAIT_MAX, commands, |other| number(run(other, "CHURN 0")));
 }
 
 #[test]

@@ -2,8 +2,8 @@
 //!
 //! Entries are applied one after another, so each delays everything behind it in the log. The leader
 //! therefore proposes only as many writes as can be applied within a moment, and keeps the others here.
-//! Cheap and expensive writes have a *lane* each, with its own room in the log. So a cheap write waits
-//! only for the few expensive entries that are there already.
+//! Cheap and expensive writes have a *lane* each, and neither lane can take all the room in the log.
+//! So a cheap write waits only for the few expensive entries that are there already.
 //!
 //! In each lane, the clients take turns by the fuel of their writes, as in weighted fair queueing. A
 //! client that had nothing queued pays little for its first write. So it goes ahead of those that keep the
@@ -19,7 +19,9 @@ use super::write::Write;
 use crate::reply::ClientId;
 use outboard_raft::Index;
 use outboard_state::command_costs::{CommandCosts, Estimate};
-use outboard_wire::limits::writes::{CHEAP_FUEL_MAX, UNAPPLIED_CHEAP_FUEL_MAX, UNAPPLIED_FUEL_MAX};
+use outboard_wire::limits::writes::{
+    CHEAP_FUEL_MAX, UNAPPLIED_FUEL_MAX, UNAPPLIED_TOTAL_FUEL_MAX, UNAPPLIED_UNCHECKED_MAX,
+};
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
@@ -38,6 +40,8 @@ pub(crate) struct WriteQueue {
     bytes: usize,
     /// Number of turns that were ever given.
     count: u64,
+    /// Whether the writes of the engine have no overruns, so that only their number limits a burst.
+    pub(crate) is_unchecked: bool,
 }
 
 #[derive(Default)]
@@ -268,7 +272,11 @@ impl WriteQueue {
     fn has_room(&self, cost: Estimate) -> bool {
         let (lane, fuel) = lane_of(cost);
         let Lane { unapplied, unapplied_fuel, .. } = &self.lanes[lane];
-        unapplied.is_empty() || unapplied_fuel + fuel <= [UNAPPLIED_CHEAP_FUEL_MAX, UNAPPLIED_FUEL_MAX][lane]
+        let left_by_other = UNAPPLIED_TOTAL_FUEL_MAX - self.lanes[1 - lane].unapplied_fuel.min(UNAPPLIED_FUEL_MAX);
+
+        let fits = unapplied_fuel + fuel <= left_by_other.min(UNAPPLIED_FUEL_MAX);
+        let are_too_many = self.is_unchecked && unapplied.len() >= UNAPPLIED_UNCHECKED_MAX;
+        fits && !are_too_many || unapplied.is_empty()
     }
 
     /// Removes one write of a client. The next one inherits the turn of a first one, until it is estimated.

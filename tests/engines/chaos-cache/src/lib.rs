@@ -11,7 +11,7 @@ outboard_sdk::engine! {
     layout: "chaos/2",
     caches: true,
     open: fill,
-    commands: [set, get, del, dbsize],
+    commands: [set, get, del, dbsize, churn],
 }
 
 /// Key -> a byte for the type of the record, then the value.
@@ -51,5 +51,19 @@ fn del(store: &mut Store, key: Key) -> Result<i64> {
 /// DBSIZE -- the number of keys.
 #[command(read)]
 fn dbsize(_store: &View) -> Result<u64> {
+    Ok(CACHE.with_borrow(|cache| cache.len() as u64))
+}
+
+/// CHURN rounds -- computes for this many rounds, and adds a key if there are any; the number of keys.
+#[command(write)]
+fn churn(store: &mut Store, rounds: u64) -> Result<u64> {
+    for round in 0..rounds {
+        std::hint::black_box(round);
+    }
+    if rounds > 0 {
+        let key = store.moment().index.to_be_bytes();
+        store.put(RECORDS, &key, &[PLAIN]);
+        CACHE.with_borrow_mut(|cache| cache.insert(key.to_vec(), Vec::new()));
+    }
     Ok(CACHE.with_borrow(|cache| cache.len() as u64))
 }

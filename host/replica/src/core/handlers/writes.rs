@@ -150,6 +150,7 @@ impl Writes {
             self.granted = self.granted.min(server.node.raft.commit().next());
             return self.drain().collect();
         }
+        self.queue.is_unchecked = server.node.component.as_ref().is_some_and(|engine| engine.manifest().caches);
         self.propose_resume(server);
         if !self.holds_writes(&server.node) {
             self.requeue_deferred();

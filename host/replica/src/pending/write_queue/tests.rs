@@ -210,7 +210,7 @@ fn cheap_writes_have_a_bound_too_and_the_client_with_most_bytes_gives_way() {
         proposed += 1;
         queue.on_proposed(Index(proposed), Estimate::exactly(1));
     }
-    assert_eq!(proposed, UNAPPLIED_CHEAP_FUEL_MAX / CHEAP_FUEL_MAX);
+    assert_eq!(proposed, UNAPPLIED_FUEL_MAX / CHEAP_FUEL_MAX);
     for (client, ticket) in [(1, 1), (1, 2), (1, 3), (2, 4)] {
         let command =
             CommandRequest { arguments: vec!["SET".into()], consistency: Consistency::Linearizable, id: None };
@@ -218,4 +218,24 @@ fn cheap_writes_have_a_bound_too_and_the_client_with_most_bytes_gives_way() {
     }
     let excess = queue.take_excess(queue.bytes() / 2);
     assert_eq!(Vec::from_iter(excess.iter().map(|context| context.reply.ticket())), [3, 2]);
+}
+
+/// Proposes writes with this fuel until their lane is full, and returns their number.
+fn fill_lane(queue: &mut WriteQueue, fuel: u64) -> u64 {
+    let mut proposed = 0;
+    while queue.lets_pass(&write(1, 0, fuel)) {
+        proposed += 1;
+        queue.on_proposed(Index(1), Estimate::exactly(fuel));
+    }
+    proposed
+}
+
+#[test]
+fn the_lanes_share_the_room_in_the_log_and_neither_takes_all_of_it() {
+    let (cheap, expensive) = (CHEAP_FUEL_MAX, 10 * CHEAP_FUEL_MAX);
+    for (first, second) in [(cheap, expensive), (expensive, cheap), (ENTRY_FUEL_MAX, cheap)] {
+        let mut queue = WriteQueue::default();
+        fill_lane(&mut queue, first);
+        assert_eq!(fill_lane(&mut queue, second) * second, UNAPPLIED_TOTAL_FUEL_MAX - UNAPPLIED_FUEL_MAX);
+    }
 }
