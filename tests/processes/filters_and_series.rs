@@ -178,8 +178,10 @@ fn outside_a_full_disk_refuses_items_and_samples_and_lets_them_be_read_and_delet
     add(client, 0..1_000);
     let expected = answers(client);
     fill(client, 60_000);
-    // Uses up the rest of this connection's share of the overdraft.
-    assert!((0..10_000).any(|number| run(client, &format!("SET rest{number} x")).is_error_of("DISKFULL")));
+    // A connection that keeps trying can add nothing at all after a drain.
+    let value = "v".repeat(100_000);
+    (0..100).for_each(|_| assert!(client.call(["SET", "more", &value]).is_error_of("DISKFULL")));
+    cluster.run(["queues", "drain"]).ok();
     // A single sample may still fit into the allowance for counters.
     let samples: String = (100_000..100_100).map(|time| format!(" meter {time} 0.{time}7")).collect();
     for line in ["BF.ADD large new", "BF.RESERVE other 0.1 10", &format!("TS.MADD{samples}"), "TS.CREATE other"] {

@@ -235,7 +235,8 @@ impl WriteQueue {
 
     /// Empties the queue when this node no longer leads. Returns the writes, each client's in order.
     pub(crate) fn drain(&mut self) -> impl Iterator<Item = PendingRequest> + use<> {
-        std::mem::take(self).clients.into_values().flat_map(|backlog| backlog.writes).map(Write::into_request)
+        let all = std::mem::replace(self, WriteQueue { is_unchecked: self.is_unchecked, ..WriteQueue::default() });
+        all.clients.into_values().flat_map(|backlog| backlog.writes).map(Write::into_request)
     }
 
     /// Removes and returns the writes whose deadline has passed or whose client has disconnected.

@@ -9,15 +9,16 @@ use crate::control::overdraft::{Addition, find_ids};
 use crate::control::{FullDisks, Purpose};
 use crate::halt::Halt;
 use outboard_raft::NodeId;
-use outboard_sandbox::{Applier, Call, TableMap};
+use outboard_sandbox::{Applier, Report, TableMap};
 use outboard_store::{StoreError, Transaction};
 use outboard_wire::client::Response;
+use outboard_wire::engine_change::LogMoment;
 use outboard_wire::level::Feature;
 use xxhash_rust::xxh3::xxh3_64;
 
 /// Growth that is allowed for a command that moves tables, in bytes.
 const MAP_BYTES_MAX: u64 = 4 << 10;
-/// What is handed out may take this many times the size of its reply in the tables, as in an index.
+/// What is handed out may take this many times the size of its return in the tables, as in an index.
 const STORED_BYTES_FACTOR: u64 = 2;
 
 const REFUSED: &str = "so writes that add data are refused; delete data or free up disk space (see: outboard status)";
@@ -91,12 +92,13 @@ fn judge(
     let moves_tables = TableMap::is_changed(&batch.txn, state.applied.generation) && bytes <= MAP_BYTES_MAX;
     let growth = Growth { bytes, moves_tables };
     let has_overdraft = state.applied.has(Feature::Overdraft);
+    let at = LogMoment { index: state.index(), time_ms: state.applied.time_ms };
     let disks = &mut state.applied.full_disks;
     let were_stopped = disks.are_jobs_stopped();
     let refusal = if has_overdraft && is_commit_of_read(executed) {
         judge_read(disks, growth, &batch.txn)?
     } else if engines.component().is_some_and(|engine| engine.knows_returns()) {
-        judge_write(disks, executed, growth, &batch.txn)?
+        judge_write(disks, at, executed, growth, &batch.txn)?
     } else {
         judge_by_purpose(disks, engines.active().map(|applier| &*applier), executed, growth, &batch.txn)?
     };
@@ -128,7 +130,13 @@ fn judge_read(disks: &mut FullDisks, growth: Growth, txn: &Transaction) -> Verdi
     Ok((growth.bytes > 0 && !overdraft.admit_read(size, growth.bytes)).then_some(REFUSED))
 }
 
-fn judge_write(disks: &mut FullDisks, executed: Executed<'_>, growth: Growth, txn: &Transaction) -> Verdict {
+fn judge_write(
+    disks: &mut FullDisks,
+    at: LogMoment,
+    executed: Executed<'_>,
+    growth: Growth,
+    txn: &Transaction,
+) -> Verdict {
     if executed.hands_out && disks.are_jobs_stopped() {
         return Ok(Some(STOPPED));
     }
@@ -137,7 +145,7 @@ fn judge_write(disks: &mut FullDisks, executed: Executed<'_>, growth: Growth, tx
     let overdraft = disks.overdraft.get_or_insert_default();
     if !is_small {
         let ids = find_ids(executed.calls.iter().flat_map(|call| call.command.words).copied());
-        if !overdraft.admit(size, addition(executed, &ids, growth.bytes)) {
+        if !overdraft.admit(size, addition(at, executed, &ids, growth.bytes)) {
             return Ok(Some(REFUSED));
         }
     }
@@ -147,24 +155,28 @@ fn judge_write(disks: &mut FullDisks, executed: Executed<'_>, growth: Growth, tx
     let freed = if executed.writer == 0 { overdraft.credit_reads(freed) } else { freed };
     overdraft.credit(size, executed.writer, freed);
     if executed.hands_out {
+        let handing_out = executed.done.iter().filter(|done| done.effects.has_returns);
+        let ids = find_ids(handing_out.clone().map(|done| &done.reply[..]));
+
         // An engine may free the records only later, in the background.
-        let replies = executed.done.iter().map(|done| &done.reply[..]);
-        let bytes = STORED_BYTES_FACTOR * replies.clone().map(|reply| reply.len() as u64).sum::<u64>();
-        overdraft.on_handed_out(size, executed.writer, freed.max(bytes), &find_ids(replies));
+        let reports = handing_out.flat_map(|done| done.effects.reports());
+        let sizes = reports.map(|it| if let Report::Return { command, .. } = it { command.len() as u64 } else { 0 });
+        overdraft.on_handed_out(size, executed.writer, freed.max(STORED_BYTES_FACTOR * sizes.sum::<u64>()), &ids);
     }
     Ok(None)
 }
 
-/// Describes an entry for the overdraft. A transaction counts as the last of its commands that has written.
-fn addition<'a>(executed: Executed<'_>, ids: &'a [u32], bytes: u64) -> Addition<'a> {
+/// Describes an entry for the overdraft. A transaction counts as the last of its commands that has written,
+/// and an edit of timers has no command.
+fn addition<'a>(at: LogMoment, executed: Executed<'_>, ids: &'a [u32], bytes: u64) -> Addition<'a> {
     let writing = executed.calls.iter().zip(executed.done).rfind(|(_, done)| done.wrote);
-    let Call { at, command } = writing.map_or(executed.calls[0], |(call, _)| *call);
+    let words = writing.map_or(&[][..], |(call, _)| call.command.words);
     Addition {
         index: at.index,
         time_ms: at.time_ms,
         connection: executed.writer,
-        command: xxh3_64(&command.name().to_ascii_uppercase()),
-        key: command.words.get(1).map_or(0, |key| xxh3_64(key)),
+        command: words.first().map_or(0, |name| xxh3_64(&name.to_ascii_uppercase())),
+        key: words.get(1).map_or(0, |key| xxh3_64(key)),
         ids,
         bytes,
     }

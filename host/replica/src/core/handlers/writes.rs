@@ -145,12 +145,12 @@ impl Writes {
         waiters: &mut Waiters,
         out: &mut Vec<Action>,
     ) -> Vec<PendingRequest> {
+        self.queue.is_unchecked = server.node.component.as_ref().is_some_and(|engine| engine.manifest().caches);
         if !server.node.is_leader() {
             // A grant that is not committed may be overwritten.
             self.granted = self.granted.min(server.node.raft.commit().next());
             return self.drain().collect();
         }
-        self.queue.is_unchecked = server.node.component.as_ref().is_some_and(|engine| engine.manifest().caches);
         self.propose_resume(server);
         if !self.holds_writes(&server.node) {
             self.requeue_deferred();

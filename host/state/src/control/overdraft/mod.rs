@@ -92,7 +92,8 @@ impl Overdraft {
 
     /// Whether a write may take effect if the overdraft has `size` bytes. If so, it is counted.
     pub(crate) fn admit(&mut self, size: u64, write: Addition<'_>) -> bool {
-        if self.producers.bars(write.connection, write.time_ms) {
+        // A worker that writes through a connection of its own can look like a producer.
+        if self.producers.bars(write.connection, write.time_ms) && !self.job_ids.redeem(write.ids) {
             return false;
         }
         let used = self.used.saturating_add_unsigned(write.bytes);
@@ -132,8 +133,8 @@ impl Overdraft {
         // Freed space is not on the disk at once. But whatever was just removed can be added again.
         let floor = -size.max(freed).cast_signed();
         self.used = self.used.saturating_sub_unsigned(freed).max(floor.min(self.used));
-        if let Some(stopped_at) = self.stopped_at {
-            self.shares.credit(connection, is_late(connection, stopped_at), freed);
+        if self.is_stopped() && freed > 0 {
+            self.shares.credit(size, connection, freed);
         }
     }
 

@@ -11,6 +11,8 @@
 //! So a job that floods a queue leaves room for a write to its retries. A producer that connects again and
 //! again leaves room for all earlier connections, and for the other commands and keys of late ones.
 //!
+//! A connection can add again what it has freed, with any command and without a charge.
+//!
 //! The retry of a job can also go to the very key that the job has flooded, and then only the refusal
 //! before it tells it from the flood. A library may make several attempts at each write, so it is not known
 //! which refusal ends the job. An account that is used up therefore lets one write *pass* after a run of one
@@ -28,7 +30,9 @@ const SHARED_PART: u64 = 4;
 const OWN_PARTS: Parts = Parts { command: 2, key: 2 };
 /// The parts for the late connections. They are smaller, because other floods can shrink the room of a
 /// command long after one of its keys was flooded, and its other keys must still have room then.
-const SHARED_PARTS: Parts = Parts { command: 4, key: 8 };
+const SHARED_PARTS: Parts = Parts { command: 2, key: 6 };
+/// A connection keeps at most one in this many bytes of the overdraft as credit for what it has freed.
+const CREDIT_PART: u64 = 16;
 /// The outer account of the late connections, and of those beyond [`CONNECTIONS_MAX`].
 const SHARED: u64 = u64::MAX;
 /// Maximum number of inner accounts. The smallest one is forgotten first, so those of floods stay.
@@ -43,12 +47,12 @@ pub(super) struct Shares {
     outer: BTreeMap<u64, u64>,
     /// By a hash of the account and those around it.
     inner: BTreeMap<u32, Account>,
+    /// What connections have freed and not added again, in bytes.
+    credits: BTreeMap<u64, u64>,
 }
 
 #[derive(Copy, Clone, Eq, PartialEq, Debug, Default, Serialize, Deserialize)]
 struct Account {
-    /// Freed space is credited only to the outer account, so this counts as at most the use of the account
-    /// around it.
     bytes: u64,
     /// The number of writes that have passed.
     passes: u8,
@@ -73,6 +77,11 @@ impl Shares {
     /// Whether a write may take effect if `left` of the `size` bytes of the overdraft are unused. If so, it
     /// is counted.
     pub(super) fn admit(&mut self, write: Addition<'_>, is_late: bool, size: u64, left: u64) -> bool {
+        if let Some(credit) = self.credits.get_mut(&write.connection).filter(|it| write.bytes <= left.min(**it)) {
+            *credit -= write.bytes;
+            return true;
+        }
+
         let accounts = self.accounts_of(write, is_late);
         let used = self.used(&accounts);
         let [by_outer, by_command, by_key, ref by_late @ ..] = used[..] else {
@@ -99,19 +108,22 @@ impl Shares {
         fits
     }
 
-    pub(super) fn credit(&mut self, connection: u64, is_late: bool, freed: u64) {
-        if let Some(used) = self.outer.get_mut(&self.outer_of(connection, is_late)) {
-            *used = used.saturating_sub(freed);
+    /// A connection has freed this many bytes.
+    pub(super) fn credit(&mut self, size: u64, connection: u64, freed: u64) {
+        let credit = self.credits.entry(connection).or_default();
+        *credit = credit.saturating_add(freed).min(size / CREDIT_PART);
+
+        if self.credits.len() > CONNECTIONS_MAX
+            && let Some((&smallest, _)) = self.credits.iter().min_by_key(|(_, credit)| **credit)
+        {
+            self.credits.remove(&smallest);
         }
     }
 
-    fn outer_of(&self, connection: u64, is_late: bool) -> u64 {
-        let has_own = !is_late && (self.outer.len() < CONNECTIONS_MAX || self.outer.contains_key(&connection));
-        if has_own { connection } else { SHARED }
-    }
-
     fn accounts_of(&self, write: Addition<'_>, is_late: bool) -> Accounts {
-        let outer = self.outer_of(write.connection, is_late);
+        let is_remembered = self.outer.len() < CONNECTIONS_MAX || self.outer.contains_key(&write.connection);
+        let outer = if is_remembered && !is_late { write.connection } else { SHARED };
+
         let names = [write.command, write.key].into_iter().chain((outer == SHARED).then_some(write.connection));
         let inner = names.scan(outer, |hash, name| {
             *hash = SplitMix64::mix(SplitMix64::mix(*hash) ^ name);
@@ -123,10 +135,7 @@ impl Shares {
     /// What each of these accounts has used, in bytes, from the outside in.
     fn used(&self, accounts: &Accounts) -> Vec<u64> {
         let outer = self.outer.get(&accounts.outer).copied().unwrap_or(0);
-        let inner = accounts.inner.iter().scan(outer, |around, id| {
-            *around = self.inner.get(id).map_or(0, |account| account.bytes).min(*around);
-            Some(*around)
-        });
+        let inner = accounts.inner.iter().map(|id| self.inner.get(id).map_or(0, |account| account.bytes));
         std::iter::once(outer).chain(inner).collect()
     }
 

@@ -71,11 +71,14 @@ fn any_number_of_connections_commands_and_keys_stays_within_the_size_and_has_a_s
 
 #[test]
 fn a_connection_that_frees_what_it_adds_is_never_refused_whichever_commands_it_uses() {
-    let mut overdraft = Overdraft::default();
-    flood(&mut overdraft, 1..2);
-    for _ in 0..1_000 {
-        assert!(admit(&mut overdraft, 2, 100 << 10));
-        overdraft.credit(SIZE, 2, 100 << 10);
+    for connection in [1, 2, LATE + 1, LATE + 2] {
+        let mut overdraft = Overdraft::default();
+        flood(&mut overdraft, 1..2);
+        flood(&mut overdraft, LATE + 1..LATE + 2);
+        for _ in 0..1_000 {
+            assert!(overdraft.admit(SIZE, Addition { command: 1, ..write(connection, 50 << 10) }));
+            overdraft.credit(SIZE, connection, 50 << 10);
+        }
     }
 }
 
@@ -113,10 +116,11 @@ fn after_a_drain_those_that_kept_trying_stay_refused_without_stopping_the_jobs()
 }
 
 #[test]
-fn a_connection_that_pauses_or_takes_a_job_is_no_producer_any_more() {
+fn a_connection_that_takes_a_job_or_retries_one_or_pauses_is_no_producer() {
     let mut overdraft = drained();
-    overdraft.on_handed_out(SIZE, 1, 0, &[]);
+    overdraft.on_handed_out(SIZE, 1, 0, &[7]);
     assert!(admit(&mut overdraft, 1, 1_000));
+    assert!(overdraft.admit(SIZE, Addition { ids: &[7], ..write(4, 1_000) }));
 
     let mut admit_at = |connection, time_ms| overdraft.admit(SIZE, Addition { time_ms, ..write(connection, 1_000) });
     assert!((1..=3).all(|pauses| !admit_at(2, pauses * PRODUCER_PAUSE_MS)));

@@ -192,3 +192,14 @@ fn a_scheduler_can_queue_all_the_jobs_that_it_has_taken_although_a_producer_uses
     }
     bench.assert_same_state();
 }
+
+#[test]
+fn what_a_transaction_reads_beside_a_pop_gives_no_room() {
+    let mut bench = Bench::with_engine(outboard_embedded::REDIS);
+    let long = "x".repeat(SIZE as usize);
+    bench.run(&lines(&format!("SET long {long};LPUSH jobs 1")));
+    fill_disk(&mut bench, SIZE);
+
+    bench.run_as(1, &lines("GET long;RPOP jobs"));
+    assert!(is_refused(&bench.run_as(1, &lines(&format!("SET copy {long}")))));
+}

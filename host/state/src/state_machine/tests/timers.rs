@@ -159,3 +159,14 @@ fn an_edit_with_an_invalid_timer_changes_nothing() {
         assert!(stored(&machine, &[TABLE]).is_empty());
     }
 }
+
+#[test]
+fn a_full_disk_admits_timers_within_its_overdraft_and_refuses_the_others() {
+    let mut machine = TestMachine::with_engine(CHORES);
+    machine.apply(Command::FullDisks { nodes: vec![2] });
+    machine.apply(Command::ConsumerReserve { bytes: 4_000 });
+    let mut add = |note: &str| machine.apply(edit(addition(&machine, &[(TABLE, timer(1, None, note))])));
+
+    assert_eq!(add("short"), count(1));
+    assert!(bench::is_refused(&add(&"long".repeat(1_000))));
+}
