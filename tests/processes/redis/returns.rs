@@ -259,7 +259,11 @@ fn assert_few_repeats_after_kills(kills: usize, pops: &[&str]) {
     let work = |worker: usize| {
         while !is_over.load(Ordering::Relaxed) {
             let mut client = wait_for("a listener", || Redis::connect(listeners[worker % 3]).ok());
-            while !is_over.load(Ordering::Relaxed) && take_jobs(&mut client).is_ok() {}
+            while take_jobs(&mut client).is_ok() {
+                if is_over.load(Ordering::Relaxed) {
+                    return;
+                }
+            }
         }
     };
     /// Ends the workers, also if the test fails.
