@@ -27,7 +27,9 @@ class ObservedHuey(RedisHuey):  # type: ignore[misc]
             return super().enqueue(task)
 
 
-huey = ObservedHuey("jobs", connection_pool=load_recipe()["client"].connection_pool)
+# The client must stay alive. When it is collected, it closes every connection of its pool, even one with a job.
+client = load_recipe()["client"]
+huey = ObservedHuey("jobs", connection_pool=client.connection_pool)
 child = huey.task()(perform_child)
 
 
