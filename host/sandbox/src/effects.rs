@@ -87,7 +87,7 @@ impl Effects {
     }
 
     /// The reports.
-    pub fn reports(&self) -> impl Iterator<Item = Report<'_>> {
+    pub fn reports(&self) -> impl Iterator<Item = Report<'_>> + Clone {
         let mut rest = &self.encoded[..];
         std::iter::from_fn(move || {
             let (&[kind, database], after) = rest.split_first_chunk()?;

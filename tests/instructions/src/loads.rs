@@ -24,11 +24,8 @@ pub(crate) struct Load {
 enum Kind {
     Write(&'static str),
     Read(&'static str),
-    /// A request is a push and a pop.
-    Queue {
-        push: &'static str,
-        pop: &'static str,
-    },
+    /// A request is a push like those of the preparation, and this pop.
+    Queue(&'static str),
     Jobs,
     /// A batch is a step of housekeeping, and a request is an expired key that it removes.
     Sweep,
@@ -39,12 +36,17 @@ type Fill = (&'static str, &'static str);
 
 const STRINGS: Fill = ("MSET", "key:# VXK");
 const MEMBERS: Fill = ("ZADD myzset", "? element:#");
+/// A job with an id, as Sidekiq writes it.
+const JSON_JOB: &str = concat!(
+    r#"{"retry":true,"queue":"default","args":[4711,"monthly"],"class":"SendInvoiceReminder","#,
+    r#""jid":"b4a577edbccf#","created_at":1800000000000,"enqueued_at":1800000000001}"#
+);
 
 const fn load(name: &'static str, batches: usize, batch_requests: usize, fill: Fill, kind: Kind) -> Load {
     Load { name, batches, batch_requests, fill, kind }
 }
 
-pub(crate) static LOADS: [Load; 13] = [
+pub(crate) static LOADS: [Load; 14] = [
     load("set", 200, 16, STRINGS, Kind::Write("SET key:? VXK")),
     load("set:16", 16, 256, STRINGS, Kind::Write("SET key:? VXK")),
     load("get:16", 16, 256, STRINGS, Kind::Read("GET key:?")),
@@ -53,7 +55,8 @@ pub(crate) static LOADS: [Load; 13] = [
     load("expiring", 200, 16, STRINGS, Kind::Write("SET key:?+ VXK PX 100")),
     load("expired", 8, 400, STRINGS, Kind::Sweep),
     load("lpush", 100, 16, ("LPUSH mylist", "VXK"), Kind::Write("LPUSH mylist VXK")),
-    load("queue", 100, 16, ("LPUSH jobs", "job:#"), Kind::Queue { push: "LPUSH jobs job:?", pop: "RPOP jobs" }),
+    load("queue", 100, 16, ("LPUSH jobs", "job:#"), Kind::Queue("RPOP jobs")),
+    load("queue-json", 100, 16, ("LPUSH jobs", JSON_JOB), Kind::Queue("RPOP jobs")),
     load("hset", 100, 16, ("HSET myhash", "element:# VXK"), Kind::Write("HSET myhash element:? VXK")),
     load("sadd", 100, 16, ("SADD myset", "element:#"), Kind::Write("SADD myset element:?+")),
     load("zrank", 100, 16, MEMBERS, Kind::Read("ZRANK myzset element:?")),
@@ -92,12 +95,13 @@ impl Load {
             steps.push(machine.writes([fill]));
         }
         let batches = 0..2 * self.batches;
-        let mut batch = |command| Vec::from_iter((0..self.batch_requests).map(|_| words(command, 0)));
+        let mut batch = |command: &str| Vec::from_iter((0..self.batch_requests).map(|_| words(command, 0)));
         match self.kind {
             Kind::Write(command) => steps.extend(batches.map(|_| machine.writes(batch(command)))),
             Kind::Read(command) => steps.extend(batches.map(|_| Machine::reads(batch(command).into_iter()))),
-            Kind::Queue { push, pop } => {
-                steps.extend(batches.map(|_| machine.pushes_and_pops(batch(push), batch(pop))));
+            Kind::Queue(pop) => {
+                let push = format!("{start} {element}");
+                steps.extend(batches.map(|_| machine.pushes_and_pops(batch(&push), batch(pop))));
             }
             Kind::Sweep => {
                 // Some keys remain, so that the last step does not return nil.

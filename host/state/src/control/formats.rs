@@ -202,13 +202,14 @@ fn what_concerns_queues_is_stored_as_fixed_bytes() {
         connection,
         command: 1,
         key: 2,
-        ids: &[],
+        job: None,
         bytes,
     };
     assert!((0..70).all(|_| !overdraft.admit(1_000, write(7, 500))));
     overdraft.drain();
-    overdraft.on_handed_out(1_000, 3, 30, &[11]);
+    overdraft.on_handed_out(1_000, 3, 30);
     assert!(overdraft.admit(1_000, write(8, 240)) && overdraft.admit(1_000, write(9, 20)));
+    assert!(overdraft.admit(1_000, super::overdraft::Addition { job: Some(11), ..write(7, 10) }));
     assert!(overdraft.admit_read(1_000, 5));
     check("overdraft", &overdraft);
     check("overruns", &super::overruns::Overruns { fuel: 300, time_ms: 5 });

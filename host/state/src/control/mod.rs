@@ -33,6 +33,7 @@
 //! | 14 | name and site of an archive | its slot ([`Archives`]) |
 //! | 15 | watcher, page (8 bytes each, big-endian) | hashes of further keys of a watcher |
 //! | 16 | see [`returns`] | the open returns, and the exempt keys |
+//! | 17 | page (8 bytes, big-endian) | the [`job_ids`] of the latest pops |
 //! | 103, 104 | number (8 bytes, big-endian) | session or watcher of format level 0 ([`level_zero`]) |
 //!
 //! Every value begins with a byte for the version of the record, except `next`, `generation`, the
@@ -42,8 +43,8 @@
 //! If table 5 is empty, the cluster has never changed its members, and the directory consists of
 //! the founding nodes.
 //!
-//! Head, reserve, overdraft, sessions, watchers, pipelines and pages of returns are written once per batch.
-//! Batches differ between nodes, so these writes are not part of the hash chain. Neither are table 8 and
+//! Head, reserve, overdraft, sessions, watchers, pipelines, pages of returns and job ids are written once per
+//! batch. Batches differ between nodes, so these writes are not part of the hash chain. Neither are table 8 and
 //! the audit trail, whose texts another release may word differently; the writes to the other tables are.
 //! [`Control`] is published to the core whenever it changes.
 //! [`Sessions`], [`Watchers`] and [`Pipelines`] change with nearly every entry and are used by the
@@ -64,6 +65,7 @@ mod engine_changes;
 #[cfg(test)]
 mod formats;
 mod full_disks;
+pub(crate) mod job_ids;
 mod leases;
 pub mod level_zero;
 pub(crate) mod origin;

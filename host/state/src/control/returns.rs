@@ -14,6 +14,7 @@
 //!
 //! Invariant: the records depend only on the applied entries, and not on where batches end.
 
+use super::job_ids::JobIds;
 use super::{damaged, decode_record, encode_record, put_record};
 use bytes::Bytes;
 use outboard_store::{StoreError, Table, Transaction, View};
@@ -21,7 +22,7 @@ use outboard_wire::Blob;
 use outboard_wire::client::Response;
 use outboard_wire::glob::PATTERN_BYTES_MAX;
 use outboard_wire::limits::{EXEMPT_PATTERNS_MAX, OPEN_RETURN_BYTES_MAX, OPEN_RETURNS_MAX};
-use outboard_wire::packed::pack;
+use outboard_wire::packed::{pack, unpack};
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::RangeInclusive;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -58,6 +59,8 @@ pub(crate) struct Returns {
     /// The pages that have changed since the last save.
     changed: Vec<u64>,
     shared: Arc<OpenReturns>,
+    /// What remains known of the returns after they have ended.
+    pub(crate) job_ids: JobIds,
 }
 
 #[derive(Debug)]
@@ -108,6 +111,11 @@ impl<'a> Undo<'a> {
         Some(Undo { database, key, command })
     }
 
+    /// The words of the command that may be jobs.
+    fn texts(self) -> impl Iterator<Item = &'a [u8]> {
+        unpack(self.command).into_iter().flatten().filter(move |word| *word != self.key)
+    }
+
     fn encode(self) -> Vec<u8> {
         let mut body = Vec::with_capacity(5 + self.key.len() + self.command.len());
         body.push(self.database);
@@ -142,7 +150,7 @@ impl Returns {
         // The id of the return whose parts are being read, its body, and their number.
         let mut long: Option<(Id, Vec<u8>, u32)> = None;
         let whole = |(id, body, count): (Id, Vec<u8>, u32)| Open::new(id, &body, Place::Parts(count));
-        for record in view.range(RETURNS, b"p", None, false) {
+        for record in view.clone().range(RETURNS, b"p", None, false) {
             let (key, value) = record?;
             match Record::decode(&key, &value)? {
                 Record::Patterns => {}
@@ -167,6 +175,7 @@ impl Returns {
             filter: vec![0; FILTER_SLOTS].into(),
             changed: Vec::new(),
             shared,
+            job_ids: JobIds::load(&*view)?,
         };
         all.into_iter().for_each(|open| returns.insert(open));
         returns.changed.clear();
@@ -198,6 +207,7 @@ impl Returns {
                 self.shared.lock().insert(page, ids_of(open));
             }
         }
+        self.job_ids.save(txn)?;
         txn.commit_command();
         Ok(())
     }
@@ -224,9 +234,11 @@ impl Returns {
     pub(crate) fn declare<'a>(
         &mut self,
         entry: u64,
-        undos: impl Iterator<Item = Undo<'a>>,
+        undos: impl Iterator<Item = Undo<'a>> + Clone,
         txn: &mut Transaction,
     ) -> Result<(), StoreError> {
+        self.job_ids.add(undos.clone().flat_map(Undo::texts));
+
         let mut room = PAGED_BYTES_MAX.min(OPEN_RETURN_BYTES_MAX.saturating_sub(self.paged_bytes));
         for (number, undo) in (0..).zip(undos) {
             let (id, body) = ((entry, number), undo.encode());

@@ -55,6 +55,8 @@ pub(super) struct Executed<'a> {
     pub(super) writer: u64,
     /// Whether they have declared returns that count.
     pub(super) hands_out: bool,
+    /// While a disk is full, the number of the job whose id they repeat.
+    pub(super) job: Option<u64>,
 }
 
 /// The outcome of a write behind a deferred one. The response says that it was not executed.

@@ -195,7 +195,8 @@ impl CommandEntry<'_> {
             self.engines.discard_writes(&mut self.batch.txn);
             return Ok(Err(rejected(TOO_MANY_RETURNS)));
         }
-        let executed = Executed { calls, done, is_transaction, writer: self.writer, hands_out };
+        let job = if self.state.applied.full_disks.is_empty() { None } else { self.repeated_job(calls) };
+        let executed = Executed { calls, done, is_transaction, writer: self.writer, hands_out, job };
         if let Some(refused) = refuse_growth(self.state, self.engines, self.batch, executed)? {
             return Ok(Err(refused));
         }
@@ -203,6 +204,12 @@ impl CommandEntry<'_> {
             self.keep_returns(done, hands_out)?;
         }
         Ok(Ok(hands_out))
+    }
+
+    /// The number of the job whose id these commands repeat behind their names and keys.
+    #[cold]
+    fn repeated_job(&mut self, calls: &[Call<'_>]) -> Option<u64> {
+        self.returns.job_ids.find(calls.iter().flat_map(|call| call.command.words.iter().skip(2).copied()))
     }
 
     /// Whether a client gets the replies to these commands, and not a hook of the engine.

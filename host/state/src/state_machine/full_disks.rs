@@ -5,7 +5,7 @@ use super::batch::{Batch, Decided, Executed, outcome};
 use super::engines::Engines;
 use super::purposes::purpose;
 use super::replicated::Replicated;
-use crate::control::overdraft::{Addition, find_ids};
+use crate::control::overdraft::Addition;
 use crate::control::{FullDisks, Purpose};
 use crate::halt::Halt;
 use outboard_raft::NodeId;
@@ -143,11 +143,8 @@ fn judge_write(
     let is_small = disks.admit(growth.bytes) || growth.moves_tables;
     let size = disks.reserve_bytes().unwrap_or(0);
     let overdraft = disks.overdraft.get_or_insert_default();
-    if !is_small {
-        let ids = find_ids(executed.calls.iter().flat_map(|call| call.command.words).copied());
-        if !overdraft.admit(size, addition(at, executed, &ids, growth.bytes)) {
-            return Ok(Some(REFUSED));
-        }
+    if !is_small && !overdraft.admit(size, addition(at, executed, growth.bytes)) {
+        return Ok(Some(REFUSED));
     }
 
     let freed = if is_small { txn.command_shrinkage()? } else { 0 };
@@ -155,20 +152,18 @@ fn judge_write(
     let freed = if executed.writer == 0 { overdraft.credit_reads(freed) } else { freed };
     overdraft.credit(size, executed.writer, freed);
     if executed.hands_out {
-        let handing_out = executed.done.iter().filter(|done| done.effects.has_returns);
-        let ids = find_ids(handing_out.clone().map(|done| &done.reply[..]));
-
         // An engine may free the records only later, in the background.
+        let handing_out = executed.done.iter().filter(|done| done.effects.has_returns);
         let reports = handing_out.flat_map(|done| done.effects.reports());
         let sizes = reports.map(|it| if let Report::Return { command, .. } = it { command.len() as u64 } else { 0 });
-        overdraft.on_handed_out(size, executed.writer, freed.max(STORED_BYTES_FACTOR * sizes.sum::<u64>()), &ids);
+        overdraft.on_handed_out(size, executed.writer, freed.max(STORED_BYTES_FACTOR * sizes.sum::<u64>()));
     }
     Ok(None)
 }
 
 /// Describes an entry for the overdraft. A transaction counts as the last of its commands that has written,
 /// and an edit of timers has no command.
-fn addition<'a>(at: LogMoment, executed: Executed<'_>, ids: &'a [u32], bytes: u64) -> Addition<'a> {
+fn addition(at: LogMoment, executed: Executed<'_>, bytes: u64) -> Addition {
     let writing = executed.calls.iter().zip(executed.done).rfind(|(_, done)| done.wrote);
     let words = writing.map_or(&[][..], |(call, _)| call.command.words);
     Addition {
@@ -177,7 +172,7 @@ fn addition<'a>(at: LogMoment, executed: Executed<'_>, ids: &'a [u32], bytes: u6
         connection: executed.writer,
         command: words.first().map_or(0, |name| xxh3_64(&name.to_ascii_uppercase())),
         key: words.get(1).map_or(0, |key| xxh3_64(key)),
-        ids,
+        job: executed.job,
         bytes,
     }
 }

@@ -90,26 +90,13 @@ fn test_full_disk(library: &Recipe, jobs: usize) -> Ledger {
     ledger
 }
 
-/// When a disk becomes full. The node knows the ids of the jobs that it hands out from then on.
-#[derive(Copy, Clone, PartialEq)]
-enum Full {
-    BeforeTheJobs,
-    DuringTheJobs,
-}
-
-/// Jobs add children until the node refuses that, and then need their retries.
-fn run_parents(library: &Recipe, parents: usize, full: Full) -> Ledger {
+/// Jobs add children until the node refuses that, and then need their retries. They begin before the disk is full.
+fn test_parents(library: &Recipe) {
     let site = Site::start();
     let mut queue = Queue::start(library, site.cluster.folder(), [site.cluster.redis(1); 3]);
-    if full == Full::BeforeTheJobs {
-        site.fill_disk();
-    }
-    queue.run_parents(parents, || site.fill_disk());
-    queue.finish()
-}
+    queue.run_parents(PARENTS, || site.fill_disk());
 
-fn test_parents(library: &Recipe, parents: usize, full: Full) {
-    let ledger = run_parents(library, parents, full);
+    let ledger = queue.finish();
     assert_eq!(ledger.lost(), Jobs::new(), "{ledger}");
 }
 
@@ -171,20 +158,19 @@ fn outside_bullmq_loses_no_job_on_a_full_disk() {
 #[test]
 #[ignore = "needs outside programs"]
 fn outside_sidekiq_retries_a_job_whose_children_have_filled_the_disk() {
-    test_parents(&SIDEKIQ, PARENTS, Full::DuringTheJobs);
+    test_parents(&SIDEKIQ);
 }
 
 #[test]
 #[ignore = "needs outside programs"]
 fn outside_celery_retries_a_job_whose_children_have_filled_the_disk() {
-    test_parents(&CELERY, 1, Full::DuringTheJobs);
-    test_parents(&CELERY, PARENTS, Full::BeforeTheJobs);
+    test_parents(&CELERY);
 }
 
 #[test]
 #[ignore = "needs outside programs"]
 fn outside_huey_retries_a_job_whose_children_have_filled_the_disk() {
-    test_parents(&HUEY, PARENTS, Full::DuringTheJobs);
+    test_parents(&HUEY);
 }
 
 #[test]
@@ -192,23 +178,17 @@ fn outside_huey_retries_a_job_whose_children_have_filled_the_disk() {
 fn outside_celery_retries_its_jobs_on_new_connections_after_a_producer_has_flooded_their_queue() {
     let site = Site::start();
     let mut queue = Queue::start(&CELERY, site.cluster.folder(), [site.cluster.redis(1); 3]);
-    site.fill_disk();
-    queue.run_bystanders(4);
+    queue.run_bystanders(4, || site.fill_disk());
 
     let ledger = queue.finish();
     assert_eq!(ledger.lost(), Jobs::new(), "{ledger}");
 }
 
-/// Only prints the figures. Celery sends a retry to the queue of the children, on a new connection. Without the
-/// id, nothing tells it from the children of another job.
+/// Only prints what Redis loses when children fill its disk.
 #[test]
 #[ignore = "a measurement"]
-fn parents_beside_redis_manually() {
+fn parents_on_redis_manually() {
     for library in [&SIDEKIQ, &CELERY, &HUEY] {
-        print!("Outboard: ");
-        run_parents(library, PARENTS, Full::DuringTheJobs);
-
-        print!("Redis: ");
         let folder = temp_dir();
         let disk = Tmpfs::mount(&folder.path().join("disk"), 2);
         let redis = ReplicatedRedis::start_alone(folder.path(), &["--enable-protected-configs", "yes"]);

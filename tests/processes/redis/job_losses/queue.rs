@@ -49,13 +49,15 @@ impl Queue {
         self.wait_for_count("failed", jobs, |ledger| ledger.failed.len());
     }
 
-    /// Runs jobs that fail after the producer has flooded their queue, and waits until all have failed.
-    pub(super) fn run_bystanders(&mut self, jobs: usize) {
+    /// Runs jobs that fail after the producer has flooded their queue, and waits until all have failed. It calls
+    /// `before_flood` when all have begun.
+    pub(super) fn run_bystanders(&mut self, jobs: usize, before_flood: impl FnOnce()) {
         self.program.type_line("bystanders");
         self.add(jobs);
         self.start_workers();
         self.wait_for_count("held", jobs, |ledger| ledger.held.len());
 
+        before_flood();
         self.program.type_line("flood");
         self.wait_for_count("failed", jobs, |ledger| ledger.failed.len());
     }

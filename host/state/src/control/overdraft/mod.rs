@@ -3,28 +3,26 @@
 //! A worker that retries a job sends the same command as a producer, so the commands cannot tell which
 //! write must not fail. Instead, jobs stop being handed out *first*: when a quarter of the overdraft is
 //! used, or any write is refused. The rest is for the jobs that workers hold by then. From there on, a
-//! write must put back what was `taken`, fit into its `shares`, or have one of the `job_ids`.
+//! write must put back what was `taken`, fit into its `shares`, or be one of the `retries`.
 //!
 //! Invariants: between two drains or changes of its size, the admitted writes have made the tables larger
 //! by at most the size of the overdraft and of the jobs that were handed out. No job is handed out after a
 //! refusal, unless that has hit a connection which was one of the `producers` at the last drain.
 
-mod job_ids;
 mod producers;
+mod retries;
 mod shares;
 mod taken;
 
 use super::{HEAD, decode_record, encode_record, put_record};
-use job_ids::JobIds;
 use outboard_store::{StoreError, Transaction, View};
 use outboard_wire::limits::OVERDRAFT_FREE_PART;
 use outboard_wire::pipeline::LATE;
 use producers::Producers;
+use retries::Retries;
 use serde::{Deserialize, Serialize};
 use shares::Shares;
 use taken::Taken;
-
-pub(crate) use job_ids::find_ids;
 
 /// The key in [`HEAD`]. It must sort behind that of the origin, which a snapshot sends first.
 const KEY: &[u8] = b"overdraft";
@@ -50,13 +48,13 @@ pub(crate) struct Overdraft {
     stopped_at: Option<u64>,
     taken: Taken,
     shares: Shares,
-    job_ids: JobIds,
+    retries: Retries,
     producers: Producers,
 }
 
 /// An entry that makes the tables larger.
 #[derive(Copy, Clone, Debug, Default)]
-pub(crate) struct Addition<'a> {
+pub(crate) struct Addition {
     pub(crate) index: u64,
     /// The log's time, in milliseconds since 1970.
     pub(crate) time_ms: u64,
@@ -66,8 +64,8 @@ pub(crate) struct Addition<'a> {
     pub(crate) command: u64,
     /// A hash of the first argument.
     pub(crate) key: u64,
-    /// The result of [`find_ids`] for its arguments.
-    pub(crate) ids: &'a [u32],
+    /// The number of the job whose [id](super::job_ids) it repeats.
+    pub(crate) job: Option<u64>,
     pub(crate) bytes: u64,
 }
 
@@ -91,11 +89,15 @@ impl Overdraft {
     }
 
     /// Whether a write may take effect if the overdraft has `size` bytes. If so, it is counted.
-    pub(crate) fn admit(&mut self, size: u64, write: Addition<'_>) -> bool {
+    pub(crate) fn admit(&mut self, size: u64, write: Addition) -> bool {
+        let left = size.saturating_add_signed(-self.used);
+
         // A worker that writes through a connection of its own can look like a producer.
-        if self.producers.bars(write.connection, write.time_ms) && !self.job_ids.redeem(write.ids) {
+        let is_barred = self.producers.bars(write.connection, write.time_ms);
+        if is_barred && !self.retries.admit(write, size, left) {
             return false;
         }
+
         let used = self.used.saturating_add_unsigned(write.bytes);
         let is_put_back = self.taken.put_back(write.connection, write.bytes);
 
@@ -104,9 +106,9 @@ impl Overdraft {
             if is_put_back {
                 return true;
             }
-            let left = size.saturating_add_signed(-self.used);
-            let fits = self.shares.admit(write, is_late(write.connection, stopped_at), size, left)
-                || write.bytes <= left / WRITE_PART && self.job_ids.redeem(write.ids);
+            let fits = is_barred
+                || self.shares.admit(write, is_late(write.connection, stopped_at), size, left)
+                || self.retries.admit(write, size, left);
             if !fits {
                 self.producers.count_refusal(write.connection, write.time_ms);
                 return false;
@@ -124,6 +126,7 @@ impl Overdraft {
             self.stopped_at.get_or_insert(index);
             self.used = free;
             self.shares = Shares::default();
+            self.retries = Retries::default();
         }
         self.taken.shrink(size);
     }
@@ -138,10 +141,9 @@ impl Overdraft {
         }
     }
 
-    /// A connection has got jobs that take this many bytes in the tables, and that have these ids.
-    pub(crate) fn on_handed_out(&mut self, size: u64, connection: u64, bytes: u64, ids: &[u32]) {
+    /// A connection has got jobs that take this many bytes in the tables.
+    pub(crate) fn on_handed_out(&mut self, size: u64, connection: u64, bytes: u64) {
         self.taken.add(size, connection, bytes);
-        self.job_ids.add(ids);
         self.producers.forget(connection);
     }
 
@@ -168,6 +170,7 @@ impl Overdraft {
         self.used_by_reads = 0;
         self.stopped_at = None;
         self.shares = Shares::default();
+        self.retries = Retries::default();
         self.producers.on_drain();
     }
 }

@@ -76,7 +76,7 @@ struct Accounts {
 impl Shares {
     /// Whether a write may take effect if `left` of the `size` bytes of the overdraft are unused. If so, it
     /// is counted.
-    pub(super) fn admit(&mut self, write: Addition<'_>, is_late: bool, size: u64, left: u64) -> bool {
+    pub(super) fn admit(&mut self, write: Addition, is_late: bool, size: u64, left: u64) -> bool {
         if let Some(credit) = self.credits.get_mut(&write.connection).filter(|it| write.bytes <= left.min(**it)) {
             *credit -= write.bytes;
             return true;
@@ -120,7 +120,7 @@ impl Shares {
         }
     }
 
-    fn accounts_of(&self, write: Addition<'_>, is_late: bool) -> Accounts {
+    fn accounts_of(&self, write: Addition, is_late: bool) -> Accounts {
         let is_remembered = self.outer.len() < CONNECTIONS_MAX || self.outer.contains_key(&write.connection);
         let outer = if is_remembered && !is_late { write.connection } else { SHARED };
 

@@ -4,7 +4,7 @@ use super::*;
 const SIZE: u64 = 8 << 20;
 
 /// A write with the same command and key as all others.
-fn write(connection: u64, bytes: u64) -> Addition<'static> {
+fn write(connection: u64, bytes: u64) -> Addition {
     Addition { index: 1_000, connection, bytes, ..Addition::default() }
 }
 
@@ -61,8 +61,14 @@ fn any_number_of_connections_commands_and_keys_stays_within_the_size_and_has_a_s
     for time_ms in 0..30_000 {
         let connection = (1 << 48) + random.below(1_000) + LATE * random.below(2);
         let (command, key) = (random.below(20), random.below(1_000));
-        let write = Addition { time_ms, command, key, ..write(connection, random.below(2_000)) };
-        overdraft.on_handed_out(SIZE, connection, 0, &[random.below(1 << 32) as u32]);
+        let write = Addition {
+            time_ms,
+            command,
+            key,
+            job: Some(random.below(1 << 32)),
+            ..write(connection, random.below(2_000))
+        };
+        overdraft.on_handed_out(SIZE, connection, 0);
         added += if overdraft.admit(SIZE, write) { write.bytes } else { 0 };
     }
     assert!((SIZE / 4..SIZE).contains(&added), "{added}");
@@ -103,7 +109,7 @@ fn what_was_removed_can_be_added_by_any_connection_but_removals_give_no_endless_
     assert!(admit(&mut overdraft, 2, 10 * SIZE) && !overdraft.is_stopped());
     for _ in 0..100 {
         overdraft.credit(SIZE, 1, SIZE);
-        overdraft.on_handed_out(SIZE, 1, SIZE, &[]);
+        overdraft.on_handed_out(SIZE, 1, SIZE);
     }
     assert!(!admit(&mut overdraft, 1, 2 * SIZE));
 }
@@ -118,9 +124,9 @@ fn after_a_drain_those_that_kept_trying_stay_refused_without_stopping_the_jobs()
 #[test]
 fn a_connection_that_takes_a_job_or_retries_one_or_pauses_is_no_producer() {
     let mut overdraft = drained();
-    overdraft.on_handed_out(SIZE, 1, 0, &[7]);
+    overdraft.on_handed_out(SIZE, 1, 0);
     assert!(admit(&mut overdraft, 1, 1_000));
-    assert!(overdraft.admit(SIZE, Addition { ids: &[7], ..write(4, 1_000) }));
+    assert!(overdraft.admit(SIZE, Addition { job: Some(7), ..write(4, 1_000) }));
 
     let mut admit_at = |connection, time_ms| overdraft.admit(SIZE, Addition { time_ms, ..write(connection, 1_000) });
     assert!((1..=3).all(|pauses| !admit_at(2, pauses * PRODUCER_PAUSE_MS)));
@@ -134,19 +140,33 @@ fn large_commits_of_reads_leave_room_for_small_ones() {
     assert!((0..500).all(|_| overdraft.admit_read(SIZE, 500)));
 }
 
-#[test]
-fn the_id_of_a_job_admits_its_retry_beyond_the_shares_although_its_children_name_it() {
-    let ids = |text: &str| find_ids([text.as_bytes()].into_iter());
+/// Returns an overdraft in which connection 2 has used up its share of these keys.
+fn flooded(keys: std::ops::Range<u64>) -> Overdraft {
     let mut overdraft = Overdraft::default();
-    overdraft.on_handed_out(SIZE, 1, 0, &ids(r#"{"class":"SendInvoiceReminder","jid":"b4a577edbccf1d805744efa9"}"#));
-    for _ in 0..PRODUCER_REFUSALS {
-        flood(&mut overdraft, 2..3);
+    for key in keys {
+        for _ in 0..SIZE / 1_000 {
+            overdraft.admit(SIZE, Addition { key, ..write(2, 1_000) });
+        }
     }
+    overdraft
+}
 
-    let mut admit_text = |text| overdraft.admit(SIZE, Addition { ids: &ids(text), ..write(2, 1_000) });
-    assert!(!admit_text(r#"{"class":"SendInvoiceReminder","jid":"0123456789abcdef01234567"}"#));
-    let child = r#"{"parent":"b4a577edbccf1d805744efa9"}"#;
-    assert!(admit_text(child) && !admit_text(child));
-    let retry = r#"{"retry_count":1,"jid":"b4a577edbccf1d805744efa9"}"#;
-    assert!(admit_text(retry) && !admit_text(retry));
+#[test]
+fn the_id_of_a_job_admits_one_write_to_each_of_a_few_keys_beyond_the_shares() {
+    let mut overdraft = flooded(0..6);
+    let mut retry = |job, key| overdraft.admit(SIZE, Addition { job, key, ..write(2, 1_000) });
+
+    assert!(!retry(None, 0));
+    assert!(retry(Some(7), 0) && !retry(Some(7), 0));
+    assert_eq!((1..6).filter(|key| retry(Some(7), *key)).count(), 3);
+    assert!(retry(Some(8), 0));
+}
+
+#[test]
+fn a_flood_with_the_ids_of_old_jobs_leaves_room_for_a_worker() {
+    let mut overdraft = flooded(0..1);
+    let admitted = (0..100_000).filter(|job| overdraft.admit(SIZE, Addition { job: Some(*job), ..write(2, 1_000) }));
+
+    assert_eq!(admitted.count() as u64, SIZE / 4 / 1_000);
+    assert!(admit(&mut overdraft, 3, 32 << 10));
 }

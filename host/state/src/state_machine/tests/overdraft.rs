@@ -21,6 +21,10 @@ fn add(job: u64, data: &str, random: &mut SplitMix64) -> String {
     }
 }
 
+fn new_id(random: &mut SplitMix64) -> String {
+    format!("{:016x}-{:08x}", random.number(), random.below(1 << 32))
+}
+
 fn fill_disk(bench: &mut Bench, size: u64) {
     bench.apply(Command::FullDisks { nodes: vec![2] });
     bench.apply(Command::ConsumerReserve { bytes: size });
@@ -143,7 +147,7 @@ fn a_worker_that_connects_late_keeps_its_job_beside_producers_that_connect_again
     let (mut bench, mut random) = (Bench::with_engine(outboard_embedded::REDIS), SplitMix64::new(1));
     fill_disk(&mut bench, 4 * SIZE);
     let bytes_max = bench.table_bytes() + 4 * SIZE + FULL_DISK_GROWTH_MAX;
-    let mut job = || format!("id:{:016x},{}", random.below(u64::MAX), text(&mut random, 2_000));
+    let mut job = || format!("id:{},{}", new_id(&mut random), text(&mut random, 2_000));
     let held = Vec::from_iter((0..20).map(|_| job()));
     for job in &held {
         bench.run(&lines(&format!("LPUSH jobs {job}")));
@@ -166,6 +170,50 @@ fn a_worker_that_connects_late_keeps_its_job_beside_producers_that_connect_again
     // These are the very writes of the producers, except for the ids.
     for (connection, job) in (LATE + 2_000..).zip(held) {
         assert!(Library::plain(connection).write(&mut bench, &format!("LPUSH jobs retry:1,{job}")), "{connection}");
+    }
+    assert!(bench.table_bytes() <= bytes_max);
+    bench.assert_same_state();
+}
+
+/// A job as Celery writes it. The tag is new in each message.
+fn message(id: &str, root: &str, user: &str, random: &mut SplitMix64) -> String {
+    format!("body:{},id:{id},root:{root},user:{user},tag:{}", text(random, 1_000), new_id(random))
+}
+
+#[test]
+fn long_jobs_from_before_the_disk_was_full_are_retried_after_a_restart_and_a_flood_of_their_children() {
+    let (mut bench, mut random) = (Bench::with_engine(outboard_embedded::REDIS), SplitMix64::new(1));
+    let users = Vec::from_iter((0..1_000).map(|_| new_id(&mut random)));
+    let held = Vec::from_iter((0..20).map(|_| new_id(&mut random)));
+    let mut hand_out = |bench: &mut Bench, id: &str, user: &str| {
+        bench.run(&lines(&format!("LPUSH jobs {}", message(id, id, user, &mut random))));
+        let Response::Taken { entry, .. } = bench.run_as(100, &lines("RPOP jobs")) else { panic!("no job") };
+        bench.apply(Command::Delivered { entries: vec![entry] });
+    };
+    for (id, user) in held.iter().zip(&users) {
+        hand_out(&mut bench, id, user);
+    }
+    // Short jobs come and go meanwhile.
+    for (number, user) in users.iter().enumerate() {
+        hand_out(&mut bench, &format!("{number:032x}"), user);
+    }
+
+    fill_disk(&mut bench, SIZE);
+    let bytes_max = bench.table_bytes() + SIZE + FULL_DISK_GROWTH_MAX;
+    bench.one.reopen();
+    let push = |bench: &mut Bench, id: &str, root: &str, user: &str, random: &mut SplitMix64| {
+        let line = format!("LPUSH jobs {}", message(id, root, user, random));
+        Library { connection: LATE + bench.one.next, attempts: 2, reconnects: true }.write(bench, &line)
+    };
+    let mut refusals = 0;
+    for (root, user) in held.iter().cycle().zip(&users) {
+        refusals += u64::from(!push(&mut bench, &new_id(&mut random), root, user, &mut random));
+    }
+    assert!(refusals > 500, "{refusals}");
+
+    for (id, user) in held.iter().zip(&users) {
+        assert!(push(&mut bench, id, id, user, &mut random), "the worker loses its job");
+        assert!(!push(&mut bench, id, id, user, &mut random), "an id admits a flood");
     }
     assert!(bench.table_bytes() <= bytes_max);
     bench.assert_same_state();
