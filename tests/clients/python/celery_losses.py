@@ -2,7 +2,6 @@
 
 import json
 from typing import Any
-from uuid import UUID
 
 from celery import Celery, Task
 from celery.exceptions import Reject
@@ -18,7 +17,7 @@ store_unacknowledged = QoS.append
 
 def numbers_of(headers: list[dict[str, str]]) -> list[int]:
     """Leaves out the children."""
-    return [UUID(header["id"]).int for header in headers if header["task"] == "job"]
+    return [int(header["id"]) for header in headers if header["task"] == "job"]
 
 
 def append(qos: QoS, message: Any, delivery_tag: Any) -> None:  # noqa: ANN401
@@ -46,7 +45,7 @@ def job(task: "Task[[int], int]", number: int) -> int:
 
 
 def enqueue(number: int) -> None:
-    job.apply_async((number,), task_id=str(UUID(int=number)), countdown=DELAY_S if is_delayed(number) else 0)
+    job.apply_async((number,), task_id=str(number), countdown=DELAY_S if is_delayed(number) else 0)
 
 
 def read_stored() -> list[int]:

@@ -482,7 +482,10 @@ impl StateMachine {
                 control(Response::Done)
             }
             Command::Subscribers { node, update } => control(subscribers::update(state, *node, update, batch)?),
-            Command::FullDisks { nodes } => full_disks::set(state, nodes, batch),
+            Command::FullDisks { nodes } => {
+                clients.returns.job_ids.drop_index();
+                full_disks::set(state, nodes, batch)
+            }
             Command::ConsumerReserve { bytes } => Ok(full_disks::set_reserve(state, *bytes, batch)),
             Command::Delivered { entries } => {
                 entries.iter().try_for_each(|entry| clients.returns.close(*entry, &mut batch.txn))?;

@@ -1,11 +1,9 @@
 //! Remembers the jobs that were handed out last, so that a full disk can tell a retry from a new job.
 //!
 //! A worker may open a new connection for a retry, and send it to a queue that producers flood in the same
-//! way. But queue libraries give each job a random id, and the retry repeats it. The *print* of a job is a
-//! hash of its first two ids, because some libraries write the arguments first. Later ids may be new in each
-//! message, or the same in many jobs.
+//! way. But queue libraries give each job a random id, and the retry repeats it.
 //!
-//! A job can outlast the moment at which a disk becomes full, a leader and a restart. So the prints are always
+//! A job can outlast the moment at which a disk becomes full, a leader and a restart. So their `prints` are always
 //! kept, and on all nodes. They are numbered from 0, and a record holds a *page* of them:
 //!
 //! | key | value |
@@ -14,11 +12,13 @@
 //!
 //! Invariant: the records and the results depend only on the applied entries, and not on where batches end.
 
+mod prints;
+
 use super::{damaged, key_of, known_version, number_of, put_record, read_all};
 use outboard_store::{StoreError, Table, Transaction, View};
+use prints::prints_of;
 use std::collections::{HashMap, VecDeque};
 use std::ops::Range;
-use xxhash_rust::xxh3::xxh3_64_with_seed;
 
 const TABLE: Table = Table::control(17);
 const WHAT: &str = "list of job ids";
@@ -29,10 +29,6 @@ const PAGE_JOBS: u64 = 32;
 const REMEMBERED_JOBS: u64 = 100_000;
 /// Maximum number of prints that one entry adds, so that a scheduler does not displace all others.
 const ENTRY_JOBS_MAX: usize = 1_024;
-/// An id has at least this many hexadecimal digits and dashes, which is more than a time in nanoseconds.
-const ID_BYTES_MIN: usize = 20;
-/// A longer run of such bytes counts as several ids.
-const ID_BYTES_MAX: usize = 64;
 
 #[derive(Debug, Default)]
 pub(crate) struct JobIds {
@@ -107,6 +103,11 @@ impl JobIds {
         texts.filter_map(|text| prints_of(text).filter_map(|print| numbers.get(&print).copied()).last()).next()
     }
 
+    /// Frees the memory that only searches need.
+    pub(crate) fn drop_index(&mut self) {
+        self.numbers = None;
+    }
+
     /// The number of the next print.
     fn end(&self) -> u64 {
         self.first + self.prints.len() as u64
@@ -125,26 +126,6 @@ impl JobIds {
 /// The pages that hold the prints with these numbers.
 fn pages_of(numbers: Range<u64>) -> Range<u64> {
     numbers.start / PAGE_JOBS..numbers.end.div_ceil(PAGE_JOBS)
-}
-
-/// The hash of the first id in a text, and then that of the first two.
-fn prints_of(mut text: &[u8]) -> impl Iterator<Item = u64> {
-    std::iter::from_fn(move || next_id(&mut text)).take(2).scan(0, |print, id| {
-        *print = xxh3_64_with_seed(id, *print);
-        Some(*print)
-    })
-}
-
-/// Returns the next id, and advances the text behind it.
-fn next_id<'a>(text: &mut &'a [u8]) -> Option<&'a [u8]> {
-    let is_other = |byte: &u8| !byte.is_ascii_hexdigit() && *byte != b'-';
-
-    // Every pop pays for this search. From the end of the shortest id backwards, it skips most of the text.
-    while let Some(other) = text.get(..ID_BYTES_MIN)?.iter().rposition(is_other) {
-        *text = &text[other + 1..];
-    }
-    let rest = &text[ID_BYTES_MIN..text.len().min(ID_BYTES_MAX)];
-    text.split_off(..ID_BYTES_MIN + rest.iter().position(is_other).unwrap_or(rest.len()))
 }
 
 #[cfg(test)]

@@ -22,24 +22,10 @@ fn save(ids: &mut JobIds, store: &MemoryStore) {
 }
 
 #[test]
-fn the_search_finds_the_same_ids_as_splitting_the_text() {
-    let mut random = SplitMix64::new(1);
-    for _ in 0..2_000 {
-        let word = |_| String::from_iter((0..random.below(90)).map(|_| b"09afAF-"[random.below(7) as usize] as char));
-        let words = Vec::from_iter((0..4).map(word));
-        let text = words.join(["g", "\"", "é", ", "][random.below(4) as usize]);
-
-        let pieces = words.iter().flat_map(|word| word.as_bytes().chunks(64));
-        let mut rest = text.as_bytes();
-        assert!(std::iter::from_fn(|| next_id(&mut rest)).eq(pieces.filter(|piece| piece.len() >= 20)), "{text}");
-    }
-}
-
-#[test]
 fn a_retry_repeats_the_first_ids_of_its_job_and_a_sibling_or_a_child_does_not() {
     let [own, other, user, tag] = [1, 2, 3, 4].map(|digit| digit.to_string().repeat(32));
     for (job, retry, stranger) in [
-        // The id comes first, as with Celery and Huey.
+        // The id comes first, as with Huey.
         (format!("{own} {own} {tag}"), format!("retry {own} {own} {other}"), format!("{other} {own}")),
         (own.clone(), format!("{own} failed for {user}"), format!("{other} {own}")),
         // The arguments come first, as with Sidekiq.
@@ -48,6 +34,22 @@ fn a_retry_repeats_the_first_ids_of_its_job_and_a_sibling_or_a_child_does_not() 
         let mut ids = JobIds::default();
         add(&mut ids, &["queued at 1800000000000000000".to_owned(), job]);
         assert_eq!((find(&mut ids, &retry), find(&mut ids, &stranger)), (Some(0), None), "{retry}");
+    }
+}
+
+#[test]
+fn a_job_of_celery_is_known_by_its_id_whatever_its_body_and_its_headers_have() {
+    let zeros = "A".repeat(200);
+    let message = |id: &str, headers: &str| {
+        format!(r#"{{"body": "{zeros}", "headers": {{{headers}}}, "properties": {{"correlation_id": "{id}"}}}}"#)
+    };
+    for id in ["order-17", "01ARZ3NDEKTSV4RRFFQ69G5FAV", "6a6acd57-0179-42fc-9be2-276b8db459bf"] {
+        let mut ids = JobIds::default();
+        add(&mut ids, &[message(id, "")]);
+
+        let root = format!(r#""root_id": "{id}""#);
+        assert_eq!(find(&mut ids, &message(id, &root)), Some(0));
+        assert_eq!(find(&mut ids, &message("order-18", &root)), None);
     }
 }
 
@@ -70,6 +72,9 @@ fn the_latest_jobs_are_known_whichever_batches_and_restarts_there_were() {
             if random.below(20) == 0 {
                 ids = JobIds::load(&*store.view()).unwrap();
             }
+        }
+        if random.below(50) == 0 {
+            ids.drop_index();
         }
         find(&mut ids, "");
     }

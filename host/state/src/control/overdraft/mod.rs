@@ -91,6 +91,9 @@ impl Overdraft {
     /// Whether a write may take effect if the overdraft has `size` bytes. If so, it is counted.
     pub(crate) fn admit(&mut self, size: u64, write: Addition) -> bool {
         let left = size.saturating_add_signed(-self.used);
+        if !self.is_stopped() {
+            self.retries.renew();
+        }
 
         // A worker that writes through a connection of its own can look like a producer.
         let is_barred = self.producers.bars(write.connection, write.time_ms);
@@ -126,7 +129,7 @@ impl Overdraft {
             self.stopped_at.get_or_insert(index);
             self.used = free;
             self.shares = Shares::default();
-            self.retries = Retries::default();
+            self.retries.renew();
         }
         self.taken.shrink(size);
     }
@@ -170,7 +173,6 @@ impl Overdraft {
         self.used_by_reads = 0;
         self.stopped_at = None;
         self.shares = Shares::default();
-        self.retries = Retries::default();
         self.producers.on_drain();
     }
 }

@@ -1,13 +1,13 @@
 //! The room for writes that repeat the [id of a job](crate::control::job_ids) that was handed out.
 //!
-//! A job may be written once to each of a few keys, such as those of its result and of its retry. So a flood
+//! A job may be written once to each of a few keys, such as a schedule and a queue. So a flood
 //! that names one job gains nearly nothing, and one that names many old jobs gets only a part of the overdraft.
 
 use super::{Addition, WRITE_PART};
 use serde::{Deserialize, Serialize};
 use std::collections::VecDeque;
 
-/// All such writes together may use one in this many bytes of the overdraft.
+/// Once the jobs have stopped, all such writes together may use one in this many bytes of the overdraft.
 const PART: u64 = 4;
 /// Maximum number of keys for one job.
 const KEYS_MAX: usize = 4;
@@ -40,5 +40,10 @@ impl Retries {
             self.writes.pop_front();
         }
         true
+    }
+
+    /// Makes the whole room available again.
+    pub(super) fn renew(&mut self) {
+        self.bytes = 0;
     }
 }

@@ -134,6 +134,15 @@ fn a_connection_that_takes_a_job_or_retries_one_or_pauses_is_no_producer() {
 }
 
 #[test]
+fn a_worker_that_looks_like_a_producer_can_retry_any_number_of_jobs_after_a_drain() {
+    let mut overdraft = drained();
+    for job in 0..1_000 {
+        overdraft.credit(SIZE, 9, SIZE / 100);
+        assert!(overdraft.admit(SIZE, Addition { job: Some(job), ..write(4, SIZE / 100) }), "job {job}");
+    }
+}
+
+#[test]
 fn large_commits_of_reads_leave_room_for_small_ones() {
     let mut overdraft = Overdraft::default();
     while overdraft.admit_read(SIZE, 50 << 10) {}
