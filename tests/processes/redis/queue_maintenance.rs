@@ -5,13 +5,11 @@
 //! RELEASED_PROGRAM=/path/to/outboard cargo test -p outboard --test processes -- --ignored --nocapture longest_pauses
 //! ```
 
-use super::engine::run;
 use super::programs::wait_for_count;
 use super::recipes::{Language, Recipe, create_cluster, wait_until_ready};
 use crate::OUTBOARD;
 use outboard_tests::{Cluster, Running, wait_for};
 use std::net::SocketAddr;
-use std::time::Duration;
 
 const QUEUES: [Recipe; 2] = [
     Recipe { heading: "ioredis and BullMQ", language: Language::Node("connection"), program: "bullmq_maintenance.mjs" },
@@ -74,17 +72,10 @@ impl Site {
         });
     }
 
-    /// As in the manual: the leader is last, and the clients leave an old node before it stops.
+    /// As in the manual: the leader is last.
     fn upgrade(&mut self) {
         let leader = self.cluster.leader();
         for n in [leader % 3 + 1, (leader + 1) % 3 + 1, leader] {
-            if self.cluster.leader() == n {
-                self.cluster.run(["leader", "transfer"]).ok();
-            }
-            let mut operator = self.cluster.redis_client(n);
-            assert!(!run(&mut operator, "CLIENT PAUSE 10000 WRITE").is_error());
-            std::thread::sleep(Duration::from_millis(200));
-            assert!(!run(&mut operator, "CLIENT KILL TYPE normal").is_error());
             restart(&mut self.cluster, n);
             self.work();
         }
@@ -122,7 +113,7 @@ fn outside_bullmq_and_sidekiq_run_every_job_once_while_all_nodes_are_restarted_a
 }
 
 #[test]
-#[ignore = "a measurement, which needs the program of an earlier release"]
+#[ignore = "a measurement, which needs the program of the last release"]
 fn longest_pauses_manually() {
     let released = std::env::var("RELEASED_PROGRAM").expect("RELEASED_PROGRAM is the path of a released program");
     let operations = [
