@@ -245,6 +245,10 @@ impl Returns {
             let place = if body.len() <= room {
                 room -= body.len();
                 Place::Page(body)
+            } else if body.len() <= PART_BYTES {
+                // This saves a copy.
+                put_record(txn, RETURNS, &part_key(id, 0), body)?;
+                Place::Parts(1)
             } else {
                 for (part, bytes) in (0..).zip(body.chunks(PART_BYTES)) {
                     put_record(txn, RETURNS, &part_key(id, part), bytes.to_vec())?;

@@ -39,7 +39,7 @@ fn a_retry_repeats_the_first_ids_of_its_job_and_a_sibling_or_a_child_does_not() 
 
 #[test]
 fn a_job_of_celery_is_known_by_its_id_whatever_its_body_and_its_headers_have() {
-    let zeros = "A".repeat(200);
+    let zeros = "A".repeat(20_000);
     let message = |id: &str, headers: &str| {
         format!(r#"{{"body": "{zeros}", "headers": {{{headers}}}, "properties": {{"correlation_id": "{id}"}}}}"#)
     };

@@ -177,7 +177,7 @@ fn a_worker_that_connects_late_keeps_its_job_beside_producers_that_connect_again
 
 /// A job with the id of the first job of its family. The tag is new in each message.
 fn message(id: &str, root: &str, user: &str, random: &mut SplitMix64) -> String {
-    format!("body:{},id:{id},root:{root},user:{user},tag:{}", text(random, 1_000), new_id(random))
+    format!("id:{id},root:{root},user:{user},tag:{},body:{}", new_id(random), text(random, 1_000))
 }
 
 #[test]
