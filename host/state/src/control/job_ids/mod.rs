@@ -3,8 +3,8 @@
 //! A worker may open a new connection for a retry, and send it to a queue that producers flood in the same
 //! way. But queue libraries give each job a random id, and the retry repeats it.
 //!
-//! A job can outlast the moment at which a disk becomes full, a leader and a restart. So their `prints` are always
-//! kept, and on all nodes. They are numbered from 0, and a record holds a *page* of them:
+//! A job can outlast the moment at which a disk becomes full, a leader and a restart. So all nodes keep the
+//! `prints` of jobs at all times. They are numbered from 0, and a record holds a *page* of them:
 //!
 //! | key | value |
 //! | --- | --- |

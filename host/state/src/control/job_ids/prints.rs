@@ -3,8 +3,8 @@
 //! It covers the first two words that look like ids, because some libraries write the arguments first. Later
 //! ids may be new in each message. Celery is an exception: it names the id of a job, which can be any text.
 //!
-//! Every pop pays for the search, so it covers only the start and the end of a long job.
-//! The prints are stored, so a change of these rules needs a new format level.
+//! Every pop pays for the search, so it covers only the start and the end of a long job. The prints are
+//! stored, so a change of these rules needs a new format level.
 
 use memchr::memmem::Finder;
 use std::sync::LazyLock;
@@ -21,7 +21,7 @@ const END_BYTES: usize = 1 << 10;
 /// What precedes the id in both protocols of Celery.
 const CELERY_LABEL: &[u8] = br#""properties": {"correlation_id": ""#;
 
-/// Whether each byte can be part of an id. A lookup takes a third of the instructions of the comparisons.
+/// Whether each byte can be part of an id. A lookup is cheaper than the comparisons.
 const IS_OF_ID: [bool; 256] = {
     let (mut table, mut byte) = ([false; 256], 0_u8);
     while byte.is_ascii() {
