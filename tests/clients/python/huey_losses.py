@@ -27,9 +27,7 @@ class ObservedHuey(RedisHuey):  # type: ignore[misc]
             return super().enqueue(task)
 
 
-# The client must stay alive. When it is collected, it closes every connection of its pool, even one with a job.
-client = load_recipe()["client"]
-huey = ObservedHuey("jobs", connection_pool=client.connection_pool)
+huey = ObservedHuey("jobs", connection_pool=load_recipe()["pool"])
 child = huey.task()(perform_child)
 
 

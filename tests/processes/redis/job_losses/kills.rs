@@ -1,8 +1,8 @@
 //! The master is killed again and again while jobs are added, taken, retried and scheduled.
 //!
-//! No job may vanish. But Sidekiq, Celery and Huey give up a job that they have received if their
-//! next command for it fails, which no server can prevent. The ledger counts those jobs as dropped,
-//! and the runs on Redis show the same.
+//! No job may vanish. But Sidekiq and Celery give up a job that they have received if their next
+//! command for it fails, which no server can prevent. The ledger counts those jobs as dropped, and
+//! the runs on Redis show the same. Huey's recipe repeats such a command, so Huey may drop none.
 
 use super::ledger::{Jobs, Ledger};
 use super::queue::Queue;
@@ -36,7 +36,7 @@ fn run_rounds(mut queue: Queue, size: Size, mut fail_over: impl FnMut()) -> Ledg
     queue.finish()
 }
 
-fn test_kills(library: &Recipe, size: Size) {
+fn test_kills(library: &Recipe, size: Size) -> Ledger {
     let mut cluster = start_cluster(size.arguments);
     let queue = Queue::start(library, cluster.folder(), [1, 2, 3].map(|n| cluster.redis(n)));
     let mut leader = cluster.leader();
@@ -49,6 +49,12 @@ fn test_kills(library: &Recipe, size: Size) {
     });
     assert_eq!(ledger.vanished(), Jobs::new(), "{ledger}");
     cluster.settled();
+    ledger
+}
+
+fn test_huey(size: Size) {
+    let ledger = test_kills(&HUEY, size);
+    assert_eq!(ledger.lost(), Jobs::new(), "{ledger}");
 }
 
 /// Only prints the figures, because Redis can also lose a push that it has acknowledged.
@@ -81,7 +87,7 @@ fn outside_no_job_of_rq_vanishes_when_the_leader_is_killed() {
 #[test]
 #[ignore = "needs outside programs"]
 fn outside_no_job_of_huey_vanishes_when_the_leader_is_killed() {
-    test_kills(&HUEY, SHORT);
+    test_huey(SHORT);
 }
 
 #[test]
@@ -111,7 +117,7 @@ fn rq_with_20_kills_manually() {
 #[test]
 #[ignore = "takes minutes"]
 fn huey_with_20_kills_manually() {
-    test_kills(&HUEY, LONG);
+    test_huey(LONG);
 }
 
 #[test]

@@ -26,8 +26,7 @@ use super::recipes::Recipe;
 const BULLMQ: Recipe =
     Recipe { heading: "ioredis and BullMQ", language: Node("connection"), program: "bullmq_losses.mjs" };
 const CELERY: Recipe = Recipe { heading: "Celery", language: Python, program: "celery_losses.py" };
-/// Huey takes the connection pool of redis-py's client.
-const HUEY: Recipe = Recipe { heading: "redis-py and RQ", language: Python, program: "huey_losses.py" };
+const HUEY: Recipe = Recipe { heading: "Huey", language: Python, program: "huey_losses.py" };
 const RQ: Recipe = Recipe { heading: "redis-py and RQ", language: Python, program: "rq_losses.py" };
 const SIDEKIQ: Recipe = Recipe { heading: "Sidekiq", language: Ruby, program: "sidekiq_losses.rb" };
 
