@@ -154,6 +154,8 @@ features! {
         /// Entries say how much fuel their leader expects, and writes are deferred behind those that
         /// need far more.
         Overruns,
+        /// One of the [`crate::redis_users`] can follow its line in a users file.
+        FileLinks,
     }
 }
 

@@ -14,6 +14,8 @@
 //! | `%R~PATTERN`, `%W~PATTERN` | from format level 7: keys that may only be read, or only be written |
 //! | `+RULE`, `-RULE` | the rules for commands, the first of which is about `@all` |
 //! | `reader`, `key-channels`, `classes` | the role, channels and categories of a user from a users file |
+//! | `file:NUMBER` | from format level 9: the user follows a line of a users file, whose rights had this digest |
+//! | `!HASH`, `unlisted` | from format level 9: a password of that line that does not count; the line was deleted |
 //!
 //! A new word, or a new meaning, needs a new format level.
 
