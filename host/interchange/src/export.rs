@@ -10,6 +10,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::io::{self, BufWriter, Read, Write};
 
 use crate::encoding::show;
+use crate::loss::{LeftOut, Loss, Losses, NotAllowed};
 use crate::piece::{LIBRARY, Page, Piece, RDB_VALUE, UnknownForm};
 use crate::spool::spool;
 use crate::types::Types;
@@ -55,10 +56,8 @@ pub struct Exported {
     pub time_ms: u64,
     /// The extensions that have, or have left, tables. These lines have nothing of them.
     pub extensions: BTreeSet<String>,
-    /// The number of streams with producers or released entries, if the RDB file cannot hold those.
-    pub incomplete_streams: u64,
-    /// The number of keys left out, for each type of a module that an RDB file cannot hold.
-    pub foreign_keys: BTreeMap<String, u64>,
+    /// What the keys have, and an RDB file cannot hold.
+    pub left_out: Vec<LeftOut>,
 }
 
 /// Why an export has failed.
@@ -75,6 +74,9 @@ pub enum ExportError {
     /// The version of an RDB file cannot hold the hash with this key.
     #[error("fields of the hash {0} expire, which Redis 7.2 does not know and later servers store differently")]
     FieldExpiries(String),
+    /// The file would lack something that the user has not allowed. It has no end.
+    #[error(transparent)]
+    NotAllowed(#[from] NotAllowed),
     /// The engine lists something unknown.
     #[error(transparent)]
     Form(#[from] UnknownForm),
@@ -117,6 +119,7 @@ pub fn write(
     types: Types,
     prefix: &[u8],
     format: Format,
+    allowed: Losses,
     target: &mut dyn Write,
 ) -> Result<Exported, ExportError> {
     let reader = BackupReader::open(source)?;
@@ -142,12 +145,32 @@ pub fn write(
                 incomplete_streams += u64::from(!piece.more && std::mem::take(&mut is_incomplete));
                 Ok(())
             })?;
+            // Without its end, no server loads what a pipe has received.
+            let left_out = not_in_rdb(incomplete_streams, &foreign_keys);
+            allowed.admit(&left_out)?;
             file.finish().map_err(ExportError::Write)?;
             let records = exported.records - foreign_keys.values().sum::<u64>();
-            Exported { records, incomplete_streams, foreign_keys, ..exported }
+            Exported { records, left_out, ..exported }
         }
     };
     target.into_inner().map(|_| exported).map_err(|error| ExportError::Write(error.into_error()))
+}
+
+/// Words what an RDB file lacks. `foreign_keys` has the number of keys for each type of a module.
+fn not_in_rdb(incomplete_streams: u64, foreign_keys: &BTreeMap<String, u64>) -> Vec<LeftOut> {
+    let mut left_out = Vec::new();
+    if incomplete_streams > 0 {
+        left_out.push(Loss::Streams.of(format!(
+            "what XADD IDMP and XNACK have stored in {incomplete_streams} of the streams, because it needs --target \
+             redis-8.8"
+        )));
+    }
+    for (name, count) in foreign_keys {
+        let keys = if *count == 1 { "key" } else { "keys" };
+        let what = format!("{count} {keys} of type {name}, which the engine cannot write as Redis does");
+        left_out.push(Loss::Types.of(what));
+    }
+    left_out
 }
 
 /// Adds a piece of a value with this length. Returns whether it has producers or released entries.
@@ -194,15 +217,7 @@ fn read_pieces(
             }
         }
     }
-    Ok(Exported {
-        records,
-        libraries,
-        index,
-        time_ms,
-        extensions,
-        incomplete_streams: 0,
-        foreign_keys: BTreeMap::new(),
-    })
+    Ok(Exported { records, libraries, index, time_ms, extensions, left_out: Vec::new() })
 }
 
 fn check_layout(info: &BackupInfo) -> Result<(), ExportError> {

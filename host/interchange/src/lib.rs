@@ -18,6 +18,7 @@
 //! | [`parts`] | the base and the extensions of a cluster, with their layouts |
 //! | [`types`] | asks an engine which types and databases it can export and import |
 //! | [`piece`] | values of every type, in pieces of bounded size |
+//! | [`loss`] | the kinds of data that may be left out only if the user names them |
 //! | `spool` | temporary storage for streams in RDB files |
 //! | [`packed`] | recognizes compressed files and archives |
 //! | [`json`] | keys and values in JSON |
@@ -30,6 +31,7 @@ pub mod encoding;
 pub mod export;
 pub mod import;
 pub mod json;
+pub mod loss;
 pub mod packed;
 pub mod parts;
 pub mod piece;

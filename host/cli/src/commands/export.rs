@@ -9,6 +9,7 @@ use crate::error::{CliError, Code, unwritable};
 use crate::hint::{self, hint};
 use crate::input::Encoding;
 use crate::input::global::Global;
+use crate::input::loss::AllowLoss;
 use crate::output::new_file::{NewFile, check_plain_name, is_stdout};
 use crate::output::{Output, progress};
 use crate::remote::download::{download, not_begun};
@@ -19,6 +20,7 @@ use clap::{Args, ValueEnum};
 use indicatif::ProgressBar;
 use outboard_client::{Client, ClientError, TablesView};
 use outboard_interchange::export::{self, ExportError, Exported, RdbVersion};
+use outboard_interchange::loss::{LeftOut, Loss, Losses};
 use outboard_interchange::parts::Part;
 use outboard_interchange::rows::Carried;
 use outboard_interchange::search::{self, SearchIndex, Selection};
@@ -55,6 +57,8 @@ pub(crate) struct ExportArgs {
     /// Server that loads the RDB file; needed for expiring hash fields, XADD IDMP and XNACK [default: redis-7.2]
     #[arg(long, value_name = "SERVER")]
     target: Option<Server>,
+    #[command(flatten)]
+    loss: AllowLoss,
     #[command(flatten)]
     encoding: Encoding,
 }
@@ -124,10 +128,14 @@ pub(crate) async fn run(global: &Global, args: &ExportArgs, out: &mut Output) ->
         client.command(["EXISTS", ""]).idempotent(true).incidental(true).await?;
     }
     let bar = progress::transfer("export", None);
-    let written = write(global, &client, types, prefix, format, Lines::new(file, target, &bar)).await;
+    let written =
+        write(global, &client, types, prefix, format, args.loss.kinds(), Lines::new(file, target, &bar)).await;
     bar.finish_and_clear();
     tables::release(&client).await;
-    let Written { keys, rows, timers, libraries, search_indexes, index, time_ms, left_out, index_commands } = written?;
+    let Written { keys, rows, timers, libraries, search_indexes, index, time_ms, omissions } = written?;
+    let Omissions { lost, unselected, index_commands } = omissions;
+    let losses = Losses::from_iter(lost.iter().map(|it| it.kind));
+    let left_out: Vec<String> = unselected.into_iter().chain(lost.into_iter().map(|it| it.what)).collect();
     left_out.iter().for_each(|what| hint::say(&format!("left out: {what}")));
     if !index_commands.is_empty() {
         hint::say("to create these search indexes, paste the following lines into redis-cli:");
@@ -151,6 +159,7 @@ pub(crate) async fn run(global: &Global, args: &ExportArgs, out: &mut Output) ->
         "index": index,
         "time_ms": time_ms,
         "left_out": left_out,
+        "losses": losses.names(),
         "index_commands": index_commands,
     });
     out.report_file(file, &[text], document)
@@ -166,30 +175,38 @@ struct Written {
     search_indexes: u64,
     index: u64,
     time_ms: u64,
-    left_out: Vec<String>,
+    omissions: Omissions,
+}
+
+/// What the cluster has, and the file lacks.
+#[derive(Default)]
+struct Omissions {
+    /// What needs `--allow-loss`.
+    lost: Vec<LeftOut>,
+    /// What the user has selected away.
+    unselected: Vec<String>,
     /// The lines with which redis-cli creates the search indexes that were left out.
     index_commands: Vec<String>,
 }
 
-impl Written {
-    /// Writes the search indexes that the file can hold, and keeps the commands for the others.
-    fn add_indexes(&mut self, indexes: Selection, format: export::Format, lines: &mut Lines) -> Result<(), CliError> {
-        for index in &indexes.within {
-            if format == export::Format::Jsonl {
-                lines.add(&index.to_json().to_string())?;
-                self.search_indexes += 1;
-            } else {
-                self.leave_out(index, "an RDB export has no search indexes");
+impl Omissions {
+    /// Returns the search indexes that the file can hold, and keeps the commands for the others.
+    fn sort_indexes(&mut self, indexes: Selection, format: export::Format) -> Vec<SearchIndex> {
+        let Selection { mut within, wider, unreadable } = indexes;
+        let title = |index: &SearchIndex| search::title(&index.name, index.database);
+        if format != export::Format::Jsonl {
+            for index in within.drain(..) {
+                let what = format!("{}, because an RDB export has no search indexes", title(&index));
+                self.lost.push(Loss::Indexes.of(what));
+                self.index_commands.extend(index.script());
             }
         }
-        indexes.wider.iter().for_each(|index| self.leave_out(index, "it also covers keys without the prefix"));
-        self.left_out.extend(indexes.unreadable);
-        Ok(())
-    }
-
-    fn leave_out(&mut self, index: &SearchIndex, why: &str) {
-        self.left_out.push(format!("{}, because {why}", search::title(&index.name, index.database)));
-        self.index_commands.extend(index.script());
+        for index in wider {
+            self.unselected.push(format!("{}, because it also covers keys without the prefix", title(&index)));
+            self.index_commands.extend(index.script());
+        }
+        self.lost.extend(unreadable.into_iter().map(|what| Loss::Indexes.of(what)));
+        within
     }
 }
 
@@ -201,6 +218,7 @@ async fn write(
     types: Types,
     prefix: Vec<u8>,
     format: export::Format,
+    allowed: Losses,
     mut lines: Lines,
 ) -> Result<Written, CliError> {
     let (file, bar) = (lines.file.clone(), lines.bar.clone());
@@ -224,11 +242,10 @@ async fn write(
         }
         let has_only_rows = !is_rdb && !has_keys && !declared.is_empty() && info.engine.publishes.is_none();
         let filter = (!prefix.is_empty()).then_some("--prefix").or(global.database.map(|_| "--database"));
-        let filter = is_rdb.then_some("--format rdb").or(filter);
-        let mut carried = Carried::of(&info, declared, &used, has_keys, filter);
+        let mut carried = Carried::of(&info, declared, &used, has_keys, filter.or(is_rdb.then_some("--format rdb")));
         let mut left_out = std::mem::take(&mut carried.left_out);
         if details.is_none() && std::mem::take(&mut carried.has_timers) {
-            left_out.push("the timers, because the node is of an earlier release".to_owned());
+            left_out.push(Loss::Timers.of("the timers, because the node is of an earlier release"));
         }
         if info.engine.publishes.is_some() {
             bar.suspend(|| hint!("if {} has timers, they are left out: only it can read them", info.engine.name));
@@ -236,6 +253,14 @@ async fn write(
         let count = details.as_ref().filter(|_| carried.has_search).map_or(0, |details| details.databases);
         let databases = (0..=u8::MAX).take(count as usize).filter(|it| global.database.is_none_or(|only| only == *it));
         let indexes = Selection::of(client, databases, &prefix, global.timeout).await.map_err(failed)?;
+        let mut omissions = Omissions::default();
+        match filter {
+            Some(_) => omissions.unselected.extend(left_out.into_iter().map(|it| it.what)),
+            None => omissions.lost = left_out,
+        }
+        let indexes = omissions.sort_indexes(indexes, format);
+        allowed.admit(&omissions.lost).map_err(|refusal| incomplete(refusal.into()))?;
+
         // An engine with neither keys nor rows cannot be exported.
         carried.has_timers &= has_keys || has_only_rows;
         lines = tokio::select! {
@@ -246,31 +271,28 @@ async fn write(
             }
         };
         let Lines { rows, timers, .. } = lines;
-        written = Written { rows, timers, index: info.index, time_ms: info.time_ms, left_out, ..written };
-        written.add_indexes(indexes, format, &mut lines)?;
+        indexes.iter().try_for_each(|index| lines.add(&index.to_json().to_string()))?;
+        let search_indexes = indexes.len() as u64;
+        written =
+            Written { rows, timers, search_indexes, index: info.index, time_ms: info.time_ms, omissions, ..written };
         if has_only_rows {
             return lines.into_file()?.finish().map(|()| written);
         }
     }
     let mut target = lines.into_file()?;
     let mut stream = export::request(client, view, types, &prefix, global.database).await.map_err(failed)?;
-    let write =
-        move |mut source| export::write(&mut source, types, &prefix, format, &mut target).map(|done| (done, target));
+    let write = move |mut source| {
+        export::write(&mut source, types, &prefix, format, allowed, &mut target).map(|done| (done, target))
+    };
     let exported = download(&mut stream, &bar, write).await.map_err(incomplete)?;
-    let (Exported { records, libraries, index, time_ms, extensions, incomplete_streams, foreign_keys }, target) =
+    let (Exported { records, libraries, index, time_ms, extensions, left_out }, target) =
         exported.map_err(|error| not_exported(&file, error))?;
-    target.finish()?;
     let unread = |name| format!("any tables of the extension {name}, because the node is of an earlier release");
-    written.left_out.extend(extensions.into_iter().filter(|_| is_earlier_release).map(unread));
-    if incomplete_streams > 0 {
-        written.left_out.push(format!(
-            "what XADD IDMP and XNACK have stored in {} of the streams, because it needs --target redis-8.8",
-            units::thousands(incomplete_streams)
-        ));
-    }
-    written.left_out.extend(foreign_keys.into_iter().map(|(name, keys)| {
-        format!("{} of type {name}, which the engine cannot write as Redis does", units::plural(keys, "key"))
-    }));
+    let lost = &mut written.omissions.lost;
+    lost.extend(extensions.into_iter().filter(|_| is_earlier_release).map(|name| Loss::Tables.of(unread(name))));
+    lost.extend(left_out);
+    allowed.admit(lost).map_err(|refusal| incomplete(refusal.into()))?;
+    target.finish()?;
     Ok(Written { keys: records, libraries, index, time_ms, ..written })
 }
 
@@ -333,6 +355,7 @@ fn not_exported(file: &Path, error: ExportError) -> CliError {
             .help("outboard scan --values -o jsonl, or: outboard backup save FILE; or declare `tables` in engine!"),
         ExportError::FieldExpiries(_) => CliError::new(Code::Usage, format!("nothing was exported: {error}"))
             .help("name the server that loads the file: --target redis-7.4, redis-8.8 or valkey-9"),
+        ExportError::NotAllowed(refusal) => CliError::from(refusal).with_context("nothing was exported"),
         ExportError::Form(error) => error.into(),
         ExportError::Backup(error) => backup::file::unusable(file, error),
         // The reader of stdout may need only the first lines.

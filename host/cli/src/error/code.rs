@@ -90,11 +90,15 @@ codes! {
          Collections and databases other than 0 need the engine redis. If a line or element of a \
          collection is skipped, so is the whole collection. A server that provides no snapshot must not change during \
          the import. Fix the cause and import again. This is safe, because the keys that were already imported get the \
-         same values again.";
+         same values again. To succeed without that data, name its kinds in --allow-loss.";
     BuildFailed = "OB1013", "the engine could not be built",
         "The compiler has found an error, or a tool is missing; its messages are above this one. An engine in Rust \
          needs cargo and the target wasm32-unknown-unknown, one in JavaScript needs Node.js and npm, and one in Python \
          needs python3 with venv and pip. `outboard engine build` installs everything else.";
+    LossNotAllowed = "OB1014", "something would be left out",
+        "An import or an export succeeds only if it is complete, or if --allow-loss names each kind of data that it \
+         leaves out or repeats. The message says what is affected, and the hint has the flag. No key and no file was \
+         replaced. A backup has everything: `outboard backup save FILE`.";
     NotMoved = "OB1020", "the migration from Redis failed",
         "`import --follow` could not follow the server, or could not make both sides equal. The server is unchanged, \
          and its writers are not paused, so keep using it. The cluster may have an incomplete copy, which --replace \

@@ -5,6 +5,7 @@ pub(crate) mod confirm;
 mod data;
 pub(crate) mod global;
 pub(crate) mod home;
+pub(crate) mod loss;
 pub(crate) mod signals;
 pub(crate) mod words;
 

@@ -3,6 +3,7 @@
 use std::io;
 use std::path::PathBuf;
 
+use crate::loss::NotAllowed;
 use outboard_client::ClientError;
 use outboard_wire::command::Layout;
 
@@ -98,6 +99,9 @@ pub enum ImportError {
         /// Whether anything before that line was imported.
         has_written: bool,
     },
+    /// The import would leave out something that the user has not allowed.
+    #[error("nothing was imported, because {0}")]
+    NotAllowed(#[from] NotAllowed),
     /// The engine no longer uses the layout for which the rows were checked.
     #[error("the layout has changed from {0} to {1} during the import, so later rows were not converted")]
     LayoutChanged(Layout, Layout),

@@ -5,6 +5,7 @@ use std::time::Duration;
 use super::collector::Word;
 use super::sink::Sink;
 use crate::encoding::show;
+use crate::loss::Loss;
 use crate::piece::Piece;
 use bytes::Bytes;
 use outboard_client::{Client, ClientError};
@@ -17,7 +18,9 @@ const FIRST_LINE_BYTES_MAX: usize = 4 << 10;
 pub(super) fn offer(sink: &Sink, at: u64, code: Word) {
     match code.ok().filter(|code| code.len() <= LONG_VALUE_BYTES_MAX) {
         Some(code) => sink.piece(at, Piece::library(name(&code), code)),
-        None => sink.leave_out(format!("a function library of more than {LONG_VALUE_BYTES_MAX} bytes")),
+        None => {
+            sink.leave_out(Loss::Functions, format!("a function library of more than {LONG_VALUE_BYTES_MAX} bytes"))
+        }
     }
 }
 

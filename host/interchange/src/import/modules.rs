@@ -9,6 +9,7 @@ use std::time::Duration;
 use super::collector::{Collector, Scope, word};
 use super::series;
 use super::sink::Sink;
+use crate::loss::Loss;
 use crate::search::{self, Definition, RDB_TYPE, Unreadable};
 use outboard_client::{Client, ClientError};
 use redis_rdb::module::{Field, TypeId};
@@ -91,7 +92,7 @@ pub(super) fn offer_data(sink: &Sink, scope: Scope, at: u64, id: TypeId, fields:
     let fields = fields.as_deref().map_err(|_| Unreadable::Form);
     let mut offer = |definition: Definition| {
         if definition.has_synonyms {
-            sink.leave_out(format!("the synonyms of {}", search::title(&definition.name, None)));
+            sink.leave_out(Loss::Indexes, format!("the synonyms of {}", search::title(&definition.name, None)));
         }
         sink.index(at, definition.into_index(None));
     };
@@ -101,11 +102,11 @@ pub(super) fn offer_data(sink: &Sink, scope: Scope, at: u64, id: TypeId, fields:
         RDB_TYPE if scope.ignores(0) => {}
         RDB_TYPE => {
             if let Err(why) = fields.and_then(|fields| search::read_saved(id.version(), fields, &mut offer)) {
-                sink.leave_out(format!("the search indexes: {why}; {ADVICE}"));
+                sink.leave_out(Loss::Indexes, format!("the search indexes: {why}; {ADVICE}"));
             }
         }
-        OF_VALKEY_SEARCH => sink.leave_out(format!("the search indexes of valkey-search; {ADVICE}")),
-        name => sink.leave_out(format!("the data of the module {name}")),
+        OF_VALKEY_SEARCH => sink.leave_out(Loss::Indexes, format!("the search indexes of valkey-search; {ADVICE}")),
+        name => sink.leave_out(Loss::ModuleData, format!("the data of the module {name}")),
     }
 }
 

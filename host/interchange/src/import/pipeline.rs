@@ -20,6 +20,7 @@ use super::tally::{NAMED_MAX, Size, Tally, UPGRADE};
 use super::timers::{Timers, WantedTimers};
 use super::write::{argument_bytes_max, write};
 use crate::encoding::show;
+use crate::loss::{LeftOut, Loss, Losses};
 use crate::piece::{LIBRARY, Piece, RDB_VALUE, STRING};
 use crate::rows::Nearest;
 use crate::types::Types;
@@ -64,6 +65,8 @@ pub struct Target {
     pub assumed_layouts: Vec<Layout>,
     /// Which timers are imported.
     pub timers: WantedTimers,
+    /// What may be left out or repeated.
+    pub allowed: Losses,
 }
 
 pub(super) struct Pipeline<'a> {
@@ -114,9 +117,7 @@ impl<'a> Pipeline<'a> {
         let taken = self.take_all(&mut events).await;
         if let Err(ImportError::Unfit { line, misfit, .. }) = taken {
             self.settle().await?;
-            let Tally { written, bytes, expired, libraries, search_indexes, .. } = *self.tally;
-            let has_written = written + bytes + expired + libraries + search_indexes > 0;
-            return Err(ImportError::Unfit { line, misfit, has_written });
+            return Err(ImportError::Unfit { line, misfit, has_written: self.has_written() });
         }
         taken?;
         self.settle().await?;
@@ -177,6 +178,7 @@ impl<'a> Pipeline<'a> {
                     }
                 }
                 Some(Event::LeftOut(omission)) => self.tally.leave_out(omission),
+                Some(Event::Foreseen(left_out)) => self.on_foreseen(left_out)?,
                 Some(Event::ModuleTypes(names)) => {
                     for name in names {
                         self.can_read(&name).await?;
@@ -186,6 +188,20 @@ impl<'a> Pipeline<'a> {
                 Some(Event::Note(text)) => self.tally.note(&text),
             }
         }
+    }
+
+    fn has_written(&self) -> bool {
+        let Tally { written, bytes, expired, libraries, search_indexes, .. } = *self.tally;
+        written + bytes + expired + libraries + search_indexes > 0 || !self.writes.is_empty() || self.rows.is_waiting()
+    }
+
+    /// A dry run goes on, so that it names all losses at once.
+    fn on_foreseen(&mut self, left_out: Vec<LeftOut>) -> Result<(), ImportError> {
+        if self.target.client.is_some() && !self.has_written() {
+            self.target.allowed.admit(&left_out)?;
+        }
+        left_out.into_iter().for_each(|it| self.tally.leave_out(Omission::Other(it)));
+        Ok(())
     }
 
     /// Completes the writes that have begun.
@@ -247,7 +263,7 @@ impl<'a> Pipeline<'a> {
         self.wait_for(&destination).await?;
         let created = rule.create(&client.select(source.0), self.target.timeout).await;
         if let Some(what) = created.map_err(|source| ImportError::Stopped { unit: self.tally.unit, at, source })? {
-            self.tally.leave_out(Omission::Other(what));
+            self.tally.leave_out(Omission::Other(Loss::Compactions.of(what)));
         }
         Ok(())
     }
@@ -303,7 +319,7 @@ impl<'a> Pipeline<'a> {
                 } else {
                     format!("the engine has no functions; see: {UPGRADE}")
                 };
-                self.tally.leave_out(Omission::Other(format!("{title}: {why}")));
+                self.tally.leave_out(Omission::Other(Loss::Functions.of(format!("{title}: {why}"))));
             }
             Err(source) => return Err(ImportError::Stopped { unit: self.tally.unit, at, source }),
         }

@@ -7,6 +7,7 @@ use super::collector::{Collector, Scope, Word, check_key, now_ms, word};
 use super::library;
 use super::modules::{self, TypeNames};
 use super::sink::{Event, Omission, Sink};
+use crate::loss::Loss;
 use crate::piece::{HASH, LIST, Piece, RDB_VALUE, SET, SORTED_SET, STREAM, STREAM_GROUP, STREAM_PENDING, STRING};
 use crate::spool::spool;
 use crate::types::Types;
@@ -39,10 +40,15 @@ pub(super) fn read(source: &mut dyn Read, scope: Scope, sink: &Sink) -> io::Resu
             }
             Record::Library(source) => library::offer(sink, keys, shared(source)),
             Record::ModuleData(id, fields) => modules::offer_data(sink, scope, keys, id, fields),
-            Record::KeyMetadata => sink.leave_out(format!("what a module has attached to key {}", keys + 1)),
+            Record::KeyMetadata => {
+                sink.leave_out(Loss::ModuleData, format!("what a module has attached to key {}", keys + 1))
+            }
             Record::End(0) => return Ok(names),
             Record::End(bytes) => {
-                sink.leave_out(format!("{bytes} bytes after the snapshot, such as commands of an append-only file"));
+                sink.leave_out(
+                    Loss::Writes,
+                    format!("{bytes} bytes after the snapshot, such as commands of an append-only file"),
+                );
                 return Ok(names);
             }
         }

@@ -11,6 +11,7 @@ use super::error::ImportError;
 use super::modules::TypeNames;
 use super::series::Rule;
 use crate::encoding::show;
+use crate::loss::{LeftOut, Loss};
 use crate::piece::Piece;
 use crate::search::{self, SearchIndex};
 use bytes::Bytes;
@@ -64,6 +65,9 @@ pub(super) enum Event {
         abandoned: Option<Name>,
     },
     LeftOut(Omission),
+    /// These things will be left out. Unless they are allowed, an import that has not written
+    /// anything ends here.
+    Foreseen(Vec<LeftOut>),
     /// Keys with these types of Redis' modules will follow.
     ModuleTypes(TypeNames),
     /// A key had expired before it was read.
@@ -120,7 +124,7 @@ pub(super) enum Omission {
         what: String,
         script: Vec<String>,
     },
-    Other(String),
+    Other(LeftOut),
 }
 
 /// Sees each piece on the thread of its source.
@@ -231,8 +235,8 @@ impl Sink {
     pub(super) fn index(&self, at: u64, index: SearchIndex) {
         let bytes = weight(index.commands().iter().flatten());
         if bytes > BUDGET_BYTES {
-            return self
-                .leave_out(format!("{}: its definition is too large", search::title(&index.name, index.database)));
+            let title = search::title(&index.name, index.database);
+            return self.leave_out(Loss::Indexes, format!("{title}: its definition is too large"));
         }
         self.send(Event::Index { at, index, share: self.budget.take(bytes) });
     }
@@ -241,8 +245,8 @@ impl Sink {
         self.send(Event::Refused { at, what: what.into(), abandoned: None });
     }
 
-    pub(super) fn leave_out(&self, what: impl Into<String>) {
-        self.send(Event::LeftOut(Omission::Other(what.into())));
+    pub(super) fn leave_out(&self, kind: Loss, what: impl Into<String>) {
+        self.send(Event::LeftOut(Omission::Other(kind.of(what))));
     }
 
     pub(super) fn note(&self, text: impl Into<String>) {

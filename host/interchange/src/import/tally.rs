@@ -8,6 +8,7 @@ use super::modules::describe_type;
 use super::progress::Progress;
 use super::sink::Omission;
 use crate::encoding::show;
+use crate::loss::{LeftOut, Loss, Losses};
 use crate::piece::Piece;
 use crate::types::Types;
 use bytes::Bytes;
@@ -80,6 +81,8 @@ pub struct Tally {
     pub other_count: u64,
     /// The first of those things.
     pub others: Vec<String>,
+    /// The kinds of all those things.
+    pub(super) other_kinds: Losses,
     /// The number of keys that were left out for their type.
     of_other_type: u64,
     /// The number of other things that were left out, apart from those with commands.
@@ -107,9 +110,20 @@ impl Tally {
             by_database: BTreeMap::new(),
             other_count: 0,
             others: Vec::new(),
+            other_kinds: Losses::default(),
             of_other_type: 0,
             without_commands: 0,
         }
+    }
+
+    /// The kinds of all that was left out or repeated.
+    pub fn losses(&self) -> Losses {
+        let of_keys = [
+            (self.refused > 0).then_some(Loss::Records),
+            (!self.by_type.is_empty()).then_some(Loss::Types),
+            (!self.by_database.is_empty()).then_some(Loss::Databases),
+        ];
+        self.other_kinds.union(of_keys.into_iter().flatten().collect())
     }
 
     pub(super) fn add(&mut self, size: Size) {
@@ -159,6 +173,7 @@ impl Tally {
             }
             Omission::Index { what, script } => {
                 self.other_count += 1;
+                self.other_kinds.insert(Loss::Indexes);
                 // The user needs all of these commands, however many there are.
                 self.progress.on_missing(&format!("left out: {what}"));
                 script.iter().for_each(|line| self.progress.on_missing(&format!("  {line}")));
@@ -168,7 +183,8 @@ impl Tally {
                     self.index_commands.extend(script);
                 }
             }
-            Omission::Other(what) => {
+            Omission::Other(LeftOut { kind, what }) => {
+                self.other_kinds.insert(kind);
                 (self.other_count, self.without_commands) = (self.other_count + 1, self.without_commands + 1);
                 self.name(self.without_commands, "omissions", &format!("left out: {what}"));
                 self.others.extend((self.others.len() < LISTED_MAX).then_some(what));

@@ -16,6 +16,7 @@ use super::sink::TimerLine;
 use super::tally::Tally;
 use super::view::with_view;
 use crate::encoding::show;
+use crate::loss::Loss;
 use crate::parts::Part;
 use crate::timers::Listed;
 use outboard_client::{Client, ClientError, TablesView};
@@ -125,7 +126,7 @@ impl Timers {
         let (Some(client), Some(Ok(engine)), Some(file)) = (&target.client, self.engine, self.waiting) else {
             return Ok(());
         };
-        if tally.refused > 0 && target.timers != WantedTimers::Runnable {
+        if tally.refused > 0 && target.timers != WantedTimers::Runnable && !target.allowed.contains(Loss::Records) {
             tally.note(&format!(
                 "timers that were held back, because they may need the skipped lines: {}; correct these and repeat the \
                  import, or add --timers runnable",

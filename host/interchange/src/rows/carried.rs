@@ -1,6 +1,7 @@
 //! Decides which tables an export carries, and names all others that have records.
 
 use super::NamedTable;
+use crate::loss::{LeftOut, Loss};
 use outboard_tables::{DERIVED_TABLES, Description, INDEX_TABLES, RANGE_TABLES, Shape, range_of};
 use outboard_wire::tables::TablesInfo;
 use outboard_wire::timers;
@@ -28,8 +29,8 @@ pub struct Carried {
     pub has_timers: bool,
     /// Whether the module `search` has records. Its commands list the indexes.
     pub has_search: bool,
-    /// Each completes the sentence "left out: …".
-    pub left_out: Vec<String>,
+    /// What it lacks.
+    pub left_out: Vec<LeftOut>,
 }
 
 impl Carried {
@@ -46,7 +47,7 @@ impl Carried {
             let names = declared.iter().map(|table| table.name.clone());
             let names = names.chain(info.extensions.iter().map(|name| format!("those of {name}")));
             let why = format!("because {} has a storage of its own", info.engine.name);
-            let left_out = listed(names.collect()).map(|tables| format!("{tables}, {why}"));
+            let left_out = listed(names.collect()).map(|tables| Loss::Tables.of(format!("{tables}, {why}")));
             return Carried { left_out: left_out.into_iter().collect(), ..Carried::default() };
         }
         let mut rest: BTreeSet<u32> = used.iter().copied().filter(|number| number & !INDEXED < HOST_TABLES).collect();
@@ -61,12 +62,13 @@ impl Carried {
         let mut left_out = Vec::new();
         if let Some(flag) = filter {
             let names = listed(tables.drain(..).map(|table| table.name).collect());
-            left_out.extend(names.map(|tables| format!("{tables}, because {flag} selects only keys")));
+            left_out.extend(names.map(|tables| Loss::Tables.of(format!("{tables}, because {flag} selects only keys"))));
         }
         let firsts = info.extensions.iter().map(|name| range_of(name)).chain([0]);
         let has_timers = firsts.filter(|first| rest.remove(&timers::table_of(*first))).count() > 0;
-        left_out
-            .extend(filter.filter(|_| has_timers).map(|flag| format!("the timers, because {flag} selects only keys")));
+        if let Some(flag) = filter.filter(|_| has_timers) {
+            left_out.push(Loss::Timers.of(format!("the timers, because {flag} selects only keys")));
+        }
         let description = info.description.parse::<Description>();
         let mut parts = description.iter().flat_map(|description| &description.parts);
         let search = parts.find(|part| part.name == "search" && part.commands.iter().any(|name| name == "FT._LIST"));
@@ -80,7 +82,8 @@ impl Carried {
         for trigger in description.iter().flat_map(Description::triggers) {
             let (what, table) = trigger.definitions.clone().unwrap_or(("watches".to_owned(), trigger.table));
             if trigger.has_named_watches() && used.contains(&table) && !is_of_search(&table) {
-                left_out.push(format!("the {what} of {}; create them again after an import", trigger.module));
+                let what = format!("the {what} of {}; create them again after an import", trigger.module);
+                left_out.push(Loss::ModuleData.of(what));
             }
             rest.retain(|number| *number != trigger.table && !trigger.declares(*number));
         }
@@ -99,9 +102,11 @@ impl Carried {
             }
         }
         left_out.extend(undeclared.into_iter().filter_map(|(owner, numbers)| {
-            Some(format!("{} of {owner}, which `tables` in engine! does not declare", listed(numbers)?))
+            Some(
+                Loss::Tables.of(format!("{} of {owner}, which `tables` in engine! does not declare", listed(numbers)?)),
+            )
         }));
-        left_out.extend(of_sdk.into_iter().map(|owner| format!("what the SDK keeps for {owner}")));
+        left_out.extend(of_sdk.into_iter().map(|owner| Loss::Tables.of(format!("what the SDK keeps for {owner}"))));
         Carried { tables, has_timers: has_timers && filter.is_none(), has_search, left_out }
     }
 

@@ -2,6 +2,7 @@
 
 use super::findings;
 use crate::error::{CliError, Code, module_for};
+use crate::input::loss;
 use outboard_client::ClientError;
 use outboard_interchange::import::{Ambiguity, ImportError, Misfit, Obstacle, Promotion, RIGHTS, Stage, UPGRADE};
 
@@ -37,6 +38,7 @@ impl From<ImportError> for CliError {
                 with_code(Code::WriteFile).help("set TMPDIR to a directory with enough space")
             }
             ImportError::Unfit { misfit, .. } => with_code(Code::UnfitInput).help(misfit_help(&misfit)),
+            ImportError::NotAllowed(refusal) => with_code(Code::LossNotAllowed).help(loss::help(refusal.needed)),
             ImportError::LayoutChanged(..) => with_code(Code::UnfitInput)
                 .help("return to the engine with which the import began, and run the import again"),
             ImportError::Cluster(error) => error.into(),

@@ -3,6 +3,7 @@
 use std::path::PathBuf;
 use std::time::Duration;
 
+use crate::input::loss::AllowLoss;
 use crate::units::parse_duration;
 use clap::{Args, ValueEnum};
 use outboard_interchange::import::{Format, HasHeader, TextOptions, TlsFiles, WantedTimers};
@@ -43,6 +44,8 @@ pub(crate) struct ImportArgs {
     /// Timers to import
     #[arg(long, value_enum, value_name = "WHICH", default_value_t = TimersArg::All, conflicts_with = "from")]
     pub(super) timers: TimersArg,
+    #[command(flatten)]
+    pub(super) loss: AllowLoss,
     /// Read and check the input; write nothing
     #[arg(long)]
     pub(super) dry_run: bool,

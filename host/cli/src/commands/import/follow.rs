@@ -20,6 +20,7 @@ use outboard_interchange::import::{
     self, AfterRefusal, Findings, FollowOptions, ImportError, Lag, MissingCommand, Moved, Operator, Redis, Stage, Step,
     Switched, Target,
 };
+use outboard_interchange::loss::Losses;
 use rustix::termios::{self, QueueSelector};
 use serde_json::{Value, json};
 use tokio::signal::unix::SignalKind;
@@ -83,7 +84,7 @@ pub(super) async fn run(
         error.help(format!("send FAILOVER ABORT to {address}, whose writers wait; to begin again, add --replace"))
     });
     match moved? {
-        Moved::Switched(switched) => console.finish(switched, args.hold),
+        Moved::Switched(switched) => console.finish(switched, args.hold, target.allowed),
         Moved::Checked { tally, refusal } => {
             let fields = findings::fields(&console.findings.borrow());
             report::print(&tally, began.elapsed(), true, fields, &mut console.out.borrow_mut())?;
@@ -92,7 +93,7 @@ pub(super) async fn run(
                 Some(refusal) => hint::warn(&[refusal.to_string()]),
                 None => {}
             }
-            report::exit_status(&tally)
+            report::exit_status(&tally, target.allowed)
         }
     }
 }
@@ -157,8 +158,8 @@ impl Console<'_> {
         }
     }
 
-    fn finish(&self, switched: Switched, hold: Duration) -> Result<(), CliError> {
-        let Switched { keys, copied_again, left_out, index_commands, pause } = switched;
+    fn finish(&self, switched: Switched, hold: Duration, allowed: Losses) -> Result<(), CliError> {
+        let Switched { keys, copied_again, left_out, losses, index_commands, pause } = switched;
         let (address, time) = (&self.address, units::short(pause));
         let document = json!({
             "$type": "import_switched",
@@ -167,6 +168,7 @@ impl Console<'_> {
             "compared_by_length": 0,
             "copied_again": copied_again,
             "left_out": left_out,
+            "losses": losses.names(),
             "index_commands": index_commands,
             "pause_ms": pause.as_millis() as u64,
             "hold_ms": hold.as_millis() as u64,
@@ -186,9 +188,10 @@ impl Console<'_> {
             "once your clients have moved, send it CLIENT UNPAUSE for the writers of its other databases"
         };
         hint!("{address} stays paused for {}; {next}", humantime::format_duration(hold));
-        if left_out > 0 {
+        if let Some(needed) = allowed.lacks(losses) {
             let message = "all keys are equal and the writers are paused, but what is named above was left out";
-            return Err(CliError::new(Code::ImportIncomplete, message).help("outboard explain OB1012"));
+            let help = format!("outboard explain OB1012; with --allow-loss {needed}, this would have been a success");
+            return Err(CliError::new(Code::ImportIncomplete, message).help(help));
         }
         Ok(())
     }

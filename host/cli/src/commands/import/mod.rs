@@ -63,6 +63,7 @@ pub(crate) async fn run(global: &Global, args: ImportArgs, out: &mut Output) -> 
         nearest: nearest_of,
         assumed_layouts: args.assume_layout,
         timers: args.timers.into(),
+        allowed: args.loss.kinds(),
     };
     let origin = match (&source, &args.file) {
         (Source::Redis(redis), _) => redis.address(),
@@ -108,10 +109,10 @@ async fn copy(source: Source, target: &Target, bar: Arc<Bar>, out: &mut Output) 
         tables::release(client).await;
     }
     bar.line.finish_and_clear();
-    if !matches!(ended, Err(ImportError::Unfit { has_written: false, .. })) {
+    if !matches!(ended, Err(ImportError::Unfit { has_written: false, .. } | ImportError::NotAllowed(_))) {
         report::print(&tally, began.elapsed(), is_dry_run, fields, out)?;
     }
     out.flush()?;
     ended?;
-    report::exit_status(&tally)
+    report::exit_status(&tally, target.allowed)
 }

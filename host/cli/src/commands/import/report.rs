@@ -4,9 +4,11 @@ use std::time::Duration;
 
 use crate::error::{CliError, Code, module_for};
 use crate::hint::{self, hint};
+use crate::input::loss;
 use crate::output::Output;
 use crate::units::{self, plural, thousands};
 use outboard_interchange::import::{NAMED_MAX, Tally, UPGRADE, describe_type};
+use outboard_interchange::loss::Losses;
 use outboard_interchange::types::Types;
 use serde_json::{Value, json};
 
@@ -42,6 +44,7 @@ pub(super) fn print(
             "skipped_types": tally.by_type,
             "skipped_databases": tally.by_database,
             "left_out": tally.others,
+            "losses": tally.losses().names(),
             "index_commands": tally.index_commands,
         });
         return out.document(&joined(document, more));
@@ -73,10 +76,10 @@ pub(super) fn joined(mut document: Value, more: Value) -> Value {
     document
 }
 
-/// Fails if anything was left out.
-pub(super) fn exit_status(tally: &Tally) -> Result<(), CliError> {
+/// Fails if anything was left out that is not allowed.
+pub(super) fn exit_status(tally: &Tally, allowed: Losses) -> Result<(), CliError> {
+    let Some(needed) = allowed.lacks(tally.losses()) else { return Ok(()) };
     let message = match (tally.refused.saturating_add(tally.skipped), tally.other_count) {
-        (0, 0) => return Ok(()),
         (0, _) => "the import is incomplete, because it has left out what is named above".to_owned(),
         (1, _) => format!("1 {} was not imported", tally.unit),
         (missing, _) => format!("{} were not imported", plural(missing, tally.unit)),
@@ -91,5 +94,6 @@ pub(super) fn exit_status(tally: &Tally) -> Result<(), CliError> {
     } else {
         String::new()
     };
-    Err(CliError::new(Code::ImportIncomplete, message).help(format!("outboard explain OB1012{more}")))
+    Err(CliError::new(Code::ImportIncomplete, message)
+        .help(format!("outboard explain OB1012{more}; {}", loss::help(needed))))
 }

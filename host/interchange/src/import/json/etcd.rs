@@ -3,6 +3,7 @@
 use super::record::Members;
 use crate::encoding::{from_base64, show};
 use crate::import::sink::Sink;
+use crate::loss::Loss;
 use crate::piece::Piece;
 use bytes::Bytes;
 
@@ -22,7 +23,10 @@ pub(super) fn check_response(members: &Members, listed: u64, sink: &Sink) -> Res
         Some(_) => return Err("the field \"more\" is not true or false".to_owned()),
     };
     if has_more || members.number("count")?.is_some_and(|count| u64::from(count) > listed) {
-        sink.leave_out(format!("the keys of etcd after the first {listed}; run etcdctl get without a limit"));
+        sink.leave_out(
+            Loss::Records,
+            format!("the keys of etcd after the first {listed}; run etcdctl get without a limit"),
+        );
     }
     Ok(())
 }
@@ -43,7 +47,7 @@ pub(super) fn record(members: &Members, sink: &Sink) -> Result<Piece, String> {
     members.get("key").ok_or("the field \"key\" is missing")?;
     let piece = Piece::string(field("key")?, field("value")?, None);
     if members.text("lease").is_some_and(|lease| lease != "0") {
-        sink.leave_out(format!("the lease of {}; the key does not expire", show(&piece.key)));
+        sink.leave_out(Loss::Expiries, format!("the lease of {}; the key does not expire", show(&piece.key)));
     }
     Ok(piece)
 }

@@ -7,6 +7,7 @@ use super::hash;
 use super::server::{Head, Server, Value, unexpected};
 use crate::encoding::show;
 use crate::import::collector::{Collector, Fields, RANGE_BYTES, now_ms, word};
+use crate::loss::Loss;
 use crate::piece::{HASH, Kind, LIST, SET, STREAM, STREAM_GROUP, STREAM_PENDING, stream_id};
 use bytes::Bytes;
 use redis_rdb::Producers;
@@ -261,7 +262,10 @@ impl Collection {
     }
 
     fn leave_out_messages(&self) {
-        self.key.sink().leave_out(format!("the ids by which XADD IDMP finds repetitions in {}", show(self.key.key())));
+        self.key.sink().leave_out(
+            Loss::Streams,
+            format!("the ids by which XADD IDMP finds repetitions in {}", show(self.key.key())),
+        );
     }
 
     /// Reads an entry of a stream, and returns its id.

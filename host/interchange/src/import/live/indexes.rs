@@ -5,6 +5,7 @@ use std::io;
 use super::server::{Server, Value};
 use crate::import::collector::Scope;
 use crate::import::sink::{Event, Omission, Sink};
+use crate::loss::Loss;
 use crate::search::{self, Definition};
 use outboard_client::Reply;
 
@@ -15,10 +16,7 @@ pub(super) fn read(mut server: Server, scope: Scope, sink: &Sink) -> io::Result<
             break;
         }
         let names = server.ask(["FT._LIST"])?;
-        if names.denial().is_some() {
-            sink.note("any search indexes are not copied, because this user may not run FT._LIST");
-        }
-        // A server without a module for searches refuses the command.
+        // A server without a module for searches refuses the command, and `unseen` reports a denial.
         let Some(names) = names.into_array() else { break };
         let mut is_redisearch = false;
         for name in names.into_iter().filter_map(Value::into_bytes) {
@@ -30,10 +28,6 @@ pub(super) fn read(mut server: Server, scope: Scope, sink: &Sink) -> io::Result<
             offer(&name, &info, number, scope, sink);
         }
         if is_redisearch {
-            sink.note(
-                "FT.INFO does not show aliases, synonyms, PHONETIC, TEMPORARY and some parameters of HNSW, so the \
-                 search indexes are copied without them",
-            );
             break;
         }
     }
@@ -43,7 +37,7 @@ pub(super) fn read(mut server: Server, scope: Scope, sink: &Sink) -> io::Result<
 fn offer(name: &[u8], info: &Reply, number: u8, scope: Scope, sink: &Sink) {
     let title = search::title(name, Some(number));
     if let Reply::Error(why) = info {
-        return sink.leave_out(format!("{title}: {}", String::from_utf8_lossy(why)));
+        return sink.leave_out(Loss::Indexes, format!("{title}: {}", String::from_utf8_lossy(why)));
     }
     match (Definition::from_info(info), scope.database(number.into())) {
         (Ok(definition), Some(database)) => sink.index(0, definition.into_index(database)),
@@ -51,7 +45,7 @@ fn offer(name: &[u8], info: &Reply, number: u8, scope: Scope, sink: &Sink) {
             what: format!("{title}, because that database is not imported"),
             script: definition.into_index(Some(number)).script(),
         })),
-        (Err(why), _) => sink.leave_out(format!("{title}: {why}; run its FT.CREATE in the cluster")),
+        (Err(why), _) => sink.leave_out(Loss::Indexes, format!("{title}: {why}; run its FT.CREATE in the cluster")),
     }
 }
 

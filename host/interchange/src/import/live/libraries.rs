@@ -16,10 +16,7 @@ pub(super) fn read(server: &mut Server, sink: &Sink) -> io::Result<()> {
                 library::offer(sink, 0, code.ok_or(TooLong));
             }
         }
-        Head::Whole(Value::Error(text)) if text.starts_with("NOPERM") => {
-            sink.note("any function libraries are not copied, because this user may not run FUNCTION LIST");
-        }
-        // Servers before version 7 have no functions.
+        // Servers before version 7 have no functions, and `unseen` reports a denial.
         Head::Whole(_) => {}
     }
     Ok(())

@@ -17,6 +17,7 @@ mod rules;
 mod server;
 mod shards;
 mod tls;
+mod unseen;
 mod url;
 mod writes;
 
@@ -28,6 +29,7 @@ use std::time::Duration;
 use super::collector::{Scope, now_ms};
 use super::error::ImportError;
 use super::sink::{Event, Omission, Sink, lock};
+use crate::loss::Loss;
 use access::Access;
 use follow::MissingCommand;
 use info::{Database, Info, other_databases};
@@ -104,15 +106,15 @@ impl Redis {
         let Some(shards) = shards else { return reading.read(&url.address).map_err(|error| access.failure(&error)) };
         for address in shards.0.keys() {
             if let Err(error) = reading.read(address) {
-                sink.leave_out(format!("keys of the shard {address}: {}", access.describe(&error)));
+                sink.leave_out(Loss::Shards, format!("keys of the shard {address}: {}", access.describe(&error)));
             }
         }
         if let unassigned @ 1.. = shards.unassigned() {
-            sink.leave_out(format!("any keys in the {unassigned} of {SLOTS} slots that no shard serves"));
+            sink.leave_out(Loss::Shards, format!("any keys in the {unassigned} of {SLOTS} slots that no shard serves"));
         }
         let now = access.connect(&url.address).and_then(|mut server| Shards::of(&mut server, &url.address));
         if now.map_err(|error| access.failure(&error))? != Some(shards) {
-            sink.leave_out("any keys that have moved to another shard during the import");
+            sink.leave_out(Loss::Writes, "any keys that have moved to another shard during the import");
         }
         Ok(())
     }
@@ -142,10 +144,8 @@ impl Reading<'_> {
             Err(error) => return self.read_without_snapshot(address, &self.access.describe(&error)),
         }
         if before.zip(write_count().ok().flatten()).is_some_and(|(before, after)| after.shows_writes_since(&before)) {
-            self.sink.note(format!(
-                "{address} is taking writes, and those after its snapshot are not imported; to move without losing \
-                 any, use --follow"
-            ));
+            let advice = "stop its writers and import again, or use --follow";
+            self.sink.leave_out(Loss::Writes, format!("what {address} has written after its snapshot; {advice}"));
         }
         Ok(())
     }
@@ -153,6 +153,7 @@ impl Reading<'_> {
     /// `why` is the reason for which there is no snapshot.
     fn read_without_snapshot(&mut self, address: &Address, why: &str) -> io::Result<()> {
         self.sink.note(format!("{address} is read key by key, because it gives no usable snapshot: {why}"));
+        self.sink.send(Event::Foreseen(unseen::list(&mut self.access.connect(address)?, self.scope)?));
         indexes::read(self.access.connect(address)?, self.scope, self.sink)?;
         let mut server = self.access.connect(address)?;
         libraries::read(&mut server, self.sink)?;
@@ -165,10 +166,13 @@ impl Reading<'_> {
         let again = Sink::discarding().observed_by(second.clone());
         read_keys(&mut self.access.connect(address)?, self.scope, &again, &mut 0)?;
         if !lock(&first).matches(&lock(&second)) {
-            self.sink.leave_out(format!(
-                "what has changed in {address} while it was read, so keys and elements may be missing or repeated; \
+            self.sink.leave_out(
+                Loss::Writes,
+                format!(
+                    "what has changed in {address} while it was read, so keys and elements may be missing or repeated; \
                  stop its writers and import again, or let it give a snapshot"
-            ));
+                ),
+            );
         }
         Ok(())
     }
@@ -179,7 +183,7 @@ fn read_keys(server: &mut Server, scope: Scope, sink: &Sink, count: &mut u64) ->
     let listed = match (Info::of(server, "keyspace")?, scope.only) {
         (Some(info), _) => info.databases(),
         (None, Some(_)) => Vec::new(),
-        (None, None) => probe_databases(server, sink)?,
+        (None, None) => probe_databases(server)?,
     };
     let mut chosen = vec![(scope.only.unwrap_or(0), None)];
     for Database { number, keys, .. } in listed.iter().filter(|database| scope.only.is_none() && database.number > 0) {
@@ -193,10 +197,13 @@ fn read_keys(server: &mut Server, scope: Scope, sink: &Sink, count: &mut u64) ->
         keys.read(number, target)?;
         let hashes = listed.iter().find(|database| database.number == number).map_or(0, |it| it.expiring_hashes);
         if hashes > 0 && keys.lacks_field_expiries() {
-            sink.leave_out(format!(
-                "the expiries of fields in {hashes} hashes of database {number}, because HPEXPIRETIME is \
+            sink.leave_out(
+                Loss::Expiries,
+                format!(
+                    "the expiries of fields in {hashes} hashes of database {number}, because HPEXPIRETIME is \
                  refused; those fields stay"
-            ));
+                ),
+            );
         }
     }
     Ok(())
@@ -208,17 +215,14 @@ fn list_databases(server: &mut Server) -> io::Result<Vec<Database>> {
         return Ok(info.databases());
     }
     let first = server.call(["DBSIZE"])?.to_number().map(|keys| Database { number: 0, keys, expiring_hashes: 0 });
-    Ok(first.into_iter().chain(probe_databases(server, &Sink::discarding())?).collect())
+    Ok(first.into_iter().chain(probe_databases(server)?).collect())
 }
 
 /// Finds the databases after the first that have keys, for a user who may not run INFO.
-fn probe_databases(server: &mut Server, sink: &Sink) -> io::Result<Vec<Database>> {
+fn probe_databases(server: &mut Server) -> io::Result<Vec<Database>> {
     let mut found = Vec::new();
     for number in 1..=u64::from(u16::MAX) {
-        if let Value::Error(why) = server.ask(["SELECT", &number.to_string()])? {
-            if why.starts_with("NOPERM") {
-                sink.note("only database 0 is read, because this user may not run SELECT");
-            }
+        if let Value::Error(_) = server.ask(["SELECT", &number.to_string()])? {
             if number > 1 {
                 server.call(["SELECT", "0"])?;
             }

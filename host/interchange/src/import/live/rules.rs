@@ -7,6 +7,7 @@ use super::server::{Server, Value};
 use crate::encoding::show;
 use crate::import::series::Links;
 use crate::import::sink::{Event, Sink};
+use crate::loss::Loss;
 use bytes::Bytes;
 
 /// Returns the links of each key, or `None` if it is no series.
@@ -26,7 +27,10 @@ pub(super) fn offer(server: &mut Server, keys: &[Bytes], database: Option<u8>, a
             // Otherwise the key was deleted meanwhile.
             && server.ask([b"EXISTS".as_slice(), key])? == Value::Integer(1)
         {
-            sink.leave_out(format!("any compaction rules of {}, because TS.INFO is refused: {why}", show(key)));
+            sink.leave_out(
+                Loss::Compactions,
+                format!("any compaction rules of {}, because TS.INFO is refused: {why}", show(key)),
+            );
         }
     }
     let of_sources = links(server, &sources)?.into_iter().flatten().flat_map(|links| links.rules);

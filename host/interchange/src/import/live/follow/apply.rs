@@ -18,6 +18,7 @@ use crate::import::error::{ImportError, Obstacle};
 use crate::import::indexes::apply;
 use crate::import::sink::{Omission, lock};
 use crate::import::tally::NAMED_MAX;
+use crate::loss::Loss;
 use crate::search;
 use outboard_client::ClientError;
 use outboard_wire::client::in_transaction;
@@ -78,7 +79,7 @@ impl Applier<'_> {
             }
             Libraries::refresh(libraries, client, target.timeout).await?;
             let change = lock(libraries).translate(changes.remove(0));
-            lock(libraries).conflicts.drain(..).for_each(|what| self.leave_out(&what));
+            lock(libraries).conflicts.drain(..).for_each(|what| self.leave_out(Loss::Functions, &what));
             if self.apply_together(vec![change]).await? == Next::Snapshot {
                 return Ok(Next::Snapshot);
             }
@@ -191,7 +192,7 @@ impl Applier<'_> {
             }
         }
         if change.iter().any(|write| write.reach == Reach::Libraries) {
-            self.leave_out(&format!("a change of the function libraries: {why}"));
+            self.leave_out(Loss::Functions, &format!("a change of the function libraries: {why}"));
         } else if !change.iter().all(|write| indexes::is_change(&write.name))
             && self.named.len() < NAMED_MAX as usize
             && self.named.insert(name.to_owned())
@@ -206,7 +207,7 @@ impl Applier<'_> {
         let Following { client, target, tally, .. } = self.state;
         let what = |why: &str| format!("a change of a search index, by {}: {why}", write.name);
         let Some(words) = &write.words else {
-            self.leave_out(&what(why));
+            self.leave_out(Loss::Indexes, &what(why));
             return Ok(());
         };
         if let Err(why) = apply(&client.select(write.database), words, target.timeout).await? {
@@ -216,7 +217,7 @@ impl Applier<'_> {
         Ok(())
     }
 
-    fn leave_out(&self, what: &str) {
-        self.state.tally.borrow_mut().leave_out(Omission::Other(what.to_owned()));
+    fn leave_out(&self, kind: Loss, what: &str) {
+        self.state.tally.borrow_mut().leave_out(Omission::Other(kind.of(what)));
     }
 }

@@ -17,6 +17,7 @@ use crate::import::modules;
 use crate::import::pipeline::Pipeline;
 use crate::import::sink::{Events, Name, Observer, Omission, Sink, lock};
 use crate::import::tally::Tally;
+use crate::loss::Loss;
 use crate::piece::{LIBRARY, Piece};
 use crate::search::{self, SearchIndex, Selection};
 use crate::types::Types;
@@ -67,7 +68,7 @@ impl Move<'_> {
         });
         let mut tally = Tally::new(progress.clone(), "key", Some(Types::All));
         Pipeline::new(target, &mut tally).run(events).await?;
-        lock(libraries).conflicts.drain(..).for_each(|what| tally.leave_out(Omission::Other(what)));
+        lock(libraries).conflicts.drain(..).for_each(|what| tally.leave_out(Omission::Other(Loss::Functions.of(what))));
         if let Some(client) = &target.client {
             Libraries::refresh(libraries, client, target.timeout).await?;
         }

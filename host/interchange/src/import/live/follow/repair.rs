@@ -94,6 +94,8 @@ impl<'a> Repairs<'a> {
         let omissions = self.tally.other_count;
         let copied = Pipeline::new(target, &mut self.tally).run(events).await;
         tally.borrow_mut().other_count += self.tally.other_count - omissions;
+        let kinds = tally.borrow().other_kinds.union(self.tally.other_kinds);
+        tally.borrow_mut().other_kinds = kinds;
         match copied {
             Ok(()) => {}
             Err(ImportError::Redis { reason, .. }) => return Err(Setback::Passing(reason)),

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use crate::import::error::ImportError;
+use crate::loss::Losses;
 
 /// The user of a move.
 pub trait Operator {
@@ -117,6 +118,8 @@ pub struct Switched {
     pub copied_again: u64,
     /// The number of things other than keys that were named as left out.
     pub left_out: u64,
+    /// Their kinds.
+    pub losses: Losses,
     /// The lines with which redis-cli creates or changes the search indexes among them.
     pub index_commands: Vec<String>,
     /// The time from the beginning of the pause to the end of the comparison.

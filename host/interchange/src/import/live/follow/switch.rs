@@ -68,6 +68,7 @@ impl<'a, 's> Switch<'a, 's> {
             keys,
             copied_again: self.rounds.repairs.count,
             left_out: state.tally.borrow().other_count,
+            losses: state.tally.borrow().other_kinds,
             index_commands: state.tally.borrow().index_commands.clone(),
             pause: began.elapsed(),
         })
