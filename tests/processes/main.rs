@@ -32,6 +32,7 @@ mod foreign_text;
 mod guarantees;
 mod import;
 mod indexes;
+mod interruptions;
 mod maintenance;
 mod membership;
 mod mistakes;

@@ -164,7 +164,9 @@ fn the_trial_finds_wrong_writes_wrong_replies_and_results_that_depend_on_memory(
         let found = "GET is answered differently";
         tried(&cluster, &errs, &["--strict"]).assert_exit(7).assert_stderr([found]);
         assert_eq!(cluster.caught_up().0["engine"]["name"], "kv");
-        tried(&cluster, &errs, &[]).ok().assert_stderr(["WARNING: the engines disagree on", found, "--strict"]);
+        tried(&cluster, &errs, &[]).assert_exit(2).assert_stderr(["no terminal", found, "--yes"]);
+        assert_eq!(cluster.caught_up().0["engine"]["name"], "kv");
+        tried(&cluster, &errs, &["--yes"]).ok().assert_stderr(["WARNING: the engines disagree on", found]);
     });
     assert_runs(&cluster, "chaos-2");
 }

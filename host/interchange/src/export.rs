@@ -40,7 +40,16 @@ pub enum Format {
     /// A line of JSON for each piece.
     Jsonl,
     /// A snapshot for Redis or Valkey.
-    Rdb(RdbVersion),
+    Rdb(RdbVersion, Readers),
+}
+
+/// The servers that may load an RDB file.
+#[derive(Copy, Clone, Eq, PartialEq, Debug)]
+pub enum Readers {
+    /// Only those that encode streams as its version does.
+    Known,
+    /// Also later ones, which would crash on streams with values of certain lengths.
+    AlsoLater,
 }
 
 /// What an export has written.
@@ -74,6 +83,9 @@ pub enum ExportError {
     /// The version of an RDB file cannot hold the hash with this key.
     #[error("fields of the hash {0} expire, which Redis 7.2 does not know and later servers store differently")]
     FieldExpiries(String),
+    /// The stream with this key would crash some of the servers that may load the file.
+    #[error("the stream {0} has a value of a length that Redis 7 and Redis 8.8 store differently, so one would crash")]
+    DisputedLength(String),
     /// The file would lack something that the user has not allowed. It has no end.
     #[error(transparent)]
     NotAllowed(#[from] NotAllowed),
@@ -131,7 +143,7 @@ pub fn write(
         Format::Jsonl => read_pieces(reader, types, prefix, &mut |piece, _| {
             writeln!(target, "{}", piece.to_json()).map_err(ExportError::Write)
         })?,
-        Format::Rdb(version) => {
+        Format::Rdb(version, readers) => {
             let mut file = RdbFile::begin(&mut target, version, &spool).map_err(ExportError::Write)?;
             let (mut incomplete_streams, mut is_incomplete) = (0, false);
             let mut foreign_keys = BTreeMap::new();
@@ -140,7 +152,7 @@ pub fn write(
                     *foreign_keys.entry(name.to_owned()).or_default() += u64::from(piece.part == 0);
                     return Ok(());
                 }
-                let needs_producers = add(&mut file, piece, length)?;
+                let needs_producers = add(&mut file, piece, length, readers)?;
                 is_incomplete |= needs_producers && !version.has_producers();
                 incomplete_streams += u64::from(!piece.more && std::mem::take(&mut is_incomplete));
                 Ok(())
@@ -174,9 +186,12 @@ fn not_in_rdb(incomplete_streams: u64, foreign_keys: &BTreeMap<String, u64>) -> 
 }
 
 /// Adds a piece of a value with this length. Returns whether it has producers or released entries.
-fn add(file: &mut RdbFile<'_>, piece: &Piece, length: u64) -> Result<bool, ExportError> {
+fn add(file: &mut RdbFile<'_>, piece: &Piece, length: u64, readers: Readers) -> Result<bool, ExportError> {
     let words: Vec<&[u8]> = piece.words().map(AsRef::as_ref).collect();
     let part = redis_rdb::write::Piece { kind: piece.kind.name.as_bytes(), length, words: &words, more: piece.more };
+    if readers == Readers::AlsoLater && part.has_disputed_length() {
+        return Err(ExportError::DisputedLength(show(&piece.key)));
+    }
     file.add(piece.database.unwrap_or(0).into(), &piece.key, piece.expires_ms, part).map_err(|error| {
         match (error.raw_os_error(), error.kind()) {
             (None, io::ErrorKind::Unsupported) => ExportError::FieldExpiries(show(&piece.key)),

@@ -33,6 +33,12 @@ impl<'a> Listed<'a> {
         decode().ok_or_else(|| ClientError::Protocol("the engine has stored a malformed timer".to_owned()))
     }
 
+    /// Whether an export has it. An import derives a bound timer from its key, and leaves behind what
+    /// an internal one is for.
+    pub fn is_exported(&self) -> bool {
+        !self.timer.is_bound() && !self.timer.is_internal()
+    }
+
     /// Its line in an export, without the fields that have their defaults.
     pub fn to_json(&self) -> Value {
         let Listed { part, timer, .. } = self;

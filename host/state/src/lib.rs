@@ -24,6 +24,7 @@
 //! | [`described`] | keeps the description of the tables, and compares it with a new engine's |
 //! | [`trial`] | results of trying a new engine beside the old one |
 //! | [`admission`] | checks commands against the limits and the engine's manifest |
+//! | [`inventory`] | sorts the tables by what they mean for a copy of the keys |
 //! | [`backup`] | the format of backups |
 //! | [`control`] | replicated state besides the engine's data: engines, members, sessions, roles |
 //! | [`component_store`] | the engine components of a node |
@@ -53,6 +54,7 @@ pub mod fallback;
 mod halt;
 pub mod housekeeping;
 pub mod inspect;
+pub mod inventory;
 mod key_types;
 mod keys;
 pub mod losses;

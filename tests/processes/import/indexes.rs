@@ -2,10 +2,11 @@
 
 use super::follow::follow;
 use super::redis_server::Source;
+use super::round_trip::fetch;
 use super::{import, save};
 use crate::redis::engine::{cluster, cluster_of, run};
 use crate::redis_stack;
-use outboard_tests::{Cluster, Reply};
+use outboard_tests::{Cluster, Reply, read_bytes};
 use serde_json::json;
 
 const EXPORTED: &str = include_str!("../../fixtures/exports/search-0.5.0.jsonl");
@@ -39,10 +40,18 @@ fn indexes_travel_in_json_and_from_a_server_and_are_printed_where_they_cannot() 
     assert_eq!(export(&stack, &["--database", "3"]), line(EXPORTED, 1));
     assert_eq!(export(&stack, &["--prefix", "user"]), line(EXPORTED, 1));
     let (path, homes) = (save(&stack, "out", b""), line(COMMANDS, 0));
-    let printed = |flag, value| stack.run(["export", &path, "-o", "json", flag, value]).ok().assert_stderr([homes]);
+    let printed = |flags: &[&str]| stack.run(["export", &path, "-o", "json"].iter().chain(flags));
     let both = json!(["SELECT 0", homes, "SELECT 3", CREATE_USERS]);
-    assert_eq!(printed("--prefix", "h:").document()["index_commands"], json!(["SELECT 0", homes]));
-    assert_eq!(printed("--format", "rdb").document()["index_commands"], both);
+    assert_eq!(
+        printed(&["--prefix", "h:"]).ok().assert_stderr([homes]).document()["index_commands"],
+        json!(["SELECT 0", homes])
+    );
+    let before = read_bytes(&path);
+    printed(&["--format", "rdb"]).assert_exit(1).assert_stderr(["the search index users", "--allow-loss indexes"]);
+    assert!(read_bytes(&path) == before);
+    assert!(fetch(&mut stack.redis_client(1)).is_err_and(|error| error.contains("would lack the search indexes")));
+    let allowed = printed(&["--format", "rdb", "--allow-loss", "indexes"]).ok().assert_stderr([homes]).document();
+    assert_eq!((&allowed["index_commands"], &allowed["losses"]), (&both, &json!(["indexes"])));
 
     let url = format!("redis://{}", stack.redis(1));
     let refused = plain.run(["import", "--from", &url, "-o", "json"]).assert_exit(1);
@@ -105,7 +114,8 @@ fn vectors_and_aliases_come_along_and_an_alias_of_another_index_stays() {
     for _ in 0..2 {
         import(&cluster, &exported).ok();
     }
-    let printed = cluster.run(["export", &path, "--format", "rdb", "-o", "json"]).ok().document();
+    let printed = cluster.run(["export", &path, "--format", "rdb", "-o", "json", "--allow-loss", "indexes"]);
+    let printed = printed.ok().document();
     let [homes, vectors, alias] = [0, 2, 3].map(|number| line(COMMANDS, number));
     assert_eq!(printed["index_commands"], json!(["SELECT 0", homes, "SELECT 0", vectors, alias]));
     assert_eq!(printed["left_out"].as_array().map(Vec::len), Some(2));
@@ -155,4 +165,16 @@ fn outside_a_move_follows_the_changes_of_indexes_and_prints_those_that_the_clust
     let commands = json!(["SELECT 0", "FT.CREATE other SCHEMA t TEXT", "SELECT 0", "FT.CREATE odd SCHEMA t GEOSHAPE"]);
     assert_eq!(result.documents().pop().expect("there is a summary")["index_commands"], commands);
     assert_finds_the_home(&cluster);
+}
+
+#[test]
+#[ignore = "needs outside programs"]
+fn outside_a_move_that_removes_an_index_of_the_cluster_needs_a_flag() {
+    let (cluster, mut source) = (cluster_of(redis_stack(), 1), Source::any(&[]));
+    for (flag, exit) in [("--quiet", 1), ("--replace", 0), ("--allow-loss=indexes", 0)] {
+        assert_eq!(run(&mut cluster.redis_client(1), CREATE_USERS), Reply::ok());
+        let moved = cluster.run(["import", "--from", &source.url(), "--follow", "--switch", flag]);
+        moved.assert_exit(exit).assert_stderr([CREATE_USERS]);
+        source.run("CLIENT UNPAUSE");
+    }
 }

@@ -22,7 +22,7 @@ fn import_all_types(cluster: &Cluster, mut server: Source) {
     fill(&mut server.client);
     let imported = cluster.run(["import", "--from", &url, "-o", "json"]).ok();
     assert_eq!(imported.document()["records"], 15);
-    assert!(!imported.stderr.contains("taking writes"), "{imported}");
+    assert!(!imported.stderr.contains("after its snapshot"), "{imported}");
     let mut client = cluster.redis_client(1);
     assert!(observe(&mut client) == observe(&mut server.client));
     assert_eq!(client.call(["PEXPIRETIME", "big:zset"]), Reply::Integer(4_102_444_800_789));
@@ -52,7 +52,9 @@ fn outside_a_server_that_changes_gives_a_snapshot_or_makes_the_import_fail() {
     server.run(&format!("RPUSH jobs {}", (0..5_000).map(|job| job.to_string()).collect::<Vec<_>>().join(" ")));
     let writer = Writer::start(&server, "MULTI; LMOVE jobs jobs LEFT RIGHT; INCR moved; EXEC");
     // On a busy machine, the writer may not get a turn during an import.
-    wait_for("the advice", || cluster.run(["import", "--from", &url]).ok().stderr.contains("--follow").then_some(()));
+    let incomplete = || Some(cluster.run(["import", "--from", &url])).filter(|result| result.code != Some(0));
+    wait_for("the advice", incomplete).assert_exit(1).assert_stderr(["--follow", "--allow-loss writes"]);
+    cluster.run(["import", "--from", &url, "--allow-loss", "writes"]).ok();
     let Reply::Array(jobs) = client.call(["SORT", "jobs"]) else { panic!("SORT returns an array") };
     assert!(jobs.into_iter().eq((0..5_000).map(|job| Reply::bulk(job.to_string()))));
     for rule in ["-psync", "-info"] {
@@ -74,13 +76,13 @@ fn outside_a_user_who_may_only_read_imports_a_stream_with_released_entries() {
     let url = format!("redis://reader@{}", server.address);
     let program = cluster.program().with_variables(&[("REDISCLI_AUTH", "secret")]);
     let import = ["-c", utf8(cluster.context()), "import", "--from", &url];
-    program.run(import).ok().assert_stderr(["only database 0"]);
+    program.run(import.into_iter().chain(["--allow-loss", "databases,functions"])).ok();
     let mut client = cluster.redis_client(1);
     let Reply::Array(pending) = client.call("XPENDING s g - + 9".split(' ')) else { panic!("it returns an array") };
     assert_eq!(pending.len(), 2);
     let claimed = client.call("XCLAIM s g ben 3600000 1-1 2-1 JUSTID".split(' '));
     assert_eq!(claimed, Reply::Array(vec![Reply::bulk("1-1")]), "only the released entry is due");
-    server.run("ACL SETUSER reader +select");
+    server.run("ACL SETUSER reader +select +function|list");
     program.run(import).ok();
     assert_eq!(cluster.run(["get", "other", "--database", "7"]).ok().text(), "1");
 }

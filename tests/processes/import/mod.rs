@@ -9,6 +9,7 @@
 //! - `moving`: moving a server with replicas, Sentinels and users.
 //! - `modules.rs`: keys of modules' types.
 //! - `indexes.rs`: the definitions of search indexes.
+//! - `losses.rs`: what needs `--allow-loss` or `--target`.
 //! - `memory.rs`: the bound on memory.
 
 mod content;
@@ -16,6 +17,7 @@ mod follow;
 mod indexes;
 mod live;
 mod long_values;
+mod losses;
 mod memory;
 mod modules;
 mod moving;

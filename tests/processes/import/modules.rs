@@ -1,6 +1,7 @@
 //! Keys of modules' types. `engines/redis/tests/redis/key_types/transfer.rs` has random ones.
 
 use super::rdb::{file, key, length, string};
+use super::round_trip::fetch;
 use super::save;
 use crate::redis::engine::{cluster, run};
 use outboard_tests::{Reply, read_bytes};
@@ -42,7 +43,12 @@ fn json_documents_come_from_an_rdb_file_and_return_to_one_and_other_keys_need_no
     let export = || cluster.run(["export", "-", "--database", "0"]).ok().text().to_owned();
     assert_eq!(export(), EXPORTED.trim_end());
 
-    let exported = cluster.run(["export", &path, "--format", "rdb", "-o", "json"]).ok();
+    let before = read_bytes(&path);
+    let refused = cluster.run(["export", &path, "--format", "rdb"]).assert_exit(1);
+    refused.assert_stderr(["OB1014", "1 key of type bag", "--allow-loss types"]);
+    assert!(read_bytes(&path) == before);
+    assert!(fetch(&mut cluster.redis_client(1)).is_err_and(|error| error.contains("would lack keys of modules")));
+    let exported = cluster.run(["export", &path, "--format", "rdb", "-o", "json", "--allow-loss", "types"]).ok();
     assert_eq!(exported.assert_stderr(["left out: 1 key of type bag"]).document()["records"], 1);
     let text = br#"{"name":"Ana","id":9007199254740993}"#;
     assert!(read_bytes(&path).windows(document(3, text).len()).any(|bytes| bytes == document(3, text)));
@@ -72,6 +78,7 @@ fn long_filters_series_and_documents_go_to_an_rdb_file_and_come_back_in_pieces()
     };
     let first = export();
     assert!(first.len() > 4_000_000);
+    assert!(fetch(&mut cluster.redis_client(1)).is_ok_and(|file| file == first));
     run(client, "FLUSHALL");
     assert_eq!(cluster.run(["import", &path, "-o", "json"]).ok().document()["records"], 4);
     assert!(export() == first);

@@ -282,7 +282,9 @@ fn an_rdb_export_is_imported_again_and_sync_sends_the_same_file() {
     assert!((observe(&mut client), full_stream(&mut client)) == before);
 
     let named = cluster.folder().join("dump.rdb").display().to_string();
-    cluster.run(["export", &named, "--prefix", "plain"]).ok().assert_stderr(["warning", "--format rdb"]);
+    cluster.run(["export", &named, "--prefix", "plain"]).ok();
+    assert!(read_bytes(&named).starts_with(b"REDIS0011"));
+    cluster.run(["export", &named, "--prefix", "plain", "--format", "jsonl"]).ok();
     assert!(read_bytes(&named).starts_with(b"{"));
     cluster.run(["export", "-", "--target", "valkey-9"]).assert_exit(2).assert_stderr(["--format rdb"]);
 }

@@ -80,9 +80,14 @@ fn producers_and_released_entries_are_exported_and_imported() {
     let cluster = cluster(1);
     let mut client = cluster.redis_client(1);
     fill(&mut client);
-    let rdb = |target| cluster.run(["export", "-", "--format", "rdb", "--target", target]).ok();
-    let older = rdb("valkey-9").assert_stderr(["XADD IDMP", "--target redis-8.8"]).stdout;
-    for file in [cluster.run(["export", "-"]).ok().stdout, rdb("redis-8.8").stdout] {
+    let rdb = |flags: &[&str]| cluster.run(["export", "-", "--format", "rdb", "--target"].iter().chain(flags));
+    let refused = rdb(&["valkey-9"]).assert_exit(1);
+    let without_end = refused.assert_stderr(["XADD IDMP", "--target redis-8.8", "--allow-loss streams"]).stdout;
+    let older = rdb(&["valkey-9", "--allow-loss", "streams"]).ok().stdout;
+    assert!(without_end.len() < older.len());
+    let newer = rdb(&["redis-8.8"]).ok().stdout;
+    assert!(crate::import::round_trip::fetch(&mut cluster.redis_client(1)).is_ok_and(|file| file == newer));
+    for file in [cluster.run(["export", "-"]).ok().stdout, newer] {
         run_all(&mut client, "FLUSHALL");
         cluster.run_with_input(["import", "-"], &file).ok();
         run_all(&mut client, "COPY s t; RENAME t s");

@@ -57,7 +57,11 @@ fn a_rollback_names_the_fields_that_the_old_engine_lacks(kind: &'static str) {
             client.roll_back(change.id, &[], "a test").await
         });
         assert!(matches!(&unseen, Err(ClientError::Refused(why)) if why.contains(table)), "{unseen:?}");
-        let lost = shop.rollback(&["--quiet", "-o", "json"]).ok().assert_stderr([named]).document()["lost"].take();
+        // Without a terminal, the answer is no.
+        shop.rollback(&[]).assert_exit(2).assert_stderr(["no terminal", named, "--allow-loss"]);
+        assert!(!shop.has_returned());
+        let lost =
+            shop.rollback(&["--yes", "--quiet", "-o", "json"]).ok().assert_stderr([named]).document()["lost"].take();
         assert!(lost.as_array().is_some_and(|lost| lost.iter().any(|it| it["field"].is_string())), "{lost}");
     }
     assert!(shop.show().starts_with("OPEN 1:70,2:5,5:8,6:8,7:8;"));

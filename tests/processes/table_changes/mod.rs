@@ -108,7 +108,8 @@ fn tables_that_would_be_lost_or_misread_stop_an_upgrade(kind: &'static str) {
     let owner = if kind == "plain" { "" } else { " of shop" };
     let doubt = &*format!("the records of DEBTS{owner} become those of OWED");
     shop.upgrade("renamed_with_layout", &["--strict"]).assert_exit(7).assert_stderr([doubt]);
-    shop.upgrade("renamed_with_layout", &[]).ok().assert_stderr([doubt]);
+    shop.upgrade("renamed_with_layout", &[]).assert_exit(2).assert_stderr(["no terminal", doubt, "--yes"]);
+    shop.upgrade("renamed_with_layout", &["--yes"]).ok().assert_stderr([doubt]);
     assert_eq!(shop.show(), FILLED.replace("DEBTS", "OWED"));
 }
 
@@ -118,7 +119,7 @@ fn the_first_upgrade_from_an_engine_without_a_description_is_checked_by_the_reco
     shop.upgrade("extended", &["--strict"]).ok().assert_stderr(["no earlier engine has described DEBTS"]);
     shop.add("OPEN", "8");
     assert_eq!(shop.show(), "OPEN 2:5/-/3,5:8/new/1,1:70/-/3; IDS 5; PAID 3:9; DEBTS -42");
-    shop.rollback(&[]).ok();
+    shop.rollback(&["--yes"]).ok();
     assert_eq!(shop.show(), "OPEN 1:70,2:5,5:8; IDS 5; PAID 3:9; DEBTS -42");
     shop.upgrade("first", &["--strict"]).ok();
     // An extension without a description looks like its base, which leaves the tables alone.

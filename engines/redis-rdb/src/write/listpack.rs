@@ -7,6 +7,9 @@ use crate::Version;
 
 const HEADER_BYTES: usize = 6;
 const END: u8 = 0xff;
+/// The lengths of the strings whose items, with their five first bytes, have a size about which
+/// servers disagree.
+pub(super) const DISPUTED_LENGTHS: [usize; 3] = [(1 << 14) - 6, (1 << 21) - 6, (1 << 28) - 6];
 
 /// Items in their encoding.
 pub(super) struct Items {

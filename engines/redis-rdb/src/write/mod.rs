@@ -44,6 +44,12 @@ impl Piece<'_> {
             (kind, _) => kind == b"stream_producers",
         }
     }
+
+    /// Whether it has a name or a value of a stream for which no encoding suits all servers. A server
+    /// loads the encoding of another one without an error, and crashes when it reads the entry.
+    pub fn has_disputed_length(&self) -> bool {
+        self.kind == b"stream" && self.words.iter().any(|word| listpack::DISPUTED_LENGTHS.contains(&word.len()))
+    }
 }
 
 fn unknown_form() -> io::Error {

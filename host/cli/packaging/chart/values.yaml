@@ -17,7 +17,8 @@ engine:
   # A built-in engine such as redis-stack, or the path of a file in extraVolumes. If it is empty, a new cluster begins
   # with redis, and a release leaves the engine alone.
   name: ""
-  # Flags of `outboard engine upgrade` for a change of the engine, such as [--strict, --trial=30s].
+  # Flags of `outboard engine upgrade` for a change of the engine, such as [--trial=30s]. The Job cannot ask, so a
+  # change with warnings fails unless this has --yes or --allow-loss.
   upgradeArgs: []
 
 auth:

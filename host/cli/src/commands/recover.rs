@@ -12,7 +12,6 @@ use crate::output::{Output, table};
 use clap::{Args, Subcommand};
 use outboard_node::{RecoveryPlan, Survivor};
 use serde_json::{Value, json};
-use std::io::{self, IsTerminal};
 use std::path::PathBuf;
 
 /// Subcommands of `recover`.
@@ -71,7 +70,7 @@ fn apply(args: &ApplyArgs, out: &mut Output) -> Result<(), CliError> {
         text(&plan).iter().for_each(|line| eprintln!("{line}"));
         confirm::ask(&format!("Permanently remove {} from the cluster?", missing_voters(&plan)))
     };
-    if !(args.yes || io::stdin().is_terminal() && ask()) {
+    if !(args.yes || confirm::is_possible() && ask()) {
         return Err(CliError::new(Code::NotConfirmed, "not confirmed; nothing was changed")
             .help("check outboard recover plan, then use --yes"));
     }

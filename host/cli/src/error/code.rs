@@ -122,7 +122,8 @@ codes! {
         "An argument is missing or too long, so the request never reached the log. A key can have almost 64 KiB. A \
          value can have 1 MiB with the engine kv. With redis, `outboard limits` shows its length.";
     NotConfirmed = "OB2007", "the command was not confirmed",
-        "The question was not answered with yes, so nothing was changed. Use --yes to skip the question.";
+        "The question was not answered with yes, or there was no terminal to ask at, so nothing was changed. The hint \
+         names the flag that answers it, such as --yes or --allow-loss.";
     Token = "OB2008", "the token is invalid",
         "A token is one line: obt1_ and 72 characters. The message says whether the text is not a token, is damaged, \
          or is a token of another version. No node was contacted. `outboard token create` creates a new token.";

@@ -1,6 +1,7 @@
 //! Rows come back from JSON exactly, and each error names its field.
 
 use super::*;
+use crate::loss::Loss;
 use outboard_wire::command::{Digest, Layout};
 use outboard_wire::tables::TablesInfo;
 
@@ -122,12 +123,11 @@ fn an_export_names_every_table_with_records_that_it_lacks() {
         "what the SDK keeps for the extension limiter",
     ];
     let of_base = "the table 9 of the layout shop/1, which `tables` in engine! does not declare";
-    assert_eq!(carried.left_out, [of_limiter[0], of_base, of_limiter[1]]);
+    assert_eq!(carried.left_out, [of_limiter[0], of_base, of_limiter[1]].map(|what| Loss::Tables.of(what)));
     let filtered = Carried::of(&info(), tables(), &used, true, Some("--prefix"));
     assert!(filtered.tables.is_empty());
-    assert_eq!(filtered.left_out[0], "the tables IDS, ALL, RULES, because --prefix selects only keys");
-    assert!(carried.has_timers && !filtered.has_timers);
+    assert_eq!(filtered.left_out[0].what, "the tables IDS, ALL, RULES, because --prefix selects only keys");
+    assert!(carried.has_timers);
     assert_eq!(carried.layout_lines()[2], r#"{"$type":"layout","table":"RULES","layout":"limiter"}"#);
-    assert_eq!(filtered.left_out[1], "the timers, because --prefix selects only keys");
-    assert_eq!(filtered.left_out[2..], of_limiter);
+    assert_eq!(filtered.left_out[1..], of_limiter.map(|what| Loss::Tables.of(what)));
 }

@@ -31,6 +31,8 @@ pub(super) struct Pages {
     cursor: Option<Bytes>,
     /// Whether the engine knows [`FIRST_CURSOR_FOR_RDB`].
     has_rdb_steps: bool,
+    /// Whether the engine can list search indexes.
+    has_search: bool,
 }
 
 /// A reply, and the pieces of values in it.
@@ -51,6 +53,7 @@ impl Pages {
         let limits = published.limits().map(|limits| limits.with_value_bytes(*VALUE_RANGE.end()));
         Some(Pages {
             has_rdb_steps: component.command(b"RDB.LOAD").is_some(),
+            has_search: component.command(b"FT._LIST").is_some(),
             querier: Querier::new(sandbox, component, state.generation).with_limits(limits),
             view: published.view.clone(),
             at: Moment { index: state.position.index.0, time_ms: state.time_ms, seed: 0 },
@@ -101,16 +104,7 @@ impl Pages {
 
     fn read(&mut self, cursor: &[u8]) -> Result<Page, StoreError> {
         let call = HookCall::ExportKeys { scope: self.scope, prefix: &self.prefix, cursor };
-        let command = OwnedInvocation::new(self.context, call.words());
-        let mut slices = Vec::new();
-        let call = Call { at: self.at, command: command.view().as_slices(&mut slices) };
-        let reply = match self.querier.query(self.view.clone(), call) {
-            Ok(Outcome::Reply(reply)) => Bytes::from(reply),
-            Ok(Outcome::Blocked(_)) => return Err(failed("the command waits")),
-            Ok(Outcome::Rejected(reason)) | Err(NodeFault::Memory(reason)) => return Err(failed(&reason)),
-            Ok(Outcome::Failed(failure)) => return Err(failed(&self.querier.explain(failure))),
-            Err(NodeFault::Store(error)) => return Err(error),
-        };
+        let reply = self.query(&OwnedInvocation::new(self.context, call.words()))?;
         let parts = Reply::parse(&reply).ok().and_then(Reply::into_array).unwrap_or_default();
         let Ok([next, Reply::Array(pieces)]) = <[Reply; 2]>::try_from(parts) else {
             return Err(failed("the reply is not a cursor and a list"));
@@ -120,6 +114,27 @@ impl Pages {
         }
         self.cursor = next.into_bytes();
         Ok(Page { reply, pieces })
+    }
+
+    /// Whether a database has search indexes.
+    pub(super) fn has_indexes(&mut self, database: u8) -> Result<bool, StoreError> {
+        if !self.has_search {
+            return Ok(false);
+        }
+        let reply = self.query(&OwnedInvocation::new(Context { database, ..self.context }, vec!["FT._LIST".into()]))?;
+        Ok(Reply::parse(&reply).ok().and_then(Reply::into_array).is_none_or(|names| !names.is_empty()))
+    }
+
+    fn query(&mut self, command: &OwnedInvocation) -> Result<Bytes, StoreError> {
+        let mut slices = Vec::new();
+        let call = Call { at: self.at, command: command.view().as_slices(&mut slices) };
+        match self.querier.query(self.view.clone(), call) {
+            Ok(Outcome::Reply(reply)) => Ok(Bytes::from(reply)),
+            Ok(Outcome::Blocked(_)) => Err(failed("the command waits")),
+            Ok(Outcome::Rejected(reason)) | Err(NodeFault::Memory(reason)) => Err(failed(&reason)),
+            Ok(Outcome::Failed(failure)) => Err(failed(&self.querier.explain(failure))),
+            Err(NodeFault::Store(error)) => Err(error),
+        }
     }
 }
 

@@ -6,6 +6,7 @@ pub(crate) mod archive;
 pub(crate) mod archive_time;
 mod audit;
 mod backup;
+mod beside_keys;
 pub(crate) mod component;
 mod export;
 mod frames;

@@ -1,9 +1,11 @@
 //! Writes the keys of one view as an RDB file, for the Redis listener.
 //!
 //! The file is made twice and stored nowhere. The first pass finds its length and its version, and
-//! every reason why it cannot be made, before the client gets a byte.
+//! every reason why it cannot be made, before the client gets a byte. A client cannot accept a loss,
+//! so a file that would lack something is refused.
 
 use super::backup::latest;
+use super::beside_keys;
 use super::export::Pages;
 use super::frames::Frames;
 use super::pace::Pace;
@@ -11,6 +13,7 @@ use crate::task_context::TaskContext;
 use crate::threads::at_low_priority;
 use bytes::Bytes;
 use outboard_resp::Reply;
+use outboard_sandbox::Sandbox;
 use outboard_state::state_machine::Published;
 use outboard_wire::gateway::RdbPart;
 use outboard_wire::limits::BACKUPS_MAX;
@@ -48,9 +51,9 @@ async fn send(context: &TaskContext, parts: &Sender<RdbPart>) -> Result<(), Stri
     let busy = || format!("the node is already sending {BACKUPS_MAX} backups or exports; try again later");
     let _turn = context.backups.try_acquire().map_err(|_| busy())?;
     let published = latest(context, false).await?;
-    let (first, second) = (Source::new(context, &published)?, Source::new(context, &published)?);
     tracing::info!(index = published.state.position.index.0, "sending an RDB file to a Redis client");
-    drop(published);
+    let source = Source { sandbox: context.component_store.sandbox().clone(), published, dir: context.dir.clone() };
+    let first = source.clone();
 
     let (result, measured) = oneshot::channel();
     tokio::task::spawn_blocking(move || {
@@ -62,7 +65,7 @@ async fn send(context: &TaskContext, parts: &Sender<RdbPart>) -> Result<(), Stri
     parts.send(RdbPart::Length(bytes)).await.ok();
 
     let mut frames = Frames::from_reader(move |take| {
-        at_low_priority(|| second.write(version, &mut |part| take(Bytes::copy_from_slice(part))).map(drop))
+        at_low_priority(|| source.write(version, &mut |part| take(Bytes::copy_from_slice(part))).map(drop))
     });
     let mut pace = Pace::new(context);
     while let Some(part) = frames.next().await {
@@ -73,87 +76,83 @@ async fn send(context: &TaskContext, parts: &Sender<RdbPart>) -> Result<(), Stri
     frames.end().await
 }
 
-/// What a pass has found.
-struct Needs {
-    version: Version,
-    /// Whether a stream has something that only Redis 8.8 can load.
-    is_incomplete: bool,
-    /// The number of keys that are left out, because their module's type has no form in the file.
-    foreign_keys: u64,
-}
-
-/// One pass over the keys.
+/// The view of which the file is made.
+#[derive(Clone)]
 struct Source {
-    pages: Pages,
+    sandbox: Sandbox,
+    published: Published,
     /// The directory for temporary files.
     dir: PathBuf,
 }
 
 impl Source {
-    fn new(context: &TaskContext, published: &Published) -> Result<Source, String> {
-        let pages = Pages::new(context.component_store.sandbox(), published, b"", None).map(Pages::for_rdb);
-        let pages = pages.ok_or("the engine cannot list its values; use outboard export --format rdb")?;
-        Ok(Source { pages, dir: context.dir.clone() })
+    fn pages(&self) -> Result<Pages, String> {
+        let pages = Pages::new(&self.sandbox, &self.published, b"", None).map(Pages::for_rdb);
+        Ok(pages.ok_or("the engine cannot list its values; use outboard export --format rdb")?)
     }
 
     /// Returns the length of the file in bytes, and the first version that has all it needs.
-    fn measure(self, is_wanted: impl Fn() -> bool) -> Result<(u64, Version), String> {
-        let mut bytes = 0;
-        // The version changes only the header, and not its length.
-        let Needs { version, is_incomplete, foreign_keys } = self.write(Version::REDIS_7_4, &mut |part| {
-            bytes += part.len() as u64;
-            is_wanted()
-        })?;
-        if is_incomplete {
-            tracing::warn!(
-                "leaving out of an RDB file what XADD IDMP and XNACK have stored; use outboard export --format rdb \
-                 --target redis-8.8"
-            );
+    fn measure(&self, is_wanted: impl Fn() -> bool) -> Result<(u64, Version), String> {
+        if let Some(what) = beside_keys::find(&self.published, &mut self.pages()?)? {
+            return Err(would_lack(what));
         }
-        if foreign_keys > 0 {
-            tracing::warn!(
-                keys = foreign_keys,
-                "leaving out of an RDB file the keys of modules' types that only Outboard can read; use outboard export"
-            );
+
+        let pass = |version| {
+            let mut bytes = 0;
+            let needed = self.write(version, &mut |part| {
+                bytes += part.len() as u64;
+                is_wanted()
+            });
+            needed.map(|needed| (bytes, needed))
+        };
+        // The earlier versions differ only in the header, and not in its length.
+        match pass(Version::REDIS_7_4)? {
+            (_, Version::REDIS_8_8) => pass(Version::REDIS_8_8),
+            measured => Ok(measured),
         }
-        Ok((bytes, version))
     }
 
-    /// Passes the file to a function until that returns false. Returns what it needs.
-    fn write(self, version: Version, take: &mut dyn FnMut(&[u8]) -> bool) -> Result<Needs, String> {
-        let Source { mut pages, dir } = self;
-        let spool = || Box::new(tempfile::spooled_tempfile_in(SPOOL_BYTES_MAX, &dir)) as Box<dyn Spool>;
+    /// Passes the file to a function until that returns false. Returns the version that it needs.
+    fn write(&self, version: Version, take: &mut dyn FnMut(&[u8]) -> bool) -> Result<Version, String> {
+        let (mut pages, mut needed) = (self.pages()?, Version::REDIS_7_2);
+        let spool = || Box::new(tempfile::spooled_tempfile_in(SPOOL_BYTES_MAX, &self.dir)) as Box<dyn Spool>;
         let mut target = Parts(take);
         let text = |error: io::Error| error.to_string();
         let mut file = File::begin(&mut target, version, &spool).map_err(text)?;
-        let mut needs = Needs { version: Version::REDIS_7_2, is_incomplete: false, foreign_keys: 0 };
         while let Some(pieces) = pages.next_pieces() {
             for piece in pieces.map_err(|error| error.to_string())? {
-                add(&mut file, piece, &mut needs)
+                add(&mut file, piece, &mut needed)
                     .ok_or("the engine lists a value in an unknown form")?
                     .map_err(text)?;
             }
         }
-        file.finish().map(|()| needs).map_err(text)
+        file.finish().map(|()| needed).map_err(text)
     }
 }
 
-/// Adds a piece of a page, and notes what it needs.
-fn add(file: &mut File<'_>, piece: Reply, needs: &mut Needs) -> Option<io::Result<()>> {
+/// Adds a piece of a page, and raises the version to what it needs.
+fn add(file: &mut File<'_>, piece: Reply, needed: &mut Version) -> Option<io::Result<()>> {
     let [database, key, kind, expires_ms, length, _, more, words] = piece.into_array()?.try_into().ok()?;
     let number = |reply: Reply| u64::try_from(reply.as_integer()?).ok();
     let (kind, words) = (kind.into_bytes()?, words.into_array()?);
     let words: Vec<&[u8]> = words.iter().map(Reply::as_bytes).collect::<Option<_>>()?;
     let piece = Piece { kind: &kind, length: number(length)?, words: &words, more: number(more)? == 1 };
     if piece.is_foreign() {
-        needs.foreign_keys += u64::from(!piece.more);
-        return Some(Ok(()));
+        return Some(Err(io::Error::other(would_lack("keys of modules' types that only Outboard can read"))));
     }
-    needs.is_incomplete |= piece.needs_producers();
-    if kind == EXPIRING_HASH {
-        needs.version = Version::REDIS_7_4;
+    // Servers that would misread the encoding of Redis 8.8 refuse its version.
+    if piece.needs_producers() || piece.has_disputed_length() {
+        *needed = Version::REDIS_8_8;
+    } else if kind == EXPIRING_HASH && *needed == Version::REDIS_7_2 {
+        *needed = Version::REDIS_7_4;
     }
     Some(file.add(number(database)?, key.as_bytes()?, number(expires_ms), piece))
+}
+
+fn would_lack(what: &str) -> String {
+    format!(
+        "an RDB file would lack {what}; use outboard backup save, or outboard export --format rdb with --allow-loss"
+    )
 }
 
 /// Passes bytes to a function, which returns whether it wants more.

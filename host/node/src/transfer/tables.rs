@@ -125,10 +125,16 @@ async fn open(
         return Err(format!("{TABLE_VIEWS_MAX} clients are already reading tables from this node; try again later"));
     };
     let published = backup::latest(context, may_be_stale).await?;
+    let described = published.clone();
+    let (description, info) = crate::threads::blocking(move || describe(&described)).await?;
+    Ok((turn, published, Arc::new(description), info))
+}
+
+/// Reads the description of a view's tables. This blocks.
+pub(super) fn describe(published: &Published) -> Result<(Description, TablesInfo), String> {
     let state = &published.state;
     let active = state.active.as_ref().ok_or("the cluster has no engine yet, and no data")?;
-    let described = published.clone();
-    let description = crate::threads::blocking(move || described.tables()).await.map_err(|error| error.to_string())?;
+    let description = published.tables().map_err(|error| error.to_string())?;
     let extensions = active.layouts.iter().flat_map(|layout| layout.parts().skip(1)).map(|Layout { name, .. }| name);
     let info = TablesInfo {
         index: state.position.index.0,
@@ -137,7 +143,7 @@ async fn open(
         description: description.to_string(),
         extensions: extensions.collect::<BTreeSet<_>>().into_iter().collect(),
     };
-    Ok((turn, published, Arc::new(description), info))
+    Ok((description, info))
 }
 
 /// Sends the records of a scan, if the client still has its role.
@@ -220,7 +226,7 @@ fn pages(records: RecordIter, take: Take<'_>) -> Result<TablesReply, String> {
 }
 
 /// The numbers of the tables that have records.
-fn used(published: &Published) -> Result<Vec<u32>, StoreError> {
+pub(super) fn used(published: &Published) -> Result<Vec<u32>, StoreError> {
     let map = TableMap::of(&*published.view, published.state.generation)?;
     let mut used = Vec::new();
     for mut range in map.record_ranges(None) {

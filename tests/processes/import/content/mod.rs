@@ -1,11 +1,13 @@
 //! `import --follow` ends with the content of its source.
 //!
+//! - `consumers.rs`: changes of consumer groups that no replica learns of.
 //! - `expiries.rs`: keys and fields that expire in the cluster while it lags.
 //! - `large.rs`: large keys that are written during the comparison, and streams that are consumed.
 //! - `libraries.rs`: the libraries of functions of other applications.
 //! - `random.rs`: random writes.
 //! - `view.rs`: what clients can read, which is compared apart from the import's own comparison.
 
+mod consumers;
 mod expiries;
 mod large;
 mod libraries;

@@ -97,7 +97,9 @@ fn the_cluster_rolls_back_by_itself_unless_a_key_uses_the_new_field() {
 fn keys_are_converted_for_a_released_engine_while_clients_write_more_of_them() {
     let mut app = App::with_engine(Cluster::create(OUTBOARD, 3), &module_versions("old1"));
     let fill = "for n=1,5000 do redis.call('PLACE',ARGV[1]..n,n,2,3) end";
-    for line in ["engine rollback".to_owned(), app.upgrade_line("old1") + " --trial 0s --allow-loss type:point-one.z"] {
+    for line in
+        ["engine rollback --yes".to_owned(), app.upgrade_line("old1") + " --trial 0s --allow-loss type:point-one.z"]
+    {
         app.upgrade("v119", "").ok();
         for database in ["0", "15"] {
             app.redis.call(["SELECT", database]);

@@ -178,8 +178,13 @@ impl Run<'_> {
         if !named.is_empty() {
             self.operate("engine rollback --strict", &[]).assert_exit(7);
         }
+        // Without a terminal, the refusal names all that has to be allowed.
+        let allowed = match &named[..] {
+            [] => Vec::new(),
+            _ => advice(&self.operate("engine rollback", &[]).assert_exit(2)).expect("there is advice"),
+        };
         self.count(if named.is_empty() { "rollback" } else { "rollback with a named loss" });
-        self.operate("engine rollback", &[]).ok();
+        self.operate("engine rollback", &allowed).ok();
         self.changed_to(old, true, &named).await;
         true
     }

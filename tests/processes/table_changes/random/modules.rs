@@ -173,7 +173,8 @@ impl Run {
             |value: &Value| matches!(value, Value::Point { writer, .. } if reader > 0 && !reads(reader, *writer));
         let has_unread = self.databases.iter().flat_map(BTreeMap::values).any(is_unread);
         loop {
-            let (planned, result) = (self.app.run(&format!("{line} --dry-run")), self.app.run(&line));
+            let (planned, result) =
+                (self.app.run(&format!("{line} --dry-run")), self.app.run(&format!("{line} --yes")));
             println!("$ {line}\n{}", result.stderr);
             // Only the switch runs the triggers.
             let is_broken = ["cities would change", "cities reads"].iter().any(|it| result.stderr.contains(it));

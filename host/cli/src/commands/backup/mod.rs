@@ -49,11 +49,12 @@ pub(crate) enum BackupCommand {
 Examples:
   outboard backup save nightly.obk
   outboard backup save s3://backups/nightly.obk --encrypt-to age1…
-  outboard backup save - | zstd | ssh vault 'cat > nightly.obk.zst'
+  outboard backup save nightly.obk.gz && rsync nightly.obk.gz vault:
 
 Writes continue while the backup is taken. It contains the data as of one index, the engine, the limits,
 the audit trail, and the names and roles of the clients, but no private keys, certificates, tokens or sessions.
-It needs the role backup or admin. An existing file is replaced when the new backup is complete.")]
+It needs the role backup or admin. An existing file is replaced when the new backup is complete, so name the
+file instead of redirecting stdout to it.")]
     Save(save::SaveArgs),
     /// Keep an archive of full backups (bases) and the log, for point-in-time recovery
     #[command(after_help = "\

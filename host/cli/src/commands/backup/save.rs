@@ -15,6 +15,7 @@ use clap::Args;
 use flate2::Compression;
 use flate2::write::GzEncoder;
 use outboard_client::{Consistency, CopyKind};
+use outboard_interchange::text::has_extension;
 use outboard_node::backup::age::{Encryptor, Recipient};
 use outboard_node::backup::archive::Tee;
 use outboard_node::backup::{BackupError, BackupReader, BackupSummary};
@@ -29,7 +30,7 @@ const ABANDONED_MS: u64 = 2 * 86_400_000;
 /// Flags of `backup save`.
 #[derive(Args, Debug)]
 pub(crate) struct SaveArgs {
-    /// File for the backup, s3://BUCKET/NAME, or - for stdout
+    /// File for the backup, which is compressed if its name ends with .gz; s3://BUCKET/NAME; or - for stdout
     file: PathBuf,
     #[command(flatten)]
     recipients: RecipientArgs,
@@ -93,10 +94,10 @@ impl Target {
         }
     }
 
-    /// Checks a backup while it writes it. Only a plain file stays uncompressed.
+    /// Checks a backup while it writes it. Only a plain file without `.gz` stays uncompressed.
     fn fill(mut self, source: impl Read, path: &Path, to: &[Recipient]) -> Result<(BackupSummary, Target), CliError> {
         let copied = match &mut self {
-            Target::File(file) if to.is_empty() => copy(source, file),
+            Target::File(file) if to.is_empty() && !has_extension(path, "gz") => copy(source, file),
             Target::File(file) => pack(source, file, to),
             Target::Object { upload, .. } => pack(source, upload, to),
         };

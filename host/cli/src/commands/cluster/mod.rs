@@ -9,7 +9,6 @@ mod admin;
 mod authority;
 mod renew;
 
-use std::io::{self, IsTerminal};
 use std::path::PathBuf;
 
 use crate::error::node::not_formed;
@@ -102,7 +101,8 @@ fn init(args: &InitArgs, out: &mut Output) -> Result<(), CliError> {
             args.nodes.iter().map(|node| json!({ "name": node.name, "address": node.address })).collect();
         return out.plan([format!("would {summary}")], json!({ "$type": "cluster_formed", "nodes": nodes }));
     }
-    if !args.yes && io::stdin().is_terminal() && !confirm::ask(&format!("{summary}?")) {
+    // Nothing can be lost in an empty directory, so the question is only a chance to read the plan.
+    if !args.yes && confirm::is_possible() && !confirm::ask(&format!("{summary}?")) {
         return Err(CliError::new(Code::NotConfirmed, "not confirmed; nothing was created").help("use --yes"));
     }
     let signing = if args.offline_ca { Signing::Offline } else { Signing::Nodes };

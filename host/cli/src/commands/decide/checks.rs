@@ -26,7 +26,7 @@ pub(crate) struct Options {
     /// Don't switch if the new engine answers a command differently, or writes something else
     #[arg(long)]
     pub(crate) strict: bool,
-    /// Do not ask for confirmation if the engines differ
+    /// Switch although the engines differ; without this or a terminal, such a switch is refused
     #[arg(short, long, conflicts_with = "strict")]
     pub(crate) yes: bool,
     /// Accept data loss in these tables, fields (ORDERS.note), key types (type:bloom), their
@@ -166,11 +166,25 @@ impl Findings {
         Ok(self.warnings())
     }
 
+    /// Says how to accept the warnings without a question.
+    pub(crate) fn way_out(&self) -> String {
+        match &self.checks {
+            Some(checks) if !self.unnamed_losses().is_empty() => {
+                format!("{}; or accept all warnings with --yes", self.tables.names[0].give_up(&checks.switch))
+            }
+            Some(_) | None => "if that is intended, repeat the command with --yes".to_owned(),
+        }
+    }
+
+    fn unnamed_losses(&self) -> Vec<String> {
+        let unnamed =
+            |checks: &ConversionChecks| self.tables.names[0].describe(&checks.switch, |_, is_given_up| !is_given_up);
+        self.checks.iter().flat_map(unnamed).collect()
+    }
+
     /// Differences that may be intended.
     pub(crate) fn warnings(&self) -> Vec<String> {
-        let unexplained =
-            |checks: &ConversionChecks| self.tables.names[0].describe(&checks.switch, |_, is_given_up| !is_given_up);
-        let mut warnings: Vec<String> = self.checks.iter().flat_map(unexplained).collect();
+        let mut warnings = self.unnamed_losses();
         warnings.extend_from_slice(&self.tables.plan.doubts);
         if let Some(TrialReport { commands, different: different @ 1.., samples, .. }) =
             self.trial.as_ref().map(TrialFindings::total)

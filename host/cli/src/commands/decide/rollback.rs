@@ -19,7 +19,7 @@ pub(crate) struct Options {
     /// Don't roll back if values would be lost, even in a field that the old engine lacks
     #[arg(long)]
     pub(crate) strict: bool,
-    /// Do not ask for confirmation if values would be lost
+    /// Roll back although values would be lost; without this or a terminal, they must be in --allow-loss
     #[arg(short, long, conflicts_with = "strict")]
     pub(crate) yes: bool,
 }

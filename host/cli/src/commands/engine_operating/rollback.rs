@@ -16,6 +16,7 @@ use outboard_wire::engine_change::EngineChange;
 
 /// How often a return is tried while clients keep causing losses with new names.
 const ATTEMPTS_MAX: usize = 8;
+const QUESTION: &str = "Return to the old engine anyway?";
 
 pub(crate) async fn run(client: &Client, options: &Options, out: &mut Output) -> Result<(), CliError> {
     let (switch, price) = rollback(client, options).await?;
@@ -49,7 +50,8 @@ pub(crate) async fn rollback(
     let mut price = ask::changes::price(client, &change).await?.accept(&change, options)?;
     loop {
         let unseen = price.unseen(&seen);
-        confirm::despite(&price.warnings(&unseen), options.yes, "return", "Return to the old engine anyway?").await?;
+        let way_out = price.names.give_up(&price.losses);
+        confirm::despite(&price.warnings(&unseen), options.yes, "return", QUESTION, &way_out).await?;
         seen.extend(unseen.tables.into_keys());
         // The cluster must not remember the permission of a command that fails before this point.
         if price.changes_allowance {

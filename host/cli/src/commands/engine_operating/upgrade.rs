@@ -104,8 +104,10 @@ async fn change(client: &Client, [old, new]: [&EngineRecord; 2], options: &Optio
     let (mut id, mut findings) = (None, Findings::new(tables, options));
     if findings.are_needed(old, new) {
         id = Some(explained(client, new, convert(client, new, options, &mut findings).await).await?);
-        let approved =
-            async { confirm::despite(&findings.check(options)?, options.yes, "switch", QUESTION).await }.await;
+        let approved = async {
+            confirm::despite(&findings.check(options)?, options.yes, "switch", QUESTION, &findings.way_out()).await
+        };
+        let approved = approved.await;
         // A client may have begun to use a command meanwhile.
         let now = ask::engines::commands(client, new).await?;
         if let Err(error) = approved.and(now.map_or(Ok(()), |commands| commands.check(new, &options.allow_removed))) {

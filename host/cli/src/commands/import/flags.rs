@@ -95,7 +95,7 @@ pub(super) struct FollowArgs {
     /// With --switch, also switch while clients use commands that the cluster lacks
     #[arg(long, requires = "switch")]
     pub(super) allow_missing_commands: bool,
-    /// Delete the keys that the cluster has in the followed databases
+    /// Delete the keys and search indexes that the cluster has in the followed databases
     #[arg(long, requires = "follow")]
     pub(super) replace: bool,
     /// Keep the server's writers paused for this time after the switch

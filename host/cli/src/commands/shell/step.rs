@@ -51,15 +51,19 @@ impl Step {
             (":upgrade", [target, flags @ ..]) if let Some(options) = overrides(flags) => {
                 Ok(Step::Upgrade(text(target), options))
             }
-            (":rollback", flags) => match overrides(flags).filter(|options| options.allow_removed.is_empty()) {
-                Some(options) => Ok(Step::Rollback(options.allow_loss)),
-                None => Err(usage(":rollback [--allow-loss TABLE]")),
-            },
+            (":rollback", flags) => {
+                match overrides(flags).filter(|options| options.allow_removed.is_empty() && !options.yes) {
+                    Some(options) => Ok(Step::Rollback(options.allow_loss)),
+                    None => Err(usage(":rollback [--allow-loss TABLE]")),
+                }
+            }
             (":transfer", []) => Ok(Step::Transfer(None)),
             (":transfer", [node]) => Ok(Step::Transfer(Some(text(node)))),
             (":kill", _) => Err(usage(":kill NODE|leader")),
             (":start", _) => Err(usage(":start NODE")),
-            (":upgrade", _) => Err(usage(":upgrade FILE|DIGEST|NAME [--allow-removed COMMAND] [--allow-loss TABLE]")),
+            (":upgrade", _) => {
+                Err(usage(":upgrade FILE|DIGEST|NAME [--allow-removed COMMAND] [--allow-loss TABLE] [--yes]"))
+            }
             (":transfer", _) => Err(usage(":transfer [NODE]")),
             ("get", [key]) => Ok(Step::Get(key.clone())),
             ("get", _) => Err(usage("get KEY")),
@@ -92,9 +96,13 @@ fn text(word: &[u8]) -> String {
 /// Parses the flags that give up tables or commands.
 fn overrides(words: &[Vec<u8>]) -> Option<Options> {
     let mut options = Options::default();
-    for pair in words.chunks(2) {
-        let [flag, list] = pair else { return None };
-        for item in text(list).split(',').map(str::trim) {
+    let mut words = words.iter();
+    while let Some(flag) = words.next() {
+        if flag == b"--yes" {
+            options.yes = true;
+            continue;
+        }
+        for item in text(words.next()?).split(',').map(str::trim) {
             match &flag[..] {
                 b"--allow-loss" => options.allow_loss.push(item.to_owned()),
                 b"--allow-removed" => options.allow_removed.push(item.to_owned()),

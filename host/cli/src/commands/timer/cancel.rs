@@ -116,7 +116,7 @@ impl Cancellation<'_> {
         let (timers, bar) = (units::plural(count, "timer"), self.bar.clone());
         let question = format!("Permanently cancel {timers}?");
         // The connection must stay alive meanwhile.
-        let ask = move || confirm::is_possible() && bar.suspend(|| confirm::ask(&question));
+        let ask = move || bar.suspend(|| confirm::ask(&question));
         if tokio::task::spawn_blocking(ask).await.is_ok_and(|is_yes| is_yes) {
             return Ok(());
         }

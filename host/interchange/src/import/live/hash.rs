@@ -13,10 +13,25 @@ use bytes::Bytes;
 /// Maximum memory for the fields of a page while other keys are read too, in bytes.
 const PAGE_BYTES_MAX: usize = 128 << 10;
 
-/// Asks a server, with the key of one of its hashes, whether it tells the expiries of fields.
-pub(super) fn tells_expiries(server: &mut Server, key: &[u8]) -> io::Result<bool> {
+/// Whether a server tells the expiries of fields.
+#[derive(Copy, Clone, Eq, PartialEq)]
+pub(super) enum FieldExpiries {
+    Told,
+    /// It has the command, but the user may not run it.
+    Denied,
+    /// It lacks the command.
+    Unknown,
+}
+
+/// Asks a server with the key of one of its hashes.
+pub(super) fn field_expiries(server: &mut Server, key: &[u8]) -> io::Result<FieldExpiries> {
     let reply = server.ask([b"HPEXPIRETIME".as_slice(), key, b"FIELDS", b"1", b""])?;
-    Ok(if let Value::Error(why) = reply { why.starts_with("WRONGTYPE") } else { reply.into_array().is_some() })
+    Ok(match &reply {
+        _ if reply.denial().is_some() => FieldExpiries::Denied,
+        Value::Error(why) if why.starts_with("WRONGTYPE") => FieldExpiries::Told,
+        Value::Array(_) => FieldExpiries::Told,
+        Value::Error(_) | Value::Bytes(_) | Value::Integer(_) | Value::Nil | Value::TooLong => FieldExpiries::Unknown,
+    })
 }
 
 /// How far a hash has been read.

@@ -8,6 +8,7 @@ use std::collections::VecDeque;
 use std::io;
 
 use super::collections::Collection;
+use super::hash::FieldExpiries;
 use super::server::{Long, Server, Value, unexpected};
 use super::{hash, rules};
 use crate::encoding::show;
@@ -39,17 +40,22 @@ pub(super) struct Keys<'a> {
     /// Servers before version 7 tell only the time that is left.
     has_expiry_times: bool,
     /// Whether the server tells the expiries of hash fields. It is asked at the first hash.
-    has_field_expiries: Option<bool>,
+    field_expiries: Option<FieldExpiries>,
 }
 
 impl<'a> Keys<'a> {
     pub(super) fn new(server: &'a mut Server, sink: &'a Sink, types: Types, count: &'a mut u64) -> Keys<'a> {
-        Keys { server, sink, types, count, has_expiry_times: true, has_field_expiries: None }
+        Keys { server, sink, types, count, has_expiry_times: true, field_expiries: None }
     }
 
     /// Whether hashes were read without the expiries of their fields.
     pub(super) fn lacks_field_expiries(&self) -> bool {
-        self.has_field_expiries == Some(false)
+        self.field_expiries.is_some_and(|expiries| expiries != FieldExpiries::Told)
+    }
+
+    /// Whether that is so because the user may not ask for them.
+    pub(super) fn are_field_expiries_denied(&self) -> bool {
+        self.field_expiries == Some(FieldExpiries::Denied)
     }
 
     /// Reads the database with this number. Its pieces name the database `target`.
@@ -130,8 +136,8 @@ impl<'a> Keys<'a> {
                 continue;
             };
             let piece = Piece { database, ..Piece::new(key, kind, expires_ms) };
-            if kind == HASH && self.has_field_expiries.is_none() {
-                self.has_field_expiries = Some(hash::tells_expiries(self.server, &piece.key)?);
+            if kind == HASH && self.field_expiries.is_none() {
+                self.field_expiries = Some(hash::field_expiries(self.server, &piece.key)?);
             }
             if kind == STRING {
                 strings.push(piece);

@@ -6,6 +6,7 @@
 
 mod access;
 mod collections;
+mod databases;
 pub(super) mod follow;
 mod hash;
 mod indexes;
@@ -31,10 +32,11 @@ use super::error::ImportError;
 use super::sink::{Event, Omission, Sink, lock};
 use crate::loss::Loss;
 use access::Access;
+use databases::Databases;
 use follow::MissingCommand;
 use info::{Database, Info, other_databases};
 use keys::Keys;
-use server::{Server, Value};
+use server::Server;
 use shards::{SLOTS, Shards};
 use tls::Tls;
 pub use tls::TlsFiles;
@@ -77,8 +79,10 @@ impl Redis {
         let (url, mut all) = (&self.access.url, BTreeMap::new());
         for address in self.primaries().into_iter().filter(|_| url.database.is_some()) {
             // The import itself reports a server that cannot be reached.
-            let listed = self.access.connect(address).and_then(|mut server| list_databases(&mut server));
-            for (number, keys) in other_databases(&listed.unwrap_or_default(), url.database) {
+            let found = self.access.connect(address).and_then(|mut server| Databases::of(&mut server));
+            let Databases { mut readable, denied, .. } = found.unwrap_or_default();
+            readable.extend(denied);
+            for (number, keys) in other_databases(&readable, url.database) {
                 *all.entry(number).or_default() += keys;
             }
         }
@@ -153,18 +157,22 @@ impl Reading<'_> {
     /// `why` is the reason for which there is no snapshot.
     fn read_without_snapshot(&mut self, address: &Address, why: &str) -> io::Result<()> {
         self.sink.note(format!("{address} is read key by key, because it gives no usable snapshot: {why}"));
-        self.sink.send(Event::Foreseen(unseen::list(&mut self.access.connect(address)?, self.scope)?));
+        let list_databases = || Databases::within(&mut self.access.connect(address)?, self.scope);
+        // A write after this point is noticed, also if it is the first one in its database.
+        let (before, began_ms) = (WriteCount::of(&mut self.access.connect(address)?)?, now_ms());
+        let databases = list_databases()?;
+        self.sink.send(Event::Foreseen(unseen::list(&mut self.access.connect(address)?, &databases, self.scope)?));
+
         indexes::read(self.access.connect(address)?, self.scope, self.sink)?;
         let mut server = self.access.connect(address)?;
         libraries::read(&mut server, self.sink)?;
-        let (before, began_ms) = (WriteCount::of(&mut server)?, now_ms());
         let [first, second] = [(); 2].map(|()| Arc::new(Mutex::new(Fingerprint::new(began_ms))));
-        read_keys(&mut server, self.scope, &self.sink.observed_by(first.clone()), &mut self.count)?;
+        read_keys(&mut server, &databases, self.scope, &self.sink.observed_by(first.clone()), &mut self.count)?;
         if before.is_some() && WriteCount::of(&mut server)? == before {
             return Ok(());
         }
         let again = Sink::discarding().observed_by(second.clone());
-        read_keys(&mut self.access.connect(address)?, self.scope, &again, &mut 0)?;
+        read_keys(&mut self.access.connect(address)?, &list_databases()?, self.scope, &again, &mut 0)?;
         if !lock(&first).matches(&lock(&second)) {
             self.sink.leave_out(
                 Loss::Writes,
@@ -179,12 +187,8 @@ impl Reading<'_> {
 }
 
 /// Reads the databases that the scope has, and names the others.
-fn read_keys(server: &mut Server, scope: Scope, sink: &Sink, count: &mut u64) -> io::Result<()> {
-    let listed = match (Info::of(server, "keyspace")?, scope.only) {
-        (Some(info), _) => info.databases(),
-        (None, Some(_)) => Vec::new(),
-        (None, None) => probe_databases(server)?,
-    };
+fn read_keys(server: &mut Server, databases: &Databases, scope: Scope, sink: &Sink, count: &mut u64) -> io::Result<()> {
+    let listed = &databases.readable;
     let mut chosen = vec![(scope.only.unwrap_or(0), None)];
     for Database { number, keys, .. } in listed.iter().filter(|database| scope.only.is_none() && database.number > 0) {
         match scope.database(*number) {
@@ -197,39 +201,12 @@ fn read_keys(server: &mut Server, scope: Scope, sink: &Sink, count: &mut u64) ->
         keys.read(number, target)?;
         let hashes = listed.iter().find(|database| database.number == number).map_or(0, |it| it.expiring_hashes);
         if hashes > 0 && keys.lacks_field_expiries() {
-            sink.leave_out(
-                Loss::Expiries,
-                format!(
-                    "the expiries of fields in {hashes} hashes of database {number}, because HPEXPIRETIME is \
-                 refused; those fields stay"
-                ),
-            );
+            let what = format!("the expiries of fields in {hashes} hashes of database {number}");
+            sink.leave_out(Loss::Expiries, format!("{what}, because HPEXPIRETIME is refused; those fields stay"));
         }
+    }
+    if !databases.are_listed && keys.are_field_expiries_denied() {
+        sink.leave_out(Loss::Expiries, "any expiries of hash fields, because this user may not run HPEXPIRETIME");
     }
     Ok(())
-}
-
-/// Lists the databases on a new connection.
-fn list_databases(server: &mut Server) -> io::Result<Vec<Database>> {
-    if let Some(info) = Info::of(server, "keyspace")? {
-        return Ok(info.databases());
-    }
-    let first = server.call(["DBSIZE"])?.to_number().map(|keys| Database { number: 0, keys, expiring_hashes: 0 });
-    Ok(first.into_iter().chain(probe_databases(server)?).collect())
-}
-
-/// Finds the databases after the first that have keys, for a user who may not run INFO.
-fn probe_databases(server: &mut Server) -> io::Result<Vec<Database>> {
-    let mut found = Vec::new();
-    for number in 1..=u64::from(u16::MAX) {
-        if let Value::Error(_) = server.ask(["SELECT", &number.to_string()])? {
-            if number > 1 {
-                server.call(["SELECT", "0"])?;
-            }
-            break;
-        }
-        let keys = server.call(["DBSIZE"])?.to_number().filter(|keys| *keys > 0);
-        found.extend(keys.map(|keys| Database { number, keys, expiring_hashes: 0 }));
-    }
-    Ok(found)
 }

@@ -2,6 +2,7 @@
 
 use std::io;
 
+use super::databases::Databases;
 use super::indexes::into_reply;
 use super::info::Info;
 use super::server::Server;
@@ -9,9 +10,32 @@ use crate::import::collector::Scope;
 use crate::loss::{LeftOut, Loss};
 use crate::search;
 
-/// Asks on a new connection, which is of no further use afterwards.
-pub(super) fn list(server: &mut Server, scope: Scope) -> io::Result<Vec<LeftOut>> {
-    Ok([libraries(server)?, indexes(server, scope)?, databases(server, scope)?].into_iter().flatten().collect())
+/// A key that does not exist, and that no pattern for an application's keys matches.
+pub(super) const FOREIGN_KEY: &str = "\u{1}outboard import checks its rights\u{1}";
+
+/// Asks on a new connection.
+pub(super) fn list(server: &mut Server, databases: &Databases, scope: Scope) -> io::Result<Vec<LeftOut>> {
+    let others = [keys(server)?, libraries(server)?, indexes(server, scope)?];
+    Ok(denied(databases).into_iter().chain(others.into_iter().flatten()).collect())
+}
+
+fn denied(databases: &Databases) -> Vec<LeftOut> {
+    let known = databases.denied.iter().map(|database| format!("database {}", database.number));
+    let unknown = databases.are_incomplete.then(|| "any keys in other databases".to_owned());
+    known
+        .chain(unknown)
+        .map(|what| Loss::Databases.of(format!("{what}, because this user may not SELECT there")))
+        .collect()
+}
+
+/// Redis lists the keys that a user may not read, and each one is then refused. Outboard hides them.
+fn keys(server: &mut Server) -> io::Result<Option<LeftOut>> {
+    if server.ask(["TYPE", FOREIGN_KEY])?.denial().is_none() {
+        return Ok(None);
+    }
+    let lists_all = Info::of(server, "server")?.is_some_and(|info| info.get("outboard_version").is_none());
+    Ok((!lists_all)
+        .then(|| Loss::Records.of("any keys outside this user's patterns, because it lacks the ACL rule %R~*")))
 }
 
 fn libraries(server: &mut Server) -> io::Result<Option<LeftOut>> {
@@ -37,16 +61,4 @@ fn indexes(server: &mut Server, scope: Scope) -> io::Result<Option<LeftOut>> {
     let what = "any aliases, synonyms, PHONETIC, TEMPORARY and some parameters of HNSW of the search indexes, because \
                 FT.INFO does not show them";
     Ok(is_redisearch.then(|| Loss::Indexes.of(what)))
-}
-
-fn databases(server: &mut Server, scope: Scope) -> io::Result<Option<LeftOut>> {
-    if scope.only.is_some() || server.ask(["SELECT", "1"])?.denial().is_none() {
-        return Ok(None);
-    }
-    let which = match Info::of(server, "keyspace")? {
-        Some(info) if info.databases().iter().all(|database| database.number == 0) => return Ok(None),
-        Some(_) => "the databases other than 0",
-        None => "any databases other than 0",
-    };
-    Ok(Some(Loss::Databases.of(format!("{which}, because this user lacks the ACL rule +select"))))
 }

@@ -48,19 +48,11 @@ struct Run<'a> {
     /// The number of pages in a step. It shrinks while their replies are large.
     pages_max: usize,
     mended: Vec<Place>,
-    /// The number of consumers and pending entries that it may read although they are not due.
-    spare_rows: u64,
 }
 
-/// Compares the parts that are due. Of long parts, it reads further pages only for `patience`. Of
-/// groups that are due, it also compares up to `spare_rows` consumers and pending entries.
-pub(super) async fn check<'a>(
-    state: &'a Following<'a>,
-    patience: Duration,
-    spare_rows: u64,
-) -> Result<Checked, Setback> {
-    let mut run =
-        Run { state, waiting: VecDeque::new(), later: Vec::new(), pages_max: 16, mended: Vec::new(), spare_rows };
+/// Compares the parts that are due. Of long parts, it reads further pages only for `patience`.
+pub(super) async fn check<'a>(state: &'a Following<'a>, patience: Duration) -> Result<Checked, Setback> {
+    let mut run = Run { state, waiting: VecDeque::new(), later: Vec::new(), pages_max: 16, mended: Vec::new() };
     let (due, mut checked) = (state.marks.borrow_mut().due.take(), Checked::default());
     for (place, parts) in due {
         checked.parts += parts.len();
@@ -281,10 +273,7 @@ impl Run<'_> {
             Part::Groups | Part::WholeGroups => {
                 for (theirs, ours) in rows.iter().zip(items(&ours[0])) {
                     let group = name_of(theirs).unwrap_or_default();
-                    let counts = ["consumers", "pending"].iter().filter_map(|name| theirs.field(name)?.to_number());
-                    let spare_rows = self.spare_rows.checked_sub(counts.sum::<u64>().max(1));
-                    let is_whole = probe.part == Part::WholeGroups || spare_rows.is_some();
-                    self.spare_rows = spare_rows.unwrap_or(self.spare_rows);
+                    let is_whole = probe.part == Part::WholeGroups;
                     if is_whole || theirs.field("consumers") != ours.field("consumers") {
                         self.add(place, [Part::Consumers(group.clone())]);
                     }

@@ -73,6 +73,10 @@ impl Move<'_> {
             Libraries::refresh(libraries, client, target.timeout).await?;
         }
         self.report_removed(earlier_indexes).await?;
+        if self.removed_indexes.get() > 0 && !self.may_replace {
+            tally.other_count += self.removed_indexes.get();
+            tally.other_kinds.insert(Loss::Indexes);
+        }
         if tally.refused + tally.skipped > 0 {
             progress.on_missing("the switch will fail unless the keys named above are deleted at the source");
         }
@@ -90,6 +94,7 @@ impl Move<'_> {
     async fn report_removed(&self, earlier: Vec<SearchIndex>) -> Result<(), ImportError> {
         let present = self.indexes().await?;
         for index in earlier.iter().filter(|index| !present.contains(index)) {
+            self.removed_indexes.update(|count| count + 1);
             let title = search::title(&index.name, index.database);
             self.progress.on_missing(&format!("the copy has removed or replaced {title}, which had this definition:"));
             index.script().iter().for_each(|line| self.progress.on_missing(&format!("  {line}")));

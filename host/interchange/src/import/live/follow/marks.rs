@@ -16,8 +16,6 @@ const STALE_BYTES_MAX: usize = 8 << 20;
 const WRITTEN_BYTES_MAX: usize = 16 << 20;
 /// Maximum memory for the names of the large keys, in bytes. Further ones are compared whole.
 const LARGE_BYTES_MAX: usize = 8 << 20;
-/// Maximum memory for the names in compaction rules, in bytes.
-const RULES_BYTES_MAX: usize = 32 << 20;
 
 /// The keys whose value in the cluster is wrong. Their commands are dropped until they are copied
 /// again, because a copy may already include them.
@@ -81,9 +79,9 @@ pub(super) struct Written {
     /// The keys whose written parts become due instead.
     large: HashMap<Place, Large>,
     large_bytes: usize,
-    /// For each time series, those that its compaction rules write. No command names them.
+    /// For each time series, those that its compaction rules write. No command names them, so
+    /// none may be forgotten, however many there are.
     destinations: HashMap<Place, Vec<Bytes>>,
-    rules_bytes: usize,
     /// Whether further keys were written, which are not known.
     pub(super) is_incomplete: bool,
 }
@@ -200,12 +198,11 @@ impl Marks {
 
     /// During a switch, lets each write of a time series count for the destination of its rule too.
     pub(super) fn follow_rule(&mut self, source: Place, destination: &Bytes) {
-        let Some(written) = self.written.as_mut().filter(|it| it.rules_bytes < RULES_BYTES_MAX) else { return };
-        let bytes = weight([&source.1, destination]);
-        let destinations = written.destinations.entry(source).or_default();
+        let Some(written) = &mut self.written else { return };
+        // A slice would keep the whole reply in memory.
+        let destinations = written.destinations.entry((source.0, Bytes::copy_from_slice(&source.1))).or_default();
         if !destinations.contains(destination) {
-            destinations.push(destination.clone());
-            written.rules_bytes += bytes;
+            destinations.push(Bytes::copy_from_slice(destination));
         }
     }
 
@@ -291,6 +288,18 @@ mod tests {
         marks.stale.begin_copy(&copied);
         marks.on_applied(&Write::parse("TS.ADD e 1 1"), &Reply::Nil, Harm::None, 0);
         assert!(!marks.stale.end_copy(&copied));
+    }
+
+    #[test]
+    fn every_rule_is_followed_however_much_memory_their_names_take() {
+        let mut marks = Marks { written: Some(Written::default()), ..Marks::default() };
+        let destination = Bytes::from(vec![b'd'; 60_000]);
+        for number in 0..1_000 {
+            marks.follow_rule((0, format!("series{number}").into()), &destination);
+        }
+
+        marks.on_applied(&Write::parse("TS.ADD series999 1 1"), &Reply::Nil, Harm::None, 0);
+        assert!(marks.is_unsettled(&(0, destination)));
     }
 
     #[test]

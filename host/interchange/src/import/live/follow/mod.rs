@@ -91,7 +91,7 @@ const ATTEMPTS_MAX: usize = 5;
 /// How to move.
 #[derive(Copy, Clone, Debug)]
 pub struct FollowOptions<'a> {
-    /// Whether keys that the cluster already has in the followed databases may be deleted.
+    /// Whether keys and indexes that the cluster already has in the followed databases may be deleted.
     pub may_replace: bool,
     /// The time for which the source's writers stay paused after the switch.
     pub hold: Duration,
@@ -137,7 +137,19 @@ pub async fn follow(
     let receiver = Receiver::start(source.access.clone(), watch.seen.clone(), target.timeout, progress.clone());
     let libraries = Arc::new(Mutex::new(Libraries::new(databases == Databases::All)));
     let (seen, hold) = (watch.seen.clone(), options.hold);
-    let moving = Move { source, receiver, libraries, seen, target, databases, hold, progress: &progress, operator };
+    let moving = Move {
+        source,
+        receiver,
+        libraries,
+        seen,
+        target,
+        databases,
+        hold,
+        may_replace: options.may_replace,
+        removed_indexes: Cell::new(0),
+        progress: &progress,
+        operator,
+    };
     tokio::select! {
         moved = moving.run(&guard) => moved,
         error = watch.run() => Err(error),
@@ -153,6 +165,9 @@ struct Move<'a> {
     target: &'a Target,
     databases: Databases,
     hold: Duration,
+    may_replace: bool,
+    /// The number of the cluster's own search indexes that all copies so far have removed.
+    removed_indexes: Cell<u64>,
     progress: &'a Arc<dyn Progress>,
     operator: &'a dyn Operator,
 }

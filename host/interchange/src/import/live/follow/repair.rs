@@ -124,8 +124,8 @@ impl<'a> Repairs<'a> {
     }
 
     /// Compares the parts that are due, and sets them right.
-    pub(super) async fn check(&mut self, patience: Duration, spare_rows: u64) -> Result<Checked, Setback> {
-        let checked = check(self.state, patience, spare_rows).await?;
+    pub(super) async fn check(&mut self, patience: Duration) -> Result<Checked, Setback> {
+        let checked = check(self.state, patience).await?;
         self.count += checked.mended;
         Ok(checked)
     }
@@ -135,7 +135,7 @@ impl<'a> Repairs<'a> {
         if !lock(&self.state.deadlines).is_empty() {
             self.state.catch_up().await?;
         }
-        self.check(Duration::ZERO, 0).await?;
+        self.check(Duration::ZERO).await?;
         self.copy_stale().await
     }
 

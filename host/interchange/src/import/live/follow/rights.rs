@@ -7,13 +7,12 @@ use super::effect::Databases;
 use crate::import::live::access::Access;
 use crate::import::live::info::Database;
 use crate::import::live::server::{Server, Value};
+use crate::import::live::unseen::FOREIGN_KEY;
 
 /// The ACL rules for the user at the source.
 pub const RIGHTS: &str =
     "~* +@read +select +info +psync +replconf +client|pause +client|unpause +pubsub|numsub +failover";
 
-/// A key that does not exist, and that no pattern for an application's keys matches.
-const KEY: &str = "\u{1}outboard import checks its rights\u{1}";
 /// The commands with which keys are compared and copied again. `?` stands for the key.
 const READS: [&str; 26] = [
     "SCAN 0 COUNT 1",
@@ -55,7 +54,7 @@ pub(super) fn lacking(access: &Access, databases: Databases, listed: &[Database]
     };
     let selections: Vec<String> = selected.iter().map(|number| format!("SELECT {number}")).collect();
     for line in selections.iter().map(String::as_str).chain(READS) {
-        let reply = server.ask(line.split(' ').map(|word| if word == "?" { KEY } else { word }))?;
+        let reply = server.ask(line.split(' ').map(|word| if word == "?" { FOREIGN_KEY } else { word }))?;
         rules.extend(rule_against(&reply, line).filter(|rule| !rules.contains(rule)));
     }
     rules.extend(try_unpause(server)?.and_then(|reply| rule_against(&reply, "CLIENT UNPAUSE")));
@@ -73,10 +72,10 @@ pub(super) fn may_abort_failover(server: &mut Server) -> io::Result<bool> {
 fn try_unpause(mut server: Server) -> io::Result<Option<Value>> {
     server.set_read_timeout(PAUSED_AFTER)?;
     let mut attempt = || {
-        if server.ask(["PFCOUNT", KEY])?.to_number().is_none() {
+        if server.ask(["PFCOUNT", FOREIGN_KEY])?.to_number().is_none() {
             return Ok(None);
         }
-        server.send(["PFCOUNT", KEY]);
+        server.send(["PFCOUNT", FOREIGN_KEY]);
         server.send(["CLIENT", "UNPAUSE"]);
         server.receive().and_then(|_| server.receive()).map(Some)
     };

@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use super::compare::{Compared, Outcome, compare};
 use super::marks::Written;
-use super::parts::{Large, Part};
+use super::parts::{Large, Part, Shape};
 use super::repair::{Repairs, by_database};
 use super::state::{CLOCK_SLACK, Following, Setback};
 use crate::encoding::show;
@@ -26,9 +26,6 @@ const SWEEPS_MAX: u8 = 3;
 const SWEPT_MAX: usize = 100_000;
 /// The time that a round spends on sweeps.
 const PATIENCE: Duration = Duration::from_secs(1);
-/// The pause compares the groups of this many streams again, and this many of their consumers and
-/// pending entries.
-const LAST_LOOK_MAX: (usize, u64) = (250, 5_000);
 /// Number of different keys that an error names.
 const NAMED_KEYS: usize = 5;
 
@@ -45,7 +42,8 @@ pub(super) struct Rounds<'a, 's> {
     pub(super) repairs: &'s mut Repairs<'a>,
     /// The number of sweeps, by the hash of the key.
     sweeps: HashMap<u64, u8>,
-    /// Streams with groups, which can change without a write that the source replicates.
+    /// The streams that may have groups. Those can change without a write that the source
+    /// replicates, so the pause compares them all again.
     streams: HashSet<Place>,
     has_begun_sweep: bool,
     is_paused: bool,
@@ -75,7 +73,7 @@ impl<'a, 's> Rounds<'a, 's> {
     /// Compares the parts that are due, copies the stale keys, and compares the written ones.
     pub(super) async fn round(&mut self) -> Result<Round, Setback> {
         self.has_begun_sweep = false;
-        let checked = self.repairs.check(PATIENCE, if self.is_paused { LAST_LOOK_MAX.1 } else { 0 }).await?;
+        let checked = self.repairs.check(PATIENCE).await?;
         self.repairs.copy_stale().await?;
         let written = self.state.marks.borrow_mut().written.as_mut().filter(|it| !it.is_incomplete).map(Written::take);
         let why = "the source has changed whole databases, or more keys than could be compared";
@@ -91,7 +89,7 @@ impl<'a, 's> Rounds<'a, 's> {
     pub(super) async fn finish(&mut self) -> Result<(), Setback> {
         let (state, writes) = (self.state, self.state.writes.get());
         self.is_paused = true;
-        self.streams.drain().for_each(|place| state.marks.borrow_mut().due.insert(&place, Part::Groups));
+        self.streams.drain().for_each(|place| state.marks.borrow_mut().due.insert(&place, Part::WholeGroups));
         while !state.marks.borrow().is_settled() && state.writes.get() == writes {
             self.round().await?;
         }
@@ -145,10 +143,12 @@ impl<'a, 's> Rounds<'a, 's> {
         let is_equal = outcome == Outcome::Equal;
         let (mut marks, place) = (self.state.marks.borrow_mut(), (database, key));
         let (is_settled, has_groups) = (!marks.is_unsettled(&place), theirs.is_some_and(|it| it.has_groups));
-        if has_groups && self.streams.len() < LAST_LOOK_MAX.0 {
+        let large = theirs.as_ref().and_then(Large::of);
+        // A large stream is not compared whole again when it gets its first group.
+        if has_groups || large.as_ref().is_some_and(|large| large.shape == Shape::Stream) {
             self.streams.insert(place.clone());
         }
-        if let Some(large) = theirs.as_ref().and_then(Large::of).filter(|_| !self.is_paused) {
+        if let Some(large) = large.filter(|_| !self.is_paused) {
             if is_equal && is_settled {
                 marks.follow_parts(&place, large);
                 return None;

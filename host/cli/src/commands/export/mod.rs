@@ -1,30 +1,32 @@
 //! `export`: writes the timers, rows, search indexes and keys of the cluster to a file or to stdout.
+//!
+//! `flags` has its flags, and `omissions` finds what the file would lack.
 
-use std::ffi::OsString;
-use std::io::{self, BufWriter, IsTerminal, Write};
+mod flags;
+mod omissions;
+
+use std::io::{self, BufWriter, Write};
 use std::path::{Path, PathBuf};
 
 use crate::commands::backup;
 use crate::error::{CliError, Code, unwritable};
 use crate::hint::{self, hint};
-use crate::input::Encoding;
 use crate::input::global::Global;
-use crate::input::loss::AllowLoss;
 use crate::output::new_file::{NewFile, check_plain_name, is_stdout};
 use crate::output::{Output, progress};
 use crate::remote::download::{download, not_begun};
 use crate::remote::{session, tables};
 use crate::terminal::printable_json;
 use crate::units;
-use clap::{Args, ValueEnum};
+pub(crate) use flags::ExportArgs;
 use indicatif::ProgressBar;
+use omissions::Omissions;
 use outboard_client::{Client, ClientError, TablesView};
-use outboard_interchange::export::{self, ExportError, Exported, RdbVersion};
-use outboard_interchange::loss::{LeftOut, Loss, Losses};
+use outboard_interchange::export::{self, ExportError, Exported};
+use outboard_interchange::loss::{Loss, Losses};
 use outboard_interchange::parts::Part;
 use outboard_interchange::rows::Carried;
-use outboard_interchange::search::{self, SearchIndex, Selection};
-use outboard_interchange::text::has_extension;
+use outboard_interchange::search::Selection;
 use outboard_interchange::timers::Listed;
 use outboard_interchange::types::Types;
 use outboard_wire::tables::{TableScan, TimerScan};
@@ -32,90 +34,10 @@ use serde_json::json;
 
 const FILE_BUFFER_BYTES: usize = 256 << 10;
 
-/// Flags of `export`.
-#[derive(Args, Debug)]
-#[command(after_help = "\
-Examples:
-  outboard export users.jsonl --prefix user/
-  outboard export - | jq -r .key.utf8
-  outboard import users.jsonl
-  outboard export dump.rdb --format rdb
-
-Each line of JSON is a document such as {\"key\":{\"utf8\":\"user/42\"},\"value\":{\"base64\":\"/wA=\"},\"expires_ms\":…}.
-A collection has \"elements\" instead of a value, and may take several lines.
-A row of a declared table is {\"table\":\"ORDERS\",\"row\":{\"id\":7,…}}.
-A timer is {\"$type\":\"timer\",\"at_ms\":…,\"command\":[…]}.")]
-pub(crate) struct ExportArgs {
-    /// File for the records, or - for stdout
-    file: PathBuf,
-    /// Export only keys that start with this prefix, and no tables or timers
-    #[arg(long, default_value = "")]
-    prefix: OsString,
-    /// Format of the file [default: jsonl]
-    #[arg(long)]
-    format: Option<Format>,
-    /// Server that loads the RDB file; needed for expiring hash fields, XADD IDMP and XNACK [default: redis-7.2]
-    #[arg(long, value_name = "SERVER")]
-    target: Option<Server>,
-    #[command(flatten)]
-    loss: AllowLoss,
-    #[command(flatten)]
-    encoding: Encoding,
-}
-
-#[derive(ValueEnum, Copy, Clone, Eq, PartialEq, Debug)]
-enum Format {
-    /// Lines of JSON, with keys, rows and timers
-    Jsonl,
-    /// A snapshot for Redis and Valkey, with keys
-    Rdb,
-}
-
-#[derive(ValueEnum, Copy, Clone, Eq, PartialEq, Debug)]
-enum Server {
-    /// Redis 7.2 or later, and every Valkey; no expiries of hash fields
-    #[value(name = "redis-7.2")]
-    Redis72,
-    /// Redis 7.4 or later
-    #[value(name = "redis-7.4")]
-    Redis74,
-    /// Redis 8.8 or later
-    #[value(name = "redis-8.8")]
-    Redis88,
-    /// Valkey 9 or later
-    #[value(name = "valkey-9")]
-    Valkey9,
-}
-
-impl ExportArgs {
-    fn format(&self) -> Result<export::Format, CliError> {
-        let usage = |message, help| Err(CliError::new(Code::Usage, message).help(help));
-        match (self.format, self.target) {
-            (Some(Format::Rdb), _) if is_stdout(&self.file) && io::stdout().is_terminal() => {
-                usage("an RDB file is not text, and stdout is a terminal", "name a file, or use a pipe")
-            }
-            (Some(Format::Rdb), None | Some(Server::Redis72)) => Ok(export::Format::Rdb(RdbVersion::REDIS_7_2)),
-            (Some(Format::Rdb), Some(Server::Redis74)) => Ok(export::Format::Rdb(RdbVersion::REDIS_7_4)),
-            (Some(Format::Rdb), Some(Server::Redis88)) => Ok(export::Format::Rdb(RdbVersion::REDIS_8_8)),
-            (Some(Format::Rdb), Some(Server::Valkey9)) => Ok(export::Format::Rdb(RdbVersion::VALKEY_9)),
-            (_, Some(_)) => usage("only an RDB file has a target", "add --format rdb"),
-            (format, None) => {
-                if format.is_none() && has_extension(&self.file, "rdb") {
-                    let file = self.file.display();
-                    hint::say(&format!(
-                        "warning: {file} gets lines of JSON, which Redis cannot load; add --format rdb"
-                    ));
-                }
-                Ok(export::Format::Jsonl)
-            }
-        }
-    }
-}
-
 pub(crate) async fn run(global: &Global, args: &ExportArgs, out: &mut Output) -> Result<(), CliError> {
     let (file, format) = (&args.file, args.format()?);
     let prefix = if args.prefix.is_empty() { Vec::new() } else { args.encoding.read(&args.prefix)? };
-    check_plain_name(file, "run outboard export - | age -r age1… -o FILE")?;
+    check_plain_name(file, "run set -o pipefail; outboard export - | age -r age1… -o FILE.new && mv FILE.new FILE")?;
     let target = NewFile::create(file)?;
     let client = session::connect(global).await?;
     let types = match Types::of(&client, global.timeout).await {
@@ -178,38 +100,6 @@ struct Written {
     omissions: Omissions,
 }
 
-/// What the cluster has, and the file lacks.
-#[derive(Default)]
-struct Omissions {
-    /// What needs `--allow-loss`.
-    lost: Vec<LeftOut>,
-    /// What the user has selected away.
-    unselected: Vec<String>,
-    /// The lines with which redis-cli creates the search indexes that were left out.
-    index_commands: Vec<String>,
-}
-
-impl Omissions {
-    /// Returns the search indexes that the file can hold, and keeps the commands for the others.
-    fn sort_indexes(&mut self, indexes: Selection, format: export::Format) -> Vec<SearchIndex> {
-        let Selection { mut within, wider, unreadable } = indexes;
-        let title = |index: &SearchIndex| search::title(&index.name, index.database);
-        if format != export::Format::Jsonl {
-            for index in within.drain(..) {
-                let what = format!("{}, because an RDB export has no search indexes", title(&index));
-                self.lost.push(Loss::Indexes.of(what));
-                self.index_commands.extend(index.script());
-            }
-        }
-        for index in wider {
-            self.unselected.push(format!("{}, because it also covers keys without the prefix", title(&index)));
-            self.index_commands.extend(index.script());
-        }
-        self.lost.extend(unreadable.into_iter().map(|what| Loss::Indexes.of(what)));
-        within
-    }
-}
-
 /// Writes the timers, the rows and then the keys, all from one view of a node. The search indexes
 /// precede the keys, so that they are complete when an import ends.
 async fn write(
@@ -242,13 +132,20 @@ async fn write(
         }
         let has_only_rows = !is_rdb && !has_keys && !declared.is_empty() && info.engine.publishes.is_none();
         let filter = (!prefix.is_empty()).then_some("--prefix").or(global.database.map(|_| "--database"));
-        let mut carried = Carried::of(&info, declared, &used, has_keys, filter.or(is_rdb.then_some("--format rdb")));
+        let only_keys = filter.or(is_rdb.then_some("--format rdb"));
+        let mut carried = Carried::of(&info, declared, &used, has_keys, only_keys);
         let mut left_out = std::mem::take(&mut carried.left_out);
         if details.is_none() && std::mem::take(&mut carried.has_timers) {
             left_out.push(Loss::Timers.of("the timers, because the node is of an earlier release"));
         }
-        if info.engine.publishes.is_some() {
-            bar.suspend(|| hint!("if {} has timers, they are left out: only it can read them", info.engine.name));
+        if let Some(flag) = only_keys
+            && std::mem::take(&mut carried.has_timers)
+            && (filter.is_some() || omissions::has_timers(view, &parts).await.map_err(incomplete)?)
+        {
+            left_out.push(Loss::Timers.of(format!("the timers, because {flag} selects only keys")));
+        }
+        if info.engine.publishes.is_some() && details.as_ref().is_some_and(|details| details.runs_timers) {
+            left_out.push(Loss::Timers.of(format!("any timers, because only {} can read them", info.engine.name)));
         }
         let count = details.as_ref().filter(|_| carried.has_search).map_or(0, |details| details.databases);
         let databases = (0..=u8::MAX).take(count as usize).filter(|it| global.database.is_none_or(|only| only == *it));
@@ -323,8 +220,7 @@ impl Lines {
             (self, _) = tables::take_all(view, (self, parts), |(lines, parts), key, value| {
                 lines.bar.inc((key.len() + value.len()) as u64);
                 let listed = Listed::decode(parts, key, value)?;
-                // An import derives the former from its key, and leaves behind what the latter is for.
-                if listed.timer.is_bound() || listed.timer.is_internal() {
+                if !listed.is_exported() {
                     return Ok(());
                 }
                 lines.timers += 1;
@@ -355,12 +251,13 @@ fn not_exported(file: &Path, error: ExportError) -> CliError {
             .help("outboard scan --values -o jsonl, or: outboard backup save FILE; or declare `tables` in engine!"),
         ExportError::FieldExpiries(_) => CliError::new(Code::Usage, format!("nothing was exported: {error}"))
             .help("name the server that loads the file: --target redis-7.4, redis-8.8 or valkey-9"),
+        ExportError::DisputedLength(_) => CliError::new(Code::Usage, format!("nothing was exported: {error}"))
+            .help("name the server that loads the file: --target redis-7.2, redis-8.6, redis-8.8 or valkey-9"),
         ExportError::NotAllowed(refusal) => CliError::from(refusal).with_context("nothing was exported"),
         ExportError::Form(error) => error.into(),
         ExportError::Backup(error) => backup::file::unusable(file, error),
-        // The reader of stdout may need only the first lines.
         ExportError::Write(error) if is_stdout(file) && error.kind() == io::ErrorKind::BrokenPipe => {
-            CliError::new(Code::OutputClosed, "the output was closed")
+            CliError::new(Code::WriteFile, "the export is incomplete, because its reader has closed the pipe")
         }
         ExportError::Write(error) => unwritable(file, &error),
     }
