@@ -37,7 +37,7 @@ const DOCUMENT: KeyType<Raw> = KeyType::new("ReJSON-RL", 1).with_rdb(rdb::VERSIO
 
 outboard_sdk::module! {
     name: "json",
-    version: "0.1.1",
+    version: "0.1.2",
     extends: redis::ENGINE,
     listed_as: ("ReJSON", 20809),
     reports_keys: true,

@@ -12,6 +12,7 @@
 mod filter;
 mod operand;
 mod parse;
+mod pattern;
 mod select;
 
 use outboard_sdk::{Args, ArgumentSpec, Error, FromArgs, Result};

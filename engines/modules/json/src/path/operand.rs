@@ -1,12 +1,12 @@
 //! The operands of a filter, and their values as the library takes them.
 
 use outboard_sdk::Result;
-use regex_lite::{Regex, RegexBuilder};
 use serde_json::Value;
 
 use super::Segment;
+use super::pattern::Pattern;
 use super::select::{Match, Walk};
-use crate::limits::{COMPARED_BYTES_MAX, COMPARED_TOO_LARGE, LEVELS_MAX, REGEX_BYTES_MAX};
+use crate::limits::{COMPARED_BYTES_MAX, COMPARED_TOO_LARGE, LEVELS_MAX};
 use crate::text::{Kind, Number, children, string};
 
 /// The work of finding an operand, and of compiling a regular expression, in bytes that could be
@@ -105,7 +105,7 @@ pub(super) struct RegexTest {
     /// Whether the whole string must match.
     is_anchored: bool,
     /// The pattern, if it is a literal.
-    compiled: Option<Regex>,
+    compiled: Option<Pattern>,
 }
 
 impl RegexTest {
@@ -115,7 +115,7 @@ impl RegexTest {
         }
         let compiled = match &pattern {
             Source::Literal(text) if Kind::of(text) == Kind::String => {
-                let regex = compile(&to_string(text), is_anchored);
+                let regex = Pattern::new(&to_string(text), is_anchored);
                 Some(regex.map_err(|error| format!("the regular expression is not supported: {error}"))?)
             }
             Source::Literal(_) | Source::Query { .. } | Source::Regex(_) => None,
@@ -126,19 +126,15 @@ impl RegexTest {
     fn passes(&self, walk: &mut Walk, candidate: Match) -> Result<bool> {
         let Some(subject) = self.subject.string(walk, candidate)? else { return Ok(false) };
         if let Some(regex) = &self.compiled {
-            return Ok(regex.is_match(&subject));
+            return regex.matches(&subject);
         }
         let Some(pattern) = self.pattern.string(walk, candidate)? else { return Ok(false) };
         walk.charge(REGEX_BYTES)?;
-        // As RFC 9535 says, an invalid pattern in the document matches nothing.
-        Ok(pattern.len() <= REGEX_BYTES_MAX
-            && compile(&pattern, self.is_anchored).is_ok_and(|regex| regex.is_match(&subject)))
+        match Pattern::of_document(&pattern, self.is_anchored)? {
+            Some(regex) => regex.matches(&subject),
+            None => Ok(false),
+        }
     }
-}
-
-fn compile(pattern: &str, is_anchored: bool) -> std::result::Result<Regex, regex_lite::Error> {
-    let pattern = if is_anchored { &format!("^(?:{pattern})$") } else { pattern };
-    RegexBuilder::new(pattern).size_limit(REGEX_BYTES_MAX).build()
 }
 
 fn to_string(text: &[u8]) -> String {

@@ -83,6 +83,37 @@ fn a_path_that_explodes_is_refused() {
     }
 }
 
+/// RedisJSON would match all of these strings.
+#[test]
+fn a_regular_expression_that_depends_on_unicode_is_refused() {
+    for (subject, pattern, words) in [
+        ("José", r"^\w+$", r"\w or \b covers only ASCII"),
+        ("é", r"\bé", r"\w or \b covers only ASCII"),
+        ("٣", r"\d", r"\d covers only ASCII"),
+        ("a\u{a0}b", r"a\sb", r"\s covers only ASCII"),
+        ("Émile", "(?i)émile", "(?i) covers only ASCII"),
+        ("Émile", r"(?si:\xe9)", "(?i) covers only ASCII"),
+        ("\u{212a}", "(?i)k", "(?i) covers only ASCII"),
+        ("é", r"\p{L}", "not supported"),
+        ("a", "a|((a{100}){100})", "not supported"),
+    ] {
+        let engine = &mut engine_with(&serde_json::json!([{"s": subject, "p": pattern}]).to_string());
+        let literal = format!("$[?@.s =~ {}]", serde_json::json!(pattern));
+        assert_refused(engine, &["JSON.DEL", "doc", &literal], words);
+        assert_refused(engine, &["JSON.GET", "doc", "$[?@.s =~ @.p]"], words);
+    }
+}
+
+#[test]
+fn a_regular_expression_matches_other_characters_where_unicode_changes_nothing() {
+    for (subject, pattern) in
+        [("Thé 猫", "(?i)^th.*猫"), ("é 12", r"é\s\d+"), (r"é\w", r"é\\w"), ("Émile", "[éÉ](?P<i>m)"), ("Jo", r"\w+")]
+    {
+        let engine = &mut engine_with(&serde_json::json!([{"s": subject, "p": pattern, "n": 1}]).to_string());
+        assert_eq!(engine.run("JSON.GET doc $[?@.s=~@.p].n"), r#""[1]""#, "{pattern}");
+    }
+}
+
 #[test]
 fn a_filter_builds_no_tree_of_a_large_value() {
     let engine = &mut engine_with(&format!(r#"[{{"id":1,"big":["{}"]}},2]"#, "x".repeat(2 << 20)));
