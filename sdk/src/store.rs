@@ -76,7 +76,9 @@ impl<'a> View<'a> {
         View { scope, ..self }
     }
 
-    pub(crate) fn at(self, moment: Moment) -> View<'a> {
+    /// Returns a view of the same tables with another clock. At the time 0, it still shows what has
+    /// expired and has not been removed yet.
+    pub fn at(self, moment: Moment) -> View<'a> {
         View { moment, ..self }
     }
 

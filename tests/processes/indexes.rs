@@ -1,4 +1,4 @@
-//! Dropping and altering search indexes in a cluster. The module's own tests compare the details with
+//! Upgrading, dropping and altering search indexes in a cluster. The module's own tests compare the details with
 //! a model.
 
 use crate::OUTBOARD;
@@ -30,6 +30,34 @@ fn at_once(client: &mut Redis, lines: &[&str]) -> Reply {
 
 fn count(documents: i64) -> Reply {
     Reply::Array(vec![Reply::Integer(documents)])
+}
+
+#[test]
+fn a_document_that_a_release_has_left_out_is_found_after_the_upgrade() {
+    let cluster = Cluster::create(OUTBOARD, 1).with_redis();
+    let released = cluster.engine_file("released", &unpacked("bc655f1f", "redis-stack.wasm.gz"));
+    let cluster = cluster.with_engine(&released).started();
+    let mut client = cluster.redis_client(1);
+    let vectors = "$.v[*] AS v VECTOR HNSW 6 TYPE FLOAT32 DIM 1536 DISTANCE_METRIC L2";
+    assert_eq!(run(&mut client, &format!("FT.CREATE i ON JSON SCHEMA $.t AS t TEXT {vectors}")), Reply::ok());
+
+    let chunks: Vec<Vec<u32>> = (0..180).map(|number| vec![number; 1_536]).collect();
+    let document = format!(r#"{{"t":"Ines","v":{chunks:?}}}"#);
+    assert_eq!(client.call(["JSON.SET", "doc", "$", &document]), Reply::ok());
+    assert_eq!(run(&mut client, "FT.SEARCH i * LIMIT 0 0"), count(0));
+
+    cluster.run(["engine", "upgrade", redis_stack(), "--trial", "0s"]).ok();
+    let last = 179_f32.to_le_bytes().repeat(1_536);
+    let search = "FT.SEARCH|i|@v:[VECTOR_RANGE 0 $v]|LIMIT|0|0|DIALECT|2|PARAMS|2|v";
+    let search: Vec<&[u8]> = search.split('|').map(str::as_bytes).chain([&last[..]]).collect();
+    let first_answer = wait_for("an answer", || Some(client.call(&search)).filter(|reply| !reply.is_error()));
+    assert_eq!(first_answer, count(1));
+    assert_eq!(run(&mut client, "FT.SEARCH i %%Diane%% LIMIT 0 0"), count(0));
+
+    // A document beyond a limit is refused.
+    let words: String = (0..66_000).map(|number| format!("w{number} ")).collect();
+    assert!(client.call(["JSON.SET", "doc", "$.t", &format!(r#""{words}""#)]).is_error());
+    assert_eq!(run(&mut client, "FT.SEARCH i Ines LIMIT 0 0"), count(1));
 }
 
 #[test]

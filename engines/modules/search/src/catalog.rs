@@ -12,6 +12,13 @@ const INDEX: u32 = 0;
 const RETIRED: u32 = 1 << 30;
 const ALIAS: u32 = 1 << 31;
 
+/// An index of any database.
+pub(crate) struct Listed {
+    pub(crate) database: u32,
+    pub(crate) name: Vec<u8>,
+    pub(crate) index: Index,
+}
+
 /// An index that has been dropped, and still follows the keys.
 pub(crate) struct Retired {
     pub(crate) database: u32,
@@ -66,6 +73,14 @@ pub(crate) fn remove(store: &mut Store<'_>, name: &[u8]) {
 
 pub(crate) fn names(view: &View<'_>) -> impl Iterator<Item = Vec<u8>> {
     all(view, INDEX).map(|(name, _)| name)
+}
+
+/// Iterates over the indexes of all databases, without the retired ones.
+pub(crate) fn of_all_databases<'a>(view: &View<'a>) -> impl Iterator<Item = Listed> + use<'a> {
+    view.pages(INDEXES, &INDEX.to_be_bytes(), Some(&RETIRED.to_be_bytes())).map(|(key, value)| {
+        let (number, name) = key.split_first_chunk().expect("a key begins with a database");
+        Listed { database: u32::from_be_bytes(*number) - INDEX, name: name.to_vec(), index: Index::decode(value) }
+    })
 }
 
 pub(crate) fn get_retired(view: &View<'_>, name: &[u8]) -> Option<Index> {

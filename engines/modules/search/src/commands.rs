@@ -63,7 +63,7 @@ fn build(store: &mut Store<'_>, name: &[u8], schema: &Schema) -> Result<Index> {
 /// FT.ALTER index SCHEMA ADD field [AS name] type [option ...] ... -- adds fields to an index.
 #[command(write, name = "FT.ALTER")]
 pub(crate) fn alter(store: &mut Store, name: Key, words: OneOrMore<Vec<u8>>) -> Result<()> {
-    let Opened { name, mut index, status } = Opened::to_change(&store.view(), &name)?.ok_or(UNKNOWN_INDEX)?;
+    let Opened { name, mut index, status, .. } = Opened::to_change(&store.view(), &name)?.ok_or(UNKNOWN_INDEX)?;
     let args = &mut Args::new("FT.ALTER", words.0.into_iter());
     if take_if(args, "SKIPINITIALSCAN") {
         return Err(unsupported("SKIPINITIALSCAN", "an index covers all keys with its prefixes"));
@@ -198,19 +198,12 @@ pub(crate) fn follow(store: &mut Store, change: &Change) -> Result<()> {
     let is_retired = live.is_none();
     let index = live.or_else(|| catalog::get_retired(&store.view(), change.watch)).expect("every watch has an index");
     match change.event {
-        Event::Changed(_) | Event::Expired | Event::Existing => {
-            // A document that cannot be read now would still be missing when the module returns.
-            if let Err(error) = check_source(&store.view(), &index.schema)
-                && redis::ENGINE.read::<String>(store, ("TYPE", change.key))? == JSON_TYPE
-            {
-                if !is_retired {
-                    return Err(error);
-                }
-                retired::remove(store, change.watch, &index);
-                return Ok(());
-            }
-            index.update(store, change.key);
-        }
+        Event::Changed(_) | Event::Expired | Event::Existing => match update(store, &index, change) {
+            Ok(()) => {}
+            // An index that has been dropped must not refuse a write.
+            Err(_) if is_retired => retired::remove(store, change.watch, &index),
+            Err(error) => return Err(error),
+        },
         Event::Reset | Event::Swapped => index.reset(store),
         Event::Flushed if is_retired => retired::remove(store, change.watch, &index),
         Event::Flushed => {
@@ -219,4 +212,22 @@ pub(crate) fn follow(store: &mut Store, change: &Change) -> Result<()> {
         }
     }
     Ok(())
+}
+
+/// Passes a key to an index. An error rejects the write. For a key that is already stored, it makes
+/// searches fail until the index can take the key.
+fn update(store: &mut Store<'_>, index: &Index, change: &Change) -> Result<()> {
+    if let Err(error) = check_source(&store.view(), &index.schema) {
+        // A document that cannot be read now would still be missing when the module returns.
+        if redis::ENGINE.read::<String>(store, ("TYPE", change.key))? == JSON_TYPE {
+            return Err(error);
+        }
+        index.forget(store, change.key);
+        return Ok(());
+    }
+
+    index.update(store, change.key).map_err(|error| {
+        let reason = error.text().strip_prefix("ERR ").unwrap_or(error.text());
+        format!("ERR the index {} cannot take the document: {reason}", Error::quote(change.watch)).into()
+    })
 }

@@ -1,6 +1,6 @@
 //! Reads the values of a hash or a JSON document, through the commands of the running engine.
 
-use outboard_sdk::{Error, Map, Result, Set, View};
+use outboard_sdk::{Error, Map, Set, View};
 use redis_commands as redis;
 use serde::de::IgnoredAny;
 
@@ -9,17 +9,37 @@ use crate::vector::Element;
 
 /// Maximum number of values that a JSONPath finds in a document. It bounds the memory.
 const VALUES_MAX: usize = 1 << 18;
-const TOO_MANY_VALUES: Error = Error::constant("ERR a JSONPath finds more than 262144 values in one document");
+const TOO_MANY_VALUES: Error =
+    Error::constant("ERR a JSONPath finds more than 262144 values in one document; divide it among several keys");
+
+pub(crate) type Result<T, E = Error> = std::result::Result<T, E>;
 
 /// The values of each attribute of a schema. Numbers are text, and vectors are binary.
 pub(crate) type Values = Vec<Vec<Vec<u8>>>;
 
-/// Reads an existing key. Returns `None` if it has another type, and an error if it does not fit
-/// the schema.
-pub(crate) fn read(view: &View<'_>, schema: &Schema, key: &[u8]) -> Result<Option<Values>> {
+/// Why an index cannot take a document.
+#[derive(Debug)]
+pub(crate) enum Fault {
+    /// A value does not fit its field. As in RediSearch, the key is stored and left out of the index.
+    Misfit(String),
+    /// Any other reason, such as a limit. RediSearch would find the document, so its write has to fail.
+    Refusal(Error),
+}
+
+impl From<Error> for Fault {
+    fn from(error: Error) -> Fault {
+        Fault::Refusal(error)
+    }
+}
+
+/// Reads an existing key. Returns `None` if it has another type.
+pub(crate) fn read(view: &View<'_>, schema: &Schema, key: &[u8]) -> Result<Option<Values>, Fault> {
     let paths: Vec<&[u8]> = schema.attributes.iter().map(|attribute| &attribute.path[..]).collect();
     let values = match schema.source {
-        Source::Hash => hash_fields(view, key, &paths).map(|all| all.into_iter().map(Vec::from_iter).collect()),
+        Source::Hash => match hash_fields(view, key, &paths) {
+            Ok(fields) => Ok(fields.into_iter().map(Vec::from_iter).collect()),
+            Err(error) => Err(error.into()),
+        },
         Source::Json => json_matches(view, key, &paths, |position, all| {
             let attribute = &schema.attributes[position];
             if let Kind::Vector(space) = attribute.kind {
@@ -30,7 +50,7 @@ pub(crate) fn read(view: &View<'_>, schema: &Schema, key: &[u8]) -> Result<Optio
         }),
     };
     match values {
-        Err(error) if error == Error::WRONG_TYPE => Ok(None),
+        Err(Fault::Refusal(error)) if error == Error::WRONG_TYPE => Ok(None),
         values => values.map(Some),
     }
 }
@@ -40,12 +60,12 @@ pub(crate) fn hash_fields(view: &View<'_>, key: &[u8], fields: &[&[u8]]) -> Resu
 }
 
 /// Calls `convert` with the position of each JSONPath and its matches.
-pub(crate) fn json_matches<T>(
+pub(crate) fn json_matches<T, E: From<Error>>(
     view: &View<'_>,
     key: &[u8],
     paths: &[&[u8]],
-    convert: impl Fn(usize, &[&str]) -> Result<T>,
-) -> Result<Vec<T>> {
+    convert: impl Fn(usize, &[&str]) -> Result<T, E>,
+) -> Result<Vec<T>, E> {
     let distinct: Vec<&[u8]> = Set::from_iter(paths.iter().copied()).into_iter().collect();
     if distinct.is_empty() {
         return Ok(Vec::new());
@@ -93,7 +113,7 @@ pub(crate) fn unquoted(value: &str) -> Result<Vec<u8>> {
 }
 
 /// Returns the values of an attribute. An array stands for its elements, and null for nothing.
-fn scalars(attribute: &Attribute, matches: &[&str]) -> Result<Vec<Vec<u8>>> {
+fn scalars(attribute: &Attribute, matches: &[&str]) -> Result<Vec<Vec<u8>>, Fault> {
     let mut values = Vec::new();
     for found in matches {
         for value in if found.starts_with('[') { elements(found)? } else { vec![*found] } {
@@ -107,10 +127,10 @@ fn scalars(attribute: &Attribute, matches: &[&str]) -> Result<Vec<Vec<u8>>> {
             };
             if !fits {
                 let (kind, field) = (attribute.kind.name(), Error::quote(&attribute.name));
-                return Err(format!("Invalid JSON type: the {kind} field `{field}` has {name}").into());
+                return Err(Fault::Misfit(format!("Invalid JSON type: the {kind} field `{field}` has {name}")));
             }
             if values.len() == VALUES_MAX {
-                return Err(TOO_MANY_VALUES);
+                return Err(TOO_MANY_VALUES.into());
             }
             values.push(unquoted(value)?);
         }
@@ -119,7 +139,7 @@ fn scalars(attribute: &Attribute, matches: &[&str]) -> Result<Vec<Vec<u8>>> {
 }
 
 /// Returns the vectors of an attribute. Each match is an array of numbers, an array of those, or null.
-fn vectors(attribute: &Attribute, element: Element, matches: &[&str]) -> Result<Vec<Vec<u8>>> {
+fn vectors(attribute: &Attribute, element: Element, matches: &[&str]) -> Result<Vec<Vec<u8>>, Fault> {
     let parse = |array: &str| {
         let numbers = array.strip_prefix('[')?.strip_suffix(']')?.split(',').take(VALUES_MAX);
         let mut vector = Vec::new();
@@ -128,13 +148,15 @@ fn vectors(attribute: &Attribute, element: Element, matches: &[&str]) -> Result<
         }
         Some(vector)
     };
-    let invalid =
-        || format!("Invalid JSON type: the VECTOR field `{}` has no array of numbers", Error::quote(&attribute.name));
+    let invalid = || {
+        let field = Error::quote(&attribute.name);
+        Fault::Misfit(format!("Invalid JSON type: the VECTOR field `{field}` has no array of numbers"))
+    };
     let mut all = Vec::new();
     for found in matches.iter().filter(|found| **found != "null") {
         for array in if found.starts_with("[[") { elements(found)? } else { vec![*found] } {
             if all.len() == VALUES_MAX {
-                return Err(TOO_MANY_VALUES);
+                return Err(TOO_MANY_VALUES.into());
             }
             all.push(parse(array).ok_or_else(invalid)?);
         }

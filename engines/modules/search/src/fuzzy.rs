@@ -1,4 +1,5 @@
-//! Finds the terms within a Levenshtein distance of a word.
+//! Finds the words of an index within a Levenshtein distance of a word. Stems never count, because
+//! no document contains them: the stem of "Ines" is near "Diane", but that name is not.
 //!
 //! The distance counts the characters that are inserted, removed or replaced. The beginning of a
 //! term can already be too far from every beginning of the word. The next term that can match then
@@ -9,10 +10,6 @@ use crate::term::{self, Role, Span};
 /// Maximum length of the word, in characters, as in RediSearch. A term that an index has shortened
 /// is therefore too long to match.
 pub(crate) const CHARACTERS_MAX: usize = 100;
-
-/// RediSearch keeps stems among the words, with this sign before them. So a stem matches too, and
-/// the sign counts as a character.
-const STEM_SIGN: &[u8] = b"+";
 
 /// For each beginning of the word, its distance from a text. Distances stop growing at 255.
 type Row = [u8; CHARACTERS_MAX + 1];
@@ -33,25 +30,24 @@ pub(crate) enum Verdict {
 }
 
 impl Fuzzy {
-    /// The roles of the terms that can match, in the order of RediSearch's dictionary.
-    pub(crate) const ROLES: [Role; 2] = [Role::Stem, Role::Value];
-
     /// Returns `None` if the word is too long.
     pub(crate) fn new(word: &[u8], distance_max: u8, finds_empty_text: bool) -> Option<Fuzzy> {
         let characters: Vec<Vec<u8>> = characters(word).take(CHARACTERS_MAX + 1).map(<[u8]>::to_vec).collect();
         (characters.len() <= CHARACTERS_MAX).then_some(Fuzzy { characters, distance_max, finds_empty_text })
     }
 
-    /// Compares the word with a term that has this role.
-    pub(crate) fn judge(&self, role: Role, term: &[u8]) -> Verdict {
+    /// The terms of a field that are compared.
+    pub(crate) fn span(field: usize) -> Span {
+        Span::prefixed(field, Role::Value, b"")
+    }
+
+    /// Compares the word with a term.
+    pub(crate) fn judge(&self, term: &[u8]) -> Verdict {
         let value = term::value_of(term);
         if value.is_empty() && !self.finds_empty_text {
             return Verdict::Differs;
         }
         let mut row: Row = std::array::from_fn(|length| length as u8);
-        if role == Role::Stem {
-            row = self.step(&row, STEM_SIGN);
-        }
         let mut passed = term.len() - value.len();
         for character in characters(value) {
             let next = self.step(&row, character);
@@ -65,9 +61,9 @@ impl Fuzzy {
     }
 
     /// Returns the first value that matches, among sorted terms.
-    pub(crate) fn first_in<'t>(&self, terms: &'t [Vec<u8>], field: usize, role: Role) -> Option<&'t [u8]> {
-        let own = Span::prefixed(field, role, b"").within(terms);
-        own.iter().find(|term| self.judge(role, term) == Verdict::Matches).map(|term| term::value_of(term))
+    pub(crate) fn first_in<'t>(&self, terms: &'t [Vec<u8>], field: usize) -> Option<&'t [u8]> {
+        let own = Fuzzy::span(field).within(terms);
+        own.iter().find(|term| self.judge(term) == Verdict::Matches).map(|term| term::value_of(term))
     }
 
     /// Returns the row of a text with one more character.

@@ -36,7 +36,7 @@ fn map(pairs: Vec<(&str, AnyReply)>) -> AnyReply {
     AnyReply::Map(pairs.into_iter().map(|(name, value)| (word(name), value)).collect())
 }
 
-pub(crate) fn reply(view: View<'_>, Opened { name, index, status }: &Opened) -> AnyReply {
+pub(crate) fn reply(view: View<'_>, opened @ Opened { name, index, status, .. }: &Opened) -> AnyReply {
     let (schema, state) = (&index.schema, index.state(&view));
     let documents = Search::new(view, index, &Query::everything()).count();
     let key_type = match schema.source {
@@ -69,8 +69,8 @@ pub(crate) fn reply(view: View<'_>, Opened { name, index, status }: &Opened) -> 
     fields.extend(zeros(SIZES));
     fields.extend([
         ("hash_indexing_failures", Integer(state.failures as i64)),
-        ("indexing", Integer((!status.is_caught_up()).into())),
-        ("percent_indexed", Double(status.fraction())),
+        ("indexing", Integer((!opened.is_complete()).into())),
+        ("percent_indexed", Double(opened.fraction())),
         ("gc_stats", map(zeros(COLLECTIONS))),
         ("cursor_stats", cursor_stats(cursors::count(&view, index))),
     ]);

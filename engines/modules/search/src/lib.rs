@@ -11,10 +11,11 @@
 //! - `vector` has the distances of vectors, and the codes that bound them.
 //! - `catalog` and `index` have the stored form, and `dropping` removes an index.
 //! - `search` finds documents, and `results`, `aggregate`, `hybrid` and `info` answer the commands.
+//! - `housekeeping` runs the work in the background.
 //! - `cursors` keeps an aggregation between its pages.
 //!
 //! Invariant: a search returns what a scan of all keys would, or an error. Only a vector field
-//! with HNSW can miss a document.
+//! with HNSW can miss a document. A write that an index cannot take fails.
 
 mod aggregate;
 mod catalog;
@@ -28,6 +29,7 @@ mod dropping;
 pub mod fuzz;
 mod fuzzy;
 mod geo;
+mod housekeeping;
 mod hybrid;
 mod index;
 mod info;
@@ -49,16 +51,16 @@ use redis_commands as redis;
 
 outboard_sdk::module! {
     name: "search",
-    version: "0.3.1",
+    version: "0.4.0",
     extends: redis::ENGINE,
-    reads: ["search/2", "search/3"],
+    reads: ["search/2", "search/3", "search/4"],
     // Clients check this version. It is the first with INDEXEMPTY and INDEXMISSING.
     listed_as: ("search", 21000),
     reports_keys: true,
     commands: [
         commands::create, commands::search, commands::describe, commands::list, commands::dry_run,
         commands::aggregate, commands::alter, commands::add_alias, commands::update_alias, commands::remove_alias,
-        dropping::drop_index, dropping::housekeeping, dropping::housekeeping_due, dropping::deletion::is_deleted,
+        dropping::drop_index, housekeeping::run, housekeeping::due, dropping::deletion::is_deleted,
         hybrid::hybrid, cursors::read, cursors::delete, cursors::moves::apply, cursors::moves::sweep,
     ],
     // Those of Redis 8.

@@ -10,11 +10,16 @@ const FACTOR_MAX: f64 = 1e9;
 pub(crate) struct Number([u8; 10]);
 
 impl Number {
-    /// Parses a decimal number or an infinity.
+    /// Parses a decimal number, an infinity, or a hexadecimal integer such as `0x1f`.
     pub(crate) fn parse(text: &[u8]) -> Option<Number> {
         let text = str::from_utf8(text).ok()?;
-        let nearest = text.parse::<f64>().ok().filter(|number| !number.is_nan())?;
-        let integer = text.parse::<i128>().ok().filter(|integer| integer.unsigned_abs() <= u64::MAX.into());
+        let integer = text.parse::<i128>().ok().or_else(|| hexadecimal(text));
+        let nearest = match integer {
+            Some(integer) => integer as f64,
+            None => text.parse::<f64>().ok().filter(|number| !number.is_nan())?,
+        };
+
+        let integer = integer.filter(|integer| integer.unsigned_abs() <= u64::MAX.into());
         let difference = integer.map_or(0, |integer| integer - nearest as i128);
         let mut bytes = [0; 10];
         bytes[..8].copy_from_slice(&sorting_bits(nearest).to_be_bytes());
@@ -25,6 +30,13 @@ impl Number {
     pub(crate) fn bytes(&self) -> &[u8] {
         &self.0
     }
+}
+
+fn hexadecimal(text: &str) -> Option<i128> {
+    let unsigned = text.strip_prefix(['+', '-']).unwrap_or(text);
+    let digits = unsigned.strip_prefix("0x").or_else(|| unsigned.strip_prefix("0X"))?;
+    let magnitude = i128::from_str_radix(digits, 16).ok().filter(|_| !digits.starts_with(['+', '-']))?;
+    Some(if text.starts_with('-') { -magnitude } else { magnitude })
 }
 
 /// Returns an integer that sorts like a number.

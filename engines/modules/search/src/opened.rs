@@ -27,6 +27,8 @@ pub(crate) struct Opened {
     pub(crate) name: Vec<u8>,
     pub(crate) index: Index,
     pub(crate) status: Status,
+    /// Whether an earlier version of the module may have left out documents.
+    needs_review: bool,
 }
 
 impl Opened {
@@ -41,7 +43,8 @@ impl Opened {
         }
         check_access(&index.schema)?;
         index.has_deleted_keys = deletion::concerns(view, &index);
-        Ok(Some(Opened { status: triggers::status(view, &name).expect("every index has a watch"), name, index }))
+        let status = triggers::status(view, &name).expect("every index has a watch");
+        Ok(Some(Opened { needs_review: index.needs_review(view), name, index, status }))
     }
 
     /// Finds an index that is to be altered or dropped.
@@ -57,6 +60,16 @@ impl Opened {
         check_source(view, &opened.index.schema).map(|()| opened)
     }
 
+    /// Whether it has all attributes of all documents.
+    pub(crate) fn is_complete(&self) -> bool {
+        self.status.is_caught_up() && !self.needs_review
+    }
+
+    /// The part of its catch-up that is done, from 0 to 1. Clients take 1 to mean that searches work.
+    pub(crate) fn fraction(&self) -> f64 {
+        if self.needs_review { 0.0 } else { self.status.fraction() }
+    }
+
     /// Answers if the index has the needed attributes of all documents. Otherwise it lets the client
     /// wait, if that helps.
     pub(crate) fn when_ready(
@@ -65,10 +78,10 @@ impl Opened {
         needed: impl FnOnce() -> Set<usize>,
         answer: impl FnOnce() -> Result<Encoded>,
     ) -> Result<Encoded> {
-        if self.status.is_caught_up() {
+        if self.is_complete() {
             return answer();
         }
-        match self.index.complete_attributes(view, &self.status) {
+        match self.index.complete_attributes(view, &self.status).filter(|_| !self.needs_review) {
             Some(complete) if needed().iter().all(|position| *position < complete) => answer(),
             Some(_) | None => self.wait(view),
         }
@@ -76,10 +89,13 @@ impl Opened {
 
     /// Lets the client wait until the index has caught up, if that helps. Otherwise it fails.
     pub(crate) fn wait(&self, view: &View<'_>) -> Result<Encoded> {
-        if !self.status.is_catching_up() || !view.context().may_wait {
-            return Err(self.incomplete());
-        }
-        view.wait(self.status.wait(WAIT_MS));
+        let wait = match (self.status.is_catching_up(), self.needs_review) {
+            _ if !view.context().may_wait => return Err(self.incomplete()),
+            (true, _) => self.status.wait(WAIT_MS),
+            (false, true) => self.index.wait_for_review(WAIT_MS),
+            (false, false) => return Err(self.incomplete()),
+        };
+        view.wait(wait);
         Ok(Encoded(encode(&KeptError(self.incomplete()))))
     }
 
@@ -89,6 +105,12 @@ impl Opened {
         if status.is_catching_up() {
             let progress = format!("({} %); FT.INFO shows when it is done", (100.0 * status.fraction()) as u32);
             return format!("TRYAGAIN the index {name} is catching up with existing keys {progress}").into();
+        }
+        if self.needs_review {
+            return format!(
+                "TRYAGAIN the index {name} is being checked after an upgrade; FT.INFO shows when it is done"
+            )
+            .into();
         }
         let (count, reason) = (status.failed, status.error.as_deref().unwrap_or_default());
         format!("ERR the index {name} lacks {count} keys, which are tried again in the background: {reason}").into()

@@ -115,8 +115,8 @@ impl<'a> Answer<'a> {
             true if is_whole && schema.source == Source::Hash && name == path && !is_sortable => {
                 hash_fields(&self.view, &document.entry().key, &[path])?.pop().flatten().map(of_text)
             }
-            true => document.order(position)?.map(|value| of_number(number::nearest(&value))),
-            false => document.order(position)?.map(of_text),
+            true => document.order(position).map(|value| of_number(number::nearest(&value))),
+            false => document.order(position).map(of_text),
         })
     }
 

@@ -5,10 +5,9 @@ use outboard_sdk::{Error, Result, Set};
 use super::Row;
 use super::value::Value;
 use crate::content::{Content, Reader};
+use crate::number;
 use crate::schema::{Kind, Schema, Source};
 use crate::search::Candidate;
-use crate::term::WHOLE_BYTES_MAX;
-use crate::{number, text};
 
 /// Maximum number of properties between two groupings.
 const COLUMNS_MAX: usize = 1024;
@@ -20,7 +19,6 @@ struct Loaded {
     column: usize,
     field: Vec<u8>,
     is_number: bool,
-    is_lowercase: bool,
     /// The attribute whose value for sorting is taken. That saves reading the key.
     sorted: Option<usize>,
 }
@@ -105,7 +103,7 @@ impl<'a> Columns<'a> {
         let is_lowercase = is_for_sorting && attribute.is_some_and(|it| it.sorts_in_lowercase);
         let sorted = schema.find(field).filter(|_| is_for_sorting && (is_number || is_lowercase));
         self.lowered.extend(is_lowercase.then(|| name.to_vec()));
-        self.pending.fields.push(Loaded { column, field: field.to_vec(), is_number, is_lowercase, sorted });
+        self.pending.fields.push(Loaded { column, field: field.to_vec(), is_number, sorted });
         Ok(column)
     }
 
@@ -123,11 +121,10 @@ impl Load {
     pub(super) fn fill<'a>(&'a self, row: &mut Row, reader: Reader<'a>, document: &Candidate<'_>) -> Result<()> {
         let (key, mut read, mut paths) = (&document.entry().key, Vec::new(), Vec::new());
         for loaded in &self.fields {
-            let sorted = loaded.sorted.map(|position| document.order(position)).transpose()?;
-            if let Some(sorted) = sorted.filter(|it| it.as_ref().is_none_or(|it| it.len() <= WHOLE_BYTES_MAX)) {
+            if let Some(position) = loaded.sorted {
                 let value =
                     |it: Vec<u8>| if loaded.is_number { Value::Number(number::nearest(&it)) } else { Value::text(it) };
-                row.set(loaded.column, sorted.map(value));
+                row.set(loaded.column, document.order(position).map(value));
             } else if loaded.field == KEY {
                 row.set(loaded.column, Some(Value::text(key)));
             } else if let Some(path) = reader.path(&loaded.field) {
@@ -149,7 +146,6 @@ impl Loaded {
     fn value(&self, content: Content) -> Value {
         match content {
             Content::Null => Value::Null,
-            Content::Text(text) if self.is_lowercase => Value::text(text::lowercase(&text)),
             Content::Text(text) if !self.is_number => Value::text(text),
             Content::Text(text) | Content::Number(text) => {
                 number::float(&text).map_or_else(|| Value::text(text), Value::Number)

@@ -61,7 +61,7 @@ pub(super) fn delete_documents(store: &mut Store<'_>, name: &[u8], index: Index)
     let changed: Vec<u64> = Expiring::Field.overdue(store.view(), &index, &index.state(store)).collect();
     for id in changed {
         let key = index.entry(&store.view(), id).key;
-        index.update(store, &key);
+        index.update_as_of(store, &key, store.now_ms())?;
     }
 
     // A key that does not fit the schema stays, and has an entry.
@@ -127,12 +127,12 @@ fn first_id(view: &View<'_>) -> Option<u32> {
     Some(u32::from_be_bytes(key.try_into().expect("an id has 4 bytes")))
 }
 
-pub(super) fn is_due(view: &View<'_>) -> bool {
+pub(crate) fn is_due(view: &View<'_>) -> bool {
     first_id(view).is_some()
 }
 
 /// Removes some documents of a deletion, or ends it.
-pub(super) fn step(store: &mut Store<'_>) {
+pub(crate) fn step(store: &mut Store<'_>) {
     let Some(id) = first_id(&store.view()) else { return };
     let mut deletion = Deletion::load(&store.view(), id).expect("the id has a record");
     let documents = Documents { table: id };
@@ -171,7 +171,7 @@ fn remove_from_others(store: &mut Store<'_>, deletion: &Deletion, keys: &[Vec<u8
         for other in &others {
             terms += 1 + other.documents().entry_of(&store.view(), key).map_or(0, |entry| entry.terms.len());
             terms += other.schema.spaces().map(|space| space.vector_bytes() / VECTOR_BYTES_PER_TERM).sum::<usize>();
-            other.update(store, key);
+            other.forget(store, key);
         }
     }
     keys.len()

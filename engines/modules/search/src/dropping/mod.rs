@@ -1,4 +1,4 @@
-//! FT.DROPINDEX, and the housekeeping that finishes its work.
+//! FT.DROPINDEX, and the work that it leaves to housekeeping.
 //!
 //! - `retired` keeps a dropped index for a while, in case it is created again.
 //! - `deletion` deletes the documents of DD in the background.
@@ -7,7 +7,7 @@ pub(crate) mod deletion;
 pub(crate) mod retired;
 
 use outboard_sdk::reply::{Encoded, encode};
-use outboard_sdk::{Error, Key, ReadAccess, Result, Store, Value, View, command, hook, triggers};
+use outboard_sdk::{Error, Key, ReadAccess, Result, Store, Value, command, triggers};
 use redis_commands as redis;
 
 use crate::catalog;
@@ -26,7 +26,7 @@ pub(crate) fn drop_index(store: &mut Store, name: Key, option: Option<Value>) ->
     if !deletes && !option.is_empty() {
         return Err(format!("ERR Unknown argument `{}`", Error::quote(option)).into());
     }
-    if deletes && !opened.status.is_caught_up() {
+    if deletes && !opened.is_complete() {
         return opened.wait(&store.view());
     }
 
@@ -50,19 +50,4 @@ pub(crate) fn check_access(index: &Index, option: &[u8]) -> Result<()> {
         return Err("NOPERM DD deletes keys that the user may only read; drop the index without DD".into());
     }
     Ok(())
-}
-
-#[hook(housekeeping_due)]
-pub(crate) fn housekeeping_due(store: &View) -> Result<Option<u64>> {
-    if deletion::is_due(store) {
-        return Ok(Some(store.now_ms()));
-    }
-    Ok(retired::due_ms(store))
-}
-
-#[hook(housekeeping)]
-pub(crate) fn housekeeping(store: &mut Store) -> Result<Option<u64>> {
-    retired::remove_due(store);
-    deletion::step(store);
-    housekeeping_due(&store.view())
 }

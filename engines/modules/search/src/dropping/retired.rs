@@ -77,11 +77,11 @@ fn removal_ms(retired: &Retired, now_ms: u64) -> u64 {
     if retired.until_ms > now_ms + RETIRED_MS { now_ms } else { retired.until_ms }
 }
 
-pub(super) fn due_ms(view: &View<'_>) -> Option<u64> {
+pub(crate) fn due_ms(view: &View<'_>) -> Option<u64> {
     catalog::all_retired(view).map(|retired| removal_ms(&retired, view.now_ms())).min()
 }
 
-pub(super) fn remove_due(store: &mut Store<'_>) {
+pub(crate) fn remove_due(store: &mut Store<'_>) {
     let now_ms = store.now_ms();
     let due: Vec<Retired> = catalog::all_retired(&store.view()).filter(|it| removal_ms(it, now_ms) <= now_ms).collect();
     for Retired { database, name, index, .. } in due {

@@ -110,12 +110,12 @@ impl Vectors {
 
     /// Each vector is read by its id, because a scan of them would also pass all that were deleted.
     fn first_vectors(self, view: View<'_>, ids: impl Iterator<Item = u64>) -> Vec<Vec<u8>> {
-        ids.map(|id| self.get(&view, id)[..self.space.vector_bytes()].to_vec()).collect()
+        ids.map(|id| self.first_part(&view, id)[..self.space.vector_bytes()].to_vec()).collect()
     }
 
     fn code_again(self, store: &mut Store<'_>, ids: &[u64], center: &[u8]) {
         for id in ids {
-            let vectors = self.get(&store.view(), *id);
+            let vectors = self.first_part(&store.view(), *id);
             self.put_codes(store, *id, Some(&vectors), center);
         }
     }

@@ -19,7 +19,7 @@ impl Vectors {
         let ids;
         (ids, tally.unconverted_from) = self.codes().some_ids(store.view(), first, DOCUMENTS_PER_WRITE);
         for id in ids {
-            let vectors = self.get(&store.view(), id);
+            let vectors = self.first_part(&store.view(), id);
             self.put_codes(store, id, Some(&vectors), center);
             self.enroll(store, id, [&[], &vectors], tally);
         }

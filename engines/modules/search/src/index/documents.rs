@@ -1,5 +1,7 @@
 //! The ids and entries of an index. They can be read without its definition.
 
+use std::ops::Range;
+
 use outboard_sdk::View;
 
 use super::Entry;
@@ -30,6 +32,12 @@ impl Documents {
 
     pub(crate) fn entry_of(self, view: &View<'_>, key: &[u8]) -> Option<Entry> {
         self.id_of(view, key).map(|id| self.entry(view, id))
+    }
+
+    /// Returns the first entry in a range of ids, with its id.
+    pub(super) fn first_entry(self, view: &View<'_>, ids: Range<u64>) -> Option<(u64, Entry)> {
+        let (key, entry) = view.scan(self.table, &entry_key(ids.start), Some(&entry_key(ids.end)), 1).pop()?;
+        Some((u64::from_be_bytes(*key.last_chunk()?), layout::decode(entry)))
     }
 
     /// Returns some keys that have an entry, in order from `first` on.

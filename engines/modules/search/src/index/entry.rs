@@ -1,9 +1,11 @@
 //! What an index keeps of one key.
 
-use outboard_sdk::{Error, Field, Map, Result, Set, View};
+use std::borrow::Cow;
+
+use outboard_sdk::{Error, Field, Map, Set, View};
 use redis_commands as redis;
 
-use crate::document::{self, Values};
+use crate::document::{self, Fault, Result, Values};
 use crate::geo::Place;
 use crate::number::Number;
 use crate::schema::{Attribute, Kind, Schema};
@@ -15,10 +17,13 @@ const TERMS_MAX: usize = 1 << 16;
 /// Maximum size of these terms and of the values for sorting, in bytes. With the longest key, the
 /// entry then fits into a record.
 const TERM_BYTES_MAX: usize = 900 << 10;
-const TOO_MANY_TERMS: Error =
-    Error::constant("The document has more than 65536 different words, tags and numbers, or 900 KiB of them");
-/// Maximum size of the vectors in one field of a document, in bytes. They share a record.
-const VECTOR_BYTES_MAX: usize = 1 << 20;
+const TOO_MANY_TERMS: Error = Error::constant(
+    "ERR it has more than 65536 different words, stems, tags and numbers, or 900 KiB of them; \
+     divide it among several keys",
+);
+/// Maximum size of the vectors of a document, in bytes. A write holds a few copies of them.
+const VECTOR_BYTES_MAX: usize = 16 << 20;
+const TOO_MANY_VECTORS: Error = Error::constant("ERR it has more than 16 MiB of vectors; divide it among several keys");
 /// A shorter word of a document is not stemmed, except in `search/1`.
 const STEMMED_BYTES_MIN: usize = 4;
 
@@ -32,7 +37,7 @@ pub(crate) struct Entry {
     pub(crate) field_expires_ms: Option<u64>,
     /// They are sorted. A document that does not fit the schema has none.
     pub(crate) terms: Vec<Vec<u8>>,
-    /// For each attribute that [`keeps_order`], the value by which the document sorts.
+    /// For each attribute that [`keeps_order`], the value by which the document sorts. It may be shortened.
     pub(crate) order: Vec<Option<Vec<u8>>>,
     pub(super) additions: Option<Additions>,
 }
@@ -45,22 +50,35 @@ pub(super) struct Additions {
     length: u32,
 }
 
+/// What a key is to an index.
+pub(crate) struct Derived {
+    pub(crate) entry: Entry,
+    /// The values of the document, or the reason why it does not fit the schema.
+    pub(crate) values: Result<Values, String>,
+}
+
 impl Entry {
-    /// Returns the entry that a key should have now, and its values or the reason why it has no terms.
-    pub(crate) fn of(view: &View<'_>, schema: &Schema, key: &[u8]) -> Option<(Entry, Result<Values>)> {
-        let times = redis::expiries(view, key)?;
+    /// Returns the entry that a key should have at the time of the view. Fails if the key belongs in
+    /// the index, but the index cannot take it.
+    pub(crate) fn of(view: &View<'_>, schema: &Schema, key: &[u8]) -> Result<Option<Derived>> {
+        let Some(times) = redis::expiries(view, key) else { return Ok(None) };
+        let Some(values) = document::read(view, schema, key).transpose() else { return Ok(None) };
+
         let (expires_ms, field_expires_ms) = (times.key_ms, times.first_field_ms);
         let mut entry = Entry { key: key.to_vec(), expires_ms, field_expires_ms, ..Entry::default() };
-        let values = document::read(view, schema, key).transpose()?;
-        let values = values.and_then(|values| entry.fill(schema, &values).map(|()| values));
-        Some((entry, values))
+        match values.and_then(|values| entry.fill(schema, &values).map(|()| values)) {
+            Ok(values) => Ok(Some(Derived { entry, values: Ok(values) })),
+            Err(Fault::Misfit(reason)) => Ok(Some(Derived { entry, values: Err(reason) })),
+            Err(Fault::Refusal(error)) => Err(error),
+        }
     }
 
-    fn fill(&mut self, schema: &Schema, values: &Values) -> Result<()> {
+    fn fill(&mut self, schema: &Schema, values: &Values) -> Result<(), Fault> {
         let is_ranked = schema.additions.is_some();
         let (mut terms, mut length) = (Terms { is_ranked, ..Terms::default() }, 0.0);
         terms.add(EVERY_DOCUMENT.to_vec())?;
         let mut order = Vec::with_capacity(values.len());
+        let mut vector_bytes = 0;
         let last_text = schema.text_fields().last();
         for (position, (attribute, values)) in schema.attributes.iter().zip(values).enumerate() {
             if values.is_empty() && attribute.indexes_missing {
@@ -69,10 +87,8 @@ impl Entry {
             if is_ranked && values.len() > 1 && attribute.kind == Kind::Numeric {
                 terms.add(term(position, Role::Several, b""))?;
             }
-            if matches!(attribute.kind, Kind::Vector(space) if values.len() > VECTOR_BYTES_MAX / space.vector_bytes()) {
-                return Err(
-                    format!("The field `{}` has more than 1 MiB of vectors", Error::quote(&attribute.name)).into()
-                );
+            if matches!(attribute.kind, Kind::Vector(_)) {
+                vector_bytes += values.iter().map(Vec::len).sum::<usize>();
             }
             let (mut words, mut count) = (Map::new(), 0_u32);
             for value in values.iter().filter(|_| attribute.is_indexed) {
@@ -95,6 +111,10 @@ impl Entry {
             }
             order.push(first);
         }
+        if vector_bytes > VECTOR_BYTES_MAX {
+            return Err(TOO_MANY_VECTORS.into());
+        }
+
         let counts = terms.all.values().map(|count| u8::try_from(*count).unwrap_or(u8::MAX));
         self.additions = is_ranked.then(|| Additions { counts: counts.collect(), length: length.round() as u32 });
         (self.terms, self.order) = (terms.all.into_keys().collect(), order);
@@ -185,13 +205,15 @@ pub(crate) fn each_value(
     attribute: &Attribute,
     value: &[u8],
     visit: &mut dyn FnMut(&[u8]) -> Result<()>,
-) -> Result<()> {
-    let invalid = |what: &str| Err(format!("{what} in field `{}`", Error::quote(&attribute.name)).into());
-    match attribute.kind {
-        Kind::Vector(space) => space.fault(value).map_or(Ok(()), |fault| invalid(&format!("Invalid vector: {fault}"))),
+) -> Result<(), Fault> {
+    let visited = match attribute.kind {
+        Kind::Vector(space) => match space.size_fault(value) {
+            Some(fault) => return Err(misfit(attribute, &format!("Invalid vector: {fault}"))),
+            None => Ok(()),
+        },
         Kind::Geo => match Place::parse(value).filter(Place::is_in_grid) {
             Some(place) => visit(&place.value()),
-            None => invalid(&format!("Invalid geo string: '{}'", Error::quote(value))),
+            None => return Err(misfit(attribute, &format!("Invalid geo string: '{}'", Error::quote(value)))),
         },
         Kind::Numeric => visit(number(attribute, value)?.bytes()),
         Kind::Tag { separator: None, .. } if schema.additions.is_some() && !value.is_empty() => {
@@ -202,13 +224,16 @@ pub(crate) fn each_value(
             .try_for_each(|tag| visit(&attribute.kind.normalize(tag))),
         Kind::Text { .. } if value.is_empty() && attribute.indexes_empty => visit(b""),
         Kind::Text { .. } => schema.words(value).try_for_each(|word| visit(&word)),
-    }
+    };
+    Ok(visited?)
 }
 
-fn number(attribute: &Attribute, value: &[u8]) -> Result<Number> {
-    let invalid =
-        || format!("Invalid numeric value: '{}' in field `{}`", Error::quote(value), Error::quote(&attribute.name));
-    Number::parse(value).ok_or_else(|| invalid().into())
+fn misfit(attribute: &Attribute, what: &str) -> Fault {
+    Fault::Misfit(format!("{what} in field `{}`", Error::quote(&attribute.name)))
+}
+
+fn number(attribute: &Attribute, value: &[u8]) -> Result<Number, Fault> {
+    Number::parse(value).ok_or_else(|| misfit(attribute, &format!("Invalid numeric value: '{}'", Error::quote(value))))
 }
 
 /// Whether entries have the value by which an attribute sorts. Otherwise it is read from the key.
@@ -224,14 +249,19 @@ pub(crate) fn order_role(attribute: &Attribute) -> Option<Role> {
     attribute.is_sortable.then_some(Role::Order)
 }
 
-/// Returns the value by which a document sorts, which comes from the first value of the attribute.
-pub(crate) fn order_value(attribute: &Attribute, values: &[Vec<u8>]) -> Result<Option<Vec<u8>>> {
+/// Returns what an entry keeps for sorting, which comes from the first value of the attribute.
+fn order_value(attribute: &Attribute, values: &[Vec<u8>]) -> Result<Option<Vec<u8>>, Fault> {
     let Some(first) = values.first() else { return Ok(None) };
     let mut value = Vec::new();
-    match attribute.kind {
-        Kind::Numeric => value.extend_from_slice(number(attribute, first)?.bytes()),
-        _ if attribute.sorts_in_lowercase => term::append_shortened(&mut value, &text::lowercase(first)),
-        Kind::Tag { .. } | Kind::Text { .. } | Kind::Geo | Kind::Vector(_) => term::append_shortened(&mut value, first),
+    if attribute.kind == Kind::Numeric {
+        value.extend_from_slice(number(attribute, first)?.bytes());
+    } else {
+        term::append_shortened(&mut value, &sorted_text(attribute, first));
     }
     Ok(Some(value))
+}
+
+/// Returns a value other than a number in the form in which SORTBY compares it.
+pub(crate) fn sorted_text<'v>(attribute: &Attribute, value: &'v [u8]) -> Cow<'v, [u8]> {
+    if attribute.sorts_in_lowercase { text::lowercase(value).into() } else { value.into() }
 }

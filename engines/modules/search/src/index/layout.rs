@@ -1,4 +1,4 @@
-//! The layouts `search/1` to `search/3`. An index keeps its layout until it is created again, so a
+//! The layouts `search/1` to `search/4`. An index keeps its layout until it is created again, so a
 //! cluster can return to an engine with `search/1` until it creates an index or an alias. It can
 //! return to `search/2` until it stores something that such an engine would misread or leave behind:
 //! a language, a new VECTOR field, a cursor, a retired index or an unfinished deletion.
@@ -40,6 +40,15 @@
 //! | [`CURSOR_REQUESTS`] | the base                        | its query and options            |
 //! | [`CURSOR_CHUNKS`]   | the base, the number of a chunk | a part of its buffer             |
 //! | [`CURSOR_MARK`]     | nothing                         | the log index of the first write |
+//!
+//! `search/4` begins with the first document that has more than 1 MiB of vectors in a field. The
+//! record in [`VECTORS`] then has the first *part* of them. The others have a number of 4 bytes, from
+//! 1 on. Any layout can have [`REVIEW`], which earlier engines may ignore.
+//!
+//! | first byte  | rest of the key             | value                         |
+//! |-------------|-----------------------------|-------------------------------|
+//! | [`VECTORS`] | an attribute, an id, number | a further part of the vectors |
+//! | [`REVIEW`]  | nothing                     | a `Review`                    |
 
 use std::ops::Range;
 
@@ -48,6 +57,7 @@ use outboard_sdk::{Field, Layout};
 
 pub(crate) const SECOND: Layout = Layout { name: "redis/1+search", number: 2 };
 pub(crate) const THIRD: Layout = Layout { name: "redis/1+search", number: 3 };
+pub(super) const FOURTH: Layout = Layout { name: "redis/1+search", number: 4 };
 
 pub(super) const STATE: u8 = 0;
 pub(super) const IDS: u8 = 1;
@@ -65,6 +75,7 @@ pub(super) const TALLIES: u8 = 12;
 pub(super) const TREES: u8 = 13;
 pub(super) const PARTITIONS: u8 = 14;
 pub(super) const HOMES: u8 = 15;
+pub(super) const REVIEW: u8 = 16;
 
 pub(crate) const CURSOR_HEADS: u8 = 20;
 pub(crate) const CURSOR_REQUESTS: u8 = 21;

@@ -12,13 +12,15 @@ mod expiries;
 pub(crate) mod layout;
 mod partitions;
 mod postings;
+mod review;
 mod vectors;
 
 use std::cmp::Ordering;
 
 use outboard_sdk::triggers::{self, Status};
-use outboard_sdk::{Field, ReadAccess, Result, Store, View, stable_hash};
+use outboard_sdk::{Field, Moment, ReadAccess, Result, Store, View, stable_hash};
 
+use crate::document::Values;
 use crate::schema::{Kind, Schema};
 use crate::term::Span;
 use crate::vector::Space;
@@ -26,6 +28,7 @@ pub(crate) use center::Centers;
 pub(crate) use column::{Column, Reader};
 pub(crate) use documents::Documents;
 use documents::{entry_key, id_key};
+use entry::Derived;
 pub(crate) use entry::Entry;
 pub(crate) use expiries::Expiring;
 pub(crate) use layout::TABLES;
@@ -199,17 +202,46 @@ impl Index {
         self.postings().all(view, span, is_reverse)
     }
 
-    /// Brings the index up to date with a key that has one of its prefixes. Only what differs from
-    /// the key's entry is written.
-    pub(crate) fn update(&self, store: &mut Store<'_>, key: &[u8]) {
-        let (new, values) = Entry::of(&store.view(), &self.schema, key).unzip();
-        if let Some(Err(failure)) = &values {
-            self.change_state(store, |state| {
-                state.failures += 1;
-                let reason = &failure.text()[..failure.text().floor_char_boundary(FAILURE_BYTES_MAX)];
-                state.last_failure = Some((reason.to_owned(), key[..key.len().min(FAILURE_BYTES_MAX)].to_vec()));
-            });
+    /// Brings the index up to date with a key that has one of its prefixes. If the index cannot take
+    /// the key, it fails and changes nothing.
+    ///
+    /// What has expired counts until it is swept, because `outboard time step-back` can revive it.
+    pub(crate) fn update(&self, store: &mut Store<'_>, key: &[u8]) -> Result<()> {
+        self.update_as_of(store, key, 0)
+    }
+
+    /// Does the same without what has expired at this time.
+    pub(crate) fn update_as_of(&self, store: &mut Store<'_>, key: &[u8], time_ms: u64) -> Result<()> {
+        let view = store.view().at(Moment { time_ms, ..store.moment() });
+        match Entry::of(&view, &self.schema, key)? {
+            Some(Derived { entry, values: Ok(values) }) => self.put(store, key, Some(entry), Some(&values)),
+            Some(Derived { entry, values: Err(reason) }) => {
+                self.count_misfit(store, key, &reason);
+                self.put(store, key, Some(entry), None);
+            }
+            None => self.forget(store, key),
         }
+        Ok(())
+    }
+
+    /// Removes a key that is gone, or that has another type now.
+    pub(crate) fn forget(&self, store: &mut Store<'_>, key: &[u8]) {
+        self.put(store, key, None, None);
+    }
+
+    fn count_misfit(&self, store: &mut Store<'_>, key: &[u8], reason: &str) {
+        let mut state = self.state(store);
+        let unreviewed_from = self.unreviewed_from(&store.view(), &state);
+
+        let reason = &reason[..reason.floor_char_boundary(FAILURE_BYTES_MAX)];
+        state.failures += 1;
+        state.last_failure = Some((reason.to_owned(), key[..key.len().min(FAILURE_BYTES_MAX)].to_vec()));
+        self.put_state(store, &state);
+        self.put_review(store, &state, unreviewed_from);
+    }
+
+    /// Sets or removes the entry and the vectors of a key. Only what differs is written.
+    fn put(&self, store: &mut Store<'_>, key: &[u8], new: Option<Entry>, values: Option<&Values>) {
         let known = self.documents().id_of(&store.view(), key);
         let old = known.map(|id| self.entry(&store.view(), id));
         if old.is_none() && new.is_none() {
@@ -223,12 +255,12 @@ impl Index {
             store.put(self.table, &id_key(key), &id.to_be_bytes());
             id
         });
-        let values = values.and_then(Result::ok);
         for (position, attribute) in self.schema.attributes.iter().enumerate() {
             let Kind::Vector(space) = attribute.kind else { continue };
             let vectors = self.vectors(position, space);
             let before = known.map(|id| vectors.get(&store.view(), id)).unwrap_or_default();
-            vectors.set(store, id, &before, &values.as_ref().map(|all| all[position].concat()).unwrap_or_default());
+            let after = values.map(|all| space.comparable(&all[position])).unwrap_or_default();
+            vectors.set(store, id, &before, &after);
         }
         if old == new {
             return;

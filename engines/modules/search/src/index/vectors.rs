@@ -5,8 +5,11 @@ use outboard_sdk::{Field, ReadAccess, Store, View};
 
 use super::column::Column;
 use super::layout::{self, COARSE, STRAYS, TALLIES, VECTORS};
-use crate::vector::Space;
 use crate::vector::codes::Grain;
+use crate::vector::{Space, Target};
+
+/// Maximum size of a record with vectors, in bytes.
+const PART_BYTES_MAX: usize = 1 << 20;
 
 #[derive(Copy, Clone)]
 pub(crate) struct Vectors {
@@ -79,9 +82,66 @@ impl Vectors {
         self.put_or_remove(store, &self.key(TALLIES, b""), record.as_deref());
     }
 
-    /// Returns the vectors of a document, one after the other.
-    pub(crate) fn get(self, view: &View<'_>, id: u64) -> Vec<u8> {
-        view.get(self.table, &self.key(VECTORS, &id.to_be_bytes())).unwrap_or_default()
+    /// The size of each part of a document's vectors but the last, in bytes. No vector is divided.
+    fn part_bytes(self) -> usize {
+        PART_BYTES_MAX - PART_BYTES_MAX % self.space.vector_bytes()
+    }
+
+    fn part_key(self, id: u64, number: u32) -> Vec<u8> {
+        let mut key = self.key(VECTORS, &id.to_be_bytes());
+        if number > 0 {
+            key.extend(number.to_be_bytes());
+        }
+        key
+    }
+
+    /// Returns the first part of a document's vectors. That is enough for its codes and its point,
+    /// which depend only on the first vector and on whether there are more.
+    pub(super) fn first_part(self, view: &View<'_>, id: u64) -> Vec<u8> {
+        view.get(self.table, &self.part_key(id, 0)).unwrap_or_default()
+    }
+
+    /// Iterates over the parts of a document's vectors. Only a full part can have a successor.
+    fn parts(self, view: View<'_>, id: u64) -> impl Iterator<Item = Vec<u8>> {
+        let mut next = Some(0);
+        std::iter::from_fn(move || {
+            let number = next?;
+            let part = view.get(self.table, &self.part_key(id, number))?;
+            next = (part.len() == self.part_bytes()).then_some(number + 1);
+            Some(part)
+        })
+    }
+
+    /// Returns all vectors of a document, one after the other.
+    pub(super) fn get(self, view: &View<'_>, id: u64) -> Vec<u8> {
+        let mut parts = self.parts(*view, id);
+        let mut vectors = parts.next().unwrap_or_default();
+        for part in parts {
+            vectors.extend(part);
+        }
+        vectors
+    }
+
+    /// Returns the distance of the nearest vector of a document.
+    pub(crate) fn distance(self, view: &View<'_>, id: u64, target: &Target) -> Option<f64> {
+        self.parts(*view, id).filter_map(|part| target.distance(&part)).reduce(f64::min)
+    }
+
+    /// Writes the parts that differ.
+    fn put_parts(self, store: &mut Store<'_>, id: u64, old: &[u8], new: &[u8]) {
+        if new.len() > self.part_bytes() {
+            store.report_layout(layout::FOURTH);
+        }
+
+        let mut old_parts = old.chunks(self.part_bytes());
+        let mut new_parts = new.chunks(self.part_bytes());
+        for number in 0.. {
+            match (old_parts.next(), new_parts.next()) {
+                (None, None) => break,
+                (old, new) if old == new => {}
+                (_, new) => self.put_or_remove(store, &self.part_key(id, number), new),
+            }
+        }
     }
 
     pub(super) fn set(self, store: &mut Store<'_>, id: u64, old: &[u8], new: &[u8]) {
@@ -91,7 +151,7 @@ impl Vectors {
         let mut tally = self.tally(&store.view());
         let centers = self.centers(&store.view(), &tally);
         let present = Some(new).filter(|new| !new.is_empty());
-        self.put_or_remove(store, &self.key(VECTORS, &id.to_be_bytes()), present);
+        self.put_parts(store, id, old, new);
         let is_adaptive = self.space.is_adaptive && tally.unconverted_from.is_none_or(|first| id < first);
         Vectors { space: Space { is_adaptive, ..self.space }, ..self }.put_codes(store, id, present, centers.of(id));
         if !self.space.is_adaptive {

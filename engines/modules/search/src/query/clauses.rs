@@ -20,11 +20,11 @@ impl Stars {
     pub(super) const NONE: Stars = Stars { before: false, after: false };
 }
 
-/// The attribute has this tag, word or stem, with anything in the places of the stars.
-pub(super) fn value(attribute: usize, role: Role, value: &[u8], stars: Stars) -> Query {
-    let span = |prefix| Span::prefixed(attribute, role, prefix);
+/// The attribute has this tag or word, with anything in the places of the stars.
+pub(super) fn value(attribute: usize, value: &[u8], stars: Stars) -> Query {
+    let span = |prefix| Span::prefixed(attribute, Role::Value, prefix);
     match stars {
-        Stars { before: false, after: false } => Query::Term(term(attribute, role, value)),
+        Stars { before: false, after: false } => Query::Term(term(attribute, Role::Value, value)),
         Stars { before: false, after: true } if value.len() <= WHOLE_BYTES_MAX => Query::Span(span(value)),
         Stars { before, after } => {
             let literal = value.iter().flat_map(|byte| [b'\\', *byte]);

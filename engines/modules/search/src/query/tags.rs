@@ -12,7 +12,6 @@ use super::parse::{Parser, TERMS_MAX, no_wildcards};
 use super::scanner::{Text, Token};
 use super::words::NO_EMPTY;
 use crate::schema::Kind;
-use crate::term::Role;
 use crate::text::{lowercase, unescape, without_escapes};
 
 const ESCAPE: &str = "put a backslash before its punctuation and spaces";
@@ -33,7 +32,7 @@ impl Parser<'_> {
             if tag.is_empty() && !attribute.indexes_empty {
                 return Err(NO_EMPTY);
             }
-            all.push(clauses::value(position, Role::Value, &attribute.kind.normalize(tag), stars));
+            all.push(clauses::value(position, &attribute.kind.normalize(tag), stars));
         }
         self.input.expect(b'}')?;
         let mut after = self.input;

@@ -90,7 +90,7 @@ impl<'a> Parser<'a> {
                 }
                 Query::word(Role::Value, word, &scope.fields)
             }
-            _ if stars != Stars::NONE => self.partial(scope, &word, stars),
+            _ if stars != Stars::NONE => partial(scope, &word, stars),
             Text::Quoted(_) => return self.phrase(scope, written),
             Text::Number(_) => Query::word(Role::Value, word, &scope.fields),
             // A parameter is sought even if it is a stop word.
@@ -102,14 +102,6 @@ impl<'a> Parser<'a> {
 
     fn count_in(&mut self, scope: &Scope, word: &[u8]) -> Result<()> {
         (0..scope.fields.len().max(1)).try_for_each(|_| self.count(word.len()))
-    }
-
-    /// As in RediSearch, a suffix or infix is also sought in stems, unless a field has WITHSUFFIXTRIE.
-    fn partial(&self, scope: &Scope, part: &[u8], stars: Stars) -> Query {
-        let has_stems = stars.before && !self.schema.text_fields().any(|it| self.schema.extras(it).has_suffix_trie);
-        let roles = &[Role::Value, Role::Stem][..=usize::from(has_stems)];
-        let in_field = |field| any(roles.iter().map(|role| clauses::value(field, *role, part, stars)).collect());
-        Query::Partial(scope.fields.iter().map(|field| (*field, in_field(*field))).collect())
     }
 
     /// A field has this word, another word with its stem, or the stem itself. The latter also counts
@@ -153,6 +145,11 @@ impl<'a> Parser<'a> {
         }
         Some(words)
     }
+}
+
+/// A field has a word with this beginning, end or part. As for a fuzzy word, stems do not count.
+fn partial(scope: &Scope, part: &[u8], stars: Stars) -> Query {
+    Query::Partial(scope.fields.iter().map(|field| (*field, clauses::value(*field, part, stars))).collect())
 }
 
 /// The words of a phrase from dialect 2 on. Unlike in a document, `$` does not divide them.

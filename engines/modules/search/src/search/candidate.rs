@@ -3,17 +3,17 @@
 use std::cell::OnceCell;
 use std::collections::VecDeque;
 
+use outboard_sdk::View;
 use outboard_sdk::glob::Glob;
-use outboard_sdk::{Result, View};
 use redis_commands as redis;
 
 use super::positions::Concordance;
 use crate::document::{self, Values};
 use crate::fuzzy::Fuzzy;
-use crate::index::entry::{each_value, keeps_order, order_value};
+use crate::index::entry::{each_value, keeps_order, sorted_text};
 use crate::index::{Entry, Index};
 use crate::query::{Probe, Query};
-use crate::term::{self, Role, term};
+use crate::term::{self, Role, WHOLE_BYTES_MAX, term};
 
 pub(crate) struct Candidate<'a> {
     view: View<'a>,
@@ -48,8 +48,9 @@ impl<'a> Candidate<'a> {
 
     /// Derives the entry from the key again.
     pub(super) fn refreshed(self) -> Candidate<'a> {
-        let entry =
-            Entry::of(&self.view, &self.index.schema, &self.entry().key).map(|(entry, _)| entry).unwrap_or_default();
+        // If the hash now fits the schema but exceeds a limit, the trigger reports that at the sweep.
+        let derived = Entry::of(&self.view, &self.index.schema, &self.entry().key).ok().flatten();
+        let entry = derived.map(|derived| derived.entry).unwrap_or_default();
         Candidate { is_fresh: true, entry: Box::new(entry).into(), ..self }
     }
 
@@ -68,29 +69,30 @@ impl<'a> Candidate<'a> {
         self.concordance.get_or_init(|| Box::new(Concordance::of(&self.index.schema, |field| self.values(field))))
     }
 
-    /// Returns the first of its stems and words in these fields that resembles a word.
-    pub(super) fn first_similar(&self, fuzzy: &Fuzzy, fields: &[usize]) -> Option<(Role, &[u8])> {
-        let terms = &self.entry().terms;
-        Fuzzy::ROLES.into_iter().find_map(|role| {
-            let first = fields.iter().filter_map(|field| fuzzy.first_in(terms, *field, role)).min()?;
-            Some((role, first))
-        })
+    /// Returns the first of its words in these fields that resembles a word.
+    pub(super) fn first_similar(&self, fuzzy: &Fuzzy, fields: &[usize]) -> Option<&[u8]> {
+        fields.iter().filter_map(|field| fuzzy.first_in(&self.entry().terms, *field)).min()
     }
 
-    /// The value by which it sorts.
-    pub(crate) fn order(&self, position: usize) -> Result<Option<Vec<u8>>> {
-        match &self.index.schema.attributes[position] {
-            attribute if keeps_order(attribute) => Ok(self.entry().order.get(position).cloned().flatten()),
-            attribute => order_value(attribute, self.values(position)),
+    /// The value by which it sorts. The key is read unless the entry has all of that value.
+    pub(crate) fn order(&self, position: usize) -> Option<Vec<u8>> {
+        let attribute = &self.index.schema.attributes[position];
+        if keeps_order(attribute) {
+            let kept = self.entry().order.get(position)?.as_ref()?;
+            if kept.len() <= WHOLE_BYTES_MAX {
+                return Some(kept.clone());
+            }
         }
+        self.values(position).first().map(|first| sorted_text(attribute, first).into_owned())
     }
 
     /// The distance of its nearest vector, if that is within the radius.
     pub(crate) fn distance(&self, probe: &Probe) -> Option<f64> {
-        let stored = || self.index.vectors(probe.attribute, probe.target.space).get(&self.view, self.id);
+        let (target, space) = (&probe.target, probe.target.space);
+        let stored = || self.index.vectors(probe.attribute, space).distance(&self.view, self.id, target);
         let distance = match self.is_fresh {
-            true => probe.target.distance(&self.values(probe.attribute).concat()),
-            false => probe.found_distance(self.id).or_else(|| probe.target.distance(&stored())),
+            true => target.distance(&space.comparable(self.values(probe.attribute))),
+            false => probe.found_distance(self.id).or_else(stored),
         };
         distance.filter(|distance| *distance <= probe.radius)
     }

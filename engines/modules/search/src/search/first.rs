@@ -79,11 +79,11 @@ impl<'a> Search<'a> {
         }
         let Some(order) = order else {
             return match Scorer::of(self) {
-                Some(mut scorer) => self.best(wanted, false, |it| Ok(Rank::Number(!sorting_bits(scorer.score(it))))),
+                Some(mut scorer) => self.best(wanted, false, |it| Rank::Number(!sorting_bits(scorer.score(it)))),
                 None if self.plan.is_exact => {
                     Ok(Found { total: self.count(), ids: self.matches().take(wanted).map(|it| it.id).collect() })
                 }
-                None => self.best(wanted, false, |_| Ok(Rank::Last)),
+                None => self.best(wanted, false, |_| Rank::Last),
             };
         };
         if self.plan.is_exact
@@ -102,9 +102,9 @@ impl<'a> Search<'a> {
         self.best(wanted, order.reverses_ids(self.index), |candidate| self.rank(candidate, order))
     }
 
-    fn rank(&self, candidate: &Candidate<'_>, order: Order<'a>) -> Result<Rank> {
+    fn rank(&self, candidate: &Candidate<'_>, order: Order<'a>) -> Rank {
         let rank = match order.key {
-            SortKey::Attribute(position) => candidate.order(position)?.map(|value| match order.is_descending {
+            SortKey::Attribute(position) => candidate.order(position).map(|value| match order.is_descending {
                 true => Rank::Descending(Reverse(value.into())),
                 false => Rank::Ascending(value.into()),
             }),
@@ -113,22 +113,17 @@ impl<'a> Search<'a> {
                 distance.map(|it| Rank::Number(sorting_bits(if order.is_descending { -it } else { it })))
             }
         };
-        Ok(rank.unwrap_or(Rank::Last))
+        rank.unwrap_or(Rank::Last)
     }
 
     /// Ranks all matches.
-    fn best(
-        &self,
-        wanted: usize,
-        reverses_ids: bool,
-        mut rank: impl FnMut(&Candidate<'a>) -> Result<Rank>,
-    ) -> Result<Found> {
+    fn best(&self, wanted: usize, reverses_ids: bool, mut rank: impl FnMut(&Candidate<'a>) -> Rank) -> Result<Found> {
         let flip = |id: u64| if reverses_ids { !id } else { id };
         // The worst result is on top.
         let (mut heap, mut bytes, mut total) = (BinaryHeap::new(), 0, 0);
         for candidate in self.matches() {
             total += 1;
-            let result = (rank(&candidate)?, flip(candidate.id));
+            let result = (rank(&candidate), flip(candidate.id));
             if heap.len() == wanted {
                 if heap.peek() < Some(&result) {
                     continue;
@@ -184,18 +179,19 @@ impl<'a> Walk<'a> {
         Some(Walk { view, index, query, order, attribute, is_range: span != whole, span })
     }
 
-    /// Returns `None` if it does not find as many within these steps.
+    /// Returns `None` if it does not find as many within these steps, or meets a long value.
     fn run(&self, wanted: usize, mut steps: u64) -> Option<Vec<u64>> {
         let (&Walk { view, index, order, .. }, mut found) = (self, Vec::new());
         for list in index.lists(view, &self.span, order.is_descending) {
-            let value = term::value_of(&list.term).to_vec();
+            // Shortened values are not in the order of the whole ones.
+            let value = term::whole_value_of(&list.term)?.to_vec();
             let ids: &mut dyn Iterator<Item = u64> =
                 if order.reverses_ids(index) { &mut list.ids_backwards() } else { &mut list.ids() };
             for id in ids {
                 steps = steps.checked_sub(1)?;
                 let candidate = Candidate::current(view, index, id);
                 // A document with several numbers is in the list of each.
-                if candidate.matches(self.query) && candidate.order(self.attribute).ok()?.as_ref() == Some(&value) {
+                if candidate.matches(self.query) && candidate.order(self.attribute).as_ref() == Some(&value) {
                     found.push(id);
                 }
                 if found.len() == wanted {

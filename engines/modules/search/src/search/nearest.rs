@@ -148,7 +148,7 @@ impl<'a> Nearest<'a> {
             }
             count -= 1;
             if self.second_look.as_mut().is_none_or(|look| look.is_within(contender.id, self.limit)) {
-                self.offer(self.probe.target.distance(&self.vectors.get(&self.view, contender.id)), contender.id);
+                self.offer(self.vectors.distance(&self.view, contender.id, &self.probe.target), contender.id);
             }
         }
         let limit = sorting_bits(self.limit);

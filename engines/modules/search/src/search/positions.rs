@@ -58,10 +58,7 @@ impl Concordance {
             }
             Query::Fuzzy { fields, fuzzy } => {
                 for field in fields.iter() {
-                    for role in Fuzzy::ROLES {
-                        let span = Span::prefixed(*field, role, b"");
-                        self.find_in(&span, |term| fuzzy.judge(role, term) == Verdict::Matches, found);
-                    }
+                    self.find_in(&Fuzzy::span(*field), |term| fuzzy.judge(term) == Verdict::Matches, found);
                 }
             }
             Query::Partial(parts) => {
@@ -70,17 +67,13 @@ impl Concordance {
                 }
             }
             // A part of a word consists of these.
-            Query::Or(parts) => {
-                for part in parts {
-                    self.find(part, found);
-                }
-            }
             Query::Span(span) => self.find_in(span, |_| true, found),
             Query::Pattern { span, pattern, .. } => {
                 self.find_in(span, |term| pattern.matches(term::value_of(term)), found);
             }
             Query::Term(_) | Query::Within(..) | Query::Near(_) | Query::Nearest { .. } => {}
-            Query::And(_) | Query::Adjacent(..) | Query::Not(_) | Query::Optional(_) | Query::Weighted(..) => {}
+            Query::And(_) | Query::Adjacent(..) | Query::Or(_) => {}
+            Query::Not(_) | Query::Optional(_) | Query::Weighted(..) => {}
         }
     }
 

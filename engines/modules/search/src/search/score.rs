@@ -80,17 +80,17 @@ struct Similar<'a> {
     fields: &'a [usize],
     statistics: Statistics<'a>,
     /// The terms that earlier documents had.
-    known: Map<(Role, Vec<u8>), Term<'a>>,
+    known: Map<Vec<u8>, Term<'a>>,
 }
 
 impl Similar<'_> {
     fn score(&mut self, candidate: &Candidate<'_>, half: f64) -> f64 {
-        let Some((role, word)) = candidate.first_similar(self.fuzzy, self.fields) else { return 0.0 };
+        let Some(word) = candidate.first_similar(self.fuzzy, self.fields) else { return 0.0 };
         if self.known.len() > SIMILAR_TERMS_MAX {
             self.known.clear();
         }
-        let known = self.known.entry((role, word.to_vec()));
-        let term = known.or_insert_with(|| self.statistics.term(role, word, self.fields));
+        let known = self.known.entry(word.to_vec());
+        let term = known.or_insert_with(|| self.statistics.term(Role::Value, word, self.fields));
         term.score(candidate, half).unwrap_or(0.0)
     }
 }
@@ -194,19 +194,13 @@ impl<'a> Search<'a> {
         for visited in dictionary::walk(self.view, self.index, fuzzy, fields) {
             allowance = allowance.checked_sub(1)?;
             if visited.is_match {
-                terms.insert((visited.role, term::value_of(&visited.list.term).to_vec()));
+                terms.insert(term::value_of(&visited.list.term).to_vec());
             }
             if terms.len() > SIMILAR_TERMS_MAX {
                 return None;
             }
         }
-        let mut ordered = Vec::new();
-        for role in Fuzzy::ROLES {
-            for (_, word) in terms.iter().filter(|(own, _)| *own == role) {
-                ordered.push(self.statistics().term(role, word, fields));
-            }
-        }
-        Some(ordered)
+        Some(terms.iter().map(|word| self.statistics().term(Role::Value, word, fields)).collect())
     }
 
     fn statistics(&self) -> Statistics<'a> {

@@ -123,16 +123,27 @@ impl Space {
         usize::from(self.dimensions) * self.element.bytes()
     }
 
-    /// Returns what is wrong with a vector, if anything is.
-    pub(crate) fn fault(self, vector: &[u8]) -> Option<String> {
+    /// Returns what is wrong with the size of a vector, if anything is.
+    pub(crate) fn size_fault(self, vector: &[u8]) -> Option<String> {
         let (found, expected) = (vector.len(), self.vector_bytes());
-        if found != expected {
-            return Some(format!("vector blob size ({found}) does not match index's expected size ({expected})"));
-        }
-        if self.element.numbers(vector).iter().all(|number| number.is_finite()) {
-            return None;
-        }
-        Some("vector has NaN or an infinity".to_owned())
+        (found != expected)
+            .then(|| format!("vector blob size ({found}) does not match index's expected size ({expected})"))
+    }
+
+    /// Returns what is wrong with the vector of a query, if anything is.
+    pub(crate) fn fault(self, vector: &[u8]) -> Option<String> {
+        self.size_fault(vector)
+            .or_else(|| (!self.is_finite(vector)).then(|| "vector has NaN or an infinity".to_owned()))
+    }
+
+    /// Joins the vectors of a document that have a distance, which those with NaN or an infinity lack.
+    pub(crate) fn comparable(self, vectors: &[Vec<u8>]) -> Vec<u8> {
+        let finite: Vec<&[u8]> = vectors.iter().map(Vec::as_slice).filter(|vector| self.is_finite(vector)).collect();
+        finite.concat()
+    }
+
+    fn is_finite(self, vector: &[u8]) -> bool {
+        self.element.numbers(vector).iter().all(|number| number.is_finite())
     }
 
     /// Returns the numbers from which the distances of a vector are computed.

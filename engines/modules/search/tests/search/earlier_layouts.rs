@@ -7,7 +7,8 @@ use redis_commands as redis;
 use crate::call;
 
 outboard_sdk::engine! {
-    name: "search", version: "0.0.1", extends: redis::ENGINE, reads: ["search/2", "search/3"], commands: [strip, unflag],
+    name: "search", version: "0.0.1", extends: redis::ENGINE, reads: ["search/2", "search/3"],
+    commands: [strip, unflag],
 }
 
 /// STRIP index fields -- empties an index, and cuts off what `search/2` has added to its definition.

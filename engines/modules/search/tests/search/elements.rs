@@ -98,7 +98,7 @@ struct Indexes {
     engine: TestEngine,
     format: Format,
     metric: &'static str,
-    /// The documents that fit.
+    /// The vectors that are in range.
     vectors: Map<String, Vec<f64>>,
 }
 
@@ -196,10 +196,11 @@ fn recall(indexes: &mut Indexes, dimensions: usize, random: &mut Random) -> usiz
             }
         }
         for index in ["hashes", "json"] {
-            let count = call(&mut indexes.engine, &["FT.SEARCH", index, "*", "LIMIT", "0", "0"]);
-            assert_eq!(count, [indexes.vectors.len().to_string()], "{index} of {}", indexes.format.name);
             let target = std::iter::repeat_with(|| indexes.format.vector(&draw(random))).flatten().next();
-            hits += indexes.compare(index, &target.expect("some vector is in range"));
+            let target = target.expect("some vector is in range");
+            let all = indexes.ask(index, "*=>[KNN 9999 @v $v]", "NOCONTENT", &target.blob).expect("a reply");
+            assert_eq!(all[0], indexes.vectors.len().to_string(), "{index} of {}", indexes.format.name);
+            hits += indexes.compare(index, &target);
         }
     }
     hits
@@ -321,18 +322,18 @@ fn each_type_has_its_name_its_size_and_its_infinities() {
         let mut indexes = Indexes::new(name, "HNSW", "IP", 1);
         let size = infinity.len();
         let faults = [
-            (infinity.to_vec(), "NaN or an infinity".to_owned()),
-            (vec![0xff; size], "NaN or an infinity".to_owned()),
-            (vec![0; 3], format!("blob size (3) does not match index's expected size ({size})")),
+            (infinity.to_vec(), "NaN or an infinity".to_owned(), 1),
+            (vec![0xff; size], "NaN or an infinity".to_owned(), 1),
+            (vec![0; 3], format!("blob size (3) does not match index's expected size ({size})"), 0),
         ];
-        for (blob, fault) in faults {
+        for (blob, fault, documents) in faults {
             let error = indexes.ask("hashes", "*=>[KNN 1 @v $v]", "NOCONTENT", &blob).expect_err("a refusal");
             assert!(error.contains(&fault), "{error}");
             indexes.engine.call(&[&b"HSET"[..], b"h", b"v", &blob]).expect("a write");
             let info = call(&mut indexes.engine, &["FT.INFO", "hashes"]).join(" ");
-            for part in [&format!("data_type {name} dim 1"), "num_docs 0 ", &fault] {
-                assert!(info.contains(part), "{info}");
-            }
+            assert!(info.contains(&format!("data_type {name} dim 1")), "{info}");
+            assert!(info.contains(&format!("num_docs {documents} ")), "{info}");
+            assert_eq!(info.contains(&fault), documents == 0, "{info}");
         }
     }
 }

@@ -12,7 +12,11 @@ mod lifecycle;
 mod model;
 mod neighbors;
 mod parsers;
+mod patterns;
 mod programs;
+mod refusals;
+mod reviews;
+mod revived;
 mod stored;
 mod vectors;
 
@@ -91,7 +95,7 @@ fn check_table(command: &str, first_options: &[&str], table: &str) {
 fn generated_queries_find_what_redisearch_has_found() {
     let mut engine = resp2_engine();
     let (setup, cases) = include_str!("recorded.table").split_once("\n\n").expect("two parts");
-    setup.lines().skip(2).for_each(|command| assert!(!engine.run(command).contains("error"), "{command}"));
+    setup.lines().skip(3).for_each(|command| assert!(!engine.run(command).contains("error"), "{command}"));
     let options = r"NOCONTENT,LIMIT,0,99,PARAMS,12,p,Red,n,5,w,the,x,a\-b,e,an\@ex\.com,s,New York";
     for case in cases.lines() {
         let [dialect, expected, query] = case.splitn(3, ' ').collect::<Vec<_>>()[..] else { panic!("{case}") };
@@ -163,6 +167,17 @@ fn a_document_that_does_not_fit_is_stored_and_counted_as_a_failure() {
     }
     engine.run("HSET k n 2");
     assert_eq!(call(&mut engine, &["FT.SEARCH", "h", "*", "NOCONTENT"]), ["1", "k"]);
+}
+
+#[test]
+fn a_hexadecimal_integer_fits_a_numeric_field() {
+    let mut engine = resp2_engine();
+    engine.run("FT.CREATE i SCHEMA n NUMERIC");
+    for number in ["0x1F", "-0X10", "20", "0x", "0x-1"] {
+        call(&mut engine, &["HSET", number, "n", number]);
+    }
+    let found = call(&mut engine, &["FT.SEARCH", "i", "@n:[-16 31]", "NOCONTENT", "SORTBY", "n"]);
+    assert_eq!(found, ["3", "-0X10", "20", "0x1F"]);
 }
 
 #[test]

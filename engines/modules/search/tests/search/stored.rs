@@ -30,7 +30,10 @@ fn an_index_of_the_first_layout_keeps_it() {
     INDEXES.into_iter().for_each(|(name, definition)| earlier_layouts::create_first(&mut engine, name, definition));
     engine.sleep_ms(0);
     write_documents(&mut engine);
-    assert_eq!(records(&engine).join("\n"), include_str!("search-1.txt").trim_end());
+    // Earlier versions ignore the record of the review, which has the one failure and nothing to do.
+    let (review, others): (Vec<_>, Vec<_>) = records(&engine).into_iter().partition(|it| it.contains(" 10 ="));
+    assert_eq!(others.join("\n"), include_str!("search-1.txt").trim_end());
+    assert!(matches!(&review[..], [only] if only.ends_with("=010000000000000000")), "{review:?}");
     assert!(engine.run("FT.SEARCH h pony WITHSCORES").contains("create it again"));
     engine.run("FT.ALTER h SCHEMA ADD p GEO");
     assert_eq!(call(&mut engine, &["FT.SEARCH", "h", "pony", "WITHSCORES"])[..2], ["1", "h1"]);

@@ -171,17 +171,20 @@ fn earlier_vectors_do_not_slow_down_a_search() {
 }
 
 #[test]
-fn a_bad_vector_is_a_failure_of_indexing_and_an_error_in_a_query() {
+fn a_bad_vector_is_no_neighbor_and_an_error_in_a_query() {
     let bad = [vec![1.0], vec![1.0; 4], vec![], vec![1.0, f64::NAN], vec![f64::INFINITY, 1.0]];
     let mut engine = index("HNSW", "L2", &[&[vec![1.0, 2.0]], &bad[..]].concat());
     engine.run("FT.CREATE j ON JSON SCHEMA $.v AS v VECTOR FLAT 6 TYPE FLOAT32 DIM 2 DISTANCE_METRIC IP");
     for value in ["[1,2]", "[1]", "[]", "[1,1e39]", r#"[1,"2"]"#, r#""12345678""#] {
         call(&mut engine, &["JSON.SET", value, "$", &format!(r#"{{"v":{value}}}"#)]);
     }
-    for index in ["i", "j"] {
+    // As in RediSearch, NaN and infinities fit the schema.
+    for (index, documents, failures) in [("i", 3, 3), ("j", 2, 4)] {
         let info = call(&mut engine, &["FT.INFO", index]).join(" ");
-        assert!(info.contains("num_docs 1 ") && info.contains("hash_indexing_failures 5 "), "{info}");
+        assert!(info.contains(&format!("num_docs {documents} ")), "{info}");
+        assert!(info.contains(&format!("hash_indexing_failures {failures} ")), "{info}");
     }
+    assert_eq!(ask(&mut engine, "*=>[KNN 9 @v $v]", &[0.0, 0.0]).expect("a reply"), ["1", "0"]);
     for target in bad {
         let error = ask(&mut engine, "*=>[KNN 1 @v $v]", &target).expect_err("a refusal");
         assert!(error.starts_with("ERR Error parsing vector similarity query"), "{error}");

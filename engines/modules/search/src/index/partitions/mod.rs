@@ -85,7 +85,7 @@ impl Tree<'_, '_> {
     fn members(&self, level: u8, partition: &Partition) -> Vec<Member> {
         let (view, vectors) = (self.store.view(), self.vectors);
         let point = |member| match level {
-            0 => vectors.space.point(&vectors.get(&view, member)).expect("a member has a point"),
+            0 => vectors.space.point(&vectors.first_part(&view, member)).expect("a member has a point"),
             _ => vectors.centroid(view, member),
         };
         partition.members().map(|member| (member, point(member))).collect()

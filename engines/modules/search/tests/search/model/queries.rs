@@ -144,17 +144,10 @@ fn nested(random: &mut Random, depth: u32, metric: Option<&'static str>) -> Quer
     Query::Nested(Box::new(whole), random.below(2) == 0)
 }
 
-/// The stems and words of a field that resemble a word. A stem begins with `+`.
+/// The words of a field that resemble a word.
 pub(super) fn similar(document: &Document, field: &str, sought: &str, edits_max: usize) -> Vec<String> {
-    let mut terms = Vec::new();
-    for word in document.get(field).into_iter().flatten().flat_map(|text| words(text)) {
-        if field == "t" && stem(&word) != word {
-            terms.push(format!("+{}", stem(&word)));
-        }
-        terms.push(word);
-    }
-    terms.retain(|term| edits(term, sought) <= edits_max);
-    terms
+    let all = document.get(field).into_iter().flatten().flat_map(|text| words(text));
+    all.filter(|word| edits(word, sought) <= edits_max).collect()
 }
 
 impl Query {
@@ -244,7 +237,6 @@ impl Query {
                 let folded = |text: &str| if *field == "c" { text.to_owned() } else { text.to_lowercase() };
                 let parts = |text: &String| match *field {
                     "g" | "c" => text.split(',').map(|tag| folded(tag.trim())).collect(),
-                    "t" if *before => words(text).into_iter().flat_map(|it| [stem(&it).to_owned(), it]).collect(),
                     _ => words(text),
                 };
                 let wanted = folded(wanted);

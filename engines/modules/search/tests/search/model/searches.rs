@@ -41,7 +41,7 @@ impl World {
             options += &format!(" SORTBY {field} {}", if is_descending { "DESC" } else { "ASC" });
             let value = |document: &Document| {
                 let (text, is_folded) = (document.get(field)?.first()?, field == "u" && scan.index != "json");
-                Some((parse_quarters(text), if is_folded { text.to_lowercase() } else { sort_text(text) }))
+                Some((parse_quarters(text), if is_folded { text.to_lowercase() } else { text.clone() }))
             };
             if is_descending && scan.index != "old" {
                 matches.reverse();
@@ -86,11 +86,6 @@ impl World {
         let start = [command, scan.index, query, "PARAMS", "4", "0", TARGETS[0], "1", TARGETS[1]];
         call(&mut self.engine, &start.into_iter().chain(options.split(' ')).collect::<Vec<_>>())
     }
-}
-
-/// Long values with the same first 1,024 bytes are in the order of their hashes.
-fn sort_text(text: &str) -> String {
-    text.get(..1024).map_or_else(|| text.to_owned(), |start| format!("{start}{}", sha1_smol::Sha1::from(text).digest()))
 }
 
 /// Missing values come last in both directions.
