@@ -145,7 +145,13 @@ pub(crate) fn assemble(
     let [(screening, screening_jobs), (whole, whole_jobs)] = [channel(), channel()];
     let dry_run_worker = |jobs| {
         let runner = DryRunner::new(sandbox.clone());
-        DryRunWorker { runner, published: published.clone(), loop_sender: loop_sender.clone(), jobs }
+        DryRunWorker {
+            runner,
+            published: published.clone(),
+            loop_sender: loop_sender.clone(),
+            metrics: metrics.clone(),
+            jobs,
+        }
     };
     let workers = Workers {
         append: AppendWorker::new(wal, durability, transport.clone(), loop_sender.clone(), metrics.clone()),

@@ -15,6 +15,8 @@
 //!                  (`audit/file.rs`)
 //! DIR/backup-times the times of the cluster's last backup and of its archive (`last_backup.rs`)
 //! DIR/last-calls   when this node has last run each command (`last_calls.rs`)
+//! DIR/client-numbers
+//!                  the numbers that the IDs of Redis clients have used up (`client_numbers.rs`)
 //! DIR/read-lease   exists once this node has run with read leases (`read_lease.rs`)
 //! DIR/restoring    exists until the restore of a backup is complete (`backup/restore.rs`)
 //! DIR/listen       the address on which the node has last listened, if it was given one
@@ -53,6 +55,7 @@
 //!   the tables are discarded, and removed once they are replaced.
 
 pub(crate) mod addresses;
+pub(crate) mod client_numbers;
 pub(crate) mod create;
 pub(crate) mod damaged_tables;
 pub(crate) mod disk_space;

@@ -6,6 +6,7 @@
 //! are answered with [`Response::Overloaded`] at once. One turn of the loop takes only a limited
 //! number of requests, so that heartbeats are never late.
 
+use crate::data_dir::client_numbers::ClientNumbers;
 use crate::listener_calls::ListenerCalls;
 use crate::workers::backlog::ReplyBacklog;
 use crate::workers::changes::ChangeHistory;
@@ -17,7 +18,7 @@ use outboard_sandbox::{Component, Digest, Manifest};
 use outboard_wire::audit::Notes;
 use outboard_wire::client::Response;
 use outboard_wire::entry_limits::EntryLimits;
-use outboard_wire::gateway::{GatewayRequest, NodeSummary, PeerCall, RdbPart, Service, Submission};
+use outboard_wire::gateway::{GatewayRequest, NodeSummary, PauseWatcher, PeerCall, RdbPart, Service, Submission};
 use outboard_wire::key_stats::KeyStats;
 use outboard_wire::limits::{BACKUPS_MAX, GATEWAY_TURN_BYTES, GATEWAY_TURN_REQUESTS, PENDING_REQUESTS_MAX};
 use outboard_wire::listeners::{Advertised, FurtherPorts};
@@ -90,6 +91,8 @@ struct GatewayState {
     users: watch::Sender<Option<Arc<RedisUsers>>>,
     /// Takes the ACL commands of admins to the Redis listener.
     acl_requests: Option<Sender<AclRequest>>,
+    pause_watcher: Option<PauseWatcher>,
+    client_numbers: Option<ClientNumbers>,
 }
 
 impl Gateway {
@@ -179,6 +182,20 @@ impl Gateway {
     /// budget. It then applies further writes with long replies only as fast as clients read.
     pub fn watch_unread_replies(&self, excess: Box<dyn Fn() -> usize + Send + Sync>) {
         self.shared.backlog.watch(excess);
+    }
+
+    /// Passes the current summary to a function, and then those that concern a pause. The function must not use the
+    /// gateway.
+    pub fn watch_pause(&self, watcher: PauseWatcher) {
+        let mut state = self.shared.state();
+        watcher(&state.summary);
+        state.pause_watcher = Some(watcher);
+    }
+
+    /// A number that no earlier connection of this node has had, not even before a restart. `None` while the node is
+    /// starting.
+    pub fn client_number(&self) -> Option<u64> {
+        self.shared.state().client_numbers.as_mut().map(ClientNumbers::take)
     }
 
     /// Asks for an RDB file with every acknowledged write. The parts end at once if the node is
@@ -395,6 +412,10 @@ impl GatewayReceiver {
         }
     }
 
+    pub(crate) fn set_client_numbers(&self, numbers: ClientNumbers) {
+        self.shared.state().client_numbers = Some(numbers);
+    }
+
     pub(crate) fn set_changes(&self, changes: Arc<ChangeHistory>) {
         self.shared.state().changes = Some(changes);
     }
@@ -442,6 +463,11 @@ impl GatewayReceiver {
 
     pub(crate) fn set_summary(&self, summary: NodeSummary) {
         let mut state = self.shared.state();
+        // The log's time does not follow the listener's clock exactly, so each summary corrects the end.
+        let is_on = |it: &NodeSummary| it.pause.until_ms > it.time_us / 1_000;
+        if let Some(watcher) = state.pause_watcher.as_ref().filter(|_| is_on(&summary) || is_on(&state.summary)) {
+            watcher(&summary);
+        }
         state.summary = Arc::new(summary);
         state.summary_at = Some(Instant::now());
     }

@@ -3,11 +3,12 @@
 use bytes::Bytes;
 use outboard_wire::audit::Event;
 use outboard_wire::entry_limits::Limit;
-use outboard_wire::gateway::{GatewayRequest, NodeSummary, PeerCall, RdbPart, Submission};
+use outboard_wire::gateway::{GatewayRequest, NodeSummary, PauseWatcher, PeerCall, RdbPart, Submission};
 use outboard_wire::key_stats::KeyStats;
 use outboard_wire::manifest::Manifest;
 use outboard_wire::metrics::RedisReport;
 use outboard_wire::redis_users::{AclRequest, RedisUsers};
+use outboard_wire::slow_runs::SlowRunWatcher;
 use outboard_wire::subscribers::CurrentLists;
 use outboard_wire::workload::Workload;
 use std::collections::BTreeMap;
@@ -109,6 +110,14 @@ pub trait Backend: Clone + 'static {
     /// Gives the node a function that tells by how many bytes the unread replies exceed their
     /// budget. The node should then produce long replies only as fast as clients read them.
     fn watch_unread_replies(&self, _excess: Box<dyn Fn() -> usize + Send + Sync>) {}
+    /// Gives the node a function to which it passes its summaries while they concern a pause.
+    fn watch_pause(&self, _watcher: PauseWatcher) {}
+    /// Gives the node a function to which it passes the commands that have run for long.
+    fn watch_slow_runs(&self, _watcher: SlowRunWatcher) {}
+    /// Returns a number that is greater than those of all earlier connections of the node, unless it is starting.
+    fn client_number(&self) -> Option<u64> {
+        None
+    }
 }
 
 /// An object-safe version of [`Backend`].
@@ -135,6 +144,7 @@ pub(crate) trait DynBackend {
     fn on_refusal(&self, limit: Limit);
     fn report(&self, report: RedisReport);
     fn report_workload(&self, workload: Workload);
+    fn client_number(&self) -> Option<u64>;
 }
 
 impl dyn DynBackend {
@@ -236,5 +246,9 @@ impl<B: Backend> DynBackend for Erased<B> {
 
     fn report_workload(&self, workload: Workload) {
         self.0.report_workload(workload);
+    }
+
+    fn client_number(&self) -> Option<u64> {
+        self.0.client_number()
     }
 }

@@ -40,6 +40,7 @@ pub(crate) fn of_update(update: &UpdateRequest, control: &Control) -> Option<Act
             QueueChange::Drain => named("queues drain"),
         }),
         UpdateRequest::Delivered(_)
+        | UpdateRequest::Pause(_)
         | UpdateRequest::Watch { .. }
         | UpdateRequest::WatchIn { .. }
         | UpdateRequest::Unwatch { .. }
@@ -86,6 +87,7 @@ pub(crate) fn of_admin(request: &AdminRequest, control: &Control) -> Option<Acti
         | AdminRequest::EngineFailed { .. }
         | AdminRequest::EngineReadiness(_)
         | AdminRequest::LogTime
+        | AdminRequest::CommitIndex
         | AdminRequest::HousekeepingFaults { .. }
         | AdminRequest::RedisUsers { .. } => return None,
     })

@@ -7,6 +7,7 @@
 //! | `pipelines` | earlier writes of its connection |
 //! | `forwarded` | the leader's answer |
 //! | `write_queue`, `long_writes` | its turn to be proposed; a grant of the whole fuel |
+//! | `paused_writes` | the end of a pause |
 //! | `proposals` | the commit of its entry |
 //! | `reads` | its read index, and then the tables |
 //! | `waiters` | data, or the clients that have waited longer |
@@ -15,6 +16,7 @@ pub(crate) mod entry_times;
 pub(crate) mod forwarded;
 pub(crate) mod long_writes;
 pub(crate) mod parked;
+pub(crate) mod paused_writes;
 pub(crate) mod pipelines;
 pub(crate) mod proposals;
 mod read_rounds;

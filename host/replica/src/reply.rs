@@ -150,6 +150,11 @@ impl ClientId {
             ClientId::Own | ClientId::Housekeeping(_) => 0,
         }
     }
+
+    /// Whether it is the client of a listener, on this node or on another one.
+    pub(crate) fn is_of_listener(self) -> bool {
+        self.number() >> 63 == 1
+    }
 }
 
 /// Marks a request id of the node's own session as in use until this value is dropped. It is part

@@ -149,6 +149,7 @@ fn update_rule(update: &UpdateRequest) -> Rule {
         UpdateRequest::Queues(QueueChange::Exempt(_) | QueueChange::Unexempt(_)) => {
             Rule::new(OPERATE, "exempt keys from returns", RetryPolicy::Idempotent)
         }
+        UpdateRequest::Pause(_) => Rule::new(NODE, "pause the clients", RetryPolicy::IfNotDone),
         UpdateRequest::Delivered(_) => Rule::new(NODE, "confirm deliveries", RetryPolicy::Idempotent),
         UpdateRequest::Subscribers { .. } => Rule::new(NODE, "report subscribers", RetryPolicy::Idempotent),
         UpdateRequest::RedisUsers(_) => Rule::new(NODE, "store Redis users", RetryPolicy::Idempotent),
@@ -182,6 +183,7 @@ fn admin_rule(request: &AdminRequest) -> Rule {
         AdminRequest::StepTimeBack => Rule::new(ADMINISTER, "step the time back", RetryPolicy::IfNotDone),
         AdminRequest::EngineFailed { .. } => Rule::new(NODE, "report failures of the engine", RetryPolicy::Idempotent),
         AdminRequest::RedisUsers { .. } => Rule::new(NODE, "read the hashes of Redis users", RetryPolicy::Idempotent),
+        AdminRequest::CommitIndex => Rule::new(NODE, "read the commit index", RetryPolicy::Idempotent),
         AdminRequest::EngineReadiness(_) => Rule::new(NODE, "report whether engines can run", RetryPolicy::Never),
     }
 }

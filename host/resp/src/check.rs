@@ -30,6 +30,11 @@ pub fn is_one_reply(bytes: &[u8]) -> bool {
     }
 }
 
+/// Returns the length of the value with which `bytes` begins, if it is a valid one.
+pub fn first_value_bytes(bytes: &[u8]) -> Option<usize> {
+    skip_value(bytes, true).map(|rest| bytes.len() - rest.len())
+}
+
 /// Reads one value with all its children and returns the remaining bytes. The numbers of children
 /// that are left to read are kept in a fixed array instead of using recursion, so that an engine
 /// can't overflow the stack of the host.

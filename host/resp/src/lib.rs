@@ -18,7 +18,7 @@ mod reply;
 mod token;
 mod writer;
 
-pub use check::{is_one_reply, is_one_value};
+pub use check::{first_value_bytes, is_one_reply, is_one_value};
 pub use convert::{convert, convert_part, is_resp2};
 pub use reply::{Reply, ReplyError};
 pub use writer::{Protocol, Writer};

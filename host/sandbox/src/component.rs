@@ -228,6 +228,11 @@ impl Component {
         self.code.contract >= Contract::V0_4
     }
 
+    /// Whether the engine was built with an SDK whose scripts [report their reads](outboard_wire::script_reads).
+    pub fn can_report_script_reads(&self) -> bool {
+        self.code.contract >= Contract::V0_8
+    }
+
     /// The engine's description of itself.
     pub fn manifest(&self) -> &Manifest {
         &self.manifest

@@ -8,6 +8,7 @@ use outboard_raft::SplitMix64;
 use outboard_wire::invocation::{Invocation, OwnedInvocation};
 use outboard_wire::limits::ENTRY_FUEL_MAX;
 use outboard_wire::limits::writes::{FUEL_PER_ARGUMENT_BYTE, HEADROOM_FUEL_MAX};
+use outboard_wire::script_reads::unmarked;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 /// Number of slots for the costs of commands. Two whose names have the same hash share a slot.
@@ -153,9 +154,9 @@ impl CommandCosts {
 pub fn title<A: AsRef<[u8]>>(command: Invocation<'_, A>) -> String {
     let shown = |word: &[u8]| word[..word.len().min(TITLE_WORD_BYTES)].escape_ascii().to_string();
     let name = shown(&command.name().to_ascii_uppercase());
-    match (name.strip_suffix("_RO").unwrap_or(&name), command.words.get(1)) {
+    match (name.strip_suffix("_RO").unwrap_or(&name), command.words.get(1).map(|word| unmarked(word.as_ref()))) {
         ("EVAL", Some(source)) => format!("{name} {}", sha1_smol::Sha1::from(source).digest()),
-        ("EVALSHA" | "FCALL", Some(script)) => format!("{name} {}", shown(script.as_ref())),
+        ("EVALSHA" | "FCALL", Some(script)) => format!("{name} {}", shown(script)),
         _ => name,
     }
 }

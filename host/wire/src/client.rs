@@ -19,6 +19,7 @@ use crate::housekeeping::HousekeepingFault;
 use crate::invocation::{Invocation, OwnedInvocation};
 use crate::manifest::ModuleSpec;
 use crate::modules::Rebuild;
+use crate::pause::PauseChange;
 use crate::redis_users::{AclCommand, RedisUsers, UserChange};
 use crate::report::{NodeReport, ReportRequest};
 use crate::returns::{QueueChange, QueuesReport};
@@ -157,6 +158,9 @@ pub enum UpdateRequest {
     Delivered(Vec<u64>),
     /// Changes how queues are treated. Safe to retry.
     Queues(QueueChange),
+    /// Begins or ends a pause. Only listeners send this. The response is a [`Response::Reply`] with the index of
+    /// the entry.
+    Pause(PauseChange),
 }
 
 /// A request to manage the cluster.
@@ -254,6 +258,9 @@ pub enum AdminRequest {
         /// that there is no later one.
         known: u64,
     },
+    /// Returns the leader's commit index at the arrival of the request, as a [`Response::Reply`]. It covers every
+    /// write that was acknowledged before, and none that reaches the leader later. Only listeners send this.
+    CommitIndex,
 }
 
 /// A request that any node can process.
@@ -688,6 +695,17 @@ pub fn argument_bytes(arguments: &[Bytes]) -> usize {
 }
 
 impl Response {
+    /// The reply that tells an index of the log.
+    pub fn index(index: u64) -> Response {
+        Response::Reply(format!(":{index}\r\n").into())
+    }
+
+    /// The opposite of [`Response::index`].
+    pub fn as_index(&self) -> Option<u64> {
+        let Response::Reply(reply) = self else { return None };
+        str::from_utf8(reply).ok()?.strip_prefix(':')?.trim_end().parse().ok()
+    }
+
     /// Total size of the engine's replies in this response, in bytes.
     pub fn reply_bytes(&self) -> usize {
         if let Response::Reply(reply) | Response::Taken { reply, .. } = self {

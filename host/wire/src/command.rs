@@ -14,6 +14,7 @@ use crate::conversion_check::{Census, Losses, Return, TableName};
 use crate::entry_limits::{Limit, LimitChange};
 use crate::level::Feature;
 use crate::modules::Rebuild;
+use crate::pause::PauseChange;
 use crate::pipeline::WriteOrder;
 use crate::redis_users::UserChange;
 use crate::returns::QueueChange;
@@ -265,6 +266,8 @@ pub enum Command<'a> {
     },
     /// Changes how queues are treated.
     Queues(QueueChange),
+    /// Begins or ends a pause of all clients.
+    Pause(PauseChange),
 }
 
 /// A command has exceeded a limit that an admin can raise.
@@ -317,6 +320,7 @@ numbered!(Command<'a> {
     35 => Delivered { entries },
     36 => Return { entry, number },
     37 => Queues(change),
+    38 => Pause(change),
 });
 
 /// Command numbers that are recognized in an entry without decoding it.
@@ -329,6 +333,7 @@ pub(crate) mod number {
     pub(super) const ENGINE_CONVERT: u8 = 14;
     pub(super) const GRANT: u8 = 24;
     pub(super) const REDIS_USERS: u8 = 30;
+    pub(super) const PAUSE: u8 = 38;
 }
 
 impl<'a> Command<'a> {
@@ -378,6 +383,7 @@ impl<'a> Command<'a> {
             | Command::Delivered { .. }
             | Command::Return { .. }
             | Command::Queues(_)
+            | Command::Pause(_)
             | Command::Subscribers { .. }
             | Command::RedisUsers(_)
             | Command::Rebuild(_)
@@ -413,6 +419,7 @@ impl<'a> Command<'a> {
             Command::Archive(_) => Feature::Archives,
             Command::ConsumerReserve { .. } => Feature::ConsumerReserve,
             Command::Delivered { .. } | Command::Return { .. } | Command::Queues(_) => Feature::Returns,
+            Command::Pause(_) => Feature::Pauses,
             Command::EngineReturn(_) => Feature::NamedLoss,
             Command::EngineChecked { .. } | Command::EngineAllowLoss { .. } => Feature::ConversionCheck,
             Command::Engine(_)
@@ -632,9 +639,9 @@ impl TimestampedCommand<'_> {
             && !level_zero::is_entry(payload)
     }
 
-    /// Whether an entry is a [`Command::RedisUsers`].
-    pub fn changes_users(payload: &[u8]) -> bool {
-        matches!(payload, [level, number::REDIS_USERS, ..] if Feature::StoredUsers.is_in(*level))
+    /// Whether an entry changes which writes may be proposed: a [`Command::RedisUsers`] or a [`Command::Pause`].
+    pub fn changes_admission(payload: &[u8]) -> bool {
+        matches!(payload, [level, number::REDIS_USERS | number::PAUSE, ..] if Feature::StoredUsers.is_in(*level))
             && !level_zero::is_entry(payload)
     }
 

@@ -7,6 +7,7 @@ use crate::command::EngineRecord;
 use crate::engine_change::LogMoment;
 use crate::entry_limits::EntryLimits;
 use crate::listeners::{Endpoint, Listeners, Port};
+use crate::pause::Pause;
 use crate::returns::Receipt;
 use crate::subscribers::OwnList;
 use std::collections::BTreeMap;
@@ -236,4 +237,11 @@ pub struct NodeSummary {
     pub is_hung: bool,
     /// Whether the node wants clients.
     pub service: Service,
+    /// The latest pause that the node has applied.
+    pub pause: Pause,
+    /// Whether the active engine is recent enough to know [`crate::script_reads`], if it has scripts.
+    pub reports_script_reads: bool,
 }
+
+/// Takes the summaries of a node while a pause is in progress, and when it has changed.
+pub type PauseWatcher = Box<dyn Fn(&NodeSummary) + Send + Sync>;

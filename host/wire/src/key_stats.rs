@@ -1,4 +1,4 @@
-//! What engines report about the use of their keys and channels, for the Redis listener.
+//! What engines report about the use of their keys, for the Redis listener.
 
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 
@@ -11,8 +11,6 @@ pub struct KeyStats {
     pub misses: u64,
     /// Keys that were removed because they had expired.
     pub expired: u64,
-    /// Messages for which the engine has counted the subscribers.
-    pub counted_messages: u64,
 }
 
 impl KeyStats {
@@ -21,7 +19,6 @@ impl KeyStats {
         self.hits += more.hits;
         self.misses += more.misses;
         self.expired += more.expired;
-        self.counted_messages += more.counted_messages;
     }
 
     /// The counts that were added since `earlier`.
@@ -30,28 +27,25 @@ impl KeyStats {
             hits: self.hits.saturating_sub(earlier.hits),
             misses: self.misses.saturating_sub(earlier.misses),
             expired: self.expired.saturating_sub(earlier.expired),
-            counted_messages: self.counted_messages.saturating_sub(earlier.counted_messages),
         }
     }
 }
 
 /// The sum of a node's [`KeyStats`]. A thread adds those of a whole batch of commands at once.
 #[derive(Debug, Default)]
-pub struct KeyTotals([AtomicU64; 4]);
+pub struct KeyTotals([AtomicU64; 3]);
 
 impl KeyTotals {
     /// Adds counts.
-    pub fn add(&self, KeyStats { hits, misses, expired, counted_messages }: KeyStats) {
-        for (total, count) in
-            self.0.iter().zip([hits, misses, expired, counted_messages]).filter(|(_, count)| *count > 0)
-        {
+    pub fn add(&self, KeyStats { hits, misses, expired }: KeyStats) {
+        for (total, count) in self.0.iter().zip([hits, misses, expired]).filter(|(_, count)| *count > 0) {
             total.fetch_add(count, Relaxed);
         }
     }
 
     /// The current sum.
     pub fn read(&self) -> KeyStats {
-        let [hits, misses, expired, counted_messages] = self.0.each_ref().map(|total| total.load(Relaxed));
-        KeyStats { hits, misses, expired, counted_messages }
+        let [hits, misses, expired] = self.0.each_ref().map(|total| total.load(Relaxed));
+        KeyStats { hits, misses, expired }
     }
 }

@@ -156,6 +156,10 @@ features! {
         Overruns,
         /// One of the [`crate::redis_users`] can follow its line in a users file.
         FileLinks,
+        /// `CLIENT PAUSE` holds on all nodes ([`crate::pause`]).
+        Pauses,
+        /// Nodes understand a request for the [commit index](crate::client::AdminRequest::CommitIndex).
+        CommitIndex,
     }
 }
 

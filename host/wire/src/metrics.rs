@@ -13,6 +13,7 @@ use crate::health::MemberFault;
 use crate::key_stats::KeyTotals;
 use crate::peer::ForwardOutcome;
 use crate::returns::ReturnCounts;
+use crate::slow_runs::SlowRuns;
 use crate::status::{LogTime, NodeStatus};
 use crate::workload::Workload;
 use std::collections::{BTreeMap, VecDeque};
@@ -152,6 +153,8 @@ pub struct Metrics {
     pub log_syncs: Histogram,
     /// What engines have reported in the commands that this node has run.
     pub key_stats: KeyTotals,
+    /// The commands that have run for long on this node.
+    pub slow_runs: SlowRuns,
     outcomes: [AtomicU64; ResponseKind::ALL.len()],
     repairs: AtomicU64,
     lease_reads: AtomicU64,

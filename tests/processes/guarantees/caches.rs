@@ -18,6 +18,14 @@ const EXPIRING: &str = "expiring";
 /// The values by key. A missing key is cached as an empty text.
 type Cache = BTreeMap<String, String>;
 
+/// How a client reads. Its script declares no keys.
+#[derive(Copy, Clone)]
+enum Way {
+    Command,
+    Script,
+    Transaction,
+}
+
 fn run(run: &Run) -> Violations {
     on_threads(2 * NODES, |number| {
         let (mut client, mut violations) = (Client::new(run, number), Vec::new());
@@ -39,7 +47,8 @@ fn use_connection(client: &mut Client<'_>) -> Violations {
     while !(run.is_over() || reader.is_lost || client.random.percent(3)) {
         let (id, mut writer) = (client.next_id(), client.connect_anywhere());
         let change = change(client, &keys, &id);
-        let (changed, ()) = both(|| writer.call(&change), || fill(run, &mut reader, &mode, &keys, &mut cache));
+        let way = *client.random.pick(&[Way::Command, Way::Command, Way::Script, Way::Transaction]);
+        let (changed, ()) = both(|| writer.call(&change), || fill(run, &mut reader, (&mode, way), &keys, &mut cache));
         let lines: [&str; 2] = [&format!("MGET {}", keys.join(" ")), &format!("PUBLISH {prefix} {id}")];
         let truth = writer.call(&Request::transaction(&lines));
         if let Some(values) = truth.outcome.value()
@@ -82,12 +91,17 @@ fn change(client: &mut Client<'_>, keys: &[String], id: &str) -> Request {
 }
 
 /// Reads the keys that are not cached.
-fn fill(run: &Run, reader: &mut Connection<'_>, mode: &str, keys: &[String], cache: &mut Cache) {
+fn fill(run: &Run, reader: &mut Connection<'_>, (mode, way): (&str, Way), keys: &[String], cache: &mut Cache) {
     for key in keys {
         if cache.contains_key(key) || mode == "ON OPTIN" && !reader.ask("CLIENT CACHING YES").is_done() {
             continue;
         }
-        let outcome = reader.ask(&format!("GET {key}"));
+        let line = format!("GET {key}");
+        let outcome = match way {
+            Way::Command => reader.ask(&line),
+            Way::Script => reader.call(&Request::script(&[&line], 0)).outcome,
+            Way::Transaction => reader.call(&Request::transaction(&[&line])).outcome,
+        };
         // These invalidations have preceded the reply, so they do not concern it.
         invalidate(run, reader, cache);
         cache.extend(outcome.last().map(|value| (key.clone(), value.to_owned())));

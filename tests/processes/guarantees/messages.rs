@@ -13,9 +13,6 @@ pub(super) const WORKLOAD: Workload =
     Workload { name: "messages", run, progress: "received", required: &["published", "expired", "-EXECABORT"] };
 
 const EVENTS: &str = "__keyspace@0__:news:";
-/// A node that lags may deliver messages from about a second before a subscription. This is far
-/// more, because delayed packets make its estimate of their age too low.
-const AGE_MAX: Duration = Duration::from_secs(15);
 
 /// One connection of a subscriber.
 struct Subscription {
@@ -115,10 +112,7 @@ fn check(writes: &BTreeMap<String, Call>, subscriptions: &[Subscription]) -> Vio
             let Some(write) = writes.get(id) else { continue };
             match write.outcome {
                 Outcome::Refused(_) => report("a refused message arrives", id),
-                // A subscriber that has come from another node may have it already.
-                Outcome::Done(_) if write.ended + AGE_MAX < call.sent => {
-                    report("a message is older than its subscription", id)
-                }
+                Outcome::Done(_) if write.ended < call.sent => report("a message is older than its subscription", id),
                 Outcome::Done(_) if write.ended < latest => report("a message is overtaken", id),
                 Outcome::Done(_) | Outcome::Unknown => {}
             }

@@ -6,6 +6,7 @@
 //! - `tools.rs`: each mode of redis-cli and redis-benchmark.
 //! - `subscriptions.rs`, `tracking.rs`: publish and subscribe, and clients with a cache.
 //! - `connections/`: commands about connections cover all nodes; client certificates.
+//! - `pauses.rs`, `slow_log.rs`: CLIENT PAUSE holds on all nodes; SLOWLOG names what others waited for.
 //! - `subscriber_counts.rs`: scripts that act on the reply of PUBLISH, as those of Redisson do.
 //! - `cluster_counts.rs`: PUBLISH and PUBSUB cover the subscribers of all nodes.
 //! - `engine.rs`, `blocking.rs`: the engine `redis`, and its commands that wait.
@@ -74,6 +75,7 @@ mod long_commands;
 mod long_values;
 mod many_connections;
 mod patterns;
+mod pauses;
 mod pops;
 mod programs;
 mod queue_maintenance;
@@ -84,6 +86,7 @@ mod scripts_of_releases;
 mod sentinel_options;
 mod sentinels;
 pub(crate) mod settings;
+mod slow_log;
 mod socket_io;
 pub(crate) mod streams;
 mod subscriber_counts;

@@ -77,15 +77,13 @@ fn scripts_count_the_subscribers_of_all_nodes_while_clients_and_nodes_come_and_g
     await_count(&cluster, third, sync, 2);
     evict(&mut cluster.redis_client(third), "PUBLISH", &mut listeners[0]);
 
-    // Without a majority, a client can subscribe, and counts later. The third node forgets its own.
+    // Without a majority, a node cannot tell where a subscription begins. The third node forgets its own.
     let mut alone = cluster.redis_client(second);
     cluster.kill(third);
-    for channel in ["other", "sync"] {
-        assert!(matches!(alone.call(["SUBSCRIBE", channel]), Reply::Array(_)));
-    }
+    assert!(alone.try_call(["SUBSCRIBE", "other"]).is_err(), "the connection is closed");
     [leader, third].into_iter().for_each(|node| cluster.start_node(node));
-    await_count(&cluster, leader, ["PUBLISH", "other"], 2);
-    await_count(&cluster, leader, sync, 2);
+    await_count(&cluster, leader, ["PUBLISH", "other"], 1);
+    await_count(&cluster, leader, sync, 1);
     cluster.settled();
 }
 

@@ -1,6 +1,6 @@
 //! Publish and subscribe with Redis clients on several nodes.
 
-use super::engine::fields;
+use super::engine::{cluster, fields};
 use super::patterns::bulks;
 use super::{THREADS, on_threads};
 use crate::OUTBOARD;
@@ -73,14 +73,38 @@ fn a_subscriber_of_a_restarted_node_gets_no_message_from_before_the_restart() {
     cluster.settled();
     assert_eq!(cluster.redis_client(1).call(["PUBLISH", "news", "old"]), Reply::Integer(0));
     cluster.kill_all();
-    // A follower's time can be behind by as much as a busy machine delays a packet.
-    std::thread::sleep(std::time::Duration::from_secs(3));
     cluster.start_node(1);
     let mut client = wait_for("the listener", || Redis::connect(cluster.redis(1)).ok());
-    assert!(!client.call(["SUBSCRIBE", "news"]).is_error());
+    client.send(&encode(["SUBSCRIBE", "news"])).expect("the node is reachable");
     cluster.start_node(2);
+    // On a busy machine, the node closes the connection before it has a leader.
+    if client.reply().is_err() {
+        cluster.leader();
+        client = subscriber(&cluster, 1, "SUBSCRIBE", &["news"]);
+    }
     assert_eq!(cluster.redis_client(1).call(["PUBLISH", "news", "new"]), Reply::Integer(1));
     assert_eq!(client.reply().expect("a message"), bulks(&["message", "news", "new"]));
+}
+
+#[test]
+fn a_subscriber_of_a_slow_follower_gets_no_message_from_before_its_subscription() {
+    let cluster = cluster(3);
+    let (leader, mut random) = (cluster.leader(), Random::new(1));
+    let (follower, mut publisher) = (leader % 3 + 1, cluster.redis_client(leader));
+    let ways = [("SUBSCRIBE", "news", "PUBLISH"), ("PSUBSCRIBE", "n*", "PUBLISH"), ("SSUBSCRIBE", "news", "SPUBLISH")];
+    for (command, name, publish) in ways.into_iter().cycle().take(6) {
+        let mut client = cluster.redis_client(follower);
+        cluster.freeze(follower);
+        // The follower is still busy with this when it reads the subscription.
+        publisher.call(["EVAL", "for _ = 1, ARGV[1] do end", "0", &random.between(100_000, 500_000).to_string()]);
+        (0..random.between(1, 20)).for_each(|_| drop(publisher.call([publish, "news", "old"])));
+        client.send(&encode([command, name])).expect("the system takes it");
+        cluster.thaw(follower);
+        assert!(matches!(client.reply(), Ok(Reply::Array(parts)) if parts[2] == Reply::Integer(1)));
+        publisher.call([publish, "news", "new"]);
+        let Ok(Reply::Array(message)) = client.reply() else { panic!("a message arrives") };
+        assert_eq!(message.last(), Some(&Reply::bulk("new")), "{command}");
+    }
 }
 
 fn small_node() -> Cluster {

@@ -145,3 +145,50 @@ fn all_types_scripts_and_flushes_invalidate_and_info_counts_expiries() {
     writer.call(["EVAL", "redis.call('spublish', 'room', 'hello')", "0"]);
     assert_eq!(client.reply().expect("a message"), Reply::Push(["smessage", "room", "hello"].map(Reply::bulk).into()));
 }
+
+#[test]
+fn a_script_tracks_the_keys_that_it_has_read_and_no_others() {
+    const READ: &str = "redis.call('GET', KEYS[1]) redis.call('ZUNION', 1, 'undeclared') return {7, ARGV[1]}";
+    let library = format!(
+        "#!lua name=reads\nredis.register_function{{function_name='read', flags={{'no-writes'}}, \
+         callback=function(KEYS, ARGV) {READ} end}}"
+    );
+    let cluster = engine::cluster(3);
+    let mut writer = cluster.redis_client(1);
+    assert!(!writer.call(["FUNCTION", "LOAD", &library]).is_error());
+    let Reply::Bulk(sha) = writer.call(["SCRIPT", "LOAD", READ]) else { panic!("a SHA is a text") };
+    let sha = String::from_utf8(sha).expect("a text");
+    let calls = [("EVAL", READ), ("EVALSHA", &sha), ("FCALL", "read")];
+    for node in cluster.all() {
+        wait_until_it_reads(&cluster, node);
+        for ((name, script), way) in calls.into_iter().flat_map(|call| ["", "_RO", "MULTI"].map(|way| (call, way))) {
+            let mut client = caching(&cluster, node, &["CLIENT TRACKING ON", "GET end"]);
+            let name = if way == "_RO" { format!("{name}_RO") } else { name.to_owned() };
+            let words = [&name, script, "2", "declared", "unread", "word"];
+            let expected = Reply::Array(vec![Reply::Integer(7), Reply::bulk("word")]);
+            if way == "MULTI" {
+                run(&mut client, "MULTI");
+                client.call(words);
+                assert_eq!(run(&mut client, "EXEC"), Reply::Array(vec![expected]));
+            } else {
+                assert_eq!(client.call(words), expected);
+            }
+            for line in ["MSET unread 1 word 1", "ZINCRBY undeclared 1 m", "SET declared 1", "SET end 1"] {
+                run(&mut writer, line);
+            }
+            expect(&mut client, &[&["undeclared"], &["declared"], &["end"]]);
+        }
+    }
+
+    // A script's own write invalidates what it has read, and a script that reads very many keys all of the cache.
+    let mut client = caching(&cluster, 2, &["CLIENT TRACKING ON"]);
+    let own = "redis.call('GET', 'own') return redis.call('INCR', 'own')";
+    assert_eq!(client.call(["EVAL", own, "0"]), Reply::Integer(1));
+    expect(&mut client, &[&["own"]]);
+    assert_eq!(
+        client.call(["EVAL_RO", "for i = 1, 20000 do redis.call('GET', i) end return 1", "0"]),
+        Reply::Integer(1)
+    );
+    expect(&mut client, &[&[]]);
+    assert!(client.call(["EVALSHA", &"0".repeat(40), "0"]).is_error_of("NOSCRIPT"));
+}

@@ -10,11 +10,12 @@ use outboard_sandbox::Manifest;
 use outboard_wire::audit::Event;
 use outboard_wire::client::Response;
 use outboard_wire::entry_limits::Limit;
-use outboard_wire::gateway::{GatewayRequest, NodeSummary, PeerCall, RdbPart, Submission};
+use outboard_wire::gateway::{GatewayRequest, NodeSummary, PauseWatcher, PeerCall, RdbPart, Submission};
 use outboard_wire::key_stats::KeyStats;
 use outboard_wire::listeners::{Advertised, FurtherPorts};
 use outboard_wire::metrics::RedisReport;
 use outboard_wire::redis_users::{AclRequest, RedisUsers};
+use outboard_wire::slow_runs::SlowRunWatcher;
 use outboard_wire::subscribers::CurrentLists;
 use outboard_wire::workload::Workload;
 use std::collections::BTreeMap;
@@ -266,6 +267,18 @@ impl Backend for NodeBackend {
         if let Some(gateway) = self.gateway() {
             gateway.metrics().set_workload(workload);
         }
+    }
+
+    fn client_number(&self) -> Option<u64> {
+        self.gateway()?.client_number()
+    }
+
+    fn watch_pause(&self, watcher: PauseWatcher) {
+        self.tell(move |gateway| gateway.watch_pause(watcher));
+    }
+
+    fn watch_slow_runs(&self, watcher: SlowRunWatcher) {
+        self.tell(move |gateway| gateway.metrics().slow_runs.watch(watcher));
     }
 
     fn watch_unread_replies(&self, excess: Box<dyn Fn() -> usize + Send + Sync>) {

@@ -227,7 +227,7 @@ fn delete_unused_engines(node: &RecoveredNode, own_engine: &EngineRecord) {
     node.machine.component_store().retain(&digests, base);
 }
 
-/// A monotonic time in microseconds, used to measure how long engine upgrades take.
+/// A monotonic time in microseconds, used to measure how long entries and engine upgrades take.
 fn stopwatch() -> u64 {
     use std::sync::LazyLock;
     use std::time::Instant;

@@ -9,6 +9,7 @@ use crate::assembly::{Jobs, WorkerSizes, assemble};
 use crate::audit;
 use crate::backup::keeper::Plan;
 use crate::clock::{Clock, RealTime};
+use crate::data_dir::client_numbers::ClientNumbers;
 use crate::data_dir::damaged_tables::DamagedTables;
 use crate::data_dir::disk_space::NodeDisk;
 use crate::data_dir::folder::{DataFolder, mark_removed};
@@ -95,6 +96,7 @@ impl NodeParts {
             metrics: inputs.gateway.metrics().clone(),
             now: clock.now(),
         };
+        inputs.gateway.set_client_numbers(ClientNumbers::open(&folder.dir, clock.now().wall_ms));
         last_calls::keep(&folder.dir, &self.node.machine.usage(), clock.now().wall_ms);
         let (core, workers, jobs, published) = assemble(
             self.node,

@@ -8,6 +8,7 @@ use super::backlog::{LONG_REPLIES_BYTES, ReplyBacklog};
 use super::changes::ChangeHistory;
 use super::content::SliceSender;
 use super::persist::{PersistJob, ReplayTime};
+use super::slow_runs;
 use crate::data_dir::incoming::Staged;
 use crate::published::PublishedState;
 use crate::reply_sender::{ReplySender, accepts_seen};
@@ -157,6 +158,9 @@ impl ApplyWorker {
         }
         self.sender.metrics.key_stats.add(applied.key_stats);
         self.sender.metrics.count_returns(applied.returns, applied.open_returns, applied.failing_returns);
+        for (payload, time) in std::mem::take(&mut applied.slow) {
+            slow_runs::report_entry(&self.sender.metrics, self.published.get().component.as_deref(), &payload, time);
+        }
         let changes = applied.changes.take();
         applied.control.iter().for_each(|control| self.changes.set_users(control.redis_users.clone()));
         // Before the replies, so that a client that subscribes after it has received one does not

@@ -20,4 +20,5 @@ pub(crate) mod persist;
 pub(crate) mod probe;
 pub(crate) mod query;
 pub(crate) mod scrub;
+mod slow_runs;
 pub(crate) mod space;

@@ -26,6 +26,7 @@ pub(crate) use inline::InlineReads;
 pub(crate) use long::{LongReads, LongWorker};
 pub(crate) use queues::{QueryQueues, short_read_threads};
 
+use super::slow_runs;
 use crate::clock::Clock;
 use crate::published::PublishedState;
 use crate::reply_sender::ReplySender;
@@ -173,6 +174,8 @@ impl QueryWorker {
                     if query.reply.is_for_client() && !query.is_incidental {
                         self.durations.observe(query.received_us, started_us, ended_us);
                     }
+                    let (engine, time) = (published.component.as_deref(), Duration::from_micros(ended_us - started_us));
+                    slow_runs::report_command(&self.sender.metrics, engine, &query.command.words, time);
                     let seen = seen(published, &query);
                     self.replies.push((query.reply, response, seen));
                 }

@@ -115,6 +115,8 @@ pub(super) mod flag {
     pub(crate) const UNSUBSCRIBES: Flags = 1 << 20;
     /// It shows or changes other clients or users, within the limits of its own user.
     pub(crate) const OTHERS: Flags = 1 << 21;
+    /// It describes what this node has run, so the node first applies the committed entries.
+    pub(crate) const AFTER_LOG: Flags = 1 << 22;
     /// It is also a subcommand of an engine's container that has replaced its own.
     pub(crate) const BESIDE_ENGINE: Flags = 1 << 24;
     /// It concerns all users, so a user with key patterns may not run it.

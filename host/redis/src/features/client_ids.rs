@@ -1,20 +1,17 @@
-//! The IDs of connections. They are unique in the cluster, so a command never takes one connection
-//! for another. A restarted node repeats none, unless its IDs had run ahead of the clock.
+//! The IDs of connections. They are unique in the cluster, also across restarts, so a command never takes one
+//! connection for another.
 //!
-//! The last four decimal digits of an ID are the number of its node. The digits before them are the
-//! time of the connection in milliseconds, or one more than in the previous ID. So a later connection
-//! has a greater ID, as in Redis, and until 2054 an ID fits into a number of JavaScript or Lua.
+//! The last four decimal digits of an ID are the number of its node. The node counts the digits before them. So a
+//! later connection has a greater ID, as in Redis, and an ID fits into a number of JavaScript or Lua.
 //!
-//! A node that is starting may not know its number. Its IDs then end in 0000, and count up from a
-//! random time before the first release.
+//! A node that is starting may not know its number. Its IDs then end in 0000, and count up from a random number that
+//! is below those of all nodes.
 
 use crate::access::passwords::random;
 use outboard_wire::limits::NODE_NUMBERS_MAX;
 
-/// The beginning of 2026, in milliseconds since 1970.
-const EPOCH_MS: u64 = 1_767_225_600_000;
-/// The random beginnings are below this time since the epoch, in milliseconds.
-const RANDOM_MS_MAX: u64 = 1 << 34;
+/// The random beginnings are below this number.
+const RANDOM_MAX: u64 = 1 << 34;
 
 /// Creates the IDs of one listener.
 pub(crate) enum ClientIds {
@@ -23,30 +20,32 @@ pub(crate) enum ClientIds {
         last: u64,
     },
     InCluster {
-        last_ms: u64,
+        last_random: u64,
     },
 }
 
 impl ClientIds {
     pub(crate) fn new(is_in_cluster: bool) -> ClientIds {
         if is_in_cluster {
-            ClientIds::InCluster { last_ms: u64::from_le_bytes(random()) % RANDOM_MS_MAX }
+            ClientIds::InCluster { last_random: u64::from_le_bytes(random()) % RANDOM_MAX }
         } else {
             ClientIds::Alone { last: 0 }
         }
     }
 
-    /// Returns the next ID, given the number of the node or 0, and the milliseconds since 1970.
-    pub(crate) fn next(&mut self, node: u64, now_ms: u64) -> u64 {
-        match self {
-            ClientIds::Alone { last } => {
+    /// Returns the next ID, given the number of the node or 0, and the number that the node has for the connection.
+    pub(crate) fn next(&mut self, node: u64, number: Option<u64>) -> u64 {
+        match (self, number) {
+            (ClientIds::Alone { last }, _) => {
                 *last += 1;
                 *last
             }
-            ClientIds::InCluster { last_ms } => {
-                let earliest_ms = if node == 0 { 0 } else { now_ms.saturating_sub(EPOCH_MS) };
-                *last_ms = earliest_ms.max(*last_ms + 1);
-                *last_ms * NODE_NUMBERS_MAX + node % NODE_NUMBERS_MAX
+            (ClientIds::InCluster { .. }, Some(number)) if node != 0 => {
+                number * NODE_NUMBERS_MAX + node % NODE_NUMBERS_MAX
+            }
+            (ClientIds::InCluster { last_random }, _) => {
+                *last_random += 1;
+                *last_random * NODE_NUMBERS_MAX
             }
         }
     }
@@ -62,7 +61,7 @@ mod tests {
     use super::*;
     use std::collections::BTreeSet;
 
-    const NOW_MS: u64 = 1_799_000_000_000;
+    const FIRST: u64 = 32_000_000_000;
 
     #[test]
     fn ids_rise_on_each_node_and_differ_between_nodes_and_their_runs() {
@@ -70,9 +69,9 @@ mod tests {
         for (node, run) in [1, 2, 9_999].into_iter().flat_map(|node| [(node, 0), (node, 1)]) {
             let mut ids = ClientIds::new(true);
             let mut last = 0;
-            // The node learns its number late, and its clock stands still or steps back.
-            for (known, elapsed_ms) in [(0, 0), (0, 0), (node, 5), (node, 5), (node, 1), (node, 900)] {
-                let id = ids.next(known, NOW_MS + 1_000 * run + elapsed_ms);
+            // The node learns its number late.
+            for (known, count) in [(0, None), (0, Some(1)), (node, Some(2)), (node, Some(3))] {
+                let id = ids.next(known, count.map(|count| FIRST + 1_000 * run + count));
                 assert!(id > last && id < 1 << 53 && all.insert(id), "{id}");
                 assert!(may_be_of(id, node));
                 assert_eq!(may_be_of(id, 3), known == 0);

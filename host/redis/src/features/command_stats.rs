@@ -6,7 +6,7 @@ use crate::lock::Lock;
 use outboard_wire::manifest::Manifest;
 use std::collections::BTreeMap;
 use std::sync::{Arc, OnceLock};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 /// Number of buckets of a histogram. Bucket `n` ends at 2ⁿ microseconds, and the last one also has
 /// all longer durations.
@@ -38,24 +38,6 @@ struct Counts {
     calls: Counter,
     time_ns: Counter,
     buckets: [Counter; BUCKETS],
-    /// No other lock is taken while this one is held.
-    slow: Lock<SlowCalls>,
-}
-
-/// The calls of one command that took long enough for the slow log.
-#[derive(Copy, Clone, Default)]
-pub(crate) struct SlowCalls {
-    pub(crate) count: u64,
-    pub(crate) longest: Duration,
-    pub(crate) last: Option<Instant>,
-}
-
-impl SlowCalls {
-    fn add(&mut self, more: SlowCalls) {
-        self.count += more.count;
-        self.longest = self.longest.max(more.longest);
-        self.last = self.last.max(more.last);
-    }
 }
 
 /// The totals of one command.
@@ -63,7 +45,6 @@ impl SlowCalls {
 pub(crate) struct Totals {
     pub(crate) calls: u64,
     pub(crate) time: Duration,
-    pub(crate) slow: SlowCalls,
     buckets: [u64; BUCKETS],
 }
 
@@ -84,7 +65,6 @@ impl Totals {
     fn add(&mut self, counts: &Counts) {
         self.calls += counts.calls.get();
         self.time += Duration::from_nanos(counts.time_ns.get());
-        self.slow.add(*counts.slow.lock());
         self.buckets.iter_mut().zip(&counts.buckets).for_each(|(sum, calls)| *sum += calls.get());
     }
 }
@@ -114,8 +94,15 @@ impl CommandStats {
         });
     }
 
-    pub(crate) fn add_slow(&self, command: CommandName, time: Duration, now: Instant) {
-        self.update(command, |counts| counts.slow.lock().add(SlowCalls { count: 1, longest: time, last: Some(now) }));
+    /// Returns the name of a command, which is empty if the engine has changed since it began.
+    pub(crate) fn name_of(&self, command: CommandName) -> &str {
+        match command {
+            CommandName::None => "",
+            CommandName::Builtin(name) => name,
+            CommandName::Engine(index) => {
+                self.manifest.as_ref().and_then(|manifest| manifest.commands.get(index)).map_or("", |spec| &spec.name)
+            }
+        }
     }
 
     #[inline]
@@ -135,7 +122,6 @@ impl CommandStats {
     pub(crate) fn reset(&self) {
         for counts in self.of_engine.iter().filter_map(OnceLock::get) {
             counts.buckets.iter().chain([&counts.calls, &counts.time_ns]).for_each(Counter::reset);
-            *counts.slow.lock() = SlowCalls::default();
         }
         self.of_listener.lock().clear();
     }

@@ -1,5 +1,6 @@
-//! The state of CLIENT PAUSE, which all threads share, and the connections that wait for its end.
+//! The state of CLIENT PAUSE, as all threads of this node know it, and the connections that wait for its end.
 
+use outboard_wire::gateway::NodeSummary;
 use std::cell::RefCell;
 use std::collections::BTreeSet;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -26,18 +27,12 @@ pub(crate) struct Pause {
 }
 
 impl Pause {
-    /// Begins a pause. As in Redis, one that is in progress gets neither shorter nor milder.
-    pub(crate) fn begin(&self, paused: Paused, time: Duration) {
-        let now = Instant::now();
-        let until = now + time.min(TIME_MAX);
-        self.change(|latest| {
-            let (before, before_until) = latest.filter(|(_, until)| *until > now).unwrap_or((paused, until));
-            Some((paused.max(before), until.max(before_until)))
-        });
-    }
-
-    pub(crate) fn end(&self) {
-        self.change(|_| None);
+    /// Takes over the cluster's pause. A node that has withdrawn would not learn of its end, and leaves it to the
+    /// leader.
+    pub(crate) fn follow(&self, NodeSummary { pause, time_us, is_withdrawn, .. }: &NodeSummary) {
+        let left = Duration::from_millis(pause.until_ms).saturating_sub(Duration::from_micros(*time_us));
+        let paused = if pause.holds_reads { Paused::All } else { Paused::Writes };
+        self.change(|_| (!left.is_zero() && !is_withdrawn).then(|| (paused, Instant::now() + left.min(TIME_MAX))));
     }
 
     /// Returns which commands have to wait now.

@@ -36,6 +36,11 @@ impl Event {
     /// The channel of [`Event::Switch`].
     pub(crate) const SWITCH_MASTER: &[u8] = b"+switch-master";
 
+    /// Whether Redis Sentinel has a channel of this name, as far as the name tells.
+    pub(crate) fn is_channel(name: &[u8]) -> bool {
+        matches!(name, [b'+' | b'-', word @ ..] if word.iter().all(|it| it.is_ascii_lowercase() || *it == b'-'))
+    }
+
     pub(crate) fn channel(&self) -> &'static [u8] {
         match self {
             Event::Down(_) | Event::ReplicaDown { .. } => b"+sdown",

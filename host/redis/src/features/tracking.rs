@@ -1,7 +1,7 @@
 //! The keys that clients with a cache have read (CLIENT TRACKING).
 //!
-//! A key is recorded before its read is sent to the node, so no later write can be missed. The
-//! table has only hashes of keys. When it is full, the client with the most keys is told to empty
+//! A key is recorded before its read is sent to the node, so no later write can be missed. Those of
+//! scripts come later (`commands/context/script_reads.rs`). The table has only hashes of keys. When it is full, the client with the most keys is told to empty
 //! its cache. All clients are told so when the node loses its leader, because it then no longer
 //! learns of writes.
 //!
@@ -222,6 +222,12 @@ impl Tracking {
         if self.own().table.lock().end(id) {
             self.own().has_work.notify_one();
         }
+    }
+
+    /// Has a connection of this thread told to empty its cache, because it has read too many keys.
+    pub(crate) fn evict(&self, id: u64) {
+        self.own().table.lock().evicted.insert(id);
+        self.own().has_work.notify_one();
     }
 
     /// Frees some entries that are no longer needed. Without any, waits a short time for work.

@@ -1,6 +1,7 @@
 //! Turns the totals of commands and errors into the short lists of the status page.
 
 use super::command_stats::Totals;
+use super::slow_log::SlowCalls;
 use outboard_wire::workload::{CommandTime, SlowCommand, Workload};
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, VecDeque};
@@ -54,16 +55,20 @@ impl Recent {
     }
 
     /// Returns the report without the listener's settings.
-    pub(crate) fn workload(&self, errors_by_code: &BTreeMap<String, u64>) -> Workload {
+    pub(crate) fn workload(
+        &self,
+        errors_by_code: &BTreeMap<String, u64>,
+        slow: &BTreeMap<String, SlowCalls>,
+    ) -> Workload {
         let mut sums: BTreeMap<&str, (u64, Duration)> = BTreeMap::new();
         for command in self.intervals.iter().flat_map(|interval| &interval.commands) {
             let (calls, time) = sums.entry(&command.name).or_default();
             (*calls, *time) = (*calls + command.calls, *time + command.time);
         }
         let commands = sums.iter().map(|(name, &(calls, time))| CommandTime { name: (*name).to_owned(), calls, time });
-        let slow = self.commands.iter().filter_map(|(name, Totals { slow, .. })| {
-            let age = self.reported.saturating_duration_since(slow.last?);
-            Some(SlowCommand { name: shown(name), calls: slow.count, longest: slow.longest, age })
+        let slow = slow.iter().map(|(name, slow)| {
+            let age = self.reported.saturating_duration_since(slow.last);
+            SlowCommand { name: shown(name), calls: slow.count, longest: slow.longest, age }
         });
         let public = PUBLIC_CODES.split(' ').filter_map(|code| Some((code, *errors_by_code.get(code)?)));
         let others = self.errors.saturating_sub(public.clone().map(|(_, count)| count).sum());
@@ -104,7 +109,7 @@ mod tests {
             stats.add_time(CommandName::Builtin(name), Duration::from_millis(time_ms));
             stats.add_to(&mut totals);
             recent.add(totals, errors, recent.reported + Duration::from_secs(1));
-            let workload = recent.workload(&BTreeMap::new());
+            let workload = recent.workload(&BTreeMap::new(), &BTreeMap::new());
             let commands = workload.commands.iter().map(|it| format!("{} {} {:?}", it.name, it.calls, it.time));
             (Vec::from_iter(commands).join(", "), workload.recent_errors, workload.period.as_secs())
         };

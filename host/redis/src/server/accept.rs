@@ -87,8 +87,8 @@ impl Acceptor {
             match accepted {
                 Ok((port, stream, peer)) => {
                     let Some((transport, local)) = welcome(worker, stream, peer) else { continue };
-                    let summary = worker.listener.backend.summary();
-                    let id = ids.next(summary.node, summary.time_us / 1_000);
+                    let backend = &worker.listener.backend;
+                    let id = ids.next(backend.summary().node, backend.client_number());
                     let connection = register(worker, thread, id, transport, peer, local);
                     connection.lock().set_port(port);
                     // An error means that the thread has ended, which ends the listener.

@@ -83,6 +83,9 @@ fn share(sockets: &Sockets, mut options: Options, backend: &impl Backend, thread
     let common = Common::new(options, sockets.address(), threads, backend);
     let replies = common.shared.threads[0].inbox.quota.clone();
     backend.watch_unread_replies(Box::new(move || replies.overdraft()));
+    let (pause, slow_log) = (common.shared.pause.clone(), common.shared.slow_log.clone());
+    backend.watch_pause(Box::new(move |summary| pause.follow(summary)));
+    backend.watch_slow_runs(Box::new(move |run| slow_log.on_run(&run)));
     common
 }
 

@@ -5,11 +5,13 @@ use crate::access::source::Source;
 use crate::access::user::{User, UserId};
 use crate::features::blocking::BlockingCommand;
 use crate::features::pause::PausedClients;
+use crate::features::subscriptions::Topic;
 use crate::features::subscriptions::survey::Surveys;
 use crate::replies::inbox::Ticket;
 use bytes::Bytes;
 use outboard_resp::Protocol;
 use outboard_wire::audit::{Action, Actor};
+use outboard_wire::pause::PauseChange;
 use std::cell::RefCell;
 use std::sync::Arc;
 use std::time::Instant;
@@ -24,7 +26,9 @@ pub(crate) struct JobQueues {
     pub(crate) client_lists: Jobs<(Ticket, Wanted)>,
     pub(crate) client_kills: Jobs<KillJob>,
     pub(crate) remote_clients: Jobs<RemoteJob>,
+    pub(crate) pauses: Jobs<PauseJob>,
     pub(crate) paused: PausedClients,
+    pub(crate) beginnings: Jobs<BeginningJob>,
     pub(crate) surveys: Jobs<(Ticket, Surveys)>,
     /// The SYNC commands whose files have not begun.
     pub(crate) rdb_files: Jobs<(Ticket, Arc<Actor>)>,
@@ -32,6 +36,10 @@ pub(crate) struct JobQueues {
     pub(crate) key_counts: Jobs<Ticket>,
     /// The connections that wait for the messages up to an index, before they unsubscribe.
     pub(crate) awaited_messages: Jobs<(Ticket, u64)>,
+    /// The connections that wait until the node has applied an index.
+    pub(crate) awaited_entries: Jobs<(Ticket, u64)>,
+    /// The connections whose keys have been tracked late, each with the first entry that may have changed them.
+    pub(crate) late_keys: Jobs<(u64, u64)>,
     /// The blocking commands that have no task yet.
     pub(crate) blocking: Jobs<BlockingCommand>,
 }
@@ -50,6 +58,24 @@ pub(crate) struct KillJob {
     pub(crate) reply: KillReply,
     pub(crate) actor: Arc<Actor>,
     pub(crate) action: Action,
+}
+
+/// A CLIENT PAUSE or UNPAUSE, with its record for the audit trail.
+pub(crate) struct PauseJob {
+    pub(crate) ticket: Ticket,
+    pub(crate) change: PauseChange,
+    pub(crate) actor: Arc<Actor>,
+    pub(crate) action: Action,
+}
+
+/// The new subscriptions of one command, whose first entry is not known yet.
+pub(crate) struct BeginningJob {
+    /// Holds back their confirmations.
+    pub(crate) ticket: Ticket,
+    /// Holds back the messages of the thread.
+    pub(crate) arrival: u64,
+    pub(crate) topic: Topic,
+    pub(crate) names: Vec<Bytes>,
 }
 
 /// A command about one connection that this node does not have.

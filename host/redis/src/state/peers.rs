@@ -24,6 +24,8 @@ pub(crate) enum PeerRequest {
     Redirect { target: u64, only_user: Option<UserId> },
     /// The reply is [`PeerReply::Broken`].
     Invalidate(Batch),
+    /// The reply is 0, once the receiver follows the pause of the entry with this index.
+    AwaitPause { index: u64 },
 }
 
 /// The reply to a [`PeerRequest`].

@@ -1,9 +1,11 @@
 //! The requests that one thread makes to the node in a turn, and submits together.
 
 use crate::backend::DynBackend;
+use crate::lock::Lock;
 use outboard_wire::audit::Actor;
 use outboard_wire::client::{RequestBody, Response, UpdateRequest};
-use outboard_wire::gateway::{ReplyTo, Submission};
+use outboard_wire::engine_change::LogMoment;
+use outboard_wire::gateway::{ReplySink, ReplyTo, Submission};
 use std::cell::RefCell;
 use std::sync::{Arc, Weak};
 use tokio::sync::{Notify, oneshot};
@@ -55,6 +57,19 @@ impl Requests {
         async { response.await.unwrap_or_else(|_| Response::Unknown("the node did not respond".into())) }
     }
 
+    /// Queues an update, and returns the future index of its entry; 0 if the cluster is too old to tell it.
+    pub(crate) fn ask_index(
+        &self,
+        update: UpdateRequest,
+        timeout_ms: u32,
+    ) -> impl Future<Output = Option<u64>> + use<> {
+        let (sender, index) = oneshot::channel();
+        let (body, reply) =
+            (RequestBody::Update(update), ReplyTo::sink(Arc::new(IndexSink(Lock::new(Some(sender)))), 0));
+        self.submit(|requests| requests.push(Submission { actor: None, body, timeout_ms, client: Weak::new(), reply }));
+        async { index.await.ok() }
+    }
+
     /// Waits until requests are queued.
     pub(crate) async fn until_queued(&self) {
         self.has_queued.notified().await;
@@ -81,5 +96,17 @@ impl Requests {
             client: Weak::new(),
             reply: ReplyTo::callback(Box::new(|_| ())),
         });
+    }
+}
+
+/// Takes the response for [`Requests::ask_index`].
+struct IndexSink(Lock<Option<oneshot::Sender<u64>>>);
+
+impl ReplySink for IndexSink {
+    fn take(&self, _: u64, response: Response, seen: Option<LogMoment>) {
+        if let Some(sender) = self.0.lock().take().filter(|_| response == Response::Done) {
+            // An error means that the listener has ended.
+            sender.send(seen.map_or(0, |seen| seen.index)).ok();
+        }
     }
 }

@@ -61,11 +61,11 @@ pub(crate) struct SharedState {
     pub(crate) long_counts: LongCounts,
     /// The node's counts at the last CONFIG RESETSTAT.
     pub(crate) key_stats_at_reset: Lock<KeyStats>,
-    pub(crate) slow_log: SlowLog,
+    pub(crate) slow_log: Arc<SlowLog>,
     pub(crate) latency: LatencyMonitor,
     /// The commands that MONITOR shows.
     pub(crate) monitored: Backlog,
-    pub(crate) pause: Pause,
+    pub(crate) pause: Arc<Pause>,
     pub(crate) guards: Guards,
     /// The values that CONFIG SET has given to the settings that only tune Redis, by their index.
     pub(crate) tuning: Lock<BTreeMap<usize, String>>,
@@ -120,10 +120,10 @@ impl SharedState {
             names_of_guests: AskedNames::default(),
             long_counts: LongCounts::default(),
             key_stats_at_reset: Lock::default(),
-            slow_log: SlowLog::default(),
+            slow_log: Arc::default(),
             latency: LatencyMonitor::default(),
             monitored: Backlog::default(),
-            pause: Pause::default(),
+            pause: Arc::default(),
             guards: Guards::new(&options),
             tuning: Lock::default(),
             idle_timeout_s: options.idle_timeout_s.into(),
@@ -161,6 +161,7 @@ impl SharedState {
 
     /// Resets all counters, for CONFIG RESETSTAT.
     pub(crate) fn reset_counters(&self) {
+        self.slow_log.reset_calls();
         for thread in &self.threads {
             thread.accounts.counters.reset();
             let stats = thread.command_stats.lock().clone();

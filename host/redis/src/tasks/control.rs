@@ -1,8 +1,7 @@
-//! What clients do to other connections: CLIENT KILL, and the end of CLIENT PAUSE.
+//! CLIENT KILL.
 
 use super::peers;
 use crate::commands::handlers::client;
-use crate::features::pause::Paused;
 use crate::replies::inbox::Completion;
 use crate::state::clients::{KillReply, Wanted};
 use crate::state::jobs::KillJob;
@@ -92,19 +91,4 @@ pub(super) async fn kill_own(worker: &Worker, wanted: &Wanted, by: u64) -> u64 {
         tokio::task::yield_now().await;
     }
     count
-}
-
-/// Lets the connections of this thread continue when the node has started and their pause is over.
-pub(crate) async fn end_pauses(worker: Rc<Worker>) -> Infallible {
-    let listener = &worker.listener;
-    loop {
-        listener.jobs.paused.until_added().await;
-        listener.backend.until_started().await;
-        // A pause of writes may follow one of all commands. Those who still wait come back.
-        let paused = listener.shared.pause.current().unwrap_or(Paused::All);
-        listener.shared.pause.until_free(paused).await;
-        for connection in listener.jobs.paused.take().into_iter().filter_map(|id| worker.connection(id)) {
-            connection.lock().end_pause();
-        }
-    }
 }

@@ -33,7 +33,6 @@ pub(crate) async fn follow(worker: Rc<Worker>) -> Infallible {
         let mut was_answered = true;
         while !subscriptions.is_empty() {
             subscriptions.unsent.set(next);
-            let asked = Instant::now();
             let response = worker.listener.requests.ask(changes_from(next), CHANGES_WAIT_MAX.as_millis() as u32).await;
             let mut sender = Sender::new(&worker);
             let is_answered = matches!(response, Response::Changes(_));
@@ -42,14 +41,13 @@ pub(crate) async fn follow(worker: Rc<Worker>) -> Infallible {
                 sender.invalidate_all(u64::MAX).await;
             }
             if let Response::Changes(changes) = response {
+                if !changes.changes.is_empty() {
+                    subscriptions.arrivals.until_known().await;
+                }
                 // No message that follows a change of users is sent with the old rights.
                 users::catch_up(&worker, &mut revision);
                 next = changes.next;
-                if changes.changes.is_empty() {
-                    note_silence(&worker, asked);
-                }
                 for change in &changes.changes {
-                    note_age(&worker, change).await;
                     send_messages(&worker, &mut sender, change).await;
                     send_invalidations(&worker, &mut sender, change).await;
                 }
@@ -93,26 +91,27 @@ async fn has_unsent(worker: &Worker, last: u64) -> bool {
     unsent.changes.first().map_or(unsent.next, |change| change.index) <= last
 }
 
-/// Lets the subscriptions begin that are older than this change. A node that has just started first
-/// has to learn the log's time.
-async fn note_age(worker: &Worker, change: &Change) {
-    let arrival = &worker.listener.recipients.subscriptions.arrival;
-    while arrival.is_awaited() {
-        let summary = worker.listener.backend.summary();
-        if !summary.awaits_time {
-            let age_ms = (summary.time_us / 1_000).saturating_sub(change.time_ms);
-            return arrival.advance(Instant::now(), Duration::from_millis(age_ms));
+/// Goes through the changes again that [`follow`] may have passed while a script ran, whose keys were tracked only
+/// with its reply.
+pub(crate) async fn invalidate_late_keys(worker: Rc<Worker>) -> Infallible {
+    let listener = &worker.listener;
+    loop {
+        let clients = listener.jobs.late_keys.take().await;
+        let Some(mut next) = clients.iter().map(|(_, from)| *from).min() else { continue };
+        let (last, mut sender) = (listener.backend.summary().applied, Sender::new(&worker));
+        while next <= last {
+            let Response::Changes(changes) = listener.requests.ask(changes_from(next), 0).await else {
+                for (id, _) in &clients {
+                    sender.invalidate_all_of(*id).await;
+                }
+                break;
+            };
+            // A flush has reached these clients anyway.
+            for change in &changes.changes {
+                sender.invalidate_reads(change.index, &changed_keys(change).unwrap_or_default()).await;
+            }
+            next = changes.next.max(next + 1);
         }
-        tokio::time::sleep(PAUSE).await;
-    }
-}
-
-/// Lets subscriptions begin on a node that has long had nothing to apply, so that their first
-/// message does not depend on clocks.
-fn note_silence(worker: &Worker, since: Instant) {
-    let summary = worker.listener.backend.summary();
-    if since.elapsed() >= CHANGES_WAIT_MAX / 2 && summary.leader.is_some() && summary.applied >= summary.commit {
-        worker.listener.recipients.subscriptions.arrival.advance(since, Duration::ZERO);
     }
 }
 
@@ -168,15 +167,24 @@ async fn send_invalidations(worker: &Worker, sender: &mut Sender<'_>, change: &C
     if !worker.listener.recipients.subscriptions.has(Topic::Flush) {
         return;
     }
+    match changed_keys(change) {
+        Some(keys) => {
+            sender.invalidate_reads(change.index, &keys).await;
+            sender.invalidate_prefixes(change.index, &keys).await;
+        }
+        None => sender.invalidate_all(change.index).await,
+    }
+}
+
+/// Returns `None` if any key may have changed.
+fn changed_keys(change: &Change) -> Option<Vec<&Bytes>> {
     let mut keys: Vec<&Bytes> = match &change.effect {
         Effect::Keys(keys) => keys.iter().collect(),
-        Effect::Events { .. } if change.effect.flushed_database().is_some() => {
-            return sender.invalidate_all(change.index).await;
-        }
+        Effect::Events { .. } if change.effect.flushed_database().is_some() => return None,
         Effect::Events { events, .. } => events.iter().map(|event| &event.key).collect(),
-        Effect::AnyKey | Effect::Database(_) => return sender.invalidate_all(change.index).await,
-        Effect::Message { .. } => return,
+        Effect::AnyKey | Effect::Database(_) => return None,
+        Effect::Message { .. } => Vec::new(),
     };
     keys.dedup();
-    sender.invalidate(change.index, &keys).await;
+    Some(keys)
 }

@@ -7,7 +7,10 @@
 //! | `rdb` | sends RDB files |
 //! | `follow` `sender` | turns the node's changes into messages, and hands them to subscribers |
 //! | `monitor` | hands commands and changes to the clients of MONITOR |
-//! | `control` | closes connections for CLIENT KILL, and ends pauses |
+//! | `beginnings` | finds the entry at which new subscriptions begin |
+//! | `control` | closes connections for CLIENT KILL |
+//! | `pause` | begins and ends pauses |
+//! | `applied` | waits for the node to apply entries |
 //! | `peers` `peer_calls` | asks the listeners of other nodes about their connections, and answers them |
 //! | `redirects` | carries invalidations to connections on other nodes |
 //! | `subscribers` | tells the cluster how many subscribers this node has |
@@ -20,6 +23,8 @@
 //! | `report` | tells the node about the clients, for its metrics |
 
 pub(crate) mod acl;
+pub(crate) mod applied;
+pub(crate) mod beginnings;
 pub(crate) mod blocking;
 pub(crate) mod caches;
 pub(crate) mod control;
@@ -29,6 +34,7 @@ pub(crate) mod key_counts;
 pub(crate) mod lists;
 pub(crate) mod logins;
 pub(crate) mod monitor;
+pub(crate) mod pause;
 pub(crate) mod peer_calls;
 pub(crate) mod peers;
 pub(crate) mod rdb;

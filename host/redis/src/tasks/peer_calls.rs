@@ -1,6 +1,6 @@
 //! Answers the listeners of other nodes, which ask about the connections of this one.
 
-use super::{control, lists, redirects};
+use super::{control, lists, pause, redirects};
 use crate::features::blocking::Stop;
 use crate::state::peers::{PeerReply, PeerRequest, decode, encode};
 use crate::worker::Worker;
@@ -32,6 +32,10 @@ async fn answer(worker: Rc<Worker>, PeerCall { from, request, reply }: PeerCall)
             PeerReply::Count(redirects::add_target(&worker, from, target, only_user).into())
         }
         PeerRequest::Invalidate(batch) => PeerReply::Broken(redirects::deliver(&worker, batch).await),
+        PeerRequest::AwaitPause { index } => {
+            pause::until_known(&worker, index).await;
+            PeerReply::Count(0)
+        }
     };
     reply(encode(&answer));
 }

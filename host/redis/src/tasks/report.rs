@@ -21,7 +21,7 @@ pub(crate) async fn report(worker: Rc<Worker>) -> Infallible {
         listener.backend.report_workload(Workload {
             slow_threshold: shared.slow_log.threshold(),
             stored_bytes_max: Some(shared.guards.stored_bytes_max()).filter(|bytes| *bytes > 0),
-            ..recent.workload(&shared.errors_by_code())
+            ..recent.workload(&shared.errors_by_code(), &shared.slow_log.calls())
         });
         listener.backend.report(RedisReport {
             clients: shared.clients.count() as u64,

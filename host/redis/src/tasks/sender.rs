@@ -94,10 +94,9 @@ impl<'a> Sender<'a> {
         self.end_long_turn().await;
     }
 
-    /// Tells the clients that may have cached these keys that the log entry has changed them.
-    pub(super) async fn invalidate(&mut self, index: u64, keys: &[&Bytes]) {
+    /// Tells the clients that have read these keys that the log entry has changed them.
+    pub(super) async fn invalidate_reads(&mut self, index: u64, keys: &[&Bytes]) {
         let worker = self.worker;
-        let mut by_prefix: BTreeMap<Bytes, Vec<&[u8]>> = BTreeMap::new();
         for key in keys {
             let hash = worker.listener.recipients.tracking.hash(key);
             let message = LazyCell::new(|| Message::new(&worker.listener.shared.long_messages, &[key], true));
@@ -111,6 +110,14 @@ impl<'a> Sender<'a> {
                     self.wait_for_room().await;
                 }
             }
+        }
+    }
+
+    /// The same for the clients that have chosen a prefix of these keys.
+    pub(super) async fn invalidate_prefixes(&mut self, index: u64, keys: &[&Bytes]) {
+        let worker = self.worker;
+        let mut by_prefix: BTreeMap<Bytes, Vec<&[u8]>> = BTreeMap::new();
+        for key in keys {
             for prefix in self.search(Topic::Prefix, key, Audience::All).await {
                 by_prefix.entry(prefix).or_default().push(key);
             }

@@ -4,7 +4,6 @@
 //! One report is in progress at a time. It has all changes since the last one, and each of its
 //! updates is repeated until it has an outcome.
 
-use crate::backend::DynBackend;
 use crate::features::subscriptions::Subscriptions;
 use crate::features::subscriptions::Topic;
 use crate::features::subscriptions::unreported::Waiting;
@@ -19,7 +18,7 @@ use std::cell::RefCell;
 use std::convert::Infallible;
 use std::pin::pin;
 use std::rc::Rc;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 use tokio::time::{sleep, timeout};
 
 /// Interval at which the listener looks whether the leader has closed its list.
@@ -30,12 +29,6 @@ const PATIENCE: Duration = Duration::from_millis(500);
 const REPORT_PAUSE: Duration = Duration::from_millis(10);
 /// Pause after an update that has no outcome.
 const RETRY_PAUSE: Duration = Duration::from_millis(100);
-/// A turn comes back after this many times the duration of a report. So a client that does nothing
-/// but subscribe waits for a tenth of its time.
-const TURN_FACTOR: u32 = 10;
-/// Turns that come back for each message that is counted from the lists: one to subscribe, and one to
-/// unsubscribe.
-const TURNS_PER_MESSAGE: u64 = 2;
 
 /// The list that this listener has opened.
 struct List {
@@ -51,9 +44,7 @@ pub(crate) async fn report_subscribers(worker: Rc<Worker>) -> Infallible {
     let listener = &worker.listener;
     let unreported = listener.recipients.subscriptions.unreported();
     let mut list = None;
-    let mut turns = Turns { counted_at: Instant::now(), report_time: REPORT_PAUSE, counted_messages: 0 };
     loop {
-        let began = Instant::now();
         let waiting = RefCell::new(Vec::new());
         let mut report = pin!(report(&worker, &mut list, &waiting));
         if timeout(PATIENCE, &mut report).await.is_err() {
@@ -61,9 +52,7 @@ pub(crate) async fn report_subscribers(worker: Rc<Worker>) -> Infallible {
             report.await;
             unreported.set_late(false);
         }
-        let waiting = waiting.take();
-        unreported.add_turns(turns.earned(&*listener.backend, (!waiting.is_empty()).then(|| began.elapsed())));
-        confirm(&listener.shared.threads, waiting);
+        confirm(&listener.shared.threads, waiting.take());
         _ = timeout(REPORT_PAUSE, unreported.until_awaited()).await;
         _ = timeout(CHECK_EVERY, unreported.until_news()).await;
     }
@@ -147,29 +136,5 @@ async fn send(worker: &Worker, node: u64, update: ListUpdate) -> Response {
             return response;
         }
         sleep(RETRY_PAUSE).await;
-    }
-}
-
-/// Computes how many turns for confirmations have come back.
-struct Turns {
-    /// Until when the time has been counted.
-    counted_at: Instant,
-    /// The duration of recent reports for which confirmations have waited. It falls only slowly,
-    /// because a report of changes that cancel each other out takes no time.
-    report_time: Duration,
-    counted_messages: u64,
-}
-
-impl Turns {
-    fn earned(&mut self, backend: &dyn DynBackend, report_time: Option<Duration>) -> u64 {
-        if let Some(report_time) = report_time {
-            self.report_time = report_time.max(self.report_time - self.report_time / 16);
-        }
-        let interval = self.report_time * TURN_FACTOR;
-        let by_time = self.counted_at.elapsed().div_duration_f64(interval) as u32;
-        self.counted_at += interval * by_time;
-        let total = backend.key_stats().map_or(self.counted_messages, |stats| stats.counted_messages);
-        let messages = total.saturating_sub(std::mem::replace(&mut self.counted_messages, total));
-        u64::from(by_time) + messages * TURNS_PER_MESSAGE
     }
 }

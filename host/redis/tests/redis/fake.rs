@@ -10,14 +10,15 @@ use outboard_wire::client::{
     CommandRequest, Consistency, NodeAddress, RequestBody, Response, TransactionRequest, UpdateRequest,
 };
 use outboard_wire::command::Layout;
-use outboard_wire::gateway::{GatewayRequest, NodeSummary};
+use outboard_wire::gateway::{GatewayRequest, NodeSummary, PauseWatcher};
 use outboard_wire::listeners::{Endpoint, Listeners, Port};
 use outboard_wire::manifest::{CommandSpec, KeyPositions, Manifest};
+use outboard_wire::pause::Pause;
 use outboard_wire::subscribers::OwnList;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
 use std::sync::mpsc::{Receiver, Sender, channel};
-use std::sync::{Arc, Condvar, Mutex};
+use std::sync::{Arc, Condvar, Mutex, OnceLock};
 use std::time::Duration;
 
 /// The order in which requests are executed and answered.
@@ -76,6 +77,8 @@ pub(crate) struct State {
     has_by_hand: Condvar,
     keeps_requests: AtomicBool,
     next_watcher: AtomicU64,
+    pause: Mutex<Pause>,
+    pause_watcher: OnceLock<PauseWatcher>,
 }
 
 impl Fake {
@@ -137,6 +140,17 @@ impl Fake {
         request.expect("a request arrives")
     }
 
+    fn pause(&self, GatewayRequest { body, reply, .. }: GatewayRequest) {
+        let RequestBody::Update(UpdateRequest::Pause(change)) = body else { panic!("this is no pause") };
+        let before = self.summary().pause;
+        *self.state.pause.lock().expect("no panics") = before.changed(change, before.index + 1, NOW_MS);
+        self.state.pause_watcher.get().expect("the listener watches")(&NodeSummary {
+            time_us: NOW_MS * 1_000,
+            ..self.summary()
+        });
+        reply(Response::index(before.index + 1));
+    }
+
     /// Waits until this many requests are held.
     pub(crate) fn wait_for(&self, count: usize) {
         for _ in 0..20_000 {
@@ -150,7 +164,14 @@ impl Fake {
 }
 
 impl Backend for Fake {
-    fn submit(&self, requests: Vec<GatewayRequest>) {
+    fn submit(&self, mut requests: Vec<GatewayRequest>) {
+        // A pause begins at once, whatever the order of the other requests.
+        let is_pause =
+            |request: &mut GatewayRequest| matches!(request.body, RequestBody::Update(UpdateRequest::Pause(_)));
+        requests.extract_if(.., is_pause).for_each(|request| self.pause(request));
+        if requests.is_empty() {
+            return;
+        }
         if self.state.keeps_requests.load(Ordering::Relaxed) {
             self.state.batches.lock().expect("no panics").push(requests.len());
             self.state.requests.lock().expect("no panics").extend(requests.iter().map(|request| request.body.clone()));
@@ -180,6 +201,10 @@ impl Backend for Fake {
         self.state.stored_bytes_max.store(bound, Ordering::SeqCst);
     }
 
+    fn watch_pause(&self, watcher: PauseWatcher) {
+        self.state.pause_watcher.get_or_init(|| watcher);
+    }
+
     fn summary(&self) -> NodeSummary {
         NodeSummary {
             version: "0.0.0".into(),
@@ -192,6 +217,7 @@ impl Backend for Fake {
             ports: self.state.ports.lock().expect("no panics").clone(),
             subscribers: *self.state.subscribers.lock().expect("no panics"),
             leader: self.state.leader.lock().expect("no panics").clone(),
+            pause: *self.state.pause.lock().expect("no panics"),
             ..NodeSummary::default()
         }
     }

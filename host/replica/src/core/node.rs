@@ -69,6 +69,7 @@ pub(super) enum Tracked {
     /// It runs a return.
     Undo,
     FormatLevel,
+    Pause,
 }
 
 /// Where the leader is, as seen from this node.
@@ -143,6 +144,7 @@ impl NodeState {
             (Command::FormatLevel(_), _) => Tracked::FormatLevel,
             (Command::Resume, _) => Tracked::Resume,
             (Command::Return { .. }, _) => Tracked::Undo,
+            (Command::Pause(_), _) => Tracked::Pause,
             _ => return,
         };
         self.proposed.insert(kind, position);
@@ -157,6 +159,13 @@ impl NodeState {
     /// entry of an earlier term may have been overwritten.
     pub(super) fn has_unapplied(&self, kind: Tracked) -> bool {
         self.proposed.get(&kind).is_some_and(|at| at.term == self.raft.term() && at.index > self.raft.applied())
+    }
+
+    /// Whether the leader must propose nothing that changes the data.
+    #[inline]
+    pub(super) fn is_paused(&self) -> bool {
+        let until_ms = self.control.pause.until_ms;
+        self.has_unapplied(Tracked::Pause) || until_ms > 0 && until_ms > self.clock.shown_us(self.now) / 1_000
     }
 
     /// Whether this node leads, and has compared its clock with those of a majority.

@@ -146,6 +146,8 @@ impl Status<'_> {
             is_withdrawn: duties.health.own().is_withdrawn,
             service: node.lifecycle.service(node.now),
             is_hung: duties.health.own().worst() == Some(FaultCause::DiskHung),
+            pause: node.control.pause,
+            reports_script_reads: node.component.as_ref().is_some_and(|engine| engine.can_report_script_reads()),
         }
     }
 

@@ -110,7 +110,7 @@ pub(super) fn run_housekeeping(
             Task::Ask(query) => reads.run(&server.node, vec![*query], &mut server.replies, out),
             Task::Step { id, command } => {
                 let reply = ReplyHandle::Core(OwnRequest::Housekeeping(id));
-                if server.propose_own(Command::Engine(blobs(&command)), reply) {
+                if !server.node.is_paused() && server.propose_own(Command::Engine(blobs(&command)), reply) {
                     let time_ms = server.node.log_time_ms();
                     duty.on_proposed(&server.node, id, command, time_ms);
                 }

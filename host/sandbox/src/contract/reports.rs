@@ -158,7 +158,6 @@ fn subscribers(mut guest: Guest<'_>, channel: &List) -> Called<(u64,)> {
         Err(error) => return stop(guest, error),
     };
     charge(&mut guest, audience.fuel, 0)?;
-    guest.data_mut().effects.stats.counted_messages += 1;
     Ok((audience.count(channel.as_le_slice(&guest)),))
 }
 

@@ -130,6 +130,11 @@ fn the_tables_of_a_change_are_stored_as_fixed_bytes() {
 }
 
 #[test]
+fn a_pause_is_stored_as_fixed_bytes() {
+    check("pause", &outboard_wire::pause::Pause { index: 7, until_ms: 300, holds_reads: true });
+}
+
+#[test]
 fn the_allowance_is_stored_as_fixed_bytes() {
     let setting = LimitSetting { limits: EntryLimits::FIXED, chosen: [Limit::Fuel, Limit::Replies].into() };
     check("allowance", &Allowance { setting: Some(setting), is_deferring: true, granted: 300 });

@@ -10,6 +10,7 @@
 //! | 0 | `reserve` | [`ConsumerReserve`]: its size and its use, while a disk is full |
 //! | 0 | `overdraft` | [`Overdraft`]: what writes have added while a disk is full |
 //! | 0 | `overruns` | the fuel of the latest [`overruns`], and their time |
+//! | 0 | `pause` | the end of the latest [`pause`], and whether it holds back reads |
 //! | 1 | digest | `EngineRecord` of a staged engine |
 //! | 2 | digest, node (8 bytes, big-endian) | `EngineReadiness` |
 //! | 3 | session (8 bytes, big-endian) | session: owner, last use, settled sequence, replies, size |
@@ -71,6 +72,7 @@ pub mod level_zero;
 pub(crate) mod origin;
 pub(crate) mod overdraft;
 pub(crate) mod overruns;
+pub(crate) mod pause;
 mod pipelines;
 pub mod redis_users;
 mod refusal;
@@ -107,6 +109,7 @@ use outboard_wire::client::EngineInfo;
 use outboard_wire::command::{Digest, EngineReadiness, EngineRecord, EngineRecordV1};
 use outboard_wire::level::Feature;
 use outboard_wire::limits::{ENGINE_REFUSAL_BYTES_MAX, ENGINES_MAX, RECORD_BYTES_MAX};
+use outboard_wire::pause::Pause;
 use outboard_wire::redis_users::RedisUsers;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
@@ -141,6 +144,8 @@ pub struct Control {
     pub full_disks: FullDisks,
     /// The patterns of the keys that are exempt from returns, in ascending order.
     pub exempt: Arc<Vec<bytes::Bytes>>,
+    /// The latest pause of all clients.
+    pub pause: Pause,
     /// The format level of the cluster.
     pub format_level: u8,
     /// What entries may use.
@@ -170,6 +175,7 @@ impl Control {
             archives: Arc::new(Archives::load(view)?),
             full_disks: applied_state.full_disks.clone(),
             exempt: Arc::new(returns::load_patterns(view)?),
+            pause: pause::load(view)?,
             format_level: applied_state.format_level,
             allowance: applied_state.allowance.clone(),
             changes: EngineChanges::load(view)?,

@@ -21,6 +21,7 @@ use outboard_wire::returns::ReturnCounts;
 use outboard_wire::status::StateHash;
 use std::borrow::Cow;
 use std::sync::Arc;
+use std::time::Duration;
 
 /// Kinds of outcomes in the hash chain. Never renumber them.
 pub(super) mod outcome {
@@ -121,6 +122,9 @@ pub(crate) struct Batch {
     pub(super) notes: Option<Box<NoteBatch>>,
     pub(super) deferred: Vec<Deferred>,
     pub(super) refused: Vec<Refused>,
+    pub(super) slow: Vec<(Arc<[u8]>, Duration)>,
+    /// When the current entry has begun by the stopwatch, in microseconds.
+    pub(super) entry_began_us: u64,
     /// The replies for which somebody waits on this node. They are left after the commit.
     pub(super) awaited: Vec<(AwaitedReply, Response)>,
     pub(super) key_stats: KeyStats,
@@ -160,6 +164,8 @@ impl Batch {
             notes: None,
             deferred: Vec::new(),
             refused: Vec::new(),
+            slow: Vec::new(),
+            entry_began_us: 0,
             awaited: Vec::new(),
             key_stats: KeyStats::default(),
             returns: ReturnCounts::default(),

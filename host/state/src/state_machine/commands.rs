@@ -371,7 +371,6 @@ impl CommandEntry<'_> {
             && self.state.control.subscriber_lists.keys().any(|node| Some(node.0) != message.except);
         let receivers = if counts { count_receivers(&message, &self.batch.txn, fuel)? } else { 0 };
         self.runner.costs.record(command, before - *fuel);
-        self.batch.key_stats.counted_messages += u64::from(receivers > 0);
         let effect = Effect::Message { channel: Blob(message.channel), text: Blob(message.text) };
         self.batch.add_change(Change {
             index: self.at.index,

@@ -60,7 +60,7 @@ use crate::component_store::ComponentStore;
 use crate::control::content::{RecordPosition, Slice};
 use crate::control::overdraft::SESSION;
 use crate::control::returns::OpenReturns;
-use crate::control::{AppliedState, Chain, Control, InitialMembers, origin, redis_users};
+use crate::control::{AppliedState, Chain, Control, InitialMembers, origin, pause, redis_users};
 use crate::halt::Halt;
 use crate::housekeeping::Steps;
 use crate::reuse::emptied;
@@ -82,11 +82,13 @@ use outboard_wire::engine_change::LogMoment;
 use outboard_wire::key_stats::KeyStats;
 use outboard_wire::level::Feature;
 use outboard_wire::returns::ReturnCounts;
+use outboard_wire::slow_runs::SLOW_RUN_MIN;
 use outboard_wire::status::StateHash;
 use prefetch::Prefetcher;
 use replicated::Replicated;
 use std::collections::VecDeque;
 use std::sync::Arc;
+use std::time::Duration;
 
 pub use batch::Wake;
 pub(crate) use commands::rejection_by_reply;
@@ -128,6 +130,8 @@ pub struct Applied {
     pub deferred: Vec<Deferred>,
     /// The writes that have failed at a limit.
     pub refused: Vec<Refused>,
+    /// The entries that have taken at least [`SLOW_RUN_MIN`], each with its payload. Deferred ones run again later.
+    pub slow: Vec<(Arc<[u8]>, Duration)>,
     /// The size of the replies that were left in [`AwaitedReplies`], in bytes, if any were.
     pub awaited_bytes: Option<usize>,
     /// What the successful commands have counted.
@@ -204,7 +208,7 @@ impl StateMachine {
     }
 
     /// About how much longer the latest entries would take after a crash than they have taken.
-    pub fn cold_start_time(&self) -> std::time::Duration {
+    pub fn cold_start_time(&self) -> Duration {
         self.store.cold_start_time()
     }
 
@@ -314,6 +318,7 @@ impl StateMachine {
             }
             if batch.responses.len().is_multiple_of(PREFETCHED_KEYS_MAX) {
                 self.prefetch(entries, &batch);
+                batch.entry_began_us = self.engines.now_us();
             }
             let Some(entry) = entries.pop_front() else { break };
             self.apply_entry(entry, &mut chain, &mut batch)?;
@@ -345,8 +350,14 @@ impl StateMachine {
             }
             Payload::Command(bytes) => self.apply_payload(bytes, batch)?,
         };
-        if let (Some(cause), Payload::Command(payload)) = (self.state.cause_of_deferral(outcome), &entry.payload) {
-            batch.deferred.push(Deferred { index: index.0, payload: payload.clone(), cause });
+        let ended_us = self.engines.now_us();
+        let time = Duration::from_micros(ended_us - std::mem::replace(&mut batch.entry_began_us, ended_us));
+        if let Payload::Command(payload) = &entry.payload {
+            if let Some(cause) = self.state.cause_of_deferral(outcome) {
+                batch.deferred.push(Deferred { index: index.0, payload: payload.clone(), cause });
+            } else if time >= SLOW_RUN_MIN {
+                batch.slow.push((payload.clone(), time));
+            }
         }
         let text = chained(&response);
         batch.bytes += entry.bytes() + text.len();
@@ -493,6 +504,11 @@ impl StateMachine {
             }
             Command::Return { entry, number } => returns::run(&mut self.own_entry(at, batch), (*entry, *number)),
             Command::Queues(change) => returns::change(state, change, batch),
+            Command::Pause(change) => {
+                state.control.pause = state.control.pause.changed(*change, at.index, at.time_ms);
+                pause::save(&state.control.pause, &mut batch.txn)?;
+                Ok(batch.changes_control(Response::index(at.index)))
+            }
             Command::StepTimeBack { to_ms } => {
                 time_step::step_back(state, clients, *to_ms, batch).map(|it| batch.changes_control(it))
             }
@@ -591,6 +607,7 @@ impl StateMachine {
             slice: batch.slice_start.map(slice).transpose()?,
             deferred: batch.deferred,
             refused: batch.refused,
+            slow: batch.slow,
             awaited_bytes,
             key_stats: batch.key_stats,
             returns: batch.returns,

@@ -1,13 +1,14 @@
 //! The entry that steps the log's time back: the only exception to the rule that it never
 //! decreases.
 //!
-//! The times in the control state move with it. Sessions, watchers and tokens therefore keep the
-//! time that they have left, and those that have expired stay so. The engine's tables do not
+//! The times in the control state move with it. Sessions, watchers, tokens and a pause therefore keep
+//! the time that they have left, and those that have expired stay so. The engine's tables do not
 //! change, because only the engine knows which of its numbers are times.
 
 use super::batch::Batch;
 use super::clients::Clients;
 use super::replicated::Replicated;
+use crate::control::pause;
 use crate::halt::Halt;
 use outboard_wire::client::Response;
 use outboard_wire::status::LogTime;
@@ -27,6 +28,10 @@ pub(super) fn step_back(
     clients.watchers.step_back(by_ms);
     Arc::make_mut(&mut state.control.access_state).step_back(by_ms, &mut batch.txn)?;
     state.control.changes.step_back(before, &mut batch.txn)?;
+    if state.control.pause.until_ms > 0 {
+        state.control.pause.until_ms = state.control.pause.until_ms.saturating_sub(by_ms);
+        pause::save(&state.control.pause, &mut batch.txn)?;
+    }
     batch.has_stepped_back = true;
     tracing::info!(by_ms, "the log's time was stepped back");
     Ok(Response::LogTime(before))

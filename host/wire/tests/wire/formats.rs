@@ -15,6 +15,7 @@ use outboard_wire::conversion_check::{Census, Loss, LossKind, Losses, Return, Ta
 use outboard_wire::entry_limits::{EntryLimits, Limit, LimitChange};
 use outboard_wire::level::Feature;
 use outboard_wire::modules::Rebuild;
+use outboard_wire::pause::PauseChange;
 use outboard_wire::pipeline::WriteOrder;
 use outboard_wire::redis_users::UserChange;
 use outboard_wire::returns::QueueChange;
@@ -193,6 +194,8 @@ fn what_concerns_queues_is_stored_as_fixed_bytes() {
     check("exempt", Command::Queues(QueueChange::Exempt("coupons:*".into())));
     check("unexempt", Command::Queues(QueueChange::Unexempt("coupons:*".into())));
     check("drain", Command::Queues(QueueChange::Drain));
+    check("pause", Command::Pause(PauseChange::Begin { time_ms: 300, holds_reads: true }));
+    check("unpause", Command::Pause(PauseChange::End));
     let command = Command::Engine(vec![Blob(b"X")]);
     let entry =
         TimestampedCommand { command, time_ms: 5, behind_ms: 0, order: None, expected_kilofuel: 300, claim: &[] };

@@ -4,7 +4,7 @@
 use super::{id_of, listed};
 use crate::OUTBOARD;
 use crate::redis::acl::ok;
-use crate::redis::engine::run;
+use crate::redis::engine::{cluster, run};
 use outboard_tests::{Cluster, LinkConditions, Redis, Reply, wait_for};
 use rustix::net::{self, AddressFamily, SocketType, sockopt};
 use std::net::{Ipv4Addr, SocketAddr};
@@ -159,5 +159,22 @@ fn many_invalidations_and_many_lists_at_once_all_arrive() {
         let Reply::Push(message) = target.reply().expect("an invalidation") else { panic!("a message") };
         let Reply::Array(keys) = &message[1] else { panic!("{message:?} names no key") };
         invalidated.extend(keys.iter().map(|key| format!("{key:?}")));
+    }
+}
+
+#[test]
+fn a_restarted_node_gives_out_higher_ids_even_after_a_burst_of_connections() {
+    let mut cluster = cluster(1);
+    let mut last = 0;
+    for burst in [8_000, 1, 1] {
+        // Far more than one connection per millisecond.
+        for _ in 0..burst {
+            drop(Redis::connect(cluster.redis(1)).expect("the node listens"));
+        }
+        let id = id_of(&mut cluster.redis_client(1));
+        assert!(id > last && id < 1 << 53, "{id} follows {last}");
+        last = id;
+        cluster.crash_and_restart_all();
+        cluster.leader();
     }
 }

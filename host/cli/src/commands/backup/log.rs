@@ -273,6 +273,7 @@ fn parts<'a>(command: &'a Command<'a>) -> (&'static str, &'a [Vec<Blob<'a>>], Op
         Command::Delivered { .. } => ("delivered", None),
         Command::Return { .. } => ("return", None),
         Command::Queues(_) => ("queues", None),
+        Command::Pause(_) => ("pause", None),
         Command::Access(_) => ("access", None),
         Command::FullDisks { .. } | Command::ConsumerReserve { .. } => ("disks", None),
         Command::FormatLevel(_) => ("format", None),

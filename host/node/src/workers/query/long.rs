@@ -10,6 +10,7 @@ use crate::clock::Clock;
 use crate::published::PublishedState;
 use crate::reply_sender::{ReplySender, watch_client};
 use crate::threads::lower_priority;
+use crate::workers::slow_runs;
 use outboard_replica::jobs::Query;
 use outboard_replica::reply::{ClientId, ReplyHandle};
 use outboard_sandbox::{Failure, Outcome, Sandbox};
@@ -18,6 +19,7 @@ use outboard_wire::client::Response;
 use outboard_wire::limits::reads::{LONG_READ_BYTES_MIN, LONG_READS_BYTES_MAX};
 use std::collections::{HashMap, VecDeque};
 use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
 
 /// The long reads of a node that are waiting for a thread.
 pub(crate) struct LongReads {
@@ -238,21 +240,20 @@ impl LongWorker {
         // A second run on the new engine would delay the reply.
         published.candidate = None;
         let seen = seen(&published, &query);
-        if let Some(response) = self.reader.read_watched(&published, &query)? {
-            self.reader.publish_stats();
-            self.reads.sender.send_seen([(query.reply, response, seen)]);
-            self.reads.sender.metrics.observe_read(received_us, started_us, stopwatch());
-            return Ok(());
-        }
-        let response = self.reader.read(&published, &query, |querier, call| {
-            let outcome = querier.query_while(published.view.clone(), call, wanted.clone())?;
-            Ok(Some(outcome).filter(|outcome| *outcome != Outcome::Failed(Failure::TimedOut) || wanted()))
-        })?;
+        let response = match self.reader.read_watched(&published, &query)? {
+            watched @ Some(_) => watched,
+            None => self.reader.read(&published, &query, |querier, call| {
+                let outcome = querier.query_while(published.view.clone(), call, wanted.clone())?;
+                Ok(Some(outcome).filter(|outcome| *outcome != Outcome::Failed(Failure::TimedOut) || wanted()))
+            })?,
+        };
         self.reader.publish_stats();
+        let (metrics, time) = (&self.reads.sender.metrics, Duration::from_micros(stopwatch() - started_us));
+        slow_runs::report_command(metrics, published.component.as_deref(), &query.command.words, time);
         // Without a response, it was not a limit that has ended the read.
         let response = response.unwrap_or_else(|| Response::Failed(Failure::TimedOut.to_string()));
         self.reads.sender.send_seen([(query.reply, response, seen)]);
-        self.reads.sender.metrics.observe_read(received_us, started_us, stopwatch());
+        metrics.observe_read(received_us, started_us, stopwatch());
         Ok(())
     }
 }

@@ -11,5 +11,6 @@
 pub(crate) mod call;
 pub(crate) mod errors;
 pub(crate) mod expected;
+pub(crate) mod script_reads;
 pub(crate) mod sender;
 pub(crate) mod session;

@@ -1,5 +1,6 @@
 //! What commands know about their connection: its description, and the session that they change.
 
+use super::script_reads::TrackedScripts;
 use crate::access::credentials::Credentials;
 use crate::access::directory::{Directory, Proof};
 use crate::access::user::{User, UserId};
@@ -87,6 +88,10 @@ pub(crate) struct Session {
     pub(crate) as_subscriber: Option<Member>,
     pub(crate) discovery: Discovery,
     pub(crate) tracking: Option<TrackingOptions>,
+    /// Set once a script has been asked for the keys that it reads.
+    pub(crate) tracked_scripts: Option<TrackedScripts>,
+    /// Whether the next command has already waited for the node to apply the committed entries.
+    pub(crate) has_awaited_log: bool,
     /// Set while a command runs that may let the client wait for data.
     pub(crate) wait: Option<Wait>,
     /// The receivers of the PUBLISH that starts next.

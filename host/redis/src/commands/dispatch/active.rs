@@ -62,6 +62,7 @@ fn build(
     commands.limits = RequestLimits { entry: summary.limits, long_arguments, format_level: summary.format_level };
     commands.is_starting = is_starting;
     commands.format_level = summary.format_level;
+    commands.reports_script_reads = summary.reports_script_reads && commands.is_redis();
     let counts_others = Feature::ClusterCounts.is_in(summary.format_level) && !has_publish;
     commands.except_own = counts_others.then(|| Publish::except_word(summary.node));
     *shared.threads[thread].command_stats.lock() = commands.stats.clone();

@@ -82,11 +82,11 @@ pub(super) fn exec(call: &mut Call<'_>) {
                 engine.push(command);
                 Step::Publish(receivers)
             }
-            QueuedCommand::Engine(arguments) => {
+            QueuedCommand::Engine(mut arguments) => {
                 if call.session.caches_reads()
                     && let Some((place, _)) = call.commands.spec_of(&arguments)
                 {
-                    tracking::track(call, place, &arguments);
+                    tracking::track(call, place, &mut arguments);
                 }
                 engine.push(sender::invocation(call, call.context(database), arguments));
                 Step::Engine

@@ -9,8 +9,8 @@ use super::rights::needs_users;
 use crate::commands::context::call::Call;
 use crate::commands::context::errors::LOADING;
 use crate::commands::context::expected::{Deferred, ReplyKind};
-use crate::commands::context::sender;
 use crate::commands::context::session::ReplyMode;
+use crate::commands::context::{script_reads, sender};
 use crate::commands::engine::guards;
 use crate::commands::handlers::{acl, login, monitor, pubsub, sentinel, surveys, tracking, transaction};
 use crate::commands::spec::{Handler, IfRefused, Spec, flag};
@@ -82,7 +82,7 @@ fn execute_engine(
     call: &mut Call<'_>,
     place: usize,
     writes: bool,
-    arguments: Vec<Bytes>,
+    mut arguments: Vec<Bytes>,
     concurrency: Concurrency,
 ) -> Then {
     monitor::show_engine(call, &arguments);
@@ -91,7 +91,10 @@ fn execute_engine(
         transaction::queue(call, QueuedCommand::Engine(arguments));
         return Then::Continue;
     }
-    tracking::track(call, place, &arguments);
+    if call.session.caches_reads() {
+        tracking::track(call, place, &mut arguments);
+        script_reads::keep_for_repetition(call, &arguments);
+    }
     let context = Context { may_wait: concurrency == Concurrency::Blocking, ..call.context(call.session.database) };
     let (command, consistency) = (sender::invocation(call, context, arguments), call.session.consistency());
     let single = |command| RequestBody::Command(CommandRequest::new(command, consistency));

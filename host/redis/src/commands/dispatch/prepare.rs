@@ -3,7 +3,7 @@
 use super::parse::ParsedCommand;
 use super::{exec, rights};
 use crate::commands::context::call::Call;
-use crate::commands::handlers::{pubsub, tracking};
+use crate::commands::handlers::{pubsub, slowlog, tracking};
 use crate::commands::spec::flag;
 use crate::features::pause::Paused;
 use crate::replies::admission::Concurrency;
@@ -56,6 +56,9 @@ pub(crate) fn prepare(call: &mut Call<'_>, command: &ParsedCommand) -> Result<Pr
         return Err(Delay::EarlierCommands);
     }
     if matches!(command, ParsedCommand::Builtin { spec, .. } if spec.has(flag::EXEC)) && exec::awaits_surveys(call) {
+        return Err(Delay::EarlierCommands);
+    }
+    if matches!(command, ParsedCommand::Builtin { spec, .. } if spec.has(flag::AFTER_LOG)) && !slowlog::catch_up(call) {
         return Err(Delay::EarlierCommands);
     }
     if let ParsedCommand::Engine { writes: false, arguments, .. } = command

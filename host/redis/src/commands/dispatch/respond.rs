@@ -8,6 +8,7 @@ use crate::commands::context::call::Call;
 use crate::commands::context::errors::{LOGINS_BUSY, read_failure};
 use crate::commands::context::expected::{Expected, Need, ReplyKind, Timed};
 use crate::commands::handlers::{info, login, memory, surveys, tracking, transaction};
+use crate::features::slow_log::Wait;
 use crate::features::tracking::write_invalidation;
 use crate::replies::inbox::Completion;
 use bytes::Bytes;
@@ -22,8 +23,8 @@ pub(crate) fn respond(call: &mut Call<'_>, Expected { kind, timed }: Expected, c
         call.commands.stats.add_time(name, time);
         shared.latency.add(time);
         if shared.slow_log.threshold().is_some_and(|threshold| time >= threshold) {
-            call.commands.stats.add_slow(name, time, call.now);
-            shared.slow_log.add(command, time, call.info.peer, &call.session.name);
+            let (name, peer, client_name) = (call.commands.stats.name_of(name), call.info.peer, &call.session.name);
+            shared.slow_log.on_wait(Wait { command, name, time, peer, client_name }, call.now);
         }
     }
     if let Completion::Answer(Response::Rejected(error)) = &completion {

@@ -44,6 +44,8 @@ pub(crate) struct Commands {
     pub(crate) format_level: u8,
     /// The word that lets a PUBLISH count the subscribers of the other nodes, if the cluster can.
     pub(crate) except_own: Option<Bytes>,
+    /// Whether a script can tell which keys it has read.
+    pub(crate) reports_script_reads: bool,
     pub(crate) stats: Arc<CommandStats>,
     /// How large a command may be.
     pub(crate) limits: RequestLimits,
@@ -128,6 +130,7 @@ impl Commands {
             is_starting: false,
             format_level: 0,
             except_own: None,
+            reports_script_reads: false,
             manifest,
             by_name,
             containers,

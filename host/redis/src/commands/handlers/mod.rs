@@ -27,7 +27,7 @@ pub(super) mod memory;
 pub(super) mod module;
 pub(super) mod monitor;
 pub(super) mod pause;
-pub(super) mod pubsub;
+pub(crate) mod pubsub;
 pub(super) mod rdb;
 mod replicated;
 pub(super) mod sentinel;

@@ -8,14 +8,17 @@ use crate::commands::context::call::Call;
 use crate::commands::context::errors::LOADING;
 use crate::commands::context::expected::{Receivers, ReplyKind};
 use crate::commands::context::sender;
-use crate::features::subscriptions::{SHARD_PREFIX, Subscribed, Terms, Topic};
+use crate::features::sentinel_events::Event;
+use crate::features::subscriptions::{SHARD_PREFIX, Terms, Topic};
 use crate::features::transaction::QueuedCommand;
 use crate::protocol::glob::check_pattern;
 use crate::replies::admission::Concurrency;
 use crate::replies::inbox::{Completion, Ticket};
+use crate::state::ListenerState;
+use crate::state::jobs::BeginningJob;
 use bytes::Bytes;
 use outboard_access::Access;
-use outboard_wire::client::{CommandRequest, Consistency, RequestBody, Response};
+use outboard_wire::client::{CommandRequest, Consistency, RequestBody, Response, argument_bytes};
 use outboard_wire::context::Context;
 use outboard_wire::gateway::NodeSummary;
 use outboard_wire::invocation::OwnedInvocation;
@@ -66,24 +69,33 @@ pub(crate) fn subscribe(call: &mut Call<'_>, arguments: Vec<Bytes>) {
         Err(error) => return call.reply_error(error.as_bytes()),
     };
     let applied = call.listener.backend.summary().applied;
-    let hold = hold_confirmations(call, |subscribed| names.iter().any(|name| !subscribed.has(topic, name)));
+    let new = Vec::from_iter(names.iter().filter(|name| !call.session.subscribed.has(topic, name)).cloned());
+    let hold = (!new.is_empty()).then(|| hold_confirmations(call, &new));
     let channels = call.session.user.as_ref().and_then(|user| user.rights.channel_patterns().cloned());
     for name in names {
         let mut terms = Terms::after(applied.max(call.replies.route.last_entry()));
-        terms.beginning = Some(subscriptions.arrival.subscribe(call.now));
         terms.is_counted = topic != Topic::Pattern || channels.as_ref().is_none_or(|own| own.cover(name, Access::BOTH));
         claim.release(subscriptions.add(&mut call.session.subscribed, call.info.id, topic, name, terms));
         confirm(call, topic, &word, Some(name));
     }
     subscriptions.follow_after(applied);
-    release_when_reported(call, hold);
+    let Some(ticket) = hold else { return };
+    // The events of Sentinel belong to no entry, and matter most while there is no leader.
+    let are_events = topic == Topic::Channel && new.iter().all(|name| Event::is_channel(name));
+    if are_events || call.listener.backend.peers().is_none() {
+        confirm_when_counted(call.listener, ticket);
+    } else {
+        let arrival = subscriptions.arrivals.open();
+        call.listener.jobs.beginnings.push(BeginningJob { ticket, arrival, topic, names: new });
+    }
 }
 
 /// Ends these subscriptions or, without names, all with this topic.
 pub(crate) fn unsubscribe(call: &mut Call<'_>, arguments: Vec<Bytes>) {
     let (topic, word, names) = parse_subscriptions(&arguments);
     let names = if names.is_empty() { &call.session.subscribed.names(topic) } else { names };
-    let hold = hold_confirmations(call, |subscribed| names.iter().any(|name| subscribed.has(topic, name)));
+    let changes = names.iter().any(|name| call.session.subscribed.has(topic, name));
+    let hold = changes.then(|| hold_confirmations(call, &[]));
     for name in names {
         call.listener.recipients.subscriptions.remove(&mut call.session.subscribed, call.info.id, topic, name);
         confirm(call, topic, &word, Some(name));
@@ -91,29 +103,22 @@ pub(crate) fn unsubscribe(call: &mut Call<'_>, arguments: Vec<Bytes>) {
     if names.is_empty() {
         confirm(call, topic, &word, None);
     }
-    release_when_reported(call, hold);
+    if let Some(ticket) = hold {
+        confirm_when_counted(call.listener, ticket);
+    }
 }
 
-/// Lets the next replies wait until the cluster counts the subscribers anew, if the command changes
-/// them and that can be expected soon.
-fn hold_confirmations(call: &mut Call<'_>, changes: impl FnOnce(&Subscribed) -> bool) -> Option<Ticket> {
-    if !changes(&call.session.subscribed) || !call.listener.recipients.subscriptions.unreported().take_turn() {
-        return None;
-    }
-    let NodeSummary { leader, subscribers, .. } = call.listener.backend.summary();
-    if leader.is_none() || subscribers.is_none() {
-        call.listener.recipients.subscriptions.unreported().add_turns(1);
-        return None;
-    }
+/// Lets the next replies wait for the returned ticket, while another task has these names.
+fn hold_confirmations(call: &mut Call<'_>, names: &[Bytes]) -> Ticket {
     // As a read, it also holds back the scripts that follow it.
-    Some(call.expect(ReplyKind::Ignored, Concurrency::Read, 0))
+    call.expect(ReplyKind::Ignored, Concurrency::Read, argument_bytes(names))
 }
 
-fn release_when_reported(call: &Call<'_>, hold: Option<Ticket>) {
-    let listener = call.listener;
-    if let Some(ticket) =
-        hold.filter(|ticket| !listener.recipients.subscriptions.unreported().wait((listener.thread, *ticket)))
-    {
+/// Releases confirmations when the cluster counts the subscribers anew, or at once if that cannot be expected soon.
+pub(crate) fn confirm_when_counted(listener: &ListenerState, ticket: Ticket) {
+    let NodeSummary { leader, subscribers, .. } = listener.backend.summary();
+    let unreported = listener.recipients.subscriptions.unreported();
+    if leader.is_none() || subscribers.is_none() || !unreported.wait((listener.thread, ticket)) {
         listener.inbox.push(ticket, Completion::Answer(Response::Done));
     }
 }

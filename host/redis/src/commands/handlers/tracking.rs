@@ -6,8 +6,8 @@
 use crate::commands::context::call::Call;
 use crate::commands::context::errors::{NOT_AN_INTEGER, SYNTAX};
 use crate::commands::context::expected::ReplyKind;
-use crate::commands::context::sender;
 use crate::commands::context::session::Session;
+use crate::commands::context::{script_reads, sender};
 use crate::features::subscriptions::{Terms, Topic};
 use crate::features::tracking::{TrackedKeys, TrackingOptions};
 use crate::protocol::glob::check_pattern;
@@ -17,6 +17,7 @@ use crate::state::jobs::{RemoteJob, RemoteWork};
 use bytes::Bytes;
 use outboard_resp::Writer;
 use outboard_wire::client::{CommandRequest, Consistency, RequestBody, argument_bytes};
+use outboard_wire::manifest::runs_script;
 
 /// Time for which a read waits until its node has caught up with the leader, in milliseconds.
 const CATCH_UP_TIMEOUT_MS: u32 = 500;
@@ -117,13 +118,17 @@ pub(crate) fn caching(call: &mut Call<'_>, arguments: Vec<Bytes>) {
     }
 }
 
-/// Records the keys of a command that is about to be sent, if it is a read that the client
-/// caches. A read whose keys have no fixed positions may use any of its arguments as a key.
-pub(crate) fn track(call: &Call<'_>, place: usize, arguments: &[Bytes]) {
-    let Some(spec) = call.commands.engine_command(place).filter(|spec| !spec.writes && call.session.caches_reads())
-    else {
+/// Records the keys that a command is about to read, for a client that caches its reply. A read whose keys have no fixed
+/// positions may use any of its arguments as a key, and so may the script of an engine that reports no reads.
+pub(crate) fn track(call: &mut Call<'_>, place: usize, arguments: &mut [Bytes]) {
+    let commands = call.commands;
+    let Some(spec) = commands.engine_command(place) else { return };
+    let is_script = runs_script(&arguments[0]);
+    if is_script && commands.reports_script_reads {
+        return script_reads::ask_for_keys(call, arguments, spec.writes);
+    } else if spec.writes && !is_script {
         return;
-    };
+    }
     let applied = call.listener.backend.summary().applied;
     let count = arguments.len() as i64;
     let (first, last, step) = match (spec.keys.first, i64::from(spec.keys.last), spec.keys.step) {

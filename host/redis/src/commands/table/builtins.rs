@@ -87,8 +87,8 @@ pub(crate) static BUILTINS: &[Spec] = &[
             .doc("ON|OFF", "Accepted for compatibility; has no effect."),
         command("client|no-touch", 3, CONNECTION, READER | SHORT, Answer(client::switch))
             .doc("ON|OFF", "Accepted for compatibility; has no effect."),
-        command("client|pause", -3, CONNECTION, ADMIN | SHORT, Answer(pause::pause))
-            .doc("timeout [WRITE|ALL]", "Holds back the commands of this node's clients for some milliseconds."),
+        command("client|pause", -3, CONNECTION, ADMIN | NO_MULTI | ALONE, Start(pause::pause))
+            .doc("timeout [WRITE|ALL]", "Holds back the commands of the clients of all nodes for some milliseconds."),
         command("client|reply", 3, CONNECTION, READER | NO_MULTI, Start(client::reply)).refused(ChoosesReplies)
             .doc("ON|OFF|SKIP", "Chooses which commands of this connection get a reply."),
         command("client|setinfo", 4, CONNECTION, READER | SHORT | GREETS, Answer(client::set_info))
@@ -102,8 +102,8 @@ pub(crate) static BUILTINS: &[Spec] = &[
             .doc("", "Returns the options of CLIENT TRACKING."),
         command("client|unblock", -3, CONNECTION, SHORT | OTHERS | ALONE, Either(client::unblock, client::unblock_here))
             .doc("client-id [TIMEOUT|ERROR]", "Ends the waiting of a blocked client on any node."),
-        command("client|unpause", 2, CONNECTION, ADMIN | SHORT | NO_PAUSE, Answer(pause::unpause))
-            .doc("", "Ends CLIENT PAUSE on this node."),
+        command("client|unpause", 2, CONNECTION, ADMIN | NO_MULTI | ALONE | NO_PAUSE, Start(pause::unpause))
+            .doc("", "Ends CLIENT PAUSE on all nodes."),
     ]),
     container("cluster", CLUSTER, REPLACEABLE)
         .doc("", "A container for commands that describe the nodes as a Redis Cluster.").with(&[
@@ -281,13 +281,13 @@ pub(crate) static BUILTINS: &[Spec] = &[
     ]),
     container("slowlog", SERVER, REPLACEABLE)
         .doc("", "A container for commands about the slow commands on this node.").with(&[
-        command("slowlog|get", -2, SERVER, READER | ADMIN, Answer(slowlog::get))
+        command("slowlog|get", -2, SERVER, READER | ADMIN | AFTER_LOG, Answer(slowlog::get))
             .doc("[count]", "Returns the latest slow commands."),
         command("slowlog|help", 2, SERVER, READER, Describe(help::help))
             .doc("", "Lists the subcommands of SLOWLOG."),
-        command("slowlog|len", 2, SERVER, READER | ADMIN | SHORT, Answer(slowlog::len))
+        command("slowlog|len", 2, SERVER, READER | ADMIN | SHORT | AFTER_LOG, Answer(slowlog::len))
             .doc("", "Returns the number of slow commands."),
-        command("slowlog|reset", 2, SERVER, ADMIN | SHORT, Answer(slowlog::reset))
+        command("slowlog|reset", 2, SERVER, ADMIN | SHORT | AFTER_LOG, Answer(slowlog::reset))
             .doc("", "Forgets the slow commands."),
     ]),
     command("spublish", 3, PUBSUB, WRITE | PUBLISHES | REPLACEABLE, Start(pubsub::spublish))

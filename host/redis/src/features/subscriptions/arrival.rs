@@ -1,78 +1,43 @@
-//! Keeps old messages from new subscribers while their node catches up with the log.
+//! Keeps old messages from new subscribers.
 //!
-//! A node that restarts, joins or was cut off applies entries long after they were written, some of
-//! them for the second time. Its subscribers may have received those messages on an earlier
-//! connection. So a subscription begins only when the entries have reached the moment at which it
-//! was made. The log's time says how old an entry is.
-//!
-//! A read index would be exact, but it needs a leader and arrives later. Libraries do not wait for
-//! the confirmation of SUBSCRIBE, and would lose the messages in between.
-//!
-//! Invariant: a subscription that has begun gets every later message, whatever the clocks do.
+//! A node may apply an entry long after it was acknowledged. So a subscription begins after the index that the leader
+//! had committed when it heard of the subscription (`tasks/beginnings.rs`). Libraries do not wait for the confirmation
+//! of SUBSCRIBE, so the messages of the thread wait for that index, and none is skipped in the meantime.
 
-use outboard_wire::limits::CLOCK_SKEW_MS_MAX;
-use std::cell::Cell;
-use std::time::{Duration, Instant};
+use std::cell::{Cell, RefCell};
+use std::collections::BTreeSet;
+use tokio::sync::Notify;
 
-/// A subscription begins this much earlier, because nodes do not agree exactly on the log's time.
-/// A message too many is the lesser harm.
-const MARGIN: Duration = Duration::from_millis(CLOCK_SKEW_MS_MAX);
-
-/// How far the entries that one thread follows have come, by this node's monotonic clock.
-pub(crate) struct Arrival {
-    /// The start of the listener. No subscription begins earlier.
-    started: Instant,
-    /// The latest moment at which one of the entries was written.
-    reached: Cell<Option<Instant>>,
-    /// The beginning of the latest subscription.
-    awaited: Cell<Option<Instant>>,
+/// The subscriptions of one thread whose beginnings are not known yet.
+#[derive(Default)]
+pub(crate) struct Arrivals {
+    last: Cell<u64>,
+    open: RefCell<BTreeSet<u64>>,
+    has_closed: Notify,
 }
 
-impl Arrival {
-    pub(crate) fn new(started: Instant) -> Arrival {
-        Arrival { started, reached: Cell::new(None), awaited: Cell::new(None) }
+impl Arrivals {
+    /// Holds back the messages that the node reports from now on. Returns the number for [`Self::close`].
+    pub(crate) fn open(&self) -> u64 {
+        self.last.update(|last| last + 1);
+        self.open.borrow_mut().insert(self.last.get());
+        self.last.get()
     }
 
-    /// Returns the beginning of a subscription that is made now.
-    pub(crate) fn subscribe(&self, now: Instant) -> Instant {
-        let beginning = now.checked_sub(MARGIN).unwrap_or(self.started).max(self.started);
-        self.awaited.update(|awaited| awaited.max(Some(beginning)));
-        beginning
+    pub(crate) fn close(&self, number: u64) {
+        self.open.borrow_mut().remove(&number);
+        self.has_closed.notify_one();
     }
 
-    /// Returns whether a subscription has not begun yet.
-    pub(crate) fn is_awaited(&self) -> bool {
-        self.reached.get() < self.awaited.get()
-    }
-
-    /// Records that the next entry was written `age` before `now`, or later.
-    pub(crate) fn advance(&self, now: Instant, age: Duration) {
-        self.reached.update(|reached| reached.max(now.checked_sub(age)));
-    }
-
-    pub(crate) fn has_reached(&self, beginning: Instant) -> bool {
-        self.reached.get() >= Some(beginning)
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_subscription_begins_with_the_first_recent_entry_and_no_old_time_ends_it() {
-        let started = Instant::now();
-        let (arrival, now) = (Arrival::new(started), started + 60 * MARGIN);
-        let beginning = arrival.subscribe(now);
-        for (age, has_begun) in [(2 * MARGIN, false), (MARGIN, true), (Duration::MAX, true)] {
-            arrival.advance(now, age);
-            assert_eq!((arrival.has_reached(beginning), arrival.is_awaited()), (has_begun, !has_begun));
+    /// Waits until those that are open now are closed. One task calls this.
+    pub(crate) async fn until_known(&self) {
+        let last = self.last.get();
+        while self.is_open_upto(last) {
+            self.has_closed.notified().await;
         }
     }
 
-    #[test]
-    fn the_margin_does_not_reach_back_before_the_start() {
-        let started = Instant::now();
-        assert_eq!(Arrival::new(started).subscribe(started + MARGIN / 2), started);
+    fn is_open_upto(&self, last: u64) -> bool {
+        self.open.borrow().first().is_some_and(|first| *first <= last)
     }
 }

@@ -22,7 +22,7 @@ pub(crate) mod unreported;
 use crate::lock::Lock;
 use crate::memory::{Claim, MemoryQuota};
 use crate::protocol::glob::{fits_exactly, literal_prefix, match_cost};
-use arrival::Arrival;
+use arrival::Arrivals;
 use bytes::Bytes;
 use event_mask::EventMask;
 use outboard_wire::limits::redis::SUBSCRIPTION_BYTES_MAX;
@@ -32,7 +32,6 @@ use std::cmp::Ordering;
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound;
 use std::sync::{Arc, PoisonError, RwLock, RwLockReadGuard, RwLockWriteGuard};
-use std::time::Instant;
 use tokio::sync::Notify;
 use unreported::Unreported;
 
@@ -168,8 +167,6 @@ impl Subscribed {
 pub(crate) struct Terms {
     /// The index of the first log entry that concerns it.
     from: u64,
-    /// Entries that were written before this do not concern it either.
-    pub(crate) beginning: Option<Instant>,
     /// False if the key patterns of its user may bar a message. A publisher may wait for an answer
     /// from each receiver, so too low a count is the lesser harm.
     pub(crate) is_counted: bool,
@@ -178,7 +175,7 @@ pub(crate) struct Terms {
 impl Terms {
     /// `applied` is the last entry that the node has applied.
     pub(crate) fn after(applied: u64) -> Terms {
-        Terms { from: applied + 1, beginning: None, is_counted: true }
+        Terms { from: applied + 1, is_counted: true }
     }
 }
 
@@ -238,7 +235,7 @@ pub(crate) struct Subscriptions {
     has_begun: Notify,
     /// Index of the first log entry whose messages this thread may not have sent.
     pub(crate) unsent: Cell<u64>,
-    pub(crate) arrival: Arrival,
+    pub(crate) arrivals: Arrivals,
 }
 
 /// Where a search for the patterns or prefixes that fit a name continues.
@@ -273,16 +270,15 @@ impl ReceiverCount {
 
 impl Subscriptions {
     pub(crate) fn new(tables: Arc<SubscriptionTables>, thread: usize) -> Subscriptions {
-        let (about_keys, from, arrival) = (Cell::new(0), Cell::new(0), Arrival::new(Instant::now()));
         Subscriptions {
             tables,
             thread,
             own: Default::default(),
-            about_keys,
-            from,
+            about_keys: Cell::new(0),
+            from: Cell::new(0),
             has_begun: Notify::new(),
             unsent: Cell::new(0),
-            arrival,
+            arrivals: Arrivals::default(),
         }
     }
 
@@ -343,6 +339,14 @@ impl Subscriptions {
             self.unreported().on_change(subject, subscribers.counted - 1, subscribers.counted);
         }
         bytes
+    }
+
+    /// Keeps the entries up to `index` from a subscription of a connection of this thread, if it still has it.
+    pub(crate) fn begin_after(&self, id: u64, topic: Topic, name: &[u8], index: u64) {
+        let mut table = self.tables.write(topic);
+        if let Some(terms) = table.get_mut(&topic.key(name)).and_then(|it| it.all.get_mut(&(self.thread, id))) {
+            terms.from = terms.from.max(index + 1);
+        }
     }
 
     /// Removes a subscription of a connection of this thread, if it has it.
@@ -513,8 +517,7 @@ impl Subscriptions {
     pub(crate) fn next_subscriber(&self, topic: Topic, key: &[u8], start: u64, index: u64) -> Option<u64> {
         let table = self.has(topic).then(|| self.tables.read(topic))?;
         let mut own = table.get(key)?.all.range((self.thread, start)..=(self.thread, u64::MAX));
-        let is_reached = |beginning| index == u64::MAX || self.arrival.has_reached(beginning);
-        own.find(|(_, terms)| terms.from <= index && terms.beginning.is_none_or(is_reached)).map(|((_, id), _)| *id)
+        own.find(|(_, terms)| terms.from <= index).map(|((_, id), _)| *id)
     }
 }
 

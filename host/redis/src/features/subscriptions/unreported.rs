@@ -1,10 +1,8 @@
 //! The counts of subscribers that the cluster does not know yet, and the confirmations that wait
 //! until it does. `tasks/subscribers.rs` reports them.
 //!
-//! A script that starts after the confirmation of SUBSCRIBE or UNSUBSCRIBE should count
-//! accordingly, so the confirmation waits for a log entry. That would slow a program that
-//! subscribes all the time and needs no counts. So each wait takes a *turn*, and without one the
-//! confirmation is immediate. Turns come back with time, and when the cluster counts subscribers.
+//! A PUBLISH or a script that starts after the confirmation of SUBSCRIBE or UNSUBSCRIBE must count accordingly, so
+//! the confirmation waits for a log entry.
 //!
 //! Memory: a count is here only while its subject has subscribers, or had some at the last report.
 
@@ -14,9 +12,6 @@ use outboard_wire::subscribers::Subject;
 use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
 use tokio::sync::Notify;
-
-/// Maximum number of turns that are saved up.
-const TURNS_MAX: u64 = 256;
 
 /// The threads of a listener share this.
 #[derive(Default)]
@@ -32,7 +27,6 @@ struct State {
     /// Whether all counts are being collected, as for a new list.
     is_starting_over: bool,
     waiting: Vec<Waiting>,
-    turns_used: u64,
     /// Whether a report takes so long that no confirmation waits for it.
     is_late: bool,
 }
@@ -62,21 +56,7 @@ impl Unreported {
         self.has_counts.notify_one();
     }
 
-    /// Takes a turn, if a confirmation may wait now.
-    pub(crate) fn take_turn(&self) -> bool {
-        let mut state = self.state.lock();
-        let has_turn = !state.is_late && state.turns_used < TURNS_MAX;
-        state.turns_used += u64::from(has_turn);
-        has_turn
-    }
-
-    pub(crate) fn add_turns(&self, turns: u64) {
-        let mut state = self.state.lock();
-        state.turns_used = state.turns_used.saturating_sub(turns);
-    }
-
-    /// Lets a confirmation wait until the changes so far are reported. Returns false if the report
-    /// has become late since it took its turn.
+    /// Lets a confirmation wait until the changes so far are reported. Returns false if the current report is late.
     pub(crate) fn wait(&self, waiting: Waiting) -> bool {
         let mut state = self.state.lock();
         if state.is_late {
@@ -135,17 +115,5 @@ mod tests {
         unreported.start_over();
         come_and_go();
         assert_eq!(unreported.take().0.len(), 1, "what the cluster had before says nothing about a new list");
-    }
-
-    #[test]
-    fn only_so_many_confirmations_wait_until_turns_come_back() {
-        let unreported = Unreported::default();
-        let turns = || std::iter::repeat_with(|| unreported.take_turn()).take_while(|has_turn| *has_turn).count();
-        assert_eq!(turns() as u64, TURNS_MAX);
-        unreported.add_turns(3);
-        assert_eq!(turns(), 3);
-        unreported.add_turns(u64::MAX);
-        unreported.set_late(true);
-        assert_eq!(turns(), 0);
     }
 }

@@ -55,6 +55,9 @@ impl DueReturns {
             self.waits.clear();
             return Vec::new();
         }
+        if node.is_paused() {
+            return Vec::new();
+        }
         self.now += 1;
         if !self.has_more && !self.now.is_multiple_of(CLAIM_TICKS.into()) || node.has_unapplied(Tracked::Undo) {
             return Vec::new();

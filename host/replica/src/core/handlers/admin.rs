@@ -74,6 +74,7 @@ pub(crate) fn process(
             return node.raft.hurry_reads();
         }
         AdminRequest::RedisUsers { .. } => Err(Response::RedisUsers(Box::new((*node.control.redis_users).clone()))),
+        AdminRequest::CommitIndex => return reads.tell_commit_index(node, context, &mut server.replies),
         AdminRequest::LogTime => Err(time_step::report(node)),
         AdminRequest::StepTimeBack => time_step::step_back(node),
     };

@@ -15,12 +15,14 @@
 //! | `writes` | writes at the leader, from their admission to the log |
 //! | `reads` | commands that only read |
 //! | `positions` | those for changes from an index that may be beyond the log |
+//! | `commit_index` | those for the index at which a subscription begins |
 //! | `admission` | checks commands, and answers those that do not pass |
 //! | `callers` | names the caller of a command, and decides whether its entry needs it |
 
 pub(crate) mod admin;
 mod admission;
 mod callers;
+mod commit_index;
 pub(crate) mod forwarding;
 mod local;
 pub(crate) mod members;

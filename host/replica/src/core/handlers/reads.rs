@@ -5,6 +5,7 @@
 
 use super::admission::refuse;
 use super::callers::{name_client, reads_need_callers};
+use super::commit_index::UnconfirmedIndexes;
 use super::positions::UncheckedPositions;
 use crate::action::Action;
 use crate::core::node::NodeState;
@@ -26,12 +27,13 @@ use outboard_wire::invocation::OwnedInvocation;
 pub(crate) struct Reads {
     queue: ReadQueue,
     positions: UncheckedPositions,
+    indexes: UnconfirmedIndexes,
     users: UserCheck,
 }
 
 impl Reads {
     pub(crate) fn len(&self) -> usize {
-        self.queue.len() + self.positions.len()
+        self.queue.len() + self.positions.len() + self.indexes.len()
     }
 
     /// The reads that the query worker is running.
@@ -150,6 +152,11 @@ impl Reads {
         }
     }
 
+    /// On the leader: answers with the present commit index, once a quorum has confirmed that it still leads.
+    pub(super) fn tell_commit_index(&mut self, node: &mut NodeState, context: RequestContext, replies: &mut Replies) {
+        self.indexes.add(&mut node.raft, self.queue.next_id(), context, replies);
+    }
+
     /// Accepts a request for changes, with its deadline in microseconds.
     pub(super) fn request_changes(
         &mut self,
@@ -171,7 +178,10 @@ impl Reads {
         out: &mut Vec<Action>,
     ) {
         self.positions.on_log_end_known(&barrier, out);
-        barrier.ids.iter().for_each(|id| self.queue.rounds.on_confirmed(*id, node.now.mono_us));
+        for &id in &barrier.ids {
+            self.queue.rounds.on_confirmed(id, node.now.mono_us);
+            self.indexes.on_confirmed(id, replies);
+        }
         let mut queries = Vec::new();
         barrier.ids.into_iter().for_each(|id| join_groups(&mut queries, self.queue.take(id)));
         if !queries.is_empty() {
@@ -231,6 +241,7 @@ impl Reads {
     #[must_use]
     pub(crate) fn on_lost(&mut self, node: &NodeState, id: ReadId, replies: &mut Replies) -> Vec<PendingRequest> {
         self.positions.on_lost(id, replies);
+        self.indexes.on_lost(id, replies);
         self.queue.rounds.stop_timing();
         reroute(node, self.queue.take(id), replies)
     }
@@ -248,11 +259,14 @@ impl Reads {
 
     pub(super) fn expire(&mut self, now_us: u64, replies: &mut Replies) {
         self.queue.expire(now_us, replies);
-        self.positions.end_due(now_us, "no majority confirmed the index before the timeout", replies);
+        let why = "no majority confirmed the index before the timeout";
+        self.positions.end_due(now_us, why, replies);
+        self.indexes.end_due(now_us, why, replies);
     }
 
     pub(super) fn end(&mut self, why: &str, replies: &mut Replies) {
         self.positions.end_due(u64::MAX, why, replies);
+        self.indexes.end_due(u64::MAX, why, replies);
         self.queue.drain().for_each(|query| replies.push(query.reply, Response::NotDone(why.into())));
     }
 }

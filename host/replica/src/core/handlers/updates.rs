@@ -1,5 +1,5 @@
 //! Requests that become one log entry each and change replicated state without running the engine:
-//! sessions, watchers, subscribers, tokens, clients, Redis users, timers, archives, queues and staged engines.
+//! sessions, watchers, subscribers, tokens, clients, Redis users, timers, archives, queues, pauses and staged engines.
 
 use crate::audit;
 use crate::core::node::NodeState;
@@ -62,6 +62,7 @@ fn check_level(node: &NodeState, update: &UpdateRequest) -> Result<(), Response>
         UpdateRequest::Archive(_) => ("the list of archives", "run the command"),
         UpdateRequest::Delivered(_) => ("a confirmation", "send it"),
         UpdateRequest::Queues(_) => ("a setting of queues", "run the command"),
+        UpdateRequest::Pause(_) => ("a pause of all nodes", "send the command"),
         UpdateRequest::Audit(_) => ("the audit trail", "report the events"),
         UpdateRequest::RedisUsers(_) => ("storing Redis users", "run the command"),
         UpdateRequest::WatchIn { .. } => ("another database", "watch the keys"),
@@ -92,6 +93,7 @@ fn to_entry<'a>(update: &'a UpdateRequest, owner: &Owner) -> Command<'a> {
         UpdateRequest::Archive(change) => Command::Archive(change.clone()),
         UpdateRequest::Delivered(entries) => Command::Delivered { entries: entries.clone() },
         UpdateRequest::Queues(change) => Command::Queues(change.clone()),
+        UpdateRequest::Pause(change) => Command::Pause(*change),
         UpdateRequest::Audit(notes) => Command::Audit(notes.clone()),
         UpdateRequest::RedisUsers(change) => Command::RedisUsers(change.clone()),
         UpdateRequest::EngineStage(engine) => Command::EngineStage(engine.clone()),

@@ -17,6 +17,7 @@ use crate::core::server::Server;
 use crate::core::users::UserCheck;
 use crate::event::ApplyReport;
 use crate::pending::long_writes::{LongWrites, Step, Surroundings};
+use crate::pending::paused_writes::PausedWrites;
 use crate::pending::waiters::Waiters;
 use crate::pending::write::{Length, Write, WriteCommands};
 use crate::pending::write_queue::WriteQueue;
@@ -55,11 +56,12 @@ pub(crate) struct Writes {
     long: LongWrites,
     /// Writes whose entries were deferred, in the order of the log.
     deferred: Vec<Write>,
+    paused: PausedWrites,
     users: UserCheck,
     /// The last entry that has a grant.
     granted: Index,
-    /// The last committed entry that changes Redis users.
-    users_changed: Index,
+    /// The last committed entry that changes Redis users or the pause.
+    admission_changed: Index,
     /// The term of the last committed entry that the core has seen.
     seen_term: Term,
     /// Estimated costs of commands, which the state machine keeps up to date.
@@ -74,12 +76,12 @@ impl Writes {
     }
 
     pub(crate) fn len(&self) -> usize {
-        self.queue.len() + self.long.len() + self.deferred.len()
+        self.queue.len() + self.long.len() + self.deferred.len() + self.paused.len()
     }
 
     /// Total size of the arguments of the queued writes, in bytes.
     pub(crate) fn bytes(&self) -> usize {
-        self.queue.bytes() + self.long.bytes()
+        self.queue.bytes() + self.long.bytes() + self.paused.bytes()
     }
 
     pub(crate) fn on_committed(&mut self, entry: &Entry) {
@@ -87,8 +89,8 @@ impl Writes {
         let Payload::Command(payload) = &entry.payload else { return };
         if TimestampedCommand::is_grant(payload) {
             self.granted = self.granted.max(entry.index.next());
-        } else if TimestampedCommand::changes_users(payload) {
-            self.users_changed = entry.index;
+        } else if TimestampedCommand::changes_admission(payload) {
+            self.admission_changed = entry.index;
         }
     }
 
@@ -98,7 +100,7 @@ impl Writes {
     }
 
     /// Whether a new write could end up behind a long or a deferred one, be judged by outdated users,
-    /// or lack the claim that its format level asks for. A new leader knows that only when it has seen
+    /// miss a pause, or lack the claim that its format level asks for. A new leader knows that only when it has seen
     /// the entries of earlier terms.
     fn holds_writes(&self, node: &NodeState) -> bool {
         let allowance = &node.control.allowance;
@@ -106,7 +108,7 @@ impl Writes {
         allowance.setting.is_some() && (allowance.is_deferring || self.has_long_entry(node) || is_new)
             || node.control.has(Feature::WholeLimits) && is_new
             || node.has_unapplied(Tracked::FormatLevel)
-            || self.users_changed > node.raft.applied()
+            || self.admission_changed > node.raft.applied()
     }
 
     /// Makes a native client the caller of a write, if an engine needs that. A dry run has the
@@ -153,11 +155,17 @@ impl Writes {
         }
         self.propose_resume(server);
         if !self.holds_writes(&server.node) {
+            let is_paused = server.node.is_paused();
+            if !is_paused && self.paused.len() > 0 {
+                self.queue.put_back(self.paused.take());
+            }
             self.requeue_deferred();
             while let Some(write) = self.queue.next(&self.command_costs) {
                 self.dispatch(server, waiters, write);
             }
-            self.take_long_steps(server, waiters, out);
+            if !is_paused {
+                self.take_long_steps(server, waiters, out);
+            }
         }
         for excess in self.queue.take_excess(waiting_bytes_max(&server.node)) {
             excess.end_overloaded(&mut server.replies);
@@ -168,7 +176,8 @@ impl Writes {
     /// Removes the writes that wait at a node that no longer leads, each client's in order.
     pub(super) fn drain(&mut self) -> impl Iterator<Item = PendingRequest> + use<> {
         let deferred = std::mem::take(&mut self.deferred).into_iter().map(Write::into_request);
-        deferred.chain(self.long.drain()).chain(self.queue.drain())
+        let paused = self.paused.take().into_iter().map(Write::into_request);
+        deferred.chain(self.long.drain()).chain(paused).chain(self.queue.drain())
     }
 
     /// Queues the writes of deferred entries again, ahead of the later ones of their clients.
@@ -177,6 +186,7 @@ impl Writes {
         if !writes.is_empty() {
             let clients: BTreeSet<ClientId> = writes.iter().map(|write| write.context.reply.client()).collect();
             writes.extend(clients.into_iter().flat_map(|client| self.long.take(client)));
+            writes.extend(self.paused.take());
             self.queue.put_back(writes);
         }
     }
@@ -195,6 +205,11 @@ impl Writes {
     fn dispatch(&mut self, server: &mut Server, waiters: &mut Waiters, mut write: Write) {
         if server.parked.pipelines.is_held_up(&write.context.reply) {
             return server.parked.pipelines.hold(write.into_request());
+        }
+        if server.node.is_paused() && changes_data(&server.node, &write.commands)
+            || self.paused.len() > 0 && self.paused.has(write.context.reply.client())
+        {
+            return self.paused.hold(write, waiting_bytes_max(&server.node), &mut server.replies);
         }
         if let Err(refusal) = self.review_users(&server.node, &mut write.commands) {
             server.audit(write.commands.audited(), Outcome::Denied, &write.context);
@@ -345,6 +360,7 @@ impl Writes {
     ) -> Option<impl Fn(&RequestContext) -> bool + use<>> {
         let now_us = node.now.mono_us;
         let mut clients = self.long.extend(now_us + LEADER_PATIENCE_US);
+        clients.extend(self.paused.on_tick(now_us, now_us + LEADER_PATIENCE_US, replies));
         if tells_peers {
             clients.extend(self.queue.take_advancing());
         }
@@ -365,6 +381,12 @@ impl Writes {
             has_long_entry && it.maybe_applied && it.awaited.is_some() || clients.contains(&it.reply.client())
         })
     }
+}
+
+/// Whether a write is more than a transaction of reads.
+fn changes_data(node: &NodeState, commands: &WriteCommands) -> bool {
+    let only_reads = |words| node.component.as_ref().and_then(|engine| engine.find(words)).is_some_and(|it| !it.writes);
+    !commands.all().iter().all(|command| only_reads(&command.words))
 }
 
 fn waiting_bytes_max(node: &NodeState) -> usize {

@@ -34,6 +34,11 @@ pub(crate) struct Engines {
 }
 
 impl Engines {
+    /// Reads the stopwatch, in microseconds.
+    pub(crate) fn now_us(&self) -> u64 {
+        (self.stopwatch)()
+    }
+
     pub(crate) fn new(components: ComponentStore, store: Arc<dyn Store>, stopwatch: Stopwatch) -> Engines {
         let trial = WriteTrial::new(components.sandbox().clone(), stopwatch);
         Engines { components, store, stopwatch, active: None, standby: None, trial, may_have_garbage: true }
