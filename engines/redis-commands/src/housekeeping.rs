@@ -4,7 +4,7 @@ use outboard_sdk::{Command, Key, OneOrMore, ReadAccess, Result, Store, Value, Vi
 
 use crate::hash;
 use crate::key_types::orders;
-use crate::keyspace::{DATABASES, Database, sweep};
+use crate::keyspace::{DATABASES, Database, drafts, sweep};
 
 pub(crate) const COMMANDS: &[Command] =
     commands![housekeeping, housekeeping_due, housekeeping_expires, housekeeping_watch];
@@ -32,6 +32,8 @@ fn housekeeping(store: &mut Store) -> Result<Option<u64>> {
             hash::sweep::step(store, &mut left.keys);
         }
     }
+    // One database is enough for a step.
+    _ = (0..DATABASES).find(|database| drafts::step(&mut store.select(*database)));
     orders::step(store);
     housekeeping_due(&store.view())
 }
@@ -45,7 +47,8 @@ fn housekeeping_due(store: &View) -> Result<Option<u64>> {
     let mut context = store.context();
     let due_ms = |database| {
         context.database = database;
-        sweep::due_ms(&store.with_context(context))
+        let view = store.with_context(context);
+        sweep::due_ms(&view).into_iter().chain(drafts::due_ms(view)).min()
     };
     Ok((0..DATABASES).filter_map(due_ms).min())
 }

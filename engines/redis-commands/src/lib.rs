@@ -106,8 +106,8 @@ outboard_sdk::engine! {
     library: true,
     // Extensions of version 0.2.0 may have their own commands with these names.
     replaceable: [
-        "DELEX", "DELIFEQ", "DIGEST", "INCREX", "MSETEX", "RDB.EQUALS", "RDB.LOAD", "RDB.TYPES", "XACKDEL", "XCFGSET",
-        "XDELEX", "XIDMPRECORD", "XNACK",
+        "DELEX", "DELIFEQ", "DIGEST", "IMPORT.ABORT", "IMPORT.ADD", "IMPORT.COMMIT", "INCREX", "MSETEX", "RDB.EQUALS",
+        "RDB.LOAD", "RDB.TYPES", "XACKDEL", "XCFGSET", "XDELEX", "XIDMPRECORD", "XNACK",
     ],
 }
 

@@ -126,7 +126,19 @@ pub(crate) fn next_part(view: View<'_>, record: &Record, offset: u64) -> Option<
 /// Overwrites the string in a slot from `offset` on, and keeps its expiry. The string is created or
 /// extended with zeros as needed. The caller checks the new length.
 pub(crate) fn write(database: &mut Database<'_, '_>, slot: &mut Slot<'_>, offset: u64, bytes: &[u8]) {
-    let old = slot.record();
+    if let Some(record) = overwritten(database, slot.record(), offset, bytes) {
+        database.put(slot, record);
+    }
+}
+
+/// Like [`write()`], but returns the record that must replace the `old` one, unless that stays.
+#[inline(always)]
+pub(crate) fn overwritten(
+    database: &mut Database<'_, '_>,
+    old: Option<&Record>,
+    offset: u64,
+    bytes: &[u8],
+) -> Option<Record> {
     let expires_ms = old.and_then(|old| old.expires_ms);
     let length = old.map_or(0, len).max(offset + bytes.len() as u64);
     let short = old.filter(|old| old.kind == Kind::String).map_or(&[][..], Record::body);
@@ -134,15 +146,14 @@ pub(crate) fn write(database: &mut Database<'_, '_>, slot: &mut Slot<'_>, offset
     if long.is_none() && length <= SHORT_BYTES_MAX {
         let mut value = short.to_vec();
         overwrite(&mut value, offset as usize, bytes);
-        return database.put(slot, Record::string(&value, expires_ms));
+        return Some(Record::string(&value, expires_ms));
     }
     let mut owner = long.map_or(Owner::default(), |long| long.owner);
     let mut parts = database.parts(&mut owner);
     write_parts(&mut parts, 0, short, true);
     write_parts(&mut parts, offset, bytes, false);
-    if long.is_none_or(|long| long.owner != owner || len(long) != length) {
-        database.put(slot, long_record(length, expires_ms, owner));
-    }
+    let has_changed = long.is_none_or(|long| long.owner != owner || len(long) != length);
+    has_changed.then(|| long_record(length, expires_ms, owner))
 }
 
 /// Builds a new string from pieces. Until it is finished, other strings can still be read.

@@ -9,7 +9,6 @@ use super::{Hash, sweep};
 use crate::elements::read;
 use crate::keyspace::{Collection, Database, Open, PartsMut, check_value};
 use crate::rest::Rest;
-use crate::transfer::optional_number;
 
 pub(super) const COMMANDS: &[Command] = commands![
     hexpire,
@@ -242,21 +241,4 @@ fn hsetex(store: &mut Store, key: Key, rest: Rest<4>) -> Result<i64> {
         database.notify("del", &key);
     }
     Ok(1)
-}
-
-/// Adds a piece of the kind `expiring_hash` to a key.
-pub(crate) fn import(database: &mut Database<'_, '_>, key: &[u8], mut words: Args) -> Result<()> {
-    let mut elements = Vec::with_capacity(words.len() / 3);
-    while !words.is_empty() {
-        let (field, value) = (words.take()?, words.take()?);
-        check_value(&field).and(check_value(&value))?;
-        // Valkey has later times. Redis refuses a whole RDB file that holds one.
-        let expires_ms = optional_number(&mut words)?.map(|ms| ms.min(redis_rdb::FIELD_EXPIRES_MS_MAX));
-        elements.push((field, value, expires_ms));
-    }
-    let mut open = database.collection::<Hash>(key)?;
-    let (hash, mut parts) = open.edit(database);
-    elements.iter().for_each(|(field, value, expires_ms)| hash.put(&mut parts, field, value, *expires_ms));
-    database.save_silently(&mut open);
-    Ok(())
 }

@@ -7,6 +7,7 @@ mod expiries;
 mod options;
 mod small;
 pub(crate) mod sweep;
+mod transfer;
 
 use outboard_sdk::args::parse_i64;
 use outboard_sdk::{Command, Error, Key, OneOrMore, Result, Store, Value, View, command, commands, concat_commands};
@@ -16,8 +17,8 @@ use crate::keyspace::{Database, Open, Slot, check_value};
 use crate::long_double::LongDouble;
 use crate::output::Output;
 pub(crate) use encoding::Hash;
-pub(crate) use expire::import;
 pub(crate) use expiries::is_live;
+pub(crate) use transfer::{import, import_expiring};
 
 pub(crate) const COMMANDS: &[Command] = concat_commands![FIELDS, expire::COMMANDS];
 const FIELDS: &[Command] = commands![

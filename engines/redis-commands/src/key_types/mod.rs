@@ -260,7 +260,7 @@ impl<T: KeyValue> KeyType<T> {
         let (form, value) = converted.as_ref().map_or((self.form, &*value), |(form, value)| (*form, value));
         let new = Write { form, value: Some(value), expires_ms, keeps_parts, parts };
         // The encoding of another engine may lose a piece of the outline.
-        custom::write_as(database, slot, new, is_seen || converted.is_some())?;
+        custom::write(database, slot, new, is_seen || converted.is_some())?;
         database.notify(event, slot.key);
         Ok(())
     }

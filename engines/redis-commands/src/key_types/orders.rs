@@ -132,7 +132,7 @@ impl Job {
             }
         };
         let new = Write { form, value: Some(&value), expires_ms, keeps_parts: true, parts: Vec::new() };
-        match custom::write_as(database, &mut slot, new, !is_whole) {
+        match custom::write(database, &mut slot, new, !is_whole) {
             Ok(()) if is_whole => {}
             // Watchers, caches and triggers have to learn that the value has lost something.
             Ok(()) => database.notify("", slot.key),

@@ -184,20 +184,19 @@ pub(crate) fn check_part(name: &[u8], bytes: &[u8]) -> Result<()> {
     if name.len() <= PART_NAME_BYTES_MAX && bytes.len() <= PART_BYTES_MAX { Ok(()) } else { Err(TOO_LONG) }
 }
 
-/// Stores a value in a slot, without an event. After an error, nothing has changed.
-pub(crate) fn write(database: &mut Database<'_, '_>, slot: &mut Slot<'_>, new: Write<'_>) -> Result<()> {
-    write_as(database, slot, new, true)
+/// Stores a value in a slot, without an event. After an error, nothing has changed. `is_seen` says
+/// whether the triggers of the type get the change.
+pub(crate) fn write(database: &mut Database<'_, '_>, slot: &mut Slot<'_>, new: Write<'_>, is_seen: bool) -> Result<()> {
+    let record = written(database, slot.record(), new)?;
+    database.replace(slot, record, is_seen);
+    Ok(())
 }
 
-/// Like [`write`]. `is_seen` says whether the triggers of the type get the change.
-pub(crate) fn write_as(
-    database: &mut Database<'_, '_>,
-    slot: &mut Slot<'_>,
-    new: Write<'_>,
-    is_seen: bool,
-) -> Result<()> {
+/// Writes the parts of a value, and returns the record that must replace the `old` one.
+#[inline]
+pub(crate) fn written(database: &mut Database<'_, '_>, old: Option<&Record>, new: Write<'_>) -> Result<Record> {
     new.check()?;
-    let old = slot.record().filter(|record| new.keeps_parts && record.kind == Kind::Custom).map(Custom::of);
+    let old = old.filter(|record| new.keeps_parts && record.kind == Kind::Custom).map(Custom::of);
     let (mut owner, mut part_bytes, mut long_part, mut value_bytes, mut short) =
         old.map_or_else(Default::default, |old| (old.owner, old.part_bytes, old.long_part, old.value_bytes, old.short));
     let written_bytes = new.parts.iter().flat_map(|(_, new)| &new.bytes).map(Vec::len).sum();
@@ -226,14 +225,12 @@ pub(crate) fn write_as(
         (long_part, short) = if value.len() > PART_BYTES_MAX { (parts.add_pieces(value), &[][..]) } else { (0, value) };
         value_bytes = value.len() as u64;
     }
-    let record = Record::new(Kind::Custom, new.expires_ms, owner, 2 * NAME_BYTES_MAX + short.len(), |out| {
+    Ok(Record::new(Kind::Custom, new.expires_ms, owner, 2 * NAME_BYTES_MAX + short.len(), |out| {
         new.form.encode(out);
         put_number(out, part_bytes);
         put_number(out, long_part);
         if long_part == 0 { out.extend_from_slice(short) } else { put_number(out, value_bytes) }
-    });
-    database.replace(slot, record, is_seen);
-    Ok(())
+    }))
 }
 
 /// Must be called with the old and the new record of a key, if one of them has a module's type.

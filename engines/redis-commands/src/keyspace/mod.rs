@@ -2,11 +2,12 @@
 //!
 //! All writes of keys go through [`Database`], so that after every command each key that expires
 //! has exactly one entry among the expiries, each hash whose fields expire has one among the field
-//! times, each key of a module's type is counted, and all parts belong to a key or are queued as
-//! garbage.
+//! times, each key of a module's type is counted, and all parts belong to a key or a draft, or are
+//! queued as garbage.
 
 pub(crate) mod custom;
 pub(crate) mod deleted;
+pub(crate) mod drafts;
 mod field_times;
 mod layout;
 mod parts;

@@ -3,7 +3,7 @@
 //! step removes depends only on the log entry and the tables.
 //!
 //! The table of a database's state has its [`State`] under the empty key. Its other keys are those
-//! of `field_times.rs`, `custom.rs` and `deleted.rs`, and the positions of a queue (8 bytes,
+//! of `field_times.rs`, `custom.rs`, `deleted.rs` and `drafts.rs`, and the positions of a queue (8 bytes,
 //! big-endian). Each position holds the key at which the removal of one owner's parts continues. Every
 //! search begins where the last one has ended, because a store on disk is slow to skip removed records.
 

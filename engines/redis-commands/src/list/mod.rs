@@ -11,9 +11,10 @@ use outboard_sdk::{
     Args, ArgumentSpec, Command, Error, FromArgs, Key, Result, Store, Value, View, command, commands, concat_commands,
 };
 
-use crate::keyspace::{self, Collection, Database, Kind, Open, Parts, PartsMut, Slot};
+use crate::keyspace::{self, Collection, Database, Kind, Open, Parts, PartsMut, Record, Slot};
 use crate::numbers::integer;
 use crate::output::Output;
+use crate::transfer::{Added, edited};
 use crate::tree::{CopyBudget, Deque, End};
 pub(crate) use ends::wait;
 use outboard_lua::codec::Reader;
@@ -119,6 +120,23 @@ pub(crate) fn replace(database: &mut Database<'_, '_>, slot: Slot<'_>, elements:
     let (list, mut parts) = open.edit(database);
     list.push(&mut parts, End::Back, elements);
     database.save_silently(&mut open);
+}
+
+/// Adds a piece of an export.
+pub(crate) fn import(database: &mut Database<'_, '_>, old: Option<&Record>, mut words: Args) -> Added {
+    let mut elements = Vec::with_capacity(words.len());
+    while !words.is_empty() {
+        let element = words.take()?;
+        check_element(&element)?;
+        elements.push(element);
+    }
+
+    edited(database, old, |list: &mut List, parts| {
+        if !elements.is_empty() {
+            list.push(parts, End::Back, &elements);
+        }
+        Ok(())
+    })
 }
 
 /// Fails if an element is too long to be added to a list.

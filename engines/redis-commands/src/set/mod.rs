@@ -4,12 +4,13 @@ mod algebra;
 mod encoding;
 
 use outboard_sdk::{
-    Command, Key, OneOrMore, ReadAccess, Result, Store, Value, View, command, commands, concat_commands,
+    Args, Command, Key, OneOrMore, ReadAccess, Result, Store, Value, View, command, commands, concat_commands,
 };
 
 use crate::elements::{Cursor, Rest, Sample, Scan, distinct_ranks, pop_count, read};
-use crate::keyspace::{Database, Open, check_value};
+use crate::keyspace::{Database, Open, Record, check_value};
 use crate::output::Output;
+use crate::transfer::{Added, edited};
 use crate::undelivered::{Popped, Source};
 pub(crate) use encoding::{Probe, Set};
 
@@ -37,6 +38,23 @@ fn add(database: &mut Database<'_, '_>, open: &mut Open<'_, Set>, members: Vec<V
         database.save(open, "sadd");
     }
     added
+}
+
+/// Adds a piece of an export.
+pub(crate) fn import(database: &mut Database<'_, '_>, old: Option<&Record>, mut words: Args) -> Added {
+    let mut members = Vec::with_capacity(words.len());
+    while !words.is_empty() {
+        let member = words.take()?;
+        check_value(&member)?;
+        members.push(Value(member));
+    }
+
+    edited(database, old, |set: &mut Set, parts| {
+        if !members.is_empty() {
+            set.extend(parts, members);
+        }
+        Ok(())
+    })
 }
 
 /// Removes members and saves the set. Returns how many existed.

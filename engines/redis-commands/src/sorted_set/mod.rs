@@ -17,9 +17,10 @@ use outboard_sdk::{
 };
 
 use crate::elements::{Cursor, Rest, Sample, Scan, is_keyword, pick, position, read, reads_all, save_result};
-use crate::keyspace::{Database, Open, PartsMut, check_value};
+use crate::keyspace::{Database, Open, PartsMut, Record, check_value};
 use crate::numbers::{format_double, parse_double};
 use crate::output::Output;
+use crate::transfer::{Added, edited};
 use crate::tree::Root;
 use crate::undelivered::Popped;
 use encoding::Score;
@@ -169,6 +170,25 @@ pub(crate) fn add(store: &mut Store<'_>, key: &[u8], options: &AddOptions, membe
         out.value(if options.counts_changed { changed } else { open.value.len() - len_before });
     }
     Ok(out)
+}
+
+/// Adds a piece of an export.
+pub(crate) fn import(database: &mut Database<'_, '_>, old: Option<&Record>, mut words: Args) -> Added {
+    let mut members = Vec::with_capacity(words.len() / 2);
+    while !words.is_empty() {
+        let score = parse_double(&words.take()?).ok_or(Error::NOT_A_FLOAT)?;
+        let member = words.take()?;
+        check_value(&member)?;
+        members.push((member, score));
+    }
+
+    edited(database, old, |set: &mut SortedSet, parts| {
+        if set.len() == 0 && members.len() > 1 && surely_differ(&members) {
+            *set = SortedSet::build(parts, members);
+            return Ok(());
+        }
+        set.put_all(parts, members, &mut |_, given| Ok(Some(given))).map(drop)
+    })
 }
 
 /// Whether the members have different positions, and hence differ themselves.

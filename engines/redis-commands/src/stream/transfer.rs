@@ -14,8 +14,8 @@ use super::group::{Consumer, Group};
 use super::id::Id;
 use super::pending::{Changes, Names, Pending};
 use super::producers::{DURATIONS_S, Message, Producers, SIZES, Settings};
-use crate::keyspace::{Collection, Database, Parts, PartsMut};
-use crate::transfer::{Piece, Place, number, optional_number};
+use crate::keyspace::{Collection, Database, Parts, PartsMut, Record};
+use crate::transfer::{Added, Piece, Place, edited, number, optional_number};
 use crate::tree::End;
 use outboard_lua::codec::Reader;
 
@@ -140,13 +140,11 @@ impl Entries {
 }
 
 /// Appends the entries of a piece.
-pub(crate) fn import_entries(database: &mut Database<'_, '_>, key: &[u8], mut words: Args) -> Result<()> {
+pub(crate) fn import_entries(database: &mut Database<'_, '_>, old: Option<&Record>, mut words: Args) -> Added {
     const DISORDER: Error = Error::constant("ERR the ids of a stream must ascend, up to its last id");
     let (last_id, max_deleted_id, added) = (id(&mut words)?, id(&mut words)?, number(&mut words)?);
-    let mut open = database.collection::<Stream>(key)?;
-    let (stream, mut parts) = open.edit(database);
-    let mut previous = stream.len().checked_sub(1).and_then(|last| stream.id_at(parts.read(), last)).unwrap_or(Id::MIN);
     let mut rows = Vec::new();
+    let mut previous = Id::MIN;
     while !words.is_empty() {
         let id = id(&mut words)?;
         if id <= std::mem::replace(&mut previous, id) || id > last_id {
@@ -158,10 +156,15 @@ pub(crate) fn import_entries(database: &mut Database<'_, '_>, key: &[u8], mut wo
     if max_deleted_id > last_id {
         return Err(DISORDER);
     }
-    Entries { rows, last_id, max_deleted_id, added }.add_to(stream, &mut parts);
-    database.save_silently(&mut open);
-    database.store.wake(key, u64::MAX);
-    Ok(())
+
+    edited(database, old, |stream: &mut Stream, parts| {
+        let last = stream.len().checked_sub(1).and_then(|last| stream.id_at(parts.read(), last));
+        if last.zip(rows.first()).is_some_and(|(last, (first, _))| Id::from_key(first) <= last) {
+            return Err(DISORDER);
+        }
+        Entries { rows, last_id, max_deleted_id, added }.add_to(stream, parts);
+        Ok(())
+    })
 }
 
 /// The name of a consumer, when it was seen, and when it was active.
@@ -232,29 +235,27 @@ fn consumer_name(words: &mut Args) -> Result<Vec<u8>> {
 }
 
 /// Adds a group and its consumers.
-pub(crate) fn import_consumers(database: &mut Database<'_, '_>, key: &[u8], mut words: Args) -> Result<()> {
+pub(crate) fn import_consumers(database: &mut Database<'_, '_>, old: Option<&Record>, mut words: Args) -> Added {
     let (header, mut consumers) = (GroupHeader::parse(&mut words)?, Vec::new());
     while !words.is_empty() {
         consumers.push((consumer_name(&mut words)?, number(&mut words)?, optional_number(&mut words)?));
     }
-    let mut open = database.collection::<Stream>(key)?;
-    let (stream, mut parts) = open.edit(database);
-    header.add_consumers(stream, &mut parts, consumers);
-    database.save_silently(&mut open);
-    Ok(())
+    edited(database, old, |stream: &mut Stream, parts| {
+        header.add_consumers(stream, parts, consumers);
+        Ok(())
+    })
 }
 
 /// Adds pending entries to a group. The stream need not have these entries any more.
-pub(crate) fn import_pending(database: &mut Database<'_, '_>, key: &[u8], mut words: Args) -> Result<()> {
+pub(crate) fn import_pending(database: &mut Database<'_, '_>, old: Option<&Record>, mut words: Args) -> Added {
     let (header, mut rows) = (GroupHeader::parse(&mut words)?, Vec::new());
     while !words.is_empty() {
         rows.push((id(&mut words)?, consumer_name(&mut words)?, number(&mut words)?, number(&mut words)?));
     }
-    let mut open = database.collection::<Stream>(key)?;
-    let (stream, mut parts) = open.edit(database);
-    header.add_pending(stream, &mut parts, rows);
-    database.save_silently(&mut open);
-    Ok(())
+    edited(database, old, |stream: &mut Stream, parts| {
+        header.add_pending(stream, parts, rows);
+        Ok(())
+    })
 }
 
 /// The producer and the name of a message, and the id of its entry.
@@ -277,7 +278,7 @@ pub(super) fn add_producers(parts: &mut PartsMut<'_, '_>, header: redis_rdb::Pro
 }
 
 /// Sets the settings and counters of XADD IDMP, and adds messages.
-pub(crate) fn import_producers(database: &mut Database<'_, '_>, key: &[u8], mut words: Args) -> Result<()> {
+pub(crate) fn import_producers(database: &mut Database<'_, '_>, old: Option<&Record>, mut words: Args) -> Added {
     let (duration_s, size_max) = (number(&mut words)?, number(&mut words)?);
     let header =
         redis_rdb::Producers { duration_s, size_max, added: number(&mut words)?, duplicates: number(&mut words)? };
@@ -286,8 +287,8 @@ pub(crate) fn import_producers(database: &mut Database<'_, '_>, key: &[u8], mut 
         rows.push((words.take()?, words.take()?, id(&mut words)?));
     }
     check_producers(header, &rows)?;
-    let mut open = database.collection::<Stream>(key)?;
-    add_producers(&mut open.edit(database).1, header, &rows);
-    database.save_silently(&mut open);
-    Ok(())
+    edited(database, old, |_: &mut Stream, parts| {
+        add_producers(parts, header, &rows);
+        Ok(())
+    })
 }

@@ -20,7 +20,8 @@
 //! | `rdb_value`        | type, version, fields                |                                  |
 //!
 //! A key has several pieces of the kind `rdb_value` only if the export asks for the form of Redis.
-//! Their fields are cut anywhere, and RDB.LOAD imports them.
+//! Their fields are cut anywhere. An import sends them with the kind `rdb_piece`, which has the word
+//! MORE or LAST before the fields.
 //!
 //! A `bitmap` is a string of more than 1 MiB. It has zeros between its elements. A pending entry
 //! that XNACK has released has the form of [`redis_rdb::is_released`].
@@ -33,16 +34,23 @@ mod dump;
 mod export;
 mod import;
 mod modules;
+mod replace;
 mod restore;
 
 use outboard_sdk::{Command, View, concat_commands};
 
 use crate::output::Output;
-pub(crate) use import::{number, optional_number};
+pub(crate) use import::{Added, edited, number, optional_number};
 pub(crate) use restore::{BAD_DATA, Budget, differ};
 
-pub(crate) const COMMANDS: &[Command] =
-    concat_commands![export::COMMANDS, import::COMMANDS, dump::COMMANDS, restore::COMMANDS, modules::COMMANDS];
+pub(crate) const COMMANDS: &[Command] = concat_commands![
+    export::COMMANDS,
+    import::COMMANDS,
+    replace::COMMANDS,
+    dump::COMMANDS,
+    restore::COMMANDS,
+    modules::COMMANDS
+];
 
 /// A piece ends after this many elements. Every small hash and set fits into one.
 pub(crate) const PIECE_ELEMENTS: usize = 512;

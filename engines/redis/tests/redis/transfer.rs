@@ -29,12 +29,81 @@ fn an_import_refuses_pieces_that_would_break_a_value() {
         "s bitmap 10",
         "b bitmap 536870913",
         "b bitmap 2 1 xy",
-        "b list a",
+        "b tree a",
     ] {
         assert!(engine.run(&format!("HOUSEKEEPING-IMPORT {line}")).starts_with("(error)"), "{line}");
     }
     continue_script(&mut engine, "XLEN s => (integer) 1\nDBSIZE => (integer) 1");
     harness::assert_nothing_is_left(&mut engine);
+}
+
+#[test]
+fn a_draft_is_out_of_sight_until_it_replaces_its_key() {
+    let mut engine = run_script(
+        &ENGINE,
+        "
+        SET k old EX 5000               => OK
+        IMPORT.ADD k 7 0 list a b       => OK
+        IMPORT.ADD new 7 0 hash f v     => OK
+        GET k                           => \"old\"
+        DBSIZE                          => (integer) 1
+        IMPORT.ADD k 7 2 list d         => (error) ERR the key waits for piece 1, not for piece 2
+        IMPORT.ADD k 8 1 list d         => (error) ERR another import has begun to replace this key
+        IMPORT.ADD k 7 1 zset 1 m       => (error) WRONGTYPE Operation against a key holding the wrong kind of value
+        IMPORT.ADD k 7 1 list c         => OK
+        IMPORT.COMMIT k 7 3             => (error) ERR the key waits for piece 2, not for piece 3
+        IMPORT.ABORT k 8                => (integer) 0
+        IMPORT.COMMIT k 7 2             => OK
+        LLEN k                          => (integer) 3
+        TTL k                           => (integer) -1
+        IMPORT.ABORT new 7              => (integer) 1
+        IMPORT.ADD k 9 0 set a          => OK
+        FLUSHDB                         => OK
+        ",
+    );
+    assert!(engine.run("IMPORT.COMMIT k 9 1").contains("the earlier pieces are gone"));
+    harness::assert_nothing_is_left(&mut engine);
+}
+
+#[test]
+fn the_drafts_of_a_killed_import_are_freed_and_those_that_grow_stay() {
+    let mut engine = harness::engine();
+    let members: String = (0..500).map(|number| format!(" member-{number}")).collect();
+    for key in 0..9 {
+        // The second beginning replaces the first.
+        for id in [1, 2] {
+            assert_eq!(engine.run(&format!("IMPORT.ADD k{key} {id} 0 set{members}")), "OK");
+        }
+    }
+    continue_script(
+        &mut engine,
+        "
+        .sleep 540000
+        IMPORT.ADD k5 2 1 set more => OK
+        .sleep 540000
+        IMPORT.COMMIT k5 2 2       => OK
+        SCARD k5                   => (integer) 501
+        IMPORT.ABORT k8 2          => (integer) 0
+        ",
+    );
+    harness::assert_nothing_is_left(&mut engine);
+}
+
+/// A later engine continues or frees these records.
+#[test]
+fn the_records_of_a_draft_keep_their_format() {
+    let mut engine = harness::engine();
+    let now_ms = engine.now_ms();
+    assert_eq!(engine.run("IMPORT.ADD k 7 0 bitmap 2 0 ab"), "OK");
+
+    let number = |number: u64| {
+        let rests = std::iter::successors(Some(number), |rest| Some(rest >> 7).filter(|rest| *rest > 0));
+        rests.map(|rest| if rest < 0x80 { rest as u8 } else { rest as u8 | 0x80 }).collect::<Vec<u8>>()
+    };
+    let summary = (vec![251], [&[1][..], &number(now_ms + 600_000)].concat());
+    let draft = (vec![252, b'k'], [&[7, 1][..], &number(now_ms), b"\0ab"].concat());
+    let state = engine.tables().records().filter(|(table, key, _)| *table == 3 && !key.is_empty());
+    assert_eq!(state.map(|(_, key, value)| (key.to_vec(), value.to_vec())).collect::<Vec<_>>(), [summary, draft]);
 }
 
 #[test]

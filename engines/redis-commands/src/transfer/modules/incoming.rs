@@ -11,9 +11,9 @@ use crate::key_types::rdb::Loading;
 use crate::key_types::reshaping::reshaped_whole;
 use crate::key_types::{self, AnyKeyType, Candidate, Raw};
 use crate::keyspace::custom::{self, Custom, Form, PartChange, Write};
-use crate::keyspace::{self, Database, Slot};
+use crate::keyspace::{self, Database, Record, Slot};
 use crate::transfer::restore::TOO_LARGE;
-use crate::transfer::{BAD_DATA, Budget, number};
+use crate::transfer::{Added, BAD_DATA, Budget, number};
 
 /// The names and bytes of parts.
 pub(super) type PartMap = BTreeMap<Vec<u8>, Vec<u8>>;
@@ -121,12 +121,19 @@ impl Incoming {
 
     /// Replaces whatever a slot holds.
     pub(in crate::transfer) fn store(self, database: &mut Database<'_, '_>, slot: &mut Slot<'_>) -> Result<()> {
-        self.write(database, slot, false)
+        let record = self.into_record(database, slot.key, None)?;
+        database.put(slot, record);
+        Ok(())
     }
 
-    /// Stores the value. If it `continues` the key in the slot, it keeps the parts and the expiry.
-    pub(super) fn write(mut self, database: &mut Database<'_, '_>, slot: &mut Slot<'_>, continues: bool) -> Result<()> {
-        let begun = slot.record().filter(|_| continues);
+    /// Writes the parts, and returns the record for a key. It keeps the parts and the expiry of a
+    /// value that has `begun`.
+    pub(super) fn into_record(
+        mut self,
+        database: &mut Database<'_, '_>,
+        key: &[u8],
+        begun: Option<&Record>,
+    ) -> Result<Record> {
         let has_parts = !self.parts.is_empty() || begun.is_some_and(|record| Custom::of(record).part_bytes > 0);
         let expires_ms = begun.and_then(|record| record.expires_ms);
         let parts =
@@ -138,7 +145,7 @@ impl Incoming {
                 (form, value) = reshaped_whole(database.view(), key_type, form, value)?;
                 key_type.check(form, value.clone())?;
             }
-            let candidate = Candidate { key_type, name: &self.name, key: slot.key, value: &value, has_parts };
+            let candidate = Candidate { key_type, name: &self.name, key, value: &value, has_parts };
             if form.encoding == key_type.form().encoding
                 && let Some((other, converted)) = candidate.for_other_engine(database.store)?
             {
@@ -146,7 +153,7 @@ impl Incoming {
                 value = converted.into();
             }
         }
-        custom::write(database, slot, Write { form, value: Some(&value), expires_ms, keeps_parts: continues, parts })
+        custom::written(database, begun, Write { form, value: Some(&value), expires_ms, keeps_parts: true, parts })
     }
 }
 
@@ -163,39 +170,51 @@ fn form(name: &[u8], encoding: u64, hash: u64) -> Result<Form<'_>> {
 }
 
 /// Imports a piece of the kind `rdb_value`, which has a whole key.
-pub(in crate::transfer) fn import_saved(database: &mut Database<'_, '_>, key: &[u8], mut words: Args) -> Result<()> {
+pub(in crate::transfer) fn import_saved(database: &mut Database<'_, '_>, key: &[u8], mut words: Args) -> Added {
     let (name, version, fields) = (words.take()?, number(&mut words)?, words.take()?);
     let id = TypeId::new(&name, version).filter(|_| words.is_empty()).ok_or(BAD_DATA)?;
     let incoming = Arriving::default().add(id, fields, true, &mut Budget::default())?.ok_or(BAD_DATA)?;
-    let mut slot = database.find(key)?;
-    incoming.store(database, &mut slot)
+    incoming.into_record(database, key, None).map(Some)
 }
 
 /// Imports a piece of the kind `module_value`.
-pub(in crate::transfer) fn import_value(database: &mut Database<'_, '_>, key: &[u8], mut words: Args) -> Result<()> {
+pub(in crate::transfer) fn import_value(database: &mut Database<'_, '_>, key: &[u8], mut words: Args) -> Added {
     let name = words.take()?;
     let (form, value) = (form(&name, number(&mut words)?, number(&mut words)?)?, words.take()?);
     if !words.is_empty() {
         return Err(Error::SYNTAX);
     }
-    let (incoming, mut slot) = (Incoming::stored(form, value)?, database.find(key)?);
-    incoming.store(database, &mut slot)
+    Incoming::stored(form, value)?.into_record(database, key, None).map(Some)
 }
 
 /// Imports a piece of the kind `module_parts`. Its key may have expired since its value came.
-pub(in crate::transfer) fn import_parts(database: &mut Database<'_, '_>, key: &[u8], mut words: Args) -> Result<()> {
+pub(in crate::transfer) fn import_parts(
+    database: &mut Database<'_, '_>,
+    old: Option<&Record>,
+    mut words: Args,
+) -> Added {
     let (name, mut parts) = (words.take()?, Vec::new());
     let form = form(&name, number(&mut words)?, number(&mut words)?)?;
     while !words.is_empty() {
         parts.push((words.take()?, PartChange::to(words.take()?)));
     }
-    let mut slot = database.find(key)?;
-    let Some(record) = slot.record() else { return Ok(()) };
+    let Some(record) = old else { return Ok(None) };
     // The engine may have given the value another shape, or the encoding of the engine before it.
     let is_current = key_types::declared(form.name).is_some_and(|it| it.form().encoding == form.encoding);
     let stored = Form::of(record).filter(|it| it.name == form.name && (it.encoding == form.encoding || is_current));
     let stored =
         stored.filter(|it| *it == form || key_types::declared(form.name).is_some()).ok_or(Error::WRONG_TYPE)?;
     let (form, expires_ms) = (Form { encoding: stored.encoding, hash: stored.hash, ..form }, record.expires_ms);
-    custom::write(database, &mut slot, Write { form, value: None, expires_ms, keeps_parts: true, parts })
+    custom::written(database, old, Write { form, value: None, expires_ms, keeps_parts: true, parts }).map(Some)
+}
+
+/// Returns the record with which a draft becomes a key. The engine may have changed since the
+/// draft's value came, so this checks the value again.
+pub(in crate::transfer) fn finished(database: &mut Database<'_, '_>, key: &[u8], draft: &Record) -> Result<Record> {
+    let custom = Custom::of(draft);
+    if custom.form == LOADING {
+        return Err("ERR the last piece of the value is missing".into());
+    }
+    let value = custom.value(database.view()).into_owned();
+    Incoming::stored(custom.form, value)?.into_record(database, key, Some(draft))
 }

@@ -15,8 +15,8 @@ use outboard_sdk::{Command, Error, Result, Value, View, command, commands, conca
 use redis_rdb::module::TypeId;
 
 use crate::key_types;
-pub(super) use incoming::{Arriving, Incoming, import_parts, import_saved, import_value};
-pub(super) use load::is_loading;
+pub(super) use incoming::{Arriving, Incoming, finished, import_parts, import_saved, import_value};
+pub(super) use load::{import_piece, is_loading};
 pub(super) use outgoing::{Position, Wanted, dump, fill};
 
 pub(super) const COMMANDS: &[Command] = concat_commands![commands![types], equals::COMMANDS, load::COMMANDS];
@@ -25,7 +25,7 @@ pub(super) const COMMANDS: &[Command] = concat_commands![commands![types], equal
 const STORED: TypeId = TypeId::new(b"Outboard_", 1).expect("it has nine characters");
 
 /// RDB.TYPES [STEPS] -- the types of Redis' modules whose keys RESTORE and `outboard import` accept.
-/// With STEPS, only those that RDB.LOAD takes.
+/// With STEPS, only those that are loaded in pieces.
 #[command(read, name = "RDB.TYPES")]
 fn types(_: &View, option: Option<Value>) -> Result<Vec<Vec<u8>>> {
     if option.as_ref().is_some_and(|option| !option.eq_ignore_ascii_case(b"STEPS")) {

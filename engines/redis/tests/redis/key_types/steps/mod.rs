@@ -107,6 +107,7 @@ fn a_key_is_loaded_wherever_its_fields_are_cut_and_no_command_sees_a_part_of_it(
         let mut pieces = cut(dice, &fields, &[1, 3, 12, 900, 4_000]);
         pieces.extend(dice.one_in(3).then_some(&[][..]));
         engine.run(dice.pick(&["SET k old", "WRITE k 3 old", "RPUSH k old", "PING"]));
+        let old = (engine.run("DUMP k"), export(engine, "ALL", ""));
         let (mut number, mut has_begun_again) = (0, false);
         while number + 1 < pieces.len() {
             load(engine, number, "MORE", pieces[number]).unwrap_or_else(|error| panic!("seed {seed}: {error}"));
@@ -125,20 +126,14 @@ fn a_key_is_loaded_wherever_its_fields_are_cut_and_no_command_sees_a_part_of_it(
                     engine.rollback();
                 }
                 2 if !std::mem::replace(&mut has_begun_again, true) => number = 0,
-                3 => {
-                    assert_eq!(engine.run("TYPE k"), "rdb-loading");
-                    assert!(
-                        engine.run("READ k").contains("WRONGTYPE") && engine.run("DUMP k").contains("not finished")
-                    );
-                    assert!(export(engine, "ALL", "").is_empty());
-                }
+                3 => assert!((engine.run("DUMP k"), export(engine, "ALL", "")) == old, "seed {seed}"),
                 _ => {}
             }
         }
         engine.run("PEXPIRE k 5000");
         load(engine, number, "LAST", pieces[number]).unwrap_or_else(|error| panic!("seed {seed}: {error}"));
         assert!(model.is_in(engine, "k"), "seed {seed}");
-        assert_eq!(engine.run("PTTL k"), if number == 0 { "(integer) -1" } else { "(integer) 5000" });
+        assert_eq!(engine.run("PTTL k"), "(integer) -1");
         assert!(load(engine, number.max(1), "LAST", b"").is_err() && model.is_in(engine, "k"));
         assert_nothing_is_left(engine);
     }
@@ -217,11 +212,11 @@ fn only_the_engine_that_has_begun_a_key_continues_it() {
         RDB.TYPES STEPS                       => 1) "scroll-01"
         RDB.LOAD k scroll-02 2 0 MORE x       => (error) ERR this engine has no module that loads the type scroll-02 in pieces
         RDB.LOAD k scroll-01 2 0 SOME x       => (error) ERR syntax error
-        RDB.LOAD gone scroll-01 2 7 LAST x    => OK
-        EXISTS gone                           => (integer) 0
+        RDB.LOAD gone scroll-01 2 7 LAST x    => (error) ERR the earlier pieces are gone, after a flush or a pause of 10 minutes; import the key again
         HOUSEKEEPING-IMPORT k module_value rdb-loading 1 0 x => (error) ERR Bad data format
         RDB.LOAD k scroll-01 2 0 MORE ""      => OK
-        HOUSEKEEPING-IMPORT k module_parts rdb-loading 1 0 a b => (error) ERR Bad data format
+        IMPORT.ADD k 0 1 module_parts rdb-loading 1 0 a b => (error) ERR Bad data format
+        IMPORT.COMMIT k 0 1                   => (error) ERR the last piece of the value is missing
         "#,
     );
     let other = "ERR another engine or another value has begun this key; import it again";
