@@ -104,7 +104,8 @@ fn an_export_is_sorted_and_an_import_of_it_restores_every_byte_and_expiry() {
     assert_eq!(keys[2..].iter().map(|key| &key["utf8"]).collect::<Vec<_>>(), ["a", "a\t", "soon", "ž"]);
     assert_eq!(lines[4]["expires_ms"], 4_102_444_800_123_u64);
     let part = cluster.run(["export", "-", "--prefix", "a"]).ok();
-    assert_eq!(part.documents(), lines[2..4]);
+    let record = |line: &Value| [line["key"].clone(), line["value"].clone()];
+    assert!(part.documents().iter().map(record).eq(lines[2..4].iter().map(record)));
 
     let file = cluster.folder().join("all.jsonl");
     cluster.run(["export", utf8(&file)]).ok();

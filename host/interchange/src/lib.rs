@@ -1,7 +1,7 @@
 //! Import and export: moves keys, rows and timers between a cluster and files or other programs.
 //!
 //! ```text
-//! JSON, CSV, TSV, RDB, a running Redis ──▶ import ──▶ pieces ──▶ writes of a client
+//! files, commands, or a running Redis  ──▶ import ──▶ pieces ──▶ writes of a client
 //!                      JSON lines, RDB ◀── export ◀── pieces ◀── a node's view of its tables
 //! ```
 //!
@@ -12,6 +12,8 @@
 //! | --- | --- |
 //! | [`import`] | reads a file or a Redis server, and writes its keys to a cluster |
 //! | [`export`] | writes the keys of a cluster as JSON lines or as an RDB file |
+//! | [`ends`] | marks the first and the last line of a JSON export |
+//! | [`unfinished`] | finds the keys that an earlier release has left half imported |
 //! | [`rows`] | the rows of declared tables in JSON |
 //! | [`search`] | the definitions of search indexes |
 //! | [`timers`] | timers in JSON |
@@ -28,6 +30,7 @@
 //! Unit tests are in each file; tests with real processes are in `tests/processes`.
 
 pub mod encoding;
+pub mod ends;
 pub mod export;
 pub mod import;
 pub mod json;
@@ -41,3 +44,4 @@ mod spool;
 pub mod text;
 pub mod timers;
 pub mod types;
+pub mod unfinished;

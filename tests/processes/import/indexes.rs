@@ -3,7 +3,7 @@
 use super::follow::follow;
 use super::redis_server::Source;
 use super::round_trip::fetch;
-use super::{import, save};
+use super::{import, save, unmarked};
 use crate::redis::engine::{cluster, cluster_of, run};
 use crate::redis_stack;
 use outboard_tests::{Cluster, Reply, read_bytes};
@@ -16,7 +16,7 @@ const SNAPSHOT: &[u8] = include_bytes!("../../fixtures/exports/redisearch-2.10.r
 const CREATE_USERS: &str = "FT.CREATE users ON JSON PREFIX 1 user: SCHEMA $.name AS name TAG";
 
 fn export(cluster: &Cluster, flags: &[&str]) -> String {
-    cluster.run(["export", "-"].iter().chain(flags)).ok().text().to_owned()
+    unmarked(cluster.run(["export", "-"].iter().chain(flags)).ok().text())
 }
 
 fn line(text: &str, number: usize) -> &str {

@@ -2,6 +2,8 @@
 //!
 //! - `text.rs`: JSON, CSV and TSV as programs and people save them, gzip, and what is refused.
 //! - `rdb.rs`: snapshots of Redis and Valkey.
+//! - `append_only.rs`: their append-only files.
+//! - `interrupted.rs`: imports that are cut off or killed.
 //! - `round_trip.rs`: the way back to Redis, by file and by DUMP.
 //! - `live.rs`: running servers, clusters and TLS.
 //! - `follow.rs`: moving a server that is in use.
@@ -12,9 +14,11 @@
 //! - `losses.rs`: what needs `--allow-loss` or `--target`.
 //! - `memory.rs`: the bound on memory.
 
+mod append_only;
 mod content;
 mod follow;
 mod indexes;
+mod interrupted;
 mod live;
 mod long_values;
 mod losses;
@@ -75,6 +79,11 @@ fn save(cluster: &Cluster, name: &str, content: &[u8]) -> String {
 /// Imports from standard input, and prints the summary as JSON.
 fn import(cluster: &Cluster, content: impl AsRef<[u8]>) -> CommandResult {
     cluster.run_with_input(["import", "-", "-o", "json"], content.as_ref())
+}
+
+/// The lines of an export without the marks of the first and the last one.
+pub(crate) fn unmarked(export: &str) -> String {
+    export.replace(r#","export":"first""#, "").replace(r#","export":"last""#, "")
 }
 
 fn gzip(content: &[u8]) -> Vec<u8> {

@@ -2,7 +2,7 @@
 
 use super::rdb::{file, key, length, string};
 use super::round_trip::fetch;
-use super::save;
+use super::{save, unmarked};
 use crate::redis::engine::{cluster, run};
 use outboard_tests::{Reply, read_bytes};
 use serde_json::json;
@@ -40,7 +40,7 @@ fn json_documents_come_from_an_rdb_file_and_return_to_one_and_other_keys_need_no
     assert_eq!(cluster.run(["get", "user:2"]).ok().text(), r#"{"name":"Ben"}"#);
     run(client, "DEL user:2");
     run(client, "FT.DROPINDEX users");
-    let export = || cluster.run(["export", "-", "--database", "0"]).ok().text().to_owned();
+    let export = || unmarked(cluster.run(["export", "-", "--database", "0"]).ok().text());
     assert_eq!(export(), EXPORTED.trim_end());
 
     let before = read_bytes(&path);

@@ -181,7 +181,7 @@ fn modules_functions_other_databases_and_what_is_too_large_are_named() {
         key(0, "a", &[b"\x011"]),
         [&b"\xfe\x03"[..], &key(0, "b", &[b"\x012"])].concat(),
     ];
-    let content = [&file("REDIS0011", &items)[..], b"*2\r\n$3\r\nDEL\r\n$1\r\na\r\n"].concat();
+    let content = [&file("REDIS0011", &items)[..], b"something else"].concat();
     let always = ["the module BAAAAAAAz", "document, which has the type BAAAAAAAz", "a key is longer", "append-only"];
     let result = import(&cluster, &content).assert_exit(1).assert_stderr(always).assert_stderr(["library shop"]);
     let document = result.assert_stderr(["long: its value of 1048577 bytes", "1 key in database 3"]).document();

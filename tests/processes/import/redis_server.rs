@@ -37,6 +37,10 @@ impl Source {
         source
     }
 
+    pub(super) fn folder(&self) -> &std::path::Path {
+        self.server.folder()
+    }
+
     pub(crate) fn url(&self) -> String {
         format!("redis://{}", self.address)
     }

@@ -72,7 +72,7 @@ fn every_format_is_read_with_any_mark_encoding_line_end_and_gzip() {
 }
 
 #[test]
-fn tsv_from_a_spreadsheet_gets_a_warning_with_the_flags_that_read_it() {
+fn tsv_from_a_spreadsheet_is_answered_with_the_flags_that_read_it() {
     let mut importer = Importer::start();
     let expected = [("a", "say \"hi\""), ("b", "2")];
     for (sheet, line) in [
@@ -80,9 +80,10 @@ fn tsv_from_a_spreadsheet_gets_a_warning_with_the_flags_that_read_it() {
         ("Stock\t\t\nnote\tvalue\tkey\nx\t\"say \"\"hi\"\"\"\ta\ny\t2\tb\n", "line 2"),
         ("b\t2\na\t\"say \"\"hi\"\"\"\n", "line 2"),
     ] {
-        let warning = format!("{line} is imported as it is");
-        importer.import("a.tsv", sheet).0.ok().assert_stderr([&warning, "--format csv --separator '\\t'"]);
-        importer.expect("a.tsv --format csv --separator \\t", sheet, 0, &expected);
+        let (result, records) = importer.import("a.tsv", sheet);
+        assert_eq!(records.is_empty(), sheet.to_lowercase().contains("key"), "a header is no record");
+        result.assert_stderr([line, "--format csv --separator '\\t'"]);
+        importer.expect("a.tsv --format csv --separator \\t --allow-loss fields", sheet, 0, &expected);
         let expiry = if line == "line 1" { 4_102_444_800_000 } else { -1 };
         assert_eq!(importer.client.call(["PEXPIRETIME", "a"]), Reply::Integer(expiry));
     }
@@ -95,11 +96,11 @@ fn tsv_and_an_explicit_separator_are_read_literally() {
     let mut importer = Importer::start();
     let literal = [("\"a\"", " \"1\"\t2\r3"), ("key", "value"), ("{user}:1", "\0\u{1}")];
     importer
-        .expect("-", "key\tvalue\n\"a\"\t \"1\"\t2\r3\n\n{user}:1\t\0\u{1}\n", 0, &literal)
+        .expect("- --format tsv", "key\tvalue\n\"a\"\t \"1\"\t2\r3\n\n{user}:1\t\0\u{1}\n", 0, &literal)
         .assert_stderr(["--format csv"]);
     let sheet = [("Title", ""), ("a", "1\t2"), ("value", "key")];
     let notes = ["line 1 is imported as it is", "line 2 has an empty value", "line 3 has further tabs"];
-    importer.expect("a.tsv", "value\tkey\nTitle\t\na\t1\t2\n", 0, &sheet).assert_stderr(notes);
+    importer.expect("a.tsv --format tsv", "value\tkey\nTitle\t\na\t1\t2\n", 0, &sheet).assert_stderr(notes);
     importer.expect("-", "{user}:1\tAna\n", 0, &[("{user}:1", "Ana")]);
     importer.expect("-", "{\"id\":1}\tAna\n", 0, &[("{\"id\":1}", "Ana")]);
     importer.expect("-", "REDIS0011\tAna\n", 0, &[("REDIS0011", "Ana")]);
@@ -129,7 +130,7 @@ fn csv_is_read_as_spreadsheets_save_it() {
         ("a.csv", "Key;Value\nuser/1;Ana\nuser/2;Zoë"),
         ("-", "sep=|\nuser/1|Ana\nuser/2|Zoë\n"),
         ("a.csv", TSV),
-        ("a.csv", "Users,,\n,,\nvalue,note,key\nAna,,user/1,\n,,\nZoë,new,user/2\n"),
+        ("a.csv --allow-loss fields", "Users,,\n,,\nvalue,note,key\nAna,,user/1,\n,,\nZoë,new,user/2\n"),
         ("a.csv", "key, value\nuser/1, \"Ana\"\nuser/2, Zoë \n"),
         ("a.csv", "key,value\nuser/1,Ana\n\u{feff}key,value\nuser/2,Zoë\n"),
         ("a.csv --header", "id,name\nuser/1,Ana\nuser/2,Zoë\n"),
@@ -245,7 +246,6 @@ fn other_binary_input_and_damaged_gzip_are_refused_before_anything_is_written() 
         (with_lines(b"\xfd7zXZ\0"), "xz -dc"),
         (with_lines(b"BZh91AY&SY"), "bzip2 -dc"),
         (with_lines(&[&[b'a'; 257][..], b"ustar\0"].concat()), "tar archive"),
-        (with_lines(b"*2\r\n$6\r\nSELECT\r"), "append-only"),
         (noise, "binary data"),
     ] {
         importer.expect("a.csv", gzip(&content), 2, &[]).assert_stderr(["nothing was imported", help]);

@@ -85,11 +85,16 @@ fn an_import_of_an_export_and_a_restored_backup_have_all_types_and_databases() {
     fill(&mut client);
     let before = (observe(&mut client), full_stream(&mut client));
     let exported = cluster.run(["export", "-"]).ok().assert_stderr(["15 records"]);
-    let lines = exported.documents();
+    let unmarked = |mut lines: Vec<Value>| {
+        lines.iter_mut().for_each(|line| _ = line.as_object_mut().expect("an object").remove("export"));
+        lines
+    };
+    let lines = unmarked(exported.documents());
     let with = |key: &str| lines.iter().filter(|line| line["key"]["utf8"] == key).cloned().collect::<Vec<Value>>();
     assert_eq!((with("big:list").len(), &with("user")[0]["expires_ms"]), (3, &json!(4_102_444_800_456_u64)));
-    assert_eq!(cluster.run(["export", "-", "--prefix", "pl"]).ok().documents(), with("plain"));
-    assert_eq!(cluster.run(["export", "-", "--prefix", "j", "--database", "15"]).ok().documents(), with("jobs"));
+    assert_eq!(unmarked(cluster.run(["export", "-", "--prefix", "pl"]).ok().documents()), with("plain"));
+    let jobs = cluster.run(["export", "-", "--prefix", "j", "--database", "15"]).ok().documents();
+    assert_eq!(unmarked(jobs), with("jobs"));
     assert!(cluster.run(["export", "-", "--prefix", "j", "--database", "0"]).ok().stdout.is_empty());
 
     // The first import replaces a key of another type, and the second one all keys.
@@ -126,12 +131,14 @@ fn a_killed_leader_neither_loses_nor_doubles_elements_of_an_imported_list() {
     };
     let leader = cluster.leader();
     let mut import = cluster.spawn(["import", "-", "--format", "jsonl"]);
-    (0..LINES - 1).for_each(|part| import.type_line(&line(part)));
-    wait_for("a part of the list", || (cluster.run(["call", "EXISTS", "q"]).text() == "1").then_some(()));
+    (0..LINES / 10).for_each(|part| import.type_line(&line(part)));
+    import.type_line(r#"{"key":"marker","value":"1"}"#);
+    (LINES / 10..LINES - 1).for_each(|part| import.type_line(&line(part)));
+    wait_for("a part of the list", || (cluster.run(["call", "EXISTS", "marker"]).text() == "1").then_some(()));
     cluster.kill(leader);
     import.type_line(&line(LINES - 1));
     import.finish().ok();
-    let lines = cluster.run(["export", "-"]).ok().documents();
+    let lines = cluster.run(["export", "-", "--prefix", "q"]).ok().documents();
     let elements = lines.iter().flat_map(|line| line["elements"].as_array().expect("a list"));
     assert!(elements.map(|element| element["utf8"].clone()).eq((0..100 * LINES).map(|n| json!(n.to_string()))));
 }

@@ -19,7 +19,7 @@ fn import(cluster: &Cluster, lines: &str) -> CommandResult {
 }
 
 fn export(cluster: &Cluster) -> String {
-    run(cluster, "export -").ok().text().to_owned()
+    crate::import::unmarked(run(cluster, "export -").ok().text())
 }
 
 fn import_with(cluster: &Cluster, flags: &str, lines: &str) -> CommandResult {

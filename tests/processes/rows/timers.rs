@@ -29,7 +29,7 @@ fn many_timers_are_imported_and_cancelled_once_despite_lost_leaders() {
     let pair = |number| line(1, &format!("TICK {number}")) + &line(LATE_MS, "NOTE a");
     let (file, leader) = (cluster.folder().join("timers.jsonl"), cluster.leader());
     write_file(&file, (0..30_000).map(pair).collect::<String>());
-    let importing = cluster.spawn(["import", &file.display().to_string()]);
+    let importing = cluster.spawn(["import", &file.display().to_string(), "--allow-loss", "repeated-timers"]);
     await_text(&cluster, "call TICKS", |ticks| !["", "0"].contains(&ticks));
     cluster.kill(leader);
     importing.finish().ok();

@@ -14,7 +14,7 @@ const UNPACK: &str = "unpack it, and import the file inside; import unpacks only
 const SAVE_AS_CSV: &str = "save a spreadsheet as \"CSV UTF-8\"; unpack an archive, and import the file inside";
 
 /// The bytes at an offset by which a format is known, its name, and what to do with it.
-const FORMATS: [(usize, &[u8], &str, &str); 6] = [
+const FORMATS: [(usize, &[u8], &str, &str); 5] = [
     (
         0,
         b"OUTBOARD-BACKUP",
@@ -31,12 +31,6 @@ const FORMATS: [(usize, &[u8], &str, &str); 6] = [
         "write a table as CSV with sqlite3 -csv -header, and import that",
     ),
     (16, b"\xed\xda\x0c\xed", "a snapshot of etcd", "etcdctl get --prefix '' -w json | outboard import -"),
-    (
-        0,
-        b"*2\r\n$6\r\nSELECT\r\n",
-        "an append-only file of Redis",
-        "load it into Redis, and use outboard import --from; or import the RDB file that SAVE writes",
-    ),
 ];
 
 /// Fails if a file that begins with these bytes has a known format that cannot be imported.

@@ -3,7 +3,7 @@
 use std::io;
 use std::path::PathBuf;
 
-use crate::loss::NotAllowed;
+use crate::loss::{Losses, NotAllowed};
 use outboard_client::ClientError;
 use outboard_wire::command::Layout;
 
@@ -40,7 +40,7 @@ pub enum ImportError {
     /// The options say whether a file has a header, but its format has none.
     #[error("only CSV has a header, and {} is not read as CSV", .0.display())]
     NotCsv(PathBuf),
-    /// A CSV file can be read in several ways.
+    /// A CSV or TSV file can be read in several ways.
     #[error("nothing was imported: {0}")]
     Ambiguous(#[from] Ambiguity),
     /// The address of a Redis server is invalid. The reason does not repeat the address, which may
@@ -102,6 +102,26 @@ pub enum ImportError {
     /// The import would leave out something that the user has not allowed.
     #[error("nothing was imported, because {0}")]
     NotAllowed(#[from] NotAllowed),
+    /// A file of commands must not run in this cluster.
+    #[error("nothing was imported: {unit} {at}: {objection}")]
+    Commands {
+        /// What the file counts, such as `line`.
+        unit: &'static str,
+        /// The number of the first command that shows it.
+        at: u64,
+        /// What is in the way.
+        objection: Objection,
+    },
+    /// A file of commands has run up to a point, and a write has failed there.
+    #[error("the import stopped at {unit} {at}: {source}")]
+    Interrupted {
+        /// What the file counts, such as `line`.
+        unit: &'static str,
+        /// The number of the first command whose outcome is open.
+        at: u64,
+        /// The error of the write.
+        source: ClientError,
+    },
     /// The engine no longer uses the layout for which the rows were checked.
     #[error("the layout has changed from {0} to {1} during the import, so later rows were not converted")]
     LayoutChanged(Layout, Layout),
@@ -155,6 +175,30 @@ pub enum Misfit {
         command: String,
         /// What is missing.
         why: String,
+    },
+    /// The time of a timer has passed.
+    #[error("the timer {command} is due, so it may have run already, at its source or after an earlier import")]
+    DueTimer {
+        /// The name of its command.
+        command: String,
+        /// The value of `--allow-loss` with which it runs.
+        needed: Losses,
+    },
+}
+
+/// Why a file of commands must not run.
+#[derive(Debug, thiserror::Error)]
+pub enum Objection {
+    /// The engine has no command with this name.
+    #[error("the engine has no command {0}")]
+    Unknown(String),
+    /// The result would depend on keys that the cluster has, or would remove them.
+    #[error("{what}")]
+    ExistingKeys {
+        /// What the command would do.
+        what: String,
+        /// The value of `--allow-loss` with which it runs.
+        needed: Losses,
     },
 }
 
@@ -240,7 +284,7 @@ pub enum Promotion {
     OfAbsent,
 }
 
-/// What the beginning of a CSV file leaves open.
+/// What the beginning of a CSV or TSV file leaves open.
 #[derive(Debug, thiserror::Error)]
 pub enum Ambiguity {
     /// Two characters divide the rows equally well.
@@ -262,6 +306,9 @@ pub enum Ambiguity {
         /// The line of the first row.
         record: u64,
     },
+    /// A line of a text that would be read literally has the names of columns.
+    #[error("line {0} looks like the header of a spreadsheet, but TSV has no header")]
+    TsvHeader(u64),
     /// The first row has usual names of columns, but not `key` and `value`.
     #[error("line {line} ({names}) can be a header or a record")]
     FirstRow {

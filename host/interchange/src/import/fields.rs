@@ -2,8 +2,9 @@
 
 use std::collections::HashSet;
 
-use super::sink::Sink;
+use super::sink::{Event, Sink};
 use crate::encoding::show;
+use crate::loss::{Loss, Losses};
 
 /// Maximum number of ignored fields that are named.
 const NAMED_MAX: usize = 20;
@@ -26,11 +27,14 @@ pub(super) fn whole_number(text: &str) -> Option<u64> {
     format!("{whole}{shifted}").parse().ok().filter(|_| is_whole)
 }
 
-/// Reads the field `database`.
-pub(super) fn database(text: &str) -> Result<Option<u8>, String> {
+/// The names of the field that selects a database.
+pub(super) const DATABASE_NAMES: [&str; 2] = ["database", "db"];
+
+/// Reads a field with one of these names.
+pub(super) fn database(name: &str, text: &str) -> Result<Option<u8>, String> {
     let number = whole_number(text).and_then(|number| u8::try_from(number).ok());
     if number.is_none() && !is_absent(text) {
-        return Err(format!("\"database\" is {}; expected the number of a database", show(text.as_bytes())));
+        return Err(format!("{name:?} is {}; expected the number of a database", show(text.as_bytes())));
     }
     Ok(number)
 }
@@ -76,26 +80,37 @@ impl Doubts {
     }
 }
 
-/// The fields that the import has no use for. Each is named once.
-#[derive(Default)]
-pub(super) struct Ignored(HashSet<String>);
+/// The fields that the import has no use for. Such a field can say where a key belongs or what its
+/// value means, so its record is imported only if the user has allowed that.
+pub(super) struct Ignored {
+    is_allowed: bool,
+    named: HashSet<String>,
+}
 
 impl Ignored {
-    /// Names a field. Fails if it seems to be an expiry, because the key would stay for ever.
+    pub(super) fn new(allowed: Losses) -> Ignored {
+        Ignored { is_allowed: allowed.contains(Loss::Fields), named: HashSet::new() }
+    }
+
+    /// Names a field once, unless it is empty. Fails unless its record can be imported without it. That
+    /// never holds for an expiry, because the key would stay for ever.
     pub(super) fn add(&mut self, sink: &Sink, line: u64, name: &str, value: &[u8]) -> Result<(), String> {
-        let shown = show(name.as_bytes());
+        let is_one_of = |words: &[&str]| words.iter().any(|word| word.as_bytes() == value.trim_ascii());
         let has_ttl = name.split(|letter: char| !letter.is_alphabetic()).any(|word| ["ttl", "pttl"].contains(&word));
-        if has_ttl || name.contains("expir") || ["ex", "px", "exat", "pxat"].contains(&name) {
-            let is_never = ["", "null", "false", "-1", "0"].iter().any(|never| never.as_bytes() == value.trim_ascii());
-            if !is_never {
-                return Err(format!(
-                    "the field \"{shown}\" is unknown; an expiry is \"expires_ms\", in milliseconds since 1970"
-                ));
-            }
+        let is_expiry = has_ttl || name.contains("expir") || ["ex", "px", "exat", "pxat"].contains(&name);
+        if is_one_of(&["", "null"]) || is_expiry && is_one_of(&["false", "-1", "0"]) {
+            return Ok(());
         }
-        if self.0.len() < NAMED_MAX && self.0.insert(shown.clone()) {
-            sink.note(format!("line {line}: the field \"{shown}\" is ignored, here and in later lines"));
+
+        let shown = show(name.as_bytes());
+        if is_expiry {
+            let advice = "an expiry is \"expires_ms\", in milliseconds since 1970";
+            return Err(format!("the field \"{shown}\" is unknown; {advice}"));
         }
-        Ok(())
+        if self.named.len() < NAMED_MAX && self.named.insert(shown.clone()) {
+            let what = format!("the unknown field \"{shown}\", from line {line} on");
+            sink.send(Event::Foreseen(vec![Loss::Fields.of(what)]));
+        }
+        if self.is_allowed { Ok(()) } else { Err(format!("the field \"{shown}\" is unknown")) }
     }
 }

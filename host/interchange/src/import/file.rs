@@ -1,22 +1,24 @@
 //! Opens a file or stdin, and finds out what it holds.
 //!
-//! The checksums of gzip and of RDB files stand at the end. So these formats are read twice, and
-//! nothing of a damaged file is written. If they come through a pipe, they are first copied to a
-//! temporary file.
+//! The checksums of gzip and of RDB files stand at the end, and a file of commands must not run in
+//! part. So these formats are read more than once, and nothing of a damaged file is written. If they
+//! come through a pipe, they are first copied to a temporary file.
 
 use std::fs::File;
-use std::io::{self, BufRead, BufReader, Cursor, Read, Seek, SeekFrom, Write};
+use std::io::{self, BufRead, BufReader, Cursor, Read, Seek, SeekFrom};
 use std::os::fd::AsFd;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use super::collector::Scope;
+use super::commands::{self, Postponed, Syntax};
 use super::csv::{self, HasHeader, Layout};
 use super::error::ImportError;
 use super::modules::TypeNames;
 use super::progress::{Counted, Pass, Progress};
 use super::sink::{Event, Sink};
-use super::{binary, json, rdb, tsv};
+use super::{binary, json, manifest, rdb, tsv};
+use crate::loss::Losses;
 use crate::packed::{GZIP, Gunzip};
 use crate::text::{self, has_extension};
 use crate::types::Types;
@@ -24,6 +26,9 @@ use flate2::read::MultiGzDecoder;
 
 /// Maximum number of bytes from which the format is detected.
 const HEAD_BYTES: usize = 64 << 10;
+
+/// The scope of a check.
+const EVERYTHING: Scope = Scope { types: Types::All, has_one_database: false, only: None };
 
 /// How to read a text. What is not given is detected.
 #[derive(Copy, Clone, Debug)]
@@ -45,22 +50,36 @@ pub enum Format {
     Csv,
     /// JSON documents, or an array of them.
     Jsonl,
+    /// Commands of Redis, as lines or in RESP.
+    Redis,
 }
 
 type Stream = Box<dyn Read + Send>;
+type Text = Box<dyn BufRead + Send>;
 
 enum Content {
-    /// A snapshot, and the types of modules that its check has found.
-    Rdb(Stream, TypeNames),
-    Json(Box<dyn BufRead + Send>),
-    Csv(Box<dyn BufRead + Send>, Layout),
-    Tsv(Box<dyn BufRead + Send>, u8),
+    Rdb(Stream),
+    Json(Text),
+    Csv(Text, Layout),
+    Tsv(Text, u8),
+    Commands(Text, Syntax),
+}
+
+/// What the check of a snapshot has found.
+#[derive(Clone, Default)]
+struct Snapshot {
+    types: TypeNames,
+    /// Its length in bytes, if the commands of an append-only file follow.
+    commands_start: Option<u64>,
 }
 
 /// A file whose format is known, at its beginning.
 pub struct Recognized {
     name: PathBuf,
     content: Content,
+    snapshot: Snapshot,
+    /// Only a file with commands has this.
+    again: Option<Rereadable>,
 }
 
 impl Recognized {
@@ -68,18 +87,41 @@ impl Recognized {
         matches!(self.content, Content::Rdb(..))
     }
 
-    pub(super) fn read(self, scope: Scope, sink: &Sink) -> Result<(), ImportError> {
+    /// What the numbers in messages count.
+    pub(super) fn unit(&self) -> &'static str {
+        match self.content {
+            Content::Rdb(_) if self.snapshot.commands_start.is_some() => "record",
+            Content::Rdb(_) => "key",
+            Content::Commands(_, Syntax::Resp) => "command",
+            Content::Json(_) | Content::Csv(..) | Content::Tsv(..) | Content::Commands(_, Syntax::Lines) => "line",
+        }
+    }
+
+    /// If the file has commands, returns a function that opens it again once it has been read.
+    pub(super) fn reopening(&mut self) -> Option<impl FnOnce() -> Result<Recognized, ImportError> + use<>> {
+        let (again, snapshot) = (self.again.take()?, self.snapshot.clone());
+        Some(move || Ok(Recognized { content: again.content(Pass::Import)?, name: again.name, snapshot, again: None }))
+    }
+
+    pub(super) fn read(self, scope: Scope, allowed: Losses, sink: &Sink) -> Result<(), ImportError> {
         let read = match self.content {
-            Content::Rdb(mut bytes, names) => {
-                sink.send(Event::ModuleTypes(names));
-                rdb::read(&mut bytes, scope, sink).map(drop)
-            }
-            Content::Json(text) => json::read(text, sink),
-            Content::Csv(text, layout) => csv::read(text, &layout, sink),
+            Content::Rdb(bytes) => read_rdb(bytes, self.snapshot, scope, sink),
+            Content::Json(text) => json::read(text, scope, allowed, sink),
+            Content::Csv(text, layout) => csv::read(text, &layout, allowed, sink),
             Content::Tsv(text, separator) => tsv::read(text, separator, sink),
+            Content::Commands(text, _) => commands::read(text, None, scope, sink),
         };
         read.map_err(|error| ImportError::Read(self.name, error))
     }
+}
+
+fn read_rdb(mut bytes: Stream, snapshot: Snapshot, scope: Scope, sink: &Sink) -> io::Result<()> {
+    sink.send(Event::ModuleTypes(snapshot.types));
+    let Some(start) = snapshot.commands_start else { return rdb::read(&mut bytes, scope, sink).map(drop) };
+
+    let mut postponed = Postponed::new();
+    let keys = rdb::read_snapshot(&mut bytes.by_ref().take(start), scope, sink, Some(&mut postponed))?.keys;
+    commands::read(BufReader::with_capacity(HEAD_BYTES, bytes), Some((keys, postponed)), scope, sink)
 }
 
 /// A file from which nothing was read yet.
@@ -90,10 +132,13 @@ pub struct Opened {
 }
 
 impl Opened {
-    /// Opens a file, or stdin for `-`.
+    /// Opens a file, or stdin for `-`. The parts of an append-only file are joined in a temporary file.
     pub fn open(path: &Path) -> Result<Opened, ImportError> {
         let (name, file) = if path.as_os_str() == "-" {
             ("stdin".into(), io::stdin().as_fd().try_clone_to_owned().map(File::from))
+        } else if manifest::is_multi_part(path) {
+            let mut parts = manifest::open(path).map_err(|error| ImportError::Read(path.to_owned(), error))?;
+            (path.to_owned(), Ok(copy_to_temporary(&mut parts)?))
         } else {
             (path.to_owned(), File::open(path))
         };
@@ -105,52 +150,105 @@ impl Opened {
         self.file.metadata().ok().filter(|metadata| metadata.is_file()).map(|metadata| metadata.len())
     }
 
-    /// Detects the format, and checks the checksums if it has any. This blocks, and takes long
+    /// Detects the format, and checks the file if its format allows that. This blocks, and takes long
     /// for a large file.
     pub fn recognize(mut self, options: &TextOptions, progress: &Arc<dyn Progress>) -> Result<Recognized, ImportError> {
         let name = self.name.clone();
         let failed = |error: io::Error| ImportError::Check(name.clone(), error);
+        let start = self.length().map(|_| self.file.stream_position()).transpose().map_err(failed)?;
+        let original = start.map(|start| Ok((self.file.try_clone()?, start))).transpose().map_err(failed)?;
         let head = read_magic(&mut self.file).map_err(failed)?;
         let is_gzip = head.starts_with(GZIP);
-        if !is_gzip && !rdb::is_rdb(&head) {
-            let bytes = Box::new(Counted(Cursor::new(head).chain(self.file), progress.clone()));
-            return Ok(Recognized { content: content(bytes, &name, options)?, name });
-        }
-        let (file, start) = if self.length().is_some() {
-            let start = self.file.stream_position().map_err(failed)?.saturating_sub(head.len() as u64);
-            (self.file, start)
-        } else {
-            (copy_to_temporary(&head, &mut Counted(self.file, progress.clone()))?, 0)
-        };
-        let begin = |pass| -> io::Result<Stream> {
-            let mut file = file.try_clone()?;
-            file.seek(SeekFrom::Start(start))?;
-            progress.on_pass(pass);
-            let bytes = Counted(file, progress.clone());
-            Ok(if is_gzip { Box::new(Gunzip(MultiGzDecoder::new(bytes))) } else { Box::new(bytes) })
-        };
-        let found = match content(begin(Pass::Check).map_err(failed)?, &name, options)? {
-            Content::Rdb(mut bytes, _) => {
-                let everything = Scope { types: Types::All, has_one_database: false, only: None };
-                rdb::read(&mut bytes, everything, &Sink::discarding()).map_err(failed)?
+        let is_checked = is_gzip || rdb::is_rdb(&head);
+
+        let mut options = *options;
+        let mut bytes: Stream = Box::new(Counted(Cursor::new(head).chain(self.file), progress.clone()));
+        if !is_checked {
+            match content(bytes, &name, &options)? {
+                Content::Commands(text, _) => bytes = text,
+                content @ (Content::Rdb(_) | Content::Json(_) | Content::Csv(..) | Content::Tsv(..)) => {
+                    return Ok(Recognized { name, content, snapshot: Snapshot::default(), again: None });
+                }
             }
+            options.format = Some(Format::Redis);
+        }
+
+        let (file, start) = match original {
+            Some(original) => original,
+            None => (copy_to_temporary(&mut bytes)?, 0),
+        };
+        Rereadable { name, file, start, is_gzip, options, progress: progress.clone() }.check()
+    }
+}
+
+/// A file that can be read several times, by one reader after the other.
+struct Rereadable {
+    name: PathBuf,
+    file: File,
+    start: u64,
+    is_gzip: bool,
+    options: TextOptions,
+    progress: Arc<dyn Progress>,
+}
+
+impl Rereadable {
+    fn failed(&self, error: io::Error) -> ImportError {
+        ImportError::Check(self.name.clone(), error)
+    }
+
+    fn bytes(&self, pass: Pass) -> io::Result<Stream> {
+        let mut file = self.file.try_clone()?;
+        file.seek(SeekFrom::Start(self.start))?;
+        self.progress.on_pass(pass);
+        let bytes = Counted(file, self.progress.clone());
+        Ok(if self.is_gzip { Box::new(Gunzip(MultiGzDecoder::new(bytes))) } else { Box::new(bytes) })
+    }
+
+    fn content(&self, pass: Pass) -> Result<Content, ImportError> {
+        content(self.bytes(pass).map_err(|error| self.failed(error))?, &self.name, &self.options)
+    }
+
+    /// Reads the whole file, and opens it again if it is intact.
+    fn check(self) -> Result<Recognized, ImportError> {
+        let mut snapshot = Snapshot::default();
+        let has_commands = match self.content(Pass::Check)? {
+            Content::Rdb(bytes) => self.check_rdb(bytes, &mut snapshot).map(|()| snapshot.commands_start.is_some()),
+            Content::Commands(text, _) => commands::read(text, None, EVERYTHING, &Sink::discarding()).map(|()| true),
             Content::Json(mut text) | Content::Csv(mut text, _) | Content::Tsv(mut text, _) => {
-                io::copy(&mut text, &mut io::sink()).map(|_| TypeNames::new()).map_err(failed)?
+                io::copy(&mut text, &mut io::sink()).map(|_| false)
             }
         };
-        let mut content = content(begin(Pass::Import).map_err(failed)?, &name, options)?;
-        if let Content::Rdb(_, names) = &mut content {
-            *names = found;
+        let has_commands = has_commands.map_err(|error| self.failed(error))?;
+
+        // Commands are checked against the cluster next.
+        let content = self.content(if has_commands { Pass::Check } else { Pass::Import })?;
+        Ok(Recognized { name: self.name.clone(), content, snapshot, again: has_commands.then_some(self) })
+    }
+
+    fn check_rdb(&self, bytes: Stream, snapshot: &mut Snapshot) -> io::Result<()> {
+        let mut bytes = bytes.take(u64::MAX);
+        let summary = rdb::read_snapshot(&mut bytes, EVERYTHING, &Sink::discarding(), None)?;
+        snapshot.types = summary.types;
+        if summary.rest_bytes == 0 {
+            return Ok(());
         }
-        Ok(Recognized { content, name })
+
+        let start = u64::MAX - bytes.limit() - summary.rest_bytes;
+        let mut rest = BufReader::with_capacity(HEAD_BYTES, self.bytes(Pass::Check)?);
+        io::copy(&mut rest.by_ref().take(start), &mut io::sink())?;
+        if !matches!(rest.fill_buf()?, [b'*' | b'#', ..]) {
+            return Ok(());
+        }
+        snapshot.commands_start = Some(start);
+        commands::read(rest, Some((summary.keys, Postponed::new())), EVERYTHING, &Sink::discarding())
     }
 }
 
 /// Copies a pipe to a file without a name, which disappears with the process.
-fn copy_to_temporary(head: &[u8], rest: &mut impl Read) -> Result<File, ImportError> {
+fn copy_to_temporary(source: &mut impl Read) -> Result<File, ImportError> {
     let copied = tempfile::tempfile().and_then(|mut file| {
-        file.write_all(head)?;
-        io::copy(rest, &mut file).map(|_| file)
+        io::copy(source, &mut file)?;
+        file.rewind().map(|()| file)
     });
     copied.map_err(|error| ImportError::Copy(tempfile::env::temp_dir(), error))
 }
@@ -186,13 +284,19 @@ fn content(mut bytes: Stream, name: &Path, options: &TextOptions) -> Result<Cont
     let is_rdb = rdb::is_rdb(&head) || (has_extension(&unpacked, "rdb") && options.format.is_none());
     let bytes = Cursor::new(head).chain(bytes);
     if is_rdb {
-        return Ok(Content::Rdb(Box::new(bytes), TypeNames::new()));
+        return Ok(Content::Rdb(Box::new(bytes)));
     }
     let (mut text, mut head) = (text::decode(bytes).map_err(failed)?, Vec::new());
-    read_head(&mut text, &mut head, |head| has_line(head) && json::is_json(head).is_some()).map_err(failed)?;
+    read_head(&mut text, &mut head, |head| commands::shows_syntax(head) && json::is_json(head).is_some())
+        .map_err(failed)?;
     let (format, separator) = (format_of(&unpacked, &head, options), options.separator.unwrap_or(b'\t'));
     let is_named = options.format.is_some() || options.separator.is_some();
+    if format == Format::Csv && options.has_header == HasHeader::Unknown && commands::is_certain(&head) {
+        let remedy = "use --format redis; if it is CSV all the same, add --no-header or --header".to_owned();
+        return Err(ImportError::OtherFormat { name: name.to_owned(), format: "a file of Redis commands", remedy });
+    }
     binary::refuse_unknown(name, &head, |sample| match format {
+        Format::Redis => Syntax::of(sample).is_some(),
         Format::Tsv => binary::is_table(sample, separator, is_named),
         Format::Csv => [separator, b',', b';'].into_iter().any(|separator| binary::is_table(sample, separator, false)),
         Format::Jsonl => json::is_json(sample) == Some(true),
@@ -202,9 +306,15 @@ fn content(mut bytes: Stream, name: &Path, options: &TextOptions) -> Result<Cont
     } else if options.has_header != HasHeader::Unknown {
         return Err(ImportError::NotCsv(name.to_owned()));
     }
+    if format == Format::Tsv && !is_named {
+        tsv::refuse_header(&head)?;
+    }
+
+    let syntax = Syntax::of(&head).unwrap_or(Syntax::Lines);
     let whole = |head: Vec<u8>| Box::new(BufReader::with_capacity(HEAD_BYTES, Cursor::new(head).chain(text)));
     Ok(match format {
         Format::Jsonl => Content::Json(whole(head)),
+        Format::Redis => Content::Commands(whole(head), syntax),
         Format::Tsv => Content::Tsv(whole(head), separator),
         Format::Csv => {
             let layout = Layout::of(&head, options.separator, options.has_header)?;
@@ -224,6 +334,10 @@ fn format_of(name: &Path, head: &[u8], options: &TextOptions) -> Format {
         Format::Tsv
     } else if json::is_json(head) == Some(true) {
         Format::Jsonl
+    } else if ["redis", "resp", "aof"].iter().any(|extension| has_extension(name, extension))
+        || Syntax::of(head).is_some_and(|syntax| syntax == Syntax::Resp || !has_extension(name, "csv"))
+    {
+        Format::Redis
     } else if has_extension(name, "csv") || csv::stated_separator(head).is_some_and(|separator| separator != b'\t') {
         Format::Csv
     } else {

@@ -1,14 +1,15 @@
 //! Writes the keys and values of a file or a Redis server to a cluster.
 //!
 //! A source (`file` with one module for each format, or `live`) turns its input into pieces of
-//! values. `sink` carries them to `pipeline`, which writes them or hands them to `rows`, `timers`
-//! or `indexes`, and `tally` counts the result. No part holds more than a bounded number of bytes,
-//! whatever the input is.
+//! values. `sink` carries them to `pipeline`, which writes them through `replace` or hands them to
+//! `rows`, `timers`, `indexes` or `commands`, and `tally` counts the result. No part holds more than a
+//! bounded number of bytes, whatever the input is, except that `commands` remembers some keys.
 //!
 //! [`run`] imports a source once. [`follow()`] moves a Redis that is in use.
 
 mod binary;
 mod collector;
+mod commands;
 mod csv;
 mod digest;
 mod error;
@@ -20,11 +21,13 @@ mod json;
 mod layouts;
 mod library;
 mod live;
+mod manifest;
 mod modules;
 mod pipeline;
 mod position;
 mod progress;
 mod rdb;
+mod replace;
 mod rows;
 mod series;
 mod sink;
@@ -36,13 +39,14 @@ mod write;
 
 use std::sync::Arc;
 
+use crate::loss::Losses;
 use crate::types::Types;
 use collector::Scope;
 use pipeline::Pipeline;
 use sink::Events;
 
 pub use csv::HasHeader;
-pub use error::{Ambiguity, ImportError, Misfit, Obstacle, Promotion, Stage};
+pub use error::{Ambiguity, ImportError, Misfit, Objection, Obstacle, Promotion, Stage};
 pub use file::{Format, Opened, Recognized, TextOptions};
 pub use live::follow::{
     AfterRefusal, Findings, FollowOptions, Lag, MissingCommand, Moved, Operator, RIGHTS, Step, Switched, follow,
@@ -74,18 +78,31 @@ pub struct Outcome {
 ///
 /// If the import ends early, the thread that reads the source is not stopped, because a read from a
 /// pipe can block for ever.
-pub async fn run(source: Source, target: &Target, progress: Arc<dyn Progress>) -> Result<Outcome, ImportError> {
+pub async fn run(mut source: Source, target: &Target, progress: Arc<dyn Progress>) -> Result<Outcome, ImportError> {
     let has_lines = matches!(&source, Source::File(file) if !file.is_rdb());
     let types = match &target.client {
         Some(client) if !has_lines => Some(Types::of(client, target.timeout).await?),
         Some(_) | None => None,
     };
     let scope = Scope { types: types.unwrap_or(Types::All), has_one_database: target.database.is_some(), only: None };
-    let events = Events::start(move |sink| match source {
-        Source::File(file) => file.read(scope, sink),
-        Source::Redis(redis) => redis.read(scope, sink),
-    });
-    let mut tally = Tally::new(progress, if has_lines { "line" } else { "key" }, types);
-    let ended = Pipeline::new(target, &mut tally).run(events).await;
+    let unit = if let Source::File(file) = &source { file.unit() } else { "key" };
+    let allowed = target.allowed;
+
+    if let (Source::File(file), Some(client)) = (&mut source, &target.client)
+        && let Some(reopen) = file.reopening()
+    {
+        commands::check(start(source, scope, allowed), client, target, unit).await?;
+        source = Source::File(reopen()?);
+    }
+
+    let mut tally = Tally::new(progress, unit, types);
+    let ended = Pipeline::new(target, &mut tally).run(start(source, scope, allowed)).await;
     Ok(Outcome { tally, ended })
+}
+
+fn start(source: Source, scope: Scope, allowed: Losses) -> Events {
+    Events::start(move |sink| match source {
+        Source::File(file) => file.read(scope, allowed, sink),
+        Source::Redis(redis) => redis.read(scope, sink),
+    })
 }

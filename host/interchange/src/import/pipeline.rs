@@ -3,22 +3,25 @@
 //! Each write has a request id in a session. If a response is lost, the request is repeated, but
 //! applied only once. Two pieces with the same key are never in flight at the same time, so the
 //! pieces of a value keep their order, and the last value wins. A key of which only a part can be
-//! written is deleted.
+//! written keeps its old value (`replace`).
 
 use std::collections::{HashMap, HashSet};
 use std::time::Duration;
 
+use super::commands;
 use super::error::ImportError;
 use super::gathering::{Gathered, Gathering};
 use super::indexes::Indexes;
 use super::library;
 use super::modules::{self, TypeNames, describe_type};
+pub(super) use super::replace::Place;
+use super::replace::{Replacements, Step};
 use super::rows::Rows;
 use super::series::Rule;
 use super::sink::{Event, Events, Name, Omission, Share};
 use super::tally::{NAMED_MAX, Size, Tally, UPGRADE};
 use super::timers::{Timers, WantedTimers};
-use super::write::{argument_bytes_max, write};
+use super::write::argument_bytes_max;
 use crate::encoding::show;
 use crate::loss::{LeftOut, Loss, Losses};
 use crate::piece::{LIBRARY, Piece, RDB_VALUE, STRING};
@@ -33,15 +36,10 @@ use tokio::task::JoinSet;
 /// Rows wait for further ones as long as the source is not silent for this time.
 const ROWS_PAUSE: Duration = Duration::from_millis(50);
 
-/// A database and a key.
-pub(super) type Place = (u8, Bytes);
-
 /// A write that has ended.
 struct Done {
     place: Place,
     result: Result<(), ClientError>,
-    /// Whether it has written a part of a collection.
-    is_begun: bool,
 }
 
 /// Where and how to write.
@@ -77,8 +75,9 @@ pub(super) struct Pipeline<'a> {
     in_flight: HashMap<Place, (u64, Size)>,
     /// The keys with a piece that was not written. Their further pieces are dropped.
     failed: HashSet<Place>,
-    /// The keys of which the cluster has only a part, each with the number of its line or key.
-    partial: HashMap<Place, u64>,
+    replacements: Replacements,
+    /// Whether the first key for the database of `--database` has named that database itself.
+    names_target: Option<bool>,
     /// The cluster's limit for an argument, once a piece has needed more than the least one.
     argument_bytes_max: Option<usize>,
     /// The types of Redis' modules that the engine can read, once a key has needed one.
@@ -101,7 +100,8 @@ impl<'a> Pipeline<'a> {
             writes: JoinSet::new(),
             in_flight: HashMap::new(),
             failed: HashSet::new(),
-            partial: HashMap::new(),
+            replacements: Replacements::new(),
+            names_target: None,
             argument_bytes_max: None,
             readable: None,
             with_steps: None,
@@ -152,6 +152,15 @@ impl<'a> Pipeline<'a> {
                     self.on_saved(at, piece, share).await?;
                 }
                 Some(Event::Piece { at, piece, share }) => self.on_piece(at, piece, vec![share]).await?,
+                Some(Event::Commands { batch, share }) => {
+                    self.settle().await?;
+                    commands::run(batch, self.target, self.tally).await?;
+                    drop(share);
+                }
+                Some(Event::Postponed { at, expiring }) => {
+                    self.settle().await?;
+                    commands::restore_expiries(expiring, self.target, (self.tally.unit, at)).await?;
+                }
                 Some(Event::Rule { at, database, rule }) => self.on_rule(at, database, &rule).await?,
                 Some(Event::Row { at, row, share }) => {
                     self.rows.add(at, row, self.target, self.tally).await?;
@@ -174,7 +183,7 @@ impl<'a> Pipeline<'a> {
                         self.gathering.abandon();
                         self.wait_for(&place).await?;
                         self.failed.remove(&place);
-                        self.remove_partial(&place).await?;
+                        self.abandon(&place).await?;
                     }
                 }
                 Some(Event::LeftOut(omission)) => self.tally.leave_out(omission),
@@ -211,8 +220,8 @@ impl<'a> Pipeline<'a> {
             self.on_done(done.expect("writing doesn't panic")).await?;
         }
         // A source that fails leaves its keys open.
-        for place in self.partial.keys().cloned().collect::<Vec<_>>() {
-            self.remove_partial(&place).await?;
+        for place in self.replacements.unfinished() {
+            self.abandon(&place).await?;
         }
         Ok(())
     }
@@ -270,6 +279,10 @@ impl<'a> Pipeline<'a> {
 
     async fn on_piece(&mut self, at: u64, piece: Piece, shares: Vec<Share>) -> Result<(), ImportError> {
         let (Target { client, timeout, .. }, size) = (self.target, Size::of(&piece));
+        if let Some(database) = self.merged_database(&piece) {
+            self.tally.leave_out(Omission::Database { number: database.into(), keys: u64::from(piece.part == 0) });
+            return Ok(());
+        }
         let Some(client) = client else {
             self.tally.add(size);
             return Ok(());
@@ -292,15 +305,41 @@ impl<'a> Pipeline<'a> {
             self.tally.refuse(at, &format!("{key}: {what} is longer than {VALUE_BYTES_MAX} bytes; {limit}"));
             return self.give_up(place, size).await;
         }
+
+        let step = self.replacements.add(client, &place, piece, *timeout).await;
+        let (writes, alone) = match step.map_err(|source| ImportError::Stopped { unit: self.tally.unit, at, source })? {
+            Step::Send(writes) => (writes, None),
+            Step::SendAlone(writes) => (writes, Some(place.clone())),
+            Step::Refused(why) => {
+                self.tally.refuse(at, &format!("{}: {why}", show(&place.1)));
+                return self.give_up(place, size).await;
+            }
+        };
+
         self.in_flight.insert(place.clone(), (at, size));
         let (client, timeout) = (client.select(place.0), *timeout);
         self.writes.spawn(async move {
-            let mut is_begun = false;
-            let result = write(&client, piece, timeout, &mut is_begun).await;
+            let result = writes.send(&client, timeout).await;
             drop(shares);
-            Done { place, result, is_begun }
+            Done { place, result }
         });
-        Ok(())
+        match alone {
+            Some(place) => self.wait_for(&place).await,
+            None => Ok(()),
+        }
+    }
+
+    /// Returns the database of the source that a piece is from, if `--database` would merge it with
+    /// another one. The keys that come first have the target.
+    fn merged_database(&mut self, piece: &Piece) -> Option<u8> {
+        let target =
+            self.target.database.filter(|target| *target != 0 && piece.database.is_none_or(|own| own == *target))?;
+        let names_target = piece.database.is_some();
+        (*self.names_target.get_or_insert(names_target) != names_target).then_some(if names_target {
+            target
+        } else {
+            0
+        })
     }
 
     /// Libraries are loaded one after the other, because the names of their functions can collide.
@@ -328,17 +367,15 @@ impl<'a> Pipeline<'a> {
 
     /// Leaves out the whole key, after this piece of it was not written.
     async fn give_up(&mut self, place: Place, size: Size) -> Result<(), ImportError> {
-        self.remove_partial(&place).await?;
+        self.abandon(&place).await?;
         self.failed.extend((!size.is_last).then_some(place));
         Ok(())
     }
 
-    /// Deletes a key if the cluster has only a part of it.
-    async fn remove_partial(&mut self, place: &Place) -> Result<(), ImportError> {
-        let (Some(at), Some(client)) = (self.partial.remove(place), &self.target.client) else { return Ok(()) };
-        let client = client.select(place.0);
-        let deleted = client.command_bytes(vec!["DEL".into(), place.1.clone()]).timeout(self.target.timeout).await;
-        deleted.map(drop).map_err(|source| ImportError::Stopped { unit: self.tally.unit, at, source })
+    /// Drops what the cluster has of the new value of a key.
+    async fn abandon(&mut self, place: &Place) -> Result<(), ImportError> {
+        let Some(client) = &self.target.client else { return Ok(()) };
+        Ok(self.replacements.abandon(client, place, self.target.timeout).await?)
     }
 
     async fn types(&mut self, client: &Client) -> Result<Types, ClientError> {
@@ -396,12 +433,10 @@ impl<'a> Pipeline<'a> {
 
     /// Handles a finished write. A piece that the engine rejects is skipped. Any other error ends
     /// the import.
-    async fn on_done(&mut self, Done { place, result, is_begun }: Done) -> Result<(), ImportError> {
+    async fn on_done(&mut self, Done { place, result }: Done) -> Result<(), ImportError> {
         let (at, size) = self.in_flight.remove(&place).expect("a key with a write is in flight");
         if result.is_ok() && size.is_last {
-            self.partial.remove(&place);
-        } else if is_begun {
-            self.partial.insert(place.clone(), at);
+            self.replacements.complete(&place);
         }
         match result {
             Ok(()) => self.tally.add(size),

@@ -19,6 +19,10 @@ impl Position {
         self.line
     }
 
+    pub(super) fn line_of_text(&self) -> u64 {
+        self.line_of_text
+    }
+
     pub(super) fn is_at_line_start(&self) -> bool {
         matches!(self.previous, b'\n' | b'\r')
     }

@@ -4,6 +4,7 @@
 use std::io::{self, Read};
 
 use super::collector::{Collector, Scope, Word, check_key, now_ms, word};
+use super::commands::Postponed;
 use super::library;
 use super::modules::{self, TypeNames};
 use super::sink::{Event, Omission, Sink};
@@ -16,18 +17,52 @@ use redis_rdb::read::{self, File, Item, Kind, Record};
 
 pub(super) use redis_rdb::read::is_file as is_rdb;
 
+/// What a snapshot has, apart from its data.
+pub(super) struct Summary {
+    /// The types of modules that its keys have.
+    pub(super) types: TypeNames,
+    pub(super) keys: u64,
+    /// The number of bytes that follow it.
+    pub(super) rest_bytes: u64,
+}
+
 /// Reads a whole file. Returns the types of modules that its keys have.
 pub(super) fn read(source: &mut dyn Read, scope: Scope, sink: &Sink) -> io::Result<TypeNames> {
-    let (mut file, mut keys, mut names) = (File::open(source)?, 0, TypeNames::new());
+    let Summary { types, rest_bytes, .. } = read_snapshot(source, scope, sink, None)?;
+    if rest_bytes > 0 {
+        let what = format!("{rest_bytes} bytes after the snapshot, which are not the commands of an append-only file");
+        sink.leave_out(Loss::Writes, what);
+    }
+    Ok(types)
+}
+
+/// Reads a snapshot. If commands will follow, its expiries are `postponed`.
+pub(super) fn read_snapshot(
+    source: &mut dyn Read,
+    scope: Scope,
+    sink: &Sink,
+    mut postponed: Option<&mut Postponed>,
+) -> io::Result<Summary> {
+    let (mut file, mut keys, mut types) = (File::open(source)?, 0, TypeNames::new());
     loop {
         match file.record()? {
             Record::Key { database, key, expires_ms, value } => {
                 keys += 1;
-                let key = begin(sink, scope, keys, database, shared(key), value.kind, expires_ms);
-                let mut reading = Value::new(key, scope.types);
-                file.value(value, &spool, &mut |item| {
+                let key = shared(key);
+                let name = scope.database(database).zip(key.clone().ok());
+                let mut postpone = |field: Option<&[u8]>, ms: u64| match (&mut postponed, &name) {
+                    (Some(postponed), Some((database, key))) => postponed.add(*database, key, field, ms),
+                    _ => ms,
+                };
+
+                let expires_ms = expires_ms.map(|ms| postpone(None, ms));
+                let mut reading =
+                    Value::new(begin(sink, scope, keys, database, key, value.kind, expires_ms), scope.types);
+                file.value(value, &spool, &mut |mut item| {
                     if let (Item::Module { id, .. }, false) = (&item, scope.ignores(database)) {
-                        modules::remember(&mut names, *id);
+                        modules::remember(&mut types, *id);
+                    } else if let Item::Field(Ok(field), _, Some(ms)) = &mut item {
+                        *ms = postpone(Some(field), *ms);
                     }
                     reading.add(item);
                     Ok(())
@@ -43,14 +78,7 @@ pub(super) fn read(source: &mut dyn Read, scope: Scope, sink: &Sink) -> io::Resu
             Record::KeyMetadata => {
                 sink.leave_out(Loss::ModuleData, format!("what a module has attached to key {}", keys + 1))
             }
-            Record::End(0) => return Ok(names),
-            Record::End(bytes) => {
-                sink.leave_out(
-                    Loss::Writes,
-                    format!("{bytes} bytes after the snapshot, such as commands of an append-only file"),
-                );
-                return Ok(names);
-            }
+            Record::End(rest_bytes) => return Ok(Summary { types, keys, rest_bytes }),
         }
     }
 }

@@ -7,6 +7,7 @@
 use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
 use std::thread::{self, JoinHandle};
 
+use super::commands::{Batch, Expiring};
 use super::error::ImportError;
 use super::modules::TypeNames;
 use super::series::Rule;
@@ -51,6 +52,16 @@ pub(super) enum Event {
         at: u64,
         index: SearchIndex,
         share: Share,
+    },
+    /// Commands of a file, which follow all pieces.
+    Commands {
+        batch: Batch,
+        share: Share,
+    },
+    /// These keys and fields get their true expiries, after all commands.
+    Postponed {
+        at: u64,
+        expiring: Vec<Expiring>,
     },
     /// A compaction rule of the time series whose pieces have just come.
     Rule {
@@ -239,6 +250,11 @@ impl Sink {
             return self.leave_out(Loss::Indexes, format!("{title}: its definition is too large"));
         }
         self.send(Event::Index { at, index, share: self.budget.take(bytes) });
+    }
+
+    pub(super) fn commands(&self, batch: Batch, bytes: usize) {
+        self.send(Event::Commands { batch, share: self.budget.take(bytes) });
+        self.budget.wait_while_exceeded();
     }
 
     pub(super) fn refuse(&self, at: u64, what: impl Into<String>) {

@@ -47,11 +47,11 @@ impl Size {
 /// items.
 pub struct Tally {
     progress: Arc<dyn Progress>,
-    /// What the source counts: `line` or `key`.
+    /// What the source counts: `line`, `key`, `command` or `record`.
     pub unit: &'static str,
     /// What the engine can hold. It is asked only when that matters.
     pub types: Option<Types>,
-    /// The number of keys and rows that are complete.
+    /// The number of keys, rows and commands that are complete.
     pub written: u64,
     /// The number of rows among them.
     pub rows: u64,
@@ -139,6 +139,11 @@ impl Tally {
     pub(super) fn add_row(&mut self, bytes: usize) {
         self.rows += 1;
         self.add(Size { bytes: bytes as u64, is_last: true, is_expired: false });
+    }
+
+    pub(super) fn add_commands(&mut self, count: u64, bytes: usize) {
+        self.written += count;
+        self.add(Size { bytes: bytes as u64, is_last: false, is_expired: false });
     }
 
     pub(super) fn add_timers(&mut self, count: u64, bytes: usize) {

@@ -2,7 +2,7 @@
 //! that is due runs at once. Meanwhile they wait in a temporary file.
 //!
 //! An export has its timers first, so a timer that the engine cannot run stops the import before it
-//! has written anything.
+//! has written anything. So does a timer that is due, unless the user has allowed it to run again.
 
 use outboard_wire::level::Feature;
 use std::fs::File;
@@ -47,12 +47,23 @@ pub(super) struct Timers {
     waiting: Option<BufWriter<File>>,
     count: u64,
     skipped: u64,
+    /// The number of timers that were due, and that the cluster did not have.
+    due: u64,
 }
 
 struct Engine {
     record: EngineRecord,
     details: TablesDetails,
     layouts: Layouts,
+    present: Present,
+}
+
+/// A timer that waits for the end of the input.
+struct Kept {
+    line: u64,
+    timer: NewTimer,
+    /// Whether the cluster had the same timer when the first one was read.
+    is_present: bool,
 }
 
 impl Timers {
@@ -71,13 +82,15 @@ impl Timers {
             if tally.timers == 0 {
                 tally.note("a dry run asks no cluster, so it does not check whether an engine can run the timers");
             }
-            tally.timers += 1;
+            if timer.at_ms > now_ms() || self.admit_due(line, &timer, target)? {
+                tally.timers += 1;
+            }
             return Ok(());
         };
         if !has_database {
             timer.database = target.database.unwrap_or(0).into();
         }
-        let engine = match &self.engine {
+        let engine = match &mut self.engine {
             Some(engine) => engine,
             None => self.engine.insert(Engine::of(client, target).await.map_err(|error| stopped(line, error))?),
         };
@@ -97,8 +110,8 @@ impl Timers {
             }
         };
         let misfit = match table {
-            Ok(table) => return self.keep(line, table, &timer).map_err(not_kept),
-            Err(why) => Misfit::Timer { command: show(timer.command().first().map_or(&[], Vec::as_slice)), why },
+            Ok(table) => return self.keep(line, table, &timer, target),
+            Err(why) => Misfit::Timer { command: title(&timer), why },
         };
         if target.timers != WantedTimers::Runnable {
             return Err(unfit(misfit));
@@ -107,21 +120,48 @@ impl Timers {
         Ok(())
     }
 
-    fn keep(&mut self, line: u64, table: u32, timer: &Timer) -> io::Result<()> {
+    /// Returns whether a timer that is due runs. Nothing tells whether it has run before.
+    fn admit_due(&mut self, line: u64, timer: &Timer, target: &Target) -> Result<bool, ImportError> {
+        self.due += 1;
+        if target.timers == WantedTimers::Future {
+            return Ok(false);
+        }
+        match target.allowed.lacks([Loss::RepeatedTimers].into_iter().collect()) {
+            Some(needed) => Err(ImportError::unfit(line, Misfit::DueTimer { command: title(timer), needed })),
+            None => Ok(true),
+        }
+    }
+
+    /// A timer that was neither due nor present when the cluster was asked cannot have run there.
+    fn keep(&mut self, line: u64, table: u32, timer: &Timer, target: &Target) -> Result<(), ImportError> {
+        let Some(Ok(Engine { present, .. })) = &mut self.engine else {
+            unreachable!("the engine has checked the timer")
+        };
+        let is_present = present.take(table, timer);
+        if !is_present && timer.at_ms <= present.time_ms && !self.admit_due(line, timer, target)? {
+            return Ok(());
+        }
+
         let file = match &mut self.waiting {
             Some(file) => file,
-            None => self.waiting.insert(BufWriter::new(tempfile::tempfile()?)),
+            None => self.waiting.insert(BufWriter::new(tempfile::tempfile().map_err(not_kept)?)),
         };
         let value = timer.encode();
+        let numbers = [line, table.into(), timer.at_ms, is_present.into(), value.len() as u64];
         self.count += 1;
-        file.write_all([line, table.into(), timer.at_ms, value.len() as u64].map(u64::to_le_bytes).as_flattened())?;
-        file.write_all(&value)
+        file.write_all(numbers.map(u64::to_le_bytes).as_flattened())
+            .and_then(|()| file.write_all(&value))
+            .map_err(not_kept)
     }
 
     /// Writes the timers in the order of their lines.
     pub(super) async fn finish(self, target: &Target, tally: &mut Tally) -> Result<(), ImportError> {
         if self.skipped > 0 {
             tally.note(&format!("timers that were skipped as requested: {}", self.skipped));
+        }
+        if self.due > 0 {
+            let fate = if target.timers == WantedTimers::Future { "they were skipped" } else { "they run at once" };
+            tally.note(&format!("timers that are already due: {}; {fate}", self.due));
         }
         let (Some(client), Some(Ok(engine)), Some(file)) = (&target.client, self.engine, self.waiting) else {
             return Ok(());
@@ -135,21 +175,16 @@ impl Timers {
             return Ok(());
         }
         let mut file = BufReader::new(file.into_inner().map_err(|error| not_kept(error.into_error()))?);
-        let (first_line, _) = file.rewind().and_then(|()| read(&mut file)).map_err(not_kept)?;
         file.rewind().map_err(not_kept)?;
-        let present = with_view(client, target.timeout, |view| Present::of(view, &engine)).await;
-        let present = present.and_then(|it| it.ok_or_else(|| ClientError::Protocol(EARLIER_RELEASE.to_owned())));
-        let mut present = present.map_err(|error| stopped(first_line, error))?;
-        let (mut batch, mut bytes, mut due) = (Vec::new(), 0, 0);
+        let (mut batch, mut bytes) = (Vec::new(), 0);
         for number in 1..=self.count {
-            let (line, timer) = read(&mut file).map_err(not_kept)?;
-            let is_due = timer.at_ms <= present.time_ms;
-            if is_due && target.timers == WantedTimers::Future {
-                due += 1;
-            } else if present.take(&timer) {
+            let Kept { line, timer, is_present } = read(&mut file).map_err(not_kept)?;
+            // A timer with a name replaces that of an earlier line, but not itself when it may have run.
+            let is_named = || Timer::from_value(timer.at_ms, &timer.value).is_some_and(|it| it.name.is_some());
+            let is_far = timer.at_ms > now_ms().max(engine.present.time_ms) + target.timeout.as_millis() as u64;
+            if is_present && !(is_far && is_named()) {
                 tally.add_timers(1, timer.value.len());
             } else {
-                due += u64::from(is_due);
                 bytes += timer.value.len();
                 batch.push(timer);
             }
@@ -160,26 +195,22 @@ impl Timers {
                 tally.add_timers(count, std::mem::take(&mut bytes));
             }
         }
-        if due > 0 {
-            let fate = if target.timers == WantedTimers::Future {
-                "they were skipped"
-            } else {
-                "they run now, and again if you repeat the import without --timers future"
-            };
-            tally.note(&format!("timers that are already due: {due}; {fate}"));
-        }
         Ok(())
     }
 }
 
+fn title(timer: &Timer) -> String {
+    show(timer.command().first().map_or(&[], Vec::as_slice))
+}
+
 /// Reads what [`Timers::keep`] has written.
-fn read(file: &mut impl Read) -> io::Result<(u64, NewTimer)> {
-    let mut numbers = [[0; 8]; 4];
+fn read(file: &mut impl Read) -> io::Result<Kept> {
+    let mut numbers = [[0; 8]; 5];
     file.read_exact(numbers.as_flattened_mut())?;
-    let [line, table, at_ms, length] = numbers.map(u64::from_le_bytes);
+    let [line, table, at_ms, is_present, length] = numbers.map(u64::from_le_bytes);
     let mut value = vec![0; length as usize];
     file.read_exact(&mut value)?;
-    Ok((line, NewTimer { table: table as u32, at_ms, value: value.into() }))
+    Ok(Kept { line, timer: NewTimer { table: table as u32, at_ms, value: value.into() }, is_present: is_present == 1 })
 }
 
 impl Engine {
@@ -192,10 +223,13 @@ impl Engine {
             return Ok(Err(EARLIER_RELEASE));
         };
         client.check_timer_permission().await?;
-        Ok(match record.publishes {
-            Some(_) => Err("the engine keeps its timers in a storage of its own"),
-            None => Ok(Engine { layouts: Layouts::new(&record, &target.assumed_layouts), record, details }),
-        })
+        if record.publishes.is_some() {
+            return Ok(Err("the engine keeps its timers in a storage of its own"));
+        }
+
+        let present = with_view(client, target.timeout, |view| Present::of(view, &details)).await?;
+        let layouts = Layouts::new(&record, &target.assumed_layouts);
+        Ok(present.map(|present| Engine { record, details, layouts, present }).ok_or(EARLIER_RELEASE))
     }
 
     /// The error says why the engine cannot run this timer.
@@ -221,8 +255,8 @@ impl Engine {
     }
 }
 
-/// The timers without a name that the cluster already has. Each stands for one equal line, so a
-/// repeated import adds only those that are missing. A timer with a name replaces itself.
+/// The timers that the cluster already has. Each stands for one equal line, so a repeated import adds
+/// only those that are missing.
 struct Present {
     /// Sorted hashes. The lowest bit is set once a line has matched.
     hashes: Vec<u128>,
@@ -230,13 +264,13 @@ struct Present {
 }
 
 impl Present {
-    async fn of(mut view: TablesView, engine: &Engine) -> Result<Present, ClientError> {
-        let (parts, mut hashes) = (Part::all(&view.info().engine, &engine.details.layouts), Vec::new());
+    async fn of(mut view: TablesView, details: &TablesDetails) -> Result<Present, ClientError> {
+        let (parts, mut hashes) = (Part::all(&view.info().engine, &details.layouts), Vec::new());
         view.scan_timers(TimerScan::ALL).await?;
         while let Some(page) = view.next().await? {
             for (key, value) in page {
                 let Listed { id, timer, .. } = Listed::decode(&parts, &key, &value)?;
-                hashes.extend(Present::hashes(id.table, timer).map(|both| both[usize::from(id.is_failed)]));
+                hashes.push(Present::hashes(id.table, timer)[usize::from(id.is_failed)]);
             }
         }
         hashes.sort_unstable();
@@ -245,16 +279,15 @@ impl Present {
     }
 
     /// The hashes of a timer while it is pending, and after it has failed, which changes its time.
-    fn hashes(table: u32, Timer { at_ms, database, name, words, .. }: Timer) -> Option<[u128; 2]> {
-        let content = name.is_none().then(|| Timer { database, words, ..Timer::default() }.encode())?;
+    fn hashes(table: u32, Timer { at_ms, database, name, words, .. }: Timer) -> [u128; 2] {
+        let content = Timer { database, name, words, ..Timer::default() }.encode();
         let failed = xxh3_128_with_seed(&content, table.into());
-        Some([xxh3_128_with_seed(&failed.to_le_bytes(), at_ms) & !1, failed & !1])
+        [xxh3_128_with_seed(&failed.to_le_bytes(), at_ms) & !1, failed & !1]
     }
 
-    fn take(&mut self, new: &NewTimer) -> bool {
-        let Some(timer) = Timer::from_value(new.at_ms, &new.value) else { return false };
+    fn take(&mut self, table: u32, timer: &Timer) -> bool {
         let (has_failed, is_due) = (timer.failures > 0, timer.at_ms <= self.time_ms);
-        let Some([pending, failed]) = Present::hashes(new.table, timer) else { return false };
+        let [pending, failed] = Present::hashes(table, timer.clone());
         !has_failed && self.take_hash(pending) || (has_failed || is_due) && self.take_hash(failed)
     }
 

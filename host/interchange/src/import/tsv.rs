@@ -2,7 +2,9 @@
 
 use std::io::{self, BufRead};
 
+use super::commands::Syntax;
 use super::csv::is_like_header;
+use super::error::Ambiguity;
 use super::fields::{Doubts, normalize};
 use super::sink::Sink;
 use crate::piece::Piece;
@@ -54,20 +56,48 @@ pub(super) fn read(text: impl BufRead, separator: u8, sink: &Sink) -> io::Result
 }
 
 fn no_separator(line: &[u8], separator: u8) -> String {
-    let may_be_csv = separator == b'\t' && line.iter().any(|byte| b",;".contains(byte));
-    let help = if may_be_csv { "; for commas or semicolons, use --format csv" } else { "" };
+    // A sentence or a command can have commas too, but it has spaces before them.
+    let first_cell = line.iter().position(|byte| b",;".contains(byte)).map(|at| line[..at].trim_ascii());
+    let is_cell = |cell: &[u8]| !cell.iter().any(|byte| byte.is_ascii_whitespace() || b"(){}[]<>=".contains(byte));
+    let help = if separator != b'\t' {
+        ""
+    } else if Syntax::of(line).is_some() {
+        "; for commands of Redis, use --format redis"
+    } else if first_cell.is_some_and(is_cell) {
+        "; for commas or semicolons, use --format csv"
+    } else {
+        ""
+    };
     format!("there is no separator {:?}{help}", char::from(separator))
+}
+
+/// Fails if the beginning of a text has a header, which would be imported as a key.
+pub(super) fn refuse_header(head: &[u8]) -> Result<(), Ambiguity> {
+    let mut records = 0;
+    for Line { number, bytes } in Lines::new(head, HEADER_BYTES_MAX).map_while(Result::ok) {
+        let Some(line) = bytes.filter(|line| line.trim_ascii().contains(&b'\t')) else { continue };
+        if is_header(&line, b'\t', records) {
+            return Err(Ambiguity::TsvHeader(number));
+        }
+        records += 1;
+    }
+    Ok(())
+}
+
+fn is_header(line: &[u8], separator: u8, records_before: u64) -> bool {
+    if records_before >= HEADER_RECORDS_MAX || line.len() > HEADER_BYTES_MAX {
+        return false;
+    }
+    let names: Vec<String> = line.split(|byte| *byte == separator).map(normalize).collect();
+    let has = |wanted: &str| names.iter().any(|name| name.trim_matches('"') == wanted);
+    (has("key") && has("value")) || (records_before == 0 && is_like_header(&names[0], &names[1]))
 }
 
 /// Says what shows that a spreadsheet has saved a line, which has `records_before` it.
 fn sign_of_spreadsheet(line: &[u8], separator: u8, records_before: u64) -> Option<&'static str> {
     let cells = || line.split(move |byte| *byte == separator);
-    if records_before < HEADER_RECORDS_MAX && line.len() <= HEADER_BYTES_MAX {
-        let names: Vec<String> = cells().map(normalize).collect();
-        let has = |wanted: &str| names.iter().any(|name| name.trim_matches('"') == wanted);
-        if (has("key") && has("value")) || (records_before == 0 && is_like_header(&names[0], &names[1])) {
-            return Some("looks like a header");
-        }
+    if is_header(line, separator, records_before) {
+        return Some("looks like a header");
     }
     // A quoted cell may continue in the next column or line, so only its beginning counts.
     (line.contains(&b'"') && cells().any(|cell| cell.starts_with(b"\""))).then_some("has a cell in quotes")

@@ -295,6 +295,9 @@ pub(crate) fn stream_id(id: &[u8]) -> Option<(u64, u64)> {
 
 /// Decodes a string, or the encodings that this program writes: `{"utf8": …}` and `{"base64": …}`.
 pub(crate) fn bytes(mut value: Value) -> Result<Bytes, String> {
+    if value.as_object().is_some_and(|object| object.len() > 1) {
+        return Err("expected an object with only the field \"utf8\" or \"base64\"".to_owned());
+    }
     let text = if value.is_string() { Some(&mut value) } else { value.get_mut("utf8") };
     if let Some(Value::String(text)) = text {
         return Ok(std::mem::take(text).into());

@@ -7,6 +7,7 @@ mod points;
 
 use super::dice::Dice;
 use super::seeds;
+use crate::import::unmarked;
 use crate::table_changes::modules::App;
 use crate::table_changes::restore_in_place;
 use std::collections::{BTreeMap, BTreeSet};
@@ -237,7 +238,9 @@ impl Run {
         let has_table =
             |line: &&str| (totals > 0 || !line.contains("totals")) && (totals == 3 || !line.contains("HOMES"));
         self.app
-            .import(&export.text().lines().filter(has_table).flat_map(|line| [line, "\n"]).collect::<String>())
+            .import(
+                &unmarked(export.text()).lines().filter(has_table).flat_map(|line| [line, "\n"]).collect::<String>(),
+            )
             .ok();
         for (keys, mut exported) in self.databases.iter_mut().zip(exported) {
             for value in exported.values_mut() {

@@ -22,6 +22,7 @@ pub(crate) use flags::ExportArgs;
 use indicatif::ProgressBar;
 use omissions::Omissions;
 use outboard_client::{Client, ClientError, TablesView};
+use outboard_interchange::ends::Marked;
 use outboard_interchange::export::{self, ExportError, Exported};
 use outboard_interchange::loss::{Loss, Losses};
 use outboard_interchange::parts::Part;
@@ -29,6 +30,7 @@ use outboard_interchange::rows::Carried;
 use outboard_interchange::search::Selection;
 use outboard_interchange::timers::Listed;
 use outboard_interchange::types::Types;
+use outboard_interchange::unfinished;
 use outboard_wire::tables::{TableScan, TimerScan};
 use serde_json::json;
 
@@ -51,7 +53,7 @@ pub(crate) async fn run(global: &Global, args: &ExportArgs, out: &mut Output) ->
     }
     let bar = progress::transfer("export", None);
     let written =
-        write(global, &client, types, prefix, format, args.loss.kinds(), Lines::new(file, target, &bar)).await;
+        write(global, &client, types, prefix, format, args.loss.kinds(), Lines::new(file, target, format, &bar)).await;
     bar.finish_and_clear();
     tables::release(&client).await;
     let Written { keys, rows, timers, libraries, search_indexes, index, time_ms, omissions } = written?;
@@ -147,14 +149,16 @@ async fn write(
         if info.engine.publishes.is_some() && details.as_ref().is_some_and(|details| details.runs_timers) {
             left_out.push(Loss::Timers.of(format!("any timers, because only {} can read them", info.engine.name)));
         }
-        let count = details.as_ref().filter(|_| carried.has_search).map_or(0, |details| details.databases);
+        let count = details.as_ref().map_or(0, |details| details.databases);
         let databases = (0..=u8::MAX).take(count as usize).filter(|it| global.database.is_none_or(|only| only == *it));
-        let indexes = Selection::of(client, databases, &prefix, global.timeout).await.map_err(failed)?;
+        let searched = databases.clone().filter(|_| carried.has_search);
+        let indexes = Selection::of(client, searched, &prefix, global.timeout).await.map_err(failed)?;
         let mut omissions = Omissions::default();
         match filter {
             Some(_) => omissions.unselected.extend(left_out.into_iter().map(|it| it.what)),
             None => omissions.lost = left_out,
         }
+        omissions.lost.extend(unfinished::find(client, databases, &prefix, global.timeout).await.map_err(failed)?);
         let indexes = omissions.sort_indexes(indexes, format);
         allowed.admit(&omissions.lost).map_err(|refusal| incomplete(refusal.into()))?;
 
@@ -173,7 +177,7 @@ async fn write(
         written =
             Written { rows, timers, search_indexes, index: info.index, time_ms: info.time_ms, omissions, ..written };
         if has_only_rows {
-            return lines.into_file()?.finish().map(|()| written);
+            return finish(&file, lines.into_file()?).map(|()| written);
         }
     }
     let mut target = lines.into_file()?;
@@ -189,22 +193,27 @@ async fn write(
     lost.extend(extensions.into_iter().filter(|_| is_earlier_release).map(|name| Loss::Tables.of(unread(name))));
     lost.extend(left_out);
     allowed.admit(lost).map_err(|refusal| incomplete(refusal.into()))?;
-    target.finish()?;
+    finish(&file, target)?;
     Ok(Written { keys: records, libraries, index, time_ms, ..written })
+}
+
+/// Ends an export that is complete.
+fn finish(file: &Path, target: Marked<NewFile>) -> Result<(), CliError> {
+    target.finish().map_err(|error| not_exported(file, ExportError::Write(error)))?.finish()
 }
 
 /// Writes the lines of timers and rows.
 struct Lines {
     file: PathBuf,
-    target: BufWriter<NewFile>,
+    target: BufWriter<Marked<NewFile>>,
     bar: ProgressBar,
     timers: u64,
     rows: u64,
 }
 
 impl Lines {
-    fn new(file: &Path, target: NewFile, bar: &ProgressBar) -> Lines {
-        let target = BufWriter::with_capacity(FILE_BUFFER_BYTES, target);
+    fn new(file: &Path, target: NewFile, format: export::Format, bar: &ProgressBar) -> Lines {
+        let target = BufWriter::with_capacity(FILE_BUFFER_BYTES, Marked::new(target, format == export::Format::Jsonl));
         Lines { file: file.to_owned(), target, bar: bar.clone(), timers: 0, rows: 0 }
     }
 
@@ -240,7 +249,7 @@ impl Lines {
         Ok(self)
     }
 
-    fn into_file(self) -> Result<NewFile, CliError> {
+    fn into_file(self) -> Result<Marked<NewFile>, CliError> {
         self.target.into_inner().map_err(|error| not_exported(&self.file, ExportError::Write(error.into_error())))
     }
 }

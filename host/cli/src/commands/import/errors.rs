@@ -4,7 +4,9 @@ use super::findings;
 use crate::error::{CliError, Code, module_for};
 use crate::input::loss;
 use outboard_client::ClientError;
-use outboard_interchange::import::{Ambiguity, ImportError, Misfit, Obstacle, Promotion, RIGHTS, Stage, UPGRADE};
+use outboard_interchange::import::{
+    Ambiguity, ImportError, Misfit, Objection, Obstacle, Promotion, RIGHTS, Stage, UPGRADE,
+};
 
 impl From<ImportError> for CliError {
     fn from(error: ImportError) -> CliError {
@@ -16,7 +18,7 @@ impl From<ImportError> for CliError {
                 .help("import a file instead of a pipe, or set TMPDIR to a directory with enough space"),
             ImportError::OtherFormat { remedy, .. } => with_code(Code::Input).help(remedy),
             ImportError::UnknownFormat(_) => with_code(Code::Input)
-                .help("import reads JSON, CSV, TSV and RDB files, also with gzip; see: outboard import --help"),
+                .help("import reads JSON, CSV, TSV, Redis commands and RDB files; see: outboard import --help"),
             ImportError::NotCsv(_) => with_code(Code::Usage).help("add --format csv"),
             ImportError::Ambiguous(ambiguity) => with_code(Code::Input).help(csv_help(&ambiguity)),
             ImportError::Url(_) | ImportError::HostName(_) => with_code(Code::Usage),
@@ -39,6 +41,17 @@ impl From<ImportError> for CliError {
             }
             ImportError::Unfit { misfit, .. } => with_code(Code::UnfitInput).help(misfit_help(&misfit)),
             ImportError::NotAllowed(refusal) => with_code(Code::LossNotAllowed).help(loss::help(refusal.needed)),
+            ImportError::Commands { objection: Objection::Unknown(_), .. } => with_code(Code::UnfitInput).help(
+                "correct or remove that command, or install an engine that has it (outboard engine upgrade \
+                 redis-stack has JSON, FT, BF and TS); commands for a server or a connection need redis-cli",
+            ),
+            ImportError::Commands { objection: Objection::ExistingKeys { needed, .. }, .. } => {
+                let advice = "a second run would repeat its effect, so delete such keys or use an empty database";
+                with_code(Code::LossNotAllowed).help(format!("{advice}; {}", loss::help(needed)))
+            }
+            ImportError::Interrupted { unit, at, source } => CliError::from(source)
+                .with_context(&format!("the import stopped at {unit} {at}"))
+                .help("the earlier commands have run; when the cluster is healthy, delete their keys and begin again"),
             ImportError::LayoutChanged(..) => with_code(Code::UnfitInput)
                 .help("return to the engine with which the import began, and run the import again"),
             ImportError::Cluster(error) => error.into(),
@@ -61,6 +74,9 @@ fn misfit_help(misfit: &Misfit) -> String {
         }
         Misfit::NoNumber { own, .. } => {
             format!("if it was exported from {own}, add --assume-layout {own}; otherwise {CONVERT}")
+        }
+        Misfit::DueTimer { needed, .. } => {
+            format!("to skip such timers, add --timers future; to run them, add --allow-loss {needed}")
         }
         Misfit::Timer { .. } => {
             "use the engine that has scheduled it, or leave timers out: --timers runnable or --timers none".to_owned()
@@ -117,6 +133,9 @@ fn csv_help(ambiguity: &Ambiguity) -> &'static str {
         Ambiguity::Separator => "use --format csv with --separator ';' or --separator ','",
         Ambiguity::Columns { .. } => {
             "name two columns key and value in a first row, or use --header to import the first two"
+        }
+        Ambiguity::TsvHeader(_) => {
+            "use --format csv --separator '\\t' for a header and quotes, or --format tsv to import every line as it is"
         }
         Ambiguity::LateHeader { .. } | Ambiguity::FirstRow { .. } => {
             "use --header to skip the header and all lines before it, or --no-header to import every line"

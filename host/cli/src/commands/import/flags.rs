@@ -16,12 +16,14 @@ Examples:
   outboard import users.jsonl                      # as written by outboard export
   outboard import prices.csv                       # with the columns key and value
   outboard import dump.rdb.gz                      # a snapshot of Redis or Valkey
+  outboard import films.redis                      # commands, also RESP or an append-only file
   outboard import UnicodeData.txt --separator ';'
   outboard import --from redis://10.0.0.7:6379     # the password, if any, is in REDISCLI_AUTH
   outboard import --from redis://old --follow      # move while the clients keep writing
   etcdctl get --prefix '' -w json | outboard import -")]
 pub(crate) struct ImportArgs {
-    /// File to import, or - for stdin: JSON, CSV, TSV or an RDB file, each also with gzip
+    /// File to import, or - for stdin: JSON, CSV, TSV, Redis commands, an RDB file or an append-only
+    /// file, each also with gzip
     #[arg(required_unless_present = "from")]
     pub(super) file: Option<PathBuf>,
     #[command(flatten)]
@@ -61,9 +63,9 @@ fn parse_layout(text: &str) -> Result<Layout, &'static str> {
 /// Which timers are imported.
 #[derive(Copy, Clone, Eq, PartialEq, Debug, ValueEnum)]
 pub(super) enum TimersArg {
-    /// Every timer; the import stops if the engine cannot run one
+    /// Every timer; the import stops if the engine cannot run one, or if one is due
     All,
-    /// The timers that are not due yet, so that a repeated import runs none twice
+    /// The timers that are not due yet; the others may have run already
     Future,
     /// The timers that the engine can run; the others are named
     Runnable,
@@ -112,7 +114,7 @@ fn parse_hold(text: &str) -> Result<Duration, String> {
 /// The flags that say how to read a text.
 #[derive(Args, Debug)]
 pub(super) struct TextArgs {
-    /// Format of a text file [default: JSON if it looks so, csv for .csv, otherwise tsv]
+    /// Format of a text file [default: jsonl or redis if it looks so, csv for .csv, otherwise tsv]
     #[arg(long, value_enum, conflicts_with = "from")]
     format: Option<FormatArg>,
     /// Character between key and value; without --format csv, only its first occurrence on a line
@@ -133,6 +135,7 @@ impl TextArgs {
             FormatArg::Tsv => Format::Tsv,
             FormatArg::Csv => Format::Csv,
             FormatArg::Jsonl => Format::Jsonl,
+            FormatArg::Redis => Format::Redis,
         });
         let has_header = match (self.header, self.no_header) {
             (true, _) => HasHeader::Yes,
@@ -151,10 +154,12 @@ enum FormatArg {
     /// Two columns with quotes where needed, or more below a header with key and value
     Csv,
     /// {"key": …, "value": …}, where each is a string, {"utf8": …} or {"base64": …}; optionally
-    /// with "expires_ms": milliseconds since 1970; or any other line of an export; or an array of
-    /// these
+    /// with "expires_ms": milliseconds since 1970; or any other line of an export; or the record
+    /// of a dump with "type"; or an array of these
     #[value(alias = "json")]
     Jsonl,
+    /// Commands of Redis: lines as for redis-cli, or RESP as for redis-cli --pipe
+    Redis,
 }
 
 fn parse_separator(text: &str) -> Result<u8, String> {

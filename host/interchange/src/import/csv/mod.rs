@@ -5,21 +5,22 @@ mod rows;
 
 use std::io::{self, BufRead};
 
-use super::fields::{Doubts, Ignored, database, expiry, normalize};
+use super::fields::{DATABASE_NAMES, Doubts, Ignored, database, expiry, normalize};
 use super::sink::Sink;
 use crate::encoding::show;
+use crate::loss::Losses;
 use crate::piece::Piece;
 pub use layout::HasHeader;
 use layout::Header;
 pub(super) use layout::{Layout, is_like_header, stated_separator};
 use rows::{Cells, Row, Rows, is_blank, width};
 
-pub(super) fn read(text: impl BufRead, layout: &Layout, sink: &Sink) -> io::Result<()> {
+pub(super) fn read(text: impl BufRead, layout: &Layout, allowed: Losses, sink: &Sink) -> io::Result<()> {
     let mut rows = Rows::new(text, layout.separator, layout.is_padded);
     if layout.has_sep_line {
         rows.next()?;
     }
-    let (mut ignored, mut is_first, mut doubts) = (Ignored::default(), true, Doubts::default());
+    let (mut ignored, mut is_first, mut doubts) = (Ignored::new(allowed), true, Doubts::default());
     while let Some(Row { line, cells }) = rows.next()? {
         let piece = match (cells, &layout.header) {
             (Ok(cells), _) if width(&cells) == 0 => continue,
@@ -87,7 +88,9 @@ fn named(
         let text = String::from_utf8_lossy(cell);
         match name.as_str() {
             "expires_ms" => set_once(&mut piece.expires_ms, expiry(&text)?, name)?,
-            "database" => set_once(&mut piece.database, database(&text)?, name)?,
+            _ if DATABASE_NAMES.contains(&name.as_str()) => {
+                set_once(&mut piece.database, database(name, &text)?, name)?
+            }
             _ => ignore(name, cell)?,
         }
     }

@@ -1,12 +1,11 @@
 //! Reads the lines that have the definition of a search index.
 
 use super::record::Members;
-use crate::import::fields::database;
 use crate::search::{LINE_TYPE, SearchIndex};
 use bytes::Bytes;
 use outboard_tables::Type;
 
-pub(super) const MEMBERS: [&str; 5] = ["$type", "name", "arguments", "aliases", "database"];
+pub(super) const MEMBERS: [&str; 6] = ["$type", "name", "arguments", "aliases", "database", "db"];
 /// Maximum length of each field, in bytes of JSON.
 const FIELD_BYTES_MAX: usize = 2 << 20;
 
@@ -25,7 +24,7 @@ pub(super) fn read(members: &Members) -> Result<SearchIndex, String> {
     let list = Type::List(Box::new(Type::Bytes));
     let arguments = Some(words("arguments", &list)?).filter(|words| !words.is_empty());
     Ok(SearchIndex {
-        database: database(&members.text("database").unwrap_or_default())?,
+        database: members.database()?,
         name: words("name", &Type::Bytes)?.pop().ok_or("the field \"name\" is missing")?,
         arguments: arguments
             .ok_or("the field \"arguments\" is missing or empty; expected [\"SCHEMA\", \"city\", \"TAG\"]")?,

@@ -1,6 +1,7 @@
 //! Reads JSON: any sequence of records, arrays of records, and responses of etcd. A record need not
 //! be on one line. After an invalid one, reading continues with the next.
 
+mod dump;
 mod etcd;
 mod index;
 mod parts;
@@ -11,9 +12,10 @@ mod timer;
 
 use std::io::{self, BufRead};
 
-use super::collector::ELEMENT_BYTES_MAX;
+use super::collector::{ELEMENT_BYTES_MAX, Scope};
 use super::fields::normalize;
 use super::sink::Sink;
+use crate::loss::Losses;
 use record::{Members, Records};
 use scanner::{Fault, Scanner};
 use serde_json::Value;
@@ -42,9 +44,9 @@ pub(super) fn is_json(head: &[u8]) -> Option<bool> {
     Some(matches!((first, rest.trim_ascii_start().first()?), (b'{', b'"' | b'}') | (b'[', b'{' | b'[' | b'"' | b']')))
 }
 
-pub(super) fn read(text: impl BufRead, sink: &Sink) -> io::Result<()> {
+pub(super) fn read(text: impl BufRead, scope: Scope, allowed: Losses, sink: &Sink) -> io::Result<()> {
     let (mut scanner, mut reader) =
-        (Scanner::new(text), Reader { sink, records: Records::new(sink), is_in_array: false });
+        (Scanner::new(text), Reader { sink, records: Records::new(scope, allowed, sink), is_in_array: false });
     let mut has_lines = false;
     while let Some(first) = scanner.peek()? {
         let line = scanner.position.line();
@@ -74,7 +76,7 @@ pub(super) fn read(text: impl BufRead, sink: &Sink) -> io::Result<()> {
             }
         }
     }
-    reader.records.finish();
+    reader.records.finish(scanner.position.line_of_text());
     Ok(())
 }
 
@@ -112,7 +114,7 @@ impl Reader<'_> {
             if listed.is_some() || etcd::is_response(&members) {
                 return etcd::check_response(&members, listed.unwrap_or(0), self.sink);
             }
-            self.records.add(line, &members)
+            self.records.add(line, members)
         });
         added.unwrap_or_else(|what| self.sink.refuse(line, what));
         Ok(())
@@ -128,7 +130,7 @@ impl Reader<'_> {
             let line = scanner.position.line();
             count += 1;
             let added = if scanner.take(b'{')? {
-                members(scanner, |_, _, _| Ok(false))?.and_then(|members| self.records.add(line, &members))
+                members(scanner, |_, _, _| Ok(false))?.and_then(|members| self.records.add(line, members))
             } else {
                 scanner.value(0)?;
                 Err("expected an object, such as {\"key\": \"a\", \"value\": \"1\"}".to_owned())

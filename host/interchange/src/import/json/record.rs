@@ -2,16 +2,19 @@
 
 use std::collections::BTreeMap;
 
+use super::dump::{self, Content};
 use super::etcd;
 use super::parts::OpenKeys;
 use super::scanner::{Fault, Raw, Scanner};
 use super::{index, row, timer};
 use crate::encoding::show;
-use crate::import::collector::{ELEMENT_BYTES_MAX, is_full};
-use crate::import::fields::{Ignored, database, expiry, normalize, whole_number};
+use crate::ends;
+use crate::import::collector::{ELEMENT_BYTES_MAX, Scope, is_full};
+use crate::import::fields::{DATABASE_NAMES, Ignored, database, expiry, normalize, whole_number};
 use crate::import::library;
 use crate::import::sink::{Sink, check_lengths, long_value, weight};
-use crate::piece::{self, HASH, Kind, LIBRARY, Piece};
+use crate::loss::Losses;
+use crate::piece::{self, HASH, Kind, LIBRARY, Piece, STRING};
 use crate::rows::value_from_json;
 use bytes::Bytes;
 use outboard_tables::{Type, Value as Typed};
@@ -20,6 +23,11 @@ use serde_json::{Map, Value};
 
 /// Elements of up to this size, in bytes of JSON, are parsed once and held in memory together.
 const HELD_BYTES_MAX: usize = 256 << 10;
+
+/// The JSON of redis-rdb-tools and of librdb is an object from keys to values, in which a set looks
+/// like a list.
+const WITHOUT_TYPES: &str = "the field \"key\" is missing; if this is the JSON of redis-rdb-tools or rdb-cli, which \
+    has neither types nor expiries, import the RDB file itself";
 
 /// The fields of an object, by their names in lower case.
 #[derive(Default)]
@@ -64,6 +72,15 @@ impl Members {
         Ok(words.into_iter().map(|word| if let Typed::Bytes(bytes) = word { Some(bytes) } else { None }).collect())
     }
 
+    /// Reads the fields that select a database.
+    pub(super) fn database(&self) -> Result<Option<u8>, String> {
+        let [long, short] = DATABASE_NAMES.map(|name| database(name, &self.text(name).unwrap_or_default()));
+        match (long?, short?) {
+            (Some(long), Some(short)) if long != short => Err("the fields \"database\" and \"db\" differ".to_owned()),
+            (long, short) => Ok(long.or(short)),
+        }
+    }
+
     /// Whether a field has a name such as `users`. Files of other programs have such a `database`,
     /// which means something else.
     fn has_word(&self, name: &str) -> bool {
@@ -84,21 +101,46 @@ fn unquoted(raw: &Raw) -> &[u8] {
 
 pub(super) struct Records<'a> {
     sink: &'a Sink,
+    scope: Scope,
     open: OpenKeys,
     ignored: Ignored,
+    /// The number of exports whose first line has come, less those whose last line has.
+    open_exports: i64,
 }
 
 impl<'a> Records<'a> {
-    pub(super) fn new(sink: &'a Sink) -> Records<'a> {
-        Records { sink, open: OpenKeys::default(), ignored: Ignored::default() }
+    pub(super) fn new(scope: Scope, allowed: Losses, sink: &'a Sink) -> Records<'a> {
+        Records { sink, scope, open: OpenKeys::default(), ignored: Ignored::new(allowed), open_exports: 0 }
     }
 
-    pub(super) fn finish(self) {
+    pub(super) fn finish(self, last_line: u64) {
         self.open.finish(self.sink);
+        if self.open_exports > 0 {
+            self.sink.refuse(last_line, "the export is cut off: its last line is missing");
+        }
     }
 
     /// Passes a record on, or nothing of it if it is invalid.
-    pub(super) fn add(&mut self, line: u64, members: &Members) -> Result<(), String> {
+    pub(super) fn add(&mut self, line: u64, mut members: Members) -> Result<(), String> {
+        if let Some(mark @ (ends::FIRST | ends::LAST)) = members.text(ends::FIELD).as_deref() {
+            self.open_exports += if mark == ends::FIRST { 1 } else { -1 };
+            members.0.remove(ends::FIELD);
+        }
+        if members.get("value").is_some() {
+            for name in DATABASE_NAMES.into_iter().filter(|name| members.has_word(name)).collect::<Vec<_>>() {
+                self.ignored.add(self.sink, line, name, members.text(name).unwrap_or_default().as_bytes())?;
+                members.0.remove(name);
+            }
+        }
+        self.dispatch(line, &members)
+    }
+
+    fn dispatch(&mut self, line: u64, members: &Members) -> Result<(), String> {
+        if let Some(content) = Content::of(members) {
+            let known: Vec<&str> = members.names().filter(|name| content.knows(members, name)).collect();
+            self.ignore_others(line, members, &known)?;
+            return dump::add(line, content, members, self.scope, self.sink);
+        }
         if timer::is_timer(members) {
             return timer::read(members).map(|timer| self.sink.timer(line, timer));
         }
@@ -120,11 +162,7 @@ impl<'a> Records<'a> {
         let mut piece =
             if etcd::is_record(members) { etcd::record(members, self.sink)? } else { self.head(line, members)? };
         piece.expires_ms = expiry(&members.text("expires_ms").unwrap_or_default())?;
-        if members.get("value").is_some() && members.has_word("database") {
-            self.ignored.add(self.sink, line, "database", b"")?;
-        } else {
-            piece.database = database(&members.text("database").unwrap_or_default())?;
-        }
+        piece.database = members.database()?;
         check_lengths(&piece)?;
         let mut long = None;
         if piece.kind.has_elements() {
@@ -171,16 +209,23 @@ impl<'a> Records<'a> {
 
     /// Reads everything but the database, the expiry and the elements.
     fn head(&mut self, line: u64, members: &Members) -> Result<Piece, String> {
-        // A record with the field `value` is a string, whatever its `$type` is.
-        let kind = members.text("$type").and_then(|name| Kind::named(name.as_bytes()));
-        let kind = kind.filter(|_| members.get("value").is_none());
+        if members.get("key").is_none() && members.get("value").is_none() && members.get("$type").is_none() {
+            return Err(WITHOUT_TYPES.to_owned());
+        }
+
+        // A record with the field `value` is a string. The output of other commands has other `$type`s.
+        let named = members.text("$type").and_then(|name| Kind::named(name.as_bytes()));
+        let kind = named.filter(|_| members.get("value").is_none());
+        if let Some(named) = named.filter(|named| kind.is_none() && *named != STRING) {
+            return Err(format!("a {} has no field \"value\"", named.name));
+        }
         if kind.is_none() && members.get("value").is_none() && members.get("elements").is_some() {
             return Err("the field \"$type\" names no type of collection, such as \"list\" or \"hash\"".to_owned());
         }
         let (mut known, mut unknown) = (Map::new(), Vec::new());
         for (name, raw) in &members.0 {
             match name.as_str() {
-                "$type" | "expires_ms" | "database" => {}
+                "$type" | "expires_ms" | "database" | "db" => {}
                 "elements" if kind.is_some_and(Kind::has_elements) => {}
                 "part" | "more" if raw.text == b"null" => {}
                 "value" if raw.has_long_string => {

@@ -75,7 +75,14 @@ pub(super) struct Scanner<R> {
     pub(super) expects_lines: bool,
 }
 
-impl Scanner<&[u8]> {
+impl<'a> Scanner<&'a [u8]> {
+    /// Returns the text of the next value.
+    pub(super) fn slice(&mut self) -> Result<&'a [u8], Fault> {
+        self.peek()?;
+        let rest = self.text;
+        self.value(0).map(|raw| &rest[..raw.length])
+    }
+
     /// Parses the next value without a copy of its text.
     pub(super) fn parsed_value(&mut self) -> Result<Result<Value, String>, Fault> {
         self.peek()?;
