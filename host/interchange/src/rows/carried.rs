@@ -5,6 +5,7 @@ use crate::loss::{LeftOut, Loss};
 use outboard_state::inventory::Inventory;
 use outboard_tables::Shape;
 use outboard_wire::tables::TablesInfo;
+use outboard_wire::timers;
 
 /// Maximum number of tables in one note.
 const NAMED_MAX: usize = 10;
@@ -37,8 +38,9 @@ impl Carried {
             let names = declared.iter().map(|table| table.name.clone());
             let names = names.chain(info.extensions.iter().map(|name| format!("those of {name}")));
             let why = format!("because {} has a storage of its own", info.engine.name);
-            let left_out = listed(names.collect()).map(|tables| Loss::Tables.of(format!("{tables}, {why}")));
-            return Carried { left_out: left_out.into_iter().collect(), ..Carried::default() };
+            let tables = listed(names.collect()).map(|tables| Loss::Tables.of(format!("{tables}, {why}")));
+            let timers = used.contains(&timers::table_of(0)).then(|| Loss::Timers.of(format!("the timers, {why}")));
+            return Carried { left_out: tables.into_iter().chain(timers).collect(), ..Carried::default() };
         }
 
         let inventory = Inventory::of(info, used, has_keys);

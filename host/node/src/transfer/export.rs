@@ -1,17 +1,13 @@
 //! Calls the optional interface `key-export` of an engine on one view, page after page, so
 //! that all pages show the same moment. `BulkHeader::Export` describes the records that carry them.
 
+use super::reader::{Reader, failed};
 use bytes::Bytes;
 use outboard_resp::Reply;
-use outboard_sandbox::{Call, Moment, NodeFault, Outcome, Querier, Sandbox};
+use outboard_sandbox::Sandbox;
 use outboard_state::state_machine::Published;
-use outboard_store::{RecordIter, StoreError, Table, View};
-use outboard_wire::context::Context;
-use outboard_wire::entry_limits::VALUE_RANGE;
+use outboard_store::{RecordIter, StoreError, Table};
 use outboard_wire::hooks::{ExportScope, FIRST_CURSOR_FOR_RDB, Hook, HookCall};
-use outboard_wire::invocation::OwnedInvocation;
-use std::io;
-use std::sync::Arc;
 
 /// Makes the keys and values of records from a page.
 type Convert = fn(Page) -> Result<Vec<(Bytes, Bytes)>, StoreError>;
@@ -21,18 +17,14 @@ const CHUNK_BYTES: usize = 256 << 10;
 
 /// The replies of an engine to its command for exports.
 pub(super) struct Pages {
-    querier: Querier,
-    view: Arc<dyn View>,
-    at: Moment,
-    context: Context,
+    reader: Reader,
+    database: u8,
     scope: ExportScope,
     prefix: Vec<u8>,
     /// `None` after the last page.
     cursor: Option<Bytes>,
     /// Whether the engine knows [`FIRST_CURSOR_FOR_RDB`].
     has_rdb_steps: bool,
-    /// Whether the engine can list search indexes.
-    has_search: bool,
 }
 
 /// A reply, and the pieces of values in it.
@@ -44,21 +36,13 @@ struct Page {
 impl Pages {
     /// Returns `None` if the active engine does not have the interface.
     pub(super) fn new(sandbox: &Sandbox, published: &Published, prefix: &[u8], database: Option<u8>) -> Option<Pages> {
-        let component = published.component.clone()?;
+        let component = published.component.as_ref()?;
         component.hook(Hook::ExportKeys).filter(|command| !command.writes)?;
-        let (state, scope) =
-            (&published.state, if database.is_some() { ExportScope::Database } else { ExportScope::All });
-        let context = Context { database: database.unwrap_or(0), ..Context::default() };
-        // The limits may have been lowered since a long value was stored.
-        let limits = published.limits().map(|limits| limits.with_value_bytes(*VALUE_RANGE.end()));
         Some(Pages {
             has_rdb_steps: component.command(b"RDB.LOAD").is_some(),
-            has_search: component.command(b"FT._LIST").is_some(),
-            querier: Querier::new(sandbox, component, state.generation).with_limits(limits),
-            view: published.view.clone(),
-            at: Moment { index: state.position.index.0, time_ms: state.time_ms, seed: 0 },
-            context,
-            scope,
+            reader: Reader::new(sandbox, published)?,
+            database: database.unwrap_or(0),
+            scope: if database.is_some() { ExportScope::Database } else { ExportScope::All },
             prefix: prefix.to_vec(),
             cursor: Some(Bytes::new()),
         })
@@ -104,7 +88,7 @@ impl Pages {
 
     fn read(&mut self, cursor: &[u8]) -> Result<Page, StoreError> {
         let call = HookCall::ExportKeys { scope: self.scope, prefix: &self.prefix, cursor };
-        let reply = self.query(&OwnedInvocation::new(self.context, call.words()))?;
+        let reply = self.reader.read(self.database, call.words())?;
         let parts = Reply::parse(&reply).ok().and_then(Reply::into_array).unwrap_or_default();
         let Ok([next, Reply::Array(pieces)]) = <[Reply; 2]>::try_from(parts) else {
             return Err(failed("the reply is not a cursor and a list"));
@@ -114,27 +98,6 @@ impl Pages {
         }
         self.cursor = next.into_bytes();
         Ok(Page { reply, pieces })
-    }
-
-    /// Whether a database has search indexes.
-    pub(super) fn has_indexes(&mut self, database: u8) -> Result<bool, StoreError> {
-        if !self.has_search {
-            return Ok(false);
-        }
-        let reply = self.query(&OwnedInvocation::new(Context { database, ..self.context }, vec!["FT._LIST".into()]))?;
-        Ok(Reply::parse(&reply).ok().and_then(Reply::into_array).is_none_or(|names| !names.is_empty()))
-    }
-
-    fn query(&mut self, command: &OwnedInvocation) -> Result<Bytes, StoreError> {
-        let mut slices = Vec::new();
-        let call = Call { at: self.at, command: command.view().as_slices(&mut slices) };
-        match self.querier.query(self.view.clone(), call) {
-            Ok(Outcome::Reply(reply)) => Ok(Bytes::from(reply)),
-            Ok(Outcome::Blocked(_)) => Err(failed("the command waits")),
-            Ok(Outcome::Rejected(reason)) | Err(NodeFault::Memory(reason)) => Err(failed(&reason)),
-            Ok(Outcome::Failed(failure)) => Err(failed(&self.querier.explain(failure))),
-            Err(NodeFault::Store(error)) => Err(error),
-        }
     }
 }
 
@@ -146,8 +109,4 @@ fn string_record(piece: Reply) -> Option<(Bytes, Bytes)> {
         None => [&[0][..], &value].concat(),
     };
     (database.as_integer()? == 0 && kind.as_bytes()? == b"string").then_some((key.into_bytes()?, record.into()))
-}
-
-fn failed(reason: &str) -> StoreError {
-    StoreError::Io { operation: "exporting the keys of the engine", source: io::Error::other(reason) }
 }

@@ -14,6 +14,7 @@ mod modules;
 pub(crate) mod own_base;
 mod pace;
 pub(crate) mod rdb;
+mod reader;
 pub(crate) mod snapshot;
 mod table_plan;
 mod tables;

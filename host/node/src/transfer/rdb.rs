@@ -93,7 +93,7 @@ impl Source {
 
     /// Returns the length of the file in bytes, and the first version that has all it needs.
     fn measure(&self, is_wanted: impl Fn() -> bool) -> Result<(u64, Version), String> {
-        if let Some(what) = beside_keys::find(&self.published, &mut self.pages()?)? {
+        if let Some(what) = beside_keys::find(&self.sandbox, &self.published)? {
             return Err(would_lack(what));
         }
 

@@ -14,7 +14,7 @@ use crate::threads::at_low_priority;
 use bytes::Bytes;
 use outboard_net::{BulkStream, NetError};
 use outboard_replica::permission;
-use outboard_sandbox::TableMap;
+use outboard_sandbox::{Sandbox, TableMap};
 use outboard_state::state_machine::Published;
 use outboard_store::{RecordIter, StoreError, Table};
 use outboard_tables::{Description, INDEX_TABLES};
@@ -92,8 +92,8 @@ pub(super) async fn on_tables(
             }
             Ok(TablesRequest::Used) => {
                 let denial = permission::export_denial_reason(&context.control.borrow(), stream.from());
-                let published = published.clone();
-                let list = move || used(&published).map(TablesReply::Used).map_err(|error| error.to_string());
+                let (sandbox, published) = (context.component_store.sandbox().clone(), published.clone());
+                let list = move || used(&sandbox, &published).map(TablesReply::Used).map_err(|error| error.to_string());
                 sent = send(context, stream, move |_| denial.map(TablesReply::Forbidden).map_or_else(list, Ok)).await;
                 continue;
             }
@@ -225,8 +225,9 @@ fn pages(records: RecordIter, take: Take<'_>) -> Result<TablesReply, String> {
     Ok(TablesReply::End)
 }
 
-/// The numbers of the tables that have records.
-pub(super) fn used(published: &Published) -> Result<Vec<u32>, StoreError> {
+/// The numbers of the tables that have records. The timers within an engine's own storage count
+/// as records of the usual table.
+pub(super) fn used(sandbox: &Sandbox, published: &Published) -> Result<Vec<u32>, StoreError> {
     let map = TableMap::of(&*published.view, published.state.generation)?;
     let mut used = Vec::new();
     for mut range in map.record_ranges(None) {
@@ -238,6 +239,9 @@ pub(super) fn used(published: &Published) -> Result<Vec<u32>, StoreError> {
             used.extend(map.number(table));
             range.start = Table(table.0 + 1);
         }
+    }
+    if timers::are_in_own_storage(sandbox, published)? {
+        used.push(outboard_wire::timers::table_of(0));
     }
     Ok(used)
 }

@@ -1,10 +1,12 @@
 //! What a view of the tables tells about timers: the timers themselves, and which ones the engine
 //! can run.
 
-use outboard_sandbox::{CommandSpec, TableMap};
+use super::reader::Reader;
+use outboard_resp::Reply;
+use outboard_sandbox::{CommandSpec, Sandbox, TableMap};
 use outboard_state::state_machine::{Published, timer_tables};
-use outboard_store::RecordIter;
-use outboard_wire::hooks::Hook;
+use outboard_store::{RecordIter, StoreError};
+use outboard_wire::hooks::{Hook, HookCall, TimerQueue};
 use outboard_wire::tables::{TablesDetails, TimerScan};
 use outboard_wire::timers::{Limits, TimerId};
 
@@ -23,6 +25,24 @@ pub(super) fn details(published: &Published) -> Result<TablesDetails, String> {
         checks_rules: component.runs_timer_within(Limits { patterns: None, rules: Some(b"-@all") }),
         writes: manifest.listed_commands().filter(|spec| spec.writes).map(arguments).collect(),
     })
+}
+
+/// Whether the engine has a storage of its own, and timers in it. The host cannot list those, but the
+/// engine counts them. This blocks.
+pub(super) fn are_in_own_storage(sandbox: &Sandbox, published: &Published) -> Result<bool, StoreError> {
+    let has_storage = published.state.active.as_ref().is_some_and(|active| active.engine.publishes.is_some());
+    let counts = published.component.as_ref().is_some_and(|component| component.hook(Hook::TimersDue).is_some());
+    let reader = if has_storage && counts { Reader::new(sandbox, published) } else { None };
+    let Some(mut reader) = reader else { return Ok(false) };
+
+    for queue in [TimerQueue::Pending, TimerQueue::Failed] {
+        let state = reader.read_array(0, HookCall::TimersDue { queue }.words())?;
+        let [_due_ms, count, ..] = &state[..] else { return Ok(true) };
+        if *count != Reply::Integer(0) {
+            return Ok(true);
+        }
+    }
+    Ok(false)
 }
 
 /// Merges the queues of all parts. Each key follows the number of its table.

@@ -146,9 +146,6 @@ async fn write(
         {
             left_out.push(Loss::Timers.of(format!("the timers, because {flag} selects only keys")));
         }
-        if info.engine.publishes.is_some() && details.as_ref().is_some_and(|details| details.runs_timers) {
-            left_out.push(Loss::Timers.of(format!("any timers, because only {} can read them", info.engine.name)));
-        }
         let count = details.as_ref().map_or(0, |details| details.databases);
         let databases = (0..=u8::MAX).take(count as usize).filter(|it| global.database.is_none_or(|only| only == *it));
         let searched = databases.clone().filter(|_| carried.has_search);
