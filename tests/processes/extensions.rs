@@ -47,7 +47,7 @@ fn the_tables_of_an_extension_are_converted_even_after_another_engine_has_run() 
     assert_eq!(watcher.call(["MULTI"]), Reply::ok());
     watcher.call(["DEL", "all"]);
     watcher.call(["EXEC"]);
-    let exported = cluster.run(["export", "-"]).ok().text().to_owned();
+    let exported = cluster.run(["export", "-", "--allow-loss", "tables"]).ok().text().to_owned();
     assert!(exported.lines().count() == 1 && exported.contains("\"all\""), "{exported}");
 
     upgrade(&cluster, &second).ok().assert_stderr(["every record comes back"]);

@@ -20,7 +20,7 @@ fn the_examples_pass_all_checks_there_and_back() {
     under_load(&cluster, &[&["VISIT", "busy"], &["VISITS", "busy"]], || {
         passes(&cluster, &visits_2);
         cluster.run(["call", "VISIT", "later"]).ok();
-        cluster.run(["engine", "rollback"]).ok();
+        cluster.run(["engine", "rollback", "--allow-loss", "PAGES.visited_ms"]).ok();
     });
     assert_eq!(cluster.run(["call", "VISITS", "later"]).ok().text(), "1");
 

@@ -106,7 +106,7 @@ fn a_narrowed_value_stops_a_rollback_whatever_its_name_and_table(kind: &'static 
         let ended = runtime().block_on(async { shop.client().end_engine_change(false, "a test").await });
         assert!(matches!(&ended, Err(ClientError::Refused(why)) if why.contains(&reason)), "{ended:?}");
         shop.assert_failures_stay();
-        shop.rollback(&["--allow-loss", &name]).ok();
+        shop.rollback(&["--allow-loss", &name, "--yes"]).ok();
         assert!(shop.show().starts_with(&format!("OPEN 1:70,2:5,5:2000000000,6:{becomes};")));
     }
 }
@@ -122,7 +122,8 @@ fn a_timer_that_could_not_run_stops_an_upgrade(kind: &'static str) {
         shop.assert_refused("renamed", &[timers, "has the extension store in place of shop"]);
         let flags = ["--strict", "--allow-removed", "LATER,SHOW"];
         shop.upgrade("base", &flags).assert_exit(7).assert_stderr([timers, "lacks the extension shop"]);
-        shop.upgrade("base", &flags[1..]).ok().assert_stderr([timers]);
+        shop.upgrade("base", &flags[1..]).assert_exit(2).assert_stderr(["no terminal", timers]);
+        shop.upgrade("base", &["--yes", "--allow-removed", "LATER,SHOW"]).ok().assert_stderr([timers]);
         for version in ["renamed", "first~"] {
             shop.upgrade(version, &[]).assert_exit(7).assert_stderr([timers]);
         }

@@ -140,7 +140,7 @@ fn a_renamed_extension_is_refused_with_the_line_that_keeps_its_rows() {
     shop.cluster.crash_and_restart_all();
     shop.upgrade("renamed", &[]).assert_exit(7).assert_stderr([line]);
     shop.upgrade("swapped", &[]).assert_exit(7).assert_stderr(["would read it as PAID"]);
-    shop.upgrade("renamed_with_layout", &[]).ok();
+    shop.upgrade("renamed_with_layout", &["--yes"]).ok();
     assert_eq!(shop.show(), FILLED.replace("DEBTS", "OWED"));
 }
 

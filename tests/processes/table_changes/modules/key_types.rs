@@ -171,10 +171,10 @@ fn an_upgrade_says_so_if_a_rollback_cannot_convert_keys() {
     let mut app = App::with_point();
     let warning = "a rollback has to delete that key (--allow-loss type:point-one)";
     app.upgrade("v116", "--dry-run").ok().assert_stderr([warning]);
-    app.upgrade("v116", "").ok().assert_stderr([warning]);
+    app.upgrade("v116", "--yes").ok().assert_stderr([warning]);
     app.call("PLACE new 1 2 0");
     app.run("engine rollback").assert_exit(7).assert_stderr(["(\"new\" in database 3) would be deleted"]);
-    app.run("engine rollback --allow-loss type:point-one").ok();
+    app.run("engine rollback --allow-loss type:point-one --yes").ok();
     assert_eq!([app.call("POINT home"), app.call("EXISTS new")], ["1000 2 0", "0"]);
 
     // An engine of the release cannot convert keys, but its module can once it is built again.

@@ -56,7 +56,7 @@ impl Run<'_> {
         let flags = allowed.iter().flat_map(|name| ["--allow-loss", name]);
         let result = self.cluster.run(line.split(' ').chain(flags));
         println!("$ {line} {allowed:?}\n{}{}", result.stderr, result.text());
-        assert!(matches!(result.code, Some(0 | 7)));
+        assert!(matches!(result.code, Some(0 | 2 | 7)));
         result
     }
 
@@ -120,7 +120,7 @@ impl Run<'_> {
         match self.client.upgrade(&engine.digest.to_string(), None, |_| {}).await {
             Ok(_) => self.count(if next.layout == running.layout { "upgrade" } else { "conversion" }),
             Err(ClientError::Refused(_)) => {
-                self.insist(next, &format!("engine upgrade {} --trial 0s", engine.digest)).await;
+                self.insist(next, &format!("engine upgrade {} --trial 0s --yes", engine.digest)).await;
                 return false;
             }
             Err(error) => panic!("{error}"),
@@ -177,14 +177,11 @@ impl Run<'_> {
         assert!(named.iter().all(|name| carrier.lost.iter().any(|lost| covers(lost, name))), "only {carrier:?}");
         if !named.is_empty() {
             self.operate("engine rollback --strict", &[]).assert_exit(7);
+            // Without a terminal, the answer is no.
+            self.operate("engine rollback", &[]).assert_exit(2).assert_stderr(["--allow-loss"]);
         }
-        // Without a terminal, the refusal names all that has to be allowed.
-        let allowed = match &named[..] {
-            [] => Vec::new(),
-            _ => advice(&self.operate("engine rollback", &[]).assert_exit(2)).expect("there is advice"),
-        };
         self.count(if named.is_empty() { "rollback" } else { "rollback with a named loss" });
-        self.operate("engine rollback", &allowed).ok();
+        self.operate("engine rollback --yes", &[]).ok();
         self.changed_to(old, true, &named).await;
         true
     }
