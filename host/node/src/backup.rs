@@ -36,11 +36,15 @@ pub(crate) fn describe(cluster: ClusterId, state: &AppliedState) -> Option<Backu
 
 /// Adds the clients and the Redis users to a description. Its format cannot name the role `backup`.
 pub(crate) fn add_access(info: &mut BackupInfo, control: &Control) {
+    info.clients = listed_clients(control);
+    info.redis_users.clone_from(&control.redis_users.definitions);
+}
+
+fn listed_clients(control: &Control) -> Vec<(String, Role)> {
     let access = &control.access_state;
     let clients = access.lists(0).clients.into_iter().map(|client| (client.name, client.role));
     let is_listed = |(name, role): &(String, Role)| name != "admin" && access.role_of(name) == Some((*role).into());
-    info.clients = clients.filter(is_listed).collect();
-    info.redis_users.clone_from(&control.redis_users.definitions);
+    clients.filter(is_listed).collect()
 }
 
 /// The moment of this state.

@@ -8,7 +8,7 @@ use outboard_wire::limits::MemoryBudget;
 use outboard_wire::limits::redis::CONNECTIONS_MAX;
 use rustls::ServerConfig;
 use std::fmt;
-use std::net::{IpAddr, SocketAddr};
+use std::net::SocketAddr;
 use std::sync::Arc;
 
 /// Options of the listener.
@@ -16,7 +16,7 @@ use std::sync::Arc;
 pub struct Options {
     /// Server configuration for TLS, which then applies to all connections. See [`tls_from_pem`](crate::tls_from_pem).
     pub tls: Option<Arc<ServerConfig>>,
-    /// Whether `tls` asks clients for certificates, for CONFIG GET.
+    /// Whether `tls` asks clients for certificates.
     pub auth_clients: AuthClients,
     /// Whether a client is logged in as the user that the common name in its certificate names.
     pub takes_user_from_certificate: bool,
@@ -24,6 +24,11 @@ pub struct Options {
     pub users: Users,
     /// Whether clients need a login even without a users file.
     pub requires_login: bool,
+    /// Whether other machines can reach the listener. It sets this itself if a port is outside
+    /// loopback.
+    pub is_exposed: bool,
+    /// Whether their clients may do without a login all the same, if `default` needs no password.
+    pub allows_anonymous: bool,
     /// Replaces `tls` and `users` while the listener runs.
     pub reloads: Reloads,
     /// Whether the members appear as a Redis Cluster with one shard.
@@ -85,6 +90,8 @@ impl Options {
             takes_user_from_certificate: false,
             users: Users::no_login(),
             requires_login: false,
+            is_exposed: false,
+            allows_anonymous: false,
             reloads: Reloads::default(),
             is_cluster: false,
             master_names: vec!["mymaster".to_owned(), "outboard".to_owned()],
@@ -106,10 +113,22 @@ impl Options {
         }
     }
 
-    /// Returns whether the cluster's users decide if clients need a login. A certificate whose user is
-    /// off must not give its client the rights of `default`.
+    /// Returns whether the cluster's users decide if clients need a login. This never changes while
+    /// the listener runs, so no change of users opens any other listener.
     pub(crate) fn is_open(&self) -> bool {
-        self.users.is_empty() && !self.requires_login && !self.takes_user_from_certificate
+        !self.asks_for_logins() && !self.is_protected()
+    }
+
+    /// Returns whether a setting demands logins. A certificate whose user is off must not give its
+    /// client the rights of `default`.
+    fn asks_for_logins(&self) -> bool {
+        !self.users.is_empty() || self.requires_login || self.takes_user_from_certificate
+    }
+
+    /// Returns whether clients need a login only because strangers can reach the listener.
+    pub(crate) fn is_protected(&self) -> bool {
+        let admits_only_certificates = self.tls.is_some() && self.auth_clients == AuthClients::Yes;
+        self.is_exposed && !self.allows_anonymous && !admits_only_certificates && !self.asks_for_logins()
     }
 
     /// Returns the mode that INFO and HELLO report.
@@ -132,6 +151,8 @@ impl fmt::Debug for Options {
             .field("takes_user_from_certificate", &self.takes_user_from_certificate)
             .field("users", &self.users)
             .field("requires_login", &self.requires_login)
+            .field("is_exposed", &self.is_exposed)
+            .field("allows_anonymous", &self.allows_anonymous)
             .field("is_cluster", &self.is_cluster)
             .field("master_names", &self.master_names)
             .field("is_sentinel_public", &self.is_sentinel_public)
@@ -164,13 +185,16 @@ pub struct InsecureListener {
     pub address: SocketAddr,
 }
 
-/// Checks that a listener on an address other than loopback uses TLS or logins.
+/// Checks that the operator of a listener outside loopback has chosen TLS, logins, or expressly
+/// neither.
 pub fn check_exposure(address: SocketAddr, options: &Options) -> Result<(), InsecureListener> {
-    let loopback = match address.ip() {
-        IpAddr::V4(ip) => ip.is_loopback(),
-        IpAddr::V6(ip) => ip.is_loopback() || ip.to_ipv4_mapped().is_some_and(|ip| ip.is_loopback()),
-    };
-    if loopback || options.tls.is_some() || !options.is_open() { Ok(()) } else { Err(InsecureListener { address }) }
+    let has_chosen = options.tls.is_some() || options.asks_for_logins() || options.allows_anonymous;
+    if has_chosen || !is_exposed(address) { Ok(()) } else { Err(InsecureListener { address }) }
+}
+
+/// Returns whether other machines may reach a port.
+pub(crate) fn is_exposed(address: SocketAddr) -> bool {
+    !address.ip().to_canonical().is_loopback()
 }
 
 #[cfg(test)]

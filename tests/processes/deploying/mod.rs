@@ -4,6 +4,7 @@
 
 mod compose;
 mod container;
+mod exposure;
 mod failover;
 mod installing;
 mod kubernetes;

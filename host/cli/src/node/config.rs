@@ -31,7 +31,7 @@ pub(crate) struct Key {
 }
 
 /// All settings.
-pub(crate) const KEYS: [Key; 58] = [
+pub(crate) const KEYS: [Key; 59] = [
     Key { name: "data-dir", environment: "OUTBOARD_DATA_DIR", default: "" },
     Key { name: "cluster-file", environment: "OUTBOARD_CLUSTER_FILE", default: "" },
     Key { name: "engine", environment: "OUTBOARD_ENGINE", default: DEFAULT_ENGINE },
@@ -90,6 +90,7 @@ pub(crate) const KEYS: [Key; 58] = [
     Key { name: "redis-users", environment: "OUTBOARD_REDIS_USERS_FILE", default: "" },
     Key { name: "redis-password-file", environment: "OUTBOARD_REDIS_PASSWORD_FILE", default: "" },
     Key { name: "redis-require-login", environment: "OUTBOARD_REDIS_REQUIRE_LOGIN", default: "false" },
+    Key { name: "redis-allow-anonymous", environment: "OUTBOARD_REDIS_ALLOW_ANONYMOUS", default: "false" },
     Key { name: "redis-cert", environment: "OUTBOARD_REDIS_CERT_FILE", default: "" },
     Key { name: "redis-key", environment: "OUTBOARD_REDIS_KEY_FILE", default: "" },
     Key { name: "redis-ca-cert", environment: "OUTBOARD_REDIS_CA_CERT_FILE", default: "" },

@@ -29,8 +29,10 @@ impl Socket {
         advertised: Option<Endpoint>,
         options: &Options,
     ) -> Result<Socket, CliError> {
-        outboard_redis::check_exposure(address, options)
-            .map_err(|exposed| CliError::new(Code::Usage, exposed.to_string()).help(PROTECT))?;
+        outboard_redis::check_exposure(address, options).map_err(|exposed| {
+            CliError::new(Code::Usage, exposed.to_string())
+                .help(format!("{PROTECT}; to admit everybody, use --redis-allow-anonymous"))
+        })?;
         let flag = match port {
             Port::Redis => "--redis IP:PORT",
             Port::Sentinel => "--redis-sentinel IP:PORT",
@@ -107,6 +109,7 @@ impl Listener {
             idle_timeout_s: args.redis_timeout.unwrap_or(0),
             redis_version: args.redis_version.clone(),
             requires_login: args.redis_require_login,
+            allows_anonymous: args.redis_allow_anonymous,
             keeps_going: args.redis_keep_going,
             is_cluster: args.redis_cluster,
             master_names,

@@ -24,7 +24,7 @@ pub(super) const PROTECT: &str =
 #[derive(Args, Clone, Debug, Default)]
 pub(crate) struct RedisArgs {
     /// Serve Redis clients at this address, on this Unix socket, or on both with a comma between
-    /// them; an address requires TLS or logins unless it is a loopback address
+    /// them; outside loopback, clients need a login
     #[arg(long, env = "OUTBOARD_REDIS", value_name = "IP:PORT|PATH", value_parser = Places::parse)]
     pub(crate) redis: Vec<Places>,
     /// Permissions of the Unix socket, in octal; 770 also admits the node's group [default: 700]
@@ -75,13 +75,17 @@ pub(crate) struct RedisArgs {
     /// creates their users
     #[arg(long, env = "OUTBOARD_REDIS_REQUIRE_LOGIN")]
     pub(crate) redis_require_login: bool,
+    /// Admit Redis clients without a login even outside loopback, as long as the user default has no
+    /// password; whoever reaches the port can then read and delete all data
+    #[arg(long, env = "OUTBOARD_REDIS_ALLOW_ANONYMOUS")]
+    pub(crate) redis_allow_anonymous: bool,
     /// TLS certificate chain of the Redis listener (PEM); the node reloads it when it changes
     #[arg(long, env = "OUTBOARD_REDIS_CERT_FILE", value_name = "FILE")]
     pub(crate) redis_cert: Option<PathBuf>,
     /// TLS private key of the Redis listener (PEM)
     #[arg(long, env = "OUTBOARD_REDIS_KEY_FILE", value_name = "FILE")]
     pub(crate) redis_key: Option<PathBuf>,
-    /// CA certificates that sign the certificates of Redis clients (PEM)
+    /// CA certificates that sign the certificates of Redis clients, and trusted self-signed ones (PEM)
     #[arg(long, env = "OUTBOARD_REDIS_CA_CERT_FILE", value_name = "FILE")]
     pub(crate) redis_ca_cert: Option<PathBuf>,
     /// Whether Redis clients need a certificate: yes, optional or no [default: yes with --redis-ca-cert]
@@ -142,6 +146,7 @@ impl RedisArgs {
             redis_users: self.redis_users.or_else(|| file.path_of("redis-users")),
             redis_password_file: self.redis_password_file.or_else(|| file.path_of("redis-password-file")),
             redis_require_login: file.is_on("redis-require-login")? || self.redis_require_login,
+            redis_allow_anonymous: file.is_on("redis-allow-anonymous")? || self.redis_allow_anonymous,
             redis_cert: self.redis_cert.or_else(|| file.path_of("redis-cert")),
             redis_key: self.redis_key.or_else(|| file.path_of("redis-key")),
             redis_ca_cert: self.redis_ca_cert.or_else(|| file.path_of("redis-ca-cert")),
@@ -193,7 +198,8 @@ impl RedisArgs {
         let of_port = self.redis_cert.is_some() || self.redis_key.is_some() || self.redis_advertise.is_some();
         let of_port = of_port || self.redis_cluster || self.redis_sentinel_refer || self.redis_sentinel_replicas;
         let of_port = of_port || self.redis_sentinel.is_some() || self.redis_forwarded.is_some();
-        let of_any = self.redis_users.is_some() || self.redis_password_file.is_some() || self.redis_require_login;
+        let of_login = self.redis_users.is_some() || self.redis_password_file.is_some() || self.redis_require_login;
+        let of_any = of_login || self.redis_allow_anonymous;
         let of_any = of_any || self.redis_master_names.is_some() || self.redis_threads.is_some();
         let of_any = of_any || self.redis_maxmemory.is_some() || self.redis_min_replicas_to_write.is_some();
         let of_any = of_any || self.redis_timeout.is_some() || self.redis_maxclients.is_some();
@@ -209,6 +215,8 @@ impl RedisArgs {
             ("the settings of the Redis listener need its address", "use --redis IP:PORT")
         } else if of_port && places.address.is_none() {
             ("TLS, Sentinel and cluster mode need an address beside the Unix socket", "use --redis IP:PORT,PATH")
+        } else if self.redis_allow_anonymous && (of_login || self.redis_tls_auth_clients_user == Some(true)) {
+            ("another setting demands the logins that --redis-allow-anonymous waives", "remove one of the two")
         } else if self.redis_cert.is_some() != self.redis_key.is_some() {
             ("TLS needs a certificate and its key", PROTECT)
         } else if checks_clients && self.redis_ca_cert.is_none() {

@@ -13,7 +13,7 @@ use crate::input::signals;
 use crate::node::watched_files::WatchedFiles;
 use outboard_interchange::text;
 use outboard_node::Gateway;
-use outboard_redis::{ClientCertificates, Options, Reloads, TlsConfig, TlsError, Users};
+use outboard_redis::{ClientCertificates, Options, Reloads, TlsConfig, TlsError, Users, UsersError};
 use outboard_wire::metrics::Moment;
 use tokio::runtime::Runtime;
 use tokio::signal::unix::{Signal, SignalKind};
@@ -33,6 +33,14 @@ pub(crate) struct TlsFiles {
     pub(crate) authorities: Option<PathBuf>,
     /// Whether a client may come without a certificate all the same.
     pub(crate) are_clients_optional: bool,
+}
+
+/// Why the users are read.
+#[derive(Copy, Clone, Eq, PartialEq)]
+enum Reading {
+    AtStart,
+    AtSignal,
+    AfterChange,
 }
 
 /// The files with the certificates and the users of a listener.
@@ -65,7 +73,7 @@ impl CredentialFiles {
     /// Reads the files, and returns the options with their content.
     pub(crate) fn read_into(&self, mut options: Options) -> Result<Options, CliError> {
         self.read_tls(|tls| options.tls = Some(tls))?;
-        self.read_users(true, |users| options.users = users)?;
+        self.read_users(Reading::AtStart, |users| options.users = users)?;
         Ok(Options { reloads: self.reloads.clone(), ..options })
     }
 
@@ -87,8 +95,9 @@ impl CredentialFiles {
                     Err(error) => tracing::error!("the Redis listener keeps its certificate: {}", error.message),
                 }
             }
+            let reading = if is_asked { Reading::AtSignal } else { Reading::AfterChange };
             if self.watched_users.are_due(is_asked)
-                && let Err(error) = self.read_users(is_asked, |users| self.reloads.replace_users(users))
+                && let Err(error) = self.read_users(reading, |users| self.reloads.replace_users(users))
             {
                 tracing::error!("the Redis listener keeps its users: {}", error.message);
             }
@@ -99,7 +108,7 @@ impl CredentialFiles {
         let Some(TlsFiles { certificate, key, authorities, are_clients_optional }) = &self.tls else { return Ok(()) };
         let unusable = |error: TlsError| {
             let path = match error {
-                TlsError::Key => key,
+                TlsError::Key | TlsError::KindOfKey => key,
                 TlsError::Authority(_) => authorities.as_ref().unwrap_or(certificate),
                 TlsError::Certificate(_) | TlsError::Pair(_) => certificate,
             };
@@ -120,22 +129,27 @@ impl CredentialFiles {
         node.metrics().set_time(Moment::RedisCertificateExpiry, expiry);
     }
 
-    /// Unless the reading `is_asked` for, a file that seems half written is left alone: a user whose line
-    /// ends too early has more rights.
-    fn read_users(&self, is_asked: bool, take: impl FnOnce(Users)) -> Result<(), CliError> {
+    /// Unless somebody has asked for the reading, a file that seems half written is left alone: a
+    /// user whose line ends too early has more rights.
+    fn read_users(&self, reading: Reading, take: impl FnOnce(Users)) -> Result<(), CliError> {
         let Some(path) = self.users.as_ref().or(self.password.as_ref()) else { return Ok(()) };
         let invalid = |why: &dyn Display| CliError::new(Code::Credentials, format!("{}: {why}", path.display()));
         let text = self.users.as_deref().map(read_text).transpose()?.unwrap_or_default();
         let default = self.password.as_deref().map(|path| default_user(path, &self.salt)).transpose()?;
         let mut in_use = self.users_text.lock().unwrap_or_else(PoisonError::into_inner);
-        if !is_asked && self.watched_users.have_changed_meanwhile() {
+        if reading == Reading::AfterChange && self.watched_users.have_changed_meanwhile() {
             return Ok(());
         }
-        if !is_asked && is_cut_off(&text, &in_use) {
+        if reading == Reading::AfterChange && is_cut_off(&text, &in_use) {
             return Err(invalid(&"the last line seems cut off; if it is complete, end it with a line break"));
         }
         let all = format!("{text}\n{}", default.unwrap_or_default());
-        take(Users::parse(&all).map_err(|error| invalid(&error).help("outboard redis user NAME"))?);
+        let users = match Users::parse(&all) {
+            // Deleting the last line revokes its user like any other.
+            Err(UsersError::Empty) if reading != Reading::AtStart => Users::nobody(),
+            parsed => parsed.map_err(|error| invalid(&error).help("outboard redis user NAME"))?,
+        };
+        take(if self.users.is_some() { users } else { users.of_password_file() });
         *in_use = text;
         Ok(())
     }

@@ -9,6 +9,7 @@
 //! | file | job |
 //! | --- | --- |
 //! | `replay` | restores one moment |
+//! | `access` | finds the users and clients of the newest moment |
 //! | `drain` | reads the replayed tables, and frees their space |
 //! | `verify` | checks all files |
 //! | `reader` | finds a time, and the files that a moment needs |
@@ -76,6 +77,7 @@
 //! - A file is deleted only when other segments have its entries, or it is below the *floor*: the
 //!   index of the oldest base that retention keeps. Readers ignore the files below the floor.
 
+mod access;
 mod base;
 mod catalog;
 mod claim;
@@ -100,6 +102,7 @@ mod upkeep;
 mod verify;
 mod writer;
 
+pub use access::NewestAccess;
 pub use base::Tee;
 pub(crate) use format::write_base;
 pub use format::{Entries, Logged, check_file};
@@ -214,6 +217,14 @@ pub enum ArchiveError {
     /// The archive lacks an engine, or this machine cannot run it.
     #[error("the log needs the engine {0}, which cannot be loaded")]
     Engine(String),
+    /// An entry of the log cannot be decoded.
+    #[error("the entry {index} cannot be read: {why}")]
+    Entry {
+        /// Its index.
+        index: u64,
+        /// The reason.
+        why: String,
+    },
     /// A node has sent something unusable, or has stopped in the middle.
     #[error("the data from the node is unusable: {0}")]
     Received(String),

@@ -11,7 +11,7 @@
 //! deletes what is there and begins again.
 
 use super::archive::{Archive, ArchiveError};
-use super::{BackupError, BackupReader, BackupSummary};
+use super::{BackupError, BackupInfo, BackupReader, BackupSummary};
 use crate::data_dir::create::{DISKS, FirstNodeSetup, NodeSpec};
 use crate::data_dir::fence::FOUNDED;
 use crate::data_dir::folder::{AUTHORITY, FormError, IDENTITY, RESTORING, holds_node};
@@ -143,17 +143,19 @@ impl Restore {
         Ok(summary)
     }
 
-    /// Writes the data that an archive has at an index, or at its end, to the directory.
+    /// Writes the data that an archive has at an index, or at its end, to the directory. `revise`
+    /// can change the users and clients of that moment.
     pub fn replay(
         &self,
         archive: &Archive,
         until: Option<u64>,
+        revise: impl FnOnce(&mut BackupInfo),
         is_stopped: &AtomicBool,
     ) -> Result<BackupSummary, RestoreError> {
         let path = self.dir.join(REPLAY);
         let failed = |source| StartError::Folder { path: path.clone(), source };
         std::fs::create_dir(&path).map_err(failed)?;
-        let summary = archive.replay(until, &path, is_stopped, |backup| self.fill(backup))?;
+        let summary = archive.replay(until, revise, &path, is_stopped, |backup| self.fill(backup))?;
         std::fs::remove_dir_all(&path).map_err(failed)?;
         Ok(summary)
     }

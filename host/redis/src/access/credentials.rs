@@ -4,11 +4,14 @@
 //! them, and one without never gets them.
 
 use super::directory::Directory;
+use super::names::Names;
 use super::user::User;
 use super::users::Users;
 use crate::lock::Lock;
+use outboard_wire::manifest::Manifest;
 use outboard_wire::redis_users::RedisUsers;
 use rustls::ServerConfig;
+use std::collections::BTreeSet;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use tokio::sync::Notify;
@@ -59,6 +62,9 @@ impl Reloads {
 pub(crate) struct Credentials {
     tls: Lock<Option<Arc<ServerConfig>>>,
     users: Lock<Arc<Directory>>,
+    /// The users whose lines have changed since the cluster was last told.
+    changed_lines: Lock<BTreeSet<String>>,
+    names: Lock<Arc<Names>>,
     /// Whether a connection has ever had a user from which keys or channels are hidden.
     has_patterns: AtomicBool,
     /// Whether the node can store users.
@@ -71,6 +77,8 @@ impl Credentials {
         Credentials {
             tls: Lock::new(tls),
             users: Lock::new(Arc::new(users)),
+            changed_lines: Lock::default(),
+            names: Lock::default(),
             has_patterns: AtomicBool::new(false),
             has_stored_users,
             is_confirmed: AtomicBool::new(!has_stored_users),
@@ -111,7 +119,24 @@ impl Credentials {
 
     pub(crate) fn set_file(&self, file: Users) {
         let mut users = self.users.lock();
+        let changed: Vec<String> = users.changed_by(&file).cloned().collect();
         *users = Arc::new(users.with_file(file));
+        drop(users);
+        self.changed_lines.lock().extend(changed);
+    }
+
+    /// Returns the users whose lines have changed since the last call.
+    pub(crate) fn take_changed_lines(&self) -> BTreeSet<String> {
+        std::mem::take(&mut *self.changed_lines.lock())
+    }
+
+    /// Returns the names that rules can use from now on, with this engine.
+    pub(crate) fn names_with(&self, engine: Option<&Manifest>) -> Arc<Names> {
+        let mut names = self.names.lock();
+        if let Some(manifest) = engine {
+            Arc::make_mut(&mut names).add(manifest);
+        }
+        names.clone()
     }
 
     /// Takes over the users of the cluster. Returns false if they are not later than those in use.

@@ -1,13 +1,13 @@
 //! All users of a listener: those that the cluster stores, and those of its users file. If both have
-//! a name, the cluster's user counts.
+//! a name, the cluster's user [follows](super::file_link) the line.
 //!
-//! A listener is *open* unless it has a users file or is told to require a login. Only there can a
-//! user do without a password, and `default` exists even if nobody has defined it.
+//! Only on an *open* listener can a user do without a password, and `default` exists there even if
+//! nobody has defined it.
 
-use super::definition;
 use super::passwords::{self, PasswordId, Secret};
 use super::user::{DEFAULT, User};
 use super::users::Users;
+use super::{definition, file_link};
 use outboard_wire::redis_users::RedisUsers;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -17,6 +17,8 @@ use std::sync::Arc;
 pub(crate) struct Directory {
     file: Users,
     stored: BTreeMap<String, Arc<User>>,
+    /// The stored users that the file changes; `None` for one whose line is gone.
+    followed: BTreeMap<String, Option<Arc<User>>>,
     /// The revision of the stored users; `None` until the node has read them.
     pub(crate) revision: Option<u64>,
     /// `default` until it is defined, if the listener is open.
@@ -49,11 +51,12 @@ impl Proof {
 impl Directory {
     pub(crate) fn new(file: Users, is_open: bool) -> Directory {
         let open_default = is_open.then(|| Arc::new(User::open_default()));
-        Directory { file, stored: BTreeMap::new(), revision: None, open_default, dearest: None }.with_dearest()
+        let (stored, followed) = (BTreeMap::new(), BTreeMap::new());
+        Directory { file, stored, followed, revision: None, open_default, dearest: None }.combined()
     }
 
     pub(super) fn with_file(&self, file: Users) -> Directory {
-        Directory { file, ..self.clone() }.with_dearest()
+        Directory { file, ..self.clone() }.combined()
     }
 
     pub(super) fn with_stored(&self, users: &RedisUsers) -> Directory {
@@ -61,20 +64,69 @@ impl Directory {
             let unchanged = self.stored.get(name).filter(|user| user.stored.as_ref() == Some(text));
             (name.clone(), unchanged.map_or_else(|| Arc::new(definition::read(name, text)), Arc::clone))
         };
-        let (file, open_default) = (self.file.clone(), self.open_default.clone());
+        let (file, followed, open_default) = (self.file.clone(), self.followed.clone(), self.open_default.clone());
         let stored = users.definitions.iter().map(user).collect();
-        Directory { file, stored, revision: Some(users.revision), open_default, dearest: None }.with_dearest()
+        Directory { file, stored, followed, revision: Some(users.revision), open_default, dearest: None }.combined()
     }
 
-    fn with_dearest(self) -> Directory {
-        let all = self.stored.values().chain(self.file.known.values());
+    /// Works out what follows from the stored users and the file.
+    fn combined(mut self) -> Directory {
+        let earlier = std::mem::take(&mut self.followed);
+        for (name, stored) in &self.stored {
+            if let Some(line) = self.file.known.get(name) {
+                // Connections notice a change by the address of their user.
+                let user = file_link::follow(stored, line);
+                let unchanged = earlier.get(name).cloned().flatten().filter(|earlier| **earlier == user);
+                self.followed.insert(name.clone(), Some(unchanged.unwrap_or_else(|| Arc::new(user))));
+            } else if stored.is_from_file() && self.file.would_have(name) {
+                self.followed.insert(name.clone(), None);
+            }
+        }
+        let all = self.stored.values().chain(self.file.known.values()).chain(self.followed.values().flatten());
         Directory { dearest: all.max_by_key(|user| passwords::cost(&user.passwords)).cloned(), ..self }
     }
 
     pub(crate) fn get(&self, name: &[u8]) -> Option<&Arc<User>> {
         let name = str::from_utf8(name).ok()?;
+        if let Some(user) = self.followed.get(name) {
+            return user.as_ref();
+        }
         let open_default = || self.open_default.as_ref().filter(|_| name == DEFAULT);
         self.stored.get(name).or_else(|| self.file.known.get(name)).or_else(open_default)
+    }
+
+    /// Returns the user that ACL SETUSER changes.
+    pub(crate) fn before_change(&self, name: &str) -> User {
+        match (self.get(name.as_bytes()), self.stored.get(name)) {
+            (Some(line), None) if line.is_of_file() => User { link: Some(file_link::begin(line)), ..User::clone(line) },
+            (Some(user), _) => User::clone(user),
+            (None, None) if name == DEFAULT => User::open_default(),
+            (None, revoked) => User { stored: revoked.and_then(|user| user.stored.clone()), ..User::created(name) },
+        }
+    }
+
+    /// Returns what the cluster has to store after the line of a user has changed.
+    pub(crate) fn after_reload(&self, name: &str) -> Option<User> {
+        Some(match self.followed.get(name)? {
+            Some(user) => file_link::relist(User::clone(user)),
+            None => file_link::unlist(self.stored.get(name)?),
+        })
+    }
+
+    /// Returns the names of the stored users that have a line, and do not say so yet.
+    pub(crate) fn unlinked(&self) -> impl Iterator<Item = &str> {
+        let is_unlinked = |name: &&String| self.is_in_file(name) && self.stored[*name].link.is_none();
+        self.followed.keys().filter(is_unlinked).map(String::as_str)
+    }
+
+    /// Returns the names of the users whose lines differ in another file.
+    pub(super) fn changed_by<'a>(&'a self, file: &'a Users) -> impl Iterator<Item = &'a String> {
+        self.file.differences(file)
+    }
+
+    /// Returns whether the cluster or the file has a user, even if the file has revoked it.
+    pub(crate) fn has(&self, name: &str) -> bool {
+        self.stored.contains_key(name) || self.is_in_file(name)
     }
 
     /// Returns all users, sorted by name.
@@ -87,9 +139,9 @@ impl Directory {
         self.file.known.contains_key(name)
     }
 
-    /// Returns the names in the users file whose lines have no effect.
-    pub(crate) fn overruled(&self) -> impl Iterator<Item = &str> {
-        self.file.known.keys().filter(|name| self.stored.contains_key(*name)).map(String::as_str)
+    /// Returns whether `default` lacks the password that a client would need to log in as it.
+    pub(crate) fn lacks_default_password(&self) -> bool {
+        self.get(DEFAULT.as_bytes()).is_none_or(|user| user.is_on && user.passwords.is_empty())
     }
 
     /// Returns the user of clients that do not log in, if they have one.
@@ -109,9 +161,9 @@ impl Directory {
     /// Checks a password. Takes tens of milliseconds of CPU time.
     pub(super) fn verify(&self, name: &[u8], password: &[u8]) -> Option<Proof> {
         let user = self.get(name).filter(|user| !user.passwords.is_empty()).or(self.dearest.as_ref())?;
-        let fitting = passwords::fitting(&user.passwords, Secret::Whole(password));
+        let fitting = user.fitting(Secret::Whole(password));
         let is_meant = user.name.as_bytes() == name && user.is_on;
-        fitting.first().filter(|_| is_meant).map(|id| Proof::Password(*id))
+        fitting.first().filter(|_| is_meant).map(|password| Proof::Password(password.id()))
     }
 }
 

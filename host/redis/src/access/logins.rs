@@ -156,7 +156,7 @@ impl Checker {
             let now = Instant::now();
             let mut state = self.lock();
             match (known, proof) {
-                (None, Some(proof)) => state.checked_passwords.add(&check.name, &check.password, proof),
+                (None, Some(proof)) => state.checked_passwords.add(&check.users, &check.name, &check.password, proof),
                 (_, None) => state.checked_passwords.add_wrong(&check),
                 (Some(_), Some(_)) => {}
             }
@@ -338,22 +338,31 @@ impl Default for CheckedPasswords {
 impl CheckedPasswords {
     /// Returns the proof if the password is right without a check.
     fn find(&self, users: &Directory, name: &[u8], password: &[u8]) -> Option<Proof> {
-        let hash = blake3::keyed_hash(&self.key, password);
+        let hash = self.hash(users, name, password).finalize();
         // `blake3::Hash` compares in constant time.
         let known = self.by_name.get(name).into_iter().flatten().filter(|(known, _)| *known == hash);
         known.map(|(_, proof)| *proof).chain([Proof::Any]).find(|proof| users.admit(name, *proof).is_some())
     }
 
-    fn add(&mut self, name: &[u8], password: &[u8], proof: Proof) {
-        self.by_name.entry(name.to_vec()).or_default().push((blake3::keyed_hash(&self.key, password), proof));
+    fn add(&mut self, users: &Directory, name: &[u8], password: &[u8], proof: Proof) {
+        let hash = self.hash(users, name, password).finalize();
+        self.by_name.entry(name.to_vec()).or_default().push((hash, proof));
+    }
+
+    /// Hashes a login with the passwords that were removed from its user's line. Only a new check
+    /// tells whether it is one of those.
+    fn hash(&self, users: &Directory, name: &[u8], password: &[u8]) -> blake3::Hasher {
+        let mut hasher = blake3::Hasher::new_keyed(&self.key);
+        let removed = users.get(name).into_iter().flat_map(|user| user.removed_passwords());
+        for part in [name, password].into_iter().chain(removed.map(|it| it.text.as_bytes())) {
+            hasher.update(&part.len().to_le_bytes()).update(part);
+        }
+        hasher
     }
 
     /// Hashes a login with all that decides it, so that a change of its user makes it a new one.
     fn hash_of_wrong(&self, Check { name, password, users, .. }: &Check) -> [u8; 32] {
-        let mut hasher = blake3::Hasher::new_keyed(&self.key);
-        for part in [name, password] {
-            hasher.update(&part.len().to_le_bytes()).update(part);
-        }
+        let mut hasher = self.hash(users, name, password);
         for known in users.get(name).filter(|user| user.is_on).iter().flat_map(|user| &user.passwords) {
             hasher.update(known.text.as_bytes());
         }
@@ -509,7 +518,7 @@ mod tests {
         let mut checked = CheckedPasswords::default();
         assert_eq!(checked.find(&before, b"ana", b"secret"), None);
         let proof = before.verify(b"ana", b"secret").expect("it is right");
-        checked.add(b"ana", b"secret", proof);
+        checked.add(&before, b"ana", b"secret", proof);
         assert_eq!(checked.find(&before, b"ana", b"secret"), Some(proof));
         assert_eq!([checked.find(&before, b"ana", b"secret2"), checked.find(&before, b"bob", b"secret")], [None; 2]);
         assert_eq!(checked.find(&users(line("ana", "other")), b"ana", b"secret"), None);

@@ -2,9 +2,10 @@
 //!
 //! An error never repeats a word that may be a password.
 
-use super::passwords::{Password, Secret, fitting, random};
+use super::narrowing::{gain, has_passwords_of};
+use super::passwords::{Password, Secret, random};
 use super::patterns;
-use super::rules::{Rule, RulesError, with_rule};
+use super::rules::{Rule, with_rule};
 use super::user::User;
 use bytes::Bytes;
 use outboard_access::{Access, Channels, Patterns};
@@ -33,6 +34,8 @@ enum Modifier {
     Channels(Option<(Access, String)>),
     Command(Rule),
     Reset,
+    /// Refuses the whole change if the user gains anything by it, or loses a password.
+    NoWider,
     Nothing,
 }
 
@@ -44,7 +47,7 @@ impl Modifiers {
     /// `check_rule` refuses the rules for commands that could not be enforced.
     pub(crate) fn parse(
         words: &[Bytes],
-        check_rule: impl Fn(&Rule) -> Result<(), &'static str>,
+        check_rule: impl Fn(&Rule) -> Result<(), String>,
     ) -> Result<Modifiers, String> {
         let mut modifiers = Vec::new();
         for (place, word) in words.iter().enumerate() {
@@ -53,7 +56,7 @@ impl Modifiers {
                 if is_shown { format!("'{}'", String::from_utf8_lossy(word)) } else { format!("number {}", place + 1) };
             let modifier = parse(word).map_err(|why| error(&label, &why))?;
             if let Modifier::Command(rule) = &modifier {
-                check_rule(rule).map_err(|why| error(&label, why))?;
+                check_rule(rule).map_err(|why| error(&label, &why))?;
             }
             modifiers.push((label, modifier));
         }
@@ -64,18 +67,38 @@ impl Modifiers {
     }
 
     /// Returns the changed user. Each password costs tens of milliseconds of CPU time.
-    pub(crate) fn apply(self, mut user: User) -> Result<User, String> {
+    pub(crate) fn apply(self, before: &User) -> Result<User, String> {
+        let may_widen = !self.0.iter().any(|(_, modifier)| matches!(modifier, Modifier::NoWider));
+        let mut user = before.clone();
         for (label, modifier) in self.0 {
-            apply(modifier, &mut user).map_err(|why| error(&label, &why))?;
+            apply(modifier, before, &mut user).map_err(|why| error(&label, &why))?;
+        }
+
+        if !may_widen {
+            check_no_wider(before, &user)?;
         }
         if user.passwords.len() > USER_PASSWORDS_MAX {
             return Err(too_many_passwords());
+        }
+
+        if let Some(link) = &mut user.link {
+            let removed = before.passwords.iter().filter(|it| !it.is_of_digest && !user.passwords.contains(it));
+            link.removed.extend(removed.cloned());
+            link.is_unlisted = false;
         }
         if !user.is_on {
             user.epoch = u64::from_le_bytes(random());
         }
         Ok(user)
     }
+}
+
+fn check_no_wider(before: &User, after: &User) -> Result<(), String> {
+    if !has_passwords_of(after, before) {
+        let which = if after.passwords.is_empty() { "its passwords" } else { "a password" };
+        return Err(format!("ERR the user would lose {which}"));
+    }
+    gain(before, after).map_or(Ok(()), |gain| Err(format!("ERR the user would {gain}")))
 }
 
 fn error(label: &str, why: &str) -> String {
@@ -98,10 +121,7 @@ fn parse(word: &Bytes) -> Result<Modifier, String> {
         return Ok(Modifier::Password { adds, is_digest, text: word.slice(1..) });
     }
     let word = str::from_utf8(word).map_err(|_| "Syntax error")?;
-    let rule = |text| match Rule::parse(text) {
-        Err(RulesError::UnknownCategory) => Err("Unknown command or category name in ACL".to_owned()),
-        parsed => parsed.map(Modifier::Command).map_err(|error| error.to_string()),
-    };
+    let rule = |text| Rule::parse(text).map(Modifier::Command).map_err(|error| error.to_string());
     Ok(match word.to_ascii_lowercase().as_str() {
         "on" => Modifier::Switch(true),
         "off" => Modifier::Switch(false),
@@ -114,6 +134,7 @@ fn parse(word: &Bytes) -> Result<Modifier, String> {
         "allcommands" => rule("+@all")?,
         "nocommands" => rule("-@all")?,
         "reset" => Modifier::Reset,
+        "no-wider" => Modifier::NoWider,
         // Every payload of RESTORE is checked, and every user has all databases.
         "" | "sanitize-payload" | "skip-sanitize-payload" | "clearselectors" | "alldbs" => Modifier::Nothing,
         other if other.starts_with("db=") || other == "resetdbs" => {
@@ -129,13 +150,16 @@ fn parse(word: &Bytes) -> Result<Modifier, String> {
     })
 }
 
-fn apply(modifier: Modifier, user: &mut User) -> Result<(), String> {
+fn apply(modifier: Modifier, before: &User, user: &mut User) -> Result<(), String> {
     let rights = &mut user.rights;
     match modifier {
         Modifier::Switch(is_on) => user.is_on = is_on,
         Modifier::NoPassword => (user.needs_no_password, user.passwords) = (true, Vec::new()),
         Modifier::ResetPasswords => (user.needs_no_password, user.passwords) = (false, Vec::new()),
-        Modifier::Password { adds, is_digest, text } => change_password(user, adds, is_digest, &text)?,
+        Modifier::Password { adds, is_digest, text } => {
+            let secret = if is_digest { Secret::Digest(&text) } else { Secret::Whole(&text) };
+            if adds { add_password(before, user, secret) } else { remove_password(user, secret)? }
+        }
         Modifier::Keys(pattern) => rights.keys = changed(rights.keys.take(), pattern, "keys")?,
         Modifier::Channels(pattern) => {
             let own = rights.channel_patterns().map(|own| own.globs(Access::BOTH).collect());
@@ -149,26 +173,30 @@ fn apply(modifier: Modifier, user: &mut User) -> Result<(), String> {
             }
             rights.rules = with_rule(&rights.rules, &rule).map_err(|error| error.to_string())?;
         }
-        Modifier::Reset => *user = User { epoch: user.epoch, ..User::new(&user.name) },
-        Modifier::Nothing => {}
+        Modifier::Reset => *user = User { epoch: user.epoch, link: user.link.take(), ..User::new(&user.name) },
+        Modifier::NoWider | Modifier::Nothing => {}
     }
     Ok(())
 }
 
-fn change_password(user: &mut User, adds: bool, is_digest: bool, text: &[u8]) -> Result<(), String> {
-    let secret = if is_digest { Secret::Digest(text) } else { Secret::Whole(text) };
-    let fitting = fitting(&user.passwords, secret);
-    if adds {
-        if fitting.is_empty() {
-            user.passwords.push(Password::beside(&user.passwords, secret));
-        }
-        user.needs_no_password = false;
-        return Ok(());
+/// A password that the user had before the command keeps its hash, so that it counts as the same
+/// one.
+fn add_password(before: &User, user: &mut User, secret: Secret<'_>) {
+    user.needs_no_password = false;
+    if !user.fitting(secret).is_empty() {
+        return;
     }
+    let former = if has_passwords_of(user, before) { None } else { before.fitting(secret).first().copied() };
+    let password = former.cloned().unwrap_or_else(|| Password::beside(&user.passwords, secret));
+    user.passwords.push(password);
+}
+
+fn remove_password(user: &mut User, secret: Secret<'_>) -> Result<(), String> {
+    let fitting: Vec<_> = user.fitting(secret).into_iter().map(Password::id).collect();
     // ACL GETUSER shows the ids in the place of digests.
-    let is_meant =
-        |it: &mut Password| fitting.contains(&it.id()) || is_digest && it.id().to_string().as_bytes() == text;
-    if user.passwords.extract_if(.., is_meant).count() == 0 { Err(NO_SUCH_PASSWORD.into()) } else { Ok(()) }
+    let is_named = |it: &Password| matches!(secret, Secret::Digest(id) if it.id().to_string().as_bytes() == id);
+    let removed = user.passwords.extract_if(.., |it| fitting.contains(&it.id()) || is_named(it));
+    if removed.count() == 0 { Err(NO_SUCH_PASSWORD.into()) } else { Ok(()) }
 }
 
 /// Adds a pattern, or removes all. As patterns, `None` matches every name.

@@ -22,7 +22,8 @@ const LANES_MAX: u32 = 16;
 pub(crate) struct Password {
     /// In PHC format.
     pub(super) text: String,
-    pub(super) is_of_digest: bool,
+    /// False for the hash in a users file.
+    pub(crate) is_of_digest: bool,
     recipe: Recipe,
     /// A hash of the result, because it compares in constant time.
     result: blake3::Hash,

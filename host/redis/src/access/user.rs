@@ -1,6 +1,7 @@
 //! One user: how it logs in, and what it may do.
 
-use super::passwords::{Password, PasswordId, random};
+use super::names::Names;
+use super::passwords::{self, Password, PasswordId, Secret, random};
 use super::rules::{MANAGING, grant};
 use outboard_access::{Dialect, Limits};
 use serde::{Deserialize, Serialize};
@@ -24,6 +25,21 @@ pub(crate) struct User {
     pub(crate) epoch: u64,
     /// The definition that the cluster stores, if the user is from there.
     pub(crate) stored: Option<String>,
+    /// Set if the cluster stores a user that a users file has too.
+    pub(crate) link: Option<FileLink>,
+    /// The rules in its line of a users file whose names only the engine can confirm.
+    pub(crate) unverified: Vec<String>,
+}
+
+/// What the cluster knows about the line of a user in a users file.
+#[derive(Clone, Eq, PartialEq, Debug)]
+pub(crate) struct FileLink {
+    /// Tells whether the line or ACL SETUSER has changed the rights.
+    pub(super) rights_digest: u64,
+    /// The passwords of the line that ACL SETUSER has removed.
+    pub(super) removed: Vec<Password>,
+    /// Whether the user is off only because its line was deleted.
+    pub(super) is_unlisted: bool,
 }
 
 /// The role of a user in a users file.
@@ -53,16 +69,22 @@ impl Role {
 impl User {
     /// A user that is off, and has no passwords and rights.
     pub(crate) fn new(name: &str) -> User {
-        let rights = Limits::parse(["-@all"].into_iter(), Dialect::Redis);
         User {
             name: name.to_owned(),
             is_on: false,
             needs_no_password: false,
             passwords: Vec::new(),
-            rights,
+            rights: User::nothing(),
             epoch: 0,
             stored: None,
+            link: None,
+            unverified: Vec::new(),
         }
+    }
+
+    /// The rights of a user that may use no key, channel or command.
+    pub(super) fn nothing() -> Limits {
+        Limits::parse(["-@all"].into_iter(), Dialect::Redis)
     }
 
     /// The user of all clients until someone defines `default`, on a listener that requires no login.
@@ -71,13 +93,9 @@ impl User {
         User { is_on: true, needs_no_password: true, rights, ..User::new(DEFAULT) }
     }
 
-    /// Returns the user that ACL SETUSER changes if there is none with this name.
-    pub(crate) fn created(name: &str) -> User {
-        if name == DEFAULT {
-            User::open_default()
-        } else {
-            User { epoch: u64::from_le_bytes(random()), ..User::new(name) }
-        }
+    /// Returns a user that ACL SETUSER creates.
+    pub(super) fn created(name: &str) -> User {
+        User { epoch: u64::from_le_bytes(random()), ..User::new(name) }
     }
 
     pub(crate) fn id(&self) -> UserId {
@@ -86,6 +104,31 @@ impl User {
 
     pub(crate) fn is_of_file(&self) -> bool {
         self.stored.is_none() && !self.passwords.is_empty()
+    }
+
+    /// Returns whether a stored user comes from a users file. Before format level 9, only its
+    /// hashes tell.
+    pub(super) fn is_from_file(&self) -> bool {
+        self.link.is_some() || self.passwords.iter().any(|password| !password.is_of_digest)
+    }
+
+    /// Returns the passwords of its line in a users file that do not count.
+    pub(crate) fn removed_passwords(&self) -> &[Password] {
+        self.link.as_ref().map_or(&[], |link| &link.removed)
+    }
+
+    /// Returns its passwords that fit a secret. A removed one stays removed if the file hashes it
+    /// anew.
+    pub(super) fn fitting(&self, secret: Secret<'_>) -> Vec<&Password> {
+        let ids = passwords::fitting(&self.passwords, secret);
+        let is_removed = || !passwords::fitting(self.removed_passwords(), secret).is_empty();
+        self.passwords.iter().filter(|it| ids.contains(&it.id()) && (it.is_of_digest || !is_removed())).collect()
+    }
+
+    /// Returns a rule in its line of a users file that is meant to forbid something, and forbids
+    /// nothing.
+    pub(crate) fn unenforceable(&self, names: &Names) -> Option<&str> {
+        self.unverified.iter().map(String::as_str).find(|rule| rule.strip_prefix('-').is_some_and(|it| !names.has(it)))
     }
 
     pub(crate) fn has_password(&self, id: PasswordId) -> bool {

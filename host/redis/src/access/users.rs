@@ -13,8 +13,8 @@
 
 use super::passwords::{Password, hash_text};
 use super::patterns::{parse_channels, parse_keys};
-use super::rules::parse_rules;
-use super::user::{Role, User, check_name};
+use super::rules::{FileRules, parse_rules};
+use super::user::{DEFAULT, Role, User, check_name};
 use outboard_access::{Access, Dialect, Limits, Rules};
 use outboard_wire::limits::redis::{USER_PASSWORDS_MAX, USERS_MAX};
 use std::collections::BTreeMap;
@@ -25,6 +25,15 @@ use std::sync::Arc;
 #[derive(Clone)]
 pub struct Users {
     pub(super) known: Arc<BTreeMap<String, Arc<User>>>,
+    source: Source,
+}
+
+/// Where users come from.
+#[derive(Copy, Clone, Eq, PartialEq)]
+enum Source {
+    Nowhere,
+    PasswordFile,
+    UsersFile,
 }
 
 /// Why a users file is invalid.
@@ -46,7 +55,18 @@ pub enum UsersError {
 impl Users {
     /// No users file.
     pub fn no_login() -> Users {
-        Users { known: Arc::default() }
+        Users { known: Arc::default(), source: Source::Nowhere }
+    }
+
+    /// A users file whose last user was deleted.
+    pub fn nobody() -> Users {
+        Users { known: Arc::default(), source: Source::UsersFile }
+    }
+
+    /// Marks these users as those of a node that has only a password file.
+    #[must_use]
+    pub fn of_password_file(self) -> Users {
+        Users { source: Source::PasswordFile, ..self }
     }
 
     /// Parses the text of a users file.
@@ -76,12 +96,22 @@ impl Users {
                 return Err(wrong(format!("more than {USERS_MAX} users")));
             }
         }
-        if known.is_empty() { Err(UsersError::Empty) } else { Ok(Users { known: Arc::new(known) }) }
+        if known.is_empty() { Err(UsersError::Empty) } else { Ok(Users { known: Arc::new(known), ..Users::nobody() }) }
     }
 
     /// Returns whether there is no users file.
     pub fn is_empty(&self) -> bool {
-        self.known.is_empty()
+        self.source == Source::Nowhere
+    }
+
+    /// Returns whether the lack of a line means that there is no such user.
+    pub(super) fn would_have(&self, name: &str) -> bool {
+        self.source == Source::UsersFile || self.source == Source::PasswordFile && name == DEFAULT
+    }
+
+    /// Returns the names of the users whose lines differ from those in another file.
+    pub(super) fn differences<'a>(&'a self, other: &'a Users) -> impl Iterator<Item = &'a String> {
+        self.known.keys().chain(other.known.keys()).filter(|name| self.known.get(*name) != other.known.get(*name))
     }
 
     pub(crate) fn len(&self) -> usize {
@@ -123,13 +153,13 @@ fn user(line: &str) -> Result<User, String> {
     };
     let keys = parse_keys(&patterns).map_err(|error| error.to_string())?;
     let channels = parse_channels(&channels).map_err(|error| error.to_string())?;
-    let rules =
-        parse_rules(&rules).map_err(|error| error.to_string())?.unwrap_or_else(|| Rules::all(true, Dialect::Classes));
+    let FileRules { rules, unverified, .. } = parse_rules(&rules).map_err(|error| error.to_string())?;
+    let rules = rules.unwrap_or_else(|| Rules::all(true, Dialect::Classes));
     check_name(name)?;
     let password = |hash| Password::parse(hash, false).map_err(|why| format!("the hash of {name} {why}"));
     let passwords = [first].into_iter().chain(further).map(password).collect::<Result<_, _>>()?;
     let rights = Limits { is_reader: role == Role::Reader, keys, channels, rules };
-    Ok(User { is_on: true, passwords, rights, ..User::new(name) })
+    Ok(User { is_on: true, passwords, rights, unverified, ..User::new(name) })
 }
 
 #[cfg(test)]

@@ -21,7 +21,7 @@ const NOT_EVERYTHING: &str = "NOPERM an RDB file has all keys, so its user must 
 const NOT_ALL_KEYS: &str = "NOPERM an RDB file has all keys, so its user must not have key patterns, or must have %R~*";
 
 /// Checks a command of the listener.
-pub(super) fn check_builtin(user: &User, spec: &Spec, arguments: &[Bytes]) -> Checked {
+pub(super) fn check_builtin(user: &User, commands: &Commands, spec: &Spec, arguments: &[Bytes]) -> Checked {
     let rights = &user.rights;
     if MANAGING.contains(&spec.name) && !rights.is_reader {
         let how = format!(": only the rule +{} allows it; an admin can also use outboard redis acl", spec.name);
@@ -35,6 +35,7 @@ pub(super) fn check_builtin(user: &User, spec: &Spec, arguments: &[Bytes]) -> Ch
     if rights.are_none() || spec.has(flag::NO_AUTH) {
         return Ok(());
     }
+    check_names(user, commands, spec.name.as_bytes())?;
     let command = describe(spec, arguments);
     if rights.keys.is_some() && spec.has(flag::ADMIN) && (user.is_of_file() || !rights.rules.name(&command)) {
         return Err(Denied::command(&user.name, spec.name, ""));
@@ -49,11 +50,24 @@ pub(super) fn check_engine(user: &User, commands: &Commands, words: &[Bytes]) ->
     if user.rights.are_none() {
         return Ok(());
     }
+    check_names(user, commands, &words[0])?;
     match commands.spec_of(words).zip(commands.judge.as_ref()) {
         Some(((place, _), judge)) => judge.check(&user.name, &user.rights, place, words),
         // The engine has changed since the command was parsed.
         None => Err(Denied::command(&user.name, &String::from_utf8_lossy(&words[0]), "")),
     }
+}
+
+/// A users file is read before the engine is known. If a line forbids a name that the engine lacks
+/// too, nobody knows which command it was to forbid, so its user can run none.
+#[inline]
+fn check_names(user: &User, commands: &Commands, command: &[u8]) -> Checked {
+    if user.unverified.is_empty() || commands.manifest().is_none() {
+        return Ok(());
+    }
+    let Some(rule) = user.unenforceable(&commands.names) else { return Ok(()) };
+    let why = format!(": its line in the users file has the rule {rule}, and the engine has no such command");
+    Err(Denied::command(&user.name, &String::from_utf8_lossy(command), &why))
 }
 
 /// Returns the categories of a command of the listener. SENTINEL has none, because a Sentinel is

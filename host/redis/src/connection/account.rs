@@ -23,6 +23,10 @@ use std::sync::Arc;
 
 const WHY: &str = "its user was changed or removed";
 
+fn has_lost_password(proof: Proof, before: &User, after: &User) -> bool {
+    matches!(proof, Proof::Password(id) if (after.is_of_file() || before.has_password(id)) && !after.has_password(id))
+}
+
 impl Connection {
     /// Gives the session its user as it is now. Returns false if that ends the connection.
     pub(crate) fn update_user(&mut self, credentials: &Credentials, accounts: &Accounts) -> bool {
@@ -56,8 +60,11 @@ impl Connection {
         let (old, new) = (&before.rights, &after.rights);
         let stays = if session.proof != Proof::None && before.epoch != after.epoch {
             false
-        } else if after.is_of_file() {
-            old == new && users.admit(name, session.proof).is_some()
+        } else if !session.is_confirmed && before.removed_passwords() != after.removed_passwords() {
+            // Only a new check would tell whether the client's password is among them.
+            !session.proof.is_secret()
+        } else if after.is_of_file() || after.link.is_some() && before.stored == after.stored {
+            old == new && !has_lost_password(session.proof, before, after)
         } else {
             !(watches_all && old != new || !new.show_all_of(old) && self.may_miss_something(new))
         };

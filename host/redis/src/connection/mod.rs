@@ -52,7 +52,7 @@ use crate::replies::route::ReplyRoute;
 use crate::state::accounts::Accounts;
 use crate::state::log_throttle::LogTopic;
 use crate::state::{Buffers, ListenerState};
-use crate::tls::{advice_for, common_name};
+use crate::tls::{common_name, explain};
 use intake::Intake;
 use memory::{MemoryUse, Room};
 use outboard_wire::gateway::Submission;
@@ -231,7 +231,7 @@ impl Connection {
 
     fn on_read_error(&self, error: &io::Error, accounts: &Accounts) {
         if error.kind() == io::ErrorKind::InvalidData {
-            let what = format_args!("the TLS connection failed: {error}{}", advice_for(error));
+            let what = format_args!("the TLS connection failed: {}", explain(error));
             accounts.log_event(LogTopic::Tls, self.info.peer, what);
         }
     }

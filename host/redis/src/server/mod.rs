@@ -80,6 +80,7 @@ pub fn default_threads(cores: usize) -> usize {
 
 fn share(sockets: &Sockets, mut options: Options, backend: &impl Backend, threads: usize) -> Common {
     options.connections_max = allow_files(options.connections_max);
+    options.is_exposed |= sockets.are_exposed();
     let common = Common::new(options, sockets.address(), threads, backend);
     let replies = common.shared.threads[0].inbox.quota.clone();
     backend.watch_unread_replies(Box::new(move || replies.overdraft()));

@@ -27,6 +27,7 @@ use crate::tasks::report::report;
 use crate::tasks::subscribers::report_subscribers;
 use crate::tasks::surveys::run_surveys;
 use crate::tasks::users::{confirm_users, follow_users};
+use crate::tasks::users_file::report_users_file;
 use crate::worker::Worker;
 use crate::worker::connections::ConnectionRef;
 use outboard_wire::limits::redis::SWEEP_EVERY;
@@ -50,6 +51,7 @@ pub(crate) async fn run(worker: Worker, arrivals: Arrivals, acceptor: Option<Acc
         running.spawn_local_on(count_all_pages(worker.clone()), &tasks);
         running.spawn_local_on(reload(worker.clone()), &tasks);
         running.spawn_local_on(follow_users(worker.clone()), &tasks);
+        running.spawn_local_on(report_users_file(worker.clone()), &tasks);
         running.spawn_local_on(run_acl_of_admins(worker.clone()), &tasks);
         running.spawn_local_on(report(worker.clone()), &tasks);
         running.spawn_local_on(reclaim_memory(worker.clone()), &tasks);

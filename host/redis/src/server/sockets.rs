@@ -1,5 +1,6 @@
 //! The sockets on which a listener accepts connections.
 
+use crate::options::is_exposed;
 use crate::protocol::stream::{Address, Stream};
 use outboard_wire::limits::redis::ACCEPT_PAUSE;
 use outboard_wire::listeners::Port;
@@ -40,6 +41,11 @@ impl Sockets {
         let address =
             |socket: &Socket| if let Socket::Tcp(Port::Redis, it) = socket { it.local_addr().ok() } else { None };
         self.0.iter().find_map(address).unwrap_or(SocketAddr::from(([0, 0, 0, 0], 0)))
+    }
+
+    /// Returns whether other machines may reach one of the ports.
+    pub(super) fn are_exposed(&self) -> bool {
+        self.0.iter().any(|socket| matches!(socket, Socket::Tcp(_, it) if it.local_addr().map_or(true, is_exposed)))
     }
 
     /// Accepts a connection. The sockets take turns, so that a busy one does not delay the others.

@@ -129,19 +129,20 @@ async fn ask_engine(worker: &Worker, command: OwnedInvocation, has_leader: bool)
     }
 }
 
-/// Changes a user. One that only the users file has keeps its passwords and rights.
+/// Changes a user. One that a users file has keeps its passwords and rights, and follows its line.
 async fn set(worker: &Worker, by: &Sender<'_>, name: String, modifiers: Modifiers) -> Result<(), String> {
     for _ in 0..ATTEMPTS_MAX {
         read(worker).await?;
         check_unchanged(worker, by.user)?;
         let users = worker.listener.shared.credentials.users();
-        let user = users.get(name.as_bytes()).map_or_else(|| User::created(&name), |user| User::clone(user));
+        let user = users.before_change(&name);
         let (before, modifiers) = (user.stored.clone(), modifiers.clone());
-        let changed = tokio::task::spawn_blocking(|| modifiers.apply(user)).await;
-        let changed = changed.map_err(|_| "TRYAGAIN the node is stopping; nothing was changed")??;
-        if changed.rights.keys.as_ref().is_some_and(Patterns::has_one_way)
-            && !Feature::WholeLimits.is_in(worker.listener.backend.summary().format_level)
-        {
+        let changed = tokio::task::spawn_blocking(move || modifiers.apply(&user)).await;
+        let mut changed = changed.map_err(|_| "TRYAGAIN the node is stopping; nothing was changed")??;
+
+        let level = worker.listener.backend.summary().format_level;
+        changed.link = changed.link.filter(|_| Feature::FileLinks.is_in(level));
+        if changed.rights.keys.as_ref().is_some_and(Patterns::has_one_way) && !Feature::WholeLimits.is_in(level) {
             return Err(format!(
                 "ERR %R~ and %W~ need format level {}; upgrade all members, then run the command again",
                 Feature::WholeLimits.level()
@@ -162,7 +163,8 @@ async fn delete(worker: &Worker, by: &Sender<'_>, names: &[Bytes]) -> Result<usi
     read(worker).await?;
     check_unchanged(worker, by.user)?;
     let users = worker.listener.shared.credentials.users();
-    let names: BTreeSet<String> = names.iter().filter_map(|name| Some(users.get(name)?.name.clone())).collect();
+    let names: BTreeSet<String> =
+        names.iter().filter_map(|name| str::from_utf8(name).ok()).filter(|it| users.has(it)).map(Into::into).collect();
     // The line in the file would count again, with the passwords that it has.
     if let Some(name) = names.iter().find(|name| users.is_in_file(name)) {
         return Err(format!(

@@ -18,7 +18,7 @@
 //! | `discovery` | tells clients when they should use another node |
 //! | `reclaim` | takes memory from the connections that hold the most |
 //! | `acl` `logins` | changes users, and has passwords checked |
-//! | `reload` | takes over a new certificate and a new users file |
+//! | `reload` `users_file` | takes over a new certificate and a new users file, and tells the cluster about the latter |
 //! | `users` | takes over the users of the cluster |
 //! | `report` | tells the node about the clients, for its metrics |
 
@@ -46,3 +46,4 @@ mod sender;
 pub(crate) mod subscribers;
 pub(crate) mod surveys;
 pub(crate) mod users;
+pub(crate) mod users_file;

@@ -1,6 +1,5 @@
 //! Takes over a new certificate or a new users file.
 
-use super::users::warn_of_overruled_lines;
 use crate::access::credentials::Replacements;
 use crate::worker::Worker;
 use outboard_wire::audit::{Action, Actor, Category, Outcome};
@@ -17,7 +16,6 @@ pub(crate) async fn reload(worker: Rc<Worker>) -> Infallible {
             .audit(Action::new(Category::Cluster, "reload").with([what]).by(Actor::CLUSTER, Outcome::Done))
     };
     loop {
-        warn_of_overruled_lines(&worker);
         let Replacements { tls, users } = options.reloads.take().await;
         if let Some(tls) = tls.filter(|_| options.tls.is_some()) {
             credentials.set_tls(tls);

@@ -132,20 +132,7 @@ fn take_over_applied(worker: &Worker) {
 }
 
 fn take_over(worker: &Worker, users: &RedisUsers) {
-    let credentials = &worker.listener.shared.credentials;
-    let before = credentials.users();
-    if credentials.set_stored(users) {
+    if worker.listener.shared.credentials.set_stored(users) {
         worker.update_connections();
-        if credentials.users().overruled().count() > before.overruled().count() {
-            warn_of_overruled_lines(worker);
-        }
-    }
-}
-
-pub(super) fn warn_of_overruled_lines(worker: &Worker) {
-    let users = worker.listener.shared.credentials.users();
-    let names = users.overruled().take(10).collect::<Vec<_>>().join(",");
-    if !names.is_empty() {
-        tracing::warn!(names, "the cluster stores these Redis users, so their lines in the users file have no effect");
     }
 }

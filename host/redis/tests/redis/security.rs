@@ -45,6 +45,22 @@ fn nothing_but_a_login_is_carried_out_before_a_login() {
 }
 
 #[test]
+fn a_listener_that_strangers_can_reach_denies_them_unless_it_is_told_to_admit_them() {
+    let exposed = Options { is_exposed: true, ..Options::default() };
+    let server = Server::on_ports(Fake::start(Order::AsTheyCome), exposed.clone(), 1, &[Port::Sentinel]);
+    let mut client = server.client();
+    for line in ["SET k v", "PING", "HELLO 3"] {
+        let reply = client.ask(line);
+        assert!(reply.starts_with("-DENIED") && reply.contains("--redis-allow-anonymous"), "{line}: {reply}");
+    }
+    assert!(client.ask("AUTH default any").starts_with("-WRONGPASS"));
+    assert!(Client::new(server.stream_to(Port::Sentinel)).ask("SENTINEL MASTERS").starts_with("-DENIED"));
+
+    let open = Server::start(Fake::start(Order::AsTheyCome), Options { allows_anonymous: true, ..exposed });
+    assert_eq!(open.client().ask("SET k v"), "+OK\r\n");
+}
+
+#[test]
 fn a_right_password_lets_in_and_a_wrong_one_does_not() {
     let server = server();
     let wrong = "-WRONGPASS invalid username-password pair or user is disabled.\r\n";

@@ -7,7 +7,7 @@ use outboard_tests::{Redis, RedisServer, Reply};
 use std::collections::BTreeSet;
 
 const WORDS: &str = "on on on off nopass resetpass >a >b <a <b reset ~a* ~b* ~* %R~a* %W~a* %W~b* %R~* %RW~c resetkeys allkeys &a* &news &* \
-    resetchannels +@all +@all -@all allcommands nocommands +@nothing +nothing nonsense #12 \
+    resetchannels +@all +@all -@all allcommands nocommands +@nothing -@dangerus +nothing -flushal -config|sett -debug nonsense #12 \
     +get -get +config -config|get +xinfo|stream -xinfo +info -ping +publish +eval +client|id -client +object";
 
 /// Commands with keys or channels. Scripts can call those before the first blocking one.

@@ -3,9 +3,11 @@
 //! - `versus.rs`: generated commands about connections, compared with one Redis server.
 //! - `faults.rs`: dead, hung and unreachable nodes.
 //! - `certificates.rs`: client certificates, and their renewal.
+//! - `trust.rs`: which certificates admit a client, compared with a Redis server.
 
 mod certificates;
 mod faults;
+mod trust;
 mod versus;
 
 use super::engine::run;

@@ -1,6 +1,7 @@
 //! Lets the Redis listeners of the nodes run subcommands of ACL.
 
 use crate::error::{CliError, Code, not_known};
+use crate::hint::hint;
 use crate::input::global::Global;
 use crate::remote::session;
 use outboard_client::Reply;
@@ -74,8 +75,16 @@ pub(crate) fn has_flag(user: &Reply, flag: &str) -> bool {
     elements(user, "flags").iter().any(|it| it.as_bytes() == Some(flag.as_bytes()))
 }
 
-pub(crate) fn has_passwords(user: &Reply) -> bool {
-    !elements(user, "passwords").is_empty()
+/// Returns whether the reply to GETUSER is about a user as which anybody can log in.
+pub(crate) fn needs_no_password(user: &Reply) -> bool {
+    has_flag(user, "on") && has_flag(user, "nopass")
+}
+
+/// Tells the operator if other users keep nobody out yet.
+pub(crate) async fn warn_if_open(listeners: &mut Listeners) {
+    if listeners.run(&["getuser", "default"]).await.is_ok_and(|user| needs_no_password(&user)) {
+        hint!("clients still need no login; to require one, run: outboard redis acl setuser default off");
+    }
 }
 
 fn elements<'a>(user: &'a Reply, field: &str) -> &'a [Reply] {

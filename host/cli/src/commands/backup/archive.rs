@@ -136,6 +136,10 @@ pub(super) fn unusable(dir: &Path, error: ArchiveError) -> CliError {
             &format!("use the version of outboard that the nodes ran, or --until {equal_at}"),
         ),
         ArchiveError::Engine(_) => with(Code::BackupUnusable, "use the version of outboard that the nodes ran"),
+        ArchiveError::Entry { .. } => with(
+            Code::BackupUnusable,
+            "it may revoke a user; use the version of outboard that the nodes ran, or --restore-revoked-users",
+        ),
         ArchiveError::Received(_) => CliError::new(Code::Protocol, error.to_string()),
         ArchiveError::Interrupted => CliError::new(Code::Other, error.to_string()),
         ArchiveError::Io { .. } => CliError::new(Code::Folder, error.to_string()),

@@ -7,6 +7,7 @@
 //! | `node` | the flags of `start` for an archive and a restore |
 //! | `save`, `follow`, `log`, `restore`, `slots` | the subcommands |
 //! | `plan`, `sources`, `filter` | the settings of an archive; the nodes for `follow`; the selection of `log` |
+//! | `revocations` | the users and clients after a restore to an earlier moment |
 //! | `stored` | tells a backup from an archive |
 //! | `file`, `archive` | open, verify and describe a backup file and an archive |
 //! | `bucket`, `keys` | reach object storage, and read the keys for encryption |
@@ -25,6 +26,7 @@ pub(super) mod moment;
 pub(super) mod node;
 mod plan;
 mod restore;
+mod revocations;
 mod save;
 mod slots;
 mod sources;

@@ -5,6 +5,7 @@ use super::archive;
 use super::file::{Source, document, unusable};
 use super::keys::IdentityArgs;
 use super::moment::{self, Until};
+use super::revocations::Revocations;
 use super::stored::Stored;
 use crate::error::node::{not_formed, not_started};
 use crate::error::{CliError, Code};
@@ -41,6 +42,9 @@ pub(crate) struct RestoreArgs {
     /// '2026-03-04 14:02:11.204+01:00', '10m ago' or the output of date [default: the newest]
     #[arg(long, value_name = "TIME|INDEX", value_parser = moment::parse_until)]
     until: Option<Until>,
+    /// Also restore the Redis users, passwords and rights that were taken away after that moment
+    #[arg(long, requires = "until")]
+    restore_revoked_users: bool,
     /// New or empty data directory for the first node of the new cluster
     #[arg(long, env = "OUTBOARD_DATA_DIR", value_name = "DIR")]
     data_dir: PathBuf,
@@ -98,15 +102,25 @@ impl Origin {
         Ok(Origin::Archive(archive, until))
     }
 
+    /// Reads what was revoked after the moment.
+    fn revocations(&self, stop: &AtomicBool) -> Result<Revocations, ArchiveError> {
+        match self {
+            Origin::Archive(archive, Some(_)) => Revocations::read(archive, stop),
+            Origin::Archive(_, None) | Origin::File(_) => Ok(Revocations::default()),
+        }
+    }
+
     /// Reads all of it. With a directory, it fills that.
     fn restore(
         self,
         target: Option<(&Path, &NodeSpec)>,
+        revocations: &mut Revocations,
         stop: &AtomicBool,
     ) -> Result<(Option<Restore>, BackupSummary), RestoreError> {
+        let revise = |info: &mut _| revocations.apply(info);
         match (self, target) {
             (Origin::File(source), None) => Ok((None, BackupReader::open(source)?.verify()?)),
-            (Origin::Archive(archive, until), None) => Ok((None, archive.rehearse(until, stop)?)),
+            (Origin::Archive(archive, until), None) => Ok((None, archive.rehearse(until, revise, stop)?)),
             (Origin::File(source), Some((dir, node))) => {
                 // An unusable file is refused before anything is created.
                 let backup = BackupReader::open(source)?;
@@ -115,14 +129,14 @@ impl Origin {
             }
             (Origin::Archive(archive, until), Some((dir, node))) => {
                 let restore = Restore::begin(dir, node)?;
-                restore.replay(&archive, until, stop).map(|summary| (Some(restore), summary))
+                restore.replay(&archive, until, revise, stop).map(|summary| (Some(restore), summary))
             }
         }
     }
 }
 
 pub(super) async fn run(args: RestoreArgs, out: &mut Output) -> Result<(), CliError> {
-    let RestoreArgs { file, keys, until, data_dir, listen, advertise, name, dry_run } = args;
+    let RestoreArgs { file, keys, until, restore_revoked_users, data_dir, listen, advertise, name, dry_run } = args;
     let bar = progress::transfer("restore", Some(&file));
     let interrupted = Arc::new(AtomicBool::new(false));
     let origin = Origin::new(Stored::open(&file, &keys, &bar, &interrupted)?, &file, until, &bar)?;
@@ -135,7 +149,10 @@ pub(super) async fn run(args: RestoreArgs, out: &mut Output) -> Result<(), CliEr
     let dir = data_dir.clone();
     let address = node.address.clone();
     let stop = interrupted.clone();
-    let mut restoring = tokio::task::spawn_blocking(move || origin.restore((!dry_run).then_some((&dir, &node)), &stop));
+    let mut restoring = tokio::task::spawn_blocking(move || {
+        let mut revocations = if restore_revoked_users { Revocations::default() } else { origin.revocations(&stop)? };
+        origin.restore((!dry_run).then_some((&dir, &node)), &mut revocations, &stop).map(|done| (done, revocations))
+    });
     let restored = tokio::select! {
         restored = &mut restoring => restored,
         _ = tokio::signal::ctrl_c() => {
@@ -149,11 +166,12 @@ pub(super) async fn run(args: RestoreArgs, out: &mut Output) -> Result<(), CliEr
     };
     bar.finish_and_clear();
     let explain = if dry_run { not_rehearsed } else { not_restored };
-    let (restore, summary) =
+    let ((restore, summary), revocations) =
         restored.expect("restoring a backup doesn't panic").map_err(|error| explain(&file, error))?;
     if is_archive {
         hint!("the last entry is {} of {}", summary.info.index, moment::show(summary.info.time_ms));
     }
+    revocations.tell();
     let (records, dir) = (units::thousands(summary.records), data_dir.display().to_string());
     let what = format!("{records} records from index {}", summary.info.index);
     let mut report = |line: String, cluster: Option<&str>| {
@@ -181,7 +199,9 @@ pub(super) fn for_start(
     hint!("restoring {}", file.display());
     let bar = progress::transfer("restore", Some(file));
     let origin = Origin::new(Stored::open(file, keys, &bar, &Arc::default())?, file, until, &bar)?;
-    let restored = origin.restore(Some((node.dir, &founder)), &AtomicBool::new(false));
+    let stop = AtomicBool::new(false);
+    let mut revocations = origin.revocations(&stop).map_err(|error| not_restored(file, error.into()))?;
+    let restored = origin.restore(Some((node.dir, &founder)), &mut revocations, &stop);
     bar.finish_and_clear();
     let (restore, summary) = restored.map_err(|error| not_restored(file, error))?;
     let records = units::thousands(summary.records);
@@ -190,6 +210,7 @@ pub(super) fn for_start(
         summary.info.index,
         moment::show(summary.info.time_ms)
     );
+    revocations.tell();
     finish(restore.expect("a directory was given"), node.dir, &founder.address, &summary)
 }
 

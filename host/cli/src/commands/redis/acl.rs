@@ -1,18 +1,15 @@
 //! `redis acl`: the ACL command of Redis for an admin. The Redis listener of a node runs it.
 
-use super::input;
-use crate::commands::ask::acl::{Listeners, has_flag, has_passwords};
+use super::{input, load};
+use crate::commands::ask::acl::{Listeners, has_flag, warn_if_open};
 use crate::commands::show;
-use crate::error::{CliError, Code, unreadable};
+use crate::error::{CliError, Code};
 use crate::hint::hint;
 use crate::input::global::Global;
 use crate::output::Output;
 use clap::{Args, Subcommand};
 use outboard_client::Reply;
-use outboard_interchange::text;
 use serde_json::json;
-use std::collections::BTreeSet;
-use std::path::{Path, PathBuf};
 
 const ADD_PASSWORD: &str = "--add-password";
 const REMOVE_PASSWORD: &str = "--remove-password";
@@ -44,10 +41,7 @@ pub(crate) enum AclCommand {
     /// List the users with their rights
     List,
     /// Create or replace the users in an ACL file of Redis, or in the output of its ACL LIST
-    Load {
-        /// The file; - for stdin
-        file: PathBuf,
-    },
+    Load(load::LoadArgs),
     /// List the categories of commands, or the commands in one
     Cat {
         /// A category, such as dangerous
@@ -116,10 +110,7 @@ pub(super) async fn run(global: &Global, command: AclCommand, out: &mut Output) 
             out.report(show::acl::user_text(&user), show::acl::user_document(&name, &user))
         }
         AclCommand::List => report_list("redis_users", "users", &listeners().await?.run(&["list"]).await?, out),
-        AclCommand::Load { file } => {
-            let users = read_users(&file)?;
-            load(&mut listeners().await?, users, out).await
-        }
+        AclCommand::Load(args) => load::run(global, &args, out).await,
         AclCommand::Cat { category } => {
             let words: Vec<&str> =
                 ["cat"].into_iter().chain(category.as_deref().map(|it| it.trim_start_matches('@'))).collect();
@@ -181,7 +172,6 @@ async fn set_user(listeners: &mut Listeners, name: &str, words: &[Vec<u8>], out:
     listeners.run(words).await?;
     let user = listeners.run(&["getuser", name]).await?;
     out.report(show::acl::user_text(&user), show::acl::user_document(name, &user))?;
-    warn_of_unknown_names(listeners, words[2..].iter().filter_map(|word| str::from_utf8(word).ok()).collect()).await;
     if name == "default" {
         return Ok(());
     }
@@ -190,78 +180,6 @@ async fn set_user(listeners: &mut Listeners, name: &str, words: &[Vec<u8>], out:
     }
     warn_if_open(listeners).await;
     Ok(())
-}
-
-fn read_users(file: &Path) -> Result<Vec<input::RedisUser>, CliError> {
-    let text = if file == Path::new("-") { text::read_all(std::io::stdin().lock()) } else { text::read_file(file) };
-    input::redis_users(&text.map_err(|error| unreadable(file, &error))?).map_err(|why| {
-        CliError::new(Code::Input, format!("{}: {why}", file.display()))
-            .help("redis-cli acl list | outboard redis acl load -")
-    })
-}
-
-/// Stores each user that the cluster can enforce, and then fails if there was another.
-async fn load(listeners: &mut Listeners, users: Vec<input::RedisUser>, out: &mut Output) -> Result<(), CliError> {
-    let (mut loaded, mut refused, mut stored_rules) = (Vec::new(), Vec::new(), BTreeSet::new());
-    for input::RedisUser { line, name, rules } in &users {
-        // ACL LIST of Outboard shows no passwords.
-        let is_about_passwords =
-            |rule: &String| rule.starts_with(['>', '#']) || ["nopass", "resetpass"].contains(&rule.as_str());
-        if !rules.iter().any(is_about_passwords) && has_passwords(&listeners.find_user(name).await?) {
-            refused
-                .push(format!("line {line}: the user would lose its passwords; add one, or resetpass, or use setuser"));
-            continue;
-        }
-        let words: Vec<&str> = ["setuser", name, "reset"].into_iter().chain(rules.iter().map(String::as_str)).collect();
-        match listeners.run(&words).await {
-            Ok(_) => {
-                loaded.push(name);
-                stored_rules.extend(rules.iter().map(String::as_str));
-            }
-            Err(error) if error.code == Code::Input => refused.push(format!("line {line}: {}", error.message)),
-            Err(error) => return Err(error),
-        }
-    }
-    let lines = loaded.iter().map(|name| format!("stored {name}"));
-    out.report(lines, json!({ "$type": "redis_users_loaded", "users": loaded, "refused": refused }))?;
-    warn_of_unknown_names(listeners, stored_rules).await;
-    warn_if_open(listeners).await;
-    crate::hint::warn(&refused);
-    if refused.is_empty() {
-        return Ok(());
-    }
-    Err(CliError::new(Code::Input, format!("{} users were not stored", refused.len()))
-        .help("change their lines, and load the file again"))
-}
-
-/// A rule may forbid what the cluster does not have, but it may also be mistyped.
-async fn warn_of_unknown_names(listeners: &mut Listeners, rules: BTreeSet<&str>) {
-    let mut unknown = Vec::new();
-    for rule in rules {
-        let question: Vec<&str> = match rule.strip_prefix('-').map(|name| (name, name.strip_prefix('@'))) {
-            Some((_, Some(category))) if !category.eq_ignore_ascii_case("all") => {
-                vec!["cat", category.trim_start_matches("module:")]
-            }
-            Some((command, None)) => ["dryrun", "default"].into_iter().chain(command.split('|')).collect(),
-            Some(_) | None => continue,
-        };
-        // Redis defines these texts.
-        let is_unknown =
-            |text: &str| ["Unknown category", "not found", "unknown subcommand"].iter().any(|it| text.contains(it));
-        if listeners.run(&question).await.is_err_and(|error| is_unknown(&error.message)) {
-            unknown.push(rule);
-        }
-    }
-    if !unknown.is_empty() {
-        hint!("these rules forbid nothing that the cluster has now; check their spelling: {}", unknown.join(" "));
-    }
-}
-
-async fn warn_if_open(listeners: &mut Listeners) {
-    if listeners.run(&["getuser", "default"]).await.is_ok_and(|user| has_flag(&user, "on") && has_flag(&user, "nopass"))
-    {
-        hint!("clients still need no login; to require one, run: outboard redis acl setuser default off");
-    }
 }
 
 fn report_list(kind: &str, field: &str, reply: &Reply, out: &mut Output) -> Result<(), CliError> {

@@ -3,11 +3,13 @@
 //! | module | job |
 //! | --- | --- |
 //! | `acl` | `redis acl`: the users that the cluster stores |
+//! | `load` | `redis acl load`: the users of a Redis server |
 //! | `user` | `redis user`: a line for a users file |
 //! | `input` | reads passwords, and the users of a Redis server |
 
 mod acl;
 mod input;
+mod load;
 mod user;
 
 use crate::error::CliError;

@@ -34,7 +34,7 @@ fn role(name: &str) -> Result<Role, &'static str> {
 }
 
 /// Parses lists of rules, in which a name without a sign allows its command.
-fn rules(lists: &[String]) -> Result<Option<String>, CliError> {
+fn rules(lists: &[String]) -> Result<Vec<String>, CliError> {
     let signed = |rule: &str| if rule.starts_with(['+', '-']) { rule.to_owned() } else { format!("+{rule}") };
     let rules: Vec<String> =
         lists.iter().flat_map(|list| list.split([',', ' '])).filter(|it| !it.is_empty()).map(signed).collect();
@@ -42,7 +42,11 @@ fn rules(lists: &[String]) -> Result<Option<String>, CliError> {
         return Err(CliError::new(Code::Input, "--commands names no command").help("for example: --commands order,get"));
     }
     let rules = parse_rules(&rules).map_err(|error| CliError::new(Code::Input, error.to_string()))?;
-    Ok(rules.map(|rules| rules.to_string()))
+    if !rules.unverified.is_empty() {
+        let unverified = rules.unverified.join(" ");
+        crate::hint::say(&format!("Redis has no such commands, so your engine must have them: {unverified}"));
+    }
+    Ok(rules.words)
 }
 
 pub(super) fn run(args: &UserArgs, out: &mut Output) -> Result<(), CliError> {

@@ -7,7 +7,7 @@ use super::drain::drain;
 use super::log::Log;
 use super::reader::Archive;
 use super::{ArchiveError, Flaw, at};
-use crate::backup::{BackupReader, BackupSummary, RestoreError, add_access, describe};
+use crate::backup::{BackupInfo, BackupReader, BackupSummary, RestoreError, add_access, describe};
 use crate::data_dir::create::temporary_dir;
 use crate::error::StartError;
 use crate::recovery::{not_applied, salt};
@@ -32,15 +32,22 @@ const ENGINES: &str = "engines";
 
 impl Archive {
     /// Replays the log up to an index, or to its end, in a temporary directory, and keeps nothing.
-    pub fn rehearse(&self, until: Option<u64>, is_stopped: &AtomicBool) -> Result<BackupSummary, RestoreError> {
+    pub fn rehearse(
+        &self,
+        until: Option<u64>,
+        revise: impl FnOnce(&mut BackupInfo),
+        is_stopped: &AtomicBool,
+    ) -> Result<BackupSummary, RestoreError> {
         let scratch = temporary_dir().map_err(at(&tempfile::env::temp_dir()))?;
-        self.replay(until, scratch.path(), is_stopped, |backup| Ok(backup.verify()?))
+        self.replay(until, revise, scratch.path(), is_stopped, |backup| Ok(backup.verify()?))
     }
 
     /// Replays the log in the directory `scratch`, and passes a backup of the result to `take`.
+    /// `revise` can change its users and clients.
     pub(crate) fn replay(
         &self,
         until: Option<u64>,
+        revise: impl FnOnce(&mut BackupInfo),
         scratch: &Path,
         is_stopped: &AtomicBool,
         take: impl FnOnce(BackupReader<PipeReader>) -> Result<BackupSummary, RestoreError>,
@@ -49,7 +56,7 @@ impl Archive {
         let replay = Replay { archive: self, scratch, is_stopped };
         let replayed = replay.install(base).and_then(|(cluster, store, mut machine)| {
             replay.apply(&mut machine, log, until)?;
-            replay.back_up(cluster, &store, machine, take)
+            replay.back_up(cluster, &store, machine, revise, take)
         });
         replayed.or_else(|error| replay.check_stop().map_err(Into::into).and(Err(error)))
     }
@@ -138,11 +145,13 @@ impl Replay<'_> {
         cluster: ClusterId,
         store: &DiskStore,
         machine: StateMachine,
+        revise: impl FnOnce(&mut BackupInfo),
         take: impl FnOnce(BackupReader<PipeReader>) -> Result<BackupSummary, RestoreError>,
     ) -> Result<BackupSummary, RestoreError> {
         let published = machine.publish();
         let mut info = describe(cluster, &published.state).ok_or(ArchiveError::TooEarly)?;
         add_access(&mut info, &machine.control());
+        revise(&mut info);
         let component = machine.component_store().bytes(&info.engine.digest);
         let component = component.ok_or_else(|| ArchiveError::Engine(info.engine.title()))?;
         let generation = published.state.generation;

@@ -2,6 +2,7 @@
 
 use super::parse::{ParsedCommand, builtin_call, parse_command};
 use crate::access::modifiers::Modifiers;
+use crate::access::names::NameError;
 use crate::access::rules::Rule;
 use crate::access::user::{User, check_name};
 use crate::commands::engine::catalog::{CommandRef, Commands};
@@ -9,7 +10,7 @@ use crate::commands::handlers::acl::{self, Asker};
 use crate::commands::permission;
 use crate::commands::table::builtins::{BUILTINS, row};
 use bytes::Bytes;
-use outboard_access::{Categories, MODULE_PREFIX};
+use outboard_access::MODULE_PREFIX;
 use outboard_resp::Writer;
 use outboard_wire::context::Context;
 use outboard_wire::hooks::{Hook, HookCall};
@@ -49,37 +50,33 @@ pub(crate) fn plan(commands: &Commands, arguments: &[Bytes]) -> Result<AclWork, 
     }
 }
 
-/// Turns `+@json` into `+@module:json` if the engine has that module.
+/// Turns `+@json` into `+@module:json` if the engine or Redis has that module.
 fn with_module_prefix(word: &Bytes, commands: &Commands) -> Bytes {
     match &word[..] {
-        [sign @ (b'+' | b'-'), b'@', name @ ..] if commands.module_category(name).is_some() => {
+        [sign @ (b'+' | b'-'), b'@', name @ ..]
+            if str::from_utf8(name).is_ok_and(|it| commands.names.has_module(it)) =>
+        {
             [&[*sign, b'@'], MODULE_PREFIX.as_bytes(), name].concat().into()
         }
         _ => word.clone(),
     }
 }
 
-/// Refuses a rule that allows a misspelt command, or in spite of which a client could run its command.
-/// A command that only Redis has is harmless, and so is forbidding one that nobody has.
-fn check_rule(rule: &Rule, commands: &Commands) -> Result<(), &'static str> {
-    let Some(name) = rule.command() else { return Ok(()) };
-    let (first, second) = name.split_once('|').map_or((name, None), |(first, second)| (first, Some(second.as_bytes())));
-    let exists = match (commands.find(first.as_bytes()), second) {
-        (found, None) => found.is_some(),
-        (None, Some(_)) => false,
-        (Some(CommandRef::Container(index)), Some(second)) => commands.container(index).find(second).is_some(),
-        (Some(CommandRef::Builtin(row)), Some(second)) if !BUILTINS[row].subcommands.is_empty() => {
-            BUILTINS[row].subcommand(second).is_some()
-        }
-        (Some(CommandRef::Builtin(_) | CommandRef::Engine(_)), Some(_)) => {
-            return Err("this command has no subcommands, and a rule cannot depend on an argument");
-        }
+/// Refuses a rule with an unknown name, or one in spite of which a client could run its command.
+fn check_rule(rule: &Rule, commands: &Commands) -> Result<(), String> {
+    let first = rule.command().and_then(|name| name.split_once('|')).and_then(|it| commands.find(it.0.as_bytes()));
+    let is_about_argument = match first {
+        Some(CommandRef::Builtin(row)) => BUILTINS[row].subcommands.is_empty(),
+        Some(CommandRef::Engine(_)) => true,
+        Some(CommandRef::Container(_)) | None => false,
     };
-    if exists || !rule.allows() || Categories::of_command(name).is_some() {
-        Ok(())
-    } else {
-        Err("Unknown command or category name in ACL")
+    if is_about_argument {
+        return Err(NameError::Argument.to_string());
     }
+    rule.check(&commands.names).map_err(|error| match commands.manifest() {
+        Some(_) => error.to_string(),
+        None => format!("{error}; this node has not loaded its engine yet"),
+    })
 }
 
 /// Answers a subcommand that changes no user.
@@ -107,7 +104,7 @@ pub(crate) fn dry_run(
         return None;
     };
     let checked = match parse_command(commands, words.to_vec()) {
-        ParsedCommand::Builtin { spec, .. } => permission::check_builtin(user, spec, words).map(|()| None),
+        ParsedCommand::Builtin { spec, .. } => permission::check_builtin(user, commands, spec, words).map(|()| None),
         ParsedCommand::Engine { .. } => {
             permission::check_engine(user, commands, words).map(|()| question(user, commands, database, words))
         }

@@ -57,7 +57,9 @@ fn build(
 ) -> Rc<Commands> {
     let long_arguments = manifest.as_ref().is_some_and(|manifest| manifest.long_arguments);
     let has_publish = manifest.iter().flat_map(|it| &it.commands).any(|command| command.name == "PUBLISH");
+    let names = shared.credentials.names_with(manifest.as_deref());
     let mut commands = catalog(manifest, shared.options.upgrade_hint);
+    commands.names = names;
     let summary = backend.summary();
     commands.limits = RequestLimits { entry: summary.limits, long_arguments, format_level: summary.format_level };
     commands.is_starting = is_starting;

@@ -127,7 +127,9 @@ fn check_again(call: &Call<'_>, queue: &Queue) -> Result<(), String> {
     let (session, commands) = (&*call.session, call.commands);
     if let Some(user) = session.user.as_ref().filter(|user| session.has_new_rights || !user.rights.are_none()) {
         let check = |command: &QueuedCommand| match command {
-            QueuedCommand::Builtin(builtin, words) => permission::check_builtin(user, row(builtin.name), words),
+            QueuedCommand::Builtin(builtin, words) => {
+                permission::check_builtin(user, commands, row(builtin.name), words)
+            }
             QueuedCommand::Publish(words, _) => check_message(&user.name, &user.rights, &words[1]),
             QueuedCommand::Engine(words) => permission::check_engine(user, commands, words),
         };

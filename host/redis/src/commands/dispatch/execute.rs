@@ -62,7 +62,9 @@ pub(crate) fn execute(call: &mut Call<'_>, command: ParsedCommand, Prepared { co
         }
         ParsedCommand::Builtin { spec, arguments } => then = execute_builtin(call, spec, arguments, denied),
         ParsedCommand::Rejected { error, exec } => reject(call, &error, exec),
-        ParsedCommand::NoEngineYet if !call.session.is_logged_in() => call.reply_error(login::NO_LOGIN.as_bytes()),
+        ParsedCommand::NoEngineYet if !call.session.is_logged_in() => {
+            call.reply_error(login::no_login(call).as_bytes())
+        }
         ParsedCommand::NoEngineYet => then = fail_for_now(call, LOADING),
         ParsedCommand::Postponed { .. } => unreachable!("`prepare` does not admit it"),
         ParsedCommand::NoMemory => then = fail_for_now(call, NO_MEMORY),
@@ -133,7 +135,7 @@ fn admit_engine(
     }
     count(call, CommandName::Engine(place));
     if !call.session.is_logged_in() {
-        return Err(login::NO_LOGIN.into());
+        return Err(login::no_login(call).into());
     }
     if writes && let Some(refusal) = call.listener.refusal(call.now) {
         guards::check(refusal, call.commands, arguments)?;
@@ -193,7 +195,7 @@ fn execute_builtin(
     count(call, CommandName::Builtin(spec.name));
     let is_public = call.session.is_guest(&call.listener.options) && PUBLIC.contains(&spec.name);
     if !call.session.is_logged_in() && !spec.has(flag::NO_AUTH) && !is_public {
-        reject(call, login::NO_LOGIN.as_bytes(), spec.has(flag::EXEC));
+        reject(call, login::no_login(call).as_bytes(), spec.has(flag::EXEC));
         return Then::Continue;
     }
     if spec.has(flag::GREETS) && sentinel::greet(call, &arguments).is_break() {

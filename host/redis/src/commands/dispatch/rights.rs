@@ -37,7 +37,7 @@ pub(super) fn judge(call: &Call<'_>, command: &ParsedCommand) -> Option<Box<Deni
     if let ParsedCommand::Engine { arguments, .. } = command {
         permission::check_engine(user, call.commands, arguments).err()
     } else if let ParsedCommand::Builtin { spec, arguments } = command {
-        permission::check_builtin(user, spec, arguments).err()
+        permission::check_builtin(user, call.commands, spec, arguments).err()
     } else {
         None
     }

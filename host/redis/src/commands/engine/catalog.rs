@@ -1,5 +1,6 @@
 //! The catalog: which command each name refers to, and what the active engine can do.
 
+use crate::access::names::Names;
 use crate::backend::DynBackend;
 use crate::features::command_stats::CommandStats;
 use crate::options::UpgradeHint;
@@ -40,6 +41,8 @@ pub(crate) struct Commands {
     pub(crate) is_starting: bool,
     /// Judges the commands of limited users, if there is an engine.
     pub(crate) judge: Option<Judge>,
+    /// The names that the rules of users can have.
+    pub(crate) names: Arc<Names>,
     /// The cluster's format level, which decides what a command can say about its user.
     pub(crate) format_level: u8,
     /// The word that lets a PUBLISH count the subscribers of the other nodes, if the cluster can.
@@ -127,6 +130,7 @@ impl Commands {
         Commands {
             number: CATALOGS.fetch_add(1, Ordering::Relaxed),
             judge: manifest.clone().map(Judge::new),
+            names: Arc::default(),
             is_starting: false,
             format_level: 0,
             except_own: None,

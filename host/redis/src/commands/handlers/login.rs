@@ -20,7 +20,10 @@ use outboard_wire::audit::{Action, Actor, Outcome};
 use outboard_wire::permission::{self, Lack};
 
 const WRONG: &str = "WRONGPASS invalid username-password pair or user is disabled.";
-pub(crate) const NO_LOGIN: &str = "NOAUTH Authentication required.";
+const PROTECTED: &str = "DENIED this node listens outside loopback, where every client needs a login, and the user \
+     default has no password. Log in as another user, or set one: outboard redis acl setuser default --add-password. To \
+     admit everybody who can reach the node, start it with --redis-allow-anonymous";
+const NO_LOGIN: &str = "NOAUTH Authentication required.";
 const NO_LOGIN_IN_HELLO: &str = "NOAUTH HELLO must be called with the client already authenticated, \
      otherwise the HELLO AUTH <user> <pass> option can be used to authenticate the client and select the RESP protocol \
      version at the same time";
@@ -31,6 +34,20 @@ const NO_PASSWORDS: &str = "ERR AUTH <password> called without any password conf
 struct Login {
     name: Option<Bytes>,
     password: Bytes,
+}
+
+/// Returns the error for a command of a client that has not logged in.
+#[cold]
+pub(crate) fn no_login(call: &Call<'_>) -> &'static str {
+    if is_protected(call) { PROTECTED } else { NO_LOGIN }
+}
+
+/// Returns whether only the address of the listener keeps a client without a login out.
+fn is_protected(call: &Call<'_>) -> bool {
+    let credentials = &call.listener.shared.credentials;
+    let users = credentials.users();
+    let knows_users = users.revision.is_some() || !credentials.has_stored_users;
+    call.listener.options.is_protected() && knows_users && users.lacks_default_password()
 }
 
 pub(crate) fn auth(call: &mut Call<'_>, arguments: Vec<Bytes>) {
@@ -202,10 +219,11 @@ fn parse_hello(arguments: &[Bytes]) -> Result<(Hello, Option<Login>), Vec<u8>> {
 fn settle(hello: Hello, call: &mut Call<'_>, out: &mut Vec<u8>) {
     let version = call.redis_version();
     let is_replica = call.followed_master().is_some();
-    let (session, commands) = (&mut *call.session, call.commands);
-    if !session.is_logged_in() && !session.is_guest(&call.listener.options) {
-        return Writer::new(out, session.protocol).error(NO_LOGIN_IN_HELLO);
+    if !call.session.is_logged_in() && !call.session.is_guest(&call.listener.options) {
+        let error = if is_protected(call) { PROTECTED } else { NO_LOGIN_IN_HELLO };
+        return Writer::new(out, call.session.protocol).error(error);
     }
+    let (session, commands) = (&mut *call.session, call.commands);
     session.name = hello.name.unwrap_or_else(|| std::mem::take(&mut session.name));
     session.protocol = hello.protocol.unwrap_or(session.protocol);
     let mut writer = Writer::new(out, session.protocol);

@@ -1,10 +1,24 @@
 //! The TLS configuration of the listener: its own certificate, and those that it asks of its clients.
+//!
+//! | file | job |
+//! | --- | --- |
+//! | `clients` | which certificates admit a client |
+//! | `refusal` | why one does not |
+//! | `signatures` | the algorithms that sign them |
+//! | `p521` | the algorithm that ring lacks |
 
+mod clients;
+mod p521;
+mod refusal;
+mod signatures;
+
+pub(crate) use refusal::explain;
+
+use clients::Trust;
+use rustls::ServerConfig;
 use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use rustls::server::WebPkiClientVerifier;
-use rustls::{RootCertStore, ServerConfig};
-use std::io;
 use std::sync::Arc;
 use x509_parser::prelude::{FromDer, X509Certificate};
 
@@ -40,7 +54,7 @@ impl AuthClients {
 /// Which certificates the listener accepts from its clients.
 #[derive(Copy, Clone, Debug)]
 pub struct ClientCertificates<'a> {
-    /// The certificates of the CAs that sign them, in PEM format.
+    /// The CAs that sign them, and the self-signed ones, in PEM format.
     pub authorities: &'a [u8],
     /// Whether a client may also come without one.
     pub are_optional: bool,
@@ -55,6 +69,11 @@ pub enum TlsError {
     /// The key file is invalid.
     #[error("cannot use the private key: expected a PEM file with one PKCS #8, SEC 1 or PKCS #1 key")]
     Key,
+    /// The listener cannot sign with this kind of key.
+    #[error(
+        "cannot use the private key: the listener's own key must be RSA with 2048 to 4096 bits, P-256, P-384 or Ed25519"
+    )]
+    KindOfKey,
     /// The certificate and the key do not work together.
     #[error("cannot use the certificate with this private key: {0}")]
     Pair(String),
@@ -79,17 +98,14 @@ pub fn tls_with_clients(
     let chain = parse_certificates(certificates).map_err(TlsError::Certificate)?;
     let key = PrivateKeyDer::from_pem_slice(key).map_err(|_| TlsError::Key)?;
     let provider = Arc::new(rustls::crypto::ring::default_provider());
+    provider.key_provider.load_private_key(key.clone_key()).map_err(|_| TlsError::KindOfKey)?;
+
     let checks_clients = clients.is_some();
     let verifier = match clients {
         None => WebPkiClientVerifier::no_client_auth(),
         Some(ClientCertificates { authorities, are_optional }) => {
-            let mut roots = RootCertStore::empty();
-            for authority in parse_certificates(authorities).map_err(TlsError::Authority)? {
-                roots.add(authority).map_err(|error| TlsError::Authority(error.to_string()))?;
-            }
-            let builder = WebPkiClientVerifier::builder_with_provider(roots.into(), provider.clone());
-            let builder = if are_optional { builder.allow_unauthenticated() } else { builder };
-            builder.build().map_err(|error| TlsError::Authority(error.to_string()))?
+            let trust = parse_certificates(authorities).and_then(|listed| Trust::new(&listed, are_optional));
+            Arc::new(trust.map_err(TlsError::Authority)?)
         }
     };
     let pair = |error: rustls::Error| TlsError::Pair(error.to_string());
@@ -121,16 +137,6 @@ pub(crate) fn common_name(certificate: &[u8]) -> Option<String> {
     let mut names = certificate.subject().iter_common_name();
     let name = names.next()?.as_str().ok()?.to_owned();
     names.next().is_none().then_some(name)
-}
-
-/// Returns what the log adds to the error of a handshake.
-pub(crate) fn advice_for(error: &io::Error) -> &'static str {
-    let error = error.get_ref().and_then(|inner| inner.downcast_ref());
-    if matches!(error, Some(rustls::Error::InvalidCertificate(_) | rustls::Error::NoCertificatesPresented)) {
-        "; a client needs a current certificate of X.509 version 3 that a CA in --redis-ca-cert has signed"
-    } else {
-        ""
-    }
 }
 
 #[cfg(test)]
