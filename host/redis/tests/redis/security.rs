@@ -47,7 +47,7 @@ fn nothing_but_a_login_is_carried_out_before_a_login() {
 #[test]
 fn a_listener_that_strangers_can_reach_denies_them_unless_it_is_told_to_admit_them() {
     let exposed = Options { is_exposed: true, ..Options::default() };
-    let server = Server::on_ports(Fake::start(Order::AsTheyCome), exposed.clone(), 1, &[Port::Sentinel]);
+    let server = crate::sentinel::server(exposed.clone());
     let mut client = server.client();
     for line in ["SET k v", "PING", "HELLO 3"] {
         let reply = client.ask(line);
