@@ -14,15 +14,6 @@ pub(crate) const VALUES_MAX: usize = 8000;
 /// The deepest nesting of tables that a library follows. It fits the stack of the sandbox.
 pub(crate) const NESTING_MAX: u32 = 1000;
 
-/// The places where Rust values stay during a script.
-#[derive(Copy, Clone)]
-pub enum Slot {
-    /// For the embedding program.
-    Host,
-    /// For the settings of `cjson`.
-    Json,
-}
-
 impl Lua {
     /// The number of arguments, and of values that the function has pushed.
     #[inline(always)]
@@ -208,15 +199,15 @@ impl Lua {
         message.map_or(error, |message| self.owned_string(message))
     }
 
-    /// Keeps a value until the interpreter ends.
-    pub fn keep<T: 'static>(&mut self, slot: Slot, value: T) {
-        self.slots[slot as usize] = Some(Box::new(value));
+    /// Keeps a value of the embedding program until the interpreter ends, in place of any other.
+    pub fn keep<T: 'static>(&mut self, value: T) {
+        self.kept = Some(Box::new(value));
     }
 
-    /// The value in a slot, if it has this type.
+    /// The value from [`Lua::keep`], if it has this type.
     #[inline(always)]
-    pub fn kept<T: 'static>(&mut self, slot: Slot) -> Option<&mut T> {
-        self.slots[slot as usize].as_mut()?.downcast_mut()
+    pub fn kept<T: 'static>(&mut self) -> Option<&mut T> {
+        self.kept.as_mut()?.downcast_mut()
     }
 
     /// Ends a library function with one result.

@@ -4,7 +4,8 @@
 //! - [`compile`] turns source code into [`bytecode`], which can be stored.
 //! - [`Lua`] runs it. The embedding program chooses the globals from the [`libraries`], and adds
 //!   its own. Globals and libraries are read-only, and reading a missing global is an error.
-//! - An [`Image`] carries functions with their variables from one interpreter to others.
+//! - An [`Image`] carries functions with their variables from one interpreter to others, and
+//!   [`Changes`] carry what calls have made of those variables.
 //!
 //! Nothing here limits the time or the memory of a script; the sandbox does that. The tests are in
 //! `engines/redis/tests/redis/scripts`, where they have a reference implementation to compare with.
@@ -18,7 +19,8 @@ mod machine;
 pub mod numbers;
 pub mod short;
 
-pub use api::{Slot, until_zero};
+pub use api::until_zero;
 pub use compiler::{SyntaxError, compile};
-pub use machine::{Builtins, Captured, Image, Lua, LuaError, Member, Members, Outcome, Prototype, failure};
+pub use machine::{Builtins, Captured, Changes, Image, Renumbering, Restored};
 pub use machine::{Function, Strings, Table, TableRef, Val, Word};
+pub use machine::{Lua, LuaError, Member, Members, Outcome, Prototype, failure};

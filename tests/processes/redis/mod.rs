@@ -8,6 +8,7 @@
 //! - `connections/`: commands about connections cover all nodes; client certificates.
 //! - `pauses.rs`, `slow_log.rs`: CLIENT PAUSE holds on all nodes; SLOWLOG names what others waited for.
 //! - `subscriber_counts.rs`: scripts that act on the reply of PUBLISH, as those of Redisson do.
+//! - `script_time.rs`: a rate limiter that names its requests after TIME.
 //! - `cluster_counts.rs`: PUBLISH and PUBSUB cover the subscribers of all nodes.
 //! - `engine.rs`, `blocking.rs`: the engine `redis`, and its commands that wait.
 //! - `bounds.rs`: what counts towards `maxmemory`, and the number of scripts.
@@ -82,6 +83,7 @@ mod queue_maintenance;
 mod recipes;
 mod returns;
 mod rolling;
+mod script_time;
 mod scripts_of_releases;
 mod sentinel_options;
 mod sentinels;

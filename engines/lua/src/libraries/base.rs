@@ -79,10 +79,23 @@ pub fn unpack(lua: &mut Lua) -> Outcome {
     Ok((last - first + 1) as u32)
 }
 
+/// Returns an iterator or a metatable that an interpreter has at most once.
+#[inline(always)]
+pub(super) fn anchored(lua: &mut Lua, anchor: Anchor) -> Val {
+    const OF_STRINGS: Members = &[("__index", Computed(string_library))];
+    lua.anchored(anchor, |lua| match anchor {
+        Anchor::Pairs => lua.function(next, &[]),
+        Anchor::Ipairs => lua.function(next_element, &[]),
+        Anchor::GlobalsMetatable => Library(&[]).create(lua),
+        Anchor::StringMetatable => Library(OF_STRINGS).create(lua),
+        Anchor::JsonSettings => unreachable!("they are an ordinary table"),
+    })
+}
+
 /// `ipairs`.
 pub fn ipairs(lua: &mut Lua) -> Outcome {
     let table = lua.table_at(1)?;
-    let iterator = lua.anchored(Anchor::Ipairs, |lua| lua.function(next_element, &[]));
+    let iterator = anchored(lua, Anchor::Ipairs);
     lua.give_all(&[iterator, Val::Table(table), Val::Num(0.0)].map(Word::from))
 }
 
@@ -95,7 +108,7 @@ fn next_element(lua: &mut Lua) -> Outcome {
 /// `pairs`.
 pub fn pairs(lua: &mut Lua) -> Outcome {
     let table = lua.table_at(1)?;
-    let iterator = lua.anchored(Anchor::Pairs, |lua| lua.function(next, &[]));
+    let iterator = anchored(lua, Anchor::Pairs);
     lua.give_all(&[iterator, Val::Table(table), Val::Nil].map(Word::from))
 }
 
@@ -189,13 +202,10 @@ fn metafield(lua: &mut Lua, value: Val, name: &str) -> Val {
 
 /// `getmetatable`. Strings and the globals need no metatables here, and show read-only stand-ins.
 pub fn get_metatable(lua: &mut Lua) -> Outcome {
-    const OF_STRINGS: Members = &[("__index", Computed(string_library))];
     let value = lua.any_at(1)?;
     let shown = match (value, metafield(lua, value, "__metatable")) {
-        (Val::Str(_), _) => lua.anchored(Anchor::StringMetatable, |lua| Library(OF_STRINGS).create(lua)),
-        (Val::Table(table), _) if table == lua.globals => {
-            lua.anchored(Anchor::GlobalsMetatable, |lua| Library(&[]).create(lua))
-        }
+        (Val::Str(_), _) => anchored(lua, Anchor::StringMetatable),
+        (Val::Table(table), _) if table == lua.globals => anchored(lua, Anchor::GlobalsMetatable),
         (Val::Table(table), Val::Nil) => lua.table(table).metatable.map_or(Val::Nil, Val::Table),
         (_, substitute) => substitute,
     };
@@ -217,7 +227,8 @@ pub fn set_metatable(lua: &mut Lua) -> Outcome {
     if let Some(metatable) = metatable {
         lua.complete(metatable);
     }
-    lua.heap.tables[table].metatable = metatable;
+    let contents = &mut lua.heap.tables[table];
+    (contents.metatable, contents.is_changed) = (metatable, true);
     lua.give(Val::Table(table))
 }
 

@@ -46,7 +46,7 @@ fn wrap(lua: &mut Lua) -> Outcome {
     lua.give(function)
 }
 
-fn resume_wrapped(lua: &mut Lua) -> Outcome {
+pub(super) fn resume_wrapped(lua: &mut Lua) -> Outcome {
     let [Val::Thread(coroutine)] = *lua.upvalues() else { unreachable!("`wrap` sets it") };
     match lua.resume(coroutine, 1) {
         Ok(()) => Ok(lua.argument_count() as u32),

@@ -12,6 +12,7 @@ pub(super) fn sort(lua: &mut Lua) -> Outcome {
     lua.truncate(2);
     (lua.argument_count()..3).for_each(|_| lua.push(Val::Nil));
     let length = lua.table(table).length();
+    lua.heap.tables[table].is_changed = true;
     Sorter { lua, table, order }.sort(1, length)?;
     Ok(0)
 }

@@ -116,7 +116,7 @@ fn all_matches(lua: &mut Lua) -> Outcome {
 }
 
 /// The iterator that `string.gmatch` returns.
-pub fn next_match(lua: &mut Lua) -> Outcome {
+pub(super) fn next_match(lua: &mut Lua) -> Outcome {
     let [subject, pattern, Val::Num(start)] = *lua.upvalues() else { unreachable!("`all_matches` sets them") };
     let (text, pattern) = (lua.text(subject).unwrap_or_default(), lua.text(pattern).unwrap_or_default());
     let Some(found) = Pattern::unanchored(&pattern).search(&text, start as usize)? else { return Ok(0) };

@@ -63,6 +63,7 @@ impl Lua {
             marker.mark(*word);
         }
         self.open_upvalues.iter().for_each(|(_, upvalue)| marker.mark_upvalue(*upvalue));
+        marker.mark_pinned();
         while let Some(object) = marker.pending.pop() {
             marker.visit(object.val());
         }
@@ -152,6 +153,14 @@ impl Marker<'_> {
         if !std::mem::replace(mark, true) {
             self.pending.push(word);
         }
+    }
+
+    fn mark_pinned(&mut self) {
+        let heap = self.heap;
+        (0..heap.tables.pinned()).for_each(|index| self.mark(Val::Table(Id::new(index)).into()));
+        (0..heap.closures.pinned()).for_each(|index| self.mark(Val::Function(Id::new(index)).into()));
+        (0..heap.coroutines.pinned()).for_each(|index| self.mark(Val::Thread(Id::new(index)).into()));
+        (0..heap.upvalues.pinned()).for_each(|index| self.mark_upvalue(Id::new(index)));
     }
 
     fn mark_all(&mut self, words: &[Word]) {

@@ -32,10 +32,10 @@ impl Status {
 /// A coroutine. Its lists are empty unless it is suspended, and its slots count from 0.
 #[derive(Default)]
 pub struct Coroutine {
-    status: Status,
+    pub(super) status: Status,
     pub(super) stack: Vec<Word>,
     /// The last one is that of `yield`. There is none before the first resumption.
-    frames: Vec<Frame>,
+    pub(super) frames: Vec<Frame>,
     /// They are closed for now, and open again at these slots.
     pub(super) upvalues: Vec<(usize, Id<Upvalue>)>,
 }

@@ -55,15 +55,17 @@ pub(super) const UPVALUE_BYTES: usize = 16;
 pub(crate) struct Arena<T> {
     objects: Vec<T>,
     free: Vec<u32>,
+    /// The collector keeps this many objects at the start.
+    pinned: u32,
 }
 
 impl<T: Default> Arena<T> {
     fn with_capacity(capacity: usize) -> Arena<T> {
-        Arena { objects: Vec::with_capacity(capacity), free: Vec::new() }
+        Arena { objects: Vec::with_capacity(capacity), free: Vec::new(), pinned: 0 }
     }
 
     #[inline(always)]
-    fn add(&mut self, object: T) -> Id<T> {
+    pub(super) fn add(&mut self, object: T) -> Id<T> {
         if let Some(free) = self.free.pop() {
             self.objects[free as usize] = object;
             return Id::new(free);
@@ -74,6 +76,21 @@ impl<T: Default> Arena<T> {
 
     pub(super) fn reserve(&mut self, count: usize) {
         self.objects.reserve(count);
+    }
+
+    /// The contents of all places, in order.
+    #[inline(always)]
+    pub(super) fn iter(&self) -> std::slice::Iter<'_, T> {
+        self.objects.iter()
+    }
+
+    #[inline(always)]
+    pub(super) fn pinned(&self) -> u32 {
+        self.pinned
+    }
+
+    fn pin_all(&mut self) {
+        self.pinned = self.objects.len() as u32;
     }
 
     /// The marks with which a collection begins: one for each place.
@@ -123,6 +140,8 @@ pub(crate) struct Heap {
     pub(super) unpaid_bytes: usize,
     /// How many collections have begun.
     pub(super) collections: u32,
+    /// No upvalue with a lower index has been assigned.
+    pub(super) lowest_assigned_upvalue: u32,
 }
 
 impl Heap {
@@ -137,7 +156,17 @@ impl Heap {
             due_bytes: collector::GARBAGE_BYTES_MIN,
             unpaid_bytes: collector::CYCLE_BYTES_MIN,
             collections: 0,
+            lowest_assigned_upvalue: u32::MAX,
         }
+    }
+
+    /// Makes all objects so far outlast collections, and count as unchanged. None may be free.
+    pub(super) fn pin_all(&mut self) {
+        self.tables.objects.iter_mut().for_each(|table| table.is_changed = false);
+        self.tables.pin_all();
+        self.closures.pin_all();
+        self.upvalues.pin_all();
+        self.coroutines.pin_all();
     }
 
     /// The size of all objects, including garbage. It is the same on every node.
@@ -183,7 +212,9 @@ impl Heap {
     /// Sets a key that is neither nil nor NaN, without regard to the metatable.
     #[inline(always)]
     pub(crate) fn set(&mut self, table: TableRef, key: Word, value: Word) {
-        match self.tables[table].place(key, &self.strings) {
+        let contents = &mut self.tables[table];
+        contents.is_changed = true;
+        match contents.place(key, &self.strings) {
             Some(place) => *place = value,
             None => self.resizing(table, |table, strings| table.insert(key, value, strings)),
         }

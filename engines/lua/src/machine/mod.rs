@@ -8,7 +8,8 @@
 //! - `execute` runs instructions. It leaves calls to `calls`, and metamethods to `operators`.
 //! - `coroutines` suspends and resumes calls, and `errors` describes what has failed and where.
 //! - `library` creates the members of read-only tables when a script first uses them.
-//! - `image` carries functions with their upvalues from one interpreter to others.
+//! - `image` carries functions with their upvalues from one interpreter to others, and `trace`
+//!   watches how a call uses them.
 
 mod calls;
 mod collector;
@@ -22,6 +23,7 @@ mod operators;
 mod prototype;
 mod strings;
 mod table;
+mod trace;
 mod value;
 
 use std::any::Any;
@@ -35,7 +37,7 @@ pub use errors::{LuaError, Outcome, failure};
 pub(crate) use heap::Closure;
 pub use heap::Function;
 use heap::{Heap, Upvalue};
-pub use image::{Builtins, Captured, Image};
+pub use image::{Builtins, Captured, Changes, Image, Renumbering, Restored};
 pub use library::{Member, Members};
 pub(crate) use operators::calculate;
 pub use prototype::Prototype;
@@ -44,6 +46,7 @@ pub(crate) use prototype::{Instruction, Local, op, size_hint, vararg};
 pub(crate) use strings::StringRef;
 pub use strings::Strings;
 pub use table::{Table, TableRef};
+use trace::Trace;
 use value::Id;
 pub use value::{Val, Word};
 
@@ -68,16 +71,17 @@ pub struct Lua {
     /// The library that has the methods of strings.
     pub string_methods: TableRef,
     /// Values that are created at most once, by [`Anchor`].
-    anchors: [Word; 4],
-    /// Rust values that libraries keep during the script.
-    pub(crate) slots: [Option<Box<dyn Any>>; 2],
+    anchors: [Word; Anchor::ALL.len()],
+    /// What the embedding program keeps during the script.
+    pub(crate) kept: Option<Box<dyn Any>>,
+    trace: Option<Box<Trace>>,
     /// The state of `math.random`.
     pub(crate) random: u64,
     /// What the script has set as the pause and the step multiplier of the collector, in percent.
     pub(crate) tuning: [i32; 2],
 }
 
-/// The names of values that an interpreter has at most once.
+/// The names of values that an interpreter has at most once. Their numbers are stored.
 #[derive(Copy, Clone)]
 pub(crate) enum Anchor {
     /// The iterator of `pairs`. A loop does its work without calling it.
@@ -86,6 +90,13 @@ pub(crate) enum Anchor {
     Ipairs,
     GlobalsMetatable,
     StringMetatable,
+    /// The settings of `cjson`, once a script has changed them.
+    JsonSettings,
+}
+
+impl Anchor {
+    const ALL: [Anchor; 5] =
+        [Anchor::Pairs, Anchor::Ipairs, Anchor::GlobalsMetatable, Anchor::StringMetatable, Anchor::JsonSettings];
 }
 
 impl Lua {
@@ -107,11 +118,18 @@ impl Lua {
             open_upvalues: Vec::new(),
             running: None,
             libraries,
-            anchors: [Word::UNUSED; 4],
-            slots: [None, None],
+            anchors: [Word::UNUSED; _],
+            kept: None,
+            trace: None,
             random: 0,
             tuning: [200; 2],
         }
+    }
+
+    /// Returns a value if it has been created.
+    pub(crate) fn find_anchored(&self, anchor: Anchor) -> Option<Val> {
+        let word = self.anchors[anchor as usize];
+        (word != Word::UNUSED).then(|| word.val())
     }
 
     /// Returns a value that is created when it is first needed.

@@ -36,6 +36,8 @@ pub struct Table {
     pub(crate) metatable: Option<TableRef>,
     /// The number of the library, if the table is one.
     pub(super) library: Option<u8>,
+    /// Whether it has been written to since it was created or pinned.
+    pub(crate) is_changed: bool,
 }
 
 impl Table {

@@ -154,6 +154,12 @@ impl Word {
         self.id(FUNCTION)
     }
 
+    /// Whether it is a table, a function or a coroutine.
+    #[inline(always)]
+    pub(super) fn is_object(self) -> bool {
+        matches!((self.0 >> 32) as u32, TABLE..=THREAD)
+    }
+
     /// Unpacks the value.
     #[inline(always)]
     pub fn val(self) -> Val {

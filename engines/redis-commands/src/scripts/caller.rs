@@ -6,9 +6,11 @@
 use outboard_sdk::reply::encode;
 use outboard_sdk::{Command, Context, Error, HostTables, Moment, Protocol, Random, SimpleString, Store, View};
 
+use super::clock::Clock;
 use super::pops::Pops;
 use super::refusal::Refusal;
 use super::shebang::Access;
+use super::transcript::Transcript;
 use crate::elements::at_least;
 use crate::keyspace::DATABASES;
 use crate::limits;
@@ -18,7 +20,7 @@ use crate::numbers::integer;
 pub(super) const REDIS_VERSION: &str = "7.4.0";
 pub(super) const REDIS_VERSION_NUMBER: u32 = 0x07_04_00;
 
-/// A script's clock advances by this much with each reading and each command. It cannot measure CPU
+/// `os.clock` advances by this much with each reading and each command. It cannot measure CPU
 /// time, because all nodes must compute the same result.
 const TICK_MICROS: u64 = 10;
 
@@ -33,6 +35,7 @@ const FORBIDDEN: &str = "ACL AUTH BGREWRITEAOF BGSAVE CLIENT COMMAND CONFIG DEBU
     SLOWLOG SSUBSCRIBE SUBSCRIBE SUNSUBSCRIBE SYNC UNSUBSCRIBE UNWATCH WATCH";
 
 /// Why a call has failed.
+#[derive(Clone)]
 pub(super) enum Failure {
     /// The command has not run.
     Refused(&'static str),
@@ -46,6 +49,9 @@ impl From<Error> for Failure {
     }
 }
 
+/// The reply to a call, or its failure.
+type Answer = Result<Vec<u8>, Failure>;
+
 const UNKNOWN: Failure = Failure::Refused("Unknown Redis command called from script");
 const NEEDS_STACK: Failure = Failure::Refused(
     "Unknown Redis command called from script (its module is in the engine `redis-stack`: outboard engine upgrade \
@@ -54,6 +60,7 @@ const NEEDS_STACK: Failure = Failure::Refused(
 const WRONG_COUNT: Failure = Failure::Refused("Wrong number of args calling Redis command from script");
 const NOT_ALLOWED: Failure = Failure::Refused("This Redis command is not allowed from script");
 const READ_ONLY: Failure = Failure::Refused("Write commands are not allowed from read-only scripts.");
+const NOT_RECORDED: Failure = Failure::Refused("The first run of this function has called another command");
 const NO_CLUSTER: Error = Error::constant("ERR This instance has cluster support disabled");
 const NESTED: Error = Error::constant("ERR a command that a script has called cannot run a script");
 
@@ -64,21 +71,26 @@ pub(super) struct Caller {
     moment: Moment,
     context: Context,
     seeds: Random,
+    /// Whether the script runs as a write, even if its flags forbid it to call one.
+    has_store: bool,
     may_write: bool,
     has_written: bool,
     clock_micros: u64,
+    /// `None` until the script calls TIME.
+    time: Option<Clock>,
     /// What keeps the script from its first write.
     refusal: Option<Refusal>,
     incomplete: Option<Error>,
     /// The last name that was answered here. A search for a name that the engine lacks is slow.
     answered: Option<Vec<u8>>,
     pops: Pops,
+    transcript: Option<Box<Transcript<Answer>>>,
 }
 
 impl Caller {
     /// Returns the caller of a script that runs as a read.
     pub(super) fn reading(store: &View) -> Result<Caller, Error> {
-        Caller::new(store, false, None)
+        Caller::new(store, None, None)
     }
 
     /// Returns the caller of a script that runs as a write. While the node refuses writes, a script
@@ -89,10 +101,11 @@ impl Caller {
             (Access::Writes, Some(refusal)) => return Err(refusal.error()),
             (_, refusal) => refusal,
         };
-        Caller::new(store, access != Access::NoWrites, refusal)
+        Caller::new(store, Some(access), refusal)
     }
 
-    fn new(store: &View, may_write: bool, refusal: Option<Refusal>) -> Result<Caller, Error> {
+    /// A read has no `access`.
+    fn new(store: &View, access: Option<Access>, refusal: Option<Refusal>) -> Result<Caller, Error> {
         if outboard_sdk::triggers::is_running() {
             return Err(Error::constant("ERR a trigger cannot run a script; call its commands directly"));
         }
@@ -105,13 +118,16 @@ impl Caller {
             moment,
             context,
             seeds,
-            may_write,
+            has_store: access.is_some(),
+            may_write: access.is_some_and(|access| access != Access::NoWrites),
             has_written: false,
             clock_micros: 0,
+            time: None,
             refusal,
             incomplete: None,
             answered: None,
             pops: Pops::default(),
+            transcript: None,
         })
     }
 
@@ -148,7 +164,36 @@ impl Caller {
         self.seeds.next_u64()
     }
 
-    /// Advances the script's clock and returns its time.
+    /// Stores the last reading of TIME, if the script is a write and has called it.
+    #[inline]
+    pub(super) fn save_clock(&mut self) {
+        if let Some(clock) = self.time.as_ref().filter(|_| self.has_store) {
+            clock.save(&mut Store::new(&mut HostTables, self.moment));
+        }
+    }
+
+    /// Records the commands from now on, so that a write can run a second time.
+    pub(super) fn begin_transcript(&mut self) {
+        self.transcript = Some(Box::new(Transcript::new()));
+    }
+
+    /// Whether the script can run a second time without any effect.
+    pub(super) fn may_repeat(&self) -> bool {
+        !self.has_store || self.transcript.is_some()
+    }
+
+    /// Makes this the caller of a second run. Returns false if the first one cannot be repeated.
+    pub(super) fn repeat(&mut self, first: &mut Caller) -> bool {
+        self.transcript = first.transcript.take().and_then(|transcript| transcript.into_replay()).map(Box::new);
+        self.may_repeat()
+    }
+
+    /// Whether the second run of a write has called the same commands as the first.
+    pub(super) fn has_repeated(&self) -> bool {
+        self.transcript.as_ref().is_none_or(|transcript| transcript.is_repeated())
+    }
+
+    /// Advances `os.clock` and returns its time.
     pub(super) fn read_clock_micros(&mut self) -> u64 {
         self.clock_micros += TICK_MICROS;
         self.clock_micros
@@ -157,6 +202,9 @@ impl Caller {
     /// Runs a command, which has at least its name. The reply has the types of RESP3.
     #[inline(always)]
     pub(super) fn call(&mut self, words: Vec<Vec<u8>>) -> Result<Vec<u8>, Failure> {
+        if self.transcript.is_some() {
+            return self.call_with_transcript(words);
+        }
         self.clock_micros += TICK_MICROS;
         if let Some(error) = &self.incomplete {
             return Err(error.clone().into());
@@ -181,6 +229,21 @@ impl Caller {
         let reply = self.run(command, words);
         limits::forget_judged();
         reply
+    }
+
+    #[inline(never)]
+    fn call_with_transcript(&mut self, words: Vec<Vec<u8>>) -> Result<Vec<u8>, Failure> {
+        let mut transcript = self.transcript.take().expect("the caller has one");
+        let answer = if transcript.is_replaying() {
+            self.clock_micros += TICK_MICROS;
+            transcript.replay(&words).unwrap_or(Err(NOT_RECORDED))
+        } else {
+            let answer = self.call(words.clone());
+            transcript.record(words, &answer, answer.as_ref().map_or(0, Vec::len));
+            answer
+        };
+        self.transcript = Some(transcript);
+        answer
     }
 
     /// Runs a command of the engine that the script may call.
@@ -257,8 +320,9 @@ impl Caller {
                 encode(&store.subscribers(&channel))
             }
             (b"TIME", []) => {
-                let now_ms = self.moment.time_ms;
-                encode(&[(now_ms / 1000).to_string(), (now_ms % 1000 * 1000).to_string()])
+                let clock = self.time.get_or_insert_with(|| Clock::load(&View::new(&HostTables, self.moment)));
+                let micros = if self.has_store { clock.advance() } else { clock.peek() };
+                encode(&[(micros / 1_000_000).to_string(), (micros % 1_000_000).to_string()])
             }
             (b"SELECT", [database]) => {
                 let database = u32::try_from(integer(database)?).ok().filter(|database| *database < DATABASES);

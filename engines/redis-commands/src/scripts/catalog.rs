@@ -7,6 +7,7 @@
 //! | sources  | SHA-1 in hexadecimal        | the source                                     |
 //! | ring     | position, 2 bytes           | the SHA-1 of a script that EVAL has stored     |
 //! | ring     | empty                       | the next position                              |
+//! | ring     | `clock`                     | the last reading of TIME (`clock.rs`)          |
 //!
 //! These are the tables 64, 65 and 66. Origin, access and version have one byte each. Positions are
 //! big-endian.
@@ -26,8 +27,11 @@ use outboard_lua::codec::Reader;
 
 const PROGRAMS: u32 = FIRST_SHARED_TABLE;
 const SOURCES: u32 = FIRST_SHARED_TABLE + 1;
-const RING: u32 = FIRST_SHARED_TABLE + 2;
+pub(super) const RING: u32 = FIRST_SHARED_TABLE + 2;
 pub(crate) const TABLES: [u32; 3] = [PROGRAMS, SOURCES, RING];
+
+/// The key in [`RING`] that belongs to no script. Earlier engines ignore it.
+pub(super) const CLOCK_KEY: &[u8] = b"clock";
 
 /// How many scripts from EVAL are kept. A further one replaces the oldest.
 const EVAL_SCRIPTS_MAX: u16 = 10_000;
@@ -173,7 +177,11 @@ pub(super) fn count(store: &View, mut next: Vec<u8>) -> (u64, Option<Vec<u8>>) {
 }
 
 pub(super) fn clear(store: &mut Store) {
+    let clock = store.get(RING, CLOCK_KEY);
     for table in [PROGRAMS, SOURCES, RING] {
         store.clear(table);
+    }
+    if let Some(clock) = clock {
+        store.put(RING, CLOCK_KEY, &clock);
     }
 }

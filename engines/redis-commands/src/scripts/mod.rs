@@ -5,17 +5,20 @@
 //!
 //! - `catalog` stores the scripts.
 //! - `libraries` has the commands of functions, and stores them.
-//! - `caller` runs the commands that a script calls.
+//! - `caller` runs the commands that a script calls. `clock` answers TIME, and `transcript` answers
+//!   all commands of a function that runs a second time.
 //! - `refusal` keeps a script from writing while its node refuses writes.
-//! - `lua` connects the interpreter to all this. No other module knows which interpreter it is.
+//! - `lua` connects the interpreter to all this.
 
 mod caller;
 mod catalog;
+mod clock;
 pub(crate) mod libraries;
 mod lua;
 mod pops;
 pub(crate) mod refusal;
 mod shebang;
+mod transcript;
 
 use outboard_sdk::reply::{Encoded, KeptError, encode};
 use outboard_sdk::{Command, Error, OneOrMore, ReadAccess, Result, SimpleString, Store, Value, View};

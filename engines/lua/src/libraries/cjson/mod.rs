@@ -1,14 +1,14 @@
-//! The library `cjson` and its settings, which last until the script ends.
+//! The library `cjson` and its settings.
 
 mod decode;
 mod encode;
 
-use crate::api::{Lua, NESTING_MAX, Outcome, Slot, Val};
+use crate::api::{Lua, NESTING_MAX, Outcome, Val, Word};
 use crate::machine::Member::{self, Computed, Function, Text};
-use crate::machine::Members;
+use crate::machine::{self, Anchor, Members};
 use crate::numbers;
 
-/// The members of the library.
+/// The members of the library. Their positions are stored in the changes of images.
 pub const LIBRARY: Members = &[
     ("encode", Function(encode)),
     ("decode", Function(decode)),
@@ -63,28 +63,80 @@ const DEFAULTS: Settings = Settings {
     decodes_invalid: Choice::On,
 };
 
-/// The settings of `cjson`, and then those of each copy that `cjson.new` has made.
-fn all_settings(lua: &mut Lua) -> &mut Vec<Settings> {
-    if lua.kept::<Vec<Settings>>(Slot::Json).is_none() {
-        lua.keep(Slot::Json, vec![DEFAULTS]);
+/// Settings are kept as the numbers of an array, so that images carry them like any variable.
+impl Settings {
+    fn numbers(self) -> [u32; 9] {
+        [
+            self.converts_sparse as u32,
+            self.sparse_ratio,
+            self.sparse_safe,
+            self.encode_depth_max,
+            self.decode_depth_max,
+            self.digits,
+            self.keeps_buffer as u32,
+            self.encodes_invalid as u32,
+            self.decodes_invalid as u32,
+        ]
     }
-    lua.kept(Slot::Json).expect("they exist now")
+
+    fn from_numbers(numbers: &[Word]) -> Settings {
+        let number = |at: usize| numbers[at].float() as u32;
+        let choice = |at: usize| [Choice::Off, Choice::On, Choice::Null][number(at) as usize];
+        Settings {
+            converts_sparse: choice(0),
+            sparse_ratio: number(1),
+            sparse_safe: number(2),
+            encode_depth_max: number(3),
+            decode_depth_max: number(4),
+            digits: number(5),
+            keeps_buffer: choice(6),
+            encodes_invalid: choice(7),
+            decodes_invalid: choice(8),
+        }
+    }
 }
 
-/// The settings of the running function. One of a copy has the number of that as its upvalue.
-fn settings(lua: &mut Lua) -> &mut Settings {
-    let copy = lua.upvalues().first().and_then(|copy| copy.as_number()).unwrap_or(0.0);
-    &mut all_settings(lua)[copy as usize]
+fn new_settings(lua: &mut Lua) -> Val {
+    lua.array(DEFAULTS.numbers().map(|number| Word::from(Val::Num(number.into()))).into())
+}
+
+/// The settings of the running function. One of a copy has them as its first upvalue.
+fn settings(lua: &mut Lua) -> Settings {
+    let own = lua.upvalues().first().copied();
+    let Some(Val::Table(array)) = own.or(lua.find_anchored(Anchor::JsonSettings)) else { return DEFAULTS };
+    Settings::from_numbers(&lua.table(array).array)
+}
+
+fn change(lua: &mut Lua, change: impl FnOnce(&mut Settings)) {
+    let old = settings(lua);
+    let mut new = old;
+    change(&mut new);
+    if new.numbers() == old.numbers() {
+        return;
+    }
+
+    let own = lua.upvalues().first().copied();
+    let array = own.unwrap_or_else(|| lua.anchored(Anchor::JsonSettings, new_settings));
+    let Val::Table(array) = array else { unreachable!("settings are an array") };
+    for (index, number) in (1..).zip(new.numbers()) {
+        lua.set_element(array, index, Val::Num(number.into()).into());
+    }
 }
 
 fn new(lua: &mut Lua) -> Outcome {
-    let (table, copy) = (lua.new_table(), Val::Num(all_settings(lua).len() as f64));
-    all_settings(lua).push(DEFAULTS);
-    for (name, member) in LIBRARY {
-        let value = if let Member::Function(run) = member { lua.function(*run, &[copy]) } else { member.create(lua) };
+    let (table, settings) = (lua.new_table(), new_settings(lua));
+    for (position, (name, member)) in LIBRARY.iter().enumerate() {
+        let upvalues = [settings, Val::Num(position as f64)];
+        let value = if let Member::Function(run) = member { lua.function(*run, &upvalues) } else { member.create(lua) };
         lua.set_field(table, name, value);
     }
     lua.give(Val::Table(table))
+}
+
+/// The function of a copy that has this position in the library, which is its second upvalue.
+pub(super) fn function_of_copy(position: usize) -> machine::Function {
+    let (_, Member::Function(function)) = LIBRARY[position] else { unreachable!("only functions have upvalues") };
+    function
 }
 
 fn expect_one_argument(lua: &Lua) -> Outcome<()> {
@@ -93,13 +145,13 @@ fn expect_one_argument(lua: &Lua) -> Outcome<()> {
 
 fn encode(lua: &mut Lua) -> Outcome {
     expect_one_argument(lua)?;
-    let settings = *settings(lua);
+    let settings = settings(lua);
     lua.give_string(encode::encode(lua, settings, lua.argument(1))?)
 }
 
 fn decode(lua: &mut Lua) -> Outcome {
     expect_one_argument(lua)?;
-    let (settings, text) = (*settings(lua), lua.text_at(1)?.to_vec());
+    let (settings, text) = (settings(lua), lua.text_at(1)?.to_vec());
     let value = decode::decode(lua, settings, &text)?;
     lua.give(value)
 }
@@ -133,12 +185,12 @@ fn one_choice(lua: &mut Lua, choices: usize, setting: fn(&mut Settings) -> &mut 
 
 /// Changes a setting to argument `n` unless that is nil, and pushes the setting.
 fn number(lua: &mut Lua, n: usize, min: i32, max: i32, setting: fn(&mut Settings) -> &mut u32) -> Outcome {
-    let current = *setting(settings(lua));
+    let current = *setting(&mut settings(lua));
     let wanted = lua.integer_or(n, current.into())? as i32;
     if !(min..=max).contains(&wanted) {
         return Err(lua.arg_error(1, &format!("expected integer between {min} and {max}")));
     }
-    *setting(settings(lua)) = wanted as u32;
+    change(lua, |all| *setting(all) = wanted as u32);
     lua.give(Val::Num(wanted.into()))
 }
 
@@ -148,13 +200,13 @@ fn choice(lua: &mut Lua, choices: usize, setting: fn(&mut Settings) -> &mut Choi
     const NAMES: [(&str, Choice); 3] = [("off", Choice::Off), ("on", Choice::On), ("null", Choice::Null)];
     let wanted = match lua.argument(1).as_bool() {
         Some(truth) => NAMES[usize::from(truth)].1,
-        None if lua.argument(1).is_nil() => *setting(settings(lua)),
+        None if lua.argument(1).is_nil() => *setting(&mut settings(lua)),
         None => {
             let given = String::from_utf8_lossy(&lua.text_at(1)?).into_owned();
             let found = NAMES[..choices].iter().find(|(name, _)| *name == given);
             found.ok_or_else(|| lua.arg_error(1, &format!("invalid option '{given}'")))?.1
         }
     };
-    *setting(settings(lua)) = wanted;
+    change(lua, |all| *setting(all) = wanted);
     if wanted == Choice::Null { lua.give_string("null".into()) } else { lua.give(Val::Bool(wanted == Choice::On)) }
 }

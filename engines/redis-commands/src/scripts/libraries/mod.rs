@@ -5,12 +5,14 @@
 //! another application calls, nor take a name before that does. It can call every function.
 //!
 //! - `stored` keeps the libraries in tables.
+//! - `variables` runs a function, and keeps what it changes in its library.
 //! - `change` checks what is loaded, and then stores it.
 //! - `payload` dumps and restores them in the format of Redis.
 
 mod change;
 mod payload;
 mod stored;
+mod variables;
 
 use outboard_sdk::args::parse_i64;
 use outboard_sdk::glob::Glob;
@@ -18,7 +20,6 @@ use outboard_sdk::reply::Encoded;
 use outboard_sdk::{Args, Command, Error, ReadAccess, Result, SimpleString, Store, Value, View};
 use outboard_sdk::{command, commands};
 
-use super::caller::Caller;
 use super::shebang::{Access, shown};
 use super::{Inputs, NOT_BUSY, WRITES_IN_READ, help, reply, reply_of_read};
 use crate::limits;
@@ -49,11 +50,10 @@ const LUA: &str = "LUA";
 /// FCALL function numkeys [key ...] [arg ...] -- runs a function of a library as one transaction.
 #[command(write)]
 fn fcall(store: &mut Store, name: Value, key_count: Value, words: Vec<Value>) -> Result<Encoded> {
-    let (function, inputs) = prepare(&store.view(), &name, &key_count, words)?;
+    let (mut function, inputs) = prepare(&store.view(), &name, &key_count, words)?;
     function.update(store);
-    let view = store.view();
-    let caller = Caller::writing(&view, function.flags().access(), &|| function.flags().allow_oom())?;
-    reply(store, function.call(&view, inputs, caller)?)
+    let ending = variables::write(store, &function, inputs)?;
+    reply(store, ending)
 }
 
 /// FCALL_RO function numkeys [key ...] [arg ...] -- runs a function that has the flag no-writes.
@@ -63,7 +63,7 @@ fn fcall_ro(store: &View, name: Value, key_count: Value, words: Vec<Value>) -> R
     if function.flags().access() != Access::NoWrites {
         return Err(WRITES_IN_READ);
     }
-    reply_of_read(function.call(store, inputs, Caller::reading(store)?)?)
+    reply_of_read(variables::read(store, &function, inputs)?)
 }
 
 fn prepare(store: &View, name: &[u8], key_count: &[u8], words: Vec<Value>) -> Result<(Callable, Inputs)> {

@@ -7,13 +7,16 @@
 //! | contents  | library, a zero byte, item, position | up to 1 MiB of the item                  |
 //!
 //! These are the tables 67, 68 and 69. An item has 4 bytes, big-endian: 0 for the source, 1 for the
-//! listing, and from 2 on the programs (`lua/library.rs`). A position has one byte. The listing has
+//! listing, from 2 on the programs (`lua/library.rs`), and 2^32 - 1 for the changes that calls have
+//! made to the image of the only program. A position has one byte. The listing has
 //! the name, the flags, and 0 or 1 and the description of each function.
 //!
 //! A function has the version of its bytecode, its flags, its [`Entry`], the [`Stamp`] of its
-//! program, its name, and that of its library. So a call reads one record if the program is still
-//! loaded. If the bytecode has another version or comes from another compiler, a call builds the
-//! library again, and a write stores the result.
+//! program, its name, that of its library, and the byte 1 once the library has had changes. So a
+//! call reads one record if the program is still loaded and has none. If the bytecode has another
+//! version or comes from another compiler, a call builds the library again, and a write stores the
+//! result without the changes. Earlier engines ignore the changes and that byte, and remove both
+//! with the library.
 
 use outboard_sdk::{ReadAccess, Result, Store, View};
 
@@ -21,8 +24,9 @@ use crate::keyspace::{self, FIRST_SHARED_TABLE};
 use crate::limits;
 use crate::scripts::Inputs;
 use crate::scripts::caller::Caller;
-use crate::scripts::lua::{self, Built, Bytecode, Ending, Entry, Registered, Stamp};
+use crate::scripts::lua::{self, Built, Bytecode, Call, Callee, Ending, Entry, Registered, Stamp};
 use crate::scripts::shebang::{self, Flags, NAME_BYTES_MAX};
+use outboard_lua::Renumbering;
 use outboard_lua::codec::{Reader, put_bytes, put_number};
 
 pub(crate) const LIBRARIES: u32 = FIRST_SHARED_TABLE + 3;
@@ -33,10 +37,14 @@ const CONTENTS: u32 = FIRST_SHARED_TABLE + 5;
 const SOURCE: u32 = 0;
 const LISTING: u32 = 1;
 const FIRST_PROGRAM: u32 = 2;
+const CHANGES: u32 = u32::MAX;
+
+/// Ends the record of each function of a library that has had changes.
+const CHANGED: u8 = 1;
 
 /// An item is stored in records of this many bytes.
 const RECORD_BYTES: usize = 1 << 20;
-/// Maximum length of the source of a library, and of its listing, in bytes.
+/// Maximum length of the source of a library, of its listing and of its changes, in bytes.
 const ITEM_BYTES_MAX: usize = 16 << 20;
 
 /// A library that is ready to be stored.
@@ -51,6 +59,10 @@ impl Library {
     pub(super) fn build(source: Vec<u8>) -> Result<Library> {
         check_length("the library has", &source)?;
         let built = lua::build(shebang::split_library(&source)?.1)?;
+        Library::new(source, built)
+    }
+
+    fn new(source: Vec<u8>, built: Built) -> Result<Library> {
         let mut listing = Vec::new();
         for (function, _) in &built.functions {
             put_bytes(&mut listing, &function.name);
@@ -73,9 +85,7 @@ impl Library {
         put_number(&mut count, functions.len() as u64);
         store.put(LIBRARIES, name, &count);
         for (item, bytes) in (SOURCE..).zip([&self.source, &self.listing].into_iter().chain(programs)) {
-            for (position, chunk) in bytes.chunks(RECORD_BYTES).enumerate() {
-                store.put(CONTENTS, &content_key(name, item, position), chunk);
-            }
+            put_item(store, name, item, bytes);
         }
         let stamps: Vec<Vec<u8>> = programs.iter().map(|program| Stamp::of(program).encode()).collect();
         for (function, entry) in functions {
@@ -105,6 +115,8 @@ pub(super) struct Function {
     stamp: Option<Stamp>,
     name: Vec<u8>,
     pub(super) library: Vec<u8>,
+    /// Whether its library has had changes, and so has only one program.
+    is_changed: bool,
 }
 
 impl Function {
@@ -122,6 +134,7 @@ impl Function {
             stamp: Stamp::decode(version, reader.bytes()),
             name: reader.bytes().to_vec(),
             library: reader.bytes().to_vec(),
+            is_changed: reader.0 == [CHANGED],
         })
     }
 
@@ -133,7 +146,7 @@ impl Function {
         let library = Library::build(source(store, &self.library))?;
         let found = library.built.functions.iter().find(|(function, _)| function.name == self.name);
         let (registered, entry) = found.ok_or("ERR the library no longer registers this function; load it again")?;
-        (self.flags, self.entry) = (registered.flags, *entry);
+        (self.flags, self.entry, self.is_changed) = (registered.flags, *entry, false);
         Ok(Callable { function: self, code: Code::Rebuilt(library) })
     }
 }
@@ -154,24 +167,87 @@ impl Callable {
         self.function.flags
     }
 
+    pub(super) fn name(&self) -> &[u8] {
+        &self.function.name
+    }
+
     /// Stores a library that was built again, unless it now registers other names than before. Only
     /// FUNCTION LOAD can check that those are free, and permitted to the author.
-    pub(super) fn update(&self, store: &mut Store) {
+    pub(super) fn update(&mut self, store: &mut Store) {
         let (Code::Rebuilt(library), name) = (&self.code, &self.function.library) else { return };
         if library.function_names().eq(listing(&store.view(), name).iter().map(|function| &function.name[..])) {
             remove(store, name);
             library.put(store, name);
+            self.code = Code::Stored(Stamp::of(&library.built.programs[self.function.entry.program as usize]));
         }
     }
 
-    pub(super) fn call(&self, store: &View, inputs: Inputs, caller: Caller) -> Result<Ending> {
+    /// Runs the function on the [changes](Callable::changes). If it may have made more, it then
+    /// runs `conclude`.
+    pub(super) fn call(
+        &self,
+        store: &View,
+        changes: &[u8],
+        inputs: Inputs,
+        caller: Caller,
+        conclude: &mut dyn FnMut(Call, &Ending) -> Result<()>,
+    ) -> Result<Ending> {
         let Function { name, library, entry, .. } = &self.function;
         let read = || read_item(store, library, FIRST_PROGRAM + entry.program);
         let program = match &self.code {
             Code::Stored(stamp) => Bytecode::Stored(*stamp, &read),
             Code::Rebuilt(library) => Bytecode::Given(&library.built.programs[entry.program as usize]),
         };
-        lua::call(name, program, entry.object, inputs, caller)
+        lua::call(Callee { name, program, object: entry.object, changes }, inputs, caller, conclude)
+    }
+
+    /// What earlier calls have made of the library's variables.
+    pub(super) fn changes(&self, store: &View) -> Vec<u8> {
+        if self.function.is_changed { read_item(store, &self.function.library, CHANGES) } else { Vec::new() }
+    }
+
+    /// Prepares the library for changes. If its functions have a program each, this returns it with
+    /// one for all, and where the contents of this function's program are there.
+    pub(super) fn joined(&self, store: &View) -> Result<Option<(Library, Renumbering)>> {
+        let Function { library, entry, is_changed, .. } = &self.function;
+        if let Code::Rebuilt(_) = self.code {
+            return Err(
+                "ERR the library now registers other functions, so it cannot keep variables; load it again".into()
+            );
+        }
+        if *is_changed || store.head(CONTENTS, &content_key(library, FIRST_PROGRAM + 1, 0)).is_none() {
+            return Ok(None);
+        }
+        let source = source(store, library);
+        let (built, renumbering) = lua::build_joined(shebang::split_library(&source)?.1, entry.program)?;
+        Ok(Some((Library::new(source, built)?, renumbering)))
+    }
+
+    /// Replaces the changes, and the library with its [joined](Callable::joined) form.
+    pub(super) fn put_changes(&self, store: &mut Store, joined: Option<Library>, changes: &[u8]) -> Result<()> {
+        let name = &self.function.library;
+        if changes.len() > ITEM_BYTES_MAX {
+            let problem = format!("the variables of the library would have more than {ITEM_BYTES_MAX} bytes");
+            return Err(format!("ERR {problem}; keep the data in keys").into());
+        }
+        if let Some(library) = joined {
+            remove(store, name);
+            library.put(store, name);
+        }
+        if !self.function.is_changed {
+            for function in listing(&store.view(), name) {
+                let key = function.name.to_ascii_lowercase();
+                let mut record = store.get(FUNCTIONS, &key).expect("a listed function is stored");
+                record.push(CHANGED);
+                store.put(FUNCTIONS, &key, &record);
+            }
+        }
+
+        let mut position = put_item(store, name, CHANGES, changes);
+        while store.delete(CONTENTS, &content_key(name, CHANGES, position)) {
+            position += 1;
+        }
+        Ok(())
     }
 }
 
@@ -179,7 +255,7 @@ impl Callable {
 pub(super) fn update(store: &mut Store, name: &[u8]) -> Result<()> {
     let view = store.view();
     let function = Function::find(&view, &listing(&view, name)[0].name).expect("a listed function is stored");
-    function.prepare(&view).map(|function| function.update(store))
+    function.prepare(&view).map(|mut function| function.update(store))
 }
 
 fn content_key(library: &[u8], item: u32, position: usize) -> Vec<u8> {
@@ -187,10 +263,21 @@ fn content_key(library: &[u8], item: u32, position: usize) -> Vec<u8> {
     [library, &[0], &item.to_be_bytes(), &[position]].concat()
 }
 
+/// Stores an item in at least one record, and returns the number of records.
+fn put_item(store: &mut Store, library: &[u8], item: u32, bytes: &[u8]) -> usize {
+    let count = bytes.len().div_ceil(RECORD_BYTES).max(1);
+    let mut chunks = bytes.chunks(RECORD_BYTES);
+    for position in 0..count {
+        store.put(CONTENTS, &content_key(library, item, position), chunks.next().unwrap_or_default());
+    }
+    count
+}
+
 fn read_item(store: &View, library: &[u8], item: u32) -> Vec<u8> {
     let record = |position| store.get(CONTENTS, &content_key(library, item, position));
     let mut bytes = record(0).expect("a library has all its items");
-    while bytes.len().is_multiple_of(RECORD_BYTES)
+    while !bytes.is_empty()
+        && bytes.len().is_multiple_of(RECORD_BYTES)
         && let Some(more) = record(bytes.len() / RECORD_BYTES)
     {
         bytes.extend_from_slice(&more);

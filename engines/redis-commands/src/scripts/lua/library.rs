@@ -2,13 +2,13 @@
 //!
 //! The code runs once, when the library is loaded. A *program* is the bytecode of functions, after
 //! its length, and the image of all that they could reach when the code had ended. Every call
-//! begins with a copy of that, so none sees what another has changed.
+//! begins with a copy of that, and of the changes that earlier calls have stored.
 
 use std::rc::Rc;
 
 use outboard_lua::bytecode::{self, Constants};
 use outboard_lua::libraries::string;
-use outboard_lua::{Captured, Lua, LuaError, Prototype, Slot, Strings, Val};
+use outboard_lua::{Captured, Lua, LuaError, Prototype, Renumbering, Strings, Val};
 use outboard_sdk::{Error, Result};
 
 use super::registration::{self, Registered, Registry};
@@ -37,22 +37,42 @@ pub(in crate::scripts) struct Entry {
 
 /// Compiles and runs the code of a library.
 pub(in crate::scripts) fn build(code: &[u8]) -> Result<Built> {
+    let (mut lua, functions, callbacks) = run(code)?;
+    let builtins = registration::builtins(&mut lua);
+    let (programs, entries) = Linker { lua: &lua, builtins: &builtins }.programs(&callbacks)?;
+    Ok(Built { functions: functions.into_iter().zip(entries).collect(), programs })
+}
+
+/// Builds a library whose functions have a program each again, with one program for all, so that
+/// they can share changes. Also returns where the contents of one of the former programs are now.
+pub(in crate::scripts) fn build_joined(code: &[u8], former: u32) -> Result<(Built, Renumbering)> {
+    let (mut lua, functions, callbacks) = run(code)?;
+    let builtins = registration::builtins(&mut lua);
+    let linker = Linker { lua: &lua, builtins: &builtins };
+    let (part, whole) = (linker.image(&[callbacks[former as usize]]), linker.image(&callbacks));
+
+    let entries = whole.roots.iter().map(|object| Entry { program: 0, object: *object });
+    let built =
+        Built { functions: functions.into_iter().zip(entries).collect(), programs: vec![linker.program(&whole)] };
+    Ok((built, Renumbering::between(&part, &whole)))
+}
+
+/// Returns the interpreter that has run the code of a library, its functions, and their callbacks.
+fn run(code: &[u8]) -> Result<(Lua, Vec<Registered>, Vec<Val>)> {
     let compiled = compile_chunk(code, LIBRARY_CHUNK_NAME, "ERR Error compiling function: ")?;
     let mut strings = Strings::new();
     let main = bytecode::decode(&mut strings, &compiled, LIBRARY_CHUNK_NAME, Constants::Fixed);
     strings.fix();
     let mut lua = Lua::new(strings, registration::GLOBALS, string::LIBRARY);
     let registry = Registry::new(&mut lua);
-    lua.keep(Slot::Host, registry);
+    lua.keep(registry);
     let function = lua.main_function(main);
     lua.call(function, &[]).map_err(|error| describe(&mut lua, error))?;
     let (functions, callbacks) = Registry::take(&mut lua);
     if functions.is_empty() {
         return Err("ERR No functions registered".into());
     }
-    let builtins = registration::builtins(&mut lua);
-    let (programs, entries) = Linker { lua: &lua, builtins: &builtins }.programs(&callbacks)?;
-    Ok(Built { functions: functions.into_iter().zip(entries).collect(), programs })
+    Ok((lua, functions, callbacks))
 }
 
 fn describe(lua: &mut Lua, error: LuaError) -> Error {
@@ -71,7 +91,8 @@ impl Linker<'_> {
     /// All functions share one program. If that is too large to stay loaded, each gets its own,
     /// unless they share so much that this would not even halve what a call has to decode.
     fn programs(&self, callbacks: &[Val]) -> Result<(Vec<Vec<u8>>, Vec<Entry>)> {
-        let (whole, objects) = self.program(callbacks);
+        let image = self.image(callbacks);
+        let whole = self.program(&image);
         if whole.len() > PROGRAMS_BYTES_MAX {
             let problem = format!("the functions and their variables have more than {PROGRAMS_BYTES_MAX} bytes");
             return Err(format!("ERR {problem}; keep the data in keys").into());
@@ -79,24 +100,27 @@ impl Linker<'_> {
         if whole.len() > CACHED_BYTES_MAX {
             let mut room = PROGRAMS_BYTES_MAX.min(callbacks.len().saturating_mul(whole.len() / 2));
             let own = callbacks.iter().zip(0..).map(|(callback, program)| {
-                let (bytes, objects) = self.program(&[*callback]);
+                let image = self.image(&[*callback]);
+                let bytes = self.program(&image);
                 room = room.checked_sub(bytes.len())?;
-                Some((bytes, Entry { program, object: objects[0] }))
+                Some((bytes, Entry { program, object: image.roots[0] }))
             });
             if let Some(own) = own.collect() {
                 return Ok(own);
             }
         }
-        Ok((vec![whole], objects.into_iter().map(|object| Entry { program: 0, object }).collect()))
+        Ok((vec![whole], image.roots.into_iter().map(|object| Entry { program: 0, object }).collect()))
     }
 
-    /// Returns the program of some functions, and their numbers in its image.
-    fn program(&self, callbacks: &[Val]) -> (Vec<u8>, Vec<u32>) {
-        let Captured { bytes, roots, prototypes } = self.lua.capture_image(callbacks, self.builtins);
-        let compiled: Vec<&Prototype> = prototypes.iter().map(Rc::as_ref).collect();
+    fn image(&self, callbacks: &[Val]) -> Captured {
+        self.lua.capture_image(callbacks, self.builtins)
+    }
+
+    fn program(&self, image: &Captured) -> Vec<u8> {
+        let compiled: Vec<&Prototype> = image.prototypes.iter().map(Rc::as_ref).collect();
         let mut program = Vec::new();
         put_bytes(&mut program, &bytecode::encode(&compiled, self.lua.strings()));
-        program.extend_from_slice(&bytes);
-        (program, roots)
+        program.extend_from_slice(&image.bytes);
+        program
     }
 }

@@ -80,7 +80,7 @@ impl Loaded {
                 let mut reader = Reader(bytes);
                 let functions =
                     bytecode::decode_all(&mut strings, reader.bytes(), LIBRARY_CHUNK_NAME, Constants::Fixed);
-                Start::Image(Image::decode(reader.0, &mut strings, &functions))
+                Start::Image(Image::decode(reader.0, &mut strings, functions))
             }
         };
         strings.fix();

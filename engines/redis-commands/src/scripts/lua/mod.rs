@@ -1,10 +1,12 @@
 //! Lua as Redis offers it. The language itself is the crate `outboard-lua`.
 //!
 //! - `loaded` keeps decoded scripts, and `stamp` identifies their bytecode and its compiler.
-//! - `library` builds the functions of a library, which `registration` collects.
+//! - `library` builds the functions of a library, which `registration` collects, and `function`
+//!   calls one.
 //! - `globals` lists what a script can use, among it the library `redis`.
 //! - `replies` converts between replies and values.
 
+mod function;
 mod globals;
 mod library;
 mod loaded;
@@ -14,12 +16,13 @@ mod replies;
 mod stamp;
 
 use outboard_lua::libraries::{base, math, string};
-use outboard_lua::{Lua, LuaError, Member, Slot, Val, Word};
+use outboard_lua::{Lua, LuaError, Val, Word};
 use outboard_sdk::{Error, Result, Value};
 
 use super::caller::Caller;
 use super::{Inputs, Sha};
-pub(super) use library::{Built, Entry, build};
+pub(super) use function::{Call, Callee, call};
+pub(super) use library::{Built, Entry, build, build_joined};
 use loaded::{Form, Loaded, Start};
 pub(super) use registration::Registered;
 pub(super) use stamp::{BYTECODE_VERSION, Stamp};
@@ -69,19 +72,6 @@ pub(super) fn run(sha: Sha, code: Bytecode, inputs: Inputs, caller: Caller) -> R
     })
 }
 
-/// Like [`run`], for the function that is this object of a program.
-pub(super) fn call(name: &[u8], program: Bytecode, object: u32, inputs: Inputs, caller: Caller) -> Result<Ending> {
-    interpret(Loaded::get(program, Form::Program), caller, |lua, start| {
-        let Start::Image(image) = start else { unreachable!("a program has an image") };
-        let redis = Member::Library(redis::LIBRARY_OF_FUNCTIONS).create(lua);
-        lua.set_field(lua.globals, "redis", redis);
-        let function = image.restore(lua, object, registration::BUILTINS);
-        let mut words = inputs.words.into_iter();
-        let arguments = [array_of(lua, words.by_ref().take(inputs.key_count)), array_of(lua, words)];
-        finish(lua, name, function, &arguments)
-    })
-}
-
 #[inline(always)]
 fn interpret(
     mut loaded: Loaded,
@@ -91,7 +81,7 @@ fn interpret(
     let mut lua = Lua::new(loaded.lend_strings(), globals::GLOBALS, string::LIBRARY);
     math::seed(&mut lua, caller.next_seed());
     let moment = caller.moment();
-    lua.keep(Slot::Host, caller);
+    lua.keep(caller);
     let ending = run(&mut lua, &loaded.start);
     loaded.keep(lua.into_strings(), moment);
     ending
@@ -109,6 +99,7 @@ fn finish(lua: &mut Lua, name: &[u8], function: Val, arguments: &[Val]) -> Resul
     if let Some(error) = redis::caller(lua).take_incomplete() {
         return Err(error);
     }
+    redis::caller(lua).save_clock();
     let error = match outcome {
         Ok(value) => match replies::from_value(lua, value) {
             Ok(reply) => {

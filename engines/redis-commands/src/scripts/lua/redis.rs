@@ -1,7 +1,7 @@
 //! The library `redis`, which Valkey also calls `server`.
 
 use outboard_lua::Member::{Computed, Function, Number, Text, Unlisted};
-use outboard_lua::{Lua, LuaError, Member, Members, Outcome, Slot, Val, numbers, short, until_zero};
+use outboard_lua::{Lua, LuaError, Member, Members, Outcome, Val, numbers, short, until_zero};
 use outboard_sdk::Protocol;
 use outboard_sdk::log::{self, Level};
 
@@ -69,7 +69,7 @@ pub(super) const SERVER: (&str, Member) = (
 );
 
 pub(super) fn caller(lua: &mut Lua) -> &mut Caller {
-    lua.kept(Slot::Host).expect("a script has a caller")
+    lua.kept().expect("a script has a caller")
 }
 
 fn call(lua: &mut Lua) -> Outcome {

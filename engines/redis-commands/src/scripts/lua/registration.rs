@@ -3,7 +3,7 @@
 
 use outboard_lua::Member::{Computed, Function, Library};
 use outboard_lua::libraries::string;
-use outboard_lua::{Builtins, Lua, Members, Outcome, Slot, TableRef, Val, failure, until_zero};
+use outboard_lua::{Builtins, Lua, Members, Outcome, TableRef, Val, failure, until_zero};
 use outboard_sdk::Set;
 
 use super::redis;
@@ -26,7 +26,7 @@ const API: Members = &[
 ];
 
 /// Finds what [`builtins`] has named, in the interpreter of a call.
-pub(super) const BUILTINS: Builtins = Builtins { named: builtin, iterator: string::next_match };
+pub(super) const BUILTINS: Builtins = Builtins::new(builtin);
 
 /// A function, as its library has declared it.
 pub(in crate::scripts) struct Registered {
@@ -53,7 +53,7 @@ impl Registry {
 
     /// Returns the functions, and the callback of each.
     pub(super) fn take(lua: &mut Lua) -> (Vec<Registered>, Vec<Val>) {
-        let registry: &mut Registry = lua.kept(Slot::Host).expect("a library is being loaded");
+        let registry: &mut Registry = lua.kept().expect("a library is being loaded");
         let (functions, callbacks) = (std::mem::take(&mut registry.functions), registry.callbacks);
         let callbacks = (1..=functions.len() as i64).map(|index| lua.table(callbacks).element(index).val()).collect();
         (functions, callbacks)
@@ -115,14 +115,14 @@ fn register_function(lua: &mut Lua) -> Outcome {
 
 fn register(lua: &mut Lua) -> Result<(), &'static str> {
     const NOT_LOADING: &str = "redis.register_function can only be called on FUNCTION LOAD command";
-    lua.kept::<Registry>(Slot::Host).ok_or(NOT_LOADING)?;
+    lua.kept::<Registry>().ok_or(NOT_LOADING)?;
     let (function, callback) = match lua.argument_count() {
         1 => named_arguments(lua)?,
         2 => positional_arguments(lua)?,
         _ => return Err("wrong number of arguments to redis.register_function"),
     };
     shebang::check_name(&function.name)?;
-    let registry: &mut Registry = lua.kept(Slot::Host).ok_or(NOT_LOADING)?;
+    let registry: &mut Registry = lua.kept().ok_or(NOT_LOADING)?;
     if !registry.names.insert(function.name.to_ascii_lowercase()) {
         return Err("Function already exists in the library");
     }

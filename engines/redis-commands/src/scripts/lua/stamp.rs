@@ -10,7 +10,8 @@ use sha2::{Digest as _, Sha256};
 /// Changes with the format of bytecode, of images, and of their records. It is never 0.
 pub(in crate::scripts) const BYTECODE_VERSION: u8 = 3;
 
-/// Begins every stamp. Change it to have all stored scripts and libraries compiled again.
+/// Begins every stamp. Change it to have all stored scripts and libraries compiled again. That
+/// resets the variables of libraries, because their changes refer to the compiled code.
 const COMPILER_MARK: [u8; 8] = *b"oblua\0\0\x01";
 
 /// The longest bytecode that stays loaded between calls, in bytes.

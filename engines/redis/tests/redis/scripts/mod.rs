@@ -9,6 +9,7 @@ mod loaded;
 mod machine;
 mod newer;
 mod refusals;
+mod time;
 
 use outboard_sdk::testing::{TestEngine, continue_script};
 
@@ -171,7 +172,7 @@ fn time_and_random_numbers_come_from_the_log() {
     let draws = || {
         let mut engine = harness::engine();
         engine.advance_ms(1_234);
-        assert_eq!(engine.run(r#"EVAL "return redis.call('time')" 0"#), "1) \"1700000001\"\n2) \"234000\"");
+        assert_eq!(engine.run(r#"EVAL "return redis.call('time')[2] / 1000" 0"#), "(integer) 234");
         [0, 1].map(|_| engine.run(r#"EVAL "return math.random(1e9) .. tostring({})" 0"#))
     };
     let [first, second] = draws();

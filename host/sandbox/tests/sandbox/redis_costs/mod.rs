@@ -61,6 +61,19 @@ pub(crate) fn a_script_is_decoded_once_and_replies_alike(new_applier: impl Fn() 
     assert!(fuel < 160_000 && 4 * fuel < fresh_fuel, "{fuel} when warm, {fresh_fuel} when fresh");
 }
 
+pub(crate) fn a_counter_in_a_library_costs_about_as_much_as_one_in_a_key(mut applier: Applier) {
+    let txn = &mut common::transaction();
+    let source = "#!lua name=counters\nlocal n, squares = 0, {} for i = 1, 10000 do squares[i] = i * i end
+        redis.register_function('variable', function() n = n + 1 return squares[n] end)
+        redis.register_function('key', function() return squares[redis.call('INCR', 'n')] end)";
+    run(&mut applier, txn, 1, &[b"FUNCTION", b"LOAD", source.as_bytes()]);
+    let [key, variable] = [&b"key"[..], b"variable"].map(|name| {
+        let mut call = || run(&mut applier, txn, 2, &[b"FCALL", name, b"0"]).1;
+        call().min(call())
+    });
+    assert!(variable < 2 * key, "{variable} for the variable, {key} for the key");
+}
+
 pub(crate) fn a_function_costs_about_as_much_as_a_script_whatever_else_its_library_has(
     new_applier: impl Fn() -> Applier,
 ) {

@@ -1,10 +1,11 @@
 //! Libraries of functions: what they keep, their sizes, key patterns, and the way back.
 
 mod redis;
+mod variables;
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
-use outboard_sdk::testing::{TestEngine, continue_script, run_script};
+use outboard_sdk::testing::{continue_script, run_script};
 use outboard_sdk::{Result, Store, command};
 
 use crate::harness::{self, Runner, Unlimited, Value};
@@ -21,29 +22,6 @@ fn listed_names(reply: &[u8]) -> Vec<String> {
 
 fn apply(engine: &mut impl Runner, words: &[&str]) -> std::result::Result<Vec<u8>, String> {
     engine.apply(&words.iter().map(|word| word.as_bytes().to_vec()).collect::<Vec<_>>())
-}
-
-#[test]
-fn every_call_begins_with_the_variables_as_the_library_has_left_them() {
-    const SOURCE: &str = "#!lua name=counter
-        local count, seen, words = 10, {{}}, ('a b'):gmatch('%a')
-        redis.register_function('next', function(keys, args)
-            count, seen[1][#seen[1] + 1] = count + 1, args[1]
-            if args[1] == 'collect' then collectgarbage() end
-            return {count, seen, words(), tostring(seen), tostring(collectgarbage('count'))}
-        end)";
-    let call = |engine: &mut TestEngine, argument: &str| {
-        engine.call(&["FUNCTION", "LOAD", "REPLACE", SOURCE]).unwrap();
-        engine.call(&["FCALL", "next", "0", argument]).unwrap()
-    };
-    // Each thread has a cache of its own, like an instance.
-    let fresh = std::thread::spawn(move || call(&mut harness::engine(), "x")).join().unwrap();
-    assert!(fresh.starts_with(b"*5\r\n:11\r\n*1\r\n*1\r\n$1\r\nx\r\n$1\r\na\r\n"), "{}", fresh.escape_ascii());
-    let mut used = harness::engine();
-    for earlier in ["y", "collect"] {
-        call(&mut used, earlier);
-        assert_eq!(used.call(&["FCALL", "next", "0", "x"]).unwrap(), fresh);
-    }
 }
 
 #[test]
