@@ -10,6 +10,7 @@ use std::ops::Range;
 use outboard_sdk::{Error, ReadAccess, Result, View};
 
 use crate::keyspace::{self, Database, Kind, Owner, Parts, PartsMut, Record, Slot};
+use crate::tree::estimate_sum;
 use outboard_lua::codec::{Reader, put_number};
 
 /// Maximum length of a string, in bytes.
@@ -42,6 +43,11 @@ pub(crate) fn live(store: &impl ReadAccess, key: &[u8]) -> Result<Option<Record>
 /// The length of a string, in bytes.
 pub(crate) fn len(record: &Record) -> u64 {
     if record.kind == Kind::String { record.body_len() as u64 } else { Reader(record.body()).number() }
+}
+
+/// Estimates the stored bytes of a long string from this many of its parts.
+pub(crate) fn estimated_bytes(parts: Parts<'_>, record: &Record, samples: u64) -> u64 {
+    estimate_sum(len(record).div_ceil(PART_BYTES), samples, |index| parts.len_of(&part_name(index)))
 }
 
 /// Returns the bytes of a range, as far as the string has them.

@@ -88,6 +88,23 @@ impl Stored {
     }
 }
 
+/// Estimates the bytes of a dictionary with `len` fields from its first ones, which are as good as
+/// random. It takes fewer than `samples` if their records are long.
+pub(crate) fn estimated_bytes(parts: Parts<'_>, len: u64, samples: u64) -> u64 {
+    const READ_BYTES_MAX: u64 = 16 << 20;
+    let (mut count, mut read_bytes, mut long_bytes) = (0, 0, 0);
+    for stored in stored_from(parts, 0) {
+        let long = [stored.field_part(), stored.value_part()].into_iter().flatten();
+        long_bytes += long.map(|number| parts.numbered_len(number)).sum::<u64>();
+        read_bytes += (stored.name.len() + stored.bytes.len()) as u64;
+        count += 1;
+        if count == samples || read_bytes > READ_BYTES_MAX {
+            break;
+        }
+    }
+    (u128::from(read_bytes + long_bytes) * u128::from(len) / u128::from(count.max(1))) as u64
+}
+
 /// A field and its record, if it has one. Finding the record of a long field is expensive, so a
 /// command does it once.
 pub(crate) struct Lookup<'f> {

@@ -41,7 +41,7 @@ impl Packed {
         self.bytes.len()
     }
 
-    /// Whether the collection must move its elements to parts, unless it is a hash with other bounds.
+    /// Whether the collection must move its elements to parts, unless Redis would keep their order.
     pub(crate) fn is_too_large(&self) -> bool {
         self.len > ELEMENTS_MAX || self.bytes.len() > BYTES_MAX
     }

@@ -97,6 +97,15 @@ impl Hash {
         }
     }
 
+    /// Estimates the bytes of the parts from this many fields.
+    pub(crate) fn estimated_bytes(&self, parts: Parts<'_>, samples: u64) -> u64 {
+        let fields = match self.form {
+            Form::Small(_) => 0,
+            Form::Large { len, .. } => dictionary::estimated_bytes(parts, len, samples),
+        };
+        fields + self.expiries.as_ref().map_or(0, |expiries| expiries.estimated_bytes(parts, samples))
+    }
+
     /// The number of expiries, including those that have passed.
     pub(crate) fn stored_expiries(&self) -> u64 {
         self.expiries.as_ref().map_or(0, |expiries| expiries.len())

@@ -60,6 +60,12 @@ impl Expiries {
         self.tree.len()
     }
 
+    /// Estimates the stored bytes from this many expiries. A part takes about as much as its key in
+    /// the tree.
+    pub(super) fn estimated_bytes(&self, parts: Parts<'_>, samples: u64) -> u64 {
+        self.tree.estimated_bytes(parts, samples) * (1 + u64::from(self.has_parts))
+    }
+
     pub(super) fn any_has_passed(&self, now_ms: u64) -> bool {
         self.first_ms < now_ms
     }

@@ -1,8 +1,8 @@
 //! How long a hash stays small, and so keeps its fields in the order of their insertion.
 //!
-//! Every write of a small hash stores all of it, so by default it has the bounds of [`Packed`].
-//! Once one of the two settings of Redis is set, it also stays small wherever Redis would keep a
-//! listpack, up to the size of one piece of an export. The settings are read only beyond the default.
+//! A hash is small within the bounds of [`Packed`], and wherever Redis would keep a listpack with
+//! the same two settings, up to the size of one piece of an export. Every write of a small hash
+//! stores all of it. The settings are read only beyond the bounds of [`Packed`].
 
 use outboard_sdk::View;
 
@@ -10,7 +10,7 @@ use crate::elements::Packed;
 use crate::settings::{HASH_ENTRIES, HASH_VALUE};
 use crate::transfer::{PIECE_BYTES, PIECE_ELEMENTS};
 
-/// The defaults of Redis. One counts when only the other setting is set.
+/// The defaults of Redis.
 const REDIS_ENTRIES: u64 = 512;
 const REDIS_VALUE_BYTES: u64 = 64;
 
@@ -30,8 +30,6 @@ pub(super) fn stays(view: View<'_>, packed: &Packed, field: &[u8], value: &[u8])
 
 #[inline(never)]
 fn settings_allow(view: View<'_>, fields: u64, field: &[u8], value: &[u8]) -> bool {
-    let (fields_max, bytes_max) = (HASH_ENTRIES.get(view), HASH_VALUE.get(view));
-    fields_max.or(bytes_max).is_some()
-        && fields <= fields_max.unwrap_or(REDIS_ENTRIES)
-        && field.len().max(value.len()) as u64 <= bytes_max.unwrap_or(REDIS_VALUE_BYTES)
+    fields <= HASH_ENTRIES.get(view).unwrap_or(REDIS_ENTRIES)
+        && field.len().max(value.len()) as u64 <= HASH_VALUE.get(view).unwrap_or(REDIS_VALUE_BYTES)
 }

@@ -3,6 +3,7 @@
 mod copy;
 mod databases;
 mod object;
+mod usage;
 
 use std::cell::LazyCell;
 

@@ -1,16 +1,11 @@
-//! OBJECT and MEMORY USAGE, which describe how a value is stored.
+//! OBJECT and MEMORY, which describe how a value is stored.
 
 use outboard_sdk::args::parse_i64;
 use outboard_sdk::{Command, Error, Key, Result, SimpleString, View, command, commands, concat_commands};
 
+use super::usage::usage;
 use crate::hash::Hash;
-use crate::keyspace::custom::Custom;
-use crate::keyspace::{self, Collection, Kind, Record};
-use crate::list::List;
-use crate::long_string;
-use crate::rest::Rest;
-use crate::set::Set;
-use crate::sorted_set::SortedSet;
+use crate::keyspace::{self, Collection, Kind};
 use outboard_lua::codec::Reader;
 
 pub(super) const COMMANDS: &[Command] = concat_commands![OBJECT, MEMORY];
@@ -19,11 +14,6 @@ const MEMORY: &[Command] = commands![usage, memory_help];
 
 /// Redis calls the encoding of a string up to this length `embstr`.
 const EMBEDDED_BYTES_MAX: usize = 44;
-/// The space that MEMORY USAGE assumes for a key in addition to its record, for an element of a
-/// large collection, and for a part of a stream, in bytes.
-const KEY_BYTES: u64 = 32;
-const ELEMENT_BYTES: u64 = 64;
-const PART_BYTES: u64 = 2048;
 
 /// OBJECT ENCODING key -- the name that Redis has for the most similar form of storage, or nil.
 #[command(read, name = "OBJECT|ENCODING")]
@@ -54,10 +44,12 @@ fn refcount(store: &View, key: Key) -> Result<Option<i64>> {
     Ok(keyspace::live(store, &key).map(|_| 1))
 }
 
-/// OBJECT IDLETIME key -- 0, since keys have no access time; nil if there is no such key.
+/// OBJECT IDLETIME key -- an error, since keys have no access time; nil if there is no such key.
 #[command(read, name = "OBJECT|IDLETIME")]
 fn idletime(store: &View, key: Key) -> Result<Option<i64>> {
-    Ok(keyspace::live(store, &key).map(|_| 0))
+    const NOT_TRACKED: Error =
+        Error::constant("ERR Outboard keeps no access times, idle time not tracked. Give unused keys a TTL instead.");
+    keyspace::live(store, &key).map_or(Ok(None), |_| Err(NOT_TRACKED))
 }
 
 /// OBJECT FREQ key -- an error, since accesses are not counted; nil if there is no such key.
@@ -86,38 +78,4 @@ fn memory_help(_store: &View) -> Result<Vec<SimpleString>> {
 
 fn help(title: &'static str, subcommands: &[Command]) -> Vec<SimpleString> {
     std::iter::once(title).chain(subcommands.iter().map(|command| command.summary)).map(SimpleString).collect()
-}
-
-/// MEMORY USAGE key [SAMPLES count] -- a rough estimate of the bytes that a key and its value take,
-/// or nil. SAMPLES has no effect.
-#[command(read, name = "MEMORY|USAGE")]
-fn usage(store: &View, key: Key, options: Rest<0>) -> Result<Option<u64>> {
-    let Rest(mut args) = options;
-    while let Some(word) = args.keyword() {
-        if word != b"SAMPLES" || args.option::<i64>()? < 0 {
-            return Err(Error::SYNTAX);
-        }
-    }
-    let bytes = |record: Record| KEY_BYTES + (key.len() + record.bytes().len()) as u64 + bytes_of_parts(&record);
-    Ok(keyspace::peek(store, &key).map(bytes))
-}
-
-/// Estimates the size of a value's parts from its record alone.
-fn bytes_of_parts(record: &Record) -> u64 {
-    if record.owner.number == 0 {
-        return 0;
-    }
-    let body = &mut Reader(record.body());
-    match record.kind {
-        Kind::String | Kind::LongString => long_string::len(record),
-        Kind::List => ELEMENT_BYTES * List::decode(body).len(),
-        Kind::Set => ELEMENT_BYTES * Set::decode(body).len(),
-        Kind::SortedSet => 2 * ELEMENT_BYTES * SortedSet::decode(body).len(),
-        Kind::Hash => {
-            let hash = Hash::decode(body);
-            ELEMENT_BYTES * (hash.stored_fields() + hash.stored_expiries())
-        }
-        Kind::Stream => PART_BYTES * record.owner.numbered,
-        Kind::Custom => Custom::of(record).bytes_of_parts(),
-    }
 }

@@ -115,6 +115,17 @@ impl<'a> Parts<'a> {
         bytes
     }
 
+    /// The length of a numbered part in bytes. It reads none of them.
+    pub(crate) fn numbered_len(&self, number: u64) -> u64 {
+        let (first, last) = pieces(number).into_inner();
+        (last - first) * PIECE_BYTES as u64 + self.len_of(&last.to_be_bytes())
+    }
+
+    /// The length of the part with this name in bytes, or 0. It reads none of them.
+    pub(crate) fn len_of(&self, name: &[u8]) -> u64 {
+        self.view.head(self.table, &part_key(self.owner, name)).map_or(0, |head| head.value_len() as u64)
+    }
+
     /// Compares a numbered part with some bytes. It reads no piece after the first difference.
     pub(crate) fn compare_numbered(&self, number: u64, mut other: &[u8]) -> Ordering {
         let (first, last) = pieces(number).into_inner();

@@ -46,6 +46,11 @@ impl List {
         self.0.len()
     }
 
+    /// Estimates the stored bytes from this many elements.
+    pub(crate) fn estimated_bytes(&self, parts: Parts<'_>, samples: u64) -> u64 {
+        self.0.estimated_bytes(parts, samples)
+    }
+
     /// Returns the elements with these ranks.
     pub(crate) fn elements(&self, parts: Parts<'_>, ranks: Range<u64>) -> Vec<Vec<u8>> {
         let mut elements = Vec::new();

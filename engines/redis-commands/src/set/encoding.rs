@@ -84,6 +84,15 @@ impl Collection for Set {
     }
 }
 
+/// Whether a set keeps its members in the order of their insertion, as it does wherever Redis does.
+#[inline(always)]
+fn stays_small(packed: &Packed) -> bool {
+    const REDIS_MEMBERS_MAX: u64 = 128;
+    const REDIS_MEMBER_BYTES_MAX: usize = 64;
+    !packed.is_too_large()
+        || packed.len() <= REDIS_MEMBERS_MAX && packed.iter().all(|(member, _)| member.len() <= REDIS_MEMBER_BYTES_MAX)
+}
+
 impl Set {
     /// Creates a set of members that differ from each other.
     pub(crate) fn build(parts: &mut PartsMut<'_, '_>, members: Vec<Vec<u8>>) -> Set {
@@ -96,7 +105,7 @@ impl Set {
         let is_small = members.iter().all(|member| {
             Packed::can_hold(member.len()) && {
                 packed.push(member, b"");
-                !packed.is_too_large()
+                stays_small(&packed)
             }
         });
         if is_small {
@@ -105,6 +114,14 @@ impl Set {
         let mut tree = Tree::default();
         tree.insert_at(parts, 0, sorted_keys(members).iter().map(|key| (&key[..], &[][..])));
         Set::Large(tree)
+    }
+
+    /// Estimates the bytes of the parts from this many members.
+    pub(crate) fn estimated_bytes(&self, parts: Parts<'_>, samples: u64) -> u64 {
+        match self {
+            Set::Integers(_) | Set::Small(_) => 0,
+            Set::Large(tree) => tree.estimated_bytes(parts, samples),
+        }
     }
 
     pub(crate) fn len(&self) -> u64 {
@@ -185,7 +202,7 @@ impl Set {
             }
             Set::Small(packed) => {
                 packed.insert(member, b"");
-                if !packed.is_too_large() {
+                if stays_small(packed) {
                     return;
                 }
                 packed.iter().map(|(member, _)| member.to_vec()).collect()

@@ -90,6 +90,12 @@ impl Collection for SortedSet {
 }
 
 impl SortedSet {
+    /// Estimates the stored bytes from this many members.
+    pub(crate) fn estimated_bytes(&self, parts: Parts<'_>, samples: u64) -> u64 {
+        let scores = if self.has_dictionary { dictionary::estimated_bytes(parts, self.tree.len(), samples) } else { 0 };
+        self.tree.estimated_bytes(parts, samples) + scores
+    }
+
     /// Creates a set of members that differ from each other.
     pub(crate) fn build(parts: &mut PartsMut<'_, '_>, mut members: Vec<Scored>) -> SortedSet {
         sort(&mut members);

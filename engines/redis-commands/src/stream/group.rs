@@ -21,8 +21,9 @@ use super::Stream;
 use super::id::Id;
 use super::order::Order;
 use super::pending::{Change, Changes, Pending, PendingFinder};
+use super::producers::Producers;
 use crate::keyspace::{Owner, Parts, PartsMut};
-use crate::tree::{Finder, Tree};
+use crate::tree::{Finder, Tree, estimate_sum};
 use outboard_lua::codec::{Reader, put_bytes, put_number};
 
 const GROUPS: &[u8] = b"g";
@@ -109,6 +110,19 @@ impl Stream {
     pub(super) fn group_at(&self, parts: Parts<'_>, rank: u64) -> Option<(Vec<u8>, Group)> {
         let (name, part) = self.group_names(parts).at(&parts, rank)?;
         Some((name, Group::load(parts, Reader(&part).number())))
+    }
+
+    /// Estimates the stored bytes from this many entries, and from a few groups and consumers.
+    pub(crate) fn estimated_bytes(&self, parts: Parts<'_>, samples: u64) -> u64 {
+        const FEW: u64 = 16;
+        let of_group = |rank| {
+            let (name, group) = self.group_at(parts, rank).expect("the stream has counted its groups");
+            // The consumers have the pending ids too, and their own names.
+            let trees = group.pending.estimated_bytes(parts, FEW) + group.consumers.estimated_bytes(parts, FEW);
+            (name.len() + group.encode().len()) as u64 + 2 * trees
+        };
+        let messages = Producers::load(parts).map_or(0, |producers| producers.estimated_bytes(parts, FEW));
+        self.entries.estimated_bytes(parts, samples) + estimate_sum(self.group_count, FEW, of_group) + messages
     }
 
     /// Passes each group and its name to a function, in the order of their names.

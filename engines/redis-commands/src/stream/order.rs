@@ -19,8 +19,11 @@ use crate::keyspace::{Parts, PartsMut};
 use crate::tree::{DequeFinder, Tree};
 use outboard_lua::codec::Reader;
 
-/// A search adds this many keys to an incomplete index, and removes this many obsolete ones at most.
+/// An index grows by this many keys at a time, which bounds the memory.
 const STEP_KEYS: usize = 16_384;
+/// A search adds at most this many keys to an incomplete index, and removes as many obsolete ones.
+/// That stays within the limits of one command.
+const SEARCH_KEYS_MAX: usize = 32 * STEP_KEYS;
 
 pub(super) struct Order {
     keys: Tree,
@@ -35,6 +38,8 @@ pub(super) struct Idle {
     /// When another search can find more, in milliseconds since 1970. `None` means that no other
     /// entry is pending.
     pub(super) next_ms: Option<u64>,
+    /// Whether it has run out of work before it knew the oldest entries. It then has none.
+    pub(super) is_unfinished: bool,
 }
 
 fn part_name(group: &Group) -> Vec<u8> {
@@ -91,20 +96,18 @@ impl Order {
         self.keys.apply(parts, &rows.iter().map(|(key, value)| (&key[..], *value)).collect::<Vec<_>>());
     }
 
-    /// Adds a step of unread entries, and returns how many of them are idle.
-    fn extend(&mut self, parts: &mut PartsMut<'_, '_>, group: &Group, is_idle: &dyn Fn(Pending) -> bool) -> usize {
-        let Some(start) = self.unread.take() else { return 0 };
-        let (mut rows, mut idle) = (Vec::new(), 0);
+    /// Adds a step of unread entries.
+    fn extend(&mut self, parts: &mut PartsMut<'_, '_>, group: &Group) {
+        let Some(start) = self.unread.take() else { return };
+        let mut rows = Vec::new();
         for (id, pending) in group.pending_in(parts.read(), None, start..=Id::MAX) {
             if rows.len() == STEP_KEYS {
                 self.unread = Some(id);
                 break;
             }
             rows.push((pending.order_key(id), Some(&b""[..])));
-            idle += usize::from(is_idle(pending));
         }
         self.write(parts, rows);
-        idle
     }
 }
 
@@ -120,14 +123,16 @@ impl Stream {
     ) -> Idle {
         let (now_ms, mut order) = (parts.read().now_ms(), Order::open(parts, group));
         let is_idle = |pending: Pending| pending.idle_ms(now_ms) >= idle_ms_min;
-        let (was_complete, mut wanted) = (order.unread.is_none(), count);
+        let was_complete = order.unread.is_none();
         // The pending entries before the first entry of the stream cannot be claimed.
         order.unread = order.unread.map(|id| id.max(self.first_id));
-        // Further steps are paid for by the entries that they add to the reply.
-        while let found = order.extend(parts, group, &is_idle)
-            && (STEP_KEYS as u64 / 2..wanted).contains(&(found as u64))
-        {
-            wanted -= found as u64;
+        if !was_complete {
+            (0..SEARCH_KEYS_MAX / STEP_KEYS).for_each(|_| order.extend(parts, group));
+        }
+        let unfinished = Idle { entries: Vec::new(), next_ms: Some(now_ms), is_unfinished: true };
+        if order.unread.is_some() {
+            order.save(parts, group);
+            return unfinished;
         }
 
         let (mut idle, mut obsolete) = (Idle::default(), Vec::new());
@@ -144,12 +149,12 @@ impl Stream {
                     idle.next_ms = Some(pending.delivered_ms().saturating_add(idle_ms_min));
                     break;
                 }
-                None if obsolete.len() == STEP_KEYS => break,
+                None if obsolete.len() == SEARCH_KEYS_MAX => break,
                 None => obsolete.push((key, None)),
             }
         }
-        if order.unread.is_some() || obsolete.len() == STEP_KEYS {
-            idle.next_ms = Some(now_ms);
+        if obsolete.len() == SEARCH_KEYS_MAX {
+            idle = unfinished;
         }
         if !was_complete || !obsolete.is_empty() {
             order.write(parts, obsolete);

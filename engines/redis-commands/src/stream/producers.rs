@@ -121,6 +121,11 @@ impl Producers {
         parts.put(PRODUCERS, &bytes);
     }
 
+    /// Estimates the stored bytes from this many messages.
+    pub(super) fn estimated_bytes(&self, parts: Parts<'_>, samples: u64) -> u64 {
+        self.by_name.estimated_bytes(parts, samples) + self.by_age.estimated_bytes(parts, samples)
+    }
+
     /// Passes the number and the length of each numbered part to a function, like a tree.
     pub(super) fn visit_parts(parts: Parts<'_>, visitor: &mut dyn FnMut(u64, usize) -> bool) -> bool {
         Producers::load(parts)

@@ -1,5 +1,6 @@
 //! XREAD and XREADGROUP.
 
+use outboard_sdk::reply::KeptError;
 use outboard_sdk::{Args, Command, Error, ReadAccess, Result, Store, View, Wait, command, commands, stable_hash};
 
 use super::group::{Consumer, Group};
@@ -19,6 +20,11 @@ const CLASS_NAME_BYTES_MAX: usize = 256;
 /// A client that waits with CLAIM while nothing is pending tries again after its idle time, but not
 /// sooner than this, in milliseconds. Each attempt is a write, and a new entry wakes it anyway.
 const RECHECK_MS_MIN: u64 = 1000;
+
+const STILL_INDEXING: Error = Error::constant(
+    "ERR the group has too many pending entries to sort them for CLAIM in one call; send the command again, outside \
+     of a transaction or script",
+);
 
 #[derive(Copy, Clone, Eq, PartialEq)]
 enum Reading {
@@ -217,6 +223,7 @@ fn xreadgroup(store: &mut Store, rest: Rest<6>) -> Result<Output> {
     }
     let mut found = Found { streams: 0, body: Output::new(&database) };
     let (mut idle_ms_min, mut next_ms) = (request.idle_ms_min, None);
+    let mut is_unfinished = false;
     for (key, id) in request.keys.iter().zip(ids) {
         let (mut open, mut group) = first.take().map_or_else(|| open_group(&mut database, key), Ok)?;
         let (stream, mut parts) = open.edit(&mut database);
@@ -229,6 +236,7 @@ fn xreadgroup(store: &mut Store, rest: Rest<6>) -> Result<Output> {
         let mut delivery = Delivery { stream, parts: parts.read(), request: &request, changes: Changes::default() };
         match id.next() {
             Some(start) => delivery.again(found.stream(key), &group, &consumer, start),
+            None if idle.as_ref().is_some_and(|idle| idle.is_unfinished) => is_unfinished = true,
             None => delivery.next(&mut found, key, &mut group, &mut consumer, idle.map(|idle| idle.entries)),
         }
         let changes = delivery.changes;
@@ -237,6 +245,11 @@ fn xreadgroup(store: &mut Store, rest: Rest<6>) -> Result<Output> {
         if is_new {
             database.notify("xgroup-createconsumer", key);
         }
+    }
+    let may_wait = request.timeout_ms.is_some() && database.view().context().may_wait;
+    if is_unfinished && found.streams == 0 && !may_wait {
+        // The index keeps its progress.
+        return Ok(Output::new(&database).value(KeptError(STILL_INDEXING)).done());
     }
     if let Some(timeout_ms) = request.timeout_ms.filter(|_| found.streams == 0) {
         wait(database.view(), request.wait_in_group(timeout_ms, now_ms, next_ms))?;

@@ -18,6 +18,7 @@ mod occurrences;
 mod page;
 mod rekey;
 mod search;
+mod size;
 #[cfg(test)]
 mod tests;
 mod trim;
@@ -34,6 +35,7 @@ use outboard_lua::codec::{Reader, put_bytes, put_number};
 use page::{Cell, Child, Entry, end_of_child, entries};
 pub(crate) use rekey::Root;
 use search::{child_with_key, child_with_rank, nth_start, place_of_key, starts};
+pub(crate) use size::estimate_sum;
 pub(crate) use trim::CopyBudget;
 
 /// An insertion writes the pages of up to this many elements at a time, which bounds its memory.

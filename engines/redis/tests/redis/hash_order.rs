@@ -35,9 +35,11 @@ fn a_hash_keeps_its_order_within_the_default_or_the_settings_and_one_piece() {
     let unbounded = format!("{ENTRIES} 1000000000 {VALUE} 1000000000");
     for (settings, count, value_bytes, is_ordered) in [
         ("", 128, 20, true),
-        ("", 129, 1, false),
+        ("", 512, 64, true),
+        ("", 513, 1, false),
+        ("", 200, 65, false),
         ("", 8, 600, false),
-        // They never lower the default.
+        // Up to 128 fields and 4 KiB, they have no effect.
         (&format!("{ENTRIES} 0 {VALUE} -1"), 128, 20, true),
         (&format!("{ENTRIES} -1"), 129, 1, false),
         (&format!("{ENTRIES} 200"), 200, 64, true),
@@ -106,6 +108,20 @@ fn settings_are_stored_all_or_none_and_outlast_flushes() {
             |    2) (integer) 7
         "#,
     );
+}
+
+#[test]
+#[ignore = "needs outside programs"]
+fn outside_hashes_and_sets_have_the_order_of_redis_up_to_its_default_bounds() {
+    let elements = |count| (0..count).map(|number: u64| format!("{:x<64}", number * 7_919 % 1_000));
+    let fields = elements(512).flat_map(|field| [field.clone(), field]);
+    harness::compare_steps(&[
+        Step::line("HSET h").args(fields),
+        Step::line("HGETALL h"),
+        Step::line("SADD s").args(elements(127)),
+        Step::line("SADD s last"),
+        Step::line("SMEMBERS s"),
+    ]);
 }
 
 #[test]

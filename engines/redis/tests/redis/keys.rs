@@ -78,16 +78,11 @@ fn outside_small_values_have_the_encodings_of_redis() {
 }
 
 #[test]
-fn memory_usage_grows_with_the_value() {
-    for add in ["APPEND a #", "RPUSH a #", "SADD a x#", "ZADD a 1 #", "HSET a # x", "XADD a * x #"] {
-        let mut engine = harness::engine();
-        let mut usage_after = |numbers: std::ops::Range<u32>| {
-            numbers.for_each(|number| drop(engine.run(&add.replace('#', &format!("{number:020}")))));
-            reply(&mut engine, &["MEMORY", "USAGE", "a"]).number().expect("the key exists")
-        };
-        let (small, large) = (usage_after(0..1), usage_after(1..500));
-        assert!(small < 200.0 && (10_000.0..100_000.0).contains(&large), "{add}: {small} and {large}");
-    }
+fn the_idle_time_of_a_key_is_an_error_and_not_a_wrong_number() {
+    let mut engine = harness::engine();
+    engine.run("SET a x");
+    engine.advance_ms(5_000);
+    assert!(engine.run("OBJECT IDLETIME a").contains("idle time not tracked"));
 }
 
 fn reply(engine: &mut TestEngine, words: &[&str]) -> Value {

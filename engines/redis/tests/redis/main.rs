@@ -26,6 +26,7 @@ mod keys;
 mod kv;
 mod list;
 mod long_values;
+mod memory_usage;
 mod module_settings;
 mod patterns;
 mod queues;

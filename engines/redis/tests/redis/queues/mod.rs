@@ -125,6 +125,34 @@ fn claims_among_many_pending_entries_begin_with_the_oldest_and_stay_cheap() {
 }
 
 #[test]
+fn a_claim_finds_an_idle_entry_behind_many_that_are_busy_or_deleted() {
+    for is_trimmed in [false, true] {
+        let mut engine = filled(40_000);
+        (0..4).for_each(|_| drop(read(&mut engine, "COUNT 10000")));
+        if is_trimmed {
+            // The index gets the ids whose entries the trim removes.
+            (0..3).for_each(|_| assert_eq!(read(&mut engine, "CLAIM 1000"), []));
+        }
+        engine.advance_ms(1000);
+        run(
+            &mut engine,
+            if is_trimmed { "XTRIM a MINID 39000" } else { "XREADGROUP GROUP g c COUNT 38999 STREAMS a 0" },
+        );
+        assert_eq!(read(&mut engine, "CLAIM 1000 COUNT 1"), [39_000]);
+    }
+}
+
+#[test]
+#[ignore = "slow"]
+fn a_claim_that_cannot_sort_all_pending_entries_says_so_and_the_next_one_continues() {
+    let mut engine = filled(530_000);
+    (0..53).for_each(|_| drop(read(&mut engine, "COUNT 10000")));
+    run(&mut engine, "XCLAIM a g d 0 529000 IDLE 5000");
+    assert!(engine.run("XREADGROUP GROUP g c CLAIM 1000 STREAMS a >").contains("send the command again"));
+    assert_eq!(read(&mut engine, "CLAIM 1000"), [529_000]);
+}
+
+#[test]
 fn trimming_with_acked_removes_the_oldest_entries_that_no_group_needs() {
     for seed in 0..6 {
         let (mut engine, mut dice) = (filled(3_000), Dice::new(seed));
