@@ -126,9 +126,13 @@ pub(crate) fn note_judged(command: &Command, words: &[Vec<u8>]) {
 #[inline(never)]
 fn note_keys(command: &Command, words: &[Vec<u8>]) {
     if current::with(|limits| limits.keys.as_ref().is_some_and(Patterns::has_one_way)) {
-        let keys = KeyRules::of_described(&described(command)).find(words).unwrap_or_default();
-        current::set_judged(keys.into_iter().cloned().collect());
+        current::set_judged(keys_of(command, words).into_iter().cloned().collect());
     }
+}
+
+/// Returns the keys among the words of a command.
+pub(crate) fn keys_of<'a>(command: &Command, words: &'a [Vec<u8>]) -> Vec<&'a Vec<u8>> {
+    KeyRules::of_described(&described(command)).find(words).unwrap_or_default()
 }
 
 #[inline]

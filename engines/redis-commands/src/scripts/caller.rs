@@ -271,6 +271,7 @@ impl Caller {
                 failure.error.into()
             })
         } else {
+            super::reads::note(command, &words);
             let query = || Ok(command.query(&View::new(&HostTables, moment).with_context(self.context), words));
             let reply = limits::attempt(query).map_err(denied)??;
             self.pops.on_read(command, &reply);

@@ -7,6 +7,7 @@
 //! - `libraries` has the commands of functions, and stores them.
 //! - `caller` runs the commands that a script calls. `clock` answers TIME, and `transcript` answers
 //!   all commands of a function that runs a second time.
+//! - `reads` reports the keys that it reads, for a client with a cache.
 //! - `refusal` keeps a script from writing while its node refuses writes.
 //! - `lua` connects the interpreter to all this.
 
@@ -16,6 +17,7 @@ mod clock;
 pub(crate) mod libraries;
 mod lua;
 mod pops;
+mod reads;
 pub(crate) mod refusal;
 mod shebang;
 mod transcript;
@@ -94,47 +96,55 @@ impl Inputs {
 /// for EVALSHA.
 #[command(write)]
 fn eval(store: &mut Store, source: Value, key_count: Value, words: Vec<Value>) -> Result<Encoded> {
-    let inputs = Inputs::new(&key_count, words)?;
-    let sha = Sha::of(&source);
-    if let Some(script) = catalog::find_and_update(store, sha)? {
-        return reply(store, run(store, &script, inputs)?);
-    }
-    let script = catalog::add(store, sha, &source, Origin::Eval)?;
-    match run(store, &script, inputs)? {
-        // The script itself is the only write, and clients expect EVALSHA to know it from now on.
-        Ending::Failed { error, has_written: false } => Ok(Encoded(encode(&KeptError(error)))),
-        ending @ (Ending::Failed { .. } | Ending::Returned(_)) => reply(store, ending),
-    }
+    reads::reported(source, |source| {
+        let inputs = Inputs::new(&key_count, words)?;
+        let sha = Sha::of(&source);
+        if let Some(script) = catalog::find_and_update(store, sha)? {
+            return reply(store, run(store, &script, inputs)?);
+        }
+        let script = catalog::add(store, sha, &source, Origin::Eval)?;
+        match run(store, &script, inputs)? {
+            // The script itself is the only write, and clients expect EVALSHA to know it from now on.
+            Ending::Failed { error, has_written: false } => Ok(Encoded(encode(&KeptError(error)))),
+            ending @ (Ending::Failed { .. } | Ending::Returned(_)) => reply(store, ending),
+        }
+    })
 }
 
 /// EVALSHA sha1 numkeys [key ...] [arg ...] -- runs a stored script as one transaction.
 #[command(write)]
 fn evalsha(store: &mut Store, sha: Value, key_count: Value, words: Vec<Value>) -> Result<Encoded> {
-    let sha = Sha::parse(&sha)?;
-    let inputs = Inputs::new(&key_count, words)?;
-    let script = catalog::find_and_update(store, sha)?.ok_or(NO_SCRIPT)?;
-    reply(store, run(store, &script, inputs)?)
+    reads::reported(sha, |sha| {
+        let sha = Sha::parse(&sha)?;
+        let inputs = Inputs::new(&key_count, words)?;
+        let script = catalog::find_and_update(store, sha)?.ok_or(NO_SCRIPT)?;
+        reply(store, run(store, &script, inputs)?)
+    })
 }
 
 /// EVAL_RO script numkeys [key ...] [arg ...] -- runs a Lua script that only reads. It does not
 /// store the script.
 #[command(read)]
 fn eval_ro(store: &View, source: Value, key_count: Value, words: Vec<Value>) -> Result<Encoded> {
-    let inputs = Inputs::new(&key_count, words)?;
-    let sha = Sha::of(&source);
-    let script = match catalog::find(store, sha)? {
-        Some(script) => script,
-        None => Script::compile(sha, &source)?,
-    };
-    query(store, &script, inputs)
+    reads::reported(source, |source| {
+        let inputs = Inputs::new(&key_count, words)?;
+        let sha = Sha::of(&source);
+        let script = match catalog::find(store, sha)? {
+            Some(script) => script,
+            None => Script::compile(sha, &source)?,
+        };
+        query(store, &script, inputs)
+    })
 }
 
 /// EVALSHA_RO sha1 numkeys [key ...] [arg ...] -- runs a stored script that only reads.
 #[command(read)]
 fn evalsha_ro(store: &View, sha: Value, key_count: Value, words: Vec<Value>) -> Result<Encoded> {
-    let sha = Sha::parse(&sha)?;
-    let inputs = Inputs::new(&key_count, words)?;
-    query(store, &catalog::find(store, sha)?.ok_or(NO_SCRIPT)?, inputs)
+    reads::reported(sha, |sha| {
+        let sha = Sha::parse(&sha)?;
+        let inputs = Inputs::new(&key_count, words)?;
+        query(store, &catalog::find(store, sha)?.ok_or(NO_SCRIPT)?, inputs)
+    })
 }
 
 fn run(store: &Store, script: &Script, inputs: Inputs) -> Result<Ending> {

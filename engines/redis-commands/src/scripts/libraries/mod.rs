@@ -21,7 +21,7 @@ use outboard_sdk::{Args, Command, Error, ReadAccess, Result, SimpleString, Store
 use outboard_sdk::{command, commands};
 
 use super::shebang::{Access, shown};
-use super::{Inputs, NOT_BUSY, WRITES_IN_READ, help, reply, reply_of_read};
+use super::{Inputs, NOT_BUSY, WRITES_IN_READ, help, reads, reply, reply_of_read};
 use crate::limits;
 use crate::output::Output;
 use crate::rest::Rest;
@@ -50,20 +50,24 @@ const LUA: &str = "LUA";
 /// FCALL function numkeys [key ...] [arg ...] -- runs a function of a library as one transaction.
 #[command(write)]
 fn fcall(store: &mut Store, name: Value, key_count: Value, words: Vec<Value>) -> Result<Encoded> {
-    let (mut function, inputs) = prepare(&store.view(), &name, &key_count, words)?;
-    function.update(store);
-    let ending = variables::write(store, &function, inputs)?;
-    reply(store, ending)
+    reads::reported(name, |name| {
+        let (mut function, inputs) = prepare(&store.view(), &name, &key_count, words)?;
+        function.update(store);
+        let ending = variables::write(store, &function, inputs)?;
+        reply(store, ending)
+    })
 }
 
 /// FCALL_RO function numkeys [key ...] [arg ...] -- runs a function that has the flag no-writes.
 #[command(read)]
 fn fcall_ro(store: &View, name: Value, key_count: Value, words: Vec<Value>) -> Result<Encoded> {
-    let (function, inputs) = prepare(store, &name, &key_count, words)?;
-    if function.flags().access() != Access::NoWrites {
-        return Err(WRITES_IN_READ);
-    }
-    reply_of_read(variables::read(store, &function, inputs)?)
+    reads::reported(name, |name| {
+        let (function, inputs) = prepare(store, &name, &key_count, words)?;
+        if function.flags().access() != Access::NoWrites {
+            return Err(WRITES_IN_READ);
+        }
+        reply_of_read(variables::read(store, &function, inputs)?)
+    })
 }
 
 fn prepare(store: &View, name: &[u8], key_count: &[u8], words: Vec<Value>) -> Result<(Callable, Inputs)> {
