@@ -118,3 +118,14 @@ fn outside_no_rdb_file_makes_a_server_misread_a_stream() {
         }
     }
 }
+
+#[test]
+fn a_cluster_with_a_custom_engine_gives_no_copy_that_looks_complete() {
+    let source = Cluster::create(crate::OUTBOARD, 1).with_redis();
+    let engine = source.engine_file("relay", outboard_test_engines::RELAY);
+    let (source, target) = (source.with_engine(&engine).started(), cluster(1));
+    assert_eq!(run(&mut source.redis_client(1), "SET a 1"), Reply::ok());
+    let line = format!("import -o json --from redis://{}", source.redis(1));
+    assert_needs(target.run(line.split(' ')), "tables,timers");
+    assert_eq!(target.run(format!("{line} --allow-loss tables,timers").split(' ')).ok().document()["records"], 1);
+}

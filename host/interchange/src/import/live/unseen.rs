@@ -13,10 +13,13 @@ use crate::search;
 /// A key that does not exist, and that no pattern for an application's keys matches.
 pub(super) const FOREIGN_KEY: &str = "\u{1}outboard import checks its rights\u{1}";
 
+/// The built-in engines of Outboard, all of whose data an import can read.
+const ENGINES_OF_KEYS: [&str; 5] = ["redis", "redis-stack", "kv", "kv-basic", "redb"];
+
 /// Asks on a new connection.
 pub(super) fn list(server: &mut Server, databases: &Databases, scope: Scope) -> io::Result<Vec<LeftOut>> {
     let others = [keys(server)?, libraries(server)?, indexes(server, scope)?];
-    Ok(denied(databases).into_iter().chain(others.into_iter().flatten()).collect())
+    Ok(denied(databases).into_iter().chain(others.into_iter().flatten()).chain(tables(server)?).collect())
 }
 
 fn denied(databases: &Databases) -> Vec<LeftOut> {
@@ -36,6 +39,15 @@ fn keys(server: &mut Server) -> io::Result<Option<LeftOut>> {
     let lists_all = Info::of(server, "server")?.is_some_and(|info| info.get("outboard_version").is_none());
     Ok((!lists_all)
         .then(|| Loss::Records.of("any keys outside this user's patterns, because it lacks the ACL rule %R~*")))
+}
+
+/// A custom engine of Outboard may have data that is no key, and that no command of Redis shows.
+fn tables(server: &mut Server) -> io::Result<Vec<LeftOut>> {
+    let info = Info::of(server, "outboard")?.unwrap_or_default();
+    let name = info.get("engine").and_then(|title| title.split(' ').next());
+    let Some(engine) = name.filter(|name| !ENGINES_OF_KEYS.contains(name)) else { return Ok(Vec::new()) };
+    let what = |data| format!("any {data} of the engine {engine}, which only `outboard export` copies");
+    Ok(vec![Loss::Tables.of(what("tables")), Loss::Timers.of(what("timers"))])
 }
 
 fn libraries(server: &mut Server) -> io::Result<Option<LeftOut>> {
