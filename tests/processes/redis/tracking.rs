@@ -124,7 +124,8 @@ fn a_cache_is_emptied_before_a_long_election_timeout_has_passed() {
 fn all_types_scripts_and_flushes_invalidate_and_info_counts_expiries() {
     let cluster = engine::cluster(1);
     let mut writer = cluster.redis_client(1);
-    let lines = ["CLIENT TRACKING ON", "HGETALL h", "ZUNION 2 y z", "XREAD STREAMS s 0", "EVAL_RO redis.call('get','k') 0"];
+    let lines =
+        ["CLIENT TRACKING ON", "HGETALL h", "ZUNION 2 y z", "XREAD STREAMS s 0", "EVAL_RO redis.call('get','k') 0"];
     let mut client = caching(&cluster, 1, &lines);
     for line in ["EVAL redis.call('hset','h','f',1) 0", "ZADD z 1 m", "XADD s * f v", "SET k 1 EX 1000", "FLUSHDB"] {
         assert!(!run(&mut writer, line).is_error(), "{line}");

@@ -6,7 +6,7 @@ use std::io;
 use std::sync::Arc;
 
 /// The keys that a client or its CA can have.
-const KEYS: &str = "RSA with 2048 to 8192 bits, P-256, P-384, P-521 or Ed25519";
+const KEYS: &str = "P-256, P-384, P-521, Ed25519 or RSA with 2048 to 8192 bits";
 
 /// Why a certificate does not admit its client.
 #[derive(Clone, Debug, thiserror::Error)]

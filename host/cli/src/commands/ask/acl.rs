@@ -1,7 +1,6 @@
 //! Lets the Redis listeners of the nodes run subcommands of ACL.
 
 use crate::error::{CliError, Code, not_known};
-use crate::hint::hint;
 use crate::input::global::Global;
 use crate::remote::session;
 use outboard_client::Reply;
@@ -80,11 +79,9 @@ pub(crate) fn needs_no_password(user: &Reply) -> bool {
     has_flag(user, "on") && has_flag(user, "nopass")
 }
 
-/// Tells the operator if other users keep nobody out yet.
-pub(crate) async fn warn_if_open(listeners: &mut Listeners) {
-    if listeners.run(&["getuser", "default"]).await.is_ok_and(|user| needs_no_password(&user)) {
-        hint!("clients still need no login; to require one, run: outboard redis acl setuser default off");
-    }
+/// Returns whether other users keep nobody out yet.
+pub(crate) async fn is_open(listeners: &mut Listeners) -> bool {
+    listeners.run(&["getuser", "default"]).await.is_ok_and(|user| needs_no_password(&user))
 }
 
 fn elements<'a>(user: &'a Reply, field: &str) -> &'a [Reply] {

@@ -1,7 +1,7 @@
 //! `redis acl`: the ACL command of Redis for an admin. The Redis listener of a node runs it.
 
 use super::{input, load};
-use crate::commands::ask::acl::{Listeners, has_flag, warn_if_open};
+use crate::commands::ask::acl::{Listeners, has_flag};
 use crate::commands::show;
 use crate::error::{CliError, Code};
 use crate::hint::hint;
@@ -178,7 +178,7 @@ async fn set_user(listeners: &mut Listeners, name: &str, words: &[Vec<u8>], out:
     if !has_flag(&user, "on") && !words.iter().any(|word| word == b"off") {
         hint!("the user cannot log in while it is off; run: outboard redis acl setuser {name} on");
     }
-    warn_if_open(listeners).await;
+    load::warn_if_open(listeners).await;
     Ok(())
 }
 

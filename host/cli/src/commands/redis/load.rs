@@ -2,8 +2,9 @@
 //! closed, and removes no password, unless the operator names the user.
 
 use super::input::{self, RedisUser};
-use crate::commands::ask::acl::{Listeners, needs_no_password, warn_if_open};
+use crate::commands::ask::acl::{Listeners, is_open, needs_no_password};
 use crate::error::{CliError, Code, unreadable};
+use crate::hint::hint;
 use crate::input::global::Global;
 use crate::output::Output;
 use clap::Args;
@@ -92,4 +93,11 @@ fn admits_anybody(rules: &[String]) -> bool {
         }
     }
     is_on && !needs_password
+}
+
+/// Tells the operator if other users keep nobody out yet.
+pub(super) async fn warn_if_open(listeners: &mut Listeners) {
+    if is_open(listeners).await {
+        hint!("clients still need no login; to require one, run: outboard redis acl setuser default off");
+    }
 }

@@ -2,7 +2,6 @@
 
 use super::errors::{failure, read_failure};
 use super::expected::{Expected, Receivers, ReplyKind, Timed};
-use super::script_reads;
 use super::session::{ConnectionInfo, Session};
 use crate::commands::engine::catalog::Commands;
 use crate::features::discovery::seen_from;
@@ -178,10 +177,7 @@ impl<'a> Call<'a> {
     }
 
     /// Writes a reply of the engine in the protocol of the client.
-    pub(crate) fn write_value(&mut self, mut value: Bytes) {
-        if let Some(scripts) = self.session.tracked_scripts {
-            value = script_reads::take_keys(self, scripts, value);
-        }
+    pub(crate) fn write_value(&mut self, value: Bytes) {
         match &value[..] {
             b"*-1\r\n" => return self.write(|writer| writer.nil_array()),
             [b'-', error @ ..] => self.listener.accounts.counters.count_error(error),

@@ -3,19 +3,11 @@
 //! These keys are known only with the reply. `tasks/follow.rs` then looks for the changes since the script has run.
 
 use super::call::Call;
+use super::session::TrackedScripts;
 use bytes::Bytes;
 use outboard_resp::{Protocol, Reply, Writer, first_value_bytes};
 use outboard_wire::manifest::runs_script;
 use outboard_wire::script_reads::{MARK, REPLY_START};
-
-/// The scripts in progress whose keys have to be tracked.
-#[derive(Copy, Clone, Debug)]
-pub(crate) struct TrackedScripts {
-    /// The last entry that the node had applied when the first of them began.
-    applied: u64,
-    /// Whether all of them are entries of the log.
-    are_writes: bool,
-}
 
 /// Lets a script report the keys that it reads.
 pub(crate) fn ask_for_keys(call: &mut Call<'_>, words: &mut [Bytes], writes: bool) {
@@ -37,8 +29,17 @@ pub(crate) fn keep_for_repetition(call: &mut Call<'_>, words: &[Bytes]) {
     }
 }
 
+/// Writes a reply of the engine that may be that of a script.
+#[inline]
+pub(crate) fn write_reply(call: &mut Call<'_>, mut value: Bytes) {
+    if let Some(scripts) = call.session.tracked_scripts {
+        value = take_keys(call, scripts, value);
+    }
+    call.write_value(value);
+}
+
 /// Returns a reply of the engine as its client expects it, and tracks the keys that it reports.
-pub(super) fn take_keys(call: &mut Call<'_>, scripts: TrackedScripts, value: Bytes) -> Bytes {
+fn take_keys(call: &mut Call<'_>, scripts: TrackedScripts, value: Bytes) -> Bytes {
     let Some(length) = value.strip_prefix(REPLY_START).and_then(first_value_bytes) else { return value };
     let mut keys = value.slice(REPLY_START.len()..);
     let reply = keys.split_off(length);

@@ -1,6 +1,5 @@
 //! What commands know about their connection: its description, and the session that they change.
 
-use super::script_reads::TrackedScripts;
 use crate::access::credentials::Credentials;
 use crate::access::directory::{Directory, Proof};
 use crate::access::user::{User, UserId};
@@ -98,6 +97,15 @@ pub(crate) struct Session {
     pub(crate) receivers: ReceiverCount,
     /// The last command, for CLIENT LIST.
     pub(crate) last: CommandName,
+}
+
+/// The scripts in progress whose keys have to be tracked.
+#[derive(Copy, Clone, Debug)]
+pub(crate) struct TrackedScripts {
+    /// The last entry that the node had applied when the first of them began.
+    pub(super) applied: u64,
+    /// Whether all of them are entries of the log.
+    pub(super) are_writes: bool,
 }
 
 /// Which commands get a reply, as CLIENT REPLY has chosen.

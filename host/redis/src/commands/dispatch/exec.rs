@@ -9,7 +9,7 @@ use super::answer::{answer, write_deferred};
 use crate::commands::context::call::Call;
 use crate::commands::context::errors::failure;
 use crate::commands::context::expected::{Deferred, ReplyKind, Step};
-use crate::commands::context::sender;
+use crate::commands::context::{script_reads, sender};
 use crate::commands::engine::guards;
 use crate::commands::handlers::transaction::{abort, clear_watch};
 use crate::commands::handlers::{client, login, pubsub, surveys, tracking};
@@ -167,7 +167,7 @@ fn write_replies(call: &mut Call<'_>, steps: Vec<Step>, replies: Vec<Bytes>) {
     for step in steps {
         let mut next = || replies.next().expect("the number of replies was checked above");
         match step {
-            Step::Engine => call.write_value(next()),
+            Step::Engine => script_reads::write_reply(call, next()),
             Step::Publish(receivers) => call.write_published(receivers, next()),
             Step::Surveyed(reply) => call.write_value(reply),
             Step::Consulted(command) => write_deferred(call, &command, Some(next())),

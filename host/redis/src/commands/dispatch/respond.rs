@@ -7,6 +7,7 @@ use crate::backend::DynBackend;
 use crate::commands::context::call::Call;
 use crate::commands::context::errors::{LOGINS_BUSY, read_failure};
 use crate::commands::context::expected::{Expected, Need, ReplyKind, Timed};
+use crate::commands::context::script_reads;
 use crate::commands::handlers::{info, login, memory, surveys, tracking, transaction};
 use crate::features::slow_log::Wait;
 use crate::features::tracking::write_invalidation;
@@ -40,7 +41,7 @@ pub(crate) fn respond(call: &mut Call<'_>, Expected { kind, timed }: Expected, c
 fn write_completion(call: &mut Call<'_>, kind: ReplyKind, completion: Completion) {
     match (kind, completion) {
         (ReplyKind::Write | ReplyKind::Read(..) | ReplyKind::Survey, Completion::Answer(Response::Reply(value))) => {
-            call.write_value(value)
+            script_reads::write_reply(call, value)
         }
         (ReplyKind::Publish(receivers), Completion::Answer(Response::Reply(value))) => {
             call.write_published(receivers, value);
@@ -55,7 +56,7 @@ fn write_completion(call: &mut Call<'_>, kind: ReplyKind, completion: Completion
             call.session.confirmation = Some(Err(read_failure(&response, &*call.listener.backend)));
         }
         (ReplyKind::ReadInLog, Completion::Answer(response)) => match only_reply(response) {
-            Ok(value) => call.write_value(value),
+            Ok(value) => script_reads::write_reply(call, value),
             Err(response) => call.write_read_failure(&response),
         },
         (ReplyKind::Read(..) | ReplyKind::Survey, Completion::Answer(response)) => call.write_read_failure(&response),

@@ -33,7 +33,8 @@ pub(crate) fn common_commands_stay_cheap(mut applier: Applier) {
         ("SADD set element:#", 40_000),
         ("ZADD ranks # element:#", 50_000),
         ("ZPOPMIN ranks", 38_000),
-        ("HSET hash element:# abc", 23_000),
+        // The first 512 fields keep their order, so each of their writes stores them all.
+        ("HSET hash element:# abc", 30_000),
         ("XADD stream MAXLEN ~ 1000 * event added id #", 29_000),
     ] {
         let call = |index: u64| {
