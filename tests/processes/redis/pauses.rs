@@ -70,6 +70,8 @@ fn a_pause_outlasts_a_restart_and_stops_native_clients_and_the_removal_of_keys()
     assert_eq!([(); 2].map(|()| admin.reply().expect("a reply")), [Reply::ok(), Reply::ok()]);
     let before = run(&mut admin, "DBSIZE");
     cluster.crash_and_restart_all();
+    let early = run(&mut super::finding::connect(&cluster, 1), "ECHO early");
+    assert_eq!(early, Reply::bulk("early"), "what waits for the start of a node does not wait for its pause");
     cluster.leader();
     let refused = cluster.run(["put", "city", "Bern", "--timeout", "2s"]);
     assert!(refused.code != Some(0), "{refused}");

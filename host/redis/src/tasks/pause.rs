@@ -46,14 +46,22 @@ pub(super) async fn until_known(worker: &Worker, index: u64) {
 /// Lets the connections of this thread continue when the node has started and their pause is over.
 pub(crate) async fn end_pauses(worker: Rc<Worker>) -> Infallible {
     let listener = &worker.listener;
-    loop {
-        listener.jobs.paused.until_added().await;
-        listener.backend.until_started().await;
-        // A pause of writes may follow one of all commands. Those who still wait come back.
-        let paused = listener.shared.pause.current().unwrap_or(Paused::All);
-        listener.shared.pause.until_free(paused).await;
+    let release = || {
         for connection in listener.jobs.paused.take().into_iter().filter_map(|id| worker.connection(id)) {
             connection.lock().end_pause();
         }
+    };
+
+    // A node may start in a pause, which does not hold back all that has waited for the start.
+    listener.jobs.paused.until_added().await;
+    listener.backend.until_started().await;
+    release();
+
+    loop {
+        listener.jobs.paused.until_added().await;
+        // A pause of writes may follow one of all commands. Those who still wait come back.
+        let paused = listener.shared.pause.current().unwrap_or(Paused::All);
+        listener.shared.pause.until_free(paused).await;
+        release();
     }
 }

@@ -22,7 +22,7 @@ const CLIENT: &[(&str, &str)] = &[
     ),
     ("NO-EVICT (ON|OFF)", "Accepted for compatibility; has no effect."),
     ("NO-TOUCH (ON|OFF)", "Accepted for compatibility; has no effect."),
-    ("PAUSE <timeout> [WRITE|ALL]", "Hold back the commands of this node's clients for <timeout> milliseconds."),
+    ("PAUSE <timeout> [WRITE|ALL]", "Hold back the commands of all nodes' clients for <timeout> milliseconds."),
     ("REPLY (ON|OFF|SKIP)", "Choose which commands of the current connection get a reply."),
     ("SETINFO <option> <value>", "Set LIB-NAME or LIB-VER."),
     ("SETNAME <name>", "Assign the name <name> to the current connection."),
@@ -32,7 +32,7 @@ const CLIENT: &[(&str, &str)] = &[
     ),
     ("TRACKINGINFO", "Return the options of TRACKING."),
     ("UNBLOCK <clientid> [TIMEOUT|ERROR]", "End the waiting of a blocked client of this node."),
-    ("UNPAUSE", "End the pause on this node."),
+    ("UNPAUSE", "End the pause on all nodes."),
     ("HELP", "Prints this help."),
 ];
 
