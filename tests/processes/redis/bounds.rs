@@ -64,8 +64,8 @@ fn slow_the_commands_of_modules_free_space_above_maxmemory() {
     let freeing = flags.iter().filter(|(name, flags)| name.contains('.') && **flags == (true, false));
     assert_eq!(
         Vec::from_iter(freeing.map(|(name, _)| name.as_str())).join(" "),
-        "ft.aliasdel ft.dropindex json.arrpop json.arrtrim json.clear json.del json.forget json.numincrby \
-         json.nummultby json.numpowby ts.del ts.deleterule"
+        "ft.aliasdel ft.dropindex import.abort import.commit json.arrpop json.arrtrim json.clear json.del json.forget \
+         json.numincrby json.nummultby json.numpowby ts.del ts.deleterule"
     );
     for line in [
         "JSON.SET j:1 $ {\"l\":[1,2,3]}",
