@@ -91,7 +91,13 @@ fn an_archive_stays_encrypted_and_a_new_key_alone_restores_the_moments_after_its
         assert_eq!(printed.text().contains(VALUE), command == "log");
     }
     for ((index, content), key) in moments.into_iter().zip([&ana, &ben]) {
-        let flags = ["--until", &index.to_string(), "--identity", key, "--data-dir", &format!("{key}.d"), "-o", "json"];
+        let (until, dir) = (index.to_string(), format!("{key}.d"));
+        let mut flags = vec!["--until", &until, "--identity", key, "--data-dir", &dir, "-o", "json"];
+        if key == &ana {
+            // The part with the newer key may revoke users.
+            archive.run(&cluster, "restore", &flags).assert_exit(6).assert_stderr(["--restore-revoked-users"]);
+            flags.push("--restore-revoked-users");
+        }
         assert_eq!(archive.run(&cluster, "restore", &flags).ok().document()["content"], content);
     }
 }

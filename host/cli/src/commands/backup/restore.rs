@@ -62,6 +62,10 @@ pub(crate) struct RestoreArgs {
     dry_run: bool,
 }
 
+/// The help for an archive whose end cannot be decrypted.
+const NEWEST_KEY: &str = "the end of the archive may revoke users, so add its key with --identity FILE; or add \
+                          --restore-revoked-users";
+
 /// Takes a number for the output of `date +%s` if the archive has no such index.
 fn with_meaning(until: Until, archive: &Archive) -> Result<Until, ArchiveError> {
     let Until::Number(number) = until else { return Ok(until) };
@@ -149,9 +153,17 @@ pub(super) async fn run(args: RestoreArgs, out: &mut Output) -> Result<(), CliEr
     let dir = data_dir.clone();
     let address = node.address.clone();
     let stop = interrupted.clone();
+    let source = file.clone();
+    let explain = if dry_run { not_rehearsed } else { not_restored };
     let mut restoring = tokio::task::spawn_blocking(move || {
-        let mut revocations = if restore_revoked_users { Revocations::default() } else { origin.revocations(&stop)? };
-        origin.restore((!dry_run).then_some((&dir, &node)), &mut revocations, &stop).map(|done| (done, revocations))
+        let revocations = if restore_revoked_users { Ok(Revocations::default()) } else { origin.revocations(&stop) };
+        let mut revocations = revocations.map_err(|error| {
+            let lacks_key = matches!(error, ArchiveError::Key { .. });
+            let error = explain(&source, error.into());
+            if lacks_key { error.help(NEWEST_KEY) } else { error }
+        })?;
+        let restored = origin.restore((!dry_run).then_some((&dir, &node)), &mut revocations, &stop);
+        restored.map(|done| (done, revocations)).map_err(|error| explain(&source, error))
     });
     let restored = tokio::select! {
         restored = &mut restoring => restored,
@@ -165,9 +177,7 @@ pub(super) async fn run(args: RestoreArgs, out: &mut Output) -> Result<(), CliEr
         }
     };
     bar.finish_and_clear();
-    let explain = if dry_run { not_rehearsed } else { not_restored };
-    let ((restore, summary), revocations) =
-        restored.expect("restoring a backup doesn't panic").map_err(|error| explain(&file, error))?;
+    let ((restore, summary), revocations) = restored.expect("restoring a backup doesn't panic")?;
     if is_archive {
         hint!("the last entry is {} of {}", summary.info.index, moment::show(summary.info.time_ms));
     }
