@@ -75,10 +75,12 @@ impl Lua {
         }
     }
 
-    /// Returns the first argument of a function that changes a table and ignores its metatable.
-    pub(crate) fn writable_table(&self) -> Outcome<TableRef> {
+    /// Returns the first argument of a function that uses a table as a whole, or its array.
+    #[inline(always)]
+    pub(crate) fn whole_table(&mut self) -> Outcome<TableRef> {
         let table = self.table_at(1)?;
-        self.check_writable(table).map(|()| table)
+        self.load_table(table);
+        Ok(table)
     }
 
     /// The bytes of a string.

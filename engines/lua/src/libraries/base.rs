@@ -65,7 +65,7 @@ pub fn type_name(lua: &mut Lua) -> Outcome {
 
 /// `unpack`.
 pub fn unpack(lua: &mut Lua) -> Outcome {
-    let table = lua.table_at(1)?;
+    let table = lua.whole_table()?;
     let (first, last) = (lua.integer_or(2, 1)?, lua.integer_or(3, lua.table(table).length())?);
     if first > last {
         return Ok(0);
@@ -101,7 +101,8 @@ pub fn ipairs(lua: &mut Lua) -> Outcome {
 
 fn next_element(lua: &mut Lua) -> Outcome {
     let index = lua.integer_at(2)?.wrapping_add(1);
-    let value = lua.table(lua.table_at(1)?).element(index);
+    let table = lua.whole_table()?;
+    let value = lua.table(table).element(index);
     if value.is_nil() { Ok(0) } else { lua.give_all(&[Val::Num(index as f64).into(), value]) }
 }
 

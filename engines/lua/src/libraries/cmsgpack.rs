@@ -26,6 +26,7 @@ fn pack(lua: &mut Lua) -> Outcome {
     }
     let mut out = Vec::new();
     for n in 1..=lua.argument_count() {
+        lua.load_deeply(lua.argument(n));
         write(lua, lua.argument(n), 0, &mut out);
     }
     lua.give_string(out)

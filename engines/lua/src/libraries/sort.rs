@@ -6,7 +6,7 @@
 use crate::api::{Lua, Outcome, TableRef, Val, Word, failure};
 
 pub(super) fn sort(lua: &mut Lua) -> Outcome {
-    let table = lua.table_at(1)?;
+    let table = lua.whole_table()?;
     let order = if lua.argument(2).is_nil() { None } else { Some(lua.function_at(2)?) };
     // The second slot holds the function, and the third keeps the pivot from the collector.
     lua.truncate(2);

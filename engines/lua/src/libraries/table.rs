@@ -12,7 +12,7 @@ pub const LIBRARY: Members = &[
     ("remove", Function(remove)),
     ("concat", Function(concat)),
     ("sort", Function(sort::sort)),
-    ("getn", Function(|lua| lua.give(Val::Num(lua.table(lua.table_at(1)?).length() as f64)))),
+    ("getn", Function(length)),
     ("maxn", Function(highest_index)),
     ("setn", Function(|lua| lua.table_at(1).and(Err(failure("'setn' is obsolete"))))),
     ("foreach", Function(for_each)),
@@ -20,7 +20,8 @@ pub const LIBRARY: Members = &[
 ];
 
 fn insert(lua: &mut Lua) -> Outcome {
-    let table = lua.writable_table()?;
+    let table = lua.whole_table()?;
+    lua.check_writable(table)?;
     let end = lua.table(table).length() + 1;
     let (position, value) = match *lua.arguments() {
         [_, value] => (end, value),
@@ -44,7 +45,7 @@ fn insert(lua: &mut Lua) -> Outcome {
 }
 
 fn remove(lua: &mut Lua) -> Outcome {
-    let table = lua.table_at(1)?;
+    let table = lua.whole_table()?;
     let last = lua.table(table).length();
     let position = lua.integer_or(2, last)?;
     if !(1..=last).contains(&position) {
@@ -64,8 +65,9 @@ fn remove(lua: &mut Lua) -> Outcome {
 }
 
 fn concat(lua: &mut Lua) -> Outcome {
+    let table = lua.whole_table();
     let separator = if lua.argument(2).is_nil() { [][..].into() } else { lua.text_at(2)? };
-    let table = lua.table(lua.table_at(1)?);
+    let table = lua.table(table?);
     let (first, last) = (lua.integer_or(3, 1)?, lua.integer_or(4, table.length())?);
     let mut joined = Vec::new();
     for index in first..=last {
@@ -87,14 +89,20 @@ fn concat(lua: &mut Lua) -> Outcome {
     lua.give_string(joined)
 }
 
+fn length(lua: &mut Lua) -> Outcome {
+    let table = lua.whole_table()?;
+    lua.give(Val::Num(lua.table(table).length() as f64))
+}
+
 fn highest_index(lua: &mut Lua) -> Outcome {
-    let indexes = lua.table(lua.table_at(1)?).entries().filter_map(|(key, _)| key.as_number());
+    let table = lua.whole_table()?;
+    let indexes = lua.table(table).entries().filter_map(|(key, _)| key.as_number());
     let highest = indexes.fold(0.0, f64::max);
     lua.give(Val::Num(highest))
 }
 
 fn for_each(lua: &mut Lua) -> Outcome {
-    let (table, function) = (lua.table_at(1)?, lua.function_at(2)?);
+    let (table, function) = (lua.whole_table()?, lua.function_at(2)?);
     // The third slot keeps the key from the collector.
     lua.truncate(2);
     lua.push(Val::Nil);
@@ -112,7 +120,7 @@ fn for_each(lua: &mut Lua) -> Outcome {
 }
 
 fn for_each_element(lua: &mut Lua) -> Outcome {
-    let (table, function) = (lua.table_at(1)?, lua.function_at(2)?);
+    let (table, function) = (lua.whole_table()?, lua.function_at(2)?);
     for index in 1..=lua.table(table).length() {
         let result = lua.call(function, &[Val::Num(index as f64), lua.table(table).element(index).val()])?;
         if !result.is_nil() {

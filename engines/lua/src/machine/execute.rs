@@ -9,7 +9,7 @@ use super::calls::{ALL, Frame, REGISTERS};
 use super::heap::{Closure, Upvalue};
 use super::operators::modulo;
 use super::prototype::{FIRST_CONSTANT, Instruction, LIST_BATCH, Prototype, op, size_hint};
-use super::table::Table;
+use super::table::{Absent, Table};
 use super::value::{Id, Val, Word};
 use super::{Anchor, Lua, Outcome};
 
@@ -198,9 +198,11 @@ impl Lua {
                 op::LENGTH => {
                     let object = register!(instruction.b());
                     registers[a] = Word::of_number(match (object.table(), object.string()) {
-                        (Some(table), _) => heap.tables[table].length() as f64,
+                        (Some(table), _) if heap.tables[table].absent != Absent::Spilled => {
+                            heap.tables[table].length() as f64
+                        }
                         (_, Some(string)) => heap.strings.get(string).len() as f64,
-                        (None, None) => break instruction,
+                        (_, None) => break instruction,
                     });
                 }
                 op::JUMP => pc = instruction.target(pc),
@@ -235,11 +237,13 @@ impl Lua {
                     let (iterator, control) = (registers[a], register!(a + 2));
                     let Some(table) = register!(a + 1).table() else { break instruction };
                     let table = &heap.tables[table];
+                    if table.absent != Absent::Nil {
+                        break instruction;
+                    }
                     let (key, value) = if iterator == self.anchors[Anchor::Ipairs as usize] && control.float() >= 0.0 {
                         let index = (control.float() as i64).wrapping_add(1);
                         (Word::of_number(index as f64), table.element(index))
                     } else if iterator == self.anchors[Anchor::Pairs as usize]
-                        && !table.is_library()
                         && let Some(entry) = table.next(control, &heap.strings)
                     {
                         entry
@@ -296,7 +300,13 @@ impl Lua {
                 let c = if operation == op::NEGATE { b } else { c };
                 self.arithmetic(operation, [operand(self, b), operand(self, c)], [slot(b), slot(c)])?
             }
-            op::LENGTH => return Err(self.operand_error("get length of", operand(self, b), slot(b))),
+            op::LENGTH => {
+                let Val::Table(table) = operand(self, b) else {
+                    return Err(self.operand_error("get length of", operand(self, b), slot(b)));
+                };
+                self.load_table(table);
+                Val::Num(self.heap.tables[table].length() as f64)
+            }
             operation @ op::EQUAL..=op::LESS_OR_EQUAL => {
                 let holds = match (operation, operand(self, b), operand(self, c)) {
                     (op::EQUAL, left, right) => self.equals(left, right)?,

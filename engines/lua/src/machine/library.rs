@@ -3,7 +3,7 @@
 //! The globals are such a library too, so a call pays only for the names that it uses.
 
 use super::heap::{Closure, Function};
-use super::table::{Table, TableRef};
+use super::table::{Absent, Table, TableRef};
 use super::value::{Val, Word};
 use super::{Lua, LuaError, Outcome};
 use crate::{numbers, short};
@@ -55,8 +55,14 @@ impl Lua {
     /// Reads a table or a library without regard to its metatable.
     pub fn raw_get(&mut self, table: TableRef, key: Val) -> Val {
         let value = self.heap.get(table, key.into());
-        if value.is_nil()
-            && let (Some(library), Val::Str(name)) = (self.heap.tables[table].library, key)
+        if !value.is_nil() {
+            return value.val();
+        }
+        let absent = self.heap.tables[table].absent;
+        if absent == Absent::Spilled {
+            return self.load_field(table, key.into()).val();
+        }
+        if let (Absent::Library(library), Val::Str(name)) = (absent, key)
             && let name = self.heap.strings.get(name)
             && let Some((_, member)) =
                 self.libraries[usize::from(library)].iter().find(|it| short::equal(it.0.as_bytes(), name))
@@ -67,12 +73,12 @@ impl Lua {
             }
             return value;
         }
-        value.val()
+        Val::Nil
     }
 
     /// Creates all members, if the table is a library.
     pub(crate) fn complete(&mut self, table: TableRef) {
-        let Some(library) = self.heap.tables[table].library else { return };
+        let Absent::Library(library) = self.heap.tables[table].absent else { return };
         for (name, _) in self.libraries[usize::from(library)] {
             let name = self.heap.strings.intern(name.as_bytes());
             self.raw_get(table, Val::Str(name));
@@ -82,6 +88,7 @@ impl Lua {
     /// The key and value that follow a key in a table or a library, or two nils at the end.
     pub(crate) fn next(&mut self, table: TableRef, key: Word) -> Outcome<(Word, Word)> {
         self.complete(table);
+        self.load_table(table);
         self.heap.tables[table].next(key, &self.heap.strings).ok_or_else(|| self.runtime_error("invalid key to 'next'"))
     }
 

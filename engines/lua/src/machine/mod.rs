@@ -9,7 +9,7 @@
 //! - `coroutines` suspends and resumes calls, and `errors` describes what has failed and where.
 //! - `library` creates the members of read-only tables when a script first uses them.
 //! - `image` carries functions with their upvalues from one interpreter to others, and `trace`
-//!   watches how a call uses them.
+//!   watches how a call uses them. `spill` loads the fields of their large tables on demand.
 
 mod calls;
 mod collector;
@@ -21,6 +21,7 @@ mod image;
 mod library;
 mod operators;
 mod prototype;
+mod spill;
 mod strings;
 mod table;
 mod trace;
@@ -43,9 +44,12 @@ pub(crate) use operators::calculate;
 pub use prototype::Prototype;
 pub(crate) use prototype::{FIRST_CONSTANT, LIST_BATCH, OPERAND_MAX, WIDE_OPERAND_MAX};
 pub(crate) use prototype::{Instruction, Local, op, size_hint, vararg};
+use spill::Spills;
+pub use spill::{RecordChange, RecordChanges, Records, Volume};
 pub(crate) use strings::StringRef;
 pub use strings::Strings;
 pub use table::{Table, TableRef};
+pub use trace::Found;
 use trace::Trace;
 use value::Id;
 pub use value::{Val, Word};
@@ -75,6 +79,8 @@ pub struct Lua {
     /// What the embedding program keeps during the script.
     pub(crate) kept: Option<Box<dyn Any>>,
     trace: Option<Box<Trace>>,
+    /// `None` unless a restored table has spilled.
+    spills: Option<Box<Spills>>,
     /// The state of `math.random`.
     pub(crate) random: u64,
     /// What the script has set as the pause and the step multiplier of the collector, in percent.
@@ -121,6 +127,7 @@ impl Lua {
             anchors: [Word::UNUSED; _],
             kept: None,
             trace: None,
+            spills: None,
             random: 0,
             tuning: [200; 2],
         }

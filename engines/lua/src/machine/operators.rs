@@ -5,7 +5,7 @@
 use super::library::READ_ONLY;
 use super::prototype::op;
 use super::strings::Event;
-use super::table::TableRef;
+use super::table::{Absent, TableRef};
 use super::value::{Val, Word};
 use super::{Lua, Outcome};
 use crate::numbers;
@@ -78,7 +78,7 @@ impl Lua {
         for _ in 0..CHAIN_MAX {
             let Val::Table(table) = object else { return Err(self.operand_error("index", object, slot)) };
             self.check_writable(table)?;
-            let (old, method) = (self.heap.get(table, key.into()), self.metamethod(object, Event::NewIndex));
+            let (old, method) = (self.raw_get(table, key), self.metamethod(object, Event::NewIndex));
             if !old.is_nil() || method.is_nil() {
                 return self.set(table, key, value);
             }
@@ -103,6 +103,10 @@ impl Lua {
             return Err(self.runtime_error("table index is nil"));
         } else if key.as_number().is_some_and(f64::is_nan) {
             return Err(self.runtime_error("table index is NaN"));
+        }
+        if self.heap.tables[table].absent == Absent::Spilled {
+            // The new value replaces the record of the key.
+            self.raw_get(table, key);
         }
         self.heap.set(table, key.into(), value.into());
         Ok(())

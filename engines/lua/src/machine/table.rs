@@ -25,6 +25,17 @@ pub(super) struct Node {
 
 const FREE: Node = Node { key: Word::NIL, value: Word::NIL, next: END };
 
+/// What the keys are that a table does not have.
+#[derive(Copy, Clone, Default, Eq, PartialEq)]
+pub(super) enum Absent {
+    #[default]
+    Nil,
+    /// They may be members of the library with this number.
+    Library(u8),
+    /// They may be [stored apart](super::spill).
+    Spilled,
+}
+
 /// The contents of a table.
 #[derive(Clone, Default)]
 pub struct Table {
@@ -34,8 +45,7 @@ pub struct Table {
     /// No node from this one on is free.
     pub(super) free_end: u32,
     pub(crate) metatable: Option<TableRef>,
-    /// The number of the library, if the table is one.
-    pub(super) library: Option<u8>,
+    pub(super) absent: Absent,
     /// Whether it has been written to since it was created or pinned.
     pub(crate) is_changed: bool,
 }
@@ -52,18 +62,30 @@ impl Table {
         Table { array: elements.into(), ..Table::default() }
     }
 
+    /// Creates a table whose layout does not depend on the order of the fields.
+    pub(super) fn of_fields(mut fields: Vec<(Word, Word)>, strings: &Strings) -> Table {
+        // The elements come first, in ascending order.
+        fields.sort_unstable_by_key(|(key, _)| {
+            (element_position(*key), key.string().map(|string| strings.get(string)), key.bits())
+        });
+        let elements = fields.iter().zip(0..).take_while(|((key, _), at)| element_position(*key) == *at).count();
+        let mut table = Table::with_sizes(elements, fields.len() - elements);
+        fields.into_iter().for_each(|(key, value)| table.put(key, value, strings));
+        table
+    }
+
     pub(super) fn of_library(number: u8, fields: usize) -> Table {
-        Table { library: Some(number), ..Table::with_sizes(0, fields) }
+        Table { absent: Absent::Library(number), ..Table::with_sizes(0, fields) }
     }
 
     pub(crate) fn is_library(&self) -> bool {
-        self.library.is_some()
+        matches!(self.absent, Absent::Library(_))
     }
 
     /// Whether a missing key simply has the value nil, and can be set.
     #[inline(always)]
     pub(super) fn is_plain(&self) -> bool {
-        self.metatable.is_none() && self.library.is_none()
+        self.metatable.is_none() && self.absent == Absent::Nil
     }
 
     /// Whether the table has room for keys outside of its array.

@@ -1,4 +1,4 @@
-//! Watches whether a call assigns to the objects of some [`Changes`].
+//! Watches how a call uses the objects of some [`Changes`].
 //!
 //! A call that has filled a cache only reads it when it runs again. A call that sets a variable for
 //! later calls assigns it again, although the variable already has that value.
@@ -9,29 +9,46 @@ use super::Lua;
 use super::heap::{Closure, Heap};
 use super::image::{Changes, Original};
 use super::prototype::{FIRST_CONSTANT, Instruction, op};
+use super::table::TableRef;
 use super::value::{Id, Val, Word};
 
 /// An upvalue, or a table with the bits of a key.
 type Place = (Original, u64);
+
+/// A trace remembers this many of the fields that a call finds.
+const FOUND_MAX: usize = 1024;
 
 pub(super) struct Trace {
     watched: BTreeSet<Original>,
     /// The slots of the stack whose values were read from a watched place.
     sources: BTreeMap<usize, Place>,
     has_assigned: bool,
+    found: Vec<(TableRef, Word)>,
+}
+
+/// The fields that a call has found in the watched tables.
+pub struct Found(pub(super) Vec<(TableRef, Word)>);
+
+impl Found {
+    /// Whether one of the fields has this key.
+    pub fn has_key(&self, key: Word) -> bool {
+        self.0.iter().any(|(_, own)| *own == key)
+    }
 }
 
 impl Lua {
     /// Begins to watch the objects of changes that this interpreter has captured. It slows calls.
     pub fn begin_trace(&mut self, changes: &Changes) {
         let watched = changes.objects.iter().copied().collect();
-        self.trace = Some(Box::new(Trace { watched, sources: BTreeMap::new(), has_assigned: false }));
+        self.trace =
+            Some(Box::new(Trace { watched, sources: BTreeMap::new(), has_assigned: false, found: Vec::new() }));
     }
 
-    /// Stops watching, and returns whether a call has assigned to the objects. Builtins do not
-    /// count, nor does a value that comes from the same place, as in `x = x or 1`.
-    pub fn end_trace(&mut self) -> bool {
-        self.trace.take().expect("a trace has begun").has_assigned
+    /// Stops watching. Returns `None` if a call has assigned to the objects. Builtins do not count,
+    /// nor does a value that comes from the same place, as in `x = x or 1`.
+    pub fn end_trace(&mut self) -> Option<Found> {
+        let trace = self.trace.take().expect("a trace has begun");
+        (!trace.has_assigned).then_some(Found(trace.found))
     }
 }
 
@@ -64,7 +81,16 @@ impl Trace {
             op::SET_TABLE => return self.has_assigned |= assigns(field(a, b), c),
             op::TEST | op::JUMP | op::EQUAL..=op::LESS_OR_EQUAL | op::CLOSE => return,
             op::GET_UPVALUE => (base + a, upvalue()),
-            op::GET_TABLE => (base + a, field(b, c)),
+            op::GET_TABLE => {
+                let place = field(b, c);
+                if let Some(table) = place.and(value(b).table())
+                    && !heap.get(table, value(c)).is_nil()
+                    && self.found.len() < FOUND_MAX
+                {
+                    self.found.push((table, value(c)));
+                }
+                (base + a, place)
+            }
             op::MOVE => (base + a, source(b)),
             op::TEST_AND_SET if value(b).is_truthy() == (c != 0) => (base + a, source(b)),
             // The first result takes the place of the function.

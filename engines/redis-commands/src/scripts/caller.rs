@@ -10,7 +10,6 @@ use super::clock::Clock;
 use super::pops::Pops;
 use super::refusal::Refusal;
 use super::shebang::Access;
-use super::transcript::Transcript;
 use crate::elements::at_least;
 use crate::keyspace::DATABASES;
 use crate::limits;
@@ -35,7 +34,6 @@ const FORBIDDEN: &str = "ACL AUTH BGREWRITEAOF BGSAVE CLIENT COMMAND CONFIG DEBU
     SLOWLOG SSUBSCRIBE SUBSCRIBE SUNSUBSCRIBE SYNC UNSUBSCRIBE UNWATCH WATCH";
 
 /// Why a call has failed.
-#[derive(Clone)]
 pub(super) enum Failure {
     /// The command has not run.
     Refused(&'static str),
@@ -49,9 +47,6 @@ impl From<Error> for Failure {
     }
 }
 
-/// The reply to a call, or its failure.
-type Answer = Result<Vec<u8>, Failure>;
-
 const UNKNOWN: Failure = Failure::Refused("Unknown Redis command called from script");
 const NEEDS_STACK: Failure = Failure::Refused(
     "Unknown Redis command called from script (its module is in the engine `redis-stack`: outboard engine upgrade \
@@ -60,7 +55,6 @@ const NEEDS_STACK: Failure = Failure::Refused(
 const WRONG_COUNT: Failure = Failure::Refused("Wrong number of args calling Redis command from script");
 const NOT_ALLOWED: Failure = Failure::Refused("This Redis command is not allowed from script");
 const READ_ONLY: Failure = Failure::Refused("Write commands are not allowed from read-only scripts.");
-const NOT_RECORDED: Failure = Failure::Refused("The first run of this function has called another command");
 const NO_CLUSTER: Error = Error::constant("ERR This instance has cluster support disabled");
 const NESTED: Error = Error::constant("ERR a command that a script has called cannot run a script");
 
@@ -84,7 +78,6 @@ pub(super) struct Caller {
     /// The last name that was answered here. A search for a name that the engine lacks is slow.
     answered: Option<Vec<u8>>,
     pops: Pops,
-    transcript: Option<Box<Transcript<Answer>>>,
 }
 
 impl Caller {
@@ -127,7 +120,6 @@ impl Caller {
             incomplete: None,
             answered: None,
             pops: Pops::default(),
-            transcript: None,
         })
     }
 
@@ -172,25 +164,9 @@ impl Caller {
         }
     }
 
-    /// Records the commands from now on, so that a write can run a second time.
-    pub(super) fn begin_transcript(&mut self) {
-        self.transcript = Some(Box::new(Transcript::new()));
-    }
-
-    /// Whether the script can run a second time without any effect.
-    pub(super) fn may_repeat(&self) -> bool {
-        !self.has_store || self.transcript.is_some()
-    }
-
-    /// Makes this the caller of a second run. Returns false if the first one cannot be repeated.
-    pub(super) fn repeat(&mut self, first: &mut Caller) -> bool {
-        self.transcript = first.transcript.take().and_then(|transcript| transcript.into_replay()).map(Box::new);
-        self.may_repeat()
-    }
-
-    /// Whether the second run of a write has called the same commands as the first.
-    pub(super) fn has_repeated(&self) -> bool {
-        self.transcript.as_ref().is_none_or(|transcript| transcript.is_repeated())
+    /// Whether the script runs as a read.
+    pub(super) fn is_read(&self) -> bool {
+        !self.has_store
     }
 
     /// Advances `os.clock` and returns its time.
@@ -202,9 +178,6 @@ impl Caller {
     /// Runs a command, which has at least its name. The reply has the types of RESP3.
     #[inline(always)]
     pub(super) fn call(&mut self, words: Vec<Vec<u8>>) -> Result<Vec<u8>, Failure> {
-        if self.transcript.is_some() {
-            return self.call_with_transcript(words);
-        }
         self.clock_micros += TICK_MICROS;
         if let Some(error) = &self.incomplete {
             return Err(error.clone().into());
@@ -229,21 +202,6 @@ impl Caller {
         let reply = self.run(command, words);
         limits::forget_judged();
         reply
-    }
-
-    #[inline(never)]
-    fn call_with_transcript(&mut self, words: Vec<Vec<u8>>) -> Result<Vec<u8>, Failure> {
-        let mut transcript = self.transcript.take().expect("the caller has one");
-        let answer = if transcript.is_replaying() {
-            self.clock_micros += TICK_MICROS;
-            transcript.replay(&words).unwrap_or(Err(NOT_RECORDED))
-        } else {
-            let answer = self.call(words.clone());
-            transcript.record(words, &answer, answer.as_ref().map_or(0, Vec::len));
-            answer
-        };
-        self.transcript = Some(transcript);
-        answer
     }
 
     /// Runs a command of the engine that the script may call.

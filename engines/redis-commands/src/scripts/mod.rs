@@ -5,8 +5,7 @@
 //!
 //! - `catalog` stores the scripts.
 //! - `libraries` has the commands of functions, and stores them.
-//! - `caller` runs the commands that a script calls. `clock` answers TIME, and `transcript` answers
-//!   all commands of a function that runs a second time.
+//! - `caller` runs the commands that a script calls. `clock` answers TIME.
 //! - `reads` reports the keys that it reads, for a client with a cache.
 //! - `refusal` keeps a script from writing while its node refuses writes.
 //! - `lua` connects the interpreter to all this.
@@ -20,7 +19,6 @@ mod pops;
 mod reads;
 pub(crate) mod refusal;
 mod shebang;
-mod transcript;
 
 use outboard_sdk::reply::{Encoded, KeptError, encode};
 use outboard_sdk::{Command, Error, OneOrMore, ReadAccess, Result, SimpleString, Store, Value, View};

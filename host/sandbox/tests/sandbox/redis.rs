@@ -50,6 +50,7 @@ fn the_engine_uses_the_whole_contract() {
     let new_applier = || Applier::new(&sandbox, redis.clone(), 1);
     redis_costs::a_script_is_decoded_once_and_replies_alike(new_applier);
     redis_costs::a_counter_in_a_library_costs_about_as_much_as_one_in_a_key(new_applier());
+    redis_costs::a_call_costs_the_same_however_large_the_cache_of_its_library_is(new_applier());
     redis_costs::common_commands_stay_cheap(new_applier());
     for engine in [&redis, &kv] {
         redis_costs::expired::a_backlog_of_expired_keys_is_cheap(Applier::new(&sandbox, engine.clone(), 1));

@@ -104,6 +104,7 @@ fn new_settings(lua: &mut Lua) -> Val {
 fn settings(lua: &mut Lua) -> Settings {
     let own = lua.upvalues().first().copied();
     let Some(Val::Table(array)) = own.or(lua.find_anchored(Anchor::JsonSettings)) else { return DEFAULTS };
+    lua.load_table(array);
     Settings::from_numbers(&lua.table(array).array)
 }
 
@@ -146,6 +147,7 @@ fn expect_one_argument(lua: &Lua) -> Outcome<()> {
 fn encode(lua: &mut Lua) -> Outcome {
     expect_one_argument(lua)?;
     let settings = settings(lua);
+    lua.load_deeply(lua.argument(1));
     lua.give_string(encode::encode(lua, settings, lua.argument(1))?)
 }
 

@@ -4,7 +4,7 @@ use std::cell::LazyCell;
 use std::collections::BTreeMap;
 use std::rc::Rc;
 
-use super::{ANCHORED, BOUND, BUILTIN, CLOSURE, COROUTINE, GLOBALS, MEMBER, STRING_METHODS};
+use super::{ANCHORED, BOUND, BUILTIN, CLOSURE, COROUTINE, GLOBALS, MEMBER, SPILLED, STRING_METHODS};
 use super::{Builtin, FIRST_NEW, Image, Links, Object, TABLE, TABLE_WITH_METATABLE, UPVALUE, all_code};
 use crate::bytecode::{self, Constants};
 use crate::codec::Reader;
@@ -13,6 +13,7 @@ use crate::machine::calls::Frame;
 use crate::machine::coroutines::{Coroutine, Status};
 use crate::machine::heap::Heap;
 use crate::machine::prototype::Prototype;
+use crate::machine::spill::{Spill, Volume};
 use crate::machine::strings::Strings;
 use crate::machine::table::{Node, Table, TableRef};
 use crate::machine::value::{Id, Val, Word};
@@ -22,6 +23,12 @@ pub(super) struct Overlay {
     pub(super) replaced: BTreeMap<u32, Object>,
     pub(super) added: Vec<Object>,
     pub(super) json_settings: Word,
+}
+
+impl Overlay {
+    pub(super) fn none() -> Overlay {
+        Overlay { replaced: BTreeMap::new(), added: Vec::new(), json_settings: Word::UNUSED }
+    }
 }
 
 impl Image {
@@ -37,7 +44,7 @@ impl Image {
     #[inline]
     pub(super) fn decode_changes(&self, bytes: &[u8], heap: &mut Heap) -> Overlay {
         if bytes.is_empty() {
-            return Overlay { replaced: BTreeMap::new(), added: Vec::new(), json_settings: Word::UNUSED };
+            return Overlay::none();
         }
         let mut decoder = Decoder::new(bytes, &mut heap.strings);
         let chunks = decoder.list(|decoder| {
@@ -83,6 +90,13 @@ impl<'a> Decoder<'a> {
             TABLE_WITH_METATABLE => {
                 let metatable = Id::new(self.number());
                 self.table(Some(metatable))
+            }
+            SPILLED => {
+                let number = self.number();
+                let volume = Volume { records: self.number(), bytes: self.number() };
+                let spill = Spill { number, volume, shared: self.list(Decoder::word) };
+                let Object::Table(table, links) = self.object(code) else { unreachable!("a table follows") };
+                Object::Spilled(Box::new((table, links, spill)))
             }
             CLOSURE => {
                 let prototype = code(self.number());

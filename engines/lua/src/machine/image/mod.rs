@@ -4,8 +4,10 @@
 //! metatables or coroutines. The *changes* of an image are what later calls have made of it: the
 //! objects that replace some of its own, and the new objects that those can reach, of any kind.
 //!
-//! - `capture` encodes an image or its changes, and `decode` reads them.
+//! - `capture` makes an image or its changes. `encode` writes them, and `decode` reads them.
 //! - `restore` creates their objects in an interpreter.
+//! - `evict` removes the fields that a call has added to them.
+//! - `reach` finds those that changes have cut off.
 //!
 //! The stored form of an image is a list of strings, and then each object after a byte for its
 //! kind. A value is a [`Word`] in 8 bytes, little-endian, whose index counts the strings or the
@@ -14,10 +16,14 @@
 //! Changes are empty, or they have a list of strings, a list of chunks from `loadstring` with their
 //! names, the settings of `cjson` as a value, a list of the numbers of the replaced objects, their
 //! replacements, and the new objects. New objects and chunks count from [`FIRST_NEW`]. Other code
-//! has its position in [`all_code`].
+//! has its position in [`all_code`]. A [spilled](super::spill) table has its number, the count and
+//! the bytes of its records, a list of their shared objects, and then a table with its other fields.
 
 mod capture;
 mod decode;
+mod encode;
+mod evict;
+mod reach;
 mod restore;
 
 use std::rc::Rc;
@@ -25,6 +31,7 @@ use std::rc::Rc;
 use super::coroutines::Coroutine;
 use super::heap::Function;
 use super::prototype::Prototype;
+use super::spill::Spill;
 use super::table::Table;
 use super::value::{Val, Word};
 use super::{Anchor, Lua};
@@ -43,6 +50,7 @@ const MEMBER: u8 = 7;
 const GLOBALS: u8 = 8;
 const STRING_METHODS: u8 = 9;
 const ANCHORED: u8 = 10;
+const SPILLED: u8 = 11;
 
 /// The number of the first object, and of the first chunk, that changes add to an image.
 const FIRST_NEW: u32 = 1 << 31;
@@ -66,6 +74,8 @@ pub struct Image {
 /// An object whose values, metatable, upvalues and closures are numbers of other objects.
 enum Object {
     Table(Table, Links),
+    /// The fields that have stayed in a spilled table.
+    Spilled(Box<(Table, Links, Spill)>),
     Closure(Rc<Prototype>, Box<[u32]>),
     Upvalue(Word),
     /// A library function with upvalues.
@@ -103,7 +113,7 @@ pub(super) enum Original {
 }
 
 impl Original {
-    fn of(value: Val) -> Option<Original> {
+    pub(super) fn of(value: Val) -> Option<Original> {
         match value {
             Val::Table(table) => Some(Original::Table(table.0)),
             Val::Function(closure) => Some(Original::Closure(closure.0)),

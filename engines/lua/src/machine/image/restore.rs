@@ -7,7 +7,8 @@ use super::{Builtin, Builtins, FIRST_NEW, Image, Links, Object, Original};
 use crate::machine::calls::Frame;
 use crate::machine::coroutines::Coroutine;
 use crate::machine::heap::{Closure, Upvalue};
-use crate::machine::table::{Table, TableRef};
+use crate::machine::spill::{Records, Spill, Spills};
+use crate::machine::table::{Absent, Table, TableRef};
 use crate::machine::value::{Id, Val, Word};
 use crate::machine::{Anchor, Lua};
 
@@ -16,11 +17,11 @@ pub struct Restored {
     /// The function that was asked for.
     pub function: Val,
     /// For each object of the image, and then for each new one, 0 or the index of its copy plus 1.
-    made: Vec<u32>,
+    pub(super) made: Vec<u32>,
     /// The builtins among them, with their numbers.
     builtins: Vec<(u32, Val)>,
-    /// The numbers of the objects that the changes have replaced, in order.
-    replaced: Vec<u32>,
+    /// The changes with which it was restored.
+    pub(super) overlay: Overlay,
     /// Whether there is a coroutine or an iterator, which change without a mark.
     has_unmarked: bool,
     json_settings: Word,
@@ -32,6 +33,7 @@ impl Restored {
     pub fn may_have_changed(&self, lua: &Lua) -> bool {
         let heap = &lua.heap;
         self.has_unmarked
+            || lua.spills.as_ref().is_some_and(|spills| spills.has_loaded_table)
             || heap.lowest_assigned_upvalue < heap.upvalues.pinned()
             || heap.tables.iter().take(heap.tables.pinned() as usize).any(|it| it.is_changed && !it.is_library())
             || lua.anchors[Anchor::JsonSettings as usize] != self.json_settings
@@ -42,7 +44,7 @@ impl Restored {
         (0..).zip(image.objects.iter().zip(&self.made)).filter_map(|(number, (object, made))| {
             let index = made.checked_sub(1)?;
             let original = match object {
-                Object::Table(..) => Original::Table(index),
+                Object::Table(..) | Object::Spilled(_) => Original::Table(index),
                 Object::Closure(..) | Object::Bound(_) => Original::Closure(index),
                 Object::Upvalue(_) => Original::Upvalue(index),
                 Object::Coroutine(_) => Original::Coroutine(index),
@@ -53,7 +55,7 @@ impl Restored {
     }
 
     pub(super) fn is_replaced(&self, number: u32) -> bool {
-        self.replaced.binary_search(&number).is_ok()
+        self.overlay.replaced.contains_key(&number)
     }
 
     /// What a value of the image is in the interpreter, unless it is an object without a copy.
@@ -69,17 +71,27 @@ impl Image {
     /// Creates the function with this number, what it can reach, and all that `changes` hold. The
     /// other objects cost nothing. The interpreter must have the image's strings, and must not
     /// have run yet. Its collector keeps the copies, because other functions may reach them.
-    pub fn restore(&self, lua: &mut Lua, root: u32, changes: &[u8], builtins: Builtins) -> Restored {
+    ///
+    /// It keeps `records` if the changes have spilled tables.
+    pub fn restore(
+        &self,
+        lua: &mut Lua,
+        root: u32,
+        changes: &[u8],
+        records: &dyn Fn() -> Box<dyn Records>,
+        builtins: Builtins,
+    ) -> Restored {
         let overlay = self.decode_changes(changes, &mut lua.heap);
         let restored = Restored {
             function: Val::Nil,
             made: vec![0; self.objects.len() + overlay.added.len()],
             builtins: Vec::new(),
-            replaced: overlay.replaced.keys().copied().collect(),
+            overlay: Overlay::none(),
             has_unmarked: false,
             json_settings: Word::UNUSED,
         };
-        let mut copier = Copier { image: self, overlay: &overlay, lua, builtins, restored, pending: Vec::new() };
+        let (pending, spills) = (Vec::new(), Vec::new());
+        let mut copier = Copier { image: self, overlay: &overlay, lua, builtins, restored, pending, spills };
 
         let function = Val::Function(Id::new(copier.object(root)));
         let json_settings = copier.word(overlay.json_settings);
@@ -88,7 +100,11 @@ impl Image {
             copier.complete(object, index);
         }
 
-        let restored = Restored { function, json_settings, ..copier.restored };
+        let Copier { restored, spills, .. } = copier;
+        let restored = Restored { function, json_settings, overlay, ..restored };
+        if !spills.is_empty() {
+            lua.spills = Some(Box::new(Spills::new(records(), spills)));
+        }
         lua.anchors[Anchor::JsonSettings as usize] = json_settings;
         lua.heap.pin_all();
         restored
@@ -104,6 +120,7 @@ struct Copier<'a> {
     restored: Restored,
     /// The objects whose copies are not complete, and the indexes of those.
     pending: Vec<(&'a Object, u32)>,
+    spills: Vec<(TableRef, Spill)>,
 }
 
 impl Copier<'_> {
@@ -132,6 +149,7 @@ impl Copier<'_> {
                 (heap.add_table(Table::with_sizes(table.array.len(), table.nodes.len())).0, true)
             }
             Object::Table(table, links) => (heap.add_table(table.clone()).0, *links == Links::Values),
+            Object::Spilled(_) => (heap.add_table(Table::default()).0, true),
             Object::Upvalue(value) => (heap.add_upvalue(Upvalue::Closed(*value)).0, value.is_object()),
             Object::Closure(prototype, upvalues) => {
                 let upvalues = upvalues.iter().map(|upvalue| Id::new(self.object(*upvalue))).collect();
@@ -175,6 +193,7 @@ impl Copier<'_> {
     fn complete(&mut self, object: &Object, index: u32) {
         match object {
             Object::Table(table, links) => self.link(Id::new(index), table, *links),
+            Object::Spilled(spilled) => self.spilled(Id::new(index), spilled),
             Object::Upvalue(value) => {
                 let value = self.word(*value);
                 self.lua.heap.upvalues[Id::new(index)] = Upvalue::Closed(value);
@@ -206,6 +225,19 @@ impl Copier<'_> {
             self.lua.complete(metatable);
             self.lua.set_metatable(copy, metatable);
         }
+    }
+
+    #[cold]
+    fn spilled(&mut self, copy: TableRef, (table, links, spill): &(Table, Links, Spill)) {
+        let contents = match links {
+            Links::Keys => Table::with_sizes(table.array.len(), table.nodes.len()),
+            Links::None | Links::Values => table.clone(),
+        };
+        self.lua.heap.resizing(copy, |copy, _| *copy = Table { absent: Absent::Spilled, ..contents });
+        self.link(copy, table, *links);
+
+        let shared = spill.shared.iter().map(|object| self.word(*object)).collect();
+        self.spills.push((copy, Spill { shared, ..*spill }));
     }
 
     #[cold]

@@ -4,12 +4,13 @@
 //! names of the functions that it registers must match too. So it can neither replace the code that
 //! another application calls, nor take a name before that does. It can call every function.
 //!
-//! - `stored` keeps the libraries in tables.
+//! - `stored` keeps the libraries in tables, and `fields` the fields of their large Lua tables.
 //! - `variables` runs a function, and keeps what it changes in its library.
 //! - `change` checks what is loaded, and then stores it.
 //! - `payload` dumps and restores them in the format of Redis.
 
 mod change;
+mod fields;
 mod payload;
 mod stored;
 mod variables;

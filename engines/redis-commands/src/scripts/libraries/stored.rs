@@ -8,8 +8,8 @@
 //!
 //! These are the tables 67, 68 and 69. An item has 4 bytes, big-endian: 0 for the source, 1 for the
 //! listing, from 2 on the programs (`lua/library.rs`), and 2^32 - 1 for the changes that calls have
-//! made to the image of the only program. A position has one byte. The listing has
-//! the name, the flags, and 0 or 1 and the description of each function.
+//! made to the image of the only program. `fields.rs` has the item before that. A position has one
+//! byte. The listing has the name, the flags, and 0 or 1 and the description of each function.
 //!
 //! A function has the version of its bytecode, its flags, its [`Entry`], the [`Stamp`] of its
 //! program, its name, that of its library, and the byte 1 once the library has had changes. So a
@@ -20,18 +20,19 @@
 
 use outboard_sdk::{ReadAccess, Result, Store, View};
 
+use super::fields::{self, Fields};
 use crate::keyspace::{self, FIRST_SHARED_TABLE};
 use crate::limits;
 use crate::scripts::Inputs;
 use crate::scripts::caller::Caller;
 use crate::scripts::lua::{self, Built, Bytecode, Call, Callee, Ending, Entry, Registered, Stamp};
 use crate::scripts::shebang::{self, Flags, NAME_BYTES_MAX};
-use outboard_lua::Renumbering;
 use outboard_lua::codec::{Reader, put_bytes, put_number};
+use outboard_lua::{Changes, Records, Renumbering};
 
 pub(crate) const LIBRARIES: u32 = FIRST_SHARED_TABLE + 3;
 const FUNCTIONS: u32 = FIRST_SHARED_TABLE + 4;
-const CONTENTS: u32 = FIRST_SHARED_TABLE + 5;
+pub(super) const CONTENTS: u32 = FIRST_SHARED_TABLE + 5;
 
 // The items of a library.
 const SOURCE: u32 = 0;
@@ -198,7 +199,8 @@ impl Callable {
             Code::Stored(stamp) => Bytecode::Stored(*stamp, &read),
             Code::Rebuilt(library) => Bytecode::Given(&library.built.programs[entry.program as usize]),
         };
-        lua::call(Callee { name, program, object: entry.object, changes }, inputs, caller, conclude)
+        let records = || -> Box<dyn Records> { Box::new(Fields { library: library.clone(), moment: store.moment() }) };
+        lua::call(Callee { name, program, object: entry.object, changes, records: &records }, inputs, caller, conclude)
     }
 
     /// What earlier calls have made of the library's variables.
@@ -224,9 +226,10 @@ impl Callable {
     }
 
     /// Replaces the changes, and the library with its [joined](Callable::joined) form.
-    pub(super) fn put_changes(&self, store: &mut Store, joined: Option<Library>, changes: &[u8]) -> Result<()> {
+    pub(super) fn put_changes(&self, store: &mut Store, joined: Option<Library>, changes: &Changes) -> Result<()> {
         let name = &self.function.library;
-        if changes.len() > ITEM_BYTES_MAX {
+        fields::check_size(name, &changes.records)?;
+        if changes.bytes.len() > ITEM_BYTES_MAX {
             let problem = format!("the variables of the library would have more than {ITEM_BYTES_MAX} bytes");
             return Err(format!("ERR {problem}; keep the data in keys").into());
         }
@@ -243,7 +246,8 @@ impl Callable {
             }
         }
 
-        let mut position = put_item(store, name, CHANGES, changes);
+        fields::put(store, name, &changes.records);
+        let mut position = put_item(store, name, CHANGES, &changes.bytes);
         while store.delete(CONTENTS, &content_key(name, CHANGES, position)) {
             position += 1;
         }

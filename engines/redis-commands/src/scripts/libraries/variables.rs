@@ -1,34 +1,21 @@
 //! Decides what becomes of the changes that a call has made to the variables of its library.
 //!
 //! A write stores them, so that every later call on any node begins with them. A read cannot, and
-//! fails unless it has only filled a cache. To find that out, the call runs a second time: after a
-//! cache was filled, it does the same as before and assigns nothing.
-//!
-//! Every call decodes all stored changes. So that a cache without bounds cannot slow its library
-//! for good, a write gets the same test once they are large, and then stores only what fails the
-//! test.
+//! fails unless it has only filled a cache.
 
 use outboard_sdk::{ReadAccess, Result, Store, View};
 
 use super::stored::Callable;
 use crate::scripts::Inputs;
 use crate::scripts::caller::Caller;
-use crate::scripts::lua::Ending;
+use crate::scripts::lua::{Ending, Verdict};
 use crate::scripts::shebang::shown;
-
-/// Caches stop growing once the stored changes of their library have this many bytes.
-const CACHES_BYTES_MAX: usize = 64 << 10;
 
 /// Runs a function as a write.
 pub(super) fn write(store: &mut Store, function: &Callable, inputs: Inputs) -> Result<Ending> {
     let view = store.view();
-    let new_caller = || Caller::writing(&view, function.flags().access(), &|| function.flags().allow_oom());
+    let caller = Caller::writing(&view, function.flags().access(), &|| function.flags().allow_oom())?;
     let stored = function.changes(&view);
-    let is_large = stored.len() >= CACHES_BYTES_MAX;
-    let mut caller = new_caller()?;
-    if is_large {
-        caller.begin_transcript();
-    }
 
     let mut update = None;
     let ending = function.call(&view, &stored, inputs, caller, &mut |call, ending| {
@@ -36,19 +23,13 @@ pub(super) fn write(store: &mut Store, function: &Callable, inputs: Inputs) -> R
             return Ok(());
         }
         let changes = call.changes(None);
-        if changes.bytes == stored {
+        if changes.are_stored_as(&stored) {
             return Ok(());
         }
-        let joined = function.joined(&view)?;
-        let bytes = joined.as_ref().map(|(_, renumbering)| call.changes(Some(renumbering)).bytes);
-
-        if let Ending::Returned(reply) = ending
-            && is_large
-            && call.has_only_cached(new_caller()?, reply, &changes)
-        {
-            return Ok(());
-        }
-        update = Some((joined.map(|(library, _)| library), bytes.unwrap_or(changes.bytes)));
+        update = Some(match function.joined(&view)? {
+            Some((library, renumbering)) => (Some(library), call.changes(Some(&renumbering))),
+            None => (None, changes),
+        });
         Ok(())
     })?;
 
@@ -61,13 +42,29 @@ pub(super) fn write(store: &mut Store, function: &Callable, inputs: Inputs) -> R
 /// Runs a function as a read.
 pub(super) fn read(store: &View, function: &Callable, inputs: Inputs) -> Result<Ending> {
     let stored = function.changes(store);
-    function.call(store, &stored, inputs, Caller::reading(store)?, &mut |call, ending| {
-        let Ending::Returned(reply) = ending else { return Ok(()) };
-        let changes = call.changes(None);
-        if changes.bytes == stored || call.has_only_cached(Caller::reading(store)?, reply, &changes) {
-            return Ok(());
+    let new_caller = || Caller::reading(store);
+    let mut verdict = Verdict::Cache;
+    let ending = function.call(store, &stored, inputs, new_caller()?, &mut |call, ending| {
+        if let Ending::Returned(reply) = ending
+            && let changes = call.changes(None)
+            && !changes.are_stored_as(&stored)
+        {
+            verdict = call.judge(&new_caller, reply, &changes)?;
         }
+        Ok(())
+    })?;
+
+    let mut is_state = matches!(verdict, Verdict::State);
+    if let Verdict::Suspect(inputs, position) = verdict {
+        function.call(store, &stored, inputs, new_caller()?, &mut |call, ending| {
+            is_state = matches!(ending, Ending::Returned(_)) && call.has_stored(position);
+            Ok(())
+        })?;
+    }
+
+    if is_state {
         let problem = format!("the function '{}' changes a variable of its library", shown(function.name()));
-        Err(format!("ERR {problem}, which FCALL_RO cannot store; call it with FCALL").into())
-    })
+        return Err(format!("ERR {problem}, which FCALL_RO cannot store; call it with FCALL").into());
+    }
+    Ok(ending)
 }

@@ -1,7 +1,6 @@
 //! One call of a library's function, in an interpreter that stays until its changes are dealt with.
 
-use outboard_lua::libraries::math;
-use outboard_lua::{Changes, Image, Lua, Member, Renumbering, Restored, Val};
+use outboard_lua::{Changes, Image, Lua, Member, Records, Renumbering, Restored, Val};
 use outboard_sdk::Result;
 
 use super::loaded::{Form, Loaded, Start};
@@ -17,18 +16,20 @@ pub(in crate::scripts) struct Callee<'a> {
     pub(in crate::scripts) object: u32,
     /// What earlier calls have made of that image.
     pub(in crate::scripts) changes: &'a [u8],
+    /// Opens the fields that those changes keep apart.
+    pub(in crate::scripts) records: &'a dyn Fn() -> Box<dyn Records>,
 }
 
 /// A call that has ended.
 pub(in crate::scripts) struct Call<'a> {
-    lua: &'a mut Lua,
-    name: &'a [u8],
-    image: &'a Image,
-    restored: Restored,
+    pub(super) lua: &'a mut Lua,
+    pub(super) name: &'a [u8],
+    pub(super) image: &'a Image,
+    pub(super) restored: Restored,
     /// The tables of the keys and of the other arguments.
-    arguments: [Val; 2],
-    key_count: usize,
-    word_count: usize,
+    pub(super) arguments: [Val; 2],
+    pub(super) key_count: usize,
+    pub(super) word_count: usize,
 }
 
 /// Runs a function in a new interpreter, and then `conclude`. After an `Err`, none of its writes
@@ -39,13 +40,13 @@ pub(in crate::scripts) fn call(
     caller: Caller,
     conclude: &mut dyn FnMut(Call, &Ending) -> Result<()>,
 ) -> Result<Ending> {
-    let Callee { name, program, object, changes } = callee;
-    let may_repeat = caller.may_repeat();
+    let Callee { name, program, object, changes, records } = callee;
+    let may_repeat = caller.is_read();
     interpret(Loaded::get(program, Form::Program), caller, |lua, start| {
         let Start::Image(image) = start else { unreachable!("a program has an image") };
         let redis = Member::Library(redis::LIBRARY_OF_FUNCTIONS).create(lua);
         lua.set_field(lua.globals, "redis", redis);
-        let restored = image.restore(lua, object, changes, registration::BUILTINS);
+        let restored = image.restore(lua, object, changes, records, registration::BUILTINS);
 
         let (key_count, word_count) = (inputs.key_count, inputs.words.len());
         let mut words = inputs.words.into_iter();
@@ -82,32 +83,5 @@ impl Call<'_> {
         // variables.
         let of_this_call = [("KEYS", self.arguments[0]), ("ARGV", self.arguments[1])];
         self.lua.capture_changes(self.image, &self.restored, &of_this_call, renumbering)
-    }
-
-    /// Whether the call has only filled a cache with its `changes`. It has if a second run, which
-    /// begins with them and has no effect, does the same as the first and leaves the variables
-    /// alone.
-    ///
-    /// `caller` must be new, and made like that of the first run, which [may
-    /// repeat](Caller::may_repeat).
-    pub(in crate::scripts) fn has_only_cached(mut self, mut caller: Caller, reply: &[u8], changes: &Changes) -> bool {
-        let lua = &mut *self.lua;
-        if !caller.repeat(redis::caller(lua)) {
-            return false;
-        }
-        math::seed(lua, caller.next_seed());
-        lua.keep(caller);
-        let mut keys = lua.arguments()[..self.word_count].to_vec();
-        let others = keys.split_off(self.key_count);
-        self.arguments = [lua.array(keys), lua.array(others)];
-
-        lua.begin_trace(changes);
-        let ending = finish(lua, self.name, self.restored.function, &self.arguments);
-        let has_assigned = lua.end_trace();
-
-        !has_assigned
-            && matches!(ending, Ok(Ending::Returned(again)) if again == reply)
-            && redis::caller(lua).has_repeated()
-            && self.changes(None).bytes == changes.bytes
     }
 }

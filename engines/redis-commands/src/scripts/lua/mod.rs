@@ -2,10 +2,11 @@
 //!
 //! - `loaded` keeps decoded scripts, and `stamp` identifies their bytecode and its compiler.
 //! - `library` builds the functions of a library, which `registration` collects, and `function`
-//!   calls one.
+//!   calls one. `caches` judges what a read has changed in the library.
 //! - `globals` lists what a script can use, among it the library `redis`.
 //! - `replies` converts between replies and values.
 
+mod caches;
 mod function;
 mod globals;
 mod library;
@@ -21,6 +22,7 @@ use outboard_sdk::{Error, Result, Value};
 
 use super::caller::Caller;
 use super::{Inputs, Sha};
+pub(super) use caches::Verdict;
 pub(super) use function::{Call, Callee, call};
 pub(super) use library::{Built, Entry, build, build_joined};
 use loaded::{Form, Loaded, Start};
@@ -117,6 +119,7 @@ fn finish(lua: &mut Lua, name: &[u8], function: Val, arguments: &[Val]) -> Resul
 fn describe(lua: &mut Lua, error: LuaError, name: &[u8]) -> Error {
     let raised = lua.error_value(error);
     let message = if let Val::Table(table) = raised {
+        lua.load_deeply(raised);
         let text = lua.field(table, "err");
         lua.text(text).map_or(b"ERR unknown error".to_vec(), |text| text.to_vec())
     } else {

@@ -116,6 +116,7 @@ pub(super) fn error(text: &[u8], suffix: &str) -> Error {
 
 /// Converts the result of a script.
 pub(super) fn from_value(lua: &mut Lua, value: Val) -> Result<Vec<u8>, Error> {
+    lua.load_deeply(value);
     let protocol = redis::caller(lua).protocol();
     let mut writer = Writer { lua, protocol, out: Vec::with_capacity(512) };
     writer.value(value, 0)?;

@@ -1,5 +1,6 @@
 //! Libraries of functions: what they keep, their sizes, key patterns, and the way back.
 
+mod large_tables;
 mod redis;
 mod variables;
 
