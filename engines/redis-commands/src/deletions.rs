@@ -27,19 +27,22 @@ const STEP_WEIGHT: u32 = 256;
 /// Deletes the keys of the selected database that the module's hook lists for `id`. They begin with
 /// one of the prefixes. No unfinished deletion of the module has this id.
 ///
-/// `count` of the keys exist. If it is too low, DBSIZE counts the others until they are removed.
+/// `count` of the keys exist. Without it, DBSIZE looks at every key until all deletions have ended.
 ///
 /// Check first whether the user [may change](crate::may_change_prefix) these keys. The tables have
 /// the layout `redis/4` afterwards.
-pub fn begin(store: &mut Store<'_>, id: u32, prefixes: &[Vec<u8>], count: u64) {
+pub fn begin(store: &mut Store<'_>, id: u32, prefixes: &[Vec<u8>], count: Option<u64>) {
     let module = modules::module_of(store);
     assert!(modules::is_installed(module), "only a module with the hook is_deleted can begin a deletion");
     assert!(find(store, id).is_none(), "the id of a deletion is not in use");
     modules::report(store, prefixes);
     let store = &mut ENGINE.store(store);
-    let deletion = Deletion { module, id, database: store.context().database, hidden_keys: count };
+    let deletion = Deletion { module, id, database: store.context().database, hidden_keys: count.unwrap_or(0) };
     report_fourth_layout(store);
     deleted::change(store, |all| all.push(deletion));
+    if count.is_none() {
+        deleted::mark_uncounted(store);
+    }
 }
 
 fn find(store: &impl ReadAccess, id: u32) -> Option<Deletion> {
@@ -58,11 +61,6 @@ pub fn unfinished(store: &impl ReadAccess) -> Vec<u32> {
     let module = modules::module_of(store);
     let own = deleted::of_database(&ENGINE.view(store)).filter(|deletion| deletion.module == module);
     own.map(|deletion| deletion.id).collect()
-}
-
-/// Returns the number of keys in the selected database that all deletions have still to remove.
-pub fn hidden_keys(store: &impl ReadAccess) -> u64 {
-    deleted::of_database(&ENGINE.view(store)).map(|deletion| deletion.hidden_keys).sum()
 }
 
 /// Removes the first of these keys of an unfinished deletion, and returns how many it has handled. It

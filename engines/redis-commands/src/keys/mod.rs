@@ -87,7 +87,10 @@ fn dbsize(store: &View) -> Result<u64> {
     if limits::has_patterns() {
         return Ok(limits::databases::records(*store, b"").count() as u64);
     }
-    let hidden: u64 = deleted::of_database(store).map(|deletion| deletion.hidden_keys).sum();
+    let Some(hidden) = deleted::count(store) else {
+        let records = store.pages(keys_table(store), b"", None).map(|(key, bytes)| (key, Record::decode(bytes)));
+        return Ok(records.filter(|(key, record)| !deleted::hides(store, key, record)).count() as u64);
+    };
     Ok(store.count(keys_table(store)).saturating_sub(hidden))
 }
 

@@ -1,9 +1,12 @@
 //! Hides the keys that a module has deleted, until it has removed them: see [`crate::deletions`].
 //!
 //! The table [`TABLE`] has all unfinished deletions in one record under the empty key, each as four
-//! numbers: the fields of [`Deletion`]. A key that is created while a deletion lists its name is
-//! *spared*. The table of its database's state then has an empty record under the byte 253, the
-//! module and the id of the deletion (4 bytes each, big-endian), and the key.
+//! numbers: the fields of [`Deletion`]. It has an empty record under [`UNCOUNTED`] if one of them has
+//! begun without a count.
+//!
+//! A key that is created while a deletion lists its name is *spared*. The table of its database's
+//! state then has an empty record under the byte 253, the module and the id of the deletion (4 bytes
+//! each, big-endian), and the key.
 //!
 //! Invariant: a key is hidden if it is a hash or has the type of a module, and a deletion of its
 //! database lists it and does not spare it.
@@ -15,6 +18,7 @@ use outboard_sdk::{ReadAccess, Store, View, triggers};
 use super::layout::{DatabaseTables, FIRST_SHARED_TABLE, Kind, Record};
 
 const TABLE: u32 = FIRST_SHARED_TABLE + 8;
+const UNCOUNTED: &[u8] = b"?";
 /// The first byte of the key of a record that spares a key.
 const SPARED: u8 = 253;
 
@@ -79,7 +83,26 @@ pub(crate) fn change(store: &mut Store<'_>, change: impl FnOnce(&mut Vec<Deletio
         }
         put_number(&mut record, deletion.hidden_keys);
     }
-    if new.is_empty() { store.remove(TABLE, b"") } else { store.put(TABLE, b"", &record) }
+    if new.is_empty() {
+        store.remove(TABLE, b"");
+        store.delete(TABLE, UNCOUNTED);
+    } else {
+        store.put(TABLE, b"", &record);
+    }
+}
+
+/// Notes that the deletions hide more keys than they say, until the last one ends.
+pub(crate) fn mark_uncounted(store: &mut Store<'_>) {
+    store.put(TABLE, UNCOUNTED, b"");
+}
+
+/// Returns the number of hidden keys in the selected database, if it is known.
+pub(crate) fn count(view: &View<'_>) -> Option<u64> {
+    let hidden = of_database(view).map(|deletion| deletion.hidden_keys).reduce(|sum, count| sum + count);
+    match hidden {
+        Some(_) if view.get(TABLE, UNCOUNTED).is_some() => None,
+        _ => Some(hidden.unwrap_or(0)),
+    }
 }
 
 /// Refuses an engine in which the hidden keys would come back.

@@ -73,7 +73,7 @@ pub(super) fn delete_documents(store: &mut Store<'_>, name: &[u8], index: Index)
                 redis::ENGINE.call::<()>(store, ("DEL", keys))?;
             }
         }
-        Doomed::AtLeast(count) => {
+        Doomed::Many(count) => {
             let others = catalog::followed(&store.view()).filter(|other| other.schema.overlaps(&index.schema));
             let overlapping = others.map(|other| other.table).collect();
             Deletion { began_ms: store.now_ms(), next_key: Vec::new(), overlapping }.save(store, index.table);
@@ -86,23 +86,21 @@ pub(super) fn delete_documents(store: &mut Store<'_>, name: &[u8], index: Index)
 /// The documents that DD deletes.
 enum Doomed {
     Few(Vec<Vec<u8>>),
-    /// The count is exact unless an earlier deletion has many of the same keys.
-    AtLeast(u64),
+    /// They are not counted if an earlier deletion may have many of the same keys.
+    Many(Option<u64>),
 }
 
 impl Doomed {
     fn of(view: View<'_>, index: &Index) -> Doomed {
-        let everything = Query::everything();
         if index.has_deleted_keys && index.list(view, EVERY_DOCUMENT).len() > CHECKED_MAX {
-            let unchecked = Index { has_deleted_keys: false, ..index.clone() };
-            let entries = Search::new(view, &unchecked, &everything).count();
-            return Doomed::AtLeast(entries.saturating_sub(deletions::hidden_keys(&view)));
+            return Doomed::Many(None);
         }
+        let everything = Query::everything();
         let search = Search::new(view, index, &everything);
         match search.count() {
             0 => Doomed::Few(Vec::new()),
             1..=AT_ONCE_MAX => Doomed::Few(search.matches().map(|document| document.entry().key.clone()).collect()),
-            count => Doomed::AtLeast(count),
+            count => Doomed::Many(Some(count)),
         }
     }
 }

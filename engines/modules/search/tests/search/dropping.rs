@@ -175,6 +175,26 @@ fn a_second_deletion_of_the_same_keys_does_not_check_them_all() {
 }
 
 #[test]
+fn the_number_of_keys_is_exact_while_deletions_of_partly_the_same_keys_are_unfinished() {
+    let mut engine = resp2_engine();
+    engine.run("FT.CREATE first PREFIX 2 k1 other SCHEMA g TAG");
+    fill(&mut engine, 9_000);
+    (0..2_100).for_each(|number| drop(engine.run(&format!("HSET other{number} g a"))));
+    engine.run("SET kept text");
+    engine.run("FT.DROPINDEX first DD");
+    engine.run("FT.DROPINDEX i DD");
+
+    for step in 0.. {
+        assert_eq!(engine.run("DBSIZE"), "(integer) 1", "step {step}");
+        if engine.tables().len(DELETIONS_OF_REDIS) == 0 {
+            break;
+        }
+        (0..8).for_each(|_| drop(engine.run("HOUSEKEEPING")));
+    }
+    assert_eq!(call(&mut engine, &["KEYS", "*"]), ["kept"]);
+}
+
+#[test]
 fn deleted_documents_are_gone_for_exports_and_for_users_with_patterns() {
     let mut engine = filled(2_100);
     engine.run("SET kept text");
