@@ -111,6 +111,12 @@ fn an_export_or_a_backup_that_is_cut_off_or_killed_leaves_the_old_file_or_the_co
             cluster.crash_and_restart_all();
             cluster.settled();
         }
+
+        if fault == "KILL" {
+            cluster.run(&copy.words).ok();
+            let has_data = |path: &PathBuf| path.metadata().is_ok_and(|file| file.len() > 0);
+            assert!(!copy.unfinished().iter().any(has_data), "{context}: the next run has left its data");
+        }
     }
     assert!(kept >= ROUNDS / 4, "only {kept} faults have come in time");
 

@@ -8,6 +8,9 @@ use std::path::{Path, PathBuf};
 use crate::error::{CliError, Code, unwritable};
 use tempfile::NamedTempFile;
 
+/// Ends the name of a file that is not complete. Its writer holds a lock on it.
+const TEMP_SUFFIX: &str = ".outboard-part";
+
 /// Refuses to put plaintext under a name with the extension of age, as in `a.obk.age` and `a.AGE.tmp`.
 /// `remedy` says how to encrypt the data.
 pub(crate) fn check_plain_name(path: &Path, remedy: &str) -> Result<(), CliError> {
@@ -45,9 +48,13 @@ impl NewFile {
                 let what = format!("{} is not a regular file", path.display());
                 return Err(CliError::new(Code::Usage, what).help("write to stdout with - and redirect it"));
             }
+            remove_abandoned(folder(path));
             let begin = format!(".{}.", name.to_string_lossy());
-            let temp = tempfile::Builder::new().prefix(&begin).suffix(".part").tempfile_in(folder(path));
-            Target::Temp(temp.map_err(|error| unwritable(path, &error))?)
+            let temp = tempfile::Builder::new().prefix(&begin).suffix(TEMP_SUFFIX).tempfile_in(folder(path));
+            let temp = temp.map_err(|error| unwritable(path, &error))?;
+            // On a file system without locks, no other program gets the lock either.
+            drop(temp.as_file().lock());
+            Target::Temp(temp)
         };
         Ok(NewFile { path: path.to_owned(), target })
     }
@@ -86,6 +93,19 @@ impl Write for NewFile {
     }
 }
 
+/// Removes the files that killed programs have left in a directory. One that resists harms no result.
+fn remove_abandoned(folder: &Path) {
+    for entry in std::fs::read_dir(folder).into_iter().flatten().flatten() {
+        // The writer of an empty file may not have locked it yet.
+        if entry.file_name().as_encoded_bytes().ends_with(TEMP_SUFFIX.as_bytes())
+            && entry.metadata().is_ok_and(|found| found.is_file() && found.len() > 0)
+            && File::options().write(true).open(entry.path()).is_ok_and(|file| file.try_lock().is_ok())
+        {
+            drop(std::fs::remove_file(entry.path()));
+        }
+    }
+}
+
 /// Whether a path stands for stdout.
 pub(crate) fn is_stdout(path: &Path) -> bool {
     path.as_os_str() == "-"
@@ -104,6 +124,20 @@ mod tests {
     #[test]
     fn a_device_is_not_replaced_by_a_file() {
         assert!(NewFile::create(Path::new("/dev/null")).is_err_and(|error| error.code == Code::Usage));
+    }
+
+    #[test]
+    fn the_next_result_removes_what_a_killed_program_has_left_and_nothing_else() {
+        let folder = temp_dir();
+        let [left, foreign] = [".monday.Ab12Cd.outboard-part", ".film.part"].map(|name| folder.path().join(name));
+        [&left, &foreign].into_iter().for_each(|path| write_file(path, "half"));
+
+        let mut running = NewFile::create(&folder.path().join("tuesday")).expect("writable");
+        running.write_all(b"whole").expect("writable");
+        NewFile::create(&folder.path().join("wednesday")).expect("writable").finish().expect("renamed");
+        running.finish().expect("renamed");
+        assert_eq!(read_bytes(folder.path().join("tuesday")), b"whole");
+        assert_eq!([left.exists(), foreign.exists()], [false, true]);
     }
 
     #[test]
