@@ -56,3 +56,24 @@ impl Clock {
         store.put(RING, CLOCK_KEY, record.as_flattened());
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use outboard_sdk::Moment;
+    use outboard_sdk::testing::MemoryTables;
+
+    use super::*;
+
+    #[test]
+    fn the_clock_follows_a_step_back_of_the_log() {
+        let mut tables = MemoryTables::default();
+        let [first, second, back] = [9_000, 9_000, 5_000].map(|time_ms| {
+            let store = &mut Store::new(&mut tables, Moment { index: 1, time_ms, seed: 1 });
+            let mut clock = Clock::load(&store.view());
+            let micros = clock.advance();
+            clock.save(store);
+            micros
+        });
+        assert_eq!((first / 1_000, second, back / 1_000), (9_000, first + 1, 5_000));
+    }
+}

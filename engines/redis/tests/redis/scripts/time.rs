@@ -64,12 +64,9 @@ fn more_readings_than_a_millisecond_has_still_differ_and_the_log_catches_up() {
 }
 
 #[test]
-fn the_clock_follows_a_step_back_of_the_log() {
-    let mut tables = outboard_sdk::testing::MemoryTables::default();
-    for (time_ms, seconds) in [(9_000, "9"), (5_000, "5")] {
-        let moment = outboard_sdk::Moment { index: 1, time_ms, seed: 1 };
-        let words = ["EVAL", "return redis.call('TIME')[1]", "0"].map(Vec::from).into();
-        let reply = redis_engine::ENGINE.apply_in(&mut tables, moment, outboard_sdk::Context::default(), words);
-        assert_eq!(Value::parse(&reply.expect("it succeeds")).bytes(), seconds.as_bytes());
-    }
+fn the_clock_has_a_fixed_format() {
+    let mut engine = harness::engine();
+    let micros = readings(&mut engine, "EVAL", READ, 1)[0];
+    let stored = engine.tables().records().find(|it| (it.0, it.1) == (66, b"clock")).map(|it| it.2.to_vec());
+    assert_eq!(stored, Some([engine.now_ms(), micros].map(u64::to_le_bytes).concat()));
 }
