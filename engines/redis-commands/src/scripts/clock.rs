@@ -59,8 +59,8 @@ impl Clock {
 
 #[cfg(test)]
 mod tests {
-    use outboard_sdk::Moment;
     use outboard_sdk::testing::MemoryTables;
+    use outboard_sdk::{Moment, ReadAccess};
 
     use super::*;
 
