@@ -80,12 +80,15 @@ pub(crate) fn a_call_costs_the_same_however_large_the_cache_of_its_library_is(mu
     let source = "#!lua name=cache\nlocal cache = {}
         local function get(x) cache[x] = cache[x] or {x:upper(), #x} return cache[x] end
         redis.register_function('get', function(_, args) return get(args[1]) end)
-        redis.register_function('fill', function(_, args) for n = 1, args[1] do get('word' .. n) end end)";
+        redis.register_function('fill', function(_, args) for n = 1, 1000 do get(args[1] .. ':' .. n) end end)";
     run(&mut applier, txn, 1, &[b"FUNCTION", b"LOAD", source.as_bytes()]);
-    let [few, many] = ["1000", "30000"].map(|count| {
-        run(&mut applier, txn, 2, &[b"FCALL", b"fill", b"0", count.as_bytes()]);
+    let [few, many] = [0..1, 1..30].map(|thousands| {
+        let word = format!("word {}", thousands.start);
+        for thousand in thousands {
+            run(&mut applier, txn, 2, &[b"FCALL", b"fill", b"0", thousand.to_string().as_bytes()]);
+        }
         // The first call misses, and the second hits.
-        [(); 2].map(|()| run(&mut applier, txn, 3, &[b"FCALL", b"get", b"0", count.as_bytes()]).1)
+        [(); 2].map(|()| run(&mut applier, txn, 3, &[b"FCALL", b"get", b"0", word.as_bytes()]).1)
     });
     assert!(few.iter().zip(many).all(|(few, many)| 4 * many < 5 * few), "{few:?} and {many:?}");
 }
