@@ -113,6 +113,10 @@ impl Strings {
         (self.fixed_count, self.bytes) = (self.entries.len(), 0);
     }
 
+    pub(super) fn is_fixed(&self, string: StringRef) -> bool {
+        (string.0 as usize) < self.fixed_count
+    }
+
     /// Removes all strings but the fixed ones.
     pub fn reset(&mut self) {
         let (fixed, mask) = (self.fixed_count, self.buckets.len() - 1);

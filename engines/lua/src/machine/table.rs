@@ -36,6 +36,13 @@ pub(super) enum Absent {
     Spilled,
 }
 
+/// The lengths of the two parts of a table.
+#[derive(Copy, Clone, Default)]
+pub(super) struct Sizes {
+    pub(super) elements: u32,
+    pub(super) nodes: u32,
+}
+
 /// The contents of a table.
 #[derive(Clone, Default)]
 pub struct Table {
@@ -46,6 +53,9 @@ pub struct Table {
     pub(super) free_end: u32,
     pub(crate) metatable: Option<TableRef>,
     pub(super) absent: Absent,
+    /// Whether [`Table::next`] goes by the chains and not by the nodes. The order of the keys then
+    /// survives when the table is made again without some of them.
+    pub(super) goes_by_chains: bool,
     /// Whether it has been written to since it was created or pinned.
     pub(crate) is_changed: bool,
 }
@@ -62,16 +72,24 @@ impl Table {
         Table { array: elements.into(), ..Table::default() }
     }
 
-    /// Creates a table whose layout does not depend on the order of the fields.
-    pub(super) fn of_fields(mut fields: Vec<(Word, Word)>, strings: &Strings) -> Table {
+    /// Creates a table with at least these sizes, whose layout does not depend on the order of the
+    /// fields.
+    pub(super) fn of_fields(mut fields: Vec<(Word, Word)>, sizes: Sizes, strings: &Strings) -> Table {
         // The elements come first, in ascending order.
-        fields.sort_unstable_by_key(|(key, _)| {
-            (element_position(*key), key.string().map(|string| strings.get(string)), key.bits())
-        });
-        let elements = fields.iter().zip(0..).take_while(|((key, _), at)| element_position(*key) == *at).count();
-        let mut table = Table::with_sizes(elements, fields.len() - elements);
+        fields.sort_unstable_by_key(|(key, _)| (element_position(*key), rank(*key, strings)));
+        let (mut elements, mut in_array) = (sizes.elements as usize, 0);
+        while let Some((key, _)) = fields.get(in_array).filter(|(key, _)| element_position(*key) <= elements) {
+            elements = elements.max(element_position(*key) + 1);
+            in_array += 1;
+        }
+
+        let mut table = Table::with_sizes(elements, (fields.len() - in_array).max(sizes.nodes as usize));
         fields.into_iter().for_each(|(key, value)| table.put(key, value, strings));
         table
+    }
+
+    pub(super) fn sizes(&self) -> Sizes {
+        Sizes { elements: self.array.len() as u32, nodes: self.nodes.len() as u32 }
     }
 
     pub(super) fn of_library(number: u8, fields: usize) -> Table {
@@ -351,11 +369,32 @@ impl Table {
                     return Some((Word::of_number(position as f64 + 1.0), self.array[position]));
                 }
             }
+        } else if self.goes_by_chains {
+            return Some(self.next_by_chains(Some(key), strings));
         } else {
             first_node = self.find(key, strings)? + 1;
         }
+        if self.goes_by_chains {
+            return Some(self.next_by_chains(None, strings));
+        }
         let node = self.nodes[first_node..].iter().find(|node| !node.value.is_nil()).unwrap_or(&FREE);
         Some((node.key, node.value))
+    }
+
+    /// The field after a key, which need not exist any more. Keys follow their main positions, and
+    /// then their ranks.
+    #[cold]
+    fn next_by_chains(&self, after: Option<Word>, strings: &Strings) -> (Word, Word) {
+        let after = after.map(|key| (self.main_position(key, strings), rank(key, strings)));
+        for main in after.map_or(0, |(main, _)| main)..self.nodes.len() {
+            let chain = std::iter::successors(self.nodes.get(main), |node| self.nodes.get(node.next as usize));
+            let own = chain.filter(|node| !node.value.is_nil() && self.main_position(node.key, strings) == main);
+            let later = own.filter(|node| Some((main, rank(node.key, strings))) > after);
+            if let Some(node) = later.min_by_key(|node| rank(node.key, strings)) {
+                return (node.key, node.value);
+            }
+        }
+        (Word::NIL, Word::NIL)
     }
 
     /// The keys and values outside of the array, in the order of `pairs`.
@@ -373,6 +412,11 @@ impl Table {
     pub fn count(&self) -> usize {
         self.array.iter().filter(|value| !value.is_nil()).count() + self.fields().count()
     }
+}
+
+/// Orders keys. All but objects have the same rank in every interpreter.
+fn rank(key: Word, strings: &Strings) -> (Option<&[u8]>, u64) {
+    key.string().map_or((None, without_negative_zero(key).bits()), |string| (Some(strings.get(string)), 0))
 }
 
 /// The position that a key has in an array that is long enough, or one that no array has.

@@ -26,13 +26,18 @@ pub(super) struct Trace {
     found: Vec<(TableRef, Word)>,
 }
 
-/// The fields that a call has found in the watched tables.
+/// The fields that a call has found in the watched tables, with keys that it has computed.
 pub struct Found(pub(super) Vec<(TableRef, Word)>);
 
 impl Found {
     /// Whether one of the fields has this key.
     pub fn has_key(&self, key: Word) -> bool {
         self.0.iter().any(|(_, own)| *own == key)
+    }
+
+    /// Whether one of the fields has a value.
+    pub fn has_any(&self, lua: &Lua) -> bool {
+        self.0.iter().any(|(table, key)| !lua.heap.get(*table, *key).is_nil())
     }
 }
 
@@ -84,6 +89,7 @@ impl Trace {
             op::GET_TABLE => {
                 let place = field(b, c);
                 if let Some(table) = place.and(value(b).table())
+                    && c < FIRST_CONSTANT
                     && !heap.get(table, value(c)).is_nil()
                     && self.found.len() < FOUND_MAX
                 {

@@ -104,7 +104,6 @@ fn new_settings(lua: &mut Lua) -> Val {
 fn settings(lua: &mut Lua) -> Settings {
     let own = lua.upvalues().first().copied();
     let Some(Val::Table(array)) = own.or(lua.find_anchored(Anchor::JsonSettings)) else { return DEFAULTS };
-    lua.load_table(array);
     Settings::from_numbers(&lua.table(array).array)
 }
 

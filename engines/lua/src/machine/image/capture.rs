@@ -110,7 +110,7 @@ impl Lua {
 
         // After `cache = {}`, the records of the image's own table must go.
         if let Some(spills) = &self.spills {
-            let shared = spills.shared().map(|object| objects[&Original::of(object.val()).expect("it is an object")]);
+            let shared = spills.shared().filter_map(|value| Original::of(value.val())).map(|object| objects[&object]);
             let numbers = replaced.iter().map(|(number, _)| *number).collect();
             let is_reached = image.reached(&numbers, whole.referenced.iter().copied().chain(shared));
             replaced.retain(|(number, _)| is_reached[*number as usize]);
@@ -118,7 +118,7 @@ impl Lua {
 
         // Only now is it known which objects a single place refers to, so that they can spill with it.
         let mut records = RecordChanges::default();
-        if let Some(splitter) = Splitter::new(self, bytes.len(), &objects, whole.repeated) {
+        if let Some(splitter) = Splitter::new(self, bytes.len(), &objects, whole.repeats) {
             let mut divided = Encoder::new(self, &[], Some(known));
             divided.splitter = Some(splitter);
             bytes = divided.changes(json_settings, &replaced);

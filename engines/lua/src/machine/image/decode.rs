@@ -15,7 +15,7 @@ use crate::machine::heap::Heap;
 use crate::machine::prototype::Prototype;
 use crate::machine::spill::{Spill, Volume};
 use crate::machine::strings::Strings;
-use crate::machine::table::{Node, Table, TableRef};
+use crate::machine::table::{Node, Sizes, Table, TableRef};
 use crate::machine::value::{Id, Val, Word};
 
 /// The decoded changes of an image. They belong to the interpreter that has their strings.
@@ -94,7 +94,8 @@ impl<'a> Decoder<'a> {
             SPILLED => {
                 let number = self.number();
                 let volume = Volume { records: self.number(), bytes: self.number() };
-                let spill = Spill { number, volume, shared: self.list(Decoder::word) };
+                let sizes = Sizes { elements: self.number(), nodes: self.number() };
+                let spill = Spill { number, volume, sizes, shared: self.list(Decoder::word) };
                 let Object::Table(table, links) = self.object(code) else { unreachable!("a table follows") };
                 Object::Spilled(Box::new((table, links, spill)))
             }

@@ -1,6 +1,6 @@
 //! Writes the stored form of objects, for an image or for its changes.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::rc::Rc;
 
 use super::{ANCHORED, BOUND, BUILTIN, CLOSURE, COROUTINE, GLOBALS, MEMBER, SPILLED, STRING_METHODS};
@@ -11,7 +11,7 @@ use crate::machine::Lua;
 use crate::machine::coroutines::{Coroutine, Status};
 use crate::machine::heap::Closure;
 use crate::machine::prototype::Prototype;
-use crate::machine::spill::{Spill, Splitter};
+use crate::machine::spill::{Repeats, Spill, Splitter};
 use crate::machine::table::Table;
 use crate::machine::value::{Id, Val, Word};
 
@@ -48,8 +48,7 @@ pub(super) struct Encoder<'a> {
     known: Option<Known<'a>>,
     pub(super) strings: Numbering<u32>,
     pub(super) objects: Numbering<Original>,
-    /// Those of `objects` that were seen more than once.
-    pub(super) repeated: BTreeSet<Original>,
+    pub(super) repeats: Repeats,
     /// The numbers of the known objects that were seen.
     pub(super) referenced: Vec<u32>,
     /// `None` if no table spills.
@@ -69,7 +68,7 @@ impl<'a> Encoder<'a> {
             known,
             strings: Numbering::new(),
             objects: Numbering::new(),
-            repeated: BTreeSet::new(),
+            repeats: Repeats::default(),
             referenced: Vec::new(),
             splitter: None,
             prototypes: Numbering::new(),
@@ -168,7 +167,10 @@ impl<'a> Encoder<'a> {
 
     fn spilled(&mut self, spill: &Spill, staying: &Table) {
         self.out.push(SPILLED);
-        [spill.number, spill.volume.records, spill.volume.bytes].into_iter().for_each(|number| self.number(number));
+        let Spill { number, volume, sizes, .. } = *spill;
+        for number in [number, volume.records, volume.bytes, sizes.elements, sizes.nodes] {
+            self.number(number);
+        }
         self.words(&spill.shared);
         self.table(staying);
     }
@@ -241,7 +243,7 @@ impl<'a> Encoder<'a> {
         let count = self.objects.seen.len();
         let position = self.objects.number(original);
         if self.known.is_some() && self.objects.seen.len() == count {
-            self.repeated.insert(original);
+            self.repeats.objects.insert(original);
         }
         self.first_number() + position
     }
@@ -266,7 +268,12 @@ impl<'a> Encoder<'a> {
 
     pub(super) fn renumbered(&mut self, word: Word) -> Word {
         if let Some(string) = word.string() {
-            return word.with_address(self.strings.number(string.0));
+            let count = self.strings.seen.len();
+            let number = self.strings.number(string.0);
+            if self.known.is_some() && self.strings.seen.len() == count {
+                *self.repeats.strings.entry(string.0).or_default() += 1;
+            }
+            return word.with_address(number);
         }
         Original::of(word.val()).map_or(word, |original| word.with_address(self.number_of(original)))
     }

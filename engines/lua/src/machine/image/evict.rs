@@ -8,9 +8,9 @@ use crate::machine::value::{Id, Word};
 use crate::machine::{Found, Lua};
 
 impl Lua {
-    /// Removes those of the `found` fields that calls have added to restored tables. Returns whether
-    /// there were any, and the calls have left another change from which they may get other values.
-    pub fn evict(&mut self, image: &Image, restored: &Restored, Found(found): Found) -> bool {
+    /// Removes those of the `found` fields that calls have added to restored tables. Returns them if
+    /// the calls have left another change from which they may get other values.
+    pub fn evict(&mut self, image: &Image, restored: &Restored, Found(found): Found) -> Option<Found> {
         let mut tables = BTreeMap::new();
         let mut has_other_change = false;
         for (object, index) in restored.objects(image) {
@@ -22,12 +22,12 @@ impl Lua {
             }
         }
 
-        let mut has_evicted = false;
+        let mut evicted = Vec::new();
         for (table, key) in found {
             let was_absent = |before: &&Table| before.get(key, &self.heap.strings).is_nil();
             if !key.is_object() && tables.get(&table.0).is_some_and(was_absent) && !self.had_record(table, key) {
                 self.heap.set(table, key, Word::NIL);
-                has_evicted = true;
+                evicted.push((table, key));
             }
         }
 
@@ -37,7 +37,7 @@ impl Lua {
             now.is_changed
                 && fields.any(|(key, value)| differ(before.get(key.into(), &self.heap.strings), value.into()))
         };
-        has_evicted && (has_other_change || tables.iter().any(is_changed))
+        (!evicted.is_empty() && (has_other_change || tables.iter().any(is_changed))).then_some(Found(evicted))
     }
 }
 

@@ -17,7 +17,8 @@
 //! names, the settings of `cjson` as a value, a list of the numbers of the replaced objects, their
 //! replacements, and the new objects. New objects and chunks count from [`FIRST_NEW`]. Other code
 //! has its position in [`all_code`]. A [spilled](super::spill) table has its number, the count and
-//! the bytes of its records, a list of their shared objects, and then a table with its other fields.
+//! the bytes of its records, the lengths of its array and its nodes, a list of the records' shared
+//! values, and then a table with its other fields.
 
 mod capture;
 mod decode;

@@ -1,6 +1,6 @@
 //! Tables whose fields are stored one by one, so that a call pays only for the fields that it uses.
 //!
-//! Once the changes of an image are large, their tables *spill*: each field that can stand alone
+//! A table in the changes of an image *spills* when it gets large: each field that can stand alone
 //! moves to a record of its own. The other fields stay in the changes. An interpreter loads a record
 //! when it looks for the key, and all records of a table before it uses that table as a whole.
 //!
@@ -13,10 +13,10 @@ mod split;
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::Lua;
-use super::table::{Absent, Table, TableRef};
+use super::table::{Absent, Sizes, Table, TableRef};
 use super::value::{Val, Word};
-pub(super) use split::Splitter;
 pub use split::{RecordChange, RecordChanges};
+pub(super) use split::{Repeats, Splitter};
 
 /// The records of spilled tables, as the embedding program has stored them.
 pub trait Records {
@@ -40,7 +40,9 @@ pub struct Volume {
 pub(super) struct Spill {
     pub(super) number: u32,
     pub(super) volume: Volume,
-    /// The objects of the image that the records refer to.
+    /// Those of the whole table. Its length and the order of its keys depend on them.
+    pub(super) sizes: Sizes,
+    /// The objects and long strings of the image that the records refer to.
     pub(super) shared: Vec<Word>,
 }
 
@@ -66,7 +68,7 @@ impl Spills {
         Spills { records, tables: tables.collect(), has_loaded_table: false }
     }
 
-    /// The objects of the image that any record may refer to.
+    /// The values of the image that any record may refer to.
     pub(super) fn shared(&self) -> impl Iterator<Item = Word> {
         self.tables.values().flat_map(|spilled| spilled.spill.shared.iter().copied())
     }
@@ -121,10 +123,11 @@ impl Lua {
             }
         }
 
-        // The order of `pairs` must not depend on the fields that were loaded before.
+        // The layout must not depend on the fields that were loaded before.
+        let sizes = spilled.spill.sizes;
         self.heap.resizing(table, |table, strings| {
             let (metatable, is_changed) = (table.metatable, table.is_changed);
-            *table = Table { metatable, is_changed, ..Table::of_fields(fields, strings) };
+            *table = Table { metatable, is_changed, goes_by_chains: true, ..Table::of_fields(fields, sizes, strings) };
         });
     }
 

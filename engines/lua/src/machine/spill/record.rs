@@ -6,7 +6,7 @@
 //! | --- | --- |
 //! | 0, any value but a string or an object | its [`Word`] in 8 bytes, little-endian |
 //! | 1, a string | its length and its bytes |
-//! | 2, an object of the image | its position among the table's shared objects |
+//! | 2, an object or a long string of the image | its position among the table's shared values |
 //! | 3, a table | its metatable or nil, its array, its nodes, and the end of its free nodes |
 //!
 //! A node is a key, a value, and the position of the next node plus 1. `codec.rs` encodes numbers.
@@ -14,7 +14,7 @@
 use crate::codec::{Reader, put_bytes, put_number};
 use crate::machine::heap::Heap;
 use crate::machine::strings::Strings;
-use crate::machine::table::{Node, Table, TableRef};
+use crate::machine::table::{Node, Table};
 use crate::machine::value::{Val, Word};
 
 const SCALAR: u8 = 0;
@@ -26,6 +26,8 @@ const TABLE: u8 = 3;
 const RECORD_BYTES_MAX: usize = 1 << 20;
 /// A table that needs more bytes than this is not part of a record, so it can spill itself.
 const TABLE_BYTES_MAX: usize = 16 << 10;
+/// A string with more bytes than this is not copied into any number of records.
+const SHORT_BYTES_MAX: usize = 256;
 /// The deepest nesting of tables in a record.
 const DEPTH_MAX: u32 = 32;
 
@@ -61,12 +63,12 @@ fn put_plain(out: &mut Vec<u8>, word: Word, strings: &Strings) {
     }
 }
 
-/// How a record can hold an object.
+/// How a record can hold an object or a long string.
 pub(super) enum Holding {
-    /// As this position among the shared objects.
+    /// As this position among the shared values.
     Shared(usize),
-    /// As a copy, because nothing else refers to the table.
-    Copy(TableRef),
+    /// As a copy, which is possible for a string or a table.
+    Copy,
     Impossible,
 }
 
@@ -88,17 +90,16 @@ struct Encoder<'a> {
 
 impl Encoder<'_> {
     fn value(&mut self, word: Word, depth: u32) -> Option<()> {
-        if word.is_object() {
-            match (self.hold)(word) {
-                Holding::Shared(position) => {
-                    self.out.push(SHARED);
-                    put_number(&mut self.out, position as u64);
-                }
-                Holding::Copy(table) if depth < DEPTH_MAX => self.table(&self.heap.tables[table], depth + 1)?,
-                Holding::Copy(_) | Holding::Impossible => return None,
+        let is_long = word.string().is_some_and(|string| self.heap.strings.get(string).len() > SHORT_BYTES_MAX);
+        let holding = if word.is_object() || is_long { (self.hold)(word) } else { Holding::Copy };
+        match (holding, word.table()) {
+            (Holding::Shared(position), _) => {
+                self.out.push(SHARED);
+                put_number(&mut self.out, position as u64);
             }
-        } else {
-            put_plain(&mut self.out, word, &self.heap.strings);
+            (Holding::Copy, None) => put_plain(&mut self.out, word, &self.heap.strings),
+            (Holding::Copy, Some(table)) if depth < DEPTH_MAX => self.table(&self.heap.tables[table], depth + 1)?,
+            (Holding::Copy | Holding::Impossible, _) => return None,
         }
         (self.out.len() <= self.end).then_some(())
     }

@@ -6,7 +6,7 @@
 //! | run | the change is no cache if | example |
 //! | --- | --- | --- |
 //! | on the changed variables | the reply differs, or it assigns them again | `n = n + 1` |
-//! | without the new fields | the reply differs | `t[x] = t[x] or next_id()` |
+//! | without the new fields | it fills them, and the reply differs | `t[x] = t[x] or next_id()` |
 //! | with another value of a stored argument | the first value stays | `t[x] = t[x] or owner` |
 
 use outboard_lua::libraries::math;
@@ -61,9 +61,14 @@ impl Call<'_> {
             verdict = Verdict::Suspect(inputs, position);
         }
 
-        let is_same = !self.lua.evict(self.image, &self.restored, found)
-            || self.run_again(new_caller()?, &words).is_some_and(|again| again == reply);
-        Ok(if is_same { verdict } else { Verdict::State })
+        // A function that does not fill the fields again has another way to know that they are there.
+        if let Some(evicted) = self.lua.evict(self.image, &self.restored, found)
+            && self.run_again(new_caller()?, &words).is_some_and(|again| again != reply)
+            && evicted.has_any(self.lua)
+        {
+            return Ok(Verdict::State);
+        }
+        Ok(verdict)
     }
 
     /// Whether a read has left the argument at this position in the variables.

@@ -84,8 +84,52 @@ fn a_call_rewrites_only_the_fields_that_it_changes_and_leaves_none_of_a_table_th
 }
 
 #[test]
+fn a_queue_keeps_its_length_when_its_head_is_cleared() {
+    let functions = [("push", "for _ = 1, x do t[#t + 1] = 'job' end return #t"), ("pop", "t[x + 0] = nil")];
+    let mut engine = engine_with("local t = {}", &functions);
+    continue_script(&mut engine, "FCALL push 0 3000 => (integer) 3000");
+    assert!(!fields(&engine).is_empty());
+    for head in 1..=20 {
+        engine.run(&format!("FCALL pop 0 {head}"));
+        assert_eq!(engine.run("FCALL push 0 1"), format!("(integer) {}", 3000 + head));
+    }
+}
+
+#[test]
+fn a_traversal_over_several_calls_visits_each_field_once_while_it_clears_some() {
+    let sweep = "for _ = 1, 100 do
+            local key = next(t, last)
+            if last and t[last] % 4 > 0 then t[last] = nil end
+            last = key
+            if not key then return sum end
+            sum = sum + t[key]
+        end";
+    for key in ["'k' .. n", "n", "n * 7.5", "n % 2 == 0 and n / 2 or 'k' .. n"] {
+        let fill = format!("for n = 1, 2000 do t[{key}] = n end");
+        let mut engine = engine_with("local t, sum, last = {}, 0", &[("fill", &fill), ("sweep", sweep)]);
+        engine.run("FCALL fill 0");
+        (0..20).for_each(|_| assert_eq!(engine.run("FCALL sweep 0"), "(nil)", "{key}"));
+        assert_eq!(engine.run("FCALL sweep 0"), "(integer) 2001000", "{key}");
+        assert_eq!(fields(&engine).len(), 500, "{key}");
+    }
+}
+
+#[test]
+fn a_long_text_that_many_fields_have_is_stored_once() {
+    for (text, calls) in [("('x'):rep(10000)", 1), ("of_library", 300)] {
+        let fill = format!("for n = 1, {} do t[x .. ':' .. n] = {text} end", 6000 / calls / 4);
+        let functions = [("fill", &fill[..]), ("get", "return #t[x]")];
+        let mut engine = engine_with("local t, of_library = {}, ('x'):rep(10000)", &functions);
+        (0..calls).for_each(|call| assert_eq!(engine.run(&format!("FCALL fill 0 {call}")), "(nil)"));
+        continue_script(&mut engine, "FCALL get 0 0:5 => (integer) 10000");
+        assert!(engine.tables().records().map(|(_, _, value)| value.len()).sum::<usize>() < 200_000, "{text}");
+    }
+}
+
+#[test]
 fn large_tables_have_a_limit_at_which_nothing_is_lost() {
-    let functions = [("add", "for n = x, args[2] do t[n] = ('x'):rep(1e6) end"), ("get", "return #t[x + 0]")];
+    let functions =
+        [("add", "for n = x, args[2] do t[n] = ('x'):rep(1e6 - #(n .. '')) .. n end"), ("get", "return #t[x + 0]")];
     let mut engine = engine_with("local t = {}", &functions);
     continue_script(&mut engine, "FCALL add 0 1 25 => (nil)\nFCALL add 0 26 50 => (nil)");
     assert!(engine.run("FCALL add 0 51 51").ends_with("load it again to empty them, and keep the data in keys"));
@@ -95,8 +139,8 @@ fn large_tables_have_a_limit_at_which_nothing_is_lost() {
 
 #[test]
 fn fields_have_a_fixed_format() {
-    let body = "for n = 1, 8 do t[n] = true end t.text, t.__large = {'a', [0.5] = Class}, ('x'):rep(2^14)";
-    let mut engine = engine_with("local t, Class = {}, {}", &[("f", body), ("g", "t.__large = nil")]);
+    let body = "for n = 1, 2 do t[n] = true end t.text, t.large = {'a', [0.5] = Class}, ('x'):rep(2^14)";
+    let mut engine = engine_with("local t, Class = {}, {}", &[("f", body), ("g", "t.large = nil")]);
     continue_script(&mut engine, "FCALL f 0 => (nil)\nFCALL g 0 => (nil)");
 
     let hex = |bytes: &[u8]| bytes.iter().map(|byte| format!("{byte:02x}")).collect::<String>();

@@ -118,6 +118,20 @@ fn a_library_that_only_memoizes_works_in_reads_and_writes_with_any_number_of_arg
     }
 }
 
+#[test]
+fn a_read_may_fill_its_tables_when_they_are_first_needed() {
+    for (variables, body) in [
+        ("local t, is_ready = {}", "if not is_ready then for n = 1, 9 do t[n] = n * n end is_ready = true end"),
+        ("local t = {}", "if next(t) == nil then t[2], t[3] = 4, 9 end"),
+        ("local t = {}", "if #t == 0 then for n = 1, 9 do t[n] = n * n end end"),
+        ("local t, top = {}, 0", "while top < x + 0 do top = top + 1 t[top] = top * top end"),
+        ("local t, M = {}, {}", "if not M.is_ready then for n = 1, 9 do table.insert(t, n * n) end M.is_ready = 1 end"),
+    ] {
+        let mut engine = engine_with(variables, &[("f", &format!("{body} return t[x + 0] + 0"))]);
+        assert_eq!(engine.run("FCALL_RO f 0 3"), "(integer) 9", "{body}");
+    }
+}
+
 /// Variables, the body of a function that notes its argument, and that of one that returns 1 if it
 /// was noted.
 const STATES: &[(&str, &str, &str)] = &[
