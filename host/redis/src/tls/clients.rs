@@ -13,7 +13,7 @@ use rustls::server::danger::{ClientCertVerified, ClientCertVerifier};
 use rustls::{DigitallySignedStruct, DistinguishedName, SignatureScheme};
 use std::cell::Cell;
 use webpki::{EndEntityCert, KeyUsage, RawPublicKeyEntity, VerifiedPath};
-use x509_parser::prelude::{FromDer, X509Certificate, X509Error, X509Version};
+use x509_parser::prelude::{FromDer, ParsedExtension, X509Certificate, X509Error, X509Extension, X509Version};
 
 /// Maximum number of CAs that a client sends with its certificate. Each can cost a signature check.
 const SENT_AUTHORITIES_MAX: usize = 10;
@@ -212,7 +212,13 @@ fn check_time(certificate: &X509Certificate<'_>, now: UnixTime) -> Result<(), Re
 
 fn check_purpose(certificate: &X509Certificate<'_>) -> Result<(), Refusal> {
     let is_for_clients = certificate.extended_key_usage()?.is_none_or(|usage| usage.value.client_auth);
-    if is_for_clients { Ok(()) } else { Err(Refusal::OtherPurpose) }
+    // OpenSSL, and so Redis, still respects the older extension of Netscape.
+    let excludes_clients = |extension: &X509Extension<'_>| matches!(extension.parsed_extension(), ParsedExtension::NSCertType(kinds) if !kinds.ssl_client());
+    if is_for_clients && !certificate.extensions().iter().any(excludes_clients) {
+        Ok(())
+    } else {
+        Err(Refusal::OtherPurpose)
+    }
 }
 
 /// Checks that a certificate may sign a chain with this many further CAs.

@@ -29,6 +29,7 @@ issue short-ca P-256 short-ca 2 $ca,pathlen:0; issue too-deep P-256 short-ca 2 $
 issue server-ca P-256 server-ca 2 $ca extendedKeyUsage=serverAuth; below of-server-ca server-ca
 issue mute P-256 ca 2 $leaf keyUsage=keyEncipherment
 issue for-servers P-256 ca 2 $leaf extendedKeyUsage=serverAuth
+issue netscape P-256 ca 2 $leaf nsCertType=server
 issue own P-256 own 2 $leaf; below of-own own
 issue own-ca ed25519 own-ca 2 $ca; issue own-v1 P-384 own-v1 2; issue own-old P-256 own-old -1 $ca
 issue unlisted P-256 unlisted 2 $leaf
@@ -41,8 +42,8 @@ done > trusted.crt
 "#;
 
 const ADMITTED: &str = "plain of-middle own own-ca own-v1 large own-large of-large of-large-512";
-const REFUSED: &str =
-    "of-old-ca of-old-root own-old of-mute-ca of-mute-middle of-own of-too-deep of-server-ca for-servers mute unlisted";
+const REFUSED: &str = "of-old-ca of-old-root own-old of-mute-ca of-mute-middle of-own of-too-deep of-server-ca \
+                       for-servers netscape mute unlisted";
 
 #[test]
 #[ignore = "needs outside programs"]
