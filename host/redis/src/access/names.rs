@@ -17,7 +17,7 @@ const SIMILAR_BYTES_MAX: usize = 64;
 /// bytes. Shorter words, such as `count`, are often similar by chance.
 const TYPO_BYTES_MIN: usize = 6;
 /// The same for a name that is similar to that of a module of Redis.
-const MODULE_TYPO_BYTES_MIN: usize = 4;
+const MODULE_TYPO_BYTES_MIN: usize = 3;
 const LETTERS: &[u8] = b"abcdefghijklmnopqrstuvwxyz._-|";
 
 static FURTHER: LazyLock<BTreeSet<&str>> = LazyLock::new(|| {
@@ -182,6 +182,7 @@ mod tests {
             ("@dangerus", "@dangerous"),
             ("@module:dangerus", "@dangerous"),
             ("@module:jsno", "@module:json"),
+            ("@module:jsn", "@module:json"),
             ("@jsno", "@module:json"),
         ] {
             let error = Names::default().check(wrong).expect_err(wrong);
