@@ -17,6 +17,7 @@
 //! DIR/last-calls   when this node has last run each command (`last_calls.rs`)
 //! DIR/client-numbers
 //!                  the numbers that the IDs of Redis clients have used up (`client_numbers.rs`)
+//! DIR/redis-lines  digests of the lines of the users file (`host/redis/src/access/seen_lines.rs`)
 //! DIR/read-lease   exists once this node has run with read leases (`read_lease.rs`)
 //! DIR/restoring    exists until the restore of a backup is complete (`backup/restore.rs`)
 //! DIR/listen       the address on which the node has last listened, if it was given one

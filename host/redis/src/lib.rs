@@ -77,6 +77,7 @@ pub use access::names::NameError;
 pub use access::patterns::{PatternsError, parse_channels, parse_keys};
 pub use access::revocations::{LaterChange, keep_revocations};
 pub use access::rules::{FileRules, RulesError, parse_rules};
+pub use access::seen_lines::SeenLines;
 pub use access::user::Role;
 pub use access::users::{Users, UsersError, user_line};
 pub use backend::{Backend, PeerAnswer};

@@ -2,6 +2,7 @@
 //! protection.
 
 use crate::access::credentials::Reloads;
+use crate::access::seen_lines::SeenLines;
 use crate::access::users::Users;
 use crate::tls::AuthClients;
 use outboard_wire::limits::MemoryBudget;
@@ -22,6 +23,8 @@ pub struct Options {
     pub takes_user_from_certificate: bool,
     /// The users of the node's file, beside those of the cluster. With any, clients need a login.
     pub users: Users,
+    /// What that file had when the node last told the cluster of it.
+    pub seen_lines: SeenLines,
     /// Whether clients need a login even without a users file.
     pub requires_login: bool,
     /// Whether other machines can reach the listener. It sets this itself if a port is outside
@@ -89,6 +92,7 @@ impl Options {
             auth_clients: AuthClients::No,
             takes_user_from_certificate: false,
             users: Users::no_login(),
+            seen_lines: SeenLines::default(),
             requires_login: false,
             is_exposed: false,
             allows_anonymous: false,

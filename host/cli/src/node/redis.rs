@@ -2,6 +2,7 @@
 
 use std::net::{SocketAddr, TcpListener};
 use std::os::unix::net::UnixListener;
+use std::path::Path;
 
 use crate::error::{CliError, Code};
 use crate::node::redis_args::{PROTECT, RedisArgs};
@@ -9,7 +10,7 @@ use crate::node::redis_serving::Serving;
 use crate::node::redis_sockets::{self, DEFAULT_PERMISSIONS, Places, SocketFile};
 use crate::node::reload::{CredentialFiles, TlsFiles};
 use outboard_node::Node;
-use outboard_redis::{AuthClients, Options, Sockets, UpgradeHint};
+use outboard_redis::{AuthClients, Options, SeenLines, Sockets, UpgradeHint};
 use outboard_wire::limits::MemoryBudget;
 use outboard_wire::listeners::{Advertised, Endpoint, Port};
 
@@ -86,7 +87,11 @@ pub(crate) struct Listener {
 impl Listener {
     /// Binds the listener that the flags describe, for a node with this memory budget. Returns
     /// `None` without `--redis`.
-    pub(crate) fn prepare(args: &RedisArgs, memory: MemoryBudget) -> Result<Option<Listener>, CliError> {
+    pub(crate) fn prepare(
+        args: &RedisArgs,
+        data_dir: &Path,
+        memory: MemoryBudget,
+    ) -> Result<Option<Listener>, CliError> {
         let Places { address, path } = args.places()?;
         if args.redis.is_empty() {
             return Ok(None);
@@ -99,7 +104,8 @@ impl Listener {
             authorities: args.redis_ca_cert.clone().filter(|_| auth_clients != AuthClients::No),
             are_clients_optional: auth_clients == AuthClients::Optional,
         });
-        let files = CredentialFiles::new(tls, args.redis_users.clone(), args.redis_password_file.clone());
+        let seen = SeenLines::load(data_dir.join("redis-lines"));
+        let files = CredentialFiles::new(tls, args.redis_users.clone(), args.redis_password_file.clone(), seen);
         let usual = files.read_into(usual_options(memory))?;
         let master_names = args.redis_master_names.clone().map_or_else(|| usual.master_names.clone(), |names| names.0);
         let options = Options {
@@ -209,7 +215,7 @@ mod tests {
     }
 
     fn options_error(args: RedisArgs) -> CliError {
-        Listener::prepare(&args, MemoryBudget::default()).map(drop).expect_err("refused")
+        Listener::prepare(&args, Path::new("/no/such/node"), MemoryBudget::default()).map(drop).expect_err("refused")
     }
 
     #[test]
@@ -283,7 +289,9 @@ mod tests {
         let advertised = |redis_sentinel_advertise| {
             let redis_advertise = Endpoint::parse("db1:6379");
             let args = RedisArgs { redis_advertise, redis_sentinel_advertise, ..with_sentinel([127, 0, 0, 1]) };
-            let listener = Listener::prepare(&args, MemoryBudget::default()).expect("free").expect("a listener");
+            let listener = Listener::prepare(&args, Path::new("/no/such/node"), MemoryBudget::default())
+                .expect("free")
+                .expect("a listener");
             (listener.further[0].advertised.clone(), listener.further[0].address.port())
         };
         let (at, port) = advertised(None);

@@ -13,7 +13,7 @@ use crate::input::signals;
 use crate::node::watched_files::WatchedFiles;
 use outboard_interchange::text;
 use outboard_node::Gateway;
-use outboard_redis::{ClientCertificates, Options, Reloads, TlsConfig, TlsError, Users, UsersError};
+use outboard_redis::{ClientCertificates, Options, Reloads, SeenLines, TlsConfig, TlsError, Users, UsersError};
 use outboard_wire::metrics::Moment;
 use tokio::runtime::Runtime;
 use tokio::signal::unix::{Signal, SignalKind};
@@ -49,8 +49,7 @@ pub(crate) struct CredentialFiles {
     tls: Option<TlsFiles>,
     users: Option<PathBuf>,
     password: Option<PathBuf>,
-    /// For the hash of that password. With another salt, it would count as another password.
-    salt: [u8; 16],
+    seen: SeenLines,
     watched_tls: WatchedFiles,
     watched_users: WatchedFiles,
     /// The content of the users file that is in use.
@@ -62,19 +61,23 @@ pub(crate) struct CredentialFiles {
 
 impl CredentialFiles {
     /// Begins to watch the files, which have yet to be read.
-    pub(crate) fn new(tls: Option<TlsFiles>, users: Option<PathBuf>, password: Option<PathBuf>) -> CredentialFiles {
+    pub(crate) fn new(
+        tls: Option<TlsFiles>,
+        users: Option<PathBuf>,
+        password: Option<PathBuf>,
+        seen: SeenLines,
+    ) -> CredentialFiles {
         let of_tls = tls.iter().flat_map(|it| [&it.certificate, &it.key].into_iter().chain(&it.authorities));
         let watched_tls = WatchedFiles::new(of_tls.cloned().collect());
         let watched_users = WatchedFiles::new(users.iter().chain(&password).cloned().collect());
-        let salt = outboard_identity::crypto::random_bytes();
-        CredentialFiles { tls, users, password, salt, watched_tls, watched_users, ..CredentialFiles::default() }
+        CredentialFiles { tls, users, password, seen, watched_tls, watched_users, ..CredentialFiles::default() }
     }
 
     /// Reads the files, and returns the options with their content.
     pub(crate) fn read_into(&self, mut options: Options) -> Result<Options, CliError> {
         self.read_tls(|tls| options.tls = Some(tls))?;
         self.read_users(Reading::AtStart, |users| options.users = users)?;
-        Ok(Options { reloads: self.reloads.clone(), ..options })
+        Ok(Options { reloads: self.reloads.clone(), seen_lines: self.seen.clone(), ..options })
     }
 
     /// Reloads the files that change, and all of them at each hangup, until the node ends. The listener
@@ -135,7 +138,7 @@ impl CredentialFiles {
         let Some(path) = self.users.as_ref().or(self.password.as_ref()) else { return Ok(()) };
         let invalid = |why: &dyn Display| CliError::new(Code::Credentials, format!("{}: {why}", path.display()));
         let text = self.users.as_deref().map(read_text).transpose()?.unwrap_or_default();
-        let default = self.password.as_deref().map(|path| default_user(path, &self.salt)).transpose()?;
+        let default = self.password.as_deref().map(|path| default_user(path, &self.seen.salt())).transpose()?;
         let mut in_use = self.users_text.lock().unwrap_or_else(PoisonError::into_inner);
         if reading == Reading::AfterChange && self.watched_users.have_changed_meanwhile() {
             return Ok(());

@@ -119,6 +119,10 @@ impl Directory {
         self.followed.keys().filter(is_unlinked).map(String::as_str)
     }
 
+    pub(crate) fn file(&self) -> &Users {
+        &self.file
+    }
+
     /// Returns the names of the users whose lines differ in another file.
     pub(super) fn changed_by<'a>(&'a self, file: &'a Users) -> impl Iterator<Item = &'a String> {
         self.file.differences(file)

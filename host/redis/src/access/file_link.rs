@@ -77,7 +77,7 @@ pub(super) fn relist(mut user: User) -> User {
     user
 }
 
-fn digest(rights: &Limits) -> u64 {
+pub(super) fn digest(rights: &Limits) -> u64 {
     let account = Account { is_on: false, needs_no_password: false, epoch: 0, limits: rights.clone() };
     let hash = blake3::hash(account.definition(std::iter::empty()).as_bytes());
     u64::from_le_bytes(*hash.as_bytes().first_chunk().expect("a hash has 32 bytes"))

@@ -32,6 +32,7 @@ pub(crate) mod passwords;
 pub(crate) mod patterns;
 pub(crate) mod revocations;
 pub(crate) mod rules;
+pub(crate) mod seen_lines;
 pub(crate) mod source;
 pub(crate) mod user;
 pub(crate) mod users;

@@ -110,7 +110,7 @@ impl Users {
     }
 
     /// Returns the names of the users whose lines differ from those in another file.
-    pub(super) fn differences<'a>(&'a self, other: &'a Users) -> impl Iterator<Item = &'a String> {
+    pub(crate) fn differences<'a>(&'a self, other: &'a Users) -> impl Iterator<Item = &'a String> {
         self.known.keys().chain(other.known.keys()).filter(|name| self.known.get(*name) != other.known.get(*name))
     }
 

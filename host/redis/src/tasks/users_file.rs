@@ -1,14 +1,16 @@
 //! Tells the cluster what a new users file changes for the users that it stores. So the nodes
 //! without the file, the backups and the audit trail learn of a revocation too.
 //!
-//! A node reports only the changes that it has seen happen. Otherwise, two nodes with different
-//! files would keep undoing each other's reports.
+//! A node reports only the changes of its own file, also those from while it was down. Otherwise, two
+//! nodes with different files would keep undoing each other's reports.
 
 use super::users::refresh;
 use crate::access::definition;
 use crate::access::directory::Directory;
 use crate::access::names::Names;
+use crate::access::seen_lines::SeenLines;
 use crate::access::user::User;
+use crate::access::users::Users;
 use crate::worker::Worker;
 use outboard_wire::audit::Actor;
 use outboard_wire::client::{RequestBody, Response, UpdateRequest};
@@ -28,12 +30,17 @@ const WARNINGS_MAX: usize = 10;
 /// One thread does this for all.
 pub(crate) async fn report_users_file(worker: Rc<Worker>) -> Infallible {
     let credentials = &worker.listener.shared.credentials;
-    let mut changed = BTreeSet::new();
+    let options = &worker.listener.options;
+    let mut changed = BTreeSet::from_iter(options.seen_lines.changed_in(&options.users));
+    let mut is_saved = options.users.is_empty();
     let mut checked_catalog = None;
     let mut linked_revision = None;
     loop {
         tokio::time::sleep(CHECK_EVERY).await;
+        // In this order, every change that has led to this file is among those that are taken.
+        let file = credentials.users().file().clone();
         let reloaded = credentials.take_changed_lines();
+        is_saved &= reloaded.is_empty();
         let (users, commands) = (credentials.users(), worker.commands());
         if users.revision.is_none() || commands.manifest().is_none() {
             changed.extend(reloaded);
@@ -50,13 +57,24 @@ pub(crate) async fn report_users_file(worker: Rc<Worker>) -> Infallible {
         if std::mem::replace(&mut linked_revision, users.revision) != users.revision {
             changed.extend(users.unlinked().map(str::to_owned));
         }
-        if !changed.is_empty() && refresh(&worker, worker.listener.options.timeout_ms).await.is_ok() {
+        if !changed.is_empty() && refresh(&worker, options.timeout_ms).await.is_ok() {
             while let Some(name) = changed.first()
                 && report(&worker, name).await
             {
                 changed.pop_first();
             }
         }
+
+        if changed.is_empty() && !is_saved {
+            is_saved = file.differences(credentials.users().file()).next().is_none();
+            save(options.seen_lines.clone(), file).await;
+        }
+    }
+}
+
+async fn save(seen: SeenLines, file: Users) {
+    if let Ok(Err(error)) = tokio::task::spawn_blocking(move || seen.save(&file)).await {
+        tracing::warn!(%error, "cannot record in the data directory which lines the users file has");
     }
 }
 

@@ -64,7 +64,7 @@ pub(crate) fn run(args: StartArgs, token: Option<Token>, global: &Global) -> Res
     allow_files();
     let runtime = runtime()?;
     let hangups = Hangups::new(&runtime)?;
-    let listener = Listener::prepare(&args.redis, memory)?;
+    let listener = Listener::prepare(&args.redis, &data_dir, memory)?;
     let http = HttpListener::prepare(&args.http, memory)?;
     let joins = args.join.is_some() || !args.discovery.peers().is_empty();
     let is_member = joins || (formation::holds_node(&data_dir) && formation::has_tables(&data_dir));
