@@ -74,6 +74,12 @@ enum Server {
 impl ExportArgs {
     pub(super) fn format(&self) -> Result<export::Format, CliError> {
         let usage = |message, help| Err(CliError::new(Code::Usage, message).help(help));
+        if has_extension(&self.file, "gz") {
+            return usage(
+                "the name says that the file is compressed, but an export is not",
+                "export to a name without .gz, and then run gzip on that file",
+            );
+        }
         let is_rdb = self.format.map_or(has_extension(&self.file, "rdb"), |format| format == Format::Rdb);
         if !is_rdb {
             return match self.target {
