@@ -51,7 +51,7 @@ kinds! {
     ModuleData = "module-data", "Other data of modules that is no key, such as watches";
     Tables = "tables", "The tables of an engine";
     Timers = "timers", "Timers";
-    ExistingKeys = "existing-keys", "Keys of the cluster that a file of commands adds to or flushes";
+    ExistingKeys = "existing-keys", "Keys of the cluster that a file of commands adds to, deletes or flushes";
     RepeatedTimers = "repeated-timers", "The certainty that a timer which is due has not run already";
 }
 

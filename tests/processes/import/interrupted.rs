@@ -14,7 +14,7 @@ use std::collections::BTreeMap;
 /// The keys that need several writes. A small string precedes each in an export.
 const LARGE_KEYS: [&str; 8] = ["bits", "filter", "hash", "list", "log", "meter", "set", "zset"];
 const ELEMENTS: usize = 2_001;
-const ROUNDS: u64 = 24;
+const ROUNDS: u64 = 28;
 
 /// The lines of an export for each key.
 type Content = BTreeMap<String, Vec<Value>>;
@@ -68,7 +68,7 @@ fn files(cluster: &Cluster, client: &mut Redis, version: usize) -> [Vec<u8>; 3] 
         .take_while(|reply| *reply != Reply::bulk("end"))
         .for_each(|reply| assert!(!reply.is_error(), "{reply:?}"));
     assert!(!client.call("XREADGROUP GROUP workers ana STREAMS log:value >".split(' ')).is_error());
-    [export(cluster, "jsonl"), export(cluster, "rdb"), commands]
+    [export(cluster, "jsonl"), export(cluster, "rdb"), [commands, command(["QUIT"])].concat()]
 }
 
 #[test]
@@ -83,22 +83,26 @@ fn an_import_that_is_cut_off_or_killed_at_a_random_point_leaves_every_key_old_or
 
     for seed in 0..ROUNDS {
         let random = &mut Random::new(seed);
-        let format = [0, 0, 1, 0, 0, 2][seed as usize % 6];
+        let format = [0, 0, 1, 2, 0, 0, 2][seed as usize % 7];
         let file = &new_files[format];
         let at = 1 + random.below(file.len() as u64 - 1) as usize;
         let line_ends: Vec<usize> = (1..file.len()).filter(|end| file[end - 1] == b'\n').collect();
         let line_end = *random.pick(&line_ends);
 
-        // Only JSON is imported although it is damaged, so the other formats are mostly killed.
+        // Only JSON is imported although it is damaged, and commands can be cut off without a trace.
         let damaged = match (format, random.below(4)) {
             (0, 0) => Some(file[..line_end].to_vec()),
             (0, 1) => Some([&file[..line_end], b"#", &file[line_end..]].concat()),
             (0 | 1, 2) => Some(file[..at.min(file.len() - 2)].to_vec()),
+            (2, 0 | 1) => {
+                let starts: Vec<usize> = line_ends.iter().copied().filter(|end| file[*end] == b'*').collect();
+                Some(file[..*random.pick(&starts)].to_vec())
+            }
             _ => None,
         };
         if let Some(damaged) = damaged {
             let result = cluster.run(["import", &save(&cluster, "new", &damaged)]);
-            assert_ne!(result.code, Some(0), "seed {seed}: {result}");
+            assert!(result.code != Some(0) || format == 2, "seed {seed}: {result}");
         } else {
             let import = cluster.spawn(["import", &save(&cluster, "new", file), "--pipeline", "1"]);
             let marker = *random.pick(&LARGE_KEYS);

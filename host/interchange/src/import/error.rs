@@ -112,6 +112,16 @@ pub enum ImportError {
         /// What is in the way.
         objection: Objection,
     },
+    /// A file of commands has run up to some that the engine has rejected.
+    #[error("the import stopped at {unit} {at}, because the later commands may depend on the rejected one")]
+    Rejected {
+        /// What the file counts, such as `line`.
+        unit: &'static str,
+        /// The number of the first command that has not run.
+        at: u64,
+        /// The value of `--allow-loss` with which the import goes on.
+        needed: Losses,
+    },
     /// A file of commands has run up to a point, and a write has failed there.
     #[error("the import stopped at {unit} {at}: {source}")]
     Interrupted {
@@ -193,13 +203,32 @@ pub enum Objection {
     #[error("the engine has no command {0}")]
     Unknown(String),
     /// The result would depend on keys that the cluster has, or would remove them.
-    #[error("{what}")]
+    #[error("{command} {harm}")]
     ExistingKeys {
-        /// What the command would do.
-        what: String,
+        /// The name of the command.
+        command: String,
+        /// What it would do.
+        harm: Harm,
         /// The value of `--allow-loss` with which it runs.
         needed: Losses,
     },
+}
+
+/// What a command of a file would do to the keys of the cluster.
+#[derive(Debug, thiserror::Error)]
+pub enum Harm {
+    /// It takes away keys that it does not name.
+    #[error("would remove or move the keys that the cluster has")]
+    Flushes,
+    /// A second run would repeat its effect on this key.
+    #[error("would work on the value that {0} already has in the cluster")]
+    AddsTo(String),
+    /// It deletes this key, and no new value takes effect together with that.
+    #[error("would delete the value that {0} has in the cluster, before a new one is complete")]
+    Deletes(String),
+    /// It changes this key at the very end of the file.
+    #[error("would change the value that {0} has in the cluster, and the file may be cut off there")]
+    MayBeCut(String),
 }
 
 /// What keeps a Redis from being moved while it is in use.

@@ -46,7 +46,7 @@ use pipeline::Pipeline;
 use sink::Events;
 
 pub use csv::HasHeader;
-pub use error::{Ambiguity, ImportError, Misfit, Objection, Obstacle, Promotion, Stage};
+pub use error::{Ambiguity, Harm, ImportError, Misfit, Objection, Obstacle, Promotion, Stage};
 pub use file::{Format, Opened, Recognized, TextOptions};
 pub use live::follow::{
     AfterRefusal, Findings, FollowOptions, Lag, MissingCommand, Moved, Operator, RIGHTS, Step, Switched, follow,

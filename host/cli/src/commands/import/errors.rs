@@ -5,7 +5,7 @@ use crate::error::{CliError, Code, module_for};
 use crate::input::loss;
 use outboard_client::ClientError;
 use outboard_interchange::import::{
-    Ambiguity, ImportError, Misfit, Objection, Obstacle, Promotion, RIGHTS, Stage, UPGRADE,
+    Ambiguity, Harm, ImportError, Misfit, Objection, Obstacle, Promotion, RIGHTS, Stage, UPGRADE,
 };
 
 impl From<ImportError> for CliError {
@@ -45,8 +45,18 @@ impl From<ImportError> for CliError {
                 "correct or remove that command, or install an engine that has it (outboard engine upgrade \
                  redis-stack has JSON, FT, BF and TS); commands for a server or a connection need redis-cli",
             ),
-            ImportError::Commands { objection: Objection::ExistingKeys { needed, .. }, .. } => {
-                let advice = "a second run would repeat its effect, so delete such keys or use an empty database";
+            ImportError::Commands { objection: Objection::ExistingKeys { harm, needed, .. }, .. } => {
+                let advice = match harm {
+                    Harm::Flushes | Harm::AddsTo(_) => {
+                        "a second run would repeat its effect, so delete such keys or use an empty database"
+                    }
+                    Harm::Deletes(_) => "put the deletion and the new value between MULTI and EXEC",
+                    Harm::MayBeCut(_) => "if the file is complete, end it with a line that says QUIT",
+                };
+                with_code(Code::LossNotAllowed).help(format!("{advice}; {}", loss::help(needed)))
+            }
+            ImportError::Rejected { needed, .. } => {
+                let advice = "the earlier commands have run, so correct this one and import the rest of the file";
                 with_code(Code::LossNotAllowed).help(format!("{advice}; {}", loss::help(needed)))
             }
             ImportError::Interrupted { unit, at, source } => CliError::from(source)

@@ -1,15 +1,16 @@
 //! Refuses a file of commands before its first write, if the engine lacks one of them, or if they
 //! would work on data that the cluster already has.
 //!
-//! Commands do not replace their keys: a second run of RPUSH or INCR repeats its effect.
+//! Commands do not replace their keys: a second run of RPUSH or INCR repeats its effect. And a file
+//! has no mark at its end, so it may delete a key only together with a complete new value.
 
 use std::collections::{HashMap, HashSet};
 use std::hash::{BuildHasher, RandomState};
 
-use super::{Batch, Call};
+use super::{Batch, Call, Standing};
 use crate::encoding::show;
 use crate::import::digest::parse;
-use crate::import::error::{ImportError, Objection};
+use crate::import::error::{Harm, ImportError, Objection};
 use crate::import::pipeline::Target;
 use crate::import::sink::{Event, Events};
 use crate::loss::Loss;
@@ -92,22 +93,27 @@ impl<'a> Checker<'a> {
 
     async fn check(&mut self, batch: &Batch) -> Result<(), ImportError> {
         let mut doubtful = Vec::new();
-        for call in batch.groups.iter().flatten() {
+        for (call, group) in batch.groups.iter().flat_map(|group| group.iter().map(move |call| (call, group))) {
             let Some(&writes) = self.writes.get(call.name()) else {
                 let objection = Objection::Unknown(show(&call.words[0]));
                 return Err(ImportError::Commands { unit: self.unit, at: call.at, objection });
             };
             let database = self.database(call.database);
             if removes_others(call, database, &self.used) {
-                return self.refuse(call, "would remove or move the keys that the cluster has");
+                return self.refuse(call, Harm::Flushes);
             }
 
             let replaced = replaced_keys(call);
+            if let Some(harm) = harm_of_cut(call, group).filter(|_| writes) {
+                let old =
+                    replaced.iter().copied().chain(changed_keys(call)).filter(|key| self.may_be_old(database, key));
+                doubtful.extend(old.map(|key| (call, database, key, harm)));
+            }
             replaced.iter().for_each(|key| self.note_replaced(database, key));
             // The history of a key leads to its value only if the key is missing at first.
             if writes && (batch.is_history || !is_repeatable(call)) {
                 let old = changed_keys(call).iter().filter(|key| self.may_be_old(database, key));
-                doubtful.extend(old.map(|key| (call, database, key)));
+                doubtful.extend(old.map(|key| (call, database, key, Harm::AddsTo as fn(String) -> Harm)));
             }
         }
         if doubtful.is_empty() {
@@ -115,21 +121,31 @@ impl<'a> Checker<'a> {
         }
 
         let mut reads = self.client.transaction().timeout(self.target.timeout);
-        for (_, database, key) in &doubtful {
+        for (_, database, key, _) in &doubtful {
             reads = reads.select(*database).command_bytes(vec!["EXISTS".into(), Bytes::clone(key)]);
         }
         match reads.await?.into_iter().zip(doubtful).find(|(count, _)| *count != Reply::Integer(0)) {
-            Some((_, (call, _, key))) => {
-                self.refuse(call, &format!("would work on the value that {} already has in the cluster", show(key)))
-            }
+            Some((_, (call, _, key, harm))) => self.refuse(call, harm(show(key))),
             None => Ok(()),
         }
     }
 
-    fn refuse(&self, call: &Call, what: &str) -> Result<(), ImportError> {
+    fn refuse(&self, call: &Call, harm: Harm) -> Result<(), ImportError> {
         let needed = self.target.allowed.union([Loss::ExistingKeys].into_iter().collect());
-        let objection = Objection::ExistingKeys { what: format!("{} {what}", call.name()), needed };
+        let objection = Objection::ExistingKeys { command: call.name().to_owned(), harm, needed };
         Err(ImportError::Commands { unit: self.unit, at: call.at, objection })
+    }
+}
+
+/// What a command does to an existing key if the file is cut off, or the import is killed.
+fn harm_of_cut(call: &Call, group: &[Call]) -> Option<fn(String) -> Harm> {
+    let deletes = matches!(call.name(), "DEL" | "UNLINK");
+    let is_refilled = call.words.len() == 2 && group.last().is_some_and(|last| last.at != call.at);
+    match call.standing {
+        Standing::OpenLine => Some(Harm::MayBeCut),
+        Standing::Last if deletes => Some(Harm::MayBeCut),
+        Standing::Closed if deletes && !is_refilled => Some(Harm::Deletes),
+        Standing::Transaction | Standing::Closed | Standing::Last => None,
     }
 }
 

@@ -85,8 +85,12 @@ pub(super) fn shows_syntax(head: &[u8]) -> bool {
 
 /// Whether a text consists of commands beyond doubt, although the user has named another format.
 pub(super) fn is_certain(head: &[u8]) -> bool {
-    let name = lines_of(head).next().and_then(|line| line.split(u8::is_ascii_whitespace).next());
-    Syntax::of(head).is_some() && name.is_some_and(is_in_capitals)
+    let first = lines_of(head).next().unwrap_or_default();
+    let name = first.split(u8::is_ascii_whitespace).next().unwrap_or_default();
+    // In CSV, a quote cannot begin within a field.
+    let first_field = first.split(|byte| b",;\t".contains(byte)).next().unwrap_or_default();
+    let has_quoted_word = first_field.windows(2).any(|pair| pair == b" \"");
+    Syntax::of(head).is_some() && (is_in_capitals(name) || has_quoted_word)
 }
 
 fn is_in_capitals(word: &[u8]) -> bool {
@@ -108,6 +112,20 @@ pub(super) struct Call {
     /// `None` stands for that of `--database`.
     database: Option<u8>,
     words: Command,
+    standing: Standing,
+}
+
+/// Where a command stands in its file, which shows whether its group is complete.
+#[derive(Copy, Clone, Eq, PartialEq)]
+enum Standing {
+    /// Between MULTI and EXEC.
+    Transaction,
+    /// Another command follows its group.
+    Closed,
+    /// The file ends after its group, so more of that may be cut off.
+    Last,
+    /// The file ends within its line, so the command itself may be cut off.
+    OpenLine,
 }
 
 impl Call {
@@ -156,11 +174,14 @@ pub(super) fn read(
         if is_resp && at == 1 && words[0].eq_ignore_ascii_case(b"SELECT") {
             reader.postponed.get_or_insert_with(Postponed::new);
         }
-        reader.add(at, words).map_err(|error| located(at, error))?;
+        reader.add(at, words, parser.has_open_line()).map_err(|error| located(at, error))?;
     }
 
     if let Some(begun_at) = reader.multi {
         return Err(located(begun_at, invalid("this MULTI has no EXEC; is the file cut off?")));
+    }
+    for call in reader.batches.group.iter_mut().filter(|call| call.standing == Standing::Closed) {
+        call.standing = Standing::Last;
     }
     reader.batches.end_group();
     reader.batches.send();
@@ -182,9 +203,14 @@ struct Reader<'a> {
 }
 
 impl Reader<'_> {
-    fn add(&mut self, at: u64, mut words: Command) -> io::Result<()> {
+    fn add(&mut self, at: u64, mut words: Command, is_open_line: bool) -> io::Result<()> {
         words[0] = words[0].to_ascii_uppercase().into();
-        let mut call = Call { at, database: self.database, words };
+        let standing = match self.multi {
+            Some(_) => Standing::Transaction,
+            None if is_open_line => Standing::OpenLine,
+            None => Standing::Closed,
+        };
+        let mut call = Call { at, database: self.database, words, standing };
         match (call.name(), self.multi) {
             ("SELECT", _) => self.database = self.selected(&call.words[1..])?,
             ("MULTI", None) => {
@@ -201,6 +227,7 @@ impl Reader<'_> {
             }
             ("MULTI", Some(_)) => return Err(invalid("MULTI stands within a transaction")),
             (name @ ("EXEC" | "DISCARD"), None) => return Err(invalid(format!("{name} has no MULTI"))),
+            ("QUIT" | "EXIT", None) => self.batches.end_group(),
             (name, _) if WITHOUT_EFFECT.contains(&name) => {}
             (_, multi) => {
                 if let Some(postponed) = &mut self.postponed {
@@ -244,7 +271,10 @@ impl<'a> Batches<'a> {
     /// Whether a command must take effect together with the commands before it.
     fn continues_group(&self, call: &Call) -> bool {
         let Some(first) = self.group.first() else { return false };
-        let is_same_key = first.database == call.database && first.key().is_some() && first.key() == call.key();
+        let is_cut_from_key =
+            |key: &Bytes| call.standing == Standing::OpenLine && call.key().is_none_or(|it| key.starts_with(it));
+        let is_same_key = first.database == call.database
+            && first.key().is_some_and(|key| Some(key) == call.key() || is_cut_from_key(key));
 
         // Commands that are too large for a transaction are divided, unless that could destroy a value.
         let has_room = self.group_bytes + weight(&call.words) <= GROUP_BYTES_MAX;

@@ -1,13 +1,15 @@
 //! Sends the batches of a file of commands, one at a time.
 //!
 //! A batch is one transaction. It has a request id, so it takes effect once, also if the leader
-//! changes. A group that the engine rejects is skipped.
+//! changes. A group that the engine rejects ends the import, because later commands may build on it,
+//! unless the user has allowed to skip it.
 
 use super::{Batch, Call};
 use crate::encoding::show;
 use crate::import::error::ImportError;
 use crate::import::pipeline::Target;
 use crate::import::tally::Tally;
+use crate::loss::{Loss, Losses};
 use outboard_client::{Client, ClientError};
 use outboard_wire::client::in_transaction;
 
@@ -32,6 +34,9 @@ pub(in crate::import) async fn run(batch: Batch, target: &Target, tally: &mut Ta
                     waiting.extend([later, earlier]);
                 } else {
                     refuse(&calls, &error, tally);
+                    if let Some(needed) = target.allowed.lacks(Losses::from_iter([Loss::Records])) {
+                        return Err(ImportError::Rejected { unit: tally.unit, at: calls[0].at, needed });
+                    }
                 }
             }
             Err(source) => return Err(ImportError::Interrupted { unit: tally.unit, at: calls[0].at, source }),

@@ -19,11 +19,12 @@ const CUT: &str = "the file is cut off; for an append-only file, redis-check-aof
 pub(super) struct Parser<R> {
     text: R,
     position: Position,
+    has_open_line: bool,
 }
 
 impl<R: BufRead> Parser<R> {
     pub(super) fn new(text: R) -> Parser<R> {
-        Parser { text, position: Position::new() }
+        Parser { text, position: Position::new(), has_open_line: false }
     }
 
     /// Skips blank lines and comments. Returns the first byte of the next command.
@@ -42,6 +43,11 @@ impl<R: BufRead> Parser<R> {
         self.position.line()
     }
 
+    /// Whether the file has ended within the line of the last command, which may be cut off.
+    pub(super) fn has_open_line(&self) -> bool {
+        self.has_open_line
+    }
+
     /// Reads the command that [`Parser::peek`] has found. It fails with `InvalidData` if the
     /// command is malformed.
     pub(super) fn command(&mut self) -> io::Result<Command> {
@@ -54,6 +60,7 @@ impl<R: BufRead> Parser<R> {
             let chunk = self.text.fill_buf()?;
             let count = chunk.iter().take_while(|byte| !is_line_end(**byte)).count();
             if count == 0 {
+                self.has_open_line = chunk.is_empty();
                 return split(&line).map_err(invalid);
             }
             if line.len() + count > COMMAND_BYTES_MAX {
