@@ -32,7 +32,7 @@ fn the_examples_pass_all_checks_there_and_back() {
             cluster.run(["call", "OPEN", account, "Ben"]).ok();
             // This creates a piece that changes nothing in the merged record.
             cluster.run(["call", "BOOK", account, "0"]).ok();
-            cluster.run(["engine", "rollback"]).ok();
+            cluster.run(["engine", "rollback", "--allow-loss", "BALANCES"]).ok();
             assert_eq!(cluster.run(["call", "ACCOUNT", account]).ok().text(), "Ben: 0 after 1 entries");
         }
     });
