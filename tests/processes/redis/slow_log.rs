@@ -58,5 +58,8 @@ fn a_long_read_a_transaction_and_an_endless_script_are_listed_with_their_client(
     assert_eq!(run(&mut client, "EXEC"), Reply::Array(vec![Reply::Integer(1)]));
     assert!(client.call(["EVAL", "while true do end", "0"]).is_error());
     let expected = ["EVAL", "EXEC", "EVAL_RO"].map(|name| (Reply::bulk(name), Reply::bulk("report")));
-    assert_eq!(listed(&mut client), expected);
+    // On a busy machine, the engine's own housekeeping can take long too.
+    let mut own = listed(&mut client);
+    own.retain(|(name, _)| !matches!(name, Reply::Bulk(name) if name.starts_with(b"HOUSEKEEPING")));
+    assert_eq!(own, expected);
 }
