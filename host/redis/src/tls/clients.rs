@@ -213,12 +213,9 @@ fn check_time(certificate: &X509Certificate<'_>, now: UnixTime) -> Result<(), Re
 fn check_purpose(certificate: &X509Certificate<'_>) -> Result<(), Refusal> {
     let is_for_clients = certificate.extended_key_usage()?.is_none_or(|usage| usage.value.client_auth);
     // OpenSSL, and so Redis, still respects the older extension of Netscape.
-    let excludes_clients = |extension: &X509Extension<'_>| matches!(extension.parsed_extension(), ParsedExtension::NSCertType(kinds) if !kinds.ssl_client());
-    if is_for_clients && !certificate.extensions().iter().any(excludes_clients) {
-        Ok(())
-    } else {
-        Err(Refusal::OtherPurpose)
-    }
+    let mut extensions = certificate.extensions().iter().map(X509Extension::parsed_extension);
+    let is_excluded = extensions.any(|it| matches!(it, ParsedExtension::NSCertType(kinds) if !kinds.ssl_client()));
+    if is_for_clients && !is_excluded { Ok(()) } else { Err(Refusal::OtherPurpose) }
 }
 
 /// Checks that a certificate may sign a chain with this many further CAs.

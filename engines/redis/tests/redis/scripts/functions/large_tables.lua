@@ -37,7 +37,10 @@ register('set', function(a, b) fields[key(a)] = value(b) end)
 register('delete', function(a) fields[key(a)] = nil return show(fields[key(a)], 1) end)
 register('get', function(a) return show(fields[key(a)], 3) end)
 register('raw', function(a, b) local old = rawget(fields, key(a)) rawset(fields, key(b), old) return show(old, 3) end)
-register('mutate', function(a, b) local it = fields[key(a)] if type(it) == 'table' and it ~= Point then it.b = b end end)
+register('mutate', function(a, b)
+    local it = fields[key(a)]
+    if type(it) == 'table' and it ~= Point then it.b = b end
+end)
 register('hold', function(a) local old = last last = fields[key(a)] return {show(old, 3), old == last} end)
 register('collect', function(a) local old = show(fields[key(a)], 3) collectgarbage() return old end)
 register('show', function(a) return {show(fields[key(a)], 1), redis.sha1hex(show(fields, 4))} end)
