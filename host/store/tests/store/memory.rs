@@ -18,6 +18,8 @@ fn merging_reading_and_installing_many_zeros_takes_the_memory_of_a_few_values() 
     // The peak is that of the process, so no other test may run in it.
     if std::env::var_os(IS_ALONE).is_none() {
         let mut alone = Command::new(std::env::current_exe().expect("a path"));
+        // Otherwise glibc keeps the freed values of each thread, and the peak depends on their timing.
+        alone.env("MALLOC_MMAP_THRESHOLD_", "1048576");
         let status = alone.args(["--ignored", "many_zeros"]).env(IS_ALONE, "1").status();
         return assert!(status.expect("the test starts").success());
     }
