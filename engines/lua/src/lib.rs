@@ -22,6 +22,6 @@ pub mod short;
 pub use api::until_zero;
 pub use compiler::{SyntaxError, compile};
 pub use machine::{Builtins, Captured, Changes, Image, Renumbering, Restored};
-pub use machine::{Found, Function, Strings, Table, TableRef, Val, Word};
+pub use machine::{Function, Strings, Table, TableRef, Val, Word};
 pub use machine::{Lua, LuaError, Member, Members, Outcome, Prototype, failure};
 pub use machine::{RecordChange, RecordChanges, Records, Volume};

@@ -1,5 +1,6 @@
 //! One engine command: its options, sending it, and its reply.
 
+use outboard_wire::script_writes;
 use outboard_wire::invocation::OwnedInvocation;
 use std::future::IntoFuture;
 use std::pin::Pin;
@@ -84,12 +85,28 @@ impl<'a> Call<'a> {
             Box::pin(self.client.check_size(&[&self.arguments])).await?;
         }
         let command = OwnedInvocation::new(self.context, std::mem::take(&mut self.arguments));
-        let response = if self.context.may_wait {
-            Box::pin(self.wait(command)).await?
-        } else {
-            self.attempt(command.encode()).await?
+        let may_write = command.words.first().is_some_and(|name| script_writes::may_need_write(name));
+        let for_log = may_write.then(|| command.clone());
+        let answer =
+            if self.context.may_wait { Box::pin(self.wait(command)).await } else { self.attempt(command.encode()).await };
+        let response = match (answer, for_log) {
+            (Err(ClientError::Rejected(error)), Some(read)) if script_writes::asks_for_write(&error) => {
+                Box::pin(self.run_in_log(read, error)).await?
+            }
+            (answer, _) => answer?,
         };
         expect_response!(response, "a command", Response::Reply(bytes) => bytes)
+    }
+
+    /// Runs a read that has asked for a write with this error: see [`script_writes`].
+    async fn run_in_log(&self, read: OwnedInvocation, error: String) -> Result<Response, ClientError> {
+        let (body, policy) = (script_writes::in_log(read), self.client.retry_policy(false));
+        match self.client.inner.call(body, policy, self.timeout).await {
+            Ok(response) => Ok(response.into_only_reply().map_or_else(|other| other, Response::Reply)),
+            // The role of this client cannot write.
+            Err(ClientError::Forbidden(_)) => Err(ClientError::Rejected(error)),
+            Err(error) => Err(error),
+        }
     }
 
     async fn attempt(&self, mut arguments: Vec<Bytes>) -> Result<Response, ClientError> {

@@ -37,6 +37,7 @@ use crate::spares::Spare;
 use bytes::Bytes;
 use outboard_store::{Change, RangeIter, RecordIter, StoreError, Table, Transaction, View};
 use outboard_tables::misuse::Measured;
+use outboard_wire::script_writes;
 use outboard_wire::FORMAT_LEVEL;
 use outboard_wire::engine_log::{Level, Source};
 use outboard_wire::entry_limits::{EntryLimits, Limit};
@@ -554,8 +555,11 @@ impl Applier {
         // A failed command may have left some.
         drop(instance.take_changed());
         let tables = take_tables(&mut self.placeholder, txn);
-        let (tables, outcome) =
-            if reads { instance.query(tables, fuel, at, command) } else { instance.apply(tables, fuel, at, command) };
+        let (tables, outcome) = if reads {
+            read_in_log(instance, tables, fuel, call)
+        } else {
+            instance.apply(tables, fuel, at, command)
+        };
         restore_tables(&mut self.placeholder, txn, tables);
         outcome
     }
@@ -574,6 +578,20 @@ impl Drop for Applier {
         if let Some(instance) = self.warm.take() {
             self.sandbox.spares().retire(instance);
         }
+    }
+}
+
+/// Runs a read of a transaction, and then the [write](script_writes) that it may ask for.
+fn read_in_log(instance: &mut Instance, tables: Tables, fuel: u64, call: &Call<'_>) -> (Tables, Result<Outcome, CallError>) {
+    let Call { at, command } = *call;
+    match instance.query(tables, fuel, at, command) {
+        (tables, Ok(Outcome::Rejected(error)))
+            if script_writes::may_need_write(command.name()) && script_writes::asks_for_write(&error) =>
+        {
+            let words = [&[script_writes::WRITE], &command.words[1..]].concat();
+            instance.apply(tables, instance.fuel_left(), at, command.with_words(&words))
+        }
+        ended => ended,
     }
 }
 

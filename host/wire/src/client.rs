@@ -695,6 +695,22 @@ pub fn argument_bytes(arguments: &[Bytes]) -> usize {
 }
 
 impl Response {
+    /// Returns the reply to the only command of a transaction, or the response to that command that is
+    /// not a reply.
+    pub fn into_only_reply(mut self) -> Result<Bytes, Response> {
+        if let Response::Replies(replies) = &mut self
+            && let [reply] = &mut replies[..]
+        {
+            return Ok(std::mem::take(reply));
+        }
+        if let Response::Rejected(text) | Response::Failed(text) = &mut self
+            && let Some(start) = text.strip_suffix(&in_transaction(0)).map(str::len)
+        {
+            text.truncate(start);
+        }
+        Err(self)
+    }
+
     /// The reply that tells an index of the log.
     pub fn index(index: u64) -> Response {
         Response::Reply(format!(":{index}\r\n").into())

@@ -41,6 +41,11 @@ impl<'a, W: AsRef<[u8]>> Invocation<'a, W> {
         }
     }
 
+    /// Returns other words with the same context and sender.
+    pub fn with_words(self, words: &'a [W]) -> Self {
+        Invocation { preamble: self.preamble, words }
+    }
+
     /// The name of the command; empty if it has no words.
     #[inline]
     pub fn name(self) -> &'a [u8] {

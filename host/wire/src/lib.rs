@@ -58,6 +58,7 @@ pub mod redis_users;
 pub mod report;
 pub mod returns;
 pub mod script_reads;
+pub mod script_writes;
 pub mod sender;
 pub mod slow_runs;
 pub mod status;

@@ -16,31 +16,20 @@ use super::{Anchor, Lua, Outcome};
 impl Lua {
     /// Runs the functions of scripts until only this many frames are left.
     pub(super) fn execute(&mut self, floor: usize) -> Outcome<()> {
-        if self.trace.is_some() { self.execute_traced(floor) } else { self.run_frames::<false>(floor) }
-    }
-
-    /// A second copy of the loops, so that other calls do not pay for the trace.
-    #[inline(never)]
-    fn execute_traced(&mut self, floor: usize) -> Outcome<()> {
-        self.run_frames::<true>(floor)
-    }
-
-    #[inline(always)]
-    fn run_frames<const IS_TRACED: bool>(&mut self, floor: usize) -> Outcome<()> {
         while self.frames.len() > floor {
             let frame = *self.frame();
             let prototype = Rc::clone(self.prototype(&frame).expect("a library function has returned or failed"));
-            self.run_frame::<IS_TRACED>(&prototype, frame)?;
+            self.run_frame(&prototype, frame)?;
         }
         Ok(())
     }
 
     /// Runs a function until it returns, or calls another function of a script.
     #[inline(always)]
-    fn run_frame<const IS_TRACED: bool>(&mut self, prototype: &Prototype, frame: Frame) -> Outcome<()> {
+    fn run_frame(&mut self, prototype: &Prototype, frame: Frame) -> Outcome<()> {
         let (Frame { base, mut pc, .. }, frames) = (frame, self.frames.len());
         loop {
-            let instruction = self.run_in_registers::<IS_TRACED>(prototype, frame.closure, base, &mut pc);
+            let instruction = self.run_in_registers(prototype, frame.closure, base, &mut pc);
             self.frame().pc = pc;
             let (a, b) = (base.wrapping_add(instruction.a()), instruction.b());
             match instruction.operation() {
@@ -82,7 +71,7 @@ impl Lua {
 
     /// Returns the first instruction that it cannot run, and leaves `next_pc` behind it.
     #[inline(always)]
-    fn run_in_registers<const IS_TRACED: bool>(
+    fn run_in_registers(
         &mut self,
         prototype: &Prototype,
         closure: Id<Closure>,
@@ -98,9 +87,6 @@ impl Lua {
             let instruction = Instruction(code[pc]);
             pc = pc.wrapping_add(1);
             let a = instruction.a();
-            if IS_TRACED && let Some(trace) = &mut self.trace {
-                trace.note(heap, closure, base, &registers[..], instruction);
-            }
             macro_rules! register {
                 ($number:expr) => {
                     registers[$number % REGISTERS]

@@ -8,8 +8,8 @@
 //! - `execute` runs instructions. It leaves calls to `calls`, and metamethods to `operators`.
 //! - `coroutines` suspends and resumes calls, and `errors` describes what has failed and where.
 //! - `library` creates the members of read-only tables when a script first uses them.
-//! - `image` carries functions with their upvalues from one interpreter to others, and `trace`
-//!   watches how a call uses them. `spill` loads the fields of their large tables on demand.
+//! - `image` carries functions with their upvalues from one interpreter to others, and `spill`
+//!   loads the fields of their large tables on demand.
 
 mod calls;
 mod collector;
@@ -24,7 +24,6 @@ mod prototype;
 mod spill;
 mod strings;
 mod table;
-mod trace;
 mod value;
 
 use std::any::Any;
@@ -49,8 +48,6 @@ pub use spill::{RecordChange, RecordChanges, Records, Volume};
 pub(crate) use strings::StringRef;
 pub use strings::Strings;
 pub use table::{Table, TableRef};
-pub use trace::Found;
-use trace::Trace;
 use value::Id;
 pub use value::{Val, Word};
 
@@ -78,7 +75,6 @@ pub struct Lua {
     anchors: [Word; Anchor::ALL.len()],
     /// What the embedding program keeps during the script.
     pub(crate) kept: Option<Box<dyn Any>>,
-    trace: Option<Box<Trace>>,
     /// `None` unless a restored table has spilled.
     spills: Option<Box<Spills>>,
     /// The state of `math.random`.
@@ -126,7 +122,6 @@ impl Lua {
             libraries,
             anchors: [Word::UNUSED; _],
             kept: None,
-            trace: None,
             spills: None,
             random: 0,
             tuning: [200; 2],

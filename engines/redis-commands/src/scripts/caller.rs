@@ -164,11 +164,6 @@ impl Caller {
         }
     }
 
-    /// Whether the script runs as a read.
-    pub(super) fn is_read(&self) -> bool {
-        !self.has_store
-    }
-
     /// Advances `os.clock` and returns its time.
     pub(super) fn read_clock_micros(&mut self) -> u64 {
         self.clock_micros += TICK_MICROS;

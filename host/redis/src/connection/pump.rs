@@ -217,7 +217,13 @@ impl Connection {
         backend: &dyn DynBackend,
     ) -> bool {
         self.now = now;
-        let (kind, bytes) = (&self.replies.order.expected(sequence).kind, completion.bytes());
+        let expected = self.replies.order.expected(sequence);
+        if let Completion::Read(Response::Rejected(error), _) | Completion::Answer(Response::Rejected(error)) = &completion
+            && expected.asks_for_write(error)
+        {
+            completion = Completion::NeedsWrite;
+        }
+        let (kind, bytes) = (&expected.kind, completion.bytes());
         if bytes > SMALL_BYTES && matches!(kind, ReplyKind::Read(..)) && !self.replies.has_room_for(sequence, bytes) {
             completion = Completion::NoMemory(bytes);
         }

@@ -45,6 +45,8 @@ pub(crate) enum Completion {
     Taken(Response, Receipt),
     /// The reply to a read was dropped for lack of memory. It had this many bytes.
     NoMemory(usize),
+    /// A read has to [run again in the log](outboard_wire::script_writes).
+    NeedsWrite,
     /// The result of a login.
     Login(LoginOutcome),
     /// A text that was created outside of the connection's task.
@@ -82,6 +84,7 @@ impl Completion {
             }
             Completion::Text(text) => text.len(),
             Completion::NoMemory(_)
+            | Completion::NeedsWrite
             | Completion::Login(_)
             | Completion::KeyCounts(_)
             | Completion::Node(_)

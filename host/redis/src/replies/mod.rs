@@ -30,6 +30,7 @@ use deliveries::Deliveries;
 use inbox::{Completion, Ticket};
 use order::ReplyOrder;
 use outboard_wire::client::RequestBody;
+use outboard_wire::engine_change::LogMoment;
 use outboard_wire::gateway::{Connected, Submission};
 use outboard_wire::limits::redis::UNREAD_BYTES_MAX;
 use route::ReplyRoute;
@@ -100,6 +101,13 @@ impl<E> Replies<E> {
 
     /// Stores a response in its slot.
     pub(crate) fn on_completion(&mut self, sequence: u64, completion: Completion, now: Instant) {
+        let completion = match completion {
+            // The reads behind it must have seen its entry.
+            Completion::Answer(response) if self.order.has_become_write(sequence) => {
+                Completion::Read(response, LogMoment { index: self.route.last_entry(), time_ms: 0 })
+            }
+            other => other,
+        };
         self.admission.on_reply(if let Completion::NoMemory(bytes) = completion { bytes } else { completion.bytes() });
         if let Some(freed) = self.order.on_completion(sequence, completion) {
             self.admission.finish(freed.concurrency, freed.argument_bytes, now);

@@ -3,6 +3,9 @@
 //!
 //! Reads run side by side, so one that is long or retried can see a newer state than those behind
 //! it. Their replies are then dropped, and they are repeated.
+//!
+//! A read can turn out to need a write. That is sent when all earlier reads have their final reply, and
+//! the later ones must then have seen it.
 
 use super::admission::Concurrency;
 use super::inbox::Completion;
@@ -18,6 +21,8 @@ struct Slot<E> {
     state: State,
     /// The state that a read has seen.
     seen: Option<LogMoment>,
+    /// Whether it is a read that has been sent again as a write. It is never repeated.
+    has_become_write: bool,
     /// Replies of later commands that did not need a response from the node.
     after: Vec<u8>,
 }
@@ -30,6 +35,8 @@ enum State {
     },
     /// The reply, which had this many bytes, was dropped: there was no memory, or it was too old.
     ToRepeat(usize),
+    /// The read waits for its turn to become a write.
+    NeedsWrite,
     Answered(Completion),
 }
 
@@ -45,6 +52,8 @@ pub(crate) struct ReplyOrder<E> {
     reserved_bytes: usize,
     /// Number of requests that have to be repeated.
     to_repeat: usize,
+    /// Number of reads that wait to become a write.
+    to_write: usize,
     /// All requests below this sequence number have their final response.
     checked: u64,
     /// The state that the last read among them has seen, while further requests are in progress.
@@ -77,6 +86,7 @@ impl<E> ReplyOrder<E> {
             kept_bytes: 0,
             reserved_bytes: 0,
             to_repeat: 0,
+            to_write: 0,
             checked: 0,
             seen: None,
             too_old: None,
@@ -105,7 +115,8 @@ impl<E> ReplyOrder<E> {
     /// Adds a request and returns its sequence number.
     pub(crate) fn push(&mut self, expect: E, concurrency: Concurrency, argument_bytes: usize) -> u64 {
         let state = State::InFlight { reserved: 0 };
-        self.slots.push_back(Slot { expect, concurrency, argument_bytes, state, seen: None, after: Vec::new() });
+        let (seen, has_become_write, after) = (None, false, Vec::new());
+        self.slots.push_back(Slot { expect, concurrency, argument_bytes, state, seen, has_become_write, after });
         self.first + self.slots.len() as u64 - 1
     }
 
@@ -129,6 +140,11 @@ impl<E> ReplyOrder<E> {
             slot.state = State::ToRepeat(bytes);
             return None;
         }
+        if let Completion::NeedsWrite = completion {
+            self.to_write += 1;
+            slot.state = State::NeedsWrite;
+            return None;
+        }
         self.kept_bytes += completion.bytes();
         (slot.state, slot.seen) = if let Completion::Read(response, seen) = completion {
             (State::Answered(Completion::Answer(response)), Some(seen))
@@ -146,7 +162,8 @@ impl<E> ReplyOrder<E> {
             let State::Answered(_) = slot.state else { return };
             // A second attempt began after all earlier reads had ended, so it is in order even if
             // the time was stepped back.
-            if is_older(slot.seen, self.seen) && self.too_old.replace(self.checked) != Some(self.checked) {
+            let is_too_old = !slot.has_become_write && is_older(slot.seen, self.seen);
+            if is_too_old && self.too_old.replace(self.checked) != Some(self.checked) {
                 return self.drop_replies(restart);
             }
             self.seen = slot.seen.or(self.seen);
@@ -170,6 +187,25 @@ impl<E> ReplyOrder<E> {
             slot.state = State::ToRepeat(completion.bytes());
             restart(slot.argument_bytes);
         }
+    }
+
+    /// Returns the next read whose turn it is to become a write, and counts it as sent. Writes keep
+    /// their order, so it need not wait for the reply to an earlier one.
+    pub(crate) fn next_write(&mut self) -> Option<(u64, &mut E)> {
+        if self.to_write == 0 {
+            return None;
+        }
+        let mut unchecked = (self.checked..).zip(self.slots.range_mut(position(self.first, self.checked)..));
+        let (sequence, slot) = unchecked.find(|(_, slot)| !slot.has_become_write)?;
+        let State::NeedsWrite = slot.state else { return None };
+        (slot.state, slot.has_become_write) = (State::InFlight { reserved: 0 }, true);
+        self.to_write -= 1;
+        Some((sequence, &mut slot.expect))
+    }
+
+    /// Returns whether a request is a read that has become a write.
+    pub(crate) fn has_become_write(&self, sequence: u64) -> bool {
+        self.slots[position(self.first, sequence)].has_become_write
     }
 
     /// Returns whether reads are repeated for their order. A new one would be too old as well.
@@ -203,7 +239,8 @@ impl<E> ReplyOrder<E> {
         for slot in self.slots.iter_mut().rev() {
             if let State::Answered(completion) = &mut slot.state {
                 self.kept_bytes -= completion.bytes();
-                change(&slot.expect, slot.concurrency, completion);
+                let concurrency = if slot.has_become_write { Concurrency::Write } else { slot.concurrency };
+                change(&slot.expect, concurrency, completion);
                 self.kept_bytes += completion.bytes();
             }
         }
@@ -217,7 +254,7 @@ impl<E> ReplyOrder<E> {
         let mut numbered = (self.first..).zip(&self.slots);
         numbered.find_map(|(sequence, slot)| match slot.state {
             State::ToRepeat(reply_bytes) => Some(RetryRead { sequence, expect: &slot.expect, reply_bytes }),
-            State::InFlight { .. } | State::Answered(_) => None,
+            State::InFlight { .. } | State::NeedsWrite | State::Answered(_) => None,
         })
     }
 

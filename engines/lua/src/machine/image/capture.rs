@@ -30,16 +30,9 @@ pub struct Changes {
     pub bytes: Vec<u8>,
     /// What has become of the fields that are stored apart.
     pub records: RecordChanges,
-    pub(in crate::machine) objects: Vec<Original>,
-    strings: Vec<u32>,
 }
 
 impl Changes {
-    /// Whether they have this string of the interpreter that has captured them.
-    pub fn have_string(&self, string: Word) -> bool {
-        string.string().is_some_and(|string| self.strings.contains(&string.0))
-    }
-
     /// Whether they equal the changes with this stored form, with which the image was restored.
     pub fn are_stored_as(&self, bytes: &[u8]) -> bool {
         self.bytes == bytes && self.records.is_empty()
@@ -125,8 +118,7 @@ impl Lua {
             records = divided.splitter.expect("it has got one").finish();
         }
 
-        let objects = replaced.into_iter().map(|(_, original)| original).chain(whole.objects.seen).collect();
-        Changes { bytes, records, objects, strings: whole.strings.seen }
+        Changes { bytes, records }
     }
 
     /// Whether the copy of an object may differ from what the image has under this number.

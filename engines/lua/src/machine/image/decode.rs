@@ -25,12 +25,6 @@ pub(super) struct Overlay {
     pub(super) json_settings: Word,
 }
 
-impl Overlay {
-    pub(super) fn none() -> Overlay {
-        Overlay { replaced: BTreeMap::new(), added: Vec::new(), json_settings: Word::UNUSED }
-    }
-}
-
 impl Image {
     /// Reads [`Captured::bytes`](super::Captured::bytes), and creates their strings. The caller
     /// fixes those.
@@ -44,7 +38,7 @@ impl Image {
     #[inline]
     pub(super) fn decode_changes(&self, bytes: &[u8], heap: &mut Heap) -> Overlay {
         if bytes.is_empty() {
-            return Overlay::none();
+            return Overlay { replaced: BTreeMap::new(), added: Vec::new(), json_settings: Word::UNUSED };
         }
         let mut decoder = Decoder::new(bytes, &mut heap.strings);
         let chunks = decoder.list(|decoder| {

@@ -46,7 +46,7 @@ pub(super) struct Encoder<'a> {
     builtins: &'a [(Val, &'a str)],
     /// `None` for an image.
     known: Option<Known<'a>>,
-    pub(super) strings: Numbering<u32>,
+    strings: Numbering<u32>,
     pub(super) objects: Numbering<Original>,
     pub(super) repeats: Repeats,
     /// The numbers of the known objects that were seen.

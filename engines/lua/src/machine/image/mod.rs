@@ -6,7 +6,6 @@
 //!
 //! - `capture` makes an image or its changes. `encode` writes them, and `decode` reads them.
 //! - `restore` creates their objects in an interpreter.
-//! - `evict` removes the fields that a call has added to them.
 //! - `reach` finds those that changes have cut off.
 //!
 //! The stored form of an image is a list of strings, and then each object after a byte for its
@@ -23,7 +22,6 @@
 mod capture;
 mod decode;
 mod encode;
-mod evict;
 mod reach;
 mod restore;
 

@@ -17,11 +17,11 @@ pub struct Restored {
     /// The function that was asked for.
     pub function: Val,
     /// For each object of the image, and then for each new one, 0 or the index of its copy plus 1.
-    pub(super) made: Vec<u32>,
+    made: Vec<u32>,
     /// The builtins among them, with their numbers.
     builtins: Vec<(u32, Val)>,
-    /// The changes with which it was restored.
-    pub(super) overlay: Overlay,
+    /// The numbers of the objects that the changes have replaced, in order.
+    replaced: Vec<u32>,
     /// Whether there is a coroutine or an iterator, which change without a mark.
     has_unmarked: bool,
     json_settings: Word,
@@ -55,7 +55,7 @@ impl Restored {
     }
 
     pub(super) fn is_replaced(&self, number: u32) -> bool {
-        self.overlay.replaced.contains_key(&number)
+        self.replaced.binary_search(&number).is_ok()
     }
 
     /// What a value of the image is in the interpreter, unless it is an object without a copy.
@@ -86,7 +86,7 @@ impl Image {
             function: Val::Nil,
             made: vec![0; self.objects.len() + overlay.added.len()],
             builtins: Vec::new(),
-            overlay: Overlay::none(),
+            replaced: overlay.replaced.keys().copied().collect(),
             has_unmarked: false,
             json_settings: Word::UNUSED,
         };
@@ -101,7 +101,7 @@ impl Image {
         }
 
         let Copier { restored, spills, .. } = copier;
-        let restored = Restored { function, json_settings, overlay, ..restored };
+        let restored = Restored { function, json_settings, ..restored };
         if !spills.is_empty() {
             lua.spills = Some(Box::new(Spills::new(records(), spills)));
         }

@@ -150,11 +150,4 @@ impl Lua {
             pending.extend(contents.filter_map(|it| Word::from(it).table()).filter(|inner| seen.insert(inner.0)));
         }
     }
-
-    /// Whether a spilled table had a record for a key that it has looked up.
-    pub(super) fn had_record(&self, table: TableRef, key: Word) -> bool {
-        let spilled = self.spills.as_ref().and_then(|spills| spills.tables.get(&table.0));
-        let name = record::key(key, &self.heap.strings);
-        spilled.zip(name).is_some_and(|(spilled, name)| matches!(spilled.loaded.get(&name), Some(Some(_))))
-    }
 }

@@ -22,14 +22,11 @@ pub(in crate::scripts) struct Callee<'a> {
 
 /// A call that has ended.
 pub(in crate::scripts) struct Call<'a> {
-    pub(super) lua: &'a mut Lua,
-    pub(super) name: &'a [u8],
-    pub(super) image: &'a Image,
-    pub(super) restored: Restored,
+    lua: &'a Lua,
+    image: &'a Image,
+    restored: Restored,
     /// The tables of the keys and of the other arguments.
-    pub(super) arguments: [Val; 2],
-    pub(super) key_count: usize,
-    pub(super) word_count: usize,
+    arguments: [Val; 2],
 }
 
 /// Runs a function in a new interpreter, and then `conclude`. After an `Err`, none of its writes
@@ -41,39 +38,21 @@ pub(in crate::scripts) fn call(
     conclude: &mut dyn FnMut(Call, &Ending) -> Result<()>,
 ) -> Result<Ending> {
     let Callee { name, program, object, changes, records } = callee;
-    let may_repeat = caller.is_read();
     interpret(Loaded::get(program, Form::Program), caller, |lua, start| {
         let Start::Image(image) = start else { unreachable!("a program has an image") };
         let redis = Member::Library(redis::LIBRARY_OF_FUNCTIONS).create(lua);
         lua.set_field(lua.globals, "redis", redis);
         let restored = image.restore(lua, object, changes, records, registration::BUILTINS);
 
-        let (key_count, word_count) = (inputs.key_count, inputs.words.len());
         let mut words = inputs.words.into_iter();
-        let arguments = [array_of(lua, words.by_ref().take(key_count)), array_of(lua, words)];
-        if may_repeat {
-            // The function may change its arguments, so their strings wait at the start of the
-            // stack.
-            arguments.into_iter().for_each(|array| push_elements(lua, array));
-        }
+        let arguments = [array_of(lua, words.by_ref().take(inputs.key_count)), array_of(lua, words)];
 
         let ending = finish(lua, name, restored.function, &arguments)?;
         if restored.may_have_changed(lua) {
-            conclude(Call { lua, name, image, restored, arguments, key_count, word_count }, &ending)?;
+            conclude(Call { lua, image, restored, arguments }, &ending)?;
         }
         Ok(ending)
     })
-}
-
-fn push_elements(lua: &mut Lua, array: Val) {
-    let Val::Table(array) = array else { unreachable!("an array is a table") };
-    let mut index = 1;
-    while let element = lua.table(array).element(index)
-        && !element.is_nil()
-    {
-        lua.push(element);
-        index += 1;
-    }
 }
 
 impl Call<'_> {

@@ -2,11 +2,10 @@
 //!
 //! - `loaded` keeps decoded scripts, and `stamp` identifies their bytecode and its compiler.
 //! - `library` builds the functions of a library, which `registration` collects, and `function`
-//!   calls one. `caches` judges what a read has changed in the library.
+//!   calls one.
 //! - `globals` lists what a script can use, among it the library `redis`.
 //! - `replies` converts between replies and values.
 
-mod caches;
 mod function;
 mod globals;
 mod library;
@@ -22,7 +21,6 @@ use outboard_sdk::{Error, Result, Value};
 
 use super::caller::Caller;
 use super::{Inputs, Sha};
-pub(super) use caches::Verdict;
 pub(super) use function::{Call, Callee, call};
 pub(super) use library::{Built, Entry, build, build_joined};
 use loaded::{Form, Loaded, Start};

@@ -7,6 +7,7 @@ use bytes::Bytes;
 use outboard_resp::Protocol;
 use outboard_wire::client::{CommandRequest, Consistency, RequestBody};
 use outboard_wire::invocation::{OwnedInvocation, Preamble};
+use outboard_wire::script_writes;
 use std::time::Instant;
 
 /// A command in progress.
@@ -44,6 +45,8 @@ pub(crate) enum ReplyKind {
     Ignored,
     /// The reply to a command that reads, from a transaction with only this command.
     ReadInLog,
+    /// The same for a read that has asked for that, because it changes something.
+    WriteOfRead,
     /// The replies to a transaction.
     Transaction(Vec<Step>),
     /// The reply to WATCH.
@@ -139,10 +142,25 @@ impl ReplyKind {
 impl Expected {
     /// Returns the request that repeats this read.
     pub(crate) fn repeated_read(&self) -> RequestBody {
-        let Expected { kind: ReplyKind::Read(preamble, consistency), timed: Some(timed) } = self else {
-            unreachable!("only reads are asked again")
-        };
-        let command = OwnedInvocation { preamble: preamble.clone(), words: input::parse(timed.command.clone()) };
-        RequestBody::Command(CommandRequest::new(command, *consistency))
+        let (command, consistency) = self.read().expect("only reads are asked again");
+        RequestBody::Command(CommandRequest::new(command, consistency))
+    }
+
+    /// Returns whether this is a read that asks for a write with its error.
+    pub(crate) fn asks_for_write(&self, error: &str) -> bool {
+        script_writes::asks_for_write(error)
+            && self.read().is_some_and(|(command, _)| script_writes::may_need_write(&command.words[0]))
+    }
+
+    /// Turns such a read into that write, and returns its request.
+    pub(crate) fn become_write(&mut self) -> RequestBody {
+        let (command, _) = self.read().expect("only a read asks for a write");
+        self.kind = ReplyKind::WriteOfRead;
+        script_writes::in_log(command)
+    }
+
+    fn read(&self) -> Option<(OwnedInvocation, Consistency)> {
+        let Expected { kind: ReplyKind::Read(preamble, consistency), timed: Some(timed) } = self else { return None };
+        Some((OwnedInvocation { preamble: preamble.clone(), words: input::parse(timed.command.clone()) }, *consistency))
     }
 }

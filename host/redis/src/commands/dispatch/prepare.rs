@@ -3,10 +3,12 @@
 use super::parse::ParsedCommand;
 use super::{exec, rights};
 use crate::commands::context::call::Call;
+use crate::commands::context::session::ReplyMode;
 use crate::commands::handlers::{pubsub, slowlog, tracking};
 use crate::commands::spec::flag;
 use crate::features::pause::Paused;
 use crate::replies::admission::Concurrency;
+use outboard_wire::script_writes::may_need_write;
 use outboard_wire::client::Consistency;
 use outboard_wire::permission::Denied;
 
@@ -76,6 +78,12 @@ fn concurrency_of(call: &Call<'_>, command: &ParsedCommand) -> Concurrency {
     match (command, &call.session.transaction) {
         (ParsedCommand::Engine { waits: true, .. }, None) => Concurrency::Blocking,
         (ParsedCommand::Engine { writes: true, .. }, None) => Concurrency::Write,
+        // A read whose reply is not wanted is never sent again, so it could not become a write.
+        (ParsedCommand::Engine { arguments, .. }, None)
+            if call.session.reply_mode != ReplyMode::On && may_need_write(&arguments[0]) =>
+        {
+            Concurrency::ReadInLog
+        }
         (ParsedCommand::Engine { takes_one_key, .. }, None) => {
             // Other reads may concern much data, which would take too long in the log.
             let may_go_through_log = *takes_one_key && call.session.consistency() == Consistency::Linearizable;

@@ -13,7 +13,7 @@ use crate::features::slow_log::Wait;
 use crate::features::tracking::write_invalidation;
 use crate::replies::inbox::Completion;
 use bytes::Bytes;
-use outboard_wire::client::{Response, in_transaction};
+use outboard_wire::client::Response;
 use std::time::Instant;
 
 /// Records the duration of a command, and writes its reply.
@@ -55,9 +55,13 @@ fn write_completion(call: &mut Call<'_>, kind: ReplyKind, completion: Completion
             *call.has_current_users = false;
             call.session.confirmation = Some(Err(read_failure(&response, &*call.listener.backend)));
         }
-        (ReplyKind::ReadInLog, Completion::Answer(response)) => match only_reply(response) {
+        (ReplyKind::ReadInLog, Completion::Answer(response)) => match response.into_only_reply() {
             Ok(value) => script_reads::write_reply(call, value),
             Err(response) => call.write_read_failure(&response),
+        },
+        (ReplyKind::WriteOfRead, Completion::Answer(response)) => match response.into_only_reply() {
+            Ok(value) => script_reads::write_reply(call, value),
+            Err(response) => call.write_failure(&response),
         },
         (ReplyKind::Read(..) | ReplyKind::Survey, Completion::Answer(response)) => call.write_read_failure(&response),
         (ReplyKind::Write | ReplyKind::Publish(_), Completion::Answer(response)) => call.write_failure(&response),
@@ -116,6 +120,7 @@ fn write_blocking(call: &mut Call<'_>, writes: bool, completion: Completion) {
         Completion::Read(..)
         | Completion::Taken(..)
         | Completion::NoMemory(_)
+        | Completion::NeedsWrite
         | Completion::Login(_)
         | Completion::Text(_)
         | Completion::Node(_)
@@ -129,27 +134,11 @@ fn write_blocking(call: &mut Call<'_>, writes: bool, completion: Completion) {
     }
 }
 
-/// Returns the reply to the only command of a transaction, or the response to that command that is
-/// not a reply.
-fn only_reply(mut response: Response) -> Result<Bytes, Response> {
-    if let Response::Replies(replies) = &mut response
-        && let [reply] = &mut replies[..]
-    {
-        return Ok(std::mem::take(reply));
-    }
-    if let Response::Rejected(text) | Response::Failed(text) = &mut response
-        && let Some(start) = text.strip_suffix(&in_transaction(0)).map(str::len)
-    {
-        text.truncate(start);
-    }
-    Err(response)
-}
-
 /// Returns the client's error if it says that nothing was changed, and that a retry may succeed.
 pub(crate) fn retryable_error(kind: &ReplyKind, completion: &Completion, backend: &dyn DynBackend) -> Option<String> {
     let reads = match kind {
         ReplyKind::Read(..) | ReplyKind::ReadInLog | ReplyKind::Watch | ReplyKind::Survey => true,
-        ReplyKind::Write | ReplyKind::Publish(_) | ReplyKind::Transaction(_) => false,
+        ReplyKind::Write | ReplyKind::WriteOfRead | ReplyKind::Publish(_) | ReplyKind::Transaction(_) => false,
         ReplyKind::Consulted(_, need) if *need != Need::Glance => *need == Need::Read,
         ReplyKind::Blocking { writes } => !writes,
         ReplyKind::Login(..) => {
