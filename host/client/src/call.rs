@@ -1,7 +1,7 @@
 //! One engine command: its options, sending it, and its reply.
 
-use outboard_wire::script_writes;
 use outboard_wire::invocation::OwnedInvocation;
+use outboard_wire::script_writes;
 use std::future::IntoFuture;
 use std::pin::Pin;
 use std::time::Duration;
@@ -87,8 +87,11 @@ impl<'a> Call<'a> {
         let command = OwnedInvocation::new(self.context, std::mem::take(&mut self.arguments));
         let may_write = command.words.first().is_some_and(|name| script_writes::may_need_write(name));
         let for_log = may_write.then(|| command.clone());
-        let answer =
-            if self.context.may_wait { Box::pin(self.wait(command)).await } else { self.attempt(command.encode()).await };
+        let answer = if self.context.may_wait {
+            Box::pin(self.wait(command)).await
+        } else {
+            self.attempt(command.encode()).await
+        };
         let response = match (answer, for_log) {
             (Err(ClientError::Rejected(error)), Some(read)) if script_writes::asks_for_write(&error) => {
                 Box::pin(self.run_in_log(read, error)).await?

@@ -37,13 +37,13 @@ use crate::spares::Spare;
 use bytes::Bytes;
 use outboard_store::{Change, RangeIter, RecordIter, StoreError, Table, Transaction, View};
 use outboard_tables::misuse::Measured;
-use outboard_wire::script_writes;
 use outboard_wire::FORMAT_LEVEL;
 use outboard_wire::engine_log::{Level, Source};
 use outboard_wire::entry_limits::{EntryLimits, Limit};
 use outboard_wire::invocation::Invocation;
 use outboard_wire::level::Feature;
 use outboard_wire::manifest::CommandSpec;
+use outboard_wire::script_writes;
 pub(crate) use replay::ReplayBudget;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -555,11 +555,8 @@ impl Applier {
         // A failed command may have left some.
         drop(instance.take_changed());
         let tables = take_tables(&mut self.placeholder, txn);
-        let (tables, outcome) = if reads {
-            read_in_log(instance, tables, fuel, call)
-        } else {
-            instance.apply(tables, fuel, at, command)
-        };
+        let (tables, outcome) =
+            if reads { read_in_log(instance, tables, fuel, call) } else { instance.apply(tables, fuel, at, command) };
         restore_tables(&mut self.placeholder, txn, tables);
         outcome
     }
@@ -582,7 +579,12 @@ impl Drop for Applier {
 }
 
 /// Runs a read of a transaction, and then the [write](script_writes) that it may ask for.
-fn read_in_log(instance: &mut Instance, tables: Tables, fuel: u64, call: &Call<'_>) -> (Tables, Result<Outcome, CallError>) {
+fn read_in_log(
+    instance: &mut Instance,
+    tables: Tables,
+    fuel: u64,
+    call: &Call<'_>,
+) -> (Tables, Result<Outcome, CallError>) {
     let Call { at, command } = *call;
     match instance.query(tables, fuel, at, command) {
         (tables, Ok(Outcome::Rejected(error)))

@@ -8,6 +8,7 @@
 //! - `connections/`: commands about connections cover all nodes; client certificates.
 //! - `pauses.rs`, `slow_log.rs`: CLIENT PAUSE holds on all nodes; SLOWLOG names what others waited for.
 //! - `subscriber_counts.rs`: scripts that act on the reply of PUBLISH, as those of Redisson do.
+//! - `library_reads.rs`: calls of FCALL_RO that change the variables of a library.
 //! - `script_time.rs`: a rate limiter that names its requests after TIME.
 //! - `cluster_counts.rs`: PUBLISH and PUBSUB cover the subscribers of all nodes.
 //! - `engine.rs`, `blocking.rs`: the engine `redis`, and its commands that wait.
@@ -69,6 +70,7 @@ pub(crate) mod installation;
 mod job_losses;
 mod latency;
 mod libraries;
+mod library_reads;
 mod limits;
 mod listeners;
 mod loading;

@@ -18,6 +18,7 @@ use crate::replies::admission::Concurrency;
 use crate::replies::inbox::Completion;
 use crate::state::log_throttle::LogTopic;
 use bytes::Bytes;
+use outboard_wire::client::Response;
 use outboard_wire::limits::redis::{SMALL_BYTES, TURN_TIME};
 use std::io;
 use std::task::Context;
@@ -218,7 +219,8 @@ impl Connection {
     ) -> bool {
         self.now = now;
         let expected = self.replies.order.expected(sequence);
-        if let Completion::Read(Response::Rejected(error), _) | Completion::Answer(Response::Rejected(error)) = &completion
+        if let Completion::Read(Response::Rejected(error), _) | Completion::Answer(Response::Rejected(error)) =
+            &completion
             && expected.asks_for_write(error)
         {
             completion = Completion::NeedsWrite;

@@ -8,9 +8,9 @@ use crate::commands::handlers::{pubsub, slowlog, tracking};
 use crate::commands::spec::flag;
 use crate::features::pause::Paused;
 use crate::replies::admission::Concurrency;
-use outboard_wire::script_writes::may_need_write;
 use outboard_wire::client::Consistency;
 use outboard_wire::permission::Denied;
+use outboard_wire::script_writes::may_need_write;
 
 /// A command that may start.
 pub(crate) struct Prepared {

@@ -1,4 +1,4 @@
-//! The variables of a library: calls keep their changes as in Redis, or fail.
+//! The variables of a library: writes keep their changes as in Redis, and reads ask for a write.
 
 use outboard_sdk::testing::{TestEngine, continue_script};
 
@@ -83,6 +83,18 @@ fn an_instance_that_has_run_other_calls_replies_like_a_new_one() {
     assert_eq!(std::thread::spawn(move || replies(0)).join().unwrap(), replies(2));
 }
 
+/// Calls FCALL_RO as a node does. Returns the reply, and whether the call has needed a write.
+fn read(engine: &mut TestEngine, function: &str, arguments: &[&str]) -> (Vec<u8>, bool) {
+    let mut call = |name| engine.call(&[&[name, function, "0"], arguments].concat());
+    match call("FCALL_RO") {
+        Ok(reply) => (reply, false),
+        Err(error) => {
+            assert!(error.starts_with("NOTSTORED ") && error.ends_with("call it with FCALL"), "{error}");
+            (call("FCALL").unwrap(), true)
+        }
+    }
+}
+
 /// Variables, and the body of a function that returns its argument and a `!`.
 const CACHES: &[(&str, &str)] = &[
     ("local t = {}", "if not t[x] then t[x] = x .. '!' end return t[x]"),
@@ -106,29 +118,15 @@ const CACHES: &[(&str, &str)] = &[
 ];
 
 #[test]
-fn a_library_that_only_memoizes_works_in_reads_and_writes_with_any_number_of_arguments() {
+fn a_read_that_finds_its_argument_in_a_cache_needs_no_write() {
     for (variables, body) in CACHES {
         let mut engine = engine_with(variables, &[("f", body)]);
-        for number in 0..240 {
-            let argument = format!("{:01000}", number / 2);
-            let command = if number % 3 == 0 { "FCALL_RO" } else { "FCALL" };
-            let reply = engine.call(&[command, "f", "0", &argument]).unwrap_or_else(|error| panic!("{body}: {error}"));
+        for number in 0..120 {
+            let argument = format!("{number:01000}");
+            let (reply, _) = read(&mut engine, "f", &[&argument]);
             assert_eq!(Value::parse(&reply).bytes(), format!("{argument}!").as_bytes(), "{body}");
+            assert_eq!(read(&mut engine, "f", &[&argument]), (reply, false), "{body}");
         }
-    }
-}
-
-#[test]
-fn a_read_may_fill_its_tables_when_they_are_first_needed() {
-    for (variables, body) in [
-        ("local t, is_ready = {}", "if not is_ready then for n = 1, 9 do t[n] = n * n end is_ready = true end"),
-        ("local t = {}", "if next(t) == nil then t[2], t[3] = 4, 9 end"),
-        ("local t = {}", "if #t == 0 then for n = 1, 9 do t[n] = n * n end end"),
-        ("local t, top = {}, 0", "while top < x + 0 do top = top + 1 t[top] = top * top end"),
-        ("local t, M = {}, {}", "if not M.is_ready then for n = 1, 9 do table.insert(t, n * n) end M.is_ready = 1 end"),
-    ] {
-        let mut engine = engine_with(variables, &[("f", &format!("{body} return t[x + 0] + 0"))]);
-        assert_eq!(engine.run("FCALL_RO f 0 3"), "(integer) 9", "{body}");
     }
 }
 
@@ -144,72 +142,37 @@ const STATES: &[(&str, &str, &str)] = &[
     ("local t = {}", "t[x] = 1 return t[x]", "return t[x]"),
     ("local t, n = {}, 0", "if not t[x] then n = n + 1 end t[x] = 1 return n", "return t[x]"),
     ("local last", "last = x return last", "return last == x"),
+    ("local t = {}", "t[x] = t[x] or #x / 1001", "return t[x]"),
+    ("local t = {}", "if not t[x] then t[x] = true end", "return t[x]"),
     ("local all = ''", "all = all .. x", "return all:find(x, 1, true) and 1"),
 ];
 
 #[test]
-fn what_a_call_leaves_for_others_is_stored_at_any_size_or_refused_in_a_read() {
+fn what_a_read_leaves_for_others_needs_a_write_which_stores_it_at_any_size() {
     for (variables, note, check) in STATES {
         let mut engine = engine_with(variables, &[("note", note), ("check", check)]);
         for number in 0..100 {
             let argument = format!("{number:>1000}.");
-            let error = engine.call(&["FCALL_RO", "note", "0", &argument]).expect_err(note);
-            assert!(error.contains("'note' changes a variable") && error.ends_with("call it with FCALL"), "{error}");
-            engine.call(&["FCALL", "note", "0", &argument]).unwrap();
-            assert_eq!(engine.call(&["FCALL_RO", "check", "0", &argument]).unwrap(), b":1\r\n", "{note}");
-        }
-    }
-}
-
-/// Variables, and the body of a function that gives each new argument the next number.
-const NUMBERINGS: &[(&str, &str)] = &[
-    ("local t, n = {}, 0", "if not t[x] then n = n + 1 t[x] = n end return t[x]"),
-    ("local t = {n = 0}", "if not t[x] then t.n = t.n + 1 t[x] = {t.n} end return t[x][1]"),
-    ("local t = {}", "if not t[x] then t[#t + 1] = x t[x] = #t end return t[x]"),
-    ("local t, all = {}, {}", "if not t[x] then table.insert(all, x) t[x] = #all end return t[x]"),
-];
-
-#[test]
-fn a_counter_that_looks_like_a_cache_counts_in_writes_and_fails_in_reads() {
-    for (variables, body) in NUMBERINGS {
-        let mut engine = engine_with(variables, &[("f", body)]);
-        for number in 1..=100 {
-            let argument = format!("{number:>1000}.");
-            let error = engine.call(&["FCALL_RO", "f", "0", &argument]).expect_err(body);
-            assert!(error.ends_with("call it with FCALL"), "{error}");
-            for command in ["FCALL", "FCALL_RO"] {
-                let reply = engine.call(&[command, "f", "0", &argument]).unwrap();
-                assert_eq!(reply, format!(":{number}\r\n").as_bytes(), "{body}");
-            }
+            assert!(read(&mut engine, "note", &[&argument]).1, "{note}");
+            assert_eq!(read(&mut engine, "check", &[&argument]), (b":1\r\n".to_vec(), false), "{note}");
         }
     }
 }
 
 #[test]
-fn a_read_that_keeps_the_first_value_of_an_argument_fails() {
-    let bodies = [
-        "t[x] = t[x] or args[2] return t[x]",
-        "t[x] = t[x] or args[2] return t[x] == args[2]",
-        "if not t[x] then t[x] = {owner = args[2]} end return 'OK'",
-        "if not is_set then is_set, value = true, args[2] end",
-        "value = value or x return value",
-    ];
-    for body in bodies {
-        let mut engine = engine_with("local t, is_set, value = {}", &[("f", body)]);
-        assert!(engine.run("FCALL_RO f 0 door ana").ends_with("call it with FCALL"), "{body}");
-        assert_eq!(engine.run("FCALL f 0 door ana"), engine.run("FCALL_RO f 0 door ana"), "{body}");
+fn a_read_that_fails_needs_a_write_only_for_a_client_that_keeps_going() {
+    let mut engine = engine_with("local n = 0", &[("f", "n = n + 1 error('no')")]);
+    for keeps_going in [false, true] {
+        engine.context_mut().keeps_going = keeps_going;
+        assert_eq!(engine.run("FCALL_RO f 0").contains("NOTSTORED"), keeps_going);
     }
-
-    // The cached value equals an argument only by chance.
-    let body = "t[x] = t[x] or ('ANA'):lower() return t[x] == args[2]";
-    continue_script(&mut engine_with("local t = {}", &[("f", body)]), "FCALL_RO f 0 door ana => (integer) 1");
 }
 
 #[test]
 fn settings_of_cjson_last_like_the_variable_that_remembers_them() {
     let body = "if not is_ready then cjson.encode_number_precision(2) is_ready = true end return cjson.encode(1 / 3)";
     let mut engine = engine_with("local is_ready", &[("f", body)]);
-    for command in ["FCALL_RO", "FCALL", "FCALL", "FCALL_RO"] {
+    for command in ["FCALL", "FCALL", "FCALL_RO"] {
         assert_eq!(engine.run(&format!("{command} f 0")), "\"0.33\"");
     }
 }
