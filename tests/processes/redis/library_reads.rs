@@ -118,7 +118,9 @@ fn outside_a_read_fills_a_cache_on_a_full_disk() {
     let client = &mut cluster.redis_client(1);
     load(client);
     fill(client, 60_000);
-    fill(client, 100);
+    let mut writes = (0..100_000).map(|number| run(client, &format!("FCALL claim 0 {number:0500} 1")));
+    assert!(writes.any(|reply| reply.is_error_of("DISKFULL")));
+
     for name in 0..20 {
         assert_eq!(run(client, &format!("FCALL_RO claim 0 {name} 7")), Reply::Integer(7));
         assert_eq!(run(client, &format!("FCALL_RO claim 0 {name} 8")), Reply::Integer(7));
