@@ -5,7 +5,7 @@ use crate::OUTBOARD;
 use crate::disks::fill;
 use crate::space::start_on_small_disk;
 use outboard_sim::random::Random;
-use outboard_tests::{Cluster, Redis, Reply, command};
+use outboard_tests::{Cluster, Redis, Reply, command, wait_for};
 use std::collections::BTreeMap;
 
 const LIBRARY: &str = "#!lua name=lib
@@ -109,6 +109,31 @@ fn clients_that_count_at_the_same_time_get_each_number_once_and_in_order() {
     let mut all: Vec<i64> = threads.into_iter().flat_map(|thread| thread.join().expect("no panic")).collect();
     all.sort_unstable();
     assert_eq!(all, Vec::from_iter(1..=6 * CALLS as i64));
+}
+
+#[test]
+fn no_call_takes_effect_behind_an_error_that_invites_a_retry() {
+    let cluster = cluster(3);
+    let lonely = cluster.leader() % 3 + 1;
+    let others = Vec::from_iter(cluster.all().into_iter().filter(|node| *node != lonely));
+    let client = &mut cluster.redis_client(lonely);
+    load(client);
+    cluster.caught_up();
+    // The node runs the reads itself, and only their writes lack a leader.
+    assert_eq!(run(client, "READONLY"), Reply::ok());
+    assert_eq!(run(client, "FCALL_RO count 0"), Reply::Integer(0));
+    others.iter().for_each(|node| cluster.freeze(*node));
+    let mut probe = Redis::connect(cluster.redis(lonely)).expect("the node listens");
+    wait_for("the loss of the leader", || run(&mut probe, "SET probe 1").is_error_of("CLUSTERDOWN").then_some(()));
+
+    let next = command(["FCALL_RO", "next", "0"]);
+    client.send(&[&next[..], &command(["GET", "k"]), &next].concat()).expect("the node listens");
+    let first = client.reply().expect("a reply");
+    assert!(first.is_error_of("CLUSTERDOWN"), "{first:?}");
+    others.iter().for_each(|node| cluster.thaw(*node));
+    let [_, last] = [(); 2].map(|()| client.reply().expect("a reply"));
+    assert!(last.is_error_of("CLUSTERDOWN"), "{last:?}");
+    assert_eq!(run(&mut cluster.redis_client(lonely), "FCALL_RO count 0"), Reply::Integer(0));
 }
 
 #[test]

@@ -417,11 +417,7 @@ impl Connection {
             let budgets = &turn.listener.accounts.budgets;
             let timeout_ms = turn.listener.options.timeout_ms;
             self.memory.repeat_reads(&mut self.replies, self.task.as_ref(), budgets, timeout_ms, turn.requests);
-
-            while let Some((sequence, expected)) = self.replies.order.next_write() {
-                let (body, ticket) = (expected.become_write(), self.replies.route.ticket(sequence));
-                turn.requests.push(self.replies.request(ticket, body, false, timeout_ms));
-            }
+            self.send_writes_of_reads(turn);
         }
         self.account(&turn.listener.accounts);
     }

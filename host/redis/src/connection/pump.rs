@@ -297,6 +297,20 @@ impl Connection {
     pub(super) fn refuse_pipeline(&mut self, error: String) {
         self.wake();
         self.refusal.open(error);
+        self.replies.order.refuse_writes();
+    }
+
+    /// Sends the reads whose turn it is to become a write.
+    pub(super) fn send_writes_of_reads(&mut self, turn: &mut Turn<'_>) {
+        while let Some((sequence, expected)) = self.replies.order.next_write() {
+            let (body, ticket) = (expected.become_write(), self.replies.route.ticket(sequence));
+            if self.replies.order.is_refused(sequence) {
+                let refusal = Response::NotDone("the pipeline of this command was refused; nothing was changed".into());
+                turn.listener.inbox.push(ticket, Completion::Answer(refusal));
+            } else {
+                turn.requests.push(self.replies.request(ticket, body, false, turn.listener.options.timeout_ms));
+            }
+        }
     }
 
     /// Continues a refusal after all output has been written.
@@ -320,7 +334,8 @@ impl Connection {
     fn has_stopped_sending(&mut self, cx: &mut Context<'_>) -> bool {
         let has_more =
             || !self.intake.needs_input || self.intake.input.has_backlog() || self.socket.transport.has_input();
-        if self.replies.admission.has_writes() || self.stage == Stage::Open && has_more() {
+        let has_writes = self.replies.admission.has_writes() || self.replies.order.has_writes();
+        if has_writes || self.stage == Stage::Open && has_more() {
             return false;
         }
         self.stage != Stage::Open || self.refusal.has_paused(cx, self.info.active, self.intake.input.is_half())

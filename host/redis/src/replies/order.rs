@@ -54,6 +54,8 @@ pub(crate) struct ReplyOrder<E> {
     to_repeat: usize,
     /// Number of reads that wait to become a write.
     to_write: usize,
+    /// No read below this sequence number may still become a write.
+    refused_below: u64,
     /// All requests below this sequence number have their final response.
     checked: u64,
     /// The state that the last read among them has seen, while further requests are in progress.
@@ -87,6 +89,7 @@ impl<E> ReplyOrder<E> {
             reserved_bytes: 0,
             to_repeat: 0,
             to_write: 0,
+            refused_below: 0,
             checked: 0,
             seen: None,
             too_old: None,
@@ -166,7 +169,13 @@ impl<E> ReplyOrder<E> {
             if is_too_old && self.too_old.replace(self.checked) != Some(self.checked) {
                 return self.drop_replies(restart);
             }
-            self.seen = slot.seen.or(self.seen);
+            self.seen = match (slot.seen, self.seen) {
+                // A write that has failed has no entry of its own.
+                (Some(own), Some(before)) if slot.has_become_write => {
+                    Some(LogMoment { index: own.index.max(before.index), ..before })
+                }
+                (own, before) => own.or(before),
+            };
             self.checked += 1;
         }
         (self.seen, self.too_old) = (None, None);
@@ -201,6 +210,21 @@ impl<E> ReplyOrder<E> {
         (slot.state, slot.has_become_write) = (State::InFlight { reserved: 0 }, true);
         self.to_write -= 1;
         Some((sequence, &mut slot.expect))
+    }
+
+    /// Marks all requests so far as part of a pipeline that the client may send again.
+    pub(crate) fn refuse_writes(&mut self) {
+        self.refused_below = self.first + self.slots.len() as u64;
+    }
+
+    /// Returns whether a read must fail instead of becoming a write.
+    pub(crate) fn is_refused(&self, sequence: u64) -> bool {
+        sequence < self.refused_below
+    }
+
+    /// Returns whether a read that has become a write is still in progress.
+    pub(crate) fn has_writes(&self) -> bool {
+        self.slots.iter().any(|slot| slot.has_become_write && !matches!(slot.state, State::Answered(_)))
     }
 
     /// Returns whether a request is a read that has become a write.
@@ -310,6 +334,23 @@ mod tests {
             out += &format!("{expect}={} {}", String::from_utf8_lossy(&reply), String::from_utf8_lossy(&after));
         }
         out
+    }
+
+    #[test]
+    fn a_read_behind_a_failed_write_must_not_be_older_than_the_read_before_that() {
+        let seen = |index| Completion::Read(Response::Done, LogMoment { index, time_ms: 0 });
+        let mut requests = ReplyOrder::new();
+        let [before, write, behind] = [1, 2, 3].map(|number: u8| requests.push(number, Concurrency::Read, 0));
+        for (sequence, completion) in [(behind, seen(90)), (write, Completion::NeedsWrite), (before, seen(100))] {
+            assert!(requests.next_write().is_none(), "an earlier read is in progress");
+            requests.on_completion(sequence, completion);
+            requests.check_reads(drop);
+        }
+        assert!(requests.next_write().is_some() && requests.has_writes());
+
+        requests.on_completion(write, seen(0));
+        requests.check_reads(drop);
+        assert_eq!(requests.next_retry().map(|read| read.sequence), Some(behind));
     }
 
     #[test]

@@ -28,6 +28,7 @@ use outboard_wire::context::Context;
 use outboard_wire::invocation::{Invocation, OwnedInvocation};
 use outboard_wire::level::Feature;
 use outboard_wire::permission::Denied;
+use outboard_wire::script_writes;
 
 const NO_MEMORY: &str = "TRYAGAIN this node currently has no memory for such a large command; nothing was changed";
 
@@ -106,6 +107,7 @@ fn execute_engine(
         Concurrency::ReadInLog => {
             (ReplyKind::ReadInLog, RequestBody::Transaction(TransactionRequest::new(vec![command], None)))
         }
+        Concurrency::Write if !writes => (ReplyKind::WriteOfRead, script_writes::in_log(command)),
         Concurrency::Write | Concurrency::Any | Concurrency::Alone => (ReplyKind::Write, single(command)),
     };
     call.send_request(body, kind, concurrency);

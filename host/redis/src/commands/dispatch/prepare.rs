@@ -82,7 +82,7 @@ fn concurrency_of(call: &Call<'_>, command: &ParsedCommand) -> Concurrency {
         (ParsedCommand::Engine { arguments, .. }, None)
             if call.session.reply_mode != ReplyMode::On && may_need_write(&arguments[0]) =>
         {
-            Concurrency::ReadInLog
+            Concurrency::Write
         }
         (ParsedCommand::Engine { takes_one_key, .. }, None) => {
             // Other reads may concern much data, which would take too long in the log.
