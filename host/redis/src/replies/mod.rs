@@ -100,14 +100,13 @@ impl<E> Replies<E> {
     }
 
     /// Stores a response in its slot.
-    pub(crate) fn on_completion(&mut self, sequence: u64, completion: Completion, now: Instant) {
-        let completion = match completion {
+    pub(crate) fn on_completion(&mut self, sequence: u64, mut completion: Completion, now: Instant) {
+        if self.order.has_become_write(sequence)
+            && let Completion::Answer(response) = completion
+        {
             // The reads behind it must have seen its entry.
-            Completion::Answer(response) if self.order.has_become_write(sequence) => {
-                Completion::Read(response, LogMoment { index: self.route.last_entry(), time_ms: 0 })
-            }
-            other => other,
-        };
+            completion = Completion::Read(response, LogMoment { index: self.route.last_entry(), time_ms: 0 });
+        }
         self.admission.on_reply(if let Completion::NoMemory(bytes) = completion { bytes } else { completion.bytes() });
         if let Some(freed) = self.order.on_completion(sequence, completion) {
             self.admission.finish(freed.concurrency, freed.argument_bytes, now);

@@ -90,7 +90,7 @@ fn read(engine: &mut TestEngine, function: &str, arguments: &[&str]) -> (Vec<u8>
         Ok(reply) => (reply, false),
         Err(error) => {
             assert!(error.starts_with("NOTSTORED ") && error.ends_with("call it with FCALL"), "{error}");
-            (call("FCALL").unwrap(), true)
+            (call("FCALL").expect("the write succeeds"), true)
         }
     }
 }
