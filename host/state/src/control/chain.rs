@@ -97,7 +97,10 @@ impl Chain {
         while let Some(part) = bytes.split_off(..PIECE_BYTES - self.rest.len()) {
             self.rest.extend_from_slice(part);
             if Feature::Xxh3Chain.is_in(self.format_level) {
-                self.rest.splice(.., xxh3_128(&self.rest).to_le_bytes());
+                // `splice` would drop the piece byte by byte in a build without optimization.
+                let digest = xxh3_128(&self.rest).to_le_bytes();
+                self.rest.clear();
+                self.rest.extend_from_slice(&digest);
             } else {
                 self.hasher.update(&self.rest);
                 self.rest.clear();
