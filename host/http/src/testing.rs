@@ -61,6 +61,7 @@ pub(crate) fn report() -> NodeReport {
         log_time: Some(outboard_wire::status::LogTime { log_ms: 1_000, real_ms: 1_000 }),
         clock_ahead_ms: Some(-3),
         behind_ms: Some(40),
+        condition: outboard_wire::condition::Condition::of(1),
         log_last_term: 1,
         is_voter: true,
         voters: 3,

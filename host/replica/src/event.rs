@@ -75,8 +75,9 @@ pub enum Event {
     Applied(ApplyReport),
     /// The tables are durable up to `index`. They take `bytes` on disk.
     TablesDurable { index: Index, bytes: u64 },
-    /// Size of the tables on disk without their dead records, in bytes.
-    LiveBytes(u64),
+    /// Size of the tables on disk without their dead records, and the `maxmemory` of the Redis listener
+    /// or 0. Both are in bytes.
+    LiveBytes { bytes: u64, bytes_max: u64 },
     /// Size of the log on disk, in bytes.
     LogBytes(u64),
     /// Free space above the reserve on the disk of the log, in bytes.

@@ -192,6 +192,7 @@ fn admin_rule(request: &AdminRequest) -> Rule {
 fn local_rule(request: &LocalRequest) -> Rule {
     let action = match request {
         LocalRequest::Status | LocalRequest::NodeStatus => "see the cluster's status",
+        LocalRequest::Conditions | LocalRequest::NodeCondition => "see the cluster's status",
         LocalRequest::EngineList => "list the engines",
         LocalRequest::EngineCommands | LocalRequest::EngineModules | LocalRequest::ModulesOf(_) => "list the commands",
         LocalRequest::EngineOpens | LocalRequest::MemberFaults | LocalRequest::Archives | LocalRequest::Queues => {

@@ -10,6 +10,7 @@ use crate::changes::{ChangeFilter, Changes};
 use crate::codec::{self, Blob, CodecError};
 use crate::command::{Digest, EngineReadiness, EngineRecord};
 pub use crate::command::{Owner, RequestId};
+use crate::condition::Condition;
 use crate::conversion_check::{Return, TableName};
 use crate::engine_change::{ConversionProgress, EngineChange};
 use crate::engine_log::{LogPage, LogRequest};
@@ -334,6 +335,10 @@ pub enum LocalRequest {
     ModulesOf(Digest),
     /// Returns the state of the queues, as the node that is asked knows it.
     Queues,
+    /// Returns the conditions of all nodes that respond within a second and know the request.
+    Conditions,
+    /// Returns the condition of the node that is asked.
+    NodeCondition,
 }
 
 impl LocalRequest {
@@ -341,7 +346,7 @@ impl LocalRequest {
     pub fn is_status(&self) -> bool {
         use LocalRequest::{NodeReport, NodeStatus, NodeStatusWithReasons, Reports, Status, StatusWithReasons};
         matches!(self, Status | NodeStatus | StatusWithReasons | NodeStatusWithReasons | Reports(_) | NodeReport(_))
-            || *self == LocalRequest::MemberFaults
+            || matches!(self, LocalRequest::MemberFaults | LocalRequest::Conditions | LocalRequest::NodeCondition)
     }
 }
 
@@ -519,6 +524,8 @@ pub enum Response {
     },
     /// The state of the queues.
     Queues(Box<QueuesReport>),
+    /// The conditions of nodes.
+    Conditions(Vec<Condition>),
 }
 
 /// The first variant of [`Response`], borrowing its bytes. Decoding any other variant fails.

@@ -160,6 +160,8 @@ features! {
         Pauses,
         /// Nodes understand a request for the [commit index](crate::client::AdminRequest::CommitIndex).
         CommitIndex,
+        /// The cluster remembers that a member is gone, and raises no limit until another has its place.
+        Vacancies,
     }
 }
 

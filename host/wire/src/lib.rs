@@ -24,6 +24,7 @@ mod codec;
 pub mod command;
 mod command_arguments;
 pub mod commit;
+pub mod condition;
 pub mod context;
 pub mod conversion_check;
 mod deprecated;

@@ -478,6 +478,8 @@ pub struct NodeReport {
     /// How long the node has been behind the other nodes, in milliseconds. `None` if it has not
     /// caught up since it started.
     pub behind_ms: Option<u64>,
+    /// What keeps the node from being ready or healthy, beside its status and its faults.
+    pub condition: crate::condition::Condition,
     /// The term of the last entry of the node's log.
     pub log_last_term: u64,
     /// Whether the node has a vote.

@@ -127,7 +127,8 @@ pub(crate) fn run(store: &Arc<dyn Store>, loop_sender: &LoopSender, jobs: &Recei
         if job == Some(PersistJob::Last) {
             return;
         }
-        loop_sender.event(Event::LiveBytes(size.measure(&**store, &mut live)));
+        let bytes = size.measure(&**store, &mut live);
+        loop_sender.event(Event::LiveBytes { bytes, bytes_max: size.bound.load(Ordering::Relaxed) });
     }
 }
 

@@ -150,7 +150,10 @@ impl Core {
                 node.read_lease.on_tables_durable(index);
                 upkeep::compact_log(node, duties, out);
             }
-            Event::LiveBytes(bytes) => duties.disks.live_bytes = bytes,
+            Event::LiveBytes { bytes, bytes_max } => {
+                duties.disks.live_bytes = bytes;
+                duties.disks.live_bytes_max = bytes_max;
+            }
             Event::LogBytes(bytes) => duties.disks.log_bytes = bytes,
             Event::LogRoom(bytes) => duties.log.on_room(bytes),
             Event::DiskSpace(space) => duties.disks.on_disk_space(node, space, out),

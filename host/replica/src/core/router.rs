@@ -169,6 +169,7 @@ impl Router<'_> {
                 RequestBody::Local(
                     LocalRequest::NodeStatus
                         | LocalRequest::NodeStatusWithReasons
+                        | LocalRequest::NodeCondition
                         | LocalRequest::NodeReport(_)
                         | LocalRequest::NodeEngineLog(_)
                 )

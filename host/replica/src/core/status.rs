@@ -10,6 +10,7 @@ use outboard_state::losses;
 use outboard_state::usage::Usage;
 use outboard_wire::client::{CommandInfo, Response};
 use outboard_wire::command::Digest;
+use outboard_wire::condition::{Condition, Excess};
 use outboard_wire::engine_change::{ConversionProgress, EngineChange};
 use outboard_wire::engine_log::LogRequest;
 use outboard_wire::entry_limits::EntryLimits;
@@ -83,6 +84,30 @@ impl Status<'_> {
             version: node.format_levels.own_program().version,
             format_level: node.control.format_level,
         }
+    }
+
+    /// What keeps this node from being ready or healthy, beside its status and its faults.
+    pub(super) fn condition(&self) -> Condition {
+        let Status { node, duties, .. } = *self;
+        let bytes = duties.health.leader_tables_bytes(node).unwrap_or(duties.disks.live_bytes);
+        let bytes_max = duties.disks.live_bytes_max;
+
+        let mut condition = Condition::of(node.raft.id().0);
+        condition.is_catching_up = duties.observations.is_catching_up();
+        condition.is_joining = !self.has_its_place();
+        condition.above_maxmemory = (bytes_max > 0 && bytes > bytes_max).then_some(Excess { bytes, bytes_max });
+        condition.holds_limits = duties.limits.is_holding(node);
+        condition
+    }
+
+    /// Whether this node has the vote that it has joined for, or is a learner that is to stay one. Only
+    /// the applied membership counts, because a later one can still be overwritten.
+    fn has_its_place(&self) -> bool {
+        let (id, membership) = (self.node.raft.id(), &self.node.control.membership);
+
+        // A new voter cannot stand in for an old one while the old voters still need their own majority.
+        let voters = if membership.is_joint() { &membership.outgoing } else { &membership.voters };
+        voters.contains(&id) || membership.learners.contains(&id) && !membership.joining.contains_key(&id)
     }
 
     /// The role of this node. A follower without a vote is a learner.
@@ -171,6 +196,7 @@ impl Status<'_> {
             clock_ahead_ms: node.clock.wall_ahead_ms(node.now),
             log_time: node.clock.compare(node.now),
             behind_ms: observations.behind_ms(node.now),
+            condition: self.condition(),
             log_last_term: node.raft.last().term.0,
             is_voter: membership.voters.contains(&node.raft.id()),
             voters: membership.voters.len(),

@@ -54,6 +54,13 @@ impl Allowance {
         self.setting.as_ref().map(|setting| setting.limits)
     }
 
+    /// Whether members with more memory would raise a limit.
+    pub(crate) fn is_reduced(&self) -> bool {
+        let Some(setting) = &self.setting else { return false };
+        let defaults = EntryLimits::default().with(Limit::Fuel, setting.limits.get(Limit::Fuel));
+        LimitChange::Fit(defaults).applied_to(Some(setting)) != *setting
+    }
+
     /// The limits of the entry with this index.
     pub(crate) fn limits_at(&self, index: u64) -> Option<EntryLimits> {
         self.limits().map(|limits| if index == self.granted { limits } else { limits.short() })

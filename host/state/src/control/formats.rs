@@ -130,6 +130,11 @@ fn the_tables_of_a_change_are_stored_as_fixed_bytes() {
 }
 
 #[test]
+fn a_vacancy_is_stored_as_fixed_bytes() {
+    check("vacancy", &super::Vacancy { members: 5 });
+}
+
+#[test]
 fn a_pause_is_stored_as_fixed_bytes() {
     check("pause", &outboard_wire::pause::Pause { index: 7, until_ms: 300, holds_reads: true });
 }

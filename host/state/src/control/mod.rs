@@ -11,6 +11,7 @@
 //! | 0 | `overdraft` | [`Overdraft`]: what writes have added while a disk is full |
 //! | 0 | `overruns` | the fuel of the latest [`overruns`], and their time |
 //! | 0 | `pause` | the end of the latest [`pause`], and whether it holds back reads |
+//! | 0 | `vacancy` | the number of members that a [`Vacancy`] waits for |
 //! | 1 | digest | `EngineRecord` of a staged engine |
 //! | 2 | digest, node (8 bytes, big-endian) | `EngineReadiness` |
 //! | 3 | session (8 bytes, big-endian) | session: owner, last use, settled sequence, replies, size |
@@ -80,6 +81,7 @@ pub mod returns;
 mod sessions;
 mod state_hashes;
 mod upgrade;
+mod vacancy;
 mod watchers;
 
 pub use access::{AccessState, principal_of};
@@ -99,6 +101,7 @@ pub(crate) use sessions::{Lookup, Sessions};
 pub use state_hashes::{Comparison, Difference, StateHashes};
 pub use upgrade::UpgradeStep;
 pub(crate) use upgrade::{can_receive, takeover};
+pub use vacancy::Vacancy;
 pub(crate) use watchers::{Watchers, database_key, elsewhere_key};
 
 use outboard_raft::{Membership, NodeId};
@@ -150,6 +153,8 @@ pub struct Control {
     pub format_level: u8,
     /// What entries may use.
     pub allowance: Allowance,
+    /// Set from the removal of a member until the leader has fitted the limits again.
+    pub vacancy: Option<Vacancy>,
     /// The current change of the engine, and earlier ones.
     pub changes: EngineChanges,
     /// The [`origin`] of the tables when they were opened or installed.
@@ -178,6 +183,7 @@ impl Control {
             pause: pause::load(view)?,
             format_level: applied_state.format_level,
             allowance: applied_state.allowance.clone(),
+            vacancy: Vacancy::load(view)?,
             changes: EngineChanges::load(view)?,
             copied_from: origin::load(view)?,
             ..Control::default()

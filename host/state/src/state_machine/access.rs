@@ -17,6 +17,7 @@ pub(super) fn on_membership(state: &mut Replicated, membership: &Membership, bat
     for node in state.applied.membership.members().difference(&membership.members()) {
         state.control.remove_readiness(*node, &mut batch.txn)?;
     }
+    state.note_vacancy(membership, batch)?;
     state.applied.membership = membership.clone();
     state.control.membership = membership.clone();
     state.control.voters = state.applied.voters();

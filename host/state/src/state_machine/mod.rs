@@ -471,9 +471,7 @@ impl StateMachine {
                 sessions.close(*session, owner, at.time_ms);
                 control(Response::Done)
             }
-            Command::Limits(change) => {
-                state.change_allowance(batch, |it| it.setting = Some(change.applied_to(it.setting.as_ref())))
-            }
+            Command::Limits(change) => state.change_limits(change, batch),
             Command::Grant => state.change_allowance(batch, |allowance| allowance.granted = at.index + 1),
             Command::Resume => state.change_allowance(batch, |allowance| allowance.is_deferring = false),
             Command::Access(command) => {

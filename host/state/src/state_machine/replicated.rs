@@ -4,13 +4,15 @@
 
 use super::batch::{Batch, Decided, outcome};
 use super::deferral::Cause;
-use crate::control::{ActiveEngine, Allowance, AppliedState, Control, InitialMembers, audit};
+use crate::control::{ActiveEngine, Allowance, AppliedState, Control, InitialMembers, Vacancy, audit};
 use crate::halt::Halt;
+use outboard_raft::Membership;
 use outboard_sandbox::Failure;
 use outboard_store::{StoreError, View};
 use outboard_wire::client::Response;
 use outboard_wire::engine_change::{ChangeSide, EngineChange};
-use outboard_wire::entry_limits::EntryLimits;
+use outboard_wire::entry_limits::{EntryLimits, LimitChange};
+use outboard_wire::level::Feature;
 use std::sync::Arc;
 
 /// The state after the last applied entry, or during the current one.
@@ -73,6 +75,27 @@ impl Replicated {
             outcome::OUT_OF_TURN => Some(Cause::OutOfTurn),
             _ => None,
         }
+    }
+
+    pub(super) fn change_limits(&mut self, change: &LimitChange, batch: &mut Batch) -> Result<Decided, Halt> {
+        // A leader fits the limits only when no removed member stands against that.
+        if matches!(change, LimitChange::Fit(_)) && self.control.vacancy.take().is_some() {
+            Vacancy::delete(&mut batch.txn)?;
+        }
+
+        self.change_allowance(batch, |it| it.setting = Some(change.applied_to(it.setting.as_ref())))
+    }
+
+    /// Keeps the limits from rising if this membership, which is applied next, lacks a member.
+    pub(super) fn note_vacancy(&mut self, next: &Membership, batch: &mut Batch) -> Result<(), Halt> {
+        if Feature::Vacancies.is_in(self.applied.format_level)
+            && self.applied.allowance.is_reduced()
+            && let Some(vacancy) = Vacancy::after(self.control.vacancy, &self.applied.membership, next)
+        {
+            vacancy.save(&mut batch.txn)?;
+            self.control.vacancy = Some(vacancy);
+        }
+        Ok(())
     }
 
     pub(super) fn change_allowance(

@@ -19,6 +19,8 @@ pub(crate) struct Disks {
     pub(crate) tables_bytes: u64,
     /// The same without dead records.
     pub(crate) live_bytes: u64,
+    /// Above this `live_bytes`, the Redis listener refuses writes that add data; 0 if it never does.
+    pub(crate) live_bytes_max: u64,
     /// Size of this node's log, in bytes.
     pub(crate) log_bytes: u64,
     /// The last report of each node, including this one, and whether its disk counts as full.
@@ -27,7 +29,7 @@ pub(crate) struct Disks {
 
 impl Disks {
     pub(crate) fn new(id: NodeId) -> Disks {
-        Disks { id, tables_bytes: 0, live_bytes: 0, log_bytes: 0, reports: BTreeMap::new() }
+        Disks { id, tables_bytes: 0, live_bytes: 0, live_bytes_max: 0, log_bytes: 0, reports: BTreeMap::new() }
     }
 
     /// This node's disk space, or `None` before the first measurement.

@@ -1,6 +1,9 @@
 //! The cluster's limits of entries (`outboard_wire::entry_limits`): fits them to the members' memory,
 //! lets an admin change them, and reports what they refuse.
 //!
+//! The limits never fall by themselves, so they do not rise while a removed member awaits its
+//! replacement, which may be as small as it was (`outboard_state::control::Vacancy`).
+//!
 //! The event loop copies an entry in one step, and sends no heartbeat meanwhile. The log writes it in
 //! one step too. So if the limits allow very long entries, Raft's clock runs slower ([`slowdown`]).
 //! Neither Raft nor the read lease relies on ticks for safety. The clock runs at full speed without a
@@ -90,20 +93,44 @@ impl Capacities {
         EntryLimits::fitting(smallest.unwrap_or(0)).with(Limit::Fuel, self.default_fuel)
     }
 
+    /// Whether the members could hold higher limits than the cluster has.
+    fn would_raise(&self, node: &NodeState) -> bool {
+        let setting = node.control.allowance.setting.as_ref();
+        setting != Some(&LimitChange::Fit(self.fitting_limits(node)).applied_to(setting))
+    }
+
+    /// Whether the limits stay low only for the replacement of a removed member.
+    pub(crate) fn is_holding(&self, node: &NodeState) -> bool {
+        let members = node.control.directory.nodes().count() as u64;
+        node.control.vacancy.is_some_and(|vacancy| members < vacancy.members) && self.would_raise(node)
+    }
+
+    /// Whether a vacancy may be forgotten: it is filled, or a remaining member keeps the limits as low.
+    fn is_vacancy_over(&self, node: &NodeState) -> bool {
+        let knows_all = node.control.directory.nodes().all(|id| self.memory_of(node, id).is_some());
+        knows_all && !self.is_holding(node)
+    }
+
     /// On the leader: returns the entry that sets the first limits, or raises them when the members
-    /// can hold more. A new cluster gets them before its engine.
+    /// can hold more. The entry also ends a vacancy. A new cluster gets its limits before its engine.
     pub(crate) fn fit(&mut self, node: &NodeState) -> Option<Command<'static>> {
         if !node.is_leader() || !node.knows_log_time() {
             return None;
         }
+
+        // The entry would follow a removal that this leader has not applied, and end its vacancy.
+        if node.control.allowance.setting.is_some() && node.raft.applied() < node.raft.membership_since() {
+            return None;
+        }
+
+        let is_due = if node.control.vacancy.is_some() { self.is_vacancy_over(node) } else { self.would_raise(node) };
         let first = if node.control.active.is_none() { node.first_format_level() } else { 0 };
         let (fitting, now_us) = (self.fitting_limits(node), node.now.mono_us);
-        let (change, setting) = (LimitChange::Fit(fitting), node.control.allowance.setting.as_ref());
         let is_proposed = self.proposed.is_some_and(|(it, at_us)| it == fitting && now_us - at_us < PROPOSE_AGAIN_US);
         let has_level = Feature::EntryLimits.is_in(node.control.format_level.max(first));
-        if has_level && !is_proposed && setting != Some(&change.applied_to(setting)) {
+        if has_level && is_due && !is_proposed {
             self.proposed = Some((fitting, now_us));
-            return Some(Command::Limits(change));
+            return Some(Command::Limits(LimitChange::Fit(fitting)));
         }
         None
     }

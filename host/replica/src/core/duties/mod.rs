@@ -122,7 +122,7 @@ impl Duties {
         out: &mut Vec<Action>,
     ) -> Option<Remedy> {
         let applied = report.chain.first().map_or(0, |newest| newest.index);
-        self.observations.on_peer_applied(applied);
+        self.observations.on_peer_applied(node, from, Index(applied));
         self.log.holds.on_reached(from, Index(applied), node.now.mono_us);
         self.health.on_peer_applied(Index(applied));
         self.state_check.on_state_report(node, from, report, out)

@@ -6,6 +6,7 @@ use crate::event::Now;
 use outboard_raft::{Index, NodeId, Term};
 use outboard_state::control::Control;
 use outboard_wire::client::engine_title;
+use outboard_wire::limits::http::BEHIND_MS_MAX;
 
 /// The observations of one run of a node.
 pub(crate) struct Observations {
@@ -15,8 +16,15 @@ pub(crate) struct Observations {
     catch_up: CatchUp,
 }
 
+/// A node that has not heard of its leader's progress for this long may have missed any amount of
+/// work, in microseconds.
+const ABSENCE_US: u64 = BEHIND_MS_MAX * 1_000;
+
 /// Measures how long this node has been behind. The target is what the nodes had committed or
 /// applied at some moment. When this node has applied it, it gets a new target.
+///
+/// A node that starts or returns does not know for how long the others have had their state. So it
+/// is behind until it has reached what they have now.
 #[derive(Default)]
 struct CatchUp {
     target: Index,
@@ -24,16 +32,37 @@ struct CatchUp {
     peers: Index,
     /// When this node last reached a target.
     reached_us: Option<u64>,
+    /// When this node last led, or learnt how far its leader is. `None` after a start or an absence.
+    heard_us: Option<u64>,
+    /// Whether this node has reached the others since its start or its last absence.
+    is_level: bool,
 }
 
 impl CatchUp {
-    /// `has_news` is set if this node leads, or has heard from the others how far they are.
-    fn on_tick(&mut self, applied: Index, commit: Index, has_news: bool, now_us: u64) {
-        // The first target is what the others have when this node hears from them.
-        let target = if self.reached_us.is_none() { self.peers } else { self.target };
-        if has_news && applied >= target {
+    /// Called whenever this node knows a leader. A cluster without one makes no progress to miss.
+    fn notice_absence(&mut self, now_us: u64) {
+        if let Some(heard_us) = self.heard_us.take_if(|heard_us| now_us - *heard_us >= ABSENCE_US) {
+            self.reached_us = self.reached_us.map(|reached_us| reached_us.min(heard_us));
+            self.is_level = false;
+        }
+    }
+
+    /// This node leads, or its leader has told how far it is.
+    fn on_leader_heard(&mut self, commit: Index, now_us: u64) {
+        self.notice_absence(now_us);
+
+        // The leader may have a backlog too, so the entries that are committed by now count as well.
+        if self.heard_us.replace(now_us).is_none() {
+            self.target = commit;
+        }
+    }
+
+    fn on_tick(&mut self, applied: Index, commit: Index, now_us: u64) {
+        let target = if self.is_level { self.target } else { self.target.max(self.peers) };
+        if self.heard_us.is_some() && applied >= target {
             self.reached_us = Some(now_us);
             self.target = commit.max(self.peers);
+            self.is_level = true;
         }
     }
 }
@@ -73,13 +102,20 @@ impl Observations {
 
     /// Measures at every tick whether this node keeps up with the others.
     pub(crate) fn on_tick(&mut self, node: &NodeState) {
-        let applied = node.raft.applied();
-        let commit = node.raft.commit();
-        let catch_up = &mut self.catch_up;
+        let (commit, now_us) = (node.raft.commit(), node.now.mono_us);
+
         // A new leader may not know yet which entries of earlier terms are committed.
-        let leads = node.raft.leader() == Some(node.raft.id()) && node.has_applied_earlier_terms();
-        let has_news = leads || catch_up.peers > Index(0);
-        catch_up.on_tick(applied, commit, has_news, node.now.mono_us);
+        if node.is_leader() && node.has_applied_earlier_terms() {
+            self.catch_up.on_leader_heard(commit, now_us);
+        } else if node.raft.leader().is_some() {
+            self.catch_up.notice_absence(now_us);
+        }
+        self.catch_up.on_tick(node.raft.applied(), commit, now_us);
+    }
+
+    /// Whether this node has yet to reach the others after its start or a long absence.
+    pub(crate) fn is_catching_up(&self) -> bool {
+        !self.catch_up.is_level
     }
 
     /// The highest index that another node has reported as applied.
@@ -88,8 +124,13 @@ impl Observations {
     }
 
     /// Another node has applied the log up to `index`.
-    pub(crate) fn on_peer_applied(&mut self, index: u64) {
-        self.catch_up.peers = self.catch_up.peers.max(Index(index));
+    pub(crate) fn on_peer_applied(&mut self, node: &NodeState, peer: NodeId, index: Index) {
+        self.catch_up.peers = self.catch_up.peers.max(index);
+
+        // Another follower may be as far behind as this node.
+        if node.raft.leader() == Some(peer) && index > Index(0) {
+            self.catch_up.on_leader_heard(node.raft.commit(), node.now.mono_us);
+        }
     }
 }
 
@@ -129,17 +170,28 @@ mod tests {
 
     #[test]
     fn a_node_is_behind_until_it_has_applied_what_the_others_had() {
-        let mut catch_up = CatchUp::default();
-        catch_up.on_tick(Index(0), Index(0), false, 1);
-        assert_eq!(catch_up.reached_us, None, "it has not heard from the others");
+        let mut catch_up = CatchUp { peers: Index(30), ..CatchUp::default() };
+        catch_up.on_tick(Index(30), Index(30), 1);
+        assert_eq!(catch_up.reached_us, None, "it has heard only from a follower");
         catch_up.peers = Index(100);
-        catch_up.on_tick(Index(40), Index(40), true, 2);
+        catch_up.on_leader_heard(Index(40), 2);
+        catch_up.on_tick(Index(40), Index(40), 2);
         assert_eq!(catch_up.reached_us, None);
-        catch_up.on_tick(Index(100), Index(110), true, 3);
+        catch_up.on_tick(Index(100), Index(110), 3);
         assert_eq!(catch_up.reached_us, Some(3));
-        catch_up.on_tick(Index(105), Index(300), true, 4);
+        catch_up.on_tick(Index(105), Index(300), 4);
         assert_eq!(catch_up.reached_us, Some(3), "it had to reach 110");
-        catch_up.on_tick(Index(110), Index(300), true, 5);
+        catch_up.on_tick(Index(110), Index(300), 5);
         assert_eq!(catch_up.reached_us, Some(5), "new entries do not count against it");
+    }
+
+    #[test]
+    fn a_backlog_counts_also_if_the_leader_has_it_too() {
+        let mut catch_up = CatchUp { peers: Index(10), ..CatchUp::default() };
+        catch_up.on_leader_heard(Index(100), 1);
+        catch_up.on_tick(Index(99), Index(150), 2);
+        assert!(!catch_up.is_level);
+        catch_up.on_tick(Index(100), Index(150), 3);
+        assert!(catch_up.is_level);
     }
 }

@@ -95,6 +95,12 @@ impl LocalRequests {
                 self.gather(node, forwarder, LocalRequest::NodeEngineLog(request), answers, reply, out);
                 return self.finish(node, duties, false, replies);
             }
+            LocalRequest::Conditions => {
+                let answers = Answers::Joined(Response::Conditions(vec![own.condition()]));
+                self.gather(node, forwarder, LocalRequest::NodeCondition, answers, reply, out);
+                return self.finish(node, duties, false, replies);
+            }
+            LocalRequest::NodeCondition => Response::Conditions(vec![own.condition()]),
             LocalRequest::NodeStatus => Response::NodeStatus(Box::new(own.node_status(false))),
             LocalRequest::NodeStatusWithReasons => Response::NodeStatus(Box::new(own.node_status(true))),
             LocalRequest::NodeReport(request) => Response::Reports(vec![own.engine_report(request)]),
@@ -161,6 +167,7 @@ impl LocalRequests {
             }
             (Answers::Joined(Response::Reports(all)), Ok(Response::Reports(more))) => all.extend(more),
             (Answers::Joined(Response::EngineLogs(all)), Ok(Response::EngineLogs(more))) => all.extend(more),
+            (Answers::Joined(Response::Conditions(all)), Ok(Response::Conditions(more))) => all.extend(more),
             // A node of an earlier release does not know the request.
             (_, _) => {}
         }

@@ -4,6 +4,7 @@
 mod audit;
 mod batches;
 mod catching_up;
+mod conditions;
 mod damage;
 mod divergence;
 mod election_timeout;
