@@ -41,6 +41,7 @@ mod monitoring;
 mod moving;
 mod nodes;
 mod objects;
+mod one_by_one;
 mod operators;
 mod owners;
 mod peers;

@@ -466,3 +466,16 @@ tests:
             exp_annotations:
               summary: 'A job of outboard could not be put back into its queue'
               description: 'The cluster keeps the job and tries again. Run outboard queues show, which names the ways out.'
+  - interval: 1m
+    input_series:
+      - series: 'outboard_above_maxmemory{job="outboard", instance="n1"}'
+        values: '0x20 1x20'
+    alert_rule_test:
+      - { eval_time: 20m, alertname: OutboardAboveMaxmemory, exp_alerts: [] }
+      - eval_time: 25m
+        alertname: OutboardAboveMaxmemory
+        exp_alerts:
+          - exp_labels: { job: outboard, severity: critical }
+            exp_annotations:
+              summary: 'outboard refuses writes above maxmemory'
+              description: 'Redis clients get OOM errors. Delete data, or raise maxmemory on every node.'

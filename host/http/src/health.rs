@@ -1,5 +1,5 @@
 //! The health checks: `/livez` for the question whether to restart a node, and `/readyz` for the
-//! question whether to send it requests.
+//! question whether to send it requests, and whether the next node may go.
 
 use crate::backend::NodeState;
 use outboard_wire::health::FaultCause;
@@ -16,7 +16,7 @@ pub(crate) fn liveness(state: Option<&NodeState>) -> Vec<Check> {
     vec![event_loop(state)]
 }
 
-/// Whether the node can serve requests.
+/// Whether the node can serve requests, and can stand in for another node that stops.
 pub(crate) fn readiness(state: Option<&NodeState>) -> Vec<Check> {
     let mut checks = vec![event_loop(state)];
     let Some(NodeState { report, .. }) = state else { return checks };
@@ -33,6 +33,7 @@ pub(crate) fn readiness(state: Option<&NodeState>) -> Vec<Check> {
             Some(behind_ms) => format!("the node has been behind the others for {} s", behind_ms / 1_000),
         },
     );
+    check("member", !report.condition.is_joining, &|| "the node is joining, and has no vote yet".into());
     check("engine", status.engine.is_some() && status.missing_engine.is_none(), &|| match &status.missing_engine {
         Some(digest) => format!("the node is still fetching engine {digest}"),
         None => "the cluster has no engine yet".into(),
@@ -95,7 +96,8 @@ mod tests {
     #[test]
     fn a_node_is_ready_if_it_has_a_leader_its_data_the_engine_and_room() {
         assert_eq!(ready(|_| ()), (200, "ok\n".into()));
-        let cases: [Case; 7] = [
+        let cases: [Case; 8] = [
+            ("[-]member failed: the node is joining", |report| report.condition.is_joining = true),
             ("[-]shutdown failed: the node is stopping", |report| report.is_leaving = true),
             ("[-]leader failed: the cluster has no leader", |report| report.status.leader = None),
             ("[-]caught-up failed: the node has not caught up", |report| report.behind_ms = None),

@@ -190,6 +190,8 @@ fn disk(page: &mut Exposition, report: &NodeReport, metrics: &Metrics) {
     }
     page.gauge("outboard_full_disks", "Voters whose disks are so full that the cluster refuses writes that add data.")
         .value(report.status.full_disks.len() as f64);
+    page.gauge("outboard_above_maxmemory", "Whether the node refuses writes of Redis clients because of maxmemory.")
+        .value(flag(report.condition.above_maxmemory.is_some()));
 }
 
 fn faults(page: &mut Exposition, report: &NodeReport) {

@@ -70,6 +70,9 @@ pub(crate) fn document(
     };
     let sick: Vec<String> = members.iter().filter_map(worst_fault).collect();
     let (level, headline) = match headline(own, members, is_ready) {
+        ("ok" | "warn", _) if report.condition.above_maxmemory.is_some() => {
+            ("bad", "The data is above maxmemory: writes that add data are refused".into())
+        }
         ("ok" | "warn", _) if !sick.is_empty() => ("warn", sick.join(". ")),
         ("ok", _) if report.log_time.is_some_and(|time| time.needs_step()) => {
             ("warn", "The log's time is ahead of the clocks: see outboard status".into())

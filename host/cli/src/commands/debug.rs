@@ -75,8 +75,8 @@ async fn cluster(client: &Client) -> Value {
     let engines = client.engines().await.map(|engines| Value::from_iter(engines.iter().map(engine)));
     json!({
         // Without the reasons why an engine has failed, which can contain keys.
-        "status": match client.status().await {
-            Ok(status) => show::status::document(&status, &ask::status::details(client, &status).await),
+        "status": match ask::status::collect(client, async || client.status().await).await {
+            Ok((status, details)) => show::status::document(&status, &details),
             Err(error) => reason(error),
         },
         "engines": engines.unwrap_or_else(reason),

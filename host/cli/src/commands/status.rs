@@ -12,8 +12,7 @@ use crate::remote::session;
 
 pub(crate) async fn run(global: &Global, out: &mut Output) -> Result<(), CliError> {
     let client = session::connect(global).await?;
-    let status = client.status_with_reasons().await?;
-    let details = ask::status::details(&client, &status).await;
+    let (status, details) = ask::status::collect(&client, async || client.status_with_reasons().await).await?;
     out.report(show::status::text(&status, &details), show::status::document(&status, &details))?;
     decide::health::exit_status(&status, &details)
 }

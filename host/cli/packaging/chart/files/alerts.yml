@@ -101,6 +101,14 @@ groups:
         annotations:
           summary: '{{ $labels.job }} refuses writes that add data'
           description: 'No majority of the voters has room on disk. Free some space, or delete data.'
+      - alert: OutboardAboveMaxmemory
+        expr: >-
+          max by (job) (outboard_above_maxmemory) > 0
+        labels:
+          severity: critical
+        annotations:
+          summary: '{{ $labels.job }} refuses writes above maxmemory'
+          description: 'Redis clients get OOM errors. Delete data, or raise maxmemory on every node.'
       - alert: OutboardDiskNearlyFull
         expr: >-
           outboard_disk_free_bytes < 2 * outboard_disk_reserve_bytes

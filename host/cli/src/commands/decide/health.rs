@@ -1,12 +1,14 @@
 //! Whether a cluster is healthy, and the findings that say why not.
 
 use super::cluster::{self, name_of};
+use super::conditions::{self, Laggard};
 use super::repairs::Repairs;
 use super::{archives, limits, time, triggers};
 use crate::error::{CliError, Code};
 use crate::units;
 use outboard_client::archives::ArchiveStatus;
 use outboard_client::{HousekeepingFault, MemberFault, TriggerReport};
+use outboard_wire::condition::Condition;
 use outboard_wire::entry_limits::LimitsReport;
 use outboard_wire::status::{
     ClusterStatus, DiskSpace, Divergence, DivergenceStage, LogTime, MemberStatus, NodeStatus, StateComparison,
@@ -18,6 +20,10 @@ use std::collections::BTreeMap;
 pub(crate) struct Details {
     /// The members whose disks are sick, or that do not keep up.
     pub(crate) faults: Option<Vec<MemberFault>>,
+    /// What the nodes say about themselves. Nodes of earlier releases say nothing.
+    pub(crate) conditions: Vec<Condition>,
+    /// The members without a fault that are not up to date.
+    pub(crate) laggards: Vec<Laggard>,
     pub(crate) housekeeping: Option<Vec<HousekeepingFault>>,
     pub(crate) time: Option<LogTime>,
     /// Why the engine cannot open its tables.
@@ -36,6 +42,7 @@ impl Details {
         warnings.extend(status.members.iter().filter_map(low_disk).chain(mixed_versions(status)));
         warnings.extend(self.housekeeping.iter().flatten().map(stuck_work));
         warnings.extend(self.limits.iter().flat_map(limits::warnings));
+        warnings.extend(conditions::held_limits(&self.conditions));
         warnings.extend(self.archives.iter().flatten().flat_map(|all| archives::warnings(all)));
         warnings
     }
@@ -57,6 +64,8 @@ impl Details {
             Err(why) => vec![format!("the state of the archives is unknown: {why}")],
         });
         faults
+            .chain(self.laggards.iter().map(|laggard| laggard.alarm(status)))
+            .chain(conditions::above_maxmemory(status, &self.conditions))
             .chain(unopened)
             .chain(time::warning(self.time))
             .chain(repairs)
@@ -80,7 +89,8 @@ pub(crate) enum Health {
     /// data that its disk has lost; or a disk is so full that the cluster refuses writes that add
     /// data; or the log's time is ahead of the voters' clocks; or nodes diverge again and again; or
     /// the engine cannot open its tables; or a member has a sick disk or does not keep up; or a
-    /// trigger keeps failing; or the newest moment of an archive cannot be restored.
+    /// trigger keeps failing; or the newest moment of an archive cannot be restored; or a member
+    /// catches up, waits for its vote, or refuses writes above `maxmemory`.
     Degraded,
     /// There is no leader, so the cluster does not accept writes.
     NoLeader,

@@ -7,6 +7,7 @@
 //! | `checks` | whether the trial and the check of all records permit a switch |
 //! | `tables`, `commands`, `modules`, `route`, `versions` | how two engines differ |
 //! | `repairs`, `limits`, `time`, `triggers`, `archives` | the findings of `status` beyond the state of the nodes |
+//! | `conditions` | which members are not up to date, or refuse writes |
 //! | `messages`, `silence` | which messages of the engine are new, and whether a member is dead |
 //! | `cluster`, `names` | facts in the status of the nodes, and the names of tables |
 
@@ -14,6 +15,7 @@ pub(crate) mod archives;
 pub(crate) mod checks;
 pub(crate) mod cluster;
 pub(crate) mod commands;
+pub(crate) mod conditions;
 pub(crate) mod health;
 pub(crate) mod limits;
 pub(crate) mod messages;

@@ -178,8 +178,7 @@ impl Shell<'_> {
             }
             Step::Quit => Ok(StepOutput::plain("", Value::Null)),
             Step::Status => {
-                let status = self.client.status().await?;
-                let details = ask::status::details(&self.client, &status).await;
+                let (status, details) = ask::status::collect(&self.client, async || self.client.status().await).await?;
                 Ok(StepOutput::lines(&show::status::text(&status, &details), show::status::document(&status, &details)))
             }
             Step::Kill(node) => {

@@ -99,7 +99,8 @@ pub(crate) fn document(status: &ClusterStatus, details: &Details) -> Value {
         "engine_update": engines::update(status).map(|(_, document)| document),
         "conversion": cluster::latest(status).and_then(|node| node.conversion).map(changes::conversion),
         "state": { "comparison": state, "index": index },
-        "refuses_writes_that_add_data": health::refused_writes(status).is_some(),
+        "refuses_writes_that_add_data": health::refused_writes(status).is_some()
+            || details.conditions.iter().any(|condition| condition.above_maxmemory.is_some()),
         "housekeeping_faults": details.housekeeping.as_ref().map(|all| Value::from_iter(all.iter().map(stuck_work))),
         "triggers": details.triggers.as_deref().map(triggers::documents),
         "archives": details.archives.as_ref().and_then(|listed| listed.as_deref().ok()).map(archives::documents),
