@@ -65,6 +65,11 @@ impl Error {
         Error { advice: Some(advice), ..self }
     }
 
+    /// Replaces the advice that follows from the kind, but keeps more exact advice.
+    pub(crate) fn or_advise(self, advice: &'static str) -> Error {
+        Error { advice: self.advice.or(Some(advice)), ..self }
+    }
+
     /// Puts `context` before the message, and keeps the kind and the advice.
     pub(crate) fn context(&self, context: &str) -> Error {
         Error { message: format!("{context}: {self}"), ..*self }

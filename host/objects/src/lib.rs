@@ -30,6 +30,7 @@ mod settings;
 mod store;
 mod tls;
 mod trust;
+mod variant;
 mod xml;
 
 pub use address::Address;

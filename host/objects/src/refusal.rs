@@ -34,6 +34,8 @@ const POLICY: &str = "a policy forbids this request: check its conditions; if it
                       AWS_S3_SERVER_SIDE_ENCRYPTION and AWS_S3_SSE_KMS_KEY_ID to match";
 const LOCK: &str = "keep the object until the lock ends, or shorten the bucket's retention period";
 const ACCOUNT: &str = "check the state, the bills and the caps of your account with the store's provider";
+const IDENTITY: &str = "check that IAM has an OIDC provider for the issuer and the audience of the web identity \
+                        token, and that STS can reach that issuer";
 const COLD: &str = "restore the object from cold storage, and remove the lifecycle rule that has moved it";
 
 /// Explains an answer with an `<Error>`, which is empty if the answer had none.
@@ -89,6 +91,8 @@ fn cause(status: u16, code: &str, message: &str) -> (ErrorKind, Option<&'static 
     }
     match code {
         "" if matches!(status, 401 | 403 | 407) => (ErrorKind::Denied, Some(PROXY)),
+        // STS also gives this answer while it cannot fetch the keys of the token's issuer.
+        "InvalidIdentityToken" => (ErrorKind::Unavailable, Some(IDENTITY)),
         _ if !is_vague => (kind, None),
         "SecondLevelDomainForbidden" | "PathStyleDomainForbidden" => (ErrorKind::Settings, Some(HOST_STYLE)),
         "AccountProblem" | "AllAccessDisabled" | "NotSignedUp" | "UserDisable" | "UserSuspended" => {

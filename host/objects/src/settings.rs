@@ -1,6 +1,7 @@
 //! The variables and the shared files of AWS's tools, and the endpoint that follows from them.
 
 use crate::error::{Error, ErrorKind};
+use crate::variant::Variant;
 use rusty_s3::UrlStyle;
 use std::collections::BTreeMap;
 use url::Url;
@@ -97,8 +98,15 @@ impl Settings {
         if custom.is_none() && self.profile.get("services").is_some() {
             return Err(unusable("AWS_ENDPOINT_URL is not set, and the profile's `services` are not supported"));
         }
-        let china = if region.starts_with("cn-") { ".cn" } else { "" };
-        let url = plain_url(custom.unwrap_or(&format!("https://{service}.{region}.amazonaws.com{china}")));
+
+        let variant = Variant::of(self)?;
+        let url = match custom {
+            Some(custom) => {
+                variant.check_plain()?;
+                plain_url(custom)
+            }
+            None => plain_url(&format!("https://{}", variant.host(service, region)?)),
+        };
         url.ok_or_else(|| unusable("AWS_ENDPOINT_URL is not of the form https://HOST[:PORT]"))
     }
 

@@ -75,7 +75,7 @@ impl Role {
     fn explain(&self, error: Error) -> Error {
         let error = error.context(&format!("cannot assume the role {} ({})", self.arn, self.origin));
         if error.is_transient() {
-            error.advise("check the network, AWS_ENDPOINT_URL_STS, AWS_REGION and any HTTP proxy")
+            error.or_advise("check the network, AWS_ENDPOINT_URL_STS, AWS_REGION and any HTTP proxy")
         } else if matches!(error.kind(), ErrorKind::Tls | ErrorKind::ClockSkew | ErrorKind::BadCredentials) {
             error
         } else {

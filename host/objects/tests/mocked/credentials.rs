@@ -2,6 +2,7 @@
 
 use crate::mock::{Answer, Mock, PATIENCE, Request, accept, assert_says, refusal};
 use outboard_objects::{Bucket, Error, ErrorKind, Store};
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
 const FULL_URI: &str = "AWS_CONTAINER_CREDENTIALS_FULL_URI";
@@ -154,6 +155,22 @@ fn a_role_is_assumed_with_any_source() {
     }
     let variables = [("AWS_ACCESS_KEY_ID", "variable"), ("AWS_SECRET_ACCESS_KEY", "hush")];
     assert_eq!(site.key_with("role_arn = a\ncredential_source = Environment", &variables).unwrap(), "variable.a");
+}
+
+#[test]
+fn a_token_that_sts_cannot_verify_is_sent_again() {
+    let mut site = Site::new();
+    let profile = format!("role_arn = a\nweb_identity_token_file = {}", site.write("token", "hush"));
+    let unverified = || refusal(400, "InvalidIdentityToken", "no key of the provider");
+    let requests = AtomicUsize::new(0);
+    site.services = Mock::start(
+        move |request| if requests.fetch_add(1, Ordering::Relaxed) < 2 { unverified() } else { sts(request) },
+    );
+    assert_eq!(site.key_with(&profile, &[]).unwrap(), "web.a");
+
+    site.services = Mock::start(move |_| unverified());
+    site.patience = Duration::ZERO;
+    assert_says(&site.key_with(&profile, &[]).unwrap_err(), "OIDC provider");
 }
 
 #[test]
