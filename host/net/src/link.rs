@@ -256,7 +256,9 @@ impl Link {
     /// Whether the link can stay although its peer is now configured with this address: because it
     /// is the same one, or because the link is already connected to the new one.
     fn keeps_at(&self, address: SocketAddr) -> bool {
-        let is_there = self.connection().is_some_and(|connection| connection.remote_address() == address);
+        // A socket on `[::]` reports an IPv4 address as a mapped one.
+        let remote = self.connection().map(|connection| connection.remote_address());
+        let is_there = remote.is_some_and(|at| at == address || address == (at.ip().to_canonical(), at.port()).into());
         let mut addresses = self.addresses.lock().expect(UNPOISONED);
         if is_there {
             addresses.configured = address;

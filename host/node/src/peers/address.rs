@@ -2,7 +2,8 @@
 //!
 //! A name can appear late, move to another address, and have several addresses of which only one
 //! works. So the name of a peer without a connection is resolved often, and its addresses are tried
-//! in turn. A failure of the name service changes nothing.
+//! in turn. A failure of the name service changes nothing, and neither does any answer while the
+//! peer is connected, because a cache may answer with an old address.
 
 use std::net::SocketAddr;
 use std::time::{Duration, Instant};
@@ -61,6 +62,11 @@ impl PeerAddress {
         self.found.or(self.addresses.first().copied())
     }
 
+    /// Whether the peer can move without an entry in the log.
+    pub(crate) fn has_host_name(&self) -> bool {
+        !matches!(self.lookup, Lookup::Unneeded)
+    }
+
     /// The peer, which is not connected, seems to have moved here.
     pub(crate) fn on_found(&mut self, address: SocketAddr, now: Instant) {
         if self.to_dial() != Some(address) {
@@ -68,10 +74,14 @@ impl PeerAddress {
         }
     }
 
-    /// Moves on to the next address if this one does not work. Call it several times a second.
-    pub(crate) fn on_tick(&mut self, is_connected: bool, now: Instant) {
-        if is_connected {
+    /// Stays with the address at which the peer is `reached`, or moves on to the next one if this
+    /// one does not work. Call it several times a second, and before [`PeerAddress::to_dial`].
+    pub(crate) fn on_tick(&mut self, reached: Option<SocketAddr>, now: Instant) {
+        if let Some(reached) = reached {
             self.good_at = now;
+            if self.has_host_name() {
+                self.found = Some(reached).filter(|reached| self.addresses.first() != Some(reached));
+            }
         } else if now >= self.good_at + ADDRESS_TIMEOUT {
             if self.found.take().is_none() && self.addresses.len() > 1 {
                 self.addresses.rotate_left(1);
@@ -179,9 +189,23 @@ mod tests {
         let mut peer = PeerAddress::new("db:1".to_owned(), start);
         peer.on_resolved(found(&both), address("[::]:1"), start);
         assert_eq!(peer.to_dial(), Some(address(both[0])));
-        peer.on_tick(false, start + ADDRESS_TIMEOUT);
+        peer.on_tick(None, start + ADDRESS_TIMEOUT);
         peer.on_resolved(found(&both), address("[::]:1"), start + ADDRESS_TIMEOUT);
-        peer.on_tick(true, start + 3 * ADDRESS_TIMEOUT);
         assert_eq!(peer.to_dial(), Some(address(both[1])));
+        peer.on_tick(peer.to_dial(), start + 3 * ADDRESS_TIMEOUT);
+        assert_eq!(peer.to_dial(), Some(address(both[1])));
+    }
+
+    #[test]
+    fn an_old_answer_of_a_cache_does_not_end_a_connection() {
+        let (start, local, reached) = (Instant::now(), address("0.0.0.0:1"), Some(address("10.0.0.2:1")));
+        let mut peer = PeerAddress::new("db:1".to_owned(), start);
+        for answer in ["10.0.0.2:1", "10.0.0.1:1"] {
+            peer.on_resolved(found(&[answer]), local, start);
+            peer.on_tick(reached, start);
+            assert_eq!(peer.to_dial(), reached);
+        }
+        peer.on_tick(None, start + ADDRESS_TIMEOUT);
+        assert_eq!(peer.to_dial(), Some(address("10.0.0.1:1")), "without a connection, the name counts again");
     }
 }

@@ -13,7 +13,9 @@ use crate::peers::search::Search;
 use crate::task_context::TaskContext;
 use outboard_net::{RejectReason, RevocationList};
 use outboard_raft::NodeId;
+use outboard_replica::event::Event;
 use outboard_state::control::{Control, InitialMembers, Member};
+use outboard_wire::limits::MEMBERS_MAX;
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::time::{Duration, Instant};
@@ -46,18 +48,18 @@ fn peers_to_dial(control: &Control, known: &InitialMembers, own: NodeId) -> BTre
 /// current address of some member.
 pub(crate) async fn maintain_connections(context: TaskContext, known: InitialMembers, seed: Option<String>) {
     let mut search = Search::new(seed);
-    // Members that this node has not heard of yet, but which others are connected to.
+    // Members that this node has not heard of yet, but which have called it, or which others know.
     let mut strangers = BTreeMap::new();
     let mut control = context.control.clone();
     let mut peers: BTreeMap<NodeId, PeerAddress> = BTreeMap::new();
     let mut dialled: BTreeMap<NodeId, SocketAddr> = BTreeMap::new();
     let mut lookups = JoinSet::new();
+    let mut callbacks = JoinSet::new();
     loop {
         let now = Instant::now();
         let members = peers_to_dial(&control.borrow_and_update(), &known, context.id);
         context.net.set_names(members.iter().map(|(node, member)| (*node, member.name.clone())).collect());
         let reached = context.net.reached_peers();
-        search.on_tick(&context, members.keys().all(|node| reached.contains_key(node)), now);
         strangers.retain(|node, _| !members.contains_key(node) && !control.borrow().directory.is_removed(*node));
         peers.retain(|node, _| members.contains_key(node));
         for (node, Member { address: name, .. }) in members {
@@ -66,11 +68,12 @@ pub(crate) async fn maintain_connections(context: TaskContext, known: InitialMem
                 peer.rename(name, now);
             }
             let is_connected = reached.contains_key(&node);
-            peer.on_tick(is_connected, now);
+            peer.on_tick(reached.get(&node).copied(), now);
             if let Some(name) = peer.begin_lookup(is_connected, now) {
                 lookups.spawn_blocking(move || (node, resolve(&name), name));
             }
         }
+        search.on_tick(&context, &peers, &reached, now);
         let mut wanted = strangers.clone();
         wanted.extend(peers.iter().filter_map(|(node, peer)| Some((*node, peer.to_dial()?))));
         if wanted != dialled {
@@ -94,25 +97,37 @@ pub(crate) async fn maintain_connections(context: TaskContext, known: InitialMem
                     }
                 }
             }
+            address = context.net.next_contact(), if callbacks.len() < MEMBERS_MAX => {
+                let net = context.net.clone();
+                callbacks.spawn(async move { Some((net.identify(address).await.ok()?, address)) });
+            }
+            Some(called) = callbacks.join_next() => {
+                let is_stranger = |(node, _): &(NodeId, SocketAddr)| *node != context.id && !peers.contains_key(node);
+                strangers.extend(called.ok().flatten().filter(is_stranger));
+            }
             () = tokio::time::sleep(CHECK_INTERVAL) => {}
         }
     }
 }
 
-/// Stops the node when a majority of the other voters report that it was removed. This happens if
-/// it was down when it was removed, so that it never received the entry.
+/// Stops the node when its peers report that it was removed. This happens if it was down when it was
+/// removed, so that it never received the entry, or if it is an old copy.
+///
+/// One report keeps the node from leading. It ends only on the word of a majority of the other voters,
+/// or of a member that has joined after all that it knows.
 pub(crate) async fn watch_for_removal(context: TaskContext) {
     let mut reports = context.net.removal_reports();
     loop {
         {
-            let control = context.control.borrow();
-            let others: Vec<NodeId> = control.voters.iter().copied().filter(|node| *node != context.id).collect();
-            let reports = reports.borrow_and_update();
-            let is_out = |node: &&NodeId| reports.get(node) == Some(&RejectReason::Removed);
-            let count = others.iter().filter(is_out).count();
-            if count * 2 > others.len() {
-                let name = |node: &NodeId| control.directory.name_of(*node);
-                let names: Vec<String> = others.iter().filter(is_out).map(name).collect();
+            let (control, reports) = (context.control.borrow(), reports.borrow_and_update());
+            let reporters = || reports.iter().filter(|(_, why)| **why == RejectReason::Removed).map(|(node, _)| *node);
+            context.loop_sender.event(Event::Disowned(reporters().next().is_some()));
+
+            let others = control.voters.iter().filter(|node| **node != context.id).count();
+            let is_majority = 2 * reporters().filter(|node| control.voters.contains(node)).count() > others;
+            let is_later = |node| control.directory.get(node).is_none() && !control.directory.is_removed(node);
+            if is_majority || reporters().any(is_later) {
+                let names: Vec<String> = reporters().map(|node| control.directory.name_of(node)).collect();
                 return context.loop_sender.send(LoopMessage::Removed(removal_message(&names)));
             }
         }

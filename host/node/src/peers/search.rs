@@ -1,11 +1,13 @@
-//! Finds peers that have moved, from the current address of one member: the *seed*, which `--join`
-//! gives.
+//! Finds peers that have moved, although their names still lead to their old addresses, or their
+//! addresses are outdated in the directory.
 //!
-//! While a peer is missing, the node finds out who listens at the seed, and asks its connected peers
-//! where they reach the others. The results are only places to dial: each node proves who it is with
-//! its certificate. Once they have a leader, the nodes register their addresses (`own_address`).
+//! While a peer is missing, the node asks its connected peers where they reach the others. It also
+//! finds out who listens at the *seed*, the current address of one member, if `--join` gives one. The
+//! results are only places to dial: each node proves who it is with its certificate. Once they have
+//! a leader, the nodes register their addresses (`own_address`).
 
 use crate::data_dir::addresses::resolve;
+use crate::peers::address::PeerAddress;
 use crate::task_context::TaskContext;
 use crate::threads::blocking;
 use outboard_raft::NodeId;
@@ -32,23 +34,36 @@ pub(super) struct Search {
     round: JoinSet<(Found, Option<String>)>,
     since: Instant,
     pause: Duration,
+    /// The number of connected peers at the last tick.
+    connected: usize,
     /// The last such reason in the log.
     logged: Option<String>,
 }
 
 impl Search {
     pub(super) fn new(seed: Option<String>) -> Search {
-        Search { seed, round: JoinSet::new(), since: Instant::now(), pause: PAUSE_MIN, logged: None }
+        Search { seed, round: JoinSet::new(), since: Instant::now(), pause: PAUSE_MIN, connected: 0, logged: None }
     }
 
     /// Begins a round if one is due. Call it several times a second.
-    pub(super) fn on_tick(&mut self, context: &TaskContext, has_all_peers: bool, now: Instant) {
-        if has_all_peers {
+    pub(super) fn on_tick(
+        &mut self,
+        context: &TaskContext,
+        peers: &BTreeMap<NodeId, PeerAddress>,
+        reached: &Found,
+        now: Instant,
+    ) {
+        // A peer that has just connected may know more than the others.
+        if reached.len() > std::mem::replace(&mut self.connected, reached.len()) {
+            self.pause = PAUSE_MIN;
+        }
+
+        // A seed says that IP addresses may be outdated too. Otherwise the log brings their changes.
+        let mut missing = peers.iter().filter(|(node, _)| !reached.contains_key(node));
+        if !missing.any(|(_, peer)| peer.has_host_name() || self.seed.is_some()) {
             (self.since, self.pause) = (now, PAUSE_MIN);
-        } else if let Some(seed) =
-            self.seed.as_ref().filter(|_| self.round.is_empty() && now >= self.since + self.pause)
-        {
-            self.round.spawn(round(context.clone(), seed.clone()));
+        } else if self.round.is_empty() && now >= self.since + self.pause {
+            self.round.spawn(round(context.clone(), self.seed.clone()));
         }
     }
 
@@ -71,7 +86,7 @@ impl Search {
     }
 }
 
-async fn round(context: TaskContext, seed: String) -> (Found, Option<String>) {
+async fn round(context: TaskContext, seed: Option<String>) -> (Found, Option<String>) {
     let (reached, mut found) = (context.net.reached_peers(), Found::new());
     for peer in reached.keys() {
         // A peer of an earlier release refuses. After any other failure, the next round asks again.
@@ -80,6 +95,8 @@ async fn round(context: TaskContext, seed: String) -> (Found, Option<String>) {
             found.extend(addresses.into_iter().map(|(node, address)| (NodeId(node), address)));
         }
     }
+
+    let Some(seed) = seed else { return (found, None) };
     let resolved = blocking(move || resolve(&seed)).await;
     let mut failure = resolved.as_ref().err().cloned();
     for address in resolved.into_iter().flatten().filter(|address| reached.values().all(|it| it != address)) {
