@@ -101,7 +101,7 @@ impl Container {
         let machine = network.machine();
         let mut script = "mkdir root; mount -t tmpfs -o mode=755 tmpfs root; cd root; mkdir -p dev etc proc opt/bin
             bind() {
-                if [ -d \"$1\" ]; then mkdir -p \".$2\"; else touch \".$2\"; fi
+                if [ -d \"$1\" ]; then mkdir -p \".$2\"; elif [ ! -e \".$2\" ]; then touch \".$2\"; fi
                 mount --bind -o $3 \"$1\" \".$2\"
             }
             for path in /usr /bin /lib /lib64 /etc/hosts /etc/nsswitch.conf; do

@@ -101,8 +101,9 @@ preStopSeconds: 5
 spread:
   # How to spread the nodes over zones: preferred, required or none. With required, there must be three zones.
   zones: preferred
-  # Whether each node gets a machine of its own: preferred, required or none.
-  hosts: preferred
+  # Whether each node gets a machine of its own: preferred, required or none. If it is empty, that is required, unless
+  # Helm upgrades pods that already share a machine. Set it to preferred for a trial on one machine.
+  hosts: ""
 # Constraints that replace spread.zones. A constraint without a labelSelector applies to the nodes of this release.
 topologySpreadConstraints: []
 # The affinity of the nodes. Its podAntiAffinity replaces spread.hosts, and its nodeAffinity also applies to the Jobs.
@@ -174,7 +175,7 @@ serviceAccount:
   create: true
   # The name of that account. If it is empty, the name is FULL, or `default` if the chart creates no account.
   name: ""
-  # The annotations of that account, such as the cloud identity for an archive.
+  # The annotations of that account, such as the cloud identity for an archive. A change restarts the nodes.
   annotations: {}
 
 # More environment variables of the nodes, such as AWS_REGION, as in a container's `env`.
@@ -186,7 +187,9 @@ extraVolumes: []
 # Where those volumes are mounted.
 extraVolumeMounts: []
 
-# The security context of all pods. On OpenShift, set runAsUser, runAsGroup and fsGroup to null.
+# Whether OpenShift chooses the user and the groups of all pods, in place of runAsUser, runAsGroup and fsGroup below.
+openShift: false
+# The security context of all pods.
 podSecurityContext:
   runAsNonRoot: true
   runAsUser: 10001

@@ -4,6 +4,7 @@ use super::bed::Kubernetes;
 use crate::deploying::{utf8, write};
 use outboard_tests::{CommandResult, Running, root, wait_for};
 use std::path::PathBuf;
+use std::time::Duration;
 
 const SERVICE: &str = "outboard-redis.shop.svc";
 
@@ -94,6 +95,12 @@ impl Queue {
     pub(super) fn assert_no_errors(&self) {
         self.wait_for_more(10);
         assert_eq!(self.lines("error")[self.forgiven..], [""; 0]);
+    }
+
+    /// Returns the longest time that the producer has needed for a job, if that was above 0.1 s.
+    pub(super) fn longest_pause(&self) -> Option<Duration> {
+        let parse = |line: &String| Duration::from_secs_f64(line["slow: ".len()..].parse().expect("seconds"));
+        self.lines("slow: ").iter().map(parse).max()
     }
 
     /// Waits until the queue works again after an outage, and accepts the errors until then.

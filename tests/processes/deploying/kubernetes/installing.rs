@@ -3,6 +3,7 @@
 use super::bed::images::{MISSING, SECOND};
 use super::bed::{Kubernetes, PODS, image};
 use super::release::Release;
+use super::upgrading::protected_claims;
 use crate::deploying::container::text;
 use serde_json::json;
 use std::collections::BTreeMap;
@@ -82,6 +83,7 @@ fn outside_rendered_templates_form_a_cluster_keep_its_secrets_and_repair_a_missi
     assert_eq!(release.spawn("template").finish().ok().text(), release.spawn("template").finish().ok().text());
     release.apply_template();
     release.wait_for_jobs();
+    assert_eq!(protected_claims(&kubernetes), PODS.map(|pod| format!("data-{pod}")));
     let queue = release.clients().start_queue();
 
     // Argo CD runs the Jobs again with each sync.

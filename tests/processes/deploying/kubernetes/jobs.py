@@ -77,7 +77,10 @@ def produce():
     client = Client()
     while not stopping.wait(0.05):
         job = uuid.uuid4().hex
+        began = time.monotonic()
         client.call("LPUSH", "waiting", job)
+        if (seconds := time.monotonic() - began) > 0.1:
+            say(f"slow: {seconds:.2f}")
         acknowledged.add(job)
 
 

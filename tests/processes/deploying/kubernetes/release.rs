@@ -6,6 +6,7 @@ use super::clients::Clients;
 use crate::deploying::{packaging, utf8, write};
 use outboard_tests::{CommandResult, Running, wait_for};
 use serde_json::{Value, json};
+use std::path::PathBuf;
 use std::time::Duration;
 
 /// A release can restart every node, which takes longer than any single step of a test.
@@ -13,13 +14,15 @@ const TIMEOUT: Duration = Duration::from_secs(300);
 
 pub(super) struct Release<'a> {
     kubernetes: &'a Kubernetes,
+    pub(super) chart: PathBuf,
     pub(super) values: Value,
 }
 
 impl<'a> Release<'a> {
     /// Has the default values, apart from shorter pauses.
     pub(super) fn new(kubernetes: &'a Kubernetes) -> Release<'a> {
-        Release { kubernetes, values: json!({ "image": FIRST, "minReadySeconds": 1, "preStopSeconds": 1 }) }
+        let values = json!({ "image": FIRST, "minReadySeconds": 1, "preStopSeconds": 1 });
+        Release { kubernetes, chart: packaging("chart"), values }
     }
 
     /// Installs three nodes.
@@ -33,14 +36,21 @@ impl<'a> Release<'a> {
     pub(super) fn spawn(&self, command: &str) -> Running {
         let file = self.kubernetes.network().path("values.json");
         write(&file, &self.values.to_string());
-        let chart = packaging("chart");
-        let words = command.split(' ').chain(["outboard", utf8(&chart), "--values", utf8(&file)]);
+        let words = command.split(' ').chain(["outboard", utf8(&self.chart), "--values", utf8(&file)]);
         self.kubernetes.program("helm").spawn(words)
     }
 
     /// Begins an installation or an upgrade. As in Flux, the hooks wait for the other objects.
     pub(super) fn begin(&self) -> Running {
         self.spawn("upgrade --install --wait")
+    }
+
+    /// Waits until Helm fails, and returns what it has printed.
+    #[track_caller]
+    pub(super) fn failure(&self) -> String {
+        let result = self.begin().finish_within(TIMEOUT);
+        assert_eq!(result.code, Some(1), "{result}");
+        result.to_string()
     }
 
     /// Waits until Helm succeeds, and until the cluster has a ready voter for each replica.

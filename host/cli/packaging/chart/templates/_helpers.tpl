@@ -119,7 +119,11 @@ metadata:
 {{- define "outboard.podSpec" -}}
 {{- /* The variables for Services would look like settings of the program. */ -}}
 enableServiceLinks: false
-{{- with .Values.podSecurityContext }}
+{{- $context := .Values.podSecurityContext | default dict }}
+{{- if .Values.openShift }}
+  {{- $context = omit $context "runAsUser" "runAsGroup" "fsGroup" }}
+{{- end }}
+{{- with $context }}
 securityContext: {{- toYaml . | nindent 2 }}
 {{- end }}
 {{- with .Values.imagePullSecrets }}

@@ -1,14 +1,50 @@
-{{- /* The metadata of a Job. Takes `root`, the `command`, and the hooks for `helm` and `argo`. */}}
-{{- define "outboard.jobMetadata" -}}
-{{- $suffix := printf "-%s-%s" .command (include "outboard.release" .root) }}
-{{- $labels := include "outboard.jobSelectorLabels" .root | fromYaml }}
+{{- /*
+The metadata of a hook. Takes `root`, a `suffix`, the events for `helm` and `argo`, and optionally `labels` and a
+`weight`. It has no helm.sh/hook-output-log-policy, because that crashes some versions of Flux's controller.
+*/}}
+{{- define "outboard.hookMetadata" -}}
 {{- $annotations := dict
   "helm.sh/hook" .helm
   "helm.sh/hook-delete-policy" "before-hook-creation,hook-succeeded"
-  "helm.sh/hook-output-log-policy" "hook-failed"
   "argocd.argoproj.io/hook" .argo
   "argocd.argoproj.io/hook-delete-policy" "BeforeHookCreation,HookSucceeded" }}
-{{- include "outboard.metadata" (dict "root" .root "suffix" $suffix "labels" $labels "annotations" $annotations) }}
+{{- with .weight }}
+  {{- $annotations = merge $annotations (dict "helm.sh/hook-weight" . "argocd.argoproj.io/sync-wave" .) }}
+{{- end }}
+{{- include "outboard.metadata" (dict "root" .root "suffix" .suffix "labels" .labels "annotations" $annotations) }}
+{{- end }}
+
+{{- /* The metadata of a Job. Takes `root`, the `command`, and the events for `helm` and `argo`. */}}
+{{- define "outboard.jobMetadata" -}}
+{{- $suffix := printf "-%s-%s" .command (include "outboard.release" .root) }}
+{{- $labels := include "outboard.jobSelectorLabels" .root | fromYaml }}
+{{- include "outboard.hookMetadata" (dict "root" .root "suffix" $suffix "labels" $labels "helm" .helm "argo" .argo) }}
+{{- end }}
+
+{{- /* A name for each pod that the release can ever have had, as a list. Takes what precedes the number. */}}
+{{- define "outboard.numberedNames" -}}
+{{- $names := list }}
+{{- range until 15 }}
+  {{- $names = append $names (printf "%s-%d" $ .) }}
+{{- end }}
+{{- toJson $names }}
+{{- end }}
+
+{{- /* The rights that both Jobs have, as items of a list. */}}
+{{- define "outboard.jobRules" -}}
+{{- $full := include "outboard.fullname" . -}}
+- apiGroups: [apps]
+  resources: [statefulsets]
+  resourceNames: [{{ quote $full }}]
+  verbs: [get]
+- apiGroups: [""]
+  resources: [persistentvolumeclaims]
+  resourceNames: {{ include "outboard.numberedNames" (print "data-" $full) }}
+  verbs: [get, patch]
+- apiGroups: [""]
+  resources: [configmaps]
+  resourceNames: ["{{ $full }}-cluster"]
+  verbs: [get, create, patch]
 {{- end }}
 
 {{- /* The fields that both Jobs share. */}}

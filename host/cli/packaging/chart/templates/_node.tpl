@@ -15,6 +15,15 @@
 {{- end }}
 {{- end }}
 
+{{- /* A pod gets the cloud identity of its account when it is created, so another identity needs new pods. */}}
+{{- define "outboard.nodeAnnotations" -}}
+{{- $annotations := deepCopy (.Values.podAnnotations | default dict) }}
+{{- with .Values.serviceAccount.annotations }}
+  {{- $_ := set $annotations "outboard/identity" (toJson . | sha256sum | trunc 16) }}
+{{- end }}
+{{- toYaml $annotations }}
+{{- end }}
+
 {{- define "outboard.nodeEnv" -}}
 {{- $listen := .Values.listenAddress }}
 {{- $host := printf "$(OUTBOARD_NAME).%s" (include "outboard.peers" .) }}
@@ -80,6 +89,27 @@
 {{- end }}
 
 {{- /*
+The value of spread.hosts, or its default. Installed pods that share a machine may have nowhere else to go, so an
+upgrade does not force them apart. `helm template` sees no pods.
+*/}}
+{{- define "outboard.spreadHosts" -}}
+{{- $default := "required" }}
+{{- if (.Values.affinity).podAntiAffinity }}
+  {{- $default = "none" }}
+{{- else if not .Values.spread.hosts }}
+  {{- $machines := list }}
+  {{- range until (int .Values.replicas) }}
+    {{- $pod := lookup "v1" "Pod" $.Release.Namespace (printf "%s-%d" (include "outboard.fullname" $) .) }}
+    {{- $machines = append $machines (dig "spec" "nodeName" "" $pod) | compact }}
+  {{- end }}
+  {{- if lt (len (uniq $machines)) (len $machines) }}
+    {{- $default = "preferred" }}
+  {{- end }}
+{{- end }}
+{{- .Values.spread.hosts | default $default }}
+{{- end }}
+
+{{- /*
 The fields that spread the nodes. Hosts use anti-affinity, because the scheduler ignores all preferred spread
 constraints on a machine that lacks the label of one of them, such as the zone.
 */}}
@@ -88,9 +118,10 @@ constraints on a machine that lacks the label of one of them, such as the zone.
 
 {{- $affinity := deepCopy (.Values.affinity | default dict) }}
 {{- $term := dict "topologyKey" "kubernetes.io/hostname" "labelSelector" $selector }}
-{{- if eq .Values.spread.hosts "required" }}
+{{- $hosts := include "outboard.spreadHosts" . }}
+{{- if eq $hosts "required" }}
   {{- $_ := set $affinity "podAntiAffinity" (dict "requiredDuringSchedulingIgnoredDuringExecution" (list $term)) }}
-{{- else if and (eq .Values.spread.hosts "preferred") (not $affinity.podAntiAffinity) }}
+{{- else if and (eq $hosts "preferred") (not $affinity.podAntiAffinity) }}
   {{- $terms := list (dict "weight" 100 "podAffinityTerm" $term) }}
   {{- $_ := set $affinity "podAntiAffinity" (dict "preferredDuringSchedulingIgnoredDuringExecution" $terms) }}
 {{- end }}

@@ -33,7 +33,7 @@
     "job.podLabels, or add a label that only the nodes have") }}
 {{- end }}
 
-{{- if eq (include "outboard.serviceAccount" .) (print $full "-apply") }}
+{{- if has (include "outboard.serviceAccount" .) (list (print $full "-apply") (print $full "-shrink")) }}
   {{- fail "serviceAccount.name is the account of the Job, whose rights the nodes must not have; choose another name" }}
 {{- end }}
 {{- if and .Values.serviceAccount.annotations (not .Values.serviceAccount.create) }}

@@ -1,6 +1,34 @@
-{{- $hooks := dict "root" . "command" "shrink" "helm" "pre-upgrade,pre-rollback" "argo" "PreSync" -}}
-# This Job removes surplus members before their pods go. Argo CD also runs it before the first sync, so it needs no
-# other object of the chart.
+{{- $full := include "outboard.fullname" . }}
+{{- $hooks := dict "root" . "command" "shrink" "helm" "pre-upgrade,pre-rollback" "argo" "PreSync" }}
+{{- $rights := merge (dict "suffix" "-shrink" "weight" "-1") (pick $hooks "root" "helm" "argo") -}}
+# The Job runs before the release's objects are applied, so its rights are hooks too.
+apiVersion: v1
+kind: ServiceAccount
+{{ include "outboard.hookMetadata" $rights }}
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: Role
+{{ include "outboard.hookMetadata" $rights }}
+rules:
+  {{- include "outboard.jobRules" . | nindent 2 }}
+  - apiGroups: [""]
+    resources: [pods]
+    resourceNames: {{ include "outboard.numberedNames" $full }}
+    verbs: [get]
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: RoleBinding
+{{ include "outboard.hookMetadata" $rights }}
+roleRef:
+  apiGroup: rbac.authorization.k8s.io
+  kind: Role
+  name: "{{ $full }}-shrink"
+subjects:
+  - kind: ServiceAccount
+    name: "{{ $full }}-shrink"
+    namespace: {{ quote .Release.Namespace }}
+---
+# This Job removes surplus members before their pods go. Argo CD also runs it before the first sync.
 apiVersion: batch/v1
 kind: Job
 {{ include "outboard.jobMetadata" $hooks }}
@@ -10,7 +38,8 @@ spec:
   template:
     metadata: {{- include "outboard.jobPodMetadata" . | nindent 6 }}
     spec:
-      automountServiceAccountToken: false
+      serviceAccountName: "{{ $full }}-shrink"
+      automountServiceAccountToken: true
       {{- include "outboard.jobPodSpec" . | nindent 6 }}
       containers:
         - name: outboard
@@ -18,7 +47,7 @@ spec:
           args:
             - kubernetes
             - shrink
-            - "--stateful-set={{ include "outboard.fullname" . }}"
+            - "--stateful-set={{ $full }}"
             - "--replicas={{ int .Values.replicas }}"
             - "--peers={{ include "outboard.peers" . }}"
             - --admin-secret=/etc/outboard/nodes/admin

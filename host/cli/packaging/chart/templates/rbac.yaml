@@ -20,10 +20,7 @@ apiVersion: rbac.authorization.k8s.io/v1
 kind: Role
 {{ include "outboard.metadata" (dict "root" . "suffix" "-apply") }}
 rules:
-  - apiGroups: [apps]
-    resources: [statefulsets]
-    resourceNames: [{{ quote $full }}]
-    verbs: [get]
+  {{- include "outboard.jobRules" . | nindent 2 }}
   - apiGroups: [""]
     resources: [pods]
     resourceNames: {{ toJson $pods }}
@@ -32,10 +29,6 @@ rules:
     resources: [pods/eviction]
     resourceNames: {{ toJson $pods }}
     verbs: [create]
-  - apiGroups: [""]
-    resources: [configmaps]
-    resourceNames: ["{{ $full }}-cluster"]
-    verbs: [get, create, patch]
   {{- with .Values.nodes.existingSecret }}
   - apiGroups: [""]
     resources: [secrets]

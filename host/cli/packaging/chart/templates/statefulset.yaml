@@ -18,7 +18,7 @@ spec:
   template:
     metadata:
       labels: {{- include "outboard.nodeLabels" . | nindent 8 }}
-      {{- with .Values.podAnnotations }}
+      {{- with include "outboard.nodeAnnotations" . | fromYaml }}
       annotations: {{- toYaml . | nindent 8 }}
       {{- end }}
     spec:
@@ -54,12 +54,12 @@ spec:
             - { name: redis, containerPort: 6379, protocol: TCP }
             - { name: sentinel, containerPort: 26379, protocol: TCP }
             - { name: http, containerPort: 9410, protocol: TCP }
-          # The node reads its whole log before it serves, and a restart would begin anew. Six hours suffice for 1 TB
-          # at 50 MB/s.
+          # This probe only holds the liveness probe back, so it has no limit. A restore or a long log can take days,
+          # and a restart would begin anew.
           startupProbe:
             httpGet: { path: /livez, port: http }
             periodSeconds: 5
-            failureThreshold: 4320
+            failureThreshold: 2147483647
           livenessProbe:
             httpGet: { path: /livez, port: http }
             periodSeconds: 10
@@ -126,7 +126,7 @@ spec:
         {{- with .Values.extraVolumes }}
         {{- toYaml . | nindent 8 }}
         {{- end }}
-  # Kubernetes refuses every change to this template, so it has no labels.
+  # Kubernetes refuses every change to this template, so the Jobs annotate the claims.
   volumeClaimTemplates:
     - apiVersion: v1
       kind: PersistentVolumeClaim

@@ -1,5 +1,7 @@
 //! An admin client for a Job. A voter gives it a context for the admin secret.
 
+use std::net::SocketAddr;
+
 use crate::commands::discovery::messages::{AdminAccess, Request, ask};
 use crate::commands::discovery::survey::Peer;
 use crate::error::{CliError, Code};
@@ -14,7 +16,8 @@ pub(super) async fn connect(global: &Global, voters: &[Peer<'_>], secret: &Share
         let connect = async {
             let access: AdminAccess = ask(voter.address, secret, &Request::Admin).await?;
             let credentials = Credentials::from_pem(&access.certificate, &access.key, &access.authority)?;
-            Ok(Client::connect_with(&Context::new(access.endpoints, credentials), session::options(global)).await?)
+            let context = Context::new(endpoints(voters, access.endpoints), credentials);
+            Ok(Client::connect_with(&context, session::options(global)).await?)
         };
         match connect.await {
             Ok(client) => return Ok(client),
@@ -22,6 +25,13 @@ pub(super) async fn connect(global: &Global, voters: &[Peer<'_>], secret: &Share
         }
     }
     Err(failure)
+}
+
+/// Returns the IP addresses at which the voters have just answered, because DNS may fail or lag. All
+/// pods have the same port, which is in the `named` endpoints.
+fn endpoints(voters: &[Peer<'_>], named: Vec<String>) -> Vec<String> {
+    let Some(port) = named.first().and_then(|own| own.rsplit_once(':')?.1.parse().ok()) else { return named };
+    voters.iter().map(|voter| SocketAddr::new(voter.address.ip(), port).to_string()).collect()
 }
 
 /// Whether the same step may succeed later.

@@ -25,6 +25,8 @@ pub(super) const STATEFUL_SET: Kind = Kind { name: "StatefulSet", group: "apis/a
 pub(super) const POD: Kind = Kind { name: "Pod", group: "api/v1", plural: "pods" };
 pub(super) const SECRET: Kind = Kind { name: "Secret", group: "api/v1", plural: "secrets" };
 pub(super) const CONFIG_MAP: Kind = Kind { name: "ConfigMap", group: "api/v1", plural: "configmaps" };
+pub(super) const CLAIM: Kind =
+    Kind { name: "PersistentVolumeClaim", group: "api/v1", plural: "persistentvolumeclaims" };
 
 /// A media type and a document.
 type Body = (&'static str, Value);
@@ -41,6 +43,11 @@ pub(super) struct Api {
 }
 
 impl Api {
+    /// Whether this pod has the token of a service account.
+    pub(super) fn has_account() -> bool {
+        Path::new(ACCOUNT).exists()
+    }
+
     #[expect(deprecated, reason = "the other provider, aws-lc, would lengthen the first build")]
     pub(super) fn of_this_pod() -> Result<Api, CliError> {
         let variables =
@@ -91,6 +98,12 @@ impl Api {
             self.send(Method::PATCH, kind, &format!("{name}?fieldManager=outboard-{manager:x}"), Some((APPLY, object)))
         };
         written?.map(drop).ok_or_else(|| missing(kind, name))
+    }
+
+    /// Sets these annotations, if the object still exists.
+    pub(super) fn annotate(&self, kind: Kind, name: &str, annotations: &Value) -> Result<(), CliError> {
+        self.send(Method::PATCH, kind, name, Some((MERGE, json!({ "metadata": { "annotations": annotations } }))))
+            .map(drop)
     }
 
     /// Deletes a pod if the disruption budget permits it, so that a drain cannot take a second pod

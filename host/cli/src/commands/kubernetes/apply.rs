@@ -7,6 +7,7 @@ use std::time::{Duration, Instant};
 
 use super::admin;
 use super::api::{Api, STATEFUL_SET};
+use super::claims;
 use super::pods::{Look, Watch};
 use super::record::Record;
 use super::rollout::{self, Cluster, Readiness, Revision, Step};
@@ -69,6 +70,8 @@ struct Job<'a> {
     watch: Watch,
     began: Instant,
     has_secrets: bool,
+    /// The ids of the pods when their claims were last protected.
+    protected_pods: Option<Vec<String>>,
     /// Whether the StatefulSet belonged to this release at the last look, and at any.
     is_current: bool,
     was_current: bool,
@@ -89,6 +92,7 @@ pub(super) async fn run(global: &Global, args: &ApplyArgs, out: &mut Output) -> 
         watch: Watch::default(),
         began: now,
         has_secrets: false,
+        protected_pods: None,
         is_current: false,
         was_current: false,
         members_seen: BTreeSet::new(),
@@ -133,6 +137,7 @@ impl Job<'_> {
         }
         let secret = self.args.secrets.admin(&self.api)?;
         let look = self.watch.look(&self.api, &set, &secret).await?;
+        self.protect_claims(&look)?;
         let size = Size { set: &self.args.stateful_set, replicas: look.pods.len() };
         let verdict = look.survey.verdict();
         if self.is_current
@@ -193,6 +198,16 @@ impl Job<'_> {
             return Err(wait("the StatefulSet is scaled to 0"));
         }
         Ok(set)
+    }
+
+    /// The StatefulSet creates a claim before its pod, so only a new pod can have a new claim.
+    fn protect_claims(&mut self, look: &Look) -> Result<(), CliError> {
+        let pods = Some(look.pod_ids());
+        if self.protected_pods != pods {
+            claims::protect(&self.api, &self.args.stateful_set)?;
+            self.protected_pods = pods;
+        }
+        Ok(())
     }
 
     /// Only the revision can be at fault if all nodes run and none has led since the Job began.

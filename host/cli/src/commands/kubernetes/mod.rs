@@ -11,6 +11,7 @@
 //! | `apply` | takes one step after the other, until the cluster is as the release describes it |
 //! | `shrink` | removes the members whose pods a release deletes |
 //! | `pods` | what the API server and the nodes say about the pods |
+//! | `claims` | keeps Argo CD from deleting the volume claims, and says why one has no volume |
 //! | `rollout` | decides which pod may be replaced now |
 //! | `secrets`, `record` | generates Secrets, and records which cluster has run here |
 //! | `admin` | an admin client, for the holder of the admin secret |
@@ -21,6 +22,7 @@
 mod admin;
 mod api;
 mod apply;
+mod claims;
 mod pods;
 mod record;
 mod rollout;

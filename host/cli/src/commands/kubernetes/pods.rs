@@ -5,6 +5,7 @@ use std::net::{IpAddr, SocketAddr};
 use std::time::{Duration, Instant};
 
 use super::api::{Api, POD};
+use super::claims;
 use super::rollout::{Pod, Process, Readiness, Revision};
 use crate::commands::discovery::messages::{Member, Standing, greet};
 use crate::commands::discovery::survey::Survey;
@@ -30,6 +31,8 @@ pub(super) struct Look {
     objects: BTreeMap<String, Value>,
     /// The pods whose nodes have another admin secret.
     strangers: BTreeSet<String>,
+    /// Why no machine runs a pod, by name.
+    obstacles: BTreeMap<String, String>,
 }
 
 /// What a Job remembers between its looks.
@@ -45,9 +48,8 @@ pub(super) struct Watch {
 
 impl Watch {
     pub(super) async fn look(&mut self, api: &Api, set: &Value, secret: &SharedSecret) -> Result<Look, CliError> {
-        let replicas = set["spec"]["replicas"].as_u64().unwrap_or(1);
         let names: Vec<String> =
-            (0..replicas).map(|number| format!("{}-{number}", text(&set["metadata"]["name"]))).collect();
+            (0..replicas(set)).map(|number| format!("{}-{number}", text(&set["metadata"]["name"]))).collect();
         let mut objects = BTreeMap::new();
         for name in &names {
             let pod = api.find(POD, name)?.filter(|pod| pod["metadata"]["deletionTimestamp"].is_null());
@@ -66,7 +68,9 @@ impl Watch {
         survey.0.retain(|(address, greeting)| ports[address] == greeting.name);
         let pods =
             names.into_iter().map(|name| self.pod(set, objects.get(&name), survey.standing(&name), name.clone()));
-        Ok(Look { pods: pods.collect(), survey, objects, strangers })
+        let unscheduled = objects.iter().filter(|(_, pod)| !pod["spec"]["nodeName"].is_string());
+        let obstacles = unscheduled.map(|(name, pod)| (name.clone(), obstacle(api, name, pod))).collect();
+        Ok(Look { pods: pods.collect(), survey, objects, strangers, obstacles })
     }
 
     fn pod(&mut self, set: &Value, pod: Option<&Value>, standing: Option<&Standing>, name: String) -> Pod {
@@ -159,14 +163,26 @@ impl Watch {
 }
 
 impl Look {
+    pub(super) fn pod_ids(&self) -> Vec<String> {
+        self.objects.values().map(|pod| text(&pod["metadata"]["uid"]).to_owned()).collect()
+    }
+
     pub(super) fn has_all_answers(&self) -> bool {
         self.pods.iter().all(|pod| pod.process != Process::Silent)
     }
 
     /// Adds to the reason for a wait what is known about the pods that do not answer.
     pub(super) fn explain(&self, why: &str) -> CliError {
-        let silent = self.pods.iter().filter(|pod| pod.process == Process::Silent);
-        let causes: Vec<String> = silent.map(|pod| format!("{} {}", pod.name, self.cause(pod))).collect();
+        let mut pods_by_cause: BTreeMap<String, Vec<&str>> = BTreeMap::new();
+        for pod in self.pods.iter().filter(|pod| pod.process == Process::Silent) {
+            pods_by_cause.entry(self.cause(pod)).or_default().push(&pod.name);
+        }
+
+        let describe = |(cause, pods): (String, Vec<&str>)| match &pods[1..] {
+            [] => format!("{} {cause}", pods[0]),
+            others => format!("{} {cause}; likewise {}", pods[0], others.join(", ")),
+        };
+        let causes: Vec<String> = pods_by_cause.into_iter().map(describe).collect();
         let text = if causes.is_empty() { why.to_owned() } else { format!("{why} ({})", causes.join("; ")) };
         CliError::new(Code::Unavailable, text)
     }
@@ -174,12 +190,33 @@ impl Look {
     fn cause(&self, pod: &Pod) -> String {
         let Some(object) = self.objects.get(&pod.name) else { return "is being deleted or created".to_owned() };
         match waiting_reason(object) {
-            _ if !pod.is_scheduled => "is not scheduled".to_owned(),
+            _ if !pod.is_scheduled => format!("is not scheduled: {}", self.obstacles[&pod.name]),
             _ if self.strangers.contains(&pod.name) => "has another admin secret".to_owned(),
             Some(reason) => format!("is in the state {reason}"),
             None => format!("does not answer at UDP port {DISCOVERY_PORT}"),
         }
     }
+}
+
+/// The number of pods that a StatefulSet asks for.
+pub(super) fn replicas(set: &Value) -> usize {
+    set["spec"]["replicas"].as_u64().map_or(1, |replicas| replicas as usize)
+}
+
+/// Says why a pod has no machine, from the scheduler's words and the pod's volume claim.
+fn obstacle(api: &Api, name: &str, pod: &Value) -> String {
+    let verdict = condition(pod, "PodScheduled").map_or("", |it| text(&it["message"]));
+    // Only the first sentence has the reason. The rest is about pods that the scheduler could evict.
+    let verdict = verdict.split_once(". ").map_or(verdict, |(reason, _)| reason).trim_end_matches('.');
+    let verdict = if verdict.is_empty() { "the scheduler has not placed it" } else { verdict };
+
+    let rule = &pod["spec"]["affinity"]["podAntiAffinity"]["requiredDuringSchedulingIgnoredDuringExecution"];
+    let advice = if rule.is_array() && verdict.contains("anti-affinity") {
+        Some("each node needs a machine of its own: add machines, or set spread.hosts=preferred".to_owned())
+    } else {
+        claims::obstacle(api, name)
+    };
+    advice.map_or_else(|| verdict.to_owned(), |advice| format!("{verdict}; {advice}"))
 }
 
 fn containers(pod: &Value) -> impl Iterator<Item = &Value> {

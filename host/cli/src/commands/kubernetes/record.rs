@@ -15,13 +15,26 @@ pub(super) struct Record {
     /// Create a new cluster if this one has lost all its volumes
     #[arg(long, value_name = "ID")]
     replace_cluster: Option<String>,
+    /// Leave it to the nodes to replace a lost cluster, because they restore from their own archive
+    #[arg(long)]
+    nodes_restore: bool,
 }
 
 impl Record {
+    /// The record that the chart gives this StatefulSet.
+    pub(super) fn of(set: &str) -> Record {
+        Record { record: format!("{set}-cluster"), replace_cluster: None, nodes_restore: false }
+    }
+
+    /// Whether a cluster has run here.
+    pub(super) fn has_cluster(&self, api: &Api) -> Result<bool, CliError> {
+        Ok(recorded(api.find(CONFIG_MAP, &self.record)?.as_ref()).is_some())
+    }
+
     /// Fails if a cluster has run here, unless the release gives it up.
     pub(super) fn check_founding(&self, api: &Api) -> Result<(), CliError> {
         match recorded(api.find(CONFIG_MAP, &self.record)?.as_ref()) {
-            Some(known) if !self.replaces(known) => Err(survey::all_lost(known)),
+            Some(known) if !self.replaces(known) && !self.nodes_restore => Err(survey::all_lost(known)),
             Some(_) | None => Ok(()),
         }
     }
@@ -36,7 +49,7 @@ impl Record {
         let record = api.find(CONFIG_MAP, &self.record)?;
         match recorded(record.as_ref()) {
             Some(known) if known == running => Ok(()),
-            Some(known) if !self.replaces(known) => {
+            Some(known) if !self.replaces(known) && !self.nodes_restore => {
                 let text = format!("the volumes belong to the cluster {running}, but {known} has run here");
                 let help = format!("bring the right volumes back; or, to keep these, set replaceCluster={known}");
                 Err(CliError::new(Code::SecondMaster, text).help(help))

@@ -1,8 +1,10 @@
-//! Stands in for the kubelets of all machines, for the provisioner of volumes, and for DNS.
+//! Stands in for the kubelets of all machines, and for the provisioner of volumes. It also tells
+//! DNS the endpoints of the Services.
 
 use super::NAMESPACE;
 use super::api::{Mirror, Objects, name, request, uid};
 use super::control_plane::ZONE_LABEL;
+use super::dns::Records;
 use super::pod::Pod;
 use super::site::{Site, TICK};
 use crate::deploying::container::{items, text};
@@ -47,7 +49,9 @@ fn run(site: &Site) {
                 }
             });
             provision(&site.claims.with(Objects::clone), &mut provisioned);
-            site.network.set_names(slices.with(names));
+            let records = slices.with(records);
+            site.network.set_names(hosts(&records));
+            site.dns.set_records(records);
             std::thread::sleep(TICK);
         }
     });
@@ -78,20 +82,30 @@ fn provision(claims: &Objects, provisioned: &mut BTreeSet<String>) {
     }
 }
 
-/// Returns the lines of a hosts file. There is no kube-proxy, so the name of every service has the
-/// addresses of its ready endpoints.
-fn names(slices: &Objects) -> Vec<String> {
-    let mut lines = Vec::new();
+/// There is no kube-proxy, so the name of every service has the addresses of its ready endpoints.
+fn records(slices: &Objects) -> Records {
+    let mut records = Records::new();
     for slice in slices.values() {
         let service = text(&slice["metadata"]["labels"]["kubernetes.io/service-name"]);
         for endpoint in items(&slice["endpoints"]).filter(|endpoint| endpoint["conditions"]["ready"] == true) {
-            let address = text(&endpoint["addresses"][0]);
+            let address = text(&endpoint["addresses"][0]).parse().expect("pods have IPv4 addresses");
             let own = endpoint["hostname"].as_str().map(|pod| format!("{pod}.{service}"));
             for host in own.as_deref().into_iter().chain([service]) {
-                let long = format!("{host}.{NAMESPACE}");
-                lines.push(format!("{address} {host} {long} {long}.svc {long}.svc.cluster.local"));
+                records.entry(format!("{host}.{NAMESPACE}.svc.cluster.local")).or_default().push(address);
             }
         }
+    }
+    records
+}
+
+/// Returns the lines of the hub's hosts file. Its applications know the current addresses, as they
+/// would reach the current pods through kube-proxy.
+fn hosts(records: &Records) -> Vec<String> {
+    let mut lines = Vec::new();
+    for (name, addresses) in records {
+        let long = name.trim_end_matches(".svc.cluster.local");
+        let (host, _namespace) = long.rsplit_once('.').expect("a name ends with its namespace");
+        lines.extend(addresses.iter().map(|address| format!("{address} {host} {long} {long}.svc {name}")));
     }
     lines
 }

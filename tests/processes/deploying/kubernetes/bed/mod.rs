@@ -1,9 +1,10 @@
 //! A Kubernetes cluster for one test, in network namespaces of its own.
 //!
 //! - `control_plane.rs` runs the real control plane, and `api.rs` talks to it.
-//! - `kubelet.rs` stands in for the kubelet, for a provisioner of volumes and for DNS. It gives
+//! - `kubelet.rs` stands in for the kubelet and for a provisioner of volumes. It gives
 //!   each pod a thread in `pod.rs`, which uses `images.rs`, `volumes.rs`, `variables.rs`,
 //!   `process.rs` and `probes.rs`. They share `site.rs` with the test.
+//! - `dns.rs` is the DNS server of the pods, which caches and can fail.
 //! - `kubectl` adds `exec` to the real program.
 //!
 //! There is no kube-proxy, and nothing enforces network policies or limits on resources.
@@ -11,6 +12,7 @@
 pub(super) mod api;
 pub(super) mod certificates;
 mod control_plane;
+mod dns;
 pub(super) mod images;
 mod kubelet;
 mod pod;
@@ -20,6 +22,7 @@ mod site;
 mod variables;
 mod volumes;
 
+pub(super) use dns::Answers;
 pub(super) use site::{Outage, is_ready};
 
 use crate::deploying::container::{self, items, text};
@@ -59,6 +62,10 @@ impl Kubernetes {
 
     pub(super) fn network(&self) -> &Network {
         &self.site.network
+    }
+
+    pub(super) fn set_dns(&self, answers: Answers) {
+        self.site.dns.set_answers(answers);
     }
 
     /// Returns `kubectl` or `helm`.

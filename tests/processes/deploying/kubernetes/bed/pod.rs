@@ -1,6 +1,7 @@
 //! The life of one pod with one container, from its scheduling to its deletion.
 
 use super::api::{core, name, request, uid};
+use super::dns::Dns;
 use super::probes::Probes;
 use super::process::Process;
 use super::site::{Outage, Site, TICK};
@@ -86,6 +87,7 @@ impl<'a> Pod<'a> {
             let image = text(&self.object["spec"]["containers"][0]["image"]);
             let mut mounts = images::pull(self.site, image).ok_or(("ImagePullBackOff", image.to_owned()))?;
             mounts.extend(volumes);
+            mounts.extend(Dns::mounts(&self.site.network));
             let container = Container::of_user(&self.site.network, self.user(), &mounts);
             self.object["status"]["podIP"] = container.machine.ipv4().into();
             self.container = Some(container);

@@ -1,6 +1,7 @@
 //! What a test and the threads of the kubelet share.
 
 use super::api::{Mirror, Objects, core, name, uid};
+use super::dns::Dns;
 use crate::deploying::container::items;
 use crate::deploying::network::Network;
 use serde_json::Value;
@@ -26,6 +27,7 @@ pub(in super::super) enum Outage {
 
 pub(super) struct Site {
     pub(super) network: Network,
+    pub(super) dns: Dns,
     pub(super) pods: Mirror,
     pub(super) claims: Mirror,
     pub(super) secrets: Mirror,
@@ -43,6 +45,7 @@ impl Site {
         let least_ready = Arc::new(AtomicUsize::new(0));
         let least = least_ready.clone();
         Site {
+            dns: Dns::start(&network),
             network,
             pods: Mirror::start_with(&core("pods"), move |pods| {
                 least.fetch_min(count_ready(pods), Ordering::Relaxed);
