@@ -14,7 +14,7 @@ use crate::remote::session::{ADMIN_CONTEXT, DEFAULT_CONTEXT};
 use crate::remote::{contexts, enrol};
 use outboard_client::Context;
 use outboard_identity::join::is_local_only;
-use outboard_identity::{Credentials, Token};
+use outboard_identity::{ClusterId, Credentials, Token};
 use outboard_net::local_address_for;
 use outboard_node::StartError;
 use outboard_node::formation::{self, FirstNodeSetup, FormError, NodeSpec};
@@ -44,18 +44,8 @@ impl NewNode<'_> {
         token: Option<Token>,
         timeout: Duration,
     ) -> Result<(), CliError> {
+        let Some(seed) = seed else { return self.create_after(|_| Ok(())) };
         check_vacant(self.dir)?;
-        let Some(seed) = seed else {
-            if formation::has_begun_join(self.dir) {
-                let text = format!("{} belongs to a node that has begun to join a cluster", self.dir.display());
-                return Err(CliError::new(Code::FolderNotEmpty, text).help(
-                    "run the same outboard join command again, or delete the directory to create a new cluster",
-                ));
-            }
-            let address = self.advertised(ROUTE_PROBE_ADDRESS);
-            self.check_port(&address)?;
-            return self.create_cluster(address);
-        };
         let token = token.ok_or_else(|| {
             CliError::new(Code::Usage, format!("cannot join {seed}: there is no token"))
                 .help("set OUTBOARD_TOKEN_FILE=FILE, or run outboard join HOST:PORT TOKEN")
@@ -78,10 +68,24 @@ impl NewNode<'_> {
         }
     }
 
-    fn create_cluster(&self, address: String) -> Result<(), CliError> {
+    /// Creates a cluster, unless `before_start` refuses it.
+    pub(crate) fn create_after(
+        &self,
+        before_start: impl FnOnce(ClusterId) -> Result<(), CliError>,
+    ) -> Result<(), CliError> {
         let dir = self.dir;
-        let node = NodeSpec { name: self.founder_name(), address };
+        check_vacant(dir)?;
+        if formation::has_begun_join(dir) {
+            let text = format!("{} belongs to a node that has begun to join a cluster", dir.display());
+            return Err(CliError::new(Code::FolderNotEmpty, text)
+                .help("run the same outboard join command again, or delete the directory to create a new cluster"));
+        }
+
+        let node = self.founder();
+        self.check_port(&node.address)?;
         let setup = FirstNodeSetup::begin(dir, &node).map_err(not_formed)?;
+        before_start(setup.cluster)?;
+
         let known = NewNode::save_admin(dir, &node.address, &setup.admin)?;
         let cluster = setup.cluster;
         setup.finish().map_err(not_formed)?;

@@ -8,6 +8,7 @@
 //!
 //! | file | job |
 //! | --- | --- |
+//! | `clusters` | lets a restored cluster continue the archive of a lost one |
 //! | `replay` | restores one moment |
 //! | `access` | finds the users and clients of the newest moment |
 //! | `drain` | reads the replayed tables, and frees their space |
@@ -24,7 +25,7 @@
 //! | `catalog` | lists the files, and resolves their overlaps |
 //! | `head`, `base`, `segment` | the three kinds of files |
 //! | `packing` | compresses and encrypts |
-//! | `location`, `directory` | reach the files in a bucket or a directory |
+//! | `location`, `directory`, `folder` | reach the files in a bucket or a directory |
 //! | `name`, `format` | the names of the files, and the encoding of what nodes send |
 //!
 //! # Format
@@ -58,6 +59,8 @@
 //!                   kind 12   as kind 5, and the name of the file
 //!                   kind 13   a batch: the entry before it, its last entry, its earliest time, whether
 //!                             it is encrypted, and a packed segment of version 1
+//! cluster-N-ID      kind 15   the moment that was chosen for the restore of the cluster, if any
+//! ID/                         all files of that cluster, as above
 //!
 //! packed            blocks, which are the content of an age file if there are recipients
 //! block             plain and compressed length (4 bytes each, little-endian), a block of LZ4
@@ -81,8 +84,10 @@ mod access;
 mod base;
 mod catalog;
 mod claim;
+mod clusters;
 mod directory;
 mod drain;
+mod folder;
 mod format;
 mod head;
 mod incoming;
@@ -104,6 +109,8 @@ mod writer;
 
 pub use access::NewestAccess;
 pub use base::Tee;
+pub(crate) use clusters::Home;
+pub use clusters::{Activity, Clusters};
 pub(crate) use format::write_base;
 pub use format::{Entries, Logged, check_file};
 pub(crate) use head::is_recorded;
@@ -169,6 +176,14 @@ pub enum ArchiveError {
     /// The archive is not of the cluster that is followed.
     #[error("this archive has the backups of the cluster {0}")]
     OtherCluster(ClusterId),
+    /// A later cluster was founded to continue the archive, so a restore prefers that one.
+    #[error("the cluster {by} has been restored from this archive, in place of this cluster")]
+    Replaced {
+        /// The later cluster.
+        by: ClusterId,
+        /// The name of its link.
+        link: String,
+    },
     /// The cluster does not have the last entry of the archive, which has this index.
     #[error("the archive has the entry {0}, which the cluster does not have: it has lost committed writes")]
     OtherHistory(u64),
@@ -247,6 +262,14 @@ impl ArchiveError {
         matches!(self, ArchiveError::Gone) || matches!(self, ArchiveError::Store(error) if error.is_transient())
     }
 
+    /// Whether the location has no archive, or is a directory that does not exist.
+    pub fn is_absence(&self) -> bool {
+        if let ArchiveError::Io { source, .. } = self {
+            return outboard_objects::Error::within(source).is_some_and(|error| error.kind() == ErrorKind::NotFound);
+        }
+        matches!(self, ArchiveError::Foreign)
+    }
+
     /// Whether the store or the disk may have no room. A full SeaweedFS reports only a server error.
     pub fn may_be_full(&self) -> bool {
         let is_full =
@@ -259,6 +282,10 @@ impl ArchiveError {
 
     /// The text for `status`, with the way out.
     pub(super) fn with_help(&self) -> String {
+        if let ArchiveError::Replaced { link, .. } = self {
+            return format!("{self}; stop one of them, and to keep this one, delete the file {link}");
+        }
+
         let help = if let ArchiveError::Store(error) = self {
             error.help()
         } else if let ArchiveError::OtherCluster(_) | ArchiveError::OtherHistory(_) = self {

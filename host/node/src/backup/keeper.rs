@@ -21,7 +21,7 @@ pub use nodes::{Event, Feed, Nodes, Offer, Restorable};
 pub use reports::Superseded;
 
 use super::age::Recipient;
-use super::archive::{ArchiveError, ArchiveWriter, Location, Pace, locked};
+use super::archive::{ArchiveError, ArchiveWriter, Home, Location, Pace, locked};
 use crate::threads::blocking;
 use board::{Board, Task};
 use outboard_identity::ClusterId;
@@ -120,15 +120,19 @@ impl<N: Nodes> Keeper<N> {
         // A directory stays locked for as long as its last writer exists.
         self.board().on_closed();
         let (plan, cluster) = (self.plan.clone(), self.cluster);
-        let open = move || ArchiveWriter::open_paced(&plan.location, cluster, plan.recipients.clone(), plan.pace());
-        let writer = match blocking(open).await {
-            Ok(writer) => Arc::new(writer),
+        let open = move || {
+            let home = Home::of(&plan.location, cluster)?;
+            let writer = ArchiveWriter::open_paced(&home.location(), cluster, plan.recipients.clone(), plan.pace())?;
+            Ok::<_, ArchiveError>((home, Arc::new(writer)))
+        };
+        let (home, writer) = match blocking(open).await {
+            Ok(opened) => opened,
             Err(error) => return error.into(),
         };
         self.board().writer = Some(writer.clone());
         tokio::select! {
             Err(ended) = log::copy(self, &writer) => ended,
-            error = checks::keep_checked(self, &writer) => error.into(),
+            error = checks::keep_checked(self, &writer, home) => error.into(),
             error = bases::keep_tidy(self, &writer) => error.into(),
             never = bases::keep_taking(self, &writer) => match never {},
         }
@@ -175,8 +179,9 @@ impl<N: Nodes> Keeper<N> {
             return false;
         };
         tokio::time::sleep(self.plan.max_lag / 2).await;
-        let location = self.plan.location.clone();
-        matches!(blocking(move || super::archive::is_recorded(&location, present.index)).await, Ok(false))
+        let (root, cluster) = (self.plan.location.clone(), self.cluster);
+        let is_recorded = move || super::archive::is_recorded(&Home::of(&root, cluster)?.location(), present.index);
+        matches!(blocking(is_recorded).await, Ok(false))
     }
 }
 

@@ -6,16 +6,19 @@ use crate::output::Output;
 use crate::units;
 use indicatif::ProgressBar;
 use outboard_node::backup::age::Identity;
-use outboard_node::backup::archive::{Archive, ArchiveError, Depth, Flaw, Span, Verified};
+use outboard_node::backup::archive::{Archive, ArchiveError, Clusters, Depth, Flaw, Span, Verified};
 use outboard_objects::ErrorKind;
 use outboard_wire::bulk::LogPoint;
 use serde_json::{Value, json};
 use std::path::Path;
 
-pub(super) fn open(dir: &Path, identities: Vec<Identity>, bar: &ProgressBar) -> Result<Archive, CliError> {
+/// Opens the archives of all clusters that have written here, oldest first. There is at least one.
+pub(super) fn open(dir: &Path, identities: &[Identity], bar: &ProgressBar) -> Result<Vec<Archive>, CliError> {
     let bar = bar.clone();
     let location = bucket::location(dir)?.with_progress(move |bytes| bar.inc(bytes));
-    Archive::open(&location, identities).map_err(|error| unusable(dir, error))
+    let archives = Clusters::list(&location).and_then(|clusters| clusters.open(identities));
+    let archives = archives.map_err(|error| unusable(dir, error))?;
+    if archives.is_empty() { Err(unusable(dir, ArchiveError::Foreign)) } else { Ok(archives) }
 }
 
 /// Whether a prefix has an archive. Credentials for single backups may not be allowed to list it.
@@ -29,21 +32,22 @@ pub(super) fn exists(prefix: &Path) -> Result<bool, CliError> {
 /// Prints the spans and the flaws. A recorded gap is no error, because nobody can repair it.
 pub(super) fn verify(
     dir: &Path,
-    mut archive: Archive,
+    mut archives: Vec<Archive>,
     depth: Depth,
     allow_stale: bool,
     bar: &ProgressBar,
     out: &mut Output,
 ) -> Result<(), CliError> {
     // The check can take hours, so the age is that of the listing.
-    let is_stale = archive.deadline_ms().map(|deadline_ms| deadline_ms < units::now_ms());
-    let verified = archive.verify(depth);
+    let newest = archives.last().expect("there is an archive").clone();
+    let is_stale = newest.deadline_ms().map(|deadline_ms| deadline_ms < units::now_ms());
+    let verified = verify_all(&mut archives, depth);
     bar.finish_and_clear();
     let Verified { spans, bases, entries, flaws, has_plaintext } = verified.map_err(|error| unusable(dir, error))?;
     if has_plaintext {
         crate::hint::warn(&[format!("{} has files that are not encrypted", dir.display())]);
     }
-    let cluster = archive.cluster().map(|cluster| cluster.to_string());
+    let cluster = newest.cluster().map(|cluster| cluster.to_string());
     let span = |span: &Span| json!({ "first": point(span.first), "last": point(span.last) });
     let document = json!({
         "$type": "archive_verified",
@@ -70,6 +74,7 @@ pub(super) fn verify(
     let is_cut_off = flaws.iter().any(|flaw| matches!(flaw, Flaw::Gap { first, .. } if *first > last.index));
     let why = match is_stale {
         Some(true) => Some("its writer has stopped, or lags"),
+        Some(false) | None if archives.len() > 1 && !newest.has_had_base() => Some("its last cluster has no base yet"),
         Some(false) | None => is_cut_off.then_some("it has no base since its last gap"),
     };
     if let Some(why) = why.filter(|_| !allow_stale) {
@@ -78,6 +83,20 @@ pub(super) fn verify(
             .help("see outboard backup list; for a copy, or the archive of a lost cluster, add --allow-stale"));
     }
     Ok(())
+}
+
+/// Later clusters have higher indexes, so their spans follow those of the earlier ones.
+fn verify_all(archives: &mut [Archive], depth: Depth) -> Result<Verified, ArchiveError> {
+    let mut all = Verified::default();
+    for archive in archives {
+        let Verified { spans, bases, entries, flaws, has_plaintext } = archive.verify(depth)?;
+        all.spans.extend(spans);
+        all.bases.extend(bases);
+        all.entries += entries;
+        all.flaws.extend(flaws);
+        all.has_plaintext |= has_plaintext;
+    }
+    Ok(all)
 }
 
 pub(super) fn is_damage(flaw: &Flaw) -> bool {
@@ -118,6 +137,7 @@ pub(super) fn unusable(dir: &Path, error: ArchiveError) -> CliError {
         ArchiveError::OtherCluster(_) => {
             with(Code::FolderNotEmpty, "use a new directory or prefix, or that cluster's context")
         }
+        ArchiveError::Replaced { .. } => with(Code::SecondMaster, "stop one of the two clusters"),
         ArchiveError::OtherHistory(_) => {
             with(Code::FolderNotEmpty, "keep this archive, which can restore them, and use a new one")
         }

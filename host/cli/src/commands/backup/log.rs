@@ -53,12 +53,13 @@ pub(crate) struct LogArgs {
 
 pub(super) fn run(args: &LogArgs, out: &mut Output) -> Result<(), CliError> {
     let (bar, failed) = (progress::transfer("search", None), |error| archive::unusable(&args.dir, error));
-    let archive = archive::open(&args.dir, args.keys.read()?, &bar)?;
+    let archives = archive::open(&args.dir, &args.keys.read()?, &bar)?;
+    let newest = archives.last().expect("there is an archive");
     let around_ms = match args.around {
         Some(time_ms) => time_ms,
-        None => archive.last_until(u64::MAX).map_err(failed)?.map_or_else(units::now_ms, |last| last.time_ms),
+        None => newest.last_until(u64::MAX).map_err(failed)?.map_or_else(units::now_ms, |last| last.time_ms),
     };
-    let Found { rows, flaws, has_more } = search(&archive, args, around_ms).map_err(failed)?;
+    let Found { rows, flaws, has_more } = search_all(&archives, args, around_ms).map_err(failed)?;
     bar.finish_and_clear();
     rows.iter().try_for_each(|row| out.event(row.lines(), &row.document()))?;
     for flaw in &flaws {
@@ -84,6 +85,33 @@ struct Found {
     /// Those in the part of the log that was searched.
     flaws: Vec<Flaw>,
     has_more: bool,
+}
+
+/// Searches the logs of all clusters that have kept the archive, as if they were one.
+fn search_all(archives: &[Archive], args: &LogArgs, around_ms: u64) -> Result<Found, ArchiveError> {
+    let (newest, earlier) = archives.split_last().expect("there is an archive");
+    let mut all = search(newest, args, around_ms)?;
+    if earlier.is_empty() {
+        return Ok(all);
+    }
+
+    // A cluster that has ended before may need another key.
+    let start_ms = around_ms.saturating_sub(units::millis(args.within));
+    for archive in earlier.iter().rev() {
+        if archive.last_until(u64::MAX)?.is_some_and(|last| last.time_ms >= start_ms) {
+            let mut found = search(archive, args, around_ms)?;
+            found.rows.append(&mut all.rows);
+            found.flaws.append(&mut all.flaws);
+            all = Found { has_more: found.has_more || all.has_more, ..found };
+        }
+    }
+
+    let (limit, count) = (args.limit as usize, all.rows.len());
+    let middle = all.rows.iter().rposition(|row| row.at.time_ms <= around_ms).map_or(0, |last| last + 1);
+    all.rows.truncate(middle + limit);
+    all.rows.drain(..middle.saturating_sub(limit));
+    all.has_more |= all.rows.len() < count;
+    Ok(all)
 }
 
 fn search(archive: &Archive, args: &LogArgs, around_ms: u64) -> Result<Found, ArchiveError> {

@@ -3,6 +3,7 @@
 use super::keys::{IdentityArgs, RecipientArgs};
 use super::moment::{self, Until};
 use super::plan::{self, Choices, Writer, interval};
+use super::resume::Resume;
 use super::{bucket, restore};
 use crate::error::{CliError, Code};
 use crate::hint::hint;
@@ -53,15 +54,26 @@ pub(crate) struct BackupArgs {
     #[arg(long, env = "OUTBOARD_ARCHIVE_MAX_LAG", value_name = "TIME", value_parser = plan::max_lag)]
     archive_max_lag: Option<Duration>,
     /// Begin a new cluster with the data of this archive or backup; no effect on a node that joins, or
-    /// that has a data directory already
+    /// that has a data directory already; if it equals --archive, the new cluster continues that archive
     #[arg(long, env = "OUTBOARD_RESTORE_FROM", value_name = "URL|PATH")]
     restore_from: Option<PathBuf>,
     /// Last moment to restore from that archive: an index or a time [default: the newest]
-    #[arg(long, env = "OUTBOARD_RESTORE_UNTIL", value_name = "TIME|INDEX", value_parser = moment::parse_until)]
-    restore_until: Option<Until>,
+    #[arg(long, env = "OUTBOARD_RESTORE_UNTIL", value_name = "TIME|INDEX", value_parser = until_with_text)]
+    restore_until: Option<(Until, String)>,
     /// File with the secret keys that decrypt that archive or backup
     #[arg(long, env = "OUTBOARD_RESTORE_IDENTITY", hide_env_values = true, value_name = "FILE")]
     restore_identity: Option<PathBuf>,
+}
+
+fn until_with_text(text: &str) -> Result<(Until, String), String> {
+    Ok((moment::parse_until(text)?, text.trim().to_owned()))
+}
+
+/// Lets the help of an error name the flags of `start` instead of those of `backup restore`.
+pub(super) fn with_flags_of_start(mut error: CliError) -> CliError {
+    let rename = |help: String| help.replace("--identity", "--restore-identity").replace("--until", "--restore-until");
+    error.help = error.help.map(rename);
+    error
 }
 
 impl BackupArgs {
@@ -77,7 +89,7 @@ impl BackupArgs {
             archive_base_every: file.or(self.archive_base_every, "archive-base-every", interval)?,
             archive_max_lag: file.or(self.archive_max_lag, "archive-max-lag", plan::max_lag)?,
             restore_from: self.restore_from.or_else(|| file.path_of("restore-from")),
-            restore_until: file.or(self.restore_until, "restore-until", moment::parse_until)?,
+            restore_until: file.or(self.restore_until, "restore-until", until_with_text)?,
             restore_identity: self.restore_identity.or_else(|| file.path_of("restore-identity")),
         })
     }
@@ -143,7 +155,7 @@ impl BackupArgs {
         let more = if self.restores() {
             "a temporary node needs --archive off".to_owned()
         } else {
-            format!("to get the data back, add --restore-from {}", shell_word(&name))
+            format!("to get the data back and continue the archive, add --restore-from {}", shell_word(&name))
         };
         Err(CliError::new(Code::Usage, format!("{name} is the archive of another cluster, and this is a new one"))
             .help(format!("give the new cluster a new prefix or directory with --archive, on all its nodes; {more}")))
@@ -152,12 +164,20 @@ impl BackupArgs {
     /// Fills the data directory of the first node.
     pub(crate) fn restore(&self, node: &NewNode<'_>) -> Result<(), CliError> {
         let Some(source) = &self.restore_from else { return Ok(()) };
-        let keys = IdentityArgs { identity: Vec::from_iter(self.restore_identity.clone()) };
-        restore::for_start(source, &keys, self.restore_until, node).map_err(|mut error| {
-            let rename =
-                |help: String| help.replace("--identity", "--restore-identity").replace("--until", "--restore-until");
-            error.help = error.help.map(rename);
-            error
-        })
+        let until = self.restore_until.as_ref().map(|(until, _)| *until);
+        restore::for_start(source, &self.keys(), until, node, |_| Ok(())).map_err(with_flags_of_start)
+    }
+
+    /// The settings of a node that restores from its own archive, if this is one.
+    pub(crate) fn resume<'a>(&'a self, plan: Option<&'a Plan>) -> Option<Resume<'a>> {
+        let (source, plan) = self.restore_from.as_deref().zip(plan)?;
+
+        // The restore reports an address that is invalid.
+        let is_own = plan::name_of(source).is_ok_and(|name| name == plan.id.name);
+        is_own.then(|| Resume { source, plan, keys: self.keys(), until: self.restore_until.as_ref() })
+    }
+
+    fn keys(&self) -> IdentityArgs {
+        IdentityArgs { identity: Vec::from_iter(self.restore_identity.clone()) }
     }
 }

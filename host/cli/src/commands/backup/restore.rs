@@ -5,6 +5,7 @@ use super::archive;
 use super::file::{Source, document, unusable};
 use super::keys::IdentityArgs;
 use super::moment::{self, Until};
+use super::moments::Moments;
 use super::revocations::Revocations;
 use super::stored::Stored;
 use crate::error::node::{not_formed, not_started};
@@ -17,10 +18,12 @@ use crate::output::{Output, json, progress};
 use crate::units;
 use clap::Args;
 use indicatif::ProgressBar;
+use outboard_identity::ClusterId;
 use outboard_node::StartError;
 use outboard_node::backup::archive::{Archive, ArchiveError};
 use outboard_node::backup::{BackupReader, BackupSummary, Restore, RestoreError};
 use outboard_node::formation::NodeSpec;
+use outboard_wire::bulk::LogPoint;
 use serde_json::json;
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
@@ -66,51 +69,53 @@ pub(crate) struct RestoreArgs {
 const NEWEST_KEY: &str = "the end of the archive may revoke users, so add its key with --identity FILE; or add \
                           --restore-revoked-users";
 
-/// Takes a number for the output of `date +%s` if the archive has no such index.
-fn with_meaning(until: Until, archive: &Archive) -> Result<Until, ArchiveError> {
-    let Until::Number(number) = until else { return Ok(until) };
-    let Some(time_ms) = moment::as_time(number) else { return Ok(until) };
-    if archive.last_until(u64::MAX)?.is_none_or(|last| !(archive.first_index()..=last.index).contains(&number)) {
-        return Ok(Until::Time(time_ms));
-    }
-    crate::hint::warn(&[format!("{number} is an index of this archive; for seconds since 1970, use @{number}")]);
-    Ok(until)
-}
-
 /// What is restored.
 enum Origin {
     File(Source),
-    /// With the last index, unless that is the newest.
-    Archive(Archive, Option<u64>),
+    Archive {
+        archive: Archive,
+        /// The last index, unless that is the newest.
+        until: Option<u64>,
+        /// The archive of the last cluster, which knows what was revoked since.
+        newest: Archive,
+    },
 }
 
 impl Origin {
     fn new(stored: Stored, path: &Path, until: Option<Until>, bar: &ProgressBar) -> Result<Origin, CliError> {
-        let archive = match stored {
-            Stored::Archive(archive) => archive,
+        let all = match stored {
+            Stored::Archive(archives) => bar.suspend(|| Moments::of(archives)),
             Stored::Backup(source) if until.is_none() => return Ok(Origin::File(source)),
             Stored::Backup(_) => {
                 return Err(CliError::new(Code::Usage, format!("{} has only one moment", path.display()))
                     .help("leave out --until, or name an archive"));
             }
         };
+        let newest = all.newest().clone();
+        let Some(until) = until else { return Ok(Origin::Archive { archive: newest.clone(), until: None, newest }) };
+
         let failed = |error: ArchiveError| not_restored(path, error.into());
-        let until = match until.map(|until| with_meaning(until, &archive)).transpose().map_err(failed)? {
-            None => None,
-            Some(Until::Number(index)) => Some(index),
-            Some(Until::Time(time_ms)) => {
+        let until = all.with_meaning(until).map_err(failed)?;
+        let archive = all.at(until).map_err(failed)?.clone();
+        if archive.cluster() != newest.cluster() {
+            check_not_after(until, archive.last_until(u64::MAX).map_err(failed)?)?;
+        }
+
+        let index = match until {
+            Until::Number(index) => index,
+            Until::Time(time_ms) => {
                 bar.suspend(|| hint!("restoring the state as of {}", moment::show(time_ms)));
-                Some(archive.index_at(time_ms).map_err(failed)?)
+                archive.index_at(time_ms).map_err(failed)?
             }
         };
-        Ok(Origin::Archive(archive, until))
+        Ok(Origin::Archive { archive, until: Some(index), newest })
     }
 
     /// Reads what was revoked after the moment.
     fn revocations(&self, stop: &AtomicBool) -> Result<Revocations, ArchiveError> {
         match self {
-            Origin::Archive(archive, Some(_)) => Revocations::read(archive, stop),
-            Origin::Archive(_, None) | Origin::File(_) => Ok(Revocations::default()),
+            Origin::Archive { until: Some(_), newest, .. } => Revocations::read(newest, stop),
+            Origin::Archive { until: None, .. } | Origin::File(_) => Ok(Revocations::default()),
         }
     }
 
@@ -124,14 +129,14 @@ impl Origin {
         let revise = |info: &mut _| revocations.apply(info);
         match (self, target) {
             (Origin::File(source), None) => Ok((None, BackupReader::open(source)?.verify()?)),
-            (Origin::Archive(archive, until), None) => Ok((None, archive.rehearse(until, revise, stop)?)),
+            (Origin::Archive { archive, until, .. }, None) => Ok((None, archive.rehearse(until, revise, stop)?)),
             (Origin::File(source), Some((dir, node))) => {
                 // An unusable file is refused before anything is created.
                 let backup = BackupReader::open(source)?;
                 let restore = Restore::begin(dir, node)?;
                 restore.fill(backup).map(|summary| (Some(restore), summary))
             }
-            (Origin::Archive(archive, until), Some((dir, node))) => {
+            (Origin::Archive { archive, until, .. }, Some((dir, node))) => {
                 let restore = Restore::begin(dir, node)?;
                 restore.replay(&archive, until, revise, stop).map(|summary| (Some(restore), summary))
             }
@@ -139,12 +144,25 @@ impl Origin {
     }
 }
 
+/// Refuses a moment between the last one of a cluster and the first one of its successor.
+fn check_not_after(until: Until, last: Option<LogPoint>) -> Result<(), CliError> {
+    let is_before = |last: &LogPoint| match until {
+        Until::Number(index) => last.index < index,
+        Until::Time(time_ms) => last.time_ms < time_ms,
+    };
+    let Some(last) = last.filter(is_before) else { return Ok(()) };
+
+    let text = format!("one cluster of the archive ends at {}, and the next begins later", archive::show(last));
+    let help = format!("--until {} restores that end; outboard backup verify prints all spans", last.index);
+    Err(CliError::new(Code::Input, text).help(help).with_context("nothing was restored"))
+}
+
 pub(super) async fn run(args: RestoreArgs, out: &mut Output) -> Result<(), CliError> {
     let RestoreArgs { file, keys, until, restore_revoked_users, data_dir, listen, advertise, name, dry_run } = args;
     let bar = progress::transfer("restore", Some(&file));
     let interrupted = Arc::new(AtomicBool::new(false));
     let origin = Origin::new(Stored::open(&file, &keys, &bar, &interrupted)?, &file, until, &bar)?;
-    let is_archive = matches!(origin, Origin::Archive(..));
+    let is_archive = matches!(origin, Origin::Archive { .. });
     let node = NewNode { dir: &data_dir, listen, advertise, name }.founder();
     if dry_run {
         check_vacant(&data_dir)?;
@@ -197,12 +215,14 @@ pub(super) async fn run(args: RestoreArgs, out: &mut Output) -> Result<(), CliEr
     Ok(())
 }
 
-/// Restores for `start`. A signal ends the process, and the next start begins again.
+/// Restores for `start`. A signal ends the process, and the next start begins again. `before_start`
+/// has the last word on the new cluster.
 pub(super) fn for_start(
     file: &Path,
     keys: &IdentityArgs,
     until: Option<Until>,
     node: &NewNode<'_>,
+    before_start: impl FnOnce(ClusterId) -> Result<(), CliError>,
 ) -> Result<(), CliError> {
     let founder = node.founder();
     node.check_port(&founder.address)?;
@@ -221,7 +241,10 @@ pub(super) fn for_start(
         moment::show(summary.info.time_ms)
     );
     revocations.tell();
-    finish(restore.expect("a directory was given"), node.dir, &founder.address, &summary)
+
+    let restore = restore.expect("a directory was given");
+    before_start(restore.cluster())?;
+    finish(restore, node.dir, &founder.address, &summary)
 }
 
 /// Makes a node of the filled directory, and describes its cluster.

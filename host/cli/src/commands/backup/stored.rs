@@ -14,7 +14,8 @@ use std::sync::atomic::AtomicBool;
 
 pub(super) enum Stored {
     Backup(file::Source),
-    Archive(Archive),
+    /// One for each cluster that has kept the archive, oldest first.
+    Archive(Vec<Archive>),
 }
 
 impl Stored {
@@ -27,7 +28,7 @@ impl Stored {
         let identities = keys.read()?;
         match open_single(path)? {
             Some(opened) => file::unpack(path, bar.wrap_read(opened), &identities, interrupted).map(Stored::Backup),
-            None => archive::open(path, identities, bar).map(Stored::Archive),
+            None => archive::open(path, &identities, bar).map(Stored::Archive),
         }
     }
 }

@@ -60,6 +60,11 @@ impl DiscoveryArgs {
         self.peers.as_ref().map_or(&[], |peers| &peers.0)
     }
 
+    /// The cluster that has run here, if the platform remembers one.
+    pub(crate) fn cluster_id(&self) -> Option<ClusterId> {
+        self.cluster_id
+    }
+
     /// Fails if the settings do not fit together, or a secret cannot be used.
     pub(super) fn check(&self) -> Result<(), CliError> {
         let needs_secret = self.peers.is_some() || self.admin_secret.is_some() || self.discovery_listen.is_some();

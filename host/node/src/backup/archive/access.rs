@@ -6,6 +6,7 @@ use super::name::BaseName;
 use super::reader::Archive;
 use super::{ArchiveError, Flaw, flaw_of};
 use crate::backup::listed_clients;
+use outboard_raft::Payload;
 use outboard_state::control::{AppliedState, Control, redis_users};
 use outboard_store::{MemoryStore, Store, StoreError, Transaction};
 use outboard_wire::FORMAT_LEVEL;
@@ -21,6 +22,8 @@ use std::sync::atomic::{AtomicBool, Ordering};
 pub struct NewestAccess {
     /// The index of that moment.
     pub index: u64,
+    /// The number of voters.
+    pub voters: usize,
     /// The Redis users.
     pub redis_users: Arc<RedisUsers>,
     /// The clients of the base that were not revoked, with their roles.
@@ -91,6 +94,9 @@ impl Archive {
             };
             for logged in entries {
                 access.index = logged.point().index;
+                if let Payload::Membership(membership) = &logged.entry.payload {
+                    access.voters = membership.voters.len();
+                }
                 if let Some(Err(why)) = logged.command().map(|payload| access.apply(payload)) {
                     return Err(ArchiveError::Entry { index: access.index, why });
                 }
@@ -131,6 +137,7 @@ impl Archive {
         Ok(NewestAccess {
             index,
             base_index: index,
+            voters: control.voters.len(),
             clients,
             redis_users: control.redis_users,
             ..NewestAccess::default()

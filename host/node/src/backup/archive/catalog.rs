@@ -3,7 +3,7 @@
 use super::base::Base;
 use super::head::{Heads, MISSING};
 use super::location::Location;
-use super::name::{BaseName, FORMAT_1, Name, SegmentName};
+use super::name::{BaseName, FORMAT_1, Link, Name, SegmentName};
 use super::segment::Segment;
 use super::{ArchiveError, flaw_of};
 use std::cmp::Reverse;
@@ -40,6 +40,8 @@ pub(super) struct Catalog {
     pub(super) bases: Vec<BaseName>,
     /// The log after the floor, in ascending order and without overlaps.
     pub(super) extents: Vec<Extent>,
+    /// Whether later clusters have folders here.
+    pub(super) has_links: bool,
 }
 
 impl Catalog {
@@ -48,7 +50,9 @@ impl Catalog {
         let mut heads = Heads::load(location)?;
         let (mut names, mut bases, mut segments) = (Vec::new(), BTreeMap::new(), Vec::new());
         let mut stamps = HashMap::new();
-        for object in location.list("")? {
+        let objects = location.list("")?;
+        let has_links = objects.iter().any(|object| Link::parse(&object.name).is_some());
+        for object in objects {
             let name = Name::parse(&object.name);
             stamps.extend(name.map(|name| (name, Stamp { bytes: object.bytes, modified_ms: object.modified_ms })));
             match name {
@@ -69,7 +73,8 @@ impl Catalog {
         let (floor, cluster) = (heads.newest.floor, heads.clusters.first().copied());
         let bases = bases.split_off(&floor).into_values().collect();
         let extents = extents(segments).filter(|extent| extent.last > floor).collect();
-        let mut catalog = Catalog { location: location.clone(), heads, cluster, names, stamps, bases, extents };
+        let location = location.clone();
+        let mut catalog = Catalog { location, heads, cluster, names, stamps, bases, extents, has_links };
         if cluster.is_none() {
             catalog.cluster = catalog.cluster_of_files()?;
         }

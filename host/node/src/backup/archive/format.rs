@@ -33,6 +33,7 @@ pub(super) const BASE_END: u8 = 11;
 pub(super) const SEGMENT_LABEL: u8 = 12;
 pub(super) const BATCH: u8 = 13;
 pub(super) const DEADLINE: u8 = 14;
+pub(super) const LINK: u8 = 15;
 
 pub(super) const OTHER_CLUSTER: &str = "it is of another cluster";
 pub(super) const OTHER_HISTORY: &str = "it is of another history of the cluster than the files beside it";

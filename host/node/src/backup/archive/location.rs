@@ -1,8 +1,9 @@
 //! Where an archive is. This module also keeps the failures of a store apart from damaged files.
 
 use super::directory::Directory;
+use super::folder::Folder;
 use super::format::reason;
-use super::name::{HEAD_FILE, Name};
+use super::name::{HEAD_FILE, LINK_PREFIX, Link, Name};
 use super::{ArchiveError, Flaw};
 use crate::backup::age::DecryptError;
 use outboard_objects::{Error, ErrorKind, Object, Store, Upload};
@@ -45,10 +46,24 @@ impl Location {
         Location { on_read: Some(Arc::new(on_read)), ..self }
     }
 
-    /// Whether a follower has been here.
+    /// A folder in this location.
+    pub(super) fn folder(&self, name: &str) -> Location {
+        let path = self.path.join(name);
+        let store: Arc<dyn Store> = if self.is_directory {
+            Arc::new(Directory(path.clone()))
+        } else {
+            Arc::new(Folder::new(self.store.clone(), name))
+        };
+        Location { store, path, ..self.clone() }
+    }
+
+    /// Whether a follower has been here, or a cluster has a folder here.
     pub fn has_archive(&self) -> Result<bool, Error> {
         let heads = self.store.list(HEAD_FILE, None)?;
-        Ok(heads.iter().any(|head| head.name == HEAD_FILE || Name::parse(&head.name).is_some()))
+        if heads.iter().any(|head| head.name == HEAD_FILE || Name::parse(&head.name).is_some()) {
+            return Ok(true);
+        }
+        Ok(self.store.list(LINK_PREFIX, None)?.iter().any(|file| Link::parse(&file.name).is_some()))
     }
 
     pub(super) fn file(&self, name: impl ToString) -> File {

@@ -1,11 +1,37 @@
 //! The names of the files of an archive.
 
+use outboard_identity::ClusterId;
 use std::fmt;
 
 /// The file that names the cluster and the format. The name of each follower's head begins alike.
 pub(super) const HEAD_FILE: &str = "head";
 /// The epoch of the files of format 1. Each start of a follower has a higher epoch than all before.
 pub(super) const FORMAT_1: u64 = 0;
+
+/// The beginning of the name of every [`Link`].
+pub(super) const LINK_PREFIX: &str = "cluster-";
+
+/// The name of the file that gives a cluster its position among the [clusters](super::clusters) of an archive.
+#[derive(Copy, Clone, Eq, PartialEq, Ord, PartialOrd, Debug)]
+pub(super) struct Link {
+    pub(super) number: u32,
+    pub(super) cluster: ClusterId,
+}
+
+impl Link {
+    /// Returns `None` for the name of any other file.
+    pub(super) fn parse(text: &str) -> Option<Link> {
+        let (number, cluster) = text.strip_prefix(LINK_PREFIX)?.split_once('-')?;
+        let link = Link { number: number.parse().ok()?, cluster: cluster.parse().ok()? };
+        (link.to_string() == text).then_some(link)
+    }
+}
+
+impl fmt::Display for Link {
+    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(out, "{LINK_PREFIX}{:04}-{}", self.number, self.cluster)
+    }
+}
 
 /// The name of a base.
 #[derive(Copy, Clone, Eq, PartialEq, Ord, PartialOrd, Hash, Debug)]

@@ -13,6 +13,7 @@ use outboard_wire::bulk::LogPoint;
 use std::sync::Arc;
 
 /// The moments that an archive had when it was opened.
+#[derive(Clone)]
 pub struct Archive {
     pub(super) catalog: Arc<Catalog>,
     pub(super) identities: Vec<Identity>,
@@ -34,6 +35,27 @@ impl Archive {
     /// not report to the cluster, so that the archive stood still whenever the cluster was idle.
     pub fn deadline_ms(&self) -> Option<u64> {
         self.catalog.heads.newest.deadline_ms
+    }
+
+    /// Whether its last writer has encrypted it.
+    pub fn is_encrypted(&self) -> bool {
+        self.catalog.heads.newest.is_encrypted
+    }
+
+    /// Whether a first base was ever stored. A base that is lost since counts too.
+    pub fn has_had_base(&self) -> bool {
+        let Catalog { bases, heads, .. } = &*self.catalog;
+        !bases.is_empty() || !heads.newest.bases.is_empty() || self.catalog.floor() > 0
+    }
+
+    /// The moment of the oldest base whose label is intact.
+    pub fn first_base(&self) -> Result<Option<LogPoint>, ArchiveError> {
+        for name in &self.catalog.bases {
+            if let Ok(base) = flaw_of(self.catalog.base(*name))? {
+                return Ok(Some(base.label.at));
+            }
+        }
+        Ok(None)
     }
 
     /// The component of the engine that was active at the last base up to this index, or else at the

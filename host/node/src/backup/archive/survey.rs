@@ -23,6 +23,13 @@ pub struct Listing {
     pub(super) tail: Tail,
 }
 
+impl Listing {
+    /// Whether later clusters have folders in the archive.
+    pub(crate) fn has_links(&self) -> bool {
+        self.catalog.has_links
+    }
+}
+
 /// Entries that no intact file has.
 #[derive(Clone, Eq, PartialEq, Debug)]
 pub struct Hole {

@@ -17,6 +17,7 @@ const WARN_EVERY: Duration = Duration::from_secs(60);
 /// Work that can fail, the most important first.
 #[derive(Copy, Clone, Eq, PartialEq, Ord, PartialOrd)]
 pub(super) enum Task {
+    Successor,
     Log,
     Survey,
     Source,
@@ -28,6 +29,7 @@ pub(super) enum Task {
 impl Task {
     fn failure(self) -> &'static str {
         match self {
+            Task::Successor => "split brain",
             Task::Log => "cannot store the log",
             Task::Survey => "cannot check the archive",
             Task::Source => "no node sends its log",
@@ -89,7 +91,8 @@ impl Board {
         let Err(error) = outcome else { return self.clear(task) };
         let recently = self.troubles.get(&task).map(|known| known.warned).filter(|at| at.elapsed() < WARN_EVERY);
         if recently.is_none() {
-            tracing::warn!("{}, trying again: {error}", task.failure());
+            let again = if task == Task::Successor { "" } else { ", trying again" };
+            tracing::warn!("{}{again}: {error}", task.failure());
         }
         let text = shortened(format!("{}: {error}", task.failure()));
         self.troubles.insert(task, Trouble { text, warned: recently.unwrap_or_else(Instant::now) });
@@ -131,7 +134,7 @@ impl Board {
             earlier_epoch: writer.and_then(|writer| writer.earlier_epoch()),
             stored: writer.and_then(|writer| writer.end()).map(|end| end.index),
             survey,
-            failure: trouble(Task::Log..=Task::Survey),
+            failure: trouble(Task::Successor..=Task::Survey),
             warning: trouble(Task::Source..=Task::Upkeep),
             incident: self.incident.clone(),
             ..self.identity.clone()

@@ -3,7 +3,8 @@
 use super::board::Task;
 use super::nodes::{Event, Offer, receive};
 use super::{Keeper, Nodes, PAUSE, STORE_PAUSE, log, millis, with_writer};
-use crate::backup::archive::{ArchiveError, ArchiveWriter, Flaw, Hole, Verdict};
+use crate::backup::archive::{ArchiveError, ArchiveWriter, Flaw, Hole, Home, Listing, Verdict};
+use crate::threads::blocking;
 use std::sync::Arc;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep, timeout};
@@ -12,8 +13,8 @@ use tokio::time::{Instant, sleep, timeout};
 const ATTEMPTS_MAX: usize = 3;
 
 /// Surveys the archive until a later writer takes it over.
-pub(super) async fn keep_checked(keeper: &Keeper<impl Nodes>, writer: &Arc<ArchiveWriter>) -> ArchiveError {
-    let mut checks = Checks::default();
+pub(super) async fn keep_checked(keeper: &Keeper<impl Nodes>, writer: &Arc<ArchiveWriter>, home: Home) -> ArchiveError {
+    let mut checks = Checks { home, reading: JoinSet::new(), losses: Vec::new(), attempts: Vec::new() };
     let mut due = Instant::now();
     loop {
         sleep(PAUSE).await;
@@ -43,8 +44,8 @@ fn is_outdated(keeper: &Keeper<impl Nodes>, writer: &ArchiveWriter) -> bool {
     std::mem::take(&mut board.wants_survey) || unchecked_ms > Some(millis(keeper.plan.max_lag / 2))
 }
 
-#[derive(Default)]
 struct Checks {
+    home: Home,
     /// The thread that reads files back. A large base takes it several surveys.
     reading: JoinSet<Result<(), ArchiveError>>,
     /// The losses that were already told.
@@ -84,6 +85,7 @@ impl Checks {
         writer: &Arc<ArchiveWriter>,
     ) -> Result<Verdict, ArchiveError> {
         let listing = Arc::new(with_writer(writer, ArchiveWriter::list).await?);
+        check_successor(keeper, &self.home, &listing).await?;
         if let Some(read) = self.reading.try_join_next() {
             read.unwrap_or(Err(ArchiveError::Interrupted))?;
         }
@@ -96,6 +98,19 @@ impl Checks {
         }
         with_writer(writer, move |writer| writer.judge(&listing)).await
     }
+}
+
+/// Checks that a restore would choose this cluster. One that has been replaced writes on, so that its
+/// writes can be restored too, and nobody takes it for lost.
+async fn check_successor(keeper: &Keeper<impl Nodes>, home: &Home, listing: &Listing) -> Result<(), ArchiveError> {
+    let home = home.clone();
+    let checked = if home.has_link() || listing.has_links() { blocking(move || home.check()).await } else { Ok(()) };
+
+    if let Err(error @ ArchiveError::Replaced { .. }) = &checked {
+        keeper.board().note(Task::Successor, Err(error.with_help()));
+        return Ok(());
+    }
+    checked.inspect(|()| keeper.board().clear(Task::Successor))
 }
 
 /// Copies the entries of a hole again. Returns whether a node had them.
