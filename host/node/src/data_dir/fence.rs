@@ -30,6 +30,12 @@ pub fn is_new_founder(dir: &Path) -> bool {
     dir.join(FOUNDED).exists()
 }
 
+/// Records that the cluster was founded on an order, whose sender has checked that no other cluster
+/// belongs here. A call then comes from a cluster that has had this address before, as in a pod.
+pub fn vouch_for_founder(dir: &Path) -> Result<(), FormError> {
+    establish(dir).map_err(wrote(&dir.join(FOUNDED)))
+}
+
 /// For how long from this start on the cluster is new. Zero if it is not, or if that is in doubt.
 pub(crate) fn new_for(dir: &Path, now: SystemTime) -> Duration {
     let path = dir.join(FOUNDED);
